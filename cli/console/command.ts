@@ -1,6 +1,4 @@
-/**
- * `proglog console`: the cluster in a browser on this machine, or read-only on others.
- */
+/** Defines `proglog console`, which serves a web UI for the cluster. */
 import type { AnyCommand } from "../options/commander.ts";
 import { startConsole } from "./console.ts";
 import { onSignal } from "../../net/os/process.ts";
@@ -14,6 +12,9 @@ import {
 import { printLine } from "../terminal/output.ts";
 import { parseWholeNumber } from "../text/units.ts";
 
+/**
+ * Returns the `console` command. It serves until it receives SIGINT or SIGTERM.
+ */
 export function consoleCommand(): AnyCommand {
   const command = defineCommand("console", {
     summary: "browse the cluster and its records",
@@ -27,19 +28,19 @@ export function consoleCommand(): AnyCommand {
     .addOption(
       valueOption(
         "--port <port>",
-        "of the page",
+        "port to serve the console on",
         (text) => parseWholeNumber(text, { min: 0, max: 65_535 }),
       )
-        .default(0, "any that is free"),
+        .default(0, "any free port"),
     )
     .option(
       "--listen <addr>",
-      "where the page is served; other machines need --read-only",
+      "address to listen on; a non-loopback address requires --read-only",
       "127.0.0.1",
     )
     .option(
       "--read-only",
-      "show everything, change nothing; the link is good until the end",
+      "reject all changes; the link can then be used more than once",
       false,
     )
     .action(async (_, own) => {

@@ -1,6 +1,7 @@
 /**
- * The server of `proglog console`: one page, and the cluster's services for it. Other
- * machines get a page that changes nothing.
+ * The HTTP server of `proglog console`. It serves the single-page UI and
+ * proxies the page's calls to the cluster. On a non-loopback address it must be
+ * read-only.
  */
 import { Buffer } from "node:buffer";
 import { gunzipSync, gzipSync } from "node:zlib";
@@ -29,33 +30,46 @@ import { PAGE_GZIP_BASE64 } from "./gen/page.ts";
 import { passingMethods, viewingMethods } from "./passing_methods.ts";
 
 const CONNECTIONS_MAX = 1_000;
-/** The page's own filters are functions that its user writes. */
+/**
+ * The page's Content Security Policy. It allows eval because record filters are
+ * JavaScript that the user types.
+ */
 const POLICY =
   "default-src 'none'; script-src 'unsafe-inline' 'unsafe-eval'; style-src 'unsafe-inline'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
+/** A running console server. */
 export interface Console {
-  /** Good once, and for other machines until the console ends. */
+  /** The login link. It works only once, unless the console is read-only. */
   readonly url: string;
   close(): Promise<void>;
 }
 
+/** The settings of `startConsole`. */
 export interface ConsoleOptions {
   readonly connect: ConnectOptions;
-  /** Any but loopback must be read-only. */
+  /**
+   * The address to listen on. Any address other than loopback requires
+   * `isReadOnly`.
+   */
   readonly host: string;
   readonly port: number;
   readonly isReadOnly: boolean;
-  /** What happened lately, why, and what is wrong now, as JSON. */
+  /** Returns the report of `proglog explain` as JSON. */
   readonly explain: () => Promise<string>;
 }
 
-/** @throws ProglogError `invalid_argument` for a host that is not safe. */
+/**
+ * Starts the console server.
+ *
+ * @throws ProglogError `invalid_argument` if the host is not loopback and the
+ *   console is not read-only.
+ */
 export async function startConsole(options: ConsoleOptions): Promise<Console> {
   const { host, isReadOnly } = options;
   if (!isReadOnly && !isLoopback(host)) {
     throw new ProglogError(
       "invalid_argument",
-      `Cannot serve the console at ${host}: other machines may only read; add --read-only`,
+      `Cannot serve the console at ${host}: a non-loopback address requires --read-only`,
     );
   }
   const clock = createClock();
@@ -111,7 +125,10 @@ interface Places {
   readonly pages: ReadonlyMap<string, HttpRoute>;
 }
 
-/** A page, or why there is nothing; undefined for a call. */
+/**
+ * Authenticates a request and returns the route for a page, a login redirect or
+ * a rejection. Returns undefined for an authenticated RPC.
+ */
 function routeOf(
   head: HttpHead,
   { entrance, pages }: Places,
@@ -147,13 +164,19 @@ function story(explain: () => Promise<string>): HttpRoute {
   };
 }
 
-/** Where a browser finds it: other machines cannot dial "all addresses". */
+/**
+ * Returns the address for the login link. A wildcard address is replaced by the
+ * host name, to which a browser can connect.
+ */
 function placeOf({ host, port }: Endpoint): string {
   const isAny = host === "0.0.0.0" || host === "::";
   return formatEndpoint({ host: isAny ? hostName() : host, port });
 }
 
-/** Compressed. A read-only page shows no button that the server would refuse. */
+/**
+ * Returns the gzip-compressed page. A read-only page is marked so that it hides
+ * the controls that make changes.
+ */
 function pageBytes(isReadOnly: boolean): Uint8Array {
   const bytes = Buffer.from(PAGE_GZIP_BASE64, "base64");
   if (!isReadOnly) return bytes;
@@ -181,7 +204,7 @@ function page(body: Uint8Array): HttpRoute {
   };
 }
 
-/** One client for the cluster, and one for each server that is asked alone. */
+/** A client for the whole cluster, and cached clients for individual nodes. */
 class Clients {
   readonly client: ProglogClient;
   readonly #connect: ConnectOptions;
@@ -197,7 +220,10 @@ class Clients {
     if (known !== undefined) return known;
     const servers = await this.client.servers();
     if (!servers.some(({ rpcAddr }) => rpcAddr === address)) {
-      throw new ProglogError("not_found", `There is no server at ${address}`);
+      throw new ProglogError(
+        "not_found",
+        `No server in the cluster has the address ${address}`,
+      );
     }
     const client = createClient({
       ...this.#connect,

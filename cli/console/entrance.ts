@@ -1,7 +1,10 @@
 /**
- * Admits a browser that opens the link. The page acts with the user's certificate,
- * so no other program and no other page may speak to it. The link is good once; a
- * read-only one is good until the console ends, because several people may use it.
+ * Authenticates requests to the console. The console acts with the user's
+ * certificate, so it must reject other programs and other web pages.
+ *
+ * A browser exchanges the token in the login link for a session cookie. The
+ * link works only once, except on a read-only console, which several people may
+ * share.
  */
 import { formatEndpoint } from "../../core/address.ts";
 import { isLoopback } from "../../net/auth/loopback.ts";
@@ -9,26 +12,35 @@ import { createToken, isSameToken } from "../../net/auth/tokens.ts";
 import { headerOf } from "../../net/protocol/http/answer.ts";
 import type { HttpHead } from "../../net/protocol/http/types.ts";
 
+/** The result of authenticating a request. */
 export type Entry =
   | { readonly kind: "inside" }
-  /** The link: answered with a cookie. */
+  /** The request has a valid login token. The response must set this cookie. */
   | { readonly kind: "enters"; readonly cookie: string }
   | { readonly kind: "refused"; readonly reason: string };
 
+/** The address and mode of the console. */
 export interface Place {
   readonly host: string;
   readonly port: number;
   readonly isReadOnly: boolean;
 }
 
+/** Checks the host, origin, login token and session cookie of each request. */
 export class Entrance {
-  /** Of the link. */
+  /** The token in the login link. */
   readonly token = createToken();
   readonly #session = createToken();
   readonly #isReadOnly: boolean;
-  /** Undefined: other machines have their own names for this one. */
+  /**
+   * The accepted Host values. It is undefined on a non-loopback address, where
+   * clients may use any name for this machine.
+   */
   readonly #hosts: readonly string[] | undefined;
-  /** Browsers know no ports of cookies: two consoles must not take each other's. */
+  /**
+   * The cookie name. It includes the port, because browsers share cookies
+   * between the ports of a host.
+   */
   readonly #cookie: string;
   #isLinkUsed = false;
 
@@ -41,15 +53,20 @@ export class Entrance {
     }
   }
 
+  /**
+   * Authenticates a request. A valid login token is consumed unless the console
+   * is read-only.
+   */
   check(head: HttpHead): Entry {
     const host = headerOf(head, ":authority") ?? "";
-    // A foreign page can have a name that leads to this machine.
+    // Prevent DNS rebinding, in which an attacker's domain resolves to this
+    // machine.
     if (this.#hosts !== undefined && !this.#hosts.includes(host)) {
-      return refused("the request names another host");
+      return refused("the Host header is not allowed");
     }
     const origin = headerOf(head, "origin");
     if (origin !== undefined && !isOriginOf(origin, host)) {
-      return refused("the request comes from another page");
+      return refused("cross-origin requests are not allowed");
     }
     const link = new URLSearchParams(head.query).get("token");
     if (link !== null) return this.#enter(link);
@@ -61,10 +78,12 @@ export class Entrance {
 
   #enter(link: string): Entry {
     if (!isSameToken(link, this.token)) {
-      return refused("the link is incomplete, or of another console");
+      return refused("the link is incomplete or belongs to another console");
     }
     if (this.#isLinkUsed && !this.#isReadOnly) {
-      return refused("the link was used before: start `proglog console` again");
+      return refused(
+        "the link has already been used: start `proglog console` again",
+      );
     }
     this.#isLinkUsed = true;
     return {
@@ -75,7 +94,10 @@ export class Entrance {
   }
 }
 
-/** A proxy may speak TLS to the browser. */
+/**
+ * Reports whether an origin matches the host. HTTPS is accepted because a proxy
+ * may terminate TLS.
+ */
 function isOriginOf(origin: string, host: string): boolean {
   return origin === `http://${host}` || origin === `https://${host}`;
 }

@@ -1,6 +1,6 @@
 /**
- * The cluster's services for the page: each call goes on, as it came, under the
- * user's own certificate.
+ * Proxies the page's calls to the cluster, unchanged and with the user's
+ * credentials.
  */
 import { ProglogError } from "../../core/errors.ts";
 import type { ProglogClient } from "../../net/client/client.ts";
@@ -21,12 +21,12 @@ import {
   toBinary,
 } from "../../net/rpc/protobuf.ts";
 
-/** The page names the node that is to answer, where that matters. */
+/** The header with which the page directs a call to a specific node. */
 const NODE = "proglog-node";
-/** What changes nothing may be asked again. */
+/** Matches the methods that only read, and are therefore safe to retry. */
 const READING = /\/(Get|List|Describe|Members|Consume)\w*$/;
 const DESCRIBE = methodPath(Logs.method.describe);
-/** All that a read-only page asks for. */
+/** The methods that a read-only console allows. */
 const VIEWED: ReadonlySet<string> = new Set([
   methodPath(Log.method.getServers),
   methodPath(Log.method.consumeStream),
@@ -40,13 +40,17 @@ const VIEWED: ReadonlySet<string> = new Set([
   methodPath(Queues.method.getJob),
 ]);
 
+/** The clients through which calls are proxied. */
 export interface Cluster {
   readonly client: ProglogClient;
-  /** For one of its servers alone. Throws for an address that is none. */
+  /** Returns a client for one node. Throws if no node has this address. */
   clientOf(address: string): Promise<ProglogClient>;
 }
 
-/** Those that change nothing. */
+/**
+ * Returns the proxy methods of a read-only console, which reject all other
+ * calls.
+ */
 export function viewingMethods(cluster: Cluster): Methods {
   const methods = passingMethods(cluster);
   return new Map([...methods].map(([path, method]) => {
@@ -68,13 +72,17 @@ const REFUSED: MethodHandler = {
   },
 };
 
-/** To say that a log is used lets it live longer. */
+/**
+ * Clears the `use` flag of a Describe request, which would extend the lifetime
+ * of the log.
+ */
 function withoutUse(message: Uint8Array): Uint8Array {
   const { name } = fromBinary(DescribeLogRequestSchema, message);
   const request = create(DescribeLogRequestSchema, { name });
   return toBinary(DescribeLogRequestSchema, request);
 }
 
+/** Returns a proxy for every unary and server-streaming method. */
 export function passingMethods(cluster: Cluster): Methods {
   const methods = new Map<string, MethodHandler>();
   for (const { path, kind } of new JsonCodec().methods()) {

@@ -74,15 +74,15 @@ testWith(
 async function checkClusterView(
   { page, cluster }: ConsoleSession,
 ): Promise<void> {
-  await page.getByText("All 3 nodes answer; tolerates 1 more failure")
+  await page.getByText("All 3 nodes are up; tolerates 1 more failure")
     .waitFor();
   for (const name of cluster.names) {
     await page.getByRole("row", { name }).waitFor();
   }
-  await page.getByRole("img", { name: /^Until a majority has it.*: median/ })
+  await page.getByRole("img", { name: /^Commit latency.*: median/ })
     .waitFor();
-  await page.getByText(/^end in 36\d days$/).waitFor();
-  await page.getByText("No reader is remembered yet").waitFor();
+  await page.getByText(/^expire in 36\d days$/).waitFor();
+  await page.getByText("There are no cursors yet").waitFor();
   await page.getByRole("cell", { name: "default" }).waitFor();
   await checkAccessibility(page, "cluster");
 }
@@ -110,7 +110,7 @@ async function findLog({ page }: ConsoleSession): Promise<void> {
   await page.getByRole("link", { name: "Logs" }).click();
   await page.getByRole("row", { name: /^default 50/ }).waitFor();
   await checkAccessibility(page, "logs");
-  const search = page.getByLabel("Names that begin with");
+  const search = page.getByLabel("Name prefix");
   await search.fill("x");
   await page.getByText("No log begins with “x”").waitFor();
   await search.fill("def");
@@ -119,15 +119,15 @@ async function findLog({ page }: ConsoleSession): Promise<void> {
 
 async function findRecords({ page }: ConsoleSession): Promise<void> {
   await page.getByText("Live, newest first; 50 records").waitFor();
-  const code = page.getByLabel("Where, in JavaScript");
+  const code = page.getByLabel("JavaScript filter");
   await code.fill("json.level === ");
-  await page.getByText("cannot read the filter").waitFor();
+  await page.getByText("Available variables").waitFor();
   await code.fill("({ json }) => json.level === 'error'");
-  await page.getByText("5 of 50 records fit").waitFor();
-  await page.getByLabel("With the text").fill('"N":40');
-  await page.getByText("1 of 50 records fit").waitFor();
+  await page.getByText("5 of 50 records match").waitFor();
+  await page.getByLabel("Search text").fill('"N":40');
+  await page.getByText("1 of 50 records match").waitFor();
   await code.fill("");
-  await page.getByLabel("With the text").fill("");
+  await page.getByLabel("Search text").fill("");
   await page.getByRole("combobox", { name: "From" }).selectOption("offset");
   await page.getByRole("spinbutton", { name: "Offset" }).fill("48");
   await page.getByText("2 records, oldest first, up to the end").waitFor();
@@ -186,12 +186,12 @@ async function writeRecord({ page }: ConsoleSession): Promise<void> {
 
 async function moveCursor({ page }: ConsoleSession): Promise<void> {
   await page.getByRole("link", { name: "Cursors" }).click();
-  const none = page.getByText("No reader is remembered yet");
+  const none = page.getByText("There are no cursors yet");
   await none.waitFor();
   await putCursor(page);
   await checkAccessibility(page, "cursors");
   const rowName = "billing";
-  const expectedText = /never reads 51 records/;
+  const expectedText = /skips 51 records/;
   await applyChange(page, { rowName, action: "Delete", expectedText });
   await none.waitFor();
   await putCursor(page);
@@ -205,7 +205,7 @@ async function moveCursor({ page }: ConsoleSession): Promise<void> {
   await dialog.getByRole("button", { name: "Cancel" }).click();
   await dialog.waitFor({ state: "hidden" });
   await applyChange(page, { rowName, action: "Reset", expectedText });
-  await page.getByRole("cell", { name: "nothing" }).waitFor();
+  await page.getByRole("cell", { name: "none" }).waitFor();
 }
 
 async function repairJobs({ page }: ConsoleSession): Promise<void> {
@@ -322,7 +322,7 @@ async function drainNode({ page, cluster }: ConsoleSession): Promise<void> {
   await row.getByText("drained").waitFor();
   assert.notEqual(await cluster.leader(), rowName);
   await checkAccessibility(page, "drained");
-  await act(page, rowName, "Take back into service");
+  await act(page, rowName, "Return to service");
   await row.getByText("voter").waitFor();
   await page.getByRole("link", { name: "History" }).click();
   await page.getByText(`drained ${rowName}`).first().waitFor();
@@ -332,14 +332,14 @@ async function changeLogs({ page, workspace, cluster }: ConsoleSession) {
   await page.getByRole("link", { name: "Logs" }).click();
   await page.getByRole("button", { name: "New log" }).click();
   await page.getByLabel("Name", { exact: true }).fill("old");
-  await page.getByLabel("no older than").fill("2d");
+  await page.getByLabel("Maximum age").fill("2d");
   await checkAccessibility(page, "create");
   await page.getByRole("button", { name: "Create" }).click();
   await page.getByText("0 records, 0 B; keeps 2 days").waitFor();
   const produce = ["produce", "--log", "old", ...cluster.addresses];
   await workspace.run(produce, { stdin: "x\n".repeat(10) });
   const rowName = "old";
-  const limit = "Change what it keeps";
+  const limit = "Change retention";
   await applyChange(page, {
     ...{ rowName, action: "Trim", expectedText: /^4 records/ },
     fill: ["Records below offset", "4"],
@@ -361,7 +361,7 @@ async function changeLogs({ page, workspace, cluster }: ConsoleSession) {
   });
   await applyChange(page, {
     ...{ rowName, action: limit, expectedText: /^6 records/ },
-    fill: ["no older than", "1s"],
+    fill: ["Maximum age", "1s"],
   });
   await page.getByText("0 records, 0 B; keeps 1 s").waitFor();
   await applyChange(page, {
@@ -372,7 +372,7 @@ async function changeLogs({ page, workspace, cluster }: ConsoleSession) {
   await page.getByRole("link", { name: "default" }).click();
   await applyChange(page, {
     ...{ rowName: "default", action: limit, expectedText: /^Nothing goes now/ },
-    fill: ["no older than", "7d"],
+    fill: ["Maximum age", "7d"],
   });
   await page.getByText("51 records, offsets 0 to 50").waitFor();
   await page.getByText("keeps 7 days").waitFor();
@@ -396,8 +396,8 @@ async function navigateByKeyboard({ page }: ConsoleSession): Promise<void> {
   await page.getByText('"n": 49').waitFor();
   await page.keyboard.press("/");
   await page.keyboard.type("level");
-  await page.getByText("50 of 51 records fit").waitFor();
-  await page.getByLabel("With the text").fill("");
+  await page.getByText("50 of 51 records match").waitFor();
+  await page.getByLabel("Search text").fill("");
 }
 
 /**
@@ -440,7 +440,7 @@ async function checkManyLogs({ page, workspace, cluster }: ConsoleSession) {
   const listMs = performance.now() - sinceMs;
   await page.getByRole("button", { name: "Show 300" }).click();
   await page.getByText("The first 300 by name").waitFor();
-  const search = page.getByLabel("Names that begin with");
+  const search = page.getByLabel("Name prefix");
   await saveScreenshot(page, "many");
   // Role queries are slow on a large table, so use CSS selectors here.
   await page.locator(".sort", { hasText: "Size" }).click();
@@ -523,7 +523,8 @@ async function loseNode({ page, cluster }: ConsoleSession): Promise<void> {
   const dead = await cluster.leader();
   await cluster.agent(dead).stop("SIGKILL");
   await page.getByRole("link", { name: "Cluster" }).click();
-  await page.getByText(`${dead} silent; tolerates 0 more failures`).waitFor();
+  await page.getByText(`${dead} unreachable; tolerates 0 more failures`)
+    .waitFor();
   await page.getByText(`${dead} is unreachable at`).first().waitFor();
   await page.getByRole("link", { name: "History" }).click();
   // A busy machine may have changed leaders earlier. The newest event is listed

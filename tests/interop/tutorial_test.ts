@@ -115,7 +115,7 @@ async function browse(user: UserShell, command: string): Promise<void> {
     await console.untilSaid("Open http");
     const page = await browser.newPage();
     await page.goto(/http:\S+/.exec(console.text)?.[0] ?? "");
-    await page.getByText("All 3 nodes answer").waitFor();
+    await page.getByText("All 3 nodes are up").waitFor();
     await page.getByRole("link", { name: "Logs" }).click();
     await page.getByRole("link", { name: "orders/eu" }).click();
     await page.getByText("7 plums").waitFor();

@@ -1,10 +1,10 @@
 /**
- * Calls of the cluster's services, through the console's own server, which acts
- * with the user's certificate.
+ * The page's RPC client. Calls go as JSON to the console server, which forwards
+ * them to the cluster with the user's credentials.
  */
 import type { Batch } from "./messages.ts";
 
-/** What a call failed with, in the cluster's words. */
+/** A failed call, with the error code and message from the cluster. */
 export class CallError extends Error {
   readonly code: string;
 
@@ -15,7 +15,10 @@ export class CallError extends Error {
 }
 
 interface AskOptions {
-  /** Of this server, not of any. */
+  /**
+   * The address of the node that must handle the call. By default, any node
+   * does.
+   */
   readonly node?: string;
   readonly signal?: AbortSignal;
 }
@@ -32,6 +35,10 @@ function post(method: string, request: object, options: AskOptions) {
   });
 }
 
+/**
+ * Makes a unary call and returns the response. Throws a `CallError` if the call
+ * fails.
+ */
 export async function ask<Answer>(
   method: string,
   request: object = {},
@@ -52,7 +59,7 @@ async function failureOf(response: Response): Promise<CallError> {
   }
 }
 
-/** Batches as they come, until the signal or the end of the connection. */
+/** Yields the batches of a ConsumeStream call until it ends or is aborted. */
 async function* follow(
   request: object,
   signal: AbortSignal,
@@ -77,8 +84,9 @@ async function* follow(
 const AGAIN_MS = 1_000;
 
 /**
- * As `follow`, and goes on behind the last record where the connection breaks, as
- * it does when another node leads. The time of a batch is that of each record.
+ * Yields record batches, and resumes after the last record if the connection is
+ * lost, as it is during a leader change. All records of a batch have the same
+ * append time.
  */
 export async function* followOn(
   request: object,
@@ -105,12 +113,14 @@ export async function* followOn(
   }
 }
 
-/** What the network or an election does, not the request. */
+/**
+ * Reports whether an error is a network failure or temporary unavailability.
+ */
 function isPassing(error: unknown): boolean {
   return !(error instanceof CallError) || error.code === "unavailable";
 }
 
-/** What the console's own server has found out. */
+/** Fetches the report of `proglog explain` from the console server. */
 export async function askStory<Answer>(): Promise<Answer> {
   const response = await fetch("/explain");
   if (response.ok) return await response.json();

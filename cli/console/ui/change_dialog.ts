@@ -1,6 +1,7 @@
 /**
- * Before anything is taken away: the cluster's own plan of what would come of it,
- * asked anew with each choice, and only then the button that does it.
+ * A confirmation dialog for destructive changes. It shows the result of a dry
+ * run, repeats the dry run whenever the input changes, and enables the confirm
+ * button only if the change is possible.
  */
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
@@ -9,26 +10,30 @@ import type { AffectedCursor, Plan, VoterSet } from "./messages.ts";
 import { html } from "./view.ts";
 import { bytes, count, counted, messageOf, toleranceInWords } from "./words.ts";
 
-/** A number is typed in one go. */
+/** The debounce delay between the last input and the dry run. */
 const PAUSE_MS = 200;
 
+/** A change that the user is asked to confirm. */
 export interface Change {
   readonly title: string;
-  /** What it is, for who has not done it before. */
+  /** A short explanation of the change. */
   readonly about: string;
-  /** On the button. */
+  /** The label of the confirm button. */
   readonly act: string;
   readonly method: string;
-  /** Undefined while a choice is open. */
+  /** The request, or undefined while the input is incomplete or invalid. */
   readonly request: object | undefined;
-  /** Address of the node that is asked; else any. */
+  /**
+   * The address of the node that must handle the call. By default, any node
+   * does.
+   */
   readonly node?: string;
 }
 
 interface Props extends Change {
   readonly onClose: () => void;
   readonly onDone?: () => void;
-  /** What there is to choose. */
+  /** The form fields of the dialog. */
   readonly children?: ComponentChildren;
 }
 
@@ -37,6 +42,7 @@ type Answer =
   | { readonly kind: "plan"; readonly plan: Plan }
   | { readonly kind: "failed"; readonly message: string };
 
+/** Previews a change and applies it when the user confirms. */
 export function ChangeDialog(props: Props) {
   const { title, about, act, method, request, onClose, children } = props;
   const dialog = useRef<HTMLDialogElement>(null);
@@ -47,7 +53,8 @@ export function ChangeDialog(props: Props) {
   const wanted = JSON.stringify(request);
   useEffect(() => dialog.current?.showModal(), []);
   useEffect(() => {
-    // What was said of another choice is no ground to do this one.
+    // Discard the previous plan, which must not be used to confirm this
+    // request.
     setAnswer({ kind: "asking" });
     if (request === undefined) return;
     let isOld = false;
@@ -93,7 +100,7 @@ export function ChangeDialog(props: Props) {
         <div class="plan" role="status">${inWords(answer)}</div>
         ${isRefused && plan?.canBeForced && html`
           <label class="choice"><input type="checkbox" checked=${isForced}
-            onChange=${() => setForced(!isForced)} /> Do it all the same</label>
+            onChange=${() => setForced(!isForced)} /> Force this change</label>
         `}
         <p class="actions">
           <button type="button" onClick=${() => dialog.current?.close()}>
@@ -114,7 +121,10 @@ async function planOf(
   try {
     const { plan } = await ask<{ plan?: Plan }>(method, request, options);
     return plan === undefined
-      ? { kind: "failed", message: "This node is too old to say what follows" }
+      ? {
+        kind: "failed",
+        message: "This node's version does not support previews",
+      }
       : { kind: "plan", plan };
   } catch (error) {
     return { kind: "failed", message: messageOf(error) };
@@ -124,7 +134,7 @@ async function planOf(
 function inWords(answer: Answer) {
   switch (answer.kind) {
     case "asking":
-      return html`<p class="quiet">Asking the cluster what follows…</p>`;
+      return html`<p class="quiet">Computing the preview…</p>`;
     case "failed":
       return html`<p class="bad">${answer.message}</p>`;
     case "plan":
@@ -134,7 +144,7 @@ function inWords(answer: Answer) {
 
 const CURSORS_SHOWN_MAX = 10;
 
-/** What a change would do to voters, records and readers. */
+/** Shows the effect of a change on voters, records and cursors. */
 function PlanView({ plan }: { readonly plan: Plan }) {
   const { records, cursors, cursorCount, remarks, refusal, wayOut } = plan;
   const gone = Number(records);
@@ -149,12 +159,12 @@ function PlanView({ plan }: { readonly plan: Plan }) {
     ${gone > 0 &&
       html`<p><strong>${counted(gone, "record")}</strong>, about ${
         bytes(Number(plan.bytes))
-      }, can be read no more.</p>`}
+      }, will be deleted.</p>`}
     ${plan.before !== undefined && plan.after !== undefined && html`
       <dl class="facts">
-        <dt>Votes now</dt>
+        <dt>Voters before</dt>
         <dd>${votersInWords(plan.before)}</dd>
-        <dt>Then</dt>
+        <dt>Voters after</dt>
         <dd>${votersInWords(plan.after)}</dd>
       </dl>
     `}
@@ -164,7 +174,7 @@ function PlanView({ plan }: { readonly plan: Plan }) {
           html`<li>${cursorInWords(cursor)}</li>`
         )
       }${
-        hidden > 0 && html`<li>and ${counted(hidden, "more reader")}</li>`
+        hidden > 0 && html`<li>and ${counted(hidden, "more cursor")}</li>`
       }</ul>`}
     ${remarks.filter((remark) => !isSaid(remark, refusal)).map((remark) =>
       html`<p class=${isHarmless ? "" : "warn"}>${capital(remark)}</p>`
@@ -172,7 +182,10 @@ function PlanView({ plan }: { readonly plan: Plan }) {
   `;
 }
 
-/** "node-1 is alive" and "it is alive". */
+/**
+ * Reports whether a remark repeats the rejection reason, as "node-1 is alive"
+ * repeats "it is alive".
+ */
 function isSaid(remark: string, refusal: string): boolean {
   return refusal !== "" && remark.endsWith(refusal.replace(/^it /, ""));
 }
@@ -190,11 +203,13 @@ function cursorInWords(cursor: AffectedCursor) {
   const [skipped, repeated] = [cursor.skipped, cursor.repeatedRecords]
     .map(Number) as [number, number];
   const effect = skipped > 0
-    ? `never reads ${counted(skipped, "record")}`
+    ? `skips ${counted(skipped, "record")}`
     : repeated > 0
     ? `reads ${counted(repeated, "record")} again`
     : "misses nothing";
-  const fenced = holder === "" ? "" : `; ${holder} reads now and is stopped`;
+  const fenced = holder === ""
+    ? ""
+    : `; the current consumer ${holder} is stopped`;
   return html`<strong>${name}</strong> of ${log || "default"}: offset ${
     count(Number(fromOffset))
   } → ${count(Number(toOffset))}, ${effect}${fenced}`;

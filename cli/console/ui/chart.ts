@@ -1,6 +1,6 @@
 /**
- * One or two curves over the past hour, in the colours of the page, with the
- * value under the pointer in their head.
+ * A time series chart of up to two lines, drawn with uPlot. Its caption shows
+ * the values under the pointer, or the latest values.
  */
 import { useEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
@@ -8,28 +8,34 @@ import { peakAbove, topOf } from "./chart_top.ts";
 import { html } from "./view.ts";
 
 const HEIGHT = 108;
-/** The time that is shown grows from one minute to an hour. */
+/** The time span of the x axis, which grows with the available data. */
 const SPAN_S = { min: 60, max: 3_600 };
-/** Between two times below the axis, so that two fit at least. */
+/**
+ * The candidate intervals between x axis labels. At least two labels always
+ * fit.
+ */
 const TIME_STEPS_S = [10, 30, 60, 120, 300, 600, 1_200];
 const TIME_WIDTH = 52;
 
+/** The data and formatting of a chart. */
 export interface Curves {
   readonly title: string;
-  /** In seconds. */
+  /** The sample times, in seconds since the Unix epoch. */
   readonly times: readonly number[];
   readonly lines: readonly Line[];
   readonly show: (value: number) => string;
 }
 
+/** One series of a chart. */
 export interface Line {
   readonly name: string;
-  /** Undefined where nothing was measured. */
+  /** The value at each sample time, or undefined if there is no measurement. */
   readonly values: readonly (number | undefined)[];
 }
 
 const COLOURS = ["--accent", "--second"];
 
+/** Renders a chart that adapts to its width and to the color scheme. */
 export function Chart({ title, times, lines, show }: Curves) {
   const place = useRef<HTMLDivElement>(null);
   const data = useRef<uPlot.AlignedData>([[]]);
@@ -73,7 +79,7 @@ export function Chart({ title, times, lines, show }: Curves) {
           : peak !== undefined &&
             html`
               <span
-                title="The highest value runs out of the chart">↑ ${show(
+                title="The highest value is clipped">↑ ${show(
                   peak.value,
                 )}, ${clockTime(peak.time).slice(0, 5)}</span>
             `}</small></span>
@@ -145,14 +151,17 @@ function plotOf(
   );
 }
 
-/** Up to the last time; uPlot would show a day for one time alone. */
+/**
+ * Returns the range of the x axis, which ends at the latest sample. For a
+ * single sample, uPlot's default would span a day.
+ */
 function spanOf(times: ArrayLike<number>): [number, number] {
   const last = times[times.length - 1] ?? Date.now() / 1_000;
   const known = last - (times[0] ?? last);
   return [last - Math.min(SPAN_S.max, Math.max(SPAN_S.min, known)), last];
 }
 
-/** As the canvas takes it: the page's own are words that only CSS knows. */
+/** Resolves a CSS variable to a color that a canvas accepts. */
 function colourOf(element: HTMLElement, name: string): string {
   element.style.color = `var(${name})`;
   const { color } = getComputedStyle(element);
@@ -160,7 +169,7 @@ function colourOf(element: HTMLElement, name: string): string {
   return color;
 }
 
-/** "14:05:30", of a time in seconds. */
+/** Formats a Unix time in seconds as local time, such as "14:05:30". */
 function clockTime(seconds: number): string {
   return new Date(seconds * 1_000).toTimeString().slice(0, 8);
 }

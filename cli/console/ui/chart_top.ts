@@ -1,19 +1,22 @@
 /**
- * Where the scale of a chart ends: a short peak runs out of it, so that one spike
- * does not flatten the rest of the hour. Pure.
+ * Chooses the maximum of a chart's y axis. Short spikes are clipped, so that
+ * they do not flatten the rest of the chart.
  */
 
-/** Times in seconds, then the values of each line. */
+/**
+ * Chart data in uPlot's layout: the times in seconds, then the values of each
+ * line.
+ */
 type Data = readonly ArrayLike<number | null | undefined>[];
 
-/** The share of the time that a peak takes at most. */
+/** The largest fraction of the samples that can count as a spike. */
 const PEAK_SHARE = 0.05;
-/** A peak is cut where it is this many times higher than the rest. */
+/** A spike is clipped if it is at least this many times the typical value. */
 const PEAK_FACTOR = 4;
-/** What happens now is never cut. */
+/** Samples from the last this many seconds are never clipped. */
 const NOW_S = 60;
 
-/** The largest value that the chart shows. */
+/** Returns the largest value that the chart should show. */
 export function topOf([times = [], ...lines]: Data): number {
   const nowS = (times[times.length - 1] ?? 0) - NOW_S;
   const tops = lines.map((line) => {
@@ -28,7 +31,10 @@ export function topOf([times = [], ...lines]: Data): number {
   return Math.max(0, ...tops);
 }
 
-/** The highest value where the chart cuts it. */
+/**
+ * Returns the highest clipped value and its time, or undefined if nothing is
+ * clipped.
+ */
 export function peakAbove(
   data: Data,
 ): { readonly time: number; readonly value: number } | undefined {

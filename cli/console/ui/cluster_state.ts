@@ -1,6 +1,6 @@
 /**
- * What the page knows of the cluster: asked every two seconds, with the history
- * that the curves show.
+ * Polls the status of all nodes every two seconds, and keeps one hour of
+ * samples for the charts.
  */
 import { useEffect, useState } from "preact/hooks";
 import { ask } from "./api.ts";
@@ -21,29 +21,36 @@ import {
 import { messageOf } from "./words.ts";
 
 const EVERY_MS = 2_000;
-/** For one node. */
+/** The timeout of a call to a single node. */
 const ANSWER_MS = 1_500;
 const HISTORY_MS = 3_600_000;
-/** A page that did not look for longer asks the nodes what it missed. */
+/**
+ * After a longer gap between polls, the missing samples are fetched from the
+ * nodes.
+ */
 const GAP_MS = 20_000;
 
+/** The state of one node. */
 export interface Node {
   readonly server: Server;
-  /** Undefined while it does not answer. */
+  /** The node's own status, or undefined if it did not respond. */
   readonly status: NodeStatus | undefined;
-  /** As the leader sees it. */
+  /** The node's replication state, as reported by the leader. */
   readonly replica: Replica | undefined;
-  /** It answers neither here nor to the leader. */
+  /**
+   * Whether both the console and the leader have lost contact with the node.
+   */
   readonly isSilent: boolean;
 }
 
+/** The latest known state of the cluster. */
 export interface Cluster {
   readonly nodes: readonly Node[];
   readonly leader: NodeStatus | undefined;
   readonly logs: readonly LogStatus[];
   readonly look: Look | undefined;
   readonly history: readonly Sample[];
-  /** Why nothing is known. */
+  /** The error of the last poll, or an empty string if it succeeded. */
   readonly failure: string;
 }
 
@@ -56,6 +63,9 @@ const EMPTY: Cluster = {
   failure: "",
 };
 
+/**
+ * Returns the state of the cluster. Polling pauses while the page is hidden.
+ */
 export function useCluster(): Cluster {
   const [cluster, setCluster] = useState(EMPTY);
   useEffect(() => {
@@ -114,7 +124,10 @@ async function historyOn(
     .filter(({ atMs }) => atMs > look.atMs - HISTORY_MS);
 }
 
-/** A node that does not answer, or is too old to know, leaves its part out. */
+/**
+ * Fetches and merges the nodes' stored samples. Nodes that do not respond or do
+ * not support the call are left out.
+ */
 async function pastOf(servers: readonly Server[]): Promise<Sample[]> {
   const answers = await Promise.all(
     servers.map((server) =>
@@ -130,7 +143,9 @@ function askAlone<Answer>({ rpcAddr }: Server, method: string) {
   return ask<Answer>(method, {}, { node: rpcAddr, signal });
 }
 
-/** As the agents count a follower. */
+/**
+ * The silence after which a follower counts as unreachable, as in the agent.
+ */
 const SILENT_MAX_MS = 1_500;
 
 function isHeard(replica: Replica | undefined): boolean {
@@ -144,9 +159,9 @@ async function statusOf(server: Server): Promise<NodeStatus | undefined> {
       server,
       "proglog.v1.Admin/GetStatus",
     );
-    // Another one answers for who is gone.
+    // If the node is down, the client may have reached another node.
     return status.nodeName === server.id ? status : undefined;
   } catch (_) {
-    return undefined; // The page says that it does not answer.
+    return undefined; // The page shows the node as not responding.
   }
 }

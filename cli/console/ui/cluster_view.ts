@@ -1,4 +1,4 @@
-/** The cluster: what needs somebody, how busy it is, and its nodes. */
+/** The Cluster page: current problems, load charts and the table of nodes. */
 import { useState } from "preact/hooks";
 import { ask } from "./api.ts";
 import { Chart } from "./chart.ts";
@@ -17,6 +17,7 @@ import { Menu } from "./menu.ts";
 
 const QUEUES_MAX = 6;
 
+/** Renders the Cluster page. */
 export function ClusterView({ cluster }: { readonly cluster: Cluster }) {
   const [failure, setFailure] = useState("");
   const { answer: story } = useStory();
@@ -43,10 +44,10 @@ export function ClusterView({ cluster }: { readonly cluster: Cluster }) {
         lines=${[line("records/s", "recordsPerS")]} />
       <${Chart} title="Traffic" times=${times} show=${bytes}
         lines=${[line("in/s", "writtenPerS"), line("out/s", "readPerS")]} />
-      <${Chart} title="Until a majority has it" times=${times}
+      <${Chart} title="Commit latency" times=${times}
         show=${duration}
         lines=${[line("median", "commitP50Ms"), line("p99", "commitP99Ms")]} />
-      <${Chart} title="Sync of the slowest disk" times=${times}
+      <${Chart} title="Sync latency, slowest disk" times=${times}
         show=${duration}
         lines=${[line("median", "syncP50Ms"), line("p99", "syncP99Ms")]} />
     </section>
@@ -60,7 +61,7 @@ export function ClusterView({ cluster }: { readonly cluster: Cluster }) {
       html`<${QueueTable} queues=${queues.slice(0, QUEUES_MAX)} />`}
     ${story?.findings.map(findingInWords)}
     ${story !== undefined && story.explanations.length > 0 && html`
-      <section class="card lately" aria-label="Lately">
+      <section class="card lately" aria-label="Recent incidents">
         <ol class="timeline">${story.explanations.slice(-3).toReversed().map((
           one,
         ) => html`<${Explained} key=${one.time} of=${one} />`)}</ol>
@@ -80,7 +81,7 @@ function findingInWords({ severity, node, problem, remedy }: Finding) {
 
 interface Props {
   readonly nodes: readonly Node[];
-  /** Something that takes nothing away, and is done at once. */
+  /** Runs a non-destructive action, which needs no confirmation. */
   readonly onAct: (action: Action) => void;
 }
 
@@ -91,7 +92,7 @@ const LEAD = "proglog.v1.Admin/TransferLeader";
 
 type Leaving = { readonly act: "drain" | "remove"; readonly node: Node };
 
-/** The nodes, and what can be done with each. */
+/** Renders the table of nodes, each with its actions menu. */
 function Nodes({ nodes, onAct }: Props) {
   const [leaving, setLeaving] = useState<Leaving>();
   return html`
@@ -101,8 +102,8 @@ function Nodes({ nodes, onAct }: Props) {
           <tr>
             <th>Node</th>
             <th>Role</th>
-            <th class="number">Behind</th>
-            <th class="number wide">Up</th>
+            <th class="number">Lag</th>
+            <th class="number wide">Uptime</th>
             <th class="number wide">Memory</th>
             <th class="number wide">Disk free</th>
             <th class="narrow"><span class="unseen">Actions</span></th>
@@ -129,7 +130,7 @@ function changeOf({ act, node }: Leaving): Change {
     ? {
       title: `Drain ${id}`,
       about:
-        "Another node leads, and balancers send nothing here. It stays a member, and can be stopped without notice.",
+        "The node gives up leadership and reports that it is not ready. It remains a member, and can then be stopped safely.",
       act: "Drain",
       method: DRAIN,
       request: {},
@@ -137,7 +138,7 @@ function changeOf({ act, node }: Leaving): Change {
     }
     : {
       title: `Remove ${id}`,
-      about: "It is a member no more, and has no vote.",
+      about: "The node is removed from the cluster and loses its vote.",
       act: "Remove",
       method: "proglog.v1.Admin/RemoveNode",
       request: { node: id },
@@ -171,11 +172,11 @@ function NodeRow({ node, onAct, onLeave }: RowProps) {
       request: { end: true },
       node: server.rpcAddr,
     };
-    items.unshift(["Take back into service", () => onAct(back)]);
+    items.unshift(["Return to service", () => onAct(back)]);
   } else if (status !== undefined) {
     items.unshift(["Drain…", () => onLeave({ act: "drain", node })]);
     const lead = { method: LEAD, request: { to: id } };
-    if (!server.isLeader) items.unshift(["Let it lead", () => onAct(lead)]);
+    if (!server.isLeader) items.unshift(["Make leader", () => onAct(lead)]);
   }
   return html`
     <tr class=${isSilent ? "away" : ""}>
@@ -197,9 +198,9 @@ function NodeRow({ node, onAct, onLeave }: RowProps) {
 
 function lagOf({ server, replica, isSilent }: Node): ComponentChild {
   if (server.isLeader) return "–";
-  if (replica === undefined) return isSilent ? "not known" : "";
+  if (replica === undefined) return isSilent ? "unknown" : "";
   const lag = Number(replica.lagRecords);
-  if (!replica.isHeard) return "not heard yet";
+  if (!replica.isHeard) return "no contact yet";
   if (isSilent) return `for ${duration(Number(replica.silentMs))}`;
-  return lag === 0 ? "nothing" : recordsOf(lag);
+  return lag === 0 ? "none" : recordsOf(lag);
 }

@@ -1,4 +1,4 @@
-/** The cursors of all logs, the most urgent first, asked again and again. */
+/** Polls the cursors of all logs and sorts them by urgency. */
 import { ask } from "./api.ts";
 import type { Cursor } from "./messages.ts";
 import { type Polled, usePolled } from "./polling.ts";
@@ -7,7 +7,10 @@ import { count, duration } from "./words.ts";
 const EVERY_MS = 3_000;
 const HOUR_MS = 3_600_000;
 
-/** Asks at once when `change` is another than before. */
+/**
+ * Returns all cursors, the most urgent first. It polls immediately when
+ * `change` changes.
+ */
 export function useCursors(change?: unknown): Polled<readonly Cursor[]> {
   const look = async () => (await askAll()).sort(byUrgency);
   return usePolled(look, EVERY_MS, [change]);
@@ -25,7 +28,7 @@ async function askAll(): Promise<Cursor[]> {
   }
 }
 
-/** Readers that lost records first, then those that will, then the largest lag. */
+/** Orders cursors by lost records, then by time until loss, then by lag. */
 function byUrgency(a: Cursor, b: Cursor): number {
   const loss = ({ timeToLossMs }: Cursor) => Number(timeToLossMs ?? Infinity);
   return Number(b.lostRecords) - Number(a.lostRecords) ||
@@ -33,12 +36,15 @@ function byUrgency(a: Cursor, b: Cursor): number {
     Number(b.lagRecords) - Number(a.lagRecords) || (a.name < b.name ? -1 : 1);
 }
 
-/** What a reader loses because it is behind, with the class of its colour. */
+/**
+ * Returns the CSS class and the text that describe a cursor's actual or
+ * upcoming data loss.
+ */
 export function lossOf(
   { lostRecords, timeToLossMs }: Cursor,
 ): [string, string] {
   const lost = Number(lostRecords);
-  if (lost > 0) return ["bad", `${count(lost)} are lost`];
+  if (lost > 0) return ["bad", `${count(lost)} lost`];
   if (timeToLossMs === undefined) return ["quiet", "never"];
   const ms = Number(timeToLossMs);
   return [ms < HOUR_MS ? "bad" : "warn", `in ${duration(ms)}`];

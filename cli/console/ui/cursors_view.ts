@@ -1,4 +1,6 @@
-/** Readers that are remembered: how far they are, and what a reset would do. */
+/**
+ * The Cursors page: the lag of each cursor, with actions to reset or delete it.
+ */
 import { useState } from "preact/hooks";
 import { ChangeDialog } from "./change_dialog.ts";
 import { lossOf, useCursors } from "./cursor_list.ts";
@@ -16,6 +18,7 @@ interface Open {
   readonly cursor: Cursor;
 }
 
+/** Renders the Cursors page. The cursors of work queues are left out. */
 export function CursorsView() {
   const [words, setWords] = useState("");
   const [open, setOpen] = useState<Open>();
@@ -39,7 +42,7 @@ export function CursorsView() {
         <p
           class="after">${count(SHOWN_MAX)} of ${count(
             fitting.length,
-          )}: those that lose records first are shown.</p>
+          )}: those closest to data loss are shown.</p>
       `}
     ${queues !== undefined && queues.length > 0 &&
       html`<p class="after">Work queues are on the <a href="#queues">Queues</a> page.</p>`}
@@ -48,9 +51,9 @@ export function CursorsView() {
 }
 
 const NONE = html`<div class="card empty">
-  <p>No reader is remembered yet.</p>
-  <p class="quiet">A cursor keeps a reader's place:
-    <code>proglog consume --cursor NAME</code> makes one.</p>
+  <p>There are no cursors yet.</p>
+  <p class="quiet">A cursor stores a consumer's position:
+    <code>proglog consume --cursor NAME</code> creates one.</p>
 </div>`;
 
 function dialogOf({ act, cursor }: Open, onClose: () => void) {
@@ -59,7 +62,7 @@ function dialogOf({ act, cursor }: Open, onClose: () => void) {
     ? html`<${ResetDialog} cursor=${cursor} onClose=${onClose} />`
     : html`
       <${ChangeDialog} title="Delete the cursor ${name}" act="Delete"
-        about="Its place is forgotten: a reader of this name begins anew."
+        about="Its position is deleted. A consumer that uses this name starts over."
         method="proglog.v1.Consumers/DeleteCursor" request=${{ log, name }}
         onClose=${onClose} />
     `;
@@ -73,11 +76,11 @@ function tableOf(cursors: readonly Cursor[], onOpen: (open: Open) => void) {
           <tr>
             <th>Cursor</th>
             <th class="wide">Log</th>
-            <th class="number">Behind</th>
+            <th class="number">Lag</th>
             <th class="number wide">Size</th>
-            <th class="number wide">Since</th>
-            <th class="wide">Read by</th>
-            <th>Loses records</th>
+            <th class="number wide">Time lag</th>
+            <th class="wide">Consumer</th>
+            <th>Data loss</th>
             <th class="narrow"><span class="unseen">Actions</span></th>
           </tr>
         </thead>
@@ -107,14 +110,14 @@ function CursorRow({ cursor, onOpen }: RowProps) {
       <td class="name"><strong>${name}</strong>
         <small class="phone">${log}</small></td>
       <td class="wide"><a href="#logs/${log}">${log}</a></td>
-      <td class="number">${isBehind ? recordsOf(lag) : "nothing"}</td>
+      <td class="number">${isBehind ? recordsOf(lag) : "none"}</td>
       <td class="number wide">${isBehind
         ? bytes(Number(cursor.lagBytes))
         : "–"}</td>
       <td class="number wide">${isBehind
         ? duration(Number(cursor.lagMs))
         : "–"}</td>
-      <td class="wide">${holder || html`<span class="quiet">nobody</span>`}</td>
+      <td class="wide">${holder || "–"}</td>
       <td class="wrap ${kind}">${loss}</td>
       <td class="narrow">
         <${Menu} label="Actions for ${name}" items=${[

@@ -1,26 +1,32 @@
 /**
- * What the nodes logged, as sentences, and once where several nodes say the same.
- * Pure.
+ * Turns the log lines of the nodes into sentences for the History page, and
+ * merges the lines that several nodes logged for the same event.
  */
 import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
 import type { StoryEvent } from "./messages.ts";
 import { counted, duration } from "./words.ts";
 
-/** What the lines beside it say better. */
+/** Log messages that are hidden because other lines describe the same event. */
 const LEFT_OUT: ReadonlySet<string> = new Set(["member update"]);
-/** Nodes see the same change a little after each other. */
+/**
+ * The time window within which identical lines from different nodes are merged.
+ */
 const SAME_MS = 5_000;
 
+/** One line of the event list. */
 export interface EventLine {
-  /** Of the first node that said so. */
+  /** The time at which the first node logged the event. */
   readonly time: string;
   readonly text: string;
   readonly nodes: readonly string[];
-  /** As it is in the log of the first node. */
+  /** The original log line of the first node. */
   readonly raw: string;
 }
 
-/** In the order of the events. */
+/**
+ * Returns the lines for a list of events, in the same order, with duplicates
+ * merged.
+ */
 export function linesOf(events: readonly StoryEvent[]): EventLine[] {
   const lines: EventLine[] = [];
   const latest = new Map<string, { line: EventLine; at: number }>();
@@ -44,7 +50,9 @@ export function linesOf(events: readonly StoryEvent[]): EventLine[] {
 type Fields = StoryEvent["fields"];
 type InWords = (fields: Fields, node: string) => string;
 
-/** "root created the log payments" */
+/**
+ * Describes an event in a sentence, such as "root created the log payments".
+ */
 export function eventInWords({ message, fields, node }: StoryEvent): string {
   if (message === LOG_MESSAGES.adminCall) return actInWords(fields, node);
   const inWords = Object.hasOwn(EVENTS, message) ? EVENTS[message] : undefined;
@@ -53,14 +61,14 @@ export function eventInWords({ message, fields, node }: StoryEvent): string {
 
 const EVENTS: Readonly<Record<string, InWords>> = {
   [LOG_MESSAGES.started]: ({ rpc_addr }, node) =>
-    `${node} started, and serves at ${rpc_addr}`,
-  [LOG_MESSAGES.stopping]: (_, node) => `${node} stops`,
+    `${node} started and is serving at ${rpc_addr}`,
+  [LOG_MESSAGES.stopping]: (_, node) => `${node} is stopping`,
   [LOG_MESSAGES.leaderChanged]: ({ leader, term }) =>
-    `${leader} leads (term ${term})`,
+    `${leader} is the leader (term ${term})`,
   [LOG_MESSAGES.campaigning]: ({ reason }, node) =>
-    `${node} stands for election: ${reason}`,
+    `${node} started an election: ${reason}`,
   [LOG_MESSAGES.steppedDown]: ({ reason }, node) =>
-    `${node} leads no more: ${REASONS[`${reason}`] ?? spaced(reason)}`,
+    `${node} stepped down: ${REASONS[`${reason}`] ?? spaced(reason)}`,
   [LOG_MESSAGES.openedLog]: ({ last_index }, node) =>
     `${node} opened its log, up to entry ${last_index}`,
   [LOG_MESSAGES.membersChanged]: ({ members }) => `The members are ${members}`,
@@ -68,44 +76,51 @@ const EVENTS: Readonly<Record<string, InWords>> = {
   [LOG_MESSAGES.slowSyncs]: ({ count }, node) =>
     `The disk of ${node} is slow: ${counted(Number(count), "slow sync")}`,
   [LOG_MESSAGES.processStalled]: ({ took_ms }, node) =>
-    `The process of ${node} stood still for ${duration(Number(took_ms))}`,
+    `The process of ${node} stalled for ${duration(Number(took_ms))}`,
   [LOG_MESSAGES.diskDegraded]: ({ reason }, node) =>
-    `The disk of ${node} is not good enough to lead: ${reason}`,
+    `The disk of ${node} is degraded: ${reason}`,
   [LOG_MESSAGES.diskRecovered]: (_, node) =>
-    `The disk of ${node} is good enough again`,
+    `The disk of ${node} has recovered`,
   [LOG_MESSAGES.transferredForDisk]: (_, node) =>
-    `${node} handed leadership to a node with a better disk`,
+    `${node} transferred leadership to a node with a healthier disk`,
   [LOG_MESSAGES.notReady]: ({ problem }, node) =>
     `${node} is not ready: ${problemsOf(problem)}`,
   [LOG_MESSAGES.checksFailing]: ({ problem }, node) =>
-    `${node} serves, but ${problemsOf(problem)}`,
+    `${node} is serving with failing checks: ${problemsOf(problem)}`,
   [LOG_MESSAGES.ready]: (_, node) => `${node} is ready`,
   [LOG_MESSAGES.denied]: ({ reason }, node) =>
     `${node} denied a call: ${reason}`,
   "member join": ({ member }) => `${member} is up`,
   "member leave": ({ member }) => `${member} left`,
-  "member failed": ({ member }) => `${member} does not answer`,
+  "member failed": ({ member }) => `${member} is not responding`,
   "linked to peer": ({ peer }, node) => `${node} is connected to ${peer}`,
-  "changing the members": ({ reason }) => `The members change: ${reason}`,
+  "changing the members": ({ reason }) => `Membership is changing: ${reason}`,
   "bootstrapped a cluster": (_, node) => `${node} bootstrapped the cluster`,
   "role changed": ({ role, term }, node) =>
     `${node} became ${role} (term ${term})`,
 };
 
 const REASONS: Readonly<Record<string, string>> = {
-  quorum_lost: "it lost its majority",
+  quorum_lost: "it lost its quorum",
   higher_term: "another node was elected",
-  removed: "it was removed from the members",
-  write_failed: "its disk takes no more records",
-  disk_stalled: "its disk does not answer",
+  removed: "it was removed from the cluster",
+  write_failed: "a disk write failed",
+  disk_stalled: "its disk stalled",
 };
 
-/** "leader_known: nobody leads; caught_up: ..." without the names of the checks. */
+/**
+ * Removes the check names from a list such as "leader_known: no leader;
+ * caught_up: ...".
+ */
 function problemsOf(problem: unknown): string {
   return `${problem}`.split("; ").map((one) => one.replace(/^[a-z_]+: /, ""))
     .join("; ");
 }
 
+/**
+ * How to describe an administrative call: its verb in two tenses, and its
+ * object.
+ */
 type Act = readonly [verb: string, past: string, object: InWords];
 
 const ACTS: Readonly<Record<string, Act>> = {
@@ -129,7 +144,7 @@ const ACTS: Readonly<Record<string, Act>> = {
   ],
   RemoveNode: ["remove", "removed", ({ node }) => `${node} from the cluster`],
   Leave: ["take", "took", (_, node) => `${node} out of the cluster`],
-  GossipKey: ["change", "changed", () => "the keys of gossip"],
+  GossipKey: ["change", "changed", () => "the gossip keys"],
   SetLogLevel: [
     "set",
     "set",

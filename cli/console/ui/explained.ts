@@ -1,9 +1,10 @@
-/** A change of the leader, or a refusal: what, why, and the lines that say so. */
+/** Renders one incident from `proglog explain`, such as a leader change. */
 import { eventInWords } from "./event_words.ts";
 import type { Explanation } from "./story.ts";
 import { html } from "./view.ts";
 import { moment } from "./words.ts";
 
+/** Renders an incident with its cause and the log lines that support it. */
 export function Explained({ of }: { readonly of: Explanation }) {
   const { what, why, evidence } = of;
   return html`
@@ -14,7 +15,7 @@ export function Explained({ of }: { readonly of: Explanation }) {
           <p>because ${why}</p>
           ${evidence.length > 0 && html`
             <details>
-              <summary>What says so</summary>
+              <summary>Evidence</summary>
               <ol>${evidence.map((event) =>
                 html`<li><time>${eventTime(event)}</time> ${
                   eventInWords(event)
@@ -27,6 +28,7 @@ export function Explained({ of }: { readonly of: Explanation }) {
   `;
 }
 
+/** Formats the time of an event as local time, to the second. */
 export function eventTime({ time }: { readonly time: string }): string {
   return moment(Date.parse(time)).slice(0, 19);
 }

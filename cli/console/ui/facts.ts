@@ -1,18 +1,24 @@
-/** Facts of a cluster and its logs that change seldom, in words. Pure. */
+/**
+ * Formats the slowly changing properties of a cluster: versions, certificate
+ * expiry and retention.
+ */
 import type { LogInfo, NodeStatus } from "./messages.ts";
 import { bytes, counted, duration } from "./words.ts";
 
 const DAY_MS = 86_400_000;
-/** There should be time to renew a certificate. */
+/**
+ * The number of days before certificate expiry from which a warning is shown.
+ */
 const CERTIFICATE_DAYS_MIN = 30;
 
+/** A labelled value in the cluster summary. */
 export interface Fact {
   readonly name: string;
   readonly text: string;
   readonly isUrgent: boolean;
 }
 
-/** Of the nodes that answer. */
+/** Returns the cluster summary, based on the nodes that responded. */
 export function factsOf(nodes: readonly NodeStatus[], nowMs: number): Fact[] {
   const [first] = nodes;
   if (first === undefined) return [];
@@ -31,18 +37,21 @@ export function factsOf(nodes: readonly NodeStatus[], nowMs: number): Fact[] {
       ? { name: "Certificates", text: "none: no TLS", isUrgent: true }
       : {
         name: "Certificates",
-        text: days < 0 ? "have ended" : `end in ${counted(days, "day")}`,
+        text: days < 0 ? "have expired" : `expire in ${counted(days, "day")}`,
         isUrgent: days < CERTIFICATE_DAYS_MIN,
       },
     {
-      name: "Logs keep by default",
+      name: "Default retention",
       text: retentionInWords({}, first),
       isUrgent: false,
     },
   ];
 }
 
-/** Agents before 0.3.0 report no feature level. */
+/**
+ * Returns the feature level, or nothing for agents before 0.3.0, which do not
+ * report one.
+ */
 function featureLevelFact(nodes: readonly NodeStatus[]): Fact[] {
   const [found] = nodes.flatMap(({ featureLevel }) => featureLevel ?? []);
   if (found === undefined) return [];
@@ -51,10 +60,13 @@ function featureLevelFact(nodes: readonly NodeStatus[]): Fact[] {
   return [{ name: "Feature level", text, isUrgent: false }];
 }
 
-/** Of the agents, for logs without a limit of their own. */
+/** The agents' retention limits, which apply to logs without their own. */
 export type Defaults = Pick<NodeStatus, "retentionBytes" | "retentionMs">;
 
-/** "7 days, 1.0 GB"; "0" is no limit. */
+/**
+ * Formats the effective retention limits of a log, such as "7 days, 1.0 GB". A
+ * limit of "0" means unlimited.
+ */
 export function retentionInWords(
   { settings: own = { labels: {} } }: Pick<LogInfo, "settings">,
   defaults: Defaults = {},

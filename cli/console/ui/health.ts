@@ -1,12 +1,14 @@
-/** How the cluster is, in the one sentence that matters. Pure. */
+/** Summarizes the health of the cluster in one sentence for the page header. */
 import type { LogStatus } from "./messages.ts";
 import { toleranceInWords } from "./words.ts";
 
 interface SeenNode {
   readonly server: { readonly id: string };
-  /** Undefined while it does not answer here. */
+  /** The node's own status, or undefined if it did not respond. */
   readonly status: unknown;
-  /** It answers neither here nor to the leader. */
+  /**
+   * Whether both the console and the leader have lost contact with the node.
+   */
   readonly isSilent: boolean;
 }
 
@@ -17,19 +19,25 @@ interface SeenCluster {
     LogStatus,
     "appendBlocked" | "atRisk" | "raft"
   >[];
-  /** Why nothing is known. */
+  /** The error of the last poll, or an empty string if it succeeded. */
   readonly failure: string;
 }
 
+/**
+ * Returns the most important statement about the cluster's health, and its CSS
+ * class.
+ */
 export function healthOf(
   { nodes, leader, logs, failure }: SeenCluster,
 ): { kind: "" | "good" | "warn" | "bad"; text: string } {
   if (failure !== "") return { kind: "bad", text: failure };
-  if (nodes.length === 0) return { kind: "", text: "Asking the cluster…" };
+  if (nodes.length === 0) {
+    return { kind: "", text: "Connecting to the cluster…" };
+  }
   const silent = namesOf(nodes.filter(({ isSilent }) => isSilent));
   if (leader === undefined) {
-    const who = silent === "" ? "" : `; silent: ${silent}`;
-    return { kind: "bad", text: `Nobody leads: writes wait${who}` };
+    const who = silent === "" ? "" : `; unreachable: ${silent}`;
+    return { kind: "bad", text: `No leader: writes are blocked${who}` };
   }
   const blocked = logs.find((log) => log.appendBlocked || log.atRisk);
   if (blocked !== undefined) {
@@ -37,13 +45,16 @@ export function healthOf(
   }
   const left = logs[0]?.raft?.faultToleranceLeft ?? 0;
   const rest = toleranceInWords(left);
-  if (silent !== "") return { kind: "warn", text: `${silent} silent; ${rest}` };
-  // A node that has just started is linked to the leader before this page reaches it.
+  if (silent !== "") {
+    return { kind: "warn", text: `${silent} unreachable; ${rest}` };
+  }
+  // A node that has just started connects to the leader before the console can
+  // reach it.
   const late = namesOf(nodes.filter(({ status }) => status === undefined));
   if (late !== "") return { kind: "", text: `Waiting for ${late}; ${rest}` };
   const all = nodes.length === 1
-    ? "The node answers"
-    : `All ${nodes.length} nodes answer`;
+    ? "The node is up"
+    : `All ${nodes.length} nodes are up`;
   return { kind: "good", text: `${all}; ${rest}` };
 }
 

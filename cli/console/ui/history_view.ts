@@ -1,4 +1,7 @@
-/** What happened, and why: the timeline of `proglog explain`, newest first. */
+/**
+ * The History page: the incidents and events of `proglog explain`, newest
+ * first.
+ */
 import { useMemo, useState } from "preact/hooks";
 import { linesOf } from "./event_words.ts";
 import { eventTime, Explained } from "./explained.ts";
@@ -8,6 +11,7 @@ import { count } from "./words.ts";
 
 const EVENTS_MAX = 300;
 
+/** Renders the History page. */
 export function HistoryView() {
   const { answer: story, failure } = useStory();
   const [words, setWords] = useState("");
@@ -18,19 +22,20 @@ export function HistoryView() {
   );
   return html`
     <div class="head">
-      <h2>What happened</h2>
+      <h2>History</h2>
     </div>
     ${failure !== "" && html`<p class="notice bad" role="alert">${failure}</p>`}
     ${story === undefined
       ? failure === "" && html`<p class="quiet" role="status">
-        Asking every node…</p>`
+        Collecting logs from all nodes…</p>`
       : html`
         ${story.explanations.length === 0
           ? html`
             <div class="card empty">
-              <p>Nothing to explain.</p>
-              <p class="quiet">The leader did not change in the last day, and nothing was
-                        refused.</p>
+              <p>No incidents.</p>
+              <p
+                class="quiet">The leader did not change in the last day, and no appends were
+                        rejected.</p>
             </div>
           `
           : html`<ol class="card timeline">${
@@ -39,8 +44,8 @@ export function HistoryView() {
             )
           }</ol>`}
         <div class="head second"><h3>Events</h3>
-          <input type="search" placeholder="With the text…" value=${words}
-            aria-label="Events with the text" data-find
+          <input type="search" placeholder="Search text…" value=${words}
+            aria-label="Search events" data-find
             onInput=${(event: Event) => setWords(valueOf(event))} /></div>
         <ol class="card events" tabindex="0"
           aria-label="Events">${lines.slice(0, EVENTS_MAX).map((line) =>
@@ -48,7 +53,7 @@ export function HistoryView() {
               <span>${line.text}</span>
               <small>${line.nodes.join(", ")}</small></li>`
           )}${lines.length === 0 &&
-            html`<li class="quiet">No event fits.</li>`}</ol>
+            html`<li class="quiet">No events match.</li>`}</ol>
         ${lines.length > EVENTS_MAX &&
           html`<p class="after">The last ${count(EVENTS_MAX)} of ${
             count(lines.length)

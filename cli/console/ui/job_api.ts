@@ -3,8 +3,10 @@ import { ask } from "./api.ts";
 import type { Job, JobChanges, Queue } from "./messages.ts";
 import type { Tab } from "./queue_list.ts";
 
+/** Identifies a queue by its log and its name. */
 export type QueueName = Pick<Queue, "log" | "name">;
 
+/** The number of jobs on one page. */
 export const PAGE_JOBS = 50;
 /** Bounds the search for the jobs of one page, since a response may be empty. */
 const REQUESTS_PER_PAGE_MAX = 8;
@@ -18,21 +20,27 @@ const STATES: Readonly<Record<Tab, string>> = {
   dead: "JOB_STATE_DEAD",
 };
 
+/** A page of jobs. `nextPage` is empty on the last page. */
 export interface JobPage {
   readonly jobs: readonly Job[];
   readonly nextPage: string;
 }
 
-/** Jobs in one state that are to be retried or discarded. */
+/** A set of jobs in the same state, to be retried or discarded. */
 export interface Selection {
   readonly offsets: readonly string[];
   readonly isLetter: boolean;
-  /** The leader skips a job that has left this state since the page showed it. */
+  /**
+   * The expected state. The leader skips jobs that have left it since they were
+   * listed.
+   */
   readonly state: string;
 }
 
+/** An operation on selected jobs. */
 export type Action = "retry" | "discard";
 
+/** Reports whether a string names a tab of the queue page. */
 export function isTab(text: string): text is Tab {
   return Object.hasOwn(STATES, text);
 }
@@ -42,6 +50,7 @@ export function stateOf({ state }: Job): string {
   return state.replace("JOB_STATE_", "").toLowerCase();
 }
 
+/** Fetches one page of the jobs in a tab. */
 export async function listJobs(
   { log, name: queue }: QueueName,
   { tab, page, limit = PAGE_JOBS }: {
@@ -67,6 +76,7 @@ export async function listJobs(
   return { jobs, nextPage };
 }
 
+/** Fetches a job with its complete record. */
 export function getJob(
   { log, name: queue }: QueueName,
   { offset, letter }: Pick<Job, "offset" | "letter">,
@@ -79,6 +89,7 @@ export function getJob(
   });
 }
 
+/** Returns a selection that contains a single job. */
 export function selectOne({ offset, letter, state }: Job): Selection {
   return { offsets: [letter ?? offset], isLetter: letter !== undefined, state };
 }
@@ -98,7 +109,10 @@ export async function selectAll(
   return { offsets, isLetter: tab === "dead", state: STATES[tab] };
 }
 
-/** Retries or discards jobs. It returns how many changed, and why others did not. */
+/**
+ * Retries or discards jobs. Returns the number that changed, and the reason for
+ * each one skipped.
+ */
 export async function changeJobs(
   { log, name: queue }: QueueName,
   { action, selection, drop }: {

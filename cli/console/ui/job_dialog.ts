@@ -33,6 +33,9 @@ interface Props extends JobRequest {
   readonly onClose: (result: Result | undefined) => void;
 }
 
+/**
+ * Describes the effect of a job action, and applies it when the user confirms.
+ */
 export function JobDialog(props: Props) {
   const { action, target, queue, siblings, onClose } = props;
   const dialog = useRef<HTMLDialogElement>(null);

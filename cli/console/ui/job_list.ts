@@ -1,4 +1,7 @@
-/** Jobs as a list. Each shows its state and reason, and expands to its record. */
+/**
+ * A list of jobs. Each item shows the job's state and failure reason, and
+ * expands to show its record.
+ */
 import { useEffect, useState } from "preact/hooks";
 import { getJob, type QueueName, stateOf } from "./job_api.ts";
 import type { JobRequest } from "./job_dialog.ts";
@@ -17,11 +20,15 @@ const STATE_CLASSES: Readonly<Record<string, string>> = {
 interface Props {
   readonly queue: QueueName;
   readonly jobs: readonly Job[];
-  /** Whether the jobs have their whole records, which are then shown at once. */
+  /**
+   * Whether the jobs include their complete records, which are then shown
+   * expanded.
+   */
   readonly isExpanded: boolean;
   readonly onRequest: (request: JobRequest) => void;
 }
 
+/** Renders a list of jobs. */
 export function JobList({ jobs, ...props }: Props) {
   return html`
     <ol class="card jobs" aria-label="Jobs">${jobs.map((job) =>
@@ -72,7 +79,10 @@ function JobItem(
   `;
 }
 
-/** Fetches and shows the whole record of a job that a list has abbreviated. */
+/**
+ * Fetches and shows the complete record of a job, which the list response
+ * truncates.
+ */
 function JobRecord(
   { queue, job }: { readonly queue: QueueName; readonly job: Job },
 ) {

@@ -1,19 +1,25 @@
-/** Single keys for who prefers them, and the list of them, where they can be ended. */
+/**
+ * Single-key shortcuts, and the help dialog that lists them and can turn them
+ * off.
+ */
 import { useEffect, useRef, useState } from "preact/hooks";
 import { html } from "./view.ts";
 
 const SETTING = "proglog-keys";
 
 const KEYS = [
-  ["1 to 5", "the views"],
-  ["/", "the search field"],
-  ["↑ ↓", "through records"],
-  ["Enter", "opens a record"],
-  ["Esc", "closes what is open"],
-  ["?", "this list"],
+  ["1 to 5", "switch pages"],
+  ["/", "focus the search field"],
+  ["↑ ↓", "move between records"],
+  ["Enter", "open a record"],
+  ["Esc", "close a dialog or menu"],
+  ["?", "show this help"],
 ];
 
-/** `views` by their numbers. Keys that are written into a field stay there. */
+/**
+ * Installs the shortcuts. Key N opens the Nth entry of `views`. Keys typed into
+ * a form field are ignored.
+ */
 export function useKeys(views: readonly string[], onHelp: () => void): void {
   useEffect(() => {
     const press = (event: KeyboardEvent) => {
@@ -38,6 +44,7 @@ function areOn(): boolean {
   return localStorage.getItem(SETTING) !== "off";
 }
 
+/** Renders the list of keyboard shortcuts. */
 export function KeysDialog({ onClose }: { readonly onClose: () => void }) {
   const dialog = useRef<HTMLDialogElement>(null);
   const [isOn, setOn] = useState(areOn());
@@ -48,7 +55,7 @@ export function KeysDialog({ onClose }: { readonly onClose: () => void }) {
   };
   return html`
     <dialog ref=${dialog} onClose=${onClose} aria-labelledby="keys-title">
-      <h2 id="keys-title">Keys</h2>
+      <h2 id="keys-title">Keyboard shortcuts</h2>
       <dl class="facts keys">${KEYS.map(([key, does]) =>
         html`
           <dt><kbd>${key}</kbd></dt>
@@ -56,7 +63,7 @@ export function KeysDialog({ onClose }: { readonly onClose: () => void }) {
         `
       )}</dl>
       <label class="choice"><input type="checkbox" checked=${isOn}
-        onChange=${change} /> Letters and digits alone are keys</label>
+        onChange=${change} /> Enable single-key shortcuts</label>
       <p class="actions"><button onClick=${() => dialog.current?.close()}>
         Close</button></p>
     </dialog>

@@ -1,19 +1,32 @@
-/** How busy logs are, from one look at them to the next, and their order. Pure. */
+/**
+ * Computes the append rate of each log from successive polls, and sorts logs.
+ */
 import type { LogInfo } from "./messages.ts";
 
 const LOOKS_MAX = 30;
-/** The mean of these orders the logs, so that rows do not jump. */
+/**
+ * The number of recent rates that are averaged for sorting, so that rows do not
+ * jump around.
+ */
 const COMPARED_LOOKS = 5;
 
+/** A sort order of the log table. */
 export type Order = "name" | "rate" | "size" | "appended";
 
+/** The result of one poll of the logs, with their recent rates. */
 export interface SeenLogs {
   readonly atMs: number;
   readonly logs: readonly LogInfo[];
-  /** Records a second between the last looks, by name. */
+  /**
+   * The recent rates in records per second, oldest first, keyed by log name.
+   */
   readonly rates: ReadonlyMap<string, readonly number[]>;
 }
 
+/**
+ * Returns a snapshot of the logs, with rates computed against the previous
+ * snapshot.
+ */
 export function nextLook(
   before: SeenLogs | undefined,
   { logs, atMs }: Pick<SeenLogs, "logs" | "atMs">,
@@ -31,6 +44,7 @@ export function nextLook(
   return { atMs, logs, rates };
 }
 
+/** Returns the logs sorted by name, or in descending order of another key. */
 export function inOrder({ logs, rates }: SeenLogs, order: Order): LogInfo[] {
   const valueOf = ({ name, sizeBytes, appendedMs }: LogInfo): number => {
     switch (order) {

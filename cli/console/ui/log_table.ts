@@ -1,4 +1,4 @@
-/** A table of logs that sorts by a click on its head. */
+/** Polls the list of logs, and renders it as a sortable table. */
 import { useMemo, useRef } from "preact/hooks";
 import { ask } from "./api.ts";
 import { inOrder, nextLook, type Order, type SeenLogs } from "./log_rates.ts";
@@ -11,7 +11,10 @@ import { bytes, count, duration, shortCount } from "./words.ts";
 const EVERY_MS = 2_000;
 const NOW_MS = 5_000;
 
-/** How the leader chooses the logs of an answer; the busiest had a record lately. */
+/**
+ * The server-side order for each table order. The server has no rates, so the
+ * most recently appended logs stand in for the busiest.
+ */
 const ORDERS: Readonly<Record<Order, string>> = {
   name: "LOG_ORDER_NAME",
   rate: "LOG_ORDER_APPENDED",
@@ -19,16 +22,19 @@ const ORDERS: Readonly<Record<Order, string>> = {
   appended: "LOG_ORDER_APPENDED",
 };
 
+/** The filter, limit and order of a list of logs. */
 export interface Wanted {
   readonly prefix: string;
   readonly limit: number;
   readonly order: Order;
 }
 
+/** A list of logs, and whether the limit cut it short. */
 export interface Listed extends SeenLogs {
   readonly hasMore: boolean;
 }
 
+/** Polls the logs that match a query. */
 export function useLogs({ prefix, limit, order }: Wanted): Polled<Listed> {
   const seen = useRef<SeenLogs>(undefined);
   const chosen = ORDERS[order];
@@ -53,6 +59,7 @@ interface Props {
   readonly defaults: Defaults | undefined;
 }
 
+/** Renders the table of logs. Clicking a column header sorts by that column. */
 export function LogTable(
   { seen, order, onOrder, rowsMax, defaults }: Props,
 ) {
@@ -66,8 +73,8 @@ export function LogTable(
           : "descending"}><button class="sort" onClick=${() =>
           onOrder(of)}>${name}</button></th>
     `;
-  // The page is drawn with every look at the cluster, hundreds of rows only when
-  // there is something new.
+  // The page renders on every poll of the cluster, so memoize the rows, of
+  // which there can be hundreds.
   const rows = useMemo(
     () =>
       inOrder(seen, order).slice(0, rowsMax).map((log) =>
@@ -85,11 +92,11 @@ export function LogTable(
           <tr>
             ${head("name", "Log", "")}
             <th class="number wide">Records</th>
-            ${head("rate", "A second")}
-            <th class="wide"><span class="unseen">Last minutes</span></th>
+            ${head("rate", "Records/s")}
+            <th class="wide"><span class="unseen">Recent rate</span></th>
             ${head("size", "Size")}
             ${head("appended", "Last record", "number wide")}
-            <th class="wide">Keeps</th>
+            <th class="wide">Retention</th>
           </tr>
         </thead>
         <tbody>${rows}</tbody>
@@ -132,7 +139,7 @@ function LogRow({ log, rates, defaults }: RowProps) {
 const [WIDTH, HEIGHT] = [90, 20];
 const POINTS = 30;
 
-/** A curve as small as a word. */
+/** Renders a sparkline. */
 function Spark({ values }: { readonly values: readonly number[] }) {
   const max = Math.max(1, ...values);
   const points = values.map((value, at) => {

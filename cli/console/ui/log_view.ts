@@ -1,4 +1,4 @@
-/** One log: how it is, what can be done with it, and its records. */
+/** The page of one log: its summary, its actions and its records. */
 import { useEffect, useRef, useState } from "preact/hooks";
 import { ask } from "./api.ts";
 import { type Change, ChangeDialog } from "./change_dialog.ts";
@@ -21,6 +21,7 @@ interface ViewProps {
   readonly defaults: Defaults | undefined;
 }
 
+/** Renders the page of a log. */
 export function LogView({ name, defaults }: ViewProps) {
   const [open, setOpen] = useState<Open>();
   const { answer: log, failure } = usePolled(
@@ -41,7 +42,7 @@ export function LogView({ name, defaults }: ViewProps) {
           New record</button>
       `}
       <${Menu} label="Actions for ${name}" items=${[
-        ["Change what it keeps…", () => setOpen("retention")],
+        ["Change retention…", () => setOpen("retention")],
         ["Trim…", () => setOpen("trim")],
         ["Delete…", () => setOpen("delete")],
       ]} />
@@ -97,14 +98,16 @@ function LogDialog({ open, log, onClose }: DialogProps) {
   const change: Change = open === "trim"
     ? {
       title: `Trim the log ${name}`,
-      about: "It begins later, for all readers. Offsets stay as they are.",
+      about:
+        "Deletes the oldest records for all consumers. The remaining offsets do not change.",
       act: "Trim",
       method: "proglog.v1.Admin/Trim",
       request: { log: name, beforeOffset: before || "0" },
     }
     : {
       title: `Delete the log ${name}`,
-      about: "It goes for good, with its records, settings and cursors.",
+      about:
+        "Permanently deletes the log with its records, settings and cursors.",
       act: "Delete",
       method: "proglog.v1.Logs/Delete",
       request: { name },
@@ -126,7 +129,9 @@ interface Props {
   readonly onClose: () => void;
 }
 
-/** One record, written by hand; the dialog stays for the next one. */
+/**
+ * Renders a form that appends one record. It stays open for the next record.
+ */
 function ProduceDialog({ log, onClose }: Props) {
   const dialog = useRef<HTMLDialogElement>(null);
   const [value, setValue] = useState("");
@@ -160,7 +165,7 @@ function ProduceDialog({ log, onClose }: Props) {
         <label class="field">Value
           <textarea rows="7" autofocus spellcheck="false" value=${value}
             onInput=${(event: Event) => setValue(valueOf(event))} /></label>
-        <label class="field">Key, if it has one
+        <label class="field">Key (optional)
           <input value=${key} spellcheck="false"
             onInput=${(event: Event) => setKey(valueOf(event))} /></label>
         <p class=${said.kind} role="status">${said.text || " "}</p>

@@ -1,4 +1,6 @@
-/** The logs, by the beginning of their names: there may be a hundred thousand. */
+/**
+ * The Logs page. It searches by name prefix, because there can be 100,000 logs.
+ */
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { Order } from "./log_rates.ts";
 import { LogTable, useLogs } from "./log_table.ts";
@@ -9,7 +11,7 @@ import { ask } from "./api.ts";
 import { NO_LIMITS, RetentionFields, retentionOf } from "./retention.ts";
 
 const PAGE = 100;
-/** A table of more is slow to draw, and nobody reads it. */
+/** Maximum number of rows. A larger table is slow to render. */
 const SHOWN_MAX = 300;
 
 const ORDERS: Readonly<Record<Order, string>> = {
@@ -19,6 +21,7 @@ const ORDERS: Readonly<Record<Order, string>> = {
   appended: "with the latest records",
 };
 
+/** Renders the Logs page. */
 export function LogsView(
   { defaults }: { readonly defaults: Defaults | undefined },
 ) {
@@ -30,8 +33,8 @@ export function LogsView(
   return html`
     <div class="head">
       <h2>Logs</h2>
-      <input type="search" placeholder="Beginning of a name" value=${prefix}
-        aria-label="Names that begin with" data-find
+      <input type="search" placeholder="Name prefix…" value=${prefix}
+        aria-label="Name prefix" data-find
         onInput=${(event: Event) => setPrefix(valueOf(event))} />
       ${!isReadOnly() && html`
         <button class="main" onClick=${() => setCreating(true)}>New log</button>
@@ -54,7 +57,7 @@ export function LogsView(
           ? html`<button onClick=${() => setLimit(SHOWN_MAX)}>Show ${
             count(SHOWN_MAX)
           }</button>`
-          : "Write the beginning of a name to see others."
+          : "Enter a name prefix to see others."
       }</p>`}
     ${isCreating && html`
       <${CreateLogDialog} name=${prefix} onClose=${() => setCreating(false)} />
@@ -63,12 +66,12 @@ export function LogsView(
 }
 
 interface Props {
-  /** What the user has written already. */
+  /** The initial name, taken from the search field. */
   readonly name: string;
   readonly onClose: () => void;
 }
 
-/** Creates a log, and opens it. */
+/** Renders a form that creates a log and then opens its page. */
 function CreateLogDialog({ name: proposed, onClose }: Props) {
   const dialog = useRef<HTMLDialogElement>(null);
   const [name, setName] = useState(proposed);
@@ -94,8 +97,8 @@ function CreateLogDialog({ name: proposed, onClose }: Props) {
         <label class="field">Name
           <input autofocus spellcheck="false" value=${name}
             onInput=${(event: Event) => setName(valueOf(event))} /></label>
-        <p class="quiet">Letters, digits and ._-; a / divides words, as in
-          orders/eu. The oldest records go beyond a limit, such as 10GB or 7d:</p>
+        <p class="quiet">Use letters, digits and ._-, with / as a separator, as in
+          orders/eu. The oldest records are deleted beyond a limit, such as 10GB or 7d:</p>
         <${RetentionFields} text=${limits} onChange=${setLimits} />
         ${failure !== "" && html`<p class="bad" role="alert">${failure}</p>`}
         <p class="actions">

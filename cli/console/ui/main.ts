@@ -1,4 +1,7 @@
-/** The page of `proglog console`: a head with how things are, and five views. */
+/**
+ * The entry point of the console page. It renders the header with the cluster's
+ * health, and routes to a view based on the URL fragment.
+ */
 import { render } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { type Cluster, useCluster } from "./cluster_state.ts";
@@ -46,7 +49,7 @@ function App() {
         }>${name}</a>`
       )}</nav>
       <p class="health ${kind}" role="status">${text}</p>
-      <button class="quiet-button help" aria-label="Keys"
+      <button class="quiet-button help" aria-label="Keyboard shortcuts"
         onClick=${() => setHelp(true)}>?</button>
     </header>
     <main>${viewOf(place, cluster)}</main>
@@ -59,7 +62,10 @@ interface Place {
   readonly log: string;
 }
 
-/** "#logs/orders": a view, and the log or queue that it shows. */
+/**
+ * Parses a URL fragment such as "#logs/orders" into a view and the log or queue
+ * that it shows.
+ */
 function placeOf(hash: string): Place {
   const [view = "", ...log] = decodeURIComponent(hash).split("/");
   return { view: view || "#cluster", log: log.join("/") };

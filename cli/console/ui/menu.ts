@@ -1,13 +1,14 @@
-/** What can be done with one thing, behind one quiet button. */
+/** A pop-up menu of actions. */
 import { useId } from "preact/hooks";
 import { html, isReadOnly } from "./view.ts";
 
 interface Props {
-  /** For who does not see where it stands. */
+  /** The accessible name of the menu button. */
   readonly label: string;
   readonly items: readonly (readonly [name: string, act: () => void])[];
 }
 
+/** Renders a menu button and its items. A read-only console renders nothing. */
 export function Menu({ label, items }: Props) {
   const id = useId();
   if (isReadOnly()) return null;

@@ -1,4 +1,7 @@
-/** What the page gets from the agents. Calls answer in JSON: see `Json`. */
+/**
+ * The types of the JSON responses that the page receives, derived from the
+ * protobuf messages.
+ */
 import type {
   ConsumeResponse,
   Record as LogRecord,
@@ -25,7 +28,10 @@ import type {
   Queue as QueueMessage,
 } from "../../../net/rpc/gen/proglog/v1/queues_pb.ts";
 
-/** A message in JSON: integers of 64 bits and bytes are strings. */
+/**
+ * The JSON form of a protobuf message, in which 64-bit integers and bytes are
+ * strings.
+ */
 type Json<T> = T extends bigint | Uint8Array ? string
   : T extends readonly (infer Item)[] ? readonly Json<Item>[]
   : T extends object
@@ -43,7 +49,7 @@ export type Durations = Json<DurationsMessage>;
 export type LogInfo = Json<LogInfoMessage>;
 export type Cursor = Json<CursorMessage>;
 export type Queue = Json<QueueMessage>;
-/** An enum is its name in JSON. */
+/** A job. JSON represents its state enum by name. */
 export type Job = Omit<Json<JobInfo>, "state"> & { readonly state: string };
 export type JobChanges = Json<ChangeJobsResponse>;
 export type Plan = Json<PlanMessage>;
@@ -52,7 +58,7 @@ export type AffectedCursor = Json<AffectedCursorMessage>;
 export type Batch = Json<ConsumeResponse>;
 export type WireRecord = Json<LogRecord>;
 
-/** A line that a node logged. */
+/** A log line of a node. */
 export interface StoryEvent {
   readonly time: string;
   readonly node: string;

@@ -1,4 +1,7 @@
-/** What else the first view has: facts, the busiest logs, readers that are behind. */
+/**
+ * Panels of the Cluster page: the summary, the busiest logs and the lagging
+ * cursors.
+ */
 import { useState } from "preact/hooks";
 import type { Cluster } from "./cluster_state.ts";
 import { lossOf, useCursors } from "./cursor_list.ts";
@@ -11,17 +14,21 @@ import { html, recordsOf } from "./view.ts";
 import { counted, duration } from "./words.ts";
 
 const ROWS_MAX = 6;
-/** Which of them are the busiest is known after two looks. */
+/**
+ * The number of logs to fetch. Their rates, and thus the busiest, are known
+ * after two polls.
+ */
 const ASKED_LOGS = 100;
 
 interface Props {
   readonly cluster: Cluster;
 }
 
+/** Renders the cluster's version, certificate expiry and default retention. */
 export function Facts({ cluster }: Props) {
   const facts = factsOf(cluster.look?.nodes ?? [], Date.now());
   return html`
-    <dl class="card strip" aria-label="Facts">${facts.map((
+    <dl class="card strip" aria-label="Cluster summary">${facts.map((
       { name, text, isUrgent },
     ) =>
       html`
@@ -34,6 +41,9 @@ export function Facts({ cluster }: Props) {
   `;
 }
 
+/**
+ * Renders a short table of logs, by default those with the highest append rate.
+ */
 export function BusyLogs({ cluster }: Props) {
   const [order, setOrder] = useState<Order>("rate");
   const { answer: seen, failure } = useLogs({
@@ -60,21 +70,21 @@ export function LaggingReaders(
   if (behind.length === 0) {
     return html`
       <p class="card empty quiet">${cursors.length === 0
-        ? "No reader is remembered yet."
-        : `No reader is behind; ${
+        ? "There are no cursors yet."
+        : `No cursor is lagging; ${
           counted(cursors.length, "cursor")
-        } in all.`}</p>
+        } in total.`}</p>
     `;
   }
   return html`
-    <section class="card" aria-label="Readers that are behind">
+    <section class="card" aria-label="Lagging cursors">
       <table>
         <thead>
           <tr>
-            <th><a href="#cursors">Reader</a></th>
-            <th class="number">Behind</th>
-            <th class="number">Since</th>
-            <th>Loses</th>
+            <th><a href="#cursors">Cursor</a></th>
+            <th class="number">Lag</th>
+            <th class="number">Time lag</th>
+            <th>Data loss</th>
           </tr>
         </thead>
         <tbody>${behind.slice(0, ROWS_MAX).map((cursor) =>

@@ -1,18 +1,25 @@
-/** What a view asks again and again while it is open. */
+/** A hook that polls data for as long as a component is mounted. */
 import { useEffect, useState } from "preact/hooks";
 import { messageOf } from "./words.ts";
 
-/** An answer that takes the cluster long is asked for less often. */
+/**
+ * Backoff for slow requests: the pause is at least `factor` times the request's
+ * duration, up to `maxMs`.
+ */
 const PAUSE = { factor: 5, maxMs: 30_000 };
 
+/** The state of a polled request. */
 export interface Polled<Answer> {
-  /** The last one; undefined until there is one. */
+  /** The latest successful response, or undefined until there is one. */
   readonly answer: Answer | undefined;
-  /** Why there is no newer one; else empty. */
+  /** The error of the latest request, or an empty string if it succeeded. */
   readonly failure: string;
 }
 
-/** Begins anew, and at once, when one of `inputs` changes. */
+/**
+ * Loads data periodically, and immediately when one of `inputs` changes.
+ * Polling pauses while the page is hidden.
+ */
 export function usePolled<Answer>(
   look: () => Promise<Answer>,
   everyMs: number,

@@ -1,4 +1,6 @@
-/** Polls the work queues, and derives what several views show of them. */
+/**
+ * Polls the work queues and detects their problems, for use by several views.
+ */
 import { ask, CallError } from "./api.ts";
 import type { Queue } from "./messages.ts";
 import { type Polled, usePolled } from "./polling.ts";
@@ -34,7 +36,10 @@ function isOlderAgent(error: unknown): boolean {
     ["not_found", "unimplemented"].includes(error.code);
 }
 
-/** The order is stable while only counts and ages change, so that rows stay in place. */
+/**
+ * Sorts queues with problems first, then by name, so that rows do not move when
+ * counts change.
+ */
 function byUrgency(a: Queue, b: Queue): number {
   const hasProblem = (queue: Queue) => Number(problemsOf(queue).length > 0);
   return hasProblem(b) - hasProblem(a) ||
@@ -46,7 +51,10 @@ export function queueLink({ log, name }: Queue, tab?: Tab | number): string {
   return `#queues/${log}:${name}${tab === undefined ? "" : `:${tab}`}`;
 }
 
-/** Returns the number of unresolved dead letters; for an older agent, of all. */
+/**
+ * Returns the number of unresolved dead letters. An older agent reports only
+ * the total.
+ */
 export function deadCount({ deadLetters, dead }: Queue): number {
   return Number(deadLetters ?? dead);
 }
@@ -58,7 +66,7 @@ export function isQueueCursor(queues: readonly Queue[] = []) {
     names.has(`${log} ${name}`);
 }
 
-/** Something about a queue that needs an operator. */
+/** A problem with a queue that needs an operator's attention. */
 export interface Problem {
   readonly kind: "dead" | "old" | "limit" | "retention" | "deleted";
   /** Completes a sentence whose subject is the queue. */
@@ -68,6 +76,7 @@ export interface Problem {
   readonly target: Tab | number;
 }
 
+/** Returns the current problems of a queue. */
 export function problemsOf(queue: Queue): Problem[] {
   const { workers, oldestOffset } = queue;
   const dead = deadCount(queue);

@@ -15,7 +15,10 @@ import { count, counted, duration } from "./words.ts";
 
 const EVERY_MS = 3_000;
 
-/** `path` is "LOG:QUEUE", optionally followed by ":TAB" or ":OFFSET". */
+/**
+ * Renders the page of a queue. `path` is "LOG:QUEUE", optionally followed by
+ * ":TAB" or ":OFFSET".
+ */
 export function QueueView({ path }: { readonly path: string }) {
   const [log = "", name = "", target = ""] = path.split(":");
   const [result, setResult] = useState<Result & { path: string }>();
@@ -103,7 +106,7 @@ function queueDialog(
 
 interface Props {
   readonly queue: Queue;
-  /** Undefined if the page shows a single job. */
+  /** The selected tab, or undefined if the page shows a single job. */
   readonly tab: Tab | undefined;
   readonly onRequest: (request: JobRequest) => void;
 }
@@ -153,7 +156,10 @@ function Toolbar({ queue, tab, onRequest }: Props) {
   `;
 }
 
-/** `offset` names the job if there is no tab. A new `change` reloads the jobs. */
+/**
+ * Renders the jobs of a tab or, if there is no tab, the job at `offset`. A new
+ * value of `change` reloads them.
+ */
 function Jobs(
   { queue, tab, offset, change, onRequest }: Props & {
     readonly offset: string;

@@ -1,4 +1,7 @@
-/** The list of work queues, and its short form on the overview. */
+/**
+ * The Queues page, and the queue table and notices that the Cluster page
+ * shares.
+ */
 import { useState } from "preact/hooks";
 import type { Queue } from "./messages.ts";
 import {
@@ -15,6 +18,7 @@ import { count, counted, duration } from "./words.ts";
 const SHOWN_MAX = 200;
 const NOTICES_MAX = 3;
 
+/** Renders the Queues page. */
 export function QueuesView() {
   const [filter, setFilter] = useState("");
   const { answer: queues, failure } = useQueues();
@@ -70,6 +74,7 @@ export function QueueNotices(
   `;
 }
 
+/** Renders a table of queues with their job counts. */
 export function QueueTable({ queues }: Props) {
   return html`
     <section class="card queues" aria-label="Work queues">

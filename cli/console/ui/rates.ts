@@ -1,6 +1,7 @@
 /**
- * What a cluster did: between two looks at the counters of its nodes, and in the
- * hour before, of which each node keeps samples. Pure.
+ * Computes cluster-wide throughput and latency, either from two snapshots of
+ * the nodes' counters or from the samples that each node keeps for the past
+ * hour.
  */
 import { type BucketCounts, quantile } from "../../../core/quantile.ts";
 import type {
@@ -10,25 +11,30 @@ import type {
   RateSample,
 } from "./messages.ts";
 
-/** A second of the cluster's life, as an average since the look before. */
+/**
+ * The average rates and the latency percentiles of the cluster over one
+ * interval.
+ */
 export interface Sample {
   readonly atMs: number;
   readonly recordsPerS: number;
   readonly writtenPerS: number;
   readonly readPerS: number;
-  /** Undefined where there was none. */
+  /** The median commit latency, or undefined if nothing was committed. */
   readonly commitP50Ms: number | undefined;
   readonly commitP99Ms: number | undefined;
-  /** Of the node whose disk is the slowest. */
+  /** The median sync latency of the node with the slowest disk. */
   readonly syncP50Ms: number | undefined;
   readonly syncP99Ms: number | undefined;
 }
 
+/** The statuses of the nodes at one point in time. */
 export interface Look {
   readonly atMs: number;
   readonly nodes: readonly NodeStatus[];
 }
 
+/** Returns the sample for the interval between two snapshots. */
 export function sampleOf(before: Look, now: Look): Sample {
   const seconds = (now.atMs - before.atMs) / 1_000;
   const changes = now.nodes.flatMap((node) => {
@@ -41,7 +47,7 @@ export function sampleOf(before: Look, now: Look): Sample {
   });
   const sum = (field: "records" | "read") =>
     changes.reduce((total, change) => total + change[field], 0) / seconds;
-  // Each node writes all: what counts is what its leader took.
+  // Every node writes every entry, so count only the leader's bytes.
   const leader = changes.find(({ node }) => leads(node));
   const commits = mergeCounts(changes.map(({ commits }) => commits));
   const syncs = changes.map(({ syncs }) => syncs)
@@ -59,10 +65,10 @@ export function sampleOf(before: Look, now: Look): Sample {
   };
 }
 
-/** Nodes take their samples at the same multiples of this time. */
+/** The nodes' sampling interval. They all sample at multiples of it. */
 const INTERVAL_MS = 10_000;
 
-/** The samples of all nodes as those of the cluster, oldest first. */
+/** Merges the samples of all nodes into cluster-wide samples, oldest first. */
 export function joinSamples(
   ofNodes: readonly (readonly RateSample[])[],
 ): Sample[] {
@@ -97,6 +103,7 @@ function joined(atMs: number, samples: readonly RateSample[]): Sample {
 
 type Counter = "proposedRecords" | "writtenBytes" | "readBytes";
 
+/** Reports whether a node is the leader of any group. */
 export function leads(status: NodeStatus): boolean {
   return status.logs.some(({ raft }) => raft?.isLeader);
 }
@@ -105,7 +112,10 @@ function measuresOf({ logs }: NodeStatus): LogMeasures | undefined {
   return logs[0]?.measures;
 }
 
-/** A node that was started again begins at 0. */
+/**
+ * Returns the increase of a node's counters. A counter that has decreased was
+ * reset by a restart.
+ */
 function changeOf(before: LogMeasures, now: LogMeasures) {
   const grown = (field: "proposedRecords" | "writtenBytes" | "readBytes") => {
     const [old, value] = [Number(before[field]), Number(now[field])];

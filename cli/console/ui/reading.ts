@@ -1,46 +1,52 @@
 /**
- * Reads a log for the page: the newest records as they come, newest first; or from
- * a place on, oldest first, a page at a time. Filters run here.
+ * Reads and filters the records of a log in the browser. It either follows the
+ * newest records, or reads forward from a position one page at a time.
  */
 import { useEffect, useState } from "preact/hooks";
 import { followOn } from "./api.ts";
 import { type Filter, type Row, rowsOf } from "./rows.ts";
 import { messageOf } from "./words.ts";
 
-/** Of the newest; what came before is gone from the page, not from the log. */
+/** Maximum number of rows shown while following a log. */
 const LIVE_ROWS_MAX = 200;
 const PAGE_ROWS = 200;
-/** Looked through for the newest that a filter takes. */
+/**
+ * The number of recent records that are searched when following with a filter.
+ */
 const FILTERED_TAIL = 5_000;
 const READ_BYTES = 256 * 1024;
-/** Rows are drawn so often at most, however many come. */
+/** Minimum interval between renders. */
 const DRAW_MS = 250;
 
+/** The position from which to read. */
 export type Place =
   | { readonly kind: "newest" }
   | { readonly kind: "beginning" }
   | { readonly kind: "offset"; readonly offset: number }
   | { readonly kind: "time"; readonly timeMs: number };
 
+/** The start position and the filter of a read. */
 export interface Query {
   readonly place: Place;
-  /** Undefined takes all. */
+  /** The filter, or undefined to show all records. */
   readonly filter: Filter | undefined;
 }
 
+/** The results and the progress of a read. */
 export interface Reading {
   readonly rows: readonly Row[];
-  /** Records that the page has read. */
+  /** The number of records read, including those that the filter excluded. */
   readonly seen: number;
   readonly state:
     | { readonly kind: "reading" | "live" | "end" | "again" }
-    /** There is more than is shown. */
+    /** The page is full. Calling `more` continues the read. */
     | { readonly kind: "full"; readonly more: () => void }
     | { readonly kind: "failed"; readonly message: string };
 }
 
 const START: Reading = { rows: [], seen: 0, state: { kind: "reading" } };
 
+/** Reads a log, and restarts whenever the log or the query changes. */
 export function useReading(log: string, query: Query): Reading {
   const [reading, setReading] = useState(START);
   useEffect(() => {
@@ -74,7 +80,7 @@ async function readNewest({ log, query, signal, show }: Work): Promise<void> {
     timer = 0;
     show({ rows, seen, state: { kind } });
   };
-  // A log without records has nothing to say for a while.
+  // An empty log sends no batch, so leave the loading state on a timer.
   timer = setTimeout(() => draw("live"), DRAW_MS);
   const tail = filter === undefined ? LIVE_ROWS_MAX : FILTERED_TAIL;
   const batches = followOn(

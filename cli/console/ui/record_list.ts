@@ -1,4 +1,4 @@
-/** Records as a list that the arrow keys walk through; Enter opens one. */
+/** A list of expandable records with keyboard navigation. */
 import { useMemo, useState } from "preact/hooks";
 import type { Row, Shape } from "./rows.ts";
 import { html } from "./view.ts";
@@ -19,6 +19,9 @@ const STEPS: Readonly<Record<string, (list: Element, at: Element) => unknown>> =
     End: (list) => list.lastElementChild,
   };
 
+/**
+ * Renders the list. The arrow keys move the focus, and Enter expands a record.
+ */
 export function RecordList({ rows, shape, onOpen }: Props) {
   const [opened, setOpened] = useState<ReadonlySet<number>>(new Set());
   const [focused, setFocused] = useState<number>();
@@ -37,7 +40,8 @@ export function RecordList({ rows, shape, onOpen }: Props) {
       return next;
     });
   };
-  // One of them is on the way of the Tab key, the arrows lead to the others.
+  // Roving tabindex: only one row is a tab stop, and the arrow keys reach the
+  // others.
   const way = rows.some(({ offset }) => offset === focused)
     ? focused
     : rows[0]?.offset;
@@ -63,7 +67,7 @@ interface RowProps {
   readonly onFocus: (offset: number) => void;
 }
 
-/** Drawn again only when something of it has changed: there are hundreds. */
+/** Renders one row. It is memoized because a list has hundreds of rows. */
 function RecordRow(props: RowProps) {
   const { row, shape, isOpen, isOnWay, onToggle, onFocus } = props;
   return useMemo(
@@ -83,12 +87,12 @@ function RecordRow(props: RowProps) {
   );
 }
 
-/** Shows the metadata and the whole value of a record. */
+/** Renders the metadata and the complete value of a record. */
 export function Whole({ row, shape }: Pick<RowProps, "row" | "shape">) {
   const value = row.whole(shape);
   const facts: [string, string][] = [
     ["Appended", moment(row.appendTimeMs)],
-    ["Made", moment(row.timestampMs)],
+    ["Timestamp", moment(row.timestampMs)],
     ["Key", row.key],
     ["Size", bytes(row.sizeBytes)],
     ...row.headers,
@@ -116,7 +120,10 @@ const CHARS_MAX = 20_000;
 const TOKEN =
   /("(?:[^"\\]|\\.)*")(\s*:)?|\b(?:true|false|null|-?\d[\d.eE+-]*)\b/g;
 
-/** JSON in colours. Anything else, and what is long, comes back as it is. */
+/**
+ * Adds syntax highlighting to JSON. Other text, and very long JSON, is returned
+ * unchanged.
+ */
 function colouredJson(text: string): ComponentChild {
   if (text.length > CHARS_MAX || !/^[[{]/.test(text)) return text;
   const parts: ComponentChild[] = [];

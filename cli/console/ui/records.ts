@@ -1,4 +1,6 @@
-/** The records of a log: where to begin, what to look for, and the list. */
+/**
+ * The record browser of a log: the start position, the filters and the results.
+ */
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { type Place, type Query, type Reading, useReading } from "./reading.ts";
 import { RecordList } from "./record_list.ts";
@@ -6,7 +8,7 @@ import { type Filter, makeFilter, type Shape } from "./rows.ts";
 import { html, valueOf } from "./view.ts";
 import { count, counted, momentForInput } from "./words.ts";
 
-/** A query starts when the user stops typing. */
+/** The debounce delay between the last input and the query. */
 const PAUSE_MS = 350;
 const HOUR_MS = 3_600_000;
 
@@ -18,6 +20,7 @@ interface Form {
   readonly code: string;
 }
 
+/** Renders the search form and the matching records of a log. */
 export function Records({ log }: { readonly log: string }) {
   const [form, setForm] = useState<Form>(() => ({
     from: "newest",
@@ -61,10 +64,10 @@ export function Records({ log }: { readonly log: string }) {
         <input type="datetime-local" step="1"
           aria-label="Time" value=${form.time} onInput=${change("time")} />
       `}
-      <input class="grow" type="search" aria-label="With the text" data-find
-        placeholder="With the text…" value=${form.words}
+      <input class="grow" type="search" aria-label="Search text" data-find
+        placeholder="Search text…" value=${form.words}
         onInput=${change("words")} />
-      <input class="grow code" aria-label="Where, in JavaScript"
+      <input class="grow code" aria-label="JavaScript filter"
         placeholder="json.level === 'error'" spellcheck="false"
         aria-invalid=${problem !== ""} value=${form.code}
         onInput=${change("code")} />
@@ -77,8 +80,8 @@ export function Records({ log }: { readonly log: string }) {
       </select></label>
     </div>
     ${problem !== "" &&
-      html`<p class="bad" role="alert">JavaScript cannot read the
-      filter: ${problem}. It knows json, text, key and record.</p>`}
+      html`<p class="bad" role="alert">Invalid JavaScript
+      filter: ${problem}. Available variables: json, text, key and record.</p>`}
     ${isTimeInvalid &&
       html`<p class="bad" role="alert">Enter a valid date and time.</p>`}
     <${Found} log=${log} query=${query} shape=${shape} />
@@ -91,7 +94,10 @@ interface FoundProps {
   readonly shape: Shape;
 }
 
-/** While a record is open, live ones wait: nothing moves under the reader. */
+/**
+ * Renders the results. Opening a record pauses live updates, so that the list
+ * does not move.
+ */
 function Found({ log, query, shape }: FoundProps) {
   const reading = useReading(log, query);
   const [held, setHeld] = useState<Reading>();
@@ -108,9 +114,9 @@ function Found({ log, query, shape }: FoundProps) {
     <div class="state">
       <p class="quiet" role="status">${held === undefined
         ? inWords(reading, query.filter)
-        : "Held while you read"}</p>
+        : "Paused"}</p>
       ${held !== undefined && html`<button onClick=${() => setHeld(undefined)}>
-        Go on live${newer(reading.seen - held.seen)}</button>`}
+        Resume${newer(reading.seen - held.seen)}</button>`}
     </div>
     ${rows.length === 0 && state.kind !== "reading"
       ? html`<div class="card empty">${emptyInWords(reading, log)}</div>`
@@ -128,14 +134,14 @@ function newer(records: number): string {
 function inWords({ rows, seen, state }: Reading, filter: unknown): string {
   const looked = filter === undefined
     ? counted(seen, "record")
-    : `${count(rows.length)} of ${counted(seen, "record")} fit`;
+    : `${count(rows.length)} of ${counted(seen, "record")} match`;
   switch (state.kind) {
     case "reading":
       return seen === 0 ? "Reading…" : `Reading: ${looked}`;
     case "live":
       return `Live, newest first; ${looked}`;
     case "again":
-      return "The connection broke: trying again…";
+      return "Connection lost. Reconnecting…";
     case "full":
       return `The first ${counted(rows.length, "record")}, oldest first`;
     case "end":

@@ -1,4 +1,4 @@
-/** Moves a cursor, once the cluster has said what its reader would miss or repeat. */
+/** The dialog that moves a cursor to another position. */
 import { useState } from "preact/hooks";
 import { ChangeDialog } from "./change_dialog.ts";
 import type { Cursor } from "./messages.ts";
@@ -10,6 +10,10 @@ interface Props {
   readonly onClose: () => void;
 }
 
+/**
+ * Renders the dialog, with a preview of the records that would be skipped or
+ * read again.
+ */
 export function ResetDialog({ cursor, onClose }: Props) {
   const { log, name } = cursor;
   const [start, setStart] = useState("START_LATEST");
@@ -26,7 +30,7 @@ export function ResetDialog({ cursor, onClose }: Props) {
   const isTimeInvalid = Number.isNaN(place.offset);
   return html`
     <${ChangeDialog} title="Reset the cursor ${name}" act="Reset"
-      about="Its reader goes on from another place."
+      about="Its consumer continues from the new position."
       method="proglog.v1.Consumers/Reset"
       request=${isTimeInvalid ? undefined : { log, name, start, ...place }}
       onClose=${onClose}>

@@ -1,4 +1,4 @@
-/** How much a log keeps, as fields of a form. */
+/** The form fields and the dialog for the retention limits of a log. */
 import { useState } from "preact/hooks";
 import { ChangeDialog } from "./change_dialog.ts";
 import type { LogInfo } from "./messages.ts";
@@ -7,15 +7,19 @@ import { html, valueOf } from "./view.ts";
 const SIZES = { "": 1, k: 1e3, M: 1e6, G: 1e9, T: 1e12 };
 const AGES = { s: 1e3, m: 6e4, h: 3.6e6, d: 8.64e7 };
 
-/** What the fields of a form say. */
+/** The retention limits as the user typed them. */
 export interface RetentionText {
   readonly size: string;
   readonly age: string;
 }
 
+/** Empty fields, which select the agents' defaults. */
 export const NO_LIMITS: RetentionText = { size: "", age: "" };
 
-/** What `Logs.Alter` takes; undefined where a field cannot be read. */
+/**
+ * Converts the fields to those of a `Logs.Alter` request. Returns undefined if
+ * a field is invalid.
+ */
 export function retentionOf({ size, age }: RetentionText) {
   const sizeBytes = numberIn(size, SIZES);
   const ageMs = numberIn(age, AGES);
@@ -35,6 +39,7 @@ interface FieldsProps {
   readonly onChange: (text: RetentionText) => void;
 }
 
+/** Renders the size and age inputs. */
 export function RetentionFields({ text, onChange }: FieldsProps) {
   const field = (name: keyof RetentionText, units: Units) =>
     html`
@@ -45,11 +50,11 @@ export function RetentionFields({ text, onChange }: FieldsProps) {
     `;
   return html`
     <p class="bar">
-      <label>At most ${field("size", SIZES)}</label>
-      <label>no older than ${field("age", AGES)}</label>
+      <label>Maximum size ${field("size", SIZES)}</label>
+      <label>Maximum age ${field("age", AGES)}</label>
     </p>
     ${retentionOf(text) === undefined &&
-      html`<p class="bad">Write it as 10GB, and as 7d, 12h or 30m</p>`}
+      html`<p class="bad">Enter a size such as 10GB, and an age such as 7d, 12h or 30m</p>`}
   `;
 }
 
@@ -58,6 +63,10 @@ interface Props {
   readonly onClose: () => void;
 }
 
+/**
+ * Renders the dialog that changes a log's retention, with a preview of what is
+ * deleted.
+ */
 export function RetentionDialog({ log, onClose }: Props) {
   const { retentionBytes, retentionMs } = log.settings ?? {};
   const [text, setText] = useState({
@@ -67,8 +76,8 @@ export function RetentionDialog({ log, onClose }: Props) {
   const retention = retentionOf(text);
   const request = retention && { name: log.name, ...retention };
   return html`
-    <${ChangeDialog} title="What ${log.name} keeps" act="Change"
-      about="Older records go. Write 10GB, or 7d; none is no limit, empty is the agents' default."
+    <${ChangeDialog} title="Retention of ${log.name}" act="Change"
+      about="Records beyond a limit, such as 10GB or 7d, are deleted. Enter none for no limit, or leave a field empty for the agents' default."
       method="proglog.v1.Logs/Alter" request=${request} onClose=${onClose}>
       <${RetentionFields} text=${text} onChange=${setText} />
       </${ChangeDialog}>
@@ -77,7 +86,10 @@ export function RetentionDialog({ log, onClose }: Props) {
 
 type Units = Readonly<Record<string, number>>;
 
-/** Undefined for an empty one; 0 is no limit, as in the call. */
+/**
+ * Parses a number with a unit. Returns undefined for an empty field, 0 for no
+ * limit, and "unknown" for invalid input.
+ */
 function numberIn(text: string, units: Units): number | undefined | "unknown" {
   if (text.trim() === "") return undefined;
   if (text.trim() === "none") return 0;

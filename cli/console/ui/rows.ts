@@ -1,15 +1,22 @@
-/** Records as the page shows and filters them. */
+/** Decodes, formats and filters records for display. */
 import type { Batch, WireRecord } from "./messages.ts";
 
-/** How values are shown; "auto" is JSON where it is, text, or else bytes. */
+/**
+ * The display format of values. "auto" chooses JSON, text or hex from the
+ * content.
+ */
 export type Shape = "auto" | "json" | "text" | "hex";
 
+/** Reports whether a record should be shown. */
 export type Filter = (row: Row) => boolean;
 
 const LINE_CHARS_MAX = 400;
 const utf8 = new TextDecoder();
 
-/** Decodes only what is asked for: most records of a busy log are never drawn. */
+/**
+ * A record for display. It decodes lazily, because most records of a busy log
+ * are never rendered.
+ */
 export class Row {
   readonly offset: number;
   readonly appendTimeMs: number;
@@ -52,7 +59,7 @@ export class Row {
     return this.#text ??= utf8.decode(this.#value);
   }
 
-  /** What fits in a line. */
+  /** Returns a one-line preview of the value. */
   line(shape: Shape): string {
     const part = this.#value.subarray(0, LINE_CHARS_MAX);
     return this.#isBytes(shape)
@@ -60,7 +67,7 @@ export class Row {
       : utf8.decode(part);
   }
 
-  /** Indented where it is JSON. */
+  /** Returns the value for the expanded view. JSON is indented. */
   whole(shape: Shape): string {
     if (this.#isBytes(shape)) return hexOf(this.#value);
     return shape === "text" ? this.text : prettyOf(this.text);
@@ -75,6 +82,7 @@ export class Row {
   }
 }
 
+/** Returns a row for each record of a batch. */
 export function rowsOf(batch: Batch): Row[] {
   const baseOffset = Number(batch.baseOffset);
   const appendTimeMs = Number(batch.appendTimeMs);
@@ -84,8 +92,9 @@ export function rowsOf(batch: Batch): Row[] {
 }
 
 /**
- * `words` are in the text or the key, in any case; `code` is an expression of the
- * user's own, or a function. Throws for what is no JavaScript.
+ * Creates a filter. `words` must occur in the key or value, ignoring case.
+ * `code` is a JavaScript expression or function. Throws a `SyntaxError` if it
+ * is invalid.
  */
 export function makeFilter(
   { words, code }: { readonly words: string; readonly code: string },
@@ -103,7 +112,8 @@ export function makeFilter(
     const { text, key } = row;
     if (!`${key}\n${text}`.toLowerCase().includes(wanted)) return false;
     if (test === undefined) return true;
-    // What has no such field does not match; it is no mistake.
+    // An expression that throws, for example on a missing field, does not
+    // match.
     try {
       return Boolean(test(row, jsonOf(text) ?? {}, text, key));
     } catch (_) {
@@ -112,7 +122,10 @@ export function makeFilter(
   };
 }
 
-/** Brackets within brackets would take the square of their number. */
+/**
+ * Limits on pretty-printing, whose output grows quadratically with nesting
+ * depth.
+ */
 const PRETTY_CHARS_MAX = 100_000;
 const DEPTH_MAX = 100;
 
@@ -121,12 +134,14 @@ function prettyOf(text: string): string {
   return json === undefined || isDeep(json, DEPTH_MAX) ? text : indented(text);
 }
 
-/** A text with its quotes, a bracket, a comma or colon, or any other value. */
+/**
+ * Matches one JSON token: a string, a punctuation character or another literal.
+ */
 const JSON_TOKEN = /"(?:[^"\\]+|\\.)*"|[[\]{},:]|[^\s[\]{},:"]+/g;
 
 /**
- * Valid JSON with a line for each value. Each value stands as it was written:
- * JavaScript has no 9007199254740993, and no 1.10.
+ * Indents valid JSON without parsing its values, which would alter numbers such
+ * as 9007199254740993 and 1.10.
  */
 function indented(text: string): string {
   let depth = 0;
@@ -160,12 +175,15 @@ function jsonOf(text: string): unknown {
   }
 }
 
-/** Its beginning says so. */
+/**
+ * Reports whether the start of a value is UTF-8 text without control
+ * characters.
+ */
 function isText(bytes: Uint8Array): boolean {
   const part = bytes.subarray(0, LINE_CHARS_MAX);
   if (part.some((byte) => byte < 9 || byte > 13 && byte < 32)) return false;
   try {
-    // A character may be cut at the end: then more is expected, which is no error.
+    // Streaming mode tolerates a character that is cut off at the end.
     new TextDecoder("utf-8", { fatal: true }).decode(part, { stream: true });
     return true;
   } catch (_) {

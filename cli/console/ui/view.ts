@@ -1,4 +1,4 @@
-/** What all parts of the page are written with. */
+/** Rendering helpers that all components share. */
 import { type ComponentChild, h } from "preact";
 import htm from "htm";
 import { count } from "./words.ts";
@@ -8,29 +8,33 @@ type Template = (
   ...values: unknown[]
 ) => ComponentChild;
 
-/** Elements as they stand in HTML, without a build step of their own. */
+/**
+ * A template tag that creates Preact elements from HTML-like syntax, without a
+ * JSX build step.
+ */
 export const html: Template = (htm as unknown as {
   bind(create: typeof h): Template;
 }).bind(h);
 
-/** What stands between backticks is a command. */
+/** Renders text, with the parts between backticks as code. */
 export function withCode(text: string): ComponentChild[] {
   return text.split("`").map((part, at) =>
     at % 2 === 1 ? html`<code>${part}</code>` : part
   );
 }
 
+/** Returns the value of the form field that fired an event. */
 export function valueOf(event: Event): string {
   return (event.target as HTMLInputElement).value;
 }
 
-/** A number that aligns with others; a narrow screen has no room for its noun. */
+/** Renders a record count. Narrow screens hide the word "records". */
 export function recordsOf(value: number): ComponentChild {
   const noun = value === 1 ? "record" : "records";
   return html`${count(value)}<span class="wide"> ${noun}</span>`;
 }
 
-/** The console serves other machines, which change nothing. */
+/** Reports whether the console is read-only. */
 export function isReadOnly(): boolean {
   return "readOnly" in document.documentElement.dataset;
 }

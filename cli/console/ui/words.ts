@@ -1,20 +1,21 @@
-/** Numbers and times as people read them. */
+/** Formats numbers, sizes, durations and times for display. */
 
+/** Formats a rounded number with thousands separators. */
 export function count(value: number): string {
   return Math.round(value).toLocaleString("en-US");
 }
 
-/** "1 record", "2 records". */
+/** Formats a count with its noun, such as "1 record" or "2 records". */
 export function counted(value: number, noun: string): string {
   return `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
 }
 
-/** How many more voters can fail before writes stop. */
+/** Describes how many more voters can fail before writes stop. */
 export function toleranceInWords(left: number): string {
   return `tolerates ${counted(Math.max(0, left), "more failure")}`;
 }
 
-/** As `count`, with less of a large one: for where it changes all the time. */
+/** Formats a number and abbreviates large ones, such as "12.5 k". */
 export function shortCount(value: number): string {
   if (value < 10_000) return count(value);
   return value < 1e6
@@ -24,6 +25,7 @@ export function shortCount(value: number): string {
 
 const UNITS = ["B", "kB", "MB", "GB", "TB"];
 
+/** Formats a size in decimal units, such as "1.5 MB". */
 export function bytes(value: number): string {
   let unit = 0;
   while (value >= 1000 && unit < UNITS.length - 1) {
@@ -33,6 +35,7 @@ export function bytes(value: number): string {
   return `${value.toFixed(unit === 0 || value >= 100 ? 0 : 1)} ${UNITS[unit]}`;
 }
 
+/** Formats a duration in a single unit, such as "90 s" or "3 h". */
 export function duration(ms: number): string {
   if (ms < 10 && ms > 0) return `${ms.toFixed(1)} ms`;
   const seconds = Math.floor(ms / 1000);
@@ -44,18 +47,22 @@ export function duration(ms: number): string {
     : `${Math.floor(seconds / 86_400)} days`;
 }
 
-/** Local time to the millisecond; empty for none. */
+/**
+ * Formats a Unix time as local time, to the millisecond. Returns an empty
+ * string for 0.
+ */
 export function moment(ms: number): string {
   if (ms === 0) return "";
   const date = new Date(ms - new Date(ms).getTimezoneOffset() * 60_000);
   return date.toISOString().replace("T", " ").replace("Z", "");
 }
 
-/** What `input type="datetime-local"` takes, to the second. */
+/** Formats a Unix time for a datetime-local input, to the second. */
 export function momentForInput(ms: number): string {
   return moment(ms).slice(0, 19).replace(" ", "T");
 }
 
+/** Returns the message of a thrown value. */
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }

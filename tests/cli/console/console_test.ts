@@ -1,4 +1,4 @@
-/** The server of the page, before an agent in this process. */
+/** Tests the console server against an in-process agent. */
 import assert from "node:assert/strict";
 import {
   type ConsoleOptions,
@@ -14,7 +14,10 @@ import { agentOptions, withAgent } from "../../support/agent_in_process.ts";
 type Place = Pick<ConsoleOptions, "host" | "isReadOnly">;
 type Visit = (path: string, request?: object) => Promise<Response>;
 
-/** `visit` has the cookie of the link. */
+/**
+ * Runs a test against a console. `visit` sends a request with a valid session
+ * cookie.
+ */
 async function withConsole(
   place: Place,
   test: (visit: Visit, url: string) => Promise<void>,
@@ -49,7 +52,7 @@ async function withConsole(
   }
 }
 
-Deno.test("a read-only console shows the cluster, and changes nothing", () =>
+Deno.test("a read-only console allows reads and rejects changes", () =>
   withConsole({ host: "127.0.0.1", isReadOnly: true }, async (visit, url) => {
     assert.match(await (await visit("/")).text(), /<html data-read-only /);
     const listed = await visit("/proglog.v1.Logs/List", {});
@@ -76,7 +79,7 @@ Deno.test("a read-only console shows the cluster, and changes nothing", () =>
     await again.body?.cancel();
   }));
 
-Deno.test("a console for this machine creates a log", () =>
+Deno.test("a writable console on loopback can create a log", () =>
   withConsole({ host: "127.0.0.1", isReadOnly: false }, async (visit) => {
     const made = await visit("/proglog.v1.Logs/Create", { name: "mine" });
     assert.equal((await made.json()).name, "mine");
@@ -86,7 +89,7 @@ Deno.test("a console for this machine creates a log", () =>
     );
   }));
 
-Deno.test("startConsole() serves other machines only if it is read-only", async () => {
+Deno.test("startConsole() rejects a non-loopback address unless it is read-only", async () => {
   const options = {
     connect: { addrs: ["127.0.0.1:1"] },
     port: 0,
@@ -96,12 +99,12 @@ Deno.test("startConsole() serves other machines only if it is read-only", async 
   for (const host of ["0.0.0.0", "::", "10.0.0.1", "console.example"]) {
     await assert.rejects(startConsole({ ...options, host }), {
       code: "invalid_argument",
-      message: /other machines may only read; add --read-only$/,
+      message: /a non-loopback address requires --read-only$/,
     });
   }
 });
 
-Deno.test("viewingMethods() does not pass on that a log is used, which lets it live longer", async () => {
+Deno.test("viewingMethods() clears the use flag, which would extend a log's lifetime", async () => {
   const passed: Uint8Array[] = [];
   const client = {
     pass(_: string, message: Uint8Array) {

@@ -1,10 +1,11 @@
+/** Tests the authentication of requests to the console. */
 import assert from "node:assert/strict";
 import { Entrance, type Place } from "../../../cli/console/entrance.ts";
 
 const LOCAL: Place = { host: "127.0.0.1", port: 8500, isReadOnly: false };
 const REMOTE: Place = { host: "10.0.0.1", port: 8500, isReadOnly: true };
 
-/** What becomes of a request with these headers. */
+/** Authenticates a request that has the given query string and headers. */
 function enter(
   entrance: Entrance,
   { query = "", host = "127.0.0.1:8500", ...others }: Record<string, string>,
@@ -24,7 +25,7 @@ function cookieOf(entrance: Entrance, host: string): string {
   return entry.cookie.split(";")[0]!;
 }
 
-Deno.test("Entrance: on this machine the link is good once, under this machine's names", () => {
+Deno.test("Entrance on loopback accepts the link once and rejects other hosts and origins", () => {
   const entrance = new Entrance(LOCAL);
   assert.equal(enter(entrance, {}).kind, "refused");
   assert.equal(enter(entrance, { query: "token=x" }).kind, "refused");
@@ -38,7 +39,7 @@ Deno.test("Entrance: on this machine the link is good once, under this machine's
   assert.equal(enter(entrance, asked).kind, "refused");
 });
 
-Deno.test("Entrance: from other machines the link is good again, under any name", () => {
+Deno.test("Entrance on a network address accepts the link repeatedly, under any host name", () => {
   const entrance = new Entrance(REMOTE);
   const host = "console.example:8500";
   assert.equal(enter(entrance, { host }).kind, "refused");

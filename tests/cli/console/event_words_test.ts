@@ -1,3 +1,4 @@
+/** Tests how the console describes and merges the log lines of nodes. */
 import assert from "node:assert/strict";
 import { eventInWords, linesOf } from "../../../cli/console/ui/event_words.ts";
 
@@ -7,7 +8,7 @@ function inWords(message: string, fields: Record<string, unknown>): string {
   return eventInWords({ ...NODE, message, fields });
 }
 
-Deno.test("eventInWords() says who did what", () => {
+Deno.test("eventInWords() describes the subject and action of an administrative call", () => {
   const call = (act: string, more: Record<string, unknown>) =>
     inWords("an operator's call", {
       ...{ act, subject: "root", address: "127.0.0.1:1", outcome: "done" },
@@ -35,7 +36,7 @@ Deno.test("eventInWords() says who did what", () => {
   ]);
 });
 
-Deno.test("eventInWords() leaves the names of checks and fields out", () => {
+Deno.test("eventInWords() describes node events and falls back to the raw message", () => {
   const problem = "leader_known: nobody leads; caught_up: no read was fresh";
   assert.equal(
     inWords("not ready", { problem }),
@@ -43,7 +44,7 @@ Deno.test("eventInWords() leaves the names of checks and fields out", () => {
   );
   assert.equal(
     inWords("stepped down", { reason: "quorum_lost", term: 2 }),
-    "node-1 leads no more: it lost its majority",
+    "node-1 stepped down: it lost its quorum",
   );
   assert.equal(
     inWords("something new", { took_ms: 3, of: "x" }),
@@ -52,7 +53,7 @@ Deno.test("eventInWords() leaves the names of checks and fields out", () => {
   assert.equal(inWords("toString", {}), "node-1: toString");
 });
 
-Deno.test("linesOf() has one line for what several nodes saw at the same time", () => {
+Deno.test("linesOf() merges an event that several nodes logged at about the same time", () => {
   const seen = (node: string, second: number, term: number) => ({
     node,
     time: new Date(second * 1_000).toISOString(),
@@ -67,9 +68,9 @@ Deno.test("linesOf() has one line for what several nodes saw at the same time", 
     seen("node-2", 60, 2),
   ]);
   assert.deepEqual(lines.map(({ text, nodes }) => `${text}: ${nodes}`), [
-    "node-3 leads (term 2): node-3,node-1",
-    "node-3 leads (term 3): node-1",
-    "node-3 leads (term 2): node-2",
+    "node-3 is the leader (term 2): node-3,node-1",
+    "node-3 is the leader (term 3): node-1",
+    "node-3 is the leader (term 2): node-2",
   ]);
   assert.equal(
     lines[0]?.raw,

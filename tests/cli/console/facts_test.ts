@@ -1,3 +1,4 @@
+/** Tests the console's cluster summary, retention text and sorting of logs. */
 import assert from "node:assert/strict";
 import { factsOf, retentionInWords } from "../../../cli/console/ui/facts.ts";
 import { inOrder, nextLook } from "../../../cli/console/ui/log_rates.ts";
@@ -10,26 +11,26 @@ function node(version: string, certificateDays: number): NodeStatus {
   return { version, certificateEndsMs, retentionMs: `${7 * DAY_MS}` } as never;
 }
 
-Deno.test("factsOf() has the version, the first certificate to end, and what logs keep", () => {
+Deno.test("factsOf() reports the versions, the earliest certificate expiry and the default retention", () => {
   const inWords = (nodes: NodeStatus[]) =>
     factsOf(nodes, 0).map(({ name, text, isUrgent }) =>
       `${name} ${text}${isUrgent ? "!" : ""}`
     );
   assert.deepEqual(inWords([node("0.2.0", 300), node("0.2.0", 90)]), [
     "Version 0.2.0",
-    "Certificates end in 90 days",
-    "Logs keep by default 7 days",
+    "Certificates expire in 90 days",
+    "Default retention 7 days",
   ]);
   const [versions, certificates] = inWords([
     node("0.2.0", 0),
     node("0.1.0", 5),
   ]);
   assert.equal(versions, "Version 0.1.0 and 0.2.0!");
-  assert.equal(certificates, "Certificates end in 5 days!");
+  assert.equal(certificates, "Certificates expire in 5 days!");
   assert.deepEqual(inWords([]), []);
 });
 
-Deno.test("retentionInWords() names the limits in force, whoever set them", () => {
+Deno.test("retentionInWords() combines a log's own limits with the defaults", () => {
   const defaults = { retentionMs: `${7 * DAY_MS}`, retentionBytes: "0" };
   const own = (settings: object) => ({ settings: { labels: {}, ...settings } });
   assert.equal(retentionInWords(own({}), defaults), "7 days");

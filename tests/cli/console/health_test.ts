@@ -1,7 +1,11 @@
+/** Tests the health summary in the console's header. */
 import assert from "node:assert/strict";
 import { healthOf } from "../../../cli/console/ui/health.ts";
 
-/** Three nodes, of which a leads; the others answer here, or to the leader alone. */
+/**
+ * Returns the summary for a cluster led by node a. A node that is starting is
+ * reachable only from the leader.
+ */
 function healthWhere(
   others: Record<string, "answers" | "starts" | "silent">,
 ): string {
@@ -26,17 +30,17 @@ function healthWhere(
   }).text;
 }
 
-Deno.test("healthOf() calls no node silent that the leader hears", () => {
+Deno.test("healthOf() reports a node as unreachable only if the leader cannot reach it either", () => {
   assert.equal(
     healthWhere({ b: "starts", c: "starts" }),
     "Waiting for b, c; tolerates 1 more failure",
   );
   assert.equal(
     healthWhere({ b: "starts", c: "silent" }),
-    "c silent; tolerates 0 more failures",
+    "c unreachable; tolerates 0 more failures",
   );
   assert.equal(
     healthWhere({ b: "answers", c: "answers" }),
-    "All 3 nodes answer; tolerates 1 more failure",
+    "All 3 nodes are up; tolerates 1 more failure",
   );
 });

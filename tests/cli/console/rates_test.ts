@@ -1,4 +1,4 @@
-/** What the page makes of two looks at the nodes. */
+/** Tests the computation of cluster-wide rates and latencies. */
 import assert from "node:assert/strict";
 import { quantile } from "../../../core/quantile.ts";
 import type {
@@ -7,7 +7,10 @@ import type {
 } from "../../../cli/console/ui/messages.ts";
 import { joinSamples, sampleOf } from "../../../cli/console/ui/rates.ts";
 
-/** A node that has proposed so many records, each in an entry of 1 to 2 ms. */
+/**
+ * Returns the status of a node that has proposed `records` records, each with a
+ * latency of 1 to 2 ms.
+ */
 function node(nodeId: string, records: number, isLeader = true): NodeStatus {
   const times = { boundsMs: [1, 2], counts: ["0", `${records}`, "0"] };
   const measures = {
@@ -20,7 +23,7 @@ function node(nodeId: string, records: number, isLeader = true): NodeStatus {
   return { nodeId, logs: [{ measures, raft: { isLeader } }] } as never;
 }
 
-Deno.test("sampleOf() tells rates of the time between two looks, also over a restart", () => {
+Deno.test("sampleOf() computes rates between two snapshots, also across a restart", () => {
   const before = { atMs: 0, nodes: [node("a", 1_000), node("b", 70, false)] };
   const now = { atMs: 2_000, nodes: [node("a", 1_500), node("b", 20, false)] };
   const sample = sampleOf(before, now);
@@ -30,13 +33,13 @@ Deno.test("sampleOf() tells rates of the time between two looks, also over a res
   assert.equal(sampleOf(now, { ...now, atMs: 4_000 }).commitP50Ms, undefined);
 });
 
-Deno.test("quantile() stays within the bounds that are known", () => {
+Deno.test("quantile() stays within the histogram's bounds", () => {
   const of = { bounds: [1, 2], counts: [1, 0, 1] };
   assert.equal(quantile(of, 0.5), 1);
   assert.equal(quantile(of, 0.99)! <= 4, true);
 });
 
-Deno.test("joinSamples() adds up what the nodes did at the same time", () => {
+Deno.test("joinSamples() sums the samples that nodes took at the same time", () => {
   const sample = (timeMs: number, records: number, syncP99Ms: number) => ({
     timeMs: `${timeMs}`,
     intervalMs: 10_000,

@@ -1,4 +1,4 @@
-/** What a record can do to the page that shows it. */
+/** Tests the formatting and filtering of records in the console. */
 import assert from "node:assert/strict";
 import { makeFilter, rowsOf } from "../../../cli/console/ui/rows.ts";
 import { fc } from "../../support/property.ts";
@@ -10,13 +10,13 @@ function prettyOf(text: string): string {
   return row!.whole("auto");
 }
 
-Deno.test("a record in JSON is indented, and one of 40,000 brackets stands as it is", () => {
+Deno.test("JSON values are indented, unless they are nested too deeply", () => {
   assert.equal(prettyOf('{"a":[1]}'), '{\n  "a": [\n    1\n  ]\n}');
   const deep = "[".repeat(20_000) + "]".repeat(20_000);
   assert.equal(prettyOf(deep), deep);
 });
 
-Deno.test("a record in JSON keeps each value as it was written", () => {
+Deno.test("indenting JSON preserves the spelling of every value", () => {
   const values = [
     "9007199254740993",
     "1.10",
@@ -33,14 +33,14 @@ Deno.test("a record in JSON keeps each value as it was written", () => {
   assert.equal(prettyOf(long), `[\n  ${long.slice(1, -1)}\n]`);
 });
 
-Deno.test("a record in JSON is indented as JSON.stringify() does it", () => {
+Deno.test("JSON is indented in the same way as by JSON.stringify()", () => {
   fc.assert(fc.property(fc.array(fc.jsonValue()), (value) => {
     const text = JSON.stringify(value);
     assert.equal(prettyOf(text), JSON.stringify(value, undefined, 2));
   }));
 });
 
-Deno.test("a filter takes an expression or a function, and words in any case", () => {
+Deno.test("makeFilter() accepts an expression, a function or case-insensitive text", () => {
   const batch = {
     baseOffset: "0",
     nextOffset: "2",

@@ -43,10 +43,10 @@ export function consoleCommand(): AnyCommand {
       "reject all changes; the link can then be used more than once",
       false,
     )
-    .action(async (_, own) => {
-      const options = readClientOptions(own);
+    .action(async (_, self) => {
+      const options = readClientOptions(self);
       const { addrs, tls, timeoutMs, clusterId } = options;
-      const { listen: host, port, readOnly: isReadOnly } = own.opts();
+      const { listen: host, port, readOnly: isReadOnly } = self.opts();
       const console = await startConsole({
         connect: { addrs, tls, timeoutMs, clusterId },
         host,

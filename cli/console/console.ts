@@ -25,16 +25,16 @@ import { hostName } from "../../net/os/process.ts";
 import { statusOf } from "../../net/rpc/error_status.ts";
 import { listen, listenerLimits } from "../../net/transport/listener.ts";
 import { PROTOCOL_HTTP1 } from "../../net/transport/types.ts";
-import { Entrance } from "./entrance.ts";
+import { Authenticator } from "./authenticator.ts";
 import { PAGE_GZIP_BASE64 } from "./gen/page.ts";
-import { passingMethods, viewingMethods } from "./passing_methods.ts";
+import { proxyMethods, readOnlyMethods } from "./proxy_methods.ts";
 
 const CONNECTIONS_MAX = 1_000;
 /**
  * The page's Content Security Policy. It allows eval because record filters are
  * JavaScript that the user types.
  */
-const POLICY =
+const CONTENT_SECURITY_POLICY =
   "default-src 'none'; script-src 'unsafe-inline' 'unsafe-eval'; style-src 'unsafe-inline'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 /** A running console server. */
@@ -74,12 +74,12 @@ export async function startConsole(options: ConsoleOptions): Promise<Console> {
   }
   const clock = createClock();
   const scheduler = createScheduler();
-  const clients = new Clients(options.connect);
+  const clients = new ClientPool(options.connect);
   const onError = () => undefined;
   const date = httpDate(clock);
   let route: (head: HttpHead) => HttpRoute = () => textRoute(503, "Starting");
   const server: GrpcServer = new GrpcServer({
-    methods: isReadOnly ? viewingMethods(clients) : passingMethods(clients),
+    methods: isReadOnly ? readOnlyMethods(clients) : proxyMethods(clients),
     clock,
     scheduler,
     openHttp: httpStreams({ router: (head) => route(head), date, onError }),
@@ -104,14 +104,16 @@ export async function startConsole(options: ConsoleOptions): Promise<Console> {
     statusOf,
   });
   const { port } = listener;
-  const entrance = new Entrance({ host, port, isReadOnly });
+  const authenticator = new Authenticator({ host, port, isReadOnly });
   const pages = new Map([
-    ["/", page(pageBytes(isReadOnly))],
-    ["/explain", story(options.explain)],
+    ["/", pageRoute(pageBytes(isReadOnly))],
+    ["/explain", explainRoute(options.explain)],
   ]);
-  route = (head) => routeOf(head, { entrance, pages }) ?? calls(head);
+  route = (head) => routeRequest(head, { authenticator, pages }) ?? calls(head);
   return {
-    url: `http://${placeOf({ host, port })}/?token=${entrance.token}`,
+    url: `http://${
+      browserAddress({ host, port })
+    }/?token=${authenticator.token}`,
     close: async () => {
       await listener.close({ drainMs: 0 });
       server.close();
@@ -120,8 +122,8 @@ export async function startConsole(options: ConsoleOptions): Promise<Console> {
   };
 }
 
-interface Places {
-  readonly entrance: Entrance;
+interface RouteTable {
+  readonly authenticator: Authenticator;
   readonly pages: ReadonlyMap<string, HttpRoute>;
 }
 
@@ -129,33 +131,33 @@ interface Places {
  * Authenticates a request and returns the route for a page, a login redirect or
  * a rejection. Returns undefined for an authenticated RPC.
  */
-function routeOf(
+function routeRequest(
   head: HttpHead,
-  { entrance, pages }: Places,
+  { authenticator, pages }: RouteTable,
 ): HttpRoute | undefined {
-  const entry = entrance.check(head);
-  if (entry.kind === "refused") {
-    return textRoute(403, `Cannot open the console: ${entry.reason}`);
+  const auth = authenticator.check(head);
+  if (auth.kind === "rejected") {
+    return textRoute(403, `Cannot open the console: ${auth.reason}`);
   }
-  if (entry.kind === "enters") {
+  if (auth.kind === "login") {
     return textRoute(303, "See /", [
       ["location", "/"],
-      ["set-cookie", entry.cookie],
+      ["set-cookie", auth.cookie],
       ["referrer-policy", "no-referrer"],
     ]);
   }
   return head.method === "GET" ? pages.get(head.path) : undefined;
 }
 
-function story(explain: () => Promise<string>): HttpRoute {
+function explainRoute(explain: () => Promise<string>): HttpRoute {
   return {
     bodyBytesMax: 0,
-    handle: async (_, answer) => {
+    handle: async (_, response) => {
       const { status, type, text } = await explain().then(
         (text) => ({ status: 200, type: "application/json", text }),
         (error) => ({ status: 503, type: "text/plain", text: error.message }),
       );
-      answerWhole(answer, {
+      answerWhole(response, {
         status,
         headers: [["content-type", type], ["cache-control", "no-store"]],
         body: Buffer.from(text),
@@ -168,7 +170,7 @@ function story(explain: () => Promise<string>): HttpRoute {
  * Returns the address for the login link. A wildcard address is replaced by the
  * host name, to which a browser can connect.
  */
-function placeOf({ host, port }: Endpoint): string {
+function browserAddress({ host, port }: Endpoint): string {
   const isAny = host === "0.0.0.0" || host === "::";
   return formatEndpoint({ host: isAny ? hostName() : host, port });
 }
@@ -184,16 +186,16 @@ function pageBytes(isReadOnly: boolean): Uint8Array {
   return gzipSync(text.replace("<html ", "<html data-read-only "));
 }
 
-function page(body: Uint8Array): HttpRoute {
+function pageRoute(body: Uint8Array): HttpRoute {
   return {
     bodyBytesMax: 0,
-    handle: (_, answer) => {
-      answerWhole(answer, {
+    handle: (_, response) => {
+      answerWhole(response, {
         status: 200,
         headers: [
           ["content-type", "text/html; charset=utf-8"],
           ["content-encoding", "gzip"],
-          ["content-security-policy", POLICY],
+          ["content-security-policy", CONTENT_SECURITY_POLICY],
           ["x-content-type-options", "nosniff"],
           ["cache-control", "no-store"],
         ],
@@ -205,7 +207,7 @@ function page(body: Uint8Array): HttpRoute {
 }
 
 /** A client for the whole cluster, and cached clients for individual nodes. */
-class Clients {
+class ClientPool {
   readonly client: ProglogClient;
   readonly #connect: ConnectOptions;
   readonly #byAddress = new Map<string, ProglogClient>();
@@ -215,9 +217,9 @@ class Clients {
     this.client = createClient(connect);
   }
 
-  async clientOf(address: string): Promise<ProglogClient> {
-    const known = this.#byAddress.get(address);
-    if (known !== undefined) return known;
+  async clientFor(address: string): Promise<ProglogClient> {
+    const cached = this.#byAddress.get(address);
+    if (cached !== undefined) return cached;
     const servers = await this.client.servers();
     if (!servers.some(({ rpcAddr }) => rpcAddr === address)) {
       throw new ProglogError(

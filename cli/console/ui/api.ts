@@ -14,7 +14,7 @@ export class CallError extends Error {
   }
 }
 
-interface AskOptions {
+interface CallOptions {
   /**
    * The address of the node that must handle the call. By default, any node
    * does.
@@ -23,7 +23,7 @@ interface AskOptions {
   readonly signal?: AbortSignal;
 }
 
-function post(method: string, request: object, options: AskOptions) {
+function post(method: string, request: object, options: CallOptions) {
   return fetch(`/${method}`, {
     method: "POST",
     body: JSON.stringify(request),
@@ -39,17 +39,17 @@ function post(method: string, request: object, options: AskOptions) {
  * Makes a unary call and returns the response. Throws a `CallError` if the call
  * fails.
  */
-export async function ask<Answer>(
+export async function call<Result>(
   method: string,
   request: object = {},
-  options: AskOptions = {},
-): Promise<Answer> {
+  options: CallOptions = {},
+): Promise<Result> {
   const response = await post(method, request, options);
   if (response.ok) return await response.json();
-  throw await failureOf(response);
+  throw await readError(response);
 }
 
-async function failureOf(response: Response): Promise<CallError> {
+async function readError(response: Response): Promise<CallError> {
   const text = await response.text();
   try {
     const { code, message } = JSON.parse(text);
@@ -60,12 +60,12 @@ async function failureOf(response: Response): Promise<CallError> {
 }
 
 /** Yields the batches of a ConsumeStream call until it ends or is aborted. */
-async function* follow(
+async function* streamBatches(
   request: object,
   signal: AbortSignal,
 ): AsyncGenerator<Batch, void, undefined> {
   const response = await post("log.v1.Log/ConsumeStream", request, { signal });
-  if (!response.ok || response.body === null) throw await failureOf(response);
+  if (!response.ok || response.body === null) throw await readError(response);
   let rest = "";
   const text = response.body.pipeThrough(new TextDecoderStream());
   for await (const part of text) {
@@ -81,34 +81,34 @@ async function* follow(
   }
 }
 
-const AGAIN_MS = 1_000;
+const RECONNECT_DELAY_MS = 1_000;
 
 /**
  * Yields record batches, and resumes after the last record if the connection is
  * lost, as it is during a leader change. All records of a batch have the same
  * append time.
  */
-export async function* followOn(
+export async function* streamWithResume(
   request: object,
-  { signal, again }: {
+  { signal, onReconnect }: {
     readonly signal: AbortSignal;
-    readonly again: () => void;
+    readonly onReconnect: () => void;
   },
 ): AsyncGenerator<Batch, void, undefined> {
   const exact = { ...request, allAppendTimes: true };
   let from: object = exact;
   for (;;) {
     try {
-      for await (const batch of follow(from, signal)) {
+      for await (const batch of streamBatches(from, signal)) {
         const offset = Number(batch.baseOffset) + batch.records.length;
         from = { ...exact, start: "START_OFFSET", offset };
         yield batch;
       }
       return;
     } catch (error) {
-      if (signal.aborted || !isPassing(error)) throw error;
-      again();
-      await new Promise((resolve) => setTimeout(resolve, AGAIN_MS));
+      if (signal.aborted || !isTransient(error)) throw error;
+      onReconnect();
+      await new Promise((resolve) => setTimeout(resolve, RECONNECT_DELAY_MS));
     }
   }
 }
@@ -116,13 +116,13 @@ export async function* followOn(
 /**
  * Reports whether an error is a network failure or temporary unavailability.
  */
-function isPassing(error: unknown): boolean {
+function isTransient(error: unknown): boolean {
   return !(error instanceof CallError) || error.code === "unavailable";
 }
 
 /** Fetches the report of `proglog explain` from the console server. */
-export async function askStory<Answer>(): Promise<Answer> {
+export async function fetchReport<Result>(): Promise<Result> {
   const response = await fetch("/explain");
   if (response.ok) return await response.json();
-  throw await failureOf(response);
+  throw await readError(response);
 }

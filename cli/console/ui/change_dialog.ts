@@ -5,13 +5,19 @@
  */
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { ask } from "./api.ts";
+import { call } from "./api.ts";
 import type { AffectedCursor, Plan, VoterSet } from "./messages.ts";
 import { html } from "./view.ts";
-import { bytes, count, counted, messageOf, toleranceInWords } from "./words.ts";
+import {
+  errorMessage,
+  formatBytes,
+  formatCount,
+  formatTolerance,
+  pluralize,
+} from "./format.ts";
 
 /** The debounce delay between the last input and the dry run. */
-const PAUSE_MS = 200;
+const DEBOUNCE_MS = 200;
 
 /** A change that the user is asked to confirm. */
 export interface Change {
@@ -37,8 +43,8 @@ interface Props extends Change {
   readonly children?: ComponentChildren;
 }
 
-type Answer =
-  | { readonly kind: "asking" }
+type Preview =
+  | { readonly kind: "loading" }
   | { readonly kind: "plan"; readonly plan: Plan }
   | { readonly kind: "failed"; readonly message: string };
 
@@ -46,36 +52,36 @@ type Answer =
 export function ChangeDialog(props: Props) {
   const { title, about, act, method, request, onClose, children } = props;
   const dialog = useRef<HTMLDialogElement>(null);
-  const [answer, setAnswer] = useState<Answer>({ kind: "asking" });
-  const [isDoing, setDoing] = useState(false);
+  const [preview, setPreview] = useState<Preview>({ kind: "loading" });
+  const [isApplying, setApplying] = useState(false);
   const [isForced, setForced] = useState(false);
   const options = props.node === undefined ? {} : { node: props.node };
-  const wanted = JSON.stringify(request);
+  const requestKey = JSON.stringify(request);
   useEffect(() => dialog.current?.showModal(), []);
   useEffect(() => {
     // Discard the previous plan, which must not be used to confirm this
     // request.
-    setAnswer({ kind: "asking" });
+    setPreview({ kind: "loading" });
     if (request === undefined) return;
-    let isOld = false;
+    let isStale = false;
     const timer = setTimeout(async () => {
-      const answer = await planOf(
+      const preview = await fetchPreview(
         method,
         { ...request, dryRun: true },
         options,
       );
-      if (!isOld) setAnswer(answer);
-    }, PAUSE_MS);
+      if (!isStale) setPreview(preview);
+    }, DEBOUNCE_MS);
     return () => {
-      isOld = true;
+      isStale = true;
       clearTimeout(timer);
     };
-  }, [wanted]);
+  }, [requestKey]);
   const confirm = async (event: Event) => {
     event.preventDefault();
-    setDoing(true);
+    setApplying(true);
     try {
-      await ask(
+      await call(
         method,
         { ...request, ...isForced && { force: true } },
         options,
@@ -83,29 +89,29 @@ export function ChangeDialog(props: Props) {
       dialog.current?.close();
       props.onDone?.();
     } catch (error) {
-      setAnswer({ kind: "failed", message: messageOf(error) });
+      setPreview({ kind: "failed", message: errorMessage(error) });
     }
-    setDoing(false);
+    setApplying(false);
   };
-  const plan = answer.kind === "plan" ? answer.plan : undefined;
-  const isRefused = plan?.refusal !== "";
+  const plan = preview.kind === "plan" ? preview.plan : undefined;
+  const isRejected = plan?.refusal !== "";
   const isPossible = request !== undefined &&
-    (!isRefused || isForced && plan?.canBeForced);
+    (!isRejected || isForced && plan?.canBeForced);
   return html`
     <dialog ref=${dialog} onClose=${onClose} aria-labelledby="change-title">
       <form onSubmit=${confirm}>
         <h2 id="change-title">${title}</h2>
         <p class="quiet">${about}</p>
         ${children}
-        <div class="plan" role="status">${inWords(answer)}</div>
-        ${isRefused && plan?.canBeForced && html`
+        <div class="plan" role="status">${renderPreview(preview)}</div>
+        ${isRejected && plan?.canBeForced && html`
           <label class="choice"><input type="checkbox" checked=${isForced}
             onChange=${() => setForced(!isForced)} /> Force this change</label>
         `}
         <p class="actions">
           <button type="button" onClick=${() => dialog.current?.close()}>
             Cancel</button>
-          <button class="danger" disabled=${!isPossible || isDoing}>
+          <button class="danger" disabled=${!isPossible || isApplying}>
             ${act}</button>
         </p>
       </form>
@@ -113,13 +119,13 @@ export function ChangeDialog(props: Props) {
   `;
 }
 
-async function planOf(
+async function fetchPreview(
   method: string,
   request: object,
   options: { readonly node?: string },
-): Promise<Answer> {
+): Promise<Preview> {
   try {
-    const { plan } = await ask<{ plan?: Plan }>(method, request, options);
+    const { plan } = await call<{ plan?: Plan }>(method, request, options);
     return plan === undefined
       ? {
         kind: "failed",
@@ -127,18 +133,18 @@ async function planOf(
       }
       : { kind: "plan", plan };
   } catch (error) {
-    return { kind: "failed", message: messageOf(error) };
+    return { kind: "failed", message: errorMessage(error) };
   }
 }
 
-function inWords(answer: Answer) {
-  switch (answer.kind) {
-    case "asking":
+function renderPreview(preview: Preview) {
+  switch (preview.kind) {
+    case "loading":
       return html`<p class="quiet">Computing the preview…</p>`;
     case "failed":
-      return html`<p class="bad">${answer.message}</p>`;
+      return html`<p class="bad">${preview.message}</p>`;
     case "plan":
-      return html`<${PlanView} plan=${answer.plan} />`;
+      return html`<${PlanView} plan=${preview.plan} />`;
   }
 }
 
@@ -147,38 +153,38 @@ const CURSORS_SHOWN_MAX = 10;
 /** Shows the effect of a change on voters, records and cursors. */
 function PlanView({ plan }: { readonly plan: Plan }) {
   const { records, cursors, cursorCount, remarks, refusal, wayOut } = plan;
-  const gone = Number(records);
-  const isHarmless = gone === 0 && cursors.length === 0 &&
+  const deletedCount = Number(records);
+  const isHarmless = deletedCount === 0 && cursors.length === 0 &&
     plan.before === undefined && refusal === "";
   const hidden = cursorCount - Math.min(cursors.length, CURSORS_SHOWN_MAX);
   return html`
     ${refusal !== "" &&
       html`<p class="bad">Cannot ${plan.change}: ${refusal}</p>
-      ${wayOut !== "" && html`<p>${capital(wayOut)}</p>`}`}
+      ${wayOut !== "" && html`<p>${capitalize(wayOut)}</p>`}`}
     ${isHarmless && remarks.length === 0 && html`<p>Nothing is lost.</p>`}
-    ${gone > 0 &&
-      html`<p><strong>${counted(gone, "record")}</strong>, about ${
-        bytes(Number(plan.bytes))
+    ${deletedCount > 0 &&
+      html`<p><strong>${pluralize(deletedCount, "record")}</strong>, about ${
+        formatBytes(Number(plan.bytes))
       }, will be deleted.</p>`}
     ${plan.before !== undefined && plan.after !== undefined && html`
       <dl class="facts">
         <dt>Voters before</dt>
-        <dd>${votersInWords(plan.before)}</dd>
+        <dd>${describeVoters(plan.before)}</dd>
         <dt>Voters after</dt>
-        <dd>${votersInWords(plan.after)}</dd>
+        <dd>${describeVoters(plan.after)}</dd>
       </dl>
     `}
     ${cursors.length > 0 &&
       html`<ul>${
         cursors.slice(0, CURSORS_SHOWN_MAX).map((cursor) =>
-          html`<li>${cursorInWords(cursor)}</li>`
+          html`<li>${describeCursor(cursor)}</li>`
         )
       }${
-        hidden > 0 && html`<li>and ${counted(hidden, "more cursor")}</li>`
+        hidden > 0 && html`<li>and ${pluralize(hidden, "more cursor")}</li>`
       }</ul>`}
-    ${remarks.filter((remark) => !isSaid(remark, refusal)).map((remark) =>
-      html`<p class=${isHarmless ? "" : "warn"}>${capital(remark)}</p>`
-    )}
+    ${remarks.filter((remark) => !repeatsReason(remark, refusal)).map((
+      remark,
+    ) => html`<p class=${isHarmless ? "" : "warn"}>${capitalize(remark)}</p>`)}
   `;
 }
 
@@ -186,35 +192,35 @@ function PlanView({ plan }: { readonly plan: Plan }) {
  * Reports whether a remark repeats the rejection reason, as "node-1 is alive"
  * repeats "it is alive".
  */
-function isSaid(remark: string, refusal: string): boolean {
+function repeatsReason(remark: string, refusal: string): boolean {
   return refusal !== "" && remark.endsWith(refusal.replace(/^it /, ""));
 }
 
-function votersInWords(set: VoterSet): string {
+function describeVoters(set: VoterSet): string {
   const { voters, reachable, quorum, faultToleranceLeft: left } = set;
-  const rest = left < 0 ? "writes stop" : toleranceInWords(left);
+  const rest = left < 0 ? "writes stop" : formatTolerance(left);
   return `${
     voters.join(", ")
   }: ${reachable} of ${voters.length} reachable, ${quorum} needed, ${rest}`;
 }
 
-function cursorInWords(cursor: AffectedCursor) {
+function describeCursor(cursor: AffectedCursor) {
   const { name, log, fromOffset, toOffset, holder } = cursor;
   const [skipped, repeated] = [cursor.skipped, cursor.repeatedRecords]
     .map(Number) as [number, number];
   const effect = skipped > 0
-    ? `skips ${counted(skipped, "record")}`
+    ? `skips ${pluralize(skipped, "record")}`
     : repeated > 0
-    ? `reads ${counted(repeated, "record")} again`
+    ? `reads ${pluralize(repeated, "record")} again`
     : "misses nothing";
   const fenced = holder === ""
     ? ""
     : `; the current consumer ${holder} is stopped`;
   return html`<strong>${name}</strong> of ${log || "default"}: offset ${
-    count(Number(fromOffset))
-  } → ${count(Number(toOffset))}, ${effect}${fenced}`;
+    formatCount(Number(fromOffset))
+  } → ${formatCount(Number(toOffset))}, ${effect}${fenced}`;
 }
 
-function capital(text: string): string {
+function capitalize(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1);
 }

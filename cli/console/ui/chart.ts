@@ -4,7 +4,7 @@
  */
 import { useEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
-import { peakAbove, topOf } from "./chart_top.ts";
+import { axisMax, findClippedPeak } from "./chart_scale.ts";
 import { html } from "./view.ts";
 
 const HEIGHT = 108;
@@ -18,7 +18,7 @@ const TIME_STEPS_S = [10, 30, 60, 120, 300, 600, 1_200];
 const TIME_WIDTH = 52;
 
 /** The data and formatting of a chart. */
-export interface Curves {
+export interface ChartProps {
   readonly title: string;
   /** The sample times, in seconds since the Unix epoch. */
   readonly times: readonly number[];
@@ -36,20 +36,20 @@ export interface Line {
 const COLOURS = ["--accent", "--second"];
 
 /** Renders a chart that adapts to its width and to the color scheme. */
-export function Chart({ title, times, lines, show }: Curves) {
-  const place = useRef<HTMLDivElement>(null);
+export function Chart({ title, times, lines, show }: ChartProps) {
+  const container = useRef<HTMLDivElement>(null);
   const data = useRef<uPlot.AlignedData>([[]]);
   data.current = [
     [...times],
     ...lines.map(({ values }) => values.map((value) => value ?? null)),
   ];
   const plot = useRef<uPlot | undefined>(undefined);
-  const [pointed, setPointed] = useState<number | null>(null);
+  const [hoveredIndex, setHoveredIndex] = useState<number | null>(null);
   useEffect(() => {
-    const element = place.current!;
+    const element = container.current!;
     const draw = () => {
       plot.current?.destroy();
-      plot.current = plotOf(element, { lines, show, setPointed });
+      plot.current = createPlot(element, { lines, show, setHoveredIndex });
       plot.current.setData(data.current);
     };
     draw();
@@ -66,16 +66,16 @@ export function Chart({ title, times, lines, show }: Curves) {
     };
   }, []);
   useEffect(() => plot.current?.setData(data.current));
-  const at = pointed ?? times.length - 1;
+  const index = hoveredIndex ?? times.length - 1;
   const text = ({ values }: Line) =>
-    values[at] === undefined ? "–" : show(values[at]);
-  const peak = peakAbove(data.current);
+    values[index] === undefined ? "–" : show(values[index]);
+  const peak = findClippedPeak(data.current);
   const since = times[0] === undefined ? "" : ` since ${clockTime(times[0])}`;
   return html`
     <figure class="card">
       <figcaption>
-        <span class="title">${title} <small>${pointed !== null
-          ? `at ${clockTime(times[pointed] ?? 0)}`
+        <span class="title">${title} <small>${hoveredIndex !== null
+          ? `at ${clockTime(times[hoveredIndex] ?? 0)}`
           : peak !== undefined &&
             html`
               <span
@@ -88,7 +88,7 @@ export function Chart({ title, times, lines, show }: Curves) {
         <small class="line-${n}">${line.name}</small></span>`
         )}</span>
       </figcaption>
-      <div class="plot" ref=${place} role="img"
+      <div class="plot" ref=${container} role="img"
         aria-label="${title}${since}: ${lines.map((
           line,
         ) => `${line.name} ${text(line)}`).join(", ")}"></div>
@@ -96,13 +96,13 @@ export function Chart({ title, times, lines, show }: Curves) {
   `;
 }
 
-function plotOf(
+function createPlot(
   element: HTMLElement,
-  { lines, show, setPointed }: Pick<Curves, "lines" | "show"> & {
-    readonly setPointed: (at: number | null) => void;
+  { lines, show, setHoveredIndex }: Pick<ChartProps, "lines" | "show"> & {
+    readonly setHoveredIndex: (index: number | null) => void;
   },
 ): uPlot {
-  const colour = (name: string) => colourOf(element, name);
+  const colour = (name: string) => resolveColour(element, name);
   const axis = {
     stroke: colour("--quiet"),
     grid: { stroke: colour("--line"), width: 1 },
@@ -120,10 +120,12 @@ function plotOf(
         drag: { x: false, y: false },
         sync: { key: "time" },
       },
-      hooks: { setCursor: [({ cursor }) => setPointed(cursor.idx ?? null)] },
+      hooks: {
+        setCursor: [({ cursor }) => setHoveredIndex(cursor.idx ?? null)],
+      },
       scales: {
-        x: { range: ({ data: [times] }) => spanOf(times) },
-        y: { range: ({ data }) => [0, Math.max(4, topOf(data) * 1.15)] },
+        x: { range: ({ data: [times] }) => timeRange(times) },
+        y: { range: ({ data }) => [0, Math.max(4, axisMax(data) * 1.15)] },
       },
       axes: [
         {
@@ -131,10 +133,10 @@ function plotOf(
           size: 22,
           space: TIME_WIDTH,
           incrs: TIME_STEPS_S,
-          values: (_, at, __, ___, step) =>
-            at.map((time) => clockTime(time).slice(0, step < 60 ? 8 : 5)),
+          values: (_, index, __, ___, step) =>
+            index.map((time) => clockTime(time).slice(0, step < 60 ? 8 : 5)),
         },
-        { ...axis, size: 58, space: 34, values: (_, at) => at.map(show) },
+        { ...axis, size: 58, space: 34, values: (_, index) => index.map(show) },
       ],
       series: [
         {},
@@ -155,14 +157,14 @@ function plotOf(
  * Returns the range of the x axis, which ends at the latest sample. For a
  * single sample, uPlot's default would span a day.
  */
-function spanOf(times: ArrayLike<number>): [number, number] {
+function timeRange(times: ArrayLike<number>): [number, number] {
   const last = times[times.length - 1] ?? Date.now() / 1_000;
   const known = last - (times[0] ?? last);
   return [last - Math.min(SPAN_S.max, Math.max(SPAN_S.min, known)), last];
 }
 
 /** Resolves a CSS variable to a color that a canvas accepts. */
-function colourOf(element: HTMLElement, name: string): string {
+function resolveColour(element: HTMLElement, name: string): string {
   element.style.color = `var(${name})`;
   const { color } = getComputedStyle(element);
   element.style.color = "";

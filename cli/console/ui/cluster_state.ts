@@ -3,7 +3,7 @@
  * samples for the charts.
  */
 import { useEffect, useState } from "preact/hooks";
-import { ask } from "./api.ts";
+import { call } from "./api.ts";
 import type {
   LogStatus,
   NodeStatus,
@@ -12,17 +12,17 @@ import type {
   Server,
 } from "./messages.ts";
 import {
-  joinSamples,
-  leads,
-  type Look,
+  isLeader,
+  mergeSamples,
   type Sample,
-  sampleOf,
+  sampleBetween,
+  type StatusSnapshot,
 } from "./rates.ts";
-import { messageOf } from "./words.ts";
+import { errorMessage } from "./format.ts";
 
-const EVERY_MS = 2_000;
+const POLL_INTERVAL_MS = 2_000;
 /** The timeout of a call to a single node. */
-const ANSWER_MS = 1_500;
+const NODE_TIMEOUT_MS = 1_500;
 const HISTORY_MS = 3_600_000;
 /**
  * After a longer gap between polls, the missing samples are fetched from the
@@ -48,7 +48,7 @@ export interface Cluster {
   readonly nodes: readonly Node[];
   readonly leader: NodeStatus | undefined;
   readonly logs: readonly LogStatus[];
-  readonly look: Look | undefined;
+  readonly snapshot: StatusSnapshot | undefined;
   readonly history: readonly Sample[];
   /** The error of the last poll, or an empty string if it succeeded. */
   readonly failure: string;
@@ -58,7 +58,7 @@ const EMPTY: Cluster = {
   nodes: [],
   leader: undefined,
   logs: [],
-  look: undefined,
+  snapshot: undefined,
   history: [],
   failure: "",
 };
@@ -70,77 +70,79 @@ export function useCluster(): Cluster {
   const [cluster, setCluster] = useState(EMPTY);
   useEffect(() => {
     let timer = 0;
-    let isOver = false;
+    let isUnmounted = false;
     let last = EMPTY;
-    const look = async () => {
-      last = document.hidden && last !== EMPTY ? last : await next(last);
-      if (isOver) return;
+    const poll = async () => {
+      last = document.hidden && last !== EMPTY
+        ? last
+        : await fetchCluster(last);
+      if (isUnmounted) return;
       setCluster(last);
-      timer = setTimeout(look, EVERY_MS);
+      timer = setTimeout(poll, POLL_INTERVAL_MS);
     };
-    look();
+    poll();
     return () => {
-      isOver = true;
+      isUnmounted = true;
       clearTimeout(timer);
     };
   }, []);
   return cluster;
 }
 
-async function next(before: Cluster): Promise<Cluster> {
+async function fetchCluster(before: Cluster): Promise<Cluster> {
   try {
-    const { servers } = await ask<{ servers: Server[] }>(
+    const { servers } = await call<{ servers: Server[] }>(
       "log.v1.Log/GetServers",
     );
-    const statuses = await Promise.all(servers.map(statusOf));
-    const answered = statuses.filter((status) => status !== undefined);
-    const leader = answered.find(leads);
+    const statuses = await Promise.all(servers.map(fetchStatus));
+    const responding = statuses.filter((status) => status !== undefined);
+    const leader = responding.find(isLeader);
     const replicas = leader?.logs[0]?.raft?.replicas ?? [];
-    const nodes = servers.map((server, at) => {
-      const status = statuses[at];
+    const nodes = servers.map((server, index) => {
+      const status = statuses[index];
       const replica = replicas.find(({ name }) => name === server.id);
-      const isSilent = status === undefined && !isHeard(replica);
+      const isSilent = status === undefined && !hasLeaderContact(replica);
       return { server, status, replica, isSilent };
     }).sort((a, b) => a.server.id < b.server.id ? -1 : 1);
-    const look = { atMs: Date.now(), nodes: answered };
-    const history = await historyOn(before, look, servers);
-    const logs = (leader ?? answered[0])?.logs ?? [];
-    return { nodes, leader, logs, look, history, failure: "" };
+    const snapshot = { atMs: Date.now(), nodes: responding };
+    const history = await extendHistory(before, snapshot, servers);
+    const logs = (leader ?? responding[0])?.logs ?? [];
+    return { nodes, leader, logs, snapshot, history, failure: "" };
   } catch (error) {
-    return { ...before, leader: undefined, failure: messageOf(error) };
+    return { ...before, leader: undefined, failure: errorMessage(error) };
   }
 }
 
-async function historyOn(
-  { look: since, history }: Cluster,
-  look: Look,
+async function extendHistory(
+  { snapshot: since, history }: Cluster,
+  snapshot: StatusSnapshot,
   servers: readonly Server[],
 ): Promise<readonly Sample[]> {
   const knownMs = history.at(-1)?.atMs ?? 0;
-  const more = since === undefined || look.atMs - since.atMs > GAP_MS
-    ? (await pastOf(servers)).filter(({ atMs }) => atMs > knownMs)
-    : [sampleOf(since, look)];
-  return [...history, ...more]
-    .filter(({ atMs }) => atMs > look.atMs - HISTORY_MS);
+  const added = since === undefined || snapshot.atMs - since.atMs > GAP_MS
+    ? (await fetchHistory(servers)).filter(({ atMs }) => atMs > knownMs)
+    : [sampleBetween(since, snapshot)];
+  return [...history, ...added]
+    .filter(({ atMs }) => atMs > snapshot.atMs - HISTORY_MS);
 }
 
 /**
  * Fetches and merges the nodes' stored samples. Nodes that do not respond or do
  * not support the call are left out.
  */
-async function pastOf(servers: readonly Server[]): Promise<Sample[]> {
-  const answers = await Promise.all(
+async function fetchHistory(servers: readonly Server[]): Promise<Sample[]> {
+  const responses = await Promise.all(
     servers.map((server) =>
-      askAlone<{ samples: RateSample[] }>(server, "proglog.v1.Admin/GetRates")
+      callNode<{ samples: RateSample[] }>(server, "proglog.v1.Admin/GetRates")
         .catch(() => undefined)
     ),
   );
-  return joinSamples(answers.map((answer) => answer?.samples ?? []));
+  return mergeSamples(responses.map((response) => response?.samples ?? []));
 }
 
-function askAlone<Answer>({ rpcAddr }: Server, method: string) {
-  const signal = AbortSignal.timeout(ANSWER_MS);
-  return ask<Answer>(method, {}, { node: rpcAddr, signal });
+function callNode<Result>({ rpcAddr }: Server, method: string) {
+  const signal = AbortSignal.timeout(NODE_TIMEOUT_MS);
+  return call<Result>(method, {}, { node: rpcAddr, signal });
 }
 
 /**
@@ -148,14 +150,14 @@ function askAlone<Answer>({ rpcAddr }: Server, method: string) {
  */
 const SILENT_MAX_MS = 1_500;
 
-function isHeard(replica: Replica | undefined): boolean {
+function hasLeaderContact(replica: Replica | undefined): boolean {
   return replica !== undefined && replica.isHeard &&
     Number(replica.silentMs) <= SILENT_MAX_MS;
 }
 
-async function statusOf(server: Server): Promise<NodeStatus | undefined> {
+async function fetchStatus(server: Server): Promise<NodeStatus | undefined> {
   try {
-    const status = await askAlone<NodeStatus>(
+    const status = await callNode<NodeStatus>(
       server,
       "proglog.v1.Admin/GetStatus",
     );

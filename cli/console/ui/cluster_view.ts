@@ -1,16 +1,21 @@
 /** The Cluster page: current problems, load charts and the table of nodes. */
 import { useState } from "preact/hooks";
-import { ask } from "./api.ts";
+import { call } from "./api.ts";
 import { Chart } from "./chart.ts";
 import type { Cluster, Node } from "./cluster_state.ts";
-import { Explained } from "./explained.ts";
-import { BusyLogs, Facts, LaggingReaders } from "./overview.ts";
+import { Incident } from "./incident.ts";
+import { BusyLogs, ClusterSummary, LaggingCursors } from "./overview.ts";
 import { useQueues } from "./queue_list.ts";
 import { QueueNotices, QueueTable } from "./queues_view.ts";
 import type { Sample } from "./rates.ts";
-import { type Finding, useStory } from "./story.ts";
-import { html, recordsOf, withCode } from "./view.ts";
-import { bytes, duration, messageOf, shortCount } from "./words.ts";
+import { type Finding, useReport } from "./report.ts";
+import { html, renderRecordCount, withCode } from "./view.ts";
+import {
+  errorMessage,
+  formatBytes,
+  formatDuration,
+  formatShortCount,
+} from "./format.ts";
 import type { ComponentChild } from "preact";
 import { type Change, ChangeDialog } from "./change_dialog.ts";
 import { Menu } from "./menu.ts";
@@ -20,12 +25,12 @@ const QUEUES_MAX = 6;
 /** Renders the Cluster page. */
 export function ClusterView({ cluster }: { readonly cluster: Cluster }) {
   const [failure, setFailure] = useState("");
-  const { answer: story } = useStory();
-  const { answer: queues = [] } = useQueues();
+  const { data: report } = useReport();
+  const { data: queues = [] } = useQueues();
   const act = ({ method, request, node }: Action) => {
     setFailure("");
-    ask(method, request, node === undefined ? {} : { node })
-      .catch((error) => setFailure(messageOf(error)));
+    call(method, request, node === undefined ? {} : { node })
+      .catch((error) => setFailure(errorMessage(error)));
   };
   const { history } = cluster;
   const times = history.map(({ atMs }) => atMs / 1_000);
@@ -40,37 +45,39 @@ export function ClusterView({ cluster }: { readonly cluster: Cluster }) {
       <${QueueNotices} queues=${queues} except="deleted" />
     </div>
     <section class="charts" aria-label="Past hour">
-      <${Chart} title="Appended" times=${times} show=${shortCount}
+      <${Chart} title="Appended" times=${times} show=${formatShortCount}
         lines=${[line("records/s", "recordsPerS")]} />
-      <${Chart} title="Traffic" times=${times} show=${bytes}
+      <${Chart} title="Traffic" times=${times} show=${formatBytes}
         lines=${[line("in/s", "writtenPerS"), line("out/s", "readPerS")]} />
       <${Chart} title="Commit latency" times=${times}
-        show=${duration}
+        show=${formatDuration}
         lines=${[line("median", "commitP50Ms"), line("p99", "commitP99Ms")]} />
       <${Chart} title="Sync latency, slowest disk" times=${times}
-        show=${duration}
+        show=${formatDuration}
         lines=${[line("median", "syncP50Ms"), line("p99", "syncP99Ms")]} />
     </section>
     <${Nodes} nodes=${cluster.nodes} onAct=${act} />
-    <${Facts} cluster=${cluster} />
+    <${ClusterSummary} cluster=${cluster} />
     <div class="pair">
       <${BusyLogs} cluster=${cluster} />
-      <${LaggingReaders} queues=${queues} />
+      <${LaggingCursors} queues=${queues} />
     </div>
     ${queues.length > 0 &&
       html`<${QueueTable} queues=${queues.slice(0, QUEUES_MAX)} />`}
-    ${story?.findings.map(findingInWords)}
-    ${story !== undefined && story.explanations.length > 0 && html`
+    ${report?.findings.map(renderFinding)}
+    ${report !== undefined && report.explanations.length > 0 && html`
       <section class="card lately" aria-label="Recent incidents">
-        <ol class="timeline">${story.explanations.slice(-3).toReversed().map((
-          one,
-        ) => html`<${Explained} key=${one.time} of=${one} />`)}</ol>
+        <ol class="timeline">${report.explanations.slice(-3).toReversed().map((
+          incident,
+        ) =>
+          html`<${Incident} key=${incident.time} incident=${incident} />`
+        )}</ol>
       </section>
     `}
   `;
 }
 
-function findingInWords({ severity, node, problem, remedy }: Finding) {
+function renderFinding({ severity, node, problem, remedy }: Finding) {
   return html`
     <div class="notice ${severity === "down" ? "bad" : "warn"}">
       <p><strong>${node}</strong> ${withCode(problem)}</p>
@@ -88,13 +95,13 @@ interface Props {
 type Action = Pick<Change, "method" | "request" | "node">;
 
 const DRAIN = "proglog.v1.Admin/Drain";
-const LEAD = "proglog.v1.Admin/TransferLeader";
+const TRANSFER_LEADER = "proglog.v1.Admin/TransferLeader";
 
-type Leaving = { readonly act: "drain" | "remove"; readonly node: Node };
+type PendingChange = { readonly act: "drain" | "remove"; readonly node: Node };
 
 /** Renders the table of nodes, each with its actions menu. */
 function Nodes({ nodes, onAct }: Props) {
-  const [leaving, setLeaving] = useState<Leaving>();
+  const [pending, setPending] = useState<PendingChange>();
   return html`
     <section class="card" aria-label="Nodes">
       <table>
@@ -112,19 +119,19 @@ function Nodes({ nodes, onAct }: Props) {
         <tbody>${nodes.map((node) =>
           html`
             <${NodeRow} key=${node.server.id} node=${node}
-              onAct=${onAct} onLeave=${setLeaving} />
+              onAct=${onAct} onConfirm=${setPending} />
           `
         )}</tbody>
       </table>
     </section>
-    ${leaving !== undefined && html`
-      <${ChangeDialog} ...${changeOf(leaving)}
-        onClose=${() => setLeaving(undefined)} />
+    ${pending !== undefined && html`
+      <${ChangeDialog} ...${toChange(pending)}
+        onClose=${() => setPending(undefined)} />
     `}
   `;
 }
 
-function changeOf({ act, node }: Leaving): Change {
+function toChange({ act, node }: PendingChange): Change {
   const { id, rpcAddr } = node.server;
   return act === "drain"
     ? {
@@ -147,10 +154,10 @@ function changeOf({ act, node }: Leaving): Change {
 
 interface RowProps extends Pick<Props, "onAct"> {
   readonly node: Node;
-  readonly onLeave: (leaving: Leaving) => void;
+  readonly onConfirm: (pending: PendingChange) => void;
 }
 
-function NodeRow({ node, onAct, onLeave }: RowProps) {
+function NodeRow({ node, onAct, onConfirm }: RowProps) {
   const { server, status, replica, isSilent } = node;
   const { id } = server;
   const isDrained = status?.failedChecks.some(({ name }) =>
@@ -164,7 +171,7 @@ function NodeRow({ node, onAct, onLeave }: RowProps) {
     ? "leader"
     : replica?.role ?? "follower";
   const items: [string, () => void][] = [
-    ["Remove…", () => onLeave({ act: "remove", node })],
+    ["Remove…", () => onConfirm({ act: "remove", node })],
   ];
   if (isDrained) {
     const back = {
@@ -174,21 +181,21 @@ function NodeRow({ node, onAct, onLeave }: RowProps) {
     };
     items.unshift(["Return to service", () => onAct(back)]);
   } else if (status !== undefined) {
-    items.unshift(["Drain…", () => onLeave({ act: "drain", node })]);
-    const lead = { method: LEAD, request: { to: id } };
+    items.unshift(["Drain…", () => onConfirm({ act: "drain", node })]);
+    const lead = { method: TRANSFER_LEADER, request: { to: id } };
     if (!server.isLeader) items.unshift(["Make leader", () => onAct(lead)]);
   }
   return html`
     <tr class=${isSilent ? "away" : ""}>
       <td><strong>${id}</strong> <small>${server.rpcAddr}</small></td>
       <td><span class="role ${role}">${role}</span></td>
-      <td class="number">${lagOf(node)}</td>
+      <td class="number">${renderLag(node)}</td>
       <td class="number wide">${status &&
-        duration(Number(status.uptimeMs))}</td>
+        formatDuration(Number(status.uptimeMs))}</td>
       <td class="number wide">${status &&
-        bytes(Number(status.memoryBytes))}</td>
+        formatBytes(Number(status.memoryBytes))}</td>
       <td class="number wide">${status &&
-        bytes(Number(status.diskFreeBytes))}</td>
+        formatBytes(Number(status.diskFreeBytes))}</td>
       <td class="narrow">
         <${Menu} label="Actions for ${id}" items=${items} />
       </td>
@@ -196,11 +203,11 @@ function NodeRow({ node, onAct, onLeave }: RowProps) {
   `;
 }
 
-function lagOf({ server, replica, isSilent }: Node): ComponentChild {
+function renderLag({ server, replica, isSilent }: Node): ComponentChild {
   if (server.isLeader) return "–";
   if (replica === undefined) return isSilent ? "unknown" : "";
   const lag = Number(replica.lagRecords);
   if (!replica.isHeard) return "no contact yet";
-  if (isSilent) return `for ${duration(Number(replica.silentMs))}`;
-  return lag === 0 ? "none" : recordsOf(lag);
+  if (isSilent) return `for ${formatDuration(Number(replica.silentMs))}`;
+  return lag === 0 ? "none" : renderRecordCount(lag);
 }

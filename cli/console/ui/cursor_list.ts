@@ -1,10 +1,10 @@
 /** Polls the cursors of all logs and sorts them by urgency. */
-import { ask } from "./api.ts";
+import { call } from "./api.ts";
 import type { Cursor } from "./messages.ts";
 import { type Polled, usePolled } from "./polling.ts";
-import { count, duration } from "./words.ts";
+import { formatCount, formatDuration } from "./format.ts";
 
-const EVERY_MS = 3_000;
+const POLL_INTERVAL_MS = 3_000;
 const HOUR_MS = 3_600_000;
 
 /**
@@ -12,14 +12,14 @@ const HOUR_MS = 3_600_000;
  * `change` changes.
  */
 export function useCursors(change?: unknown): Polled<readonly Cursor[]> {
-  const look = async () => (await askAll()).sort(byUrgency);
-  return usePolled(look, EVERY_MS, [change]);
+  const load = async () => (await listCursors()).sort(byUrgency);
+  return usePolled(load, POLL_INTERVAL_MS, [change]);
 }
 
-async function askAll(): Promise<Cursor[]> {
+async function listCursors(): Promise<Cursor[]> {
   const all: Cursor[] = [];
   for (let page = "";;) {
-    const { cursors, nextPage } = await ask<
+    const { cursors, nextPage } = await call<
       { cursors: Cursor[]; nextPage: string }
     >("proglog.v1.Consumers/ListCursors", { page });
     for (const cursor of cursors) all.push(cursor);
@@ -40,12 +40,12 @@ function byUrgency(a: Cursor, b: Cursor): number {
  * Returns the CSS class and the text that describe a cursor's actual or
  * upcoming data loss.
  */
-export function lossOf(
+export function describeLoss(
   { lostRecords, timeToLossMs }: Cursor,
 ): [string, string] {
   const lost = Number(lostRecords);
-  if (lost > 0) return ["bad", `${count(lost)} lost`];
+  if (lost > 0) return ["bad", `${formatCount(lost)} lost`];
   if (timeToLossMs === undefined) return ["quiet", "never"];
   const ms = Number(timeToLossMs);
-  return [ms < HOUR_MS ? "bad" : "warn", `in ${duration(ms)}`];
+  return [ms < HOUR_MS ? "bad" : "warn", `in ${formatDuration(ms)}`];
 }

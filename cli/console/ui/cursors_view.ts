@@ -3,60 +3,60 @@
  */
 import { useState } from "preact/hooks";
 import { ChangeDialog } from "./change_dialog.ts";
-import { lossOf, useCursors } from "./cursor_list.ts";
+import { describeLoss, useCursors } from "./cursor_list.ts";
 import { Menu } from "./menu.ts";
 import type { Cursor } from "./messages.ts";
 import { isQueueCursor, useQueues } from "./queue_list.ts";
 import { ResetDialog } from "./reset_dialog.ts";
-import { html, recordsOf, valueOf } from "./view.ts";
-import { bytes, count, duration } from "./words.ts";
+import { html, inputValue, renderRecordCount } from "./view.ts";
+import { formatBytes, formatCount, formatDuration } from "./format.ts";
 
 const SHOWN_MAX = 200;
 
-interface Open {
+interface OpenDialog {
   readonly act: "reset" | "delete";
   readonly cursor: Cursor;
 }
 
 /** Renders the Cursors page. The cursors of work queues are left out. */
 export function CursorsView() {
-  const [words, setWords] = useState("");
-  const [open, setOpen] = useState<Open>();
-  const { answer: all, failure } = useCursors(open);
-  const { answer: queues } = useQueues();
+  const [search, setSearch] = useState("");
+  const [open, setOpen] = useState<OpenDialog>();
+  const { data: all, failure } = useCursors(open);
+  const { data: queues } = useQueues();
   const isQueue = isQueueCursor(queues);
   const cursors = all?.filter((cursor) => !isQueue(cursor));
-  const fitting =
-    cursors?.filter(({ name, log }) => `${name} ${log}`.includes(words)) ?? [];
+  const matching =
+    cursors?.filter(({ name, log }) => `${name} ${log}`.includes(search)) ?? [];
   return html`
     <div class="head">
       <h2>Cursors</h2>
-      <input type="search" placeholder="Cursor or log…" value=${words} data-find
+      <input type="search" placeholder="Cursor or log…" value=${search} data-find
         aria-label="Cursor or log"
-        onInput=${(event: Event) => setWords(valueOf(event))} />
+        onInput=${(event: Event) => setSearch(inputValue(event))} />
     </div>
     ${failure !== "" && html`<p class="notice bad" role="alert">${failure}</p>`}
-    ${cursors?.length === 0 ? NONE : tableOf(fitting, setOpen)}
-    ${fitting.length > SHOWN_MAX &&
+    ${cursors?.length === 0 ? EMPTY_STATE : renderTable(matching, setOpen)}
+    ${matching.length > SHOWN_MAX &&
       html`
         <p
-          class="after">${count(SHOWN_MAX)} of ${count(
-            fitting.length,
+          class="after">${formatCount(SHOWN_MAX)} of ${formatCount(
+            matching.length,
           )}: those closest to data loss are shown.</p>
       `}
     ${queues !== undefined && queues.length > 0 &&
       html`<p class="after">Work queues are on the <a href="#queues">Queues</a> page.</p>`}
-    ${open !== undefined && dialogOf(open, () => setOpen(undefined))}
+    ${open !== undefined && renderDialog(open, () => setOpen(undefined))}
   `;
 }
 
-const NONE = html`<div class="card empty">
+const EMPTY_STATE = html`<div class="card empty">
   <p>There are no cursors yet.</p>
   <p class="quiet">A cursor stores a consumer's position:
     <code>proglog consume --cursor NAME</code> creates one.</p>
 </div>`;
 
-function dialogOf({ act, cursor }: Open, onClose: () => void) {
+function renderDialog({ act, cursor }: OpenDialog, onClose: () => void) {
   const { log, name } = cursor;
   return act === "reset"
     ? html`<${ResetDialog} cursor=${cursor} onClose=${onClose} />`
@@ -68,7 +68,10 @@ function dialogOf({ act, cursor }: Open, onClose: () => void) {
     `;
 }
 
-function tableOf(cursors: readonly Cursor[], onOpen: (open: Open) => void) {
+function renderTable(
+  cursors: readonly Cursor[],
+  onOpen: (open: OpenDialog) => void,
+) {
   return html`
     <section class="card" aria-label="Cursors">
       <table>
@@ -97,25 +100,25 @@ function tableOf(cursors: readonly Cursor[], onOpen: (open: Open) => void) {
 
 interface RowProps {
   readonly cursor: Cursor;
-  readonly onOpen: (open: Open) => void;
+  readonly onOpen: (open: OpenDialog) => void;
 }
 
 function CursorRow({ cursor, onOpen }: RowProps) {
   const { log, name, holder } = cursor;
   const lag = Number(cursor.lagRecords);
   const isBehind = lag > 0;
-  const [kind, loss] = lossOf(cursor);
+  const [kind, loss] = describeLoss(cursor);
   return html`
     <tr>
       <td class="name"><strong>${name}</strong>
         <small class="phone">${log}</small></td>
       <td class="wide"><a href="#logs/${log}">${log}</a></td>
-      <td class="number">${isBehind ? recordsOf(lag) : "none"}</td>
+      <td class="number">${isBehind ? renderRecordCount(lag) : "none"}</td>
       <td class="number wide">${isBehind
-        ? bytes(Number(cursor.lagBytes))
+        ? formatBytes(Number(cursor.lagBytes))
         : "–"}</td>
       <td class="number wide">${isBehind
-        ? duration(Number(cursor.lagMs))
+        ? formatDuration(Number(cursor.lagMs))
         : "–"}</td>
       <td class="wide">${holder || "–"}</td>
       <td class="wrap ${kind}">${loss}</td>

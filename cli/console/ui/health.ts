@@ -1,8 +1,8 @@
 /** Summarizes the health of the cluster in one sentence for the page header. */
 import type { LogStatus } from "./messages.ts";
-import { toleranceInWords } from "./words.ts";
+import { formatTolerance } from "./format.ts";
 
-interface SeenNode {
+interface NodeState {
   readonly server: { readonly id: string };
   /** The node's own status, or undefined if it did not respond. */
   readonly status: unknown;
@@ -12,8 +12,8 @@ interface SeenNode {
   readonly isSilent: boolean;
 }
 
-interface SeenCluster {
-  readonly nodes: readonly SeenNode[];
+interface ClusterState {
+  readonly nodes: readonly NodeState[];
   readonly leader: unknown;
   readonly logs: readonly Pick<
     LogStatus,
@@ -27,37 +27,39 @@ interface SeenCluster {
  * Returns the most important statement about the cluster's health, and its CSS
  * class.
  */
-export function healthOf(
-  { nodes, leader, logs, failure }: SeenCluster,
+export function summarizeHealth(
+  { nodes, leader, logs, failure }: ClusterState,
 ): { kind: "" | "good" | "warn" | "bad"; text: string } {
   if (failure !== "") return { kind: "bad", text: failure };
   if (nodes.length === 0) {
     return { kind: "", text: "Connecting to the cluster…" };
   }
-  const silent = namesOf(nodes.filter(({ isSilent }) => isSilent));
+  const silent = joinNames(nodes.filter(({ isSilent }) => isSilent));
   if (leader === undefined) {
-    const who = silent === "" ? "" : `; unreachable: ${silent}`;
-    return { kind: "bad", text: `No leader: writes are blocked${who}` };
+    const suffix = silent === "" ? "" : `; unreachable: ${silent}`;
+    return { kind: "bad", text: `No leader: writes are blocked${suffix}` };
   }
   const blocked = logs.find((log) => log.appendBlocked || log.atRisk);
   if (blocked !== undefined) {
     return { kind: "bad", text: blocked.appendBlocked || blocked.atRisk };
   }
   const left = logs[0]?.raft?.faultToleranceLeft ?? 0;
-  const rest = toleranceInWords(left);
+  const tolerance = formatTolerance(left);
   if (silent !== "") {
-    return { kind: "warn", text: `${silent} unreachable; ${rest}` };
+    return { kind: "warn", text: `${silent} unreachable; ${tolerance}` };
   }
   // A node that has just started connects to the leader before the console can
   // reach it.
-  const late = namesOf(nodes.filter(({ status }) => status === undefined));
-  if (late !== "") return { kind: "", text: `Waiting for ${late}; ${rest}` };
+  const late = joinNames(nodes.filter(({ status }) => status === undefined));
+  if (late !== "") {
+    return { kind: "", text: `Waiting for ${late}; ${tolerance}` };
+  }
   const all = nodes.length === 1
     ? "The node is up"
     : `All ${nodes.length} nodes are up`;
-  return { kind: "good", text: `${all}; ${rest}` };
+  return { kind: "good", text: `${all}; ${tolerance}` };
 }
 
-function namesOf(nodes: readonly SeenNode[]): string {
+function joinNames(nodes: readonly NodeState[]): string {
   return nodes.map(({ server }) => server.id).join(", ");
 }

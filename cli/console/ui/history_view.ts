@@ -3,33 +3,35 @@
  * first.
  */
 import { useMemo, useState } from "preact/hooks";
-import { linesOf } from "./event_words.ts";
-import { eventTime, Explained } from "./explained.ts";
-import { useStory } from "./story.ts";
-import { html, valueOf } from "./view.ts";
-import { count } from "./words.ts";
+import { toEventLines } from "./event_text.ts";
+import { eventTime, Incident } from "./incident.ts";
+import { useReport } from "./report.ts";
+import { html, inputValue } from "./view.ts";
+import { formatCount } from "./format.ts";
 
 const EVENTS_MAX = 300;
 
 /** Renders the History page. */
 export function HistoryView() {
-  const { answer: story, failure } = useStory();
-  const [words, setWords] = useState("");
-  const all = useMemo(() => linesOf(story?.events ?? []).reverse(), [story]);
-  const wanted = words.toLowerCase();
+  const { data: report, failure } = useReport();
+  const [search, setSearch] = useState("");
+  const all = useMemo(() => toEventLines(report?.events ?? []).reverse(), [
+    report,
+  ]);
+  const needle = search.toLowerCase();
   const lines = all.filter(({ text, raw }) =>
-    `${text}\n${raw}`.toLowerCase().includes(wanted)
+    `${text}\n${raw}`.toLowerCase().includes(needle)
   );
   return html`
     <div class="head">
       <h2>History</h2>
     </div>
     ${failure !== "" && html`<p class="notice bad" role="alert">${failure}</p>`}
-    ${story === undefined
+    ${report === undefined
       ? failure === "" && html`<p class="quiet" role="status">
         Collecting logs from all nodes…</p>`
       : html`
-        ${story.explanations.length === 0
+        ${report.explanations.length === 0
           ? html`
             <div class="card empty">
               <p>No incidents.</p>
@@ -39,14 +41,14 @@ export function HistoryView() {
             </div>
           `
           : html`<ol class="card timeline">${
-            story.explanations.toReversed().map((one) =>
-              html`<${Explained} key=${one.time} of=${one} />`
+            report.explanations.toReversed().map((incident) =>
+              html`<${Incident} key=${incident.time} incident=${incident} />`
             )
           }</ol>`}
         <div class="head second"><h3>Events</h3>
-          <input type="search" placeholder="Search text…" value=${words}
+          <input type="search" placeholder="Search text…" value=${search}
             aria-label="Search events" data-find
-            onInput=${(event: Event) => setWords(valueOf(event))} /></div>
+            onInput=${(event: Event) => setSearch(inputValue(event))} /></div>
         <ol class="card events" tabindex="0"
           aria-label="Events">${lines.slice(0, EVENTS_MAX).map((line) =>
             html`<li title=${line.raw}><time>${eventTime(line)}</time>
@@ -55,8 +57,8 @@ export function HistoryView() {
           )}${lines.length === 0 &&
             html`<li class="quiet">No events match.</li>`}</ol>
         ${lines.length > EVENTS_MAX &&
-          html`<p class="after">The last ${count(EVENTS_MAX)} of ${
-            count(lines.length)
+          html`<p class="after">The last ${formatCount(EVENTS_MAX)} of ${
+            formatCount(lines.length)
           }</p>`}
       `}
   `;

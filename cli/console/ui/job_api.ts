@@ -1,5 +1,5 @@
 /** The calls with which the page lists and changes the jobs of a queue. */
-import { ask } from "./api.ts";
+import { call } from "./api.ts";
 import type { Job, JobChanges, Queue } from "./messages.ts";
 import type { Tab } from "./queue_list.ts";
 
@@ -46,7 +46,7 @@ export function isTab(text: string): text is Tab {
 }
 
 /** Returns a job's state as a lower-case word. */
-export function stateOf({ state }: Job): string {
+export function stateName({ state }: Job): string {
   return state.replace("JOB_STATE_", "").toLowerCase();
 }
 
@@ -62,7 +62,7 @@ export async function listJobs(
   const jobs: Job[] = [];
   let nextPage = page;
   for (let left = REQUESTS_PER_PAGE_MAX; left > 0; left--) {
-    const response = await ask<JobPage>("proglog.v1.Queues/ListJobs", {
+    const response = await call<JobPage>("proglog.v1.Queues/ListJobs", {
       log,
       queue,
       state: STATES[tab],
@@ -81,7 +81,7 @@ export function getJob(
   { log, name: queue }: QueueName,
   { offset, letter }: Pick<Job, "offset" | "letter">,
 ): Promise<Job> {
-  return ask<Job>("proglog.v1.Queues/GetJob", {
+  return call<Job>("proglog.v1.Queues/GetJob", {
     log,
     queue,
     offset: letter ?? offset,
@@ -126,11 +126,11 @@ export async function changeJobs(
   const { offsets } = selection;
   let changed = 0;
   const skipped: string[] = [];
-  for (let at = 0; at < offsets.length; at += JOBS_PER_REQUEST) {
-    const response = await ask<JobChanges>(`proglog.v1.Queues/${method}`, {
+  for (let start = 0; start < offsets.length; start += JOBS_PER_REQUEST) {
+    const response = await call<JobChanges>(`proglog.v1.Queues/${method}`, {
       ...request,
       ...selection,
-      offsets: offsets.slice(at, at + JOBS_PER_REQUEST),
+      offsets: offsets.slice(start, start + JOBS_PER_REQUEST),
     });
     changed += response.changed.length;
     skipped.push(...response.skipped.map(({ reason }) => reason));

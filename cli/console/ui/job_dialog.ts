@@ -7,12 +7,12 @@ import {
   selectAll,
   type Selection,
   selectOne,
-  stateOf,
+  stateName,
 } from "./job_api.ts";
 import type { Job } from "./messages.ts";
 import type { Tab } from "./queue_list.ts";
 import { html } from "./view.ts";
-import { counted, messageOf } from "./words.ts";
+import { errorMessage, pluralize } from "./format.ts";
 
 /** An action on one job, or on all jobs of a tab. */
 export interface JobRequest {
@@ -41,7 +41,7 @@ export function JobDialog(props: Props) {
   const dialog = useRef<HTMLDialogElement>(null);
   const result = useRef<Result | undefined>(undefined);
   const isAll = typeof target === "string";
-  const state = isAll ? target : stateOf(target);
+  const state = isAll ? target : stateName(target);
   const [selection, setSelection] = useState<Selection | undefined>(
     isAll ? undefined : selectOne(target),
   );
@@ -52,13 +52,13 @@ export function JobDialog(props: Props) {
     dialog.current?.showModal();
     if (!isAll) return;
     selectAll(queue, target)
-      .then(setSelection, (error) => setFailure(messageOf(error)));
+      .then(setSelection, (error) => setFailure(errorMessage(error)));
   }, []);
   const subject = !isAll
     ? `job ${target.offset}`
     : selection === undefined
     ? `all ${state} jobs`
-    : counted(selection.offsets.length, `${state} job`);
+    : pluralize(selection.offsets.length, `${state} job`);
   const verb = action === "retry" ? "Retry" : "Discard";
   const confirm = async (event: Event) => {
     event.preventDefault();
@@ -69,7 +69,7 @@ export function JobDialog(props: Props) {
       result.current = summarize(props, counts);
       dialog.current?.close();
     } catch (error) {
-      setFailure(messageOf(error));
+      setFailure(errorMessage(error));
     }
     setBusy(false);
   };
@@ -137,11 +137,11 @@ function summarize(
   }
   const rest = skipped.length === 0
     ? ""
-    : ` Skipped ${counted(skipped.length, "job")}; the first because ${
+    : ` Skipped ${pluralize(skipped.length, "job")}; the first because ${
       skipped[0]
     }.`;
   return {
     kind: skipped.length === 0 ? "good" : "bad",
-    text: `${past} ${counted(changed, "job")}.${rest}`,
+    text: `${past} ${pluralize(changed, "job")}.${rest}`,
   };
 }

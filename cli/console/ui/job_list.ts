@@ -3,13 +3,13 @@
  * expands to show its record.
  */
 import { useEffect, useState } from "preact/hooks";
-import { getJob, type QueueName, stateOf } from "./job_api.ts";
+import { getJob, type QueueName, stateName } from "./job_api.ts";
 import type { JobRequest } from "./job_dialog.ts";
 import type { Job } from "./messages.ts";
-import { Whole } from "./record_list.ts";
+import { RecordDetails } from "./record_list.ts";
 import { Row } from "./rows.ts";
 import { html, isReadOnly } from "./view.ts";
-import { counted, duration, messageOf } from "./words.ts";
+import { errorMessage, formatDuration, pluralize } from "./format.ts";
 
 const STATE_CLASSES: Readonly<Record<string, string>> = {
   running: "leader",
@@ -43,8 +43,8 @@ function JobItem(
   },
 ) {
   const [isOpen, setOpen] = useState(isExpanded);
-  const state = stateOf(job);
-  const row = rowOf(job);
+  const state = stateName(job);
+  const row = toRow(job);
   const isFinished = state === "done" || state === "resolved";
   const button = (action: JobRequest["action"], label: string) =>
     html`
@@ -73,7 +73,7 @@ function JobItem(
       </div>
       ${isOpen && row !== undefined &&
         (isExpanded
-          ? html`<${Whole} row=${row} shape="auto" />`
+          ? html`<${RecordDetails} row=${row} format="auto" />`
           : html`<${JobRecord} queue=${queue} job=${job} />`)}
     </li>
   `;
@@ -89,32 +89,35 @@ function JobRecord(
   const [row, setRow] = useState<Row>();
   const [message, setMessage] = useState("Loading…");
   useEffect(() => {
-    getJob(queue, job).then((whole) => {
-      setRow(rowOf(whole));
+    getJob(queue, job).then((complete) => {
+      setRow(toRow(complete));
       setMessage("The record was deleted.");
-    }, (error) => setMessage(messageOf(error)));
+    }, (error) => setMessage(errorMessage(error)));
   }, []);
   return row === undefined
     ? html`<p class="whole quiet">${message}</p>`
-    : html`<${Whole} row=${row} shape="auto" />`;
+    : html`<${RecordDetails} row=${row} format="auto" />`;
 }
 
-function rowOf({ record, offset, appendTimeMs }: Job): Row | undefined {
-  const place = { offset: Number(offset), appendTimeMs: Number(appendTimeMs) };
-  return record && new Row(record, place);
+function toRow({ record, offset, appendTimeMs }: Job): Row | undefined {
+  const position = {
+    offset: Number(offset),
+    appendTimeMs: Number(appendTimeMs),
+  };
+  return record && new Row(record, position);
 }
 
 function describe(job: Job, nowMs: number): string {
   const { attempts, worker, letter } = job;
   const dueMs = Number(job.dueMs);
   const sinceMs = Math.max(dueMs, Number(job.appendTimeMs));
-  const age = duration(Math.max(0, nowMs - sinceMs));
+  const age = formatDuration(Math.max(0, nowMs - sinceMs));
   let time = `${letter === undefined ? "added" : "died"} ${age} ago`;
-  if (dueMs > nowMs) time = `due in ${duration(dueMs - nowMs)}`;
+  if (dueMs > nowMs) time = `due in ${formatDuration(dueMs - nowMs)}`;
   else if (dueMs > 0) time = `due for ${age}`;
   return [
     time,
-    attempts > 0 && `failed ${counted(attempts, "time")}`,
+    attempts > 0 && `failed ${pluralize(attempts, "time")}`,
     worker !== "" && `at ${worker}`,
   ].filter(Boolean).join(", ");
 }

@@ -24,8 +24,10 @@ export function useKeys(views: readonly string[], onHelp: () => void): void {
   useEffect(() => {
     const press = (event: KeyboardEvent) => {
       const { target, key, ctrlKey, metaKey, altKey } = event;
-      const isWriting = (target as Element).matches("input, select, textarea");
-      if (isWriting || ctrlKey || metaKey || altKey || !areOn()) return;
+      const isTyping = (target as Element).matches("input, select, textarea");
+      if (isTyping || ctrlKey || metaKey || altKey || !areShortcutsEnabled()) {
+        return;
+      }
       if (document.querySelector("dialog[open]") !== null) return;
       const view = views[Number(key) - 1];
       if (view !== undefined) location.hash = view;
@@ -40,14 +42,14 @@ export function useKeys(views: readonly string[], onHelp: () => void): void {
   }, []);
 }
 
-function areOn(): boolean {
+function areShortcutsEnabled(): boolean {
   return localStorage.getItem(SETTING) !== "off";
 }
 
 /** Renders the list of keyboard shortcuts. */
 export function KeysDialog({ onClose }: { readonly onClose: () => void }) {
   const dialog = useRef<HTMLDialogElement>(null);
-  const [isOn, setOn] = useState(areOn());
+  const [isOn, setOn] = useState(areShortcutsEnabled());
   useEffect(() => dialog.current?.showModal(), []);
   const change = () => {
     localStorage.setItem(SETTING, isOn ? "off" : "on");
@@ -56,10 +58,10 @@ export function KeysDialog({ onClose }: { readonly onClose: () => void }) {
   return html`
     <dialog ref=${dialog} onClose=${onClose} aria-labelledby="keys-title">
       <h2 id="keys-title">Keyboard shortcuts</h2>
-      <dl class="facts keys">${KEYS.map(([key, does]) =>
+      <dl class="facts keys">${KEYS.map(([key, description]) =>
         html`
           <dt><kbd>${key}</kbd></dt>
-          <dd>${does}</dd>
+          <dd>${description}</dd>
         `
       )}</dl>
       <label class="choice"><input type="checkbox" checked=${isOn}

@@ -3,18 +3,18 @@
  */
 import type { LogInfo } from "./messages.ts";
 
-const LOOKS_MAX = 30;
+const RATES_MAX = 30;
 /**
  * The number of recent rates that are averaged for sorting, so that rows do not
  * jump around.
  */
-const COMPARED_LOOKS = 5;
+const AVERAGED_RATES = 5;
 
 /** A sort order of the log table. */
 export type Order = "name" | "rate" | "size" | "appended";
 
 /** The result of one poll of the logs, with their recent rates. */
-export interface SeenLogs {
+export interface LogsSnapshot {
   readonly atMs: number;
   readonly logs: readonly LogInfo[];
   /**
@@ -27,10 +27,10 @@ export interface SeenLogs {
  * Returns a snapshot of the logs, with rates computed against the previous
  * snapshot.
  */
-export function nextLook(
-  before: SeenLogs | undefined,
-  { logs, atMs }: Pick<SeenLogs, "logs" | "atMs">,
-): SeenLogs {
+export function nextSnapshot(
+  before: LogsSnapshot | undefined,
+  { logs, atMs }: Pick<LogsSnapshot, "logs" | "atMs">,
+): LogsSnapshot {
   const known = new Map(before?.logs.map((log) => [log.name, log]));
   const rates = new Map<string, readonly number[]>();
   for (const { name, nextOffset } of logs) {
@@ -39,32 +39,35 @@ export function nextLook(
     const grown = Number(nextOffset) - Number(old.nextOffset);
     const rate = Math.max(0, grown / ((atMs - before.atMs) / 1_000));
     const earlier = before.rates.get(name) ?? [];
-    rates.set(name, [...earlier, rate].slice(-LOOKS_MAX));
+    rates.set(name, [...earlier, rate].slice(-RATES_MAX));
   }
   return { atMs, logs, rates };
 }
 
 /** Returns the logs sorted by name, or in descending order of another key. */
-export function inOrder({ logs, rates }: SeenLogs, order: Order): LogInfo[] {
-  const valueOf = ({ name, sizeBytes, appendedMs }: LogInfo): number => {
+export function sortLogs(
+  { logs, rates }: LogsSnapshot,
+  order: Order,
+): LogInfo[] {
+  const sortKey = ({ name, sizeBytes, appendedMs }: LogInfo): number => {
     switch (order) {
       case "name":
         return 0;
       case "rate":
-        return meanOf(rates.get(name) ?? []);
+        return recentMean(rates.get(name) ?? []);
       case "size":
         return Number(sizeBytes);
       case "appended":
         return Number(appendedMs);
     }
   };
-  const rows = logs.map((log) => ({ log, value: valueOf(log) }));
+  const rows = logs.map((log) => ({ log, value: sortKey(log) }));
   rows.sort((a, b) => b.value - a.value || (a.log.name < b.log.name ? -1 : 1));
   return rows.map(({ log }) => log);
 }
 
-function meanOf(rates: readonly number[]): number {
-  const compared = rates.slice(-COMPARED_LOOKS);
+function recentMean(rates: readonly number[]): number {
+  const compared = rates.slice(-AVERAGED_RATES);
   const sum = compared.reduce((total, rate) => total + rate, 0);
   return sum / Math.max(1, compared.length);
 }

@@ -1,14 +1,24 @@
 /** Polls the list of logs, and renders it as a sortable table. */
 import { useMemo, useRef } from "preact/hooks";
-import { ask } from "./api.ts";
-import { inOrder, nextLook, type Order, type SeenLogs } from "./log_rates.ts";
+import { call } from "./api.ts";
+import {
+  type LogsSnapshot,
+  nextSnapshot,
+  type Order,
+  sortLogs,
+} from "./log_rates.ts";
 import type { LogInfo } from "./messages.ts";
-import { type Defaults, retentionInWords } from "./facts.ts";
+import { type Defaults, formatRetention } from "./summary.ts";
 import { type Polled, usePolled } from "./polling.ts";
 import { html } from "./view.ts";
-import { bytes, count, duration, shortCount } from "./words.ts";
+import {
+  formatBytes,
+  formatCount,
+  formatDuration,
+  formatShortCount,
+} from "./format.ts";
 
-const EVERY_MS = 2_000;
+const POLL_INTERVAL_MS = 2_000;
 const NOW_MS = 5_000;
 
 /**
@@ -23,36 +33,40 @@ const ORDERS: Readonly<Record<Order, string>> = {
 };
 
 /** The filter, limit and order of a list of logs. */
-export interface Wanted {
+export interface LogQuery {
   readonly prefix: string;
   readonly limit: number;
   readonly order: Order;
 }
 
 /** A list of logs, and whether the limit cut it short. */
-export interface Listed extends SeenLogs {
+export interface LogListing extends LogsSnapshot {
   readonly hasMore: boolean;
 }
 
 /** Polls the logs that match a query. */
-export function useLogs({ prefix, limit, order }: Wanted): Polled<Listed> {
-  const seen = useRef<SeenLogs>(undefined);
-  const chosen = ORDERS[order];
-  const look = async () => {
-    const { logs, nextPage } = await ask<{ logs: LogInfo[]; nextPage: string }>(
+export function useLogs(
+  { prefix, limit, order }: LogQuery,
+): Polled<LogListing> {
+  const snapshot = useRef<LogsSnapshot>(undefined);
+  const serverOrder = ORDERS[order];
+  const load = async () => {
+    const { logs, nextPage } = await call<
+      { logs: LogInfo[]; nextPage: string }
+    >(
       "proglog.v1.Logs/List",
-      { prefix, limit: limit + 1, order: chosen },
+      { prefix, limit: limit + 1, order: serverOrder },
     );
     const found = { logs: logs.slice(0, limit), atMs: Date.now() };
-    seen.current = nextLook(seen.current, found);
+    snapshot.current = nextSnapshot(snapshot.current, found);
     const hasMore = logs.length > limit || nextPage !== "";
-    return { ...seen.current, hasMore };
+    return { ...snapshot.current, hasMore };
   };
-  return usePolled(look, EVERY_MS, [prefix, limit, chosen]);
+  return usePolled(load, POLL_INTERVAL_MS, [prefix, limit, serverOrder]);
 }
 
 interface Props {
-  readonly seen: SeenLogs;
+  readonly snapshot: LogsSnapshot;
   readonly order: Order;
   readonly onOrder: (order: Order) => void;
   readonly rowsMax: number;
@@ -61,29 +75,29 @@ interface Props {
 
 /** Renders the table of logs. Clicking a column header sorts by that column. */
 export function LogTable(
-  { seen, order, onOrder, rowsMax, defaults }: Props,
+  { snapshot, order, onOrder, rowsMax, defaults }: Props,
 ) {
-  const head = (of: Order, name: string, kind = "number") =>
+  const head = (column: Order, name: string, kind = "number") =>
     html`
       <th class=${kind}
-        aria-sort=${of !== order
+        aria-sort=${column !== order
           ? "none"
-          : of === "name"
+          : column === "name"
           ? "ascending"
           : "descending"}><button class="sort" onClick=${() =>
-          onOrder(of)}>${name}</button></th>
+          onOrder(column)}>${name}</button></th>
     `;
   // The page renders on every poll of the cluster, so memoize the rows, of
   // which there can be hundreds.
   const rows = useMemo(
     () =>
-      inOrder(seen, order).slice(0, rowsMax).map((log) =>
+      sortLogs(snapshot, order).slice(0, rowsMax).map((log) =>
         html`
           <${LogRow} key=${log.name} log=${log} defaults=${defaults}
-            rates=${seen.rates.get(log.name) ?? []} />
+            rates=${snapshot.rates.get(log.name) ?? []} />
         `
       ),
-    [seen, order, rowsMax, defaults?.retentionBytes, defaults?.retentionMs],
+    [snapshot, order, rowsMax, defaults?.retentionBytes, defaults?.retentionMs],
   );
   return html`
     <section class="card" aria-label="Logs">
@@ -117,21 +131,23 @@ function LogRow({ log, rates, defaults }: RowProps) {
   return html`
     <tr>
       <td class="name"><a href="#logs/${log.name}">${log.name}</a></td>
-      <td class="number wide">${count(
+      <td class="number wide">${formatCount(
         Number(log.nextOffset) - Number(log.lowestOffset),
       )}</td>
-      <td class="number">${rate === undefined ? "–" : shortCount(rate)}</td>
+      <td class="number">${rate === undefined
+        ? "–"
+        : formatShortCount(rate)}</td>
       <td class="wide">
         ${rates.some((value) => value > 0) &&
-          html`<${Spark} values=${rates} />`}
+          html`<${Sparkline} values=${rates} />`}
       </td>
-      <td class="number">${bytes(Number(log.sizeBytes))}</td>
+      <td class="number">${formatBytes(Number(log.sizeBytes))}</td>
       <td class="number wide">${log.appendedMs === "0"
         ? "never"
         : ageMs < NOW_MS
         ? "now"
-        : `${duration(ageMs)} ago`}</td>
-      <td class="wide">${retentionInWords(log, defaults)}</td>
+        : `${formatDuration(ageMs)} ago`}</td>
+      <td class="wide">${formatRetention(log, defaults)}</td>
     </tr>
   `;
 }
@@ -140,10 +156,10 @@ const [WIDTH, HEIGHT] = [90, 20];
 const POINTS = 30;
 
 /** Renders a sparkline. */
-function Spark({ values }: { readonly values: readonly number[] }) {
+function Sparkline({ values }: { readonly values: readonly number[] }) {
   const max = Math.max(1, ...values);
-  const points = values.map((value, at) => {
-    const x = WIDTH - (values.length - 1 - at) * (WIDTH / (POINTS - 1));
+  const points = values.map((value, index) => {
+    const x = WIDTH - (values.length - 1 - index) * (WIDTH / (POINTS - 1));
     return `${x.toFixed(1)},${
       (HEIGHT - 1 - value / max * (HEIGHT - 2)).toFixed(1)
     }`;

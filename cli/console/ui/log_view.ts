@@ -1,20 +1,20 @@
 /** The page of one log: its summary, its actions and its records. */
 import { useEffect, useRef, useState } from "preact/hooks";
-import { ask } from "./api.ts";
+import { call } from "./api.ts";
 import { type Change, ChangeDialog } from "./change_dialog.ts";
-import { type Defaults, retentionInWords } from "./facts.ts";
+import { type Defaults, formatRetention } from "./summary.ts";
 import { Menu } from "./menu.ts";
 import type { LogInfo } from "./messages.ts";
 import { usePolled } from "./polling.ts";
 import { deadCount, queueLink, useQueues } from "./queue_list.ts";
 import { Records } from "./records.ts";
 import { RetentionDialog } from "./retention.ts";
-import { html, isReadOnly, valueOf } from "./view.ts";
-import { bytes, count, counted, messageOf } from "./words.ts";
+import { html, inputValue, isReadOnly } from "./view.ts";
+import { errorMessage, formatBytes, formatCount, pluralize } from "./format.ts";
 
-const EVERY_MS = 3_000;
+const POLL_INTERVAL_MS = 3_000;
 
-type Open = "produce" | "retention" | "trim" | "delete";
+type DialogKind = "produce" | "retention" | "trim" | "delete";
 
 interface ViewProps {
   readonly name: string;
@@ -23,10 +23,10 @@ interface ViewProps {
 
 /** Renders the page of a log. */
 export function LogView({ name, defaults }: ViewProps) {
-  const [open, setOpen] = useState<Open>();
-  const { answer: log, failure } = usePolled(
-    () => ask<LogInfo>("proglog.v1.Logs/Describe", { name }),
-    EVERY_MS,
+  const [open, setOpen] = useState<DialogKind>();
+  const { data: log, failure } = usePolled(
+    () => call<LogInfo>("proglog.v1.Logs/Describe", { name }),
+    POLL_INTERVAL_MS,
     [name, open],
   );
   return html`
@@ -35,7 +35,7 @@ export function LogView({ name, defaults }: ViewProps) {
         <h2><a href="#logs">Logs</a> <span aria-hidden="true">/</span> ${name}</h2>
         <p class="quiet facts-line">${log === undefined
           ? " "
-          : inWords(log, defaults)}</p>
+          : describeLog(log, defaults)}</p>
       </div>
       ${!isReadOnly() && html`
         <button class="main" onClick=${() => setOpen("produce")}>
@@ -59,29 +59,32 @@ export function LogView({ name, defaults }: ViewProps) {
 
 /** Links a dead-letter log to the queues whose letters can be retried. */
 function DeadLetterLinks({ log }: { readonly log: string }) {
-  const { answer: queues = [] } = useQueues();
+  const { data: queues = [] } = useQueues();
   return queues.filter((queue) => queue.deadLog === log && deadCount(queue) > 0)
     .map((queue) =>
       html`
         <p class="notice"><a href=${queueLink(queue, "dead")}>Retry or discard
-          ${" "}${counted(deadCount(queue), "dead letter")}</a> of queue ${queue
+          ${" "}${pluralize(
+            deadCount(queue),
+            "dead letter",
+          )}</a> of queue ${queue
             .name}.</p>
       `
     );
 }
 
-function inWords(log: LogInfo, defaults: Defaults | undefined): string {
+function describeLog(log: LogInfo, defaults: Defaults | undefined): string {
   const [low, next] = [Number(log.lowestOffset), Number(log.nextOffset)];
   const range = next === low
     ? ""
-    : `, offsets ${count(low)} to ${count(next - 1)}`;
-  return `${counted(next - low, "record")}${range}, ${
-    bytes(Number(log.sizeBytes))
-  }; keeps ${retentionInWords(log, defaults)}`;
+    : `, offsets ${formatCount(low)} to ${formatCount(next - 1)}`;
+  return `${pluralize(next - low, "record")}${range}, ${
+    formatBytes(Number(log.sizeBytes))
+  }; keeps ${formatRetention(log, defaults)}`;
 }
 
 interface DialogProps {
-  readonly open: Open;
+  readonly open: DialogKind;
   readonly log: LogInfo;
   readonly onClose: () => void;
 }
@@ -119,7 +122,8 @@ function LogDialog({ open, log, onClose }: DialogProps) {
     ${
     open === "trim" && html`<p class="bar"><label>Records below offset
       <input type="number" min="0" value=${before}
-        onInput=${(event: Event) => setBefore(valueOf(event))} /></label></p>`
+        onInput=${(event: Event) =>
+      setBefore(inputValue(event))} /></label></p>`
   }
   </${ChangeDialog}>`;
 }
@@ -136,39 +140,39 @@ function ProduceDialog({ log, onClose }: Props) {
   const dialog = useRef<HTMLDialogElement>(null);
   const [value, setValue] = useState("");
   const [key, setKey] = useState("");
-  const [said, setSaid] = useState({ kind: "good", text: "" });
+  const [status, setStatus] = useState({ kind: "good", text: "" });
   useEffect(() => dialog.current?.showModal(), []);
   const produce = async (event: Event) => {
     event.preventDefault();
     const record = { value: base64(value), key: base64(key) };
     try {
-      const { offset } = await ask<{ offset: string }>("log.v1.Log/Produce", {
+      const { offset } = await call<{ offset: string }>("log.v1.Log/Produce", {
         log,
         record,
       });
-      const text = `Appended at offset ${count(Number(offset))}`;
-      setSaid({ kind: "good", text });
+      const text = `Appended at offset ${formatCount(Number(offset))}`;
+      setStatus({ kind: "good", text });
       setValue("");
     } catch (error) {
-      setSaid({ kind: "bad", text: messageOf(error) });
+      setStatus({ kind: "bad", text: errorMessage(error) });
     }
   };
-  const sendByKeys = (event: KeyboardEvent) => {
+  const submitOnCtrlEnter = (event: KeyboardEvent) => {
     if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) {
       produce(event);
     }
   };
   return html`
     <dialog ref=${dialog} onClose=${onClose} aria-labelledby="produce-title">
-      <form onSubmit=${produce} onKeyDown=${sendByKeys}>
+      <form onSubmit=${produce} onKeyDown=${submitOnCtrlEnter}>
         <h2 id="produce-title">New record in ${log}</h2>
         <label class="field">Value
           <textarea rows="7" autofocus spellcheck="false" value=${value}
-            onInput=${(event: Event) => setValue(valueOf(event))} /></label>
+            onInput=${(event: Event) => setValue(inputValue(event))} /></label>
         <label class="field">Key (optional)
           <input value=${key} spellcheck="false"
-            onInput=${(event: Event) => setKey(valueOf(event))} /></label>
-        <p class=${said.kind} role="status">${said.text || " "}</p>
+            onInput=${(event: Event) => setKey(inputValue(event))} /></label>
+        <p class=${status.kind} role="status">${status.text || " "}</p>
         <p class="actions">
           <span class="quiet">Ctrl+Enter appends</span>
           <button type="button" onClick=${() => dialog.current?.close()}>

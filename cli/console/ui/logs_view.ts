@@ -4,11 +4,11 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { Order } from "./log_rates.ts";
 import { LogTable, useLogs } from "./log_table.ts";
-import type { Defaults } from "./facts.ts";
-import { html, isReadOnly, valueOf } from "./view.ts";
-import { count, messageOf } from "./words.ts";
-import { ask } from "./api.ts";
-import { NO_LIMITS, RetentionFields, retentionOf } from "./retention.ts";
+import type { Defaults } from "./summary.ts";
+import { html, inputValue, isReadOnly } from "./view.ts";
+import { errorMessage, formatCount } from "./format.ts";
+import { call } from "./api.ts";
+import { NO_LIMITS, parseRetention, RetentionFields } from "./retention.ts";
 
 const PAGE = 100;
 /** Maximum number of rows. A larger table is slow to render. */
@@ -29,33 +29,33 @@ export function LogsView(
   const [limit, setLimit] = useState(PAGE);
   const [order, setOrder] = useState<Order>("name");
   const [isCreating, setCreating] = useState(false);
-  const { answer: seen, failure } = useLogs({ prefix, limit, order });
+  const { data: snapshot, failure } = useLogs({ prefix, limit, order });
   return html`
     <div class="head">
       <h2>Logs</h2>
       <input type="search" placeholder="Name prefix…" value=${prefix}
         aria-label="Name prefix" data-find
-        onInput=${(event: Event) => setPrefix(valueOf(event))} />
+        onInput=${(event: Event) => setPrefix(inputValue(event))} />
       ${!isReadOnly() && html`
         <button class="main" onClick=${() => setCreating(true)}>New log</button>
       `}
     </div>
     ${failure !== "" && html`<p class="notice bad" role="alert">${failure}</p>`}
-    ${seen?.logs.length === 0
+    ${snapshot?.logs.length === 0
       ? html`
         <div class="card empty">
           <p>No log begins with “${prefix}”.</p>
         </div>
       `
-      : seen !== undefined && html`
-        <${LogTable} seen=${seen} order=${order} onOrder=${setOrder}
+      : snapshot !== undefined && html`
+        <${LogTable} snapshot=${snapshot} order=${order} onOrder=${setOrder}
           rowsMax=${limit} defaults=${defaults} />
       `}
-    ${seen?.hasMore &&
-      html`<p class="after">The first ${count(limit)} ${ORDERS[order]}. ${
+    ${snapshot?.hasMore &&
+      html`<p class="after">The first ${formatCount(limit)} ${ORDERS[order]}. ${
         limit < SHOWN_MAX
           ? html`<button onClick=${() => setLimit(SHOWN_MAX)}>Show ${
-            count(SHOWN_MAX)
+            formatCount(SHOWN_MAX)
           }</button>`
           : "Enter a name prefix to see others."
       }</p>`}
@@ -78,16 +78,16 @@ function CreateLogDialog({ name: proposed, onClose }: Props) {
   const [limits, setLimits] = useState(NO_LIMITS);
   const [failure, setFailure] = useState("");
   useEffect(() => dialog.current?.showModal(), []);
-  const retention = retentionOf(limits);
+  const retention = parseRetention(limits);
   const create = async (event: Event) => {
     event.preventDefault();
     try {
       const settings = retention?.settings;
-      await ask("proglog.v1.Logs/Create", { name, settings });
+      await call("proglog.v1.Logs/Create", { name, settings });
       dialog.current?.close();
       location.hash = `#logs/${name}`;
     } catch (error) {
-      setFailure(messageOf(error));
+      setFailure(errorMessage(error));
     }
   };
   return html`
@@ -96,7 +96,7 @@ function CreateLogDialog({ name: proposed, onClose }: Props) {
         <h2 id="create-title">New log</h2>
         <label class="field">Name
           <input autofocus spellcheck="false" value=${name}
-            onInput=${(event: Event) => setName(valueOf(event))} /></label>
+            onInput=${(event: Event) => setName(inputValue(event))} /></label>
         <p class="quiet">Use letters, digits and ._-, with / as a separator, as in
           orders/eu. The oldest records are deleted beyond a limit, such as 10GB or 7d:</p>
         <${RetentionFields} text=${limits} onChange=${setLimits} />

@@ -7,7 +7,7 @@ import { useEffect, useState } from "preact/hooks";
 import { type Cluster, useCluster } from "./cluster_state.ts";
 import { ClusterView } from "./cluster_view.ts";
 import { CursorsView } from "./cursors_view.ts";
-import { healthOf } from "./health.ts";
+import { summarizeHealth } from "./health.ts";
 import { HistoryView } from "./history_view.ts";
 import { KeysDialog, useKeys } from "./keys.ts";
 import { LogView } from "./log_view.ts";
@@ -26,18 +26,18 @@ const VIEWS = [
 
 function App() {
   const cluster = useCluster();
-  const [place, setPlace] = useState(placeOf(location.hash));
+  const [route, setRoute] = useState(parseRoute(location.hash));
   const [isHelp, setHelp] = useState(false);
   useKeys(VIEWS.map(([view]) => view), () => setHelp(true));
   useEffect(() => {
     const change = () => {
-      setPlace(placeOf(location.hash));
+      setRoute(parseRoute(location.hash));
       scrollTo(0, 0);
     };
     addEventListener("hashchange", change);
     return () => removeEventListener("hashchange", change);
   }, []);
-  const { kind, text } = healthOf(cluster);
+  const { kind, text } = summarizeHealth(cluster);
   return html`
     <header>
       <h1><svg viewBox="0 0 20 20" aria-hidden="true"><path
@@ -45,19 +45,19 @@ function App() {
           html`<small>read-only</small>`}</h1>
       <nav aria-label="Views">${VIEWS.map(([view, name]) =>
         html`<a href=${view} aria-current=${
-          place.view === view ? "page" : undefined
+          route.view === view ? "page" : undefined
         }>${name}</a>`
       )}</nav>
       <p class="health ${kind}" role="status">${text}</p>
       <button class="quiet-button help" aria-label="Keyboard shortcuts"
         onClick=${() => setHelp(true)}>?</button>
     </header>
-    <main>${viewOf(place, cluster)}</main>
+    <main>${renderView(route, cluster)}</main>
     ${isHelp && html`<${KeysDialog} onClose=${() => setHelp(false)} />`}
   `;
 }
 
-interface Place {
+interface Route {
   readonly view: string;
   readonly log: string;
 }
@@ -66,13 +66,13 @@ interface Place {
  * Parses a URL fragment such as "#logs/orders" into a view and the log or queue
  * that it shows.
  */
-function placeOf(hash: string): Place {
+function parseRoute(hash: string): Route {
   const [view = "", ...log] = decodeURIComponent(hash).split("/");
   return { view: view || "#cluster", log: log.join("/") };
 }
 
-function viewOf({ view, log }: Place, cluster: Cluster) {
-  const defaults = cluster.leader ?? cluster.look?.nodes[0];
+function renderView({ view, log }: Route, cluster: Cluster) {
+  const defaults = cluster.leader ?? cluster.snapshot?.nodes[0];
   switch (view) {
     case "#logs":
       return log === ""

@@ -59,7 +59,7 @@ export type Batch = Json<ConsumeResponse>;
 export type WireRecord = Json<LogRecord>;
 
 /** A log line of a node. */
-export interface StoryEvent {
+export interface LogEvent {
   readonly time: string;
   readonly node: string;
   readonly message: string;

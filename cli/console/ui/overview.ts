@@ -4,31 +4,31 @@
  */
 import { useState } from "preact/hooks";
 import type { Cluster } from "./cluster_state.ts";
-import { lossOf, useCursors } from "./cursor_list.ts";
-import { factsOf } from "./facts.ts";
+import { describeLoss, useCursors } from "./cursor_list.ts";
+import { summarizeCluster } from "./summary.ts";
 import type { Order } from "./log_rates.ts";
 import { LogTable, useLogs } from "./log_table.ts";
 import type { Cursor, Queue } from "./messages.ts";
 import { isQueueCursor } from "./queue_list.ts";
-import { html, recordsOf } from "./view.ts";
-import { counted, duration } from "./words.ts";
+import { html, renderRecordCount } from "./view.ts";
+import { formatDuration, pluralize } from "./format.ts";
 
 const ROWS_MAX = 6;
 /**
  * The number of logs to fetch. Their rates, and thus the busiest, are known
  * after two polls.
  */
-const ASKED_LOGS = 100;
+const FETCHED_LOGS = 100;
 
 interface Props {
   readonly cluster: Cluster;
 }
 
 /** Renders the cluster's version, certificate expiry and default retention. */
-export function Facts({ cluster }: Props) {
-  const facts = factsOf(cluster.look?.nodes ?? [], Date.now());
+export function ClusterSummary({ cluster }: Props) {
+  const items = summarizeCluster(cluster.snapshot?.nodes ?? [], Date.now());
   return html`
-    <dl class="card strip" aria-label="Cluster summary">${facts.map((
+    <dl class="card strip" aria-label="Cluster summary">${items.map((
       { name, text, isUrgent },
     ) =>
       html`
@@ -46,23 +46,23 @@ export function Facts({ cluster }: Props) {
  */
 export function BusyLogs({ cluster }: Props) {
   const [order, setOrder] = useState<Order>("rate");
-  const { answer: seen, failure } = useLogs({
+  const { data: snapshot, failure } = useLogs({
     prefix: "",
-    limit: ASKED_LOGS,
+    limit: FETCHED_LOGS,
     order,
   });
-  if (seen === undefined) return html`<p class="card empty">${failure}</p>`;
+  if (snapshot === undefined) return html`<p class="card empty">${failure}</p>`;
   return html`
-    <${LogTable} seen=${seen} order=${order} onOrder=${setOrder}
+    <${LogTable} snapshot=${snapshot} order=${order} onOrder=${setOrder}
       rowsMax=${ROWS_MAX} defaults=${cluster.leader} />
   `;
 }
 
 /** Shows the cursors that are behind, except those of `queues`. */
-export function LaggingReaders(
+export function LaggingCursors(
   { queues }: { readonly queues: readonly Queue[] },
 ) {
-  const { answer: all, failure } = useCursors();
+  const { data: all, failure } = useCursors();
   if (all === undefined) return html`<p class="card empty">${failure}</p>`;
   const isQueue = isQueueCursor(queues);
   const cursors = all.filter((cursor) => !isQueue(cursor));
@@ -72,7 +72,7 @@ export function LaggingReaders(
       <p class="card empty quiet">${cursors.length === 0
         ? "There are no cursors yet."
         : `No cursor is lagging; ${
-          counted(cursors.length, "cursor")
+          pluralize(cursors.length, "cursor")
         } in total.`}</p>
     `;
   }
@@ -89,7 +89,7 @@ export function LaggingReaders(
         </thead>
         <tbody>${behind.slice(0, ROWS_MAX).map((cursor) =>
           html`
-            <${ReaderRow} key=${`${cursor.log} ${cursor.name}`}
+            <${CursorRow} key=${`${cursor.log} ${cursor.name}`}
               cursor=${cursor} />
           `
         )}</tbody>
@@ -98,15 +98,15 @@ export function LaggingReaders(
   `;
 }
 
-function ReaderRow({ cursor }: { readonly cursor: Cursor }) {
+function CursorRow({ cursor }: { readonly cursor: Cursor }) {
   const { name, log, lagRecords, lagMs } = cursor;
-  const [kind, loss] = lossOf(cursor);
+  const [kind, loss] = describeLoss(cursor);
   return html`
     <tr>
       <td class="name"><strong>${name}</strong>
         <small class="place"> <a href="#logs/${log}">${log}</a></small></td>
-      <td class="number">${recordsOf(Number(lagRecords))}</td>
-      <td class="number">${duration(Number(lagMs))}</td>
+      <td class="number">${renderRecordCount(Number(lagRecords))}</td>
+      <td class="number">${formatDuration(Number(lagMs))}</td>
       <td class="${kind}">${kind === "quiet" ? "–" : loss}</td>
     </tr>
   `;

@@ -1,6 +1,6 @@
 /** A hook that polls data for as long as a component is mounted. */
 import { useEffect, useState } from "preact/hooks";
-import { messageOf } from "./words.ts";
+import { errorMessage } from "./format.ts";
 
 /**
  * Backoff for slow requests: the pause is at least `factor` times the request's
@@ -9,9 +9,9 @@ import { messageOf } from "./words.ts";
 const PAUSE = { factor: 5, maxMs: 30_000 };
 
 /** The state of a polled request. */
-export interface Polled<Answer> {
+export interface Polled<Data> {
   /** The latest successful response, or undefined until there is one. */
-  readonly answer: Answer | undefined;
+  readonly data: Data | undefined;
   /** The error of the latest request, or an empty string if it succeeded. */
   readonly failure: string;
 }
@@ -20,39 +20,41 @@ export interface Polled<Answer> {
  * Loads data periodically, and immediately when one of `inputs` changes.
  * Polling pauses while the page is hidden.
  */
-export function usePolled<Answer>(
-  look: () => Promise<Answer>,
-  everyMs: number,
+export function usePolled<Data>(
+  load: () => Promise<Data>,
+  intervalMs: number,
   inputs: readonly unknown[] = [],
-): Polled<Answer> {
-  const [polled, setPolled] = useState<Polled<Answer>>({
-    answer: undefined,
+): Polled<Data> {
+  const [polled, setPolled] = useState<Polled<Data>>({
+    data: undefined,
     failure: "",
   });
   useEffect(() => {
-    let isOver = false;
-    let hasAnswer = false;
+    let isCancelled = false;
+    let hasData = false;
     let timer = 0;
     const step = async () => {
-      let pauseMs = everyMs;
+      let pauseMs = intervalMs;
       try {
-        if (!document.hidden || !hasAnswer) {
+        if (!document.hidden || !hasData) {
           const sinceMs = Date.now();
-          const answer = await look();
-          if (isOver) return;
-          hasAnswer = true;
-          pauseMs = Math.max(everyMs, (Date.now() - sinceMs) * PAUSE.factor);
-          setPolled({ answer, failure: "" });
+          const data = await load();
+          if (isCancelled) return;
+          hasData = true;
+          pauseMs = Math.max(intervalMs, (Date.now() - sinceMs) * PAUSE.factor);
+          setPolled({ data, failure: "" });
         }
       } catch (error) {
-        const failure = messageOf(error);
-        if (!isOver) setPolled(({ answer }) => ({ answer, failure }));
+        const failure = errorMessage(error);
+        if (!isCancelled) setPolled(({ data }) => ({ data, failure }));
       }
-      if (!isOver) timer = setTimeout(step, Math.min(pauseMs, PAUSE.maxMs));
+      if (!isCancelled) {
+        timer = setTimeout(step, Math.min(pauseMs, PAUSE.maxMs));
+      }
     };
     step();
     return () => {
-      isOver = true;
+      isCancelled = true;
       clearTimeout(timer);
     };
   }, [...inputs]);

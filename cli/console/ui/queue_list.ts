@@ -1,13 +1,13 @@
 /**
  * Polls the work queues and detects their problems, for use by several views.
  */
-import { ask, CallError } from "./api.ts";
+import { call, CallError } from "./api.ts";
 import type { Queue } from "./messages.ts";
 import { type Polled, usePolled } from "./polling.ts";
 import { html, withCode } from "./view.ts";
-import { counted, duration } from "./words.ts";
+import { formatDuration, pluralize } from "./format.ts";
 
-const EVERY_MS = 3_000;
+const POLL_INTERVAL_MS = 3_000;
 /** The age at which a due job is reported, as in the alert ProglogQueueBehind. */
 const JOB_AGE_MAX_MS = 15 * 60_000;
 
@@ -16,12 +16,12 @@ export type Tab = "open" | "running" | "delayed" | "failed" | "dead";
 
 /** Returns all queues, the most urgent first. It polls at once when `change` changes. */
 export function useQueues(change?: unknown): Polled<readonly Queue[]> {
-  return usePolled(listQueues, EVERY_MS, [change]);
+  return usePolled(listQueues, POLL_INTERVAL_MS, [change]);
 }
 
 async function listQueues(): Promise<Queue[]> {
   try {
-    const { queues } = await ask<{ queues: Queue[] }>(
+    const { queues } = await call<{ queues: Queue[] }>(
       "proglog.v1.Queues/ListQueues",
     );
     return queues.sort(byUrgency);
@@ -41,7 +41,7 @@ function isOlderAgent(error: unknown): boolean {
  * counts change.
  */
 function byUrgency(a: Queue, b: Queue): number {
-  const hasProblem = (queue: Queue) => Number(problemsOf(queue).length > 0);
+  const hasProblem = (queue: Queue) => Number(findProblems(queue).length > 0);
   return hasProblem(b) - hasProblem(a) ||
     (`${a.log} ${a.name}` < `${b.log} ${b.name}` ? -1 : 1);
 }
@@ -77,7 +77,7 @@ export interface Problem {
 }
 
 /** Returns the current problems of a queue. */
-export function problemsOf(queue: Queue): Problem[] {
+export function findProblems(queue: Queue): Problem[] {
   const { workers, oldestOffset } = queue;
   const dead = deadCount(queue);
   const deleted = Number(queue.deleted);
@@ -92,7 +92,7 @@ export function problemsOf(queue: Queue): Problem[] {
     },
     ageMs > JOB_AGE_MAX_MS && {
       kind: "old",
-      text: `has a job that has been due for ${duration(ageMs)}`,
+      text: `has a job that has been due for ${formatDuration(ageMs)}`,
       remedy: workers === 0
         ? "No worker is connected. Start one."
         : "Inspect the job, or add workers if there is a backlog.",
@@ -100,19 +100,21 @@ export function problemsOf(queue: Queue): Problem[] {
     },
     workers === 0 && heldMs > 0 && {
       kind: "retention",
-      text: `has no workers and holds back retention by ${duration(heldMs)}`,
+      text: `has no workers and holds back retention by ${
+        formatDuration(heldMs)
+      }`,
       remedy: "Start a worker, or delete the queue.",
       target: "open",
     },
     dead > 0 && {
       kind: "dead",
-      text: `has ${counted(dead, "dead letter")}`,
+      text: `has ${pluralize(dead, "dead letter")}`,
       remedy: "Read the reasons, then retry or discard the jobs.",
       target: "dead",
     },
     deleted > 0 && {
       kind: "deleted",
-      text: `lost ${counted(deleted, "open job")} to a trim or retention`,
+      text: `lost ${pluralize(deleted, "open job")} to a trim or retention`,
       remedy: "Produce them again, and check the retention of the log.",
       target: "open",
     },

@@ -11,9 +11,9 @@ import { deadCount, queueLink, type Tab, useQueues } from "./queue_list.ts";
 import { oldestDue, QueueNotices } from "./queues_view.ts";
 import { ResetDialog } from "./reset_dialog.ts";
 import { html, isReadOnly } from "./view.ts";
-import { count, counted, duration } from "./words.ts";
+import { formatCount, formatDuration, pluralize } from "./format.ts";
 
-const EVERY_MS = 3_000;
+const POLL_INTERVAL_MS = 3_000;
 
 /**
  * Renders the page of a queue. `path` is "LOG:QUEUE", optionally followed by
@@ -24,9 +24,9 @@ export function QueueView({ path }: { readonly path: string }) {
   const [result, setResult] = useState<Result & { path: string }>();
   const [request, setRequest] = useState<JobRequest>();
   const [dialog, setDialog] = useState<"reset" | "delete">();
-  const { answer: queues, failure } = useQueues(result);
-  const ofLog = queues?.filter((queue) => queue.log === log) ?? [];
-  const queue = ofLog.find((queue) => queue.name === name);
+  const { data: queues, failure } = useQueues(result);
+  const logQueues = queues?.filter((queue) => queue.log === log) ?? [];
+  const queue = logQueues.find((queue) => queue.name === name);
   const tab = isTab(target)
     ? target
     : /^\d+$/.test(target)
@@ -64,9 +64,9 @@ export function QueueView({ path }: { readonly path: string }) {
         change=${result} onRequest=${setRequest} />
       ${request !== undefined && html`
         <${JobDialog} ...${request} queue=${queue} onClose=${closeRequest}
-          siblings=${ofLog.filter((other) => other !== queue).map(({ name }) =>
-            name
-          )} />
+          siblings=${logQueues.filter((other) => other !== queue).map((
+            { name },
+          ) => name)} />
       `}
       ${dialog !== undefined &&
         queueDialog(dialog, queue, () => setDialog(undefined))}
@@ -78,9 +78,9 @@ function describe(queue: Queue) {
   const { log, workers, attemptsMax, retryMs, byKey } = queue;
   const oldest = oldestDue(queue);
   const settings = [
-    workers === 0 ? "no workers" : counted(workers, "worker"),
-    `up to ${counted(attemptsMax, "attempt")}`,
-    attemptsMax > 1 && `first retry after ${duration(retryMs)}`,
+    workers === 0 ? "no workers" : pluralize(workers, "worker"),
+    `up to ${pluralize(attemptsMax, "attempt")}`,
+    attemptsMax > 1 && `first retry after ${formatDuration(retryMs)}`,
     byKey && "ordered by key",
   ].filter(Boolean).join(", ");
   return html`Log <a href="#logs/${log}">${log}</a>; ${settings}${
@@ -119,7 +119,7 @@ function Toolbar({ queue, tab, onRequest }: Props) {
     ["failed", "Failed", queue.failed],
     ["dead", "Dead", deadCount(queue)],
   ];
-  const hasJobs = tabs.some(([one, , jobs]) => one === tab && jobs > 0);
+  const hasJobs = tabs.some(([id, , jobs]) => id === tab && jobs > 0);
   const find = (event: SubmitEvent) => {
     event.preventDefault();
     const offset = new FormData(event.target as HTMLFormElement).get("offset");
@@ -127,15 +127,15 @@ function Toolbar({ queue, tab, onRequest }: Props) {
   };
   return html`
     <nav class="card tabs" aria-label="Job states">${tabs.map((
-      [one, label, jobs],
+      [id, label, jobs],
     ) =>
       html`
-        <a href=${queueLink(queue, one)} aria-current=${one === tab
+        <a href=${queueLink(queue, id)} aria-current=${id === tab
           ? "page"
           : undefined}>
           <strong class=${jobs > 0
-            ? { failed: "warn", dead: "bad" }[one as string]
-            : ""}>${count(jobs)}</strong>
+            ? { failed: "warn", dead: "bad" }[id as string]
+            : ""}>${formatCount(jobs)}</strong>
           ${" "}${label}</a>
       `
     )}</nav>
@@ -172,8 +172,11 @@ function Jobs(
     tab === undefined
       ? { jobs: [await getJob(queue, { offset })], nextPage: "" }
       : await listJobs(queue, { tab, page });
-  const { answer, failure } = usePolled(load, EVERY_MS, [page, change]);
-  const { jobs = [], nextPage = "" } = answer ?? {};
+  const { data, failure } = usePolled(load, POLL_INTERVAL_MS, [
+    page,
+    change,
+  ]);
+  const { jobs = [], nextPage = "" } = data ?? {};
   const isComplete = page === "" && nextPage === "";
   return html`
     ${failure !== "" && html`<p class="notice bad" role="alert">${failure}</p>`}
@@ -182,7 +185,7 @@ function Jobs(
         <${JobList} queue=${queue} jobs=${jobs} isExpanded=${tab === undefined}
           onRequest=${onRequest} />
       `
-      : answer !== undefined &&
+      : data !== undefined &&
         html`<p class="card empty quiet">No ${tab} jobs${
           isComplete ? "" : " on this page"
         }.</p>`}

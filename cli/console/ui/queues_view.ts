@@ -6,14 +6,14 @@ import { useState } from "preact/hooks";
 import type { Queue } from "./messages.ts";
 import {
   deadCount,
+  findProblems,
   problemNotice,
-  problemsOf,
   queueLink,
   type Tab,
   useQueues,
 } from "./queue_list.ts";
-import { html, valueOf } from "./view.ts";
-import { count, counted, duration } from "./words.ts";
+import { html, inputValue } from "./view.ts";
+import { formatCount, formatDuration, pluralize } from "./format.ts";
 
 const SHOWN_MAX = 200;
 const NOTICES_MAX = 3;
@@ -21,7 +21,7 @@ const NOTICES_MAX = 3;
 /** Renders the Queues page. */
 export function QueuesView() {
   const [filter, setFilter] = useState("");
-  const { answer: queues, failure } = useQueues();
+  const { data: queues, failure } = useQueues();
   const matching =
     queues?.filter(({ name, log }) => `${name} ${log}`.includes(filter)) ?? [];
   return html`
@@ -29,24 +29,24 @@ export function QueuesView() {
       <h2>Queues</h2>
       <input type="search" placeholder="Queue or log…" value=${filter} data-find
         aria-label="Queue or log"
-        onInput=${(event: Event) => setFilter(valueOf(event))} />
+        onInput=${(event: Event) => setFilter(inputValue(event))} />
     </div>
     ${failure !== "" && html`<p class="notice bad" role="alert">${failure}</p>`}
     <${QueueNotices} queues=${matching} except="dead" />
     ${queues?.length === 0
-      ? NONE
+      ? EMPTY_STATE
       : html`<${QueueTable} queues=${matching.slice(0, SHOWN_MAX)} />`}
     ${matching.length > SHOWN_MAX &&
       html`
         <p
-          class="after">Showing ${count(SHOWN_MAX)} of ${count(
+          class="after">Showing ${formatCount(SHOWN_MAX)} of ${formatCount(
             matching.length,
           )} queues, those with problems first.</p>
       `}
   `;
 }
 
-const NONE = html`<div class="card empty">
+const EMPTY_STATE = html`<div class="card empty">
   <p>There are no work queues yet.</p>
   <p class="quiet">The first worker creates one:${" "}
     <code>proglog work LOG --exec COMMAND</code></p>
@@ -61,7 +61,7 @@ export function QueueNotices(
   { queues, except }: Props & { readonly except: string },
 ) {
   const notices = queues.flatMap((queue) =>
-    problemsOf(queue).filter(({ kind }) => kind !== except)
+    findProblems(queue).filter(({ kind }) => kind !== except)
       .map((problem) => problemNotice(queue, problem))
   );
   const hidden = notices.length - NOTICES_MAX;
@@ -69,7 +69,7 @@ export function QueueNotices(
     ${notices.slice(0, NOTICES_MAX)}
     ${hidden > 0 &&
       html`<p class="after"><code>proglog doctor</code> lists ${
-        counted(hidden, "more problem")
+        pluralize(hidden, "more problem")
       }.</p>`}
   `;
 }
@@ -92,19 +92,19 @@ export function QueueTable({ queues }: Props) {
             <th class="wide">Oldest due job</th>
           </tr>
         </thead>
-        <tbody>${queues.map(rowOf)}</tbody>
+        <tbody>${queues.map(renderRow)}</tbody>
       </table>
     </section>
   `;
 }
 
-function rowOf(queue: Queue) {
+function renderRow(queue: Queue) {
   const { log, name, workers, open, running, delayed, failed } = queue;
   const link = (value: number, tab: Tab, kind = "") =>
     value === 0
       ? html`<span class="quiet">0</span>`
       : html`<a class=${kind} href=${queueLink(queue, tab)}>${
-        count(value)
+        formatCount(value)
       }</a>`;
   const isStarved = workers === 0 && Number(open) > delayed;
   return html`
@@ -113,9 +113,11 @@ function rowOf(queue: Queue) {
         <small class="phone">${log}</small>
         <small class="phone ${isStarved ? "warn" : ""}">${workers === 0
           ? "no workers"
-          : counted(workers, "worker")}</small></td>
+          : pluralize(workers, "worker")}</small></td>
       <td class="wide name"><a href="#logs/${log}">${log}</a></td>
-      <td class="number wide ${isStarved ? "warn" : ""}">${count(workers)}</td>
+      <td class="number wide ${isStarved ? "warn" : ""}">${formatCount(
+        workers,
+      )}</td>
       <td class="number">${link(Number(open), "open")}</td>
       <td class="number wide">${link(running, "running")}</td>
       <td class="number wide">${link(delayed, "delayed")}</td>
@@ -134,8 +136,8 @@ export function oldestDue(queue: Queue) {
     oldestAttempts === 0;
   if (oldestOffset === undefined || areAllDelayed) return undefined;
   const details = [
-    `${duration(Number(oldestMs))} old`,
-    oldestAttempts > 0 && `failed ${counted(oldestAttempts, "time")}`,
+    `${formatDuration(Number(oldestMs))} old`,
+    oldestAttempts > 0 && `failed ${pluralize(oldestAttempts, "time")}`,
     oldestWorker !== "" && `at ${oldestWorker}`,
   ].filter(Boolean).join(", ");
   const link = queueLink(queue, Number(oldestOffset));

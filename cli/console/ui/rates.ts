@@ -29,26 +29,29 @@ export interface Sample {
 }
 
 /** The statuses of the nodes at one point in time. */
-export interface Look {
+export interface StatusSnapshot {
   readonly atMs: number;
   readonly nodes: readonly NodeStatus[];
 }
 
 /** Returns the sample for the interval between two snapshots. */
-export function sampleOf(before: Look, now: Look): Sample {
+export function sampleBetween(
+  before: StatusSnapshot,
+  now: StatusSnapshot,
+): Sample {
   const seconds = (now.atMs - before.atMs) / 1_000;
   const changes = now.nodes.flatMap((node) => {
     const old = before.nodes.find(({ nodeId }) => nodeId === node.nodeId);
-    const since = old === undefined ? undefined : measuresOf(old);
-    const measures = measuresOf(node);
+    const since = old === undefined ? undefined : getMeasures(old);
+    const measures = getMeasures(node);
     return since === undefined || measures === undefined
       ? []
-      : [{ node, ...changeOf(since, measures) }];
+      : [{ node, ...counterDeltas(since, measures) }];
   });
   const sum = (field: "records" | "read") =>
     changes.reduce((total, change) => total + change[field], 0) / seconds;
   // Every node writes every entry, so count only the leader's bytes.
-  const leader = changes.find(({ node }) => leads(node));
+  const leader = changes.find(({ node }) => isLeader(node));
   const commits = mergeCounts(changes.map(({ commits }) => commits));
   const syncs = changes.map(({ syncs }) => syncs)
     .sort((a, b) => (quantile(b, 0.99) ?? 0) - (quantile(a, 0.99) ?? 0))[0] ??
@@ -69,23 +72,23 @@ export function sampleOf(before: Look, now: Look): Sample {
 const INTERVAL_MS = 10_000;
 
 /** Merges the samples of all nodes into cluster-wide samples, oldest first. */
-export function joinSamples(
-  ofNodes: readonly (readonly RateSample[])[],
+export function mergeSamples(
+  perNode: readonly (readonly RateSample[])[],
 ): Sample[] {
   const byTime = Map.groupBy(
-    ofNodes.flat(),
+    perNode.flat(),
     ({ timeMs }) => Math.round(Number(timeMs) / INTERVAL_MS) * INTERVAL_MS,
   );
   return [...byTime].sort(([a], [b]) => a - b)
-    .map(([atMs, samples]) => joined(atMs, samples));
+    .map(([atMs, samples]) => mergeAt(atMs, samples));
 }
 
-function joined(atMs: number, samples: readonly RateSample[]): Sample {
-  const perS = (field: Counter) => (of: RateSample) =>
-    Number(of[field]) * 1_000 / of.intervalMs;
+function mergeAt(atMs: number, samples: readonly RateSample[]): Sample {
+  const perS = (field: Counter) => (sample: RateSample) =>
+    Number(sample[field]) * 1_000 / sample.intervalMs;
   const sum = (field: Counter) =>
     samples.map(perS(field)).reduce((total, value) => total + value, 0);
-  const largest = (valueOf: (of: RateSample) => number) =>
+  const largest = (valueOf: (sample: RateSample) => number) =>
     samples.reduce((a, b) => valueOf(b) > valueOf(a) ? b : a);
   const leader = largest(perS("proposedRecords"));
   const slowest = largest(({ syncP99Ms }) => syncP99Ms);
@@ -104,11 +107,11 @@ function joined(atMs: number, samples: readonly RateSample[]): Sample {
 type Counter = "proposedRecords" | "writtenBytes" | "readBytes";
 
 /** Reports whether a node is the leader of any group. */
-export function leads(status: NodeStatus): boolean {
+export function isLeader(status: NodeStatus): boolean {
   return status.logs.some(({ raft }) => raft?.isLeader);
 }
 
-function measuresOf({ logs }: NodeStatus): LogMeasures | undefined {
+function getMeasures({ logs }: NodeStatus): LogMeasures | undefined {
   return logs[0]?.measures;
 }
 
@@ -116,15 +119,17 @@ function measuresOf({ logs }: NodeStatus): LogMeasures | undefined {
  * Returns the increase of a node's counters. A counter that has decreased was
  * reset by a restart.
  */
-function changeOf(before: LogMeasures, now: LogMeasures) {
-  const grown = (field: "proposedRecords" | "writtenBytes" | "readBytes") => {
+function counterDeltas(before: LogMeasures, now: LogMeasures) {
+  const increase = (
+    field: "proposedRecords" | "writtenBytes" | "readBytes",
+  ) => {
     const [old, value] = [Number(before[field]), Number(now[field])];
     return value < old ? value : value - old;
   };
   return {
-    records: grown("proposedRecords"),
-    written: grown("writtenBytes"),
-    read: grown("readBytes"),
+    records: increase("proposedRecords"),
+    written: increase("writtenBytes"),
+    read: increase("readBytes"),
     commits: countsSince(before.commits, now.commits),
     syncs: countsSince(before.syncs, now.syncs),
   };
@@ -133,8 +138,8 @@ function changeOf(before: LogMeasures, now: LogMeasures) {
 const NO_DURATIONS: Durations = { boundsMs: [], counts: [] };
 
 function countsSince(before = NO_DURATIONS, now = NO_DURATIONS): BucketCounts {
-  const counts = now.counts.map((value, at) =>
-    Number(value) - Number(before.counts[at] ?? 0)
+  const counts = now.counts.map((value, index) =>
+    Number(value) - Number(before.counts[index] ?? 0)
   );
   return {
     bounds: now.boundsMs,
@@ -147,8 +152,8 @@ const NONE: BucketCounts = { bounds: [], counts: [] };
 function mergeCounts(all: readonly BucketCounts[]): BucketCounts {
   const [first, ...others] = all;
   if (first === undefined) return NONE;
-  const counts = first.counts.map((value, at) =>
-    others.reduce((sum, other) => sum + (other.counts[at] ?? 0), value)
+  const counts = first.counts.map((value, index) =>
+    others.reduce((sum, other) => sum + (other.counts[index] ?? 0), value)
   );
   return { bounds: first.bounds, counts };
 }

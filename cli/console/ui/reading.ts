@@ -3,9 +3,9 @@
  * newest records, or reads forward from a position one page at a time.
  */
 import { useEffect, useState } from "preact/hooks";
-import { followOn } from "./api.ts";
-import { type Filter, type Row, rowsOf } from "./rows.ts";
-import { messageOf } from "./words.ts";
+import { streamWithResume } from "./api.ts";
+import { type Filter, type Row, toRows } from "./rows.ts";
+import { errorMessage } from "./format.ts";
 
 /** Maximum number of rows shown while following a log. */
 const LIVE_ROWS_MAX = 200;
@@ -19,7 +19,7 @@ const READ_BYTES = 256 * 1024;
 const DRAW_MS = 250;
 
 /** The position from which to read. */
-export type Place =
+export type StartPosition =
   | { readonly kind: "newest" }
   | { readonly kind: "beginning" }
   | { readonly kind: "offset"; readonly offset: number }
@@ -27,7 +27,7 @@ export type Place =
 
 /** The start position and the filter of a read. */
 export interface Query {
-  readonly place: Place;
+  readonly start: StartPosition;
   /** The filter, or undefined to show all records. */
   readonly filter: Filter | undefined;
 }
@@ -36,60 +36,66 @@ export interface Query {
 export interface Reading {
   readonly rows: readonly Row[];
   /** The number of records read, including those that the filter excluded. */
-  readonly seen: number;
+  readonly scannedCount: number;
   readonly state:
-    | { readonly kind: "reading" | "live" | "end" | "again" }
+    | { readonly kind: "reading" | "live" | "end" | "reconnecting" }
     /** The page is full. Calling `more` continues the read. */
     | { readonly kind: "full"; readonly more: () => void }
     | { readonly kind: "failed"; readonly message: string };
 }
 
-const START: Reading = { rows: [], seen: 0, state: { kind: "reading" } };
+const START: Reading = {
+  rows: [],
+  scannedCount: 0,
+  state: { kind: "reading" },
+};
 
 /** Reads a log, and restarts whenever the log or the query changes. */
 export function useReading(log: string, query: Query): Reading {
   const [reading, setReading] = useState(START);
   useEffect(() => {
-    const leaving = new AbortController();
-    const { signal } = leaving;
+    const controller = new AbortController();
+    const { signal } = controller;
     const show = (next: Reading) => signal.aborted || setReading(next);
-    const read = query.place.kind === "newest" ? readNewest : readOn;
+    const read = query.start.kind === "newest" ? readNewest : readForward;
     read({ log, query, signal, show }).catch((error) => {
-      const state = { kind: "failed", message: messageOf(error) } as const;
+      const state = { kind: "failed", message: errorMessage(error) } as const;
       if (!signal.aborted) setReading((before) => ({ ...before, state }));
     });
-    return () => leaving.abort();
+    return () => controller.abort();
   }, [log, query]);
   return reading;
 }
 
-interface Work {
+interface ReadContext {
   readonly log: string;
   readonly query: Query;
   readonly signal: AbortSignal;
   readonly show: (next: Reading) => void;
 }
 
-async function readNewest({ log, query, signal, show }: Work): Promise<void> {
+async function readNewest(
+  { log, query, signal, show }: ReadContext,
+): Promise<void> {
   const { filter } = query;
   let rows: readonly Row[] = [];
-  let seen = 0;
+  let scannedCount = 0;
   let timer = 0;
-  const draw = (kind: "live" | "again") => {
+  const draw = (kind: "live" | "reconnecting") => {
     clearTimeout(timer);
     timer = 0;
-    show({ rows, seen, state: { kind } });
+    show({ rows, scannedCount, state: { kind } });
   };
   // An empty log sends no batch, so leave the loading state on a timer.
   timer = setTimeout(() => draw("live"), DRAW_MS);
   const tail = filter === undefined ? LIVE_ROWS_MAX : FILTERED_TAIL;
-  const batches = followOn(
+  const batches = streamWithResume(
     { log, start: "START_TAIL", offset: tail, batchBytesMax: READ_BYTES },
-    { signal, again: () => draw("again") },
+    { signal, onReconnect: () => draw("reconnecting") },
   );
   for await (const batch of batches) {
-    seen += batch.records.length;
-    const all = rowsOf(batch);
+    scannedCount += batch.records.length;
+    const all = toRows(batch);
     const found = filter === undefined ? all : all.filter(filter);
     rows = [...found.slice(-LIVE_ROWS_MAX).reverse(), ...rows]
       .slice(0, LIVE_ROWS_MAX);
@@ -97,32 +103,34 @@ async function readNewest({ log, query, signal, show }: Work): Promise<void> {
   }
 }
 
-async function readOn({ log, query, signal, show }: Work): Promise<void> {
-  const { filter, place } = query;
+async function readForward(
+  { log, query, signal, show }: ReadContext,
+): Promise<void> {
+  const { filter, start } = query;
   const rows: Row[] = [];
-  let seen = 0;
+  let scannedCount = 0;
   let shownMax = PAGE_ROWS;
   let drawnMs = 0;
   const draw = (state: Reading["state"]) => {
     drawnMs = performance.now();
-    show({ rows: rows.slice(0, shownMax), seen, state });
+    show({ rows: rows.slice(0, shownMax), scannedCount, state });
   };
-  const askForMore = () =>
+  const waitForMore = () =>
     new Promise<void>((more) => draw({ kind: "full", more }));
-  const batches = followOn({
+  const batches = streamWithResume({
     log,
-    ...startOf(place),
+    ...toStartFields(start),
     batchBytesMax: READ_BYTES,
     atEnd: "AT_END_STOP",
-  }, { signal, again: () => draw({ kind: "again" }) });
+  }, { signal, onReconnect: () => draw({ kind: "reconnecting" }) });
   for await (const batch of batches) {
-    seen += batch.records.length;
-    const all = rowsOf(batch);
+    scannedCount += batch.records.length;
+    const all = toRows(batch);
     for (const row of filter === undefined ? all : all.filter(filter)) {
       rows.push(row);
     }
     while (rows.length > shownMax) {
-      await askForMore();
+      await waitForMore();
       shownMax += PAGE_ROWS;
     }
     if (performance.now() - drawnMs > DRAW_MS) draw({ kind: "reading" });
@@ -130,12 +138,12 @@ async function readOn({ log, query, signal, show }: Work): Promise<void> {
   draw({ kind: "end" });
 }
 
-function startOf(place: Place): object {
-  switch (place.kind) {
+function toStartFields(start: StartPosition): object {
+  switch (start.kind) {
     case "offset":
-      return { start: "START_OFFSET", offset: place.offset };
+      return { start: "START_OFFSET", offset: start.offset };
     case "time":
-      return { start: "START_TIME", offset: place.timeMs };
+      return { start: "START_TIME", offset: start.timeMs };
     default:
       return { start: "START_EARLIEST" };
   }

@@ -1,28 +1,29 @@
 /** A list of expandable records with keyboard navigation. */
 import { useMemo, useState } from "preact/hooks";
-import type { Row, Shape } from "./rows.ts";
+import type { Row, ValueFormat } from "./rows.ts";
 import { html } from "./view.ts";
-import { bytes, moment } from "./words.ts";
+import { formatBytes, formatTime } from "./format.ts";
 import type { ComponentChild } from "preact";
 
 interface Props {
   readonly rows: readonly Row[];
-  readonly shape: Shape;
+  readonly format: ValueFormat;
   readonly onOpen: () => void;
 }
 
-const STEPS: Readonly<Record<string, (list: Element, at: Element) => unknown>> =
-  {
-    ArrowDown: (_, at) => at.nextElementSibling,
-    ArrowUp: (_, at) => at.previousElementSibling,
-    Home: (list) => list.firstElementChild,
-    End: (list) => list.lastElementChild,
-  };
+const STEPS: Readonly<
+  Record<string, (list: Element, item: Element) => unknown>
+> = {
+  ArrowDown: (_, item) => item.nextElementSibling,
+  ArrowUp: (_, item) => item.previousElementSibling,
+  Home: (list) => list.firstElementChild,
+  End: (list) => list.lastElementChild,
+};
 
 /**
  * Renders the list. The arrow keys move the focus, and Enter expands a record.
  */
-export function RecordList({ rows, shape, onOpen }: Props) {
+export function RecordList({ rows, format, onOpen }: Props) {
   const [opened, setOpened] = useState<ReadonlySet<number>>(new Set());
   const [focused, setFocused] = useState<number>();
   const step = (event: KeyboardEvent) => {
@@ -42,7 +43,7 @@ export function RecordList({ rows, shape, onOpen }: Props) {
   };
   // Roving tabindex: only one row is a tab stop, and the arrow keys reach the
   // others.
-  const way = rows.some(({ offset }) => offset === focused)
+  const tabStop = rows.some(({ offset }) => offset === focused)
     ? focused
     : rows[0]?.offset;
   const hasKeys = rows.some(({ hasKey }) => hasKey);
@@ -50,8 +51,8 @@ export function RecordList({ rows, shape, onOpen }: Props) {
     <ol class="card records ${hasKeys && "keyed"}" onKeyDown=${step}>${rows.map(
       (row) =>
         html`
-          <${RecordRow} key=${row.offset} row=${row} shape=${shape}
-            isOpen=${opened.has(row.offset)} isOnWay=${row.offset === way}
+          <${RecordRow} key=${row.offset} row=${row} format=${format}
+            isOpen=${opened.has(row.offset)} isTabStop=${row.offset === tabStop}
             onToggle=${toggle} onFocus=${setFocused} />
         `,
     )}</ol>
@@ -60,46 +61,48 @@ export function RecordList({ rows, shape, onOpen }: Props) {
 
 interface RowProps {
   readonly row: Row;
-  readonly shape: Shape;
+  readonly format: ValueFormat;
   readonly isOpen: boolean;
-  readonly isOnWay: boolean;
+  readonly isTabStop: boolean;
   readonly onToggle: (offset: number) => void;
   readonly onFocus: (offset: number) => void;
 }
 
 /** Renders one row. It is memoized because a list has hundreds of rows. */
 function RecordRow(props: RowProps) {
-  const { row, shape, isOpen, isOnWay, onToggle, onFocus } = props;
+  const { row, format, isOpen, isTabStop, onToggle, onFocus } = props;
   return useMemo(
     () =>
       html`<li>
-    <button aria-expanded=${isOpen} tabindex=${isOnWay ? 0 : -1}
+    <button aria-expanded=${isOpen} tabindex=${isTabStop ? 0 : -1}
       onClick=${() => onToggle(row.offset)}
       onFocus=${() => onFocus(row.offset)}>
       <span class="offset">${row.offset}</span>
-      <time>${moment(row.appendTimeMs).slice(11)}</time>
+      <time>${formatTime(row.appendTimeMs).slice(11)}</time>
       <span class="key">${row.key}</span>
-      <span class="text">${row.line(shape)}</span>
+      <span class="text">${row.line(format)}</span>
     </button>
-    ${isOpen && html`<${Whole} row=${row} shape=${shape} />`}
+    ${isOpen && html`<${RecordDetails} row=${row} format=${format} />`}
   </li>`,
-    [row, shape, isOpen, isOnWay],
+    [row, format, isOpen, isTabStop],
   );
 }
 
 /** Renders the metadata and the complete value of a record. */
-export function Whole({ row, shape }: Pick<RowProps, "row" | "shape">) {
-  const value = row.whole(shape);
-  const facts: [string, string][] = [
-    ["Appended", moment(row.appendTimeMs)],
-    ["Timestamp", moment(row.timestampMs)],
+export function RecordDetails(
+  { row, format }: Pick<RowProps, "row" | "format">,
+) {
+  const value = row.fullText(format);
+  const fields: [string, string][] = [
+    ["Appended", formatTime(row.appendTimeMs)],
+    ["Timestamp", formatTime(row.timestampMs)],
     ["Key", row.key],
-    ["Size", bytes(row.sizeBytes)],
+    ["Size", formatBytes(row.sizeBytes)],
     ...row.headers,
   ];
   return html`
     <div class="whole">
-      <dl class="facts">${facts.filter(([, value]) => value !== "").map((
+      <dl class="facts">${fields.filter(([, value]) => value !== "").map((
         [name, value],
       ) =>
         html`
@@ -129,15 +132,15 @@ function colouredJson(text: string): ComponentChild {
   const parts: ComponentChild[] = [];
   let end = 0;
   for (const match of text.matchAll(TOKEN)) {
-    const [whole, quoted, colon] = match;
+    const [token, quoted, colon] = match;
     const kind = colon !== undefined
       ? "json-name"
       : quoted !== undefined
       ? "json-text"
       : "json-other";
     parts.push(text.slice(end, match.index));
-    parts.push(html`<span class=${kind}>${whole}</span>`);
-    end = match.index + whole.length;
+    parts.push(html`<span class=${kind}>${token}</span>`);
+    end = match.index + token.length;
   }
   return [...parts, text.slice(end)];
 }

@@ -2,21 +2,26 @@
  * The record browser of a log: the start position, the filters and the results.
  */
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
-import { type Place, type Query, type Reading, useReading } from "./reading.ts";
+import {
+  type Query,
+  type Reading,
+  type StartPosition,
+  useReading,
+} from "./reading.ts";
 import { RecordList } from "./record_list.ts";
-import { type Filter, makeFilter, type Shape } from "./rows.ts";
-import { html, valueOf } from "./view.ts";
-import { count, counted, momentForInput } from "./words.ts";
+import { type Filter, makeFilter, type ValueFormat } from "./rows.ts";
+import { html, inputValue } from "./view.ts";
+import { formatCount, formatTimeForInput, pluralize } from "./format.ts";
 
 /** The debounce delay between the last input and the query. */
-const PAUSE_MS = 350;
+const DEBOUNCE_MS = 350;
 const HOUR_MS = 3_600_000;
 
 interface Form {
-  readonly from: Place["kind"];
+  readonly from: StartPosition["kind"];
   readonly offset: string;
   readonly time: string;
-  readonly words: string;
+  readonly search: string;
   readonly code: string;
 }
 
@@ -25,27 +30,29 @@ export function Records({ log }: { readonly log: string }) {
   const [form, setForm] = useState<Form>(() => ({
     from: "newest",
     offset: "0",
-    time: momentForInput(Date.now() - HOUR_MS),
-    words: "",
+    time: formatTimeForInput(Date.now() - HOUR_MS),
+    search: "",
     code: "",
   }));
-  const [shape, setShape] = useState<Shape>("auto");
-  const [query, setQuery] = useState<Query>(() => queryOf(form).query);
-  const problem = useMemo(() => queryOf(form).problem, [form.code]);
+  const [format, setFormat] = useState<ValueFormat>("auto");
+  const [query, setQuery] = useState<Query>(() => toQuery(form).query);
+  const problem = useMemo(() => toQuery(form).problem, [form.code]);
   // The input is empty while its date is incomplete or does not exist.
   const isTimeInvalid = form.from === "time" && form.time === "";
-  const asked = useRef(form);
+  const submitted = useRef(form);
   useEffect(() => {
-    const next = queryOf(form);
-    if (form === asked.current || next.problem !== "" || isTimeInvalid) return;
+    const next = toQuery(form);
+    if (form === submitted.current || next.problem !== "" || isTimeInvalid) {
+      return;
+    }
     const timer = setTimeout(() => {
-      asked.current = form;
+      submitted.current = form;
       setQuery(next.query);
-    }, PAUSE_MS);
+    }, DEBOUNCE_MS);
     return () => clearTimeout(timer);
   }, [form]);
   const change = (field: keyof Form) => (event: Event) =>
-    setForm({ ...form, [field]: valueOf(event) });
+    setForm({ ...form, [field]: inputValue(event) });
   return html`
     <div class="bar tools" role="search" aria-label="Records">
       <label>From <select value=${form.from} onChange=${change("from")}>
@@ -65,14 +72,14 @@ export function Records({ log }: { readonly log: string }) {
           aria-label="Time" value=${form.time} onInput=${change("time")} />
       `}
       <input class="grow" type="search" aria-label="Search text" data-find
-        placeholder="Search text…" value=${form.words}
-        onInput=${change("words")} />
+        placeholder="Search text…" value=${form.search}
+        onInput=${change("search")} />
       <input class="grow code" aria-label="JavaScript filter"
         placeholder="json.level === 'error'" spellcheck="false"
         aria-invalid=${problem !== ""} value=${form.code}
         onInput=${change("code")} />
-      <label>As <select value=${shape} onChange=${(event: Event) =>
-        setShape(valueOf(event) as Shape)}>
+      <label>As <select value=${format} onChange=${(event: Event) =>
+        setFormat(inputValue(event) as ValueFormat)}>
         <option value="auto">JSON or text</option>
         <option value="json">JSON</option>
         <option value="text">text</option>
@@ -84,43 +91,44 @@ export function Records({ log }: { readonly log: string }) {
       filter: ${problem}. Available variables: json, text, key and record.</p>`}
     ${isTimeInvalid &&
       html`<p class="bad" role="alert">Enter a valid date and time.</p>`}
-    <${Found} log=${log} query=${query} shape=${shape} />
+    <${Results} log=${log} query=${query} format=${format} />
   `;
 }
 
-interface FoundProps {
+interface ResultsProps {
   readonly log: string;
   readonly query: Query;
-  readonly shape: Shape;
+  readonly format: ValueFormat;
 }
 
 /**
  * Renders the results. Opening a record pauses live updates, so that the list
  * does not move.
  */
-function Found({ log, query, shape }: FoundProps) {
+function Results({ log, query, format }: ResultsProps) {
   const reading = useReading(log, query);
-  const [held, setHeld] = useState<Reading>();
-  useEffect(() => setHeld(undefined), [log, query]);
-  const { rows, state } = held ?? reading;
+  const [paused, setPaused] = useState<Reading>();
+  useEffect(() => setPaused(undefined), [log, query]);
+  const { rows, state } = paused ?? reading;
   const latest = useRef(reading);
   latest.current = reading;
-  const hold = () =>
-    setHeld((held) => {
+  const pause = () =>
+    setPaused((paused) => {
       const now = latest.current;
-      return held ?? (now.state.kind === "live" ? now : undefined);
+      return paused ?? (now.state.kind === "live" ? now : undefined);
     });
   return html`
     <div class="state">
-      <p class="quiet" role="status">${held === undefined
-        ? inWords(reading, query.filter)
+      <p class="quiet" role="status">${paused === undefined
+        ? describeProgress(reading, query.filter)
         : "Paused"}</p>
-      ${held !== undefined && html`<button onClick=${() => setHeld(undefined)}>
-        Resume${newer(reading.seen - held.seen)}</button>`}
+      ${paused !== undefined &&
+        html`<button onClick=${() => setPaused(undefined)}>
+        Resume${newer(reading.scannedCount - paused.scannedCount)}</button>`}
     </div>
     ${rows.length === 0 && state.kind !== "reading"
-      ? html`<div class="card empty">${emptyInWords(reading, log)}</div>`
-      : html`<${RecordList} rows=${rows} shape=${shape} onOpen=${hold} />`}
+      ? html`<div class="card empty">${renderEmptyState(reading, log)}</div>`
+      : html`<${RecordList} rows=${rows} format=${format} onOpen=${pause} />`}
     ${state.kind === "full" &&
       html`<p class="after"><button onClick=${state.more}>
       Show more</button></p>`}
@@ -128,37 +136,45 @@ function Found({ log, query, shape }: FoundProps) {
 }
 
 function newer(records: number): string {
-  return records === 0 ? "" : `: ${count(records)} newer`;
+  return records === 0 ? "" : `: ${formatCount(records)} newer`;
 }
 
-function inWords({ rows, seen, state }: Reading, filter: unknown): string {
-  const looked = filter === undefined
-    ? counted(seen, "record")
-    : `${count(rows.length)} of ${counted(seen, "record")} match`;
+function describeProgress(
+  { rows, scannedCount, state }: Reading,
+  filter: unknown,
+): string {
+  const counts = filter === undefined
+    ? pluralize(scannedCount, "record")
+    : `${formatCount(rows.length)} of ${
+      pluralize(scannedCount, "record")
+    } match`;
   switch (state.kind) {
     case "reading":
-      return seen === 0 ? "Reading…" : `Reading: ${looked}`;
+      return scannedCount === 0 ? "Reading…" : `Reading: ${counts}`;
     case "live":
-      return `Live, newest first; ${looked}`;
-    case "again":
+      return `Live, newest first; ${counts}`;
+    case "reconnecting":
       return "Connection lost. Reconnecting…";
     case "full":
-      return `The first ${counted(rows.length, "record")}, oldest first`;
+      return `The first ${pluralize(rows.length, "record")}, oldest first`;
     case "end":
-      return `${looked}, oldest first, up to the end`;
+      return `${counts}, oldest first, up to the end`;
     case "failed":
       return state.message;
   }
 }
 
-function emptyInWords({ seen, state }: Reading, log: string) {
+function renderEmptyState({ scannedCount, state }: Reading, log: string) {
   if (state.kind === "failed") {
     return html`<p class="bad">${state.message}</p>`;
   }
-  return seen > 0
+  return scannedCount > 0
     ? html`
       <p>No record matches.</p>
-      <p class="quiet">The page has read ${counted(seen, "record")}: begin
+      <p class="quiet">The page has read ${pluralize(
+        scannedCount,
+        "record",
+      )}: begin
         earlier, or use a wider filter.</p>
     `
     : html`
@@ -169,22 +185,22 @@ function emptyInWords({ seen, state }: Reading, log: string) {
     `;
 }
 
-function queryOf(form: Form): { query: Query; problem: string } {
-  const { words, code } = form;
-  const place = placeOf(form);
-  if (words === "" && code.trim() === "") {
-    return { query: { place, filter: undefined }, problem: "" };
+function toQuery(form: Form): { query: Query; problem: string } {
+  const { search, code } = form;
+  const start = toStartPosition(form);
+  if (search === "" && code.trim() === "") {
+    return { query: { start, filter: undefined }, problem: "" };
   }
   try {
-    const filter: Filter = makeFilter({ words, code });
-    return { query: { place, filter }, problem: "" };
+    const filter: Filter = makeFilter({ search, code });
+    return { query: { start, filter }, problem: "" };
   } catch (error) {
     const problem = error instanceof Error ? error.message : String(error);
-    return { query: { place, filter: undefined }, problem };
+    return { query: { start, filter: undefined }, problem };
   }
 }
 
-function placeOf({ from, offset, time }: Form): Place {
+function toStartPosition({ from, offset, time }: Form): StartPosition {
   switch (from) {
     case "offset":
       return { kind: "offset", offset: Number(offset) || 0 };

@@ -2,8 +2,8 @@
 import { useState } from "preact/hooks";
 import { ChangeDialog } from "./change_dialog.ts";
 import type { Cursor } from "./messages.ts";
-import { html, valueOf } from "./view.ts";
-import { momentForInput } from "./words.ts";
+import { html, inputValue } from "./view.ts";
+import { formatTimeForInput } from "./format.ts";
 
 interface Props {
   readonly cursor: Pick<Cursor, "log" | "name" | "nextOffset">;
@@ -19,24 +19,24 @@ export function ResetDialog({ cursor, onClose }: Props) {
   const [start, setStart] = useState("START_LATEST");
   const [offset, setOffset] = useState(cursor.nextOffset);
   const [time, setTime] = useState(() =>
-    momentForInput(Date.now() - 3_600_000)
+    formatTimeForInput(Date.now() - 3_600_000)
   );
-  const place = start === "START_OFFSET"
+  const position = start === "START_OFFSET"
     ? { offset: offset || "0" }
     : start === "START_TIME"
     ? { offset: new Date(time).getTime() }
     : {};
   // The input is empty while its date is incomplete or does not exist.
-  const isTimeInvalid = Number.isNaN(place.offset);
+  const isTimeInvalid = Number.isNaN(position.offset);
   return html`
     <${ChangeDialog} title="Reset the cursor ${name}" act="Reset"
       about="Its consumer continues from the new position."
       method="proglog.v1.Consumers/Reset"
-      request=${isTimeInvalid ? undefined : { log, name, start, ...place }}
+      request=${isTimeInvalid ? undefined : { log, name, start, ...position }}
       onClose=${onClose}>
       <p class="bar">
         <label>To <select value=${start}
-          onChange=${(event: Event) => setStart(valueOf(event))}>
+          onChange=${(event: Event) => setStart(inputValue(event))}>
           <option value="START_LATEST">the end</option>
           <option value="START_EARLIEST">the beginning</option>
           <option value="START_OFFSET">an offset</option>
@@ -45,12 +45,12 @@ export function ResetDialog({ cursor, onClose }: Props) {
         ${start === "START_OFFSET" && html`
           <input type="number" min="0"
             aria-label="Offset" value=${offset}
-            onInput=${(event: Event) => setOffset(valueOf(event))} />
+            onInput=${(event: Event) => setOffset(inputValue(event))} />
         `}
         ${start === "START_TIME" && html`
           <input type="datetime-local" step="1"
             aria-label="Time" value=${time}
-            onInput=${(event: Event) => setTime(valueOf(event))} />
+            onInput=${(event: Event) => setTime(inputValue(event))} />
         `}
       </p>
       ${isTimeInvalid &&

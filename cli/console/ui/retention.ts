@@ -2,7 +2,7 @@
 import { useState } from "preact/hooks";
 import { ChangeDialog } from "./change_dialog.ts";
 import type { LogInfo } from "./messages.ts";
-import { html, valueOf } from "./view.ts";
+import { html, inputValue } from "./view.ts";
 
 const SIZES = { "": 1, k: 1e3, M: 1e6, G: 1e9, T: 1e12 };
 const AGES = { s: 1e3, m: 6e4, h: 3.6e6, d: 8.64e7 };
@@ -20,9 +20,9 @@ export const NO_LIMITS: RetentionText = { size: "", age: "" };
  * Converts the fields to those of a `Logs.Alter` request. Returns undefined if
  * a field is invalid.
  */
-export function retentionOf({ size, age }: RetentionText) {
-  const sizeBytes = numberIn(size, SIZES);
-  const ageMs = numberIn(age, AGES);
+export function parseRetention({ size, age }: RetentionText) {
+  const sizeBytes = parseQuantity(size, SIZES);
+  const ageMs = parseQuantity(age, AGES);
   if (sizeBytes === "unknown" || ageMs === "unknown") return undefined;
   return {
     settings: {
@@ -44,16 +44,16 @@ export function RetentionFields({ text, onChange }: FieldsProps) {
   const field = (name: keyof RetentionText, units: Units) =>
     html`
       <input value=${text[name]} size="8" placeholder="default"
-        aria-invalid=${numberIn(text[name], units) === "unknown"}
+        aria-invalid=${parseQuantity(text[name], units) === "unknown"}
         onInput=${(event: Event) =>
-          onChange({ ...text, [name]: valueOf(event) })} />
+          onChange({ ...text, [name]: inputValue(event) })} />
     `;
   return html`
     <p class="bar">
       <label>Maximum size ${field("size", SIZES)}</label>
       <label>Maximum age ${field("age", AGES)}</label>
     </p>
-    ${retentionOf(text) === undefined &&
+    ${parseRetention(text) === undefined &&
       html`<p class="bad">Enter a size such as 10GB, and an age such as 7d, 12h or 30m</p>`}
   `;
 }
@@ -70,10 +70,10 @@ interface Props {
 export function RetentionDialog({ log, onClose }: Props) {
   const { retentionBytes, retentionMs } = log.settings ?? {};
   const [text, setText] = useState({
-    size: textOf(retentionBytes, SIZES, "B"),
-    age: textOf(retentionMs, AGES, ""),
+    size: formatQuantity(retentionBytes, SIZES, "B"),
+    age: formatQuantity(retentionMs, AGES, ""),
   });
-  const retention = retentionOf(text);
+  const retention = parseRetention(text);
   const request = retention && { name: log.name, ...retention };
   return html`
     <${ChangeDialog} title="Retention of ${log.name}" act="Change"
@@ -90,7 +90,10 @@ type Units = Readonly<Record<string, number>>;
  * Parses a number with a unit. Returns undefined for an empty field, 0 for no
  * limit, and "unknown" for invalid input.
  */
-function numberIn(text: string, units: Units): number | undefined | "unknown" {
+function parseQuantity(
+  text: string,
+  units: Units,
+): number | undefined | "unknown" {
   if (text.trim() === "") return undefined;
   if (text.trim() === "none") return 0;
   const [, digits, unit = ""] = /^(\d+(?:\.\d+)?) ?([a-z]?)$/i
@@ -103,7 +106,11 @@ function numberIn(text: string, units: Units): number | undefined | "unknown" {
     : Math.round(Number(digits) * factor);
 }
 
-function textOf(value: string | undefined, units: Units, end: string): string {
+function formatQuantity(
+  value: string | undefined,
+  units: Units,
+  end: string,
+): string {
   if (value === undefined) return "";
   if (value === "0") return "none";
   const [unit, factor] = Object.entries(units)

@@ -5,7 +5,7 @@ import type { Batch, WireRecord } from "./messages.ts";
  * The display format of values. "auto" chooses JSON, text or hex from the
  * content.
  */
-export type Shape = "auto" | "json" | "text" | "hex";
+export type ValueFormat = "auto" | "json" | "text" | "hex";
 
 /** Reports whether a record should be shown. */
 export type Filter = (row: Row) => boolean;
@@ -26,10 +26,10 @@ export class Row {
 
   constructor(
     record: WireRecord,
-    place: { readonly offset: number; readonly appendTimeMs: number },
+    position: { readonly offset: number; readonly appendTimeMs: number },
   ) {
-    this.offset = place.offset;
-    this.appendTimeMs = place.appendTimeMs;
+    this.offset = position.offset;
+    this.appendTimeMs = position.appendTimeMs;
     this.#record = record;
   }
 
@@ -38,7 +38,7 @@ export class Row {
   }
 
   get key(): string {
-    return utf8.decode(bytesOf(this.#record.key));
+    return utf8.decode(decodeBase64(this.#record.key));
   }
 
   get timestampMs(): number {
@@ -48,7 +48,7 @@ export class Row {
   get headers(): [string, string][] {
     return this.#record.headers.map((
       { name, value },
-    ) => [name, utf8.decode(bytesOf(value))]);
+    ) => [name, utf8.decode(decodeBase64(value))]);
   }
 
   get sizeBytes(): number {
@@ -60,30 +60,30 @@ export class Row {
   }
 
   /** Returns a one-line preview of the value. */
-  line(shape: Shape): string {
+  line(format: ValueFormat): string {
     const part = this.#value.subarray(0, LINE_CHARS_MAX);
-    return this.#isBytes(shape)
+    return this.#isBytes(format)
       ? hexLine(part.subarray(0, 64))
       : utf8.decode(part);
   }
 
   /** Returns the value for the expanded view. JSON is indented. */
-  whole(shape: Shape): string {
-    if (this.#isBytes(shape)) return hexOf(this.#value);
-    return shape === "text" ? this.text : prettyOf(this.text);
+  fullText(format: ValueFormat): string {
+    if (this.#isBytes(format)) return hexDump(this.#value);
+    return format === "text" ? this.text : prettyPrint(this.text);
   }
 
-  #isBytes(shape: Shape): boolean {
-    return shape === "hex" || shape === "auto" && !isText(this.#value);
+  #isBytes(format: ValueFormat): boolean {
+    return format === "hex" || format === "auto" && !isText(this.#value);
   }
 
   get #value(): Uint8Array {
-    return this.#bytes ??= bytesOf(this.#record.value);
+    return this.#bytes ??= decodeBase64(this.#record.value);
   }
 }
 
 /** Returns a row for each record of a batch. */
-export function rowsOf(batch: Batch): Row[] {
+export function toRows(batch: Batch): Row[] {
   const baseOffset = Number(batch.baseOffset);
   const appendTimeMs = Number(batch.appendTimeMs);
   return batch.records.map((record, index) =>
@@ -92,14 +92,14 @@ export function rowsOf(batch: Batch): Row[] {
 }
 
 /**
- * Creates a filter. `words` must occur in the key or value, ignoring case.
+ * Creates a filter. `search` must occur in the key or value, ignoring case.
  * `code` is a JavaScript expression or function. Throws a `SyntaxError` if it
  * is invalid.
  */
 export function makeFilter(
-  { words, code }: { readonly words: string; readonly code: string },
+  { search, code }: { readonly search: string; readonly code: string },
 ): Filter {
-  const wanted = words.toLowerCase();
+  const needle = search.toLowerCase();
   const test = code.trim() === "" ? undefined : new Function(
     "record",
     "json",
@@ -110,12 +110,12 @@ export function makeFilter(
   );
   return (row) => {
     const { text, key } = row;
-    if (!`${key}\n${text}`.toLowerCase().includes(wanted)) return false;
+    if (!`${key}\n${text}`.toLowerCase().includes(needle)) return false;
     if (test === undefined) return true;
     // An expression that throws, for example on a missing field, does not
     // match.
     try {
-      return Boolean(test(row, jsonOf(text) ?? {}, text, key));
+      return Boolean(test(row, tryParseJson(text) ?? {}, text, key));
     } catch (_) {
       return false;
     }
@@ -129,8 +129,8 @@ export function makeFilter(
 const PRETTY_CHARS_MAX = 100_000;
 const DEPTH_MAX = 100;
 
-function prettyOf(text: string): string {
-  const json = text.length > PRETTY_CHARS_MAX ? undefined : jsonOf(text);
+function prettyPrint(text: string): string {
+  const json = text.length > PRETTY_CHARS_MAX ? undefined : tryParseJson(text);
   return json === undefined || isDeep(json, DEPTH_MAX) ? text : indented(text);
 }
 
@@ -166,7 +166,7 @@ function isDeep(json: unknown, left: number): boolean {
     Object.values(json).some((inner) => isDeep(inner, left - 1));
 }
 
-function jsonOf(text: string): unknown {
+function tryParseJson(text: string): unknown {
   if (!/^\s*[[{"]/.test(text)) return undefined;
   try {
     return JSON.parse(text);
@@ -191,10 +191,12 @@ function isText(bytes: Uint8Array): boolean {
   }
 }
 
-function bytesOf(base64: string): Uint8Array {
+function decodeBase64(base64: string): Uint8Array {
   const binary = atob(base64);
   const bytes = new Uint8Array(binary.length);
-  for (let at = 0; at < bytes.length; at++) bytes[at] = binary.charCodeAt(at);
+  for (let index = 0; index < bytes.length; index++) {
+    bytes[index] = binary.charCodeAt(index);
+  }
   return bytes;
 }
 
@@ -205,16 +207,20 @@ function hexLine(bytes: Uint8Array): string {
     .join(" ");
 }
 
-function hexOf(bytes: Uint8Array): string {
+function hexDump(bytes: Uint8Array): string {
   const lines: string[] = [];
-  for (let at = 0; at < Math.min(bytes.length, HEX_BYTES_MAX); at += 16) {
-    const part = bytes.subarray(at, at + 16);
+  for (
+    let index = 0;
+    index < Math.min(bytes.length, HEX_BYTES_MAX);
+    index += 16
+  ) {
+    const part = bytes.subarray(index, index + 16);
     const text = Array.from(
       part,
       (byte) => byte >= 32 && byte < 127 ? String.fromCharCode(byte) : ".",
     );
-    const place = at.toString(16).padStart(4, "0");
-    lines.push(`${place}  ${hexLine(part).padEnd(48)} ${text.join("")}`);
+    const position = index.toString(16).padStart(4, "0");
+    lines.push(`${position}  ${hexLine(part).padEnd(48)} ${text.join("")}`);
   }
   if (bytes.length > HEX_BYTES_MAX) lines.push(`… ${bytes.length} bytes`);
   return lines.join("\n");

@@ -1,7 +1,7 @@
 /** Rendering helpers that all components share. */
 import { type ComponentChild, h } from "preact";
 import htm from "htm";
-import { count } from "./words.ts";
+import { formatCount } from "./format.ts";
 
 type Template = (
   strings: TemplateStringsArray,
@@ -18,20 +18,20 @@ export const html: Template = (htm as unknown as {
 
 /** Renders text, with the parts between backticks as code. */
 export function withCode(text: string): ComponentChild[] {
-  return text.split("`").map((part, at) =>
-    at % 2 === 1 ? html`<code>${part}</code>` : part
+  return text.split("`").map((part, index) =>
+    index % 2 === 1 ? html`<code>${part}</code>` : part
   );
 }
 
 /** Returns the value of the form field that fired an event. */
-export function valueOf(event: Event): string {
+export function inputValue(event: Event): string {
   return (event.target as HTMLInputElement).value;
 }
 
 /** Renders a record count. Narrow screens hide the word "records". */
-export function recordsOf(value: number): ComponentChild {
+export function renderRecordCount(value: number): ComponentChild {
   const noun = value === 1 ? "record" : "records";
-  return html`${count(value)}<span class="wide"> ${noun}</span>`;
+  return html`${formatCount(value)}<span class="wide"> ${noun}</span>`;
 }
 
 /** Reports whether the console is read-only. */

@@ -6,12 +6,12 @@ import {
 } from "../../../cli/console/console.ts";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import type { ProglogClient } from "../../../net/client/mod.ts";
-import { viewingMethods } from "../../../cli/console/passing_methods.ts";
+import { readOnlyMethods } from "../../../cli/console/proxy_methods.ts";
 import type { ServerCall } from "../../../net/protocol/grpc/types.ts";
 import { DescribeLogRequestSchema } from "../../../net/rpc/gen/proglog/v1/logs_pb.ts";
 import { agentOptions, withAgent } from "../../support/agent_in_process.ts";
 
-type Place = Pick<ConsoleOptions, "host" | "isReadOnly">;
+type Mode = Pick<ConsoleOptions, "host" | "isReadOnly">;
 type Visit = (path: string, request?: object) => Promise<Response>;
 
 /**
@@ -19,7 +19,7 @@ type Visit = (path: string, request?: object) => Promise<Response>;
  * cookie.
  */
 async function withConsole(
-  place: Place,
+  mode: Mode,
   test: (visit: Visit, url: string) => Promise<void>,
 ): Promise<void> {
   const directory = await Deno.makeTempDir({ prefix: "proglog_console_" });
@@ -27,7 +27,7 @@ async function withConsole(
   try {
     await withAgent(options, async ({ address }) => {
       const served = await startConsole({
-        ...place,
+        ...mode,
         connect: { addrs: [address] },
         port: 0,
         explain: () => Promise.resolve("{}"),
@@ -57,7 +57,7 @@ Deno.test("a read-only console allows reads and rejects changes", () =>
     assert.match(await (await visit("/")).text(), /<html data-read-only /);
     const listed = await visit("/proglog.v1.Logs/List", {});
     assert.equal((await listed.json()).logs[0].name, "default");
-    const acts: [string, object][] = [
+    const calls: [string, object][] = [
       ["/proglog.v1.Logs/Create", { name: "mine" }],
       ["/proglog.v1.Logs/Delete", { name: "default" }],
       ["/log.v1.Log/Produce", { record: { value: "eA==" } }],
@@ -66,14 +66,14 @@ Deno.test("a read-only console allows reads and rejects changes", () =>
       ["/proglog.v1.Consumers/PutCursor", { name: "a" }],
       ["/proglog.v1.Backups/ReadState", {}],
     ];
-    for (const [path, request] of acts) {
-      const answer = await visit(path, request);
-      assert.equal(answer.ok, false, path);
-      assert.match(await answer.text(), /this console is read-only/, path);
+    for (const [path, request] of calls) {
+      const response = await visit(path, request);
+      assert.equal(response.ok, false, path);
+      assert.match(await response.text(), /this console is read-only/, path);
     }
-    const stranger = await fetch(new URL(url).origin);
-    assert.equal(stranger.status, 403);
-    await stranger.body?.cancel();
+    const anonymous = await fetch(new URL(url).origin);
+    assert.equal(anonymous.status, 403);
+    await anonymous.body?.cancel();
     const again = await fetch(url, { redirect: "manual" });
     assert.equal(again.status, 303);
     await again.body?.cancel();
@@ -81,8 +81,8 @@ Deno.test("a read-only console allows reads and rejects changes", () =>
 
 Deno.test("a writable console on loopback can create a log", () =>
   withConsole({ host: "127.0.0.1", isReadOnly: false }, async (visit) => {
-    const made = await visit("/proglog.v1.Logs/Create", { name: "mine" });
-    assert.equal((await made.json()).name, "mine");
+    const created = await visit("/proglog.v1.Logs/Create", { name: "mine" });
+    assert.equal((await created.json()).name, "mine");
     assert.doesNotMatch(
       await (await visit("/")).text(),
       /<html data-read-only/,
@@ -104,7 +104,7 @@ Deno.test("startConsole() rejects a non-loopback address unless it is read-only"
   }
 });
 
-Deno.test("viewingMethods() clears the use flag, which would extend a log's lifetime", async () => {
+Deno.test("readOnlyMethods() clears the use flag, which would extend a log's lifetime", async () => {
   const passed: Uint8Array[] = [];
   const client = {
     pass(_: string, message: Uint8Array) {
@@ -112,8 +112,8 @@ Deno.test("viewingMethods() clears the use flag, which would extend a log's life
       return Promise.resolve(new Uint8Array(0));
     },
   } as unknown as ProglogClient;
-  const clientOf = () => Promise.resolve(client);
-  const method = viewingMethods({ client, clientOf })
+  const clientFor = () => Promise.resolve(client);
+  const method = readOnlyMethods({ client, clientFor })
     .get("/proglog.v1.Logs/Describe");
   assert.ok(method?.kind === "unary");
   const request = create(DescribeLogRequestSchema, { name: "a", use: true });

@@ -1,23 +1,24 @@
 /** Tests the health summary in the console's header. */
 import assert from "node:assert/strict";
-import { healthOf } from "../../../cli/console/ui/health.ts";
+import { summarizeHealth } from "../../../cli/console/ui/health.ts";
 
 /**
  * Returns the summary for a cluster led by node a. A node that is starting is
  * reachable only from the leader.
  */
-function healthWhere(
-  others: Record<string, "answers" | "starts" | "silent">,
+function healthText(
+  others: Record<string, "up" | "starting" | "silent">,
 ): string {
   const node = (id: string, state: string) => ({
     server: { id },
-    status: state === "answers" ? {} : undefined,
+    status: state === "up" ? {} : undefined,
     isSilent: state === "silent",
   });
-  const silent = Object.values(others).filter((one) => one === "silent").length;
-  return healthOf({
+  const silent =
+    Object.values(others).filter((state) => state === "silent").length;
+  return summarizeHealth({
     nodes: [
-      node("a", "answers"),
+      node("a", "up"),
       ...Object.entries(others).map(([id, state]) => node(id, state)),
     ],
     leader: {},
@@ -30,17 +31,17 @@ function healthWhere(
   }).text;
 }
 
-Deno.test("healthOf() reports a node as unreachable only if the leader cannot reach it either", () => {
+Deno.test("summarizeHealth() reports a node as unreachable only if the leader cannot reach it either", () => {
   assert.equal(
-    healthWhere({ b: "starts", c: "starts" }),
+    healthText({ b: "starting", c: "starting" }),
     "Waiting for b, c; tolerates 1 more failure",
   );
   assert.equal(
-    healthWhere({ b: "starts", c: "silent" }),
+    healthText({ b: "starting", c: "silent" }),
     "c unreachable; tolerates 0 more failures",
   );
   assert.equal(
-    healthWhere({ b: "answers", c: "answers" }),
+    healthText({ b: "up", c: "up" }),
     "All 3 nodes are up; tolerates 1 more failure",
   );
 });

@@ -5,7 +5,7 @@ import type {
   NodeStatus,
   RateSample,
 } from "../../../cli/console/ui/messages.ts";
-import { joinSamples, sampleOf } from "../../../cli/console/ui/rates.ts";
+import { mergeSamples, sampleBetween } from "../../../cli/console/ui/rates.ts";
 
 /**
  * Returns the status of a node that has proposed `records` records, each with a
@@ -23,23 +23,26 @@ function node(nodeId: string, records: number, isLeader = true): NodeStatus {
   return { nodeId, logs: [{ measures, raft: { isLeader } }] } as never;
 }
 
-Deno.test("sampleOf() computes rates between two snapshots, also across a restart", () => {
+Deno.test("sampleBetween() computes rates between two snapshots, also across a restart", () => {
   const before = { atMs: 0, nodes: [node("a", 1_000), node("b", 70, false)] };
   const now = { atMs: 2_000, nodes: [node("a", 1_500), node("b", 20, false)] };
-  const sample = sampleOf(before, now);
+  const sample = sampleBetween(before, now);
   assert.equal(sample.recordsPerS, 260);
   assert.equal(sample.writtenPerS, 25_000);
   assert.equal(sample.commitP50Ms, 1.5);
-  assert.equal(sampleOf(now, { ...now, atMs: 4_000 }).commitP50Ms, undefined);
+  assert.equal(
+    sampleBetween(now, { ...now, atMs: 4_000 }).commitP50Ms,
+    undefined,
+  );
 });
 
 Deno.test("quantile() stays within the histogram's bounds", () => {
-  const of = { bounds: [1, 2], counts: [1, 0, 1] };
-  assert.equal(quantile(of, 0.5), 1);
-  assert.equal(quantile(of, 0.99)! <= 4, true);
+  const histogram = { bounds: [1, 2], counts: [1, 0, 1] };
+  assert.equal(quantile(histogram, 0.5), 1);
+  assert.equal(quantile(histogram, 0.99)! <= 4, true);
 });
 
-Deno.test("joinSamples() sums the samples that nodes took at the same time", () => {
+Deno.test("mergeSamples() sums the samples that nodes took at the same time", () => {
   const sample = (timeMs: number, records: number, syncP99Ms: number) => ({
     timeMs: `${timeMs}`,
     intervalMs: 10_000,
@@ -53,7 +56,7 @@ Deno.test("joinSamples() sums the samples that nodes took at the same time", () 
   } satisfies RateSample);
   const leader = [sample(10_004, 1_000, 2), sample(20_003, 0, 0)];
   const follower = [sample(19_998, 0, 7)];
-  const [first, second, ...more] = joinSamples([leader, follower]);
+  const [first, second, ...more] = mergeSamples([leader, follower]);
   assert.deepEqual(more, []);
   assert.deepEqual([first?.atMs, second?.atMs], [10_000, 20_000]);
   assert.deepEqual([first?.recordsPerS, first?.writtenPerS], [100, 10_000]);

@@ -1,19 +1,19 @@
 /** Tests the formatting and filtering of records in the console. */
 import assert from "node:assert/strict";
-import { makeFilter, rowsOf } from "../../../cli/console/ui/rows.ts";
+import { makeFilter, toRows } from "../../../cli/console/ui/rows.ts";
 import { fc } from "../../support/property.ts";
 
-function prettyOf(text: string): string {
+function formatValue(text: string): string {
   const record = { value: btoa(text), key: "", timestampMs: "0", headers: [] };
-  const place = { baseOffset: "0", nextOffset: "1", appendTimeMs: "0" };
-  const [row] = rowsOf({ ...place, records: [record] } as never);
-  return row!.whole("auto");
+  const position = { baseOffset: "0", nextOffset: "1", appendTimeMs: "0" };
+  const [row] = toRows({ ...position, records: [record] } as never);
+  return row!.fullText("auto");
 }
 
 Deno.test("JSON values are indented, unless they are nested too deeply", () => {
-  assert.equal(prettyOf('{"a":[1]}'), '{\n  "a": [\n    1\n  ]\n}');
+  assert.equal(formatValue('{"a":[1]}'), '{\n  "a": [\n    1\n  ]\n}');
   const deep = "[".repeat(20_000) + "]".repeat(20_000);
-  assert.equal(prettyOf(deep), deep);
+  assert.equal(formatValue(deep), deep);
 });
 
 Deno.test("indenting JSON preserves the spelling of every value", () => {
@@ -26,17 +26,17 @@ Deno.test("indenting JSON preserves the spelling of every value", () => {
   ];
   const list = values.map((value) => `    ${value}`).join(",\n");
   assert.equal(
-    prettyOf(`{"a" : [ ${values} ],\n"a":{}, "b": [ ]}`),
+    formatValue(`{"a" : [ ${values} ],\n"a":{}, "b": [ ]}`),
     `{\n  "a": [\n${list}\n  ],\n  "a": {},\n  "b": []\n}`,
   );
   const long = `["${"x\\n".repeat(30_000)}"]`;
-  assert.equal(prettyOf(long), `[\n  ${long.slice(1, -1)}\n]`);
+  assert.equal(formatValue(long), `[\n  ${long.slice(1, -1)}\n]`);
 });
 
 Deno.test("JSON is indented in the same way as by JSON.stringify()", () => {
   fc.assert(fc.property(fc.array(fc.jsonValue()), (value) => {
     const text = JSON.stringify(value);
-    assert.equal(prettyOf(text), JSON.stringify(value, undefined, 2));
+    assert.equal(formatValue(text), JSON.stringify(value, undefined, 2));
   }));
 });
 
@@ -52,12 +52,12 @@ Deno.test("makeFilter() accepts an expression, a function or case-insensitive te
       headers: [],
     })),
   };
-  const found = (words: string, code: string) =>
-    rowsOf(batch as never).filter(makeFilter({ words, code })).map((
+  const found = (search: string, code: string) =>
+    toRows(batch as never).filter(makeFilter({ search, code })).map((
       { offset },
     ) => offset);
   assert.deepEqual(found("", "json.level === 'error'"), [0]);
   assert.deepEqual(found("", "({ text }) => text.length > 10"), [0]);
   assert.deepEqual(found("tExT", ""), [1]);
-  assert.throws(() => makeFilter({ words: "", code: "json." }), SyntaxError);
+  assert.throws(() => makeFilter({ search: "", code: "json." }), SyntaxError);
 });

@@ -1,15 +1,15 @@
 /** Renders one incident from `proglog explain`, such as a leader change. */
-import { eventInWords } from "./event_words.ts";
-import type { Explanation } from "./story.ts";
+import { describeEvent } from "./event_text.ts";
+import type { Explanation } from "./report.ts";
 import { html } from "./view.ts";
-import { moment } from "./words.ts";
+import { formatTime } from "./format.ts";
 
 /** Renders an incident with its cause and the log lines that support it. */
-export function Explained({ of }: { readonly of: Explanation }) {
-  const { what, why, evidence } = of;
+export function Incident({ incident }: { readonly incident: Explanation }) {
+  const { what, why, evidence } = incident;
   return html`
     <li>
-      <time>${eventTime(of)}</time>
+      <time>${eventTime(incident)}</time>
       <div>
           <p><strong>${what}</strong></p>
           <p>because ${why}</p>
@@ -18,7 +18,7 @@ export function Explained({ of }: { readonly of: Explanation }) {
               <summary>Evidence</summary>
               <ol>${evidence.map((event) =>
                 html`<li><time>${eventTime(event)}</time> ${
-                  eventInWords(event)
+                  describeEvent(event)
                 }</li>`
               )}</ol>
             </details>
@@ -30,5 +30,5 @@ export function Explained({ of }: { readonly of: Explanation }) {
 
 /** Formats the time of an event as local time, to the second. */
 export function eventTime({ time }: { readonly time: string }): string {
-  return moment(Date.parse(time)).slice(0, 19);
+  return formatTime(Date.parse(time)).slice(0, 19);
 }

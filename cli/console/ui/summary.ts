@@ -3,7 +3,7 @@
  * expiry and retention.
  */
 import type { LogInfo, NodeStatus } from "./messages.ts";
-import { bytes, counted, duration } from "./words.ts";
+import { formatBytes, formatDuration, pluralize } from "./format.ts";
 
 const DAY_MS = 86_400_000;
 /**
@@ -12,37 +12,40 @@ const DAY_MS = 86_400_000;
 const CERTIFICATE_DAYS_MIN = 30;
 
 /** A labelled value in the cluster summary. */
-export interface Fact {
+export interface SummaryItem {
   readonly name: string;
   readonly text: string;
   readonly isUrgent: boolean;
 }
 
 /** Returns the cluster summary, based on the nodes that responded. */
-export function factsOf(nodes: readonly NodeStatus[], nowMs: number): Fact[] {
+export function summarizeCluster(
+  nodes: readonly NodeStatus[],
+  nowMs: number,
+): SummaryItem[] {
   const [first] = nodes;
   if (first === undefined) return [];
   const versions = [...new Set(nodes.map(({ version }) => version))].sort();
-  const ends = nodes.map((node) => Number(node.certificateEndsMs))
-    .filter((endsMs) => endsMs > 0);
-  const days = Math.floor((Math.min(...ends) - nowMs) / DAY_MS);
+  const expiries = nodes.map((node) => Number(node.certificateEndsMs))
+    .filter((expiryMs) => expiryMs > 0);
+  const days = Math.floor((Math.min(...expiries) - nowMs) / DAY_MS);
   return [
     {
       name: "Version",
       text: versions.join(" and "),
       isUrgent: versions.length > 1,
     },
-    ...featureLevelFact(nodes),
-    ends.length === 0
+    ...featureLevelItem(nodes),
+    expiries.length === 0
       ? { name: "Certificates", text: "none: no TLS", isUrgent: true }
       : {
         name: "Certificates",
-        text: days < 0 ? "have expired" : `expire in ${counted(days, "day")}`,
+        text: days < 0 ? "have expired" : `expire in ${pluralize(days, "day")}`,
         isUrgent: days < CERTIFICATE_DAYS_MIN,
       },
     {
       name: "Default retention",
-      text: retentionInWords({}, first),
+      text: formatRetention({}, first),
       isUrgent: false,
     },
   ];
@@ -52,7 +55,7 @@ export function factsOf(nodes: readonly NodeStatus[], nowMs: number): Fact[] {
  * Returns the feature level, or nothing for agents before 0.3.0, which do not
  * report one.
  */
-function featureLevelFact(nodes: readonly NodeStatus[]): Fact[] {
+function featureLevelItem(nodes: readonly NodeStatus[]): SummaryItem[] {
   const [found] = nodes.flatMap(({ featureLevel }) => featureLevel ?? []);
   if (found === undefined) return [];
   const { level, pinnedLevel } = found;
@@ -67,7 +70,7 @@ export type Defaults = Pick<NodeStatus, "retentionBytes" | "retentionMs">;
  * Formats the effective retention limits of a log, such as "7 days, 1.0 GB". A
  * limit of "0" means unlimited.
  */
-export function retentionInWords(
+export function formatRetention(
   { settings: own = { labels: {} } }: Pick<LogInfo, "settings">,
   defaults: Defaults = {},
 ): string {
@@ -75,8 +78,8 @@ export function retentionInWords(
   const age = own.retentionMs ?? defaults.retentionMs;
   if (size === undefined && age === undefined) return "the agents' default";
   const limits = [
-    age === undefined || age === "0" ? "" : duration(Number(age)),
-    size === undefined || size === "0" ? "" : bytes(Number(size)),
+    age === undefined || age === "0" ? "" : formatDuration(Number(age)),
+    size === undefined || size === "0" ? "" : formatBytes(Number(size)),
   ].filter((limit) => limit !== "");
   return limits.length === 0 ? "everything" : limits.join(", ");
 }

@@ -1,18 +1,21 @@
 /** Tests how the console describes and merges the log lines of nodes. */
 import assert from "node:assert/strict";
-import { eventInWords, linesOf } from "../../../cli/console/ui/event_words.ts";
+import {
+  describeEvent,
+  toEventLines,
+} from "../../../cli/console/ui/event_text.ts";
 
 const NODE = { node: "node-1", time: "2026-01-01T00:00:00.000Z" };
 
-function inWords(message: string, fields: Record<string, unknown>): string {
-  return eventInWords({ ...NODE, message, fields });
+function describe(message: string, fields: Record<string, unknown>): string {
+  return describeEvent({ ...NODE, message, fields });
 }
 
-Deno.test("eventInWords() describes the subject and action of an administrative call", () => {
-  const call = (act: string, more: Record<string, unknown>) =>
-    inWords("an operator's call", {
+Deno.test("describeEvent() describes the subject and action of an administrative call", () => {
+  const call = (act: string, fields: Record<string, unknown>) =>
+    describe("an operator's call", {
       ...{ act, subject: "root", address: "127.0.0.1:1", outcome: "done" },
-      ...more,
+      ...fields,
     });
   const texts = [
     call("Logs.Create", { name: "payments", settings: {} }),
@@ -36,31 +39,31 @@ Deno.test("eventInWords() describes the subject and action of an administrative 
   ]);
 });
 
-Deno.test("eventInWords() describes node events and falls back to the raw message", () => {
+Deno.test("describeEvent() describes node events and falls back to the raw message", () => {
   const problem = "leader_known: nobody leads; caught_up: no read was fresh";
   assert.equal(
-    inWords("not ready", { problem }),
+    describe("not ready", { problem }),
     "node-1 is not ready: nobody leads; no read was fresh",
   );
   assert.equal(
-    inWords("stepped down", { reason: "quorum_lost", term: 2 }),
+    describe("stepped down", { reason: "quorum_lost", term: 2 }),
     "node-1 stepped down: it lost its quorum",
   );
   assert.equal(
-    inWords("something new", { took_ms: 3, of: "x" }),
+    describe("something new", { took_ms: 3, of: "x" }),
     "node-1: something new (took ms 3, of x)",
   );
-  assert.equal(inWords("toString", {}), "node-1: toString");
+  assert.equal(describe("toString", {}), "node-1: toString");
 });
 
-Deno.test("linesOf() merges an event that several nodes logged at about the same time", () => {
+Deno.test("toEventLines() merges an event that several nodes logged at about the same time", () => {
   const seen = (node: string, second: number, term: number) => ({
     node,
     time: new Date(second * 1_000).toISOString(),
     message: "leader changed",
     fields: { leader: "node-3", leader_id: "ab", term },
   });
-  const lines = linesOf([
+  const lines = toEventLines([
     seen("node-3", 0, 2),
     seen("node-1", 1, 2),
     seen("node-1", 2, 3),

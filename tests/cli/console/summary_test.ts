@@ -1,7 +1,10 @@
 /** Tests the console's cluster summary, retention text and sorting of logs. */
 import assert from "node:assert/strict";
-import { factsOf, retentionInWords } from "../../../cli/console/ui/facts.ts";
-import { inOrder, nextLook } from "../../../cli/console/ui/log_rates.ts";
+import {
+  formatRetention,
+  summarizeCluster,
+} from "../../../cli/console/ui/summary.ts";
+import { nextSnapshot, sortLogs } from "../../../cli/console/ui/log_rates.ts";
 import type { LogInfo, NodeStatus } from "../../../cli/console/ui/messages.ts";
 
 const DAY_MS = 86_400_000;
@@ -11,34 +14,34 @@ function node(version: string, certificateDays: number): NodeStatus {
   return { version, certificateEndsMs, retentionMs: `${7 * DAY_MS}` } as never;
 }
 
-Deno.test("factsOf() reports the versions, the earliest certificate expiry and the default retention", () => {
-  const inWords = (nodes: NodeStatus[]) =>
-    factsOf(nodes, 0).map(({ name, text, isUrgent }) =>
+Deno.test("summarizeCluster() reports the versions, the earliest certificate expiry and the default retention", () => {
+  const summarize = (nodes: NodeStatus[]) =>
+    summarizeCluster(nodes, 0).map(({ name, text, isUrgent }) =>
       `${name} ${text}${isUrgent ? "!" : ""}`
     );
-  assert.deepEqual(inWords([node("0.2.0", 300), node("0.2.0", 90)]), [
+  assert.deepEqual(summarize([node("0.2.0", 300), node("0.2.0", 90)]), [
     "Version 0.2.0",
     "Certificates expire in 90 days",
     "Default retention 7 days",
   ]);
-  const [versions, certificates] = inWords([
+  const [versions, certificates] = summarize([
     node("0.2.0", 0),
     node("0.1.0", 5),
   ]);
   assert.equal(versions, "Version 0.1.0 and 0.2.0!");
   assert.equal(certificates, "Certificates expire in 5 days!");
-  assert.deepEqual(inWords([]), []);
+  assert.deepEqual(summarize([]), []);
 });
 
-Deno.test("retentionInWords() combines a log's own limits with the defaults", () => {
+Deno.test("formatRetention() combines a log's own limits with the defaults", () => {
   const defaults = { retentionMs: `${7 * DAY_MS}`, retentionBytes: "0" };
   const own = (settings: object) => ({ settings: { labels: {}, ...settings } });
-  assert.equal(retentionInWords(own({}), defaults), "7 days");
+  assert.equal(formatRetention(own({}), defaults), "7 days");
   const small = own({ retentionBytes: "2000000" });
-  assert.equal(retentionInWords(small, defaults), "7 days, 2.0 MB");
+  assert.equal(formatRetention(small, defaults), "7 days, 2.0 MB");
   const all = own({ retentionMs: "0" });
-  assert.equal(retentionInWords(all, defaults), "everything");
-  assert.equal(retentionInWords(own({}), {}), "the agents' default");
+  assert.equal(formatRetention(all, defaults), "everything");
+  assert.equal(formatRetention(own({}), {}), "the agents' default");
 });
 
 Deno.test("inOrder() sorts logs by name, size, rate and last record", () => {
@@ -49,17 +52,17 @@ Deno.test("inOrder() sorts logs by name, size, rate and last record", () => {
       sizeBytes: `${sizeBytes}`,
       appendedMs: `${1_000 - sizeBytes}`,
     }) as LogInfo;
-  const first = nextLook(undefined, {
+  const first = nextSnapshot(undefined, {
     atMs: 0,
     logs: [log("b", 0, 100), log("a", 0, 50), log("c", 0, 900)],
   });
-  const second = nextLook(first, {
+  const second = nextSnapshot(first, {
     atMs: 2_000,
     logs: [log("b", 20, 100), log("a", 10, 50), log("c", 0, 900)],
   });
   assert.deepEqual(second.rates.get("b"), [10]);
-  const names = (order: Parameters<typeof inOrder>[1]) =>
-    inOrder(second, order).map(({ name }) => name).join("");
+  const names = (order: Parameters<typeof sortLogs>[1]) =>
+    sortLogs(second, order).map(({ name }) => name).join("");
   assert.equal(names("name"), "abc");
   assert.equal(names("size"), "cba");
   assert.equal(names("rate"), "bac");

@@ -13,21 +13,21 @@ import { headerOf } from "../../net/protocol/http/answer.ts";
 import type { HttpHead } from "../../net/protocol/http/types.ts";
 
 /** The result of authenticating a request. */
-export type Entry =
-  | { readonly kind: "inside" }
+export type AuthResult =
+  | { readonly kind: "authenticated" }
   /** The request has a valid login token. The response must set this cookie. */
-  | { readonly kind: "enters"; readonly cookie: string }
-  | { readonly kind: "refused"; readonly reason: string };
+  | { readonly kind: "login"; readonly cookie: string }
+  | { readonly kind: "rejected"; readonly reason: string };
 
 /** The address and mode of the console. */
-export interface Place {
+export interface AuthenticatorOptions {
   readonly host: string;
   readonly port: number;
   readonly isReadOnly: boolean;
 }
 
 /** Checks the host, origin, login token and session cookie of each request. */
-export class Entrance {
+export class Authenticator {
   /** The token in the login link. */
   readonly token = createToken();
   readonly #session = createToken();
@@ -41,12 +41,12 @@ export class Entrance {
    * The cookie name. It includes the port, because browsers share cookies
    * between the ports of a host.
    */
-  readonly #cookie: string;
+  readonly #cookieName: string;
   #isLinkUsed = false;
 
-  constructor({ host, port, isReadOnly }: Place) {
+  constructor({ host, port, isReadOnly }: AuthenticatorOptions) {
     this.#isReadOnly = isReadOnly;
-    this.#cookie = `proglog-console-${port}`;
+    this.#cookieName = `proglog-console-${port}`;
     if (isLoopback(host)) {
       this.#hosts = ["127.0.0.1", "localhost", host]
         .map((host) => formatEndpoint({ host, port }));
@@ -57,39 +57,42 @@ export class Entrance {
    * Authenticates a request. A valid login token is consumed unless the console
    * is read-only.
    */
-  check(head: HttpHead): Entry {
+  check(head: HttpHead): AuthResult {
     const host = headerOf(head, ":authority") ?? "";
     // Prevent DNS rebinding, in which an attacker's domain resolves to this
     // machine.
     if (this.#hosts !== undefined && !this.#hosts.includes(host)) {
-      return refused("the Host header is not allowed");
+      return rejected("the Host header is not allowed");
     }
     const origin = headerOf(head, "origin");
-    if (origin !== undefined && !isOriginOf(origin, host)) {
-      return refused("cross-origin requests are not allowed");
+    if (origin !== undefined && !isSameOrigin(origin, host)) {
+      return rejected("cross-origin requests are not allowed");
     }
     const link = new URLSearchParams(head.query).get("token");
-    if (link !== null) return this.#enter(link);
-    const session = cookieIn(headerOf(head, "cookie") ?? "", this.#cookie);
+    if (link !== null) return this.#logIn(link);
+    const session = findCookie(
+      headerOf(head, "cookie") ?? "",
+      this.#cookieName,
+    );
     return isSameToken(session, this.#session)
-      ? { kind: "inside" }
-      : refused("open the link that `proglog console` printed last");
+      ? { kind: "authenticated" }
+      : rejected("open the link that `proglog console` printed last");
   }
 
-  #enter(link: string): Entry {
+  #logIn(link: string): AuthResult {
     if (!isSameToken(link, this.token)) {
-      return refused("the link is incomplete or belongs to another console");
+      return rejected("the link is incomplete or belongs to another console");
     }
     if (this.#isLinkUsed && !this.#isReadOnly) {
-      return refused(
+      return rejected(
         "the link has already been used: start `proglog console` again",
       );
     }
     this.#isLinkUsed = true;
     return {
-      kind: "enters",
+      kind: "login",
       cookie:
-        `${this.#cookie}=${this.#session}; HttpOnly; SameSite=Strict; Path=/`,
+        `${this.#cookieName}=${this.#session}; HttpOnly; SameSite=Strict; Path=/`,
     };
   }
 }
@@ -98,15 +101,15 @@ export class Entrance {
  * Reports whether an origin matches the host. HTTPS is accepted because a proxy
  * may terminate TLS.
  */
-function isOriginOf(origin: string, host: string): boolean {
+function isSameOrigin(origin: string, host: string): boolean {
   return origin === `http://${host}` || origin === `https://${host}`;
 }
 
-function cookieIn(header: string, cookie: string): string {
+function findCookie(header: string, cookie: string): string {
   const pairs = header.split(";").map((pair) => pair.trim().split("="));
   return pairs.find(([name]) => name === cookie)?.[1] ?? "";
 }
 
-function refused(reason: string): Entry {
-  return { kind: "refused", reason };
+function rejected(reason: string): AuthResult {
+  return { kind: "rejected", reason };
 }

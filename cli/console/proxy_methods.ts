@@ -22,12 +22,12 @@ import {
 } from "../../net/rpc/protobuf.ts";
 
 /** The header with which the page directs a call to a specific node. */
-const NODE = "proglog-node";
+const NODE_HEADER = "proglog-node";
 /** Matches the methods that only read, and are therefore safe to retry. */
-const READING = /\/(Get|List|Describe|Members|Consume)\w*$/;
+const READ_METHOD = /\/(Get|List|Describe|Members|Consume)\w*$/;
 const DESCRIBE = methodPath(Logs.method.describe);
 /** The methods that a read-only console allows. */
-const VIEWED: ReadonlySet<string> = new Set([
+const READ_ONLY_METHODS: ReadonlySet<string> = new Set([
   methodPath(Log.method.getServers),
   methodPath(Log.method.consumeStream),
   methodPath(Admin.method.getStatus),
@@ -44,17 +44,17 @@ const VIEWED: ReadonlySet<string> = new Set([
 export interface Cluster {
   readonly client: ProglogClient;
   /** Returns a client for one node. Throws if no node has this address. */
-  clientOf(address: string): Promise<ProglogClient>;
+  clientFor(address: string): Promise<ProglogClient>;
 }
 
 /**
  * Returns the proxy methods of a read-only console, which reject all other
  * calls.
  */
-export function viewingMethods(cluster: Cluster): Methods {
-  const methods = passingMethods(cluster);
+export function readOnlyMethods(cluster: Cluster): Methods {
+  const methods = proxyMethods(cluster);
   return new Map([...methods].map(([path, method]) => {
-    if (!VIEWED.has(path)) return [path, REFUSED];
+    if (!READ_ONLY_METHODS.has(path)) return [path, REJECTING_HANDLER];
     if (path !== DESCRIBE || method.kind !== "unary") return [path, method];
     const handle: typeof method.handle = (message, call) =>
       method.handle(withoutUse(message), call);
@@ -62,7 +62,7 @@ export function viewingMethods(cluster: Cluster): Methods {
   }));
 }
 
-const REFUSED: MethodHandler = {
+const REJECTING_HANDLER: MethodHandler = {
   kind: "unary",
   handle: () => {
     throw new ProglogError(
@@ -83,18 +83,18 @@ function withoutUse(message: Uint8Array): Uint8Array {
 }
 
 /** Returns a proxy for every unary and server-streaming method. */
-export function passingMethods(cluster: Cluster): Methods {
+export function proxyMethods(cluster: Cluster): Methods {
   const methods = new Map<string, MethodHandler>();
   for (const { path, kind } of new JsonCodec().methods()) {
-    const isRepeatable = READING.test(path) ? "yes" : "no";
+    const isRepeatable = READ_METHOD.test(path) ? "yes" : "no";
     if (kind === "unary") {
       methods.set(path, {
         kind,
         handle: async (message, call) => {
-          const address = call.metadata.get(NODE);
+          const address = call.metadata.get(NODE_HEADER);
           const client = address === undefined
             ? cluster.client
-            : await cluster.clientOf(address);
+            : await cluster.clientFor(address);
           return await client.proxyUnary(path, message, { isRepeatable });
         },
       });
@@ -103,13 +103,13 @@ export function passingMethods(cluster: Cluster): Methods {
       methods.set(path, {
         kind: "server_stream",
         handle: async (message, sink, call) => {
-          const answers = cluster.client.proxyStream(
+          const responses = cluster.client.proxyStream(
             path,
             message,
             call.signal,
           );
-          for await (const answer of answers) {
-            if (!sink.send(answer)) await sink.drained();
+          for await (const response of responses) {
+            if (!sink.send(response)) await sink.drained();
           }
         },
       });

@@ -1,16 +1,16 @@
 /** Polls the report of `proglog explain` for the past day. */
-import { askStory } from "./api.ts";
-import type { StoryEvent } from "./messages.ts";
+import { fetchReport } from "./api.ts";
+import type { LogEvent } from "./messages.ts";
 import { type Polled, usePolled } from "./polling.ts";
 
-const EVERY_MS = 10_000;
+const POLL_INTERVAL_MS = 10_000;
 
 /** An incident, its probable cause and the log lines that support it. */
 export interface Explanation {
   readonly time: string;
   readonly what: string;
   readonly why: string;
-  readonly evidence: readonly StoryEvent[];
+  readonly evidence: readonly LogEvent[];
 }
 
 /** A current problem and its remedy. */
@@ -22,13 +22,13 @@ export interface Finding {
 }
 
 /** The incidents, log lines and current problems of the cluster. */
-export interface Story {
+export interface Report {
   readonly explanations: readonly Explanation[];
-  readonly events: readonly StoryEvent[];
+  readonly events: readonly LogEvent[];
   readonly findings: readonly Finding[];
 }
 
 /** Returns the latest report. */
-export function useStory(): Polled<Story> {
-  return usePolled(askStory<Story>, EVERY_MS);
+export function useReport(): Polled<Report> {
+  return usePolled(fetchReport<Report>, POLL_INTERVAL_MS);
 }

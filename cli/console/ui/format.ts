@@ -1,23 +1,23 @@
 /** Formats numbers, sizes, durations and times for display. */
 
 /** Formats a rounded number with thousands separators. */
-export function count(value: number): string {
+export function formatCount(value: number): string {
   return Math.round(value).toLocaleString("en-US");
 }
 
 /** Formats a count with its noun, such as "1 record" or "2 records". */
-export function counted(value: number, noun: string): string {
-  return `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
+export function pluralize(value: number, noun: string): string {
+  return `${formatCount(value)} ${noun}${value === 1 ? "" : "s"}`;
 }
 
 /** Describes how many more voters can fail before writes stop. */
-export function toleranceInWords(left: number): string {
-  return `tolerates ${counted(Math.max(0, left), "more failure")}`;
+export function formatTolerance(left: number): string {
+  return `tolerates ${pluralize(Math.max(0, left), "more failure")}`;
 }
 
 /** Formats a number and abbreviates large ones, such as "12.5 k". */
-export function shortCount(value: number): string {
-  if (value < 10_000) return count(value);
+export function formatShortCount(value: number): string {
+  if (value < 10_000) return formatCount(value);
   return value < 1e6
     ? `${(value / 1e3).toFixed(value < 1e5 ? 1 : 0)} k`
     : `${(value / 1e6).toFixed(1)} M`;
@@ -26,7 +26,7 @@ export function shortCount(value: number): string {
 const UNITS = ["B", "kB", "MB", "GB", "TB"];
 
 /** Formats a size in decimal units, such as "1.5 MB". */
-export function bytes(value: number): string {
+export function formatBytes(value: number): string {
   let unit = 0;
   while (value >= 1000 && unit < UNITS.length - 1) {
     value /= 1000;
@@ -36,7 +36,7 @@ export function bytes(value: number): string {
 }
 
 /** Formats a duration in a single unit, such as "90 s" or "3 h". */
-export function duration(ms: number): string {
+export function formatDuration(ms: number): string {
   if (ms < 10 && ms > 0) return `${ms.toFixed(1)} ms`;
   const seconds = Math.floor(ms / 1000);
   if (seconds < 1) return `${Math.round(ms)} ms`;
@@ -51,18 +51,18 @@ export function duration(ms: number): string {
  * Formats a Unix time as local time, to the millisecond. Returns an empty
  * string for 0.
  */
-export function moment(ms: number): string {
+export function formatTime(ms: number): string {
   if (ms === 0) return "";
   const date = new Date(ms - new Date(ms).getTimezoneOffset() * 60_000);
   return date.toISOString().replace("T", " ").replace("Z", "");
 }
 
 /** Formats a Unix time for a datetime-local input, to the second. */
-export function momentForInput(ms: number): string {
-  return moment(ms).slice(0, 19).replace(" ", "T");
+export function formatTimeForInput(ms: number): string {
+  return formatTime(ms).slice(0, 19).replace(" ", "T");
 }
 
 /** Returns the message of a thrown value. */
-export function messageOf(error: unknown): string {
+export function errorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }

@@ -3,15 +3,15 @@
  * merges the lines that several nodes logged for the same event.
  */
 import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
-import type { StoryEvent } from "./messages.ts";
-import { counted, duration } from "./words.ts";
+import type { LogEvent } from "./messages.ts";
+import { formatDuration, pluralize } from "./format.ts";
 
 /** Log messages that are hidden because other lines describe the same event. */
-const LEFT_OUT: ReadonlySet<string> = new Set(["member update"]);
+const HIDDEN_MESSAGES: ReadonlySet<string> = new Set(["member update"]);
 /**
  * The time window within which identical lines from different nodes are merged.
  */
-const SAME_MS = 5_000;
+const MERGE_WINDOW_MS = 5_000;
 
 /** One line of the event list. */
 export interface EventLine {
@@ -27,39 +27,42 @@ export interface EventLine {
  * Returns the lines for a list of events, in the same order, with duplicates
  * merged.
  */
-export function linesOf(events: readonly StoryEvent[]): EventLine[] {
+export function toEventLines(events: readonly LogEvent[]): EventLine[] {
   const lines: EventLine[] = [];
-  const latest = new Map<string, { line: EventLine; at: number }>();
+  const latest = new Map<string, { line: EventLine; index: number }>();
   for (const event of events) {
     const { node, time, message } = event;
-    if (LEFT_OUT.has(message)) continue;
-    const text = eventInWords(event);
+    if (HIDDEN_MESSAGES.has(message)) continue;
+    const text = describeEvent(event);
     const same = latest.get(text);
     const isSame = same !== undefined && !same.line.nodes.includes(node) &&
-      Date.parse(time) - Date.parse(same.line.time) < SAME_MS;
+      Date.parse(time) - Date.parse(same.line.time) < MERGE_WINDOW_MS;
     const line = isSame
       ? { ...same.line, nodes: [...same.line.nodes, node] }
       : { time, text, nodes: [node], raw: rawText(event) };
-    const at = isSame ? same.at : lines.length;
-    lines[at] = line;
-    latest.set(text, { line, at });
+    const index = isSame ? same.index : lines.length;
+    lines[index] = line;
+    latest.set(text, { line, index });
   }
   return lines;
 }
 
-type Fields = StoryEvent["fields"];
-type InWords = (fields: Fields, node: string) => string;
+type Fields = LogEvent["fields"];
+type Formatter = (fields: Fields, node: string) => string;
 
 /**
  * Describes an event in a sentence, such as "root created the log payments".
  */
-export function eventInWords({ message, fields, node }: StoryEvent): string {
-  if (message === LOG_MESSAGES.adminCall) return actInWords(fields, node);
-  const inWords = Object.hasOwn(EVENTS, message) ? EVENTS[message] : undefined;
-  return inWords?.(fields, node) ?? `${node}: ${message}${detailsOf(fields)}`;
+export function describeEvent({ message, fields, node }: LogEvent): string {
+  if (message === LOG_MESSAGES.adminCall) {
+    return describeAdminCall(fields, node);
+  }
+  const format = Object.hasOwn(EVENTS, message) ? EVENTS[message] : undefined;
+  return format?.(fields, node) ??
+    `${node}: ${message}${formatDetails(fields)}`;
 }
 
-const EVENTS: Readonly<Record<string, InWords>> = {
+const EVENTS: Readonly<Record<string, Formatter>> = {
   [LOG_MESSAGES.started]: ({ rpc_addr }, node) =>
     `${node} started and is serving at ${rpc_addr}`,
   [LOG_MESSAGES.stopping]: (_, node) => `${node} is stopping`,
@@ -74,9 +77,9 @@ const EVENTS: Readonly<Record<string, InWords>> = {
   [LOG_MESSAGES.membersChanged]: ({ members }) => `The members are ${members}`,
   [LOG_MESSAGES.joinedCluster]: (_, node) => `${node} joined the cluster`,
   [LOG_MESSAGES.slowSyncs]: ({ count }, node) =>
-    `The disk of ${node} is slow: ${counted(Number(count), "slow sync")}`,
+    `The disk of ${node} is slow: ${pluralize(Number(count), "slow sync")}`,
   [LOG_MESSAGES.processStalled]: ({ took_ms }, node) =>
-    `The process of ${node} stalled for ${duration(Number(took_ms))}`,
+    `The process of ${node} stalled for ${formatDuration(Number(took_ms))}`,
   [LOG_MESSAGES.diskDegraded]: ({ reason }, node) =>
     `The disk of ${node} is degraded: ${reason}`,
   [LOG_MESSAGES.diskRecovered]: (_, node) =>
@@ -84,9 +87,9 @@ const EVENTS: Readonly<Record<string, InWords>> = {
   [LOG_MESSAGES.transferredForDisk]: (_, node) =>
     `${node} transferred leadership to a node with a healthier disk`,
   [LOG_MESSAGES.notReady]: ({ problem }, node) =>
-    `${node} is not ready: ${problemsOf(problem)}`,
+    `${node} is not ready: ${stripCheckNames(problem)}`,
   [LOG_MESSAGES.checksFailing]: ({ problem }, node) =>
-    `${node} is serving with failing checks: ${problemsOf(problem)}`,
+    `${node} is serving with failing checks: ${stripCheckNames(problem)}`,
   [LOG_MESSAGES.ready]: (_, node) => `${node} is ready`,
   [LOG_MESSAGES.denied]: ({ reason }, node) =>
     `${node} denied a call: ${reason}`,
@@ -112,8 +115,8 @@ const REASONS: Readonly<Record<string, string>> = {
  * Removes the check names from a list such as "leader_known: no leader;
  * caught_up: ...".
  */
-function problemsOf(problem: unknown): string {
-  return `${problem}`.split("; ").map((one) => one.replace(/^[a-z_]+: /, ""))
+function stripCheckNames(problem: unknown): string {
+  return `${problem}`.split("; ").map((item) => item.replace(/^[a-z_]+: /, ""))
     .join("; ");
 }
 
@@ -121,16 +124,16 @@ function problemsOf(problem: unknown): string {
  * How to describe an administrative call: its verb in two tenses, and its
  * object.
  */
-type Act = readonly [verb: string, past: string, object: InWords];
+type CallDescription = readonly [verb: string, past: string, object: Formatter];
 
-const ACTS: Readonly<Record<string, Act>> = {
-  "Logs.Create": ["create", "created", ofLog],
+const ADMIN_CALLS: Readonly<Record<string, CallDescription>> = {
+  "Logs.Create": ["create", "created", describeLog],
   "Logs.Alter": [
     "change",
     "changed",
     ({ name }) => `the settings of the log ${name}`,
   ],
-  "Logs.Delete": ["delete", "deleted", ofLog],
+  "Logs.Delete": ["delete", "deleted", describeLog],
   "Logs.Rename": [
     "rename",
     "renamed",
@@ -152,54 +155,54 @@ const ACTS: Readonly<Record<string, Act>> = {
   ],
   "Backups.BeginRestore": ["begin", "began", () => "to restore a backup"],
   "Backups.EndRestore": ["restore", "restored", () => "a backup"],
-  "Consumers.Reset": ["reset", "reset", ofCursor],
-  "Consumers.DeleteCursor": ["delete", "deleted", ofCursor],
+  "Consumers.Reset": ["reset", "reset", describeCursor],
+  "Consumers.DeleteCursor": ["delete", "deleted", describeCursor],
 };
-const DRAIN: Act = ["drain", "drained", (_, node) => node];
-const DRAIN_END: Act = [
+const DRAIN: CallDescription = ["drain", "drained", (_, node) => node];
+const DRAIN_END: CallDescription = [
   "take",
   "took",
   (_, node) => `${node} back into service`,
 ];
 
-function ofLog({ name }: Fields): string {
+function describeLog({ name }: Fields): string {
   return `the log ${name}`;
 }
 
-function ofCursor({ name, log }: Fields): string {
+function describeCursor({ name, log }: Fields): string {
   return `the cursor ${name} of the log ${log ?? "default"}`;
 }
 
-function actInWords(fields: Fields, node: string): string {
+function describeAdminCall(fields: Fields, node: string): string {
   const { act, subject, outcome } = fields;
   const name = `${act}`;
   const known = name === "Drain"
     ? fields["end"] ? DRAIN_END : DRAIN
-    : Object.hasOwn(ACTS, name)
-    ? ACTS[name]
+    : Object.hasOwn(ADMIN_CALLS, name)
+    ? ADMIN_CALLS[name]
     : undefined;
   if (known === undefined) return `${subject} called ${name}: ${outcome}`;
-  const [verb, past, objectOf] = known;
-  const object = objectOf(fields, node);
+  const [verb, past, formatObject] = known;
+  const object = formatObject(fields, node);
   return outcome === "done"
     ? `${subject} ${past} ${object}`
     : `${subject} tried to ${verb} ${object}: ${outcome}`;
 }
 
-function detailsOf(fields: Fields): string {
+function formatDetails(fields: Fields): string {
   const details = Object.entries(fields).map(([name, value]) =>
-    `${spaced(name)} ${textOf(value)}`
+    `${spaced(name)} ${formatValue(value)}`
   );
   return details.length === 0 ? "" : ` (${details.join(", ")})`;
 }
 
-function rawText({ message, fields }: StoryEvent): string {
-  const words = Object.entries(fields)
-    .map(([name, value]) => `${name}=${textOf(value)}`);
-  return [message, ...words].join(" ");
+function rawText({ message, fields }: LogEvent): string {
+  const pairs = Object.entries(fields)
+    .map(([name, value]) => `${name}=${formatValue(value)}`);
+  return [message, ...pairs].join(" ");
 }
 
-function textOf(value: unknown): string {
+function formatValue(value: unknown): string {
   return typeof value === "string" ? value : JSON.stringify(value);
 }
 

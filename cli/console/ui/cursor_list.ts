@@ -1,11 +1,11 @@
 /** Polls the cursors of all logs and sorts them by urgency. */
+import { HOUR_MS } from "../../../core/time.ts";
 import { call } from "./api.ts";
 import type { Cursor } from "./messages.ts";
 import { type Polled, usePolled } from "./polling.ts";
 import { formatCount, formatDuration } from "./format.ts";
 
 const POLL_INTERVAL_MS = 3_000;
-const HOUR_MS = 3_600_000;
 
 /**
  * Returns all cursors, the most urgent first. It polls immediately when

@@ -39,6 +39,7 @@ type Json<T> = T extends bigint | Uint8Array ? string
   : T;
 type FieldName<Name> = Name extends `$${string}` ? never : Name;
 
+// The JSON forms of the messages with the same names.
 export type Server = Json<ServerMessage>;
 export type NodeStatus = Json<GetStatusResponse>;
 export type LogStatus = Json<LogStatusMessage>;

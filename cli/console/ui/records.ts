@@ -2,6 +2,7 @@
  * The record browser of a log: the start position, the filters and the results.
  */
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
+import { HOUR_MS } from "../../../core/time.ts";
 import {
   type Query,
   type Reading,
@@ -15,7 +16,6 @@ import { formatCount, formatTimeForInput, pluralize } from "./format.ts";
 
 /** The debounce delay between the last input and the query. */
 const DEBOUNCE_MS = 350;
-const HOUR_MS = 3_600_000;
 
 interface Form {
   readonly from: StartPosition["kind"];

@@ -2,10 +2,10 @@
  * Formats the slowly changing properties of a cluster: versions, certificate
  * expiry and retention.
  */
+import { DAY_MS } from "../../../core/time.ts";
 import type { LogInfo, NodeStatus } from "./messages.ts";
 import { formatBytes, formatDuration, pluralize } from "./format.ts";
 
-const DAY_MS = 86_400_000;
 /**
  * The number of days before certificate expiry from which a warning is shown.
  */

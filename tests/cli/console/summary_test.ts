@@ -1,13 +1,12 @@
 /** Tests the console's cluster summary, retention text and sorting of logs. */
 import assert from "node:assert/strict";
+import { DAY_MS } from "../../../core/time.ts";
 import {
   formatRetention,
   summarizeCluster,
 } from "../../../cli/console/ui/summary.ts";
 import { nextSnapshot, sortLogs } from "../../../cli/console/ui/log_rates.ts";
 import type { LogInfo, NodeStatus } from "../../../cli/console/ui/messages.ts";
-
-const DAY_MS = 86_400_000;
 
 function node(version: string, certificateDays: number): NodeStatus {
   const certificateEndsMs = `${certificateDays * DAY_MS}`;

@@ -6,9 +6,8 @@
  * `DEAD_HEADERS`. If that record would exceed the record limit, the letter is
  * split into consecutive records:
  *
- *    head   no value | headers: split-log, queue, offset, attempts, reason,
- *    parts
- *    part   a slice of the encoded job | header: part (1, 2, ...)
+ *   head  no value | headers: split-log, queue, offset, attempts, reason, parts
+ *   part  a slice of the encoded job | header: part (1, 2, ...)
  *
  * A head with 0 parts stands for a job whose record was already deleted. A head
  * has no `proglog-dead-log` header, so version 0.2.0 does not requeue it as an

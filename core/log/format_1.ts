@@ -5,8 +5,7 @@
  *
  *   segment header, 72 bytes               entry header, 64 bytes
  *    0  4  magic "pls", version 1           0  4  magic "plg", version 1
- *    4  4  crc: CRC-32 of bytes 8..72       4  4  crc: CRC-32 of bytes
- *    16..length
+ *    4  4  CRC-32 of bytes 8..72            4  4  CRC-32 of bytes 16..length
  *    8  4  header length: 72                8  8  location fields
  *   12  4  salt                            16  4  length of the entry
  *   16  8  index of the previous entry     20  1  kind, as in entry.ts
@@ -18,8 +17,7 @@
  *   64  8  first index of that segment     48  8  append time
  *                                          56  4  record count
  *                                          60  4  meta length
- *                                          64     meta, then records up to
- *                                          length
+ *                                          64     meta, then records
  */
 import { type ByteWindow, byteWindow, readU64 } from "../bytes.ts";
 import { crc32 } from "../crc32.ts";

@@ -8,20 +8,15 @@
  *
  * 0. A damaged segment header is restored from its copy in the next segment.
  * 1. A segment is sealed if it is proven to be entirely durable. Only its
- *    header,
- *    size and link to the next segment are checked; its entries are checked
- *    when
- *    they are read.
+ *    header, size and link to the next segment are checked; its entries are
+ *    checked when they are read.
  * 2. All other segments, always including the last, are scanned entry by entry.
  * 3. Let `e` be the index expected at the first damage. If a segment header,
- *    the
- *    clean-shutdown marker, the caller or any intact later entry proves that
- *    `e`
- *    was durable, the log is corrupt. Otherwise `e` was never acknowledged, and
- *    the log is truncated there.
+ *    the clean-shutdown marker, the caller or any intact later entry proves
+ *    that `e` was durable, the log is corrupt. Otherwise `e` was never
+ *    acknowledged, and the log is truncated there.
  * 4. Entries not proven durable are rewritten and synced, because after a
- *    failed
- *    fsync the page cache may hold bytes that never reached the device.
+ *    failed fsync the page cache may hold bytes that never reached the device.
  */
 import type { Disk, DiskFile, Random } from "../env.ts";
 import { LOG_START, type LogIndex } from "../ids.ts";

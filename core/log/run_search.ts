@@ -33,11 +33,11 @@ export function skipOtherLogs(
     readonly scanner: EntryScanner;
   },
 ): void {
-  const { nextLogId: claimedLog, position } = scanner;
-  if (claimedLog === NO_LOG || claimedLog === search.logId) return;
+  const { nextLogId, position } = scanner;
+  if (nextLogId === NO_LOG || nextLogId === search.logId) return;
   const { runs } = segments.indexOf(segment);
   const ownAt = runs.lastBefore(search.logId, position);
-  if (runs.lastBefore(claimedLog, position) <= ownAt) return;
+  if (runs.lastBefore(nextLogId, position) <= ownAt) return;
   const sample = runs.firstAfter(search.logId, position - 1);
   search.sample = sample;
   if (sample !== undefined) {

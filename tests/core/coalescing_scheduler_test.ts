@@ -15,11 +15,11 @@ function newTimers() {
         callback();
       }),
   });
-  return { time, timers, facts: stats };
+  return { time, timers, stats };
 }
 
 Deno.test("after() coalesces the periodic timers of an idle node", () => {
-  const { time, timers, facts: stats } = newTimers();
+  const { time, timers, stats } = newTimers();
   const runs = [200, 200, 250, 500, 1_000, 1_000, 2_000, 5_000].map(
     (everyMs, n) => {
       const timer = { everyMs, count: 0 };
@@ -86,7 +86,7 @@ Deno.test("a timer that throws does not keep others from running", () => {
 });
 
 Deno.test("catchUp() runs due timers and cancels their wake-up", () => {
-  const { time, timers, facts: stats } = newTimers();
+  const { time, timers, stats } = newTimers();
   const ran: number[] = [];
   timers.after(1_000, () => ran.push(time.monotonicMs()));
   timers.after(2_000, () => ran.push(time.monotonicMs()));

@@ -64,7 +64,7 @@ async function runHistory(random: Random, coverage: Coverage): Promise<void> {
   const disk = new MemoryDisk();
   const model = new Model();
   const config = { segmentBytesMax: 264 + random.nextU32() % 800 };
-  for (let life = 0; life < 4; life++) {
+  for (let run = 0; run < 4; run++) {
     const { log, recovery } = await openLog(disk, config, {
       random,
       durableIndexMin: logIndex(0),
@@ -123,7 +123,7 @@ async function runOperations(
   model: Model,
   random: Random,
 ): Promise<void> {
-  const { generation: life } = model;
+  const { generation } = model;
   const syncs: Promise<unknown>[] = [];
   const steps = 1 + random.nextU32() % STEPS_MAX;
   for (let i = 0; i < steps; i++) {
@@ -132,7 +132,7 @@ async function runOperations(
     else if (choice < 85) {
       const upTo = log.lastIndex;
       const done = log.sync().then(() => {
-        if (model.generation === life) {
+        if (model.generation === generation) {
           model.durable = Math.max(model.durable, upTo);
         }
       });

@@ -115,7 +115,7 @@ async function failEach(
   throw new Error("The operation never succeeded");
 }
 
-for (const { name, run, lastIndexMin: keeps } of OPERATIONS) {
+for (const { name, run, lastIndexMin } of OPERATIONS) {
   Deno.test(`Log survives a failure of any disk operation in ${name}`, async () => {
     const start = await tenEntries();
     const count = await failEach(async (failAt) => {
@@ -132,7 +132,7 @@ for (const { name, run, lastIndexMin: keeps } of OPERATIONS) {
       }
       const failed = disk.operationCount >= failAt;
       disk.failOperation = Infinity;
-      await checkSurvivors(disk, failAt, keeps);
+      await checkSurvivors(disk, failAt, lastIndexMin);
       return failed || outcome === "failed" ? "failed" : "done";
     });
     assert.ok(count > 0, "no disk operation was performed");
@@ -146,11 +146,11 @@ for (const { name, run, lastIndexMin: keeps } of OPERATIONS) {
 async function checkSurvivors(
   disk: MemoryDisk,
   seed: number,
-  keeps: number,
+  lastIndexMin: number,
 ): Promise<void> {
   disk.crash(new SeededRandom(seed));
   const { log } = await openLog(disk, CONFIG);
-  assert.ok(log.lastIndex >= keeps, `ends at ${log.lastIndex}`);
+  assert.ok(log.lastIndex >= lastIndexMin, `ends at ${log.lastIndex}`);
   if (log.firstIndex > 50) return;
   const expected = Array.from(
     { length: log.lastIndex - log.firstIndex + 1 },

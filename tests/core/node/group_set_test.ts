@@ -41,7 +41,7 @@ function createNode() {
       }),
     onUnknown: (from) => unknown.push(from),
   });
-  return { groups, time, memory, answers: responses, unknown };
+  return { groups, time, memory, responses, unknown };
 }
 
 function encodeAppend(group: string): Uint8Array {
@@ -60,7 +60,7 @@ function encodeAppend(group: string): Uint8Array {
 }
 
 Deno.test("receive() routes a message to its group, and rejects unknown groups and wrong senders", async () => {
-  const { groups, answers: responses, unknown } = createNode();
+  const { groups, responses, unknown } = createNode();
   await groups.open("0");
   await groups.open("1");
   groups.receive("b", encodeAppend("1"));

@@ -25,7 +25,7 @@ export interface Change {
   /** A short explanation of the change. */
   readonly about: string;
   /** The label of the confirm button. */
-  readonly act: string;
+  readonly confirmLabel: string;
   readonly method: string;
   /** The request, or undefined while the input is incomplete or invalid. */
   readonly request: object | undefined;
@@ -50,7 +50,8 @@ type Preview =
 
 /** Previews a change and applies it when the user confirms. */
 export function ChangeDialog(props: Props) {
-  const { title, about, act, method, request, onClose, children } = props;
+  const { title, about, confirmLabel, method, request, onClose, children } =
+    props;
   const dialog = useRef<HTMLDialogElement>(null);
   const [preview, setPreview] = useState<Preview>({ kind: "loading" });
   const [isApplying, setApplying] = useState(false);
@@ -112,7 +113,7 @@ export function ChangeDialog(props: Props) {
           <button type="button" onClick=${() => dialog.current?.close()}>
             Cancel</button>
           <button class="danger" disabled=${!isPossible || isApplying}>
-            ${act}</button>
+            ${confirmLabel}</button>
         </p>
       </form>
     </dialog>

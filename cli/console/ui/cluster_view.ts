@@ -27,7 +27,7 @@ export function ClusterView({ cluster }: { readonly cluster: Cluster }) {
   const [failure, setFailure] = useState("");
   const { data: report } = useReport();
   const { data: queues = [] } = useQueues();
-  const act = ({ method, request, node }: Action) => {
+  const runAction = ({ method, request, node }: Action) => {
     setFailure("");
     call(method, request, node === undefined ? {} : { node })
       .catch((error) => setFailure(errorMessage(error)));
@@ -56,7 +56,7 @@ export function ClusterView({ cluster }: { readonly cluster: Cluster }) {
         show=${formatDuration}
         lines=${[line("median", "syncP50Ms"), line("p99", "syncP99Ms")]} />
     </section>
-    <${Nodes} nodes=${cluster.nodes} onAct=${act} />
+    <${Nodes} nodes=${cluster.nodes} onAction=${runAction} />
     <${ClusterSummary} cluster=${cluster} />
     <div class="pair">
       <${BusyLogs} cluster=${cluster} />
@@ -89,7 +89,7 @@ function renderFinding({ severity, node, problem, remedy }: Finding) {
 interface Props {
   readonly nodes: readonly Node[];
   /** Runs a non-destructive action, which needs no confirmation. */
-  readonly onAct: (action: Action) => void;
+  readonly onAction: (action: Action) => void;
 }
 
 type Action = Pick<Change, "method" | "request" | "node">;
@@ -97,10 +97,13 @@ type Action = Pick<Change, "method" | "request" | "node">;
 const DRAIN = "proglog.v1.Admin/Drain";
 const TRANSFER_LEADER = "proglog.v1.Admin/TransferLeader";
 
-type PendingChange = { readonly act: "drain" | "remove"; readonly node: Node };
+type PendingChange = {
+  readonly action: "drain" | "remove";
+  readonly node: Node;
+};
 
 /** Renders the table of nodes, each with its actions menu. */
-function Nodes({ nodes, onAct }: Props) {
+function Nodes({ nodes, onAction }: Props) {
   const [pending, setPending] = useState<PendingChange>();
   return html`
     <section class="card" aria-label="Nodes">
@@ -119,7 +122,7 @@ function Nodes({ nodes, onAct }: Props) {
         <tbody>${nodes.map((node) =>
           html`
             <${NodeRow} key=${node.server.id} node=${node}
-              onAct=${onAct} onConfirm=${setPending} />
+              onAction=${onAction} onConfirm=${setPending} />
           `
         )}</tbody>
       </table>
@@ -131,14 +134,14 @@ function Nodes({ nodes, onAct }: Props) {
   `;
 }
 
-function toChange({ act, node }: PendingChange): Change {
+function toChange({ action, node }: PendingChange): Change {
   const { id, rpcAddr } = node.server;
-  return act === "drain"
+  return action === "drain"
     ? {
       title: `Drain ${id}`,
       about:
         "The node gives up leadership and reports that it is not ready. It remains a member, and can then be stopped safely.",
-      act: "Drain",
+      confirmLabel: "Drain",
       method: DRAIN,
       request: {},
       node: rpcAddr,
@@ -146,18 +149,18 @@ function toChange({ act, node }: PendingChange): Change {
     : {
       title: `Remove ${id}`,
       about: "The node is removed from the cluster and loses its vote.",
-      act: "Remove",
+      confirmLabel: "Remove",
       method: "proglog.v1.Admin/RemoveNode",
       request: { node: id },
     };
 }
 
-interface RowProps extends Pick<Props, "onAct"> {
+interface RowProps extends Pick<Props, "onAction"> {
   readonly node: Node;
   readonly onConfirm: (pending: PendingChange) => void;
 }
 
-function NodeRow({ node, onAct, onConfirm }: RowProps) {
+function NodeRow({ node, onAction, onConfirm }: RowProps) {
   const { server, status, replica, isSilent } = node;
   const { id } = server;
   const isDrained = status?.failedChecks.some(({ name }) =>
@@ -171,7 +174,7 @@ function NodeRow({ node, onAct, onConfirm }: RowProps) {
     ? "leader"
     : replica?.role ?? "follower";
   const items: [string, () => void][] = [
-    ["Remove…", () => onConfirm({ act: "remove", node })],
+    ["Remove…", () => onConfirm({ action: "remove", node })],
   ];
   if (isDrained) {
     const back = {
@@ -179,11 +182,11 @@ function NodeRow({ node, onAct, onConfirm }: RowProps) {
       request: { end: true },
       node: server.rpcAddr,
     };
-    items.unshift(["Return to service", () => onAct(back)]);
+    items.unshift(["Return to service", () => onAction(back)]);
   } else if (status !== undefined) {
-    items.unshift(["Drain…", () => onConfirm({ act: "drain", node })]);
+    items.unshift(["Drain…", () => onConfirm({ action: "drain", node })]);
     const lead = { method: TRANSFER_LEADER, request: { to: id } };
-    if (!server.isLeader) items.unshift(["Make leader", () => onAct(lead)]);
+    if (!server.isLeader) items.unshift(["Make leader", () => onAction(lead)]);
   }
   return html`
     <tr class=${isSilent ? "away" : ""}>

@@ -14,7 +14,7 @@ import { formatBytes, formatCount, formatDuration } from "./format.ts";
 const SHOWN_MAX = 200;
 
 interface OpenDialog {
-  readonly act: "reset" | "delete";
+  readonly action: "reset" | "delete";
   readonly cursor: Cursor;
 }
 
@@ -56,12 +56,12 @@ const EMPTY_STATE = html`<div class="card empty">
     <code>proglog consume --cursor NAME</code> creates one.</p>
 </div>`;
 
-function renderDialog({ act, cursor }: OpenDialog, onClose: () => void) {
+function renderDialog({ action, cursor }: OpenDialog, onClose: () => void) {
   const { log, name } = cursor;
-  return act === "reset"
+  return action === "reset"
     ? html`<${ResetDialog} cursor=${cursor} onClose=${onClose} />`
     : html`
-      <${ChangeDialog} title="Delete the cursor ${name}" act="Delete"
+      <${ChangeDialog} title="Delete the cursor ${name}" confirmLabel="Delete"
         about="Its position is deleted. A consumer that uses this name starts over."
         method="proglog.v1.Consumers/DeleteCursor" request=${{ log, name }}
         onClose=${onClose} />
@@ -124,8 +124,8 @@ function CursorRow({ cursor, onOpen }: RowProps) {
       <td class="wrap ${kind}">${loss}</td>
       <td class="narrow">
         <${Menu} label="Actions for ${name}" items=${[
-          ["Reset…", () => onOpen({ act: "reset", cursor })],
-          ["Delete…", () => onOpen({ act: "delete", cursor })],
+          ["Reset…", () => onOpen({ action: "reset", cursor })],
+          ["Delete…", () => onOpen({ action: "delete", cursor })],
         ]} />
       </td>
     </tr>

@@ -59,7 +59,7 @@ export function JobDialog(props: Props) {
     : selection === undefined
     ? `all ${state} jobs`
     : pluralize(selection.offsets.length, `${state} job`);
-  const verb = action === "retry" ? "Retry" : "Discard";
+  const label = action === "retry" ? "Retry" : "Discard";
   const confirm = async (event: Event) => {
     event.preventDefault();
     if (selection === undefined) return;
@@ -77,7 +77,7 @@ export function JobDialog(props: Props) {
     <dialog ref=${dialog} aria-labelledby="job-title"
       onClose=${() => onClose(result.current)}>
       <form onSubmit=${confirm}>
-        <h2 id="job-title">${verb} ${subject}</h2>
+        <h2 id="job-title">${label} ${subject}</h2>
         <p>${describeEffect({ action, state, drop, log: queue.log })}</p>
         ${action === "retry" && state === "dead" && siblings.length > 0 &&
           html`
@@ -95,7 +95,7 @@ export function JobDialog(props: Props) {
           <button type="button" onClick=${() => dialog.current?.close()}>
             Cancel</button>
           <button class=${action === "retry" ? "main" : "danger"}
-            disabled=${isBusy || selection === undefined}>${verb}</button>
+            disabled=${isBusy || selection === undefined}>${label}</button>
         </p>
       </form>
     </dialog>

@@ -103,7 +103,7 @@ function LogDialog({ open, log, onClose }: DialogProps) {
       title: `Trim the log ${name}`,
       about:
         "Deletes the oldest records for all consumers. The remaining offsets do not change.",
-      act: "Trim",
+      confirmLabel: "Trim",
       method: "proglog.v1.Admin/Trim",
       request: { log: name, beforeOffset: before || "0" },
     }
@@ -111,7 +111,7 @@ function LogDialog({ open, log, onClose }: DialogProps) {
       title: `Delete the log ${name}`,
       about:
         "Permanently deletes the log with its records, settings and cursors.",
-      act: "Delete",
+      confirmLabel: "Delete",
       method: "proglog.v1.Logs/Delete",
       request: { name },
     };

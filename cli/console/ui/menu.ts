@@ -5,7 +5,7 @@ import { html, isReadOnly } from "./view.ts";
 interface Props {
   /** The accessible name of the menu button. */
   readonly label: string;
-  readonly items: readonly (readonly [name: string, act: () => void])[];
+  readonly items: readonly (readonly [name: string, action: () => void])[];
 }
 
 /** Renders a menu button and its items. A read-only console renders nothing. */
@@ -15,10 +15,10 @@ export function Menu({ label, items }: Props) {
   return html`
     <button class="quiet-button" popovertarget=${id} aria-label=${label}>
       <span aria-hidden="true">•••</span></button>
-    <div popover id=${id} class="menu">${items.map(([name, act]) =>
+    <div popover id=${id} class="menu">${items.map(([name, action]) =>
       html`
         <button popovertarget=${id} popovertargetaction="hide"
-          onClick=${act}>${name}</button>
+          onClick=${action}>${name}</button>
       `
     )}</div>
   `;

@@ -97,7 +97,7 @@ function queueDialog(
   return kind === "reset"
     ? html`<${ResetDialog} cursor=${cursor} onClose=${onClose} />`
     : html`
-      <${ChangeDialog} title="Delete the queue ${name}" act="Delete"
+      <${ChangeDialog} title="Delete the queue ${name}" confirmLabel="Delete"
         about="Its settings and progress are deleted. The log and its dead letters stay."
         method="proglog.v1.Consumers/DeleteCursor" request=${{ log, name }}
         onClose=${onClose} onDone=${() => location.hash = "#queues"} />

@@ -29,7 +29,7 @@ export function ResetDialog({ cursor, onClose }: Props) {
   // The input is empty while its date is incomplete or does not exist.
   const isTimeInvalid = Number.isNaN(position.offset);
   return html`
-    <${ChangeDialog} title="Reset the cursor ${name}" act="Reset"
+    <${ChangeDialog} title="Reset the cursor ${name}" confirmLabel="Reset"
       about="Its consumer continues from the new position."
       method="proglog.v1.Consumers/Reset"
       request=${isTimeInvalid ? undefined : { log, name, start, ...position }}

@@ -76,7 +76,7 @@ export function RetentionDialog({ log, onClose }: Props) {
   const retention = parseRetention(text);
   const request = retention && { name: log.name, ...retention };
   return html`
-    <${ChangeDialog} title="Retention of ${log.name}" act="Change"
+    <${ChangeDialog} title="Retention of ${log.name}" confirmLabel="Change"
       about="Records beyond a limit, such as 10GB or 7d, are deleted. Enter none for no limit, or leave a field empty for the agents' default."
       method="proglog.v1.Logs/Alter" request=${request} onClose=${onClose}>
       <${RetentionFields} text=${text} onChange=${setText} />

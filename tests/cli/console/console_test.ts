@@ -107,7 +107,7 @@ Deno.test("startConsole() rejects a non-loopback address unless it is read-only"
 Deno.test("readOnlyMethods() clears the use flag, which would extend a log's lifetime", async () => {
   const passed: Uint8Array[] = [];
   const client = {
-    pass(_: string, message: Uint8Array) {
+    proxyUnary(_: string, message: Uint8Array) {
       passed.push(message);
       return Promise.resolve(new Uint8Array(0));
     },

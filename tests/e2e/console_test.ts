@@ -371,7 +371,11 @@ async function changeLogs({ page, workspace, cluster }: ConsoleSession) {
   });
   await page.getByRole("link", { name: "default" }).click();
   await applyChange(page, {
-    ...{ rowName: "default", action: limit, expectedText: /^Nothing goes now/ },
+    ...{
+      rowName: "default",
+      action: limit,
+      expectedText: /^No records are deleted/,
+    },
     fill: ["Maximum age", "7d"],
   });
   await page.getByText("51 records, offsets 0 to 50").waitFor();

@@ -10,7 +10,12 @@ export function checkDate(text: string): string | undefined {
   const [date] = /^\d{4}-\d\d-\d\d/.exec(text) ?? [];
   if (date === undefined) return undefined;
   const [year = 0, month = 0, day = 0] = date.split("-").map(Number);
-  const isLeapYear = year % 4 === 0 && (year % 100 !== 0 || year % 400 === 0);
-  const days = month === 2 && isLeapYear ? 29 : DAYS_IN_MONTH[month - 1] ?? 0;
+  const days = daysInMonth(year, month);
   return day >= 1 && day <= days ? undefined : `no such date: ${date}`;
+}
+
+/** Returns the number of days in a month, or 0 if `month` is not 1 to 12. */
+export function daysInMonth(year: number, month: number): number {
+  const isLeapYear = year % 4 === 0 && (year % 100 !== 0 || year % 400 === 0);
+  return month === 2 && isLeapYear ? 29 : DAYS_IN_MONTH[month - 1] ?? 0;
 }

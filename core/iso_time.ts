@@ -1,8 +1,8 @@
 /** Parses ISO 8601 times, independently of the machine's time zone. */
+import { daysInMonth } from "./calendar.ts";
 
 const ISO_TIME =
   /^(\d{4})-(\d\d)-(\d\d)(?:[T ](\d\d):(\d\d)(?::(\d\d(?:[.,]\d+)?))? ?(Z|UTC|([+-])(\d\d)(?::?(\d\d))?)?)?$/i;
-const DAYS_IN_MONTH = [31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
 
 /** A parsed time. */
 export interface IsoTime {
@@ -34,12 +34,6 @@ export function parseIsoTime(text: string): IsoTime | undefined {
     timeMs: minutes * 60_000 + Math.round(second * 1e6) / 1e3,
     hasZone: match[7] !== undefined,
   };
-}
-
-/** Returns the number of days in a month, or 0 if the month does not exist. */
-function daysInMonth(year: number, month: number): number {
-  const isLeap = daysBeforeYear(year + 1) - daysBeforeYear(year) === 366;
-  return month === 2 && isLeap ? 29 : DAYS_IN_MONTH[month - 1] ?? 0;
 }
 
 function daysBeforeYear(year: number): number {

@@ -3,6 +3,7 @@
  * confirmation prompt, and the text and JSON output of a plan, which describes
  * what a change did or would do.
  */
+import { formatSize } from "../../core/units.ts";
 import {
   addOptions,
   Command,
@@ -26,11 +27,7 @@ import { type ClientValues, readClientOptions } from "../options/options.ts";
 import { printEscaped, printJson, toPlainJson } from "../terminal/output.ts";
 import { formatTable } from "../text/table.ts";
 import { isInteractiveCommand } from "./interactive_command.ts";
-import {
-  formatFaultTolerance,
-  formatRecordCount,
-  formatSize,
-} from "../text/units.ts";
+import { formatFaultTolerance, formatRecordCount } from "../text/units.ts";
 
 /** Adds --dry-run and --yes. */
 export function addPlanOptions<

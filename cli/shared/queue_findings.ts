@@ -1,12 +1,12 @@
 /** Finds the problems of work queues for `doctor`, `health` and `queues`. */
 import { isProglogError } from "../../core/errors.ts";
 import { QUEUE_WAITING_JOBS_MAX } from "../../core/limits.ts";
+import { formatDuration } from "../../core/units.ts";
 import type { QueueInfo } from "../../net/client/mod.ts";
 import type { ClusterSnapshot } from "../commands/monitor/cluster_snapshot.ts";
 import { withClient } from "./connection.ts";
 import type { ClientOptions } from "../options/options.ts";
 import { formatCount, listQueues } from "./queue_table.ts";
-import { formatDuration } from "../text/units.ts";
 
 /** The age at which a due job is reported, as in the alert ProglogQueueBehind. */
 const JOB_AGE_MAX_MS = 15 * 60_000;

@@ -1,8 +1,8 @@
 /** Lists and formats work queues for the commands that show them. */
 import { isProglogError } from "../../core/errors.ts";
+import { formatDuration } from "../../core/units.ts";
 import type { ProglogClient, QueueInfo } from "../../net/client/mod.ts";
 import { formatTable } from "../text/table.ts";
-import { formatDuration } from "../text/units.ts";
 
 /**
  * Returns the queues of one log, or of all logs. Returns none if the agents are

@@ -1,8 +1,8 @@
 /** The stages in which signals stop `work --exec` and `consume --exec`. */
+import { formatDuration } from "../../core/units.ts";
 import { onSignal, type Signal } from "../../net/os/process.ts";
 import { KILL_GRACE_MS } from "../../net/os/termination.ts";
 import { printNotice } from "../terminal/output.ts";
-import { formatDuration } from "../text/units.ts";
 
 /**
  * Signals closer together than this count as one. Wrappers such as timeout(1) and npx

@@ -2,8 +2,8 @@
  * A progress bar on stderr, shown only if stderr is a terminal. This is the
  * only module that imports cli-progress.
  */
+import { formatSize } from "../../core/units.ts";
 import { isTerminal, tryWriteStderr } from "../../net/os/terminal.ts";
-import { formatSize } from "../text/units.ts";
 import process from "node:process";
 // @ts-types="@types/cli-progress"
 import cliProgress from "cli-progress";

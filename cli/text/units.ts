@@ -1,6 +1,6 @@
 /**
- * Parses and formats durations, sizes, counts and addresses. Parse errors
- * include an example of a valid value.
+ * Parses durations, sizes, counts and addresses, and formats counts. Parse
+ * errors include an example of a valid value.
  */
 import { type Endpoint, parseEndpoint } from "../../core/address.ts";
 
@@ -114,18 +114,6 @@ function parseError(
 }
 
 /**
- * Formats a duration, rounded down to a single unit: "20 s", "4 min", "30 h" or
- * "12 d".
- */
-export function formatDuration(ms: number): string {
-  const seconds = Math.floor(ms / 1000);
-  if (seconds < 120) return `${seconds} s`;
-  if (seconds < 7_200) return `${Math.floor(seconds / 60)} min`;
-  if (seconds < 172_800) return `${Math.floor(seconds / 3_600)} h`;
-  return `${Math.floor(seconds / 86_400)} d`;
-}
-
-/**
  * Formats the number of voters that may still fail, such as "1 more failure".
  */
 export function formatFaultTolerance(faultToleranceLeft: number): string {
@@ -138,17 +126,4 @@ export function formatRecordCount(count: number | bigint): string {
   return `${count.toLocaleString("en-US")} ${
     count === 1 ? "record" : "records"
   }`;
-}
-
-/** Formats a size in decimal units, such as "512 B" or "10.0 MB". */
-export function formatSize(bytes: number): string {
-  if (bytes < 1e3) return `${bytes} B`;
-  const [unit, size] = bytes < 1e6
-    ? ["kB", 1e3]
-    : bytes < 1e9
-    ? ["MB", 1e6]
-    : bytes < 1e12
-    ? ["GB", 1e9]
-    : ["TB", 1e12];
-  return `${(bytes / Number(size)).toFixed(1)} ${unit}`;
 }

@@ -30,6 +30,7 @@ import {
 } from "../log/format_1.ts";
 import { Log } from "../log/log.ts";
 import { verifyLogFiles } from "../log/verify.ts";
+import { formatMiB } from "../units.ts";
 import { GROUP_ZERO } from "./group_set.ts";
 import {
   FORMAT_1_LOG,
@@ -225,12 +226,11 @@ function checkFreeSpace(
 ) {
   const freeBytes = disk.freeBytes(to);
   if (freeBytes > neededBytes) return;
-  const mib = (bytes: number) => `${Math.ceil(bytes / 2 ** 20)} MiB`;
   throw new ProglogError(
     "disk_full",
     `Cannot upgrade ${from}: the new files need ${
-      mib(neededBytes)
-    }, and the disk of ${to} has ${mib(freeBytes)} free`,
+      formatMiB(neededBytes)
+    }, and the disk of ${to} has ${formatMiB(freeBytes)} free`,
     { details: { kind: "upgrade" } },
   );
 }

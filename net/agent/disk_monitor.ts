@@ -16,6 +16,7 @@ import { isProglogError, ProglogError } from "../../core/errors.ts";
 import type { Histogram } from "../../core/histogram.ts";
 import type { MemberView } from "../../core/swim/serf/events.ts";
 import type { Tags } from "../../core/swim/wire/tags.ts";
+import { formatMiB } from "../../core/units.ts";
 import { toWholeSecond } from "../../core/whole_second.ts";
 import { tryGetStorage } from "../os/storage.ts";
 import type { Replica } from "../../core/replica/replica.ts";
@@ -247,7 +248,6 @@ function lowSpaceError(
     readonly keptBytes: number;
   },
 ): ProglogError {
-  const formatMiB = (bytes: number) => `${(bytes / 2 ** 20).toFixed(1)} MiB`;
   return new ProglogError(
     "disk_full",
     `Cannot append: the disk is full but for ${formatMiB(freeBytes)}, and ${

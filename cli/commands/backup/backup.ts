@@ -2,6 +2,7 @@
  * `proglog backup`: writes the logs, cursors and producers of a running cluster
  * to a file, or verifies such a file and lists its contents.
  */
+import { formatSize } from "../../../core/units.ts";
 import {
   type AnyCommand,
   type CommandWith,
@@ -51,11 +52,7 @@ import {
 import { Progress } from "../../terminal/progress.ts";
 import { formatTable } from "../../text/table.ts";
 import { formatLocalSeconds } from "../../text/times.ts";
-import {
-  formatRecordCount,
-  formatSize,
-  parseSizeBytes,
-} from "../../text/units.ts";
+import { formatRecordCount, parseSizeBytes } from "../../text/units.ts";
 
 /** Creates the `proglog backup` command. */
 export function backupCommand(): AnyCommand {

@@ -2,6 +2,7 @@
  * `proglog members`: lists the nodes known to gossip, including those that have
  * left or failed.
  */
+import { formatDuration } from "../../../core/units.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import { escapeInvisible } from "../../../core/names.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
@@ -16,7 +17,6 @@ import {
 import { pause } from "../../terminal/lines.ts";
 import { toSafeJson, writeOut } from "../../terminal/output.ts";
 import { formatTable } from "../../text/table.ts";
-import { formatDuration } from "../../text/units.ts";
 
 /** Creates the `proglog members` command. */
 export function membersCommand(): AnyCommand {

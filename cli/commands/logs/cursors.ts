@@ -2,6 +2,7 @@
  * `proglog cursors`: lists cursors with their lag and the time until retention
  * deletes unread records, and resets or deletes cursors.
  */
+import { formatDuration, formatSize } from "../../../core/units.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import type { CursorInfo, CursorPosition } from "../../../net/client/mod.ts";
 import { withClient } from "../../shared/connection.ts";
@@ -26,7 +27,6 @@ import {
   queueJson,
 } from "../../shared/queue_table.ts";
 import { formatTable } from "../../text/table.ts";
-import { formatDuration, formatSize } from "../../text/units.ts";
 
 /** Creates the `proglog cursors` command. */
 export function cursorsCommand(): AnyCommand {

@@ -1,6 +1,7 @@
 /**
  * `proglog logs`: lists, creates, describes, changes, renames and deletes logs.
  */
+import { formatDuration, formatSize } from "../../../core/units.ts";
 import {
   addOptions,
   type AnyCommand,
@@ -32,7 +33,7 @@ import {
 } from "../../shared/plan.ts";
 import { formatTable } from "../../text/table.ts";
 import { formatLocalSeconds } from "../../text/times.ts";
-import { formatDuration, formatSize, type Parsed } from "../../text/units.ts";
+import { type Parsed } from "../../text/units.ts";
 
 /** Creates the `proglog logs` command. */
 export function logsCommand(): AnyCommand {

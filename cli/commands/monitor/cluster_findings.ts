@@ -5,9 +5,9 @@
 import { describeTooOld } from "../../../core/cluster/feature_levels.ts";
 import { majority } from "../../../core/raft/quorum.ts";
 import { DAY_MS } from "../../../core/time.ts";
+import { formatDuration, formatSize } from "../../../core/units.ts";
 import type { GetStatusResponse } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import type { ClusterSnapshot, NodeSnapshot } from "./cluster_snapshot.ts";
-import { formatDuration, formatSize } from "../../text/units.ts";
 
 /** A problem of the cluster or of one node. */
 export interface Finding {

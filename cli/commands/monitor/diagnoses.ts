@@ -5,6 +5,7 @@
 import { join } from "node:path";
 import { parseEndpoint } from "../../../core/address.ts";
 import { isProglogError } from "../../../core/errors.ts";
+import { formatDuration } from "../../../core/units.ts";
 import {
   DAYS_LEFT_WARNING,
   describeCertificates,
@@ -19,7 +20,6 @@ import {
 import { withClient } from "../../shared/connection.ts";
 import type { ClientOptions } from "../../options/options.ts";
 import { probeAddress } from "../../../net/settings/probe.ts";
-import { formatDuration } from "../../text/units.ts";
 
 /** The result of one check. */
 export interface Diagnosis {

@@ -3,9 +3,9 @@
  * from the merged log events of all nodes.
  */
 import { majority } from "../../../core/raft/quorum.ts";
+import { formatDuration } from "../../../core/units.ts";
 import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
 import type { Timeline, TimelineEvent } from "./timeline.ts";
-import { formatDuration } from "../../text/units.ts";
 
 /** An incident and its probable cause. */
 export interface Explanation {

@@ -1,4 +1,5 @@
 /** Formats the detailed status of one node for `proglog status NODE`. */
+import { formatDuration, formatSize } from "../../../core/units.ts";
 import type {
   DamagedEntries,
   GetStatusResponse,
@@ -7,11 +8,7 @@ import type {
   ReplicaStatus,
 } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { formatFeatureLevel } from "../../shared/feature_level_text.ts";
-import {
-  formatDuration,
-  formatFaultTolerance,
-  formatSize,
-} from "../../text/units.ts";
+import { formatFaultTolerance } from "../../text/units.ts";
 
 /** Returns lines that describe a node, its logs and its Raft state. */
 export function formatNodeStatus(status: GetStatusResponse): string[] {

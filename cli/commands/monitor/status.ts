@@ -3,6 +3,7 @@
  * node.
  */
 import { DAY_MS } from "../../../core/time.ts";
+import { formatDuration, formatSize } from "../../../core/units.ts";
 import { type AnyCommand, optionSource } from "../../options/commander.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { majority } from "../../../core/raft/quorum.ts";
@@ -38,11 +39,7 @@ import {
 } from "../../shared/queue_table.ts";
 import { formatTable } from "../../text/table.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
-import {
-  formatDuration,
-  formatFaultTolerance,
-  formatSize,
-} from "../../text/units.ts";
+import { formatFaultTolerance } from "../../text/units.ts";
 import { type Line, printLines, wrapLine } from "../../terminal/lines.ts";
 import { watch } from "./watch.ts";
 

@@ -2,6 +2,7 @@
  * Renders the screen of `proglog top`: the cluster, its nodes, the busiest logs
  * and the cursors with the most lag, fitted to the terminal.
  */
+import { formatDuration, formatSize } from "../../../core/units.ts";
 import type { TerminalSize } from "../../../net/os/terminal.ts";
 import {
   type Finding,
@@ -12,7 +13,6 @@ import type { NodeSnapshot } from "./cluster_snapshot.ts";
 import { formatWorkerCount } from "../../shared/queue_table.ts";
 import { formatTable, type TableOptions, wrapText } from "../../text/table.ts";
 import { computeActivity, computeLogRates, type Sample } from "./top_sample.ts";
-import { formatDuration, formatSize } from "../../text/units.ts";
 import type { Line } from "../../terminal/lines.ts";
 
 /** The sort orders of the log table. The first letter of each is its key. */

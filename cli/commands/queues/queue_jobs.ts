@@ -1,4 +1,5 @@
 /** The arguments and output formats that the subcommands of `proglog queues` share. */
+import { formatDuration, formatSize } from "../../../core/units.ts";
 import { Option } from "../../options/commander.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { escapeInvisible } from "../../../core/names.ts";
@@ -16,11 +17,7 @@ import {
 import { recordToJson } from "../records/record_json.ts";
 import { formatTable } from "../../text/table.ts";
 import { formatLocalSeconds } from "../../text/times.ts";
-import {
-  formatDuration,
-  formatSize,
-  parseWholeNumber,
-} from "../../text/units.ts";
+import { parseWholeNumber } from "../../text/units.ts";
 
 /** Maximum number of bytes of a value that `show` prints without --json. */
 const SHOWN_BYTES_MAX = 4_096;

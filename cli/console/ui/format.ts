@@ -1,4 +1,8 @@
 /** Formats numbers, sizes, durations and times for display. */
+import {
+  formatDuration as formatLongDuration,
+  formatSize,
+} from "../../../core/units.ts";
 
 /** Formats a rounded number with thousands separators. */
 export function formatCount(value: number): string {
@@ -23,28 +27,16 @@ export function formatShortCount(value: number): string {
     : `${(value / 1e6).toFixed(1)} M`;
 }
 
-const UNITS = ["B", "kB", "MB", "GB", "TB"];
-
 /** Formats a size in decimal units, such as "1.5 MB". */
 export function formatBytes(value: number): string {
-  let unit = 0;
-  while (value >= 1000 && unit < UNITS.length - 1) {
-    value /= 1000;
-    unit++;
-  }
-  return `${value.toFixed(unit === 0 || value >= 100 ? 0 : 1)} ${UNITS[unit]}`;
+  return formatSize(value, "compact");
 }
 
 /** Formats a duration in a single unit, such as "90 s" or "3 h". */
 export function formatDuration(ms: number): string {
   if (ms < 10 && ms > 0) return `${ms.toFixed(1)} ms`;
-  const seconds = Math.floor(ms / 1000);
-  if (seconds < 1) return `${Math.round(ms)} ms`;
-  if (seconds < 120) return `${seconds} s`;
-  if (seconds < 7200) return `${Math.floor(seconds / 60)} min`;
-  return seconds < 172_800
-    ? `${Math.floor(seconds / 3600)} h`
-    : `${Math.floor(seconds / 86_400)} days`;
+  if (ms < 1_000) return `${Math.round(ms)} ms`;
+  return formatLongDuration(ms, "days");
 }
 
 /**

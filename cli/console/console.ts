@@ -13,10 +13,10 @@ import type { ProglogClient } from "../../net/client/client.ts";
 import { connectRouter } from "../../net/gateway/connect/connect_router.ts";
 import { grpcHandler, GrpcServer } from "../../net/protocol/grpc/server.ts";
 import {
-  answerWhole,
   httpDate,
+  sendResponse,
   textRoute,
-} from "../../net/protocol/http/answer.ts";
+} from "../../net/protocol/http/response.ts";
 import { httpStreams } from "../../net/protocol/http/http_stream.ts";
 import type { HttpHead, HttpRoute } from "../../net/protocol/http/types.ts";
 import { Http1Connection } from "../../net/protocol/http1/http1_connection.ts";
@@ -90,7 +90,10 @@ export async function startConsole(options: ConsoleOptions): Promise<Console> {
     port: options.port,
     tls: undefined,
     protocols: new Map([
-      [PROTOCOL_HTTP1, grpcHandler({ server, clock, scheduler, machine })],
+      [
+        PROTOCOL_HTTP1,
+        grpcHandler({ server, clock, scheduler, session: machine }),
+      ],
     ]),
     clock,
     scheduler,
@@ -157,7 +160,7 @@ function explainRoute(explain: () => Promise<string>): HttpRoute {
         (text) => ({ status: 200, type: "application/json", text }),
         (error) => ({ status: 503, type: "text/plain", text: error.message }),
       );
-      answerWhole(response, {
+      sendResponse(response, {
         status,
         headers: [["content-type", type], ["cache-control", "no-store"]],
         body: Buffer.from(text),
@@ -190,7 +193,7 @@ function pageRoute(body: Uint8Array): HttpRoute {
   return {
     bodyBytesMax: 0,
     handle: (_, response) => {
-      answerWhole(response, {
+      sendResponse(response, {
         status: 200,
         headers: [
           ["content-type", "text/html; charset=utf-8"],

@@ -3,7 +3,7 @@
  * example commands that can be run as printed. Browsers get HTML and other
  * clients get plain text. The page reveals nothing about the node's state.
  */
-import { answerWhole, headerOf } from "../protocol/http/answer.ts";
+import { getHeader, sendResponse } from "../protocol/http/response.ts";
 import type { HttpHead, HttpRoute } from "../protocol/http/types.ts";
 
 /** The settings from which the example commands are built. */
@@ -22,14 +22,14 @@ export function homePage(
   options: HomePageOptions,
 ): HttpRoute | undefined {
   if (path !== "/" || !["GET", "HEAD"].includes(method)) return undefined;
-  const accept = headerOf({ headers }, "accept") ?? "";
+  const accept = getHeader({ headers }, "accept") ?? "";
   const page = accept.includes("text/html")
     ? { type: "text/html", body: renderHtml(options) }
     : { type: "text/plain", body: renderText(options) };
   return {
     bodyBytesMax: 0,
     handle: (_, response) => {
-      answerWhole(response, {
+      sendResponse(response, {
         status: 200,
         headers: [["content-type", `${page.type}; charset=utf-8`], [
           "vary",

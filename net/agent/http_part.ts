@@ -12,8 +12,8 @@ import {
   negotiateFormat,
 } from "../telemetry/metrics.ts";
 import {
-  type HttpAnswer,
   HttpPort,
+  type HttpPortResponse,
   type HttpRequest,
 } from "../transport/http_port.ts";
 import type { AgentOptions } from "./agent_config.ts";
@@ -49,8 +49,8 @@ export class HttpPart implements Part {
       this.#port = await HttpPort.open({
         ...httpAddress,
         scheduler: host.scheduler,
-        answer: (request) => this.#answer(request),
-        onTrouble: (reason) =>
+        handle: (request) => this.#answer(request),
+        onError: (reason) =>
           host.logger.error("trouble with the port for health and metrics", {
             reason,
           }),
@@ -74,7 +74,7 @@ export class HttpPart implements Part {
     await this.#port?.close();
   }
 
-  #answer({ path, query, accept }: HttpRequest): HttpAnswer {
+  #answer({ path, query, accept }: HttpRequest): HttpPortResponse {
     try {
       switch (path) {
         case "/livez":
@@ -93,7 +93,7 @@ export class HttpPart implements Part {
     }
   }
 
-  #metrics(accept: string): HttpAnswer {
+  #metrics(accept: string): HttpPortResponse {
     const format = negotiateFormat(accept);
     const body = formatMetrics(this.#part.metrics, format);
     return { status: 200, type: CONTENT_TYPES[format], body };
@@ -101,7 +101,7 @@ export class HttpPart implements Part {
 }
 
 /** As etcd and Kubernetes do: one line a check, if they are asked for or decide. */
-function readyz(checks: readonly Check[], query: string): HttpAnswer {
+function readyz(checks: readonly Check[], query: string): HttpPortResponse {
   const serves = isReady(checks);
   const isVerbose = new URLSearchParams(query).has("verbose");
   if (serves && !isVerbose) return plain(200, "ok\n");
@@ -115,6 +115,9 @@ function readyz(checks: readonly Check[], query: string): HttpAnswer {
   return plain(serves ? 200 : 503, [...lines, end, ""].join("\n"));
 }
 
-function plain(status: HttpAnswer["status"], body: string): HttpAnswer {
+function plain(
+  status: HttpPortResponse["status"],
+  body: string,
+): HttpPortResponse {
   return { status, type: "text/plain; charset=utf-8", body };
 }

@@ -18,7 +18,7 @@ import {
 import { watchCertificate } from "../auth/certificate_watch.ts";
 import { isLoopback } from "../auth/loopback.ts";
 import { type TokenChange, TokenStore } from "../auth/tokens.ts";
-import { addressOf, type TlsMaterial } from "../transport/types.ts";
+import { formatRemoteAddress, type TlsMaterial } from "../transport/types.ts";
 import {
   certificateHosts,
   type DialMaterial,
@@ -126,7 +126,7 @@ export class SecurityPart implements Part {
     });
     this.#watchCertificate(security.peer, "peer", (material) => {
       this.#peerTls = { ...material, trusted };
-      trusted.setAuthority(material.ca);
+      trusted.setCa(material.ca);
     });
     if (security.tokensFile !== undefined) {
       this.#readTokens(security.tokensFile);
@@ -180,7 +180,7 @@ export class SecurityPart implements Part {
       scheduler,
       onEnded: (socket, reason) => {
         logger.warn("closed a connection to another agent", {
-          address: addressOf(socket),
+          address: formatRemoteAddress(socket),
           reason,
         });
         socket.destroy(new Error(reason));

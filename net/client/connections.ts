@@ -6,9 +6,9 @@ import { deferred } from "../../core/deferred.ts";
 import type { Clock, Scheduler } from "../../core/env.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import {
-  type DialledConnection,
-  DialledPool,
-} from "../protocol/grpc/dialled_pool.ts";
+  ConnectionPool,
+  type PooledConnection,
+} from "../protocol/grpc/connection_pool.ts";
 import type { GrpcClient } from "../protocol/grpc/grpc_client.ts";
 import { clusterMetadata } from "../rpc/cluster_metadata.ts";
 
@@ -25,7 +25,7 @@ export interface Route {
 export type ClientDial = (
   address: string,
   timeoutFactor?: number,
-) => Promise<DialledConnection>;
+) => Promise<PooledConnection>;
 
 /**
  * Time after which a server counts as unresponsive, and the next one is tried
@@ -53,7 +53,7 @@ export class Connections {
   readonly #clock: Clock;
   readonly #scheduler: Scheduler;
   readonly pin: ClusterPin;
-  readonly #pool: DialledPool;
+  readonly #pool: ConnectionPool;
   readonly #avoidedUntilMs = new Map<string, number>();
   /**
    * The multiplier for the timeouts of connecting and of fetching the server
@@ -73,7 +73,7 @@ export class Connections {
     this.#dial = options.dial;
     this.#clock = options.clock;
     this.#scheduler = options.scheduler;
-    this.#pool = new DialledPool({
+    this.#pool = new ConnectionPool({
       dial: (address) => this.#connect(address),
       callsMax: CALLS_PER_CONNECTION_MAX,
     });
@@ -104,8 +104,8 @@ export class Connections {
    * Returns an open connection to an address. Concurrent callers share one
    * connection attempt.
    */
-  get(address: string): Promise<DialledConnection> {
-    return this.#pool.to(address);
+  get(address: string): Promise<PooledConnection> {
+    return this.#pool.acquire(address);
   }
 
   /**
@@ -137,8 +137,8 @@ export class Connections {
    */
   async retryOnNewConnection<T>(
     address: string,
-    silent: DialledConnection,
-    use: (connection: DialledConnection) => Promise<T>,
+    silent: PooledConnection,
+    use: (connection: PooledConnection) => Promise<T>,
   ): Promise<T> {
     const fresh = await this.#dial(address, this.timeoutFactor);
     this.#announce(fresh.client);
@@ -183,7 +183,7 @@ export class Connections {
     this.#pool.close(closedError());
   }
 
-  async #connect(address: string): Promise<DialledConnection> {
+  async #connect(address: string): Promise<PooledConnection> {
     if (this.#isClosed) throw closedError();
     try {
       const connection = await this.#dial(address, this.timeoutFactor);

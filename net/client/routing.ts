@@ -12,9 +12,9 @@ import { deferred } from "../../core/deferred.ts";
 import type { Clock, Scheduler } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
 import {
-  type DialledConnection,
   isUsable,
-} from "../protocol/grpc/dialled_pool.ts";
+  type PooledConnection,
+} from "../protocol/grpc/connection_pool.ts";
 import type { GrpcClient } from "../protocol/grpc/grpc_client.ts";
 import { GetServersResponseSchema } from "../rpc/gen/log/v1/log_pb.ts";
 import { asProglogError } from "../rpc/error_status.ts";
@@ -480,7 +480,7 @@ class ServerDiscovery {
     const connection = await this.#connections.get(address);
     const sentMs = this.#clock.monotonicMs();
     const getServers = async (
-      { client }: DialledConnection,
+      { client }: PooledConnection,
     ): Promise<ServerList> => {
       const options = {
         timeoutMs: DISCOVERY_TIMEOUT_MS * this.#connections.timeoutFactor,

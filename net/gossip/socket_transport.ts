@@ -39,7 +39,7 @@ const FIRST_BYTE_TIMEOUT_MS = 3_000;
  * streams are evicted before the core rejects new ones.
  */
 const INBOUND_LIMITS: AdmissionLimits = {
-  openingMax: 96,
+  pendingMax: 96,
   admittedMax: 0,
   peersReserved: 0,
 };

@@ -13,7 +13,10 @@ import {
 import { clusterMetadata } from "./cluster_metadata.ts";
 import type { Clock } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
-import type { Dial, DialledConnection } from "../protocol/grpc/dialled_pool.ts";
+import type {
+  Dial,
+  PooledConnection,
+} from "../protocol/grpc/connection_pool.ts";
 import { Metadata } from "../protocol/grpc/metadata.ts";
 import { StatusError } from "../protocol/grpc/status.ts";
 import type {
@@ -260,7 +263,7 @@ export function comparingClocks(dial: Dial, options: ComparingOptions): Dial {
 }
 
 async function compare(
-  connection: DialledConnection,
+  connection: PooledConnection,
   { clock, timeoutMs }: ComparingOptions,
 ): Promise<void> {
   const deadlineMs = clock.monotonicMs() + timeoutMs;

@@ -20,7 +20,7 @@ import {
   tracedStep,
 } from "../../core/trace.ts";
 import { endCallSpan } from "../protocol/grpc/client_connection.ts";
-import { type Dial, DialledPool } from "../protocol/grpc/dialled_pool.ts";
+import { ConnectionPool, type Dial } from "../protocol/grpc/connection_pool.ts";
 import type { BidiCall, GrpcClient } from "../protocol/grpc/grpc_client.ts";
 import type { Metadata } from "../protocol/grpc/metadata.ts";
 import type { MessageSink, ServerCall } from "../protocol/grpc/types.ts";
@@ -123,7 +123,7 @@ export interface RelayedStream {
 export class Forwarder {
   readonly leaders: LeaderFinder;
   readonly #options: ForwarderOptions;
-  readonly #connections: DialledPool;
+  readonly #connections: ConnectionPool;
   /** By address. */
   readonly #retiring = new Map<string, Retirement>();
   readonly #leaderlessListeners = new Set<() => void>();
@@ -134,7 +134,7 @@ export class Forwarder {
   constructor(options: ForwarderOptions) {
     this.leaders = options.leaders;
     this.#options = options;
-    this.#connections = new DialledPool({
+    this.#connections = new ConnectionPool({
       dial: options.dial,
       callsMax: CALLS_PER_CONNECTION_MAX,
       connectionsMax: CONNECTIONS_PER_LEADER_MAX,
@@ -243,7 +243,7 @@ export class Forwarder {
   /** Throws `unavailable`: nothing was sent. */
   async #connect(address: string): Promise<GrpcClient> {
     try {
-      return (await this.#connections.to(address)).client;
+      return (await this.#connections.acquire(address)).client;
     } catch (error) {
       const { message, details } = asProglogError(error);
       const options = { details, outcome: "not_done", cause: error } as const;

@@ -1,54 +1,67 @@
 /**
- * A listening TCP socket that stays one. When the process runs out of files this
- * runtime stops accepting for good and tells nobody: so a port on which nothing
- * arrives is dialled now and then, and reopened when that does not arrive
- * either.
+ * A listening TCP socket with a watchdog. When the process runs out of file
+ * descriptors, the runtime stops accepting permanently and reports no error.
+ * The watchdog therefore probes an idle port by connecting to it, and reopens
+ * the port if the probes are not accepted.
  */
 import { type Endpoint, formatEndpoint } from "../../core/address.ts";
 import net, { type AddressInfo, type Server, type Socket } from "node:net";
 import type { Scheduler } from "../../core/env.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 
-/** As much as most systems allow: a flood fills it before it fills anything else. */
+/**
+ * The listen backlog. It is the maximum on most systems, as a connection flood
+ * fills it first.
+ */
 const BACKLOG = 4_096;
 
+/** The timing of the watchdog. */
 export interface WatchLimits {
   /**
-   * A port on which nothing arrived for this time is dialled; then after twice as
-   * long each time, because a port at rest hardly dies.
+   * The idle time after which the port is probed. It doubles after each
+   * successful probe, because an idle port rarely fails.
    */
   readonly intervalMs: number;
-  /** How long the arrival may take. */
+  /** Maximum time for a probe to be accepted. */
   readonly arrivalTimeoutMs: number;
 }
 
+/** The default timing of the watchdog. */
 export const WATCH_LIMITS: WatchLimits = {
   intervalMs: 5_000,
   arrivalTimeoutMs: 1_000,
 };
-/** The longest interval is this many times the first. */
-const REST_TIMES_MAX = 8;
-/** One may be late because all of this process was. */
+/** Maximum multiple of `intervalMs` between probes. */
+const INTERVAL_FACTOR_MAX = 8;
+/**
+ * The number of missed probes that reopens the port. A single one may be due to
+ * a stalled process.
+ */
 const PROBES_MISSED_MAX = 2;
 
+/** Options for an `AcceptSocket`. */
 export interface AcceptSocketOptions {
   readonly host: string;
   readonly port: number;
   readonly scheduler: Scheduler;
   readonly watch: WatchLimits;
   readonly onSocket: (socket: Socket) => void;
-  /** The port was dead or cannot be opened again, in words. */
-  readonly onTrouble: (reason: string) => void;
+  /** Called with a description when the port fails or cannot be reopened. */
+  readonly onError: (reason: string) => void;
 }
 
+/**
+ * Accepts TCP connections on one port, and reopens the port if it stops
+ * working.
+ */
 export class AcceptSocket {
   readonly #options: AcceptSocketOptions;
   #server: Server | undefined;
   #host: string;
   #port = 0;
-  #arrivals = 0;
+  #acceptCount = 0;
   #missed = 0;
-  #restTimes = 1;
+  #intervalFactor = 1;
   #isClosed = false;
   #cancelTimer: () => void = () => undefined;
   #probe: Socket | undefined;
@@ -58,22 +71,31 @@ export class AcceptSocket {
     this.#host = options.host;
   }
 
-  /** "0.0.0.0" for "::" once it is open, where the system has no IPv6. */
+  /**
+   * The bound host. It changes from "::" to "0.0.0.0" if the system has no
+   * IPv6.
+   */
   get host(): string {
     return this.#host;
   }
 
+  /** The bound port; 0 before `open`. */
   get port(): number {
     return this.#port;
   }
 
-  /** @throws ProglogError `unavailable` when the port cannot be had. */
+  /**
+   * Binds the port and starts the watchdog.
+   *
+   * @throws ProglogError `unavailable` if the port cannot be bound.
+   */
   async open(): Promise<void> {
     this.#server = await this.#listen(this.#options.port);
     this.#port = (this.#server.address() as AddressInfo).port;
     this.#watch();
   }
 
+  /** Stops accepting. Resolves when all accepted sockets have closed. */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#cancelTimer();
@@ -87,7 +109,7 @@ export class AcceptSocket {
     try {
       return await this.#listenOnce(port);
     } catch (error) {
-      if (this.#host !== "::" || !isWithoutIpv6(error)) throw error;
+      if (this.#host !== "::" || !isIpv6Unsupported(error)) throw error;
       this.#host = "0.0.0.0";
       return await this.#listenOnce(port);
     }
@@ -96,54 +118,57 @@ export class AcceptSocket {
   #listenOnce(port: number): Promise<Server> {
     const host = this.#host;
     const server = net.createServer((socket) => {
-      this.#arrivals += 1;
-      this.#arrived(socket);
+      this.#acceptCount += 1;
+      this.#onAccepted(socket);
     });
     return new Promise((resolve, reject) => {
-      const fail = (error: Error) => reject(cannotOpen({ host, port }, error));
+      const fail = (error: Error) => reject(listenError({ host, port }, error));
       server.once("error", fail);
       server.listen({ host, port, backlog: BACKLOG }, () => {
         server.off("error", fail);
-        server.on("error", (error) => this.#options.onTrouble(error.message));
+        server.on("error", (error) => this.#options.onError(error.message));
         resolve(server);
       });
     });
   }
 
-  /** Our own probe is no client: the server recognizes it when it has arrived. */
-  #arrived(socket: Socket): void {
+  /**
+   * Passes an accepted socket on, unless it is the probe. The probe's port is
+   * known only once it has connected.
+   */
+  #onAccepted(socket: Socket): void {
     const probe = this.#probe;
     if (probe === undefined) return this.#options.onSocket(socket);
-    let isTold = false;
-    const tell = () => {
-      if (isTold) return;
-      isTold = true;
+    let isHandled = false;
+    const handle = () => {
+      if (isHandled) return;
+      isHandled = true;
       const isProbe = socket.remotePort === probe.localPort;
       if (!isProbe) return this.#options.onSocket(socket);
       socket.on("error", () => undefined);
       socket.destroy();
     };
-    if (!probe.connecting) return tell();
-    probe.once("connect", tell);
-    probe.once("close", tell);
+    if (!probe.connecting) return handle();
+    probe.once("connect", handle);
+    probe.once("close", handle);
   }
 
   #watch(): void {
     if (this.#isClosed) return;
-    const arrivals = this.#arrivals;
+    const acceptCount = this.#acceptCount;
     this.#cancelTimer = this.#options.scheduler.after(
-      this.#options.watch.intervalMs * this.#restTimes,
+      this.#options.watch.intervalMs * this.#intervalFactor,
       () => {
-        if (this.#arrivals === arrivals) return this.#dialSelf();
+        if (this.#acceptCount === acceptCount) return this.#sendProbe();
         this.#missed = 0;
-        this.#restTimes = 1;
+        this.#intervalFactor = 1;
         this.#watch();
       },
     );
   }
 
-  #dialSelf(): void {
-    const arrivals = this.#arrivals;
+  #sendProbe(): void {
+    const acceptCount = this.#acceptCount;
     const host = dialableHost(this.#host);
     const probe = net.connect({ host, port: this.#port });
     let isOutOfFiles = false;
@@ -156,21 +181,21 @@ export class AcceptSocket {
       () => {
         probe.destroy();
         this.#probe = undefined;
-        // While there is no file for the probe it tells nothing.
+        // A probe that got no file descriptor says nothing about the port.
         if (isOutOfFiles) return this.#watch();
-        this.#missed = this.#arrivals === arrivals ? this.#missed + 1 : 0;
-        this.#restTimes = this.#missed > 0
+        this.#missed = this.#acceptCount === acceptCount ? this.#missed + 1 : 0;
+        this.#intervalFactor = this.#missed > 0
           ? 1
-          : Math.min(2 * this.#restTimes, REST_TIMES_MAX);
+          : Math.min(2 * this.#intervalFactor, INTERVAL_FACTOR_MAX);
         if (this.#missed < PROBES_MISSED_MAX) return this.#watch();
-        this.#openAgain();
+        this.#reopen();
       },
     );
   }
 
-  #openAgain(): void {
-    const { onTrouble } = this.#options;
-    onTrouble("no connection arrives on the port: opening it again");
+  #reopen(): void {
+    const { onError } = this.#options;
+    onError("the port is not accepting connections: reopening it");
     this.#missed = 0;
     this.#server?.close();
     this.#listen(this.#port).then(
@@ -180,11 +205,11 @@ export class AcceptSocket {
         else this.#watch();
       },
       (error: Error) => {
-        onTrouble(error.message);
+        onError(error.message);
         if (this.#isClosed) return;
         this.#cancelTimer = this.#options.scheduler.after(
           this.#options.watch.arrivalTimeoutMs,
-          () => this.#openAgain(),
+          () => this.#reopen(),
         );
       },
     );
@@ -192,14 +217,14 @@ export class AcceptSocket {
 }
 
 /**
- * An address to dial where the port listens on all of them. Many containers have
- * no ::1, and "::" takes IPv4 as well.
+ * Returns the address to probe. A wildcard host uses 127.0.0.1, because many
+ * containers have no ::1 and "::" accepts IPv4 too.
  */
 function dialableHost(host: string): string {
   return host === "0.0.0.0" || host === "::" ? "127.0.0.1" : host;
 }
 
-function cannotOpen(at: Endpoint, cause: Error): ProglogError {
+function listenError(at: Endpoint, cause: Error): ProglogError {
   const inUse = "code" in cause && cause.code === "EADDRINUSE";
   return new ProglogError(
     "unavailable",
@@ -210,7 +235,7 @@ function cannotOpen(at: Endpoint, cause: Error): ProglogError {
   );
 }
 
-function isWithoutIpv6(error: unknown): boolean {
+function isIpv6Unsupported(error: unknown): boolean {
   const cause = isProglogError(error) ? error.cause : undefined;
   return cause instanceof Error && "code" in cause &&
     cause.code === "EAFNOSUPPORT";

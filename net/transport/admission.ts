@@ -1,154 +1,202 @@
 /**
- * The places of a port. A connection is `opening` until its certificate is known.
- * Openings have places of their own: when these are taken, the address with most
- * openings loses its oldest, so clients without a certificate cannot keep others out.
- * Clients cannot take the places of peers, and one subject cannot take those of all
- * others. Pure.
+ * Admission control for the connections of a port. A connection is pending
+ * until its certificate is known. Pending connections have their own limit, at
+ * which the network with the most of them loses its oldest, so unauthenticated
+ * clients cannot lock others out. Some slots are reserved for peers, and no
+ * subject may take all client slots.
  */
 
+/** The connection limits of a port. */
 export interface AdmissionLimits {
-  /** Connections that have shown no certificate yet. */
-  readonly openingMax: number;
-  /** Connections that have, of clients and of peers. */
+  /** Maximum number of pending connections, whose identity is not known yet. */
+  readonly pendingMax: number;
+  /**
+   * Maximum number of admitted connections, from clients and peers together.
+   */
   readonly admittedMax: number;
-  /** Of these, for peers alone. */
+  /** The part of `admittedMax` that only peers may use. */
   readonly peersReserved: number;
 }
 
-/** "stranger": let in without a certificate, as a token may name it. */
-export type Rank = "stranger" | "client" | "peer";
+/**
+ * The class of an admitted connection. An "anonymous" client has no
+ * certificate, but may authenticate with a token.
+ */
+export type ConnectionClass = "anonymous" | "client" | "peer";
 
-/** Where more cannot be useful. */
+/** Upper bound on admitted connections, regardless of the file limit. */
 const ADMITTED_MAX = 10_000;
-/** Silent ones cost 8 KB each, and to close them at once invites the next. */
-const OPENING_MAX = 2_560;
+/**
+ * Upper bound on pending connections. An idle one costs only 8 KB, and closing
+ * it early just triggers a reconnect.
+ */
+const PENDING_MAX = 2_560;
 const PEERS_RESERVED_MAX = 256;
-/** Files that an agent has open besides: segments, state, gossip, other agents. */
+/**
+ * File descriptors reserved for segments, state, gossip and outgoing
+ * connections.
+ */
 const OTHER_FILES = 512;
 
-/** The limits of a process that may have `filesMax` files open. */
+/**
+ * Returns the limits for a process that may open `filesMax` file descriptors.
+ */
 export function admissionLimits(filesMax: number): AdmissionLimits {
-  const room = Math.max(16, filesMax - OTHER_FILES, Math.floor(filesMax / 2));
-  const openingMax = Math.min(OPENING_MAX, Math.floor(room / 2));
-  const admittedMax = Math.min(ADMITTED_MAX, room - openingMax);
+  const available = Math.max(
+    16,
+    filesMax - OTHER_FILES,
+    Math.floor(filesMax / 2),
+  );
+  const pendingMax = Math.min(PENDING_MAX, Math.floor(available / 2));
+  const admittedMax = Math.min(ADMITTED_MAX, available - pendingMax);
   return {
-    openingMax,
+    pendingMax,
     admittedMax,
     peersReserved: Math.min(PEERS_RESERVED_MAX, Math.floor(admittedMax / 4)),
   };
 }
 
-/** One subject has at most a quarter of the clients' places, or the minimum below. */
+/**
+ * The fraction of the client slots that one subject may use, but at least
+ * `SUBJECT_SLOTS_MIN`.
+ */
 const SUBJECT_SHARE = 1 / 4;
-const SUBJECT_PLACES_MIN = 1_000;
+const SUBJECT_SLOTS_MIN = 1_000;
 
 interface Admitted {
-  readonly rank: Rank;
-  /** Of a client that has shown a certificate. */
+  readonly kind: ConnectionClass;
+  /**
+   * The subject of a client's certificate; undefined for peers and anonymous
+   * clients.
+   */
   readonly subject: string | undefined;
 }
 
+/**
+ * Counts pending and admitted connections, and decides which to reject. It does
+ * no I/O.
+ */
 export class Admission<Connection> {
   readonly #limits: AdmissionLimits;
-  /** By network, each in the order of arrival. */
-  readonly #opening = new Map<string, Set<Connection>>();
+  /** The pending connections by network, each set in order of arrival. */
+  readonly #pending = new Map<string, Set<Connection>>();
   readonly #networks = new Map<Connection, string>();
   readonly #admitted = new Map<Connection, Admitted>();
   readonly #subjects = new Map<string, number>();
-  readonly #counts: Record<Rank, number> = { stranger: 0, client: 0, peer: 0 };
+  readonly #counts: Record<ConnectionClass, number> = {
+    anonymous: 0,
+    client: 0,
+    peer: 0,
+  };
 
   constructor(limits: AdmissionLimits) {
     this.#limits = limits;
   }
 
+  /** The number of pending and admitted connections. */
   get count(): number {
     return this.#networks.size + this.#admitted.size;
   }
 
-  /** Takes the connection in; returns the connection that has to go for it. */
+  /**
+   * Adds a pending connection. Returns the connection that was evicted for it,
+   * which the caller must close.
+   */
   enter(connection: Connection, address: string): Connection | undefined {
-    const evicted = this.#networks.size >= this.#limits.openingMax
-      ? this.#oldestOfMost()
+    const evicted = this.#networks.size >= this.#limits.pendingMax
+      ? this.#oldestOfBusiestNetwork()
       : undefined;
     if (evicted !== undefined) this.leave(evicted);
-    const network = networkOf(address);
-    const group = this.#opening.get(network) ?? new Set();
-    this.#opening.set(network, group.add(connection));
+    const network = toNetworkKey(address);
+    const group = this.#pending.get(network) ?? new Set();
+    this.#pending.set(network, group.add(connection));
     this.#networks.set(connection, network);
     return evicted;
   }
 
-  /** The certificate is known; returns why the connection can't stay. */
+  /**
+   * Admits a connection whose identity is known. Returns the reason if a limit
+   * rejects it.
+   */
   admit(
     connection: Connection,
-    rank: Rank,
+    kind: ConnectionClass,
     subject?: string,
   ): string | undefined {
     this.leave(connection);
     const { admittedMax, peersReserved } = this.#limits;
-    const { stranger, client } = this.#counts;
-    const forClients = admittedMax - peersReserved;
-    if (rank !== "peer" && stranger + client >= forClients) {
-      return `${forClients} connections of clients are open, which is the limit`;
+    const { anonymous, client } = this.#counts;
+    const clientsMax = admittedMax - peersReserved;
+    if (kind !== "peer" && anonymous + client >= clientsMax) {
+      return `reached the limit of ${clientsMax} client connections`;
     }
-    const forStrangers = Math.floor(forClients / 2);
-    if (rank === "stranger" && stranger >= forStrangers) {
-      return `${forStrangers} connections without a certificate are open, which is the limit`;
+    const anonymousMax = Math.floor(clientsMax / 2);
+    if (kind === "anonymous" && anonymous >= anonymousMax) {
+      return `reached the limit of ${anonymousMax} connections without a certificate`;
     }
     if (this.#admitted.size >= admittedMax) {
-      return `${this.#admitted.size} connections are open, which is the limit`;
+      return `reached the limit of ${this.#admitted.size} connections`;
     }
-    const ofSubject = rank === "client" ? subject : undefined;
-    const share = Math.floor(forClients * SUBJECT_SHARE);
-    const forSubject = Math.max(SUBJECT_PLACES_MIN, share);
-    if (this.#countOf(ofSubject) >= forSubject) {
-      return `${forSubject} connections of ${ofSubject} are open, which is the limit for one subject`;
+    const clientSubject = kind === "client" ? subject : undefined;
+    const share = Math.floor(clientsMax * SUBJECT_SHARE);
+    const subjectMax = Math.max(SUBJECT_SLOTS_MIN, share);
+    if (this.#countForSubject(clientSubject) >= subjectMax) {
+      return `reached the limit of ${subjectMax} connections for subject ${clientSubject}`;
     }
-    this.#admitted.set(connection, { rank, subject: ofSubject });
-    this.#counts[rank] += 1;
-    if (ofSubject !== undefined) {
-      this.#subjects.set(ofSubject, this.#countOf(ofSubject) + 1);
+    this.#admitted.set(connection, { kind, subject: clientSubject });
+    this.#counts[kind] += 1;
+    if (clientSubject !== undefined) {
+      this.#subjects.set(
+        clientSubject,
+        this.#countForSubject(clientSubject) + 1,
+      );
     }
     return undefined;
   }
 
-  #countOf(subject: string | undefined): number {
+  #countForSubject(subject: string | undefined): number {
     return subject === undefined ? 0 : this.#subjects.get(subject) ?? 0;
   }
 
+  /**
+   * Removes a pending or admitted connection. Unknown connections are ignored.
+   */
   leave(connection: Connection): void {
-    this.#leavePlace(connection);
+    this.#removeAdmitted(connection);
     const network = this.#networks.get(connection);
     if (network === undefined) return;
     this.#networks.delete(connection);
-    const group = this.#opening.get(network);
+    const group = this.#pending.get(network);
     group?.delete(connection);
-    if (group?.size === 0) this.#opening.delete(network);
+    if (group?.size === 0) this.#pending.delete(network);
   }
 
-  #leavePlace(connection: Connection): void {
+  #removeAdmitted(connection: Connection): void {
     const admitted = this.#admitted.get(connection);
     if (admitted === undefined) return;
     this.#admitted.delete(connection);
-    const { rank, subject } = admitted;
-    this.#counts[rank] -= 1;
+    const { kind, subject } = admitted;
+    this.#counts[kind] -= 1;
     if (subject === undefined) return;
-    const left = this.#countOf(subject) - 1;
-    if (left === 0) this.#subjects.delete(subject);
-    else this.#subjects.set(subject, left);
+    const remaining = this.#countForSubject(subject) - 1;
+    if (remaining === 0) this.#subjects.delete(subject);
+    else this.#subjects.set(subject, remaining);
   }
 
-  #oldestOfMost(): Connection | undefined {
-    let most: Set<Connection> | undefined;
-    for (const group of this.#opening.values()) {
-      if (most === undefined || group.size > most.size) most = group;
+  #oldestOfBusiestNetwork(): Connection | undefined {
+    let busiest: Set<Connection> | undefined;
+    for (const group of this.#pending.values()) {
+      if (busiest === undefined || group.size > busiest.size) busiest = group;
     }
-    return most?.values().next().value;
+    return busiest?.values().next().value;
   }
 }
 
-/** One site has a whole /64 of IPv6 to choose addresses from. */
-export function networkOf(address: string): string {
+/**
+ * Returns the key by which addresses are grouped: an IPv4 address, or the /64
+ * prefix of an IPv6 address, since one site controls all of it.
+ */
+export function toNetworkKey(address: string): string {
   const mapped = /^::ffff:(\d+\.\d+\.\d+\.\d+)$/i.exec(address)?.[1];
   if (mapped !== undefined) return mapped;
   if (!address.includes(":")) return address;

@@ -1,8 +1,8 @@
 /**
- * Connects to a server: TCP, then TLS with our certificate. The server's
- * certificate must be signed by the given authority and name the host; an IP
- * address is compared with the certificate's addresses here, as the runtime
- * takes only names. Every failure is a ProglogError in words.
+ * Opens outgoing TCP and TLS connections. The server's certificate must be
+ * signed by the given CA and match the host. IP addresses are matched here,
+ * because the runtime checks only DNS names. Every failure is a `ProglogError`
+ * that describes the cause.
  */
 import { type Endpoint, formatEndpoint } from "../../core/address.ts";
 import { Buffer } from "node:buffer";
@@ -11,40 +11,55 @@ import tls, { type PeerCertificate, type TLSSocket } from "node:tls";
 import type { Scheduler } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { readHosts } from "../../certs/certificate_identity.ts";
-import { explainServerFailure, isHangUp, isRefusal } from "./tls_errors.ts";
+import {
+  explainServerFailure,
+  isConnectionRefused,
+  isHangUp,
+} from "./tls_errors.ts";
 import type { TrustedConnections } from "./trusted_connections.ts";
 import type { TlsMaterial } from "./types.ts";
 
-/** Sent as server name where the host is an address; no certificate needs it. */
+/**
+ * The SNI name for hosts that are IP addresses. Certificates do not need to
+ * contain it.
+ */
 const NAME_FOR_ADDRESSES = "proglog";
 
-/** What we show, and what the other side must show. */
+/** The TLS credentials for outgoing connections. */
 export interface DialMaterial extends Partial<TlsMaterial> {
-  /** The CA of the server. A client with a token has no `cert` and `key`. */
+  /**
+   * The CA that the server's certificate must chain to. A client that uses a
+   * token has no `cert` and `key`.
+   */
   readonly ca: string;
-  /** Ends the connection when the other side's certificate is not trusted any more. */
+  /**
+   * A monitor that closes the connection once the server's certificate is no
+   * longer trusted.
+   */
   readonly trusted?: TrustedConnections;
 }
 
+/** Options for `connect`. */
 export interface ConnectOptions {
   readonly host: string;
   readonly port: number;
-  /** Undefined: without TLS. */
+  /** The TLS credentials, or undefined for a plaintext connection. */
   readonly tls: DialMaterial | undefined;
-  /** ALPN protocol; the server must choose it. */
+  /** The ALPN protocol, which the server must select. */
   readonly protocol: string;
   readonly scheduler: Scheduler;
-  /** For TCP and TLS together. */
+  /** Timeout for the TCP and TLS handshakes together. */
   readonly connectTimeoutMs: number;
-  /** For the machine to answer at all; default as long as for everything. */
+  /** Timeout for the TCP handshake alone. Defaults to `connectTimeoutMs`. */
   readonly reachTimeoutMs?: number;
 }
 
 /**
- * A connected socket, paused and past its handshake. A server that refuses our
- * certificate in TLS 1.3 says so only afterwards: `socketFailure` explains the
- * socket's error.
- * @throws ProglogError `unavailable` or `unauthenticated`
+ * Connects and returns a paused socket whose handshake is complete. In TLS 1.3,
+ * a server rejects a client certificate only after the handshake; pass that
+ * later socket error to `toConnectError`.
+ *
+ * @throws ProglogError `unavailable` or `unauthenticated`.
  */
 export function connect(options: ConnectOptions): Promise<Socket> {
   return new Promise((resolve, reject) => {
@@ -55,28 +70,28 @@ export function connect(options: ConnectOptions): Promise<Socket> {
       socket.destroy();
       reject(error);
     };
-    const onError = (error: Error) => fail(socketFailure(options, error));
-    const onClose = () => fail(closedInHandshake(options));
-    const expectWithin = (timeoutMs: number) =>
+    const onError = (error: Error) => fail(toConnectError(options, error));
+    const onClose = () => fail(handshakeClosedError(options));
+    const startTimeout = (timeoutMs: number) =>
       options.scheduler.after(
         timeoutMs,
-        () => fail(timedOut(options, timeoutMs)),
+        () => fail(timeoutError(options, timeoutMs)),
       );
     const { connectTimeoutMs, reachTimeoutMs = connectTimeoutMs } = options;
-    const reached = expectWithin(reachTimeoutMs);
-    const connected = expectWithin(connectTimeoutMs);
+    const cancelReachTimeout = startTimeout(reachTimeoutMs);
+    const cancelConnectTimeout = startTimeout(connectTimeoutMs);
     const cancel = () => {
-      reached();
-      connected();
+      cancelReachTimeout();
+      cancelConnectTimeout();
     };
     socket.on("error", onError);
     socket.on("close", onClose);
-    socket.once("connect", reached);
+    socket.once("connect", cancelReachTimeout);
     socket.once(options.tls === undefined ? "connect" : "secureConnect", () => {
-      const refusal = options.tls === undefined
+      const error = options.tls === undefined
         ? undefined
-        : refusalOf(socket as TLSSocket, options);
-      if (refusal !== undefined) return fail(refusal);
+        : verifyServer(socket as TLSSocket, options);
+      if (error !== undefined) return fail(error);
       cancel();
       socket.off("error", onError);
       socket.off("close", onClose);
@@ -85,7 +100,10 @@ export function connect(options: ConnectOptions): Promise<Socket> {
   });
 }
 
-/** The runtime throws at once for what cannot be an address, "host:99999" say. */
+/**
+ * Starts connecting. The runtime throws synchronously for an invalid address,
+ * such as "host:99999".
+ */
 function open(options: ConnectOptions): Socket {
   const { host, port, tls } = options;
   try {
@@ -94,7 +112,7 @@ function open(options: ConnectOptions): Socket {
       : connectTls(options, tls);
   } catch (cause) {
     if (!(cause instanceof Error)) throw cause;
-    throw failure(options, "unavailable", cause.message, { cause });
+    throw connectError(options, "unavailable", cause.message, { cause });
   }
 }
 
@@ -119,8 +137,9 @@ function connectTls(
 }
 
 /**
- * Undefined when the certificate names the host (RFC 9525 section 6). Its names come
- * from its bytes: in the runtime's text of them a name with a comma looks like two.
+ * Returns an error unless the certificate matches the host (RFC 9525 section
+ * 6). It parses the names from the DER bytes, because in the runtime's text
+ * form a name with a comma looks like two.
  */
 export function identityError(
   host: string,
@@ -129,13 +148,13 @@ export function identityError(
   const { names, addresses } = readHosts(raw);
   if (isIP(host) === 0) {
     const plain = names.filter((name) => HOST_NAME.test(name));
-    // The common name counts only where there are no others.
+    // The common name counts only if there are no DNS names.
     return tls.checkServerIdentity(host, {
       subject: names.length === 0 ? subject : {},
       subjectaltname: plain.map((name) => `DNS:${name}`).join(", "),
     } as PeerCertificate);
   }
-  const isNamed = addresses.map(addressText)
+  const isNamed = addresses.map(formatAddress)
     .some((address) => isSameAddress(address, host));
   if (isNamed) return undefined;
   return new Error(
@@ -145,23 +164,28 @@ export function identityError(
   );
 }
 
-/** Names first, then addresses. */
+/**
+ * Returns the DNS names and then the IP addresses of a DER-encoded certificate.
+ */
 export function certificateHosts(raw: Uint8Array): string[] {
   const { names, addresses } = readHosts(raw);
-  return [...names, ...addresses.map(addressText)];
+  return [...names, ...addresses.map(formatAddress)];
 }
 
-/** With a wildcard, where there is one. */
+/** A DNS name, which may contain a wildcard. */
 const HOST_NAME = /^[\w.*-]+$/;
 
-function addressText(bytes: Uint8Array): string {
+function formatAddress(bytes: Uint8Array): string {
   if (bytes.length === 4) return bytes.join(".");
   const { buffer, byteOffset, length } = bytes;
   return Buffer.from(buffer, byteOffset, length).toString("hex")
     .replace(/.{4}(?!$)/g, "$&:");
 }
 
-/** Addresses may be written in several ways, for example ::1. */
+/**
+ * Reports whether two IP addresses are equal. An IPv6 address has several
+ * spellings.
+ */
 function isSameAddress(left: string, right: string): boolean {
   return canonical(left) === canonical(right);
 }
@@ -171,19 +195,19 @@ function canonical(address: string): string {
   return new URL(`http://[${address}]`).hostname;
 }
 
-function refusalOf(
+function verifyServer(
   socket: TLSSocket,
   options: ConnectOptions,
 ): ProglogError | undefined {
   if (!socket.authorized) {
-    return failure(
+    return connectError(
       options,
       "unauthenticated",
       "the server's certificate is not trusted",
     );
   }
   if (socket.alpnProtocol !== options.protocol) {
-    return failure(
+    return connectError(
       options,
       "unavailable",
       `the server does not speak ${options.protocol}`,
@@ -192,40 +216,51 @@ function refusalOf(
   const reason = options.tls?.trusted?.admit(socket);
   return reason === undefined
     ? undefined
-    : failure(options, "unauthenticated", reason);
+    : connectError(options, "unauthenticated", reason);
 }
 
-/** An error of the socket, within the handshake or right after it, in words. */
-export function socketFailure(
+/**
+ * Converts a socket error during or just after the handshake to a descriptive
+ * `ProglogError`.
+ */
+export function toConnectError(
   options: { host: string; port: number },
   error: Error,
 ): ProglogError {
-  const words = explainServerFailure(error);
-  // A server that hangs up may not trust us, or its process was killed.
-  const isTrust = !isHangUp(error) &&
-    /certificate|refused us|authority/.test(words);
-  const code = isTrust ? "unauthenticated" : "unavailable";
+  const reason = explainServerFailure(error);
+  // A closed connection is not proof of distrust: the server may have been
+  // killed.
+  const isTrustError = !isHangUp(error) &&
+    /certificate|authority/.test(reason);
+  const code = isTrustError ? "unauthenticated" : "unavailable";
   const isPlain = "code" in error &&
     error.code === "ERR_SSL_WRONG_VERSION_NUMBER";
-  const kind = isPlain ? "no_tls" : isRefusal(error) ? "refused" : undefined;
-  return failure(options, code, words, { cause: error, kind });
+  const kind = isPlain
+    ? "no_tls"
+    : isConnectionRefused(error)
+    ? "refused"
+    : undefined;
+  return connectError(options, code, reason, { cause: error, kind });
 }
 
-/** The server hung up before it said anything. */
-export function closedInHandshake(
+/**
+ * Returns the error for a server that closed the connection before sending any
+ * data.
+ */
+export function handshakeClosedError(
   options: { host: string; port: number; tls: DialMaterial | undefined },
 ): ProglogError {
   return options.tls === undefined
-    ? failure(
+    ? connectError(
       options,
       "unavailable",
       "the server closed the connection at once; it may want TLS",
       { kind: "wants_tls" },
     )
-    : failure(
+    : connectError(
       options,
       "unavailable",
-      `the server closed the connection within the handshake; ${
+      `the server closed the connection during the handshake; ${
         options.tls.cert === undefined
           ? "it requires a client certificate unless it runs with --tokens-file"
           : "it may not trust our certificate"
@@ -233,23 +268,26 @@ export function closedInHandshake(
     );
 }
 
-function timedOut(options: ConnectOptions, timeoutMs: number): ProglogError {
-  return failure(
+function timeoutError(
+  options: ConnectOptions,
+  timeoutMs: number,
+): ProglogError {
+  return connectError(
     options,
     "unavailable",
-    `no answer within ${timeoutMs} ms`,
+    `no response within ${timeoutMs} ms`,
     { kind: "silent" },
   );
 }
 
-function failure(
+function connectError(
   { host, port }: Endpoint,
   code: "unavailable" | "unauthenticated",
-  words: string,
+  reason: string,
   { cause, kind }: { cause?: Error; kind?: string | undefined } = {},
 ): ProglogError {
   const at = formatEndpoint({ host, port });
-  return new ProglogError(code, `Cannot connect to ${at}: ${words}`, {
+  return new ProglogError(code, `Cannot connect to ${at}: ${reason}`, {
     details: { host, port, ...(kind !== undefined && { kind }) },
     cause,
   });

@@ -1,8 +1,8 @@
 /**
- * A plain port that answers GET and HEAD, one request a connection: for probes
- * and scrapers, which have no certificate. Not the runtime's HTTP server: of its
- * two, one has no bound on connections, and the other lets silent connections
- * keep all others out.
+ * A minimal plaintext HTTP server for health probes and metrics scrapers, which
+ * have no certificate. It serves GET and HEAD, with one request per connection.
+ * The runtime's two HTTP servers are not used: one has no connection limit, and
+ * the other lets idle connections lock out all others.
  */
 import type { Socket } from "node:net";
 import type { Endpoint } from "../../core/address.ts";
@@ -10,29 +10,34 @@ import type { Scheduler } from "../../core/env.ts";
 import { AcceptSocket, WATCH_LIMITS } from "./accept_socket.ts";
 import { Admission } from "./admission.ts";
 
+/** A request to an `HttpPort`. */
 export interface HttpRequest {
-  /** "/readyz" */
+  /** The path without the query, such as "/readyz". */
   readonly path: string;
-  /** Behind the "?". */
+  /** The query string after the "?". */
   readonly query: string;
-  /** What the client wants, as its Accept header says; else empty. */
+  /** The value of the Accept header; empty if there is none. */
   readonly accept: string;
 }
 
-export interface HttpAnswer {
+/** A response from an `HttpPort`. `type` is its Content-Type. */
+export interface HttpPortResponse {
   readonly status: 200 | 400 | 404 | 405 | 500 | 503;
   readonly type: string;
   readonly body: string;
 }
 
-/** The oldest of the address that has most makes room for the next. */
+/**
+ * Maximum number of connections. At the limit, the network with the most loses
+ * its oldest.
+ */
 const CONNECTIONS_MAX = 128;
-/** For a connection as a whole. */
+/** Maximum lifetime of a connection. */
 const TIMEOUT_MS = 5_000;
 const HEAD_BYTES_MAX = 8_192;
 const END_OF_HEAD = /\r?\n\r?\n/;
 
-const REASONS: Readonly<Record<HttpAnswer["status"], string>> = {
+const REASONS: Readonly<Record<HttpPortResponse["status"], string>> = {
   200: "OK",
   400: "Bad Request",
   404: "Not Found",
@@ -41,50 +46,58 @@ const REASONS: Readonly<Record<HttpAnswer["status"], string>> = {
   503: "Service Unavailable",
 };
 
+/** Options for `HttpPort.open`. */
 export interface HttpPortOptions extends Endpoint {
   readonly scheduler: Scheduler;
-  readonly answer: (request: HttpRequest) => HttpAnswer;
-  /** The port itself has a trouble, in words. */
-  readonly onTrouble: (reason: string) => void;
+  readonly handle: (request: HttpRequest) => HttpPortResponse;
+  /** Called with a description when the listening socket fails. */
+  readonly onError: (reason: string) => void;
 }
 
+/** A listening port that passes each request to a synchronous handler. */
 export class HttpPort {
   readonly #options: HttpPortOptions;
-  readonly #accepting: AcceptSocket;
+  readonly #acceptSocket: AcceptSocket;
   readonly #sockets = new Set<Socket>();
   readonly #admission = new Admission<Socket>({
-    openingMax: CONNECTIONS_MAX,
+    pendingMax: CONNECTIONS_MAX,
     admittedMax: 0,
     peersReserved: 0,
   });
 
   private constructor(options: HttpPortOptions) {
     this.#options = options;
-    this.#accepting = new AcceptSocket({
+    this.#acceptSocket = new AcceptSocket({
       ...options,
       watch: WATCH_LIMITS,
-      onSocket: (socket) => this.#take(socket),
+      onSocket: (socket) => this.#serve(socket),
     });
   }
 
-  /** @throws ProglogError `unavailable` when the port cannot be had. */
+  /**
+   * Binds the port and starts serving.
+   *
+   * @throws ProglogError `unavailable` if the port cannot be bound.
+   */
   static async open(options: HttpPortOptions): Promise<HttpPort> {
     const port = new HttpPort(options);
-    await port.#accepting.open();
+    await port.#acceptSocket.open();
     return port;
   }
 
+  /** The bound port. */
   get port(): number {
-    return this.#accepting.port;
+    return this.#acceptSocket.port;
   }
 
+  /** Closes the port and all its connections. */
   async close(): Promise<void> {
-    const closed = this.#accepting.close();
+    const closed = this.#acceptSocket.close();
     for (const socket of this.#sockets) socket.destroy();
     await closed;
   }
 
-  #take(socket: Socket): void {
+  #serve(socket: Socket): void {
     this.#sockets.add(socket);
     this.#admission.enter(socket, socket.remoteAddress ?? "")?.destroy();
     const cancel = this.#options.scheduler.after(
@@ -100,11 +113,13 @@ export class HttpPort {
     let head = "";
     const read = (chunk: Uint8Array) => {
       head += new TextDecoder("latin1").decode(chunk);
-      const isWhole = END_OF_HEAD.test(head);
-      if (!isWhole && head.length <= HEAD_BYTES_MAX) return;
+      const isComplete = END_OF_HEAD.test(head);
+      if (!isComplete && head.length <= HEAD_BYTES_MAX) return;
       socket.off("data", read);
       socket.resume();
-      socket.end(isWhole ? this.#respond(head) : responseTo(BAD_REQUEST));
+      socket.end(
+        isComplete ? this.#respond(head) : formatResponse(BAD_REQUEST),
+      );
     };
     socket.on("data", read);
   }
@@ -112,23 +127,25 @@ export class HttpPort {
   #respond(head: string): string {
     const [, method, path = "", query = ""] =
       /^([A-Z]+) (\/[^\s?]*)\??(\S*) HTTP\/1\.[01]\r?\n/.exec(head) ?? [];
-    if (method === undefined) return responseTo(BAD_REQUEST);
-    if (method !== "GET" && method !== "HEAD") return responseTo(NOT_ALLOWED);
+    if (method === undefined) return formatResponse(BAD_REQUEST);
+    if (method !== "GET" && method !== "HEAD") {
+      return formatResponse(NOT_ALLOWED);
+    }
     const accept = /^accept:(.*)$/im.exec(head)?.[1]?.trim() ?? "";
-    const answer = this.#options.answer({ path, query, accept });
-    return responseTo(answer, method);
+    const answer = this.#options.handle({ path, query, accept });
+    return formatResponse(answer, method);
   }
 }
 
-const BAD_REQUEST = refusal(400, "This is no request that is understood here");
-const NOT_ALLOWED = refusal(405, "Only GET is answered here");
+const BAD_REQUEST = textResponse(400, "Malformed request");
+const NOT_ALLOWED = textResponse(405, "Only GET and HEAD are allowed");
 
-function refusal(status: 400 | 405, body: string): HttpAnswer {
+function textResponse(status: 400 | 405, body: string): HttpPortResponse {
   return { status, type: "text/plain; charset=utf-8", body: `${body}\n` };
 }
 
-function responseTo(
-  { status, type, body }: HttpAnswer,
+function formatResponse(
+  { status, type, body }: HttpPortResponse,
   method = "GET",
 ): string {
   const lines = [

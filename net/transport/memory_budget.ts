@@ -1,15 +1,16 @@
 /**
- * Bytes that all connections of a server hold in one direction: requests that are not
- * done, or answers that clients do not read. Over the bound the largest connection
- * frees memory, so one client cannot take the room of the others.
+ * Limits the memory that all connections of a server hold for one purpose:
+ * unfinished requests or unread responses. Above the limit, the largest
+ * connection must free memory, so one client cannot starve the others.
  */
 
 /**
- * A connection may hold its part of the whole, within these bounds, even while others
- * have taken all: a running call cannot free what it holds.
+ * Bounds on the fair share that a connection may hold even when the budget is
+ * exhausted. This guarantee is needed because running calls cannot be evicted.
  */
-const ALWAYS_BYTES = { min: 64 * 1024, max: 1024 * 1024 };
+const GUARANTEED_BYTES = { min: 64 * 1024, max: 1024 * 1024 };
 
+/** A memory limit that is shared by several connections. */
 export class MemoryBudget {
   readonly maxBytes: number;
   readonly #shares = new Set<MemoryShare>();
@@ -24,19 +25,23 @@ export class MemoryBudget {
     return this.#heldBytes;
   }
 
-  /** Half is taken: from here on others wait where they can. */
-  get isTight(): boolean {
+  /**
+   * Whether more than half of the budget is in use. Work that can wait should
+   * then do so.
+   */
+  get isUnderPressure(): boolean {
     return this.#heldBytes > this.maxBytes / 2;
   }
 
-  /** For each connection, if all had the same. */
-  get partBytes(): number {
+  /** The budget divided equally among the connections. */
+  get fairShareBytes(): number {
     return this.maxBytes / this.#shares.size;
   }
 
   /**
-   * `evict` frees what it can. The budget calls it when this share is the largest, or
-   * holds more than `shareMaxBytes`.
+   * Adds a connection and returns its share. `evict` must free what it can. It
+   * is called when the share exceeds `shareMaxBytes`, or is the largest one of
+   * an exceeded budget.
    */
   join(evict: () => void, shareMaxBytes = Infinity): MemoryShare {
     const share = new MemoryShare(this, { evict, maxBytes: shareMaxBytes });
@@ -51,12 +56,13 @@ export class MemoryBudget {
     while (this.#heldBytes > this.maxBytes) {
       const before = this.#heldBytes;
       this.#largest()?.evict();
-      // Running handlers hold the rest.
+      // Nothing was freed, because running handlers hold the rest.
       if (this.#heldBytes >= before) break;
     }
     if (share.heldBytes > share.maxBytes) share.evict();
   }
 
+  /** Removes a share. Called by `MemoryShare.leave`. */
   leave(share: MemoryShare): void {
     this.#shares.delete(share);
   }
@@ -70,7 +76,7 @@ export class MemoryBudget {
   }
 }
 
-/** What one connection holds. */
+/** The part of a `MemoryBudget` that one connection holds. */
 export class MemoryShare {
   readonly evict: () => void;
   readonly maxBytes: number;
@@ -91,22 +97,28 @@ export class MemoryShare {
     return this.#heldBytes;
   }
 
-  /** Negative when bytes have left. May call `evict` of this share or another. */
+  /**
+   * Adds bytes to the share, or releases them if negative. An increase may
+   * evict from this share or another.
+   */
   add(bytes: number): void {
     this.#heldBytes += bytes;
     this.#budget.charge(this, bytes);
   }
 
-  /** Nothing could be freed: the next request is refused. */
+  /**
+   * Whether the share remains over its limit after eviction, so that new
+   * requests must be rejected.
+   */
   get isExhausted(): boolean {
     if (this.#heldBytes > this.maxBytes) return true;
     if (this.#budget.heldBytes <= this.#budget.maxBytes) return false;
-    const { min, max } = ALWAYS_BYTES;
-    const partBytes = Math.max(min, this.#budget.partBytes);
-    return this.#heldBytes > Math.min(max, partBytes);
+    const { min, max } = GUARANTEED_BYTES;
+    const fairShareBytes = Math.max(min, this.#budget.fairShareBytes);
+    return this.#heldBytes > Math.min(max, fairShareBytes);
   }
 
-  /** The connection is gone, with all that it held. */
+  /** Releases all bytes and removes the share from the budget. */
   leave(): void {
     this.add(-this.#heldBytes);
     this.#budget.leave(this);

@@ -1,71 +1,78 @@
 /**
- * One timeout for very many connections: those that begin within one turn share a
- * timer, because a timer costs more than the rest of a silent connection. It fires at
- * most one turn late.
+ * A timeout for a large number of connections. Those that start close together
+ * share a timer, because a timer costs more than the rest of an idle
+ * connection.
  */
 import type { Scheduler } from "../../core/env.ts";
 
-export const TURN_MS = 50;
+/**
+ * The length of the period in which added items share a timer. A timeout fires
+ * at most this late.
+ */
+export const BATCH_MS = 50;
 
-interface Turn<T> {
+interface Batch<T> {
   readonly waiting: Set<T>;
   cancel(): void;
 }
 
+/** Calls `onTimeout` for each item that is not removed within `delayMs`. */
 export class SharedTimer<T> {
   readonly #scheduler: Scheduler;
   readonly #delayMs: number;
-  readonly #onOver: (waiting: T) => void;
-  readonly #turns = new Map<T, Turn<T>>();
-  /** The turn that still takes others. */
-  #open: Turn<T> | undefined;
+  readonly #onTimeout: (waiting: T) => void;
+  readonly #batches = new Map<T, Batch<T>>();
+  /** The batch that new items join. */
+  #open: Batch<T> | undefined;
 
   constructor(
-    { scheduler, delayMs, onOver }: {
+    { scheduler, delayMs, onTimeout }: {
       readonly scheduler: Scheduler;
       readonly delayMs: number;
-      readonly onOver: (waiting: T) => void;
+      readonly onTimeout: (waiting: T) => void;
     },
   ) {
     this.#scheduler = scheduler;
     this.#delayMs = delayMs;
-    this.#onOver = onOver;
+    this.#onTimeout = onTimeout;
   }
 
-  add(one: T): void {
-    this.remove(one);
-    const turn = this.#open ??= this.#begin();
-    turn.waiting.add(one);
-    this.#turns.set(one, turn);
+  /** Starts or restarts the timeout of an item. */
+  add(item: T): void {
+    this.remove(item);
+    const batch = this.#open ??= this.#startBatch();
+    batch.waiting.add(item);
+    this.#batches.set(item, batch);
   }
 
-  remove(one: T): void {
-    const turn = this.#turns.get(one);
-    if (turn === undefined) return;
-    this.#turns.delete(one);
-    turn.waiting.delete(one);
-    if (turn.waiting.size > 0) return;
-    turn.cancel();
-    if (turn === this.#open) this.#open = undefined;
+  /** Cancels the timeout of an item, if it has one. */
+  remove(item: T): void {
+    const batch = this.#batches.get(item);
+    if (batch === undefined) return;
+    this.#batches.delete(item);
+    batch.waiting.delete(item);
+    if (batch.waiting.size > 0) return;
+    batch.cancel();
+    if (batch === this.#open) this.#open = undefined;
   }
 
-  #begin(): Turn<T> {
+  #startBatch(): Batch<T> {
     const waiting = new Set<T>();
-    const turnMs = Math.min(TURN_MS, this.#delayMs);
-    const cancelTurn = this.#scheduler.after(turnMs, () => {
-      if (this.#open === turn) this.#open = undefined;
+    const batchMs = Math.min(BATCH_MS, this.#delayMs);
+    const cancelBatchEnd = this.#scheduler.after(batchMs, () => {
+      if (this.#open === batch) this.#open = undefined;
     });
-    const cancelEnd = this.#scheduler.after(this.#delayMs + turnMs, () => {
-      for (const one of [...waiting]) {
-        this.remove(one);
-        this.#onOver(one);
+    const cancelTimeout = this.#scheduler.after(this.#delayMs + batchMs, () => {
+      for (const item of [...waiting]) {
+        this.remove(item);
+        this.#onTimeout(item);
       }
     });
     const cancel = () => {
-      cancelTurn();
-      cancelEnd();
+      cancelBatchEnd();
+      cancelTimeout();
     };
-    const turn = { waiting, cancel };
-    return turn;
+    const batch = { waiting, cancel };
+    return batch;
   }
 }

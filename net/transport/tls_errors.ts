@@ -1,11 +1,15 @@
 /**
- * Failures of TLS in words: what happened and what to look at. The codes are
- * those of Deno's node:tls, found by trying.
+ * Translates TLS and socket errors into messages that name the likely cause.
+ * The error codes are those observed in Deno's node:tls.
  */
 
+/** The reason for rejecting a plaintext client on a TLS port. */
 export const NO_TLS = "the client does not speak TLS";
 
-/** Why a client's handshake failed, as the server saw it. */
+/**
+ * Describes why the handshake of a client failed, from the server's point of
+ * view.
+ */
 export function explainClientFailure(
   error: Error,
   { authorizationError }: { authorizationError: string | undefined },
@@ -15,7 +19,7 @@ export function explainClientFailure(
       explainVerification(authorizationError)
     }`;
   }
-  const code = codeOf(error);
+  const code = errorCode(error);
   if (code === "ERR_SSL_PEER_DID_NOT_RETURN_A_CERTIFICATE") {
     return "the client presented no certificate";
   }
@@ -25,13 +29,13 @@ export function explainClientFailure(
     return NO_TLS;
   }
   if (code === "ERR_SSL_NO_APPLICATION_PROTOCOL") {
-    return "the client offers no protocol that this server speaks";
+    return "the client offers no ALPN protocol that this server supports";
   }
   if (code.startsWith("ERR_SSL_TLSV1_ALERT_UNKNOWN_CA")) {
     return "the client does not trust this server's certificate";
   }
   if (code === "ECONNRESET") {
-    return "the client hung up within the handshake; it may not trust this server's certificate";
+    return "the client disconnected during the handshake; it may not trust this server's certificate";
   }
   if (error.message.includes("handshake timeout")) {
     return "the handshake took too long";
@@ -39,19 +43,25 @@ export function explainClientFailure(
   return `the handshake failed: ${error.message}`;
 }
 
-/** The other side is gone without a word. */
+/** Reports whether the remote end closed the connection abruptly. */
 export function isHangUp(error: Error): boolean {
-  return /^(ECONNRESET|EPIPE)$/.test(codeOf(error));
+  return /^(ECONNRESET|EPIPE)$/.test(errorCode(error));
 }
 
-/** Nobody listens there. */
-export function isRefusal(error: Error): boolean {
-  return codeOf(error) === "ECONNREFUSED";
+/**
+ * Reports whether the connection was refused because nothing listens on the
+ * port.
+ */
+export function isConnectionRefused(error: Error): boolean {
+  return errorCode(error) === "ECONNREFUSED";
 }
 
-/** Why the server's certificate, or the server, did not accept or please us. */
+/**
+ * Describes why a connection to a server failed, from the client's point of
+ * view.
+ */
 export function explainServerFailure(error: Error): string {
-  const code = codeOf(error);
+  const code = errorCode(error);
   switch (code) {
     case "ECONNREFUSED":
       return "the connection was refused: no server listens there";
@@ -66,7 +76,7 @@ export function explainServerFailure(error: Error): string {
       return "the server does not speak TLS";
     case "ECONNRESET":
     case "EPIPE":
-      return "the server closed the connection within the handshake; it may not trust our certificate";
+      return "the server closed the connection during the handshake; it may not trust our certificate";
   }
   if (code.startsWith("ERR_SSL_") && code.includes("ALERT")) {
     return explainAlert(code);
@@ -76,43 +86,46 @@ export function explainServerFailure(error: Error): string {
 
 function explainAlert(code: string): string {
   if (code.endsWith("CERTIFICATE_REQUIRED")) {
-    return "the server refused us: it wants a client certificate";
+    return "the server requires a client certificate";
   }
   if (code.endsWith("CERTIFICATE_EXPIRED")) {
-    return "the server refused our certificate: it has expired";
+    return "the server rejected our certificate: it has expired";
   }
   if (/UNKNOWN_CA|BAD_CERTIFICATE|CERTIFICATE_UNKNOWN/.test(code)) {
-    return "the server refused our certificate: it is not signed by the authority the server trusts";
+    return "the server rejected our certificate: it is not signed by a CA that the server trusts";
   }
   if (code.endsWith("NO_APPLICATION_PROTOCOL")) {
     return "the server does not speak the protocol";
   }
-  return `the server refused the handshake (${code})`;
+  return `the server rejected the handshake (${code})`;
 }
 
-/** `code` is an X.509 verification result as node:tls names it. */
+/**
+ * Describes an X.509 verification error code from node:tls. Returns `message`
+ * for an unknown code.
+ */
 function explainVerification(code: string, message = code): string {
   switch (code) {
     case "UNABLE_TO_VERIFY_LEAF_SIGNATURE":
-      // The runtime says the same of a certificate that has expired.
-      return "the certificate is not signed by the given authority, or it has expired";
+      // The runtime reports this code for expired certificates too.
+      return "the certificate is not signed by the given CA, or it has expired";
     case "UNABLE_TO_GET_ISSUER_CERT_LOCALLY":
     case "UNABLE_TO_GET_ISSUER_CERT":
     case "SELF_SIGNED_CERT_IN_CHAIN":
     case "DEPTH_ZERO_SELF_SIGNED_CERT":
     case "CERT_SIGNATURE_FAILURE":
-      return "the certificate is not signed by the given authority";
+      return "the certificate is not signed by the given CA";
     case "CERT_HAS_EXPIRED":
       return "the certificate has expired";
     case "CERT_NOT_YET_VALID":
       return "the certificate is not valid yet";
     case "INVALID_PURPOSE":
-      return "the certificate is made for another purpose";
+      return "the certificate is not valid for this purpose";
     default:
       return message;
   }
 }
 
-function codeOf(error: Error): string {
+function errorCode(error: Error): string {
   return "code" in error && typeof error.code === "string" ? error.code : "";
 }

@@ -1,6 +1,6 @@
 /**
- * The seams of the transport: what a socket pump drives, and what the listener
- * hands a new connection to.
+ * The interfaces of the transport layer: the protocols that a socket pump
+ * drives, and the handlers that the listener passes new connections to.
  */
 import type { Socket } from "node:net";
 import type { ProglogError } from "../../core/errors.ts";
@@ -9,130 +9,192 @@ import { formatEndpoint } from "../../core/address.ts";
 import type { Clock, Scheduler } from "../../core/env.ts";
 import type { AdmissionLimits } from "./admission.ts";
 
-/** What is still to come from a protocol. */
-export interface Backlog {
-  /** Bytes that wait for `takeOutput` or for the peer's windows. */
+/** The state of a protocol's output. */
+export interface OutputState {
+  /**
+   * The number of bytes that wait for `takeOutput` or for the peer's
+   * flow-control windows.
+   */
   readonly queuedBytes: number;
-  /** Nothing follows: close the socket when the output is written. */
+  /**
+   * Whether the protocol has finished, so that the socket closes once the
+   * output is written.
+   */
   readonly isDone: boolean;
 }
 
-/** A protocol as bytes in and bytes out; implemented by `net/protocol/grpc`, both roles. */
-export interface Wire {
-  /** That of the wire's HTTP machine, or its own. */
-  readonly machine: Backlog;
-  /** Bytes of the peer; never throws on what they are. */
+/**
+ * One connection's protocol as a state machine without I/O. gRPC and the peer
+ * links implement it.
+ */
+export interface WireProtocol {
+  /**
+   * The output state of the underlying HTTP session, or of the protocol itself.
+   */
+  readonly session: OutputState;
+  /** Processes bytes from the peer. Never throws on invalid input. */
   receive(chunk: Uint8Array, nowMs: number): void;
-  /** What must be written now; empty when there is nothing. */
+  /** Removes and returns the buffers to write. The result may be empty. */
   takeOutput(): readonly Uint8Array[];
-  /** Memory that the backlog takes, if it is more than its bytes. */
+  /** The memory that the queued output holds, if that exceeds `queuedBytes`. */
   readonly heldBytes?: number;
-  /** Provokes a sign of life. */
+  /** Sends a keepalive ping. */
   ping(): void;
-  /** False: silence says nothing; default true. */
-  readonly answersPings?: boolean;
-  /** Takes nothing new and becomes done when what is open has ended. */
+  /**
+   * False if the peer is not expected to respond to pings. Defaults to true.
+   */
+  readonly supportsPings?: boolean;
+  /**
+   * Stops accepting new work, and finishes once the work in flight has ended.
+   */
   drain(): void;
-  /** The socket is gone. Called once. */
+  /** Called once, when the socket has closed. */
   close(reason: ProglogError): void;
 }
 
-/** A connection whose protocol is known. */
+/** An incoming connection whose protocol is known. */
 export interface AcceptedConnection {
   readonly socket: Socket;
-  /** Undefined without TLS. */
+  /** The identity from the client's certificate; undefined without TLS. */
   readonly identity: Identity | undefined;
-  /** For log lines: "127.0.0.1:50412". */
+  /** The remote address for log lines, such as "127.0.0.1:50412". */
   readonly address: string;
-  /** What was read to tell the protocol, to be taken first. */
+  /**
+   * The bytes that were read to detect the protocol. The handler must process
+   * them first.
+   */
   readonly firstBytes: Uint8Array;
 }
 
-/** A connection in the hands of its protocol; SocketPump is one. */
+/** A connection that a protocol handler owns, such as a `SocketPump`. */
 export interface ServedConnection {
-  /** Ends when what is open has ended. */
+  /** Closes the connection once the work in flight has ended. */
   drain(): void;
+  /** Closes the connection immediately. */
   destroy(reason: ProglogError): void;
 }
 
-/** Takes the socket over at once: its data events must not go unheard. */
+/**
+ * Takes ownership of a connection. It must listen for data synchronously, or
+ * input is lost.
+ */
 export type ConnectionHandler = (
   connection: AcceptedConnection,
 ) => ServedConnection;
 
-/** ALPN protocol to handler. */
+/** Connection handlers by ALPN protocol ID. */
 export type ProtocolTable = ReadonlyMap<string, ConnectionHandler>;
 
+/** The ALPN ID of HTTP/2, which carries gRPC. */
 export const PROTOCOL_GRPC = "h2";
+/** The ALPN ID of HTTP/1.1. */
 export const PROTOCOL_HTTP1 = "http/1.1";
-/** What old clients say; the same handler serves them. */
+/** The ALPN ID that older clients offer. The HTTP/1.1 handler serves it. */
 export const PROTOCOL_HTTP10 = "http/1.0";
+/** The ALPN ID of the protocol between cluster nodes. */
 export const PROTOCOL_RAFT = "proglog-raft/1";
-/** A Raft peer without TLS sends this byte before its first frame. Permanent. */
+/**
+ * The byte that a Raft peer without TLS sends before its first frame. The value
+ * is permanent.
+ */
 export const FIRST_BYTE_RAFT = 0x01;
 
-/** PEM texts; as `readCertificateFiles` of net/auth gives them. */
+/** A PEM-encoded certificate, its private key and the trusted CAs. */
 export interface TlsMaterial {
   readonly cert: string;
   readonly key: string;
-  /** What the other side's certificate is checked against. */
+  /** The CAs that the remote certificate is verified against. */
   readonly ca: string;
 }
 
-/** The other side of a socket, for log lines: "127.0.0.1:50412", IPv6 in brackets. */
-export function addressOf(socket: Socket | undefined): string {
+/**
+ * Formats the remote address of a socket for log lines, such as
+ * "127.0.0.1:50412". IPv6 hosts get brackets.
+ */
+export function formatRemoteAddress(socket: Socket | undefined): string {
   const { remoteAddress: host, remotePort: port } = socket ?? {};
   if (host === undefined || port === undefined) return "unknown address";
   return formatEndpoint({ host, port });
 }
 
+/** The connection limits and timeouts of a listener. */
 export interface ListenerLimits extends AdmissionLimits {
-  /** For the first byte, and for the first one after a handshake. */
-  readonly openingTimeoutMs: number;
-  /** For the handshake, once it has begun: either side may be short of time. */
+  /**
+   * Timeout for the first byte of a connection, and again for the first byte
+   * after the TLS handshake.
+   */
+  readonly firstByteTimeoutMs: number;
+  /**
+   * Timeout for a TLS handshake that has started. It must allow for an
+   * overloaded client or server.
+   */
   readonly handshakeTimeoutMs: number;
 }
 
-export interface Refusal {
-  /** "127.0.0.1:50412" */
+/**
+ * A connection that ended before its protocol started, or that lost its trust
+ * later.
+ */
+export interface Rejection {
+  /** The remote address, such as "127.0.0.1:50412". */
   readonly address: string;
   readonly reason: string;
-  /** The client hung up by itself: a health check of TCP, most often. */
+  /**
+   * Whether the client closed the connection itself, as TCP health checks do.
+   */
   readonly isSilent: boolean;
 }
 
-/** A connection on its way from the connect to the first byte of its protocol. */
-export interface Opening {
+/**
+ * An accepted connection that has not yet sent the first byte of its protocol.
+ */
+export interface PendingConnection {
   readonly socket: Socket;
-  /** For log lines: "127.0.0.1:50412". */
+  /** The remote address for log lines, such as "127.0.0.1:50412". */
   readonly address: string;
-  /** The next step has its own time; `what` says so when that is over. */
-  awaits(what: string, step: "byte" | "handshake"): void;
-  /** Ends the connection; only the first call counts. */
-  refuse(reason: string): void;
-  /** The client has ended the connection. */
-  hungUp(): void;
-  /** The protocol has begun; the time is not measured any more. */
+  /**
+   * Starts the timeout for the next step. `reason` is reported if it expires.
+   */
+  startTimeout(reason: string, step: "byte" | "handshake"): void;
+  /**
+   * Closes the connection and reports `reason`. Only the first call has an
+   * effect.
+   */
+  reject(reason: string): void;
+  /** Reports that the client has closed the connection. */
+  onDisconnect(): void;
+  /** Ends the pending state and cancels the timeout. */
   done(): void;
 }
 
+/** The settings and callbacks that the listener gives to a `Port`. */
 export interface PortOptions {
-  /** Clients without a certificate; if admitted, a token names them in each call. */
-  readonly strangers: "refused" | "admitted";
+  /**
+   * Whether clients without a certificate are admitted. They then authenticate
+   * each call with a token.
+   */
+  readonly anonymousClients: "rejected" | "admitted";
   readonly protocols: ProtocolTable;
   readonly clock: Pick<Clock, "wallMs">;
   readonly scheduler: Scheduler;
   readonly identify: (certificate: { raw?: Uint8Array }) => Identity;
-  /** The first bytes will come, or are there: it is the protocol's from here. */
+  /**
+   * Called when the protocol of a connection is known, to hand it to its
+   * handler.
+   */
   readonly onAccepted: (
-    opening: Opening,
+    pending: PendingConnection,
     accepted: { protocol: string; connection: AcceptedConnection },
   ) => void;
-  /** A connection that was accepted, and is not trusted any more. */
+  /**
+   * Called when the certificate of an accepted connection is no longer trusted.
+   */
   readonly onDistrusted: (socket: Socket, reason: string) => void;
 }
 
-/** Takes a connection of the port through its opening. */
+/**
+ * Determines the protocol and identity of new connections, with or without TLS.
+ */
 export interface Port {
-  take(opening: Opening): void;
+  accept(pending: PendingConnection): void;
 }

@@ -36,7 +36,7 @@ async function open(
     scheduler,
     random: createRandom(),
     onMessage: () => onMessage(links),
-    onEnded: () => undefined,
+    onPeerExited: () => undefined,
     onLinkState: (_, state) => state === "up" ? up.resolve() : undefined,
     onNotice: () => undefined,
   });

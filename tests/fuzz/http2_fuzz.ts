@@ -4,7 +4,7 @@
  *
  * Usage: `deno run -A tests/fuzz/http2_fuzz.ts [SEED] [COUNT]`
  */
-import { Chance } from "../net/protocol/http2/support/chance.ts";
+import { FuzzRandom } from "../net/protocol/http2/support/fuzz_random.ts";
 import { makeCorpus, runCase } from "../net/protocol/http2/support/fuzz.ts";
 import { threadCpuMs } from "../support/thread_cpu.ts";
 
@@ -29,7 +29,7 @@ export function runFuzz(options: { seed: number; count: number }): void {
   for (let index = 0; index < options.count; index++) {
     const seed = options.seed + index;
     try {
-      runCase(new Chance(seed), corpus);
+      runCase(new FuzzRandom(seed), corpus);
     } catch (cause) {
       throw new Error(`Fuzz case failed: ${replayCommand(seed)}`, { cause });
     }

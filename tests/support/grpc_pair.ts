@@ -15,13 +15,13 @@ import {
   defaultHttp2Limits,
 } from "../../net/protocol/http2/mod.ts";
 import type { Peer } from "../../net/protocol/grpc/types.ts";
-import type { Wire } from "../../net/transport/types.ts";
+import type { WireProtocol } from "../../net/transport/types.ts";
 import { VirtualTime } from "./virtual_time.ts";
 
 export interface GrpcPair {
   readonly client: GrpcClient;
   readonly clientWire: ClientConnection;
-  readonly serverWire: Wire;
+  readonly serverWire: WireProtocol;
   readonly server: GrpcServer;
   readonly time: VirtualTime;
   /** While true nothing moves between the two. */
@@ -55,7 +55,7 @@ export function makeGrpcPair(
     const moved = move(clientWire, serverWire) + move(serverWire, clientWire);
     if (moved > 0) wake();
   };
-  const move = (from: Wire, to: Wire) => {
+  const move = (from: WireProtocol, to: WireProtocol) => {
     const output = from.takeOutput();
     for (const bytes of output) to.receive(bytes.slice(), time.monotonicMs());
     return output.length;
@@ -64,7 +64,7 @@ export function makeGrpcPair(
     { subject: "root", role: "client", address: "memory" };
   const serverWire = server.accept(peer, wake);
   const clientWire = new ClientConnection({
-    machine: createClientConnection({
+    session: createClientConnection({
       limits: defaultHttp2Limits,
       nowMs: time.monotonicMs(),
     }),

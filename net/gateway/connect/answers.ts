@@ -15,7 +15,7 @@ import {
   statusFields,
 } from "../../protocol/grpc/status.ts";
 import type { ThrottledSink } from "../../protocol/grpc/types.ts";
-import { answerWhole, UNBUFFERED } from "../../protocol/http/answer.ts";
+import { sendResponse, UNBUFFERED } from "../../protocol/http/response.ts";
 import type { HttpResponse } from "../../protocol/http/types.ts";
 import type { HeaderList } from "../../protocol/http2/types.ts";
 import type { JsonCodec } from "../../rpc/json_codec.ts";
@@ -59,7 +59,7 @@ export class CallAnswer implements ThrottledSink {
       this.send(message);
       return this.end(undefined);
     }
-    answerWhole(answer, {
+    sendResponse(answer, {
       status: 200,
       headers: [["content-type", format.contentType], ...headers],
       body: this.#encode(message),
@@ -154,7 +154,7 @@ export class CallAnswer implements ThrottledSink {
 
   #refuse(error: StatusError): void {
     const { answer, codec, headers } = this.#options;
-    answerWhole(answer, {
+    sendResponse(answer, {
       status: httpStatusOf(error),
       headers: [["content-type", "application/json"], ...headers],
       body: utf8.encode(`${JSON.stringify(jsonErrorOf(error, codec))}\n`),

@@ -5,7 +5,7 @@ import type {
   Peer,
   ResponseReservation,
 } from "../../protocol/grpc/types.ts";
-import { headerOf } from "../../protocol/http/answer.ts";
+import { getHeader } from "../../protocol/http/response.ts";
 import type { HttpHead, HttpResponse } from "../../protocol/http/types.ts";
 import type { Codec } from "./formats.ts";
 import { BATCH_BYTES_MAX, RECORDS_MAX } from "./answers.ts";
@@ -61,6 +61,6 @@ export class ConnectCall implements InterceptedCall {
   }
 
   header(name: string): string | undefined {
-    return headerOf(this.#head, name);
+    return getHeader(this.#head, name);
   }
 }

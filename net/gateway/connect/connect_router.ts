@@ -9,8 +9,8 @@ import { type CallHooks, runCall } from "../../protocol/grpc/run_call.ts";
 import { STATUS, StatusError } from "../../protocol/grpc/status.ts";
 import { parseTimeout } from "../../protocol/grpc/request_head.ts";
 import type { CountedMethod } from "../../protocol/grpc/call_times.ts";
-import { headerOf, textRoute } from "../../protocol/http/answer.ts";
-import { codingIn, CODINGS } from "../../protocol/http/content_coding.ts";
+import { getHeader, textRoute } from "../../protocol/http/response.ts";
+import { CODINGS, parseCoding } from "../../protocol/http/content_coding.ts";
 import type {
   HttpHead,
   HttpResponse,
@@ -60,7 +60,7 @@ export function connectRouter(options: ConnectOptions): HttpRouter {
 }
 
 function unknownType(head: HttpHead): HttpRoute {
-  const type = headerOf(head, "content-type") ?? "";
+  const type = getHeader(head, "content-type") ?? "";
   return textRoute(
     415,
     `Cannot read content-type "${type.slice(0, 100)}" for ${head.path}`,
@@ -87,12 +87,12 @@ interface MethodOptions extends ConnectOptions {
 class ConnectMethod implements HttpRoute {
   readonly #options: MethodOptions;
   readonly bodyBytesMax: number;
-  readonly #coding: ReturnType<typeof codingIn>;
+  readonly #coding: ReturnType<typeof parseCoding>;
 
   constructor(options: MethodOptions) {
     this.#options = options;
     const { method, messageSizeMaxBytes, format, head } = options;
-    this.#coding = codingIn(head.headers, CODING_FIELDS[format.form][0]);
+    this.#coding = parseCoding(head.headers, CODING_FIELDS[format.form][0]);
     const messageBytesMax = Math.min(
       method.requestBytesMax ?? messageSizeMaxBytes,
       messageSizeMaxBytes,
@@ -209,7 +209,7 @@ class ConnectMethod implements HttpRoute {
       () => {
         const error = new StatusError(
           STATUS.DEADLINE_EXCEEDED,
-          "The deadline passed",
+          "Deadline exceeded",
         );
         leave(error);
         passed.reject(error);
@@ -246,11 +246,11 @@ function unknownCoding({ form }: Format): StatusError {
 
 /** Connect says milliseconds; gRPC-Web what gRPC says. */
 function timeoutIn(head: HttpHead): number | undefined {
-  const connect = headerOf(head, "connect-timeout-ms");
+  const connect = getHeader(head, "connect-timeout-ms");
   if (connect !== undefined && /^\d{1,10}$/.test(connect)) {
     return Math.min(Number(connect), TIMEOUT_MAX_MS);
   }
-  const grpc = headerOf(head, "grpc-timeout");
+  const grpc = getHeader(head, "grpc-timeout");
   const timeoutMs = grpc === undefined ? undefined : parseTimeout(grpc);
   return timeoutMs && Math.min(timeoutMs, TIMEOUT_MAX_MS);
 }

@@ -3,7 +3,7 @@
  * origins that are configured, and none by default. A browser alone does not see
  * to it: to a page whose own name leads here, we are no other site.
  */
-import { headerOf, textRoute } from "../../protocol/http/answer.ts";
+import { getHeader, textRoute } from "../../protocol/http/response.ts";
 import type { HttpHead, HttpRoute } from "../../protocol/http/types.ts";
 import type { HeaderList } from "../../protocol/http2/types.ts";
 
@@ -39,7 +39,7 @@ export class Cors {
    */
   headers(head: HttpHead): HeaderList {
     if (this.#origins.size === 0) return [];
-    const origin = headerOf(head, "origin");
+    const origin = getHeader(head, "origin");
     if (origin === undefined || !this.#origins.has(origin)) return VARIES;
     return [
       ["access-control-allow-origin", origin],
@@ -50,7 +50,7 @@ export class Cors {
 
   /** For a page that may not call; undefined for all other callers. */
   refusal(head: HttpHead): HttpRoute | undefined {
-    const origin = headerOf(head, "origin");
+    const origin = getHeader(head, "origin");
     if (origin === undefined || this.#origins.has(origin)) return undefined;
     return textRoute(
       403,
@@ -64,7 +64,7 @@ export class Cors {
    */
   options(head: HttpHead): HttpRoute | undefined {
     if (head.method !== "OPTIONS") return undefined;
-    const isPage = headerOf(head, "origin") !== undefined;
+    const isPage = getHeader(head, "origin") !== undefined;
     return {
       bodyBytesMax: 0,
       handle: (_, answer) => {

@@ -2,7 +2,7 @@
  * How a request's content type says that messages are written and framed. The
  * table is of the Connect protocol and of gRPC-Web; "lines" is ours, for curl.
  */
-import { headerOf } from "../../protocol/http/answer.ts";
+import { getHeader } from "../../protocol/http/response.ts";
 import type { HttpHead } from "../../protocol/http/types.ts";
 import { trimBlanks } from "../../../core/field_text.ts";
 
@@ -70,10 +70,10 @@ export function formatOf(
  * one with the user's certificate, but not without its origin.
  */
 function typeOf(head: HttpHead): string {
-  const value = headerOf(head, "content-type") ?? "";
+  const value = getHeader(head, "content-type") ?? "";
   const type = trimBlanks(value.split(";")[0]!).toLowerCase();
   const isForm = type === "application/x-www-form-urlencoded";
-  const isByHand = headerOf(head, "origin") === undefined &&
-    headerOf(head, "sec-fetch-site") === undefined;
+  const isByHand = getHeader(head, "origin") === undefined &&
+    getHeader(head, "sec-fetch-site") === undefined;
   return isForm && isByHand ? "application/json" : type;
 }

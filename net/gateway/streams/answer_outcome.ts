@@ -8,7 +8,7 @@
 import { concatBytes } from "../../../core/bytes.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { isLogName } from "../../../core/names.ts";
-import { answerWhole } from "../../protocol/http/answer.ts";
+import { sendResponse } from "../../protocol/http/response.ts";
 import { GUARDS } from "./headers.ts";
 import type { LiveOptions } from "./read.ts";
 import type { StreamInfo, StreamOutcome } from "./store.ts";
@@ -128,7 +128,7 @@ export async function serveErrorStream(
   });
   if (stream?.outcome?.status !== "error") return false;
   const message = head.method === "GET" ? stream.outcome.message : "";
-  answerWhole(answer, {
+  sendResponse(answer, {
     status: 200,
     headers: [
       ["content-type", "application/octet-stream"],

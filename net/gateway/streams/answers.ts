@@ -9,7 +9,7 @@
 import { concatBytes } from "../../../core/bytes.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { isLogName, LOG_NAME_BYTES_MAX } from "../../../core/names.ts";
-import { answerWhole } from "../../protocol/http/answer.ts";
+import { sendResponse } from "../../protocol/http/response.ts";
 import {
   closeAbandoned,
   errorStreamName,
@@ -230,7 +230,7 @@ function respond(
     readonly messages?: readonly Uint8Array[];
   },
 ): void {
-  answerWhole(answer, {
+  sendResponse(answer, {
     status: 200,
     headers: [
       ["content-type", "application/octet-stream"],

@@ -1,5 +1,5 @@
 /** The protocol's headers and tokens (Durable Streams 1.0), read and written. */
-import { answerWhole, headerOf } from "../../protocol/http/answer.ts";
+import { getHeader, sendResponse } from "../../protocol/http/response.ts";
 import type { HttpHead, HttpResponse } from "../../protocol/http/types.ts";
 import { checkDate } from "../../../core/calendar.ts";
 import { trimBlanks } from "../../../core/field_text.ts";
@@ -60,8 +60,8 @@ function closedHeader(isClosed: boolean): HeaderField[] {
 }
 
 export function settingsIn(head: HttpHead): StreamSettings {
-  const ttl = headerOf(head, "stream-ttl");
-  const expiresAt = headerOf(head, "stream-expires-at");
+  const ttl = getHeader(head, "stream-ttl");
+  const expiresAt = getHeader(head, "stream-expires-at");
   if (ttl !== undefined && expiresAt !== undefined) {
     throw new Refusal(400, "Either Stream-TTL or Stream-Expires-At");
   }
@@ -111,11 +111,11 @@ export function isJson(contentType: string): boolean {
 }
 
 export function typeIn(head: HttpHead): string | undefined {
-  return headerOf(head, "content-type") || undefined;
+  return getHeader(head, "content-type") || undefined;
 }
 
 export function closesIn(head: HttpHead): boolean {
-  return headerOf(head, "stream-closed")?.toLowerCase() === "true";
+  return getHeader(head, "stream-closed")?.toLowerCase() === "true";
 }
 
 /** Reports whether `text` is a valid generation token of a resumable answer. */
@@ -125,9 +125,9 @@ export function isGeneration(text: string): boolean {
 
 /** All three headers or none. */
 export function producerIn(head: HttpHead): ProducerMark | undefined {
-  const id = headerOf(head, "producer-id");
-  const epoch = headerOf(head, "producer-epoch");
-  const sequence = headerOf(head, "producer-seq");
+  const id = getHeader(head, "producer-id");
+  const epoch = getHeader(head, "producer-epoch");
+  const sequence = getHeader(head, "producer-seq");
   if ([id, epoch, sequence].every((one) => one === undefined)) return undefined;
   const numbers = [epoch, sequence].map((text) =>
     /^\d{1,16}$/.test(text ?? "") ? Number(text) : NaN
@@ -156,7 +156,7 @@ export function refuse(answer: HttpResponse, refusal: Refusal): void {
   // The client gets the reason when it asks again.
   if (answer.isStarted) return answer.end();
   const { status, headers, message } = refusal;
-  answerWhole(answer, {
+  sendResponse(answer, {
     status,
     headers: [
       ["content-type", "text/plain; charset=utf-8"],

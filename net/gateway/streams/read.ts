@@ -1,6 +1,6 @@
 /** GET and HEAD of a stream: what is there, and what comes (sections 5.4 to 5.7). */
 import type { Clock, Scheduler } from "../../../core/env.ts";
-import { answerWhole, UNBUFFERED } from "../../protocol/http/answer.ts";
+import { sendResponse, UNBUFFERED } from "../../protocol/http/response.ts";
 import type { HeaderField } from "../../protocol/http2/types.ts";
 import { bodyOf } from "./bodies.ts";
 import { isForOtherStream, nextCursor } from "./live_cursor.ts";
@@ -112,7 +112,7 @@ async function catchUp(
   if (!isNow && hasTag(head, etag)) {
     return answerEmpty(answer, 304, headers);
   }
-  answerWhole(answer, {
+  sendResponse(answer, {
     status: 200,
     headers: [["content-type", stream.contentType], ...GUARDS, ...headers],
     body: bodyOf(messages, stream.contentType),

@@ -1,6 +1,6 @@
 /** PUT, POST and DELETE of a stream (Durable Streams 1.0, sections 5.1 to 5.3). */
 import { unreachable } from "../../../core/assert.ts";
-import { headerOf } from "../../protocol/http/answer.ts";
+import { getHeader } from "../../protocol/http/response.ts";
 import type { HttpHead, HttpResponse } from "../../protocol/http/types.ts";
 import type { HeaderList } from "../../protocol/http2/types.ts";
 import { messagesOf } from "./bodies.ts";
@@ -71,9 +71,9 @@ export async function createStream(
 
 /** Without the host where the request does not name it. */
 function urlOf(head: HttpHead): string {
-  const host = headerOf(head, ":authority") ?? headerOf(head, "host");
+  const host = getHeader(head, ":authority") ?? getHeader(head, "host");
   return host
-    ? `${headerOf(head, ":scheme")}://${host}${head.path}`
+    ? `${getHeader(head, ":scheme")}://${host}${head.path}`
     : head.path;
 }
 
@@ -102,7 +102,7 @@ export async function appendToStream(
       empty: "refused",
     }),
     closes,
-    writerSequence: headerOf(head, "stream-seq"),
+    writerSequence: getHeader(head, "stream-seq"),
     producer,
   });
   if (result.kind !== "appended") {

@@ -1,4 +1,7 @@
-/** The time of calls: when they must end, and how long they took. */
+/**
+ * Call deadlines, kept in a timing wheel, and the per-method counters and
+ * latency histograms that metrics export.
+ */
 import process from "node:process";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { Histogram } from "../../../core/histogram.ts";
@@ -6,21 +9,25 @@ import { STATUS, type StatusCode } from "./status.ts";
 import type { MethodHandler } from "./types.ts";
 
 const TICK_MS = 10;
-/** Longer deadlines stay in their slot for more than one turn of the wheel. */
+/**
+ * The number of slots in the wheel. A later deadline stays in its slot for
+ * several rotations.
+ */
 const SLOT_COUNT = 512;
 
+/** A handle for a scheduled deadline. Its fields belong to `DeadlineQueue`. */
 export interface Deadline {
   tick: number;
-  onPassed: () => void;
+  onExpired: () => void;
   previous: Deadline | undefined;
   next: Deadline | undefined;
   slot: number;
 }
 
 /**
- * Deadlines of many calls under one timer: a wheel of linked lists, so that a
- * call costs two pointer writes and no timer of its own. Deadlines fire up to
- * one tick late, never early.
+ * A timing wheel that runs the deadlines of many calls on one timer. Each slot
+ * is a linked list, so adding and removing take constant time. Deadlines fire
+ * up to one tick late, and never early.
  */
 export class DeadlineQueue {
   readonly #clock: Clock;
@@ -35,16 +42,23 @@ export class DeadlineQueue {
     this.#scheduler = scheduler;
   }
 
+  /** The number of pending deadlines. */
   get count(): number {
     return this.#count;
   }
 
-  /** `deadlineMs` is monotonic. */
-  add(deadlineMs: number, onPassed: () => void): Deadline {
+  /** Schedules `onPassed` for the monotonic time `deadlineMs`. */
+  add(deadlineMs: number, onExpired: () => void): Deadline {
     const tick = Math.ceil(deadlineMs / TICK_MS);
     const slot = ((tick % SLOT_COUNT) + SLOT_COUNT) % SLOT_COUNT;
     const next = this.#slots[slot];
-    const deadline = { tick, onPassed, previous: undefined, next, slot };
+    const deadline = {
+      tick,
+      onPassed: onExpired,
+      previous: undefined,
+      next,
+      slot,
+    };
     if (next !== undefined) next.previous = deadline;
     this.#slots[slot] = deadline;
     this.#count++;
@@ -52,7 +66,9 @@ export class DeadlineQueue {
     return deadline;
   }
 
-  /** No effect on a deadline that has passed or was removed. */
+  /**
+   * Cancels a deadline. Has no effect if it has fired or was removed already.
+   */
   remove(deadline: Deadline): void {
     if (deadline.slot < 0) return;
     const { previous, next } = deadline;
@@ -60,14 +76,14 @@ export class DeadlineQueue {
     else previous.next = next;
     if (next !== undefined) next.previous = previous;
     deadline.slot = -1;
-    // V8 may keep the deadline in memory: it must not keep its call.
+    // V8 may keep the deadline alive, so drop its references to the call.
     deadline.previous = undefined;
     deadline.next = undefined;
-    deadline.onPassed = doNothing;
+    deadline.onExpired = doNothing;
     this.#count--;
   }
 
-  /** Stops the timer; nothing fires any more. */
+  /** Stops the timer. No deadline fires afterwards. */
   close(): void {
     this.#disarm();
     this.#armedTick = -Infinity;
@@ -82,30 +98,30 @@ export class DeadlineQueue {
 
   #fire(): void {
     const nowTick = Math.floor(this.#clock.monotonicMs() / TICK_MS);
-    const passed = this.#takePassed(nowTick);
+    const expired = this.#takeExpired(nowTick);
     this.#armedTick = Infinity;
     if (this.#count > 0) this.#arm(this.#nextTick(nowTick));
-    for (const onPassed of passed) onPassed();
+    for (const onExpired of expired) onExpired();
   }
 
-  #takePassed(nowTick: number): (() => void)[] {
-    const passed: (() => void)[] = [];
+  #takeExpired(nowTick: number): (() => void)[] {
+    const expired: (() => void)[] = [];
     const first = Math.max(this.#armedTick, nowTick - SLOT_COUNT + 1);
     for (let tick = first; tick <= nowTick; tick++) {
       let deadline = this.#slots[tick % SLOT_COUNT];
       while (deadline !== undefined) {
         const following: Deadline | undefined = deadline.next;
         if (deadline.tick <= nowTick) {
-          passed.push(deadline.onPassed);
+          expired.push(deadline.onExpired);
           this.remove(deadline);
         }
         deadline = following;
       }
     }
-    return passed;
+    return expired;
   }
 
-  /** The first tick after `nowTick` whose slot holds anything. */
+  /** Returns the first tick after `nowTick` whose slot is not empty. */
   #nextTick(nowTick: number): number {
     let tick = nowTick + 1;
     while (this.#slots[tick % SLOT_COUNT] === undefined) tick++;
@@ -115,13 +131,17 @@ export class DeadlineQueue {
 
 function doNothing(): void {}
 
-/** The calls of one method: plain numbers, which metrics read. */
+/**
+ * The statistics of one method. They are plain counters that calls increment
+ * and metrics read.
+ */
 export class CallCounts {
   started = 0;
   messagesReceived = 0;
   messagesSent = 0;
-  /** By status code. */
+  /** The number of completed calls, indexed by status code. */
   readonly ended = new Array<number>(Object.keys(STATUS).length).fill(0);
+  /** The durations of completed calls. */
   readonly seconds = Histogram.ofSeconds();
   readonly #clock: TurnClock;
 
@@ -129,6 +149,7 @@ export class CallCounts {
     this.#clock = clock;
   }
 
+  /** Records the status and duration of a completed call. */
   end(code: StatusCode, startedMs: number): void {
     this.ended[code] = (this.ended[code] ?? 0) + 1;
     const ms = this.#clock.nowMs - startedMs;
@@ -136,12 +157,13 @@ export class CallCounts {
   }
 }
 
-/** A method and what became of its calls. */
+/** A method handler together with its statistics. */
 export type CountedMethod = MethodHandler & { readonly counts: CallCounts };
 
 /**
- * The time as of the first look in this turn of the event loop: all calls that end in
- * one turn share it, because reading the clock costs more than counting.
+ * A monotonic clock that is read once per turn of the event loop. All calls
+ * that end in one turn share the reading, because it costs more than updating
+ * their statistics.
  */
 export class TurnClock {
   readonly #clock: Pick<Clock, "monotonicMs">;
@@ -154,12 +176,12 @@ export class TurnClock {
   get nowMs(): number {
     if (this.#nowMs === undefined) {
       this.#nowMs = this.#clock.monotonicMs();
-      process.nextTick(this.#forget);
+      process.nextTick(this.#invalidate);
     }
     return this.#nowMs;
   }
 
-  readonly #forget = (): void => {
+  readonly #invalidate = (): void => {
     this.#nowMs = undefined;
   };
 }

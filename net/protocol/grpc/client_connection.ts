@@ -1,7 +1,8 @@
 /**
- * The client's side of one connection: opens streams, hands events to their
- * calls, lets calls wait while the server's stream limit is reached. Knows no
- * socket: `net/transport` feeds it and takes its output.
+ * The client side of one gRPC connection and its calls. It opens streams,
+ * routes events to them, and queues calls while the server's stream limit is
+ * reached. It does no I/O: `net/transport` passes it input and writes its
+ * output.
  */
 import { unreachable } from "../../../core/assert.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -13,12 +14,12 @@ import {
   IdTable,
   NO_ERROR,
 } from "../http2/mod.ts";
-import type { Wire } from "../../transport/types.ts";
+import type { WireProtocol } from "../../transport/types.ts";
 import type { Deadline, DeadlineQueue } from "./call_times.ts";
 import {
-  codeOfHttpStatus,
-  codeOfReset,
+  httpStatusToCode,
   readStatus,
+  resetErrorToCode,
   STATUS,
   type StatusCode,
   StatusError,
@@ -29,18 +30,25 @@ import type { Trace } from "../../../core/trace.ts";
 import { MessageDecoder, UNREAD_HIGH_BYTES } from "./framing.ts";
 import { Metadata } from "./metadata.ts";
 
-/** Calls that wait for a free stream; more are refused. */
+/**
+ * Maximum number of calls that wait for a free stream. Further calls are
+ * rejected.
+ */
 const WAITING_CALLS_MAX = 10_000;
 
-/** "draining": open calls go on, new ones are refused. */
+/**
+ * The state of a client connection. While "draining", calls in flight continue
+ * and new ones are rejected.
+ */
 export type ConnectionState = "connecting" | "ready" | "draining" | "closed";
 
-export class ClientConnection implements Wire, CallHost {
-  readonly machine: Http2Connection;
+/** Multiplexes calls onto one HTTP/2 connection. */
+export class ClientConnection implements WireProtocol, CallHost {
+  readonly session: Http2Connection;
   readonly deadlines: DeadlineQueue;
   readonly messageSizeMaxBytes: number;
   readonly wake: () => void;
-  /** Called when the state changes; `reason` with "closed". */
+  /** Called when the state changes. `reason` is set for "closed". */
   onState: (state: ConnectionState, reason?: ProglogError) => void = () =>
     undefined;
   #lastReceivedMs = -Infinity;
@@ -51,12 +59,12 @@ export class ClientConnection implements Wire, CallHost {
   #closedReason: ProglogError | undefined;
 
   constructor(options: {
-    machine: Http2Connection;
+    session: Http2Connection;
     deadlines: DeadlineQueue;
     messageSizeMaxBytes: number;
     wake: () => void;
   }) {
-    this.machine = options.machine;
+    this.session = options.session;
     this.deadlines = options.deadlines;
     this.messageSizeMaxBytes = options.messageSizeMaxBytes;
     this.wake = options.wake;
@@ -71,27 +79,27 @@ export class ClientConnection implements Wire, CallHost {
     return this.#state;
   }
 
-  /** Why the connection closed, in words. */
+  /** Why the connection closed or is closing, if known. */
   get closedReason(): ProglogError | undefined {
     return this.#closedReason;
   }
 
-  /** Calls that have not ended. */
+  /** The number of calls in flight, including those that wait for a stream. */
   get callCount(): number {
     return this.#streams.size + this.#waiting.size;
   }
 
   /** Opens the stream of a call now or as soon as the server's limit allows. */
   open(stream: ClientStream): void {
-    if (stream.isOver) return;
+    if (stream.isClosed) return;
     if (this.#state === "draining" || this.#state === "closed") {
-      return stream.abort(this.#unavailable("not_done"));
+      return stream.abort(this.#unavailableError("not_done"));
     }
     if (this.#waiting.size > 0 || !this.#tryOpen(stream)) this.#wait(stream);
   }
 
   #tryOpen(stream: ClientStream): boolean {
-    const streamId = this.machine.request(stream.headers, { endStream: false });
+    const streamId = this.session.request(stream.headers, { endStream: false });
     if (streamId === undefined) return false;
     this.#streams.set(streamId, stream);
     stream.opened(streamId);
@@ -107,13 +115,13 @@ export class ClientConnection implements Wire, CallHost {
     stream.abort(
       new StatusError(
         STATUS.RESOURCE_EXHAUSTED,
-        `Cannot start a call: ${WAITING_CALLS_MAX} calls wait for a stream`,
+        `Cannot start a call: ${WAITING_CALLS_MAX} calls are already waiting for a stream`,
         { outcome: "not_done" },
       ),
     );
   }
 
-  forget(stream: ClientStream): void {
+  removeStream(stream: ClientStream): void {
     if (stream.streamId === 0) this.#waiting.delete(stream);
     else this.#streams.delete(stream.streamId);
     this.#openWaiting();
@@ -128,22 +136,22 @@ export class ClientConnection implements Wire, CallHost {
 
   receive(chunk: Uint8Array, nowMs: number): void {
     this.#lastReceivedMs = nowMs;
-    for (const event of this.machine.receive(chunk, nowMs)) this.#handle(event);
+    for (const event of this.session.receive(chunk, nowMs)) this.#handle(event);
   }
 
   takeOutput(): readonly Uint8Array[] {
-    const output = this.machine.takeOutput();
-    for (const event of this.machine.takeEvents()) this.#handle(event);
+    const output = this.session.takeOutput();
+    for (const event of this.session.takeEvents()) this.#handle(event);
     return output;
   }
 
   ping(): void {
-    this.machine.ping(++this.#pingCount);
+    this.session.ping(++this.#pingCount);
   }
 
   drain(): void {
     if (this.#state === "closed") return;
-    this.machine.goAway(NO_ERROR);
+    this.session.goAway(NO_ERROR);
     this.#setState("draining");
     this.wake();
   }
@@ -163,20 +171,20 @@ export class ClientConnection implements Wire, CallHost {
           event,
         );
       case "data":
-        return this.#data(event);
+        return this.#handleData(event);
       case "reset":
         return this.#streams.get(event.streamId)?.receiveReset(event.errorCode);
       case "writable":
         return this.#streams.get(event.streamId)?.onWritable();
       case "settings":
-        return this.#ready();
+        return this.#handleSettings();
       case "goaway":
-        return this.#goAway(event);
+        return this.#handleGoAway(event);
       case "connection_error":
         return this.close(
           new ProglogError(
             "unavailable",
-            `The connection broke: ${event.message}`,
+            `Connection lost: ${event.message}`,
           ),
         );
       case "ping_acknowledged":
@@ -186,31 +194,31 @@ export class ClientConnection implements Wire, CallHost {
     }
   }
 
-  #data(event: Http2Event & { kind: "data" }): void {
+  #handleData(event: Http2Event & { kind: "data" }): void {
     const stream = this.#streams.get(event.streamId);
     if (stream === undefined) {
-      return this.machine.releaseCredit(event.streamId, event.creditBytes);
+      return this.session.releaseCredit(event.streamId, event.creditBytes);
     }
     stream.receiveData(event.bytes, event.creditBytes);
     if (event.endStream) stream.endedWithoutStatus();
   }
 
-  #ready(): void {
+  #handleSettings(): void {
     if (this.#state === "connecting") this.#setState("ready");
     this.#openWaiting();
   }
 
-  #goAway(event: Http2Event & { kind: "goaway" }): void {
-    const why = event.debug === "" ? "" : `: ${event.debug}`;
+  #handleGoAway(event: Http2Event & { kind: "goaway" }): void {
+    const detail = event.debug === "" ? "" : `: ${event.debug}`;
     this.#closedReason ??= new ProglogError(
       "unavailable",
-      `The server takes no new calls on this connection (GOAWAY ${event.errorCode}${why})`,
+      `The server accepts no new calls on this connection (GOAWAY ${event.errorCode}${detail})`,
     );
     this.#setState("draining");
     for (const stream of [...this.#waiting]) {
-      stream.abort(this.#unavailable("not_done"));
+      stream.abort(this.#unavailableError("not_done"));
     }
-    this.machine.goAway(NO_ERROR);
+    this.session.goAway(NO_ERROR);
   }
 
   #setState(state: ConnectionState, reason?: ProglogError): void {
@@ -221,14 +229,14 @@ export class ClientConnection implements Wire, CallHost {
 
   #abortAll(): void {
     for (const stream of [...this.#waiting]) {
-      stream.abort(this.#unavailable("not_done"));
+      stream.abort(this.#unavailableError("not_done"));
     }
     for (const stream of this.#streams.values()) {
-      stream.abort(this.#unavailable("unknown"));
+      stream.abort(this.#unavailableError("unknown"));
     }
   }
 
-  #unavailable(outcome: "not_done" | "unknown"): StatusError {
+  #unavailableError(outcome: "not_done" | "unknown"): StatusError {
     const reason = this.#closedReason;
     const message = reason?.message ?? "The connection is closing";
     return new StatusError(STATUS.UNAVAILABLE, message, {
@@ -238,69 +246,73 @@ export class ClientConnection implements Wire, CallHost {
   }
 }
 
-/** What a call kind does with the server's half of the stream. */
+/** Receives the response messages and the final status of a call. */
 export interface ResponseReader {
   message(message: Uint8Array): void;
-  /** The call ended with OK. */
+  /** Called when the call ends with OK. */
   end(): void;
   fail(error: StatusError): void;
-  /** Received and not yet used by the caller. */
+  /** The number of received bytes that the caller has not read yet. */
   readonly unreadBytes: number;
 }
 
 /** The connection that a call belongs to. */
 export interface CallHost {
-  readonly machine: Http2Connection;
+  readonly session: Http2Connection;
   readonly deadlines: DeadlineQueue;
   readonly messageSizeMaxBytes: number;
   readonly wake: () => void;
-  /** The call has ended. */
-  forget(stream: ClientStream): void;
+  /** Removes a call that has ended. */
+  removeStream(stream: ClientStream): void;
 }
 
+/** Callbacks for the response metadata of a call. */
 export interface CallObserver {
-  /** The response head arrived. */
+  /** Called when the response headers arrive. */
   readonly onHead?: ((metadata: Metadata) => void) | undefined;
-  /** The call ended with OK; errors carry their trailers themselves. */
+  /**
+   * Called when the call ends with OK. After a failure, the trailers are in the
+   * `StatusError`.
+   */
   readonly onTrailers?: ((metadata: Metadata) => void) | undefined;
 }
 
+/** Options for a `ClientStream`. */
 export interface ClientStreamOptions extends CallObserver {
   readonly headers: HeaderList;
-  /** Monotonic. */
+  /** The deadline in monotonic milliseconds, if any. */
   readonly deadlineMs: number | undefined;
   readonly signal: AbortSignal | undefined;
   readonly compression: Compression;
-  /** Ends with the call. */
+  /** The span of the call, which is ended with it. */
   readonly trace?: Trace | undefined;
 }
 
 /**
- * One call on the client: sends the request messages, reads head, messages and
- * trailers of the response, and ends exactly once. What a call kind does with
- * the messages is its `ResponseReader`.
+ * One call on the client. It reads the response headers, messages and trailers,
+ * passes the messages to a `ResponseReader`, and ends exactly once.
  */
 export class ClientStream {
   readonly headers: HeaderList;
   readonly compression: Compression;
   #streamId = 0;
-  /** Called when the stream is open and may send. */
+  /** Called when the stream has been opened and may send. */
   onOpened: () => void = () => undefined;
-  /** Called when a full queue has drained. */
+  /** Called when back-pressure on the request ends. */
   onWritable: () => void = () => undefined;
-  /** Called when the call is over, in whatever way. */
-  onOver: (error: StatusError | undefined) => void = () => undefined;
+  /** Called when the call ends; `error` is undefined for OK. */
+  onClosed: (error: StatusError | undefined) => void = () => undefined;
   readonly #host: CallHost;
   readonly #options: ClientStreamOptions;
   readonly #reader: ResponseReader;
   readonly #inbound: MessageDecoder;
-  /** How the server compresses messages that it flags. */
+  /** The algorithm for response messages that have the compressed flag. */
   #inboundCompression: Compression = "identity";
-  /** Flow-control credit that the server does not have back yet. */
+  /** Flow-control credit that has not been returned to the server yet. */
   #heldCreditBytes = 0;
   #deadline: Deadline | undefined;
   #onAbort: (() => void) | undefined;
-  #state: "waiting_for_head" | "reading" | "over" = "waiting_for_head";
+  #state: "waiting_for_head" | "reading" | "closed" = "waiting_for_head";
   #isRequestDone = false;
 
   constructor(
@@ -322,12 +334,12 @@ export class ClientStream {
     return this.#streamId;
   }
 
-  get machine(): Http2Connection {
-    return this.#host.machine;
+  get session(): Http2Connection {
+    return this.#host.session;
   }
 
-  get isOver(): boolean {
-    return this.#state === "over";
+  get isClosed(): boolean {
+    return this.#state === "closed";
   }
 
   #watch(): void {
@@ -335,7 +347,7 @@ export class ClientStream {
     if (deadlineMs !== undefined) {
       this.#deadline = this.#host.deadlines.add(
         deadlineMs,
-        () => this.cancel(STATUS.DEADLINE_EXCEEDED, "The deadline passed"),
+        () => this.cancel(STATUS.DEADLINE_EXCEEDED, "Deadline exceeded"),
       );
     }
     if (signal === undefined) return;
@@ -344,24 +356,24 @@ export class ClientStream {
     signal.addEventListener("abort", this.#onAbort, { once: true });
   }
 
-  /** The connection has given the stream its number. */
+  /** Records the stream ID that the connection has assigned. */
   opened(streamId: number): void {
     this.#streamId = streamId;
     this.onOpened();
   }
 
-  /** The caller has sent all. */
+  /** Records that the complete request has been sent. */
   requestDone(): void {
     this.#isRequestDone = true;
   }
 
-  /** Response head or trailers. */
+  /** Handles response headers or trailers. */
   receiveHeaders(headers: HeaderList, end: { endStream: boolean }): void {
-    if (this.#state === "over") return;
+    if (this.#state === "closed") return;
     if (this.#state === "reading" || end.endStream) return this.#end(headers);
     const result = readResponseHead(headers);
     if (result.kind === "informational") return;
-    if (result.kind === "refused") return this.#fail(result.error);
+    if (result.kind === "rejected") return this.#fail(result.error);
     this.#state = "reading";
     if (isCompression(result.encoding)) {
       this.#inboundCompression = result.encoding;
@@ -369,6 +381,7 @@ export class ClientStream {
     this.#options.onHead?.(Metadata.fromHeaders(headers));
   }
 
+  /** Decodes response messages from a DATA payload. */
   receiveData(bytes: Uint8Array, creditBytes: number): void {
     this.#heldCreditBytes += creditBytes;
     const inbound = this.#inbound;
@@ -376,7 +389,7 @@ export class ClientStream {
     const { sizeMaxBytes } = inbound;
     try {
       let message = inbound.next(bytes);
-      while (message !== undefined && !this.isOver) {
+      while (message !== undefined && !this.isClosed) {
         const isPlain = inbound.encoding === "plain";
         this.#reader.message(
           isPlain
@@ -386,21 +399,24 @@ export class ClientStream {
         message = inbound.next();
       }
     } catch (error) {
-      this.#fail(asStatus(error));
+      this.#fail(toStatusError(error));
     }
     this.releaseCredit();
   }
 
-  /** Lets the server send more, unless the caller is behind. */
+  /**
+   * Returns flow-control credit to the server, unless too many messages are
+   * unread.
+   */
   releaseCredit(): void {
-    const unread = this.isOver ? 0 : this.#reader.unreadBytes;
+    const unread = this.isClosed ? 0 : this.#reader.unreadBytes;
     if (this.#heldCreditBytes === 0 || unread > UNREAD_HIGH_BYTES) return;
-    this.machine.releaseCredit(this.#streamId, this.#heldCreditBytes);
+    this.session.releaseCredit(this.#streamId, this.#heldCreditBytes);
     this.#heldCreditBytes = 0;
     this.#host.wake();
   }
 
-  /** The stream ended without trailers. */
+  /** Fails the call because its stream ended without trailers. */
   endedWithoutStatus(): void {
     this.#fail(
       new StatusError(STATUS.INTERNAL, "The response ended without a status", {
@@ -409,9 +425,10 @@ export class ClientStream {
     );
   }
 
+  /** Fails the call because its stream was reset. */
   receiveReset(errorCode: number): void {
-    const code = codeOfReset(errorCode);
-    this.#over(
+    const code = resetErrorToCode(errorCode);
+    this.#close(
       new StatusError(
         code,
         `The server reset the call (HTTP/2 error code ${errorCode})`,
@@ -420,17 +437,17 @@ export class ClientStream {
     );
   }
 
-  /** The connection is gone, or never took the call. */
+  /** Fails the call because the connection was lost or did not accept it. */
   abort(error: StatusError): void {
-    this.#over(error);
+    this.#close(error);
   }
 
-  /** The caller does not want the rest. */
+  /** Cancels the call because the caller stopped reading the response. */
   abandon(): void {
-    this.cancel(STATUS.CANCELLED, "The caller left the response");
+    this.cancel(STATUS.CANCELLED, "The caller stopped reading the response");
   }
 
-  /** Ends the call from our side. */
+  /** Cancels the call with the given status. */
   cancel(code: StatusCode, message: string): void {
     const outcome = this.#streamId === 0 ? "not_done" : "unknown";
     this.#fail(new StatusError(code, message, { outcome }));
@@ -438,22 +455,25 @@ export class ClientStream {
 
   #end(headers: HeaderList): void {
     const error = readTrailers(headers);
-    if (error !== undefined) return this.#over(error);
+    if (error !== undefined) return this.#close(error);
     this.#options.onTrailers?.(Metadata.fromHeaders(headers));
-    this.#over(undefined);
+    this.#close(undefined);
   }
 
-  /** We end the call while the server may go on: it must be told. */
+  /**
+   * Fails the call and resets its stream, since the server may still be
+   * processing it.
+   */
   #fail(error: StatusError): void {
-    if (this.isOver) return;
-    if (this.#streamId !== 0) this.machine.reset(this.#streamId, CANCEL);
+    if (this.isClosed) return;
+    if (this.#streamId !== 0) this.session.reset(this.#streamId, CANCEL);
     this.#isRequestDone = true;
-    this.#over(error);
+    this.#close(error);
   }
 
-  #over(error: StatusError | undefined): void {
-    if (this.isOver) return;
-    this.#state = "over";
+  #close(error: StatusError | undefined): void {
+    if (this.isClosed) return;
+    this.#state = "closed";
     if (this.#deadline !== undefined) {
       this.#host.deadlines.remove(this.#deadline);
     }
@@ -461,19 +481,22 @@ export class ClientStream {
       this.#options.signal?.removeEventListener("abort", this.#onAbort);
     }
     if (!this.#isRequestDone && this.#streamId !== 0) {
-      this.machine.reset(this.#streamId, CANCEL);
+      this.session.reset(this.#streamId, CANCEL);
     }
     this.releaseCredit();
     endCallSpan(this.#options.trace, error);
-    this.onOver(error);
+    this.onClosed(error);
     if (error === undefined) this.#reader.end();
     else this.#reader.fail(error);
-    this.#host.forget(this);
+    this.#host.removeStream(this);
     this.#host.wake();
   }
 }
 
-/** For a client every code but OK is an error; `error` is undefined for OK. */
+/**
+ * Ends the span of a client call. `error` is undefined for OK; every other
+ * status marks the span as failed.
+ */
 export function endCallSpan(trace: Trace | undefined, error: unknown): void {
   if (trace === undefined) return;
   if (error === undefined) {
@@ -489,7 +512,7 @@ export function endCallSpan(trace: Trace | undefined, error: unknown): void {
   trace.end(message);
 }
 
-function asStatus(error: unknown): StatusError {
+function toStatusError(error: unknown): StatusError {
   if (error instanceof StatusError) return error;
   return new StatusError(STATUS.INTERNAL, "Cannot read the response", {
     cause: error,
@@ -499,47 +522,47 @@ function asStatus(error: unknown): StatusError {
 
 type ResponseHead =
   | { readonly kind: "accepted"; readonly encoding: string }
-  /** 1xx: the real head follows. */
+  /** An interim (1xx) response. The final headers follow. */
   | { readonly kind: "informational" }
-  | { readonly kind: "refused"; readonly error: StatusError };
+  | { readonly kind: "rejected"; readonly error: StatusError };
 
-/**
- * Head and trailers of a response, checked
- * (gRPC over HTTP/2 protocol, "Responses").
- */
+/** Validates response headers (gRPC over HTTP/2 protocol, "Responses"). */
 function readResponseHead(headers: HeaderList): ResponseHead {
-  const httpStatus = valueOf(headers, ":status");
+  const httpStatus = findHeader(headers, ":status");
   if (httpStatus?.startsWith("1") === true) return { kind: "informational" };
-  const contentType = valueOf(headers, "content-type");
+  const contentType = findHeader(headers, "content-type");
   if (httpStatus !== "200" || !isGrpc(contentType)) {
-    return { kind: "refused", error: notGrpc(httpStatus, contentType) };
+    return { kind: "rejected", error: notGrpcError(httpStatus, contentType) };
   }
-  const encoding = valueOf(headers, "grpc-encoding") ?? "identity";
+  const encoding = findHeader(headers, "grpc-encoding") ?? "identity";
   if (isCompression(encoding)) return { kind: "accepted", encoding };
   return {
-    kind: "refused",
+    kind: "rejected",
     error: new StatusError(
       STATUS.INTERNAL,
-      `Cannot read messages in grpc-encoding "${encoding}"`,
+      `Unsupported grpc-encoding "${encoding}" in the response`,
       { outcome: "unknown" },
     ),
   };
 }
 
-/** Trailers, or a head that is all there is; undefined for OK. */
+/**
+ * Returns the error in trailers or in a Trailers-Only response, or undefined
+ * for OK.
+ */
 function readTrailers(headers: HeaderList): StatusError | undefined {
   const status = readStatus(headers);
   if (status !== "missing") return status;
-  const httpStatus = valueOf(headers, ":status");
+  const httpStatus = findHeader(headers, ":status");
   if (httpStatus !== undefined) {
-    return notGrpc(httpStatus, valueOf(headers, "content-type"));
+    return notGrpcError(httpStatus, findHeader(headers, "content-type"));
   }
   return new StatusError(STATUS.UNKNOWN, "The trailers have no grpc-status", {
     outcome: "unknown",
   });
 }
 
-function valueOf(headers: HeaderList, name: string): string | undefined {
+function findHeader(headers: HeaderList, name: string): string | undefined {
   for (const field of headers) if (field[0] === name) return field[1];
   return undefined;
 }
@@ -548,15 +571,15 @@ function isGrpc(contentType: string | undefined): boolean {
   return contentType?.startsWith("application/grpc") ?? false;
 }
 
-function notGrpc(
+function notGrpcError(
   httpStatus: string | undefined,
   contentType: string | undefined,
 ): StatusError {
   return new StatusError(
-    codeOfHttpStatus(httpStatus),
-    `The server answered HTTP ${
+    httpStatusToCode(httpStatus),
+    `Expected a gRPC response, but got HTTP ${
       httpStatus ?? "without status"
-    } with content-type "${contentType ?? ""}", not gRPC`,
+    } with content-type "${contentType ?? ""}"`,
     { outcome: "unknown" },
   );
 }

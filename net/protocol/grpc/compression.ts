@@ -1,27 +1,32 @@
 /**
- * Message compression: "identity" and "gzip". What a compressed message grows
- * to is bounded while it is decompressed, not after.
+ * Compression of gRPC messages, with "identity" or "gzip". The size limit is
+ * enforced during decompression, which protects against decompression bombs.
  */
 import { gunzip, gunzipSync, gzipSync } from "node:zlib";
 import { STATUS, StatusError } from "./status.ts";
 import { setImmediate } from "node:timers";
 
+/** A supported value of `grpc-encoding`. */
 export type Compression = "identity" | "gzip";
 
-/** Value of `grpc-accept-encoding`, both roles. */
+/** The value of `grpc-accept-encoding` that clients and servers send. */
 export const ACCEPT_ENCODING = "identity,gzip";
 
+/** Reports whether `name` is a supported message encoding. */
 export function isCompression(name: string): name is Compression {
   return name === "identity" || name === "gzip";
 }
 
+/** Compresses a message with gzip. */
 export function compress(message: Uint8Array): Uint8Array {
   return gzipSync(message);
 }
 
 /**
- * @throws StatusError RESOURCE_EXHAUSTED when the message would be longer than
- * `sizeMaxBytes`, INTERNAL when it is damaged or was announced as "identity".
+ * Decompresses a message synchronously.
+ *
+ * @throws StatusError RESOURCE_EXHAUSTED if the result exceeds `sizeMaxBytes`,
+ *   or INTERNAL if the data is corrupt or the encoding is "identity".
  */
 export function decompress(
   message: Uint8Array,
@@ -30,17 +35,17 @@ export function decompress(
   if (options.compression === "identity") {
     throw new StatusError(
       STATUS.INTERNAL,
-      "Cannot read a compressed message: grpc-encoding names no compression",
+      "Cannot read a compressed message: grpc-encoding is not set",
     );
   }
   try {
     return gunzipSync(message, { maxOutputLength: options.sizeMaxBytes });
   } catch (cause) {
-    throw asStatus(cause, options.sizeMaxBytes);
+    throw toStatusError(cause, options.sizeMaxBytes);
   }
 }
 
-function asStatus(cause: unknown, sizeMaxBytes: number): StatusError {
+function toStatusError(cause: unknown, sizeMaxBytes: number): StatusError {
   const code = cause instanceof Error && "code" in cause ? cause.code : "";
   if (code === "ERR_BUFFER_TOO_LARGE") {
     return new StatusError(
@@ -54,24 +59,30 @@ function asStatus(cause: unknown, sizeMaxBytes: number): StatusError {
   });
 }
 
-/** The error that names both sizes. */
-export function tooLarge(size: number, sizeMax: number): StatusError {
+/** Returns the status for a message that exceeds the size limit. */
+export function tooLargeError(size: number, sizeMax: number): StatusError {
   return new StatusError(
     STATUS.RESOURCE_EXHAUSTED,
     `Cannot receive a message of ${size} bytes: the limit is ${sizeMax} bytes`,
   );
 }
 
+/** Maximum number of concurrent decompressions per server. */
 const RUNNING_MAX = 4;
-const PIECE_BYTES = 64 * 1024;
+const CHUNK_BYTES = 64 * 1024;
 
-/** A message as it came, to be decompressed when it is taken. */
-export class Compressed {
+/** A received message that stays compressed until the handler reads it. */
+export class CompressedMessage {
   readonly bytes: Uint8Array;
   readonly compression: Compression;
   readonly sizeMaxBytes: number;
 
-  /** @throws StatusError where it cannot be decompressed, or becomes too long. */
+  /**
+   * Wraps a compressed message.
+   *
+   * @throws StatusError if the encoding is "identity" or the declared size
+   *   exceeds the limit.
+   */
   constructor(
     bytes: Uint8Array,
     options: { compression: Compression; sizeMaxBytes: number },
@@ -82,57 +93,73 @@ export class Compressed {
     if (this.compression === "identity") {
       throw new StatusError(
         STATUS.INTERNAL,
-        `Cannot read a compressed message: grpc-encoding is none of ${ACCEPT_ENCODING}`,
+        "Cannot read a compressed message: grpc-encoding is not set",
       );
     }
-    if (this.plainBytes > this.sizeMaxBytes) {
-      throw tooLarge(this.plainBytes, this.sizeMaxBytes);
+    if (this.uncompressedBytes > this.sizeMaxBytes) {
+      throw tooLargeError(this.uncompressedBytes, this.sizeMaxBytes);
     }
   }
 
+  /** The compressed size in bytes. */
   get length(): number {
     return this.bytes.length;
   }
 
-  /** What the message says that it becomes; decompressing more is refused. */
-  get plainBytes(): number {
-    return gzipPlainBytes(this.bytes);
+  /**
+   * The declared uncompressed size. Decompression fails if the data exceeds it.
+   */
+  get uncompressedBytes(): number {
+    return readGzipSize(this.bytes);
   }
 }
 
-/** Checksum and length. */
+/**
+ * The size of the gzip trailer, which holds the CRC-32 and the uncompressed
+ * size.
+ */
 const GZIP_TRAILER_BYTES = 8;
 
-/** What the end of gzip says that it becomes, or the last part of it. */
-export function gzipPlainBytes(bytes: Uint8Array): number {
+/**
+ * Returns the uncompressed size that the gzip trailer declares. For
+ * multi-member data, it covers only the last member.
+ */
+export function readGzipSize(bytes: Uint8Array): number {
   if (bytes.length < GZIP_TRAILER_BYTES) return 0;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   return view.getUint32(bytes.length - 4, true);
 }
 
-export type Received = Uint8Array | Compressed;
+/** A received message, either ready to use or still compressed. */
+export type ReceivedMessage = Uint8Array | CompressedMessage;
 
-/** Below this a copy is not worth it. */
+/** The amount of extra retained memory that does not justify a copy. */
 const SHARED_BYTES_MAX = 1_024;
 
 /**
- * The message itself, or a copy where it would keep much more memory than its
- * own: the rest of a chunk that the peer filled with something else.
+ * Returns the message, or a copy if it is a small view that would keep a much
+ * larger chunk alive.
  */
-export function ownMemory(message: Received): Received {
-  const bytes = message instanceof Compressed ? message.bytes : message;
+export function detachMessage(message: ReceivedMessage): ReceivedMessage {
+  const bytes = message instanceof CompressedMessage ? message.bytes : message;
   const keptBytes = bytes.buffer.byteLength;
   if (keptBytes <= 2 * bytes.length + SHARED_BYTES_MAX) return message;
   const copy = bytes.slice();
-  return message instanceof Compressed ? new Compressed(copy, message) : copy;
+  return message instanceof CompressedMessage
+    ? new CompressedMessage(copy, message)
+    : copy;
 }
 
-/** The places for all connections of a server. */
+/**
+ * A semaphore that limits concurrent decompressions across all connections of a
+ * server.
+ */
 export class InflateSlots {
   #runningCount = 0;
   readonly #waiting: (() => void)[] = [];
 
-  async enter(): Promise<void> {
+  /** Waits for a free slot and takes it. */
+  async acquire(): Promise<void> {
     if (this.#runningCount < RUNNING_MAX) {
       this.#runningCount++;
       return;
@@ -140,25 +167,31 @@ export class InflateSlots {
     await new Promise<void>((resolve) => this.#waiting.push(resolve));
   }
 
-  leave(): void {
+  /** Releases a slot to the next waiter. */
+  release(): void {
     const next = this.#waiting.shift();
     if (next === undefined) this.#runningCount--;
     else next();
   }
 }
 
+/** A decompression task for an `Inflater`. */
 export interface InflaterWork<T> {
   readonly run: () => Promise<T>;
-  /** Asked when its turn comes. */
+  /**
+   * Reports whether the result is still needed. Checked before the task starts.
+   */
   readonly isWanted: () => boolean;
-  /** What came out; asked at the end. */
-  readonly doneBytes: () => number;
+  /**
+   * Returns the number of bytes produced. Called when the task has finished.
+   */
+  readonly producedBytes: () => number;
 }
 
 /**
- * The queue of one connection: decompresses what handlers take, on the event loop
- * piece by piece. One message at a time for each connection, a few at a time for all,
- * so that small requests of one peer cannot fill the thread or the memory of all.
+ * The decompression queue of one connection. It runs one task at a time, in
+ * chunks on the event loop, within the server's shared slots. One client
+ * therefore cannot exhaust the CPU or memory with small requests.
  */
 export class Inflater {
   readonly #slots: InflateSlots;
@@ -169,45 +202,54 @@ export class Inflater {
   }
 
   /**
-   * The plain message; `isWanted` is asked when its turn comes.
-   * @throws StatusError RESOURCE_EXHAUSTED when it would be longer than it may,
-   * INTERNAL when it is damaged, CANCELLED when it is not wanted any more.
+   * Decompresses a message after the tasks queued before it.
+   *
+   * @throws StatusError INTERNAL if the data is corrupt or exceeds its declared
+   *   size, or CANCELLED if `isWanted` returns false first.
    */
-  inflate(message: Compressed, isWanted: () => boolean): Promise<Uint8Array> {
-    const { plainBytes } = message;
-    return this.inTurn({
+  inflate(
+    message: CompressedMessage,
+    isWanted: () => boolean,
+  ): Promise<Uint8Array> {
+    const { uncompressedBytes } = message;
+    return this.enqueue({
       run: () => inflateNow(message),
       isWanted,
-      doneBytes: () => plainBytes,
+      producedBytes: () => uncompressedBytes,
     });
   }
 
-  /** Any work of that kind. @throws StatusError CANCELLED when it is not wanted any more. */
-  inTurn<T>(work: InflaterWork<T>): Promise<T> {
+  /**
+   * Queues a decompression task.
+   *
+   * @throws StatusError CANCELLED if the result is no longer needed.
+   */
+  enqueue<T>(work: InflaterWork<T>): Promise<T> {
     const done = this.#last.then(() => this.#run(work));
     this.#last = done.catch(() => undefined);
     return done;
   }
 
-  async #run<T>({ run, isWanted, doneBytes }: InflaterWork<T>): Promise<T> {
-    if (!isWanted()) throw unwanted();
-    await this.#slots.enter();
+  async #run<T>({ run, isWanted, producedBytes }: InflaterWork<T>): Promise<T> {
+    if (!isWanted()) throw cancelledError();
+    await this.#slots.acquire();
     try {
-      if (!isWanted()) throw unwanted();
+      if (!isWanted()) throw cancelledError();
       return await run();
     } finally {
-      // The runtime goes on with such work before it looks at sockets and timers: a
-      // row of large ones would keep all others waiting.
-      if (doneBytes() < PIECE_BYTES) this.#slots.leave();
-      else setImmediate(() => this.#slots.leave());
+      // The runtime continues zlib work before it polls sockets and timers.
+      // Yield after a large task, so that a series of them does not starve
+      // other work.
+      if (producedBytes() < CHUNK_BYTES) this.#slots.release();
+      else setImmediate(() => this.#slots.release());
     }
   }
 }
 
-function inflateNow(message: Compressed): Promise<Uint8Array> {
+function inflateNow(message: CompressedMessage): Promise<Uint8Array> {
   const options = {
-    maxOutputLength: Math.max(1, message.plainBytes),
-    chunkSize: PIECE_BYTES,
+    maxOutputLength: Math.max(1, message.uncompressedBytes),
+    chunkSize: CHUNK_BYTES,
   };
   return new Promise((resolve, reject) =>
     gunzip(message.bytes, options, (cause, plain) => {
@@ -223,6 +265,6 @@ function inflateNow(message: Compressed): Promise<Uint8Array> {
   );
 }
 
-function unwanted(): StatusError {
-  return new StatusError(STATUS.CANCELLED, "The call is over");
+function cancelledError(): StatusError {
+  return new StatusError(STATUS.CANCELLED, "The call has ended");
 }

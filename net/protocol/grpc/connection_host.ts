@@ -1,11 +1,12 @@
 /**
- * The interface between a server's connection and its streams, which are calls of gRPC
- * or other requests, with the settings and the room for answers that they share.
+ * The interfaces between a server connection and its streams, which are gRPC
+ * calls or plain HTTP requests, and the settings and hooks that all connections
+ * of a server share.
  */
 import type { BufferPool } from "../../../core/buffer_pool.ts";
-import type { HeaderList, ServerMachine } from "../http2/mod.ts";
+import type { HeaderList, ServerSession } from "../http2/mod.ts";
 import type { MemoryShare } from "../../transport/memory_budget.ts";
-import type { AnswerRoom } from "./answer_room.ts";
+import type { ResponseBudget } from "./response_budget.ts";
 import {
   ACCEPT_ENCODING,
   type Compression,
@@ -15,147 +16,192 @@ import { STATUS, type StatusCode, StatusError } from "./status.ts";
 import type { InterceptedCall, Peer, ServerCall } from "./types.ts";
 import type { CallCounts, CountedMethod, DeadlineQueue } from "./call_times.ts";
 
-/** The connection that a stream belongs to. */
+/** The connection that a stream belongs to, as the stream sees it. */
 export interface ConnectionHost {
-  readonly machine: ServerMachine;
+  readonly session: ServerSession;
   readonly settings: ServerSettings;
   readonly peer: Peer;
-  /** Counts the request bytes that the streams of the connection hold. */
+  /** The memory account for the requests of this connection. */
   readonly inbound: MemoryShare;
   readonly inflater: Inflater;
-  readonly answers: AnswerRoom;
+  readonly responses: ResponseBudget;
   readonly buffers: BufferPool | undefined;
-  /** Arrival time of the chunk that is being read. */
+  /** The arrival time of the chunk that is being processed. */
   readonly nowMs: number;
-  /** Output waits in the machine. */
+  /** Notifies the transport that the session has output to write. */
   readonly wake: () => void;
-  /** The stream is over. */
-  forget(stream: ConnectionStream): void;
-  /** The answer is out, and the client need not send the rest of its request. */
-  refuseRest(streamId: number): void;
+  /** Removes a stream that has closed. */
+  removeStream(stream: ConnectionStream): void;
+  /** Asks the client to stop sending a request whose response is complete. */
+  discardRequest(streamId: number): void;
 }
 
+/** A request in flight, as its connection sees it. */
 export interface ConnectionStream {
   readonly streamId: number;
-  /** The connection knows the stream; more than the head follows, unless `endStream`. */
+  /**
+   * Called once the stream is registered. A body follows unless `endStream` is
+   * set.
+   */
   begin(head: { readonly endStream: boolean }): void;
-  /** A view into the chunk, to be copied if it is kept while more follows. */
-  data(
+  /**
+   * Called with request data. `bytes` is a view into the received chunk, so
+   * copy it to retain it while more data follows.
+   */
+  onData(
     bytes: Uint8Array,
     creditBytes: number,
     end: { readonly endStream: boolean },
   ): void;
-  /** The client has sent all. */
-  requestEnded(): void;
-  /** The machine has room again. */
-  writable(): void;
-  /** The client reset the stream or the connection is gone: nothing can be sent. */
+  /** Called when the client has sent the complete request. */
+  onRequestEnd(): void;
+  /** Called when back-pressure on the response ends. */
+  onWritable(): void;
+  /**
+   * Closes the stream without a response, after a reset or the loss of the
+   * connection.
+   */
   abort(error: StatusError): void;
   /**
-   * Ends it if its time is over, or its request has been coming in for too long.
-   * Returns when to look again.
+   * Ends the stream if its deadline has passed or its request arrives too
+   * slowly. Returns the time of the next check, or Infinity if none is needed.
    */
   expire(nowMs: number): number;
-  /** Memory that its end would free now. */
+  /** The memory that `evict` would free. */
   readonly reclaimableBytes: number;
-  /** Ends it to free memory. */
+  /** Ends the stream to free memory. */
   evict(): void;
   readonly isClosed: boolean;
-  /** Why it is over before its end. */
+  /** The error that closed the stream, if any. */
   readonly failure: StatusError | undefined;
 }
 
-/** Takes a request that is no call of gRPC. */
+/** Creates the stream for a request that is not a gRPC call. */
 export type OpenHttp = (
   host: ConnectionHost,
   request: { readonly streamId: number; readonly headers: HeaderList },
 ) => ConnectionStream;
 
-/** How often a connection looks for what comes in too slowly. */
-export const LOOK_MS = 5_000;
-/** After this at least 16 KB/s are expected. */
-const ARRIVAL_MS = 30_000;
-const ARRIVAL_BYTES_PER_MS = 16;
+/**
+ * How often a connection checks for requests and frames that arrive too slowly.
+ */
+export const CHECK_INTERVAL_MS = 5_000;
+/** The grace period after which a request must average at least 16 KB/s. */
+const GRACE_PERIOD_MS = 30_000;
+const MIN_BYTES_PER_MS = 16;
 
-export interface Arrival {
+/**
+ * The progress of an incoming request or message: when it began and how much
+ * has arrived.
+ */
+export interface ReceiveProgress {
   sinceMs: number;
   bytes: number;
 }
 
 /**
- * How long a request, or a message of a stream, has been coming in: after a while
- * the server ends a request that comes byte by byte.
+ * Reports whether a request or message arrives below the minimum rate. This
+ * protects against clients that trickle bytes (Slowloris).
  */
-export function isLate({ sinceMs, bytes }: Arrival, nowMs: number): boolean {
-  return nowMs - sinceMs > ARRIVAL_MS + bytes / ARRIVAL_BYTES_PER_MS;
+export function isTooSlow(
+  { sinceMs, bytes }: ReceiveProgress,
+  nowMs: number,
+): boolean {
+  return nowMs - sinceMs > GRACE_PERIOD_MS + bytes / MIN_BYTES_PER_MS;
 }
 
-export function cameInLate(): StatusError {
+/** Returns the status for a request that arrived too slowly. */
+export function requestTimeoutError(): StatusError {
   return new StatusError(
     STATUS.DEADLINE_EXCEEDED,
-    "The request did not come in whole in time",
+    "Timed out reading the request",
   );
 }
 
+/** Callbacks with which the application extends a gRPC server. */
 export interface ServerHooks {
   /**
-   * Authentication and authorization: called once a call, before the handler.
-   * It refuses the call by throwing (a StatusError, or what `statusOf` knows), and
-   * may name the caller where the connection does not.
+   * Authenticates and authorizes a call before its handler runs. To reject the
+   * call, it throws a `StatusError` or an error that `statusOf` maps. It may
+   * return a caller that replaces the peer of the connection.
    */
   readonly intercept?: (call: InterceptedCall) => Peer | undefined | void;
-  /** Turns errors of the product into a status; undefined means "not known". */
+  /**
+   * Maps an application error to a status. Returns undefined for an unknown
+   * error.
+   */
   readonly statusOf?: (
     error: unknown,
     call: ServerCall,
   ) => StatusError | undefined;
-  /** A handler threw something unknown: the caller sees only INTERNAL. */
+  /**
+   * Called when a handler throws an unknown error. The client sees only
+   * INTERNAL.
+   */
   readonly onHandlerError?: (error: unknown, call: ServerCall) => void;
-  /** Takes the requests that are no calls of gRPC; without it they are refused. */
+  /** Serves requests that are not gRPC calls. Without it, they are rejected. */
   readonly openHttp?: OpenHttp;
-  /** For request logs; metrics read `CallCounts`. */
+  /**
+   * Called when a call ends, for request logs. Metrics read `CallCounts`
+   * instead.
+   */
   readonly onCallEnd?: (call: ServerCall, code: StatusCode) => void;
 }
 
+/** The input of `createServerSettings`. */
 export interface ServerSettingsOptions extends ServerHooks {
   readonly methods: ReadonlyMap<string, CountedMethod>;
-  /** For calls of unknown methods. */
+  /** The statistics for calls to unknown methods. */
   readonly otherCounts: CallCounts;
   readonly messageSizeMaxBytes: number;
   readonly responseCompression: Compression;
   readonly deadlines: DeadlineQueue;
 }
 
-/** Of all calls. */
+/** The settings that all calls of a server share. */
 export interface ServerSettings extends ServerSettingsOptions {
   readonly statusOf: (error: unknown, call: ServerCall) => StatusError;
-  /** Constant lists, but for `announce`: the encoder knows them again. */
+  /**
+   * The response headers for each compression. The lists are reused, so that
+   * the HPACK encoder can cache them, and only `GrpcServer.announce` replaces
+   * them.
+   */
   heads: Readonly<Record<Compression, HeaderList>>;
   readonly trailersOk: HeaderList;
 }
 
-export function serverSettings(options: ServerSettingsOptions): ServerSettings {
+/**
+ * Completes the options with the status mapping and the default response
+ * headers.
+ */
+export function createServerSettings(
+  options: ServerSettingsOptions,
+): ServerSettings {
   return {
     ...options,
-    statusOf: (error, call) => asStatus(error, call, options),
+    statusOf: (error, call) => toStatusError(error, call, options),
     heads: responseHeads([]),
     trailersOk: [["grpc-status", "0"]],
   };
 }
 
-/** `more` is in the head of every response. */
-export function responseHeads(more: HeaderList): ServerSettings["heads"] {
-  const headOf = (compression: Compression): HeaderList => [
+/** Builds the response headers for each compression, with `extra` appended. */
+export function responseHeads(extra: HeaderList): ServerSettings["heads"] {
+  const buildHeaders = (compression: Compression): HeaderList => [
     [":status", "200"],
     ["content-type", "application/grpc"],
     ["grpc-encoding", compression],
     ["grpc-accept-encoding", ACCEPT_ENCODING],
-    ...more,
+    ...extra,
   ];
-  return { identity: headOf("identity"), gzip: headOf("gzip") };
+  return { identity: buildHeaders("identity"), gzip: buildHeaders("gzip") };
 }
 
-export function asStatus(
+/**
+ * Converts a thrown value to a status. Unknown errors are reported to the hook
+ * and become INTERNAL.
+ */
+export function toStatusError(
   error: unknown,
   call: ServerCall,
   hooks: Pick<ServerHooks, "statusOf" | "onHandlerError">,
@@ -164,5 +210,5 @@ export function asStatus(
   const known = hooks.statusOf?.(error, call);
   if (known !== undefined) return known;
   hooks.onHandlerError?.(error, call);
-  return new StatusError(STATUS.INTERNAL, "The server failed internally");
+  return new StatusError(STATUS.INTERNAL, "Internal server error");
 }

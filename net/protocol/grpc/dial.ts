@@ -1,7 +1,7 @@
 /**
- * Opens a connection to a gRPC server: socket, HTTP/2 machine, client. It is
- * ready when the server's first SETTINGS have come, so that a server that does
- * not accept our certificate is an error here and not of the first call.
+ * Connects to a gRPC server. A connection counts as ready only when the
+ * server's first SETTINGS frame arrives, so a rejected client certificate fails
+ * the dial rather than the first call.
  */
 import { deferred } from "../../../core/deferred.ts";
 import { formatEndpoint } from "../../../core/address.ts";
@@ -11,11 +11,11 @@ import type { Clock, Scheduler } from "../../../core/env.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { createClientConnection, defaultHttp2Limits } from "../http2/mod.ts";
 import {
-  closedInHandshake,
   connect,
   type ConnectOptions,
   type DialMaterial,
-  socketFailure,
+  handshakeClosedError,
+  toConnectError,
 } from "../../transport/connector.ts";
 import {
   CLIENT_PUMP_LIMITS,
@@ -30,31 +30,39 @@ import { MESSAGE_SIZE_MAX_DEFAULT_BYTES } from "./framing.ts";
 
 const CONNECT_TIMEOUT_DEFAULT_MS = 10_000;
 
+/** Options for `dialGrpc`. */
 export interface DialOptions {
   readonly host: string;
   readonly port: number;
-  /** Undefined: without TLS. */
+  /** The TLS credentials, or undefined for a plaintext connection. */
   readonly tls: DialMaterial | undefined;
   /** A bearer token to send with every request. */
   readonly token?: string | undefined;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
-  /** For everything until the server is ready; default 10 s. */
+  /**
+   * Timeout for the entire dial, until the server is ready. Defaults to 10
+   * seconds.
+   */
   readonly connectTimeoutMs?: number;
-  /** For its machine to answer at all; default as long as for everything. */
+  /** Timeout for the TCP connection alone. Defaults to `connectTimeoutMs`. */
   readonly reachTimeoutMs?: number;
-  /** A longer response message is refused; default 4 MiB. */
+  /** Maximum size of a response message. Defaults to 4 MiB. */
   readonly messageSizeMaxBytes?: number;
   readonly pumpLimits?: PumpLimits;
-  /** Of which all calls are steps. */
+  /** The parent span of all calls on the connection. */
   readonly trace?: Trace | undefined;
-  /** See PumpOptions. */
+  /** Replaces the way the socket is closed. See `PumpOptions.endSocket`. */
   readonly endSocket?: (socket: Socket) => void;
-  /** The connection is gone, with the reason in words. */
+  /** Called with the reason when the connection has closed. */
   readonly onClosed?: (reason: ProglogError) => void;
 }
 
-/** @throws ProglogError `unavailable` or `unauthenticated`, in words. */
+/**
+ * Connects to a server and waits until it is ready for calls.
+ *
+ * @throws ProglogError `unavailable` or `unauthenticated`.
+ */
 export async function dialGrpc(options: DialOptions): Promise<GrpcLink> {
   const startedMs = options.clock.monotonicMs();
   const target = connectOptions(options);
@@ -78,7 +86,7 @@ function connectOptions(options: DialOptions): ConnectOptions {
   };
 }
 
-/** A client and the connection under it. */
+/** A gRPC client together with the socket that it owns. */
 export class GrpcLink {
   readonly client: GrpcClient;
   readonly #options: DialOptions;
@@ -91,7 +99,7 @@ export class GrpcLink {
     this.#options = options;
     this.#deadlines = new DeadlineQueue(options.clock, options.scheduler);
     socket.on("error", (error) => this.#socketError = error);
-    const connection = this.#connection(options);
+    const connection = this.#createConnection(options);
     connection.onState = (state) => {
       if (state === "ready") this.#ready.resolve();
     };
@@ -110,15 +118,15 @@ export class GrpcLink {
       scheduler: options.scheduler,
       limits: options.pumpLimits ?? CLIENT_PUMP_LIMITS,
       ...(options.endSocket !== undefined && { endSocket: options.endSocket }),
-      onClosed: (reason) => this.#closed(reason),
+      onClosed: (reason) => this.#onClosed(reason),
     });
   }
 
-  /** Waits for the server's SETTINGS; called by `dialGrpc`. */
+  /** Waits for the server's SETTINGS frame. Called by `dialGrpc`. */
   async ready(timeoutMs: number): Promise<void> {
     const cancel = this.#options.scheduler.after(
       timeoutMs,
-      () => this.#pump.destroy(silent(this.#options)),
+      () => this.#pump.destroy(noResponseError(this.#options)),
     );
     try {
       await this.#ready.promise;
@@ -127,21 +135,26 @@ export class GrpcLink {
     }
   }
 
-  /** Takes no new calls; closes when the open ones have ended. */
+  /**
+   * Rejects new calls, and closes the connection once the calls in flight have
+   * ended.
+   */
   drain(): void {
     this.#pump.drain();
   }
 
-  /** Closes now; open calls fail with UNAVAILABLE. */
+  /**
+   * Closes the connection immediately. Calls in flight fail with UNAVAILABLE.
+   */
   close(): void {
     this.#pump.destroy(
       new ProglogError("unavailable", "The client closed the connection"),
     );
   }
 
-  #connection(options: DialOptions): ClientConnection {
+  #createConnection(options: DialOptions): ClientConnection {
     return new ClientConnection({
-      machine: createClientConnection({
+      session: createClientConnection({
         limits: defaultHttp2Limits,
         nowMs: options.clock.monotonicMs(),
       }),
@@ -152,29 +165,32 @@ export class GrpcLink {
     });
   }
 
-  #closed(reason: ProglogError): void {
+  #onClosed(reason: ProglogError): void {
     this.#deadlines.close();
-    this.#ready.reject(this.#whyNotReady(reason));
+    this.#ready.reject(this.#dialError(reason));
     this.#options.onClosed?.(reason);
   }
 
-  /** A server that refuses our certificate just closes, or sends an alert. */
-  #whyNotReady(reason: ProglogError): ProglogError {
+  /**
+   * Returns the error for a dial that closed early. A server that rejects the
+   * client certificate either sends a TLS alert or just closes.
+   */
+  #dialError(reason: ProglogError): ProglogError {
     if (this.#socketError !== undefined) {
-      return socketFailure(this.#options, this.#socketError);
+      return toConnectError(this.#options, this.#socketError);
     }
     return reason.details["silent"] === 1
       ? reason
-      : closedInHandshake(this.#options);
+      : handshakeClosedError(this.#options);
   }
 }
 
-function silent(options: DialOptions): ProglogError {
+function noResponseError(options: DialOptions): ProglogError {
   return new ProglogError(
     "unavailable",
     `Cannot connect to ${
       formatEndpoint(options)
-    }: the server does not answer in HTTP/2`,
+    }: no HTTP/2 response from the server`,
     { details: { silent: 1, kind: "silent" } },
   );
 }

@@ -1,41 +1,47 @@
 /**
- * The messages of a stream, both roles and both ways: length-prefixed (gRPC over
- * HTTP/2 protocol, "Length-Prefixed-Message").
+ * Sends, decodes and queues the length-prefixed messages of a gRPC stream, on both
+ * clients and servers (gRPC over HTTP/2 protocol, "Length-Prefixed-Message").
  *
  *   0        1                 5
  *   +--------+-----------------+----------------+
  *   | flag   | length (u32 BE) | message        |   flag: 0 plain, 1 compressed
  *   +--------+-----------------+----------------+
  *
- * A message that lies in one chunk is handed out as a view.
+ * A message that arrives within one chunk is returned as a view, without a copy.
  */
 import { deferred } from "../../../core/deferred.ts";
-import type { HeaderList, ServerMachine } from "../http2/mod.ts";
+import type { HeaderList, ServerSession } from "../http2/mod.ts";
 import type { CallCounts } from "./call_times.ts";
 import {
   compress,
-  type Compressed,
+  type CompressedMessage,
   type Compression,
-  ownMemory,
-  type Received,
-  tooLarge,
+  detachMessage,
+  type ReceivedMessage,
+  tooLargeError,
 } from "./compression.ts";
 import { STATUS, StatusError } from "./status.ts";
 import type { BatchSink, RequestMessages, ThrottledSink } from "./types.ts";
 
+/** The size of the flag and length that precede each message. */
 export const PREFIX_SIZE_BYTES = 5;
-/** gRPC's own default. */
+/**
+ * The default limit on received messages, the same as in other gRPC
+ * implementations.
+ */
 export const MESSAGE_SIZE_MAX_DEFAULT_BYTES = 4 * 1024 * 1024;
 
 const FLAG_PLAIN = 0;
 const FLAG_COMPRESSED = 1;
 /**
- * Memory follows what arrived, not what a prefix announces. 16 times the first chunk
- * has room for the whole of an ordinary message, which is then copied once.
+ * The growth factor of the buffer for an incomplete message. Memory grows with
+ * the bytes received, not with the declared length. An ordinary message fits in
+ * 16 times its first chunk, so it is copied only once.
  */
 const GROWTH_FACTOR = 16;
 const GROWTH_FIRST_BYTES = 16 * 1024;
 
+/** Whether the compressed flag of a message is set. */
 export type Encoding = "plain" | "compressed";
 
 /** Writes the prefix of a message of `length` bytes that starts at `start` (>= 5). */
@@ -54,7 +60,7 @@ export function writePrefix(
   buffer[start - 1] = length;
 }
 
-/** Prefix and message in one new buffer. */
+/** Returns a new buffer with the prefix and the message. */
 export function frameMessage(
   message: Uint8Array,
   encoding: Encoding = "plain",
@@ -66,7 +72,10 @@ export function frameMessage(
   return framed;
 }
 
-/** Several small messages, each with its prefix, in one new buffer. */
+/**
+ * Returns a new buffer with several uncompressed messages, each with its
+ * prefix.
+ */
 function frameMessages(messages: readonly Uint8Array[]): Uint8Array {
   let size = 0;
   for (const { length } of messages) size += PREFIX_SIZE_BYTES + length;
@@ -82,14 +91,15 @@ function frameMessages(messages: readonly Uint8Array[]): Uint8Array {
 }
 
 /**
- * Cuts a byte stream into messages: give each chunk to `next`, then call it without
- * one until it returns undefined. Messages are valid as long as the chunks they view.
+ * Splits a byte stream into messages. Pass each chunk to `next`, then call it
+ * without an argument until it returns undefined. A message may be a view into
+ * its chunk.
  */
 export class MessageDecoder {
   readonly sizeMaxBytes: number;
   #chunk: Uint8Array | undefined;
   #position = 0;
-  /** The prefix or message that began in an earlier chunk. */
+  /** The incomplete prefix or message from earlier chunks. */
   #partial: PartialMessage | undefined;
   #encoding: Encoding = "plain";
 
@@ -107,26 +117,31 @@ export class MessageDecoder {
     return this.#encoding;
   }
 
-  /** Forgets what has begun. */
+  /** Discards any buffered input. */
   drop(): void {
     this.#chunk = undefined;
     this.#partial = undefined;
   }
 
-  /** @throws StatusError RESOURCE_EXHAUSTED or INTERNAL (unknown flag). */
-  next(following?: Uint8Array): Uint8Array | undefined {
-    if (following !== undefined) {
-      this.#chunk = following;
+  /**
+   * Returns the next complete message, or undefined if more input is needed.
+   *
+   * @throws StatusError RESOURCE_EXHAUSTED if a message is too large, or
+   *   INTERNAL if its flag is invalid.
+   */
+  next(newChunk?: Uint8Array): Uint8Array | undefined {
+    if (newChunk !== undefined) {
+      this.#chunk = newChunk;
       this.#position = 0;
     }
     const chunk = this.#chunk;
     if (chunk === undefined) return undefined;
     if (this.#partial !== undefined) return this.#continue(chunk);
     const at = this.#position;
-    if (chunk.length - at < PREFIX_SIZE_BYTES) return this.#keepRest(chunk);
+    if (chunk.length - at < PREFIX_SIZE_BYTES) return this.#bufferRest(chunk);
     const length = this.#readPrefix(chunk, at);
     const end = at + PREFIX_SIZE_BYTES + length;
-    if (end > chunk.length) return this.#keepRest(chunk, end - at);
+    if (end > chunk.length) return this.#bufferRest(chunk, end - at);
     this.#position = end;
     if (end === chunk.length) this.#chunk = undefined;
     return chunk.subarray(at + PREFIX_SIZE_BYTES, end);
@@ -137,39 +152,44 @@ export class MessageDecoder {
     if (flag > FLAG_COMPRESSED) {
       throw new StatusError(
         STATUS.INTERNAL,
-        `Cannot read a message: its compression flag is ${flag}`,
+        `Invalid compressed flag ${flag} in a message prefix`,
       );
     }
     this.#encoding = flag === FLAG_PLAIN ? "plain" : "compressed";
     const length = (bytes[at + 1] ?? 0) * 0x1000000 +
       ((bytes[at + 2] ?? 0) << 16 | (bytes[at + 3] ?? 0) << 8 |
         (bytes[at + 4] ?? 0));
-    if (length > this.sizeMaxBytes) throw tooLarge(length, this.sizeMaxBytes);
+    if (length > this.sizeMaxBytes) {
+      throw tooLargeError(length, this.sizeMaxBytes);
+    }
     return length;
   }
 
-  /** What has begun of a message of `wholeBytes`, where that is known. */
-  #keepRest(chunk: Uint8Array, wholeBytes = PREFIX_SIZE_BYTES): undefined {
+  /**
+   * Buffers the rest of the chunk. `totalBytes` is the size of the prefixed
+   * message, if known.
+   */
+  #bufferRest(chunk: Uint8Array, totalBytes = PREFIX_SIZE_BYTES): undefined {
     const rest = chunk.subarray(this.#position);
     this.#chunk = undefined;
     if (rest.length === 0) return;
     this.#partial = new PartialMessage();
-    this.#partial.take(rest, wholeBytes);
+    this.#partial.append(rest, totalBytes);
   }
 
   #continue(chunk: Uint8Array): Uint8Array | undefined {
     const partial = this.#partial;
     if (partial === undefined) return undefined;
     if (partial.size < PREFIX_SIZE_BYTES) {
-      this.#position += partial.take(chunk, PREFIX_SIZE_BYTES - partial.size);
+      this.#position += partial.append(chunk, PREFIX_SIZE_BYTES - partial.size);
     }
     if (partial.size < PREFIX_SIZE_BYTES) return this.#waitForMore();
-    const whole = PREFIX_SIZE_BYTES + this.#readPrefix(partial.bytes, 0);
+    const totalSize = PREFIX_SIZE_BYTES + this.#readPrefix(partial.bytes, 0);
     const rest = chunk.subarray(this.#position);
-    this.#position += partial.take(rest, whole - partial.size);
-    if (partial.size < whole) return this.#waitForMore();
+    this.#position += partial.append(rest, totalSize - partial.size);
+    if (partial.size < totalSize) return this.#waitForMore();
     this.#partial = undefined;
-    return partial.bytes.subarray(PREFIX_SIZE_BYTES, whole);
+    return partial.bytes.subarray(PREFIX_SIZE_BYTES, totalSize);
   }
 
   #waitForMore(): undefined {
@@ -177,13 +197,13 @@ export class MessageDecoder {
   }
 }
 
-/** The bytes of a message so far, prefix included, in a buffer that grows. */
+/** A growing buffer for an incomplete message, including its prefix. */
 class PartialMessage {
   bytes = new Uint8Array(0);
   size = 0;
 
   /** Copies up to `countMax` bytes from the front of `from`; returns how many. */
-  take(from: Uint8Array, countMax: number): number {
+  append(from: Uint8Array, countMax: number): number {
     const count = Math.min(from.length, countMax);
     this.#reserve(this.size + count, this.size + countMax);
     this.bytes.set(from.subarray(0, count), this.size);
@@ -193,54 +213,61 @@ class PartialMessage {
 
   #reserve(needed: number, atMost: number): void {
     if (this.bytes.length >= needed) return;
-    const roomy = Math.max(GROWTH_FIRST_BYTES, GROWTH_FACTOR * needed);
+    const generous = Math.max(GROWTH_FIRST_BYTES, GROWTH_FACTOR * needed);
     const grown = new Uint8Array(
-      Math.max(needed, Math.min(roomy, atMost)),
+      Math.max(needed, Math.min(generous, atMost)),
     );
     grown.set(this.bytes.subarray(0, this.size));
     this.bytes = grown;
   }
 }
 
-/** With more than this unread the sender gets no further credit. */
+/**
+ * The amount of unread messages above which flow-control credit is withheld
+ * from the sender.
+ */
 export const UNREAD_HIGH_BYTES = 256 * 1024;
-/** What a queued message costs beside its bytes: many may be empty. */
+/**
+ * Estimated overhead of a queued message. It ensures that empty messages count
+ * too.
+ */
 const MESSAGE_OVERHEAD_BYTES = 256;
 
-type Waiting = Omit<
+type Waiter = Omit<
   PromiseWithResolvers<IteratorResult<Uint8Array, undefined>>,
   "promise"
 >;
 
 /**
- * Received messages between the connection and the code that iterates over them.
- * Flow control bounds it: the owner holds back the peer's credit while `queuedBytes`
- * is high, and hears when the reader takes a message.
+ * An async iterator over received messages. Flow control bounds its size: the
+ * owner withholds credit while `queuedBytes` is high, and is notified when a
+ * message is read.
  */
 export class MessageQueue
   implements AsyncIterableIterator<Uint8Array>, RequestMessages {
   readonly #onTaken: () => void;
   readonly #onAbandoned: () => void;
-  readonly #open: (message: Compressed) => Promise<Uint8Array>;
-  readonly #messages: Received[] = [];
-  /** Messages before this index are taken. */
+  readonly #decompress: (message: CompressedMessage) => Promise<Uint8Array>;
+  readonly #messages: ReceivedMessage[] = [];
+  /** The index of the first unread message. */
   #first = 0;
-  #waiting: Waiting[] = [];
+  #waiting: Waiter[] = [];
   #end: "open" | "ended" | { readonly failure: Error } = "open";
   #queuedBytes = 0;
 
   /**
-   * `onAbandoned`: the reader left its loop before the end. `open` decompresses
-   * a message when the reader takes it.
+   * `onTaken` is called after a message is read, and `onAbandoned` if the
+   * reader stops before the end. `decompress` is called when a compressed
+   * message is read.
    */
   constructor(options: {
     onTaken: () => void;
     onAbandoned: () => void;
-    open: (message: Compressed) => Promise<Uint8Array>;
+    decompress: (message: CompressedMessage) => Promise<Uint8Array>;
   }) {
     this.#onTaken = options.onTaken;
     this.#onAbandoned = options.onAbandoned;
-    this.#open = options.open;
+    this.#decompress = options.decompress;
   }
 
   /** The memory held by the queued messages, including their overhead. */
@@ -248,40 +275,41 @@ export class MessageQueue
     return this.#queuedBytes;
   }
 
-  push(message: Received): void {
+  /** Adds a message. Ignored after the queue has ended. */
+  push(message: ReceivedMessage): void {
     if (this.#end !== "open") return;
     const waiting = this.#waiting.shift();
     if (waiting !== undefined) return waiting.resolve(this.#result(message));
-    this.#messages.push(ownMemory(message));
+    this.#messages.push(detachMessage(message));
     this.#queuedBytes += message.length + MESSAGE_OVERHEAD_BYTES;
   }
 
   #result(
-    message: Received,
+    message: ReceivedMessage,
   ):
     | IteratorResult<Uint8Array, undefined>
     | Promise<IteratorResult<Uint8Array, undefined>> {
     if (message instanceof Uint8Array) return { done: false, value: message };
-    return this.#open(message).then((value) => ({ done: false, value }));
+    return this.#decompress(message).then((value) => ({ done: false, value }));
   }
 
-  /** Messages that are queued are still read before the end. */
+  /** Ends the iteration after the queued messages have been read. */
   end(): void {
     this.#close("ended");
   }
 
-  /** Messages that are queued are still read before the error. */
+  /** Fails the iteration after the queued messages have been read. */
   fail(failure: Error): void {
     this.#close({ failure });
   }
 
-  /** As `fail`, at once: what is queued is of no use to anyone. */
+  /** Discards the queued messages and fails the iteration immediately. */
   drop(failure: Error): void {
-    this.#forget();
+    this.#clear();
     this.#close({ failure });
   }
 
-  #forget(): void {
+  #clear(): void {
     this.#messages.length = 0;
     this.#first = 0;
     this.#queuedBytes = 0;
@@ -319,7 +347,7 @@ export class MessageQueue
     return message;
   }
 
-  #take(message: Received): void {
+  #take(message: ReceivedMessage): void {
     this.#first++;
     this.#queuedBytes -= message.length + MESSAGE_OVERHEAD_BYTES;
     if (this.#first === this.#messages.length) {
@@ -334,7 +362,7 @@ export class MessageQueue
 
   return(): Promise<IteratorResult<Uint8Array, undefined>> {
     const wasOpen = this.#end === "open";
-    this.#forget();
+    this.#clear();
     this.#close("ended");
     this.#end = "ended";
     this.#onTaken();
@@ -347,105 +375,122 @@ export class MessageQueue
   }
 }
 
-/** Above this a second DATA frame is cheaper than copying the message. */
+/**
+ * Maximum size of a message to copy next to its prefix. Above it, a second DATA
+ * frame is cheaper.
+ */
 const COPY_MAX_BYTES = 32 * 1024;
-/** Below this gzip makes a message longer, not shorter. */
+/** Minimum size of a message to compress. Smaller ones would grow with gzip. */
 const COMPRESS_MIN_BYTES = 256;
 
+/** Send options that keep the stream open. */
 export const MORE_FOLLOWS = { endStream: false } as const;
+/** Send options that end the stream. */
 export const END_STREAM = { endStream: true } as const;
 type StreamEnd = typeof MORE_FOLLOWS | typeof END_STREAM;
 
-/** Where a message goes. */
-export interface Outlet {
-  readonly machine: ServerMachine;
+/** The stream on which messages are sent, and their compression. */
+export interface MessageTarget {
+  readonly session: ServerSession;
   readonly streamId: number;
   readonly compression: Compression;
 }
 
-/** Returns false when the stream's queue is over its high mark. */
+/** Frames and sends one message. Returns false to signal back-pressure. */
 export function sendMessage(
-  outlet: Outlet,
+  target: MessageTarget,
   message: Uint8Array,
   end: StreamEnd,
 ): boolean {
-  const { machine, streamId } = outlet;
-  if (outlet.compression === "gzip" && message.length >= COMPRESS_MIN_BYTES) {
+  const { session, streamId } = target;
+  if (target.compression === "gzip" && message.length >= COMPRESS_MIN_BYTES) {
     const framed = frameMessage(compress(message), "compressed");
-    return machine.sendData(streamId, framed, end);
+    return session.sendData(streamId, framed, end);
   }
   if (message.length <= COPY_MAX_BYTES) {
-    return machine.sendData(streamId, frameMessage(message), end);
+    return session.sendData(streamId, frameMessage(message), end);
   }
-  machine.sendData(streamId, prefixOf(message.length), MORE_FOLLOWS);
-  return machine.sendData(streamId, message, end);
+  session.sendData(streamId, encodePrefix(message.length), MORE_FOLLOWS);
+  return session.sendData(streamId, message, end);
 }
 
-function prefixOf(length: number): Uint8Array {
+function encodePrefix(length: number): Uint8Array {
   const prefix = new Uint8Array(PREFIX_SIZE_BYTES);
   writePrefix(prefix, { start: PREFIX_SIZE_BYTES, length, encoding: "plain" });
   return prefix;
 }
 
-/** A stream's sending half, as streaming handlers and callers see it. */
+/** Sends the messages of one stream, on a client or a server. */
 export class StreamSink implements BatchSink, ThrottledSink {
-  readonly #outlet: Outlet;
+  readonly #target: MessageTarget;
   readonly #wake: () => void;
-  /** Of the method, on a server. */
+  /** The statistics of the method; undefined on a client. */
   readonly #counts: CallCounts | undefined;
-  /** Goes out before the first message. */
+  /**
+   * The headers to send before the first message; undefined once they are sent.
+   */
   #head: HeaderList | undefined;
   #isWritable = true;
   #failure: Error | undefined;
   #waiting: PromiseWithResolvers<void> | undefined;
 
   constructor(
-    outlet: Outlet,
+    target: MessageTarget,
     options: {
       head: HeaderList | undefined;
       wake: () => void;
       counts?: CallCounts | undefined;
     },
   ) {
-    this.#outlet = outlet;
+    this.#target = target;
     this.#counts = options.counts;
     this.#head = options.head;
     this.#wake = options.wake;
   }
 
+  /** Whether the headers have been sent. */
   get isHeadSent(): boolean {
     return this.#head === undefined;
   }
 
   send(message: Uint8Array): boolean {
     this.sendHead();
-    return this.#sent(sendMessage(this.#outlet, message, MORE_FOLLOWS), 1);
+    return this.#recordSent(
+      sendMessage(this.#target, message, MORE_FOLLOWS),
+      1,
+    );
   }
 
   sendAll(messages: readonly Uint8Array[]): boolean {
-    const { machine, streamId, compression } = this.#outlet;
+    const { session, streamId, compression } = this.#target;
     if (compression !== "identity" || messages.length === 0) {
       for (const message of messages) this.send(message);
       return this.#isWritable;
     }
     this.sendHead();
     const framed = frameMessages(messages);
-    const hasCapacity = machine.sendData(streamId, framed, MORE_FOLLOWS);
-    return this.#sent(hasCapacity, messages.length);
+    const hasCapacity = session.sendData(streamId, framed, MORE_FOLLOWS);
+    return this.#recordSent(hasCapacity, messages.length);
   }
 
   sendWithHeadroom(buffer: Uint8Array, start: number): boolean {
-    const { machine, streamId, compression } = this.#outlet;
+    const { session, streamId, compression } = this.#target;
     if (compression !== "identity") return this.send(buffer.subarray(start));
     this.sendHead();
     const length = buffer.length - start;
     writePrefix(buffer, { start, length, encoding: "plain" });
     const framed = buffer.subarray(start - PREFIX_SIZE_BYTES);
-    return this.#sent(machine.sendData(streamId, framed, MORE_FOLLOWS), 1);
+    return this.#recordSent(
+      session.sendData(streamId, framed, MORE_FOLLOWS),
+      1,
+    );
   }
 
-  /** The machine took `count` messages, and answered `hasCapacity`. */
-  #sent(hasCapacity: boolean, count: number): boolean {
+  /**
+   * Records that `count` messages were queued, wakes the transport and returns
+   * `hasCapacity`.
+   */
+  #recordSent(hasCapacity: boolean, count: number): boolean {
     this.#isWritable = hasCapacity;
     if (this.#counts !== undefined) this.#counts.messagesSent += count;
     this.#wake();
@@ -454,8 +499,8 @@ export class StreamSink implements BatchSink, ThrottledSink {
 
   hasCapacity(): boolean {
     if (this.#failure !== undefined) throw this.#failure;
-    const { machine, streamId } = this.#outlet;
-    return this.#isWritable = machine.hasCapacity(streamId);
+    const { session, streamId } = this.#target;
+    return this.#isWritable = session.hasCapacity(streamId);
   }
 
   drained(): Promise<void> {
@@ -465,23 +510,29 @@ export class StreamSink implements BatchSink, ThrottledSink {
     return this.#waiting.promise;
   }
 
-  /** The head alone, where no message may follow soon. */
+  /**
+   * Sends the headers unless they were sent already. Throws if the call has
+   * failed.
+   */
   sendHead(): void {
     if (this.#failure !== undefined) throw this.#failure;
     if (this.#head === undefined) return;
-    const { machine, streamId } = this.#outlet;
-    machine.sendHeaders(streamId, this.#head, MORE_FOLLOWS);
+    const { session, streamId } = this.#target;
+    session.sendHeaders(streamId, this.#head, MORE_FOLLOWS);
     this.#head = undefined;
   }
 
-  /** The machine said "writable". */
+  /** Ends back-pressure, which resolves `drained`. */
   writable(): void {
     this.#isWritable = true;
     this.#waiting?.resolve();
     this.#waiting = undefined;
   }
 
-  /** The call is over: `send` throws `failure`, a pending `drained` rejects with it. */
+  /**
+   * Marks the call as failed. `send` then throws `failure`, and `drained`
+   * rejects with it.
+   */
   fail(failure: Error): void {
     this.#failure ??= failure;
     this.#waiting?.reject(failure);

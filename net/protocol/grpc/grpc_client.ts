@@ -1,8 +1,7 @@
 /**
- * Calls over one connection: unary, server-streaming and bidi. Many calls share the connection;
- * `dial.ts` makes one, `net/client` keeps several and retries.
- * Every failure is a StatusError; its `outcome` tells whether the server may
- * have done the call.
+ * Makes unary, server-streaming and bidirectional gRPC calls over one shared
+ * connection. It does not retry. Every failure is a `StatusError`, whose
+ * `outcome` says whether the server may have processed the call.
  */
 import { EMPTY_BYTES } from "../../../core/bytes.ts";
 import type { Clock } from "../../../core/env.ts";
@@ -33,26 +32,34 @@ import { STATUS, StatusError } from "./status.ts";
 import { deferred } from "../../../core/deferred.ts";
 import type { MessageSink } from "./types.ts";
 
-/** Header lists that are kept: a few for each method, with usual timeouts. */
+/**
+ * Maximum number of cached request header lists. Each method needs one per
+ * distinct timeout.
+ */
 const CACHED_HEADS_MAX = 1_000;
 
+/** Options for a single call. */
 export interface CallOptions extends CallObserver {
   readonly metadata?: Metadata;
-  /** How long the call may take. */
+  /** Maximum duration of the call. */
   readonly timeoutMs?: number;
-  /** The same as a moment of the monotonic clock; the earlier one counts. */
+  /**
+   * The deadline in monotonic milliseconds. If `timeoutMs` is set too, the
+   * earlier one applies.
+   */
   readonly deadlineMs?: number;
   readonly signal?: AbortSignal;
-  /** How request messages are sent; default "identity". */
+  /** The compression for request messages. Defaults to "identity". */
   readonly compression?: Compression;
 }
 
-/** Requests and responses flow on their own. */
+/** A bidirectional call, whose two directions are independent. */
 export interface BidiCall {
   readonly requests: RequestSink;
   readonly responses: AsyncIterableIterator<Uint8Array>;
 }
 
+/** A gRPC client for one connection. Create it with `dialGrpc`. */
 export class GrpcClient {
   readonly #connection: ClientConnection;
   readonly #clock: Clock;
@@ -68,7 +75,7 @@ export class GrpcClient {
     clock: Clock;
     authority: string;
     scheme: "http" | "https";
-    /** Of which all calls are steps. */
+    /** The parent span of all calls. */
     trace?: Trace | undefined;
     /** A bearer token to send with every request. */
     token?: string | undefined;
@@ -83,22 +90,23 @@ export class GrpcClient {
     this.#trace = options.trace;
   }
 
-  /** From now on this is in the head of every request. */
+  /** Sets metadata to send with every later request. */
   announce(metadata: Metadata): void {
     this.#common = metadata.fields();
     this.#heads.clear();
   }
 
+  /** The state of the connection. */
   get state(): ConnectionState {
     return this.#connection.state;
   }
 
-  /** Why the connection closed, in words; undefined while it is open. */
+  /** Why the connection closed or is closing, if known. */
   get closedReason(): ProglogError | undefined {
     return this.#connection.closedReason;
   }
 
-  /** Calls that have not ended. */
+  /** The number of calls in flight. */
   get callCount(): number {
     return this.#connection.callCount;
   }
@@ -108,44 +116,50 @@ export class GrpcClient {
     return this.#connection.lastReceivedMs;
   }
 
-  /** One message each way. */
+  /** Sends one request message and returns the response message. */
   unary(
     path: string,
     request: Uint8Array,
     options: CallOptions = {},
   ): Promise<Uint8Array> {
     const reader = new SingleResponse();
-    const stream = this.#stream(path, reader, options);
+    const stream = this.#createStream(path, reader, options);
     sendOnlyMessage(stream, request);
     this.#connection.open(stream);
     return reader.promise;
   }
 
-  /** Leaving the loop over the responses cancels the call. */
+  /**
+   * Sends one request message and returns the response stream. Ending the
+   * iteration early cancels the call.
+   */
   serverStream(
     path: string,
     request: Uint8Array,
     options: CallOptions = {},
   ): AsyncIterableIterator<Uint8Array> {
     const reader = new ResponseStream();
-    const stream = this.#stream(path, reader, options);
+    const stream = this.#createStream(path, reader, options);
     bindReader(reader, stream);
     sendOnlyMessage(stream, request);
     this.#connection.open(stream);
     return reader.messages;
   }
 
-  /** Leaving the loop over the responses cancels the call. */
+  /**
+   * Starts a bidirectional call. Ending the iteration over the responses early
+   * cancels it.
+   */
   bidi(path: string, options: CallOptions = {}): BidiCall {
     const reader = new ResponseStream();
-    const stream = this.#stream(path, reader, options);
+    const stream = this.#createStream(path, reader, options);
     bindReader(reader, stream);
     const requests = new RequestSink(stream, this.#connection.wake);
     this.#connection.open(stream);
     return { requests, responses: reader.messages };
   }
 
-  #stream(
+  #createStream(
     path: string,
     reader: SingleResponse | ResponseStream,
     options: CallOptions,
@@ -160,7 +174,7 @@ export class GrpcClient {
       },
     });
     return new ClientStream(this.#connection, reader, {
-      headers: this.#headers(path, { ...options, trace }, deadlineMs),
+      headers: this.#buildHeaders(path, { ...options, trace }, deadlineMs),
       trace,
       deadlineMs,
       signal: options.signal,
@@ -177,30 +191,33 @@ export class GrpcClient {
     return deadlineMs === undefined ? fromNow : Math.min(fromNow, deadlineMs);
   }
 
-  /** Lists without metadata are kept: the encoder knows them again. */
-  #headers(
+  /**
+   * Builds the request headers. Lists without per-call metadata are cached, so
+   * that the HPACK encoder can reuse their encoding.
+   */
+  #buildHeaders(
     path: string,
     options: CallOptions & { readonly trace: Trace | undefined },
     deadlineMs: number | undefined,
   ): HeaderList {
     const timeout = this.#timeout(options, deadlineMs);
     const { compression, metadata, trace } = options;
-    const own = optionalFields(timeout, compression);
+    const optional = optionalFields(timeout, compression);
     if (trace?.traceparent) {
       const fields = metadata?.fields() ?? [];
       const { traceparent, tracestate } = trace;
       const context: HeaderField[] = [["traceparent", traceparent]];
       if (tracestate) context.push(["tracestate", tracestate]);
-      return [...this.#head(path), ...own, ...fields, ...context];
+      return [...this.#baseHeaders(path), ...optional, ...fields, ...context];
     }
     if (metadata !== undefined) {
-      return [...this.#head(path), ...own, ...metadata.fields()];
+      return [...this.#baseHeaders(path), ...optional, ...metadata.fields()];
     }
-    if (own.length === 0) return this.#head(path);
+    if (optional.length === 0) return this.#baseHeaders(path);
     const key = `${path} ${timeout} ${compression}`;
     const cached = this.#heads.get(key);
     if (cached !== undefined) return cached;
-    return this.#keep(key, [...this.#head(path), ...own]);
+    return this.#cacheHeaders(key, [...this.#baseHeaders(path), ...optional]);
   }
 
   #timeout(
@@ -216,7 +233,7 @@ export class GrpcClient {
     );
   }
 
-  #head(path: string): HeaderList {
+  #baseHeaders(path: string): HeaderList {
     const cached = this.#heads.get(path);
     if (cached !== undefined) return cached;
     const head: HeaderList = [
@@ -231,10 +248,10 @@ export class GrpcClient {
       ...this.#credentials,
       ...this.#common,
     ];
-    return this.#keep(path, head);
+    return this.#cacheHeaders(path, head);
   }
 
-  #keep(key: string, head: HeaderList): HeaderList {
+  #cacheHeaders(key: string, head: HeaderList): HeaderList {
     if (this.#heads.size >= CACHED_HEADS_MAX) this.#heads.clear();
     this.#heads.set(key, head);
     return head;
@@ -263,10 +280,7 @@ function bindReader(reader: ResponseStream, stream: ClientStream): void {
   reader.onAbandoned = () => stream.abandon();
 }
 
-/**
- * The two response halves of a call on the client: exactly one message (unary,
- * client-streaming) or many (server-streaming, bidi).
- */
+/** Reads a response that must consist of exactly one message. */
 class SingleResponse implements ResponseReader {
   readonly promise: Promise<Uint8Array>;
   readonly unreadBytes = 0;
@@ -294,7 +308,7 @@ class SingleResponse implements ResponseReader {
     this.#reject(
       new StatusError(
         STATUS.INTERNAL,
-        `Cannot return a response of ${this.#count} messages: the method answers one`,
+        `Expected one response message, but received ${this.#count}`,
         { outcome: "unknown" },
       ),
     );
@@ -305,17 +319,22 @@ class SingleResponse implements ResponseReader {
   }
 }
 
+/** Reads a response with any number of messages into a queue. */
 class ResponseStream implements ResponseReader {
   readonly messages: MessageQueue;
-  /** The reader took a message: credit may go back. */
+  /**
+   * Called after the caller has read a message, so that credit can be returned.
+   */
   onTaken: () => void = () => undefined;
-  /** The reader left its loop: nobody wants the rest. */
+  /** Called when the caller stops reading before the end. */
   onAbandoned: () => void = () => undefined;
 
   constructor() {
     this.messages = new MessageQueue({
-      // The client decompresses before it queues.
-      open: (message) => Promise.resolve(decompress(message.bytes, message)),
+      // Not reached in practice, because the client decompresses messages
+      // before queuing them.
+      decompress: (message) =>
+        Promise.resolve(decompress(message.bytes, message)),
       onTaken: () => this.onTaken(),
       onAbandoned: () => this.onAbandoned(),
     });
@@ -339,36 +358,36 @@ class ResponseStream implements ResponseReader {
 }
 
 /**
- * The sending half of client-streaming and bidi calls. Messages that are sent
- * while the call still waits for a stream are kept until it opens.
+ * Sends the request messages of a bidirectional call. Messages sent while the
+ * call waits for a stream are buffered until it opens.
  */
 class RequestSink implements MessageSink {
-  readonly #stream: ClientStream;
+  readonly #createStream: ClientStream;
   readonly #wake: () => void;
   #inner: StreamSink | undefined;
-  #early: Uint8Array[] = [];
+  #buffered: Uint8Array[] = [];
   #isEnded = false;
   #failure: StatusError | undefined;
   readonly #opened = deferred<void>();
 
   constructor(stream: ClientStream, wake: () => void) {
-    this.#stream = stream;
+    this.#createStream = stream;
     this.#wake = wake;
     this.#opened.promise.catch(() => undefined);
     stream.onOpened = () => this.#open();
     stream.onWritable = () => this.#inner?.writable();
-    stream.onOver = (error) => this.#over(error);
+    stream.onClosed = (error) => this.#onClosed(error);
   }
 
   send(message: Uint8Array): boolean {
-    this.#check();
+    this.#assertOpen();
     if (this.#inner !== undefined) return this.#inner.send(message);
-    this.#early.push(message);
+    this.#buffered.push(message);
     return false;
   }
 
   sendWithHeadroom(buffer: Uint8Array, start: number): boolean {
-    this.#check();
+    this.#assertOpen();
     if (this.#inner !== undefined) {
       return this.#inner.sendWithHeadroom(buffer, start);
     }
@@ -381,14 +400,14 @@ class RequestSink implements MessageSink {
     await this.#inner?.drained();
   }
 
-  /** No further message follows. */
+  /** Ends the request stream (half-close). */
   end(): void {
     if (this.#isEnded || this.#failure !== undefined) return;
     this.#isEnded = true;
     if (this.#inner !== undefined) this.#sendEnd();
   }
 
-  #check(): void {
+  #assertOpen(): void {
     if (this.#failure !== undefined) throw this.#failure;
     if (!this.#isEnded) return;
     throw new StatusError(
@@ -399,33 +418,33 @@ class RequestSink implements MessageSink {
   }
 
   #open(): void {
-    const inner = new StreamSink(this.#stream, {
+    const inner = new StreamSink(this.#createStream, {
       head: undefined,
       wake: this.#wake,
     });
     this.#inner = inner;
-    for (const message of this.#early) inner.send(message);
-    this.#early = [];
+    for (const message of this.#buffered) inner.send(message);
+    this.#buffered = [];
     if (this.#isEnded) this.#sendEnd();
     this.#opened.resolve();
   }
 
   #sendEnd(): void {
-    this.#stream.machine.sendData(
-      this.#stream.streamId,
+    this.#createStream.session.sendData(
+      this.#createStream.streamId,
       EMPTY_BYTES,
       END_STREAM,
     );
-    this.#stream.requestDone();
+    this.#createStream.requestDone();
     this.#wake();
   }
 
-  #over(error: StatusError | undefined): void {
+  #onClosed(error: StatusError | undefined): void {
     this.#failure = error ?? new StatusError(
       STATUS.CANCELLED,
       "Cannot send a message: the server has ended the call",
     );
-    this.#early = [];
+    this.#buffered = [];
     this.#opened.reject(this.#failure);
     this.#inner?.fail(this.#failure);
   }

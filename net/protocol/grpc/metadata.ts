@@ -1,14 +1,16 @@
 /**
- * Custom metadata of a call: names without regard to case, many values a name.
- * Values of names that end in "-bin" are bytes and travel as base64
- * (gRPC over HTTP/2 protocol, "Custom-Metadata"). Held in wire form, so that
- * metadata nobody reads costs nothing.
+ * The custom metadata of a call (gRPC over HTTP/2 protocol, "Custom-Metadata").
+ * Values are stored in wire format, so metadata that is never read is never
+ * decoded.
  */
 import { fromBase64, toBase64 } from "../../../core/base64.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { HeaderField, HeaderList } from "../http2/mod.ts";
 
-/** Names that belong to the protocol: hidden from readers, refused from writers. */
+/**
+ * Names that the protocol reserves. They are hidden on receipt and cannot be
+ * set.
+ */
 const RESERVED = new Set([
   "connection",
   "content-type",
@@ -16,15 +18,20 @@ const RESERVED = new Set([
   "te",
 ]);
 const NAME = /^[0-9a-z_.-]+$/;
-/** Printable ASCII without space at either end. */
+/** A valid text value: printable ASCII without leading or trailing spaces. */
 const TEXT_VALUE = /^(?:[!-~](?:[ -~]*[!-~])?)?$/;
 
+/** A metadata value: bytes if its name ends in "-bin", otherwise text. */
 export type MetadataValue = string | Uint8Array;
 
+/**
+ * An ordered multimap with case-insensitive names. Binary values are sent as
+ * base64.
+ */
 export class Metadata {
   readonly #fields: HeaderField[] = [];
 
-  /** Takes what a peer sent and leaves out the fields of the protocol itself. */
+  /** Creates metadata from received headers, omitting the reserved fields. */
   static fromHeaders(headers: HeaderList): Metadata {
     const metadata = new Metadata();
     for (const field of headers) {
@@ -33,35 +40,46 @@ export class Metadata {
     return metadata;
   }
 
-  /** @throws ProglogError `invalid_argument` for a name or value that cannot travel. */
+  /**
+   * Creates metadata from an object.
+   *
+   * @throws ProglogError `invalid_argument` for an invalid name or value.
+   */
   static of(
     entries: Readonly<Record<string, MetadataValue | readonly MetadataValue[]>>,
   ): Metadata {
     const metadata = new Metadata();
     for (const [name, value] of Object.entries(entries)) {
       const values = Array.isArray(value) ? value : [value];
-      for (const one of values) metadata.append(name, one);
+      for (const item of values) metadata.append(name, item);
     }
     return metadata;
   }
 
+  /** Whether there are no entries. */
   get isEmpty(): boolean {
     return this.#fields.length === 0;
   }
 
-  /** The first text value. */
+  /** Returns the first value for a name as text, if any. */
   get(name: string): string | undefined {
     const key = name.toLowerCase();
     return this.#fields.find((field) => field[0] === key)?.[1];
   }
 
+  /** Returns all values for a name as text, in order. */
   getAll(name: string): string[] {
     const key = name.toLowerCase();
     return this.#fields.filter((field) => field[0] === key)
       .map((field) => field[1]);
   }
 
-  /** All values of a "-bin" name; one field may hold several, joined by commas. */
+  /**
+   * Returns all decoded values for a "-bin" name. One field may hold several,
+   * separated by commas.
+   *
+   * @throws ProglogError `invalid_argument` if a value is not base64.
+   */
   getAllBinary(name: string): Uint8Array[] {
     return this.getAll(name).flatMap((value) => value.split(","))
       .map((value) => decodeBinary(name, value));
@@ -73,13 +91,17 @@ export class Metadata {
     this.append(name, value);
   }
 
-  /** Adds a value behind those that are there. */
+  /**
+   * Adds a value after the existing ones. Throws `invalid_argument` for an
+   * invalid name or value.
+   */
   append(name: string, value: MetadataValue): void {
     const key = name.toLowerCase();
     checkName(key);
     this.#fields.push([key, encodeValue(key, value)]);
   }
 
+  /** Removes all values for a name. */
   delete(name: string): void {
     const key = name.toLowerCase();
     for (let at = this.#fields.length - 1; at >= 0; at--) {
@@ -87,12 +109,12 @@ export class Metadata {
     }
   }
 
-  /** Wire form, in order. */
+  /** Returns the entries as header fields, in order. */
   fields(): HeaderList {
     return this.#fields;
   }
 
-  /** Name and value, bytes for "-bin" names. */
+  /** Iterates over the entries, decoding the values of "-bin" names. */
   *[Symbol.iterator](): Generator<[name: string, value: MetadataValue]> {
     for (const [name, value] of this.#fields) {
       if (!isBinary(name)) yield [name, value];
@@ -118,7 +140,7 @@ function checkName(name: string): void {
   if (NAME.test(name) && !isReserved(name)) return;
   throw new ProglogError(
     "invalid_argument",
-    `Cannot use "${name}" as a metadata name`,
+    `Invalid metadata name "${name}"`,
   );
 }
 
@@ -127,23 +149,23 @@ function encodeValue(name: string, value: MetadataValue): string {
     if (isBinary(name)) return toBase64(value).replace(/=+$/, "");
     throw new ProglogError(
       "invalid_argument",
-      `Cannot send bytes under the metadata name "${name}": it does not end in -bin`,
+      `Invalid value for metadata "${name}": bytes require a name that ends in -bin`,
     );
   }
   if (isBinary(name)) {
     throw new ProglogError(
       "invalid_argument",
-      `Cannot send text under the metadata name "${name}": it ends in -bin`,
+      `Invalid value for metadata "${name}": a name that ends in -bin requires bytes`,
     );
   }
   if (TEXT_VALUE.test(value)) return value;
   throw new ProglogError(
     "invalid_argument",
-    `Cannot send the value of metadata "${name}": it is not printable ASCII`,
+    `Invalid value for metadata "${name}": must be printable ASCII`,
   );
 }
 
-/** Accepts padded and unpadded base64. */
+/** Decodes a binary value from padded or unpadded base64. */
 function decodeBinary(name: string, value: string): Uint8Array {
   try {
     return fromBase64(value.trim());

@@ -1,6 +1,6 @@
 /**
- * The head of a request: what HTTP/2 carries of a call, read once and checked
- * (gRPC over HTTP/2 protocol, "Requests").
+ * Parses and validates the request headers of a gRPC call, including
+ * `grpc-timeout` (gRPC over HTTP/2 protocol, "Requests").
  */
 import type { HeaderList } from "../http2/mod.ts";
 import {
@@ -10,35 +10,40 @@ import {
 } from "./compression.ts";
 import { STATUS, StatusError } from "./status.ts";
 
+/** The parsed request headers of a call. */
 export interface RequestHead {
   readonly path: string;
   readonly timeoutMs: number | undefined;
-  /** How the messages of the client are compressed, where flagged. */
+  /** The algorithm for request messages that have the compressed flag. */
   readonly compression: Compression;
   readonly acceptsGzip: boolean;
-  /** Of all fields, as `listBytes` counts them. */
+  /** The size of the header list, as `listBytes` computes it. */
   readonly listBytes: number;
 }
 
-/** Why a request is no gRPC call that can be started. */
-export type HeadRefusal =
-  /** Not gRPC at all: answered in terms of HTTP. */
+/** The reason why a request cannot start a gRPC call. */
+export type HeadRejection =
+  /** The request is not gRPC, so it gets an HTTP status. */
   | { readonly kind: "http"; readonly httpStatus: "405" | "415" }
   | { readonly kind: "status"; readonly error: StatusError };
 
+/** The result of `parseRequestHead`. */
 export type HeadResult =
   | { readonly ok: true; readonly head: RequestHead }
-  | { readonly ok: false; readonly refusal: HeadRefusal };
+  | { readonly ok: false; readonly rejection: HeadRejection };
 
-export function readRequestHead(headers: HeaderList): HeadResult {
+/**
+ * Parses the headers of a request, or returns why it is not a valid gRPC call.
+ */
+export function parseRequestHead(headers: HeaderList): HeadResult {
   const fields = pickFields(headers);
-  if (fields.method !== "POST") return refuseHttp("405");
-  if (!isGrpc(fields.contentType)) return refuseHttp("415");
+  if (fields.method !== "POST") return rejectWithHttpStatus("405");
+  if (!isGrpc(fields.contentType)) return rejectWithHttpStatus("415");
   const { path, timeout, encoding } = fields;
-  if (!isCompression(encoding)) return refuse(unknownEncoding(encoding));
+  if (!isCompression(encoding)) return reject(unknownEncodingError(encoding));
   const timeoutMs = timeout === undefined ? undefined : parseTimeout(timeout);
   if (timeout !== undefined && timeoutMs === undefined) {
-    return refuse(badTimeout(timeout));
+    return reject(invalidTimeoutError(timeout));
   }
   const acceptsGzip = fields.accepted.includes("gzip");
   return {
@@ -53,9 +58,16 @@ export function readRequestHead(headers: HeaderList): HeadResult {
   };
 }
 
-/** RFC 9113 section 6.5.2. */
+/**
+ * The overhead that each field adds to the size of a header list (RFC 9113
+ * section 6.5.2).
+ */
 const FIELD_OVERHEAD_BYTES = 32;
 
+/**
+ * Returns the size of a header list as SETTINGS_MAX_HEADER_LIST_SIZE defines
+ * it.
+ */
 export function listBytes(headers: HeaderList): number {
   let bytes = 0;
   for (const [name, value] of headers) {
@@ -64,7 +76,7 @@ export function listBytes(headers: HeaderList): number {
   return bytes;
 }
 
-/** One pass over the list. */
+/** Extracts the relevant fields in a single pass. */
 function pickFields(headers: HeaderList) {
   let method = "", path = "", contentType = "", accepted = "";
   let timeout: string | undefined;
@@ -80,36 +92,39 @@ function pickFields(headers: HeaderList) {
   return { method, path, contentType, timeout, encoding, accepted };
 }
 
-/** "application/grpc", "application/grpc+proto", "application/grpc;charset=utf-8". */
+/**
+ * Reports whether a content type is "application/grpc", optionally with
+ * "+proto" or parameters.
+ */
 function isGrpc(contentType: string): boolean {
   if (contentType === "application/grpc") return true;
   return /^application\/grpc(?:\+proto)?(?:\s*;|$)/i.test(contentType);
 }
 
-function refuseHttp(httpStatus: "405" | "415"): HeadResult {
-  return { ok: false, refusal: { kind: "http", httpStatus } };
+function rejectWithHttpStatus(httpStatus: "405" | "415"): HeadResult {
+  return { ok: false, rejection: { kind: "http", httpStatus } };
 }
 
-function refuse(error: StatusError): HeadResult {
-  return { ok: false, refusal: { kind: "status", error } };
+function reject(error: StatusError): HeadResult {
+  return { ok: false, rejection: { kind: "status", error } };
 }
 
-function unknownEncoding(encoding: string): StatusError {
+function unknownEncodingError(encoding: string): StatusError {
   return new StatusError(
     STATUS.UNIMPLEMENTED,
-    `Cannot read messages in grpc-encoding "${encoding}": only ${ACCEPT_ENCODING} are known`,
+    `Unsupported grpc-encoding "${encoding}": use one of ${ACCEPT_ENCODING}`,
   );
 }
 
-function badTimeout(timeout: string): StatusError {
+function invalidTimeoutError(timeout: string): StatusError {
   return new StatusError(
     STATUS.INTERNAL,
-    `Cannot read grpc-timeout "${timeout}": it is not up to 8 digits and a unit`,
+    `Invalid grpc-timeout "${timeout}": expected up to 8 digits and a unit`,
   );
 }
 
-/** "grpc-timeout" (gRPC over HTTP/2 protocol, "Timeout"). */
-const PATTERN = /^(\d{1,8})([HMSmun])$/;
+/** The syntax of `grpc-timeout` (gRPC over HTTP/2 protocol, "Timeout"). */
+const TIMEOUT_PATTERN = /^(\d{1,8})([HMSmun])$/;
 const UNIT_MS: Readonly<Record<string, number>> = {
   H: 3_600_000,
   M: 60_000,
@@ -120,14 +135,20 @@ const UNIT_MS: Readonly<Record<string, number>> = {
 };
 const DIGITS_LIMIT = 100_000_000;
 
-/** Milliseconds, maybe with a fraction; undefined for a malformed value. */
+/**
+ * Parses a `grpc-timeout` value into milliseconds, possibly fractional. Returns
+ * undefined if it is malformed.
+ */
 export function parseTimeout(value: string): number | undefined {
-  const match = PATTERN.exec(value);
+  const match = TIMEOUT_PATTERN.exec(value);
   if (match === null) return undefined;
   return Number(match[1]) * (UNIT_MS[match[2] ?? ""] ?? 1);
 }
 
-/** The finest unit of ms, s, min, h that fits, rounded up; at least "1m". */
+/**
+ * Formats a `grpc-timeout` value in the finest unit from milliseconds to hours
+ * that fits. It rounds up, to at least "1m".
+ */
 export function formatTimeout(timeoutMs: number): string {
   for (const unit of ["m", "S", "M"]) {
     const count = Math.max(1, Math.ceil(timeoutMs / (UNIT_MS[unit] ?? 1)));

@@ -1,13 +1,14 @@
 /**
- * Runs a method for a client of another protocol than gRPC, with what happens before
- * and after every call: the gate, the counts, the audit and the traces.
+ * Runs a method for a protocol other than gRPC, with the same steps around it
+ * as for a gRPC call: authentication, statistics, audit and tracing.
  */
 import type { Clock } from "../../../core/env.ts";
 import type { CountedMethod } from "./call_times.ts";
-import { asStatus, type ServerHooks } from "./connection_host.ts";
+import { type ServerHooks, toStatusError } from "./connection_host.ts";
 import { STATUS, type StatusCode } from "./status.ts";
 import type { InterceptedCall, Peer } from "./types.ts";
 
+/** The server hooks and clock that `runCall` uses. */
 export interface CallHooks
   extends
     Pick<ServerHooks, "intercept" | "onHandlerError" | "onCallEnd">,
@@ -15,7 +16,10 @@ export interface CallHooks
   readonly clock: Pick<Clock, "monotonicMs">;
 }
 
-/** Throws the StatusError with which the call ends. */
+/**
+ * Runs the interceptor and `handle`, and records the result. Any failure is
+ * thrown as a `StatusError`.
+ */
 export async function runCall<T>(
   hooks: CallHooks,
   { counts }: Pick<CountedMethod, "counts">,
@@ -30,7 +34,7 @@ export async function runCall<T>(
     call.peer = hooks.intercept?.(call) ?? call.peer;
     return await handle();
   } catch (cause) {
-    const error = asStatus(cause, call, hooks);
+    const error = toStatusError(cause, call, hooks);
     code = error.code;
     throw error;
   } finally {

@@ -1,6 +1,6 @@
 /**
- * The gRPC server: holds the methods and the connections. `grpcHandler` gives it
- * those of the listener; it needs no socket itself.
+ * The gRPC server, which owns the methods and the connections. It does no I/O
+ * itself: `grpcHandler` connects it to the sockets of a listener.
  */
 import { BufferPool } from "../../../core/buffer_pool.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
@@ -9,7 +9,7 @@ import {
   defaultHttp2Limits,
   type HeaderList,
   type Http2Limits,
-  type ServerMachine,
+  type ServerSession,
 } from "../http2/mod.ts";
 import { MemoryBudget } from "../../transport/memory_budget.ts";
 import {
@@ -23,10 +23,10 @@ import type { Metadata } from "./metadata.ts";
 import { MESSAGE_SIZE_MAX_DEFAULT_BYTES } from "./framing.ts";
 import { ServerConnection } from "./server_connection.ts";
 import {
+  createServerSettings,
   responseHeads,
   type ServerHooks,
   type ServerSettings,
-  serverSettings,
 } from "./connection_host.ts";
 import type { MethodHandler, Methods, Peer } from "./types.ts";
 import {
@@ -40,8 +40,9 @@ import type {
 } from "../../transport/types.ts";
 
 /**
- * A server holds less for each slow reader than a client for its one server:
- * what is queued here is also what one write to the socket may take.
+ * The HTTP/2 limits of a server. It has many readers, so it queues less per
+ * stream than a client does. The queue size also bounds a single write to the
+ * socket.
  */
 const SERVER_HTTP2_LIMITS: Http2Limits = {
   ...defaultHttp2Limits,
@@ -51,23 +52,33 @@ const SERVER_HTTP2_LIMITS: Http2Limits = {
   windowGrowthMaxBytes: 14 * 1024 * 1024,
 };
 
-/** What requests that are not done hold, over all connections. */
+/**
+ * Default limit on the memory of unfinished requests, across all connections.
+ */
 export const INBOUND_MAX_BYTES = 96 * 1024 * 1024;
 
+/** Options for a `GrpcServer`. */
 export interface GrpcServerOptions extends ServerHooks {
   readonly methods: Methods;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
-  /** A longer request message is refused; default 4 MiB. */
+  /** Maximum size of a request message. Defaults to 4 MiB. */
   readonly messageSizeMaxBytes?: number;
-  /** What requests that are not done may hold, over all connections. */
+  /** Maximum memory of unfinished requests, across all connections. */
   readonly inboundMaxBytes?: number;
-  /** Used where the client accepts it; default "identity". */
+  /**
+   * The compression for responses, if the client accepts it. Defaults to
+   * "identity".
+   */
   readonly responseCompression?: Compression;
-  /** A connection is open; the result is called when it is not. */
+  /**
+   * Called when a connection opens. The returned function is called when it
+   * closes.
+   */
   readonly onConnection?: (peer: Peer) => () => void;
 }
 
+/** Serves a set of methods on any number of connections. */
 export class GrpcServer {
   readonly #clock: Clock;
   readonly #methods: ReadonlyMap<string, CountedMethod>;
@@ -98,7 +109,7 @@ export class GrpcServer {
         counts: new CallCounts(turnClock),
       }];
     }));
-    this.#settings = serverSettings({
+    this.#settings = createServerSettings({
       ...options,
       methods: this.#methods,
       otherCounts: this.#otherCounts,
@@ -109,23 +120,24 @@ export class GrpcServer {
   }
 
   /**
-   * A new connection; `wake` is called whenever output waits in it.
-   * `outputBudget` is what all connections hold for peers that do not read;
-   * `buffers` is for large answers; `machine` speaks another protocol than HTTP/2.
+   * Creates the server side of a new connection. `wake` is called whenever it
+   * has output. `outputBudget` limits the unread output of all connections,
+   * `buffers` is a pool for large responses, and `session` replaces HTTP/2 with
+   * another HTTP version.
    */
   accept(
     peer: Peer,
     wake: () => void,
-    { outputBudget, buffers, machine }: {
+    { outputBudget, buffers, session }: {
       outputBudget?: MemoryBudget;
       buffers?: BufferPool;
-      machine?: ServerMachine;
+      session?: ServerSession;
     } = {},
   ): ServerConnection {
     const nowMs = this.#clock.monotonicMs();
     const closed = this.#onConnection?.(peer);
     const connection = new ServerConnection({
-      machine: machine ??
+      session: session ??
         createServerConnection({ limits: SERVER_HTTP2_LIMITS, nowMs }),
       nowMs,
       inboundBudget: this.#inboundBudget,
@@ -144,19 +156,22 @@ export class GrpcServer {
     return connection;
   }
 
-  /** From now on this is in the head of every response. */
+  /** Sets metadata to send in the headers of every later response. */
   announce(metadata: Metadata): void {
     const fields = metadata.fields();
     this.#announced = fields;
     this.#settings.heads = responseHeads(fields);
   }
 
-  /** What requests that are not done hold, over all connections. */
+  /** The memory held by unfinished requests, across all connections. */
   get inboundBytes(): number {
     return this.#inboundBudget.heldBytes;
   }
 
-  /** What became of the calls so far, by method; "" for those that there are not. */
+  /**
+   * The statistics of each method. The entry with an empty path counts unknown
+   * methods.
+   */
   get counts(): {
     path: string;
     kind: MethodHandler["kind"];
@@ -170,60 +185,65 @@ export class GrpcServer {
     return [...known, { path: "", kind: "unary", counts: this.#otherCounts }];
   }
 
-  /** For Connect and the HTTP streams, which run the same handlers. */
+  /** The methods by path, for other protocols that run the same handlers. */
   get methods(): ReadonlyMap<string, CountedMethod> {
     return this.#methods;
   }
 
-  /** For the answers that are not of gRPC. */
+  /** The fields set by `announce`, for use in non-gRPC responses. */
   get announced(): HeaderList {
     return this.#announced;
   }
 
+  /** The number of open connections. */
   get connectionCount(): number {
     return this.#connections.size;
   }
 
-  /** Calls that have not ended. */
+  /** The number of calls in flight. */
   get callCount(): number {
     let count = 0;
     for (const connection of this.#connections) count += connection.callCount;
     return count;
   }
 
-  /** Stops the deadline timer; call it when the last connection is closed. */
+  /** Stops the deadline timer. Call it after the last connection has closed. */
   close(): void {
     this.#deadlines.close();
   }
 }
 
-/** Held for peers that do not read, over all connections. */
+/** Maximum output held for clients that do not read, across all connections. */
 const OUTPUT_MAX_BYTES = 48 * 1024 * 1024;
 
+/** Options for `grpcHandler`. */
 export interface ServeOptions {
   readonly server: GrpcServer;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   readonly limits?: PumpLimits;
-  /** As the pump has it. */
+  /** Called with the size of each socket read and write. */
   readonly onBytes?: (count: number) => void;
-  /** Of another version of HTTP; without it, HTTP/2. */
-  readonly machine?: () => ServerMachine;
+  /** Creates the session for a connection. Defaults to HTTP/2. */
+  readonly session?: () => ServerSession;
 }
 
-/** The handler of ALPN protocol "h2", and of "http/1.1" with its machine. */
+/**
+ * Returns the listener's handler for the ALPN protocol "h2" or, with
+ * `options.session`, for "http/1.1".
+ */
 export function grpcHandler(options: ServeOptions): ConnectionHandler {
   const budget = new MemoryBudget(OUTPUT_MAX_BYTES);
   const buffers = new BufferPool();
   return ({ socket, identity, address, firstBytes }) => {
-    const peer = peerOf(identity, address);
+    const peer = toPeer(identity, address);
     const pump = new SocketPump({
       socket,
       open: (wake) =>
         options.server.accept(peer, wake, {
           outputBudget: budget,
           buffers,
-          ...(options.machine && { machine: options.machine() }),
+          ...(options.session && { session: options.session() }),
         }),
       clock: options.clock,
       scheduler: options.scheduler,
@@ -237,7 +257,7 @@ export function grpcHandler(options: ServeOptions): ConnectionHandler {
   };
 }
 
-function peerOf(
+function toPeer(
   identity: AcceptedConnection["identity"],
   address: string,
 ): Peer {

@@ -1,8 +1,8 @@
 /**
- * One client's connection on the server, and its calls. The connection turns the events
- * of the HTTP/2 machine into calls. A call reads the request messages, runs the handler,
- * is what the handler sees (`ServerCall`), and ends exactly once, by status, cancel or
- * deadline. Knows no socket: `net/transport` feeds it and takes its output.
+ * The server side of one client connection. It turns the events of an HTTP
+ * session into gRPC calls and plain HTTP requests, and enforces their timeouts
+ * and memory limits. It does no I/O: `net/transport` passes it input and writes
+ * its output.
  */
 import { unreachable } from "../../../core/assert.ts";
 import type { BufferPool } from "../../../core/buffer_pool.ts";
@@ -12,69 +12,92 @@ import {
   type Http2Event,
   IdTable,
   NO_ERROR,
-  type ServerMachine,
+  type ServerSession,
 } from "../http2/mod.ts";
 import type {
   MemoryBudget,
   MemoryShare,
 } from "../../transport/memory_budget.ts";
-import type { Wire } from "../../transport/types.ts";
+import type { WireProtocol } from "../../transport/types.ts";
 import type { Deadline } from "./call_times.ts";
 import { ACCEPT_ENCODING, Inflater, type InflateSlots } from "./compression.ts";
-import { AnswerRoom } from "./answer_room.ts";
+import { ResponseBudget } from "./response_budget.ts";
 import {
+  CHECK_INTERVAL_MS,
   type ConnectionHost,
   type ConnectionStream,
-  LOOK_MS,
   type ServerSettings,
 } from "./connection_host.ts";
 import { END_STREAM } from "./framing.ts";
 import {
-  type HeadRefusal,
+  type HeadRejection,
   type HeadResult,
-  readRequestHead,
+  parseRequestHead,
 } from "./request_head.ts";
 import { ServerStream } from "./server_stream.ts";
-import { codeOfReset, STATUS, StatusError, statusFields } from "./status.ts";
+import {
+  resetErrorToCode,
+  STATUS,
+  StatusError,
+  statusFields,
+} from "./status.ts";
 import type { Peer } from "./types.ts";
 
-/** Of requests that are not done, on one connection. */
+/** Maximum memory held by the unfinished requests of one connection. */
 const INBOUND_MAX_BYTES = 64 * 1024 * 1024;
-/** How long one frame may take, the preface included. */
-const FRAME_MS = 60_000;
-/** How long the rest of a request may come whose answer is out. */
-const REFUSED_REST_MS = 100;
-/** A larger head is read again each time: idle connections must not keep it. */
-const KEPT_HEAD_BYTES_MAX = 1_024;
-/** What a stream takes whose call is over, and whose answer the client lets wait. */
-const ANSWERED_STREAM_BYTES = 4 * 1024;
+/** Maximum time for one frame, or the connection preface, to arrive. */
+const FRAME_TIMEOUT_MS = 60_000;
+/**
+ * Delay before resetting a stream whose response was sent before the request
+ * ended.
+ */
+const RESET_DELAY_MS = 100;
+/**
+ * Maximum size of cached request headers, so that idle connections stay small.
+ */
+const CACHED_HEAD_BYTES_MAX = 1_024;
+/**
+ * Estimated memory of a stream whose call has ended but whose response is
+ * unread.
+ */
+const DRAINING_STREAM_BYTES = 4 * 1024;
 
-export class ServerConnection implements Wire, ConnectionHost {
-  readonly machine: ServerMachine;
+/**
+ * Dispatches the requests of one connection. Create it with
+ * `GrpcServer.accept`.
+ */
+export class ServerConnection implements WireProtocol, ConnectionHost {
+  readonly session: ServerSession;
   readonly settings: ServerSettings;
   readonly peer: Peer;
   readonly wake: () => void;
   readonly inbound: MemoryShare;
   readonly inflater: Inflater;
-  readonly answers: AnswerRoom;
+  readonly responses: ResponseBudget;
   readonly buffers: BufferPool | undefined;
   readonly #onClosed: (connection: ServerConnection) => void;
   readonly #streams = new IdTable<ConnectionStream>();
-  /** The head that came last: calls repeat it, and the decoder gives the same list. */
+  /**
+   * The most recently parsed request headers. Clients repeat them, and the
+   * HPACK decoder then returns the same list object.
+   */
   #lastHead: { headers: HeaderList; result: HeadResult } | undefined;
   #pingCount = 0;
   #nowMs: number;
-  /** When the first call, or frame, may have taken too long. */
+  /** The earliest time at which a stream or frame can time out. */
   #dueMs = Infinity;
-  /** When the connection looks for it: a call that ends in time needs no timer. */
-  #lookMs = Infinity;
-  #look: Deadline | undefined;
+  /**
+   * When the scheduled timeout check runs. One timer serves all streams of the
+   * connection.
+   */
+  #checkAtMs = Infinity;
+  #checkTimer: Deadline | undefined;
   #framesSeen = -1;
   #midFrameSinceMs = 0;
   #isClosed = false;
 
   constructor(options: {
-    machine: ServerMachine;
+    session: ServerSession;
     settings: ServerSettings;
     peer: Peer;
     wake: () => void;
@@ -85,7 +108,7 @@ export class ServerConnection implements Wire, ConnectionHost {
     outputBudget: MemoryBudget | undefined;
     buffers: BufferPool | undefined;
   }) {
-    this.machine = options.machine;
+    this.session = options.session;
     this.settings = options.settings;
     this.peer = options.peer;
     this.wake = options.wake;
@@ -96,7 +119,7 @@ export class ServerConnection implements Wire, ConnectionHost {
       INBOUND_MAX_BYTES,
     );
     this.inflater = new Inflater(options.inflateSlots);
-    this.answers = new AnswerRoom(options.machine, options.outputBudget);
+    this.responses = new ResponseBudget(options.session, options.outputBudget);
     this.#nowMs = options.nowMs;
     this.#midFrameSinceMs = options.nowMs;
   }
@@ -105,65 +128,73 @@ export class ServerConnection implements Wire, ConnectionHost {
     return this.#nowMs;
   }
 
-  get answersPings(): boolean {
-    return this.machine.answersPings ?? true;
+  get supportsPings(): boolean {
+    return this.session.supportsPings ?? true;
   }
 
   get heldBytes(): number {
-    const { queuedBytes } = this.machine;
+    const { queuedBytes } = this.session;
     if (queuedBytes === 0) return 0;
-    const answered = this.machine.openStreamCount - this.#streams.size;
-    return queuedBytes + Math.max(0, answered) * ANSWERED_STREAM_BYTES;
+    const drainingCount = this.session.openStreamCount - this.#streams.size;
+    return queuedBytes + Math.max(0, drainingCount) * DRAINING_STREAM_BYTES;
   }
 
-  /** Calls that have not ended. */
+  /** The number of calls in flight. */
   get callCount(): number {
     return this.#streams.size;
   }
 
   receive(chunk: Uint8Array, nowMs: number): void {
     this.#nowMs = nowMs;
-    for (const event of this.machine.receive(chunk, nowMs)) this.#handle(event);
-    if (this.machine.isMidFrame) {
-      this.#dueMs = Math.min(this.#dueMs, nowMs + LOOK_MS);
+    for (const event of this.session.receive(chunk, nowMs)) this.#handle(event);
+    if (this.session.isMidFrame) {
+      this.#dueMs = Math.min(this.#dueMs, nowMs + CHECK_INTERVAL_MS);
     }
-    if (this.#dueMs < this.#lookMs) this.#planLook();
+    if (this.#dueMs < this.#checkAtMs) this.#scheduleCheck();
   }
 
-  #planLook(): void {
+  #scheduleCheck(): void {
     if (this.#isClosed) return;
     const { deadlines } = this.settings;
-    if (this.#look !== undefined) deadlines.remove(this.#look);
-    this.#lookMs = this.#dueMs;
-    this.#look = deadlines.add(this.#lookMs, () => this.#expire());
+    if (this.#checkTimer !== undefined) deadlines.remove(this.#checkTimer);
+    this.#checkAtMs = this.#dueMs;
+    this.#checkTimer = deadlines.add(this.#checkAtMs, () => this.#expire());
   }
 
-  /** Ends what takes too long, and plans the next look while there is a need. */
+  /**
+   * Ends the frames and streams that have timed out, and schedules the next
+   * check if needed.
+   */
   #expire(): void {
-    const nowMs = Math.max(this.#nowMs, this.#lookMs);
+    const nowMs = Math.max(this.#nowMs, this.#checkAtMs);
     this.#nowMs = nowMs;
-    this.#lookMs = Infinity;
+    this.#checkAtMs = Infinity;
     this.#expireFrame();
-    this.#dueMs = this.machine.isMidFrame ? nowMs + LOOK_MS : Infinity;
+    this.#dueMs = this.session.isMidFrame
+      ? nowMs + CHECK_INTERVAL_MS
+      : Infinity;
     for (const stream of this.#streams.values()) {
       this.#dueMs = Math.min(this.#dueMs, stream.expire(nowMs));
     }
-    if (this.#dueMs < Infinity) this.#planLook();
+    if (this.#dueMs < Infinity) this.#scheduleCheck();
   }
 
   #expireFrame(): void {
-    const { isMidFrame, frameCount } = this.machine;
+    const { isMidFrame, frameCount } = this.session;
     if (!isMidFrame) this.#framesSeen = -1;
     else if (frameCount !== this.#framesSeen) {
       this.#framesSeen = frameCount;
       this.#midFrameSinceMs = this.#nowMs;
-    } else if (this.#nowMs - this.#midFrameSinceMs >= FRAME_MS) {
-      this.machine.abort("Frame did not come in whole in time");
+    } else if (this.#nowMs - this.#midFrameSinceMs >= FRAME_TIMEOUT_MS) {
+      this.session.abort("Timed out reading a frame");
       this.wake();
     }
   }
 
-  /** Ends the call that holds most memory, but none whose handler has its request. */
+  /**
+   * Ends the call with the most reclaimable memory. Calls whose handler already
+   * has the request are exempt.
+   */
   #evict(): void {
     let largest: ConnectionStream | undefined;
     for (const stream of this.#streams.values()) {
@@ -175,50 +206,56 @@ export class ServerConnection implements Wire, ConnectionHost {
   }
 
   takeOutput(): readonly Uint8Array[] {
-    const output = this.machine.takeOutput();
-    for (const event of this.machine.takeEvents()) this.#handle(event);
-    this.answers.check();
+    const output = this.session.takeOutput();
+    for (const event of this.session.takeEvents()) this.#handle(event);
+    this.responses.grantPending();
     return output;
   }
 
   ping(): void {
-    this.machine.ping(++this.#pingCount);
+    this.session.ping(++this.#pingCount);
   }
 
   drain(): void {
-    this.machine.goAway(NO_ERROR, "the server stops");
+    this.session.goAway(NO_ERROR, "the server is shutting down");
     this.wake();
   }
 
-  /** The socket is gone: every call ends. */
+  /** Aborts all calls after the socket has closed. */
   close(reason: ProglogError): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#abortAll(
       new StatusError(STATUS.CANCELLED, reason.message, { cause: reason }),
     );
-    if (this.#look !== undefined) this.settings.deadlines.remove(this.#look);
+    if (this.#checkTimer !== undefined) {
+      this.settings.deadlines.remove(this.#checkTimer);
+    }
     this.inbound.leave();
     this.#onClosed(this);
   }
 
-  forget(stream: ConnectionStream): void {
+  removeStream(stream: ConnectionStream): void {
     this.#streams.delete(stream.streamId);
-    this.answers.forget(stream);
+    this.responses.cancel(stream);
   }
 
   /**
-   * Not at once (RFC 9113 section 8.1): a curl of version 7 that finds the reset
-   * together with the answer, while it still sends, tells of the reset alone.
+   * Resets the stream with NO_ERROR (RFC 9113 section 8.1) after a short delay.
+   * If curl 7 receives the reset together with the response while it is still
+   * sending, it reports only the reset.
    */
-  refuseRest(streamId: number): void {
-    this.settings.deadlines.add(this.#nowMs + REFUSED_REST_MS, () => {
-      this.machine.reset(streamId, NO_ERROR);
+  discardRequest(streamId: number): void {
+    this.settings.deadlines.add(this.#nowMs + RESET_DELAY_MS, () => {
+      this.session.reset(streamId, NO_ERROR);
       this.wake();
     });
   }
 
-  /** Parts of requests: the head opens its stream, the last part ends it. */
+  /**
+   * Routes an event to its stream. The first headers of a request create the
+   * stream.
+   */
   #handle(event: Http2Event): void {
     if (event.kind !== "headers" && event.kind !== "data") {
       return this.#handleOther(event);
@@ -228,26 +265,26 @@ export class ServerConnection implements Wire, ConnectionHost {
     if (event.kind === "headers") {
       stream ??= this.#open(event);
     } else if (stream !== undefined) {
-      stream.data(event.bytes, event.creditBytes, event);
-    } else return this.machine.releaseCredit(streamId, event.creditBytes);
+      stream.onData(event.bytes, event.creditBytes, event);
+    } else return this.session.releaseCredit(streamId, event.creditBytes);
     if (stream === undefined || stream.isClosed) return;
-    if (event.endStream) stream.requestEnded();
-    else this.#dueMs = Math.min(this.#dueMs, this.#nowMs + LOOK_MS);
+    if (event.endStream) stream.onRequestEnd();
+    else this.#dueMs = Math.min(this.#dueMs, this.#nowMs + CHECK_INTERVAL_MS);
   }
 
   #handleOther(event: Exclude<Http2Event, { kind: "headers" | "data" }>): void {
     switch (event.kind) {
       case "reset":
         return this.#streams.get(event.streamId)?.abort(
-          resetByClient(event.errorCode),
+          clientResetError(event.errorCode),
         );
       case "writable":
-        return this.#streams.get(event.streamId)?.writable();
+        return this.#streams.get(event.streamId)?.onWritable();
       case "connection_error":
         return this.#abortAll(
           new StatusError(
             STATUS.CANCELLED,
-            `The connection broke: ${event.message}`,
+            `Connection lost: ${event.message}`,
           ),
         );
       case "goaway":
@@ -259,16 +296,19 @@ export class ServerConnection implements Wire, ConnectionHost {
     }
   }
 
-  /** Undefined where the request is refused by its head. */
+  /**
+   * Creates the stream for a request. Returns undefined if its headers are
+   * rejected.
+   */
   #open(event: Http2Event & { kind: "headers" }): ConnectionStream | undefined {
     const { streamId, headers } = event;
     const last = this.#lastHead;
     const result = last?.headers === headers
       ? last.result
-      : readRequestHead(headers);
-    if (!result.ok) return this.#openHttp(event, result.refusal);
+      : parseRequestHead(headers);
+    if (!result.ok) return this.#openHttp(event, result.rejection);
     const { head } = result;
-    if (last?.result !== result && head.listBytes <= KEPT_HEAD_BYTES_MAX) {
+    if (last?.result !== result && head.listBytes <= CACHED_HEAD_BYTES_MAX) {
       this.#lastHead = { headers, result };
     }
     const method = this.settings.methods.get(head.path);
@@ -279,15 +319,22 @@ export class ServerConnection implements Wire, ConnectionHost {
     return stream;
   }
 
-  /** No call of gRPC: plain HTTP, where somebody answers that. */
+  /**
+   * Passes a non-gRPC request to the plain HTTP handler, if there is one.
+   * Otherwise sends the rejection.
+   */
   #openHttp(
     event: Http2Event & { kind: "headers" },
-    refusal: HeadRefusal,
+    rejection: HeadRejection,
   ): ConnectionStream | undefined {
     const { streamId, headers } = event;
     const { openHttp } = this.settings;
-    if (refusal.kind !== "http" || openHttp === undefined) {
-      this.machine.sendHeaders(streamId, refusalFields(refusal), END_STREAM);
+    if (rejection.kind !== "http" || openHttp === undefined) {
+      this.session.sendHeaders(
+        streamId,
+        rejectionHeaders(rejection),
+        END_STREAM,
+      );
       return undefined;
     }
     const stream = openHttp(this, { streamId, headers });
@@ -301,19 +348,19 @@ export class ServerConnection implements Wire, ConnectionHost {
   }
 }
 
-function resetByClient(errorCode: number): StatusError {
+function clientResetError(errorCode: number): StatusError {
   return new StatusError(
-    codeOfReset(errorCode),
+    resetErrorToCode(errorCode),
     `The client reset the call (HTTP/2 error code ${errorCode})`,
   );
 }
 
-function refusalFields(refusal: HeadRefusal): HeaderList {
-  if (refusal.kind === "http") return [[":status", refusal.httpStatus]];
+function rejectionHeaders(rejection: HeadRejection): HeaderList {
+  if (rejection.kind === "http") return [[":status", rejection.httpStatus]];
   return [
     [":status", "200"],
     ["content-type", "application/grpc"],
     ["grpc-accept-encoding", ACCEPT_ENCODING],
-    ...statusFields(refusal.error),
+    ...statusFields(rejection.error),
   ];
 }

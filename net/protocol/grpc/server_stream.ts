@@ -5,21 +5,21 @@
  */
 import type { BufferPool } from "../../../core/buffer_pool.ts";
 import { type Outcome, ProglogError } from "../../../core/errors.ts";
-import { type HeaderList, NO_ERROR, type ServerMachine } from "../http2/mod.ts";
+import { type HeaderList, NO_ERROR, type ServerSession } from "../http2/mod.ts";
 import type { CallCounts, CountedMethod } from "./call_times.ts";
 import {
-  Compressed,
+  CompressedMessage,
   type Compression,
-  ownMemory,
-  type Received,
+  detachMessage,
+  type ReceivedMessage,
 } from "./compression.ts";
 import {
-  type Arrival,
-  cameInLate,
+  CHECK_INTERVAL_MS,
   type ConnectionHost,
   type ConnectionStream,
-  isLate,
-  LOOK_MS,
+  isTooSlow,
+  type ReceiveProgress,
+  requestTimeoutError,
 } from "./connection_host.ts";
 import {
   END_STREAM,
@@ -34,14 +34,17 @@ import { STATUS, StatusError, statusFields } from "./status.ts";
 import { StreamLifecycle } from "./stream_lifecycle.ts";
 import type { InterceptedCall, Peer, ResponseReservation } from "./types.ts";
 
-/** What an open call costs beside its header fields. */
+/** Estimated memory of an open call, excluding its header fields. */
 const CALL_OVERHEAD_BYTES = 1_024;
-/** Measured: decoded header fields take about three times their bytes. */
-const HEAD_WEIGHT = 3;
+/**
+ * Measured ratio between the memory of decoded header fields and their size.
+ */
+const HEADER_MEMORY_FACTOR = 3;
 
 /**
- * With one request message the handler runs when the client has sent all; with many it
- * runs from the start and reads at its own pace.
+ * A gRPC call, which also serves as the `ServerCall` of its handler. Unary and
+ * server-streaming handlers start when the request is complete. Bidirectional
+ * handlers start immediately and read at their own pace.
  */
 export class ServerStream implements InterceptedCall, ConnectionStream {
   readonly streamId: number;
@@ -49,8 +52,11 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
   readonly deadlineMs: number | undefined;
   readonly startedMs: number;
   readonly compression: Compression;
-  readonly machine: ServerMachine;
-  /** That of the connection, until a token says more. */
+  readonly session: ServerSession;
+  /**
+   * The caller: the peer of the connection, unless the interceptor identifies
+   * another.
+   */
   peer: Peer;
   readonly #host: ConnectionHost;
   readonly #lifecycle: StreamLifecycle;
@@ -58,23 +64,28 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
   readonly #counts: CallCounts;
   readonly #headers: HeaderList;
   readonly #inbound: MessageDecoder;
-  /** How the client compresses messages that it flags. */
+  /** The algorithm for request messages that have the compressed flag. */
   readonly #inboundCompression: Compression;
-  /** Of the request, or of the message that is coming in. */
-  readonly #arrival: Arrival;
-  /** Credit for unread messages of a stream: the client does not have it back yet. */
+  /**
+   * The progress of the request or, in a bidirectional call, of the current
+   * message.
+   */
+  readonly #progress: ReceiveProgress;
+  /**
+   * Flow-control credit that is withheld until the handler reads more messages.
+   */
   #heldCreditBytes = 0;
-  /** The message of a call that takes one; its handler has it until the end. */
-  #request: Received | undefined;
-  /** Those of a call that takes many. */
+  /** The request message of a unary or server-streaming call. */
+  #request: ReceivedMessage | undefined;
+  /** The request messages of a bidirectional call. */
   #requests: MessageQueue | undefined;
   #sink: StreamSink | undefined;
   #isRequestDone = false;
   #metadata: Metadata | undefined;
   #trailers: Metadata | undefined;
   readonly #headBytes: number;
-  /** Decompressed for the handler. */
-  #openedBytes = 0;
+  /** The size of the decompressed message that the handler is processing. */
+  #decompressedBytes = 0;
 
   constructor(
     host: ConnectionHost,
@@ -88,7 +99,7 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
     const { settings, nowMs } = host;
     this.#host = host;
     this.#lifecycle = new StreamLifecycle(host, this);
-    this.machine = host.machine;
+    this.session = host.session;
     this.#method = method;
     this.#counts = method?.counts ?? settings.otherCounts;
     this.#counts.started += 1;
@@ -96,8 +107,9 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
     this.path = head.path;
     this.peer = host.peer;
     this.startedMs = nowMs;
-    this.#arrival = { sinceMs: nowMs, bytes: 0 };
-    this.#headBytes = CALL_OVERHEAD_BYTES + HEAD_WEIGHT * head.listBytes;
+    this.#progress = { sinceMs: nowMs, bytes: 0 };
+    this.#headBytes = CALL_OVERHEAD_BYTES +
+      HEADER_MEMORY_FACTOR * head.listBytes;
     this.deadlineMs = head.timeoutMs === undefined
       ? undefined
       : nowMs + head.timeoutMs;
@@ -111,7 +123,7 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
     );
   }
 
-  // What the handler sees.
+  // The handler's view of the call.
 
   get metadata(): Metadata {
     return this.#metadata ??= Metadata.fromHeaders(this.#headers);
@@ -143,16 +155,16 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
   }
 
   reserveResponse(bytes: number): Promise<ResponseReservation> {
-    return this.#host.answers.reserve(this, bytes);
+    return this.#host.responses.reserve(this, bytes);
   }
 
-  // The request comes in.
+  // Receiving the request.
 
-  /** Checks the call, and runs a handler that takes many messages. */
+  /** Runs the interceptor, and starts the handler of a bidirectional call. */
   begin(): void {
     const { settings } = this.#host;
     const method = this.#method;
-    if (method === undefined) return this.fail(unknownMethod(this.path));
+    if (method === undefined) return this.fail(unknownMethodError(this.path));
     try {
       this.peer = settings.intercept?.(this) ?? this.peer;
     } catch (error) {
@@ -160,29 +172,29 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
     }
     if (method.kind === "bidi") {
       const requests = new MessageQueue({
-        open: (message) => this.#open(message),
-        onTaken: () => this.#taken(),
+        decompress: (message) => this.#decompress(message),
+        onTaken: () => this.#onMessageRead(),
         onAbandoned: () => undefined,
       });
       this.#requests = requests;
-      this.#stream((sink) => method.handle(requests, sink, this));
+      this.#runStreaming((sink) => method.handle(requests, sink, this));
     }
-    this.#account();
+    this.#updateHeldBytes();
   }
 
-  /** DATA of the client. */
-  data(
+  /** Decodes request messages from a DATA payload. */
+  onData(
     chunk: Uint8Array,
     creditBytes: number,
     { endStream }: { readonly endStream: boolean },
   ): void {
     const inbound = this.#inbound;
-    const arrival = this.#arrival;
+    const progress = this.#progress;
     if (this.#requests !== undefined && inbound.partialBytes === 0) {
-      arrival.sinceMs = this.#host.nowMs;
-      arrival.bytes = 0;
+      progress.sinceMs = this.#host.nowMs;
+      progress.bytes = 0;
     }
-    arrival.bytes += chunk.length;
+    progress.bytes += chunk.length;
     try {
       let bytes = inbound.next(chunk);
       while (bytes !== undefined && !this.isClosed) {
@@ -190,44 +202,51 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
         const { encoding, sizeMaxBytes } = inbound;
         const message = encoding === "plain"
           ? bytes
-          : new Compressed(bytes, { compression, sizeMaxBytes });
+          : new CompressedMessage(bytes, { compression, sizeMaxBytes });
         this.#counts.messagesReceived += 1;
         if (this.#requests !== undefined) this.#requests.push(message);
         else if (this.#request === undefined) {
-          this.#request = endStream ? message : ownMemory(message);
-        } else this.fail(wrongCount("more than one message"));
+          this.#request = endStream ? message : detachMessage(message);
+        } else this.fail(messageCountError("more than one message"));
         bytes = inbound.next();
       }
     } catch (error) {
       this.fail(this.#host.settings.statusOf(error, this));
     }
     if (this.#requests === undefined) {
-      this.machine.releaseCredit(this.streamId, creditBytes);
+      this.session.releaseCredit(this.streamId, creditBytes);
     } else {
       this.#heldCreditBytes += creditBytes;
       this.#releaseCredit();
     }
-    this.#account();
+    this.#updateHeldBytes();
   }
 
-  /** The client has sent all. Never rejects: the call fails instead. */
-  async requestEnded(): Promise<void> {
+  /**
+   * Handles the end of the request, which starts a unary or server-streaming
+   * handler. Never rejects: errors fail the call.
+   */
+  async onRequestEnd(): Promise<void> {
     this.#isRequestDone = true;
     if (this.isClosed) return;
-    if (this.#inbound.partialBytes > 0) return this.fail(endedWithinMessage());
+    if (this.#inbound.partialBytes > 0) {
+      return this.fail(truncatedMessageError());
+    }
     if (this.#host.inbound.isExhausted) return this.evict();
     if (this.#requests !== undefined) return this.#requests.end();
     const request = this.#request;
-    if (request === undefined) return this.fail(wrongCount("no message"));
+    if (request === undefined) {
+      return this.fail(messageCountError("no message"));
+    }
     const method = this.#method;
     try {
       const plain = request instanceof Uint8Array
         ? request
-        : await this.#open(request);
+        : await this.#decompress(request);
       if (this.isClosed) return;
       this.#lifecycle.markRunning();
       if (method?.kind === "server_stream") {
-        this.#stream((sink) => method.handle(plain, sink, this));
+        this.#runStreaming((sink) => method.handle(plain, sink, this));
       } else if (method?.kind === "unary") {
         const response = await method.handle(plain, this);
         if (this.isClosed) return;
@@ -240,8 +259,8 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
     }
   }
 
-  /** Runs a handler that sends any number of messages; the call ends with it. */
-  #stream(handle: (sink: StreamSink) => Promise<void>): void {
+  /** Runs a streaming handler and ends the call when it returns. */
+  #runStreaming(handle: (sink: StreamSink) => Promise<void>): void {
     const run = async () => {
       await handle(this.#openSink(this.#host.wake));
       this.#succeed();
@@ -265,18 +284,21 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
     this.#close(this.#host.settings.trailersOk);
   }
 
-  /** The handler took a message. */
-  #taken(): void {
-    this.#openedBytes = 0;
+  /** Releases credit and memory after the handler has read a message. */
+  #onMessageRead(): void {
+    this.#decompressedBytes = 0;
     this.#releaseCredit();
-    this.#account();
+    this.#updateHeldBytes();
     this.#host.wake();
   }
 
-  /** Decompresses a message that the handler takes, where there is room for it. */
-  async #open(message: Compressed): Promise<Uint8Array> {
-    this.#openedBytes = message.plainBytes;
-    this.#account();
+  /**
+   * Charges the decompressed size of a message to the connection, then
+   * decompresses it.
+   */
+  async #decompress(message: CompressedMessage): Promise<Uint8Array> {
+    this.#decompressedBytes = message.uncompressedBytes;
+    this.#updateHeldBytes();
     const plain = await this.#host.inflater.inflate(
       message,
       () => !this.isClosed,
@@ -285,82 +307,91 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
     return plain;
   }
 
-  /** Lets the client send more, unless the handler is behind. */
+  /**
+   * Returns flow-control credit to the client, unless too many messages are
+   * unread.
+   */
   #releaseCredit(): void {
     const unread = this.isClosed ? 0 : this.#requests?.queuedBytes ?? 0;
     if (this.#heldCreditBytes === 0 || unread > UNREAD_HIGH_BYTES) return;
-    this.machine.releaseCredit(this.streamId, this.#heldCreditBytes);
+    this.session.releaseCredit(this.streamId, this.#heldCreditBytes);
     this.#heldCreditBytes = 0;
   }
 
-  /** Counts what the call holds; the connection may then end a call, or this one. */
-  #account(): void {
+  /**
+   * Updates the memory charged for this call, which may evict it or another
+   * call.
+   */
+  #updateHeldBytes(): void {
     this.#lifecycle.setHeldBytes(
-      this.#headBytes + this.#openedBytes + this.#inbound.partialBytes +
+      this.#headBytes + this.#decompressedBytes + this.#inbound.partialBytes +
         (this.#requests?.queuedBytes ?? this.#request?.length ?? 0),
     );
   }
 
-  /** Memory that the end of this call would free now. */
   get reclaimableBytes(): number {
     return this.#lifecycle.reclaimableBytes;
   }
 
-  /** Ends the call to free memory. */
   evict(): void {
     const isRunning = this.#lifecycle.isRunning || this.#requests !== undefined;
-    this.failWith(noMemory(isRunning ? "unknown" : "not_done"));
+    this.failWith(lowMemoryError(isRunning ? "unknown" : "not_done"));
   }
 
   expire(nowMs: number): number {
     const { deadlineMs = Infinity } = this;
     const isArriving = !this.#isRequestDone &&
       (this.#requests === undefined || this.#inbound.partialBytes > 0);
-    if (nowMs >= deadlineMs) this.fail(deadlinePassed());
-    else if (isArriving && isLate(this.#arrival, nowMs)) {
-      this.fail(cameInLate());
+    if (nowMs >= deadlineMs) this.fail(deadlineError());
+    else if (isArriving && isTooSlow(this.#progress, nowMs)) {
+      this.fail(requestTimeoutError());
     }
     if (this.isClosed) return Infinity;
-    return isArriving ? Math.min(deadlineMs, nowMs + LOOK_MS) : deadlineMs;
+    return isArriving
+      ? Math.min(deadlineMs, nowMs + CHECK_INTERVAL_MS)
+      : deadlineMs;
   }
 
-  // The answer goes out.
+  // Sending the response.
 
-  writable(): void {
+  onWritable(): void {
     this.#sink?.writable();
   }
 
-  /** Ends the call with an error; a no-op when it is over. */
+  /** Ends the call with an error status, unless it has ended already. */
   fail(error: StatusError): void {
     if (this.isClosed) return;
     const fields = [...statusFields(error), ...error.trailers.fields()];
     if (this.#sink?.isHeadSent === true) return this.#close(fields, error);
     const { heads } = this.#host.settings;
     this.#close([...heads[this.compression], ...fields], error);
-    // Nothing of ours is queued, and the rest need not come (RFC 9113 section 8.1).
-    if (!this.#isRequestDone) this.machine.reset(this.streamId, NO_ERROR);
+    // No response data is queued, so ask the client to stop sending (RFC 9113
+    // section 8.1).
+    if (!this.#isRequestDone) this.session.reset(this.streamId, NO_ERROR);
   }
 
-  /** What a handler threw becomes the status. */
+  /** Converts a thrown value to a status and ends the call with it. */
   failWith(cause: unknown): void {
     if (this.isClosed) return;
     this.fail(this.#host.settings.statusOf(cause, this));
   }
 
-  /** The client reset the stream or the connection is gone: nothing can be sent. */
   abort(error: StatusError): void {
     if (this.isClosed) return;
     this.#isRequestDone = true;
     this.#close(undefined, error);
   }
 
-  /** Ends the call, with `trailers` where the client still listens. */
+  /**
+   * Ends the call. `trailers` is undefined if the client can no longer receive
+   * them.
+   */
   #close(trailers: HeaderList | undefined, failure?: StatusError): void {
     const { settings } = this.#host;
     if (trailers !== undefined) {
-      const isUsual = trailers === settings.trailersOk && !this.#trailers;
-      const fields = isUsual ? trailers : this.#withOwnTrailers(trailers);
-      this.machine.sendHeaders(this.streamId, fields, END_STREAM);
+      const isPlainOk = trailers === settings.trailersOk && !this.#trailers;
+      const fields = isPlainOk ? trailers : this.#withHandlerTrailers(trailers);
+      this.session.sendHeaders(this.streamId, fields, END_STREAM);
     }
     this.#lifecycle.close(failure);
     if (failure !== undefined) {
@@ -376,32 +407,33 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
     this.#host.wake();
   }
 
-  #withOwnTrailers(fields: HeaderList): HeaderList {
-    const own = this.#trailers?.fields() ?? [];
-    return fitTrailers([...fields, ...own], this.machine.headerListMaxBytes);
+  #withHandlerTrailers(fields: HeaderList): HeaderList {
+    const custom = this.#trailers?.fields() ?? [];
+    return fitTrailers([...fields, ...custom], this.session.headerListMaxBytes);
   }
 }
 
 function doNothing(): void {}
 
-function noMemory(outcome: Outcome): ProglogError {
+function lowMemoryError(outcome: Outcome): ProglogError {
   return new ProglogError(
     outcome === "unknown" ? "unavailable" : "overloaded",
-    "Cannot take the request: the node has no memory to spare for it",
+    "Cannot accept the request: the node is low on memory",
     { outcome },
   );
 }
 
-function deadlinePassed(): StatusError {
-  return new StatusError(STATUS.DEADLINE_EXCEEDED, "The deadline passed");
+function deadlineError(): StatusError {
+  return new StatusError(STATUS.DEADLINE_EXCEEDED, "Deadline exceeded");
 }
 
-/** What an answer cannot do without. */
-const ESSENTIAL = new Set([":status", "content-type", "grpc-status"]);
+/** Fields that `fitTrailers` never drops. */
+const REQUIRED_FIELDS = new Set([":status", "content-type", "grpc-status"]);
 
 /**
- * Drops fields, the longest first, until the list fits the limit of the receiver. A
- * longer one would end the call, or the connection that other calls share.
+ * Drops fields, longest first, until the list fits the receiver's size limit.
+ * An oversized list would fail the call, or even the connection that other
+ * calls share.
  */
 export function fitTrailers(
   headers: HeaderList,
@@ -411,9 +443,9 @@ export function fitTrailers(
   let bytes = listBytes(headers);
   if (bytes <= bytesMax) return headers;
   const dropped = new Set<HeaderList[number]>();
-  const loose = headers.filter(([name]) => !ESSENTIAL.has(name))
+  const optional = headers.filter(([name]) => !REQUIRED_FIELDS.has(name))
     .toSorted((a, b) => b[1].length - a[1].length);
-  for (const field of loose) {
+  for (const field of optional) {
     if (bytes <= bytesMax) break;
     dropped.add(field);
     bytes -= listBytes([field]);
@@ -421,20 +453,20 @@ export function fitTrailers(
   return headers.filter((field) => !dropped.has(field));
 }
 
-function unknownMethod(path: string): StatusError {
+function unknownMethodError(path: string): StatusError {
   return new StatusError(STATUS.UNIMPLEMENTED, `Unknown method ${path}`);
 }
 
-function endedWithinMessage(): StatusError {
+function truncatedMessageError(): StatusError {
   return new StatusError(
     STATUS.INTERNAL,
-    "The request ended within a message",
+    "The request ended in the middle of a message",
   );
 }
 
-function wrongCount(what: string): StatusError {
+function messageCountError(received: string): StatusError {
   return new StatusError(
     STATUS.UNIMPLEMENTED,
-    `Cannot handle a request of ${what}: the method takes exactly one`,
+    `The method takes exactly one request message, but received ${received}`,
   );
 }

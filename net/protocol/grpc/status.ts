@@ -1,14 +1,14 @@
 /**
- * gRPC status: the closed set of codes, the error that carries one, and its
- * trailer fields `grpc-status`, `grpc-message`, `grpc-status-details-bin`.
- * What `google.rpc.Status` holds is not known here: details are bytes.
+ * The gRPC status codes, the error that carries one, and its encoding in the
+ * trailers `grpc-status`, `grpc-message` and `grpc-status-details-bin`. Details
+ * are treated as opaque bytes.
  */
 import { fromBase64, toBase64 } from "../../../core/base64.ts";
 import type { Outcome } from "../../../core/errors.ts";
 import type { HeaderField, HeaderList } from "../http2/mod.ts";
 import { Metadata } from "./metadata.ts";
 
-/** grpc/doc/statuscodes.md */
+/** The gRPC status codes (grpc/doc/statuscodes.md). */
 export const STATUS = {
   OK: 0,
   CANCELLED: 1,
@@ -29,39 +29,48 @@ export const STATUS = {
   UNAUTHENTICATED: 16,
 } as const;
 
+/** The name of a status code, such as "NOT_FOUND". */
 export type StatusName = keyof typeof STATUS;
+/** The numeric value of a status code. */
 export type StatusCode = (typeof STATUS)[StatusName];
 
 const CODE_MAX = 16;
 /**
- * UTF-16 units of a message on the wire. Messages may repeat what the caller
- * sent, trailers have no flow control, and the receiver refuses long ones.
+ * Maximum length of a status message on the wire, in UTF-16 code units.
+ * Messages may echo the caller's input, trailers have no flow control, and
+ * receivers reject large ones.
  */
 export const MESSAGE_CHARS_MAX = 1_024;
-/** Longer details are left out: the status itself must arrive. */
+/**
+ * Maximum size of status details. Larger ones are omitted, so that the status
+ * itself arrives.
+ */
 const DETAILS_BYTES_MAX = 16 * 1_024;
 const NAMES = Object.keys(STATUS) as StatusName[];
 
 /**
- * What is known of a failed call: the server answered it (what that means is in
- * its status), the server never saw it (a retry cannot do it twice), or nobody
- * knows.
+ * What is known about a failed call. "answered": the server sent a status,
+ * which describes the effect. "not_done": the server never processed it, so a
+ * retry is safe. "unknown": it may have taken effect.
  */
 export type CallOutcome = "answered" | Outcome;
 
+/** Optional properties of a `StatusError`. */
 export interface StatusOptions {
-  /** Default "answered". */
+  /** Whether the call may have taken effect. Defaults to "answered". */
   readonly outcome?: CallOutcome;
   /** A serialized `google.rpc.Status`. */
   readonly details?: Uint8Array | undefined;
-  /** What the peer sent beside the status. */
+  /** The trailing metadata that accompanies the status. */
   readonly trailers?: Metadata;
-  /** The number on the wire where it is none of the 17, for example 404. */
+  /** The code on the wire if it is not a standard gRPC code, such as 404. */
   readonly wireCode?: number;
   readonly cause?: unknown;
 }
 
-/** A call that did not end with OK; thrown by handlers and by the client. */
+/**
+ * A status other than OK. Handlers throw it, and the client rejects with it.
+ */
 export class StatusError extends Error {
   override readonly name = "StatusError";
   readonly code: StatusCode;
@@ -80,12 +89,12 @@ export class StatusError extends Error {
   }
 }
 
-/** "OUT_OF_RANGE" for 11. */
+/** Returns the name of a status code, such as "OUT_OF_RANGE" for 11. */
 export function statusName(code: StatusCode): StatusName {
   return NAMES[code] ?? "UNKNOWN";
 }
 
-/** The trailer fields of an error, without metadata. */
+/** Encodes a status as trailer fields, excluding its trailing metadata. */
 export function statusFields(error: StatusError): HeaderField[] {
   const fields: HeaderField[] = [["grpc-status", String(error.wireCode)]];
   if (error.message !== "") {
@@ -100,7 +109,10 @@ export function statusFields(error: StatusError): HeaderField[] {
   return fields;
 }
 
-/** The status in trailers: undefined for OK, "missing" where there is none. */
+/**
+ * Parses the status in trailers. Returns undefined for OK, and "missing" if
+ * there is no `grpc-status`.
+ */
 export function readStatus(
   headers: HeaderList,
 ): StatusError | undefined | "missing" {
@@ -109,24 +121,27 @@ export function readStatus(
   if (text === undefined) return "missing";
   const wireCode = /^\d{1,6}$/.test(text) ? Number(text) : STATUS.UNKNOWN;
   if (wireCode === 0) return undefined;
-  return new StatusError(closedCode(wireCode), messageIn(headers), {
-    details: detailsIn(headers),
+  return new StatusError(toStatusCode(wireCode), parseMessage(headers), {
+    details: parseDetails(headers),
     trailers: Metadata.fromHeaders(headers),
     wireCode,
   });
 }
 
-function closedCode(wireCode: number): StatusCode {
+function toStatusCode(wireCode: number): StatusCode {
   return wireCode <= CODE_MAX ? wireCode as StatusCode : STATUS.UNKNOWN;
 }
 
-function messageIn(headers: HeaderList): string {
+function parseMessage(headers: HeaderList): string {
   const message = headers.find((field) => field[0] === "grpc-message");
   return decodeMessage(message?.[1] ?? "");
 }
 
-/** Damaged details are left out: the status itself matters more. */
-function detailsIn(headers: HeaderList): Uint8Array | undefined {
+/**
+ * Parses the status details. Malformed details are ignored, so that the status
+ * is still delivered.
+ */
+function parseDetails(headers: HeaderList): Uint8Array | undefined {
   const name = "grpc-status-details-bin";
   const text = headers.find((field) => field[0] === name)?.[1];
   if (text === undefined || !/^[A-Za-z0-9+/]*={0,2}$/.test(text)) {
@@ -137,8 +152,9 @@ function detailsIn(headers: HeaderList): Uint8Array | undefined {
 }
 
 /**
- * Percent-encodes the UTF-8 bytes that are not printable ASCII, "%", and spaces at
- * the ends: a field with one there is malformed (RFC 9113, section 8.2.1).
+ * Percent-encodes a status message: UTF-8 bytes outside printable ASCII, "%",
+ * and leading or trailing spaces, which would make the field malformed (RFC
+ * 9113 section 8.2.1).
  */
 export function encodeMessage(message: string): string {
   return encodeBytes(message)
@@ -159,7 +175,9 @@ function encodeBytes(message: string): string {
   return encoded.join("");
 }
 
-/** Decodes what it can; a "%" without two hex digits stays as it is. */
+/**
+ * Decodes a percent-encoded status message. Invalid escapes are left unchanged.
+ */
 export function decodeMessage(encoded: string): string {
   if (!encoded.includes("%")) return encoded;
   const bytes: number[] = [];
@@ -173,8 +191,11 @@ export function decodeMessage(encoded: string): string {
   return new TextDecoder().decode(new Uint8Array(bytes));
 }
 
-/** For a response without `grpc-status` (grpc/doc/http-grpc-status-mapping.md). */
-export function codeOfHttpStatus(httpStatus: string | undefined): StatusCode {
+/**
+ * Maps the HTTP status of a response without `grpc-status` to a code
+ * (grpc/doc/http-grpc-status-mapping.md).
+ */
+export function httpStatusToCode(httpStatus: string | undefined): StatusCode {
   switch (httpStatus) {
     case "400":
       return STATUS.INTERNAL;
@@ -194,8 +215,11 @@ export function codeOfHttpStatus(httpStatus: string | undefined): StatusCode {
   }
 }
 
-/** For a stream that ended by RST_STREAM (gRPC over HTTP/2 protocol, "Errors"). */
-export function codeOfReset(http2ErrorCode: number): StatusCode {
+/**
+ * Maps the error code of a RST_STREAM frame to a status code (gRPC over HTTP/2
+ * protocol, "Errors").
+ */
+export function resetErrorToCode(http2ErrorCode: number): StatusCode {
   switch (http2ErrorCode) {
     case 0x7: // REFUSED_STREAM
       return STATUS.UNAVAILABLE;

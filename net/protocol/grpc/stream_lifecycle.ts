@@ -75,6 +75,6 @@ export class StreamLifecycle {
     this.#failure = failure;
     if (failure !== undefined) this.#controller?.abort(failure);
     this.setHeldBytes(0);
-    this.#host.forget(this.#stream);
+    this.#host.removeStream(this.#stream);
   }
 }

@@ -1,32 +1,39 @@
 /**
- * Bodies that come compressed (RFC 9110, section 8.4): which codings are read, and
- * the plain bytes piece by piece, so that who takes them can stop in time.
+ * Decompresses request bodies (RFC 9110 section 8.4). Output is delivered in
+ * chunks, so that the caller can stop at its size limit.
  */
 import { createGunzip, createInflate } from "node:zlib";
 import { trimBlanks } from "../../../core/field_text.ts";
-import { gzipPlainBytes } from "../grpc/compression.ts";
+import { readGzipSize } from "../grpc/compression.ts";
 import type { HeaderList } from "../http2/types.ts";
 
-/** Not zstd: this runtime takes a body that was cut off for a whole one. */
+/**
+ * The supported codings. zstd is excluded, because the runtime accepts
+ * truncated zstd data as complete.
+ */
 const DECODERS = {
   gzip: createGunzip,
   "x-gzip": createGunzip,
   deflate: createInflate,
 } as const;
 
+/** The name of a supported content coding. */
 export type Coding = keyof typeof DECODERS;
 
-/** For the header fields that tell a client what it may send. */
+/** The supported codings, as a value for Accept-Encoding headers. */
 export const CODINGS = "gzip, deflate";
 
-/** "identity" without any; "unknown" also for one upon another. */
-export function codingIn(
+/**
+ * Returns the coding that the header `field` names: "identity" if there is
+ * none, and "unknown" if it is unsupported or there are several.
+ */
+export function parseCoding(
   headers: HeaderList,
   field: string,
 ): Coding | "identity" | "unknown" {
-  const given = headers.filter(([name]) => name === field);
-  if (given.length === 0) return "identity";
-  const codings = given.flatMap(([, value]) => value.split(","))
+  const fields = headers.filter(([name]) => name === field);
+  if (fields.length === 0) return "identity";
+  const codings = fields.flatMap(([, value]) => value.split(","))
     .map((coding) => trimBlanks(coding).toLowerCase())
     .filter((coding) => coding !== "" && coding !== "identity");
   const [coding] = codings;
@@ -38,27 +45,33 @@ function isCoding(name: string): name is Coding {
   return Object.hasOwn(DECODERS, name);
 }
 
-/** What the bytes say that they become, if they are whole; 0 where they don't. */
-export function plainBytesIn(bytes: Uint8Array, coding: Coding): number {
-  return coding === "deflate" ? 0 : gzipPlainBytes(bytes);
+/**
+ * Returns the uncompressed size that the data declares, or 0 if the coding has
+ * no such field. It is only a hint.
+ */
+export function declaredSize(bytes: Uint8Array, coding: Coding): number {
+  return coding === "deflate" ? 0 : readGzipSize(bytes);
 }
 
-const PIECE_BYTES = 64 * 1024;
+const CHUNK_BYTES = 64 * 1024;
 
-/** Gives the plain bytes to `take` until that says false. */
+/**
+ * Decompresses `bytes` and passes each chunk to `onChunk`, until the data ends
+ * or the callback returns false.
+ */
 export function decode(
   bytes: Uint8Array,
   coding: Coding,
-  take: (piece: Uint8Array) => boolean,
-): Promise<"whole" | "stopped" | "corrupt"> {
-  const decoder = DECODERS[coding]({ chunkSize: PIECE_BYTES });
+  onChunk: (chunk: Uint8Array) => boolean,
+): Promise<"complete" | "stopped" | "corrupt"> {
+  const decoder = DECODERS[coding]({ chunkSize: CHUNK_BYTES });
   return new Promise((resolve) => {
-    decoder.on("data", (piece: Uint8Array) => {
-      if (take(piece)) return;
+    decoder.on("data", (chunk: Uint8Array) => {
+      if (onChunk(chunk)) return;
       decoder.destroy();
       resolve("stopped");
     });
-    decoder.on("end", () => resolve("whole"));
+    decoder.on("end", () => resolve("complete"));
     decoder.on("error", () => resolve("corrupt"));
     decoder.end(bytes);
   });

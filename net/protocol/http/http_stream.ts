@@ -1,15 +1,16 @@
 /**
- * A plain request over HTTP/1.1 or HTTP/2. For the connection of net/protocol/grpc it is a
- * stream with the same limits of number, time and memory as a gRPC call.
+ * Serves plain (non-gRPC) requests over HTTP/1.1 and HTTP/2. Each request is a
+ * stream of a gRPC `ServerConnection`, so it has the same concurrency, time and
+ * memory limits as a gRPC call.
  */
 import { EMPTY_BYTES } from "../../../core/bytes.ts";
 import {
-  type Arrival,
+  CHECK_INTERVAL_MS,
   type ConnectionHost,
   type ConnectionStream,
-  isLate,
-  LOOK_MS,
+  isTooSlow,
   type OpenHttp,
+  type ReceiveProgress,
 } from "../grpc/connection_host.ts";
 import { END_STREAM, MORE_FOLLOWS } from "../grpc/framing.ts";
 import { STATUS, StatusError } from "../grpc/status.ts";
@@ -17,13 +18,13 @@ import { StreamLifecycle } from "../grpc/stream_lifecycle.ts";
 import type { ResponseReservation } from "../grpc/types.ts";
 import { isFieldValue } from "../../../core/field_text.ts";
 import { type HeaderList, INTERNAL_ERROR } from "../http2/mod.ts";
-import { answerText, answerWhole, headerOf, splitTarget } from "./answer.ts";
+import { getHeader, sendResponse, sendText, splitTarget } from "./response.ts";
 import {
   type Coding,
-  codingIn,
   CODINGS,
+  declaredSize,
   decode,
-  plainBytesIn,
+  parseCoding,
 } from "./content_coding.ts";
 import type {
   DecodeResult,
@@ -33,39 +34,42 @@ import type {
   HttpRouter,
 } from "./types.ts";
 
-const FIRST_BYTES = 1_024;
+const INITIAL_BUFFER_BYTES = 1_024;
 
 /**
- * Collects the body of a request up to its bound, and says when it comes in too
- * slowly.
+ * Buffers a request body up to a size limit and detects clients that send it
+ * too slowly.
  */
 class RequestBody {
   readonly #bytesMax: number;
-  readonly #firstBytes: number;
-  readonly #arrival: Arrival;
+  readonly #initialBytes: number;
+  readonly #arrival: ReceiveProgress;
   #buffer = new Uint8Array(0);
   #length = 0;
 
-  /** `expectedBytes`: the first bytes allocate room for all. */
+  /** If `expectedBytes` is given, it is the size of the first allocation. */
   constructor(
     options: { bytesMax: number; nowMs: number; expectedBytes?: number },
   ) {
     this.#bytesMax = options.bytesMax;
-    this.#firstBytes = options.expectedBytes ?? FIRST_BYTES;
+    this.#initialBytes = options.expectedBytes ?? INITIAL_BUFFER_BYTES;
     this.#arrival = { sinceMs: options.nowMs, bytes: 0 };
   }
 
-  /** Memory that it takes. */
+  /** The allocated size of the buffer. */
   get heldBytes(): number {
     return this.#buffer.length;
   }
 
-  isLate(nowMs: number): boolean {
-    return isLate(this.#arrival, nowMs);
+  isTooSlow(nowMs: number): boolean {
+    return isTooSlow(this.#arrival, nowMs);
   }
 
-  /** Copies the bytes; "too_large": the body is refused, and nothing kept of it. */
-  add(bytes: Uint8Array): "taken" | "too_large" {
+  /**
+   * Appends a copy of `bytes`. If the body exceeds the limit, discards all of
+   * it and returns "too_large".
+   */
+  add(bytes: Uint8Array): "added" | "too_large" {
     this.#arrival.bytes += bytes.length;
     const length = this.#length + bytes.length;
     if (length > this.#bytesMax) {
@@ -75,18 +79,25 @@ class RequestBody {
     if (length > this.#buffer.length) this.#grow(length);
     this.#buffer.set(bytes, this.#length);
     this.#length = length;
-    return "taken";
+    return "added";
   }
 
-  /** Memory follows what came, not what a head announces. */
+  /**
+   * Grows the buffer as data arrives. The declared content-length is not
+   * trusted.
+   */
   #grow(length: number): void {
-    const doubled = Math.max(this.#firstBytes, this.#buffer.length * 2, length);
+    const doubled = Math.max(
+      this.#initialBytes,
+      this.#buffer.length * 2,
+      length,
+    );
     const larger = new Uint8Array(Math.min(doubled, this.#bytesMax));
     larger.set(this.#buffer.subarray(0, this.#length));
     this.#buffer = larger;
   }
 
-  whole(): Uint8Array {
+  contents(): Uint8Array {
     return this.#buffer.subarray(0, this.#length);
   }
 
@@ -96,35 +107,53 @@ class RequestBody {
   }
 }
 
-const TOO_LONG = "The request is too long";
-/** What an open request costs beside its body: measured, with its handler. */
+const BODY_TOO_LARGE = "The request body is too large";
+/** Measured memory of an open request and its handler, excluding the body. */
 const REQUEST_OVERHEAD_BYTES = 64 * 1024;
 
-/** Each 401 says how to identify (RFC 9110 section 15.5.2, RFC 6750 section 3). */
+/**
+ * The challenge that every 401 response must carry (RFC 9110 section 15.5.2,
+ * RFC 6750 section 3).
+ */
 const CHALLENGE: HeaderList = [["www-authenticate", 'Bearer realm="proglog"']];
 
+/** Options for `httpStreams`. */
 export interface HttpOptions {
   readonly router: HttpRouter;
-  /** In the head of every answer, also of those that come before a handler. */
-  readonly answerHeaders?: (head: HttpHead) => HeaderList;
   /**
-   * Throws where nobody can tell who asks. A body is decompressed only after it: of
-   * little that a stranger sends that would be much work.
+   * Returns headers to add to every response, including rejections before the
+   * handler runs.
+   */
+  readonly responseHeaders?: (head: HttpHead) => HeaderList;
+  /**
+   * Authenticates a request, and throws on failure. It runs before a body is
+   * decompressed, so that unauthenticated clients cannot cause much work with
+   * little data.
    */
   readonly identify?: (head: HttpHead) => void;
-  /** The Date of an answer. */
+  /** Returns the value for the Date header. */
   readonly date: () => string;
-  /** Counts decompressed bytes, which are garbage soon. */
+  /**
+   * Called with the size of each decompressed chunk, which soon becomes
+   * garbage.
+   */
   readonly onBytes?: (count: number) => void;
-  /** A handler failed in a way that it had no answer for. */
+  /** Called when a handler throws or rejects. */
   readonly onError: (error: unknown, path: string) => void;
 }
 
-/** For `GrpcServer`: takes the requests that are not of gRPC. */
+/**
+ * Returns the `openHttp` hook with which a `GrpcServer` serves non-gRPC
+ * requests.
+ */
 export function httpStreams(options: HttpOptions): OpenHttp {
   return (host, request) => new HttpStream(host, options, request);
 }
 
+/**
+ * One request and its response. It buffers and decompresses the body, then runs
+ * the handler.
+ */
 class HttpStream implements ConnectionStream, HttpResponse {
   readonly streamId: number;
   readonly #host: ConnectionHost;
@@ -133,11 +162,11 @@ class HttpStream implements ConnectionStream, HttpResponse {
   readonly #head: HttpHead;
   readonly #route: HttpRoute;
   readonly #body: RequestBody;
-  /** Decompressed so far, of the body or of a message in it. */
-  #plain: RequestBody | undefined;
+  /** The decompressed body, or the decompressed message within it. */
+  #decoded: RequestBody | undefined;
   #isRequestDone = false;
   #isStarted = false;
-  #waiting: PromiseWithResolvers<void> | undefined;
+  #drainWaiter: PromiseWithResolvers<void> | undefined;
 
   constructor(
     host: ConnectionHost,
@@ -148,58 +177,62 @@ class HttpStream implements ConnectionStream, HttpResponse {
     this.#host = host;
     this.#lifecycle = new StreamLifecycle(host, this);
     this.#options = options;
-    this.#head = headOf(host, request.headers);
+    this.#head = parseHead(host, request.headers);
     this.#route = options.router(this.#head);
     const { bodyBytesMax: bytesMax } = this.#route;
     this.#body = new RequestBody({ bytesMax, nowMs: host.nowMs });
-    this.#account();
+    this.#updateHeldBytes();
   }
 
-  // What the connection tells.
+  // ConnectionStream.
 
-  data(bytes: Uint8Array, creditBytes: number): void {
-    this.#host.machine.releaseCredit(this.streamId, creditBytes);
+  onData(bytes: Uint8Array, creditBytes: number): void {
+    this.#host.session.releaseCredit(this.streamId, creditBytes);
     this.#host.wake();
     if (this.isClosed || this.#lifecycle.isRunning) return;
     if (this.#body.add(bytes) === "too_large") {
-      // What is refused by its head needs no body.
+      // A route that ignores the body can respond without waiting for the rest.
       return this.#route.bodyBytesMax === 0
         ? this.#run(EMPTY_BYTES)
-        : this.#refuse(413, TOO_LONG);
+        : this.#reject(413, BODY_TOO_LARGE);
     }
-    this.#account();
+    this.#updateHeldBytes();
   }
 
-  /** Answers "Expect: 100-continue" where a body follows, or refuses a longer body. */
+  /**
+   * Rejects a body that is declared too large, and handles "Expect:
+   * 100-continue".
+   */
   begin({ endStream }: { readonly endStream: boolean }): void {
     if (endStream) return;
     const { bodyBytesMax } = this.#route;
-    const length = Number(headerOf(this.#head, "content-length") ?? 0);
+    const length = Number(getHeader(this.#head, "content-length") ?? 0);
     if (bodyBytesMax > 0 && length > bodyBytesMax) {
-      return this.#refuse(413, TOO_LONG);
+      return this.#reject(413, BODY_TOO_LARGE);
     }
-    const expected = headerOf(this.#head, "expect")?.toLowerCase();
+    const expected = getHeader(this.#head, "expect")?.toLowerCase();
     if (expected !== "100-continue") return;
-    // Also where the answer is known: Java 17 waits for ever if it comes instead.
-    this.#host.machine.sendContinue(this.streamId);
+    // Send it even if the final response is known: Java 17 hangs if that
+    // arrives instead.
+    this.#host.session.sendContinue(this.streamId);
     this.#host.wake();
   }
 
-  requestEnded(): void {
+  onRequestEnd(): void {
     this.#isRequestDone = true;
     if (this.isClosed || this.#lifecycle.isRunning) return;
     if (this.#host.inbound.isExhausted) return this.evict();
-    const body = this.#body.whole();
+    const body = this.#body.contents();
     if (body.length === 0) return this.#run(body);
-    const coding = codingIn(this.#head.headers, "content-encoding");
+    const coding = parseCoding(this.#head.headers, "content-encoding");
     if (coding === "identity") return this.#run(body);
-    if (coding === "unknown") return this.#refuseCoding();
-    const stranger = this.#strangerProblem();
-    if (stranger !== undefined) return this.#refuse(401, stranger);
-    this.#decodeBody(body, coding).catch((error) => this.#failed(error));
+    if (coding === "unknown") return this.#rejectCoding();
+    const authError = this.#authenticate();
+    if (authError !== undefined) return this.#reject(401, authError);
+    this.#decodeBody(body, coding).catch((error) => this.#handleError(error));
   }
 
-  #strangerProblem(): string | undefined {
+  #authenticate(): string | undefined {
     try {
       this.#options.identify?.(this.#head);
       return undefined;
@@ -209,11 +242,14 @@ class HttpStream implements ConnectionStream, HttpResponse {
   }
 
   async #decodeBody(body: Uint8Array, coding: Coding): Promise<void> {
-    const plain = await this.decode(body, coding, this.#route.bodyBytesMax);
+    const decoded = await this.decode(body, coding, this.#route.bodyBytesMax);
     this.#body.drop();
-    if (plain.ok) this.#run(plain.bytes);
-    else if (plain.reason === "too_large") this.#refuse(413, TOO_LONG);
-    else this.#refuse(400, `The body is not ${coding}, or not all of it`);
+    if (decoded.ok) this.#run(decoded.bytes);
+    else if (decoded.reason === "too_large") this.#reject(413, BODY_TOO_LARGE);
+    else {this.#reject(
+        400,
+        `The body is not valid ${coding} data, or is truncated`,
+      );}
   }
 
   async decode(
@@ -221,32 +257,32 @@ class HttpStream implements ConnectionStream, HttpResponse {
     coding: Coding,
     bytesMax: number,
   ): Promise<DecodeResult> {
-    const expectedBytes = plainBytesIn(bytes, coding);
+    const expectedBytes = declaredSize(bytes, coding);
     const { nowMs } = this.#host;
-    const plain = new RequestBody({ bytesMax, nowMs, expectedBytes });
-    this.#plain = plain;
+    const decoded = new RequestBody({ bytesMax, nowMs, expectedBytes });
+    this.#decoded = decoded;
     let doneBytes = 0;
-    const take = (piece: Uint8Array) => {
-      doneBytes += piece.length;
-      this.#options.onBytes?.(piece.length);
-      const isTaken = !this.isClosed && plain.add(piece) === "taken";
-      this.#account();
-      return isTaken;
+    const onChunk = (chunk: Uint8Array) => {
+      doneBytes += chunk.length;
+      this.#options.onBytes?.(chunk.length);
+      const isAdded = !this.isClosed && decoded.add(chunk) === "added";
+      this.#updateHeldBytes();
+      return isAdded;
     };
-    const end = await this.#host.inflater.inTurn({
-      run: () => decode(bytes, coding, take),
+    const end = await this.#host.inflater.enqueue({
+      run: () => decode(bytes, coding, onChunk),
       isWanted: () => !this.isClosed,
-      doneBytes: () => doneBytes,
+      producedBytes: () => doneBytes,
     });
     if (this.failure !== undefined) throw this.failure;
-    if (end === "whole") {
+    if (end === "complete") {
       // A getter, so that the result does not refer to the buffer after `#close`. The
       // promise of a queued request is in the old generation, and would keep the
       // buffer alive until the next full garbage collection.
       return {
         ok: true,
         get bytes() {
-          return plain.whole();
+          return decoded.contents();
         },
       };
     }
@@ -259,16 +295,16 @@ class HttpStream implements ConnectionStream, HttpResponse {
     try {
       this.#route.handle(body, this).then(
         () => this.end(),
-        (error) => this.#failed(error),
+        (error) => this.#handleError(error),
       );
     } catch (error) {
-      this.#failed(error);
+      this.#handleError(error);
     }
   }
 
-  writable(): void {
-    this.#waiting?.resolve();
-    this.#waiting = undefined;
+  onWritable(): void {
+    this.#drainWaiter?.resolve();
+    this.#drainWaiter = undefined;
   }
 
   abort(error: StatusError): void {
@@ -278,10 +314,10 @@ class HttpStream implements ConnectionStream, HttpResponse {
 
   expire(nowMs: number): number {
     if (this.#isRequestDone) return Infinity;
-    if (this.#body.isLate(nowMs)) {
-      this.#refuse(408, "The request did not come in whole in time");
+    if (this.#body.isTooSlow(nowMs)) {
+      this.#reject(408, "Timed out reading the request body");
     }
-    return nowMs + LOOK_MS;
+    return nowMs + CHECK_INTERVAL_MS;
   }
 
   get reclaimableBytes(): number {
@@ -290,10 +326,10 @@ class HttpStream implements ConnectionStream, HttpResponse {
 
   evict(): void {
     if (this.#lifecycle.isRunning) return;
-    this.#refuse(503, "The node has no memory to spare for the request");
+    this.#reject(503, "Cannot accept the request: the node is low on memory");
   }
 
-  // What the handler does.
+  // HttpResponse.
 
   get isClosed(): boolean {
     return this.#lifecycle.isClosed;
@@ -312,30 +348,31 @@ class HttpStream implements ConnectionStream, HttpResponse {
   }
 
   reserveResponse(bytes: number): Promise<ResponseReservation> {
-    return this.#host.answers.reserve(this, bytes);
+    return this.#host.responses.reserve(this, bytes);
   }
 
   start(status: number, headers: HeaderList): void {
     if (this.isClosed) return;
-    const { date, answerHeaders } = this.#options;
+    const { date, responseHeaders } = this.#options;
     const head: HeaderList = [
       [":status", String(status)],
       ["date", date()],
       ...headers,
       ...(status === 401 ? CHALLENGE : []),
-      ...(answerHeaders?.(this.#head) ?? []),
+      ...(responseHeaders?.(this.#head) ?? []),
     ];
     checkValues(head);
     this.#isStarted = true;
-    this.#host.machine.sendHeaders(this.streamId, head, MORE_FOLLOWS);
+    this.#host.session.sendHeaders(this.streamId, head, MORE_FOLLOWS);
     this.#host.wake();
   }
 
   write(bytes: Uint8Array): boolean {
     if (this.isClosed) return false;
-    // The answer to HEAD is that to GET without its body (RFC 9110 section 9.3.2).
+    // A response to HEAD has the headers of GET but no body (RFC 9110 section
+    // 9.3.2).
     if (this.#head.method === "HEAD") return true;
-    const { machine } = this.#host;
+    const { session: machine } = this.#host;
     const hasCapacity = machine.sendData(this.streamId, bytes, MORE_FOLLOWS);
     this.#host.wake();
     return hasCapacity;
@@ -343,76 +380,79 @@ class HttpStream implements ConnectionStream, HttpResponse {
 
   hasCapacity(): boolean {
     if (this.failure !== undefined) throw this.failure;
-    return this.#host.machine.hasCapacity(this.streamId);
+    return this.#host.session.hasCapacity(this.streamId);
   }
 
   drained(): Promise<void> {
     if (this.failure !== undefined) return Promise.reject(this.failure);
     if (this.hasCapacity()) return Promise.resolve();
-    this.#waiting ??= Promise.withResolvers<void>();
-    return this.#waiting.promise;
+    this.#drainWaiter ??= Promise.withResolvers<void>();
+    return this.#drainWaiter.promise;
   }
 
   end(): void {
     if (this.isClosed) return;
-    const { machine } = this.#host;
+    const { session: machine } = this.#host;
     machine.sendData(this.streamId, EMPTY_BYTES, END_STREAM);
-    if (!this.#isRequestDone) this.#host.refuseRest(this.streamId);
+    if (!this.#isRequestDone) this.#host.discardRequest(this.streamId);
     this.#close();
   }
 
-  #refuse(status: number, text: string): void {
+  #reject(status: number, text: string): void {
     if (this.isClosed) return;
-    answerText(this, status, text);
+    sendText(this, status, text);
   }
 
-  #refuseCoding(): void {
-    answerWhole(this, {
+  #rejectCoding(): void {
+    sendResponse(this, {
       status: 415,
       headers: [
         ["content-type", "text/plain; charset=utf-8"],
         ["accept-encoding", CODINGS],
       ],
       body: new TextEncoder().encode(
-        `Cannot read this Content-Encoding: send ${CODINGS} or none\n`,
+        `Unsupported Content-Encoding: use ${CODINGS} or none\n`,
       ),
     });
   }
 
-  #failed(error: unknown): void {
+  #handleError(error: unknown): void {
     if (this.isClosed) return;
     this.#options.onError(error, this.#head.path);
-    if (!this.#isStarted) return this.#refuse(500, "The server failed");
-    this.#host.machine.reset(this.streamId, INTERNAL_ERROR);
+    if (!this.#isStarted) return this.#reject(500, "Internal server error");
+    this.#host.session.reset(this.streamId, INTERNAL_ERROR);
     this.#close(new StatusError(STATUS.INTERNAL, "The handler failed"));
   }
 
-  #account(): void {
+  #updateHeldBytes(): void {
     this.#lifecycle.setHeldBytes(
       REQUEST_OVERHEAD_BYTES + this.#body.heldBytes +
-        (this.#plain?.heldBytes ?? 0),
+        (this.#decoded?.heldBytes ?? 0),
     );
   }
 
   #close(failure?: StatusError): void {
     if (this.isClosed) return;
     this.#lifecycle.close(failure);
-    if (failure !== undefined) this.#waiting?.reject(failure);
+    if (failure !== undefined) this.#drainWaiter?.reject(failure);
     this.#body.drop();
-    this.#plain?.drop();
+    this.#decoded?.drop();
     this.#host.wake();
   }
 }
 
-/** Before anything is encoded, of which the client then has no part. */
+/**
+ * Throws if a header value is invalid. It runs before encoding, so that no
+ * partial header block is sent.
+ */
 function checkValues(headers: HeaderList): void {
-  const wrong = headers.find(([, value]) => !isFieldValue(value));
-  if (wrong === undefined) return;
-  throw new Error(`Cannot send ${wrong[0]}: its value is no header text`);
+  const invalid = headers.find(([, value]) => !isFieldValue(value));
+  if (invalid === undefined) return;
+  throw new Error(`Invalid value for the response header ${invalid[0]}`);
 }
 
-function headOf({ peer }: ConnectionHost, headers: HeaderList): HttpHead {
-  const method = headerOf({ headers }, ":method") ?? "";
-  const target = splitTarget(headerOf({ headers }, ":path") ?? "");
+function parseHead({ peer }: ConnectionHost, headers: HeaderList): HttpHead {
+  const method = getHeader({ headers }, ":method") ?? "";
+  const target = splitTarget(getHeader({ headers }, ":path") ?? "");
   return { method, ...target, headers, peer };
 }

@@ -1,56 +1,76 @@
 /**
- * The head of a request: line, fields, and how long the body is (RFC 9112
- * sections 3, 5 and 6), and the bounds of a connection. Pure.
+ * Parses the head of an HTTP/1.1 request: the request line, the header fields
+ * and the body length (RFC 9112 sections 3, 5 and 6). It also defines the
+ * limits of an HTTP/1.1 connection.
  */
 import { Buffer } from "node:buffer";
 import { trimBlanks } from "../../../core/field_text.ts";
 import type { HeaderField, HeaderList } from "../http2/types.ts";
 
-// The bounds of HTTP/1.1; those of calls and answers are in net/protocol/grpc.
+// The limits that apply to every HTTP version are in net/protocol/grpc.
 
-/** Request line and fields, and trailers again. */
+/**
+ * Maximum size of the request line and headers. Trailers have the same limit.
+ */
 export const HEAD_BYTES_MAX = 16 * 1024;
 const FIELDS_MAX = 100;
-/** The line of a chunk's size, with its extensions. */
+/**
+ * Maximum length of a trailer line or a chunk-size line, including extensions.
+ */
 export const LINE_BYTES_MAX = 4 * 1024;
-/** Sent before the answer to the request before it; a client that sends more is closed. */
+/**
+ * Maximum pipelined input that may arrive before the current response. More
+ * closes the connection.
+ */
 export const PIPELINED_BYTES_MAX = 64 * 1024;
-/** Queued for the client: above this a handler waits. */
+/**
+ * High watermark of the output queue, above which handlers get back-pressure.
+ */
 export const QUEUE_HIGH_BYTES = 256 * 1024;
 /**
- * An idle connection ends after this many pings in a row, one every 30 s: later
- * than it says, and later than proxies keep theirs (60 s).
+ * The number of consecutive keepalive checks, 30 s apart, after which an idle
+ * connection is closed. That is later than both the advertised timeout and the
+ * usual 60 s of proxies.
  */
 export const IDLE_PINGS_MAX = 4;
-export const IDLE_SAID_S = 75;
+/** The idle timeout that the Keep-Alive header advertises. */
+export const ADVERTISED_IDLE_SECONDS = 75;
 
-/** "1.0": no chunks, no interim answers, one request a connection. */
+/**
+ * The HTTP version of a request. "1.0" has no chunked coding, no interim
+ * responses and one request per connection.
+ */
 export type Version = "1.0" | "1.1";
 
+/** The parsed head of a request. */
 export interface RequestHead {
   readonly method: string;
   readonly version: Version;
-  /** With pseudo fields, as HTTP/2 has them, but for the scheme. */
+  /** The fields in HTTP/2 form, with all pseudo-headers except ":scheme". */
   readonly headers: HeaderList;
+  /** The length of the body in bytes, or "chunked". */
   readonly body: "chunked" | number;
+  /** Whether the connection must close after the response. */
   readonly isLast: boolean;
 }
 
-/** How a request that cannot be read is answered, before the connection ends. */
-export interface HeadProblem {
+/**
+ * The response to a malformed request, after which the connection is closed.
+ */
+export interface RequestError {
   readonly status: number;
   readonly message: string;
 }
 
 type HeadResult =
   | { readonly ok: true; readonly head: RequestHead }
-  | { readonly ok: false; readonly problem: HeadProblem };
+  | { readonly ok: false; readonly error: RequestError };
 
 const END_OF_HEAD = "\r\n\r\n";
 const REQUEST_LINE = /^([A-Z]{1,16}) ([!-~]+) HTTP\/(\d)\.(\d)$/;
-/** A token, a colon, and a value without control characters. */
+/** A field line: a token, a colon, and a value without control characters. */
 const FIELD = /^([!#$%&'*+.^_`|~0-9A-Za-z-]+):([\t -~\x80-\xff]*)$/;
-/** Of the connection, not of the request. */
+/** Fields that describe the connection and are not passed to handlers. */
 const HOP_BY_HOP = new Set([
   "connection",
   "host",
@@ -61,77 +81,89 @@ const HOP_BY_HOP = new Set([
   "upgrade",
 ]);
 
-/** `bytes`: up to the empty line, and with it. */
-export function readHead(bytes: Uint8Array): HeadResult {
-  const text = latin1(bytes);
-  // Cutting another end off would cut into a field, as into a length.
+/** Parses a request head. `bytes` includes the empty line that ends it. */
+export function parseHead(bytes: Uint8Array): HeadResult {
+  const text = decodeLatin1(bytes);
+  // Stripping four bytes from any other ending would truncate the last field,
+  // such as a length.
   if (!text.endsWith(END_OF_HEAD)) {
-    return problem(400, "A line ends without a carriage return");
+    return error(400, "A line ends without a carriage return");
   }
   const lines = text.slice(0, -END_OF_HEAD.length).split("\r\n");
   const [, method, target, major, minor] = REQUEST_LINE.exec(lines[0] ?? "") ??
     [];
   if (method === undefined || target === undefined) {
-    return problem(400, "The request line cannot be read");
+    return error(400, "Malformed request line");
   }
-  if (major !== "1") return problem(505, "HTTP/1.1 is spoken here, or HTTP/2");
-  const place = placeOf(method, target);
-  if (place === undefined) return problem(400, "The target is no path");
-  if (lines.length > FIELDS_MAX + 1) return problem(431, "Too many fields");
+  if (major !== "1") {
+    return error(505, "Unsupported HTTP version: use HTTP/1.1 or HTTP/2");
+  }
+  const parsedTarget = parseTarget(method, target);
+  if (parsedTarget === undefined) return error(400, "Invalid request target");
+  if (lines.length > FIELDS_MAX + 1) {
+    return error(431, "Too many header fields");
+  }
   const fields: HeaderField[] = [];
   for (const line of lines.slice(1)) {
     const [, name, value = ""] = FIELD.exec(line) ?? [];
-    if (name === undefined) return problem(400, "A field cannot be read");
+    if (name === undefined) return error(400, "Malformed header field");
     fields.push([name.toLowerCase(), trimBlanks(value)]);
   }
-  // A later minor version is read as 1.1 (RFC 9110 section 2.5).
+  // A higher minor version is treated as 1.1 (RFC 9110 section 2.5).
   const version = minor === "0" ? "1.0" : "1.1";
-  return withBody({ method, version, place, fields });
+  return buildHead({ method, version, parsedTarget, fields });
 }
 
-function withBody(
-  { method, version, place, fields }: {
+function buildHead(
+  { method, version, parsedTarget, fields }: {
     readonly method: string;
     readonly version: Version;
-    readonly place: Place;
+    readonly parsedTarget: RequestTarget;
     readonly fields: readonly HeaderField[];
   },
 ): HeadResult {
-  const all = (name: string) =>
+  const getAll = (name: string) =>
     fields.filter((field) => field[0] === name).map((field) => field[1]);
-  const hosts = all("host");
-  const isOld = version === "1.0";
-  if (hosts.length > 1 || (hosts.length === 0 && !isOld)) {
-    return problem(400, "One Host is needed");
+  const hosts = getAll("host");
+  const isHttp10 = version === "1.0";
+  if (hosts.length > 1 || (hosts.length === 0 && !isHttp10)) {
+    return error(400, "Exactly one Host header is required");
   }
-  const encodings = all("transfer-encoding");
-  const body = bodyLength(encodings, all("content-length"));
-  // Who speaks HTTP/1.0 may have passed chunks on unread (RFC 9112 section 6.1).
-  if (body === undefined || (isOld && encodings.length > 0)) {
-    return problem(400, "How long the body is cannot be told");
+  const encodings = getAll("transfer-encoding");
+  const body = bodyLength(encodings, getAll("content-length"));
+  // An HTTP/1.0 sender may have forwarded chunks without parsing them (RFC 9112
+  // section 6.1).
+  if (body === undefined || (isHttp10 && encodings.length > 0)) {
+    return error(
+      400,
+      "Invalid or conflicting Content-Length or Transfer-Encoding",
+    );
   }
-  const connection = all("connection").join(",").split(",");
-  const authority = place.authority ?? hosts[0];
-  const own = fields.filter(([name]) =>
-    !HOP_BY_HOP.has(name) && !(isOld && name === "expect")
+  const connection = getAll("connection").join(",").split(",");
+  const authority = parsedTarget.authority ?? hosts[0];
+  const endToEnd = fields.filter(([name]) =>
+    !HOP_BY_HOP.has(name) && !(isHttp10 && name === "expect")
   );
   const head: RequestHead = {
     method,
     version,
     headers: [
       [":method", method],
-      [":path", place.path],
+      [":path", parsedTarget.path],
       ...(authority === undefined ? [] : [[":authority", authority] as const]),
-      ...own,
+      ...endToEnd,
     ],
     body,
-    isLast: isOld ||
-      connection.some((one) => trimBlanks(one).toLowerCase() === "close"),
+    isLast: isHttp10 ||
+      connection.some((option) => trimBlanks(option).toLowerCase() === "close"),
   };
   return { ok: true, head };
 }
 
-/** Undefined where two readers could differ (RFC 9112 section 6.3). */
+/**
+ * Returns the body length, or undefined if it is ambiguous and could allow
+ * request smuggling (RFC 9112 section 6.3).
+ */
 function bodyLength(
   encodings: readonly string[],
   lengths: readonly string[],
@@ -147,29 +179,39 @@ function bodyLength(
   return isNumber ? Number(length) : undefined;
 }
 
-interface Place {
+interface RequestTarget {
   readonly path: string;
-  /** Where the target names one, it counts and not the Host. */
+  /**
+   * The authority of an absolute-form target, which overrides the Host header.
+   */
   readonly authority?: string | undefined;
 }
 
-/** Also of the form that is for proxies, which a server has to read (section 3.2). */
-function placeOf(method: string, target: string): Place | undefined {
+/**
+ * Parses a request target, including the absolute form that servers must accept
+ * (section 3.2). Returns undefined if it is invalid.
+ */
+function parseTarget(
+  method: string,
+  target: string,
+): RequestTarget | undefined {
   if (target.startsWith("/")) return { path: target };
   const isOptions = method === "OPTIONS";
   if (target === "*") return isOptions ? { path: target } : undefined;
-  const [whole, authority, rest = ""] =
+  const [match, authority, rest = ""] =
     /^https?:\/\/([^/?#@]+)([/?].*)?$/i.exec(target) ?? [];
-  if (whole === undefined) return undefined;
+  if (match === undefined) return undefined;
   if (rest.startsWith("/")) return { path: rest, authority };
   return { path: isOptions && rest === "" ? "*" : `/${rest}`, authority };
 }
 
-function problem(status: number, message: string): HeadResult {
-  return { ok: false, problem: { status, message } };
+function error(status: number, message: string): HeadResult {
+  return { ok: false, error: { status, message } };
 }
 
-/** Bytes as text, one character each: what heads are made of. */
-export function latin1({ buffer, byteOffset, length }: Uint8Array): string {
+/** Decodes bytes as Latin-1, with one character per byte. */
+export function decodeLatin1(
+  { buffer, byteOffset, length }: Uint8Array,
+): string {
   return Buffer.from(buffer, byteOffset, length).toString("latin1");
 }

@@ -1,20 +1,22 @@
 /**
- * HTTP/1.1 for a server, behind the interface of the HTTP/2 machine: each request
- * is a stream, one at a time, so that what counts, hurries and ends the streams of
- * HTTP/2 does it here as well. Pure: no socket, no clock. Own, because node:http
- * on a socket that it is given reads one request only and runs no timeouts, and
- * http-parser-js accepts requests that can be smuggled past another proxy.
+ * The server side of HTTP/1.1, without I/O. It presents each request as an
+ * HTTP/2 stream, one at a time, so that the same limits and timeouts apply to
+ * both versions.
+ *
+ * `node:http` is not used, because on a socket that it is given it reads only
+ * one request and runs no timeouts. http-parser-js accepts requests that can be
+ * smuggled past a proxy.
  */
 import { Buffer } from "node:buffer";
 import { STATUS_CODES } from "node:http";
 import { EMPTY_BYTES } from "../../../core/bytes.ts";
-import type { HeaderList, Http2Event, ServerMachine } from "../http2/types.ts";
+import type { HeaderList, Http2Event, ServerSession } from "../http2/types.ts";
 import {
-  type HeadProblem,
+  ADVERTISED_IDLE_SECONDS,
   IDLE_PINGS_MAX,
-  IDLE_SAID_S,
   PIPELINED_BYTES_MAX,
   QUEUE_HIGH_BYTES,
+  type RequestError,
   type RequestHead,
   type Version,
 } from "./head.ts";
@@ -23,22 +25,27 @@ import { RequestReader } from "./request_reader.ts";
 const CONTINUE = new TextEncoder().encode("HTTP/1.1 100 Continue\r\n\r\n");
 const NO_ERROR = 0;
 
+/** Options for an `Http1Connection`. */
 export interface Http1Options {
-  /** Of the connection: requests don't say it. */
+  /** The scheme of the connection, which HTTP/1.1 requests do not carry. */
   readonly scheme: "http" | "https";
-  /** The Date of an answer. */
+  /** Returns the value for the Date header. */
   readonly date: () => string;
 }
 
-/** The request that is answered now. */
+/** The current request and its response. */
 interface Exchange {
   readonly id: number;
-  readonly answer: AnswerWriter;
+  readonly response: ResponseWriter;
   isRequestDone: boolean;
-  isAnswered: boolean;
+  isResponseDone: boolean;
 }
 
-export class Http1Connection implements ServerMachine {
+/**
+ * An HTTP/1.1 connection. The public methods are documented on
+ * `Http2Connection`.
+ */
+export class Http1Connection implements ServerSession {
   readonly #options: Http1Options;
   readonly #reader = new RequestReader();
   readonly #events: Http2Event[] = [];
@@ -46,15 +53,17 @@ export class Http1Connection implements ServerMachine {
   #outputBytes = 0;
   #exchange: Exchange | undefined;
   #requestCount = 0;
-  #isOverHigh = false;
-  /** Pings that found nothing to do, one after another. */
+  #isAboveHighWatermark = false;
+  /**
+   * The number of consecutive keepalive checks that found the connection idle.
+   */
   #idlePings = 0;
-  /** No further request is taken. */
+  /** Whether the connection closes after the current request. */
   #isLast = false;
-  /** Nothing that comes is read, and nothing more is said. */
-  #isOver = false;
+  /** Whether the connection has stopped reading input and producing output. */
+  #isClosed = false;
   readonly headerListMaxBytes = Infinity;
-  readonly answersPings = false;
+  readonly supportsPings = false;
 
   constructor(options: Http1Options) {
     this.#options = options;
@@ -62,18 +71,21 @@ export class Http1Connection implements ServerMachine {
 
   receive(chunk: Uint8Array): readonly Http2Event[] {
     this.#idlePings = 0;
-    if (!this.#isOver) {
+    if (!this.#isClosed) {
       this.#reader.push(chunk);
       this.#read();
-      this.#reader.settle();
-      if (this.#reader.restBytes > PIPELINED_BYTES_MAX) this.#end();
+      this.#reader.detachInput();
+      if (this.#reader.bufferedBytes > PIPELINED_BYTES_MAX) this.#end();
     }
     return this.takeEvents();
   }
 
-  /** Up to the end of the request that is not answered yet. */
+  /**
+   * Parses input up to the end of the current request. Pipelined requests wait
+   * for its response.
+   */
   #read(): void {
-    while (!this.#isOver && this.#exchange?.isRequestDone !== true) {
+    while (!this.#isClosed && this.#exchange?.isRequestDone !== true) {
       if (this.#exchange === undefined && this.#isLast) return;
       const event = this.#reader.next();
       if (event === undefined) return;
@@ -82,28 +94,28 @@ export class Http1Connection implements ServerMachine {
           this.#begin(event.head);
           break;
         case "data":
-          this.#tellData(event.bytes);
+          this.#emitData(event.bytes);
           break;
         case "end":
           this.#requestEnded();
           break;
-        case "problem":
-          this.#refuse(event.problem);
+        case "error":
+          this.#reject(event.error);
       }
     }
   }
 
   #begin(head: RequestHead): void {
     if (isGrpc(head)) {
-      return this.#refuse({ status: 505, message: "gRPC takes HTTP/2" });
+      return this.#reject({ status: 505, message: "gRPC requires HTTP/2" });
     }
     const id = ++this.#requestCount;
     if (head.isLast) this.#isLast = true;
     this.#exchange = {
       id,
-      answer: new AnswerWriter(head, (bytes) => this.#write(bytes)),
+      response: new ResponseWriter(head, (bytes) => this.#write(bytes)),
       isRequestDone: false,
-      isAnswered: false,
+      isResponseDone: false,
     };
     this.#events.push({
       kind: "headers",
@@ -113,9 +125,9 @@ export class Http1Connection implements ServerMachine {
     });
   }
 
-  #tellData(bytes: Uint8Array): void {
+  #emitData(bytes: Uint8Array): void {
     const exchange = this.#exchange;
-    if (exchange === undefined || exchange.isAnswered) return;
+    if (exchange === undefined || exchange.isResponseDone) return;
     const streamId = exchange.id;
     this.#events.push({
       kind: "data",
@@ -130,7 +142,7 @@ export class Http1Connection implements ServerMachine {
     const exchange = this.#exchange;
     if (exchange === undefined) return;
     exchange.isRequestDone = true;
-    if (exchange.isAnswered) return this.#forget();
+    if (exchange.isResponseDone) return this.#finishExchange();
     this.#events.push({
       kind: "data",
       streamId: exchange.id,
@@ -140,12 +152,18 @@ export class Http1Connection implements ServerMachine {
     });
   }
 
-  /** What follows cannot be told from the body of what came before. */
-  #refuse({ status, message }: HeadProblem): void {
+  /**
+   * Sends an error response if possible, and closes the connection, because the
+   * start of the next request is unknown.
+   */
+  #reject({ status, message }: RequestError): void {
     const exchange = this.#exchange;
-    if (exchange === undefined || !exchange.answer.isStarted) {
+    if (exchange === undefined || !exchange.response.isStarted) {
       const request = { method: "", version: "1.1" } as const;
-      const answer = new AnswerWriter(request, (bytes) => this.#write(bytes));
+      const response = new ResponseWriter(
+        request,
+        (bytes) => this.#write(bytes),
+      );
       const body = new TextEncoder().encode(`${message}\n`);
       const headers: HeaderList = [
         [":status", `${status}`],
@@ -153,15 +171,15 @@ export class Http1Connection implements ServerMachine {
         ["content-type", "text/plain"],
         ["content-length", `${body.length}`],
       ];
-      answer.head(headers, { endStream: false, isLast: true });
-      answer.data(body);
+      response.writeHead(headers, { endStream: false, isLast: true });
+      response.writeBody(body);
     }
     this.#end(message);
   }
 
-  /** Closes when what is queued has left. */
-  #end(message = "Too much was sent at once"): void {
-    this.#isOver = true;
+  /** Closes the connection once the queued output is written. */
+  #end(message = "Too much pipelined data"): void {
+    this.#isClosed = true;
     this.#events.push({ kind: "connection_error", errorCode: 1, message });
   }
 
@@ -170,17 +188,18 @@ export class Http1Connection implements ServerMachine {
     headers: HeaderList,
     { endStream }: { endStream: boolean },
   ): void {
-    const exchange = this.#open(streamId);
-    if (exchange === undefined || exchange.answer.isStarted) return;
-    // The rest of a request that is refused is not waited for.
+    const exchange = this.#findOpenExchange(streamId);
+    if (exchange === undefined || exchange.response.isStarted) return;
+    // After an early response, close the connection instead of reading the rest
+    // of the request.
     if (!exchange.isRequestDone) this.#isLast = true;
-    exchange.answer.head(headers, { endStream, isLast: this.#isLast });
-    if (endStream) this.#answered(exchange);
+    exchange.response.writeHead(headers, { endStream, isLast: this.#isLast });
+    if (endStream) this.#finishResponse(exchange);
   }
 
   sendContinue(streamId: number): void {
-    const exchange = this.#open(streamId);
-    if (exchange?.answer.isStarted === false) this.#write(CONTINUE);
+    const exchange = this.#findOpenExchange(streamId);
+    if (exchange?.response.isStarted === false) this.#write(CONTINUE);
   }
 
   sendData(
@@ -188,34 +207,45 @@ export class Http1Connection implements ServerMachine {
     bytes: Uint8Array,
     { endStream }: { endStream: boolean },
   ): boolean {
-    const exchange = this.#open(streamId);
+    const exchange = this.#findOpenExchange(streamId);
     if (exchange === undefined) return true;
-    exchange.answer.data(bytes);
+    exchange.response.writeBody(bytes);
     if (endStream) {
-      exchange.answer.end();
-      this.#answered(exchange);
+      exchange.response.end();
+      this.#finishResponse(exchange);
     }
     return this.hasCapacity(streamId);
   }
 
   hasCapacity(_streamId: number): boolean {
-    if (this.#outputBytes > QUEUE_HIGH_BYTES) this.#isOverHigh = true;
-    return !this.#isOverHigh;
+    if (this.#outputBytes > QUEUE_HIGH_BYTES) this.#isAboveHighWatermark = true;
+    return !this.#isAboveHighWatermark;
   }
 
-  /** There are no windows: the socket is not read while its peer does not read. */
+  /**
+   * Does nothing, as HTTP/1.1 has no flow control. The transport pauses the
+   * socket instead.
+   */
   releaseCredit(): void {}
 
-  /** After an answer: the rest need not come. Within one: it can only break off. */
+  /**
+   * Aborts an unfinished response by closing the connection. NO_ERROR needs no
+   * action.
+   */
   reset(streamId: number, errorCode: number): void {
-    if (errorCode === NO_ERROR || this.#open(streamId) === undefined) return;
-    this.#isOver = true;
+    if (
+      errorCode === NO_ERROR || this.#findOpenExchange(streamId) === undefined
+    ) return;
+    this.#isClosed = true;
   }
 
-  /** There are none; a connection that stays idle ends instead. */
+  /**
+   * Counts a keepalive check. HTTP/1.1 has no pings, so a connection that stays
+   * idle is closed.
+   */
   ping(): void {
     this.#idlePings = this.#exchange === undefined ? this.#idlePings + 1 : 0;
-    if (this.#idlePings >= IDLE_PINGS_MAX) this.#isOver = true;
+    if (this.#idlePings >= IDLE_PINGS_MAX) this.#isClosed = true;
   }
 
   goAway(): void {
@@ -223,15 +253,15 @@ export class Http1Connection implements ServerMachine {
   }
 
   abort(message: string): void {
-    if (!this.#isOver) this.#refuse({ status: 408, message });
+    if (!this.#isClosed) this.#reject({ status: 408, message });
   }
 
   takeOutput(): readonly Uint8Array[] {
     const output = this.#output;
     this.#output = [];
     this.#outputBytes = 0;
-    if (this.#isOverHigh) {
-      this.#isOverHigh = false;
+    if (this.#isAboveHighWatermark) {
+      this.#isAboveHighWatermark = false;
       const streamId = this.#exchange?.id;
       if (streamId !== undefined) {
         this.#events.push({ kind: "writable", streamId });
@@ -245,7 +275,8 @@ export class Http1Connection implements ServerMachine {
   }
 
   get isMidFrame(): boolean {
-    return this.#reader.isInLine && this.#exchange?.isRequestDone !== true;
+    return this.#reader.hasBufferedInput &&
+      this.#exchange?.isRequestDone !== true;
   }
 
   get frameCount(): number {
@@ -261,24 +292,27 @@ export class Http1Connection implements ServerMachine {
   }
 
   get isDone(): boolean {
-    return this.#isOver || (this.#isLast && this.#exchange === undefined);
+    return this.#isClosed || (this.#isLast && this.#exchange === undefined);
   }
 
-  #open(streamId: number): Exchange | undefined {
+  #findOpenExchange(streamId: number): Exchange | undefined {
     const exchange = this.#exchange;
-    const isOpen = !this.#isOver && exchange?.id === streamId &&
-      !exchange.isAnswered;
+    const isOpen = !this.#isClosed && exchange?.id === streamId &&
+      !exchange.isResponseDone;
     return isOpen ? exchange : undefined;
   }
 
-  #answered(exchange: Exchange): void {
-    exchange.isAnswered = true;
-    if (exchange.isRequestDone) this.#forget();
-    else this.#isOver = true;
+  #finishResponse(exchange: Exchange): void {
+    exchange.isResponseDone = true;
+    if (exchange.isRequestDone) this.#finishExchange();
+    else this.#isClosed = true;
   }
 
-  /** The next request may have come already. */
-  #forget(): void {
+  /**
+   * Ends the current exchange and parses the next request, which may already be
+   * buffered.
+   */
+  #finishExchange(): void {
     this.#exchange = undefined;
     this.#read();
   }
@@ -289,7 +323,10 @@ export class Http1Connection implements ServerMachine {
   }
 }
 
-/** Its trailers have no place here; gRPC-Web has none. */
+/**
+ * Reports whether a request is gRPC, which needs HTTP/2 trailers. gRPC-Web does
+ * not.
+ */
 function isGrpc({ headers }: RequestHead): boolean {
   return headers.some(([name, value]) =>
     name === "content-type" && /^application\/grpc(?!-web)/i.test(value)
@@ -298,22 +335,25 @@ function isGrpc({ headers }: RequestHead): boolean {
 
 const LINE_END = Buffer.from("\r\n");
 const LAST_CHUNK = Buffer.from("0\r\n\r\n");
-const CLOSES: HeaderList = [["connection", "close"]];
-/** So that no client writes a request into a connection that just closes. */
-const STAYS: HeaderList = [
+const CLOSE_HEADERS: HeaderList = [["connection", "close"]];
+/**
+ * Advertises the idle timeout, so that clients do not reuse a connection that
+ * is about to close.
+ */
+const KEEP_ALIVE_HEADERS: HeaderList = [
   ["connection", "keep-alive"],
-  ["keep-alive", `timeout=${IDLE_SAID_S}`],
+  ["keep-alive", `timeout=${ADVERTISED_IDLE_SECONDS}`],
 ];
 
 /**
- * One answer as bytes of HTTP/1.1: its head, and its body in chunks unless the
- * head says how long it is. A client of HTTP/1.0 gets no chunks: its body ends with
- * the connection. Pure.
+ * Serializes one response. The body uses chunked coding unless the headers give
+ * its length. For an HTTP/1.0 client, it ends when the connection closes
+ * instead.
  */
-class AnswerWriter {
+class ResponseWriter {
   readonly #request: { readonly method: string; readonly version: Version };
   readonly #write: (bytes: Uint8Array) => void;
-  #form: "head" | "plain" | "chunks" | "nothing" = "head";
+  #bodyMode: "not_started" | "plain" | "chunked" | "empty" = "not_started";
 
   constructor(
     request: { readonly method: string; readonly version: Version },
@@ -324,10 +364,10 @@ class AnswerWriter {
   }
 
   get isStarted(): boolean {
-    return this.#form !== "head";
+    return this.#bodyMode !== "not_started";
   }
 
-  head(
+  writeHead(
     headers: HeaderList,
     { endStream, isLast }: { endStream: boolean; isLast: boolean },
   ): void {
@@ -335,30 +375,31 @@ class AnswerWriter {
     const fields = headers.filter(([name]) => !name.startsWith(":"));
     const { method, version } = this.#request;
     const hasLength = fields.some(([name]) => name === "content-length");
-    const isBare = status === "204" || status === "304";
-    const isChunked = !hasLength && !isBare && !endStream && version === "1.1";
+    const forbidsBody = status === "204" || status === "304";
+    const isChunked = !hasLength && !forbidsBody && !endStream &&
+      version === "1.1";
     if (isChunked) fields.push(["transfer-encoding", "chunked"]);
-    else if (!hasLength && !isBare && endStream) {
+    else if (!hasLength && !forbidsBody && endStream) {
       fields.push(["content-length", "0"]);
     }
-    fields.push(...(isLast ? CLOSES : STAYS));
-    const isEmpty = isBare || endStream || method === "HEAD";
-    this.#form = isEmpty ? "nothing" : isChunked ? "chunks" : "plain";
+    fields.push(...(isLast ? CLOSE_HEADERS : KEEP_ALIVE_HEADERS));
+    const isEmpty = forbidsBody || endStream || method === "HEAD";
+    this.#bodyMode = isEmpty ? "empty" : isChunked ? "chunked" : "plain";
     const lines = fields.map(([name, value]) => `${name}: ${value}\r\n`);
-    const first = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ""}\r\n`;
-    this.#write(Buffer.from(`${first}${lines.join("")}\r\n`, "latin1"));
+    const statusLine = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ""}\r\n`;
+    this.#write(Buffer.from(`${statusLine}${lines.join("")}\r\n`, "latin1"));
   }
 
-  /** The bytes go out by reference. */
-  data(bytes: Uint8Array): void {
-    if (bytes.length === 0 || this.#form === "nothing") return;
-    if (this.#form === "plain") return this.#write(bytes);
+  /** Writes part of the body without copying it. */
+  writeBody(bytes: Uint8Array): void {
+    if (bytes.length === 0 || this.#bodyMode === "empty") return;
+    if (this.#bodyMode === "plain") return this.#write(bytes);
     this.#write(Buffer.from(`${bytes.length.toString(16)}\r\n`));
     this.#write(bytes);
     this.#write(LINE_END);
   }
 
   end(): void {
-    if (this.#form === "chunks") this.#write(LAST_CHUNK);
+    if (this.#bodyMode === "chunked") this.#write(LAST_CHUNK);
   }
 }

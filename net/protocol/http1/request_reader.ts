@@ -1,26 +1,29 @@
 /**
- * Requests of HTTP/1.1 out of bytes (RFC 9112), strictly: where another reader
- * could see another request (two lengths, a bare line feed, a folded line, a
- * space before a colon) it is refused. Pure.
+ * An incremental parser for HTTP/1.1 requests (RFC 9112). To prevent request
+ * smuggling, it rejects anything that another parser could read differently:
+ * conflicting lengths, bare line feeds, folded lines and whitespace before a
+ * colon.
  *
- * Invariant: what is kept between two calls is at most a head or a line.
+ * Invariant: when `next` needs more input, at most one head or one line is
+ * buffered.
  */
 import { concatBytes, EMPTY_BYTES } from "../../../core/bytes.ts";
 import {
+  decodeLatin1,
   HEAD_BYTES_MAX,
-  type HeadProblem,
-  latin1,
   LINE_BYTES_MAX,
-  readHead,
+  parseHead,
+  type RequestError,
   type RequestHead,
 } from "./head.ts";
 
+/** A part of a request, or a parse error. */
 export type RequestEvent =
   | { readonly kind: "head"; readonly head: RequestHead }
-  /** A view into what was read. */
+  /** Body data, as a view into the input. */
   | { readonly kind: "data"; readonly bytes: Uint8Array }
   | { readonly kind: "end" }
-  | { readonly kind: "problem"; readonly problem: HeadProblem };
+  | { readonly kind: "error"; readonly error: RequestError };
 
 type State =
   | "head"
@@ -33,114 +36,131 @@ type State =
 const CR = 0x0d;
 const LF = 0x0a;
 
+/**
+ * Parses a sequence of requests. Call `push`, then `next` until it returns
+ * undefined.
+ */
 export class RequestReader {
   #state: State = "head";
-  /** Read, and not yet used. */
-  #rest: Uint8Array = EMPTY_BYTES;
-  /** Of the body, or of its present chunk. */
-  #leftBytes = 0;
-  /** Bytes of trailers so far. */
+  /** Input that has not been parsed yet. */
+  #input: Uint8Array = EMPTY_BYTES;
+  /** The bytes remaining in the body or in the current chunk. */
+  #remainingBytes = 0;
+  /** The size of the trailers read so far. */
   #trailerBytes = 0;
 
-  /** Takes bytes that `next` then reads. */
+  /** Appends input for `next` to parse. */
   push(bytes: Uint8Array): void {
-    this.#rest = this.#rest.length === 0
+    this.#input = this.#input.length === 0
       ? bytes
-      : concatBytes([this.#rest, bytes]);
+      : concatBytes([this.#input, bytes]);
   }
 
-  /** Keeps what is left beyond the life of the chunk that it lies in. */
-  settle(): void {
-    if (this.#rest.length > 0) this.#rest = this.#rest.slice();
+  /**
+   * Copies the unparsed input, so that it no longer refers to the caller's
+   * chunk.
+   */
+  detachInput(): void {
+    if (this.#input.length > 0) this.#input = this.#input.slice();
   }
 
-  /** Something has begun that must be whole before it says anything. */
-  get isInLine(): boolean {
-    return this.#rest.length > 0;
+  /**
+   * Whether unparsed input, such as an incomplete head or line, is buffered.
+   */
+  get hasBufferedInput(): boolean {
+    return this.#input.length > 0;
   }
 
-  get restBytes(): number {
-    return this.#rest.length;
+  /** The size of the unparsed input. */
+  get bufferedBytes(): number {
+    return this.#input.length;
   }
 
-  /** Undefined: more bytes are needed. */
+  /** Returns the next event, or undefined if more input is needed. */
   next(): RequestEvent | undefined {
     switch (this.#state) {
       case "head":
-        return this.#head();
+        return this.#readHead();
       case "length":
       case "chunk":
-        return this.#data();
+        return this.#readData();
       case "chunk_size":
-        return this.#chunkSize();
+        return this.#readChunkSize();
       case "chunk_end":
-        return this.#chunkEnd();
+        return this.#readChunkEnd();
       case "trailers":
-        return this.#trailers();
+        return this.#skipTrailers();
     }
   }
 
-  #head(): RequestEvent | undefined {
-    // One empty line between requests is forgiven (RFC 9112 section 2.2).
-    if (this.#rest[0] === CR && this.#rest[1] === LF) this.#take(2);
-    const end = endOfHead(this.#rest);
+  #readHead(): RequestEvent | undefined {
+    // Ignore one empty line between requests (RFC 9112 section 2.2).
+    if (this.#input[0] === CR && this.#input[1] === LF) this.#take(2);
+    const end = findHeadEnd(this.#input);
     if (end === undefined) {
-      return this.#rest.length > HEAD_BYTES_MAX
-        ? this.#problem(431, "The head is too long")
+      return this.#input.length > HEAD_BYTES_MAX
+        ? this.#error(431, "The request headers are too large")
         : undefined;
     }
-    if (end > HEAD_BYTES_MAX) return this.#problem(431, "The head is too long");
-    const read = readHead(this.#take(end));
-    if (!read.ok) return { kind: "problem", problem: read.problem };
-    const { body } = read.head;
-    this.#leftBytes = body === "chunked" ? 0 : body;
+    if (end > HEAD_BYTES_MAX) {
+      return this.#error(431, "The request headers are too large");
+    }
+    const result = parseHead(this.#take(end));
+    if (!result.ok) return { kind: "error", error: result.error };
+    const { body } = result.head;
+    this.#remainingBytes = body === "chunked" ? 0 : body;
     this.#state = body === "chunked" ? "chunk_size" : "length";
-    return { kind: "head", head: read.head };
+    return { kind: "head", head: result.head };
   }
 
-  #data(): RequestEvent | undefined {
-    if (this.#leftBytes === 0) {
+  #readData(): RequestEvent | undefined {
+    if (this.#remainingBytes === 0) {
       if (this.#state === "length") return this.#end();
       this.#state = "chunk_end";
-      return this.#chunkEnd();
+      return this.#readChunkEnd();
     }
-    const bytes = this.#take(Math.min(this.#leftBytes, this.#rest.length));
+    const bytes = this.#take(
+      Math.min(this.#remainingBytes, this.#input.length),
+    );
     if (bytes.length === 0) return undefined;
-    this.#leftBytes -= bytes.length;
+    this.#remainingBytes -= bytes.length;
     return { kind: "data", bytes };
   }
 
-  #chunkSize(): RequestEvent | undefined {
-    const line = this.#line();
+  #readChunkSize(): RequestEvent | undefined {
+    const line = this.#readLine();
     if (typeof line !== "string") return line;
-    // Extensions say nothing to us.
+    // Chunk extensions are ignored.
     const size = /^([0-9a-fA-F]{1,8})(?:[ \t]*;.*)?$/.exec(line)?.[1];
-    if (size === undefined) return this.#problem(400, "A chunk has no size");
-    this.#leftBytes = Number.parseInt(size, 16);
-    this.#state = this.#leftBytes === 0 ? "trailers" : "chunk";
+    if (size === undefined) return this.#error(400, "Invalid chunk size");
+    this.#remainingBytes = Number.parseInt(size, 16);
+    this.#state = this.#remainingBytes === 0 ? "trailers" : "chunk";
     this.#trailerBytes = 0;
     return this.next();
   }
 
-  #chunkEnd(): RequestEvent | undefined {
-    if (this.#rest.length < 2) return undefined;
+  #readChunkEnd(): RequestEvent | undefined {
+    if (this.#input.length < 2) return undefined;
     const [first, second] = this.#take(2);
     if (first !== CR || second !== LF) {
-      return this.#problem(400, "A chunk is longer than its size");
+      return this.#error(400, "A chunk is longer than its declared size");
     }
     this.#state = "chunk_size";
     return this.next();
   }
 
-  /** Read and forgotten: nobody here asks for them. There can be thousands. */
-  #trailers(): RequestEvent | undefined {
+  /**
+   * Skips the trailers, which no handler uses. It loops rather than recurses,
+   * as there can be thousands.
+   */
+  #skipTrailers(): RequestEvent | undefined {
     for (;;) {
-      const line = this.#line();
+      const line = this.#readLine();
       if (typeof line !== "string") return line;
       if (line === "") return this.#end();
       this.#trailerBytes += line.length;
       if (this.#trailerBytes > HEAD_BYTES_MAX) {
-        return this.#problem(431, "The trailers are too long");
+        return this.#error(431, "The trailers are too long");
       }
     }
   }
@@ -150,38 +170,44 @@ export class RequestReader {
     return { kind: "end" };
   }
 
-  /** A line without its end; undefined while it is not there. */
-  #line(): string | RequestEvent | undefined {
-    const end = this.#rest.indexOf(LF);
+  /**
+   * Returns the next line without its CRLF, an error event, or undefined if the
+   * line is incomplete.
+   */
+  #readLine(): string | RequestEvent | undefined {
+    const end = this.#input.indexOf(LF);
     if (
-      end > LINE_BYTES_MAX || (end < 0 && this.#rest.length > LINE_BYTES_MAX)
+      end > LINE_BYTES_MAX || (end < 0 && this.#input.length > LINE_BYTES_MAX)
     ) {
-      return this.#problem(400, "A line is too long");
+      return this.#error(400, "A line is too long");
     }
     if (end < 0) return undefined;
-    if (this.#rest[end - 1] !== CR) {
-      return this.#problem(400, "A line ends without a carriage return");
+    if (this.#input[end - 1] !== CR) {
+      return this.#error(400, "A line ends without a carriage return");
     }
-    return latin1(this.#take(end + 1)).slice(0, -2);
+    return decodeLatin1(this.#take(end + 1)).slice(0, -2);
   }
 
   #take(length: number): Uint8Array {
-    const taken = this.#rest.subarray(0, length);
-    this.#rest = this.#rest.subarray(length);
+    const taken = this.#input.subarray(0, length);
+    this.#input = this.#input.subarray(length);
     return taken;
   }
 
-  #problem(status: number, message: string): RequestEvent {
-    return { kind: "problem", problem: { status, message } };
+  #error(status: number, message: string): RequestEvent {
+    return { kind: "error", error: { status, message } };
   }
 }
 
-/** Behind the empty line; undefined while it is not there. */
-function endOfHead(bytes: Uint8Array): number | undefined {
+/**
+ * Returns the position after the empty line that ends a head, or undefined if
+ * it has not arrived.
+ */
+function findHeadEnd(bytes: Uint8Array): number | undefined {
   for (let at = bytes.indexOf(LF); at >= 0; at = bytes.indexOf(LF, at + 1)) {
     const next = bytes[at + 1];
     if (next === CR && bytes[at + 2] === LF) return at + 3;
-    // A bare one: the head reader refuses it.
+    // A bare line feed also ends the head, so that `parseHead` can reject it.
     if (next === LF) return at + 2;
   }
   return undefined;

@@ -7,7 +7,7 @@
 import { assert } from "../../../core/assert.ts";
 import {
   END_STREAM,
-  type FrameHead,
+  type FrameHeader,
   Output,
   PREFACE,
   readU32,
@@ -27,7 +27,7 @@ import {
 import { FrameWriter, type WriteListener } from "./frame_writer.ts";
 import { type DecodeResult, HpackDecoder } from "./hpack/codec.ts";
 import { FloodGuard, type Http2Limits } from "./limits.ts";
-import type { SectionFindings } from "./message_rules.ts";
+import type { SectionInfo } from "./message_rules.ts";
 import { ReceiveWindows } from "./receive_windows.ts";
 import {
   applySettings,
@@ -39,10 +39,10 @@ import {
 import { type CloseReason, type Stream, StreamTable } from "./stream_table.ts";
 import {
   COMPRESSION_ERROR,
+  type ConnectionError,
+  connectionError,
   ENHANCE_YOUR_CALM,
   type ErrorCode,
-  type Fault,
-  fault,
   FLOW_CONTROL_ERROR,
   FRAME_SIZE_ERROR,
   type HeaderField,
@@ -58,7 +58,7 @@ import {
 interface FieldSection {
   readonly streamId: number;
   readonly endStream: boolean;
-  readonly decoded: Exclude<DecodeResult, { kind: "broken" }>;
+  readonly decoded: Exclude<DecodeResult, { kind: "malformed" }>;
 }
 
 const UNLIMITED_STREAMS = 2 ** 32 - 1;
@@ -148,7 +148,7 @@ export class Connection
     this.#floods.tick(nowMs);
     const error = this.#reader.read(chunk);
     if (error !== undefined) this.#fail(error);
-    else if (this.#output.bytes > this.#limits.untakenOutputMaxBytes) {
+    else if (this.#output.bytes > this.#limits.pendingOutputMaxBytes) {
       // A peer must not be able to pile up acknowledgements that it never reads.
       this.abort("Peer does not read the frames sent to it");
     }
@@ -243,7 +243,9 @@ export class Connection
   }
 
   abort(message: string): void {
-    if (!this.#hasFailed) this.#fail(fault(ENHANCE_YOUR_CALM, message));
+    if (!this.#hasFailed) {
+      this.#fail(connectionError(ENHANCE_YOUR_CALM, message));
+    }
   }
 
   takeOutput(): readonly Uint8Array[] {
@@ -267,11 +269,14 @@ export class Connection
 
   // FrameHandler: DATA.
 
-  onDataStart(header: Readonly<FrameHead>): Fault | undefined {
+  onDataStart(header: Readonly<FrameHeader>): ConnectionError | undefined {
     const { length, flags, streamId } = header;
     this.#dataStream = undefined;
     if (!this.#windows.chargeConnection(length)) {
-      return fault(FLOW_CONTROL_ERROR, "DATA exceeds the connection window");
+      return connectionError(
+        FLOW_CONTROL_ERROR,
+        "DATA exceeds the connection window",
+      );
     }
     const stream = this.#streams.get(streamId);
     if (stream === undefined) return this.#handleInactiveData(header);
@@ -297,7 +302,7 @@ export class Connection
 
   onData(
     { bytes, endStream }: { bytes: Uint8Array; endStream: boolean },
-  ): Fault | undefined {
+  ): ConnectionError | undefined {
     const stream = this.#dataStream;
     const { length } = bytes;
     if (stream === undefined || stream.isClosed) {
@@ -326,13 +331,16 @@ export class Connection
 
   /** Handles a DATA frame for a stream that is idle or closed. */
   #handleInactiveData(
-    { streamId, length }: Readonly<FrameHead>,
-  ): Fault | undefined {
+    { streamId, length }: Readonly<FrameHeader>,
+  ): ConnectionError | undefined {
     switch (this.#streams.inactiveState(streamId)) {
       case "idle":
         return idleStreamError("DATA");
       case "ended":
-        return fault(STREAM_CLOSED, "Received DATA on a closed stream");
+        return connectionError(
+          STREAM_CLOSED,
+          "Received DATA on a closed stream",
+        );
       case "reset_locally":
         // Thousands of small messages may have been in flight. They do not count as
         // a flood, because flow control already limits them.
@@ -346,11 +354,11 @@ export class Connection
 
   onHeaderBlock(
     { streamId, endStream, bytes, from, end }: HeaderBlock,
-  ): Fault | undefined {
+  ): ConnectionError | undefined {
     // Decode even the blocks of refused streams, to keep the dynamic table in sync.
     const decoded = this.#decoder.decode(bytes, from, end);
-    if (decoded.kind === "broken") {
-      return fault(COMPRESSION_ERROR, decoded.message);
+    if (decoded.kind === "malformed") {
+      return connectionError(COMPRESSION_ERROR, decoded.message);
     }
     const section: FieldSection = { streamId, endStream, decoded };
     const stream = this.#streams.get(streamId);
@@ -363,10 +371,10 @@ export class Connection
   /** Opens a stream for a request, unless it is malformed or must be refused. */
   #acceptRequest(
     { streamId, endStream, decoded }: FieldSection,
-  ): Fault | undefined {
+  ): ConnectionError | undefined {
     const streams = this.#streams;
     if (streamId % 2 === 0) {
-      return fault(
+      return connectionError(
         PROTOCOL_ERROR,
         `Client used the even stream ID ${streamId}`,
       );
@@ -384,10 +392,10 @@ export class Connection
     if (decoded.kind === "too_large") {
       return this.#streamError(streamId, ENHANCE_YOUR_CALM);
     }
-    const { headers, findings } = decoded;
-    const contentLength = findings?.contentLength;
+    const { headers, info } = decoded;
+    const contentLength = info?.contentLength;
     const lacksBody = endStream && (contentLength ?? 0) > 0;
-    if (findings?.section !== "request" || lacksBody) {
+    if (info?.section !== "request" || lacksBody) {
       return this.#streamError(streamId, PROTOCOL_ERROR);
     }
     const nowMs = this.#nowMs;
@@ -399,18 +407,21 @@ export class Connection
   }
 
   /** Handles a header block that cannot open its idle or closed stream. */
-  #handleInactiveHeaders(streamId: number): Fault | undefined {
+  #handleInactiveHeaders(streamId: number): ConnectionError | undefined {
     switch (this.#streams.inactiveState(streamId)) {
       case "reset_locally":
         return this.#floods.count("ignoredFrames");
       case "ended":
-        return fault(STREAM_CLOSED, "Received HEADERS on a closed stream");
+        return connectionError(
+          STREAM_CLOSED,
+          "Received HEADERS on a closed stream",
+        );
       case "reset_by_peer":
         return this.#streamError(streamId, STREAM_CLOSED);
       case "forgotten":
         // On a client, this is the response to a request that was cancelled long ago.
         if (this.#role === "client") return this.#floods.count("ignoredFrames");
-        return fault(PROTOCOL_ERROR, "Stream IDs must increase");
+        return connectionError(PROTOCOL_ERROR, "Stream IDs must increase");
       case "idle":
         return idleStreamError("HEADERS");
     }
@@ -420,19 +431,19 @@ export class Connection
   #handleSection(
     stream: Stream,
     { streamId, endStream, decoded }: FieldSection,
-  ): Fault | undefined {
+  ): ConnectionError | undefined {
     if (stream.hasRemoteEnded) {
       return this.#streamError(streamId, STREAM_CLOSED);
     }
     if (decoded.kind === "too_large") {
       return this.#streamError(streamId, ENHANCE_YOUR_CALM);
     }
-    const { headers, findings } = decoded;
+    const { headers, info } = decoded;
     const kind = stream.hasReceivedHeaders ? "trailers" : "response";
-    if (findings?.section !== kind) {
+    if (info?.section !== kind) {
       return this.#streamError(streamId, PROTOCOL_ERROR);
     }
-    const isInterim = kind === "response" && findings.status < 200;
+    const isInterim = kind === "response" && info.status < 200;
     if (endStream ? isInterim : kind === "trailers") {
       return this.#streamError(streamId, PROTOCOL_ERROR);
     }
@@ -440,7 +451,7 @@ export class Connection
     if (isInterim) return this.#floods.count("ignoredFrames");
     if (kind === "response") {
       stream.hasReceivedHeaders = true;
-      stream.remainingBodyBytes = expectedBodyBytes(stream, findings);
+      stream.remainingBodyBytes = expectedBodyBytes(stream, info);
     }
     if (endStream && (stream.remainingBodyBytes ?? 0) > 0) {
       return this.#streamError(streamId, PROTOCOL_ERROR);
@@ -454,15 +465,21 @@ export class Connection
   // FrameHandler: control frames.
 
   onInvalidPriority(
-    { streamId, length }: Readonly<FrameHead>,
-  ): Fault | undefined {
+    { streamId, length }: Readonly<FrameHeader>,
+  ): ConnectionError | undefined {
     // Resetting an idle stream would itself violate section 6.4.
     return this.#streams.get(streamId) === undefined
-      ? fault(FRAME_SIZE_ERROR, `Invalid length ${length} for a PRIORITY frame`)
+      ? connectionError(
+        FRAME_SIZE_ERROR,
+        `Invalid length ${length} for a PRIORITY frame`,
+      )
       : this.#streamError(streamId, FRAME_SIZE_ERROR);
   }
 
-  onResetStream(streamId: number, errorCode: ErrorCode): Fault | undefined {
+  onResetStream(
+    streamId: number,
+    errorCode: ErrorCode,
+  ): ConnectionError | undefined {
     const stream = this.#streams.get(streamId);
     if (stream === undefined) {
       // The reset may have been sent while the end of the response was in flight.
@@ -487,7 +504,7 @@ export class Connection
       this.#nowMs - openedMs < this.#limits.rapidResetMs;
   }
 
-  onSettings(payload: Uint8Array): Fault | undefined {
+  onSettings(payload: Uint8Array): ConnectionError | undefined {
     const flood = this.#floods.count("settings");
     if (flood !== undefined) return flood;
     const settings = this.#peerSettings;
@@ -508,7 +525,7 @@ export class Connection
   }
 
   /** Applies the peer's changed table size and initial window size to the writer. */
-  #updateWriter(previous: PeerSettings): Fault | undefined {
+  #updateWriter(previous: PeerSettings): ConnectionError | undefined {
     const { headerTableBytes, streamWindowBytes } = this.#peerSettings;
     if (headerTableBytes !== previous.headerTableBytes) {
       this.#writer.setHeaderTableSize(headerTableBytes);
@@ -518,7 +535,10 @@ export class Connection
     // The change applies to all open streams, even below zero (section 6.9.2).
     for (const stream of this.#streams.values()) {
       if (!this.#writer.adjustStreamWindow(stream, delta)) {
-        return fault(FLOW_CONTROL_ERROR, "SETTINGS overflow a stream window");
+        return connectionError(
+          FLOW_CONTROL_ERROR,
+          "SETTINGS overflow a stream window",
+        );
       }
     }
     return undefined;
@@ -528,13 +548,13 @@ export class Connection
     this.#decoder.settingsAcknowledged();
   }
 
-  onPing(payload: Uint8Array): Fault | undefined {
+  onPing(payload: Uint8Array): ConnectionError | undefined {
     const flood = this.#floods.count("pings");
     if (flood === undefined) writePing(this.#output, payload, "ack");
     return flood;
   }
 
-  onPingAck(bytes: Uint8Array): Fault | undefined {
+  onPingAck(bytes: Uint8Array): ConnectionError | undefined {
     const payload = readU32(bytes, 0) * 2 ** 32 + readU32(bytes, 4);
     // `ping` sends only safe integers, so any other value is unsolicited.
     if (!Number.isSafeInteger(payload)) {
@@ -544,7 +564,7 @@ export class Connection
     return undefined;
   }
 
-  onGoAway(goAway: GoAway): Fault | undefined {
+  onGoAway(goAway: GoAway): ConnectionError | undefined {
     const flood = this.#floods.count("settings");
     if (flood !== undefined) return flood;
     this.#hasReceivedGoAway = true;
@@ -560,15 +580,21 @@ export class Connection
     return undefined;
   }
 
-  onWindowUpdate(streamId: number, increment: number): Fault | undefined {
+  onWindowUpdate(
+    streamId: number,
+    increment: number,
+  ): ConnectionError | undefined {
     const flood = this.#floods.count("windowUpdates");
     if (flood !== undefined) return flood;
     if (streamId === 0) {
       if (increment === 0) {
-        return fault(PROTOCOL_ERROR, "WINDOW_UPDATE has an increment of 0");
+        return connectionError(
+          PROTOCOL_ERROR,
+          "WINDOW_UPDATE has an increment of 0",
+        );
       }
       if (this.#writer.growConnectionWindow(increment)) return undefined;
-      return fault(FLOW_CONTROL_ERROR, "Connection window overflows");
+      return connectionError(FLOW_CONTROL_ERROR, "Connection window overflows");
     }
     const stream = this.#streams.get(streamId);
     if (stream === undefined) {
@@ -579,7 +605,10 @@ export class Connection
     return this.#streamError(streamId, FLOW_CONTROL_ERROR);
   }
 
-  #requireNotIdle(streamId: number, frameName: string): Fault | undefined {
+  #requireNotIdle(
+    streamId: number,
+    frameName: string,
+  ): ConnectionError | undefined {
     return this.#streams.isIdle(streamId)
       ? idleStreamError(frameName)
       : undefined;
@@ -604,7 +633,10 @@ export class Connection
    * Resets a stream because of a stream error by the peer (section 5.4.2), and emits
    * "reset" if the stream was open. Too many stream errors are a connection error.
    */
-  #streamError(streamId: number, errorCode: ErrorCode): Fault | undefined {
+  #streamError(
+    streamId: number,
+    errorCode: ErrorCode,
+  ): ConnectionError | undefined {
     const stream = this.#streams.get(streamId);
     writeResetStream(this.#output, streamId, errorCode);
     if (stream === undefined) this.#streams.ignore(streamId);
@@ -616,7 +648,7 @@ export class Connection
   }
 
   /** Ends the connection with a GOAWAY for a connection error (section 5.4.1). */
-  #fail({ code, message }: Fault): void {
+  #fail({ code, message }: ConnectionError): void {
     this.goAway(code, message);
     this.#hasFailed = true;
     this.#streams.clear();
@@ -630,14 +662,17 @@ function isHeadMethod([name, value]: HeaderField): boolean {
   return name === ":method" && value === "HEAD";
 }
 
-function idleStreamError(frameName: string): Fault {
-  return fault(PROTOCOL_ERROR, `Received ${frameName} on an idle stream`);
+function idleStreamError(frameName: string): ConnectionError {
+  return connectionError(
+    PROTOCOL_ERROR,
+    `Received ${frameName} on an idle stream`,
+  );
 }
 
 /** Returns the content size that a response must have, if known (RFC 9110 section 6.4.1). */
 function expectedBodyBytes(
   stream: Stream,
-  { status, contentLength }: SectionFindings,
+  { status, contentLength }: SectionInfo,
 ): number | undefined {
   const hasNoBody = stream.isHeadRequest || status === 304;
   return hasNoBody ? undefined : contentLength;

@@ -1,6 +1,6 @@
 /**
- * Frames as bytes: their constants, their head, and the output that they are written
- * to. The frame head (RFC 9113 section 4.1) is permanent:
+ * HTTP/2 frame constants, encoders for the control frames, and the buffers that
+ * frames are written to. The frame header (RFC 9113 section 4.1) is permanent:
  *
  *   +-----------------------------------------------+
  *   | length of payload (24)                        |
@@ -15,12 +15,13 @@
 import { EMPTY_BYTES } from "../../../core/bytes.ts";
 import type { ErrorCode } from "./types.ts";
 
-export const FRAME_HEAD_BYTES = 9;
+export const FRAME_HEADER_BYTES = 9;
 export const FRAME_MAX_BYTES_DEFAULT = 2 ** 14;
 export const FRAME_MAX_BYTES_LIMIT = 2 ** 24 - 1;
 export const PRIORITY_BYTES = 5;
 export const STREAM_ID_MAX = 2 ** 31 - 1;
 
+// Frame types (RFC 9113 section 6).
 export const DATA = 0x0;
 export const HEADERS = 0x1;
 export const PRIORITY = 0x2;
@@ -32,29 +33,37 @@ export const GOAWAY = 0x7;
 export const WINDOW_UPDATE = 0x8;
 export const CONTINUATION = 0x9;
 
-/** Flags: END_STREAM and ACK share a bit and belong to different frames. */
+/**
+ * Frame flags. END_STREAM and ACK share a bit, as they apply to different frame
+ * types.
+ */
 export const END_STREAM = 0x1;
 export const ACK = 0x1;
 export const END_HEADERS = 0x4;
 export const PADDED = 0x8;
 export const PRIORITY_FLAG = 0x20;
 
-/** What a client sends first (RFC 9113 section 3.4). */
+/** The client connection preface (RFC 9113 section 3.4). */
 export const PREFACE: Uint8Array = new TextEncoder().encode(
   "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
 );
 
-export interface FrameHead {
+/** The fixed 9-byte header of a frame. `length` is the size of the payload. */
+export interface FrameHeader {
   length: number;
   type: number;
   flags: number;
   streamId: number;
 }
 
-export function readFrameHead(
+/**
+ * Parses the frame header at `position` into an existing object, to avoid an
+ * allocation.
+ */
+export function readFrameHeader(
   bytes: Uint8Array,
   position: number,
-  into: FrameHead,
+  into: FrameHeader,
 ): void {
   into.length = bytes[position]! << 16 | bytes[position + 1]! << 8 |
     bytes[position + 2]!;
@@ -65,11 +74,13 @@ export function readFrameHead(
     bytes[position + 8]!;
 }
 
+/** Reads a big-endian unsigned 32-bit integer. */
 export function readU32(bytes: Uint8Array, position: number): number {
   return (bytes[position]! << 24 | bytes[position + 1]! << 16 |
     bytes[position + 2]! << 8 | bytes[position + 3]!) >>> 0;
 }
 
+/** Writes a big-endian unsigned 32-bit integer. */
 export function writeU32(
   into: Uint8Array,
   position: number,
@@ -81,28 +92,34 @@ export function writeU32(
   into[position + 3] = value;
 }
 
-/** Chunks grow with what a connection says: most of ten thousand say little. */
+/**
+ * The size of the first output chunk. Chunks start small, because most
+ * connections send little.
+ */
 const CHUNK_FIRST_BYTES = 1024;
 const CHUNK_BYTES = 64 * 1024;
-/** A turn starts in a fresh chunk when less is left, so that small turns are one buffer. */
-const TURN_ROOM_BYTES = 16 * 1024;
+/**
+ * Minimum free space for reusing a chunk after `take`, so that small batches
+ * fit in one buffer.
+ */
+const CHUNK_REUSE_MIN_BYTES = 16 * 1024;
 /** Up to this length a loop copies faster than `set`. */
 const LOOPED_BYTES_MAX = 32;
-const NOTHING: readonly Uint8Array[] = [];
+const NO_BUFFERS: readonly Uint8Array[] = [];
 
 /**
- * Bytes for the peer, in order. Small frames are written next to each other into a
- * chunk; large payloads go by reference between two pieces of it. A chunk is never
- * written twice: what `take` handed out stays as it is, for as long as a socket
- * holds it, and the rest of the chunk serves the next turn.
+ * The output buffer of a connection. Small frames are copied into a shared
+ * chunk, and large payloads are inserted by reference between slices of it.
+ * Bytes that `take` has returned are never overwritten, so a socket may hold
+ * them indefinitely.
  */
 export class Output {
   #bytes = 0;
   #chunk: Uint8Array = EMPTY_BYTES;
-  /** What is before it in the chunk is output. */
+  /** The write position in `#chunk`. */
   #position = 0;
   #chunkBytes = CHUNK_FIRST_BYTES;
-  /** The chunk's bytes from here to `#position` are not in `#buffers` yet. */
+  /** The start of the part of `#chunk` that is not in `#buffers` yet. */
   #start = 0;
   #buffers: Uint8Array[] = [];
 
@@ -111,44 +128,45 @@ export class Output {
     return this.#bytes;
   }
 
-  /** A new chunk with room for `bytes` in one piece. */
+  /** Starts a new chunk with at least `bytes` of contiguous space. */
   #grow(bytes: number): void {
-    this.#cut();
+    this.#flushChunk();
     this.#chunk = new Uint8Array(Math.max(this.#chunkBytes, bytes));
     this.#chunkBytes = Math.min(CHUNK_BYTES, 8 * this.#chunkBytes);
     this.#start = 0;
     this.#position = 0;
   }
 
-  /** The payload follows by `add`. */
-  writeFrameHead(head: Readonly<FrameHead>): void {
-    if (this.#chunk.length - this.#position < FRAME_HEAD_BYTES) {
-      this.#grow(FRAME_HEAD_BYTES);
+  /** Writes a frame header. The caller then passes the payload to `add`. */
+  writeFrameHeader(header: Readonly<FrameHeader>): void {
+    if (this.#chunk.length - this.#position < FRAME_HEADER_BYTES) {
+      this.#grow(FRAME_HEADER_BYTES);
     }
     const chunk = this.#chunk;
     const position = this.#position;
-    chunk[position] = head.length >>> 16;
-    chunk[position + 1] = head.length >>> 8;
-    chunk[position + 2] = head.length;
-    chunk[position + 3] = head.type;
-    chunk[position + 4] = head.flags;
-    chunk[position + 5] = head.streamId >>> 24;
-    chunk[position + 6] = head.streamId >>> 16;
-    chunk[position + 7] = head.streamId >>> 8;
-    chunk[position + 8] = head.streamId;
-    this.#position = position + FRAME_HEAD_BYTES;
-    this.#bytes += FRAME_HEAD_BYTES;
+    chunk[position] = header.length >>> 16;
+    chunk[position + 1] = header.length >>> 8;
+    chunk[position + 2] = header.length;
+    chunk[position + 3] = header.type;
+    chunk[position + 4] = header.flags;
+    chunk[position + 5] = header.streamId >>> 24;
+    chunk[position + 6] = header.streamId >>> 16;
+    chunk[position + 7] = header.streamId >>> 8;
+    chunk[position + 8] = header.streamId;
+    this.#position = position + FRAME_HEADER_BYTES;
+    this.#bytes += FRAME_HEADER_BYTES;
   }
 
   /**
-   * Adds a copy of up to `copiedMaxBytes`, which is cheaper than a write of its own.
-   * Longer bytes go out as they are, and must not change until they are written.
+   * Appends bytes. Up to `copiedMaxBytes` they are copied, which is cheaper
+   * than a separate write. Larger buffers are kept by reference and must not
+   * change until they are written.
    */
   add(bytes: Uint8Array, copiedMaxBytes = Infinity): void {
     const { length } = bytes;
     this.#bytes += length;
     if (length > copiedMaxBytes) {
-      this.#cut();
+      this.#flushChunk();
       this.#buffers.push(bytes);
       return;
     }
@@ -160,14 +178,14 @@ export class Output {
     this.#position = position + length;
   }
 
-  /** Hands out all bytes in order. */
+  /** Removes and returns all pending output, in order. */
   take(): readonly Uint8Array[] {
-    this.#cut();
-    if (this.#buffers.length === 0) return NOTHING;
+    this.#flushChunk();
+    if (this.#buffers.length === 0) return NO_BUFFERS;
     const buffers = this.#buffers;
     this.#buffers = [];
     this.#bytes = 0;
-    if (this.#chunk.length - this.#position < TURN_ROOM_BYTES) {
+    if (this.#chunk.length - this.#position < CHUNK_REUSE_MIN_BYTES) {
       this.#chunk = EMPTY_BYTES;
       this.#start = 0;
       this.#position = 0;
@@ -175,74 +193,87 @@ export class Output {
     return buffers;
   }
 
-  #cut(): void {
+  #flushChunk(): void {
     if (this.#position === this.#start) return;
     this.#buffers.push(this.#chunk.subarray(this.#start, this.#position));
     this.#start = this.#position;
   }
 }
 
-/** A buffer of its own costs some hundred bytes. */
+/**
+ * Maximum size of data to coalesce. A separate buffer has a few hundred bytes
+ * of overhead.
+ */
 const SMALL_BYTES_MAX = 512;
-const GATHERED_BYTES_MIN = 64;
-const GATHERED_BYTES_MAX = 16 * 1024;
+const COALESCED_BYTES_MIN = 64;
+const COALESCED_BYTES_MAX = 16 * 1024;
 
 /**
- * Data that a stream has queued for the peer, by reference. Bytes leave in pieces
- * of any size, straight into the output. What is small is gathered, so that a
- * queue of many small messages holds about as many bytes as it counts.
+ * The data that a stream has queued for the peer. Large buffers are kept by
+ * reference. Small ones are coalesced, so that the memory of many small
+ * messages stays close to their total size.
  */
 export class SendQueue {
   #buffers: Uint8Array[] = [];
-  /** The last of them may grow in this one, of which it is the beginning. */
-  #gathered = new Uint8Array(0);
-  #gatheredBytes = 0;
-  /** First buffer that is not sent, and how much of it is. */
+  /**
+   * The storage for coalescing. The last entry of `#buffers` is a view of its
+   * used part.
+   */
+  #coalesced = new Uint8Array(0);
+  #coalescedBytes = 0;
+  /**
+   * The index of the first buffer with unsent data; `#offset` is the position
+   * within it.
+   */
   #next = 0;
   #offset = 0;
 
+  /** Appends data, which must not change until it is written. */
   push(bytes: Uint8Array): void {
     if (bytes.length === 0) return;
-    if (bytes.length <= SMALL_BYTES_MAX) return this.#gather(bytes);
-    this.#endGathering();
+    if (bytes.length <= SMALL_BYTES_MAX) return this.#coalesce(bytes);
+    this.#stopCoalescing();
     this.#buffers.push(bytes);
   }
 
-  #gather(bytes: Uint8Array): void {
-    const start = this.#gatheredBytes;
+  #coalesce(bytes: Uint8Array): void {
+    const start = this.#coalescedBytes;
     const end = start + bytes.length;
-    if (end <= this.#gathered.length) {
-      this.#gathered.set(bytes, start);
-      this.#gatheredBytes = end;
-      this.#buffers[this.#buffers.length - 1] = this.#gathered.subarray(0, end);
+    if (end <= this.#coalesced.length) {
+      this.#coalesced.set(bytes, start);
+      this.#coalescedBytes = end;
+      this.#buffers[this.#buffers.length - 1] = this.#coalesced.subarray(
+        0,
+        end,
+      );
       return;
     }
-    const size = Math.min(GATHERED_BYTES_MAX, 2 * this.#gathered.length);
-    this.#gathered = new Uint8Array(
-      Math.max(size, GATHERED_BYTES_MIN, bytes.length),
+    const size = Math.min(COALESCED_BYTES_MAX, 2 * this.#coalesced.length);
+    this.#coalesced = new Uint8Array(
+      Math.max(size, COALESCED_BYTES_MIN, bytes.length),
     );
-    this.#gathered.set(bytes);
-    this.#gatheredBytes = bytes.length;
-    this.#buffers.push(this.#gathered.subarray(0, bytes.length));
+    this.#coalesced.set(bytes);
+    this.#coalescedBytes = bytes.length;
+    this.#buffers.push(this.#coalesced.subarray(0, bytes.length));
   }
 
-  /** The last buffer grows no more. */
-  #endGathering(): void {
-    this.#gathered = new Uint8Array(0);
-    this.#gatheredBytes = 0;
+  /** Stops appending to the last buffer. */
+  #stopCoalescing(): void {
+    this.#coalesced = new Uint8Array(0);
+    this.#coalescedBytes = 0;
   }
 
-  /** Moves exactly `bytes` of what is queued to the output. */
+  /** Moves exactly `bytes` from the front of the queue to the output. */
   moveTo(
     output: Output,
     options: { bytes: number; copiedMaxBytes: number },
   ): void {
-    let left = options.bytes;
-    while (left > 0) {
+    let remaining = options.bytes;
+    while (remaining > 0) {
       const buffer = this.#buffers[this.#next]!;
-      const end = Math.min(buffer.length, this.#offset + left);
-      left -= end - this.#offset;
-      const payload = viewOf(buffer, this.#offset, end);
+      const end = Math.min(buffer.length, this.#offset + remaining);
+      remaining -= end - this.#offset;
+      const payload = sliceView(buffer, this.#offset, end);
       output.add(payload, options.copiedMaxBytes);
       this.#offset = end;
       if (end === buffer.length) this.#advance();
@@ -254,7 +285,7 @@ export class SendQueue {
     this.#offset = 0;
     if (this.#next === this.#buffers.length) {
       this.#buffers.length = 0;
-      this.#endGathering();
+      this.#stopCoalescing();
       this.#next = 0;
     } else if (this.#next >= 64) {
       this.#buffers.splice(0, this.#next);
@@ -263,64 +294,79 @@ export class SendQueue {
   }
 }
 
-function viewOf(bytes: Uint8Array, from: number, end: number): Uint8Array {
+function sliceView(bytes: Uint8Array, from: number, end: number): Uint8Array {
   if (from === 0 && end === bytes.length) return bytes;
   return bytes.subarray(from, end);
 }
 
-/** The small frames of fixed layout (RFC 9113 section 6). */
+/** Writes a SETTINGS frame (RFC 9113 section 6.5). */
 export function writeSettings(output: Output, payload: Uint8Array): void {
   const { length } = payload;
-  output.writeFrameHead({ length, type: SETTINGS, flags: 0, streamId: 0 });
+  output.writeFrameHeader({ length, type: SETTINGS, flags: 0, streamId: 0 });
   output.add(payload);
 }
 
+/** Writes a SETTINGS acknowledgement. */
 export function writeSettingsAck(output: Output): void {
-  output.writeFrameHead({ length: 0, type: SETTINGS, flags: ACK, streamId: 0 });
+  output.writeFrameHeader({
+    length: 0,
+    type: SETTINGS,
+    flags: ACK,
+    streamId: 0,
+  });
 }
 
+/** Writes a RST_STREAM frame (section 6.4). */
 export function writeResetStream(
   output: Output,
   streamId: number,
   errorCode: ErrorCode,
 ): void {
-  output.writeFrameHead({ length: 4, type: RST_STREAM, flags: 0, streamId });
+  output.writeFrameHeader({ length: 4, type: RST_STREAM, flags: 0, streamId });
   output.add(u32Bytes(errorCode));
 }
 
+/** Writes a WINDOW_UPDATE frame (section 6.9). Stream 0 is the connection. */
 export function writeWindowUpdate(
   output: Output,
   streamId: number,
   increment: number,
 ): void {
-  output.writeFrameHead({ length: 4, type: WINDOW_UPDATE, flags: 0, streamId });
+  output.writeFrameHeader({
+    length: 4,
+    type: WINDOW_UPDATE,
+    flags: 0,
+    streamId,
+  });
   output.add(u32Bytes(increment));
 }
 
-/** `payload` is eight bytes. */
+/** Writes a PING frame (section 6.7). `payload` must be eight bytes. */
 export function writePing(
   output: Output,
   payload: Uint8Array,
   kind: "request" | "ack",
 ): void {
   const flags = kind === "ack" ? ACK : 0;
-  output.writeFrameHead({ length: 8, type: PING, flags, streamId: 0 });
+  output.writeFrameHeader({ length: 8, type: PING, flags, streamId: 0 });
   output.add(payload);
 }
 
+/** Writes a GOAWAY frame (section 6.8). */
 export function writeGoAway(
   output: Output,
-  end: { lastStreamId: number; errorCode: ErrorCode; debug: string },
+  goAway: { lastStreamId: number; errorCode: ErrorCode; debug: string },
 ): void {
-  const debug = new TextEncoder().encode(end.debug);
+  const debug = new TextEncoder().encode(goAway.debug);
   const length = 8 + debug.length;
-  output.writeFrameHead({ length, type: GOAWAY, flags: 0, streamId: 0 });
-  output.add(u32Bytes(end.lastStreamId, end.errorCode));
+  output.writeFrameHeader({ length, type: GOAWAY, flags: 0, streamId: 0 });
+  output.add(u32Bytes(goAway.lastStreamId, goAway.errorCode));
   output.add(debug);
 }
 
+/** Encodes the values as consecutive big-endian 32-bit integers. */
 export function u32Bytes(...values: readonly number[]): Uint8Array {
   const bytes = new Uint8Array(4 * values.length);
-  values.forEach((value, place) => writeU32(bytes, 4 * place, value));
+  values.forEach((value, index) => writeU32(bytes, 4 * index, value));
   return bytes;
 }

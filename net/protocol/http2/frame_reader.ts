@@ -10,8 +10,8 @@ import {
   DATA,
   END_HEADERS,
   END_STREAM,
-  FRAME_HEAD_BYTES,
-  type FrameHead,
+  FRAME_HEADER_BYTES,
+  type FrameHeader,
   GOAWAY,
   HEADERS,
   PADDED,
@@ -21,7 +21,7 @@ import {
   PRIORITY_BYTES,
   PRIORITY_FLAG,
   PUSH_PROMISE,
-  readFrameHead,
+  readFrameHeader,
   readU32,
   RST_STREAM,
   SETTINGS,
@@ -31,10 +31,10 @@ import {
 import type { FloodGuard, Http2Limits } from "./limits.ts";
 import { type Role, SETTING_BYTES } from "./settings.ts";
 import {
+  type ConnectionError,
+  connectionError,
   ENHANCE_YOUR_CALM,
   type ErrorCode,
-  type Fault,
-  fault,
   FRAME_SIZE_ERROR,
   PROTOCOL_ERROR,
 } from "./types.ts";
@@ -61,21 +61,29 @@ export interface GoAway {
  */
 export interface FrameHandler {
   /** Called at the start of a DATA frame, before its payload. */
-  onDataStart(header: Readonly<FrameHead>): Fault | undefined;
+  onDataStart(header: Readonly<FrameHeader>): ConnectionError | undefined;
   /** Called with the padding size of the current DATA frame, including the length byte. */
   onDataPadding(bytes: number): void;
   /** Called with each piece of the current DATA frame as it arrives. */
-  onData(piece: { bytes: Uint8Array; endStream: boolean }): Fault | undefined;
-  onHeaderBlock(block: HeaderBlock): Fault | undefined;
+  onData(
+    piece: { bytes: Uint8Array; endStream: boolean },
+  ): ConnectionError | undefined;
+  onHeaderBlock(block: HeaderBlock): ConnectionError | undefined;
   /** Called for a PRIORITY frame of the wrong size. Valid ones are ignored. */
-  onInvalidPriority(header: Readonly<FrameHead>): Fault | undefined;
-  onResetStream(streamId: number, errorCode: ErrorCode): Fault | undefined;
-  onSettings(payload: Uint8Array): Fault | undefined;
+  onInvalidPriority(header: Readonly<FrameHeader>): ConnectionError | undefined;
+  onResetStream(
+    streamId: number,
+    errorCode: ErrorCode,
+  ): ConnectionError | undefined;
+  onSettings(payload: Uint8Array): ConnectionError | undefined;
   onSettingsAck(): undefined;
-  onPing(payload: Uint8Array): Fault | undefined;
-  onPingAck(payload: Uint8Array): Fault | undefined;
-  onGoAway(goAway: GoAway): Fault | undefined;
-  onWindowUpdate(streamId: number, increment: number): Fault | undefined;
+  onPing(payload: Uint8Array): ConnectionError | undefined;
+  onPingAck(payload: Uint8Array): ConnectionError | undefined;
+  onGoAway(goAway: GoAway): ConnectionError | undefined;
+  onWindowUpdate(
+    streamId: number,
+    increment: number,
+  ): ConnectionError | undefined;
 }
 
 /** A header block that still waits for END_HEADERS. */
@@ -101,14 +109,14 @@ export class FrameReader {
   #frameCount = 0;
 
   /** The header of the current frame. The object is reused. */
-  readonly #header: FrameHead = { length: 0, type: 0, flags: 0, streamId: 0 };
+  readonly #header: FrameHeader = { length: 0, type: 0, flags: 0, streamId: 0 };
   /** Payload bytes of the current frame that have not arrived yet. */
   #remainingBytes = 0;
   /** Payload bytes of the current frame to keep. The rest is skipped. */
   #keptBytes = 0;
 
   // Buffers for a frame that spans chunks. DATA payloads are never buffered.
-  readonly #headerBuffer = new Uint8Array(FRAME_HEAD_BYTES);
+  readonly #headerBuffer = new Uint8Array(FRAME_HEADER_BYTES);
   #bufferedHeaderBytes = 0;
   #payloadBuffer = EMPTY_BYTES;
   #bufferedPayloadBytes = 0;
@@ -145,7 +153,7 @@ export class FrameReader {
   }
 
   /** Parses a chunk. After it returns an error, the reader must not be used again. */
-  read(chunk: Uint8Array): Fault | undefined {
+  read(chunk: Uint8Array): ConnectionError | undefined {
     // Each step returns the position after the bytes that it consumed, or an error.
     let next = this.#remainingPrefaceBytes > 0 ? this.#readPreface(chunk) : 0;
     while (typeof next === "number" && next < chunk.length) {
@@ -156,12 +164,12 @@ export class FrameReader {
     return typeof next === "number" ? undefined : next;
   }
 
-  #readPreface(chunk: Uint8Array): number | Fault {
+  #readPreface(chunk: Uint8Array): number | ConnectionError {
     let position = 0;
     while (this.#remainingPrefaceBytes > 0 && position < chunk.length) {
       const expected = PREFACE[PREFACE.length - this.#remainingPrefaceBytes];
       if (chunk[position] !== expected) {
-        return fault(PROTOCOL_ERROR, "Invalid connection preface");
+        return connectionError(PROTOCOL_ERROR, "Invalid connection preface");
       }
       position += 1;
       this.#remainingPrefaceBytes -= 1;
@@ -169,21 +177,22 @@ export class FrameReader {
     return position;
   }
 
-  #readHeader(chunk: Uint8Array, position: number): number | Fault {
+  #readHeader(chunk: Uint8Array, position: number): number | ConnectionError {
     const header = this.#header;
     if (
       this.#bufferedHeaderBytes === 0 &&
-      chunk.length - position >= FRAME_HEAD_BYTES
+      chunk.length - position >= FRAME_HEADER_BYTES
     ) {
-      readFrameHead(chunk, position, header);
-      position += FRAME_HEAD_BYTES;
+      readFrameHeader(chunk, position, header);
+      position += FRAME_HEADER_BYTES;
     } else {
       while (
-        this.#bufferedHeaderBytes < FRAME_HEAD_BYTES && position < chunk.length
+        this.#bufferedHeaderBytes < FRAME_HEADER_BYTES &&
+        position < chunk.length
       ) this.#headerBuffer[this.#bufferedHeaderBytes++] = chunk[position++]!;
-      if (this.#bufferedHeaderBytes < FRAME_HEAD_BYTES) return position;
+      if (this.#bufferedHeaderBytes < FRAME_HEADER_BYTES) return position;
       this.#bufferedHeaderBytes = 0;
-      readFrameHead(this.#headerBuffer, 0, header);
+      readFrameHeader(this.#headerBuffer, 0, header);
     }
     this.#frameCount += 1;
     this.#remainingBytes = header.length;
@@ -194,17 +203,22 @@ export class FrameReader {
   }
 
   /** Validates a frame by its header, before any of its payload is buffered. */
-  #beginFrame(header: Readonly<FrameHead>): Fault | undefined {
+  #beginFrame(header: Readonly<FrameHeader>): ConnectionError | undefined {
     if (header.length > this.#limits.frameMaxBytes) return sizeError(header);
     const block = this.#partialBlock;
     if (
       block !== undefined &&
       (header.type !== CONTINUATION || header.streamId !== block.streamId)
-    ) return fault(PROTOCOL_ERROR, "Expected a CONTINUATION frame");
+    ) return connectionError(PROTOCOL_ERROR, "Expected a CONTINUATION frame");
     if (
       this.#frameCount === 1 &&
       (header.type !== SETTINGS || (header.flags & ACK) !== 0)
-    ) return fault(PROTOCOL_ERROR, "The first frame must be SETTINGS");
+    ) {
+      return connectionError(
+        PROTOCOL_ERROR,
+        "The first frame must be SETTINGS",
+      );
+    }
     switch (header.type) {
       case DATA:
         return requireStream(header) ?? this.#beginData(header);
@@ -225,28 +239,31 @@ export class FrameReader {
       case PRIORITY:
         return requireStream(header) ?? this.#beginPriority(header);
       case PUSH_PROMISE:
-        return fault(PROTOCOL_ERROR, "PUSH_PROMISE is not allowed");
+        return connectionError(PROTOCOL_ERROR, "PUSH_PROMISE is not allowed");
       default:
         return this.#skipFrame();
     }
   }
 
-  #skipFrame(): Fault | undefined {
+  #skipFrame(): ConnectionError | undefined {
     this.#keptBytes = 0;
     return this.#floods.count("ignoredFrames");
   }
 
-  #beginSettings(header: Readonly<FrameHead>): Fault | undefined {
+  #beginSettings(header: Readonly<FrameHeader>): ConnectionError | undefined {
     const isAck = (header.flags & ACK) !== 0;
     if (header.length % SETTING_BYTES !== 0 || (isAck && header.length > 0)) {
       return sizeError(header);
     }
     const entries = header.length / SETTING_BYTES;
     if (entries <= this.#limits.settingsPerFrameMax) return undefined;
-    return fault(ENHANCE_YOUR_CALM, `Too many SETTINGS entries: ${entries}`);
+    return connectionError(
+      ENHANCE_YOUR_CALM,
+      `Too many SETTINGS entries: ${entries}`,
+    );
   }
 
-  #beginGoAway(header: Readonly<FrameHead>): Fault | undefined {
+  #beginGoAway(header: Readonly<FrameHeader>): ConnectionError | undefined {
     if (header.length < GOAWAY_MIN_BYTES) return sizeError(header);
     this.#keptBytes = Math.min(
       header.length,
@@ -256,30 +273,35 @@ export class FrameReader {
   }
 
   /** Skips PRIORITY in any stream state, because it is deprecated (section 5.3.2). */
-  #beginPriority(header: Readonly<FrameHead>): Fault | undefined {
+  #beginPriority(header: Readonly<FrameHeader>): ConnectionError | undefined {
     const flood = this.#skipFrame();
     if (flood !== undefined || header.length === PRIORITY_BYTES) return flood;
     return this.#handler.onInvalidPriority(header);
   }
 
-  #beginContinuation(header: Readonly<FrameHead>): Fault | undefined {
+  #beginContinuation(
+    header: Readonly<FrameHeader>,
+  ): ConnectionError | undefined {
     const block = this.#partialBlock;
     if (block === undefined) {
-      return fault(PROTOCOL_ERROR, "Unexpected CONTINUATION frame");
+      return connectionError(PROTOCOL_ERROR, "Unexpected CONTINUATION frame");
     }
     block.continuations += 1;
     if (block.continuations > this.#limits.continuationFramesMax) {
-      return fault(ENHANCE_YOUR_CALM, "Header block has too many frames");
+      return connectionError(
+        ENHANCE_YOUR_CALM,
+        "Header block has too many frames",
+      );
     }
     return this.#checkBlockSize(block.bytes + header.length);
   }
 
-  #checkBlockSize(bytes: number): Fault | undefined {
+  #checkBlockSize(bytes: number): ConnectionError | undefined {
     if (bytes <= this.#limits.headerBlockMaxBytes) return undefined;
-    return fault(ENHANCE_YOUR_CALM, "Header block is too large");
+    return connectionError(ENHANCE_YOUR_CALM, "Header block is too large");
   }
 
-  #readPayload(chunk: Uint8Array, position: number): number | Fault {
+  #readPayload(chunk: Uint8Array, position: number): number | ConnectionError {
     const header = this.#header;
     const end = Math.min(chunk.length, position + this.#remainingBytes);
     this.#remainingBytes -= end - position;
@@ -319,7 +341,7 @@ export class FrameReader {
    *   PING           opaque data (64)
    *   GOAWAY         R (1), last stream ID (31), error code (32), debug data ...
    */
-  #dispatch(bytes: Uint8Array, from: number): Fault | undefined {
+  #dispatch(bytes: Uint8Array, from: number): ConnectionError | undefined {
     const { type, flags, streamId } = this.#header;
     const handler = this.#handler;
     const end = from + this.#keptBytes;
@@ -362,10 +384,13 @@ export class FrameReader {
    *   | padding ...      only with PADDED                             |
    *   +---------------------------------------------------------------+
    */
-  #beginData(header: Readonly<FrameHead>): Fault | undefined {
+  #beginData(header: Readonly<FrameHeader>): ConnectionError | undefined {
     this.#expectsPadLength = (header.flags & PADDED) !== 0;
     if (this.#expectsPadLength && header.length === 0) {
-      return fault(FRAME_SIZE_ERROR, "Padded DATA frame has no pad length");
+      return connectionError(
+        FRAME_SIZE_ERROR,
+        "Padded DATA frame has no pad length",
+      );
     }
     this.#remainingDataBytes = header.length;
     this.#isEndStreamPending = (header.flags & END_STREAM) !== 0;
@@ -373,7 +398,11 @@ export class FrameReader {
   }
 
   /** Reads the next piece of a DATA payload. An empty frame has one empty piece. */
-  #readData(chunk: Uint8Array, from: number, end: number): Fault | undefined {
+  #readData(
+    chunk: Uint8Array,
+    from: number,
+    end: number,
+  ): ConnectionError | undefined {
     if (this.#expectsPadLength) {
       this.#expectsPadLength = false;
       const error = this.#readPadLength(chunk[from]!);
@@ -391,10 +420,13 @@ export class FrameReader {
     return this.#handler.onData({ bytes, endStream });
   }
 
-  #readPadLength(padBytes: number): Fault | undefined {
+  #readPadLength(padBytes: number): ConnectionError | undefined {
     this.#remainingDataBytes -= 1 + padBytes;
     if (this.#remainingDataBytes < 0) {
-      return fault(PROTOCOL_ERROR, "Padding is longer than its DATA frame");
+      return connectionError(
+        PROTOCOL_ERROR,
+        "Padding is longer than its DATA frame",
+      );
     }
     this.#handler.onDataPadding(1 + padBytes);
     if (this.#remainingDataBytes > 0 || this.#isEndStreamPending) {
@@ -420,11 +452,11 @@ export class FrameReader {
     bytes: Uint8Array,
     from: number,
     end: number,
-  ): Fault | undefined {
+  ): ConnectionError | undefined {
     const { flags, streamId } = this.#header;
     if ((flags & PADDED) !== 0) {
       if (from === end) {
-        return fault(
+        return connectionError(
           FRAME_SIZE_ERROR,
           "Padded HEADERS frame has no pad length",
         );
@@ -434,7 +466,10 @@ export class FrameReader {
     }
     if ((flags & PRIORITY_FLAG) !== 0) from += PRIORITY_BYTES;
     if (from > end) {
-      return fault(PROTOCOL_ERROR, "Padding is longer than its HEADERS frame");
+      return connectionError(
+        PROTOCOL_ERROR,
+        "Padding is longer than its HEADERS frame",
+      );
     }
     const endStream = (flags & END_STREAM) !== 0;
     if ((flags & END_HEADERS) !== 0) {
@@ -451,7 +486,7 @@ export class FrameReader {
     return undefined;
   }
 
-  #readContinuation(fragment: Uint8Array): Fault | undefined {
+  #readContinuation(fragment: Uint8Array): ConnectionError | undefined {
     const partial = this.#partialBlock!;
     partial.fragments.push(fragment);
     partial.bytes += fragment.length;
@@ -469,31 +504,35 @@ function readU31(bytes: Uint8Array, position: number): number {
   return readU32(bytes, position) & STREAM_ID_MAX;
 }
 
-function requireConnection(header: Readonly<FrameHead>): Fault | undefined {
+function requireConnection(
+  header: Readonly<FrameHeader>,
+): ConnectionError | undefined {
   if (header.streamId === 0) return undefined;
-  return fault(
+  return connectionError(
     PROTOCOL_ERROR,
     `Frame type ${header.type} requires stream ID 0`,
   );
 }
 
-function requireStream(header: Readonly<FrameHead>): Fault | undefined {
+function requireStream(
+  header: Readonly<FrameHeader>,
+): ConnectionError | undefined {
   if (header.streamId !== 0) return undefined;
-  return fault(
+  return connectionError(
     PROTOCOL_ERROR,
     `Frame type ${header.type} requires a stream ID`,
   );
 }
 
 function requireSize(
-  header: Readonly<FrameHead>,
+  header: Readonly<FrameHeader>,
   bytes: number,
-): Fault | undefined {
+): ConnectionError | undefined {
   return header.length === bytes ? undefined : sizeError(header);
 }
 
-function sizeError({ type, length }: Readonly<FrameHead>): Fault {
-  return fault(
+function sizeError({ type, length }: Readonly<FrameHeader>): ConnectionError {
+  return connectionError(
     FRAME_SIZE_ERROR,
     `Invalid length ${length} for frame type ${type}`,
   );

@@ -91,7 +91,7 @@ export class FrameWriter {
       const length = Math.min(frameMaxBytes, block.length - from);
       const isLast = from + length === block.length;
       const endFlag = from === 0 && endStream ? END_STREAM : 0;
-      this.#output.writeFrameHead({
+      this.#output.writeFrameHeader({
         length,
         type: from === 0 ? HEADERS : CONTINUATION,
         flags: (isLast ? END_HEADERS : 0) | endFlag,
@@ -214,7 +214,7 @@ export class FrameWriter {
     this.#floods.recordSentFrame(length);
     const flags = endStream ? END_STREAM : 0;
     const streamId = stream.id;
-    this.#output.writeFrameHead({ length, type: DATA, flags, streamId });
+    this.#output.writeFrameHeader({ length, type: DATA, flags, streamId });
   }
 
   #endStream(stream: Stream): void {

@@ -3,9 +3,12 @@
  * high rate.
  */
 
-const RING_FIRST_SIZE = 16;
+const RING_INITIAL_SIZE = 16;
 
-/** The last ids that were added; grows to its size, as most connections have few. */
+/**
+ * A ring buffer of the most recently added IDs. It starts small and grows to
+ * `sizeMax`, because most connections have few streams.
+ */
 export class IdRing {
   readonly #sizeMax: number;
   #ids: Uint32Array;
@@ -13,20 +16,22 @@ export class IdRing {
 
   constructor(sizeMax: number) {
     this.#sizeMax = sizeMax;
-    this.#ids = new Uint32Array(Math.min(RING_FIRST_SIZE, sizeMax));
+    this.#ids = new Uint32Array(Math.min(RING_INITIAL_SIZE, sizeMax));
   }
 
+  /** Adds an ID, overwriting the oldest one if the ring is full. */
   add(id: number): void {
-    if (this.#next === this.#ids.length) this.#turn();
+    if (this.#next === this.#ids.length) this.#growOrWrap();
     this.#ids[this.#next] = id;
     this.#next += 1;
   }
 
+  /** Reports whether the ring contains an ID. Takes linear time. */
   has(id: number): boolean {
     return this.#ids.includes(id);
   }
 
-  #turn(): void {
+  #growOrWrap(): void {
     const size = Math.min(2 * this.#ids.length, this.#sizeMax);
     if (size <= this.#ids.length) {
       this.#next = 0;
@@ -38,22 +43,22 @@ export class IdRing {
   }
 }
 
-const CAPACITY_FIRST = 64;
+const INITIAL_CAPACITY = 64;
 const FREE = 0;
 
 /**
- * A map from ids of 1 to 2^32 - 1 that come and go all the time, as streams do. After
- * some deletions `Map` moves to new storage, and an old one keeps what it held alive
- * until the next full collection. This map has one storage and clears the place of a
- * deleted id.
+ * A hash map for short-lived integer keys from 1 to 2^32 - 1, such as stream
+ * IDs. After many deletions a `Map` moves to new storage, and the old storage
+ * keeps its values alive until the next full garbage collection. This map
+ * clears the slot of a deleted key in place.
  *
- * Open addressing with linear probing; ids in sequence do not collide. Deleting
- * moves later entries of a run back (Knuth, The Art of Computer Programming,
- * volume 3, section 6.4, algorithm R), so there are no tombstones.
+ * It uses open addressing with linear probing, and consecutive IDs do not
+ * collide. Deletion shifts later entries back (Knuth, The Art of Computer
+ * Programming, volume 3, section 6.4, algorithm R), so there are no tombstones.
  */
 export class IdTable<T> {
-  #ids = new Uint32Array(CAPACITY_FIRST);
-  #values: (T | undefined)[] = new Array(CAPACITY_FIRST).fill(undefined);
+  #ids = new Uint32Array(INITIAL_CAPACITY);
+  #values: (T | undefined)[] = new Array(INITIAL_CAPACITY).fill(undefined);
   #size = 0;
 
   /** The number of entries. */
@@ -61,71 +66,77 @@ export class IdTable<T> {
     return this.#size;
   }
 
+  /** Returns the value for an ID, if any. */
   get(id: number): T | undefined {
-    return this.#values[this.#placeOf(id)];
+    return this.#values[this.#findSlot(id)];
   }
 
+  /** Adds or replaces the value for an ID. */
   set(id: number, value: T): void {
-    const place = this.#placeOf(id);
-    this.#values[place] = value;
-    if (this.#ids[place] === id) return;
-    this.#ids[place] = id;
+    const slot = this.#findSlot(id);
+    this.#values[slot] = value;
+    if (this.#ids[slot] === id) return;
+    this.#ids[slot] = id;
     this.#size += 1;
     if (this.#size * 2 > this.#ids.length) this.#grow();
   }
 
-  /** Moves back what would not be found behind the gap. */
+  /**
+   * Removes an ID, and shifts back the entries that the gap would make
+   * unreachable.
+   */
   delete(id: number): void {
-    let gap = this.#placeOf(id);
+    let gap = this.#findSlot(id);
     if (this.#ids[gap] !== id) return;
     this.#size -= 1;
     const mask = this.#ids.length - 1;
-    for (let place = (gap + 1) & mask;; place = (place + 1) & mask) {
-      const next = this.#ids[place] ?? FREE;
+    for (let slot = (gap + 1) & mask;; slot = (slot + 1) & mask) {
+      const next = this.#ids[slot] ?? FREE;
       if (next === FREE) break;
-      const distance = (place - (next >>> 1)) & mask;
-      if (distance < ((place - gap) & mask)) continue;
+      const distance = (slot - (next >>> 1)) & mask;
+      if (distance < ((slot - gap) & mask)) continue;
       this.#ids[gap] = next;
-      this.#values[gap] = this.#values[place];
-      gap = place;
+      this.#values[gap] = this.#values[slot];
+      gap = slot;
     }
     this.#ids[gap] = FREE;
     this.#values[gap] = undefined;
   }
 
+  /** Removes all entries. */
   clear(): void {
     this.#ids.fill(FREE);
     this.#values.fill(undefined);
     this.#size = 0;
   }
 
-  /** As they are now, in no order. */
+  /** Returns a snapshot of the values, in no particular order. */
   values(): T[] {
     return this.#values.filter((value) => value !== undefined);
   }
 
   /**
-   * Where the id is, or the free place where it would be. Halves of ids are places,
-   * as each side of a connection has odd ids only.
+   * Returns the slot that holds an ID, or the free slot where it belongs. The
+   * hash is half the ID, because all streams of a connection have odd IDs.
    */
-  #placeOf(id: number): number {
+  #findSlot(id: number): number {
     const mask = this.#ids.length - 1;
-    let place = (id >>> 1) & mask;
-    while (this.#ids[place] !== id && this.#ids[place] !== FREE) {
-      place = (place + 1) & mask;
+    let slot = (id >>> 1) & mask;
+    while (this.#ids[slot] !== id && this.#ids[slot] !== FREE) {
+      slot = (slot + 1) & mask;
     }
-    return place;
+    return slot;
   }
 
   #grow(): void {
     const [ids, values] = [this.#ids, this.#values];
     this.#ids = new Uint32Array(ids.length * 2);
     this.#values = new Array(ids.length * 2).fill(undefined);
-    for (const [place, id] of ids.entries()) {
+    for (const [slot, id] of ids.entries()) {
       if (id === FREE) continue;
-      const moved = this.#placeOf(id);
+      const moved = this.#findSlot(id);
       this.#ids[moved] = id;
-      this.#values[moved] = values[place];
+      this.#values[moved] = values[slot];
     }
   }
 }

@@ -1,82 +1,147 @@
 /**
- * Every number that bounds an HTTP/2 connection, in one place. A connection is
- * given one `Http2Limits`; tests make small ones, the agent uses the default.
- * docs/protocols.md lists what happens at each limit.
+ * The limits of an HTTP/2 connection, and the guard that enforces its rate
+ * limits. docs/protocols.md lists what happens at each limit.
  */
-import { ENHANCE_YOUR_CALM, type Fault, fault } from "./types.ts";
+import {
+  type ConnectionError,
+  connectionError,
+  ENHANCE_YOUR_CALM,
+} from "./types.ts";
 
+/** The size, concurrency and rate limits of one connection. */
 export interface Http2Limits {
-  /** Initial receive window of a stream (SETTINGS_INITIAL_WINDOW_SIZE); more is FLOW_CONTROL_ERROR. */
+  /**
+   * Initial receive window of a stream (SETTINGS_INITIAL_WINDOW_SIZE).
+   * Exceeding it is a FLOW_CONTROL_ERROR.
+   */
   readonly streamWindowBytes: number;
-  /** How often the window of a stream may double while its data is consumed. */
+  /**
+   * Maximum number of times that the window of a stream doubles as its data is
+   * consumed.
+   */
   readonly streamWindowDoublingsMax: number;
-  /** Total growth of the windows of all open streams. Bounds the memory of stalled streams. */
+  /**
+   * Maximum total growth of the windows of all open streams. It bounds the
+   * memory of stalled streams.
+   */
   readonly windowGrowthMaxBytes: number;
-  /** Receive window of the connection; at least 65,535, which no setting can lower. */
+  /** Receive window of the connection. The protocol's minimum is 65,535. */
   readonly connectionWindowBytes: number;
-  /** Largest frame payload taken (SETTINGS_MAX_FRAME_SIZE, 2^14 to 2^24-1); more is FRAME_SIZE_ERROR. */
+  /**
+   * Maximum received frame payload (SETTINGS_MAX_FRAME_SIZE, 2^14 to 2^24-1).
+   * Exceeding it is a FRAME_SIZE_ERROR.
+   */
   readonly frameMaxBytes: number;
-  /** Largest DATA payload sent, where the peer takes as much. */
+  /** Maximum DATA payload to send, if the peer accepts that size. */
   readonly sentFrameMaxBytes: number;
 
-  /** Dynamic table of the header decoder (SETTINGS_HEADER_TABLE_SIZE). */
+  /** Size of the HPACK decoder's dynamic table (SETTINGS_HEADER_TABLE_SIZE). */
   readonly headerTableBytes: number;
-  /** Dynamic table of the header encoder, where the peer grants as much. */
+  /**
+   * Maximum size of the HPACK encoder's dynamic table, if the peer allows that
+   * size.
+   */
   readonly encoderTableMaxBytes: number;
-  /** Decoded header list, 32 added per field (SETTINGS_MAX_HEADER_LIST_SIZE); more resets the stream. */
+  /**
+   * Maximum decoded header list, counting 32 extra bytes per field
+   * (SETTINGS_MAX_HEADER_LIST_SIZE). Exceeding it resets the stream.
+   */
   readonly headerListMaxBytes: number;
-  /** Fields in a header list; more resets the stream. */
+  /**
+   * Maximum number of fields in a header list. Exceeding it resets the stream.
+   */
   readonly headerFieldsMax: number;
-  /** Encoded header block over all its frames; more is ENHANCE_YOUR_CALM. */
+  /**
+   * Maximum encoded header block across all its frames. Exceeding it ends the
+   * connection.
+   */
   readonly headerBlockMaxBytes: number;
-  /** CONTINUATION frames of one header block; more is ENHANCE_YOUR_CALM. */
+  /**
+   * Maximum number of CONTINUATION frames per header block. Exceeding it ends
+   * the connection.
+   */
   readonly continuationFramesMax: number;
 
-  /** Streams of the peer open at once (SETTINGS_MAX_CONCURRENT_STREAMS); more is REFUSED_STREAM. Bounds a client's own streams too. */
+  /**
+   * Maximum number of concurrent streams (SETTINGS_MAX_CONCURRENT_STREAMS). A
+   * server refuses further streams, and a client does not open them.
+   */
   readonly concurrentStreamsMax: number;
-  /** Closed streams remembered, to tell a late frame from a wrong one. */
+  /**
+   * The number of closed streams to remember, to distinguish late frames from
+   * invalid ones.
+   */
   readonly closedStreamsRememberedMax: number;
-  /** Settings in one SETTINGS frame; more is ENHANCE_YOUR_CALM. */
+  /**
+   * Maximum number of entries in a SETTINGS frame. Exceeding it ends the
+   * connection.
+   */
   readonly settingsPerFrameMax: number;
-  /** Bytes kept of the debug text of a GOAWAY; the rest is skipped. */
+  /** Maximum GOAWAY debug data to keep. The rest is skipped. */
   readonly goAwayDebugMaxBytes: number;
 
-  /** `sendData` answers false while a stream has more than this queued. */
+  /**
+   * High watermark of a stream's send queue, above which `sendData` returns
+   * false.
+   */
   readonly streamQueueHighBytes: number;
-  /** "writable" once no more than this is queued. */
+  /** Low watermark of a stream's send queue, at which "writable" is emitted. */
   readonly streamQueueLowBytes: number;
-  /** The same marks for all queues of the connection together. */
+  /**
+   * The high and low watermarks for all send queues of the connection together.
+   */
   readonly connectionQueueHighBytes: number;
   readonly connectionQueueLowBytes: number;
-  /** Framed bytes that nobody took: over this the peer provokes answers and reads none: ENHANCE_YOUR_CALM. */
-  readonly untakenOutputMaxBytes: number;
-  /** Data is framed at once up to this much untaken output, then it stays queued. */
+  /**
+   * Maximum output awaiting `takeOutput` after a `receive`. Exceeding it ends
+   * the connection, because the peer triggers frames without reading them.
+   */
+  readonly pendingOutputMaxBytes: number;
+  /**
+   * The amount of pending output up to which data is framed at once instead of
+   * queued.
+   */
   readonly eagerOutputMaxBytes: number;
-  /** Payloads up to this size are copied next to their frame header; larger ones go by reference. */
+  /**
+   * Maximum payload to copy next to its frame header. Larger ones are written
+   * by reference.
+   */
   readonly copiedPayloadMaxBytes: number;
-  /** Bytes per turn of a stream while others wait. */
+  /** Maximum DATA payload per round-robin turn while other streams wait. */
   readonly fairTurnBytes: number;
 
-  /** Length of the interval that the counts below belong to. */
+  /** The length of the interval for the rate limits below. */
   readonly floodIntervalMs: number;
   /**
-   * Rapid RST_STREAM of the peer and stream errors it causes, per interval; each
-   * stream that we end in order allows one more.
+   * Maximum number of rapid resets and stream errors caused by the peer. Each
+   * stream that this endpoint completes allows one more.
    */
   readonly resetsPerIntervalMax: number;
-  /** A reset is rapid when its stream is younger and has no answer yet. */
+  /**
+   * A reset counts as rapid if its stream is younger than this and has no
+   * response yet.
+   */
   readonly rapidResetMs: number;
-  /** PING without ACK, per interval; each HEADERS and DATA that we send allows one more. */
+  /**
+   * Maximum number of PING requests. Each HEADERS or DATA frame sent allows one
+   * more.
+   */
   readonly pingsPerIntervalMax: number;
-  /** SETTINGS without ACK, per interval. */
+  /**
+   * Maximum number of SETTINGS and GOAWAY frames, not counting
+   * acknowledgements.
+   */
   readonly settingsPerIntervalMax: number;
-  /** DATA without payload and without END_STREAM, per interval. */
+  /** Maximum number of DATA frames that carry neither data nor END_STREAM. */
   readonly emptyDataPerIntervalMax: number;
-  /** WINDOW_UPDATE, per interval; each frame that we send allows two more, each KiB one. */
+  /**
+   * Maximum number of WINDOW_UPDATE frames. Each frame sent allows two more,
+   * and each KiB one more.
+   */
   readonly windowUpdatesPerIntervalMax: number;
   /**
-   * PRIORITY, unknown frames and frames of closed streams, per interval; each
-   * stream that we end in order allows one more.
+   * Maximum number of PRIORITY frames, unknown frames and frames on closed
+   * streams. Each stream that this endpoint completes allows one more.
    */
   readonly ignoredFramesPerIntervalMax: number;
 }
@@ -84,6 +149,7 @@ export interface Http2Limits {
 const KIB = 1024;
 const MIB = 1024 * KIB;
 
+/** The limits that clients use, and on which those of servers are based. */
 export const defaultHttp2Limits: Http2Limits = {
   streamWindowBytes: 1 * MIB,
   streamWindowDoublingsMax: 3,
@@ -108,7 +174,7 @@ export const defaultHttp2Limits: Http2Limits = {
   streamQueueLowBytes: 256 * KIB,
   connectionQueueHighBytes: 32 * MIB,
   connectionQueueLowBytes: 16 * MIB,
-  untakenOutputMaxBytes: 4 * MIB,
+  pendingOutputMaxBytes: 4 * MIB,
   eagerOutputMaxBytes: 256 * KIB,
   copiedPayloadMaxBytes: 8 * KIB,
   fairTurnBytes: 128 * KIB,
@@ -123,6 +189,7 @@ export const defaultHttp2Limits: Http2Limits = {
   ignoredFramesPerIntervalMax: 50_000,
 };
 
+/** A kind of event that `FloodGuard` rate-limits. */
 export type FloodKind =
   | "resets"
   | "pings"
@@ -132,21 +199,23 @@ export type FloodKind =
   | "ignoredFrames";
 
 const BYTES_PER_WINDOW_UPDATE = 1024;
-/** For the window of the stream and that of the connection. */
+/** A frame may trigger one update for its stream and one for the connection. */
 const WINDOW_UPDATES_PER_FRAME = 2;
 
 /**
- * Counts what a peer may do only so often: cheap for it, work for us
- * (rapid reset CVE-2023-44487, resets provoked CVE-2025-8671, ping, settings and
- * empty-frame floods of 2019). One guard per connection; counts restart per interval.
- * What we send earns what a client answers it with, so that a busy client never
- * loses its connection: clients of gRPC measure bandwidth with a PING for a frame
- * that they get (gRFC A8, "Server Enforcement"), and give back windows for it.
+ * Rate-limits frames that are cheap to send but costly to process: rapid resets
+ * (CVE-2023-44487), provoked resets (CVE-2025-8671), and the PING, SETTINGS and
+ * empty-frame floods of 2019. Each connection has one guard, whose counts
+ * restart every interval.
+ *
+ * Sent frames raise the allowance, so that a busy client never loses its
+ * connection. gRPC clients respond to frames with window updates, and with
+ * PINGs to estimate bandwidth (gRFC A8, "Server Enforcement").
  */
 export class FloodGuard {
   readonly #intervalMs: number;
   readonly #maxima: Record<FloodKind, number>;
-  readonly #counts: Record<FloodKind, number> = zeros();
+  readonly #counts: Record<FloodKind, number> = zeroCounts();
   #intervalEndMs: number;
   #sentFrames = 0;
   #sentBytes = 0;
@@ -172,7 +241,7 @@ export class FloodGuard {
     this.#sentFrames = 0;
     this.#sentBytes = 0;
     this.#completedStreams = 0;
-    Object.assign(this.#counts, zeros());
+    Object.assign(this.#counts, zeroCounts());
   }
 
   /** Records that a HEADERS frame, or a DATA frame with `dataBytes`, was sent. */
@@ -187,14 +256,17 @@ export class FloodGuard {
   }
 
   /** Counts one event, and returns a connection error if it exceeds the limit. */
-  count(kind: FloodKind): Fault | undefined {
+  count(kind: FloodKind): ConnectionError | undefined {
     this.#counts[kind] += 1;
-    const allowed = this.#maxima[kind] + this.#earned(kind);
+    const allowed = this.#maxima[kind] + this.#extraAllowance(kind);
     if (this.#counts[kind] <= allowed) return undefined;
-    return fault(ENHANCE_YOUR_CALM, `Peer sends too many ${TEXTS[kind]}`);
+    return connectionError(
+      ENHANCE_YOUR_CALM,
+      `Peer sent too many ${DESCRIPTIONS[kind]}`,
+    );
   }
 
-  #earned(kind: FloodKind): number {
+  #extraAllowance(kind: FloodKind): number {
     switch (kind) {
       case "pings":
         return this.#sentFrames;
@@ -202,7 +274,7 @@ export class FloodGuard {
         return this.#sentFrames * WINDOW_UPDATES_PER_FRAME +
           this.#sentBytes / BYTES_PER_WINDOW_UPDATE;
       case "resets":
-      // A reset may cross our answer.
+      // A reset may be in flight at the same time as the response.
       case "ignoredFrames":
         return this.#completedStreams;
       default:
@@ -211,7 +283,7 @@ export class FloodGuard {
   }
 }
 
-const TEXTS: Record<FloodKind, string> = {
+const DESCRIPTIONS: Record<FloodKind, string> = {
   resets: "stream resets",
   pings: "PING frames",
   settings: "SETTINGS frames",
@@ -220,7 +292,7 @@ const TEXTS: Record<FloodKind, string> = {
   ignoredFrames: "frames without effect",
 };
 
-function zeros(): Record<FloodKind, number> {
+function zeroCounts(): Record<FloodKind, number> {
   return {
     resets: 0,
     pings: 0,

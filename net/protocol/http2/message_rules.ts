@@ -1,21 +1,22 @@
 /**
- * What makes a request, response or trailer section well-formed (RFC 9113 section
- * 8). A malformed one is a stream error.
+ * Validates the field sections of requests, responses and trailers (RFC 9113
+ * section 8). A malformed section is a stream error.
  */
 import { isBlank } from "../../../core/field_text.ts";
 import type { HeaderField, HeaderList } from "./types.ts";
 
+/** The role of a field section in an HTTP message. */
 export type SectionKind = "request" | "response" | "trailers";
 
-/** What the machine needs to know of a well-formed section. */
-export interface SectionFindings {
+/** The properties of a well-formed field section that the connection needs. */
+export interface SectionInfo {
   readonly section: SectionKind;
   readonly contentLength: number | undefined;
-  /** Of a response; 0 otherwise. */
+  /** The status code of a response; 0 for other sections. */
   readonly status: number;
 }
 
-/** Values of the pseudo fields of a section. */
+/** The values of the pseudo-header fields of a section. */
 interface PseudoFields {
   ":method": string | undefined;
   ":scheme": string | undefined;
@@ -32,7 +33,7 @@ const PSEUDO_SECTIONS: Readonly<Record<keyof PseudoFields, SectionKind>> = {
   ":status": "response",
 };
 
-/** Fields of HTTP/1 connections (section 8.2.2). */
+/** Connection-specific fields, which HTTP/2 forbids (section 8.2.2). */
 const CONNECTION_FIELDS: ReadonlySet<string> = new Set([
   "connection",
   "keep-alive",
@@ -41,9 +42,12 @@ const CONNECTION_FIELDS: ReadonlySet<string> = new Set([
   "upgrade",
 ]);
 
-/** Undefined for a malformed section. */
-export function judgeSection(headers: HeaderList): SectionFindings | undefined {
-  const section = kindOf(headers);
+/**
+ * Validates a field section and returns its properties, or undefined if it is
+ * malformed.
+ */
+export function validateSection(headers: HeaderList): SectionInfo | undefined {
+  const section = classifySection(headers);
   const pseudo: PseudoFields = {
     ":method": undefined,
     ":scheme": undefined,
@@ -55,15 +59,15 @@ export function judgeSection(headers: HeaderList): SectionFindings | undefined {
   let isRegularSeen = false;
   for (const field of headers) {
     const [name, value] = field;
-    if (!isValue(value)) return undefined;
+    if (!isValidValue(value)) return undefined;
     if (name.charCodeAt(0) === 0x3a) {
-      if (isRegularSeen || !takePseudo(pseudo, field, section)) {
+      if (isRegularSeen || !addPseudoField(pseudo, field, section)) {
         return undefined;
       }
       continue;
     }
     isRegularSeen = true;
-    if (!isRegular(field)) return undefined;
+    if (!isValidRegularField(field)) return undefined;
     if (name === "content-length") {
       const length = parseLength(value);
       if (
@@ -79,15 +83,21 @@ export function judgeSection(headers: HeaderList): SectionFindings | undefined {
   return { section, contentLength, status };
 }
 
-/** By the first field: pseudo fields come first, and trailers have none. */
-function kindOf([first]: HeaderList): SectionKind {
+/**
+ * Classifies a section by its first field: pseudo-headers come first, and
+ * trailers have none.
+ */
+function classifySection([first]: HeaderList): SectionKind {
   const [name] = first ?? [""];
   if (name === ":status") return "response";
   return name.startsWith(":") ? "request" : "trailers";
 }
 
-/** False for a pseudo field that has no place here, or comes twice. */
-function takePseudo(
+/**
+ * Records a pseudo-header. Returns false if it is unknown, misplaced or
+ * repeated.
+ */
+function addPseudoField(
   pseudo: PseudoFields,
   [name, value]: HeaderField,
   section: SectionKind,
@@ -102,18 +112,21 @@ function isPseudoName(name: string): name is keyof PseudoFields {
   return Object.hasOwn(PSEUDO_SECTIONS, name);
 }
 
-function isRegular([name, value]: HeaderField): boolean {
-  if (!isName(name) || CONNECTION_FIELDS.has(name)) return false;
+function isValidRegularField([name, value]: HeaderField): boolean {
+  if (!isValidName(name) || CONNECTION_FIELDS.has(name)) return false;
   return name !== "te" || value.toLowerCase() === "trailers";
 }
 
-/** 101 does not exist in HTTP/2 (section 8.6). */
+/** Parses a status code. HTTP/2 does not support 101 (section 8.6). */
 function parseStatus(text: string | undefined): number | undefined {
   if (text === undefined || !/^[1-5][0-9][0-9]$/.test(text)) return undefined;
   return text === "101" ? undefined : Number(text);
 }
 
-/** Sections 8.3.1 and 8.5. */
+/**
+ * Reports whether a request has the pseudo-headers that its method requires
+ * (sections 8.3.1 and 8.5).
+ */
 function hasTarget(pseudo: Readonly<PseudoFields>): boolean {
   const method = pseudo[":method"];
   const scheme = pseudo[":scheme"];
@@ -126,12 +139,15 @@ function hasTarget(pseudo: Readonly<PseudoFields>): boolean {
   return path.charCodeAt(0) === 0x2f || (path === "*" && method === "OPTIONS");
 }
 
-/** Token characters without upper case (section 8.2.1, RFC 9110 section 5.1). */
+/**
+ * The characters of a field name: tokens without uppercase letters (section
+ * 8.2.1, RFC 9110 section 5.1).
+ */
 const NAME_CHARACTERS = characterSet(
   "!#$%&'*+-.^_`|~0123456789abcdefghijklmnopqrstuvwxyz",
 );
 
-function isName(name: string): boolean {
+function isValidName(name: string): boolean {
   if (name.length === 0) return false;
   for (let i = 0; i < name.length; i++) {
     if (NAME_CHARACTERS[name.charCodeAt(i)] !== 1) return false;
@@ -139,8 +155,11 @@ function isName(name: string): boolean {
   return true;
 }
 
-/** No NUL, CR or LF; no space or tab at either end (section 8.2.1). */
-function isValue(value: string): boolean {
+/**
+ * Reports whether a value has no NUL, CR or LF, and no leading or trailing
+ * whitespace (section 8.2.1).
+ */
+function isValidValue(value: string): boolean {
   for (let i = 0; i < value.length; i++) {
     const code = value.charCodeAt(i);
     if (code <= 0x0d && (code === 0 || code === 0x0a || code === 0x0d)) {

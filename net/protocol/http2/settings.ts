@@ -1,5 +1,6 @@
 /**
- * SETTINGS (RFC 9113 section 6.5): entries of six bytes, applied in order.
+ * Encodes and applies the payload of SETTINGS frames (RFC 9113 section 6.5). It
+ * consists of six-byte entries, which are applied in order:
  *
  *   +-------------------------------+
  *   | identifier (16)               |
@@ -8,8 +9,8 @@
  *   +---------------------------------------------------------------+
  */
 import {
-  type Fault,
-  fault,
+  type ConnectionError,
+  connectionError,
   FLOW_CONTROL_ERROR,
   PROTOCOL_ERROR,
 } from "./types.ts";
@@ -32,21 +33,29 @@ const INITIAL_WINDOW_SIZE = 0x4;
 const MAX_FRAME_SIZE = 0x5;
 const MAX_HEADER_LIST_SIZE = 0x6;
 
-/** Until a server has announced its limit, a client opens no more than this (section 6.5.2 advises 100). */
+/**
+ * The number of streams that a client may open before the server's SETTINGS
+ * arrive. Section 6.5.2 recommends that servers allow at least 100.
+ */
 const CONCURRENT_STREAMS_BEFORE_SETTINGS = 100;
 
+/** The side of the connection that an endpoint is on. */
 export type Role = "client" | "server";
 
-/** What the peer asked of us; the start values are those of the RFC. */
+/** The settings that the peer has announced. */
 export interface PeerSettings {
   headerTableBytes: number;
   concurrentStreamsMax: number;
   streamWindowBytes: number;
   frameMaxBytes: number;
-  /** Longer header lists are refused by it. */
+  /** The largest header list that the peer accepts. */
   headerListMaxBytes: number;
 }
 
+/**
+ * Returns the settings that apply until the peer's first SETTINGS frame
+ * arrives.
+ */
 export function initialPeerSettings(): PeerSettings {
   return {
     headerTableBytes: 4_096,
@@ -57,7 +66,7 @@ export function initialPeerSettings(): PeerSettings {
   };
 }
 
-/** Payload of our SETTINGS: what `limits` grant the peer. */
+/** Encodes the SETTINGS payload that announces `limits` to the peer. */
 export function encodeSettings(role: Role, limits: Http2Limits): Uint8Array {
   const entries: [number, number][] = [
     [HEADER_TABLE_SIZE, limits.headerTableBytes],
@@ -69,8 +78,8 @@ export function encodeSettings(role: Role, limits: Http2Limits): Uint8Array {
       : [MAX_CONCURRENT_STREAMS, limits.concurrentStreamsMax],
   ];
   const payload = new Uint8Array(entries.length * SETTING_BYTES);
-  entries.forEach(([identifier, value], place) => {
-    const at = place * SETTING_BYTES;
+  entries.forEach(([identifier, value], index) => {
+    const at = index * SETTING_BYTES;
     payload[at] = identifier >>> 8;
     payload[at + 1] = identifier;
     writeU32(payload, at + 2, value);
@@ -78,16 +87,19 @@ export function encodeSettings(role: Role, limits: Http2Limits): Uint8Array {
   return payload;
 }
 
-/** Applies the entries `from` to `end`, a multiple of six bytes; unknown ones are ignored. */
+/**
+ * Applies a SETTINGS payload, whose length must be a multiple of six, and
+ * ignores unknown entries. Returns a connection error for an invalid value.
+ */
 export function applySettings(
   settings: PeerSettings,
   { payload, sender }: { payload: Uint8Array; sender: Role },
-): Fault | undefined {
+): ConnectionError | undefined {
   for (let at = 0; at < payload.length; at += SETTING_BYTES) {
     const identifier = payload[at]! << 8 | payload[at + 1]!;
     const value = readU32(payload, at + 2);
-    const problem = applySetting(settings, { identifier, value, sender });
-    if (problem !== undefined) return problem;
+    const error = applySetting(settings, { identifier, value, sender });
+    if (error !== undefined) return error;
   }
   return undefined;
 }
@@ -95,28 +107,34 @@ export function applySettings(
 function applySetting(
   settings: PeerSettings,
   entry: { identifier: number; value: number; sender: Role },
-): Fault | undefined {
+): ConnectionError | undefined {
   const { identifier, value } = entry;
   if (identifier === HEADER_TABLE_SIZE) {
     settings.headerTableBytes = value;
   } else if (identifier === ENABLE_PUSH) {
-    // A server must not offer what only a client may allow.
+    // Only a client may enable push.
     if (value > (entry.sender === "client" ? 1 : 0)) {
-      return fault(PROTOCOL_ERROR, `Setting ENABLE_PUSH is ${value}`);
+      return connectionError(
+        PROTOCOL_ERROR,
+        `Invalid SETTINGS_ENABLE_PUSH: ${value}`,
+      );
     }
   } else if (identifier === MAX_CONCURRENT_STREAMS) {
     settings.concurrentStreamsMax = value;
   } else if (identifier === INITIAL_WINDOW_SIZE) {
     if (value > WINDOW_BYTES_MAX) {
-      return fault(
+      return connectionError(
         FLOW_CONTROL_ERROR,
-        `Setting INITIAL_WINDOW_SIZE is ${value}`,
+        `Invalid SETTINGS_INITIAL_WINDOW_SIZE: ${value}`,
       );
     }
     settings.streamWindowBytes = value;
   } else if (identifier === MAX_FRAME_SIZE) {
     if (value < FRAME_MAX_BYTES_DEFAULT || value > FRAME_MAX_BYTES_LIMIT) {
-      return fault(PROTOCOL_ERROR, `Setting MAX_FRAME_SIZE is ${value}`);
+      return connectionError(
+        PROTOCOL_ERROR,
+        `Invalid SETTINGS_MAX_FRAME_SIZE: ${value}`,
+      );
     }
     settings.frameMaxBytes = value;
   } else if (identifier === MAX_HEADER_LIST_SIZE) {

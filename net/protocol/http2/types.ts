@@ -1,13 +1,18 @@
 /**
- * The interface of the HTTP/2 connection machine (RFC 9113): what goes in and
- * what comes out. No sockets, no timers; `nowMs` is an argument.
+ * The interface of an HTTP/2 connection (RFC 9113) as a state machine without
+ * I/O: bytes and calls go in, events and bytes come out. It has no sockets or
+ * timers, and takes the time as an argument.
  */
 
-/** Header fields in order: lower-case name, value. Values are latin-1 text. */
+/** A header field with a lowercase name and a Latin-1 value. */
 export type HeaderField = readonly [name: string, value: string];
+/** Header fields in wire order. */
 export type HeaderList = readonly HeaderField[];
 
-/** Of RST_STREAM and GOAWAY (RFC 9113 section 7). Permanent. */
+/**
+ * An error code of RST_STREAM and GOAWAY (RFC 9113 section 7). The values are
+ * permanent.
+ */
 export type ErrorCode = number;
 export const NO_ERROR: ErrorCode = 0x0;
 export const PROTOCOL_ERROR: ErrorCode = 0x1;
@@ -24,19 +29,26 @@ export const ENHANCE_YOUR_CALM: ErrorCode = 0xb;
 export const INADEQUATE_SECURITY: ErrorCode = 0xc;
 export const HTTP_1_1_REQUIRED: ErrorCode = 0xd;
 
-/** A connection error (RFC 9113 section 5.4.1): what the peer did, as code and text. */
-export interface Fault {
+/** A connection error caused by the peer (RFC 9113 section 5.4.1). */
+export interface ConnectionError {
   readonly code: ErrorCode;
   readonly message: string;
 }
 
-export function fault(code: ErrorCode, message: string): Fault {
+/** Creates a connection error. It is returned as a value, not thrown. */
+export function connectionError(
+  code: ErrorCode,
+  message: string,
+): ConnectionError {
   return { code, message };
 }
 
-/** What `receive` tells the layer above, in the order of the wire. */
+/** An event that a connection reports to the application, in wire order. */
 export type Http2Event =
-  /** Request or response head, or trailers (then `endStream` is true). */
+  /**
+   * Request headers, response headers or trailers arrived. Trailers always set
+   * `endStream`.
+   */
   | {
     readonly kind: "headers";
     readonly streamId: number;
@@ -44,8 +56,9 @@ export type Http2Event =
     readonly endStream: boolean;
   }
   /**
-   * A view into the received chunk: use it or copy it before the next `receive`.
-   * The receive window shrinks by `creditBytes` until `releaseCredit` gives it back.
+   * Data arrived. `bytes` is a view into the received chunk: use or copy it
+   * before the next `receive`. The receive window stays reduced by
+   * `creditBytes` until `releaseCredit` is called.
    */
   | {
     readonly kind: "data";
@@ -54,18 +67,23 @@ export type Http2Event =
     readonly creditBytes: number;
     readonly endStream: boolean;
   }
-  /** The stream is over before its end: RST_STREAM, or refused by a GOAWAY. */
+  /** The stream was reset, or refused by a GOAWAY. */
   | {
     readonly kind: "reset";
     readonly streamId: number;
     readonly errorCode: ErrorCode;
   }
-  /** A stream whose queue was over its high mark may send again. */
+  /** A stream that was under back-pressure may send again. */
   | { readonly kind: "writable"; readonly streamId: number }
-  /** The peer's first SETTINGS arrived, or later ones changed the limits. */
+  /**
+   * The peer's first SETTINGS arrived, or a later one changed the stream limit.
+   */
   | { readonly kind: "settings"; readonly concurrentStreamsMax: number }
   | { readonly kind: "ping_acknowledged"; readonly payload: number }
-  /** The peer takes no new streams; those above `lastStreamId` were not processed. */
+  /**
+   * The peer accepts no new streams. Those above `lastStreamId` were not
+   * processed.
+   */
   | {
     readonly kind: "goaway";
     readonly lastStreamId: number;
@@ -73,8 +91,8 @@ export type Http2Event =
     readonly debug: string;
   }
   /**
-   * The connection is broken by the peer. A GOAWAY is in the output already:
-   * write it, then close. No further event follows.
+   * The peer caused a connection error. A GOAWAY is already in the output:
+   * write it, then close the socket. No further events follow.
    */
   | {
     readonly kind: "connection_error";
@@ -83,90 +101,138 @@ export type Http2Event =
   };
 
 /**
- * A server's half of a connection, whatever version of HTTP it speaks
- * (net/protocol/http1 is the other one).
+ * The server side of an HTTP connection of any version. HTTP/2 and
+ * `net/protocol/http1` both implement it.
  */
-export interface ServerMachine
+export interface ServerSession
   extends Omit<Http2Connection, "request" | "sendableNow"> {
-  /** As in `Http2Connection`; absent if the protocol has no flow control. */
+  /**
+   * See `Http2Connection.sendableNow`. Absent if the protocol has no flow
+   * control.
+   */
   sendableNow?(streamId: number): number;
-  /** False: the protocol has no pings, and silence says nothing. */
-  readonly answersPings?: boolean;
+  /**
+   * False if the protocol has no pings, so that silence does not indicate a
+   * dead peer.
+   */
+  readonly supportsPings?: boolean;
 }
 
 /**
- * Both roles. After a `connection_error` every call is a no-op. A host follows
- * these rules:
- * 1. One turn: read the socket, `receive`, handle the events, `takeOutput`,
- *    write, handle what is in `events`.
- * 2. Write the buffers of `takeOutput` in order; they never change afterwards.
- * 3. Do not call `takeOutput` while the socket is full: data stays in the queues,
- *    and `sendData` says when to stop.
- * 4. Bytes given to `sendData` do not change until they are written.
- * 5. A header list never changes once it was sent, and is encoded fastest when the
- *    same object is sent again. Its text is latin-1 without line ends.
- * 6. A server that has answered before the request ended calls
- *    `reset(id, NO_ERROR)`; otherwise the stream stays open (section 8.1).
+ * An HTTP/2 connection of either role. After a `connection_error`, every call
+ * is a no-op. The caller must follow these rules:
+ *
+ * 1. In each turn: read the socket, call `receive` and handle its events, then
+ *    write `takeOutput` and handle `takeEvents`.
+ * 2. Write the buffers from `takeOutput` in order. They are never modified
+ *    afterwards.
+ * 3. Do not call `takeOutput` while the socket is full. Data then stays queued,
+ *    and `sendData` signals back-pressure.
+ * 4. Do not modify bytes passed to `sendData` until they are written.
+ * 5. Do not modify a header list after sending it. Sending the same object
+ *    again is fastest. Its text must be Latin-1 without line breaks.
+ * 6. A server that responds before the request has ended calls `reset(id,
+ *    NO_ERROR)`, or the stream stays open (section 8.1).
  */
 export interface Http2Connection {
-  /** Takes bytes from the peer, in chunks of any size. Never throws on input. */
+  /**
+   * Processes a chunk of any size from the peer and returns the pending events.
+   * Never throws on invalid input.
+   */
   receive(chunk: Uint8Array, nowMs: number): readonly Http2Event[];
 
-  /** Client only: opens a stream; undefined when the peer's limit is reached or it is going away. */
+  /**
+   * Opens a stream and returns its ID (client only). Returns undefined if the
+   * stream limit is reached or the connection is shutting down.
+   */
   request(
     headers: HeaderList,
     options: { endStream: boolean },
   ): number | undefined;
-  /** Response head or trailers. Trailers wait behind queued data. Ignored on a closed stream. */
+  /**
+   * Sends response headers or trailers. Trailers follow any queued data.
+   * Ignored on a closed stream.
+   */
   sendHeaders(
     streamId: number,
     headers: HeaderList,
     options: { endStream: boolean },
   ): void;
-  /** Server only: the client may send its body (RFC 9110 section 15.2.1). */
+  /**
+   * Sends 100 (Continue), which invites the request body (server only; RFC 9110
+   * section 15.2.1).
+   */
   sendContinue(streamId: number): void;
   /**
-   * Queues data; the machine cuts it into frames as windows allow and keeps a
-   * reference to `bytes` (no copy) until it is in the output.
-   * Returns false when the stream's queue is over its high mark: stop until "writable".
+   * Queues data, which is framed as the flow-control windows allow. `bytes` is
+   * not copied. Returns false if the queue is above its high watermark: stop
+   * sending until the "writable" event.
    */
   sendData(
     streamId: number,
     bytes: Uint8Array,
     options: { endStream: boolean },
   ): boolean;
-  /** False when the stream should queue nothing more; "writable" follows. */
+  /**
+   * Reports whether a stream may queue more data. If not, a "writable" event
+   * follows.
+   */
   hasCapacity(streamId: number): boolean;
-  /** The bytes that a stream can send at once; 0 while other output is ready to go. */
+  /**
+   * Returns how many bytes a stream can send at once; 0 while other output is
+   * pending.
+   */
   sendableNow(streamId: number): number;
-  /** Gives flow-control credit back once the receiver has used the bytes. */
+  /**
+   * Returns flow-control credit for received bytes that the application has
+   * consumed.
+   */
   releaseCredit(streamId: number, bytes: number): void;
+  /** Sends RST_STREAM and closes the stream. Ignored on a closed stream. */
   reset(streamId: number, errorCode: ErrorCode): void;
+  /** Sends a PING. The "ping_acknowledged" event carries the same payload. */
   ping(payload: number): void;
-  /** Stops taking new streams; open ones go on (RFC 9113 section 6.8). */
+  /**
+   * Stops accepting new streams and lets the open ones finish (RFC 9113 section
+   * 6.8).
+   */
   goAway(errorCode: ErrorCode, debug?: string): void;
 
-  /** Takes what must be written now, in order; empty when there is nothing. */
+  /**
+   * Removes and returns the buffers to write, in order. The result may be
+   * empty.
+   */
   takeOutput(): readonly Uint8Array[];
   /**
-   * Events that arose outside `receive`, to be taken out: "writable" when `takeOutput`
-   * emptied a queue. `receive` returns what waits here as well.
+   * Removes and returns the events that arose outside `receive`, such as
+   * "writable" after `takeOutput` has drained a queue.
    */
   takeEvents(): readonly Http2Event[];
 
-  /** Sum of names, values and 32 a field: the peer refuses a longer list. */
+  /**
+   * The peer's limit on a header list, counting names, values and 32 bytes per
+   * field.
+   */
   readonly headerListMaxBytes: number;
-  /** Ends the connection by ENHANCE_YOUR_CALM, as for a flood. */
+  /** Ends the connection with the error ENHANCE_YOUR_CALM. */
   abort(message: string): void;
 
-  /** A frame, the preface or a header block has begun and not ended. */
+  /**
+   * Whether the preface, a frame or a header block has arrived only in part.
+   */
   readonly isMidFrame: boolean;
-  /** Frames that have begun so far. */
+  /** The number of frames that have started to arrive. */
   readonly frameCount: number;
-  /** Streams that are not closed. */
+  /** The number of open and half-closed streams. */
   readonly openStreamCount: number;
-  /** Bytes queued for the peer: waiting for windows or for `takeOutput`. */
+  /**
+   * The number of bytes that wait for a flow-control window or for
+   * `takeOutput`.
+   */
   readonly queuedBytes: number;
-  /** True after `goAway` when the last open stream is done, or after an error. */
+  /**
+   * Whether the connection has failed, or its last stream has closed after
+   * `goAway`.
+   */
   readonly isDone: boolean;
 }

@@ -1,22 +1,29 @@
 /**
- * What waits to be written on one connection: messages as frames whose bytes are
- * only referred to, and pings that go between frames. Bounded; what does not fit
- * is dropped whole.
+ * The bounded send queue of one peer connection. It holds messages as frames
+ * without copying their bytes, and lets urgent frames such as pings overtake
+ * them.
  */
-import { framesOf } from "./peer_frame.ts";
+import { splitIntoFrames } from "./peer_frame.ts";
 import { MESSAGE_MAX_BYTES } from "./link_limits.ts";
 
+/**
+ * Whether a message was queued or dropped. A message is never dropped in part.
+ */
 export type SendOutcome = "queued" | "dropped";
 
-/** Small pieces are gathered up to this; larger ones go out uncopied, alone. */
-const GATHERED_MAX_BYTES = 64 * 1024;
+/**
+ * Maximum size of a batch of small buffers. A larger buffer is returned alone,
+ * so that it is not copied.
+ */
+const BATCH_MAX_BYTES = 64 * 1024;
 
+/** Queues the frames for one connection. */
 export class FrameQueue {
   readonly #queuedMaxBytes: number;
-  /** One array of pieces a frame. */
+  /** The queued frames, each as a list of buffers. */
   #frames: Uint8Array[][] = [];
   #firstFrame = 0;
-  /** Position in the first frame. */
+  /** The index of the next buffer within the first frame. */
   #firstPiece = 0;
   #urgent: Uint8Array[] = [];
   #queuedBytes = 0;
@@ -25,38 +32,48 @@ export class FrameQueue {
     this.#queuedMaxBytes = options.queuedMaxBytes;
   }
 
+  /** The size of the queued frames, including their headers. */
   get queuedBytes(): number {
     return this.#queuedBytes;
   }
 
-  /** `pieces` must not change until they are written. */
+  /**
+   * Queues one message, or drops it if it does not fit. `pieces` must not
+   * change until they are written.
+   */
   push(pieces: readonly Uint8Array[]): SendOutcome {
     const sizeBytes = pieces.reduce((sum, { length }) => sum + length, 0);
     if (
       sizeBytes > MESSAGE_MAX_BYTES ||
       this.#queuedBytes + sizeBytes > this.#queuedMaxBytes
     ) return "dropped";
-    for (const frame of framesOf(pieces)) {
+    for (const frame of splitIntoFrames(pieces)) {
       this.#frames.push(frame);
       for (const piece of frame) this.#queuedBytes += piece.length;
     }
     return "queued";
   }
 
-  /** A whole frame that goes before all messages. */
+  /**
+   * Queues an encoded frame to be sent at the next frame boundary, ahead of all
+   * messages.
+   */
   pushUrgent(frame: Uint8Array): void {
     this.#urgent.push(frame);
     this.#queuedBytes += frame.length;
   }
 
-  /** What to write next: many small pieces, or one large one; at most about 256 KiB. */
+  /**
+   * Removes and returns the next batch: several small buffers, or one of up to
+   * 256 KiB.
+   */
   take(): Uint8Array[] {
     const taken: Uint8Array[] = [];
     let takenBytes = 0;
     for (let next = this.#peek(); next !== undefined; next = this.#peek()) {
-      const isLarge = next.length > GATHERED_MAX_BYTES - takenBytes;
+      const isLarge = next.length > BATCH_MAX_BYTES - takenBytes;
       if (isLarge && taken.length > 0) break;
-      this.#drop(next);
+      this.#advance(next);
       taken.push(next);
       takenBytes += next.length;
       if (isLarge) break;
@@ -64,7 +81,7 @@ export class FrameQueue {
     return taken;
   }
 
-  /** Forgets everything, also the rest of a frame that was begun. */
+  /** Discards everything, including the rest of a partly written frame. */
   clear(): void {
     this.#frames = [];
     this.#firstFrame = 0;
@@ -80,7 +97,7 @@ export class FrameQueue {
     return this.#frames[this.#firstFrame]?.[this.#firstPiece];
   }
 
-  #drop(piece: Uint8Array): void {
+  #advance(piece: Uint8Array): void {
     this.#queuedBytes -= piece.length;
     if (piece === this.#urgent[0]) {
       this.#urgent.shift();

@@ -1,16 +1,17 @@
 /**
- * How two nodes introduce themselves. The certificate says that the other one is
- * a node of ours, the hello says which one. Permanent; layouts of the payloads:
+ * The handshake on a peer connection. The certificate proves that the remote end is a
+ * cluster node, and the hello says which one. The payload layouts are permanent:
  *
  *   hello    version u8 = 2 | lane u8 | cluster | from | to | start | address
  *   welcome  version u8 = 2 | cluster | from
  *
  * lane: 0 control, 1 bulk, 2 spare.
- * cluster, from, to, start, address: length u8, UTF-8. An empty cluster is not
- * known yet. Each process draws its start: it tells two processes under one node
- * id apart. The address is where the dialling node can be dialled,
- * "host:port". All versions of the hello have the first five fields: a node can
- * name the sender of a version that it cannot read.
+ * cluster, from, to, start, address: length u8, then UTF-8.
+ *
+ * An empty cluster means that it is not known yet. start is a random process ID that
+ * distinguishes two processes with the same node ID. address is the "host:port" of the
+ * dialling node. The first five fields of the hello are the same in every version, so
+ * a node can name the sender of a version that it cannot read.
  */
 import { ByteReader, ByteWriter } from "../../../core/byte_codec.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -18,34 +19,40 @@ import { type Lane, LANES } from "./link_limits.ts";
 
 const VERSION = 2;
 
+/** The first message on a peer connection, sent by the dialling node. */
 export interface Hello {
   readonly lane: Lane;
   readonly clusterId: string;
-  /** The node that dials. */
+  /** The ID of the dialling node. */
   readonly from: string;
-  /** The node that it means to reach. */
+  /** The ID of the node that it wants to reach. */
   readonly to: string;
-  /** Which process of that node it is. */
+  /** A random ID of the dialling process, which changes with each restart. */
   readonly start: string;
-  /** Where the dialling node can be dialled. */
+  /** The "host:port" at which the dialling node can be reached. */
   readonly address: string;
 }
 
+/** The response with which the accepting node confirms a hello. */
 export interface Welcome {
   readonly clusterId: string;
   readonly from: string;
 }
 
-/** This node; `clusterId` is empty until it has joined one. */
-export interface Self {
+/**
+ * The identity of the local node. `clusterId` returns "" until it has joined a
+ * cluster.
+ */
+export interface LocalNode {
   readonly id: string;
   readonly clusterId: () => string;
-  /** Drawn by each process. */
+  /** A random ID of this process. */
   readonly start: string;
-  /** "host:port" where peers reach it. */
+  /** Returns the "host:port" at which peers can reach this node. */
   readonly address: () => string;
 }
 
+/** Encodes the payload of a hello frame. */
 export function encodeHello(hello: Hello): Uint8Array {
   const writer = new ByteWriter();
   writer.u8(VERSION);
@@ -58,13 +65,16 @@ export function encodeHello(hello: Hello): Uint8Array {
   return writer.finish();
 }
 
-/** Throws `corrupt`. */
+/**
+ * Decodes the payload of a hello frame. Throws `corrupt` if it is malformed or
+ * has another version.
+ */
 export function decodeHello(bytes: Uint8Array): Hello {
   const reader = new ByteReader(bytes, "a peer's hello");
   const version = reader.u8();
   const lane = LANES[reader.u8()];
   const [clusterId, from, to] = [reader.text(), reader.text(), reader.text()];
-  if (version !== VERSION) throw otherVersion({ from, to, version });
+  if (version !== VERSION) throw versionMismatchError({ from, to, version });
   const hello = {
     lane: lane ?? reader.fail("the lane is unknown"),
     clusterId,
@@ -77,17 +87,21 @@ export function decodeHello(bytes: Uint8Array): Hello {
   return hello;
 }
 
-/** Words for both sides, which log them. */
-function otherVersion(
+/**
+ * Returns the error for a version mismatch. Both nodes log it, so it names
+ * both.
+ */
+function versionMismatchError(
   { from, to, version }: Pick<Hello, "from" | "to"> & { version: number },
 ): ProglogError {
   const older = version < VERSION ? from : to;
   return new ProglogError(
     "corrupt",
-    `nodes ${from} and ${to} run versions that cannot speak with each other: upgrade ${older}`,
+    `nodes ${from} and ${to} run incompatible versions: upgrade ${older}`,
   );
 }
 
+/** Encodes the payload of a welcome frame. */
 export function encodeWelcome(welcome: Welcome): Uint8Array {
   const writer = new ByteWriter();
   writer.u8(VERSION);
@@ -96,7 +110,10 @@ export function encodeWelcome(welcome: Welcome): Uint8Array {
   return writer.finish();
 }
 
-/** Throws `corrupt`. */
+/**
+ * Decodes the payload of a welcome frame. Throws `corrupt` if it is malformed
+ * or has another version.
+ */
 export function decodeWelcome(bytes: Uint8Array): Welcome {
   const reader = new ByteReader(bytes, "a peer's welcome");
   checkVersion(reader);
@@ -105,10 +122,10 @@ export function decodeWelcome(bytes: Uint8Array): Welcome {
   return welcome;
 }
 
-/** Why a hello is not for us, or undefined when it is. */
-export function refusalOf(
+/** Returns the reason to reject a hello, or undefined if it is acceptable. */
+export function validateHello(
   hello: Pick<Hello, "clusterId" | "from" | "to">,
-  self: Pick<Self, "id" | "clusterId">,
+  self: Pick<LocalNode, "id" | "clusterId">,
 ): string | undefined {
   if (hello.to !== self.id) {
     return `this is node ${self.id} and not ${hello.to}`;
@@ -116,31 +133,37 @@ export function refusalOf(
   if (hello.from === "" || hello.from === self.id) {
     return `"${hello.from}" cannot be the name of another node`;
   }
-  return clusterRefusal(hello.clusterId, self);
+  return validateClusterId(hello.clusterId, self);
 }
 
-/** The same for the answer: the hello was for the node `to`. */
-export function welcomeRefusal(
+/**
+ * Returns the reason to reject the welcome for a hello to node `to`, or
+ * undefined if it is acceptable.
+ */
+export function validateWelcome(
   welcome: Welcome,
-  { self, to }: { self: Pick<Self, "id" | "clusterId">; to: string },
+  { self, to }: { self: Pick<LocalNode, "id" | "clusterId">; to: string },
 ): string | undefined {
   if (welcome.from !== to) return `it is node ${welcome.from} and not ${to}`;
-  return clusterRefusal(welcome.clusterId, self);
+  return validateClusterId(welcome.clusterId, self);
 }
 
-function clusterRefusal(
+function validateClusterId(
   theirs: string,
-  self: Pick<Self, "clusterId" | "id">,
+  self: Pick<LocalNode, "clusterId" | "id">,
 ): string | undefined {
   const ours = self.clusterId();
   if (theirs === "" || ours === "" || theirs === ours) return undefined;
   return `node ${self.id} belongs to cluster ${ours} and not to ${theirs}`;
 }
 
-/** Meant for another node, of another cluster: it counts our address as its own. */
-export function isStranger(
+/**
+ * Reports whether a hello comes from another cluster that expects one of its
+ * own members at this address.
+ */
+export function isFromForeignCluster(
   hello: Pick<Hello, "clusterId" | "to">,
-  self: Pick<Self, "id" | "clusterId">,
+  self: Pick<LocalNode, "id" | "clusterId">,
 ): boolean {
   const ours = self.clusterId();
   return hello.to !== self.id && hello.clusterId !== "" && ours !== "" &&

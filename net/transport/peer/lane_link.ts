@@ -1,6 +1,7 @@
 /**
- * One lane to one peer: dials, introduces itself, sends; after a break dials
- * again, with waits that grow. Never blocks and never holds more than its bound.
+ * The outgoing connection for one lane to one peer. It dials, performs the
+ * hello handshake and sends messages, and reconnects with exponential backoff.
+ * Sending never blocks, and the queue is bounded.
  */
 import type { Socket } from "node:net";
 import { assert } from "../../../core/assert.ts";
@@ -13,23 +14,32 @@ import {
   decodeWelcome,
   encodeHello,
   type Hello,
-  type Self,
-  welcomeRefusal,
+  type LocalNode,
+  validateWelcome,
 } from "./hello.ts";
 import { HELLO_MAX_BYTES, type Lane, type LinkLimits } from "./link_limits.ts";
 import { FrameQueue, type SendOutcome } from "./frame_queue.ts";
 import { encodeFrame, type Frame, FrameReader, LEAVING } from "./peer_frame.ts";
-import type { Backlog, Wire } from "../types.ts";
+import type { OutputState, WireProtocol } from "../types.ts";
 
 const LEAVE = encodeFrame("ping", Uint8Array.of(LEAVING));
 
+/** The dependencies that all lanes of a node share. */
 export interface LaneEnvironment {
-  readonly self: Self;
-  /** Another process lives under our id. */
-  readonly onDoubled: (reason: string) => void;
-  /** Connects to "host:port", past the handshake; rejects with ProglogError. */
+  readonly self: LocalNode;
+  /**
+   * Called when a peer reports that another live process uses this node's ID.
+   */
+  readonly onDuplicateId: (reason: string) => void;
+  /**
+   * Connects to "host:port", including the TLS handshake. Rejects with a
+   * `ProglogError`.
+   */
   readonly dial: (address: string) => Promise<Socket>;
-  /** See OutgoingWireOptions. */
+  /**
+   * Bytes to send before the hello, by which a listener without TLS detects the
+   * protocol.
+   */
   readonly preamble: Uint8Array;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
@@ -37,35 +47,51 @@ export interface LaneEnvironment {
   readonly limits: LinkLimits;
 }
 
+/** The peer, lane and callbacks of one `LaneLink`. */
 export interface LaneOptions {
   readonly peerId: string;
   readonly lane: Lane;
-  /** Where the peer may be, the likeliest first; never empty. */
+  /**
+   * The candidate addresses of the peer, most likely first. Must not be empty.
+   */
   readonly addresses: readonly string[];
   readonly onUp: () => void;
-  /** The connection, or the attempt to have one, has failed. */
+  /** Called when the connection, or an attempt to connect, has failed. */
   readonly onDown: (reason: ProglogError) => void;
-  /** The connection broke, and then nobody listened at its address. */
-  readonly onEnded: () => void;
+  /**
+   * Called when the peer's address refuses connections after a connection was
+   * lost, which suggests that its process has exited.
+   */
+  readonly onPeerExited: () => void;
 }
 
-/** "waiting": for the next attempt; what is sent meanwhile is dropped. */
+/**
+ * The state of a lane. While "waiting" for the next attempt, messages are
+ * dropped.
+ */
 export type LaneState = "connecting" | "open" | "waiting" | "stopped";
 
+/** Maintains one outgoing connection. It starts to dial when it is created. */
 export class LaneLink {
   readonly #env: LaneEnvironment;
   readonly #options: LaneOptions;
   readonly #queue: FrameQueue;
   #addresses: readonly string[];
-  /** Which of them is tried, or in use. */
-  #turn = 0;
+  /** The index of the current address. */
+  #addressIndex = 0;
   #state: LaneState = "waiting";
-  /** Counts connections: answers to earlier ones are not for us any more. */
+  /**
+   * A counter of connection attempts, used to ignore callbacks from earlier
+   * ones.
+   */
   #attempt = 0;
-  #failuresInRow = 0;
+  #consecutiveFailures = 0;
   #openedMs = 0;
-  /** A connection broke, and none could be made since. */
-  #isBroken = false;
+  /**
+   * Whether a connection was lost, and neither a reconnect nor `onPeerExited`
+   * has followed yet.
+   */
+  #hasLostConnection = false;
   #pump: SocketPump | undefined;
   #cancelTimer: () => void = () => undefined;
 
@@ -79,16 +105,17 @@ export class LaneLink {
     this.#connect();
   }
 
-  /** Tells the peer that this node is about to stop; one without a link is not told. */
+  /** Notifies the peer that this node is shutting down, if the lane is open. */
   leave(): void {
     if (this.#state !== "open") return;
     this.#queue.pushUrgent(LEAVE);
     this.#pump?.wake();
   }
 
-  /** Where it is tried now, or in use. */
+  /** The address that is in use or is dialled next. */
   get address(): string {
-    const address = this.#addresses[this.#turn % this.#addresses.length];
+    const address =
+      this.#addresses[this.#addressIndex % this.#addresses.length];
     assert(address !== undefined, "A peer has an address");
     return address;
   }
@@ -97,10 +124,14 @@ export class LaneLink {
     return this.#state;
   }
 
+  /** The number of bytes that wait to be written. */
   get queuedBytes(): number {
     return this.#queue.queuedBytes;
   }
 
+  /**
+   * Queues a message. It is dropped if the lane is down or the queue is full.
+   */
   send(pieces: readonly Uint8Array[]): SendOutcome {
     if (this.#state === "waiting" || this.#state === "stopped") {
       return "dropped";
@@ -110,26 +141,32 @@ export class LaneLink {
     return outcome;
   }
 
-  /** A connection that works stays, where its address is one of them. */
-  follow(addresses: readonly string[]): void {
+  /**
+   * Replaces the candidate addresses. An open connection is kept if its address
+   * is still among them.
+   */
+  setAddresses(addresses: readonly string[]): void {
     const { address } = this;
     this.#addresses = addresses;
-    const place = addresses.indexOf(address);
-    this.#turn = Math.max(0, place);
-    if (this.#state !== "open" || place < 0) this.#startOver();
+    const index = addresses.indexOf(address);
+    this.#addressIndex = Math.max(0, index);
+    if (this.#state !== "open" || index < 0) this.#redial();
   }
 
-  /** The peer itself has said so: it is at the first of these now. */
-  move(addresses: readonly string[]): void {
+  /**
+   * Replaces the candidate addresses and switches to the first, which the peer
+   * itself has announced.
+   */
+  moveTo(addresses: readonly string[]): void {
     const { address } = this;
     this.#addresses = addresses;
-    this.#turn = 0;
-    if (this.#state !== "open" || address !== this.address) this.#startOver();
+    this.#addressIndex = 0;
+    if (this.#state !== "open" || address !== this.address) this.#redial();
   }
 
-  #startOver(): void {
-    this.#turn = 0;
-    this.#failuresInRow = 0;
+  #redial(): void {
+    this.#addressIndex = 0;
+    this.#consecutiveFailures = 0;
     const reason = new ProglogError(
       "unavailable",
       `The peer has moved to ${this.address}`,
@@ -138,22 +175,25 @@ export class LaneLink {
     this.retryNow();
   }
 
-  /** There is reason to think that the peer is back. */
+  /** Skips the remaining backoff, for when the peer is known to be back. */
   retryNow(): void {
     if (this.#state !== "waiting") return;
     this.#cancelTimer();
     this.#connect();
   }
 
-  /** Breaks a connection that others know to be dead. */
-  break(reason: ProglogError): void {
+  /** Drops a connection that is known to be dead, and schedules a reconnect. */
+  disconnect(reason: ProglogError): void {
     if (this.#state === "open" || this.#state === "connecting") {
-      this.#failed(reason);
+      this.#onFailed(reason);
     }
   }
 
+  /** Closes the connection and stops reconnecting. */
   stop(): void {
-    this.#drop(new ProglogError("unavailable", "The link is not needed"));
+    this.#drop(
+      new ProglogError("unavailable", "The link is no longer needed"),
+    );
     this.#cancelTimer();
     this.#state = "stopped";
   }
@@ -165,18 +205,18 @@ export class LaneLink {
     const { limits, scheduler, dial } = this.#env;
     this.#cancelTimer = scheduler.after(
       limits.connectTimeoutMs,
-      () => this.#failed(this.#noAnswer()),
+      () => this.#onFailed(this.#timeoutError()),
     );
     dial(this.address).then(
-      (socket) => this.#dialled(socket, attempt),
+      (socket) => this.#onDialled(socket, attempt),
       (error) => {
         if (attempt !== this.#attempt) return;
-        this.#failed(asProglogError(error));
+        this.#onFailed(asProglogError(error));
       },
     );
   }
 
-  #dialled(socket: Socket, attempt: number): void {
+  #onDialled(socket: Socket, attempt: number): void {
     if (attempt !== this.#attempt) {
       socket.on("error", () => undefined);
       socket.destroy();
@@ -185,21 +225,21 @@ export class LaneLink {
     const { clock, scheduler, limits } = this.#env;
     this.#pump = new SocketPump({
       socket,
-      open: () => this.#wire(attempt),
+      open: () => this.#createProtocol(attempt),
       clock,
       scheduler,
       limits: limits.pump[this.#options.lane],
       onClosed: (reason) => {
-        if (attempt === this.#attempt) this.#failed(reason);
+        if (attempt === this.#attempt) this.#onFailed(reason);
       },
     });
   }
 
-  #wire(attempt: number): OutgoingWire {
-    const { self, preamble, onDoubled } = this.#env;
+  #createProtocol(attempt: number): OutgoingProtocol {
+    const { self, preamble, onDuplicateId } = this.#env;
     const { lane, peerId } = this.#options;
     const clusterId = self.clusterId();
-    return new OutgoingWire({
+    return new OutgoingProtocol({
       self,
       hello: {
         lane,
@@ -211,45 +251,53 @@ export class LaneLink {
       },
       preamble,
       queue: this.#queue,
-      onDoubled,
+      onDuplicateId,
       onWelcome: () => {
-        if (attempt === this.#attempt) this.#opened();
+        if (attempt === this.#attempt) this.#onOpened();
       },
-      onRefused: (reason) => {
-        if (attempt === this.#attempt) this.#failed(this.#refused(reason));
+      onRejected: (reason) => {
+        if (attempt === this.#attempt) {
+          this.#onFailed(this.#rejectedError(reason));
+        }
       },
     });
   }
 
-  #opened(): void {
+  #onOpened(): void {
     this.#cancelTimer();
     this.#state = "open";
-    this.#failuresInRow = 0;
+    this.#consecutiveFailures = 0;
     this.#openedMs = this.#env.clock.monotonicMs();
-    this.#isBroken = false;
+    this.#hasLostConnection = false;
     this.#pump?.wake();
     this.#options.onUp();
   }
 
-  #failed(reason: ProglogError): void {
-    // A peer that was there is most likely back at the same address.
-    const wasThere = this.#state === "open";
-    const waitMs = wasThere ? this.#lookMs() : this.#backoffMs();
-    const hasEnded = this.#isBroken && reason.details["kind"] === "refused";
-    this.#isBroken = wasThere || (this.#isBroken && !hasEnded);
+  #onFailed(reason: ProglogError): void {
+    // A peer that was connected is most likely to return at the same address.
+    const wasOpen = this.#state === "open";
+    const waitMs = wasOpen ? this.#redialDelayMs() : this.#backoffMs();
+    const hasExited = this.#hasLostConnection &&
+      reason.details["kind"] === "refused";
+    this.#hasLostConnection = wasOpen ||
+      (this.#hasLostConnection && !hasExited);
     this.#drop(reason);
-    if (!wasThere) this.#turn = (this.#turn + 1) % this.#addresses.length;
+    if (!wasOpen) {
+      this.#addressIndex = (this.#addressIndex + 1) % this.#addresses.length;
+    }
     this.#state = "waiting";
     this.#cancelTimer = this.#env.scheduler.after(
       waitMs,
       () => this.#connect(),
     );
-    this.#failuresInRow += 1;
+    this.#consecutiveFailures += 1;
     this.#options.onDown(reason);
-    if (hasEnded) this.#options.onEnded();
+    if (hasExited) this.#options.onPeerExited();
   }
 
-  /** Ends the connection or the attempt; what was queued for it is lost. */
+  /**
+   * Ends the current connection or attempt, and discards the queued messages.
+   */
   #drop(reason: ProglogError): void {
     this.#cancelTimer();
     this.#attempt += 1;
@@ -261,21 +309,23 @@ export class LaneLink {
   }
 
   /**
-   * At once, to see whether the process has ended; not where connections break as
-   * soon as they are made.
+   * Returns the delay after losing a connection. It is 0, to detect quickly
+   * that the peer has exited, unless the connection was short-lived.
    */
-  #lookMs(): number {
+  #redialDelayMs(): number {
     const openMs = this.#env.clock.monotonicMs() - this.#openedMs;
     return openMs < this.#env.limits.backoffMaxMs ? this.#backoffMs() : 0;
   }
 
   /**
-   * Grows once a round of the addresses. Half of it is chance, so that peers do
-   * not come back all at once.
+   * Returns the backoff, which doubles after each pass through the addresses.
+   * Jitter keeps peers from reconnecting all at once.
    */
   #backoffMs(): number {
     const { backoffFirstMs, backoffMaxMs } = this.#env.limits;
-    const rounds = Math.floor(this.#failuresInRow / this.#addresses.length);
+    const rounds = Math.floor(
+      this.#consecutiveFailures / this.#addresses.length,
+    );
     return backoffMs(rounds, this.#env.random, {
       firstMs: backoffFirstMs,
       maxMs: backoffMaxMs,
@@ -283,14 +333,14 @@ export class LaneLink {
     });
   }
 
-  #noAnswer(): ProglogError {
+  #timeoutError(): ProglogError {
     return new ProglogError(
       "unavailable",
-      `Cannot reach the peer at ${this.address}: no answer within ${this.#env.limits.connectTimeoutMs} ms`,
+      `Cannot reach the peer at ${this.address}: no response within ${this.#env.limits.connectTimeoutMs} ms`,
     );
   }
 
-  #refused(reason: string): ProglogError {
+  #rejectedError(reason: string): ProglogError {
     return new ProglogError(
       "unavailable",
       `Cannot talk to the peer at ${this.address}: ${reason}`,
@@ -307,34 +357,34 @@ function asProglogError(error: unknown): ProglogError {
 const PING = encodeFrame("ping", EMPTY_BYTES);
 const PONG = encodeFrame("pong", EMPTY_BYTES);
 
-interface OutgoingWireOptions {
-  readonly self: Self;
+interface OutgoingProtocolOptions {
+  readonly self: LocalNode;
   readonly hello: Hello;
-  /** Written before everything, where the listener tells protocols apart by it. */
+  /** Bytes to send before the hello. */
   readonly preamble: Uint8Array;
   readonly queue: FrameQueue;
   readonly onWelcome: () => void;
-  /** Either side does not want the other. */
-  readonly onRefused: (reason: string) => void;
+  /** Called when either side rejects the other. */
+  readonly onRejected: (reason: string) => void;
   /**
-   * The peer knows of another living process under our id, and refuses whichever
-   * came later.
+   * Called when the peer knows another live process with this node's ID. It
+   * rejects the later one.
    */
-  readonly onDoubled: (reason: string) => void;
+  readonly onDuplicateId: (reason: string) => void;
 }
 
 /**
- * The dialling end of a peer connection, without sockets: says hello, and once
- * welcome sends messages. Nothing but welcome, pings and pongs comes back: what
- * the peer has to say, it says on connections that it dials itself.
+ * The dialling side of the peer protocol, without I/O. It sends the hello and,
+ * after the welcome, the queued messages. Only control frames come back,
+ * because the peer sends its messages on connections that it dials itself.
  */
-class OutgoingWire implements Wire {
-  readonly machine: Backlog = this;
-  readonly #options: OutgoingWireOptions;
+class OutgoingProtocol implements WireProtocol {
+  readonly session: OutputState = this;
+  readonly #options: OutgoingProtocolOptions;
   readonly #reader = new FrameReader({ payloadMaxBytes: HELLO_MAX_BYTES });
   #state: "fresh" | "waiting" | "open" | "done" = "fresh";
 
-  constructor(options: OutgoingWireOptions) {
+  constructor(options: OutgoingProtocolOptions) {
     this.#options = options;
   }
 
@@ -342,8 +392,11 @@ class OutgoingWire implements Wire {
     return this.#state === "open" ? this.#options.queue.queuedBytes : 0;
   }
 
-  /** Until the welcome, the lane has its own patience. */
-  get answersPings(): boolean {
+  /**
+   * Keepalive applies only after the welcome. Until then, the lane's connect
+   * timeout does.
+   */
+  get supportsPings(): boolean {
     return this.#state === "open";
   }
 
@@ -353,10 +406,10 @@ class OutgoingWire implements Wire {
 
   receive(chunk: Uint8Array): void {
     try {
-      this.#reader.push(chunk, (frame) => this.#take(frame));
+      this.#reader.push(chunk, (frame) => this.#handleFrame(frame));
     } catch (error) {
       if (!isProglogError(error)) throw error;
-      this.#refuse(error.message);
+      this.#reject(error.message);
     }
   }
 
@@ -380,49 +433,49 @@ class OutgoingWire implements Wire {
     this.#state = "done";
   }
 
-  #take(frame: Frame): void {
+  #handleFrame(frame: Frame): void {
     switch (frame.kind) {
       case "welcome":
-        return this.#welcome(frame.payload);
+        return this.#handleWelcome(frame.payload);
       case "refused":
-        return this.#refuse(textOf(frame));
+        return this.#reject(decodeText(frame));
       case "doubled": {
-        const reason = textOf(frame);
-        this.#options.onDoubled(reason);
-        return this.#refuse(reason);
+        const reason = decodeText(frame);
+        this.#options.onDuplicateId(reason);
+        return this.#reject(reason);
       }
       case "ping":
         return this.#options.queue.pushUrgent(PONG);
       case "pong":
         if (frame.payload.length === 0) return;
-        return this.#options.onDoubled(textOf(frame));
+        return this.#options.onDuplicateId(decodeText(frame));
       default:
         throw new ProglogError(
           "corrupt",
-          `Cannot continue: the peer sent a frame of kind ${frame.kind}`,
+          `Unexpected ${frame.kind} frame from the peer`,
         );
     }
   }
 
-  #welcome(payload: Uint8Array): void {
+  #handleWelcome(payload: Uint8Array): void {
     if (this.#state !== "waiting") return;
     const { self, hello } = this.#options;
-    const refusal = welcomeRefusal(decodeWelcome(payload), {
+    const reason = validateWelcome(decodeWelcome(payload), {
       self,
       to: hello.to,
     });
-    if (refusal !== undefined) return this.#refuse(refusal);
+    if (reason !== undefined) return this.#reject(reason);
     this.#state = "open";
     this.#options.onWelcome();
   }
 
-  #refuse(reason: string): void {
+  #reject(reason: string): void {
     if (this.#state === "done") return;
     this.#state = "done";
-    this.#options.onRefused(reason);
+    this.#options.onRejected(reason);
   }
 }
 
-function textOf({ payload }: Frame): string {
+function decodeText({ payload }: Frame): string {
   return new TextDecoder().decode(payload);
 }

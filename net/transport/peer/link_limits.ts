@@ -1,40 +1,57 @@
-/** Every bound and every time of the peer links. Tests pass their own times. */
+/** The size limits and timeouts of the links between nodes. */
 import type { PumpLimits } from "../socket_pump.ts";
 
-/** One frame; messages above it travel in parts, so that pings get between. */
+/**
+ * Maximum payload of a frame. Larger messages are split, so that pings can be
+ * interleaved.
+ */
 export const FRAME_PAYLOAD_MAX_BYTES = 256 * 1024;
-/** The longest message: one entry of the log and what goes with it. */
+/** Maximum size of a message: one log entry and its envelope. */
 export const MESSAGE_MAX_BYTES = 65 * 1024 * 1024;
-/** The first frame of a connection: four texts of up to 255 bytes. */
+/**
+ * Maximum payload of a handshake frame, whose strings have up to 255 bytes
+ * each.
+ */
 export const HELLO_MAX_BYTES = 2048;
-/** Peers whose own word of their address is remembered, the newest. */
-export const INTRODUCED_MAX = 1024;
-/** Accepted connections in all; a cluster needs three a peer. */
+/**
+ * Maximum number of peers whose hello is remembered. The oldest is evicted
+ * first.
+ */
+export const KNOWN_PEERS_MAX = 1024;
+/** Maximum number of incoming peer connections. Each peer needs three. */
 export const INCOMING_CONNECTIONS_MAX = 256;
 
 /**
- * "control" is for what must not wait: heartbeats, votes, acknowledgements.
- * "bulk" is for entries and chunks of state. "spare" has a second copy of the few
- * messages that keep a leader in its place: a lost packet holds all up that is
- * behind it on its connection, for a second and more when it is lost again.
+ * The three connections to each peer. "control" carries latency-sensitive
+ * messages: heartbeats, votes and acknowledgements. "bulk" carries entries and
+ * chunks of state. "spare" carries a second copy of the few messages that keep
+ * a leader in office, because a repeatedly lost packet blocks its connection
+ * for a second or more.
  */
 export const LANES = ["control", "bulk", "spare"] as const;
+/** The name of one of the connections to a peer. */
 export type Lane = typeof LANES[number];
 
+/** The timeouts and queue limits of peer links. Tests use shorter timeouts. */
 export interface LinkLimits {
-  /** Until the peer's machine answers. */
+  /** Timeout for the TCP handshake. */
   readonly reachTimeoutMs: number;
   /**
-   * TCP, TLS and the answer to the hello together. A peer that is short of time
-   * needs it, and each new try would cost it as much again.
+   * Timeout for the TCP, TLS and hello handshakes together. It is generous,
+   * because each retry would cost an overloaded peer as much again.
    */
   readonly connectTimeoutMs: number;
-  /** Waits between tries double from the first to the last, with jitter. */
+  /**
+   * The first delay between attempts. It doubles up to `backoffMaxMs`, with
+   * jitter.
+   */
   readonly backoffFirstMs: number;
   readonly backoffMaxMs: number;
-  /** What waits for one lane of one peer; more is dropped. */
+  /**
+   * Maximum queue size for each lane of a peer. Further messages are dropped.
+   */
   readonly queuedMaxBytes: Readonly<Record<Lane, number>>;
-  /** When silence is asked about, and when it means a dead peer. */
+  /** The keepalive settings for each lane. */
   readonly pump: Readonly<Record<Lane, PumpLimits>>;
 }
 
@@ -45,9 +62,13 @@ const CONTROL_PUMP: PumpLimits = {
   keepaliveIntervalMs: 2_000,
   keepaliveTimeoutMs: 2_000,
 };
-/** At rest control alone shows that the peer is there: each question wakes it. */
-const REST_INTERVAL_MS = 10_000;
+/**
+ * The keepalive interval of idle bulk and spare lanes. The control lane already
+ * detects a dead peer, and each ping wakes it.
+ */
+const IDLE_INTERVAL_MS = 10_000;
 
+/** The default limits of peer links. */
 export const LINK_LIMITS: LinkLimits = {
   reachTimeoutMs: 2_000,
   connectTimeoutMs: 10_000,
@@ -56,13 +77,14 @@ export const LINK_LIMITS: LinkLimits = {
   queuedMaxBytes: { control: 4 * MIB, bulk: 80 * MIB, spare: MIB },
   pump: {
     control: CONTROL_PUMP,
-    spare: { ...CONTROL_PUMP, restIntervalMs: REST_INTERVAL_MS },
-    // Much may be in buffers before a ping. A connection that stalls after lost
-    // packets waits twice as long before each try: a new connection is there sooner.
+    spare: { ...CONTROL_PUMP, idleIntervalMs: IDLE_INTERVAL_MS },
+    // A ping may wait behind much buffered data, so the timeout is longer. It
+    // is still short, because reconnecting is faster than TCP's exponential
+    // backoff after packet loss.
     bulk: {
       pauseReadingAboveBytes: Infinity,
       keepaliveIntervalMs: 2_000,
-      restIntervalMs: REST_INTERVAL_MS,
+      idleIntervalMs: IDLE_INTERVAL_MS,
       keepaliveTimeoutMs: 4_000,
     },
   },

@@ -1,5 +1,6 @@
 /**
- * Frames on a peer connection. Permanent; numbers are big-endian.
+ * Encodes and decodes the frames on a peer connection. The format is permanent, and
+ * integers are big-endian.
  *
  *   +----------+---------+---------------------+
  *   | size u32 | kind u8 | payload (size bytes)|
@@ -7,21 +8,24 @@
  *
  *   1 hello    first frame of the dialling node, see hello.ts
  *   2 welcome  first frame of the accepting node
- *   3 refused  why not, UTF-8; the connection ends after it
- *   4 part     a piece of a message, more follows
- *   5 end      the last piece of a message
- *   6 ping     asks for a pong; with a byte 1: its sender is about to stop
- *   7 pong     with a text: another process lives under the same id: where, UTF-8
- *   8 doubled  refused, as another process lives under the same id: where, UTF-8
+ *   3 refused  rejects the connection, with the reason in UTF-8
+ *   4 part     a fragment of a message; more follow
+ *   5 end      the last fragment of a message
+ *   6 ping     requests a pong; a payload byte of 1 announces a shutdown
+ *   7 pong     a UTF-8 payload reports another process with the receiver's node ID
+ *   8 doubled  like refused, because another process has the receiver's node ID
  *
- * TLS guards the bytes, so there is no checksum.
+ * There is no checksum, because TLS protects the integrity of the bytes.
  */
 import { concatBytes, EMPTY_BYTES } from "../../../core/bytes.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { FRAME_PAYLOAD_MAX_BYTES } from "./link_limits.ts";
 
 const FRAME_HEADER_BYTES = 5;
-/** In a ping; older versions only answer. */
+/**
+ * The ping payload that announces a shutdown. Older versions treat it as an
+ * ordinary ping.
+ */
 export const LEAVING = 1;
 
 const KINDS = [
@@ -36,11 +40,16 @@ const KINDS = [
   "doubled",
 ] as const;
 
+/** The type of a frame. Its index in `KINDS` is its code on the wire. */
 export type FrameKind = Exclude<typeof KINDS[number], undefined>;
 
+/** A received frame. */
 export interface Frame {
   readonly kind: FrameKind;
-  /** A view of what was received, or a buffer of its own. */
+  /**
+   * The payload. It is a view into the received chunk, unless the frame spanned
+   * several.
+   */
   readonly payload: Uint8Array;
 }
 
@@ -52,6 +61,7 @@ function frameHeader(kind: FrameKind, sizeBytes: number): Uint8Array {
   return header;
 }
 
+/** Returns a new buffer with the header and payload of a frame. */
 export function encodeFrame(kind: FrameKind, payload: Uint8Array): Uint8Array {
   const frame = new Uint8Array(FRAME_HEADER_BYTES + payload.length);
   frame.set(frameHeader(kind, payload.length));
@@ -59,12 +69,14 @@ export function encodeFrame(kind: FrameKind, payload: Uint8Array): Uint8Array {
   return frame;
 }
 
-/** Cuts a stream of bytes into frames. */
+/** Splits a byte stream into frames. */
 export class FrameReader {
   #payloadMaxBytes: number;
   readonly #header = new Uint8Array(FRAME_HEADER_BYTES);
   #headerLength = 0;
-  #open: { kind: FrameKind; payload: Uint8Array; length: number } | undefined;
+  #partial:
+    | { kind: FrameKind; payload: Uint8Array; length: number }
+    | undefined;
 
   constructor(options: { payloadMaxBytes: number }) {
     this.#payloadMaxBytes = options.payloadMaxBytes;
@@ -75,19 +87,22 @@ export class FrameReader {
     this.#payloadMaxBytes = bytes;
   }
 
-  /** Calls `take` for each frame that `chunk` completes. Throws `corrupt`. */
-  push(chunk: Uint8Array, take: (frame: Frame) => void): void {
+  /**
+   * Calls `onFrame` for each frame that `chunk` completes. Throws `corrupt` for
+   * an invalid header.
+   */
+  push(chunk: Uint8Array, onFrame: (frame: Frame) => void): void {
     for (let at = 0; at < chunk.length;) {
-      at = this.#open === undefined
-        ? this.#readHeader(chunk, at, take)
-        : this.#readPayload(chunk, at, take);
+      at = this.#partial === undefined
+        ? this.#readHeader(chunk, at, onFrame)
+        : this.#readPayload(chunk, at, onFrame);
     }
   }
 
   #readHeader(
     chunk: Uint8Array,
     from: number,
-    take: (frame: Frame) => void,
+    onFrame: (frame: Frame) => void,
   ): number {
     const wanted = FRAME_HEADER_BYTES - this.#headerLength;
     const part = chunk.subarray(from, from + wanted);
@@ -98,27 +113,27 @@ export class FrameReader {
     this.#headerLength = 0;
     const { kind, sizeBytes } = this.#parseHeader();
     if (chunk.length - at >= sizeBytes) {
-      take({ kind, payload: chunk.subarray(at, at + sizeBytes) });
+      onFrame({ kind, payload: chunk.subarray(at, at + sizeBytes) });
       return at + sizeBytes;
     }
-    this.#open = { kind, payload: new Uint8Array(sizeBytes), length: 0 };
+    this.#partial = { kind, payload: new Uint8Array(sizeBytes), length: 0 };
     return at;
   }
 
   #readPayload(
     chunk: Uint8Array,
     from: number,
-    take: (frame: Frame) => void,
+    onFrame: (frame: Frame) => void,
   ): number {
-    const open = this.#open;
-    if (open === undefined) return from;
-    const wanted = open.payload.length - open.length;
+    const partial = this.#partial;
+    if (partial === undefined) return from;
+    const wanted = partial.payload.length - partial.length;
     const part = chunk.subarray(from, from + wanted);
-    open.payload.set(part, open.length);
-    open.length += part.length;
-    if (open.length === open.payload.length) {
-      this.#open = undefined;
-      take(open);
+    partial.payload.set(part, partial.length);
+    partial.length += part.length;
+    if (partial.length === partial.payload.length) {
+      this.#partial = undefined;
+      onFrame(partial);
     }
     return from + part.length;
   }
@@ -128,10 +143,10 @@ export class FrameReader {
     const sizeBytes = view.getUint32(0);
     const kind = KINDS[view.getUint8(4)];
     if (kind === undefined) {
-      throw corrupt(`a frame is of kind ${view.getUint8(4)}`);
+      throw corruptError(`unknown frame kind ${view.getUint8(4)}`);
     }
     if (sizeBytes > this.#payloadMaxBytes) {
-      throw corrupt(
+      throw corruptError(
         `a frame has ${sizeBytes} bytes and the limit is ${this.#payloadMaxBytes}`,
       );
     }
@@ -139,7 +154,10 @@ export class FrameReader {
   }
 }
 
-/** Puts the pieces of messages together. */
+/**
+ * Reassembles messages from "part" and "end" frames. Throws `corrupt` if a
+ * message is too large.
+ */
 export class MessageAssembler {
   readonly #sizeMaxBytes: number;
   #parts: Uint8Array[] = [];
@@ -149,11 +167,15 @@ export class MessageAssembler {
     this.#sizeMaxBytes = options.sizeMaxBytes;
   }
 
+  /** Adds the payload of a "part" frame. */
   part(payload: Uint8Array): void {
     this.#add(payload);
   }
 
-  /** The whole message; not copied when it came in one piece. */
+  /**
+   * Adds the payload of an "end" frame and returns the message. A single-frame
+   * message is not copied.
+   */
   end(payload: Uint8Array): Uint8Array {
     if (this.#parts.length === 0) return payload;
     this.#add(payload);
@@ -166,25 +188,27 @@ export class MessageAssembler {
   #add(payload: Uint8Array): void {
     this.#sizeBytes += payload.length;
     if (this.#sizeBytes > this.#sizeMaxBytes) {
-      throw corrupt(`a message is longer than ${this.#sizeMaxBytes} bytes`);
+      throw corruptError(
+        `a message is longer than ${this.#sizeMaxBytes} bytes`,
+      );
     }
     this.#parts.push(payload);
   }
 }
 
 /**
- * A message, given as neighbouring pieces, as frames: headers and views of the
- * pieces, nothing is copied. One array for each frame.
+ * Splits a message, given as consecutive buffers, into frames without copying.
+ * Each frame is an array of its header and views of the buffers.
  */
-export function* framesOf(
+export function* splitIntoFrames(
   pieces: readonly Uint8Array[],
 ): Generator<Uint8Array[]> {
-  let leftBytes = pieces.reduce((sum, { length }) => sum + length, 0);
+  let remainingBytes = pieces.reduce((sum, { length }) => sum + length, 0);
   let [at, from] = [0, 0];
   do {
-    const sizeBytes = Math.min(leftBytes, FRAME_PAYLOAD_MAX_BYTES);
-    leftBytes -= sizeBytes;
-    const frame = [frameHeader(leftBytes > 0 ? "part" : "end", sizeBytes)];
+    const sizeBytes = Math.min(remainingBytes, FRAME_PAYLOAD_MAX_BYTES);
+    remainingBytes -= sizeBytes;
+    const frame = [frameHeader(remainingBytes > 0 ? "part" : "end", sizeBytes)];
     for (let wanted = sizeBytes; wanted > 0;) {
       const piece = pieces[at]?.subarray(from, from + wanted) ?? EMPTY_BYTES;
       if (piece.length > 0) frame.push(piece);
@@ -193,9 +217,9 @@ export function* framesOf(
       if (from === pieces[at]?.length) [at, from] = [at + 1, 0];
     }
     yield frame;
-  } while (leftBytes > 0);
+  } while (remainingBytes > 0);
 }
 
-function corrupt(reason: string): ProglogError {
+function corruptError(reason: string): ProglogError {
   return new ProglogError("corrupt", `Cannot read from the peer: ${reason}`);
 }

@@ -1,14 +1,14 @@
 /** Tests when a client opens more than one connection to an address. */
 import assert from "node:assert/strict";
 import { Connections } from "../../../net/client/connections.ts";
-import type { DialledConnection } from "../../../net/protocol/grpc/dialled_pool.ts";
+import type { PooledConnection } from "../../../net/protocol/grpc/connection_pool.ts";
 import { makeGrpcPair } from "../../support/grpc_pair.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
 
 Deno.test("Connections.get() opens a second connection when the first is full, and reuses the first later", async () => {
   const handle = () => new Promise<never>(() => undefined);
   const methods = new Map([["/t/M", { kind: "unary" as const, handle }]]);
-  const dialled: DialledConnection[] = [];
+  const dialled: PooledConnection[] = [];
   const time = new VirtualTime();
   const connections = new Connections({
     clock: time,

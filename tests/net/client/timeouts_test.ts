@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { ProglogClient } from "../../../net/client/client.ts";
-import type { DialledConnection } from "../../../net/protocol/grpc/dialled_pool.ts";
+import type { PooledConnection } from "../../../net/protocol/grpc/connection_pool.ts";
 import { RecordBuilder } from "../../../net/client/records.ts";
 import type { MethodHandler } from "../../../net/protocol/grpc/types.ts";
 import { KeyOperation } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
@@ -22,7 +22,7 @@ const SLACK_MS = 100;
 type Dial = (
   cluster: MemoryCluster,
   address: string,
-) => Promise<DialledConnection>;
+) => Promise<PooledConnection>;
 
 function sleep({ time }: MemoryCluster, ms: number): Promise<void> {
   return new Promise((done) => time.after(ms, done));
@@ -32,7 +32,7 @@ function sleep({ time }: MemoryCluster, ms: number): Promise<void> {
 function withoutQuorum(
   cluster: MemoryCluster,
   address: string,
-): Promise<DialledConnection> {
+): Promise<PooledConnection> {
   const node = cluster.node(address);
   node.readBarrier = async () => {
     await sleep(cluster, BARRIER_TIMEOUT_MS);
@@ -45,7 +45,7 @@ function withoutQuorum(
  * Returns a connection to a paused process: it stays open, but nothing
  * responds.
  */
-function stopped(cluster: MemoryCluster): DialledConnection {
+function stopped(cluster: MemoryCluster): PooledConnection {
   const { methods } = cluster.node("a");
   const paths = [...methods];
   const silent = new Map<string, MethodHandler>(

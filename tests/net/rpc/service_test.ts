@@ -5,7 +5,7 @@ import { ProglogError } from "../../../core/errors.ts";
 import { RECORD_BYTES_DEFAULT } from "../../../core/limits.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
 import { decodeRecords } from "../../../core/log/record_walk.ts";
-import { LOOK_MS } from "../../../net/protocol/grpc/connection_host.ts";
+import { CHECK_INTERVAL_MS } from "../../../net/protocol/grpc/connection_host.ts";
 import { StatusError } from "../../../net/protocol/grpc/status.ts";
 import {
   ConsumeRequestSchema,
@@ -231,7 +231,7 @@ Deno.test("ConsumeStream waits at the end of the log and is woken by an append (
   const next = stream.next();
   await turns(50);
   // The connection looks once whether the request came in whole.
-  service.pair.time.advance(LOOK_MS);
+  service.pair.time.advance(CHECK_INTERVAL_MS);
   await turns(50);
   assert.equal(service.pair.time.timerCount, 0, "a waiting consumer polls");
   await produce(service, { record: recordOf("live") });

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import {
   Admission,
   admissionLimits,
-  networkOf,
+  toNetworkKey,
 } from "../../../net/transport/admission.ts";
 
 const LIMITS = { openingMax: 4, admittedMax: 6, peersReserved: 2 };
@@ -25,21 +25,21 @@ Deno.test("enter() sends away the oldest of the address that has most", () => {
 
 Deno.test("admit() keeps places for peers and for openings", () => {
   const admission = new Admission<string>(LIMITS);
-  const come = (name: string, rank: "client" | "peer") => {
+  const connect = (name: string, rank: "client" | "peer") => {
     admission.enter(name, name);
     return admission.admit(name, rank);
   };
   for (const name of ["c1", "c2", "c3", "c4"]) {
-    assert.equal(come(name, "client"), undefined);
+    assert.equal(connect(name, "client"), undefined);
   }
-  assert.match(come("c5", "client") ?? "", /4 connections of clients are open/);
-  assert.equal(come("p1", "peer"), undefined);
-  assert.equal(come("p2", "peer"), undefined);
-  assert.match(come("p3", "peer") ?? "", /6 connections are open/);
+  assert.match(connect("c5", "client") ?? "", /limit of 4 client connections/);
+  assert.equal(connect("p1", "peer"), undefined);
+  assert.equal(connect("p2", "peer"), undefined);
+  assert.match(connect("p3", "peer") ?? "", /limit of 6 connections$/);
   admission.leave("p1");
   admission.leave("c1");
-  assert.equal(come("p4", "peer"), undefined);
-  assert.equal(come("c6", "client"), undefined);
+  assert.equal(connect("p4", "peer"), undefined);
+  assert.equal(connect("c6", "client"), undefined);
 });
 
 Deno.test("admissionLimits() fit into the files of the process", () => {
@@ -49,7 +49,7 @@ Deno.test("admissionLimits() fit into the files of the process", () => {
     peersReserved: 256,
   });
   for (const filesMax of [20_000, 4_096, 1_024, 160]) {
-    const { openingMax, admittedMax } = admissionLimits(filesMax);
+    const { pendingMax: openingMax, admittedMax } = admissionLimits(filesMax);
     assert.ok(
       openingMax + admittedMax <= Math.max(filesMax - 512, filesMax / 2),
     );
@@ -66,23 +66,23 @@ for (
     ["::1", "0:0:0:0"],
   ] as const
 ) {
-  Deno.test(`networkOf() ${address} is ${network}`, () => {
-    assert.equal(networkOf(address), network);
+  Deno.test(`toNetworkKey() ${address} is ${network}`, () => {
+    assert.equal(toNetworkKey(address), network);
   });
 }
 
 Deno.test("admit() keeps half of the clients' places from those without a certificate", () => {
   const admission = new Admission<string>(LIMITS);
   for (const name of ["s1", "s2"]) {
-    assert.equal(admission.admit(name, "stranger"), undefined);
+    assert.equal(admission.admit(name, "anonymous"), undefined);
   }
   assert.match(
-    admission.admit("s3", "stranger") ?? "",
-    /2 connections without a certificate are open/,
+    admission.admit("s3", "anonymous") ?? "",
+    /limit of 2 connections without a certificate/,
   );
   assert.equal(admission.admit("c1", "client"), undefined);
   admission.leave("s1");
-  assert.equal(admission.admit("s3", "stranger"), undefined);
+  assert.equal(admission.admit("s3", "anonymous"), undefined);
 });
 
 Deno.test("admit() keeps three quarters of the clients' places from one subject", () => {
@@ -93,7 +93,7 @@ Deno.test("admit() keeps three quarters of the clients' places from one subject"
   }
   assert.match(
     admission.admit(2_000, "client", "nobody") ?? "",
-    /2000 connections of nobody are open, which is the limit for one subject/,
+    /reached the limit of 2000 connections for subject nobody/,
   );
   assert.equal(admission.admit(2_001, "client", "root"), undefined);
   admission.leave(7);

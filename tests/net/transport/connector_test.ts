@@ -11,7 +11,7 @@ import {
   PROTOCOL_RAFT,
   type TlsMaterial,
 } from "../../../net/transport/types.ts";
-import { connect, socketFailure } from "../../../net/transport/connector.ts";
+import { connect, toConnectError } from "../../../net/transport/connector.ts";
 import { TrustedConnections } from "../../../net/transport/trusted_connections.ts";
 import { startEchoServer } from "../../support/echo_server.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
@@ -20,7 +20,7 @@ import {
   readTestCertificates,
 } from "../../support/test_certificates.ts";
 
-async function messageOf(options: {
+async function dialOutcome(options: {
   port: number;
   host?: string;
   tls?: TlsMaterial;
@@ -63,13 +63,13 @@ Deno.test("connect() tells that nobody listens", async () => {
   await withTcpServer(() => undefined, async (port) => {
     free = await Promise.resolve(port);
   });
-  assert.match(await messageOf({ port: free }), /unavailable: .*refused/);
+  assert.match(await dialOutcome({ port: free }), /unavailable: .*refused/);
 });
 
 Deno.test("connect() to what cannot be an address fails in words", async () => {
-  assert.match(await messageOf({ port: 99_999 }), /^unavailable: .*:99999: /);
+  assert.match(await dialOutcome({ port: 99_999 }), /^unavailable: .*:99999: /);
   const host = "a\u0000b";
-  assert.match(await messageOf({ host, port: 80 }), /^unavailable: /);
+  assert.match(await dialOutcome({ host, port: 80 }), /^unavailable: /);
 });
 
 Deno.test("connect() gives up on a server that does not answer", async () => {
@@ -77,12 +77,12 @@ Deno.test("connect() gives up on a server that does not answer", async () => {
   await withTcpServer(() => undefined, async (port) => {
     const tls = certificates.root;
     assert.match(
-      await messageOf({ port, tls, connectTimeoutMs: 50 }),
-      /no answer within 50 ms/,
+      await dialOutcome({ port, tls, connectTimeoutMs: 50 }),
+      /no response within 50 ms/,
     );
     assert.match(
-      await messageOf({ port, connectTimeoutMs: 50 }),
-      /does not answer in HTTP\/2/,
+      await dialOutcome({ port, connectTimeoutMs: 50 }),
+      /no HTTP\/2 response/,
     );
   });
   certificates.remove();
@@ -101,7 +101,7 @@ Deno.test("connect() waits less for a machine that does not answer at all", asyn
       connectTimeoutMs: 10_000,
     });
     time.advance(2_000);
-    await assert.rejects(dialling, /no answer within 2000 ms/);
+    await assert.rejects(dialling, /no response within 2000 ms/);
     assert.equal(time.timerCount, 0);
   });
 });
@@ -111,7 +111,7 @@ Deno.test("connect() tells that a server does not speak TLS", async () => {
   await withTcpServer(
     (socket) => socket.end("HTTP/1.1 400 Bad\r\n\r\n"),
     async (port) => {
-      const message = await messageOf({ port, tls: certificates.root });
+      const message = await dialOutcome({ port, tls: certificates.root });
       assert.match(message, /does not speak TLS/);
     },
   );
@@ -120,7 +120,7 @@ Deno.test("connect() tells that a server does not speak TLS", async () => {
 
 Deno.test("connect() tells that a server hangs up", async () => {
   await withTcpServer((socket) => socket.destroy(), async (port) => {
-    assert.match(await messageOf({ port }), /closed the connection/);
+    assert.match(await dialOutcome({ port }), /closed the connection/);
   });
 });
 
@@ -132,10 +132,16 @@ Deno.test("connect() compares an address with the names in the certificate", asy
     tls: certificates.server,
     host: "127.0.0.2",
   });
-  assert.equal(await messageOf({ ...options, host: "127.0.0.1" }), "connected");
-  assert.equal(await messageOf({ ...options, host: "localhost" }), "connected");
+  assert.equal(
+    await dialOutcome({ ...options, host: "127.0.0.1" }),
+    "connected",
+  );
+  assert.equal(
+    await dialOutcome({ ...options, host: "localhost" }),
+    "connected",
+  );
   assert.match(
-    await messageOf({ ...options, host: "127.0.0.2", port: other.port }),
+    await dialOutcome({ ...options, host: "127.0.0.2", port: other.port }),
     /unauthenticated: .*does not name 127\.0\.0\.2/,
   );
   await server.stop();
@@ -162,7 +168,7 @@ Deno.test("connect() takes a name with a comma for one name", async () => {
   const options = { port: server.port, tls: certificates.root };
   for (const host of ["127.0.0.1", "localhost"]) {
     assert.match(
-      await messageOf({ ...options, host }),
+      await dialOutcome({ ...options, host }),
       /^unauthenticated: /,
       host,
     );
@@ -181,23 +187,23 @@ Deno.test("connect() tells that a certificate has expired", async () => {
   const expired = readTestCertificates(directory);
   const server = await startEchoServer({ tls: expired.server });
   assert.match(
-    await messageOf({ port: server.port, tls: expired.root }),
+    await dialOutcome({ port: server.port, tls: expired.root }),
     /unauthenticated: .*it has expired/,
   );
   await server.stop();
   Deno.removeSync(directory, { recursive: true });
 });
 
-Deno.test("socketFailure() of a server that hangs up is no proof of distrust: a killed one does so, too", () => {
+Deno.test("toConnectError() of a server that hangs up is no proof of distrust: a killed one does so, too", () => {
   for (const code of ["ECONNRESET", "EPIPE"]) {
     const error = Object.assign(new Error("gone"), { code });
-    const failure = socketFailure({ host: "h", port: 1 }, error);
+    const failure = toConnectError({ host: "h", port: 1 }, error);
     assert.equal(failure.code, "unavailable");
     assert.match(failure.message, /may not trust our certificate/);
   }
   const alert = "ERR_SSL_TLSV1_ALERT_UNKNOWN_CA";
   const refused = Object.assign(new Error("refused"), { code: alert });
-  const failure = socketFailure({ host: "h", port: 1 }, refused);
+  const failure = toConnectError({ host: "h", port: 1 }, refused);
   assert.equal(failure.code, "unauthenticated");
 });
 
@@ -239,7 +245,7 @@ Deno.test("a connection that was dialled ends with the trust in the server", asy
     scheduler: createScheduler(),
     onClosed: ended.resolve,
   });
-  trusted.setAuthority(others.root.ca);
+  trusted.setCa(others.root.ca);
   assert.match((await ended.promise).message, /not signed by/);
   link.close();
   await server.stop();

@@ -13,12 +13,12 @@ async function withPort(
     host: "127.0.0.1",
     port: 0,
     scheduler: createScheduler(),
-    answer: ({ path, query, accept }) => ({
+    handle: ({ path, query, accept }) => ({
       status: path === "/no" ? 404 : 200,
       type: "text/plain; charset=utf-8",
       body: `${path} ${query} ${accept} €\n`.repeat(path === "/long" ? 9e4 : 1),
     }),
-    onTrouble: (reason) => assert.fail(reason),
+    onError: (reason) => assert.fail(reason),
   });
   try {
     await test(port, `http://127.0.0.1:${port.port}`);
@@ -27,7 +27,7 @@ async function withPort(
   }
 }
 
-async function speak(port: number, ...parts: string[]): Promise<string> {
+async function sendRaw(port: number, ...parts: string[]): Promise<string> {
   const connection = await Deno.connect({ port });
   for (const part of parts) {
     await connection.write(new TextEncoder().encode(part));
@@ -38,11 +38,11 @@ async function speak(port: number, ...parts: string[]): Promise<string> {
 Deno.test("HttpPort answers GET and HEAD, and refuses what it does not serve", async () => {
   await withPort(async ({ port }, url) => {
     const headers = { accept: "text/plain" };
-    const answer = await fetch(`${url}/readyz?verbose`, { headers });
-    assert.equal(answer.status, 200);
-    assert.equal(await answer.text(), "/readyz verbose text/plain €\n");
+    const response = await fetch(`${url}/readyz?verbose`, { headers });
+    assert.equal(response.status, 200);
+    assert.equal(await response.text(), "/readyz verbose text/plain €\n");
     assert.equal(
-      (await fetch(`${url}/long`).then((one) => one.text())).length,
+      (await fetch(`${url}/long`).then((reply) => reply.text())).length,
       90_000 * 13,
     );
     const missing = await fetch(`${url}/no`);
@@ -54,28 +54,33 @@ Deno.test("HttpPort answers GET and HEAD, and refuses what it does not serve", a
     const posted = await fetch(`${url}/x`, { method: "POST", body: "x" });
     assert.equal(posted.status, 405);
     await posted.body?.cancel();
-    assert.match(await speak(port, "\x16\x03\x01\r\n\r\n"), /^HTTP\/1.1 400 /);
-    assert.match(await speak(port, "x".repeat(9_000)), /^HTTP\/1.1 400 /);
-    const slow = await speak(port, "GET / HT", "TP/1.0\r", "\n\r", "\n");
+    assert.match(
+      await sendRaw(port, "\x16\x03\x01\r\n\r\n"),
+      /^HTTP\/1.1 400 /,
+    );
+    assert.match(await sendRaw(port, "x".repeat(9_000)), /^HTTP\/1.1 400 /);
+    const slow = await sendRaw(port, "GET / HT", "TP/1.0\r", "\n\r", "\n");
     assert.match(slow, /^HTTP\/1.1 200 OK\r\n/);
   });
 });
 
 Deno.test(`HttpPort answers after ${CONNECTS} connects, of which most are killed, and beside silent ones`, async () => {
   await withPort(async ({ port }, url) => {
-    const words = ["", "GET / HT", "GET / HTTP/1.1\r\n\r\n"];
+    const requests = ["", "GET / HT", "GET / HTTP/1.1\r\n\r\n"];
     for (let done = 0; done < CONNECTS; done += AT_ONCE) {
       await Promise.all(Array.from({ length: AT_ONCE }, async (_, n) => {
         const client = await Deno.connect({ port });
-        await client.write(new TextEncoder().encode(words[n % words.length]));
+        await client.write(
+          new TextEncoder().encode(requests[n % requests.length]),
+        );
         client.close();
       }));
     }
     const silent = await Promise.all(
       Array.from({ length: 300 }, () => Deno.connect({ port })),
     );
-    const answer = await fetch(`${url}/livez`);
-    assert.equal(await answer.text(), "/livez  */* €\n");
+    const response = await fetch(`${url}/livez`);
+    assert.equal(await response.text(), "/livez  */* €\n");
     for (const client of silent) client.close();
   });
 });

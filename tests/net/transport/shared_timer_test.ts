@@ -3,34 +3,34 @@ import assert from "node:assert/strict";
 import { SharedTimer } from "../../../net/transport/shared_timer.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
 
-function timerOf(time: VirtualTime) {
-  const over: string[] = [];
+function createTimer(time: VirtualTime) {
+  const expired: string[] = [];
   const timer = new SharedTimer<string>({
     scheduler: time,
     delayMs: 1_000,
-    onOver: (one) => over.push(one),
+    onTimeout: (item) => expired.push(item),
   });
-  return { timer, over };
+  return { timer, over: expired };
 }
 
 Deno.test("SharedTimer ends each after its time, and a turn late at most", () => {
   const time = new VirtualTime();
-  const { timer, over } = timerOf(time);
+  const { timer, over: expired } = createTimer(time);
   timer.add("a");
   time.advance(500);
   timer.add("b");
   time.advance(499);
-  assert.deepEqual(over, []);
+  assert.deepEqual(expired, []);
   time.advance(51);
-  assert.deepEqual(over, ["a"]);
+  assert.deepEqual(expired, ["a"]);
   time.advance(500);
-  assert.deepEqual(over, ["a", "b"]);
+  assert.deepEqual(expired, ["a", "b"]);
   assert.equal(time.timerCount, 0);
 });
 
 Deno.test("SharedTimer has two timers for all that come together, and none when they are gone", () => {
   const time = new VirtualTime();
-  const { timer, over } = timerOf(time);
+  const { timer, over: expired } = createTimer(time);
   for (let n = 0; n < 10_000; n++) timer.add(`${n}`);
   assert.equal(time.timerCount, 2);
   for (let n = 0; n < 10_000; n++) timer.remove(`${n}`);
@@ -38,5 +38,5 @@ Deno.test("SharedTimer has two timers for all that come together, and none when 
   timer.add("again");
   timer.add("again");
   time.advance(2_000);
-  assert.deepEqual(over, ["again"]);
+  assert.deepEqual(expired, ["again"]);
 });

@@ -9,7 +9,10 @@ import {
   SERVER_PUMP_LIMITS,
   SocketPump,
 } from "../../../net/transport/socket_pump.ts";
-import type { Backlog, Wire } from "../../../net/transport/types.ts";
+import type {
+  OutputState,
+  WireProtocol,
+} from "../../../net/transport/types.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
 
 class FakeSocket extends EventEmitter {
@@ -49,8 +52,8 @@ class FakeSocket extends EventEmitter {
   }
 }
 
-class FakeWire implements Wire {
-  readonly machine: Backlog = this;
+class FakeProtocol implements WireProtocol {
+  readonly session: OutputState = this;
   output: Uint8Array[] = [];
   isDone = false;
   pings = 0;
@@ -86,7 +89,7 @@ function makePump(
   options: { limits?: Partial<PumpLimits>; budget?: MemoryBudget } = {},
 ) {
   const socket = new FakeSocket();
-  const wire = new FakeWire();
+  const wire = new FakeProtocol();
   const time = new VirtualTime();
   const { budget } = options;
   const pump = new SocketPump({
@@ -177,7 +180,7 @@ Deno.test("a peer that is silent is pinged, and closed if it stays silent", () =
   time.advance(2 * SERVER_PUMP_LIMITS.keepaliveIntervalMs);
   time.advance(SERVER_PUMP_LIMITS.keepaliveTimeoutMs);
   assert.equal(socket.isDestroyed, true);
-  assert.match(wire.closedBy?.message ?? "", /does not answer pings/);
+  assert.match(wire.closedBy?.message ?? "", /does not respond to pings/);
   assert.equal(time.timerCount, 0);
 });
 

@@ -5,19 +5,19 @@ import type { Socket } from "node:net";
 import { BufferPool } from "../../../core/buffer_pool.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import {
+  coalesceWrites,
   LARGE_BYTES,
   SERVER_PUMP_LIMITS,
   SocketPump,
-  writesOf,
 } from "../../../net/transport/socket_pump.ts";
-import type { Wire } from "../../../net/transport/types.ts";
+import type { WireProtocol } from "../../../net/transport/types.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
 
 const HEAD = Uint8Array.of(1, 2, 3);
-const ROOM = 10;
+const HEADROOM = 10;
 
 /** Sends what it was given later, as the system does. */
-class LateSocket extends EventEmitter {
+class DeferredSocket extends EventEmitter {
   readonly sent: number[][] = [];
   #waiting: { bytes: Uint8Array; done: () => void }[] = [];
 
@@ -37,20 +37,20 @@ class LateSocket extends EventEmitter {
   destroy(): void {}
 }
 
-function lentPiece(buffers: BufferPool, value: number): Uint8Array {
-  const piece = buffers.take(2 * LARGE_BYTES).fill(value).subarray(ROOM);
+function pooledBuffer(buffers: BufferPool, value: number): Uint8Array {
+  const piece = buffers.take(2 * LARGE_BYTES).fill(value).subarray(HEADROOM);
   buffers.lend(piece);
   return piece;
 }
 
 Deno.test("a buffer is not used again while the socket needs it", async () => {
   const buffers = new BufferPool();
-  const socket = new LateSocket();
+  const socket = new DeferredSocket();
   const time = new VirtualTime();
   let output: Uint8Array[] = [];
-  const wire: Partial<Wire> = {
+  const wire: Partial<WireProtocol> = {
     takeOutput: () => output.splice(0),
-    machine: {
+    session: {
       get queuedBytes() {
         return output.length;
       },
@@ -60,7 +60,7 @@ Deno.test("a buffer is not used again while the socket needs it", async () => {
   };
   const pump = new SocketPump({
     socket: socket as unknown as Socket,
-    open: () => wire as Wire,
+    open: () => wire as WireProtocol,
     clock: time,
     scheduler: time,
     limits: SERVER_PUMP_LIMITS,
@@ -68,7 +68,7 @@ Deno.test("a buffer is not used again while the socket needs it", async () => {
   });
   const used = new Set<ArrayBufferLike>();
   for (let value = 10; value < 30; value++) {
-    const piece = lentPiece(buffers, value);
+    const piece = pooledBuffer(buffers, value);
     used.add(piece.buffer);
     output = [HEAD, piece];
     pump.wake();
@@ -83,12 +83,12 @@ Deno.test("a buffer is not used again while the socket needs it", async () => {
   pump.destroy(new ProglogError("cancelled", "The test is over"));
 });
 
-Deno.test("writesOf() joins what is small and leaves what is large as it is", () => {
+Deno.test("coalesceWrites() joins what is small and leaves what is large as it is", () => {
   const buffers = new BufferPool();
   const small = new Uint8Array(5);
   const large = new Uint8Array(LARGE_BYTES);
-  const lent = lentPiece(buffers, 7);
-  const writes = writesOf(
+  const lent = pooledBuffer(buffers, 7);
+  const writes = coalesceWrites(
     [small, HEAD, lent, HEAD, large, small, small],
     buffers,
   );

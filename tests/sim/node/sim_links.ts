@@ -4,11 +4,11 @@
  */
 import {
   type Hello,
-  isStranger,
-  refusalOf,
+  isFromForeignCluster,
+  validateHello,
 } from "../../../net/transport/peer/hello.ts";
 import {
-  doubledAt,
+  describeDuplicate,
   doubleOf,
 } from "../../../net/transport/peer/incoming_links.ts";
 import type { Links } from "../../../net/agent/cluster_part.ts";
@@ -74,7 +74,7 @@ export class SimLinks implements Links {
     return true;
   }
 
-  linkedAt(id: string): string | undefined {
+  connectedAddress(id: string): string | undefined {
     const route = this.#routes.get(id);
     if (route === undefined || route.isDown) return undefined;
     return this.#heardAt.get(id) === route.current ? route.current : undefined;
@@ -154,7 +154,7 @@ export class SimLinks implements Links {
   peerEnded(address: string): void {
     if (this.#isStopped) return;
     for (const [id, { current }] of this.#routes) {
-      if (hostOf(current) === address) this.#options.onEnded(id);
+      if (hostOf(current) === address) this.#options.onPeerExited(id);
     }
   }
 
@@ -173,10 +173,10 @@ export class SimLinks implements Links {
 
   #accept(hello: Hello, bytes: Uint8Array, sender: SimLinks): void {
     if (this.#isStopped) return;
-    const { self, onStranger, onMessage } = this.#options;
-    const refusal = refusalOf(hello, self);
+    const { self, onForeignCluster: onStranger, onMessage } = this.#options;
+    const refusal = validateHello(hello, self);
     if (refusal !== undefined) {
-      if (isStranger(hello, self)) onStranger?.(hello);
+      if (isFromForeignCluster(hello, self)) onStranger?.(hello);
       this.#wire.message(
         this.#life,
         sender.#life.address,
@@ -219,16 +219,16 @@ export class SimLinks implements Links {
   #tellFirst({ from, address }: Hello): void {
     const life = this.#speakers.get(from)?.life;
     if (life === undefined || this.#version === "older") return;
-    const reason = doubledAt(from, address);
+    const reason = describeDuplicate(from, address);
     this.#wire.message(this.#life, life.address, (links) => {
       if (links.#life !== life || links.#version === "older") return;
-      links.#options.onDoubled?.(reason);
+      links.#options.onDuplicateId?.(reason);
     });
   }
 
   #doubled(reason: string, by: Life): void {
     this.#wire.message(by, this.#life.address, (links) => {
-      if (links === this) this.#options.onDoubled?.(reason);
+      if (links === this) this.#options.onDuplicateId?.(reason);
     });
   }
 

@@ -1,8 +1,8 @@
 /**
- * Header blocks to header lists and back (RFC 7541 section 6). Both directions keep
- * recent results, because calls repeat their headers.
+ * The HPACK encoder and decoder (RFC 7541 section 6). Both cache recent
+ * results, because gRPC calls repeat their headers.
  */
-import { judgeSection, type SectionFindings } from "../message_rules.ts";
+import { type SectionInfo, validateSection } from "../message_rules.ts";
 import type { HeaderField, HeaderList } from "../types.ts";
 import {
   DynamicTable,
@@ -23,28 +23,36 @@ import {
   writeLatin1,
 } from "./primitives.ts";
 
+/** The limits of an `HpackDecoder`. */
 export interface DecoderLimits {
-  /** Size of the dynamic table that our SETTINGS grant. */
+  /** The dynamic table size that is announced in SETTINGS_HEADER_TABLE_SIZE. */
   readonly tableBytes: number;
   readonly listMaxBytes: number;
   readonly fieldsMax: number;
 }
 
+/**
+ * A decoded header list, or why there is none. "too_large" is a stream error,
+ * and "malformed" a connection error.
+ */
 export type DecodeResult =
   | {
     readonly kind: "list";
     readonly headers: HeaderList;
-    /** Undefined for a malformed section. */
-    readonly findings: SectionFindings | undefined;
+    /**
+     * The result of validating the list; undefined if it violates the HTTP/2
+     * field rules.
+     */
+    readonly info: SectionInfo | undefined;
   }
   | { readonly kind: "too_large" }
-  | { readonly kind: "broken"; readonly message: string };
+  | { readonly kind: "malformed"; readonly message: string };
 
-const REMEMBERED_SLOTS = 64; // a power of two
-const REMEMBERED_LENGTH_MAX = 128;
+const CACHE_SLOTS = 64; // a power of two
+const CACHED_INPUT_MAX_BYTES = 128;
 const DEFAULT_TABLE_BYTES = 4_096;
 
-interface RememberedBlock {
+interface CachedBlock {
   hash: number;
   generation: number;
   bytes: Uint8Array | undefined;
@@ -52,13 +60,12 @@ interface RememberedBlock {
 }
 
 /**
- * Blocks to lists. Every length is checked. A list over its limits is still read to its
- * end, because the table must follow the peer's; a block that breaks the format ends
- * the connection.
+ * Decodes header blocks, checking every length. A list that exceeds the limits
+ * is still decoded to its end, to keep the dynamic table in sync with the peer.
  *
- * A block whose reading changed nothing is remembered by its bytes and the table's
- * generation: the same bytes at the same generation are the same list, which is
- * judged once.
+ * A block that does not modify the table is cached by its bytes and the table's
+ * generation. A repeated block then yields the same list object and is
+ * validated only once.
  */
 export class HpackDecoder {
   readonly #table = new DynamicTable(DEFAULT_TABLE_BYTES);
@@ -69,51 +76,62 @@ export class HpackDecoder {
     position: 0,
     end: 0,
   };
-  readonly #remembered: (RememberedBlock | undefined)[] = new Array(
-    REMEMBERED_SLOTS,
+  readonly #cache: (CachedBlock | undefined)[] = new Array(
+    CACHE_SLOTS,
   ).fill(undefined);
   #scratch = new Uint8Array(256);
-  /** Largest table the peer may use now: the default counts until it acknowledged ours. */
+  /**
+   * The largest table that the peer may use. The default size is allowed until
+   * it acknowledges the SETTINGS.
+   */
   #tableMaxBytes: number;
-  #problem = "";
+  #errorMessage = "";
 
   constructor(limits: DecoderLimits) {
     this.#limits = limits;
     this.#tableMaxBytes = Math.max(limits.tableBytes, DEFAULT_TABLE_BYTES);
   }
 
+  /** The current size of the dynamic table. */
   get tableSizeBytes(): number {
     return this.#table.sizeBytes;
   }
 
-  /** Our SETTINGS were acknowledged: a smaller table must now be confirmed by an update. */
+  /**
+   * Applies the announced table size. If it is smaller, the next block must
+   * start with a size update.
+   */
   settingsAcknowledged(): void {
     this.#tableMaxBytes = this.#limits.tableBytes;
   }
 
-  /** Reads the block `from` to `end`. Must be called for every block, in order. */
+  /**
+   * Decodes the block from `from` to `end`. It must be called for every block,
+   * in order.
+   */
   decode(bytes: Uint8Array, from: number, end: number): DecodeResult {
-    if (end - from > REMEMBERED_LENGTH_MAX) {
+    if (end - from > CACHED_INPUT_MAX_BYTES) {
       return this.#decodeBlock(bytes, from, end);
     }
     let hash = end - from;
     for (let i = from; i < end; i++) hash = Math.imul(hash, 31) + bytes[i]! | 0;
-    const slot = (hash ^ (hash >>> 16)) & (REMEMBERED_SLOTS - 1);
-    const known = this.#remembered[slot];
+    const slot = (hash ^ (hash >>> 16)) & (CACHE_SLOTS - 1);
+    const known = this.#cache[slot];
     const generation = this.#table.generation;
     const isSeen = known !== undefined && known.hash === hash;
     if (
       isSeen && known.generation === generation &&
-      known.result !== undefined && isSame(known.bytes!, bytes, from, end)
+      known.result !== undefined && equalsRange(known.bytes!, bytes, from, end)
     ) return known.result;
     const result = this.#decodeBlock(bytes, from, end);
-    // Kept on second sight: a block with text that changes per call is not worth a copy.
-    const isKept = isSeen && generation === this.#table.generation;
-    this.#remembered[slot] = {
+    // Cache a block only when it repeats, to avoid copying blocks that differ
+    // in every call.
+    const shouldCache = isSeen && generation === this.#table.generation;
+    this.#cache[slot] = {
       hash,
       generation,
-      bytes: isKept ? bytes.slice(from, end) : undefined,
-      result: isKept ? result : undefined,
+      bytes: shouldCache ? bytes.slice(from, end) : undefined,
+      result: shouldCache ? result : undefined,
     };
     return result;
   }
@@ -127,10 +145,10 @@ export class HpackDecoder {
     cursor.bytes = bytes;
     cursor.position = from;
     cursor.end = end;
-    this.#problem = "";
-    const result = this.#readUpdates() ? this.#readFields() : undefined;
-    cursor.bytes = this.#scratch; // keeps no reference to the caller's chunk
-    return result ?? { kind: "broken", message: this.#problem };
+    this.#errorMessage = "";
+    const result = this.#readSizeUpdates() ? this.#readFields() : undefined;
+    cursor.bytes = this.#scratch; // Do not retain the caller's chunk.
+    return result ?? { kind: "malformed", message: this.#errorMessage };
   }
 
   #readFields(): DecodeResult | undefined {
@@ -149,11 +167,14 @@ export class HpackDecoder {
       ) headers.push(field);
     }
     if (headers.length < fieldCount) return { kind: "too_large" };
-    return { kind: "list", headers, findings: judgeSection(headers) };
+    return { kind: "list", headers, info: validateSection(headers) };
   }
 
-  /** Size updates come before the first field only (section 4.2), at most two. */
-  #readUpdates(): boolean {
+  /**
+   * Reads up to two dynamic table size updates, which must precede the first
+   * field (section 4.2).
+   */
+  #readSizeUpdates(): boolean {
     const cursor = this.#cursor;
     for (let count = 0; count < 2; count++) {
       if (
@@ -162,7 +183,7 @@ export class HpackDecoder {
       ) break;
       const capacityBytes = readInteger(cursor, 5);
       if (capacityBytes < 0 || capacityBytes > this.#tableMaxBytes) {
-        return this.#fail("Table size update is over the limit");
+        return this.#fail("Table size update exceeds the limit");
       }
       this.#table.resize(capacityBytes);
     }
@@ -188,34 +209,37 @@ export class HpackDecoder {
     return this.#readLiteral(4);
   }
 
-  /** `index` is -1 where the integer was broken: that is in no table either. */
+  /**
+   * Looks up an index. The value -1, which marks a malformed integer, fails
+   * like any invalid index.
+   */
   #fieldAt(index: number): HeaderField | undefined {
     const field = index >= 1 && index <= STATIC_COUNT
       ? STATIC_FIELDS[index - 1]
       : this.#table.at(index);
-    if (field === undefined) this.#fail(`Index ${index} is in no table`);
+    if (field === undefined) this.#fail(`Invalid table index ${index}`);
     return field;
   }
 
   #readLiteral(prefixBits: number): HeaderField | undefined {
     const index = readInteger(this.#cursor, prefixBits);
     if (index < 0) {
-      this.#fail("Name index is cut off or too large");
+      this.#fail("Name index is truncated or too large");
       return undefined;
     }
-    const name = index === 0 ? this.#readText() : this.#fieldAt(index)?.[0];
+    const name = index === 0 ? this.#readString() : this.#fieldAt(index)?.[0];
     if (name === undefined) return undefined;
-    const value = this.#readText();
+    const value = this.#readString();
     return value === undefined ? undefined : [name, value];
   }
 
-  #readText(): string | undefined {
+  #readString(): string | undefined {
     const cursor = this.#cursor;
     const isHuffman = cursor.position < cursor.end &&
       cursor.bytes[cursor.position]! >= 0x80;
     const length = readInteger(cursor, 7);
     if (length < 0 || length > cursor.end - cursor.position) {
-      this.#fail("String is cut off or too long");
+      this.#fail("String literal is truncated or too long");
       return undefined;
     }
     const from = cursor.position;
@@ -223,31 +247,31 @@ export class HpackDecoder {
     if (!isHuffman) {
       return this.#strings.read(cursor.bytes, from, from + length);
     }
-    return this.#readHuffmanText(from, length);
+    return this.#readHuffmanString(from, length);
   }
 
-  #readHuffmanText(from: number, length: number): string | undefined {
+  #readHuffmanString(from: number, length: number): string | undefined {
     // The shortest code has five bits.
-    const boundBytes = Math.ceil(length * 8 / 5);
-    if (this.#scratch.length < boundBytes) {
-      this.#scratch = new Uint8Array(boundBytes * 2);
+    const maxBlockBytes = Math.ceil(length * 8 / 5);
+    if (this.#scratch.length < maxBlockBytes) {
+      this.#scratch = new Uint8Array(maxBlockBytes * 2);
     }
     const range = { from, end: from + length };
     const count = readHuffman(this.#cursor.bytes, range, this.#scratch);
     if (count < 0) {
-      this.#fail("Huffman code is broken");
+      this.#fail("Invalid Huffman code");
       return undefined;
     }
     return this.#strings.read(this.#scratch, 0, count);
   }
 
   #fail(message: string): false {
-    this.#problem = message;
+    this.#errorMessage = message;
     return false;
   }
 }
 
-function isSame(
+function equalsRange(
   known: Uint8Array,
   bytes: Uint8Array,
   from: number,
@@ -260,43 +284,46 @@ function isSame(
   return true;
 }
 
-/** First byte of a field, its prefix, and two integers of at most five bytes more. */
+/** Upper bound on the encoded size of a field, excluding its name and value. */
 const FIELD_OVERHEAD_MAX_BYTES = 16;
-const REMEMBERED_LISTS_MAX = 64;
-const REMEMBERED_BLOCK_MAX_BYTES = 256;
+const CACHED_LISTS_MAX = 64;
+const CACHED_OUTPUT_MAX_BYTES = 256;
 const RECENT_LISTS = 8;
 
-/** First bytes of RFC 7541 sections 6.1 to 6.3, and of strings (5.2). Permanent. */
-const INDEXED: IntegerForm = { prefixBits: 7, first: 0x80 };
+/**
+ * The bit patterns of the representations in RFC 7541 sections 5.2 and 6.1 to
+ * 6.3. They are permanent.
+ */
+const INDEXED: IntegerForm = { prefixBits: 7, pattern: 0x80 };
 const LITERALS: Readonly<Record<Indexing, IntegerForm>> = {
-  indexed: { prefixBits: 6, first: 0x40 },
-  not_indexed: { prefixBits: 4, first: 0x00 },
-  never_indexed: { prefixBits: 4, first: 0x10 },
+  indexed: { prefixBits: 6, pattern: 0x40 },
+  not_indexed: { prefixBits: 4, pattern: 0x00 },
+  never_indexed: { prefixBits: 4, pattern: 0x10 },
 };
-const SIZE_UPDATE: IntegerForm = { prefixBits: 5, first: 0x20 };
-const HUFFMAN_TEXT: IntegerForm = { prefixBits: 7, first: 0x80 };
-const PLAIN_TEXT: IntegerForm = { prefixBits: 7, first: 0x00 };
+const SIZE_UPDATE: IntegerForm = { prefixBits: 5, pattern: 0x20 };
+const HUFFMAN_TEXT: IntegerForm = { prefixBits: 7, pattern: 0x80 };
+const PLAIN_TEXT: IntegerForm = { prefixBits: 7, pattern: 0x00 };
 
-interface RememberedList {
+interface CachedList {
   readonly generation: number;
   readonly block: Uint8Array;
 }
 
-/** Serials of the entries with this name in the dynamic table. */
+/** The serial numbers of the dynamic table entries that share a name. */
 interface DynamicName {
   newestSerial: number;
   readonly valueSerials: Map<string, number>;
 }
 
 /**
- * Lists to blocks. What repeats from call to call enters the dynamic table and costs
- * one byte afterwards; what changes each time stays out of it; secrets are marked never
- * to be indexed by anyone.
+ * Encodes header lists. Fields that repeat across calls are added to the
+ * dynamic table and then take one byte. Values that change with every call are
+ * not indexed, and sensitive ones are marked as never indexed.
  *
- * A block is remembered by its list, which never changes, while it may be written
- * again byte for byte:
- * 1. Encoding it added nothing to the table (it is a function of list and table).
- * 2. The table's generation is unchanged since; so no size update is due either.
+ * An encoded block is cached by the identity of its list, and is reused if:
+ * 1. Encoding it added nothing to the table, so it depends only on the list and
+ *    the table.
+ * 2. The table's generation is unchanged, so no size update is due either.
  */
 export class HpackEncoder {
   readonly #table: DynamicTable;
@@ -304,14 +331,17 @@ export class HpackEncoder {
   readonly #rule: IndexingRule;
   readonly #useHuffman: boolean;
   readonly #names = new Map<string, DynamicName>();
-  readonly #remembered = new Map<HeaderList, RememberedList>();
+  readonly #cache = new Map<HeaderList, CachedList>();
   readonly #recent: (HeaderList | undefined)[] = new Array(RECENT_LISTS).fill(
     undefined,
   );
   #recentNext = 0;
-  /** The block that is being written. */
+  /** The buffer for the block that is being encoded. */
   #scratch = new Uint8Array(0);
-  /** Size updates to write first: the lowest since the last block, then the last. */
+  /**
+   * The pending size updates: the smallest size since the previous block, then
+   * the final size (section 4.2).
+   */
   #smallestUpdate: number | undefined;
   #lastUpdate: number | undefined;
 
@@ -323,38 +353,46 @@ export class HpackEncoder {
     },
   ) {
     this.#capacityMaxBytes = options.capacityMaxBytes;
-    // 4,096 until the peer's SETTINGS say otherwise (RFC 9113 section 6.5.2).
+    // The size is 4,096 until the peer's SETTINGS change it (RFC 9113 section
+    // 6.5.2).
     const capacityBytes = Math.min(4_096, options.capacityMaxBytes);
     this.#table = new DynamicTable(
       capacityBytes,
-      (field, serial) => this.#forget(field[0], field[1], serial),
+      (field, serial) => this.#onEvict(field[0], field[1], serial),
     );
-    if (capacityBytes !== 4_096) this.#noteUpdate(capacityBytes);
+    if (capacityBytes !== 4_096) this.#queueSizeUpdate(capacityBytes);
     this.#rule = options.rule ?? grpcIndexing;
     this.#useHuffman = options.text !== "plain";
   }
 
+  /** The current size of the dynamic table. */
   get tableSizeBytes(): number {
     return this.#table.sizeBytes;
   }
 
-  /** SETTINGS_HEADER_TABLE_SIZE of the peer; the next block says what we use of it. */
+  /**
+   * Applies the peer's SETTINGS_HEADER_TABLE_SIZE. The next block announces the
+   * resulting size.
+   */
   setPeerCapacity(bytes: number): void {
     const capacityBytes = Math.min(bytes, this.#capacityMaxBytes);
     if (capacityBytes === this.#table.capacityBytes) return;
     this.#table.resize(capacityBytes);
-    this.#noteUpdate(capacityBytes);
+    this.#queueSizeUpdate(capacityBytes);
   }
 
-  /** The block: valid until the next call, and not to be changed. */
+  /**
+   * Encodes a header list. The result is valid until the next call and must not
+   * be modified.
+   */
   encode(headers: HeaderList): Uint8Array {
-    const known = this.#remembered.get(headers);
+    const known = this.#cache.get(headers);
     if (known?.generation === this.#table.generation) return known.block;
 
-    const bound = boundBytes(headers);
+    const bound = maxBlockBytes(headers);
     if (this.#scratch.length < bound) this.#scratch = new Uint8Array(bound);
     const into = this.#scratch;
-    const start = this.#writeUpdates(into, 0);
+    const start = this.#writeSizeUpdates(into, 0);
     const { generation } = this.#table;
     let end = start;
     try {
@@ -362,29 +400,29 @@ export class HpackEncoder {
         end = this.#writeField(name, value, into, end);
       }
     } catch (error) {
-      this.#startAnew();
+      this.#resetTable();
       throw error;
     }
     const block = into.subarray(0, end);
     if (start === 0 && generation === this.#table.generation) {
-      this.#remember(headers, block);
+      this.#addToCache(headers, block);
     }
     return block;
   }
 
   /**
-   * A block that breaks off is never sent: what it added is in our table alone. The
-   * next block empties both.
+   * Empties the table after a failed block, whose entries the peer never sees.
+   * The next block empties the peer's table too.
    */
-  #startAnew(): void {
+  #resetTable(): void {
     const { capacityBytes } = this.#table;
     this.#table.resize(0);
     this.#table.resize(capacityBytes);
-    this.#noteUpdate(0);
-    this.#noteUpdate(capacityBytes);
+    this.#queueSizeUpdate(0);
+    this.#queueSizeUpdate(capacityBytes);
   }
 
-  #noteUpdate(capacityBytes: number): void {
+  #queueSizeUpdate(capacityBytes: number): void {
     this.#smallestUpdate = Math.min(
       this.#smallestUpdate ?? capacityBytes,
       capacityBytes,
@@ -392,7 +430,7 @@ export class HpackEncoder {
     this.#lastUpdate = capacityBytes;
   }
 
-  #writeUpdates(into: Uint8Array, position: number): number {
+  #writeSizeUpdates(into: Uint8Array, position: number): number {
     const last = this.#lastUpdate;
     const smallest = this.#smallestUpdate;
     if (last === undefined || smallest === undefined) return position;
@@ -410,11 +448,11 @@ export class HpackEncoder {
     into: Uint8Array,
     position: number,
   ): number {
-    const fixed = STATIC_NAMES.get(name);
+    const staticName = STATIC_NAMES.get(name);
     const dynamic = this.#names.get(name);
-    const fixedIndex = fixed?.valueIndexes.get(value);
-    if (fixedIndex !== undefined) {
-      into[position] = 0x80 | fixedIndex;
+    const staticIndex = staticName?.valueIndexes.get(value);
+    if (staticIndex !== undefined) {
+      into[position] = 0x80 | staticIndex;
       return position + 1;
     }
     const serial = dynamic?.valueSerials.get(value);
@@ -424,22 +462,22 @@ export class HpackEncoder {
     }
     const indexing = this.#rule(name, {
       tableShare: fieldSizeBytes(name, value) / this.#table.capacityBytes,
-      isNameKnown: fixed !== undefined || dynamic !== undefined,
+      isNameKnown: staticName !== undefined || dynamic !== undefined,
       valueCount: dynamic?.valueSerials.size ?? 0,
     });
-    const nameIndex = fixed !== undefined
-      ? fixed.index
+    const nameIndex = staticName !== undefined
+      ? staticName.index
       : dynamic !== undefined
       ? this.#table.indexOfSerial(dynamic.newestSerial)
       : 0;
     position = writeInteger(into, position, LITERALS[indexing], nameIndex);
-    if (nameIndex === 0) position = this.#writeText(name, into, position);
-    position = this.#writeText(value, into, position);
+    if (nameIndex === 0) position = this.#writeString(name, into, position);
+    position = this.#writeString(value, into, position);
     if (indexing === "indexed") this.#add(name, value);
     return position;
   }
 
-  #writeText(text: string, into: Uint8Array, position: number): number {
+  #writeString(text: string, into: Uint8Array, position: number): number {
     const codedLength = this.#useHuffman ? huffmanLength(text) : 0;
     if (codedLength <= text.length && this.#useHuffman) {
       position = writeInteger(into, position, HUFFMAN_TEXT, codedLength);
@@ -464,7 +502,7 @@ export class HpackEncoder {
     }
   }
 
-  #forget(name: string, value: string, serial: number): void {
+  #onEvict(name: string, value: string, serial: number): void {
     const known = this.#names.get(name);
     if (known === undefined) return;
     if (known.valueSerials.get(value) === serial) {
@@ -473,40 +511,46 @@ export class HpackEncoder {
     if (known.valueSerials.size === 0) this.#names.delete(name);
   }
 
-  /** Keeps a block on the second sight of its list: a list made per call is not worth it. */
-  #remember(headers: HeaderList, block: Uint8Array): void {
-    if (block.length > REMEMBERED_BLOCK_MAX_BYTES) return;
+  /**
+   * Caches a block once its list is seen a second time. Lists built for a
+   * single call are not cached.
+   */
+  #addToCache(headers: HeaderList, block: Uint8Array): void {
+    if (block.length > CACHED_OUTPUT_MAX_BYTES) return;
     if (!this.#recent.includes(headers)) {
       this.#recent[this.#recentNext] = headers;
       this.#recentNext = (this.#recentNext + 1) % RECENT_LISTS;
       return;
     }
-    if (this.#remembered.size >= REMEMBERED_LISTS_MAX) this.#remembered.clear();
-    this.#remembered.set(headers, {
+    if (this.#cache.size >= CACHED_LISTS_MAX) this.#cache.clear();
+    this.#cache.set(headers, {
       generation: this.#table.generation,
       block: block.slice(),
     });
   }
 }
 
-/** Room that a block needs at most. */
-function boundBytes(headers: HeaderList): number {
-  let bytes = FIELD_OVERHEAD_MAX_BYTES; // two size updates
+/** Returns an upper bound on the encoded size of a list. */
+function maxBlockBytes(headers: HeaderList): number {
+  let bytes = FIELD_OVERHEAD_MAX_BYTES; // for two size updates
   for (const [name, value] of headers) {
     bytes += FIELD_OVERHEAD_MAX_BYTES + name.length + value.length;
   }
   return bytes;
 }
 
-/** How a field that is in no table is written (RFC 7541 section 6.2). */
+/**
+ * The literal representation of a field that is not in a table (RFC 7541
+ * section 6.2).
+ */
 export type Indexing = "indexed" | "not_indexed" | "never_indexed";
 
 interface IndexingCandidate {
-  /** Size of its entry as a part of the whole table. */
+  /** The size of the field's entry as a fraction of the table's capacity. */
   readonly tableShare: number;
-  /** Whether a table has its name, so that a literal is only its value. */
+  /** Whether the name is in a table, so that only the value needs a literal. */
   readonly isNameKnown: boolean;
-  /** Values of this name in the dynamic table. */
+  /** The number of values with this name in the dynamic table. */
   readonly valueCount: number;
 }
 
@@ -515,8 +559,11 @@ type IndexingRule = (
   candidate: IndexingCandidate,
 ) => Indexing;
 
-/** Their value changes with every call, so that only their name is worth a place. */
-const CHANGING_NAMES: ReadonlySet<string> = new Set([
+/**
+ * Fields whose value changes with every call. They are indexed once, for the
+ * sake of the name.
+ */
+const VOLATILE_NAMES: ReadonlySet<string> = new Set([
   "content-length",
   "date",
   "grpc-message",
@@ -526,27 +573,39 @@ const CHANGING_NAMES: ReadonlySet<string> = new Set([
   "tracestate",
 ]);
 
-/** Nobody on the way may index them (RFC 7541 section 7.1.3). */
-const SECRET_NAMES: ReadonlySet<string> = new Set([
+/**
+ * Sensitive fields, which intermediaries must not index either (RFC 7541
+ * section 7.1.3).
+ */
+const SENSITIVE_NAMES: ReadonlySet<string> = new Set([
   "authorization",
   "cookie",
   "proxy-authorization",
   "set-cookie",
 ]);
 
-/** A larger entry would push out too many others. */
+/**
+ * Maximum size of an entry as a fraction of the table. A larger one would evict
+ * too many others.
+ */
 const TABLE_SHARE_MAX = 1 / 4;
-/** More values of one name stay out, so that no name can flush the table. */
+/**
+ * Maximum number of indexed values per name, so that one name cannot flush the
+ * table.
+ */
 const VALUES_PER_NAME_MAX = 16;
 
-/** What repeats from call to call enters the dynamic table, secrets never do. */
+/**
+ * The default indexing rule: index fields that repeat across calls, and never
+ * sensitive ones.
+ */
 function grpcIndexing(
   name: string,
   candidate: IndexingCandidate,
 ): Indexing {
-  if (SECRET_NAMES.has(name)) return "never_indexed";
+  if (SENSITIVE_NAMES.has(name)) return "never_indexed";
   if (candidate.tableShare > TABLE_SHARE_MAX) return "not_indexed";
-  if (CHANGING_NAMES.has(name)) {
+  if (VOLATILE_NAMES.has(name)) {
     return candidate.isNameKnown ? "not_indexed" : "indexed";
   }
   return candidate.valueCount >= VALUES_PER_NAME_MAX

@@ -1,7 +1,7 @@
 /**
- * What header blocks are made of (RFC 7541 section 5): integers, and texts, plain or
- * in the Huffman code. An integer is a prefix of 1 to 8 bits, then groups of seven
- * bits, lowest first:
+ * The primitive types of HPACK (RFC 7541 section 5): integers, and plain or
+ * Huffman-encoded strings. An integer has a prefix of 1 to 8 bits, followed by groups
+ * of seven bits, least significant first:
  *
  *     0   1   2   3   4   5   6   7
  *   +---+---+---+---+---+---+---+---+
@@ -12,10 +12,13 @@
  */
 import { assert } from "../../../../core/assert.ts";
 
-/** Largest integer taken: far above any table or string size we allow. */
+/**
+ * The largest integer that is accepted. It far exceeds every table and string
+ * size limit.
+ */
 export const INTEGER_MAX = 2 ** 28 - 1;
 
-/** Where a decoder stands in a header block. */
+/** The read position within a header block. */
 export interface Cursor {
   bytes: Uint8Array;
   position: number;
@@ -23,8 +26,8 @@ export interface Cursor {
 }
 
 /**
- * Reads an integer whose first byte is at the cursor.
- * Returns -1 when the block ends inside it or it is above `INTEGER_MAX`.
+ * Reads an integer and advances the cursor. Returns -1 if it is truncated or
+ * exceeds `INTEGER_MAX`.
  */
 export function readInteger(cursor: Cursor, prefixBits: number): number {
   const { bytes, end } = cursor;
@@ -42,10 +45,13 @@ export function readInteger(cursor: Cursor, prefixBits: number): number {
   return -1;
 }
 
-/** How an integer starts: the size of its prefix, and the bits above it. */
+/**
+ * The layout of an integer's first byte: the size of the prefix, and the bit
+ * pattern above it.
+ */
 export interface IntegerForm {
   readonly prefixBits: number;
-  readonly first: number;
+  readonly pattern: number;
 }
 
 /** Writes `value` at `position`; returns the position after it. */
@@ -57,10 +63,10 @@ export function writeInteger(
 ): number {
   const prefixMax = (1 << form.prefixBits) - 1;
   if (value < prefixMax) {
-    into[position] = form.first | value;
+    into[position] = form.pattern | value;
     return position + 1;
   }
-  into[position++] = form.first | prefixMax;
+  into[position++] = form.pattern | prefixMax;
   let rest = value - prefixMax;
   while (rest >= 0x80) {
     into[position++] = (rest & 0x7f) | 0x80;
@@ -70,11 +76,17 @@ export function writeInteger(
   return position;
 }
 
-/** Recent texts that are kept: the literals of header blocks repeat. */
-const REMEMBERED_SLOTS = 256; // a power of two
-const REMEMBERED_LENGTH_MAX = 64;
+/**
+ * The size of the cache of recent strings. Literals tend to repeat across
+ * header blocks.
+ */
+const CACHE_SLOTS = 256; // a power of two
+const CACHED_LENGTH_MAX = 64;
 
-/** Writes latin-1 text; returns the next position. Other characters are a bug of the caller. */
+/**
+ * Writes Latin-1 text and returns the next position. Any other character fails
+ * an assertion.
+ */
 export function writeLatin1(
   into: Uint8Array,
   position: number,
@@ -90,7 +102,10 @@ export function writeLatin1(
   return position + text.length;
 }
 
-/** Eight characters a call: cheaper than one, and than a view for `apply`. */
+/**
+ * Decodes Latin-1 text. Eight characters per call is faster than one, or than
+ * `apply` on a view.
+ */
 function readLatin1(
   bytes: Uint8Array,
   from: number,
@@ -113,23 +128,29 @@ function readLatin1(
   return text;
 }
 
-/** Bytes to strings, remembering recent short ones. One per decoder; its size is fixed. */
+/**
+ * Decodes Latin-1 strings, with a fixed-size cache of recent short ones. Each
+ * decoder has its own.
+ */
 export class StringReader {
-  readonly #texts: string[] = new Array(REMEMBERED_SLOTS).fill("");
+  readonly #texts: string[] = new Array(CACHE_SLOTS).fill("");
 
+  /** Returns the string for the bytes from `from` to `end`. */
   read(bytes: Uint8Array, from: number, end: number): string {
     const length = end - from;
-    if (length > REMEMBERED_LENGTH_MAX) return readLatin1(bytes, from, end);
+    if (length > CACHED_LENGTH_MAX) return readLatin1(bytes, from, end);
     let hash = length;
     for (let i = from; i < end; i++) hash = Math.imul(hash, 31) + bytes[i]! | 0;
-    const slot = (hash ^ (hash >>> 16)) & (REMEMBERED_SLOTS - 1);
+    const slot = (hash ^ (hash >>> 16)) & (CACHE_SLOTS - 1);
     const known = this.#texts[slot]!;
-    if (known.length === length && isSame(known, bytes, from)) return known;
+    if (known.length === length && matchesBytes(known, bytes, from)) {
+      return known;
+    }
     return this.#texts[slot] = readLatin1(bytes, from, end);
   }
 }
 
-function isSame(text: string, bytes: Uint8Array, from: number): boolean {
+function matchesBytes(text: string, bytes: Uint8Array, from: number): boolean {
   for (let i = 0; i < text.length; i++) {
     if (text.charCodeAt(i) !== bytes[from + i]) return false;
   }
@@ -137,9 +158,10 @@ function isSame(text: string, bytes: Uint8Array, from: number): boolean {
 }
 
 /**
- * Bits per symbol 0 to 255, then the end-of-string symbol (appendix B). Permanent. The
- * code is canonical: within a length, codes count up with the symbol, and a longer
- * code starts where the shorter ones end. So the lengths are the code.
+ * The code length in bits of the symbols 0 to 255 and EOS (appendix B). The
+ * values are permanent. The Huffman code is canonical, so the lengths determine
+ * the codes: codes of one length increase with the symbol, and longer codes
+ * start where the shorter ones end.
  */
 // deno-fmt-ignore
 const CODE_BITS = Uint8Array.of(
@@ -166,15 +188,21 @@ const CODE_BITS_MAX = 30;
 const SHORT_BITS = 8;
 
 interface HuffmanTables {
-  /** Code of each symbol, right-aligned. */
+  /** The code of each symbol, aligned to the least significant bit. */
   readonly codes: Uint32Array;
-  /** Symbols in the order of their codes. */
+  /** The symbols, sorted by code. */
   readonly symbols: Uint16Array;
-  /** By length: code of the first symbol, its place in `symbols`, and one past the last code. */
+  /**
+   * Indexed by code length: the first code, its index in `symbols`, and one
+   * past the last code.
+   */
   readonly firstCode: Uint32Array;
-  readonly firstPlace: Uint16Array;
+  readonly firstIndex: Uint16Array;
   readonly limitCode: Uint32Array;
-  /** By the next eight bits: symbol * 16 + bits, or 0 where the code is longer. */
+  /**
+   * A lookup table for the next eight bits: symbol * 16 + code length, or 0 if
+   * the code is longer.
+   */
   readonly short: Uint16Array;
 }
 
@@ -184,31 +212,34 @@ function deriveTables(): HuffmanTables {
   const codes = new Uint32Array(257);
   const symbols = new Uint16Array(257);
   const firstCode = new Uint32Array(CODE_BITS_MAX + 1);
-  const firstPlace = new Uint16Array(CODE_BITS_MAX + 1);
+  const firstIndex = new Uint16Array(CODE_BITS_MAX + 1);
   const limitCode = new Uint32Array(CODE_BITS_MAX + 1);
   const short = new Uint16Array(1 << SHORT_BITS);
   let code = 0;
-  let place = 0;
+  let index = 0;
   for (let bits = 1; bits <= CODE_BITS_MAX; bits++) {
     code *= 2;
     firstCode[bits] = code;
-    firstPlace[bits] = place;
+    firstIndex[bits] = index;
     for (let symbol = 0; symbol <= END_OF_STRING; symbol++) {
       if (CODE_BITS[symbol] !== bits) continue;
       if (bits <= SHORT_BITS) {
         const spare = SHORT_BITS - bits;
         short.fill(symbol * 16 + bits, code << spare, (code + 1) << spare);
       }
-      symbols[place++] = symbol;
+      symbols[index++] = symbol;
       codes[symbol] = code++;
     }
     limitCode[bits] = code;
   }
   assert(code === 2 ** CODE_BITS_MAX, "The Huffman code must be complete");
-  return { codes, symbols, firstCode, firstPlace, limitCode, short };
+  return { codes, symbols, firstCode, firstIndex, limitCode, short };
 }
 
-/** Bytes that `text` takes when encoded; other text than latin-1 is a bug of the caller. */
+/**
+ * Returns the Huffman-encoded size of `text` in bytes. Text outside Latin-1
+ * fails an assertion.
+ */
 export function huffmanLength(text: string): number {
   let bits = 0;
   let seen = 0;
@@ -221,15 +252,19 @@ export function huffmanLength(text: string): number {
   return (bits + 7) >>> 3;
 }
 
-/** Writes the code of `text` (latin-1), padded with ones; returns the next position. */
+/**
+ * Huffman-encodes Latin-1 text, pads it with one bits, and returns the next
+ * position.
+ */
 export function writeHuffman(
   into: Uint8Array,
   position: number,
   text: string,
 ): number {
-  // Codes go in by at most 16 bits, so that they and 7 held bits fit an int32.
-  let held = 0;
-  let heldBits = 0;
+  // Add at most 16 bits at a time, so that they fit in an int32 with the 7
+  // pending bits.
+  let pending = 0;
+  let pendingBits = 0;
   for (let i = 0; i < text.length; i++) {
     const symbol = text.charCodeAt(i);
     const code = tables.codes[symbol]!;
@@ -237,26 +272,26 @@ export function writeHuffman(
     while (bits > 0) {
       const step = Math.min(bits, 16);
       bits -= step;
-      held = (held << step) | ((code >>> bits) & ((1 << step) - 1));
-      heldBits += step;
-      while (heldBits >= 8) {
-        heldBits -= 8;
-        into[position++] = held >>> heldBits;
+      pending = (pending << step) | ((code >>> bits) & ((1 << step) - 1));
+      pendingBits += step;
+      while (pendingBits >= 8) {
+        pendingBits -= 8;
+        into[position++] = pending >>> pendingBits;
       }
-      held &= (1 << heldBits) - 1;
+      pending &= (1 << pendingBits) - 1;
     }
   }
-  if (heldBits > 0) {
-    const spare = 8 - heldBits;
-    into[position++] = (held << spare) | ((1 << spare) - 1);
+  if (pendingBits > 0) {
+    const spare = 8 - pendingBits;
+    into[position++] = (pending << spare) | ((1 << spare) - 1);
   }
   return position;
 }
 
 /**
- * Decodes `from` to `end` into `into`, which has room for 8/5 of the input.
- * Returns the number of bytes, or -1 for a code of end-of-string, padding of
- * eight bits or more, or padding that is not ones (RFC 7541 section 5.2).
+ * Decodes a range of Huffman-encoded bytes. `into` must hold 8/5 of the input
+ * size. Returns the decoded length, or -1 if the input contains EOS or its
+ * padding is not up to seven one bits (RFC 7541 section 5.2).
  */
 export function readHuffman(
   bytes: Uint8Array,
@@ -278,16 +313,21 @@ export function readHuffman(
     } else if (endBit - bit < SHORT_BITS) {
       return window === 0xff ? count : -1;
     } else {
-      const place = findLongCode(bytes, { bit, endBit, window });
-      if (place === undefined || place.symbol === END_OF_STRING) return -1;
-      into[count++] = place.symbol;
-      bit = place.bit;
+      const longCode = findLongCode(bytes, { bit, endBit, window });
+      if (longCode === undefined || longCode.symbol === END_OF_STRING) {
+        return -1;
+      }
+      into[count++] = longCode.symbol;
+      bit = longCode.bit;
     }
   }
   return count;
 }
 
-/** A code of more than eight bits, of which `window` are the first; undefined if cut off. */
+/**
+ * Decodes a code longer than eight bits, whose first eight are `window`.
+ * Returns undefined if it is truncated.
+ */
 function findLongCode(
   bytes: Uint8Array,
   start: { bit: number; endBit: number; window: number },
@@ -299,8 +339,8 @@ function findLongCode(
     code = code * 2 + ((bytes[bit >>> 3]! >>> (7 - (bit & 7))) & 1);
     bit += 1;
     if (code < tables.limitCode[bits]!) {
-      const place = tables.firstPlace[bits]! + code - tables.firstCode[bits]!;
-      return { symbol: tables.symbols[place]!, bit };
+      const index = tables.firstIndex[bits]! + code - tables.firstCode[bits]!;
+      return { symbol: tables.symbols[index]!, bit };
     }
   }
   return undefined;

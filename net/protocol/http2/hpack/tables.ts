@@ -1,22 +1,29 @@
 /**
- * The tables of HPACK (RFC 7541 section 2.3). The dynamic one (section 4) is a queue of
- * fields bounded by bytes. New fields enter at the front with index 62, the oldest leave.
- * Both the encoder and the decoder keep one; each entry has a serial that never changes:
+ * The static and dynamic tables of HPACK (RFC 7541 sections 2.3 and 4). The encoder and
+ * the decoder each have a dynamic table. A new entry gets index 62 and shifts the
+ * others, so each entry also has a serial number that never changes:
  *
  *   index   62        63        64             (front = newest)
  *   serial  added-1   added-2   added-3
  */
 import type { HeaderField } from "../types.ts";
 
-/** Bytes an entry counts beside its text (RFC 7541 section 4.1). */
+/**
+ * The overhead that each entry adds to the table size (RFC 7541 section 4.1).
+ */
 const ENTRY_OVERHEAD_BYTES = 32;
 
+/** Returns the size that a field counts for in a table or a header list. */
 export function fieldSizeBytes(name: string, value: string): number {
   return name.length + value.length + ENTRY_OVERHEAD_BYTES;
 }
 
+/** The HPACK dynamic table: a size-bounded FIFO of header fields. */
 export class DynamicTable {
-  /** Ring: the entry of serial `s` is at `s % length`, a power of two. */
+  /**
+   * A ring buffer whose length is a power of two. The entry with serial `s` is
+   * at `s % length`.
+   */
   #ring: (HeaderField | undefined)[] = new Array(16).fill(undefined);
   #added = 0;
   #count = 0;
@@ -48,20 +55,27 @@ export class DynamicTable {
     return this.#generation;
   }
 
-  /** The field at a header block's index (62 and up); undefined past the end. */
+  /**
+   * Returns the field at an HPACK index (62 or higher), or undefined if there
+   * is none.
+   */
   at(index: number): HeaderField | undefined {
-    const place = index - STATIC_COUNT;
-    if (place < 1 || place > this.#count) return undefined;
-    return this.#ring[(this.#added - place) & (this.#ring.length - 1)];
+    const position = index - STATIC_COUNT;
+    if (position < 1 || position > this.#count) return undefined;
+    return this.#ring[(this.#added - position) & (this.#ring.length - 1)];
   }
 
+  /**
+   * Returns the current HPACK index of the entry with the given serial number.
+   */
   indexOfSerial(serial: number): number {
     return STATIC_COUNT + this.#added - serial;
   }
 
   /**
-   * Adds a field and evicts what no longer fits. A field larger than the table
-   * empties it and is not an error (section 4.4). Returns its serial, or -1.
+   * Adds a field, evicting old entries as needed, and returns its serial
+   * number. A field larger than the capacity empties the table and returns -1
+   * (section 4.4).
    */
   add(field: HeaderField): number {
     const sizeBytes = fieldSizeBytes(field[0], field[1]);
@@ -76,6 +90,7 @@ export class DynamicTable {
     return serial;
   }
 
+  /** Changes the capacity and evicts the entries that no longer fit. */
   resize(capacityBytes: number): void {
     this.#generation += 1;
     this.#capacityBytes = capacityBytes;
@@ -85,9 +100,9 @@ export class DynamicTable {
   #evictTo(sizeBytes: number): void {
     while (this.#sizeBytes > sizeBytes && this.#count > 0) {
       const serial = this.#added - this.#count;
-      const place = serial & (this.#ring.length - 1);
-      const field = this.#ring[place]!;
-      this.#ring[place] = undefined;
+      const position = serial & (this.#ring.length - 1);
+      const field = this.#ring[position]!;
+      this.#ring[position] = undefined;
       this.#count -= 1;
       this.#sizeBytes -= fieldSizeBytes(field[0], field[1]);
       this.#onEvict?.(field, serial);
@@ -110,7 +125,10 @@ export class DynamicTable {
   }
 }
 
-/** Appendix A, permanent. The field of index 1 is at place 0. */
+/**
+ * The static table (appendix A), which is permanent. HPACK index 1 is element
+ * 0.
+ */
 export const STATIC_FIELDS: readonly HeaderField[] = [
   [":authority", ""],
   [":method", "GET"],
@@ -175,15 +193,17 @@ export const STATIC_FIELDS: readonly HeaderField[] = [
   ["www-authenticate", ""],
 ];
 
+/** The number of entries in the static table. */
 export const STATIC_COUNT = STATIC_FIELDS.length;
 
-/** Where a name is in the static table, and its values there. */
+/** The static table entries that share a name. */
 export interface StaticName {
-  /** First index with this name: 1 to 61. */
+  /** The lowest index with this name, from 1 to 61. */
   readonly index: number;
   readonly valueIndexes: ReadonlyMap<string, number>;
 }
 
+/** The static table by name, for the encoder. */
 export const STATIC_NAMES: ReadonlyMap<string, StaticName> = indexNames();
 
 function indexNames(): ReadonlyMap<string, StaticName> {
@@ -191,10 +211,10 @@ function indexNames(): ReadonlyMap<string, StaticName> {
     string,
     { index: number; valueIndexes: Map<string, number> }
   >();
-  STATIC_FIELDS.forEach(([name, value], place) => {
+  STATIC_FIELDS.forEach(([name, value], position) => {
     const known = names.get(name) ??
-      { index: place + 1, valueIndexes: new Map<string, number>() };
-    known.valueIndexes.set(value, place + 1);
+      { index: position + 1, valueIndexes: new Map<string, number>() };
+    known.valueIndexes.set(value, position + 1);
     names.set(name, known);
   });
   return names;

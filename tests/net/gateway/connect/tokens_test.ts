@@ -124,7 +124,7 @@ Deno.test("gRPC takes tokens too, and no token speaks Raft", () =>
     const closed = new Promise((resolve) => socket.once("close", resolve));
     socket.on("error", () => undefined);
     await closed;
-    assert.ok(lines.some((line) => line.includes("shows no certificate")));
+    assert.ok(lines.some((line) => line.includes("presented no certificate")));
     const ask = (authorization: string) =>
       askByGrpc({ host, port: Number(port), ca, authorization });
     assert.ok((await ask(`Bearer ${tokens.root}`)).length > 0);

@@ -21,7 +21,7 @@ function pairWith(
   return makeGrpcPair({ ...options, methods: new Map([["/t/M", handler]]) });
 }
 
-async function statusOf(promise: Promise<unknown>): Promise<StatusError> {
+async function expectStatus(promise: Promise<unknown>): Promise<StatusError> {
   try {
     await promise;
   } catch (error) {
@@ -101,7 +101,7 @@ Deno.test("unary() hands on the status a handler throws, with details and traile
       });
     },
   });
-  const error = await statusOf(pair.client.unary("/t/M", text("")));
+  const error = await expectStatus(pair.client.unary("/t/M", text("")));
   assert.equal(error.wireCode, 404);
   assert.equal(error.message, "ä 42");
   assert.deepEqual(error.details, new Uint8Array([1, 2]));
@@ -114,7 +114,7 @@ Deno.test("unary() gets INTERNAL without the cause when a handler breaks", async
     kind: "unary",
     handle: () => Promise.reject(new TypeError("secret")),
   }, { onHandlerError: (error) => logged.push(error) });
-  const error = await statusOf(pair.client.unary("/t/M", text("")));
+  const error = await expectStatus(pair.client.unary("/t/M", text("")));
   assert.equal(error.code, STATUS.INTERNAL);
   assert.ok(!error.message.includes("secret"));
   assert.match(String(logged[0]), /secret/);
@@ -133,7 +133,7 @@ Deno.test("statusOf turns errors of the product into their status", async () => 
         : undefined,
     onHandlerError: () => assert.fail("a known error is not logged"),
   });
-  const error = await statusOf(pair.client.unary("/t/M", text("")));
+  const error = await expectStatus(pair.client.unary("/t/M", text("")));
   assert.equal(error.code, STATUS.FAILED_PRECONDITION);
 });
 
@@ -148,7 +148,7 @@ Deno.test("intercept refuses a call before its handler runs", async () => {
       throw new StatusError(STATUS.PERMISSION_DENIED, "no");
     },
   });
-  const error = await statusOf(pair.client.unary("/t/M", text("")));
+  const error = await expectStatus(pair.client.unary("/t/M", text("")));
   assert.equal(error.code, STATUS.PERMISSION_DENIED);
   assert.deepEqual(intercepted, ["/t/M"]);
 });
@@ -163,13 +163,13 @@ Deno.test("onCallEnd tells the code of each call once", async () => {
     },
   }, { onCallEnd: (_call, code) => ended.push(code) });
   await pair.client.unary("/t/M", text("x"));
-  await statusOf(pair.client.unary("/t/M", text("")));
+  await expectStatus(pair.client.unary("/t/M", text("")));
   assert.deepEqual(ended, [STATUS.OK, STATUS.ABORTED]);
 });
 
 Deno.test("unary() gets UNIMPLEMENTED for an unknown method", async () => {
   const pair = makeGrpcPair({ methods: new Map() });
-  const error = await statusOf(pair.client.unary("/t/None", text("")));
+  const error = await expectStatus(pair.client.unary("/t/None", text("")));
   assert.equal(error.code, STATUS.UNIMPLEMENTED);
   assert.match(error.message, /\/t\/None/);
 });
@@ -178,7 +178,9 @@ Deno.test("the server refuses a message over its limit and names both sizes", as
   const pair = pairWith({ kind: "unary", handle: (request) => request }, {
     messageSizeMaxBytes: 10,
   });
-  const error = await statusOf(pair.client.unary("/t/M", new Uint8Array(11)));
+  const error = await expectStatus(
+    pair.client.unary("/t/M", new Uint8Array(11)),
+  );
   assert.equal(error.code, STATUS.RESOURCE_EXHAUSTED);
   assert.match(error.message, /11 bytes.*10 bytes/);
 });
@@ -188,7 +190,7 @@ Deno.test("the client refuses a message over its limit and ends the call", async
     kind: "unary",
     handle: () => new Uint8Array(11),
   }, { clientMessageSizeMaxBytes: 10 });
-  const error = await statusOf(pair.client.unary("/t/M", text("")));
+  const error = await expectStatus(pair.client.unary("/t/M", text("")));
   assert.equal(error.code, STATUS.RESOURCE_EXHAUSTED);
   assert.equal(pair.client.callCount, 0);
 });
@@ -217,7 +219,7 @@ Deno.test("a deadline ends the call on both sides and aborts the signal", async 
     },
   });
   const call = pair.client.unary("/t/M", text(""), { timeoutMs: 500 });
-  const status = statusOf(call);
+  const status = expectStatus(call);
   while (signal === undefined) await Promise.resolve();
   pair.time.advance(600);
   const error = await status;
@@ -230,12 +232,12 @@ Deno.test("the signal read after the end is aborted at once", async () => {
   let call: ServerCall | undefined;
   const pair = pairWith({
     kind: "unary",
-    handle: (_request, its) => {
-      call = its;
+    handle: (_request, handlerCall) => {
+      call = handlerCall;
       return new Promise(() => undefined);
     },
   });
-  const status = statusOf(
+  const status = expectStatus(
     pair.client.unary("/t/M", text(""), { timeoutMs: 500 }),
   );
   while (call === undefined) await Promise.resolve();
@@ -260,7 +262,7 @@ Deno.test("an aborted signal of the caller cancels the handler", async () => {
   });
   const abort = new AbortController();
   const { signal } = abort;
-  const status = statusOf(pair.client.unary("/t/M", text(""), { signal }));
+  const status = expectStatus(pair.client.unary("/t/M", text(""), { signal }));
   await started.promise;
   abort.abort();
   assert.equal((await status).code, STATUS.CANCELLED);
@@ -291,7 +293,7 @@ Deno.test("serverStream() yields what came before an error", async () => {
     },
   });
   const seen: string[] = [];
-  const error = await statusOf((async () => {
+  const error = await expectStatus((async () => {
     for await (const message of pair.client.serverStream("/t/M", text(""))) {
       seen.push(read(message));
     }
@@ -343,7 +345,7 @@ Deno.test("a reader that does not read stops the sender, with bounded memory", a
   await stopped.promise;
   for (let turn = 0; turn < 1_000; turn++) await Promise.resolve();
   assert.ok(sentCount < 200, `${sentCount} messages were sent`);
-  assert.ok(pair.serverWire.machine.queuedBytes < 4 * 1024 * 1024);
+  assert.ok(pair.serverWire.session.queuedBytes < 4 * 1024 * 1024);
   let count = 0;
   for await (const message of messages) count += message.length / 100_000;
   assert.equal(count, total);
@@ -370,7 +372,10 @@ Deno.test("bidi() may be refused before its end", async () => {
   });
   const call = pair.client.bidi("/t/M");
   call.requests.send(text("a"));
-  assert.equal((await statusOf(call.responses.next())).code, STATUS.ABORTED);
+  assert.equal(
+    (await expectStatus(call.responses.next())).code,
+    STATUS.ABORTED,
+  );
   assert.throws(() => call.requests.send(text("b")), StatusError);
   assert.equal(pair.client.callCount, 0);
 });
@@ -391,11 +396,11 @@ Deno.test("bidi() answers while requests go on", async () => {
 });
 
 Deno.test("a handler that does not read stops the client, with bounded memory", async () => {
-  const go = Promise.withResolvers<void>();
+  const release = Promise.withResolvers<void>();
   const pair = pairWith({
     kind: "bidi",
     handle: async (requests, sink) => {
-      await go.promise;
+      await release.promise;
       let size = 0;
       for await (const request of requests) size += request.length;
       sink.send(text(String(size)));
@@ -413,7 +418,7 @@ Deno.test("a handler that does not read stops the client, with bounded memory", 
   })();
   for (let turn = 0; turn < 5_000; turn++) await Promise.resolve();
   assert.ok(sentCount < 200, `${sentCount} messages were sent`);
-  go.resolve();
+  release.resolve();
   await sending;
   assert.deepEqual(await collect(call.responses), ["40000000"]);
 });
@@ -439,13 +444,13 @@ Deno.test("calls over the server's stream limit wait and then go on", async () =
 });
 
 Deno.test("drain() lets open calls end and refuses new ones as not processed", async () => {
-  const go = Promise.withResolvers<void>();
+  const release = Promise.withResolvers<void>();
   const started = Promise.withResolvers<void>();
   const pair = pairWith({
     kind: "unary",
     handle: async (request) => {
       started.resolve();
-      await go.promise;
+      await release.promise;
       return request;
     },
   });
@@ -453,13 +458,13 @@ Deno.test("drain() lets open calls end and refuses new ones as not processed", a
   await started.promise;
   pair.serverWire.drain();
   while (pair.client.state !== "draining") await Promise.resolve();
-  const error = await statusOf(pair.client.unary("/t/M", text("b")));
+  const error = await expectStatus(pair.client.unary("/t/M", text("b")));
   assert.equal(error.code, STATUS.UNAVAILABLE);
   assert.equal(error.outcome, "not_done");
-  assert.equal(pair.serverWire.machine.isDone, false);
-  go.resolve();
+  assert.equal(pair.serverWire.session.isDone, false);
+  release.resolve();
   assert.equal(read(await call), "a");
-  assert.equal(pair.serverWire.machine.isDone, true);
+  assert.equal(pair.serverWire.session.isDone, true);
 });
 
 Deno.test("close() fails open calls as unknown, with the reason, and aborts handlers", async () => {
@@ -471,7 +476,7 @@ Deno.test("close() fails open calls as unknown, with the reason, and aborts hand
       return new Promise(() => undefined);
     },
   });
-  const status = statusOf(pair.client.unary("/t/M", text("a")));
+  const status = expectStatus(pair.client.unary("/t/M", text("a")));
   const signal = await started.promise;
   const reason = new ProglogError("unavailable", "The wire was cut");
   pair.clientWire.close(reason);

@@ -22,14 +22,14 @@ Deno.test("add() fires each deadline once, never early, at most a tick late", ()
         firedAt.set(at, time.monotonicMs() - start);
       })
     );
-    const gone = removed % delaysMs.length;
-    queue.remove(deadlines[gone]!);
-    queue.remove(deadlines[gone]!);
+    const removedIndex = removed % delaysMs.length;
+    queue.remove(deadlines[removedIndex]!);
+    queue.remove(deadlines[removedIndex]!);
     assert.equal(queue.count, delaysMs.length - 1);
     assert.ok(time.timerCount <= 1, "one timer for all");
     time.advance(21_000);
     delaysMs.forEach((delayMs, at) => {
-      if (at === gone) return assert.equal(firedAt.get(at), undefined);
+      if (at === removedIndex) return assert.equal(firedAt.get(at), undefined);
       const lateMs = (firedAt.get(at) ?? Infinity) - delayMs;
       assert.ok(lateMs >= 0 && lateMs <= 10, `${lateMs} ms late`);
     });

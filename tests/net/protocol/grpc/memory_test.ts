@@ -16,15 +16,15 @@ import {
 } from "../../../../net/protocol/http2/mod.ts";
 import { statusOf } from "../../../../net/rpc/error_status.ts";
 import { MemoryBudget } from "../../../../net/transport/memory_budget.ts";
-import type { Wire } from "../../../../net/transport/types.ts";
+import type { WireProtocol } from "../../../../net/transport/types.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
 
 const MIB = 1024 * 1024;
 
 /** A client that speaks frames, not gRPC: it ends and reads what it likes. */
 class RawClient {
-  readonly machine: Http2Connection;
-  readonly wire: Wire;
+  readonly session: Http2Connection;
+  readonly wire: WireProtocol;
   readonly events: Http2Event[] = [];
   readonly time: VirtualTime;
 
@@ -32,7 +32,7 @@ class RawClient {
     this.time = time;
     const peer = { subject: "nobody", role: "client", address: "m" } as const;
     this.wire = server.accept(peer, () => undefined);
-    this.machine = createClientConnection({
+    this.session = createClientConnection({
       limits: { ...defaultHttp2Limits, concurrentStreamsMax: 10_000 },
       nowMs: 0,
     });
@@ -40,7 +40,7 @@ class RawClient {
   }
 
   call(path: string, extra: [string, string][] = []): number {
-    const id = this.machine.request([
+    const id = this.session.request([
       [":method", "POST"],
       [":scheme", "https"],
       [":path", path],
@@ -54,7 +54,7 @@ class RawClient {
   }
 
   send(id: number, bytes: Uint8Array, endStream = false): void {
-    this.machine.sendData(id, bytes, { endStream });
+    this.session.sendData(id, bytes, { endStream });
     this.exchange();
   }
 
@@ -62,12 +62,12 @@ class RawClient {
   exchange(): void {
     for (let moved = 1; moved > 0;) {
       moved = 0;
-      for (const bytes of this.machine.takeOutput()) {
+      for (const bytes of this.session.takeOutput()) {
         this.wire.receive(bytes.slice(), this.time.monotonicMs());
         moved++;
       }
       for (const bytes of this.wire.takeOutput()) {
-        const events = this.machine.receive(bytes, this.time.monotonicMs());
+        const events = this.session.receive(bytes, this.time.monotonicMs());
         this.events.push(...events);
         moved++;
       }
@@ -100,7 +100,7 @@ function makeServer(
   return { server, time, dial: () => new RawClient(server, time) };
 }
 
-const TAKES_NOTHING: Methods = new Map([
+const STALLED_METHODS: Methods = new Map([
   ["/t/Bidi", {
     kind: "bidi",
     handle: () => new Promise<void>(() => undefined),
@@ -112,12 +112,12 @@ const TAKES_NOTHING: Methods = new Map([
 ]);
 
 /** The head of a message of `size` bytes, and its first `count` bytes. */
-function unfinished(size: number, count: number): Uint8Array {
+function partialMessage(size: number, count: number): Uint8Array {
   return frameMessage(new Uint8Array(size)).subarray(0, 5 + count);
 }
 
 Deno.test("unfinished messages hold no more than the bounds of connection and node", () => {
-  const { server, dial } = makeServer(TAKES_NOTHING, {
+  const { server, dial } = makeServer(STALLED_METHODS, {
     inboundMaxBytes: 24 * MIB,
   });
   for (const client of [dial(), dial()]) {
@@ -125,7 +125,7 @@ Deno.test("unfinished messages hold no more than the bounds of connection and no
       const id = client.call("/t/Unary");
       for (let part = 0; part < 7; part++) {
         const piece = part === 0
-          ? unfinished(8 * MIB, MIB)
+          ? partialMessage(8 * MIB, MIB)
           : new Uint8Array(MIB);
         client.send(id, piece);
         assert.ok(server.inboundBytes <= 24 * MIB);
@@ -137,15 +137,15 @@ Deno.test("unfinished messages hold no more than the bounds of connection and no
 
 Deno.test("a small request finds room while others hoard", async () => {
   const { dial } = makeServer(
-    new Map([...TAKES_NOTHING, ["/t/Echo", {
+    new Map([...STALLED_METHODS, ["/t/Echo", {
       kind: "unary",
       handle: (request) => request,
     }]]),
     { inboundMaxBytes: 8 * MIB },
   );
-  const hoarder = dial();
+  const greedy = dial();
   for (let n = 0; n < 20; n++) {
-    hoarder.send(hoarder.call("/t/Unary"), unfinished(2 * MIB, MIB));
+    greedy.send(greedy.call("/t/Unary"), partialMessage(2 * MIB, MIB));
   }
   const client = dial();
   client.send(
@@ -159,7 +159,7 @@ Deno.test("a small request finds room while others hoard", async () => {
 });
 
 Deno.test("messages that nobody takes stay compressed, and cost credit", () => {
-  const { server, dial } = makeServer(TAKES_NOTHING);
+  const { server, dial } = makeServer(STALLED_METHODS);
   const client = dial();
   const id = client.call("/t/Bidi", [["grpc-encoding", "gzip"]]);
   const bomb = frameMessage(compress(new Uint8Array(8 * MIB)), "compressed");
@@ -168,7 +168,7 @@ Deno.test("messages that nobody takes stay compressed, and cost credit", () => {
 });
 
 Deno.test("empty messages that nobody takes come to an end", () => {
-  const { server, dial } = makeServer(TAKES_NOTHING);
+  const { server, dial } = makeServer(STALLED_METHODS);
   const client = dial();
   const id = client.call("/t/Bidi");
   const many = new Uint8Array(5 * 100_000);
@@ -176,7 +176,7 @@ Deno.test("empty messages that nobody takes come to an end", () => {
   assert.ok(server.inboundBytes <= 96 * MIB);
   // A window's worth of them was taken, not what was sent.
   assert.ok(
-    client.machine.queuedBytes > MIB || client.statuses().length > 0,
+    client.session.queuedBytes > MIB || client.statuses().length > 0,
   );
 });
 
@@ -200,8 +200,8 @@ Deno.test("a gzip message is decompressed when the call begins, within what it s
   client.send(id, new Uint8Array(0), true);
   const forged = honest.slice();
   forged.set([9, 0, 0, 0], forged.length - 4);
-  const liar = client.call("/t/Unary", gzip);
-  client.send(liar, frameMessage(forged, "compressed"), true);
+  const forgedCall = client.call("/t/Unary", gzip);
+  client.send(forgedCall, frameMessage(forged, "compressed"), true);
   const tooLong = compress(new Uint8Array(9 * MIB));
   const third = client.call("/t/Unary", gzip);
   client.send(third, frameMessage(tooLong, "compressed"), true);
@@ -215,10 +215,10 @@ Deno.test("a gzip message is decompressed when the call begins, within what it s
 });
 
 Deno.test("a request that does not come in whole is ended", () => {
-  const { dial, time, server } = makeServer(TAKES_NOTHING);
+  const { dial, time, server } = makeServer(STALLED_METHODS);
   const client = dial();
-  client.send(client.call("/t/Unary"), unfinished(100, 10));
-  client.send(client.call("/t/Bidi"), unfinished(100, 10));
+  client.send(client.call("/t/Unary"), partialMessage(100, 10));
+  client.send(client.call("/t/Bidi"), partialMessage(100, 10));
   const quiet = client.call("/t/Bidi");
   client.send(quiet, frameMessage(new Uint8Array(10)));
   time.advance(40_000);
@@ -228,15 +228,15 @@ Deno.test("a request that does not come in whole is ended", () => {
 });
 
 Deno.test("a frame that does not come in whole ends its connection", () => {
-  const { time, server } = makeServer(TAKES_NOTHING);
+  const { time, server } = makeServer(STALLED_METHODS);
   const preface = new TextEncoder().encode("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
   const settings = Uint8Array.of(0, 0, 0, 4, 0, 0, 0, 0, 0);
-  const halves = [
+  const prefixes = [
     preface.subarray(0, 10),
     // The head of a HEADERS frame of 16 bytes, and a byte of it now and then.
     Uint8Array.from([...preface, ...settings, 0, 0, 16, 1, 4, 0, 0, 0, 1]),
   ];
-  for (const first of halves) {
+  for (const first of prefixes) {
     const peer = { subject: "x", role: "client", address: "m" } as const;
     const wire = server.accept(peer, () => undefined);
     wire.receive(first, time.monotonicMs());
@@ -245,18 +245,18 @@ Deno.test("a frame that does not come in whole ends its connection", () => {
       wire.receive(preface.subarray(10 + n, 11 + n), time.monotonicMs());
     }
     time.advance(10_000);
-    assert.equal(wire.machine.isDone, true);
+    assert.equal(wire.session.isDone, true);
   }
 });
 
 Deno.test("answers that are not read are not made", async () => {
-  let made = 0;
+  let built = 0;
   const { dial } = makeServer(
     new Map([["/t/Unary", {
       kind: "unary",
       handle: async (_, call) => {
         const grant = await call.reserveResponse?.(MIB);
-        made++;
+        built++;
         grant?.release();
         return new Uint8Array(MIB);
       },
@@ -268,11 +268,11 @@ Deno.test("answers that are not read are not made", async () => {
   }
   for (let n = 0; n < 1_000; n++) await Promise.resolve();
   client.exchange();
-  assert.ok(made >= 23 && made <= 130, `${made} answers`);
+  assert.ok(built >= 23 && built <= 130, `${built} answers`);
   // Those that wait end with the connection, and make nothing.
   client.wire.close(new ProglogError("unavailable", "gone"));
   for (let n = 0; n < 1_000; n++) await Promise.resolve();
-  assert.ok(made <= 130, `${made} answers`);
+  assert.ok(built <= 130, `${built} answers`);
 });
 
 Deno.test("a thousand connections hold little more together than the node has for them", () => {

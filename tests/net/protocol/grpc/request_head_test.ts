@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { readRequestHead } from "../../../../net/protocol/grpc/request_head.ts";
+import { parseRequestHead } from "../../../../net/protocol/grpc/request_head.ts";
 import type { HeaderField } from "../../../../net/protocol/http2/types.ts";
 
 const HEAD: Record<string, string> = {
@@ -10,7 +10,7 @@ const HEAD: Record<string, string> = {
 
 function readWith(changes: Record<string, string>) {
   const fields = Object.entries({ ...HEAD, ...changes });
-  return readRequestHead(fields as HeaderField[]);
+  return parseRequestHead(fields as HeaderField[]);
 }
 
 for (
@@ -22,7 +22,7 @@ for (
     ["a malformed timeout", { "grpc-timeout": "soon" }, 13],
   ] as const
 ) {
-  Deno.test(`readRequestHead() refuses ${name} with ${expected}`, () => {
+  Deno.test(`parseRequestHead() refuses ${name} with ${expected}`, () => {
     const result = readWith(changes);
     assert.ok(!result.ok);
     const { refusal } = result;
@@ -40,7 +40,7 @@ for (
     "application/grpc; charset=utf-8",
   ]
 ) {
-  Deno.test(`readRequestHead() takes content-type ${contentType}`, () => {
+  Deno.test(`parseRequestHead() takes content-type ${contentType}`, () => {
     const result = readWith({
       "content-type": contentType,
       "grpc-timeout": "2S",

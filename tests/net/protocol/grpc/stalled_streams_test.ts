@@ -111,7 +111,7 @@ Deno.test("downloads that pause at full speed share a bounded amount of window",
     await settle();
   }
   const unreadBytes = pair.counts.producedBytes - count * 10 * MIB -
-    pair.serverWire.machine.queuedBytes;
+    pair.serverWire.session.queuedBytes;
   assert.ok(unreadBytes <= (count * 3 + 28) * MIB, `${unreadBytes} bytes`);
 });
 

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import {
-  codeOfHttpStatus,
-  codeOfReset,
   decodeMessage,
   encodeMessage,
+  httpStatusToCode,
   readStatus,
+  resetErrorToCode,
   STATUS,
   StatusError,
   statusFields,
@@ -62,23 +62,23 @@ Deno.test("readStatus() maps a code that is none of the 17 to UNKNOWN and keeps 
 Deno.test("readStatus() tells OK, missing and damaged apart", () => {
   assert.equal(readStatus([["grpc-status", "0"]]), undefined);
   assert.equal(readStatus([["x", "0"]]), "missing");
-  const damaged = readStatus([
+  const malformed = readStatus([
     ["grpc-status", "x"],
     ["grpc-status-details-bin", "!"],
   ]);
-  assert.ok(damaged instanceof StatusError);
-  assert.equal(damaged.code, STATUS.UNKNOWN);
-  assert.equal(damaged.details, undefined);
+  assert.ok(malformed instanceof StatusError);
+  assert.equal(malformed.code, STATUS.UNKNOWN);
+  assert.equal(malformed.details, undefined);
 });
 
-Deno.test("codeOfHttpStatus() and codeOfReset() follow the tables of gRPC", () => {
-  assert.equal(statusName(codeOfHttpStatus("404")), "UNIMPLEMENTED");
-  assert.equal(statusName(codeOfHttpStatus("503")), "UNAVAILABLE");
-  assert.equal(statusName(codeOfHttpStatus("200")), "UNKNOWN");
-  assert.equal(statusName(codeOfReset(0x7)), "UNAVAILABLE");
-  assert.equal(statusName(codeOfReset(0x8)), "CANCELLED");
-  assert.equal(statusName(codeOfReset(0xb)), "RESOURCE_EXHAUSTED");
-  assert.equal(statusName(codeOfReset(0x1)), "INTERNAL");
+Deno.test("httpStatusToCode() and resetErrorToCode() follow the tables of gRPC", () => {
+  assert.equal(statusName(httpStatusToCode("404")), "UNIMPLEMENTED");
+  assert.equal(statusName(httpStatusToCode("503")), "UNAVAILABLE");
+  assert.equal(statusName(httpStatusToCode("200")), "UNKNOWN");
+  assert.equal(statusName(resetErrorToCode(0x7)), "UNAVAILABLE");
+  assert.equal(statusName(resetErrorToCode(0x8)), "CANCELLED");
+  assert.equal(statusName(resetErrorToCode(0xb)), "RESOURCE_EXHAUSTED");
+  assert.equal(statusName(resetErrorToCode(0x1)), "INTERNAL");
 });
 
 Deno.test("statusFields() cuts what would not fit in a header list", () => {

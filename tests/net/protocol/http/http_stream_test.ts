@@ -3,11 +3,11 @@ import assert from "node:assert/strict";
 import { deflateSync, gzipSync } from "node:zlib";
 import { GrpcServer } from "../../../../net/protocol/grpc/server.ts";
 import {
-  answerText,
-  answerWhole,
-  headerOf,
+  getHeader,
   httpDate,
-} from "../../../../net/protocol/http/answer.ts";
+  sendResponse,
+  sendText,
+} from "../../../../net/protocol/http/response.ts";
 import { httpStreams } from "../../../../net/protocol/http/http_stream.ts";
 import { Http1Connection } from "../../../../net/protocol/http1/http1_connection.ts";
 import {
@@ -23,7 +23,7 @@ import { VirtualTime } from "../../../support/virtual_time.ts";
 
 const PEER = { subject: "x", role: "client", address: "m" } as const;
 const BODY_MAX = 100;
-const NOTHING: Uint8Array = new Uint8Array(0);
+const NO_BYTES: Uint8Array = new Uint8Array(0);
 const HPACK_LIMITS = { tableBytes: 4_096, listMaxBytes: 4_096, fieldsMax: 9 };
 const DATE = "Tue, 14 Nov 2023 22:13:20 GMT";
 
@@ -39,24 +39,24 @@ function serve() {
     openHttp: httpStreams({
       router: ({ path }) => ({
         bodyBytesMax: path === "/nothing" ? 0 : BODY_MAX,
-        handle: (body, answer) => {
+        handle: (body, response) => {
           if (path === "/fails") return Promise.reject(new Error("bad"));
-          if (path === "/nothing") answerText(answer, 404, "There is nothing");
-          else if (path === "/secret") answerText(answer, 401, "Who are you?");
+          if (path === "/nothing") sendText(response, 404, "There is nothing");
+          else if (path === "/secret") sendText(response, 401, "Who are you?");
           else if (path.startsWith("/type/")) {
             const type = decodeURIComponent(path.slice("/type/".length));
-            answerWhole(answer, {
+            sendResponse(response, {
               status: 200,
               headers: [["x-new", path], ["content-type", type]],
               body: new Uint8Array(3),
             });
-          } else answerText(answer, 200, `${body.length} bytes`);
+          } else sendText(response, 200, `${body.length} bytes`);
           return Promise.resolve();
         },
       }),
-      answerHeaders: () => [["x-every", "answer"]],
+      responseHeaders: () => [["x-every", "answer"]],
       identify: (head) => {
-        if (headerOf(head, "authorization") === "nobody") {
+        if (getHeader(head, "authorization") === "nobody") {
           throw new Error("Who are you?");
         }
       },
@@ -67,26 +67,26 @@ function serve() {
   return { time, server, errors, date };
 }
 
-const turn = () => new Promise((resolve) => setTimeout(resolve, 0));
+const nextTurn = () => new Promise((resolve) => setTimeout(resolve, 0));
 
 /** A connection of HTTP/1.1. */
-function dial() {
+function dialHttp1() {
   const { time, server, errors, date } = serve();
   const machine = new Http1Connection({ scheme: "https", date });
-  const wire = server.accept(PEER, () => undefined, { machine });
+  const wire = server.accept(PEER, () => undefined, { session: machine });
   const take = () =>
     wire.takeOutput().map((part) => new TextDecoder().decode(part)).join("");
-  const send = async (text: string, body = NOTHING) => {
+  const send = async (text: string, body = NO_BYTES) => {
     wire.receive(new TextEncoder().encode(text), time.monotonicMs());
     wire.receive(body, time.monotonicMs());
-    await turn();
+    await nextTurn();
     return take();
   };
   /** What is decompressed takes some turns. */
   const sendAndWait = async (text: string, body: Uint8Array) => {
     let output = await send(text, body);
     while (output === "") {
-      await turn();
+      await nextTurn();
       output = take();
     }
     return output;
@@ -94,12 +94,12 @@ function dial() {
   return { time, server, wire, send, sendAndWait, errors };
 }
 
-function headOf(method: string, path: string): HeaderField[] {
+function requestHeaders(method: string, path: string): HeaderField[] {
   return [[":method", method], [":scheme", "https"], [":path", path]];
 }
 
 /** A connection of HTTP/2: `ask` gives the heads of the answer and its body. */
-function dial2() {
+function dialHttp2() {
   const { time, server, errors } = serve();
   const wire = server.accept(PEER, () => undefined);
   const client = createClientConnection({
@@ -114,7 +114,7 @@ function dial2() {
       for (const bytes of client.takeOutput()) {
         wire.receive(bytes, time.monotonicMs());
       }
-      await turn();
+      await nextTurn();
       for (const bytes of wire.takeOutput()) {
         for (const event of client.receive(bytes, 0)) {
           if (event.kind === "data") bodyBytes += event.bytes.length;
@@ -125,23 +125,23 @@ function dial2() {
     }
     return { heads, bodyBytes };
   };
-  const ask = async (method: string, path: string) => {
-    client.request(headOf(method, path), { endStream: true });
+  const fetch = async (method: string, path: string) => {
+    client.request(requestHeaders(method, path), { endStream: true });
     const { heads: [head = {}], bodyBytes } = await exchange();
     return { head, bodyBytes };
   };
-  return { time, client, wire, ask, exchange, errors };
+  return { time, client, wire, ask: fetch, exchange, errors };
 }
 
 const HEAD = "POST /a HTTP/1.1\r\nHost: h\r\n";
 
 Deno.test("a whole request is answered and the connection goes on", async () => {
-  const { send, wire, server } = dial();
+  const { send, wire, server } = dialHttp1();
   for (let n = 0; n < 3; n++) {
-    const answer = await send(`${HEAD}Content-Length: 3\r\n\r\nabc`);
-    assert.match(answer, /^HTTP\/1.1 200 OK[\s\S]*\r\n\r\n3 bytes\n$/);
+    const response = await send(`${HEAD}Content-Length: 3\r\n\r\nabc`);
+    assert.match(response, /^HTTP\/1.1 200 OK[\s\S]*\r\n\r\n3 bytes\n$/);
   }
-  assert.deepEqual([wire.machine.isDone, server.inboundBytes], [false, 0]);
+  assert.deepEqual([wire.session.isDone, server.inboundBytes], [false, 0]);
 });
 
 Deno.test("a body over its bound is refused before it is there", async () => {
@@ -150,31 +150,31 @@ Deno.test("a body over its bound is refused before it is there", async () => {
     `Transfer-Encoding: chunked\r\n\r\nff\r\n${"x".repeat(BODY_MAX + 1)}`,
   ];
   for (const rest of tooLong) {
-    const { send, wire, server } = dial();
-    const answer = await send(`${HEAD}${rest}`);
-    assert.match(answer, /^HTTP\/1.1 413 [\s\S]*connection: close/);
-    assert.deepEqual([wire.machine.isDone, server.inboundBytes], [true, 0]);
+    const { send, wire, server } = dialHttp1();
+    const response = await send(`${HEAD}${rest}`);
+    assert.match(response, /^HTTP\/1.1 413 [\s\S]*connection: close/);
+    assert.deepEqual([wire.session.isDone, server.inboundBytes], [true, 0]);
   }
 });
 
 Deno.test("a head and a body that come byte by byte are not waited for", async () => {
   const slow = [HEAD, `${HEAD}Content-Length: 90\r\n\r\n`];
   for (const first of slow) {
-    const { time, wire, send } = dial();
+    const { time, wire, send } = dialHttp1();
     let output = await send(first);
-    for (let n = 0; n < 5 && !wire.machine.isDone; n++) {
+    for (let n = 0; n < 5 && !wire.session.isDone; n++) {
       time.advance(15_000);
       output += await send("a");
     }
     assert.match(output, /^HTTP\/1.1 408 /);
-    assert.equal(wire.machine.isDone, true);
+    assert.equal(wire.session.isDone, true);
   }
 });
 
 Deno.test("what a handler fails with is told to the log, not to the client", async () => {
-  const { send, errors } = dial();
-  const answer = await send("GET /fails HTTP/1.1\r\nHost: h\r\n\r\n");
-  assert.match(answer, /^HTTP\/1.1 500 [\s\S]*The server failed\n$/);
+  const { send, errors } = dialHttp1();
+  const response = await send("GET /fails HTTP/1.1\r\nHost: h\r\n\r\n");
+  assert.match(response, /^HTTP\/1.1 500 [\s\S]*Internal server error\n$/);
   assert.equal(errors.length, 1);
 });
 
@@ -187,52 +187,59 @@ Deno.test("every answer has its date and the common fields, early refusals too",
     500: "GET /fails HTTP/1.1\r\nHost: h\r\n\r\n",
   };
   for (const [status, request] of Object.entries(requests)) {
-    const answer = await dial().send(request);
-    assert.match(answer, new RegExp(`^HTTP/1.1 ${status} `));
-    assert.ok(answer.includes(`\r\ndate: ${DATE}\r\n`), answer);
-    assert.ok(answer.includes("\r\nx-every: answer\r\n"), answer);
+    const response = await dialHttp1().send(request);
+    assert.match(response, new RegExp(`^HTTP/1.1 ${status} `));
+    assert.ok(response.includes(`\r\ndate: ${DATE}\r\n`), response);
+    assert.ok(response.includes("\r\nx-every: answer\r\n"), response);
   }
-  const unreadable = await dial().send("?\r\n\r\n");
+  const unreadable = await dialHttp1().send("?\r\n\r\n");
   assert.match(unreadable, new RegExp(`^HTTP/1.1 400 [^]*date: ${DATE}\r\n`));
 });
 
 Deno.test("a 401 says how to identify", async () => {
-  const { head } = await dial2().ask("GET", "/secret");
+  const { head } = await dialHttp2().ask("GET", "/secret");
   assert.equal(head["www-authenticate"], 'Bearer realm="proglog"');
 });
 
 Deno.test("HEAD gets the head of GET and no body, whatever the status", async () => {
   for (const path of ["/a", "/nothing", "/fails"]) {
-    const { ask } = dial2();
-    const { head, bodyBytes } = await ask("HEAD", path);
-    const get = await ask("GET", path);
+    const { ask: fetch } = dialHttp2();
+    const { head, bodyBytes } = await fetch("HEAD", path);
+    const get = await fetch("GET", path);
     assert.deepEqual([head, bodyBytes], [get.head, 0]);
     assert.equal(Number(head["content-length"]), get.bodyBytes);
-    const one = await dial().send(`HEAD ${path} HTTP/1.1\r\nHost: h\r\n\r\n`);
-    assert.match(one, /\r\n\r\n$/);
+    const result = await dialHttp1().send(
+      `HEAD ${path} HTTP/1.1\r\nHost: h\r\n\r\n`,
+    );
+    assert.match(result, /\r\n\r\n$/);
   }
 });
 
 Deno.test("a value that is no header text fails one request, not those after it", async () => {
-  const { ask, errors } = dial2();
+  const { ask: fetch, errors } = dialHttp2();
   for (const type of ["text/世界", "text/plain\r\nx-evil: 1", " text/plain"]) {
     const path = `/type/${encodeURIComponent(type)}`;
-    const { head } = await ask("GET", path);
+    const { head } = await fetch("GET", path);
     assert.deepEqual([head[":status"], head["x-new"]], ["500", undefined]);
-    const good = await ask("GET", "/type/text%2Fplain");
+    const good = await fetch("GET", "/type/text%2Fplain");
     assert.equal(good.head["content-type"], "text/plain");
-    const one = await dial().send(`GET ${path} HTTP/1.1\r\nHost: h\r\n\r\n`);
-    assert.match(one, /^HTTP\/1.1 500 (?![^]*x-evil)/);
+    const result = await dialHttp1().send(
+      `GET ${path} HTTP/1.1\r\nHost: h\r\n\r\n`,
+    );
+    assert.match(result, /^HTTP\/1.1 500 (?![^]*x-evil)/);
   }
   assert.equal(errors.length, 3);
 });
 
 Deno.test("who sends too much over HTTP/2 gets the answer, and the reset later", async () => {
-  const { time, client, wire, exchange } = dial2();
-  const head = [...headOf("POST", "/a"), ["content-length", "1000"] as const];
+  const { time, client, wire, exchange } = dialHttp2();
+  const head = [
+    ...requestHeaders("POST", "/a"),
+    ["content-length", "1000"] as const,
+  ];
   client.request(head, { endStream: false });
   const { heads } = await exchange();
-  assert.deepEqual(heads.map((one) => one[":status"]), ["413"]);
+  assert.deepEqual(heads.map((result) => result[":status"]), ["413"]);
   assert.equal(wire.takeOutput().length, 0);
   time.advance(200);
   const types = parseFrames(concat(...wire.takeOutput()))
@@ -243,15 +250,15 @@ Deno.test("who sends too much over HTTP/2 gets the answer, and the reset later",
 const EXPECTS = "Expect: 100-continue\r\n";
 
 Deno.test("who asks before it sends its body is told to, over HTTP/1.1", async () => {
-  const { send } = dial();
+  const { send } = dialHttp1();
   const first = await send(`${HEAD}${EXPECTS}Content-Length: 1\r\n\r\n`);
   assert.equal(first, "HTTP/1.1 100 Continue\r\n\r\n");
   assert.match(await send("x"), /^HTTP\/1.1 200 [^]*1 bytes\n$/);
 });
 
 Deno.test("who asks before it sends its body is told to, over HTTP/2", async () => {
-  const { client, wire, exchange } = dial2();
-  const head: HeaderList = [...headOf("POST", "/a"), [
+  const { client, wire, exchange } = dialHttp2();
+  const head: HeaderList = [...requestHeaders("POST", "/a"), [
     "expect",
     "100-continue",
   ]];
@@ -259,7 +266,7 @@ Deno.test("who asks before it sends its body is told to, over HTTP/2", async () 
   for (const bytes of client.takeOutput()) wire.receive(bytes, 0);
   const first = concat(...wire.takeOutput());
   const interim = parseFrames(first).find(({ type }) => type === HEADERS);
-  const { payload = NOTHING } = interim ?? {};
+  const { payload = NO_BYTES } = interim ?? {};
   const decoder = new HpackDecoder(HPACK_LIMITS);
   const decoded = decoder.decode(payload, 0, payload.length);
   assert.ok(decoded.kind === "list");
@@ -267,17 +274,17 @@ Deno.test("who asks before it sends its body is told to, over HTTP/2", async () 
   client.receive(first, 0);
   client.sendData(id, Uint8Array.of(1), { endStream: true });
   const { heads } = await exchange();
-  assert.deepEqual(heads.map((one) => one[":status"]), ["200"]);
+  assert.deepEqual(heads.map((result) => result[":status"]), ["200"]);
 });
 
 Deno.test("who asks before it sends a body that is too long is refused at once", async () => {
-  const answer = await dial().send(
+  const response = await dialHttp1().send(
     `${HEAD}${EXPECTS}Content-Length: 1000\r\n\r\n`,
   );
-  assert.match(answer, /^HTTP\/1.1 413 /);
+  assert.match(response, /^HTTP\/1.1 413 /);
 });
 
-const CODED: readonly [string, Uint8Array, number][] = [
+const ENCODED_BODIES: readonly [string, Uint8Array, number][] = [
   ["gzip", gzipSync("hello"), 200],
   ["X-GZIP", gzipSync("hello"), 200],
   ["deflate", deflateSync("hello"), 200],
@@ -289,16 +296,16 @@ const CODED: readonly [string, Uint8Array, number][] = [
   ["gzip, gzip", gzipSync(gzipSync("hello")), 415],
 ];
 
-for (const [coding, body, status] of CODED) {
+for (const [coding, body, status] of ENCODED_BODIES) {
   Deno.test(`a body of ${body.length} bytes in ${coding} is answered with ${status}`, async () => {
-    const { sendAndWait, server } = dial();
-    const answer = await sendAndWait(
+    const { sendAndWait, server } = dialHttp1();
+    const response = await sendAndWait(
       `${HEAD}Content-Encoding: ${coding}\r\nContent-Length: ${body.length}\r\n\r\n`,
       body,
     );
-    assert.match(answer, new RegExp(`^HTTP/1.1 ${status} `));
-    if (status === 200) assert.match(answer, /\n5 bytes\n$/);
-    const hasHint = answer.includes("\r\naccept-encoding: gzip, deflate\r\n");
+    assert.match(response, new RegExp(`^HTTP/1.1 ${status} `));
+    if (status === 200) assert.match(response, /\n5 bytes\n$/);
+    const hasHint = response.includes("\r\naccept-encoding: gzip, deflate\r\n");
     assert.equal(hasHint, status === 415);
     assert.equal(server.inboundBytes, 0);
   });
@@ -306,8 +313,8 @@ for (const [coding, body, status] of CODED) {
 
 Deno.test("what a stranger compressed is not decompressed", async () => {
   const fields = "Content-Encoding: gzip\r\nAuthorization: nobody\r\n";
-  const answer = await dial().send(
+  const response = await dialHttp1().send(
     `${HEAD}${fields}Content-Length: 1\r\n\r\nx`,
   );
-  assert.match(answer, /^HTTP\/1.1 401 [^]*Who are you\?\n$/);
+  assert.match(response, /^HTTP\/1.1 401 [^]*Who are you\?\n$/);
 });

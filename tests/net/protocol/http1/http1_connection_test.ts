@@ -5,22 +5,22 @@
 import assert from "node:assert/strict";
 import { Http1Connection } from "../../../../net/protocol/http1/http1_connection.ts";
 import {
+  ADVERTISED_IDLE_SECONDS,
   IDLE_PINGS_MAX,
-  IDLE_SAID_S,
 } from "../../../../net/protocol/http1/head.ts";
 import { SERVER_PUMP_LIMITS } from "../../../../net/transport/socket_pump.ts";
 import type { Http2Event } from "../../../../net/protocol/http2/types.ts";
 
 const latin1 = (bytes: readonly Uint8Array[]) =>
   bytes.map((part) => new TextDecoder("latin1").decode(part)).join("");
-const bytesOf = (text: string) =>
+const toBytes = (text: string) =>
   Uint8Array.from(text, (char) => char.charCodeAt(0));
 
 const OPTIONS = { scheme: "https", date: () => "now" } as const;
 
 /** Answers each request with its method, path and body. */
 class Echo {
-  readonly machine = new Http1Connection(OPTIONS);
+  readonly session = new Http1Connection(OPTIONS);
   /** The last head. */
   head: Record<string, string> = {};
   readonly requests: string[] = [];
@@ -29,10 +29,10 @@ class Echo {
   #body = "";
 
   feed(chunk: Uint8Array): void {
-    this.#handle(this.machine.receive(chunk));
+    this.#handle(this.session.receive(chunk));
     for (;;) {
-      const output = this.machine.takeOutput();
-      const events = this.machine.takeEvents();
+      const output = this.session.takeOutput();
+      const events = this.session.takeEvents();
       if (output.length === 0 && events.length === 0) return;
       this.output += latin1(output);
       this.#handle(events);
@@ -48,34 +48,34 @@ class Echo {
       }
       if (event.kind !== "data") continue;
       this.#body += latin1([event.bytes]);
-      if (event.endStream) this.#answer(event.streamId);
+      if (event.endStream) this.#respond(event.streamId);
     }
   }
 
-  #answer(streamId: number): void {
+  #respond(streamId: number): void {
     const text = `${this.#request} ${this.#body}`.trim();
     this.requests.push(text);
     const headers = [[":status", "200"]] as const;
-    this.machine.sendHeaders(streamId, headers, { endStream: false });
-    this.machine.sendData(streamId, bytesOf(text), { endStream: true });
+    this.session.sendHeaders(streamId, headers, { endStream: false });
+    this.session.sendData(streamId, toBytes(text), { endStream: true });
   }
 }
 
 /** The same for all cuts of the input. */
 function exchange(text: string): Echo {
-  const whole = new Echo();
-  whole.feed(bytesOf(text));
-  const cut = new Echo();
-  for (const byte of bytesOf(text)) cut.feed(Uint8Array.of(byte));
-  assert.deepEqual(cut.requests, whole.requests);
-  assert.equal(cut.output, whole.output);
-  return whole;
+  const atOnce = new Echo();
+  atOnce.feed(toBytes(text));
+  const bytewise = new Echo();
+  for (const byte of toBytes(text)) bytewise.feed(Uint8Array.of(byte));
+  assert.deepEqual(bytewise.requests, atOnce.requests);
+  assert.equal(bytewise.output, atOnce.output);
+  return atOnce;
 }
 
 const HEAD = "POST /a HTTP/1.1\r\nHost: h\r\n";
 const NEXT = "GET /next HTTP/1.1\r\nHost: h\r\n\r\n";
 
-const TAKEN: readonly [name: string, text: string, requests: string[]][] = [
+const ACCEPTED: readonly [name: string, text: string, requests: string[]][] = [
   ["no body", NEXT, ["GET /next"]],
   ["two in one piece", NEXT + NEXT, ["GET /next", "GET /next"]],
   ["a length", `${HEAD}Content-Length: 3\r\n\r\nabc${NEXT}`, [
@@ -107,19 +107,19 @@ const TAKEN: readonly [name: string, text: string, requests: string[]][] = [
   ["the last one", `${HEAD}Connection: x, Close\r\n\r\n${NEXT}`, ["POST /a"]],
   ["only one of HTTP/1.0", `GET /a HTTP/1.0\r\n\r\n${NEXT}`, ["GET /a"]],
 ];
-const LAST = ["the last one", "only one of HTTP/1.0"];
+const CLOSING = ["the last one", "only one of HTTP/1.0"];
 
-for (const [name, text, requests] of TAKEN) {
+for (const [name, text, requests] of ACCEPTED) {
   Deno.test(`Http1Connection takes ${name}`, () => {
-    const { requests: seen, output, machine } = exchange(text);
+    const { requests: seen, output, session } = exchange(text);
     assert.deepEqual(seen, requests);
     assert.equal(output.split("HTTP/1.1 200 OK").length - 1, requests.length);
-    assert.equal(machine.isDone, LAST.includes(name));
+    assert.equal(session.isDone, CLOSING.includes(name));
   });
 }
 
 const long = "a".repeat(20_000);
-const REFUSED: readonly [name: string, text: string, status: number][] = [
+const REJECTED: readonly [name: string, text: string, status: number][] = [
   [
     "a length and chunks",
     `${HEAD}Content-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n`,
@@ -189,14 +189,14 @@ const REFUSED: readonly [name: string, text: string, status: number][] = [
   ],
 ];
 
-for (const [name, text, status] of REFUSED) {
+for (const [name, text, status] of REJECTED) {
   Deno.test(`Http1Connection refuses ${name} and ends the connection`, () => {
-    const { requests, output, machine } = exchange(text);
+    const { requests, output, session } = exchange(text);
     assert.match(output, new RegExp(`^HTTP/1.1 ${status} `));
     assert.match(output, /\r\nconnection: close\r\n/);
-    assert.equal(machine.isDone, true);
+    assert.equal(session.isDone, true);
     const after = new Echo();
-    after.feed(bytesOf(text + NEXT));
+    after.feed(toBytes(text + NEXT));
     assert.deepEqual([requests, after.requests], [[], []]);
   });
 }
@@ -215,27 +215,30 @@ Deno.test("Http1Connection takes the host of the target before that of the head"
 });
 
 Deno.test("Http1Connection ends who sends much before its answer", () => {
-  const machine = new Http1Connection(OPTIONS);
-  machine.receive(bytesOf(NEXT));
-  for (let n = 0; n < 70; n++) machine.receive(new Uint8Array(1_000));
-  assert.equal(machine.isDone, true);
+  const session = new Http1Connection(OPTIONS);
+  session.receive(toBytes(NEXT));
+  for (let n = 0; n < 70; n++) session.receive(new Uint8Array(1_000));
+  assert.equal(session.isDone, true);
 });
 
 Deno.test("Http1Connection that is idle stays for longer than it says", () => {
-  const { machine, output } = exchange(NEXT);
-  assert.match(output, new RegExp(`keep-alive: timeout=${IDLE_SAID_S}\r\n`));
-  for (let ping = 1; ping < IDLE_PINGS_MAX; ping++) machine.ping();
-  assert.equal(machine.isDone, false);
-  machine.ping();
-  assert.equal(machine.isDone, true);
+  const { session, output } = exchange(NEXT);
+  assert.match(
+    output,
+    new RegExp(`keep-alive: timeout=${ADVERTISED_IDLE_SECONDS}\r\n`),
+  );
+  for (let ping = 1; ping < IDLE_PINGS_MAX; ping++) session.ping();
+  assert.equal(session.isDone, false);
+  session.ping();
+  assert.equal(session.isDone, true);
   // An answer that took long may have ended just before the first of them.
   const idleMs = (IDLE_PINGS_MAX - 1) * SERVER_PUMP_LIMITS.keepaliveIntervalMs;
-  assert.ok(idleMs > IDLE_SAID_S * 1_000);
+  assert.ok(idleMs > ADVERTISED_IDLE_SECONDS * 1_000);
 });
 
 Deno.test("Http1Connection at work does not end at a ping", () => {
-  const machine = new Http1Connection(OPTIONS);
-  machine.receive(bytesOf(NEXT));
-  for (let ping = 0; ping < 10; ping++) machine.ping();
-  assert.equal(machine.isDone, false);
+  const session = new Http1Connection(OPTIONS);
+  session.receive(toBytes(NEXT));
+  for (let ping = 0; ping < 10; ping++) session.ping();
+  assert.equal(session.isDone, false);
 });

@@ -6,7 +6,7 @@ import {
   REFUSED_STREAM,
 } from "../../../../net/protocol/http2/mod.ts";
 import {
-  bodyOf,
+  collectBody,
   makeOpenPair,
   makePair,
   REQUEST_HEAD,
@@ -17,7 +17,7 @@ import {
 import { windowUpdateFrame } from "./support/wire.ts";
 
 function pattern(length: number): Uint8Array {
-  return Uint8Array.from({ length }, (_, place) => place * 7 + (place >>> 8));
+  return Uint8Array.from({ length }, (_, index) => index * 7 + (index >>> 8));
 }
 
 Deno.test("request() and sendHeaders() carry a unary call with trailers", () => {
@@ -25,8 +25,8 @@ Deno.test("request() and sendHeaders() carry a unary call with trailers", () => 
   const id = pair.client.request(REQUEST_HEAD, { endStream: false });
   assert.equal(id, 1);
   pair.client.sendData(1, pattern(100), { endStream: true });
-  const asked = settle(pair).server;
-  assert.deepEqual(asked, [
+  const serverEvents = settle(pair).server;
+  assert.deepEqual(serverEvents, [
     { kind: "settings", concurrentStreamsMax: 2 ** 32 - 1 },
     { kind: "headers", streamId: 1, headers: REQUEST_HEAD, endStream: false },
     {
@@ -40,8 +40,8 @@ Deno.test("request() and sendHeaders() carry a unary call with trailers", () => 
   pair.server.sendHeaders(1, RESPONSE_HEAD, { endStream: false });
   pair.server.sendData(1, pattern(50), { endStream: false });
   pair.server.sendHeaders(1, TRAILERS, { endStream: true });
-  const answered = settle(pair).client;
-  assert.deepEqual(answered, [
+  const clientEvents = settle(pair).client;
+  assert.deepEqual(clientEvents, [
     { kind: "headers", streamId: 1, headers: RESPONSE_HEAD, endStream: false },
     {
       kind: "data",
@@ -67,15 +67,15 @@ Deno.test("sendData() stops at the window and goes on with the credit", () => {
   const body = pattern(250_000);
   assert.equal(pair.client.sendData(1, body, { endStream: true }), false);
   const first = settle(pair);
-  assert.equal(bodyOf(first.server).length, 100_000);
+  assert.equal(collectBody(first.server).length, 100_000);
   assert.equal(pair.client.queuedBytes, 150_000);
   pair.server.releaseCredit(1, 100_000);
   const second = settle(pair);
-  assert.equal(bodyOf(second.server).length, 100_000);
+  assert.equal(collectBody(second.server).length, 100_000);
   pair.server.releaseCredit(1, 100_000);
   const third = settle(pair);
   const events = [...first.server, ...second.server, ...third.server];
-  assert.deepEqual(bodyOf(events), body);
+  assert.deepEqual(collectBody(events), body);
   const last = events.at(-1)!;
   assert.ok(last.kind === "data" && last.endStream);
   assert.equal(pair.client.queuedBytes, 0);
@@ -121,7 +121,7 @@ Deno.test("reset() closes the stream on both sides and gives its credit back", (
   for (let call = 0; call < 10; call++) {
     const id = pair.client.request(REQUEST_HEAD, { endStream: false })!;
     pair.client.sendData(id, pattern(60_000), { endStream: false });
-    assert.equal(bodyOf(settle(pair).server).length, 60_000);
+    assert.equal(collectBody(settle(pair).server).length, 60_000);
     pair.client.reset(id, CANCEL);
     assert.deepEqual(settle(pair).server, [
       { kind: "reset", streamId: id, errorCode: CANCEL },
@@ -191,7 +191,7 @@ Deno.test("releaseCredit() counts for streams that ended while their data was he
   const call = () => {
     const id = pair.client.request(REQUEST_HEAD, { endStream: false })!;
     pair.client.sendData(id, pattern(40_000), { endStream: true });
-    const got = bodyOf(settle(pair).server).length;
+    const got = collectBody(settle(pair).server).length;
     pair.server.sendHeaders(id, RESPONSE_HEAD, { endStream: true });
     return { id, got };
   };
@@ -200,7 +200,7 @@ Deno.test("releaseCredit() counts for streams that ended while their data was he
   pair.server.releaseCredit(1, 10_000);
   pair.server.releaseCredit(1, 30_000);
   pair.server.releaseCredit(1, 30_000); // was given back already
-  assert.equal(bodyOf(settle(pair).server).length, 14_465);
+  assert.equal(collectBody(settle(pair).server).length, 14_465);
   assert.equal(pair.client.openStreamCount, 0);
   assert.deepEqual(call(), { id: 5, got: 25_535 });
 });

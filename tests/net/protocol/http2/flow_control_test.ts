@@ -16,15 +16,15 @@ import {
   WINDOW_UPDATE,
 } from "../../../../net/protocol/http2/frame.ts";
 import {
-  bodyOf,
+  collectBody,
   makeOpenPair,
   REQUEST_HEAD,
   RESPONSE_HEAD,
   settle,
 } from "./support/pair.ts";
 import {
+  ACCEPTED,
   BOTH_ENDS,
-  FINE,
   makeServer,
   OPEN,
   OPEN_AND_ENDED,
@@ -32,11 +32,11 @@ import {
 import {
   concat,
   dataFrame,
+  findVerdict,
   headersFrame,
   settingsFrame,
   takeFrames,
   u32,
-  verdictOf,
   windowUpdateFrame,
 } from "./support/wire.ts";
 
@@ -71,8 +71,8 @@ Deno.test("sendHeaders() cuts a long head into CONTINUATION frames of the peer's
   server.sendHeaders(1, long, { endStream: true });
   const sent = takeFrames(server);
   assert.ok(sent.length > 1);
-  assert.ok(sent.every((one) => one.length <= 2 ** 14));
-  assert.deepEqual(sent.map((one) => one.type), [
+  assert.ok(sent.every((sentFrame) => sentFrame.length <= 2 ** 14));
+  assert.deepEqual(sent.map((sentFrame) => sentFrame.type), [
     HEADERS,
     ...Array(sent.length - 1).fill(CONTINUATION),
   ]);
@@ -133,7 +133,7 @@ Deno.test("receive() gives the credit of padding back at once", () => {
       server.releaseCredit(1, 1);
     }
   }
-  assert.deepEqual(verdictOf(takeFrames(server)), FINE);
+  assert.deepEqual(findVerdict(takeFrames(server)), ACCEPTED);
 });
 
 Deno.test("receive() gives the credit of dropped DATA back at once", () => {
@@ -145,7 +145,7 @@ Deno.test("receive() gives the credit of dropped DATA back at once", () => {
   for (let count = 0; count < 50; count++) {
     assert.deepEqual(server.receive(late, 0), []);
   }
-  assert.deepEqual(verdictOf(takeFrames(server)), FINE);
+  assert.deepEqual(findVerdict(takeFrames(server)), ACCEPTED);
 });
 
 Deno.test("receive() gives the credit back when a stream is reset amid a DATA frame", () => {
@@ -182,9 +182,14 @@ Deno.test("releaseCredit() sends one WINDOW_UPDATE for half a window", () => {
   assert.deepEqual(takeFrames(server), []);
   server.releaseCredit(1, 10);
   const sent = takeFrames(server);
-  assert.deepEqual(sent.map((one) => [one.type, one.streamId, one.payload]), [
-    [WINDOW_UPDATE, 1, u32(500)],
-  ]);
+  assert.deepEqual(
+    sent.map((
+      sentFrame,
+    ) => [sentFrame.type, sentFrame.streamId, sentFrame.payload]),
+    [
+      [WINDOW_UPDATE, 1, u32(500)],
+    ],
+  );
 });
 
 Deno.test("releaseCredit() gives back no more than there was", () => {
@@ -195,7 +200,7 @@ Deno.test("releaseCredit() gives back no more than there was", () => {
   server.receive(concat(OPEN, dataFrame(1, new Uint8Array(600))), 0);
   server.releaseCredit(1, 5_000);
   const sent = takeFrames(server);
-  assert.deepEqual(sent.map((one) => one.payload), [u32(600)]);
+  assert.deepEqual(sent.map((sentFrame) => sentFrame.payload), [u32(600)]);
 });
 
 Deno.test("releaseCredit() doubles stream windows within the limits of stream and connection", () => {
@@ -211,9 +216,9 @@ Deno.test("releaseCredit() doubles stream windows within the limits of stream an
     const id = pair.client.request(REQUEST_HEAD, { endStream: false });
     pair.client.sendData(id, new Uint8Array(100_000), { endStream: false });
     for (let round = 0; round < 5; round++) {
-      pair.server.releaseCredit(id, bodyOf(settle(pair).server).length);
+      pair.server.releaseCredit(id, collectBody(settle(pair).server).length);
     }
-    return bodyOf(settle(pair).server).length;
+    return collectBody(settle(pair).server).length;
   };
   assert.deepEqual([windowReached(), windowReached(), windowReached()], [
     4_000,
@@ -230,7 +235,7 @@ Deno.test("a server returns connection credit while most of its window is held",
   const send = (bytes) => {
     const id = pair.client.request(REQUEST_HEAD, { endStream: false });
     pair.client.sendData(id, new Uint8Array(bytes), { endStream: false });
-    return { id, received: bodyOf(settle(pair).server).length };
+    return { id, received: collectBody(settle(pair).server).length };
   };
   // This credit is too little for an update, until the next stream holds the rest.
   pair.server.releaseCredit(send(10_000).id, 10_000);

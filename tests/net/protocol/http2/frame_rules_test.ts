@@ -27,14 +27,14 @@ import {
 } from "../../../../net/protocol/http2/frame.ts";
 import { REQUEST_HEAD } from "./support/pair.ts";
 import {
+  ACCEPTED,
   BOTH_ENDS,
-  connection,
-  FINE,
-  NOTHING,
+  connectionError,
+  formatVerdict,
+  NO_BYTES,
   OPEN,
   type Rule,
-  show,
-  stream,
+  streamError,
   testServerRules,
 } from "./support/rules.ts";
 import {
@@ -42,6 +42,7 @@ import {
   concat,
   continuationFrame,
   dataFrame,
+  findVerdict,
   frame,
   headersFrame,
   pingFrame,
@@ -50,7 +51,6 @@ import {
   settingsFrame,
   takeFrames,
   u32,
-  verdictOf,
   windowUpdateFrame,
 } from "./support/wire.ts";
 
@@ -60,12 +60,12 @@ const FRAME_RULES: readonly Rule[] = [
     input: [
       frame({ type: 0xbe, flags: 0xff, streamId: 9, payload: u32(1, 2) }),
     ],
-    verdict: FINE,
+    verdict: ACCEPTED,
   },
   {
     name: "4.2 a frame over our size",
     input: [frame({ type: DATA, streamId: 1, length: 2 ** 20 + 1 })],
-    verdict: connection(FRAME_SIZE_ERROR),
+    verdict: connectionError(FRAME_SIZE_ERROR),
   },
   {
     name: "4.3 a broken header block",
@@ -77,7 +77,7 @@ const FRAME_RULES: readonly Rule[] = [
         payload: Uint8Array.of(0xff, 0xff, 0xff),
       }),
     ],
-    verdict: connection(COMPRESSION_ERROR),
+    verdict: connectionError(COMPRESSION_ERROR),
   },
   {
     name: "4.3 an index in no table",
@@ -89,7 +89,7 @@ const FRAME_RULES: readonly Rule[] = [
         payload: Uint8Array.of(0x80 | 70),
       }),
     ],
-    verdict: connection(COMPRESSION_ERROR),
+    verdict: connectionError(COMPRESSION_ERROR),
   },
   {
     name: "4.3 a table size over our setting",
@@ -101,45 +101,45 @@ const FRAME_RULES: readonly Rule[] = [
         payload: Uint8Array.of(0x3f, 0xe2, 0x1f),
       }),
     ],
-    verdict: connection(COMPRESSION_ERROR),
+    verdict: connectionError(COMPRESSION_ERROR),
   },
   {
     name: "4.3 a header block interrupted by another frame",
     input: [headersFrame(1, REQUEST_HEAD, 0), pingFrame()],
-    verdict: connection(PROTOCOL_ERROR),
+    verdict: connectionError(PROTOCOL_ERROR),
   },
   {
     name: "4.3 a header block continued on another stream",
     input: [
       headersFrame(1, REQUEST_HEAD, 0),
-      continuationFrame(3, NOTHING, END_HEADERS),
+      continuationFrame(3, NO_BYTES, END_HEADERS),
     ],
-    verdict: connection(PROTOCOL_ERROR),
+    verdict: connectionError(PROTOCOL_ERROR),
   },
   {
     name: "6.1 DATA on stream 0",
     input: [dataFrame(0, u32(1))],
-    verdict: connection(PROTOCOL_ERROR),
+    verdict: connectionError(PROTOCOL_ERROR),
   },
   {
     name: "6.1 DATA with more padding than payload",
     input: [OPEN, dataFrame(1, Uint8Array.of(3, 0, 0), PADDED)],
-    verdict: connection(PROTOCOL_ERROR),
+    verdict: connectionError(PROTOCOL_ERROR),
   },
   {
     name: "6.1 DATA with no room for the pad length",
-    input: [OPEN, dataFrame(1, NOTHING, PADDED)],
-    verdict: connection(FRAME_SIZE_ERROR),
+    input: [OPEN, dataFrame(1, NO_BYTES, PADDED)],
+    verdict: connectionError(FRAME_SIZE_ERROR),
   },
   {
     name: "6.1 DATA with padding only",
     input: [OPEN, dataFrame(1, Uint8Array.of(2, 0, 0), PADDED | END_STREAM)],
-    verdict: FINE,
+    verdict: ACCEPTED,
   },
   {
     name: "6.2 HEADERS on stream 0",
     input: [headersFrame(0, REQUEST_HEAD)],
-    verdict: connection(PROTOCOL_ERROR),
+    verdict: connectionError(PROTOCOL_ERROR),
   },
   {
     name: "6.2 HEADERS with more padding than payload",
@@ -151,7 +151,7 @@ const FRAME_RULES: readonly Rule[] = [
         payload: Uint8Array.of(9, 0x82),
       }),
     ],
-    verdict: connection(PROTOCOL_ERROR),
+    verdict: connectionError(PROTOCOL_ERROR),
   },
   {
     name: "6.2 HEADERS with padding and priority",
@@ -169,19 +169,19 @@ const FRAME_RULES: readonly Rule[] = [
         ),
       }),
     ],
-    verdict: FINE,
+    verdict: ACCEPTED,
   },
   {
     name: "6.3 PRIORITY is ignored, on idle streams too",
     input: [
       frame({ type: PRIORITY, streamId: 99, payload: new Uint8Array(5) }),
     ],
-    verdict: FINE,
+    verdict: ACCEPTED,
   },
   {
     name: "6.3 PRIORITY on stream 0",
     input: [frame({ type: PRIORITY, payload: new Uint8Array(5) })],
-    verdict: connection(PROTOCOL_ERROR),
+    verdict: connectionError(PROTOCOL_ERROR),
   },
   {
     name: "6.3 PRIORITY of a wrong size",
@@ -189,17 +189,17 @@ const FRAME_RULES: readonly Rule[] = [
       OPEN,
       frame({ type: PRIORITY, streamId: 1, payload: new Uint8Array(4) }),
     ],
-    verdict: stream(1, FRAME_SIZE_ERROR),
+    verdict: streamError(1, FRAME_SIZE_ERROR),
   },
   {
     name: "6.4 RST_STREAM on stream 0",
     input: [resetFrame(0, 8)],
-    verdict: connection(PROTOCOL_ERROR),
+    verdict: connectionError(PROTOCOL_ERROR),
   },
   {
     name: "6.4 RST_STREAM on an idle stream",
     input: [resetFrame(1, 8)],
-    verdict: connection(PROTOCOL_ERROR),
+    verdict: connectionError(PROTOCOL_ERROR),
   },
   {
     name: "6.4 RST_STREAM of a wrong size",
@@ -207,102 +207,102 @@ const FRAME_RULES: readonly Rule[] = [
       OPEN,
       frame({ type: RST_STREAM, streamId: 1, payload: new Uint8Array(3) }),
     ],
-    verdict: connection(FRAME_SIZE_ERROR),
+    verdict: connectionError(FRAME_SIZE_ERROR),
   },
   {
     name: "6.5 SETTINGS with ACK and payload",
     input: [frame({ type: SETTINGS, flags: ACK, payload: new Uint8Array(6) })],
-    verdict: connection(FRAME_SIZE_ERROR),
+    verdict: connectionError(FRAME_SIZE_ERROR),
   },
   {
     name: "6.5 SETTINGS on a stream",
     input: [frame({ type: SETTINGS, streamId: 1 })],
-    verdict: connection(PROTOCOL_ERROR),
+    verdict: connectionError(PROTOCOL_ERROR),
   },
   {
     name: "6.5 SETTINGS of a wrong size",
     input: [frame({ type: SETTINGS, payload: new Uint8Array(5) })],
-    verdict: connection(FRAME_SIZE_ERROR),
+    verdict: connectionError(FRAME_SIZE_ERROR),
   },
   {
     name: "6.5.2 ENABLE_PUSH of 2",
     input: [settingsFrame([[2, 2]])],
-    verdict: connection(PROTOCOL_ERROR),
+    verdict: connectionError(PROTOCOL_ERROR),
   },
   {
     name: "6.5.2 INITIAL_WINDOW_SIZE over 2^31-1",
     input: [settingsFrame([[4, 2 ** 31]])],
-    verdict: connection(FLOW_CONTROL_ERROR),
+    verdict: connectionError(FLOW_CONTROL_ERROR),
   },
   {
     name: "6.5.2 MAX_FRAME_SIZE below 2^14",
     input: [settingsFrame([[5, 2 ** 14 - 1]])],
-    verdict: connection(PROTOCOL_ERROR),
+    verdict: connectionError(PROTOCOL_ERROR),
   },
   {
     name: "6.5.2 MAX_FRAME_SIZE over 2^24-1",
     input: [settingsFrame([[5, 2 ** 24]])],
-    verdict: connection(PROTOCOL_ERROR),
+    verdict: connectionError(PROTOCOL_ERROR),
   },
   {
     name: "6.5.2 an unknown setting is ignored",
     input: [settingsFrame([[0xf000, 1]])],
-    verdict: FINE,
+    verdict: ACCEPTED,
   },
   {
     name: "6.6 PUSH_PROMISE to a server",
     input: [frame({ type: PUSH_PROMISE, streamId: 1, payload: u32(2) })],
-    verdict: connection(PROTOCOL_ERROR),
+    verdict: connectionError(PROTOCOL_ERROR),
   },
   {
     name: "6.7 PING on a stream",
     input: [frame({ type: PING, streamId: 1, payload: u32(0, 0) })],
-    verdict: connection(PROTOCOL_ERROR),
+    verdict: connectionError(PROTOCOL_ERROR),
   },
   {
     name: "6.7 PING of a wrong size",
     input: [frame({ type: PING, payload: u32(0) })],
-    verdict: connection(FRAME_SIZE_ERROR),
+    verdict: connectionError(FRAME_SIZE_ERROR),
   },
   {
     name: "6.8 GOAWAY on a stream",
     input: [frame({ type: GOAWAY, streamId: 1, payload: u32(0, 0) })],
-    verdict: connection(PROTOCOL_ERROR),
+    verdict: connectionError(PROTOCOL_ERROR),
   },
   {
     name: "6.8 GOAWAY that is too short",
     input: [frame({ type: GOAWAY, payload: u32(0) })],
-    verdict: connection(FRAME_SIZE_ERROR),
+    verdict: connectionError(FRAME_SIZE_ERROR),
   },
   {
     name: "6.9 WINDOW_UPDATE of 0 on the connection",
     input: [windowUpdateFrame(0, 0)],
-    verdict: connection(PROTOCOL_ERROR),
+    verdict: connectionError(PROTOCOL_ERROR),
   },
   {
     name: "6.9 WINDOW_UPDATE of 0 on a stream",
     input: [OPEN, windowUpdateFrame(1, 0)],
-    verdict: stream(1, PROTOCOL_ERROR),
+    verdict: streamError(1, PROTOCOL_ERROR),
   },
   {
     name: "6.9 WINDOW_UPDATE on an idle stream",
     input: [windowUpdateFrame(1, 1)],
-    verdict: connection(PROTOCOL_ERROR),
+    verdict: connectionError(PROTOCOL_ERROR),
   },
   {
     name: "6.9 WINDOW_UPDATE of a wrong size",
     input: [frame({ type: WINDOW_UPDATE, payload: new Uint8Array(5) })],
-    verdict: connection(FRAME_SIZE_ERROR),
+    verdict: connectionError(FRAME_SIZE_ERROR),
   },
   {
     name: "6.9.1 a connection window over 2^31-1",
     input: [windowUpdateFrame(0, 2 ** 31 - 1)],
-    verdict: connection(FLOW_CONTROL_ERROR),
+    verdict: connectionError(FLOW_CONTROL_ERROR),
   },
   {
     name: "6.9.1 a stream window over 2^31-1",
     input: [OPEN, windowUpdateFrame(1, 2 ** 31 - 1)],
-    verdict: stream(1, FLOW_CONTROL_ERROR),
+    verdict: streamError(1, FLOW_CONTROL_ERROR),
   },
   {
     name: "6.9.2 SETTINGS that overflow a stream window",
@@ -311,12 +311,12 @@ const FRAME_RULES: readonly Rule[] = [
       windowUpdateFrame(1, 2 ** 31 - 1 - 65_535),
       settingsFrame([[4, 65_536]]),
     ],
-    verdict: connection(FLOW_CONTROL_ERROR),
+    verdict: connectionError(FLOW_CONTROL_ERROR),
   },
   {
     name: "6.9.1 DATA over the stream window",
     input: [OPEN, dataFrame(1, new Uint8Array(101))],
-    verdict: stream(1, FLOW_CONTROL_ERROR),
+    verdict: streamError(1, FLOW_CONTROL_ERROR),
     limits: { streamWindowBytes: 100 },
   },
   {
@@ -327,13 +327,13 @@ const FRAME_RULES: readonly Rule[] = [
       headersFrame(3, REQUEST_HEAD),
       dataFrame(3, new Uint8Array(5_536)),
     ],
-    verdict: connection(FLOW_CONTROL_ERROR),
+    verdict: connectionError(FLOW_CONTROL_ERROR),
     limits: { connectionWindowBytes: 65_535 },
   },
   {
     name: "6.10 CONTINUATION that continues nothing",
-    input: [continuationFrame(1, NOTHING, END_HEADERS)],
-    verdict: connection(PROTOCOL_ERROR),
+    input: [continuationFrame(1, NO_BYTES, END_HEADERS)],
+    verdict: connectionError(PROTOCOL_ERROR),
   },
   {
     name: "6.10 a head over three frames",
@@ -342,7 +342,7 @@ const FRAME_RULES: readonly Rule[] = [
       continuationFrame(1, block(REQUEST_HEAD.slice(0, 4))),
       continuationFrame(1, block(REQUEST_HEAD.slice(4)), END_HEADERS),
     ],
-    verdict: FINE,
+    verdict: ACCEPTED,
   },
 ];
 
@@ -352,27 +352,27 @@ const START_RULES: readonly Rule[] = [
   {
     name: "3.4 HTTP/1 instead of the preface",
     input: [new TextEncoder().encode("GET / HTTP/1.1\r\n\r\n")],
-    verdict: connection(PROTOCOL_ERROR),
+    verdict: connectionError(PROTOCOL_ERROR),
   },
   {
     name: "3.4 a first frame that is not SETTINGS",
     input: [PREFACE, pingFrame()],
-    verdict: connection(PROTOCOL_ERROR),
+    verdict: connectionError(PROTOCOL_ERROR),
   },
   {
     name: "3.4 an acknowledgement before SETTINGS",
     input: [PREFACE, SETTINGS_ACK],
-    verdict: connection(PROTOCOL_ERROR),
+    verdict: connectionError(PROTOCOL_ERROR),
   },
 ];
 
 for (const rule of START_RULES) {
-  Deno.test(`receive() answers ${rule.name} with ${show(rule.verdict)}`, () => {
+  Deno.test(`receive() answers ${rule.name} with ${formatVerdict(rule.verdict)}`, () => {
     const server = createServerConnection({
       limits: defaultHttp2Limits,
       nowMs: 0,
     });
     for (const bytes of rule.input) server.receive(bytes, 0);
-    assert.deepEqual(verdictOf(takeFrames(server)), rule.verdict);
+    assert.deepEqual(findVerdict(takeFrames(server)), rule.verdict);
   });
 }

@@ -9,14 +9,14 @@ import {
 import { REQUEST_HEAD, RESPONSE_HEAD } from "./support/pair.ts";
 import {
   BOTH_ENDS,
-  connection,
+  connectionError,
   makeServer,
-  NOTHING,
+  NO_BYTES,
   OPEN,
   OPEN_AND_ENDED,
   request,
   type Rule,
-  stream,
+  streamError,
   testServerRules,
 } from "./support/rules.ts";
 import {
@@ -36,64 +36,64 @@ const LIMIT_RULES: readonly Rule[] = [
   {
     name: "a header list over its bytes",
     input: [request(["a", "x".repeat(2_000)])],
-    verdict: stream(1, ENHANCE_YOUR_CALM),
+    verdict: streamError(1, ENHANCE_YOUR_CALM),
     limits: { headerListMaxBytes: 1_000 },
   },
   {
     name: "a header list over its fields",
     input: [request(...Array(20).fill(["a", "b"]))],
-    verdict: stream(1, ENHANCE_YOUR_CALM),
+    verdict: streamError(1, ENHANCE_YOUR_CALM),
     limits: { headerFieldsMax: 20 },
   },
   {
     name: "a header block over its bytes",
     input: [request(["a", "x".repeat(2_000)])],
-    verdict: connection(ENHANCE_YOUR_CALM),
+    verdict: connectionError(ENHANCE_YOUR_CALM),
     limits: { headerBlockMaxBytes: 1_000 },
   },
   {
     name: "a header block over its frames",
     input: [
       headersFrame(1, REQUEST_HEAD, 0),
-      ...Array(4).fill(continuationFrame(1, NOTHING)),
+      ...Array(4).fill(continuationFrame(1, NO_BYTES)),
     ],
-    verdict: connection(ENHANCE_YOUR_CALM),
+    verdict: connectionError(ENHANCE_YOUR_CALM),
     limits: { continuationFramesMax: 3 },
   },
   {
     name: "too many settings in a frame",
     input: [settingsFrame(Array(9).fill([1, 4_096]))],
-    verdict: connection(ENHANCE_YOUR_CALM),
+    verdict: connectionError(ENHANCE_YOUR_CALM),
     limits: { settingsPerFrameMax: 8 },
   },
   {
     name: "too many SETTINGS",
     input: Array(9).fill(settingsFrame()),
-    verdict: connection(ENHANCE_YOUR_CALM),
+    verdict: connectionError(ENHANCE_YOUR_CALM),
     limits: { settingsPerIntervalMax: 8 },
   },
   {
     name: "too many PING",
     input: Array(9).fill(pingFrame()),
-    verdict: connection(ENHANCE_YOUR_CALM),
+    verdict: connectionError(ENHANCE_YOUR_CALM),
     limits: { pingsPerIntervalMax: 8 },
   },
   {
     name: "too many empty DATA",
-    input: [OPEN, ...Array(9).fill(dataFrame(1, NOTHING))],
-    verdict: connection(ENHANCE_YOUR_CALM),
+    input: [OPEN, ...Array(9).fill(dataFrame(1, NO_BYTES))],
+    verdict: connectionError(ENHANCE_YOUR_CALM),
     limits: { emptyDataPerIntervalMax: 8 },
   },
   {
     name: "too many DATA of padding only",
     input: [OPEN, ...Array(9).fill(dataFrame(1, Uint8Array.of(0), PADDED))],
-    verdict: connection(ENHANCE_YOUR_CALM),
+    verdict: connectionError(ENHANCE_YOUR_CALM),
     limits: { emptyDataPerIntervalMax: 8 },
   },
   {
     name: "too many WINDOW_UPDATE",
     input: Array(9).fill(windowUpdateFrame(0, 1)),
-    verdict: connection(ENHANCE_YOUR_CALM),
+    verdict: connectionError(ENHANCE_YOUR_CALM),
     limits: { windowUpdatesPerIntervalMax: 8 },
   },
   {
@@ -101,7 +101,7 @@ const LIMIT_RULES: readonly Rule[] = [
     input: Array(9).fill(
       frame({ type: PRIORITY, streamId: 1, payload: new Uint8Array(5) }),
     ),
-    verdict: connection(ENHANCE_YOUR_CALM),
+    verdict: connectionError(ENHANCE_YOUR_CALM),
     limits: { ignoredFramesPerIntervalMax: 8 },
   },
   {
@@ -114,7 +114,7 @@ const LIMIT_RULES: readonly Rule[] = [
           resetFrame(2 * call + 1, 8),
         ),
     ),
-    verdict: connection(ENHANCE_YOUR_CALM),
+    verdict: connectionError(ENHANCE_YOUR_CALM),
     limits: { resetsPerIntervalMax: 8 },
   },
   {
@@ -127,14 +127,14 @@ const LIMIT_RULES: readonly Rule[] = [
           windowUpdateFrame(2 * call + 1, 0),
         ),
     ),
-    verdict: connection(ENHANCE_YOUR_CALM),
+    verdict: connectionError(ENHANCE_YOUR_CALM),
     limits: { resetsPerIntervalMax: 8 },
   },
   {
     name: "answers that pile up unread",
     input: Array(50).fill(pingFrame()),
-    verdict: connection(ENHANCE_YOUR_CALM),
-    limits: { untakenOutputMaxBytes: 500 },
+    verdict: connectionError(ENHANCE_YOUR_CALM),
+    limits: { pendingOutputMaxBytes: 500 },
   },
 ];
 
@@ -237,6 +237,6 @@ Deno.test("messages that were on their way when their stream was reset are not a
     server.receive(dataFrame(1, Uint8Array.of(1)), 0);
   }
   assert.equal(server.isDone, false);
-  for (let n = 0; n < 9; n++) server.receive(dataFrame(1, NOTHING), 0);
+  for (let n = 0; n < 9; n++) server.receive(dataFrame(1, NO_BYTES), 0);
   assert.equal(server.isDone, true);
 });

@@ -58,37 +58,44 @@ function receiveInChunks(
   const receiver = makeReceiver(role);
   // Chunks are overwritten afterwards: the machine may keep no view of them.
   const events = chunks.flatMap((chunk) => {
-    const own = chunk.slice();
-    const seen = joinData(receiver.receive(own, 0));
-    own.fill(0xee);
+    const copy = chunk.slice();
+    const seen = joinData(receiver.receive(copy, 0));
+    copy.fill(0xee);
     return seen;
   });
   return { events: joinData(events), output: takeFrames(receiver) };
 }
 
-function cut(bytes: Uint8Array, places: readonly number[]): Uint8Array[] {
-  const cuts = [0, ...places.map((place) => place % bytes.length), bytes.length]
+function split(bytes: Uint8Array, positions: readonly number[]): Uint8Array[] {
+  const cuts = [
+    0,
+    ...positions.map((index) => index % bytes.length),
+    bytes.length,
+  ]
     .sort((a, b) => a - b);
-  return cuts.slice(1).map((end, place) => bytes.subarray(cuts[place]!, end));
+  return cuts.slice(1).map((end, index) => bytes.subarray(cuts[index]!, end));
 }
 
 for (const role of ["client", "server"] as const) {
-  CORPUS[role].forEach((sequence, place) => {
+  CORPUS[role].forEach((sequence, index) => {
     const bytes = concat(...sequence);
 
-    Deno.test(`receive() of a ${role} gives the same for sequence ${place} byte by byte`, () => {
-      const whole = receiveInChunks(role, [bytes]);
+    Deno.test(`receive() of a ${role} gives the same for sequence ${index} byte by byte`, () => {
+      const atOnce = receiveInChunks(role, [bytes]);
       const single = Array.from(bytes, (byte) => Uint8Array.of(byte));
-      assert.ok(whole.events.length > 3);
-      assert.deepEqual(receiveInChunks(role, single), whole);
+      assert.ok(atOnce.events.length > 3);
+      assert.deepEqual(receiveInChunks(role, single), atOnce);
     });
 
-    Deno.test(`receive() of a ${role} gives the same for sequence ${place} in any chunks`, () => {
-      const whole = receiveInChunks(role, [bytes]);
+    Deno.test(`receive() of a ${role} gives the same for sequence ${index} in any chunks`, () => {
+      const atOnce = receiveInChunks(role, [bytes]);
       fc.assert(fc.property(
         fc.array(fc.nat(), { maxLength: 30 }),
-        (places) => {
-          assert.deepEqual(receiveInChunks(role, cut(bytes, places)), whole);
+        (positions) => {
+          assert.deepEqual(
+            receiveInChunks(role, split(bytes, positions)),
+            atOnce,
+          );
         },
       ));
     });
@@ -155,18 +162,18 @@ class Upload {
     const from = this.sent.get(id)!;
     const bytes = Uint8Array.from(
       { length },
-      (_, place) => (from + place) * 31 + id,
+      (_, index) => (from + index) * 31 + id,
     );
     this.sent.set(id, from + length);
     if (endStream) this.ended.add(id);
     this.pair.client.sendData(id, bytes, { endStream });
   }
 
-  carry(cuts: readonly number[]): void {
+  deliver(cuts: readonly number[]): void {
     const bytes = concat(...this.pair.client.takeOutput());
     if (bytes.length > 0) {
-      for (const chunk of cut(bytes, cuts)) {
-        this.see(this.pair.server.receive(chunk, 0));
+      for (const chunk of split(bytes, cuts)) {
+        this.checkEvents(this.pair.server.receive(chunk, 0));
       }
     }
     for (const back of this.pair.server.takeOutput()) {
@@ -176,14 +183,14 @@ class Upload {
     }
   }
 
-  see(events: readonly Http2Event[]): void {
+  checkEvents(events: readonly Http2Event[]): void {
     for (const event of events) {
       assert.notEqual(event.kind, "connection_error");
       if (event.kind !== "data") continue;
       const id = event.streamId;
       const from = this.received.get(id) ?? 0;
-      event.bytes.forEach((byte, place) => {
-        assert.equal(byte, ((from + place) * 31 + id) & 0xff);
+      event.bytes.forEach((byte, index) => {
+        assert.equal(byte, ((from + index) * 31 + id) & 0xff);
       });
       this.received.set(id, from + event.bytes.length);
       this.held.set(id, (this.held.get(id) ?? 0) + event.creditBytes);
@@ -206,7 +213,7 @@ class Upload {
       if (!this.ended.has(id) && !this.resets.has(id)) this.send(id, 10, true);
     }
     for (let round = 0; round < 500; round++) {
-      this.carry([]);
+      this.deliver([]);
       for (const [id, bytes] of this.held) this.release(id, bytes);
     }
     for (const id of this.sent.keys()) {
@@ -220,12 +227,12 @@ Deno.test("sendData() and releaseCredit() conserve bytes and windows in any orde
   fc.assert(
     fc.property(fc.array(action, { maxLength: 60 }), (actions) => {
       const upload = new Upload();
-      upload.carry([]);
+      upload.deliver([]);
       upload.open();
       for (const step of actions) {
         const id = "which" in step ? upload.pick(step.which) : undefined;
         if (step.kind === "open") upload.open();
-        else if (step.kind === "carry") upload.carry(step.cuts);
+        else if (step.kind === "carry") upload.deliver(step.cuts);
         else if (id === undefined) continue;
         else if (step.kind === "send") upload.send(id, step.bytes, false);
         else if (step.kind === "end") upload.send(id, 0, true);

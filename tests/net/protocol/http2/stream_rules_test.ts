@@ -12,26 +12,26 @@ import {
 } from "../../../../net/protocol/http2/frame.ts";
 import { REQUEST_HEAD, TRAILERS } from "./support/pair.ts";
 import {
+  ACCEPTED,
   BOTH_ENDS,
   checkServes,
-  connection,
-  FINE,
+  connectionError,
   makeServer,
   OPEN,
   OPEN_AND_ENDED,
   request,
   type Rule,
-  stream,
+  streamError,
   testServerRules,
 } from "./support/rules.ts";
 import {
   concat,
   dataFrame,
+  findVerdict,
   headersFrame,
   resetFrame,
   takeFrames,
   u32,
-  verdictOf,
   windowUpdateFrame,
 } from "./support/wire.ts";
 
@@ -39,37 +39,37 @@ const STREAM_RULES: readonly Rule[] = [
   {
     name: "5.1 DATA on an idle stream",
     input: [dataFrame(1, u32(1))],
-    verdict: connection(PROTOCOL_ERROR),
+    verdict: connectionError(PROTOCOL_ERROR),
   },
   {
     name: "5.1 DATA after END_STREAM",
     input: [OPEN_AND_ENDED, dataFrame(1, u32(1))],
-    verdict: stream(1, STREAM_CLOSED),
+    verdict: streamError(1, STREAM_CLOSED),
   },
   {
     name: "5.1 HEADERS after END_STREAM",
     input: [OPEN_AND_ENDED, headersFrame(1, TRAILERS, BOTH_ENDS)],
-    verdict: stream(1, STREAM_CLOSED),
+    verdict: streamError(1, STREAM_CLOSED),
   },
   {
     name: "5.1 DATA after RST_STREAM",
     input: [OPEN, resetFrame(1, 8), dataFrame(1, u32(1))],
-    verdict: stream(1, STREAM_CLOSED),
+    verdict: streamError(1, STREAM_CLOSED),
   },
   {
     name: "5.1 WINDOW_UPDATE and RST_STREAM after RST_STREAM",
     input: [OPEN, resetFrame(1, 8), windowUpdateFrame(1, 1), resetFrame(1, 8)],
-    verdict: FINE,
+    verdict: ACCEPTED,
   },
   {
     name: "5.1.1 a stream with an even id",
     input: [headersFrame(2, REQUEST_HEAD)],
-    verdict: connection(PROTOCOL_ERROR),
+    verdict: connectionError(PROTOCOL_ERROR),
   },
   {
     name: "5.1.1 a stream below one that is open",
     input: [headersFrame(5, REQUEST_HEAD), headersFrame(3, REQUEST_HEAD)],
-    verdict: connection(PROTOCOL_ERROR),
+    verdict: connectionError(PROTOCOL_ERROR),
   },
   {
     name: "5.1.2 a stream over our limit",
@@ -78,23 +78,23 @@ const STREAM_RULES: readonly Rule[] = [
       headersFrame(3, REQUEST_HEAD),
       headersFrame(5, REQUEST_HEAD),
     ],
-    verdict: stream(5, REFUSED_STREAM),
+    verdict: streamError(5, REFUSED_STREAM),
     limits: { concurrentStreamsMax: 2 },
   },
   {
     name: "8.1 trailers without END_STREAM",
     input: [OPEN, headersFrame(1, TRAILERS)],
-    verdict: stream(1, PROTOCOL_ERROR),
+    verdict: streamError(1, PROTOCOL_ERROR),
   },
   {
     name: "8.1 trailers with END_STREAM",
     input: [OPEN, headersFrame(1, TRAILERS, BOTH_ENDS)],
-    verdict: FINE,
+    verdict: ACCEPTED,
   },
   {
     name: "8.1 trailers with a pseudo field",
     input: [OPEN, headersFrame(1, [[":path", "/"]], BOTH_ENDS)],
-    verdict: stream(1, PROTOCOL_ERROR),
+    verdict: streamError(1, PROTOCOL_ERROR),
   },
   {
     name: "8.1.1 more DATA than content-length",
@@ -102,7 +102,7 @@ const STREAM_RULES: readonly Rule[] = [
       headersFrame(1, [...REQUEST_HEAD, ["content-length", "3"]]),
       dataFrame(1, u32(1)),
     ],
-    verdict: stream(1, PROTOCOL_ERROR),
+    verdict: streamError(1, PROTOCOL_ERROR),
   },
   {
     name: "8.1.1 less DATA than content-length",
@@ -110,12 +110,12 @@ const STREAM_RULES: readonly Rule[] = [
       headersFrame(1, [...REQUEST_HEAD, ["content-length", "5"]]),
       dataFrame(1, u32(1), END_STREAM),
     ],
-    verdict: stream(1, PROTOCOL_ERROR),
+    verdict: streamError(1, PROTOCOL_ERROR),
   },
   {
     name: "8.1.1 no DATA at all for a content-length",
     input: [request(["content-length", "5"])],
-    verdict: stream(1, PROTOCOL_ERROR),
+    verdict: streamError(1, PROTOCOL_ERROR),
   },
   {
     name: "8.1.1 trailers before content-length is reached",
@@ -123,7 +123,7 @@ const STREAM_RULES: readonly Rule[] = [
       headersFrame(1, [...REQUEST_HEAD, ["content-length", "5"]]),
       headersFrame(1, TRAILERS, BOTH_ENDS),
     ],
-    verdict: stream(1, PROTOCOL_ERROR),
+    verdict: streamError(1, PROTOCOL_ERROR),
   },
   {
     name: "8.1.1 content-length over two padded frames",
@@ -132,7 +132,7 @@ const STREAM_RULES: readonly Rule[] = [
       dataFrame(1, Uint8Array.of(1, 7, 7, 0), PADDED),
       dataFrame(1, Uint8Array.of(7), END_STREAM),
     ],
-    verdict: FINE,
+    verdict: ACCEPTED,
   },
 ];
 
@@ -171,7 +171,9 @@ Deno.test("receive() names no later stream in a GOAWAY that follows another", ()
   server.goAway(0);
   server.receive(headersFrame(7, REQUEST_HEAD), 0);
   server.receive(windowUpdateFrame(0, 0), 0);
-  const sent = takeFrames(server).map((one) => one.payload.slice(0, 8));
+  const sent = takeFrames(server).map((sentFrame) =>
+    sentFrame.payload.slice(0, 8)
+  );
   assert.deepEqual(sent, [u32(1, 0), u32(1, PROTOCOL_ERROR)]);
 });
 
@@ -184,7 +186,13 @@ Deno.test("receive() of a server takes HEADERS below the last stream for a broke
   server.takeOutput();
   assert.deepEqual(server.receive(headersFrame(9, TRAILERS, BOTH_ENDS), 0), []);
   server.receive(dataFrame(1, u32(1)), 0);
-  assert.deepEqual(verdictOf(takeFrames(server)), stream(1, STREAM_CLOSED));
+  assert.deepEqual(
+    findVerdict(takeFrames(server)),
+    streamError(1, STREAM_CLOSED),
+  );
   server.receive(headersFrame(3, TRAILERS, BOTH_ENDS), 0);
-  assert.deepEqual(verdictOf(takeFrames(server)), connection(PROTOCOL_ERROR));
+  assert.deepEqual(
+    findVerdict(takeFrames(server)),
+    connectionError(PROTOCOL_ERROR),
+  );
 });

@@ -37,7 +37,7 @@ class FakeSocket extends EventEmitter {
   }
 
   /** What the peer says. */
-  say(kind: "welcome" | "pong"): void {
+  receive(kind: "welcome" | "pong"): void {
     const payload = kind === "welcome"
       ? encodeWelcome({ clusterId: "", from: "b" })
       : new Uint8Array(0);
@@ -50,16 +50,16 @@ function makeLane(addresses = ["b:1"]) {
   const dialled: string[] = [];
   const sockets: FakeSocket[] = [];
   const events: string[] = [];
-  const state: { answer: "socket" | "failure" | "never" } = {
-    answer: "socket",
+  const state: { dialResult: "socket" | "failure" | "never" } = {
+    dialResult: "socket",
   };
   const link = new LaneLink({
     self: { id: "a", clusterId: () => "", start: "1", address: () => "a:1" },
-    onDoubled: () => undefined,
+    onDuplicateId: () => undefined,
     dial: (address) => {
       dialled.push(address);
-      if (state.answer === "never") return new Promise(() => undefined);
-      if (state.answer === "failure") {
+      if (state.dialResult === "never") return new Promise(() => undefined);
+      if (state.dialResult === "failure") {
         const details = { kind: "refused" };
         return Promise.reject(
           new ProglogError("unavailable", "refused", { details }),
@@ -80,7 +80,7 @@ function makeLane(addresses = ["b:1"]) {
     addresses,
     onUp: () => events.push("up"),
     onDown: (reason) => events.push(reason.message),
-    onEnded: () => events.push("ended"),
+    onPeerExited: () => events.push("ended"),
   });
   return { time, dialled, sockets, events, state, link };
 }
@@ -93,7 +93,7 @@ Deno.test("a message waits for the first connection, behind the hello", async ()
   assert.equal(link.send([Uint8Array.of(1)]), "queued");
   await turn();
   assert.deepEqual(sockets[0]?.frames, ["hello"]);
-  sockets[0]?.say("welcome");
+  sockets[0]?.receive("welcome");
   await turn();
   assert.deepEqual(sockets[0]?.frames, ["hello", "end"]);
   assert.deepEqual(events, ["up"]);
@@ -102,9 +102,9 @@ Deno.test("a message waits for the first connection, behind the hello", async ()
 
 Deno.test("waits between tries double up to a second, and drop what is sent", async () => {
   const { time, dialled, state, link } = makeLane();
-  state.answer = "failure";
+  state.dialResult = "failure";
   await turn();
-  link.break(new ProglogError("unavailable", "gone"));
+  link.disconnect(new ProglogError("unavailable", "gone"));
   assert.equal(link.send([Uint8Array.of(1)]), "dropped");
   const waits: number[] = [];
   for (let n = 0; n < 7; n++) {
@@ -123,12 +123,12 @@ Deno.test("waits between tries double up to a second, and drop what is sent", as
 
 Deno.test("a connection that breaks after a while is dialled again at once, and a refusal then means that the peer has ended", async () => {
   const { time, events, sockets, state, link } = makeLane();
-  state.answer = "socket";
+  state.dialResult = "socket";
   await turn();
-  sockets[0]?.say("welcome");
+  sockets[0]?.receive("welcome");
   time.advance(1_500);
-  state.answer = "failure";
-  link.break(new ProglogError("unavailable", "gone"));
+  state.dialResult = "failure";
+  link.disconnect(new ProglogError("unavailable", "gone"));
   time.advance(0);
   await turn();
   assert.deepEqual(events, ["up", "gone", "refused", "ended"]);
@@ -141,13 +141,13 @@ Deno.test("a connection that breaks after a while is dialled again at once, and 
 Deno.test("a peer that does not answer the dial is given up after ten seconds", async () => {
   const { time, events, state, link } = makeLane();
   await turn();
-  state.answer = "never";
-  link.break(new ProglogError("unavailable", "gone"));
+  state.dialResult = "never";
+  link.disconnect(new ProglogError("unavailable", "gone"));
   time.advance(50);
   time.advance(10_000);
   assert.deepEqual(
     events.at(-1),
-    "Cannot reach the peer at b:1: no answer within 10000 ms",
+    "Cannot reach the peer at b:1: no response within 10000 ms",
   );
   link.stop();
 });
@@ -166,18 +166,18 @@ Deno.test("a peer that does not welcome is given up after ten seconds", async ()
 Deno.test("a peer that falls silent is pinged after two seconds and dead after four", async () => {
   const { time, events, sockets, link } = makeLane();
   await turn();
-  sockets[0]?.say("welcome");
+  sockets[0]?.receive("welcome");
   await turn();
   time.advance(2_000);
   await turn();
   assert.deepEqual(sockets[0]?.frames, ["hello", "ping"]);
-  sockets[0]?.say("pong");
+  sockets[0]?.receive("pong");
   time.advance(2_000);
   await turn();
   assert.deepEqual(events, ["up"]);
   time.advance(4_000);
   await turn();
-  assert.deepEqual(events, ["up", "The peer does not answer pings"]);
+  assert.deepEqual(events, ["up", "The peer does not respond to pings"]);
   assert.equal(sockets[0]?.isDestroyed, true);
   assert.equal(link.state, "connecting");
   link.stop();
@@ -185,20 +185,20 @@ Deno.test("a peer that falls silent is pinged after two seconds and dead after f
 
 Deno.test("retryNow() dials at once, and the wait begins small again after a success", async () => {
   const { dialled, sockets, state, link, time } = makeLane();
-  state.answer = "failure";
+  state.dialResult = "failure";
   await turn();
-  link.break(new ProglogError("unavailable", "gone"));
+  link.disconnect(new ProglogError("unavailable", "gone"));
   for (let n = 0; n < 6; n++) {
     time.advance(1_000);
     await turn();
   }
   const before = dialled.length;
-  state.answer = "socket";
+  state.dialResult = "socket";
   link.retryNow();
   assert.equal(dialled.length, before + 1);
   await turn();
-  sockets.at(-1)?.say("welcome");
-  link.break(new ProglogError("unavailable", "gone"));
+  sockets.at(-1)?.receive("welcome");
+  link.disconnect(new ProglogError("unavailable", "gone"));
   time.advance(50);
   assert.equal(dialled.length, before + 2);
   link.stop();
@@ -206,9 +206,9 @@ Deno.test("retryNow() dials at once, and the wait begins small again after a suc
 
 Deno.test("addresses are tried in turn, and waits grow once a round", async () => {
   const { time, dialled, state, link, sockets } = makeLane(["b:1", "b:2"]);
-  state.answer = "failure";
+  state.dialResult = "failure";
   await turn();
-  link.break(new ProglogError("unavailable", "gone"));
+  link.disconnect(new ProglogError("unavailable", "gone"));
   for (const waitMs of [50, 50, 100, 100]) {
     time.advance(waitMs - 1);
     const before = dialled.length;
@@ -217,12 +217,12 @@ Deno.test("addresses are tried in turn, and waits grow once a round", async () =
     await turn();
   }
   assert.deepEqual(dialled, ["b:1", "b:2", "b:1", "b:2", "b:1"]);
-  state.answer = "socket";
+  state.dialResult = "socket";
   link.retryNow();
   await turn();
-  sockets.at(-1)?.say("welcome");
+  sockets.at(-1)?.receive("welcome");
   assert.equal(link.address, "b:2");
-  link.break(new ProglogError("unavailable", "it restarts"));
+  link.disconnect(new ProglogError("unavailable", "it restarts"));
   link.retryNow();
   assert.equal(dialled.at(-1), "b:2", "first where it was");
   link.stop();
@@ -231,11 +231,11 @@ Deno.test("addresses are tried in turn, and waits grow once a round", async () =
 Deno.test("follow() keeps a connection whose address is still one of them", async () => {
   const { dialled, sockets, link } = makeLane();
   await turn();
-  sockets[0]?.say("welcome");
-  link.follow(["evil:9", "b:1"]);
+  sockets[0]?.receive("welcome");
+  link.setAddresses(["evil:9", "b:1"]);
   assert.equal(sockets[0]?.isDestroyed, false);
   assert.equal(link.address, "b:1");
-  link.follow(["b:2"]);
+  link.setAddresses(["b:2"]);
   assert.equal(sockets[0]?.isDestroyed, true);
   assert.deepEqual(dialled, ["b:1", "b:2"]);
   link.stop();
@@ -244,13 +244,13 @@ Deno.test("follow() keeps a connection whose address is still one of them", asyn
 Deno.test("move() leaves a connection for where the peer says that it is", async () => {
   const { dialled, sockets, link } = makeLane();
   await turn();
-  sockets[0]?.say("welcome");
-  link.move(["b:2", "b:1"]);
+  sockets[0]?.receive("welcome");
+  link.moveTo(["b:2", "b:1"]);
   assert.equal(sockets[0]?.isDestroyed, true);
   assert.deepEqual(dialled, ["b:1", "b:2"]);
   await turn();
-  sockets[1]?.say("welcome");
-  link.move(["b:2", "b:1"]);
+  sockets[1]?.receive("welcome");
+  link.moveTo(["b:2", "b:1"]);
   assert.equal(dialled.length, 2);
   link.stop();
 });

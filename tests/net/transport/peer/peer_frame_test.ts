@@ -12,8 +12,8 @@ import {
   decodeWelcome,
   encodeHello,
   encodeWelcome,
-  refusalOf,
-  welcomeRefusal,
+  validateHello,
+  validateWelcome,
 } from "../../../../net/transport/peer/hello.ts";
 import {
   FRAME_PAYLOAD_MAX_BYTES,
@@ -46,7 +46,7 @@ function drain(queue: FrameQueue): Uint8Array[][] {
   return taken;
 }
 
-function bytesOf(length: number): Uint8Array {
+function patternBytes(length: number): Uint8Array {
   return Uint8Array.from({ length }, (_, n) => n * 31 + (n >> 8));
 }
 
@@ -66,7 +66,7 @@ Deno.test("messages come out as they went in, however they are cut", () => {
   fc.assert(
     fc.property(messages, fc.integer({ min: 1, max: 70_000 }), (sizes, cut) => {
       const queue = new FrameQueue({ queuedMaxBytes: Infinity });
-      const sent = sizes.map((pieces) => pieces.map(bytesOf));
+      const sent = sizes.map((pieces) => pieces.map(patternBytes));
       for (const pieces of sent) assert.equal(queue.push(pieces), "queued");
       const wire = concatBytes(drain(queue).flat());
       assert.equal(queue.queuedBytes, 0);
@@ -84,8 +84,8 @@ Deno.test("messages come out as they went in, however they are cut", () => {
 Deno.test("take() hands large pieces out uncopied and gathers small ones", () => {
   const queue = new FrameQueue({ queuedMaxBytes: Infinity });
   const large = new Uint8Array(FRAME_PAYLOAD_MAX_BYTES);
-  queue.push([bytesOf(10), bytesOf(20)]);
-  queue.push([bytesOf(30)]);
+  queue.push([patternBytes(10), patternBytes(20)]);
+  queue.push([patternBytes(30)]);
   queue.push([large]);
   const taken = drain(queue);
   assert.deepEqual(taken.map((pieces) => pieces.map(({ length }) => length)), [
@@ -97,35 +97,38 @@ Deno.test("take() hands large pieces out uncopied and gathers small ones", () =>
 
 Deno.test("pushUrgent() goes between frames, never into one", () => {
   const queue = new FrameQueue({ queuedMaxBytes: Infinity });
-  queue.push([bytesOf(3 * FRAME_PAYLOAD_MAX_BYTES)]);
+  queue.push([patternBytes(3 * FRAME_PAYLOAD_MAX_BYTES)]);
   const written = [queue.take()];
   queue.pushUrgent(encodeFrame("ping", new Uint8Array(0)));
   written.push(...drain(queue));
   const received = read(written.flat());
-  assert.deepEqual(received.map((one) => one === "ping" ? one : one.length), [
-    "ping",
-    3 * FRAME_PAYLOAD_MAX_BYTES,
-  ]);
+  assert.deepEqual(
+    received.map((item) => item === "ping" ? item : item.length),
+    [
+      "ping",
+      3 * FRAME_PAYLOAD_MAX_BYTES,
+    ],
+  );
 });
 
 Deno.test("push() drops a message whole when it does not fit", () => {
   const queue = new FrameQueue({ queuedMaxBytes: 100 });
-  assert.equal(queue.push([bytesOf(60)]), "queued");
-  assert.equal(queue.push([bytesOf(60)]), "dropped");
-  assert.equal(queue.push([bytesOf(30)]), "queued");
+  assert.equal(queue.push([patternBytes(60)]), "queued");
+  assert.equal(queue.push([patternBytes(60)]), "dropped");
+  assert.equal(queue.push([patternBytes(30)]), "queued");
   assert.deepEqual(
-    read(drain(queue).flat()).map((one) => one.length),
+    read(drain(queue).flat()).map((item) => item.length),
     [60, 30],
   );
 });
 
 Deno.test("clear() forgets the rest of a frame that was begun", () => {
   const queue = new FrameQueue({ queuedMaxBytes: Infinity });
-  queue.push([bytesOf(2 * FRAME_PAYLOAD_MAX_BYTES)]);
+  queue.push([patternBytes(2 * FRAME_PAYLOAD_MAX_BYTES)]);
   queue.take();
   queue.clear();
-  queue.push([bytesOf(3)]);
-  assert.deepEqual(read(drain(queue).flat()), [bytesOf(3)]);
+  queue.push([patternBytes(3)]);
+  assert.deepEqual(read(drain(queue).flat()), [patternBytes(3)]);
 });
 
 for (
@@ -142,8 +145,8 @@ for (
 
 Deno.test("MessageAssembler refuses a message without end", () => {
   const assembler = new MessageAssembler({ sizeMaxBytes: 10 });
-  assembler.part(bytesOf(6));
-  assert.throws(() => assembler.part(bytesOf(6)), { code: "corrupt" });
+  assembler.part(patternBytes(6));
+  assert.throws(() => assembler.part(patternBytes(6)), { code: "corrupt" });
 });
 
 Deno.test("FrameReader takes any bytes and fails only with `corrupt`", () => {
@@ -190,8 +193,7 @@ Deno.test("decodeHello() names the node to upgrade where the versions do not fit
     address: "a:1",
   });
   for (const [version, older] of [[1, "a"], [200, "b"]] as const) {
-    const message =
-      `nodes a and b run versions that cannot speak with each other: upgrade ${older}`;
+    const message = `nodes a and b run incompatible versions: upgrade ${older}`;
     assert.throws(() => decodeHello(bytes.with(0, version)), { message });
   }
 });
@@ -199,17 +201,23 @@ Deno.test("decodeHello() names the node to upgrade where the versions do not fit
 Deno.test("refusalOf() tells whom a hello is not for", () => {
   const self = { id: "b", clusterId: () => "blue" };
   const hello = { lane: "bulk", clusterId: "", from: "a", to: "b" } as const;
-  assert.equal(refusalOf(hello, self), undefined);
-  assert.equal(refusalOf({ ...hello, clusterId: "blue" }, self), undefined);
-  assert.match(refusalOf({ ...hello, to: "c" }, self) ?? "", /not c/);
-  assert.match(refusalOf({ ...hello, from: "b" }, self) ?? "", /another node/);
-  assert.match(refusalOf({ ...hello, from: "" }, self) ?? "", /another node/);
+  assert.equal(validateHello(hello, self), undefined);
+  assert.equal(validateHello({ ...hello, clusterId: "blue" }, self), undefined);
+  assert.match(validateHello({ ...hello, to: "c" }, self) ?? "", /not c/);
   assert.match(
-    refusalOf({ ...hello, clusterId: "green" }, self) ?? "",
+    validateHello({ ...hello, from: "b" }, self) ?? "",
+    /another node/,
+  );
+  assert.match(
+    validateHello({ ...hello, from: "" }, self) ?? "",
+    /another node/,
+  );
+  assert.match(
+    validateHello({ ...hello, clusterId: "green" }, self) ?? "",
     /not to green/,
   );
   assert.match(
-    welcomeRefusal({ clusterId: "", from: "c" }, { self, to: "b" }) ?? "",
+    validateWelcome({ clusterId: "", from: "c" }, { self, to: "b" }) ?? "",
     /node c and not b/,
   );
 });

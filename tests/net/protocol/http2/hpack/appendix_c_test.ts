@@ -189,12 +189,12 @@ for (const sequence of SEQUENCES) {
       rule: () => "indexed",
       text: sequence.text,
     });
-    sequence.lists.forEach((headers, place) => {
-      const hex = sequence.hexes[place]!;
+    sequence.lists.forEach((headers, index) => {
+      const hex = sequence.hexes[index]!;
       assert.deepEqual(decode(decoder, hex), headers);
-      assert.equal(decoder.tableSizeBytes, sequence.tableSizesBytes[place]);
+      assert.equal(decoder.tableSizeBytes, sequence.tableSizesBytes[index]);
       assert.equal(toHex(encoder.encode(headers)), toHex(fromHex(hex)));
-      assert.equal(encoder.tableSizeBytes, sequence.tableSizesBytes[place]);
+      assert.equal(encoder.tableSizeBytes, sequence.tableSizesBytes[index]);
     });
   });
 }

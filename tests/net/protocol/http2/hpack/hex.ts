@@ -4,7 +4,7 @@ export function fromHex(hex: string): Uint8Array {
   const digits = hex.replaceAll(/\s/g, "");
   return Uint8Array.from(
     { length: digits.length / 2 },
-    (_, place) => Number.parseInt(digits.slice(place * 2, place * 2 + 2), 16),
+    (_, index) => Number.parseInt(digits.slice(index * 2, index * 2 + 2), 16),
   );
 }
 

@@ -40,14 +40,14 @@ for (const { text, hex } of KNOWN) {
   });
 }
 
-const REFUSED = [
+const INVALID = [
   { name: "the end-of-string code", hex: "ffffffff" },
   { name: "a whole byte of padding", hex: "07ff" },
   { name: "padding with a zero", hex: "06" },
   { name: "a code that is cut off", hex: "ffff" },
 ];
 
-for (const { name, hex } of REFUSED) {
+for (const { name, hex } of INVALID) {
   Deno.test(`readHuffman() refuses ${name}`, () => {
     assert.equal(decode(fromHex(hex)), undefined);
   });

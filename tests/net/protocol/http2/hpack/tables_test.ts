@@ -69,13 +69,13 @@ Deno.test("decode() gives every list that encode() wrote, in any order and table
       (lists, steps) => {
         const encoder = new HpackEncoder({ capacityMaxBytes: 4_096 });
         const decoder = new HpackDecoder(LIMITS);
-        const own: HeaderField[][] = lists.map((fields) => [...fields]);
+        const current: HeaderField[][] = lists.map((fields) => [...fields]);
         for (const step of steps) {
           if (step.kind === "resize") encoder.setPeerCapacity(step.bytes);
           else if (step.kind === "change") {
-            own[step.which] = [...own[step.which]!, step.field];
+            current[step.which] = [...current[step.which]!, step.field];
           } else {
-            const headers = own[step.which]!;
+            const headers = current[step.which]!;
             assert.deepEqual(
               decode(decoder, encoder.encode(headers)),
               headers,
@@ -143,7 +143,7 @@ Deno.test("decode() recalls a block only while the table is the same", () => {
   assert.deepEqual(decode(decoder, block), [["k", "b"]]);
 });
 
-const BROKEN = [
+const MALFORMED = [
   { name: "index 0", hex: "80" },
   { name: "an index past the table", hex: "be" },
   { name: "a name index past the table", hex: "7e0161" },
@@ -156,12 +156,12 @@ const BROKEN = [
   { name: "a broken Huffman code", hex: "400161820000" },
 ];
 
-for (const { name, hex } of BROKEN) {
+for (const { name, hex } of MALFORMED) {
   Deno.test(`decode() refuses ${name}`, () => {
     const decoder = new HpackDecoder(LIMITS);
     const bytes = fromHex(hex);
     const result = decoder.decode(bytes, 0, bytes.length);
-    assert.equal(result.kind, "broken");
+    assert.equal(result.kind, "malformed");
   });
 }
 
@@ -177,7 +177,7 @@ Deno.test("decode() wants a smaller table confirmed once our SETTINGS are acknow
   const get = fromHex("82");
   assert.equal(decoder.decode(get, 0, 1).kind, "list");
   decoder.settingsAcknowledged();
-  assert.equal(decoder.decode(get, 0, 1).kind, "broken");
+  assert.equal(decoder.decode(get, 0, 1).kind, "malformed");
   assert.deepEqual(decode(decoder, fromHex("2082")), [[":method", "GET"]]);
 });
 

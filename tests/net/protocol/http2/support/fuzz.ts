@@ -21,7 +21,7 @@ import {
   PRIORITY,
   PRIORITY_FLAG,
 } from "../../../../../net/protocol/http2/frame.ts";
-import type { Chance } from "./chance.ts";
+import type { FuzzRandom } from "./fuzz_random.ts";
 import { REQUEST_HEAD, RESPONSE_HEAD, settle, TRAILERS } from "./pair.ts";
 import {
   block,
@@ -57,7 +57,7 @@ const FUZZ_LIMITS: Http2Limits = {
   closedStreamsRememberedMax: 8,
   streamQueueHighBytes: 4_000,
   streamQueueLowBytes: 1_000,
-  untakenOutputMaxBytes: 40_000,
+  pendingOutputMaxBytes: 40_000,
   eagerOutputMaxBytes: 2_000,
   copiedPayloadMaxBytes: 200,
   fairTurnBytes: 500,
@@ -76,8 +76,8 @@ export type Corpus = Readonly<Record<Role, readonly Sequence[]>>;
 
 export function makeCorpus(): Corpus {
   return {
-    server: [recordedCalls("client"), handMadeCalls(), controlFrames()],
-    client: [recordedCalls("server"), handMadeAnswers()],
+    server: [recordedCalls("client"), handcraftedRequests(), controlFrames()],
+    client: [recordedCalls("server"), handcraftedResponses()],
   };
 }
 
@@ -115,7 +115,7 @@ function recordedCalls(sender: Role): Sequence {
   return sender === "client" ? [CLIENT_START.slice(0, 24), ...frames] : frames;
 }
 
-function handMadeCalls(): Sequence {
+function handcraftedRequests(): Sequence {
   const padded = concat(Uint8Array.of(3), u32(7, 7), new Uint8Array(3));
   const head = block(REQUEST_HEAD);
   return [
@@ -162,7 +162,7 @@ function controlFrames(): Sequence {
   ];
 }
 
-function handMadeAnswers(): Sequence {
+function handcraftedResponses(): Sequence {
   return [
     settingsFrame([[3, 100], [4, 500]]),
     SETTINGS_ACK,
@@ -182,28 +182,28 @@ function handMadeAnswers(): Sequence {
 }
 
 /** Runs one case; throws an assertion when the machine breaks its contract. */
-export function runCase(chance: Chance, corpus: Corpus): void {
-  const role: Role = chance.oneIn(2) ? "client" : "server";
-  const input = concat(...mutate(chance, corpus[role]));
-  const machine = makeMachine(role);
+export function runCase(random: FuzzRandom, corpus: Corpus): void {
+  const role: Role = random.oneIn(2) ? "client" : "server";
+  const input = concat(...mutate(random, corpus[role]));
+  const connection = makeConnection(role);
   let hasFailed = false;
   for (let at = 0; at < input.length;) {
-    const end = chance.oneIn(3)
-      ? Math.min(input.length, at + 1 + chance.below(60))
+    const end = random.oneIn(3)
+      ? Math.min(input.length, at + 1 + random.below(60))
       : input.length;
-    const events = machine.receive(
+    const events = connection.receive(
       input.subarray(at, end),
-      chance.below(20_000),
+      random.below(20_000),
     );
     at = end;
     assert.ok(!hasFailed || events.length === 0, "Events after the end");
-    hasFailed ||= act(chance, machine, role, events);
-    checkBounds(machine);
+    hasFailed ||= act(random, connection, role, events);
+    checkBounds(connection);
   }
-  checkEnd(machine, hasFailed, chance.oneIn(8));
+  checkEnd(connection, hasFailed, random.oneIn(8));
 }
 
-function makeMachine(role: Role): Http2Connection {
+function makeConnection(role: Role): Http2Connection {
   const options = { limits: FUZZ_LIMITS, nowMs: 0 };
   if (role === "server") return createServerConnection(options);
   const client = createClientConnection(options);
@@ -218,55 +218,55 @@ const BODY = new Uint8Array(5_000);
 
 /** The layer above answers, is slow, or gives up. True once the connection failed. */
 function act(
-  chance: Chance,
-  machine: Http2Connection,
+  random: FuzzRandom,
+  connection: Http2Connection,
   role: Role,
   events: readonly Http2Event[],
 ): boolean {
   let hasFailed = false;
   for (const event of events) {
     if (event.kind === "connection_error") hasFailed = true;
-    if (event.kind === "data" && !chance.oneIn(4)) {
-      machine.releaseCredit(event.streamId, event.creditBytes);
+    if (event.kind === "data" && !random.oneIn(4)) {
+      connection.releaseCredit(event.streamId, event.creditBytes);
     }
     if (event.kind !== "headers") continue;
-    if (chance.oneIn(8)) machine.reset(event.streamId, 8);
-    if (role === "client" || chance.oneIn(4)) continue;
-    const body = BODY.subarray(0, chance.below(BODY.length));
-    machine.sendHeaders(event.streamId, RESPONSE_HEAD, { endStream: false });
-    machine.sendData(event.streamId, body, { endStream: chance.oneIn(3) });
-    machine.sendHeaders(event.streamId, TRAILERS, { endStream: true });
+    if (random.oneIn(8)) connection.reset(event.streamId, 8);
+    if (role === "client" || random.oneIn(4)) continue;
+    const body = BODY.subarray(0, random.below(BODY.length));
+    connection.sendHeaders(event.streamId, RESPONSE_HEAD, { endStream: false });
+    connection.sendData(event.streamId, body, { endStream: random.oneIn(3) });
+    connection.sendHeaders(event.streamId, TRAILERS, { endStream: true });
   }
-  if (chance.oneIn(40)) machine.goAway(0);
-  if (chance.oneIn(40)) machine.ping(1);
-  if (chance.oneIn(4)) machine.takeOutput();
+  if (random.oneIn(40)) connection.goAway(0);
+  if (random.oneIn(40)) connection.ping(1);
+  if (random.oneIn(4)) connection.takeOutput();
   return hasFailed;
 }
 
 /** Streams and queues are bounded by the limits, whatever came. */
-function checkBounds(machine: Http2Connection): void {
-  assert.ok(machine.openStreamCount <= FUZZ_LIMITS.concurrentStreamsMax);
+function checkBounds(connection: Http2Connection): void {
+  assert.ok(connection.openStreamCount <= FUZZ_LIMITS.concurrentStreamsMax);
   const streams = FUZZ_LIMITS.concurrentStreamsMax;
-  const queuedMaxBytes = FUZZ_LIMITS.untakenOutputMaxBytes +
+  const queuedMaxBytes = FUZZ_LIMITS.pendingOutputMaxBytes +
     (streams + 1) * (BODY.length + 1_000);
-  assert.ok(machine.queuedBytes <= queuedMaxBytes, "Queues grow");
+  assert.ok(connection.queuedBytes <= queuedMaxBytes, "Queues grow");
 }
 
 function checkEnd(
-  machine: Http2Connection,
+  connection: Http2Connection,
   hasFailed: boolean,
   isParsed: boolean,
 ): void {
-  assert.ok(!hasFailed || machine.isDone);
-  assert.ok(!hasFailed || machine.openStreamCount === 0);
+  assert.ok(!hasFailed || connection.isDone);
+  assert.ok(!hasFailed || connection.openStreamCount === 0);
   if (!isParsed) {
-    machine.takeOutput();
+    connection.takeOutput();
   } else {
-    const frames = takeFrames(machine);
+    const frames = takeFrames(connection);
     for (const sent of frames) assert.equal(sent.payload.length, sent.length);
     assert.ok(!hasFailed || frames.length === 0 || isGoAway(frames.at(-1)!));
   }
-  assert.equal(machine.takeOutput().length, 0);
+  assert.equal(connection.takeOutput().length, 0);
 }
 
 function isGoAway(sent: WireFrame): boolean {
@@ -274,59 +274,62 @@ function isGoAway(sent: WireFrame): boolean {
 }
 
 /** One to four changes to a sequence of the corpus, or to two of them joined. */
-function mutate(chance: Chance, sequences: readonly Sequence[]): Uint8Array[] {
-  const frames = [...chance.pick(sequences)];
-  if (chance.oneIn(6)) frames.push(...chance.pick(sequences).slice(1));
-  for (let left = 1 + chance.below(4); left > 0 && frames.length > 1; left--) {
+function mutate(
+  random: FuzzRandom,
+  sequences: readonly Sequence[],
+): Uint8Array[] {
+  const frames = [...random.pick(sequences)];
+  if (random.oneIn(6)) frames.push(...random.pick(sequences).slice(1));
+  for (let left = 1 + random.below(4); left > 0 && frames.length > 1; left--) {
     // The preface is spared mostly: without it nothing else is reached.
-    const place = chance.oneIn(50) ? 0 : 1 + chance.below(frames.length - 1);
-    frames.splice(place, 1, ...changed(chance, frames[place]!));
+    const index = random.oneIn(50) ? 0 : 1 + random.below(frames.length - 1);
+    frames.splice(index, 1, ...mutateFrame(random, frames[index]!));
   }
   return frames;
 }
 
 /** What stands in the place of one frame. */
-function changed(chance: Chance, bytes: Uint8Array): Uint8Array[] {
+function mutateFrame(random: FuzzRandom, bytes: Uint8Array): Uint8Array[] {
   const copy = bytes.slice();
-  const anywhere = chance.below(copy.length);
-  switch (chance.below(11)) {
+  const position = random.below(copy.length);
+  switch (random.below(11)) {
     case 0:
-      copy[anywhere]! ^= 1 << chance.below(8);
+      copy[position]! ^= 1 << random.below(8);
       return [copy];
     case 1:
-      copy[anywhere] = chance.pick([0, 1, 0x7f, 0x80, 0xff]);
+      copy[position] = random.pick([0, 1, 0x7f, 0x80, 0xff]);
       return [copy];
     case 2:
-      copy[chance.below(3)] = chance.below(256); // length
+      copy[random.below(3)] = random.below(256); // length
       return [copy];
     case 3:
-      copy[3] = chance.below(12); // type
+      copy[3] = random.below(12); // type
       return [copy];
     case 4:
-      copy[4]! ^= 1 << chance.below(8); // flags
+      copy[4]! ^= 1 << random.below(8); // flags
       return [copy];
     case 5:
-      copy[8] = chance.below(12); // stream
+      copy[8] = random.below(12); // stream
       return [copy];
     case 6:
       return [bytes, bytes];
     case 7:
       return [];
     case 8:
-      return [copy.subarray(0, anywhere)];
+      return [copy.subarray(0, position)];
     case 9:
-      return [bytes, randomFrame(chance)];
+      return [bytes, randomFrame(random)];
     default:
-      return Array(2 + chance.below(30)).fill(bytes);
+      return Array(2 + random.below(30)).fill(bytes);
   }
 }
 
-function randomFrame(chance: Chance): Uint8Array {
+function randomFrame(random: FuzzRandom): Uint8Array {
   const payload = Uint8Array.from(
-    { length: chance.below(40) },
-    () => chance.below(256),
+    { length: random.below(40) },
+    () => random.below(256),
   );
-  const type = chance.below(12);
-  const flags = chance.below(256);
-  return frame({ type, flags, streamId: chance.below(8), payload });
+  const type = random.below(12);
+  const flags = random.below(256);
+  return frame({ type, flags, streamId: random.below(8), payload });
 }

@@ -37,7 +37,7 @@ export function makeOpenPair(
 }
 
 /** Carries all output of one side to the other; returns what the other saw. */
-export function carry(
+export function deliver(
   from: Http2Connection,
   to: Http2Connection,
 ): Http2Event[] {
@@ -53,10 +53,10 @@ export function settle(
     const toServer = pair.client.takeOutput();
     const toClient = pair.server.takeOutput();
     for (const bytes of toServer) {
-      seen.server.push(...copied(pair.server.receive(bytes, 0)));
+      seen.server.push(...copyEvents(pair.server.receive(bytes, 0)));
     }
     for (const bytes of toClient) {
-      seen.client.push(...copied(pair.client.receive(bytes, 0)));
+      seen.client.push(...copyEvents(pair.client.receive(bytes, 0)));
     }
     seen.client.push(...pair.client.takeEvents());
     seen.server.push(...pair.server.takeEvents());
@@ -65,7 +65,7 @@ export function settle(
   throw new Error("The two sides do not come to rest");
 }
 
-function copied(events: readonly Http2Event[]): Http2Event[] {
+function copyEvents(events: readonly Http2Event[]): Http2Event[] {
   return events.map((event) =>
     event.kind === "data" ? { ...event, bytes: event.bytes.slice() } : event
   );
@@ -89,7 +89,7 @@ export const RESPONSE_HEAD = [
 export const TRAILERS = [["grpc-status", "0"]] as const;
 
 /** Bytes of all data events, in order. */
-export function bodyOf(events: readonly Http2Event[]): Uint8Array {
+export function collectBody(events: readonly Http2Event[]): Uint8Array {
   const parts = events.flatMap((event) =>
     event.kind === "data" ? [event.bytes] : []
   );

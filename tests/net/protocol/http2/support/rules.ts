@@ -19,12 +19,12 @@ import { REQUEST_HEAD, RESPONSE_HEAD } from "./pair.ts";
 import {
   CLIENT_START,
   concat,
+  findVerdict,
   headersFrame,
   pingFrame,
   SETTINGS_ACK,
   takeFrames,
   type Verdict,
-  verdictOf,
 } from "./wire.ts";
 
 export interface Rule {
@@ -34,15 +34,15 @@ export interface Rule {
   readonly limits?: Partial<Http2Limits>;
 }
 
-export const FINE: Verdict = { kind: "fine" };
-export const NOTHING = new Uint8Array(0);
+export const ACCEPTED: Verdict = { kind: "fine" };
+export const NO_BYTES = new Uint8Array(0);
 export const BOTH_ENDS = END_HEADERS | END_STREAM;
 
-export function stream(id: number, code: number): Verdict {
+export function streamError(id: number, code: number): Verdict {
   return { kind: "stream_error", id, code };
 }
 
-export function connection(code: number): Verdict {
+export function connectionError(code: number): Verdict {
   return { kind: "connection_error", code };
 }
 
@@ -54,7 +54,7 @@ export function request(...more: HeaderList): Uint8Array {
   return headersFrame(1, [...REQUEST_HEAD, ...more], BOTH_ENDS);
 }
 
-export function asked(headers: HeaderList): Uint8Array {
+export function requestWith(headers: HeaderList): Uint8Array {
   return headersFrame(1, headers, BOTH_ENDS);
 }
 
@@ -77,10 +77,10 @@ export function testServerRules(rules: readonly Rule[]): void {
 }
 
 function testServerRule(rule: Rule): void {
-  Deno.test(`receive() answers ${rule.name} with ${show(rule.verdict)}`, () => {
+  Deno.test(`receive() answers ${rule.name} with ${formatVerdict(rule.verdict)}`, () => {
     const server = makeServer(rule.limits);
     const events = rule.input.flatMap((bytes) => [...server.receive(bytes, 0)]);
-    assert.deepEqual(verdictOf(takeFrames(server)), rule.verdict);
+    assert.deepEqual(findVerdict(takeFrames(server)), rule.verdict);
     checkEvents(events, rule.verdict);
     if (rule.verdict.kind === "connection_error") {
       checkEnded(server, rule.verdict.code);
@@ -88,7 +88,7 @@ function testServerRule(rule: Rule): void {
   });
 }
 
-export function show(verdict: Verdict): string {
+export function formatVerdict(verdict: Verdict): string {
   if (verdict.kind === "fine") return "nothing";
   const where = verdict.kind === "stream_error"
     ? `stream ${verdict.id}`

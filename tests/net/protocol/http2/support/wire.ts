@@ -6,14 +6,14 @@ import {
   DATA,
   END_HEADERS,
   END_STREAM,
-  FRAME_HEAD_BYTES,
-  type FrameHead,
+  FRAME_HEADER_BYTES,
+  type FrameHeader,
   GOAWAY,
   HEADERS,
   Output,
   PING,
   PREFACE,
-  readFrameHead,
+  readFrameHeader,
   readU32,
   RST_STREAM,
   SETTINGS,
@@ -27,7 +27,7 @@ import type {
 
 export { u32 };
 
-export interface WireFrame extends Readonly<FrameHead> {
+export interface WireFrame extends Readonly<FrameHeader> {
   readonly payload: Uint8Array;
 }
 
@@ -42,7 +42,7 @@ export function frame(
 ): Uint8Array {
   const payload = parts.payload ?? new Uint8Array(0);
   const output = new Output();
-  output.writeFrameHead({
+  output.writeFrameHeader({
     length: parts.length ?? payload.length,
     type: parts.type,
     flags: parts.flags ?? 0,
@@ -142,8 +142,8 @@ export function parseFrames(bytes: Uint8Array): WireFrame[] {
   let at = startsWithPreface ? PREFACE.length : 0;
   while (at < bytes.length) {
     const head = { length: 0, type: 0, flags: 0, streamId: 0 };
-    readFrameHead(bytes, at, head);
-    at += FRAME_HEAD_BYTES;
+    readFrameHeader(bytes, at, head);
+    at += FRAME_HEADER_BYTES;
     frames.push({ ...head, payload: bytes.slice(at, at + head.length) });
     at += head.length;
   }
@@ -161,7 +161,7 @@ export type Verdict =
   | { readonly kind: "connection_error"; readonly code: number };
 
 /** The verdict that the frames in the output give; a GOAWAY counts most. */
-export function verdictOf(frames: readonly WireFrame[]): Verdict {
+export function findVerdict(frames: readonly WireFrame[]): Verdict {
   const goAway = frames.find((sent) => sent.type === GOAWAY);
   if (goAway !== undefined) {
     return { kind: "connection_error", code: readU32(goAway.payload, 4) };

@@ -1,6 +1,6 @@
 /** Seeded chance for the fuzz: small and fast; one seed, one run. */
 
-export class Chance {
+export class FuzzRandom {
   #state: number;
 
   constructor(seed: number) {

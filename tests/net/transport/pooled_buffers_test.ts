@@ -12,7 +12,7 @@ import {
   SERVER_PUMP_LIMITS,
   SocketPump,
 } from "../../../net/transport/socket_pump.ts";
-import type { Wire } from "../../../net/transport/types.ts";
+import type { WireProtocol } from "../../../net/transport/types.ts";
 
 const PIECE_BYTES = 512 * 1024;
 const PIECES = 48;
@@ -29,11 +29,11 @@ function sendTo(socket: net.Socket, buffers: BufferPool): void {
     buffers.lend(bytes);
     return bytes;
   };
-  const wire: Partial<Wire> = {
+  const wire: Partial<WireProtocol> = {
     takeOutput: () => number < PIECES ? [piece(), piece()] : [],
     receive: () => undefined,
     close: () => undefined,
-    machine: {
+    session: {
       get queuedBytes() {
         return PIECES - number;
       },
@@ -44,7 +44,7 @@ function sendTo(socket: net.Socket, buffers: BufferPool): void {
   };
   new SocketPump({
     socket,
-    open: () => wire as Wire,
+    open: () => wire as WireProtocol,
     clock: createClock(),
     scheduler: createScheduler(),
     limits: SERVER_PUMP_LIMITS,
@@ -53,7 +53,7 @@ function sendTo(socket: net.Socket, buffers: BufferPool): void {
 }
 
 /** The byte that was to come at a place, and came as another one. */
-async function firstWrong(socket: net.Socket): Promise<string | undefined> {
+async function findMismatch(socket: net.Socket): Promise<string | undefined> {
   let at = 0;
   for await (const chunk of socket as AsyncIterable<Uint8Array>) {
     const stallsAt = Math.ceil((at + 1) / STALL_EVERY_BYTES) *
@@ -63,7 +63,9 @@ async function firstWrong(socket: net.Socket): Promise<string | undefined> {
       if (byte !== piece) return `byte ${at - 1} of piece ${piece} is ${byte}`;
     }
     if (at === PIECES * PIECE_BYTES) return undefined;
-    if (at >= stallsAt) await new Promise((go) => setTimeout(go, STALL_MS));
+    if (at >= stallsAt) {
+      await new Promise((resolve) => setTimeout(resolve, STALL_MS));
+    }
   }
   return `the end at byte ${at}`;
 }
@@ -75,11 +77,11 @@ Deno.test("readers that stall get each buffer as it was sent", async () => {
   const { port } = server.address() as AddressInfo;
   const read = async () => {
     const socket = net.connect({ port, host: "127.0.0.1" });
-    return await firstWrong(socket).finally(() => socket.destroy());
+    return await findMismatch(socket).finally(() => socket.destroy());
   };
   try {
-    const wrong = await Promise.all(Array.from({ length: READERS }, read));
-    assert.deepEqual(wrong, new Array(READERS).fill(undefined));
+    const mismatches = await Promise.all(Array.from({ length: READERS }, read));
+    assert.deepEqual(mismatches, new Array(READERS).fill(undefined));
   } finally {
     await new Promise((done) => server.close(done));
   }

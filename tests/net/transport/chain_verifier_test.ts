@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
 import { createCertificate } from "../../../certs/x509.ts";
-import { Authority } from "../../../net/transport/trusted_connections.ts";
+import { ChainVerifier } from "../../../net/transport/trusted_connections.ts";
 
 const NOW = Date.parse("2026-01-01T00:00:00Z");
 const DAY = 86_400_000;
@@ -123,15 +123,18 @@ const CASES: readonly {
 
 for (const { name, ca, chain, days = 0, expected } of CASES) {
   Deno.test(`check() of a certificate: ${name}`, () => {
-    const trust = new Authority(ca).check(chain.map(read), NOW + days * DAY);
+    const trust = new ChainVerifier(ca).verify(
+      chain.map(read),
+      NOW + days * DAY,
+    );
     if (expected === "trusted") assert.ok(trust.ok);
     else assert.match(trust.ok ? "trusted" : trust.reason, expected);
   });
 }
 
 Deno.test("check() looks at the time of a chain that it knows", () => {
-  const authority = new Authority(pem(first));
+  const verifier = new ChainVerifier(pem(first));
   const chain = [read(make("a", first))];
-  assert.ok(authority.check(chain, NOW).ok);
-  assert.ok(!authority.check(chain, NOW + 11 * DAY).ok);
+  assert.ok(verifier.verify(chain, NOW).ok);
+  assert.ok(!verifier.verify(chain, NOW + 11 * DAY).ok);
 });

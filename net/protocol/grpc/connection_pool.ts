@@ -1,60 +1,70 @@
 /**
- * Open connections by address: calls share them, and another one is dialled where
- * all are full. Callers that need a connection during a dial wait for that dial.
- * Users: net/client, and the way to leaders in net/rpc.
+ * A pool of gRPC connections by address. Calls share a connection, and another
+ * one is dialled when all are full. Concurrent callers share one dial. The
+ * client uses it, and so do nodes that forward to the leader.
  */
 import { deferred } from "../../../core/deferred.ts";
 import type { ProglogError } from "../../../core/errors.ts";
 import type { GrpcClient } from "./grpc_client.ts";
 
-/** A connection and the means to end it. */
-export interface DialledConnection {
+/** A pooled connection: its client and a way to close it. */
+export interface PooledConnection {
   readonly client: GrpcClient;
-  /** Closes at once; open calls fail. */
+  /** Closes the connection immediately, which fails the calls in flight. */
   close(): void;
 }
 
 /** Connects to "host:port", or rejects with ProglogError (`unavailable`, `unauthenticated`). */
-export type Dial = (address: string) => Promise<DialledConnection>;
+export type Dial = (address: string) => Promise<PooledConnection>;
 
+/** Options for a `ConnectionPool`. */
 export interface PoolOptions {
   readonly dial: Dial;
-  /** Calls on one connection; with more it is full. */
+  /** The number of calls at which a connection counts as full. */
   readonly callsMax: number;
-  /** To one address; beyond it calls go on full ones. */
+  /**
+   * Maximum number of connections per address. At the limit, calls use the
+   * least busy one.
+   */
   readonly connectionsMax?: number;
 }
 
-interface Dialling {
-  readonly promise: Promise<DialledConnection>;
+interface PendingDial {
+  readonly promise: Promise<PooledConnection>;
   readonly abandon: (reason: ProglogError) => void;
 }
 
-export class DialledPool {
+/** Dials connections on demand and reuses them. */
+export class ConnectionPool {
   readonly #options: PoolOptions;
-  /** In the order in which they are filled. */
-  readonly #open = new Map<string, DialledConnection[]>();
-  readonly #dialling = new Map<string, Dialling>();
+  /** The open connections by address, in the order in which they are filled. */
+  readonly #open = new Map<string, PooledConnection[]>();
+  readonly #dialling = new Map<string, PendingDial>();
   #isClosed = false;
 
   constructor(options: PoolOptions) {
     this.#options = options;
   }
 
-  /** Where connections are, or are being made. */
+  /** The addresses with an open connection or a dial in progress. */
   get addresses(): string[] {
     return [...new Set([...this.#open.keys(), ...this.#dialling.keys()])];
   }
 
-  /** Those to an address; or to all. */
-  open(address?: string): DialledConnection[] {
+  /**
+   * Returns the connections to `address`, or all connections if it is omitted.
+   */
+  open(address?: string): PooledConnection[] {
     return address === undefined
       ? [...this.#open.values()].flat()
       : this.#open.get(address) ?? [];
   }
 
-  /** A connection that takes calls; rejects as `dial` does. */
-  to(address: string): Promise<DialledConnection> {
+  /**
+   * Returns a connection that accepts calls, dialling if necessary. Rejects if
+   * the dial fails.
+   */
+  acquire(address: string): Promise<PooledConnection> {
     const { callsMax, connectionsMax = Infinity } = this.#options;
     const open = this.open(address).filter(({ client }) => isUsable(client));
     this.#set(address, open);
@@ -63,29 +73,44 @@ export class DialledPool {
     return free === undefined ? this.#dialOnce(address) : Promise.resolve(free);
   }
 
-  /** Puts `next` in the place of `known`, which is closed; false if that is not there. */
+  /**
+   * Replaces `known` with `next` and closes it. Returns false if `known` is not
+   * in the pool.
+   */
   replace(
     address: string,
-    { known, next }: { known: DialledConnection; next: DialledConnection },
+    { known, next }: { known: PooledConnection; next: PooledConnection },
   ): boolean {
     const open = this.open(address);
     if (!open.includes(known)) return false;
-    this.#set(address, open.map((one) => one === known ? next : one));
+    this.#set(
+      address,
+      open.map((connection) => connection === known ? next : connection),
+    );
     known.close();
     return true;
   }
 
-  /** Closes what carries no call, but for the first one to each needed address. */
+  /**
+   * Closes idle connections, except the first one to each address in `needed`.
+   */
   keepOnly(needed: ReadonlySet<string>): void {
     for (const [address, open] of this.#open) {
-      const isKept = (one: DialledConnection, at: number) =>
-        one.client.callCount > 0 || (at === 0 && needed.has(address));
+      const isKept = (connection: PooledConnection, index: number) =>
+        connection.client.callCount > 0 || (index === 0 && needed.has(address));
       this.#set(address, open.filter(isKept));
-      for (const one of open.filter((it, at) => !isKept(it, at))) one.close();
+      for (
+        const connection of open.filter((candidate, index) =>
+          !isKept(candidate, index)
+        )
+      ) connection.close();
     }
   }
 
-  /** Closes the connections to an address; callers that wait for one get `reason`. */
+  /**
+   * Closes the connections to an address. Callers that wait for a dial are
+   * rejected with `reason`.
+   */
   drop(address: string, reason: ProglogError): void {
     this.#dialling.get(address)?.abandon(reason);
     const open = this.open(address);
@@ -93,17 +118,18 @@ export class DialledPool {
     for (const connection of open) connection.close();
   }
 
+  /** Closes all connections, and rejects waiting callers with `reason`. */
   close(reason: ProglogError): void {
     this.#isClosed = true;
     for (const address of this.addresses) this.drop(address, reason);
   }
 
-  #set(address: string, open: DialledConnection[]): void {
+  #set(address: string, open: PooledConnection[]): void {
     if (open.length > 0) this.#open.set(address, open);
     else this.#open.delete(address);
   }
 
-  #dialOnce(address: string): Promise<DialledConnection> {
+  #dialOnce(address: string): Promise<PooledConnection> {
     const running = this.#dialling.get(address);
     if (running !== undefined) return running.promise;
     const abandoned = deferred<never>();
@@ -113,8 +139,11 @@ export class DialledPool {
     return promise;
   }
 
-  /** What comes after the end is closed: nobody waits for it. */
-  async #dial(address: string): Promise<DialledConnection> {
+  /**
+   * Dials and adds the connection to the pool, or closes it if the pool was
+   * closed meanwhile.
+   */
+  async #dial(address: string): Promise<PooledConnection> {
     const connection = await this.#options.dial(address);
     if (this.#isClosed) connection.close();
     else this.#set(address, [...this.open(address), connection]);
@@ -122,11 +151,12 @@ export class DialledPool {
   }
 }
 
+/** Reports whether a client accepts new calls. */
 export function isUsable(client: GrpcClient): boolean {
   return client.state === "connecting" || client.state === "ready";
 }
 
-function leastBusy(open: readonly DialledConnection[]) {
+function leastBusy(open: readonly PooledConnection[]) {
   return open.toSorted((left, right) =>
     left.client.callCount - right.client.callCount
   )[0];

@@ -1,22 +1,22 @@
 import assert from "node:assert/strict";
 import net, { type Socket } from "node:net";
 import tls from "node:tls";
-import { abandon } from "../../../net/transport/abandon.ts";
+import { abortSocket } from "../../../net/transport/abort_socket.ts";
 import { Relay } from "../../support/relay.ts";
 import { startEchoServer } from "../../support/echo_server.ts";
 import { makeTestCertificates } from "../../support/test_certificates.ts";
 
 /** More than the buffers between two sockets take. */
-const MUCH_BYTES = 32 * 1024 * 1024;
+const OVERFLOW_BYTES = 32 * 1024 * 1024;
 
 /** How a far end that does not read sees that the connection is given up. */
-async function seenEnd(relay: Relay, near: Socket): Promise<string> {
+async function abortAndObserve(relay: Relay, near: Socket): Promise<string> {
   const [far] = relay.clients;
   assert.ok(far !== undefined);
   relay.hold();
   near.on("error", () => undefined);
-  near.write(new Uint8Array(MUCH_BYTES));
-  abandon(near);
+  near.write(new Uint8Array(OVERFLOW_BYTES));
+  abortSocket(near);
   const seen = new Promise<string>((resolve) => {
     far.once("end", () => resolve("end"));
     far.once("error", (error) => resolve(error.message));
@@ -47,7 +47,7 @@ for (const mode of ["plain", "TLS"] as const) {
       near.write("PRI");
       await relay.arrived;
     }
-    assert.match(await seenEnd(relay, near), /ECONNRESET/);
+    assert.match(await abortAndObserve(relay, near), /ECONNRESET/);
     await relay.close();
     await echo.stop();
     certificates.remove();

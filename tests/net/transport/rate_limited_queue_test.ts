@@ -1,12 +1,16 @@
 import assert from "node:assert/strict";
-import { Paced } from "../../../net/transport/listener.ts";
+import { RateLimitedQueue } from "../../../net/transport/listener.ts";
 import { ManualScheduler } from "../../support/manual_scheduler.ts";
 
 Deno.test("Paced does so many a turn, in order, and rests when all is done", async () => {
   const scheduler = new ManualScheduler();
-  const paced = new Paced({ scheduler, turnMs: 50, perTurn: 3 });
+  const queue = new RateLimitedQueue({
+    scheduler,
+    intervalMs: 50,
+    tasksPerInterval: 3,
+  });
   const done: number[] = [];
-  for (let n = 0; n < 7; n++) paced.add(() => done.push(n));
+  for (let n = 0; n < 7; n++) queue.add(() => done.push(n));
   assert.deepEqual(done, [0, 1, 2]);
   await scheduler.fire();
   assert.deepEqual(done, [0, 1, 2, 3, 4, 5]);
@@ -18,10 +22,14 @@ Deno.test("Paced does so many a turn, in order, and rests when all is done", asy
 
 Deno.test("Paced drops what waits when it stops", async () => {
   const scheduler = new ManualScheduler();
-  const paced = new Paced({ scheduler, turnMs: 50, perTurn: 1 });
+  const queue = new RateLimitedQueue({
+    scheduler,
+    intervalMs: 50,
+    tasksPerInterval: 1,
+  });
   const done: number[] = [];
-  for (let n = 0; n < 3; n++) paced.add(() => done.push(n));
-  paced.stop();
+  for (let n = 0; n < 3; n++) queue.add(() => done.push(n));
+  queue.stop();
   await scheduler.fire();
   assert.deepEqual(done, [0]);
 });

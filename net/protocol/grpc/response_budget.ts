@@ -3,14 +3,17 @@
  * before it reads what it will send, and waits while the client is not reading, so a
  * closed flow-control window holds little memory.
  */
-import type { ServerMachine } from "../http2/mod.ts";
+import type { ServerSession } from "../http2/mod.ts";
 import type { MemoryBudget } from "../../transport/memory_budget.ts";
 import { STATUS, StatusError } from "./status.ts";
 import type { ResponseReservation } from "./types.ts";
 
-/** Responses that are reserved or queued at a time. */
-const ANSWERS_MAX_BYTES = 24 * 1024 * 1024;
-/** The hard limit. A response has at least one record, so it can exceed its grant. */
+/** Soft limit on the total size of reserved and queued responses. */
+const RESPONSES_MAX_BYTES = 24 * 1024 * 1024;
+/**
+ * Hard limit on queued output. A response has at least one record, so it can
+ * exceed its reservation.
+ */
 const BACKLOG_MAX_BYTES = 48 * 1024 * 1024;
 
 interface Call {
@@ -19,25 +22,29 @@ interface Call {
   readonly failure: StatusError | undefined;
 }
 
-interface Waiting {
+interface Waiter {
   readonly call: Call;
   readonly bytes: number;
   readonly resolve: (grant: ResponseReservation) => void;
   readonly reject: (error: StatusError) => void;
 }
 
-type Machine = Pick<ServerMachine, "queuedBytes" | "sendableNow">;
+type Session = Pick<ServerSession, "queuedBytes" | "sendableNow">;
 
-export class AnswerRoom {
-  readonly #machine: Machine;
+/**
+ * Grants memory reservations for the responses of one connection, in order of
+ * arrival.
+ */
+export class ResponseBudget {
+  readonly #session: Session;
   readonly #budget: MemoryBudget | undefined;
   #reservedBytes = 0;
-  /** Calls that wait for a grant, oldest first. */
-  #waiting: Waiting[] = [];
+  /** Calls that wait for a reservation, oldest first. */
+  #waiting: Waiter[] = [];
 
   /** `budget` covers the unread output of all connections. */
-  constructor(machine: Machine, budget: MemoryBudget | undefined) {
-    this.#machine = machine;
+  constructor(session: Session, budget: MemoryBudget | undefined) {
+    this.#session = session;
     this.#budget = budget;
   }
 
@@ -54,14 +61,17 @@ export class AnswerRoom {
     return promise;
   }
 
-  /** Serves waiting calls. To be called after output has left. */
-  check(): void {
+  /**
+   * Grants the pending reservations that now fit. Call it after output has been
+   * written.
+   */
+  grantPending(): void {
     if (this.#waiting.length === 0) return;
     while (this.#waiting.length > 0) {
       const { call, bytes, resolve, reject } = this.#waiting[0]!;
       if (!call.isClosed && !this.#fits(bytes)) break;
       this.#waiting.shift();
-      if (call.isClosed) reject(call.failure ?? callEnded());
+      if (call.isClosed) reject(call.failure ?? callEndedError());
       else resolve(this.#grant(bytes));
     }
     const index = this.#waiting.findIndex((waiting) => this.#bypass(waiting));
@@ -69,32 +79,37 @@ export class AnswerRoom {
   }
 
   /** Rejects the reservations of a call that has ended. */
-  forget(call: Call): void {
+  cancel(call: Call): void {
     if (this.#waiting.length === 0) return;
-    const gone = this.#waiting.filter((one) => one.call === call);
-    if (gone.length === 0) return;
-    this.#waiting = this.#waiting.filter((one) => one.call !== call);
-    for (const one of gone) one.reject(call.failure ?? callEnded());
-  }
-
-  /** One response always fits, so a client that reads makes progress. */
-  #fits(bytes: number): boolean {
-    const usedBytes = this.#machine.queuedBytes + this.#reservedBytes;
-    if (usedBytes === 0) return true;
-    return usedBytes + bytes <= ANSWERS_MAX_BYTES &&
-      this.#budget?.isTight !== true;
+    const cancelled = this.#waiting.filter((waiter) => waiter.call === call);
+    if (cancelled.length === 0) return;
+    this.#waiting = this.#waiting.filter((waiter) => waiter.call !== call);
+    for (const waiter of cancelled) {
+      waiter.reject(call.failure ?? callEndedError());
+    }
   }
 
   /**
-   * Avoids head-of-line blocking. If only stalled streams occupy the space, a call
-   * with an open window is granted what it can send at once, which adds no backlog.
-   * Returns whether the call got its grant.
+   * Reports whether a reservation fits. A single response always does, so a
+   * client that reads makes progress.
    */
-  #bypass({ call, bytes, resolve }: Waiting): boolean {
-    const machine = this.#machine;
+  #fits(bytes: number): boolean {
+    const usedBytes = this.#session.queuedBytes + this.#reservedBytes;
+    if (usedBytes === 0) return true;
+    return usedBytes + bytes <= RESPONSES_MAX_BYTES &&
+      this.#budget?.isUnderPressure !== true;
+  }
+
+  /**
+   * Avoids head-of-line blocking. If only stalled streams occupy the space, a
+   * call with an open window is granted what it can send at once, which adds no
+   * backlog. Returns whether the reservation was granted.
+   */
+  #bypass({ call, bytes, resolve }: Waiter): boolean {
+    const session = this.#session;
     if (this.#reservedBytes > 0) return false;
-    const sendableBytes = machine.sendableNow?.(call.streamId) ?? 0;
-    if (sendableBytes === 0 || machine.queuedBytes > BACKLOG_MAX_BYTES) {
+    const sendableBytes = session.sendableNow?.(call.streamId) ?? 0;
+    if (sendableBytes === 0 || session.queuedBytes > BACKLOG_MAX_BYTES) {
       return false;
     }
     resolve(this.#grant(Math.min(bytes, sendableBytes)));
@@ -108,13 +123,13 @@ export class AnswerRoom {
       if (!isHeld) return;
       isHeld = false;
       this.#reservedBytes -= bytes;
-      // The response itself is queued a moment later.
-      queueMicrotask(() => this.check());
+      // Defer the check until the caller has queued its response.
+      queueMicrotask(() => this.grantPending());
     };
     return { bytes, release };
   }
 }
 
-function callEnded(): StatusError {
-  return new StatusError(STATUS.CANCELLED, "The call is over");
+function callEndedError(): StatusError {
+  return new StatusError(STATUS.CANCELLED, "The call has ended");
 }

@@ -1,9 +1,10 @@
-/** Short ways to answer a request, and to read its head. */
+/** Helpers for reading request headers and sending simple HTTP responses. */
 import type { Clock } from "../../../core/env.ts";
 import type { HeaderList } from "../http2/types.ts";
 import type { HttpHead, HttpResponse, HttpRoute } from "./types.ts";
 
-export function headerOf(
+/** Returns the first value of a request header. `name` must be lowercase. */
+export function getHeader(
   { headers }: Pick<HttpHead, "headers">,
   name: string,
 ): string | undefined {
@@ -11,7 +12,7 @@ export function headerOf(
   return undefined;
 }
 
-/** Path and query of a request target. */
+/** Splits a request target into its path and query. */
 export function splitTarget(target: string): { path: string; query: string } {
   const at = target.indexOf("?");
   return at === -1
@@ -20,12 +21,15 @@ export function splitTarget(target: string): { path: string; query: string } {
 }
 
 /**
- * For an answer whose parts are read as they come: without it nginx gathers them. It
- * takes the field out itself.
+ * The header that stops nginx from buffering a streamed response. nginx removes
+ * it.
  */
 export const UNBUFFERED: HeaderList = [["x-accel-buffering", "no"]];
 
-/** The Date of an answer (RFC 9110 section 6.6.1), made once a second. */
+/**
+ * Returns a function that formats the Date header (RFC 9110 section 6.6.1),
+ * cached for each second.
+ */
 export function httpDate(clock: Pick<Clock, "wallMs">): () => string {
   let second = -1;
   let text = "";
@@ -37,35 +41,42 @@ export function httpDate(clock: Pick<Clock, "wallMs">): () => string {
   };
 }
 
-/** An answer that is there as a whole. */
-export function answerWhole(
-  answer: HttpResponse,
-  whole: {
+/**
+ * Sends a complete response with a Content-Length. Does nothing if the response
+ * is closed.
+ */
+export function sendResponse(
+  response: HttpResponse,
+  content: {
     readonly status: number;
     readonly headers: HeaderList;
     readonly body: Uint8Array;
   },
 ): void {
-  if (answer.isClosed) return;
-  const { status, headers, body } = whole;
-  answer.start(status, [...headers, ["content-length", String(body.length)]]);
-  if (body.length > 0) answer.write(body);
-  answer.end();
+  if (response.isClosed) return;
+  const { status, headers, body } = content;
+  response.start(status, [...headers, ["content-length", String(body.length)]]);
+  if (body.length > 0) response.write(body);
+  response.end();
 }
 
-export function answerText(
-  answer: HttpResponse,
+/** Sends a plain-text response, with a newline appended to `text`. */
+export function sendText(
+  response: HttpResponse,
   status: number,
   text: string,
 ): void {
-  answerWhole(answer, {
+  sendResponse(response, {
     status,
     headers: [["content-type", "text/plain; charset=utf-8"]],
     body: new TextEncoder().encode(`${text}\n`),
   });
 }
 
-/** For what has no other answer, whatever the body is. */
+/**
+ * Returns a route that ignores the request body and sends a fixed plain-text
+ * response.
+ */
 export function textRoute(
   status: number,
   text: string,
@@ -73,8 +84,8 @@ export function textRoute(
 ): HttpRoute {
   return {
     bodyBytesMax: 0,
-    handle: (_, answer) => {
-      answerWhole(answer, {
+    handle: (_, response) => {
+      sendResponse(response, {
         status,
         headers: [["content-type", "text/plain; charset=utf-8"], ...headers],
         body: new TextEncoder().encode(`${text}\n`),

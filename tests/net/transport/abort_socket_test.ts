@@ -1,3 +1,5 @@
+// Tests that aborting a socket sends a TCP reset.
+
 import assert from "node:assert/strict";
 import net, { type Socket } from "node:net";
 import tls from "node:tls";
@@ -6,10 +8,13 @@ import { Relay } from "../../support/relay.ts";
 import { startEchoServer } from "../../support/echo_server.ts";
 import { makeTestCertificates } from "../../support/test_certificates.ts";
 
-/** More than the buffers between two sockets take. */
+/** A size that exceeds the kernel buffers of both sockets. */
 const OVERFLOW_BYTES = 32 * 1024 * 1024;
 
-/** How a far end that does not read sees that the connection is given up. */
+/**
+ * Aborts `near` with unsent data, and returns the end or error that the remote
+ * socket observes.
+ */
 async function abortAndObserve(relay: Relay, near: Socket): Promise<string> {
   const [far] = relay.clients;
   assert.ok(far !== undefined);
@@ -30,7 +35,7 @@ function once(socket: Socket, event: string): Promise<unknown> {
 }
 
 for (const mode of ["plain", "TLS"] as const) {
-  Deno.test(`abandon() resets a connection, so that nothing of it comes later, ${mode}`, async () => {
+  Deno.test(`abandon() resets a ${mode} connection instead of delivering its buffered data`, async () => {
     const certificates = makeTestCertificates();
     const { server, root } = certificates;
     const echo = await startEchoServer({

@@ -1,4 +1,4 @@
-/** Who gets a place on the port, and who has to go. */
+/** Tests which connections a port admits, rejects and evicts. */
 import assert from "node:assert/strict";
 import {
   Admission,
@@ -8,7 +8,7 @@ import {
 
 const LIMITS = { openingMax: 4, admittedMax: 6, peersReserved: 2 };
 
-Deno.test("enter() sends away the oldest of the address that has most", () => {
+Deno.test("enter() evicts the oldest pending connection of the busiest address", () => {
   const admission = new Admission<string>(LIMITS);
   for (
     const [name, address] of [["g1", "good"], ["b1", "bad"], ["b2", "bad"]]
@@ -23,7 +23,7 @@ Deno.test("enter() sends away the oldest of the address that has most", () => {
   assert.equal(admission.admit("g1", "client"), undefined);
 });
 
-Deno.test("admit() keeps places for peers and for openings", () => {
+Deno.test("admit() reserves slots for peers", () => {
   const admission = new Admission<string>(LIMITS);
   const connect = (name: string, rank: "client" | "peer") => {
     admission.enter(name, name);
@@ -42,7 +42,7 @@ Deno.test("admit() keeps places for peers and for openings", () => {
   assert.equal(connect("c6", "client"), undefined);
 });
 
-Deno.test("admissionLimits() fit into the files of the process", () => {
+Deno.test("admissionLimits() stays within the file descriptor limit", () => {
   assert.deepEqual(admissionLimits(1_048_576), {
     openingMax: 2_560,
     admittedMax: 10_000,
@@ -66,12 +66,12 @@ for (
     ["::1", "0:0:0:0"],
   ] as const
 ) {
-  Deno.test(`toNetworkKey() ${address} is ${network}`, () => {
+  Deno.test(`toNetworkKey() maps ${address} to ${network}`, () => {
     assert.equal(toNetworkKey(address), network);
   });
 }
 
-Deno.test("admit() keeps half of the clients' places from those without a certificate", () => {
+Deno.test("admit() limits anonymous clients to half of the client slots", () => {
   const admission = new Admission<string>(LIMITS);
   for (const name of ["s1", "s2"]) {
     assert.equal(admission.admit(name, "anonymous"), undefined);
@@ -85,7 +85,7 @@ Deno.test("admit() keeps half of the clients' places from those without a certif
   assert.equal(admission.admit("s3", "anonymous"), undefined);
 });
 
-Deno.test("admit() keeps three quarters of the clients' places from one subject", () => {
+Deno.test("admit() limits one subject to a quarter of the client slots", () => {
   const limits = { openingMax: 4, admittedMax: 8_000, peersReserved: 0 };
   const admission = new Admission<number>(limits);
   for (let n = 0; n < 2_000; n++) {

@@ -1,4 +1,4 @@
-/** Which chains are trusted, by whom and when. */
+/** Tests the verification of certificate chains and their validity periods. */
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
 import { createCertificate } from "../../../certs/x509.ts";
@@ -8,7 +8,10 @@ const NOW = Date.parse("2026-01-01T00:00:00Z");
 const DAY = 86_400_000;
 type Issuer = ReturnType<typeof createCertificate>;
 
-/** "ca+1 x" may have an intermediate below it. */
+/**
+ * Issues a certificate. A name that starts with "ca" makes a CA, and "ca+1" one
+ * that may sign an intermediate.
+ */
 function make(name: string, issuer?: Issuer, days = 10): Issuer {
   return createCertificate({
     commonName: name,
@@ -44,55 +47,55 @@ const CASES: readonly {
   readonly expected: RegExp | "trusted";
 }[] = [
   {
-    name: "signed by the authority",
+    name: "signed by the CA",
     ca: pem(first),
     chain: [make("a", first)],
     expected: "trusted",
   },
   {
-    name: "signed by one of a bundle",
+    name: "signed by one CA of a bundle",
     ca: pem(second, first),
     chain: [make("a", first)],
     expected: "trusted",
   },
   {
-    name: "signed by another authority",
+    name: "signed by another CA",
     ca: pem(second),
     chain: [make("a", first)],
     expected: /not signed/,
   },
   {
-    name: "signed by another authority of the same name",
+    name: "signed by another CA with the same name",
     ca: pem(first),
     chain: [make("a", impostor)],
     expected: /not signed/,
   },
   {
-    name: "through an intermediate that came along",
+    name: "with an intermediate in the chain",
     ca: pem(root),
     chain: [make("a", middle), middle],
     expected: "trusted",
   },
   {
-    name: "through an intermediate that the authority does not allow",
+    name: "with an intermediate that the CA's path length forbids",
     ca: pem(first),
     chain: [make("a", forbidden), forbidden],
     expected: /not signed/,
   },
   {
-    name: "through two intermediates where one is allowed",
+    name: "with two intermediates when only one is allowed",
     ca: pem(root),
     chain: [make("a", third), third, wide],
     expected: /not signed/,
   },
   {
-    name: "through an intermediate that is not there",
+    name: "with a missing intermediate",
     ca: pem(root),
     chain: [make("a", middle)],
     expected: /not signed/,
   },
   {
-    name: "through an intermediate that has ended",
+    name: "with an expired intermediate",
     ca: pem(root),
     chain: [make("a", shortMiddle), shortMiddle],
     days: 2,
@@ -105,24 +108,29 @@ const CASES: readonly {
     expected: /not signed/,
   },
   {
-    name: "before its time",
+    name: "before its validity period",
     ca: pem(first),
     chain: [make("a", first)],
     days: -2,
     expected: /not valid yet/,
   },
   {
-    name: "at its end",
+    name: "at its expiry time",
     ca: pem(first),
     chain: [make("a", first)],
     days: 10,
     expected: /expired/,
   },
-  { name: "nothing", ca: pem(first), chain: [], expected: /no certificate/ },
+  {
+    name: "that is missing",
+    ca: pem(first),
+    chain: [],
+    expected: /no certificate/,
+  },
 ];
 
 for (const { name, ca, chain, days = 0, expected } of CASES) {
-  Deno.test(`check() of a certificate: ${name}`, () => {
+  Deno.test(`verify() handles a certificate ${name}`, () => {
     const trust = new ChainVerifier(ca).verify(
       chain.map(read),
       NOW + days * DAY,
@@ -132,7 +140,7 @@ for (const { name, ca, chain, days = 0, expected } of CASES) {
   });
 }
 
-Deno.test("check() looks at the time of a chain that it knows", () => {
+Deno.test("verify() checks the expiry of a cached chain", () => {
   const verifier = new ChainVerifier(pem(first));
   const chain = [read(make("a", first))];
   assert.ok(verifier.verify(chain, NOW).ok);

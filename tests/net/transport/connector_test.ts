@@ -1,3 +1,6 @@
+// Tests outgoing connections and their error messages, with real sockets on
+// loopback.
+
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import type { TLSSocket } from "node:tls";
@@ -58,7 +61,7 @@ async function withTcpServer(
   await new Promise((resolve) => server.close(resolve));
 }
 
-Deno.test("connect() tells that nobody listens", async () => {
+Deno.test("connect() reports a refused connection", async () => {
   let free = 0;
   await withTcpServer(() => undefined, async (port) => {
     free = await Promise.resolve(port);
@@ -66,13 +69,13 @@ Deno.test("connect() tells that nobody listens", async () => {
   assert.match(await dialOutcome({ port: free }), /unavailable: .*refused/);
 });
 
-Deno.test("connect() to what cannot be an address fails in words", async () => {
+Deno.test("connect() reports an invalid address as unavailable", async () => {
   assert.match(await dialOutcome({ port: 99_999 }), /^unavailable: .*:99999: /);
   const host = "a\u0000b";
   assert.match(await dialOutcome({ host, port: 80 }), /^unavailable: /);
 });
 
-Deno.test("connect() gives up on a server that does not answer", async () => {
+Deno.test("connect() times out if the server does not respond", async () => {
   const certificates = makeTestCertificates();
   await withTcpServer(() => undefined, async (port) => {
     const tls = certificates.root;
@@ -88,7 +91,7 @@ Deno.test("connect() gives up on a server that does not answer", async () => {
   certificates.remove();
 });
 
-Deno.test("connect() waits less for a machine that does not answer at all", async () => {
+Deno.test("connect() applies the shorter timeout to the TCP handshake", async () => {
   await withTcpServer(() => undefined, async (port) => {
     const time = new VirtualTime();
     const dialling = connect({
@@ -106,7 +109,7 @@ Deno.test("connect() waits less for a machine that does not answer at all", asyn
   });
 });
 
-Deno.test("connect() tells that a server does not speak TLS", async () => {
+Deno.test("connect() reports a server without TLS", async () => {
   const certificates = makeTestCertificates();
   await withTcpServer(
     (socket) => socket.end("HTTP/1.1 400 Bad\r\n\r\n"),
@@ -118,13 +121,13 @@ Deno.test("connect() tells that a server does not speak TLS", async () => {
   certificates.remove();
 });
 
-Deno.test("connect() tells that a server hangs up", async () => {
+Deno.test("connect() reports a server that closes the connection", async () => {
   await withTcpServer((socket) => socket.destroy(), async (port) => {
     assert.match(await dialOutcome({ port }), /closed the connection/);
   });
 });
 
-Deno.test("connect() compares an address with the names in the certificate", async () => {
+Deno.test("connect() matches the host against the names and addresses in the certificate", async () => {
   const certificates = makeTestCertificates();
   const server = await startEchoServer({ tls: certificates.server });
   const options = { port: server.port, tls: certificates.root };
@@ -149,7 +152,7 @@ Deno.test("connect() compares an address with the names in the certificate", asy
   certificates.remove();
 });
 
-Deno.test("connect() takes a name with a comma for one name", async () => {
+Deno.test("connect() treats a certificate name with a comma as a single name", async () => {
   const certificates = makeTestCertificates();
   const read = (name: string) =>
     Deno.readTextFileSync(join(certificates.directory, name));
@@ -177,7 +180,7 @@ Deno.test("connect() takes a name with a comma for one name", async () => {
   certificates.remove();
 });
 
-Deno.test("connect() tells that a certificate has expired", async () => {
+Deno.test("connect() reports an expired certificate", async () => {
   const directory = Deno.makeTempDirSync({ prefix: "proglog_expired_" });
   initSecurityFiles({
     directory,
@@ -194,7 +197,7 @@ Deno.test("connect() tells that a certificate has expired", async () => {
   Deno.removeSync(directory, { recursive: true });
 });
 
-Deno.test("toConnectError() of a server that hangs up is no proof of distrust: a killed one does so, too", () => {
+Deno.test("toConnectError() reports a closed connection as unavailable and a TLS alert as unauthenticated", () => {
   for (const code of ["ECONNRESET", "EPIPE"]) {
     const error = Object.assign(new Error("gone"), { code });
     const failure = toConnectError({ host: "h", port: 1 }, error);
@@ -207,7 +210,7 @@ Deno.test("toConnectError() of a server that hangs up is no proof of distrust: a
   assert.equal(failure.code, "unauthenticated");
 });
 
-Deno.test("connect() never resumes a session", async () => {
+Deno.test("connect() never resumes a TLS session", async () => {
   const certificates = makeTestCertificates();
   const server = await startEchoServer({ tls: certificates.server });
   for (const _ of [1, 2]) {
@@ -226,7 +229,7 @@ Deno.test("connect() never resumes a session", async () => {
   certificates.remove();
 });
 
-Deno.test("a connection that was dialled ends with the trust in the server", async () => {
+Deno.test("an outgoing connection closes when the server's CA is no longer trusted", async () => {
   const certificates = makeTestCertificates();
   const others = makeTestCertificates();
   const server = await startEchoServer({ tls: certificates.server });

@@ -1,3 +1,5 @@
+// Tests the limit on concurrent TLS handshakes.
+
 import assert from "node:assert/strict";
 import {
   Handshakes,
@@ -31,7 +33,7 @@ function newHandshakes() {
   return { time, begun: started, refused: rejected, handshakes, enter, fill };
 }
 
-Deno.test("Handshakes begins the newest when one is through", () => {
+Deno.test("Handshakes starts the newest waiting connection when a slot becomes free", () => {
   const { begun: started, refused: rejected, handshakes, enter, fill } =
     newHandshakes();
   const [first] = fill();
@@ -43,7 +45,7 @@ Deno.test("Handshakes begins the newest when one is through", () => {
   assert.deepEqual(rejected, []);
 });
 
-Deno.test("Handshakes lets who stalls give way, but only to who waits", () => {
+Deno.test("Handshakes evicts a stalled handshake only if another connection is waiting", () => {
   const { time, begun: started, refused: rejected, enter, fill } =
     newHandshakes();
   fill();
@@ -54,11 +56,11 @@ Deno.test("Handshakes lets who stalls give way, but only to who waits", () => {
   assert.equal(started.at(-1), "late");
 });
 
-Deno.test("Handshakes waits for answers that came while the process was busy", () => {
+Deno.test("Handshakes does not evict handshakes whose input arrived while the process was busy", () => {
   const { time, refused: rejected, handshakes, enter, fill } = newHandshakes();
   const all = fill();
   enter("waits");
-  // Read behind the timers of the same turn.
+  // Simulate input that is read after the timers of the same event loop turn.
   time.after(STALLED_MS + BATCH_MS, () => {
     for (const connection of all) handshakes.leave(connection);
   });
@@ -66,7 +68,7 @@ Deno.test("Handshakes waits for answers that came while the process was busy", (
   assert.deepEqual(rejected, []);
 });
 
-Deno.test("Handshakes shares its places among networks", () => {
+Deno.test("Handshakes shares its slots fairly among networks", () => {
   const { begun: started, refused: rejected, enter, fill } = newHandshakes();
   fill();
   enter("waits");
@@ -76,7 +78,7 @@ Deno.test("Handshakes shares its places among networks", () => {
   assert.deepEqual(rejected, others.map((_, n) => `${n}`), "the oldest");
 });
 
-Deno.test("Handshakes lets so many wait, and not the oldest", () => {
+Deno.test("Handshakes evicts the oldest waiting connection when the queue is full", () => {
   const { refused: rejected, enter, fill } = newHandshakes();
   fill();
   for (let n = 0; n < WAITING_MAX; n++) enter(`waits ${n}`);

@@ -1,4 +1,7 @@
-/** The plain port for probes and scrapers, against real and hostile clients. */
+/**
+ * Tests the plaintext port for probes and metrics, with well-behaved and
+ * misbehaving clients.
+ */
 import assert from "node:assert/strict";
 import { createScheduler } from "../../../net/os/clock.ts";
 import { HttpPort } from "../../../net/transport/http_port.ts";
@@ -35,7 +38,7 @@ async function sendRaw(port: number, ...parts: string[]): Promise<string> {
   return await new Response(connection.readable).text();
 }
 
-Deno.test("HttpPort answers GET and HEAD, and refuses what it does not serve", async () => {
+Deno.test("HttpPort serves GET and HEAD, and rejects other methods and malformed requests", async () => {
   await withPort(async ({ port }, url) => {
     const headers = { accept: "text/plain" };
     const response = await fetch(`${url}/readyz?verbose`, { headers });
@@ -64,7 +67,7 @@ Deno.test("HttpPort answers GET and HEAD, and refuses what it does not serve", a
   });
 });
 
-Deno.test(`HttpPort answers after ${CONNECTS} connects, of which most are killed, and beside silent ones`, async () => {
+Deno.test(`HttpPort keeps serving after ${CONNECTS} aborted connections and alongside idle ones`, async () => {
   await withPort(async ({ port }, url) => {
     const requests = ["", "GET / HT", "GET / HTTP/1.1\r\n\r\n"];
     for (let done = 0; done < CONNECTS; done += AT_ONCE) {

@@ -1,7 +1,7 @@
 /**
- * Buffers are used again once a socket says that they have left. Here
- * the sockets are real, and their readers stall: what they get must be what was
- * sent. TLS copies what it encrypts at once, and cannot show it.
+ * Tests that pooled buffers are reused only after a socket has written them,
+ * using real sockets whose readers stall. The test uses plaintext, because TLS
+ * copies its input immediately and would hide a bug.
  */
 import assert from "node:assert/strict";
 import type { AddressInfo } from "node:net";
@@ -18,10 +18,10 @@ const PIECE_BYTES = 512 * 1024;
 const PIECES = 48;
 const STALL_EVERY_BYTES = 8 * 1024 * 1024;
 const STALL_MS = 50;
-/** All get their buffers from one pool. */
+/** The number of concurrent connections, which share one buffer pool. */
 const READERS = 4;
 
-/** Sends the pieces, each full of its number, two in a turn. */
+/** Sends numbered buffers, two at a time, each filled with its own number. */
 function sendTo(socket: net.Socket, buffers: BufferPool): void {
   let number = 0;
   const piece = () => {
@@ -52,7 +52,10 @@ function sendTo(socket: net.Socket, buffers: BufferPool): void {
   });
 }
 
-/** The byte that was to come at a place, and came as another one. */
+/**
+ * Reads the socket and describes the first unexpected byte. Returns undefined
+ * if all bytes are correct.
+ */
 async function findMismatch(socket: net.Socket): Promise<string | undefined> {
   let at = 0;
   for await (const chunk of socket as AsyncIterable<Uint8Array>) {
@@ -67,10 +70,10 @@ async function findMismatch(socket: net.Socket): Promise<string | undefined> {
       await new Promise((resolve) => setTimeout(resolve, STALL_MS));
     }
   }
-  return `the end at byte ${at}`;
+  return `the stream ended at byte ${at}`;
 }
 
-Deno.test("readers that stall get each buffer as it was sent", async () => {
+Deno.test("SocketPump delivers pooled buffers intact to readers that stall", async () => {
   const buffers = new BufferPool();
   const server = net.createServer((socket) => sendTo(socket, buffers));
   await new Promise<void>((done) => server.listen(0, "127.0.0.1", done));

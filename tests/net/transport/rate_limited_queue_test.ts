@@ -1,8 +1,10 @@
+// Tests the task queue that limits how fast the listener closes connections.
+
 import assert from "node:assert/strict";
 import { RateLimitedQueue } from "../../../net/transport/listener.ts";
 import { ManualScheduler } from "../../support/manual_scheduler.ts";
 
-Deno.test("Paced does so many a turn, in order, and rests when all is done", async () => {
+Deno.test("RateLimitedQueue runs a limited number of tasks per interval, in order, and then goes idle", async () => {
   const scheduler = new ManualScheduler();
   const queue = new RateLimitedQueue({
     scheduler,
@@ -20,7 +22,7 @@ Deno.test("Paced does so many a turn, in order, and rests when all is done", asy
   assert.equal(scheduler.pendingCount, 0);
 });
 
-Deno.test("Paced drops what waits when it stops", async () => {
+Deno.test("RateLimitedQueue discards queued tasks when it stops", async () => {
   const scheduler = new ManualScheduler();
   const queue = new RateLimitedQueue({
     scheduler,

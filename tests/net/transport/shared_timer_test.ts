@@ -1,4 +1,4 @@
-/** Ten thousand who wait equally long need few timers. */
+/** Tests that many items with the same timeout share a few timers. */
 import assert from "node:assert/strict";
 import { SharedTimer } from "../../../net/transport/shared_timer.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
@@ -13,7 +13,7 @@ function createTimer(time: VirtualTime) {
   return { timer, over: expired };
 }
 
-Deno.test("SharedTimer ends each after its time, and a turn late at most", () => {
+Deno.test("SharedTimer fires after the delay, at most one batch period late", () => {
   const time = new VirtualTime();
   const { timer, over: expired } = createTimer(time);
   timer.add("a");
@@ -28,7 +28,7 @@ Deno.test("SharedTimer ends each after its time, and a turn late at most", () =>
   assert.equal(time.timerCount, 0);
 });
 
-Deno.test("SharedTimer has two timers for all that come together, and none when they are gone", () => {
+Deno.test("SharedTimer uses two timers per batch and cancels them when the batch is empty", () => {
   const time = new VirtualTime();
   const { timer, over: expired } = createTimer(time);
   for (let n = 0; n < 10_000; n++) timer.add(`${n}`);

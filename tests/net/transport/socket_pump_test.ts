@@ -1,4 +1,4 @@
-/** The pump over a socket that the test plays. */
+/** Tests SocketPump with a fake socket and a fake protocol. */
 import assert from "node:assert/strict";
 import type { Socket } from "node:net";
 import { EventEmitter } from "node:events";
@@ -105,7 +105,7 @@ function makePump(
 
 const turn = () => new Promise<void>((resolve) => setImmediate(resolve));
 
-Deno.test("wake() writes all output of a turn at once", async () => {
+Deno.test("wake() batches the output of one event loop turn into one write", async () => {
   const { socket, wire, pump } = makePump();
   await turn();
   wire.output.push(new Uint8Array(3));
@@ -117,7 +117,7 @@ Deno.test("wake() writes all output of a turn at once", async () => {
   assert.deepEqual(socket.written.map(({ length }) => length), [7]);
 });
 
-Deno.test("a full socket gets nothing more until it drains", async () => {
+Deno.test("writing pauses while the socket is full", async () => {
   const { socket, wire, pump } = makePump();
   await turn();
   socket.isFull = true;
@@ -134,7 +134,7 @@ Deno.test("a full socket gets nothing more until it drains", async () => {
   assert.equal(socket.written.length, 2);
 });
 
-Deno.test("a peer that does not read is not read from, over the limit", async () => {
+Deno.test("reading pauses while the backlog for a blocked peer exceeds the limit", async () => {
   const { socket, wire, pump } = makePump({
     limits: { pauseReadingAboveBytes: 10 },
   });
@@ -153,7 +153,7 @@ Deno.test("a peer that does not read is not read from, over the limit", async ()
   assert.equal(socket.isPaused, false);
 });
 
-Deno.test("a blocked connection that grows over the server's budget is closed", async () => {
+Deno.test("a blocked connection that exceeds the server's memory budget is closed", async () => {
   const budget = new MemoryBudget(100);
   const { socket, wire, pump } = makePump({ budget });
   socket.isFull = true;
@@ -170,7 +170,7 @@ Deno.test("a blocked connection that grows over the server's budget is closed", 
   assert.equal(budget.heldBytes, 0);
 });
 
-Deno.test("a peer that is silent is pinged, and closed if it stays silent", () => {
+Deno.test("a silent peer is pinged, and disconnected if it does not respond", () => {
   const { socket, wire, time } = makePump();
   time.advance(SERVER_PUMP_LIMITS.keepaliveIntervalMs);
   assert.equal(wire.pings, 1);
@@ -184,7 +184,7 @@ Deno.test("a peer that is silent is pinged, and closed if it stays silent", () =
   assert.equal(time.timerCount, 0);
 });
 
-Deno.test("at rest a peer is pinged less often than one that owes an answer", async () => {
+Deno.test("an idle peer is pinged less often than one that was sent data", async () => {
   const limits = { ...SERVER_PUMP_LIMITS, restIntervalMs: 150_000 };
   const { socket, wire, time, pump } = makePump({ limits });
   socket.emit("data", new Uint8Array(1));
@@ -200,7 +200,7 @@ Deno.test("at rest a peer is pinged less often than one that owes an answer", as
   assert.equal(wire.pings, 2);
 });
 
-Deno.test("a peer that reads nothing for too long is closed", async () => {
+Deno.test("a peer that does not read for too long is disconnected", async () => {
   const { socket, wire, time, pump } = makePump();
   socket.isFull = true;
   wire.output.push(new Uint8Array(3));
@@ -222,7 +222,7 @@ Deno.test("drain() ends the socket after the last output", async () => {
   assert.ok(wire.closedBy);
 });
 
-Deno.test("a peer that does not close its half after the end is closed", async () => {
+Deno.test("a peer that does not close its side after a half-close is disconnected", async () => {
   const { socket, wire, time, pump } = makePump();
   pump.drain();
   await turn();
@@ -233,7 +233,7 @@ Deno.test("a peer that does not close its half after the end is closed", async (
 });
 
 for (const event of ["end", "close", "error"] as const) {
-  Deno.test(`the wire is closed once after "${event}", and nothing is written`, async () => {
+  Deno.test(`the protocol is closed once after "${event}", and nothing more is written`, async () => {
     const { socket, wire, time, pump } = makePump();
     await turn();
     socket.emit(event, new Error("reset by peer"));

@@ -1,4 +1,7 @@
-/** What a socket is given, and that it stays as it is until it has left. */
+/**
+ * Tests how SocketPump combines writes, and that it keeps pooled buffers until
+ * they are written.
+ */
 import assert from "node:assert/strict";
 import { EventEmitter } from "node:events";
 import type { Socket } from "node:net";
@@ -16,7 +19,7 @@ import { VirtualTime } from "../../support/virtual_time.ts";
 const HEAD = Uint8Array.of(1, 2, 3);
 const HEADROOM = 10;
 
-/** Sends what it was given later, as the system does. */
+/** A socket that reads each buffer only later, as the kernel does. */
 class DeferredSocket extends EventEmitter {
   readonly sent: number[][] = [];
   #waiting: { bytes: Uint8Array; done: () => void }[] = [];
@@ -43,7 +46,7 @@ function pooledBuffer(buffers: BufferPool, value: number): Uint8Array {
   return piece;
 }
 
-Deno.test("a buffer is not used again while the socket needs it", async () => {
+Deno.test("a pooled buffer is not reused until the socket has written it", async () => {
   const buffers = new BufferPool();
   const socket = new DeferredSocket();
   const time = new VirtualTime();
@@ -83,7 +86,7 @@ Deno.test("a buffer is not used again while the socket needs it", async () => {
   pump.destroy(new ProglogError("cancelled", "The test is over"));
 });
 
-Deno.test("coalesceWrites() joins what is small and leaves what is large as it is", () => {
+Deno.test("coalesceWrites() concatenates small buffers and does not copy large ones", () => {
   const buffers = new BufferPool();
   const small = new Uint8Array(5);
   const large = new Uint8Array(LARGE_BYTES);

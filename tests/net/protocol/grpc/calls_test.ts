@@ -1,4 +1,6 @@
-/** Client and server together, over memory: what each side sees of a call. */
+/**
+ * Tests gRPC calls between a client and a server that are connected in memory.
+ */
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../../core/errors.ts";
 import type { Trace } from "../../../../core/trace.ts";
@@ -37,7 +39,7 @@ async function collect(messages: AsyncIterable<Uint8Array>): Promise<string[]> {
   return all;
 }
 
-Deno.test("unary() returns the answer, head and trailers", async () => {
+Deno.test("unary() sends metadata and returns the response and trailers", async () => {
   const seen: (string | undefined)[] = [];
   const pair = pairWith({
     kind: "unary",
@@ -59,7 +61,7 @@ Deno.test("unary() returns the answer, head and trailers", async () => {
   assert.equal(pair.server.callCount, 0);
 });
 
-Deno.test("unary() names the span of which it is a step, if there is one", async () => {
+Deno.test("unary() sends traceparent only if the call is traced", async () => {
   const seen: (string | undefined)[] = [];
   const pair = pairWith({
     kind: "unary",
@@ -90,7 +92,7 @@ Deno.test("unary() names the span of which it is a step, if there is one", async
   assert.deepEqual(seen, ["00-a-b-01", undefined]);
 });
 
-Deno.test("unary() hands on the status a handler throws, with details and trailers", async () => {
+Deno.test("unary() rejects with the status that a handler throws, including details and trailers", async () => {
   const pair = pairWith({
     kind: "unary",
     handle: (_request, call) => {
@@ -108,7 +110,7 @@ Deno.test("unary() hands on the status a handler throws, with details and traile
   assert.equal(error.trailers.get("t"), "1");
 });
 
-Deno.test("unary() gets INTERNAL without the cause when a handler breaks", async () => {
+Deno.test("unary() rejects with INTERNAL and hides the cause of an unknown handler error", async () => {
   const logged: unknown[] = [];
   const pair = pairWith({
     kind: "unary",
@@ -120,7 +122,7 @@ Deno.test("unary() gets INTERNAL without the cause when a handler breaks", async
   assert.match(String(logged[0]), /secret/);
 });
 
-Deno.test("statusOf turns errors of the product into their status", async () => {
+Deno.test("the statusOf hook maps application errors to a status", async () => {
   const pair = pairWith({
     kind: "unary",
     handle: () => {
@@ -137,7 +139,7 @@ Deno.test("statusOf turns errors of the product into their status", async () => 
   assert.equal(error.code, STATUS.FAILED_PRECONDITION);
 });
 
-Deno.test("intercept refuses a call before its handler runs", async () => {
+Deno.test("the intercept hook rejects a call before its handler runs", async () => {
   const intercepted: string[] = [];
   const pair = pairWith({
     kind: "unary",
@@ -153,7 +155,7 @@ Deno.test("intercept refuses a call before its handler runs", async () => {
   assert.deepEqual(intercepted, ["/t/M"]);
 });
 
-Deno.test("onCallEnd tells the code of each call once", async () => {
+Deno.test("the onCallEnd hook receives the status code of each call once", async () => {
   const ended: number[] = [];
   const pair = pairWith({
     kind: "unary",
@@ -167,14 +169,14 @@ Deno.test("onCallEnd tells the code of each call once", async () => {
   assert.deepEqual(ended, [STATUS.OK, STATUS.ABORTED]);
 });
 
-Deno.test("unary() gets UNIMPLEMENTED for an unknown method", async () => {
+Deno.test("unary() rejects with UNIMPLEMENTED for an unknown method", async () => {
   const pair = makeGrpcPair({ methods: new Map() });
   const error = await expectStatus(pair.client.unary("/t/None", text("")));
   assert.equal(error.code, STATUS.UNIMPLEMENTED);
   assert.match(error.message, /\/t\/None/);
 });
 
-Deno.test("the server refuses a message over its limit and names both sizes", async () => {
+Deno.test("the server rejects an oversized message and reports its size and the limit", async () => {
   const pair = pairWith({ kind: "unary", handle: (request) => request }, {
     messageSizeMaxBytes: 10,
   });
@@ -185,7 +187,7 @@ Deno.test("the server refuses a message over its limit and names both sizes", as
   assert.match(error.message, /11 bytes.*10 bytes/);
 });
 
-Deno.test("the client refuses a message over its limit and ends the call", async () => {
+Deno.test("the client rejects an oversized message and ends the call", async () => {
   const pair = pairWith({
     kind: "unary",
     handle: () => new Uint8Array(11),
@@ -195,7 +197,7 @@ Deno.test("the client refuses a message over its limit and ends the call", async
   assert.equal(pair.client.callCount, 0);
 });
 
-Deno.test("gzip is used both ways where asked for", async () => {
+Deno.test("gzip works in both directions when it is enabled", async () => {
   const pair = pairWith({ kind: "unary", handle: (request) => request }, {
     responseCompression: "gzip",
   });
@@ -228,7 +230,7 @@ Deno.test("a deadline ends the call on both sides and aborts the signal", async 
   assert.equal(pair.server.callCount, 0);
 });
 
-Deno.test("the signal read after the end is aborted at once", async () => {
+Deno.test("a signal that is first accessed after the call ended is already aborted", async () => {
   let call: ServerCall | undefined;
   const pair = pairWith({
     kind: "unary",
@@ -246,7 +248,7 @@ Deno.test("the signal read after the end is aborted at once", async () => {
   assert.equal(call.signal.aborted, true);
 });
 
-Deno.test("an aborted signal of the caller cancels the handler", async () => {
+Deno.test("aborting the caller's signal cancels the handler", async () => {
   const aborted = Promise.withResolvers<unknown>();
   const started = Promise.withResolvers<void>();
   const pair = pairWith({
@@ -284,7 +286,7 @@ Deno.test("serverStream() yields all messages, then ends", async () => {
   assert.deepEqual(await collect(messages), ["0", "1", "2"]);
 });
 
-Deno.test("serverStream() yields what came before an error", async () => {
+Deno.test("serverStream() yields the messages sent before an error", async () => {
   const pair = pairWith({
     kind: "server_stream",
     handle: (_request, sink) => {
@@ -302,7 +304,7 @@ Deno.test("serverStream() yields what came before an error", async () => {
   assert.equal(error.code, STATUS.DATA_LOSS);
 });
 
-Deno.test("leaving the loop of serverStream() cancels the handler", async () => {
+Deno.test("ending the iteration of serverStream() early cancels the handler", async () => {
   const failed = Promise.withResolvers<unknown>();
   const pair = pairWith({
     kind: "server_stream",
@@ -326,7 +328,7 @@ Deno.test("leaving the loop of serverStream() cancels the handler", async () => 
   assert.equal(error.code, STATUS.CANCELLED);
 });
 
-Deno.test("a reader that does not read stops the sender, with bounded memory", async () => {
+Deno.test("a client that does not read applies back-pressure to the handler", async () => {
   let sentCount = 0;
   const stopped = Promise.withResolvers<void>();
   const total = 400;
@@ -351,7 +353,7 @@ Deno.test("a reader that does not read stops the sender, with bounded memory", a
   assert.equal(count, total);
 });
 
-Deno.test("bidi() may answer once, after the last request", async () => {
+Deno.test("bidi() supports a single response after the last request", async () => {
   const pair = pairWith({
     kind: "bidi",
     handle: async (requests, sink) => {
@@ -365,7 +367,7 @@ Deno.test("bidi() may answer once, after the last request", async () => {
   assert.deepEqual(await collect(call.responses), ["a+b"]);
 });
 
-Deno.test("bidi() may be refused before its end", async () => {
+Deno.test("bidi() fails if the handler rejects before the request ends", async () => {
   const pair = pairWith({
     kind: "bidi",
     handle: () => Promise.reject(new StatusError(STATUS.ABORTED, "enough")),
@@ -380,7 +382,7 @@ Deno.test("bidi() may be refused before its end", async () => {
   assert.equal(pair.client.callCount, 0);
 });
 
-Deno.test("bidi() answers while requests go on", async () => {
+Deno.test("bidi() receives responses while it is still sending requests", async () => {
   const pair = pairWith({
     kind: "bidi",
     handle: async (requests, sink) => {
@@ -395,7 +397,7 @@ Deno.test("bidi() answers while requests go on", async () => {
   assert.deepEqual(await collect(call.responses), ["b"]);
 });
 
-Deno.test("a handler that does not read stops the client, with bounded memory", async () => {
+Deno.test("a handler that does not read applies back-pressure to the client", async () => {
   const release = Promise.withResolvers<void>();
   const pair = pairWith({
     kind: "bidi",
@@ -423,7 +425,7 @@ Deno.test("a handler that does not read stops the client, with bounded memory", 
   assert.deepEqual(await collect(call.responses), ["40000000"]);
 });
 
-Deno.test("calls over the server's stream limit wait and then go on", async () => {
+Deno.test("calls above the server's stream limit wait for a free stream", async () => {
   let open = 0, openMax = 0;
   const pair = pairWith({
     kind: "unary",
@@ -443,7 +445,7 @@ Deno.test("calls over the server's stream limit wait and then go on", async () =
   assert.ok(openMax <= 4_096 && openMax > 100, `${openMax} at once`);
 });
 
-Deno.test("drain() lets open calls end and refuses new ones as not processed", async () => {
+Deno.test("drain() lets calls in flight finish and rejects new ones as not processed", async () => {
   const release = Promise.withResolvers<void>();
   const started = Promise.withResolvers<void>();
   const pair = pairWith({
@@ -467,7 +469,7 @@ Deno.test("drain() lets open calls end and refuses new ones as not processed", a
   assert.equal(pair.serverWire.session.isDone, true);
 });
 
-Deno.test("close() fails open calls as unknown, with the reason, and aborts handlers", async () => {
+Deno.test("close() fails calls in flight with an unknown outcome and aborts their handlers", async () => {
   const started = Promise.withResolvers<AbortSignal>();
   const pair = pairWith({
     kind: "unary",
@@ -490,7 +492,7 @@ Deno.test("close() fails open calls as unknown, with the reason, and aborts hand
   assert.equal(pair.server.connectionCount, 0);
 });
 
-Deno.test("answers of one turn leave in one output", async () => {
+Deno.test("responses from one event loop turn are batched into one buffer", async () => {
   const waiting: (() => void)[] = [];
   const pair = pairWith({
     kind: "unary",

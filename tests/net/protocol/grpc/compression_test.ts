@@ -1,3 +1,5 @@
+// Tests gzip compression of gRPC messages.
+
 import assert from "node:assert/strict";
 import {
   compress,
@@ -8,7 +10,7 @@ import { STATUS, StatusError } from "../../../../net/protocol/grpc/status.ts";
 const hasCode = (code: number) => (error: unknown) =>
   error instanceof StatusError && error.code === code;
 
-Deno.test("decompress() returns what compress() took", () => {
+Deno.test("decompress() reverses compress()", () => {
   const message = new Uint8Array(100_000).fill(7);
   const compressed = compress(message);
   assert.ok(compressed.length < 1_000);
@@ -21,7 +23,7 @@ Deno.test("decompress() returns what compress() took", () => {
   );
 });
 
-Deno.test("decompress() stops at the limit", () => {
+Deno.test("decompress() rejects output above the size limit", () => {
   const bomb = compress(new Uint8Array(10_000_000));
   assert.throws(
     () => decompress(bomb, { compression: "gzip", sizeMaxBytes: 1_000 }),
@@ -29,7 +31,7 @@ Deno.test("decompress() stops at the limit", () => {
   );
 });
 
-Deno.test("decompress() refuses damage and a compressed message without encoding", () => {
+Deno.test("decompress() rejects corrupt data and the identity encoding", () => {
   const bytes = new Uint8Array([1, 2, 3]);
   const sizeMaxBytes = 100;
   for (const compression of ["gzip", "identity"] as const) {

@@ -1,3 +1,5 @@
+// Tests the timing wheel for call deadlines.
+
 import assert from "node:assert/strict";
 import { DeadlineQueue } from "../../../../net/protocol/grpc/call_times.ts";
 import { fc } from "../../../support/property.ts";
@@ -26,7 +28,7 @@ Deno.test("add() fires each deadline once, never early, at most a tick late", ()
     queue.remove(deadlines[removedIndex]!);
     queue.remove(deadlines[removedIndex]!);
     assert.equal(queue.count, delaysMs.length - 1);
-    assert.ok(time.timerCount <= 1, "one timer for all");
+    assert.ok(time.timerCount <= 1, "all deadlines share one timer");
     time.advance(21_000);
     delaysMs.forEach((delayMs, at) => {
       if (at === removedIndex) return assert.equal(firedAt.get(at), undefined);
@@ -38,7 +40,7 @@ Deno.test("add() fires each deadline once, never early, at most a tick late", ()
   }));
 });
 
-Deno.test("add() within a callback takes effect", () => {
+Deno.test("add() works from within a deadline callback", () => {
   const time = new VirtualTime();
   const queue = new DeadlineQueue(time, time);
   let fired = 0;
@@ -50,7 +52,7 @@ Deno.test("add() within a callback takes effect", () => {
   assert.equal(fired, 2);
 });
 
-Deno.test("close() leaves no timer", () => {
+Deno.test("close() cancels the timer and prevents new ones", () => {
   const time = new VirtualTime();
   const queue = new DeadlineQueue(time, time);
   queue.add(time.monotonicMs() + 50, () => assert.fail("fired after close"));

@@ -1,3 +1,5 @@
+// Tests the decoder for length-prefixed gRPC messages.
+
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import {
@@ -21,7 +23,7 @@ function decodeAll(decoder: MessageDecoder, chunk: Uint8Array): Uint8Array[] {
   return messages;
 }
 
-Deno.test("next() returns the same messages however the bytes are cut", () => {
+Deno.test("next() returns the same messages however the input is split into chunks", () => {
   const message = fc.record({
     bytes: fc.uint8Array({ maxLength: 200 }),
     encoding: fc.constantFrom<Encoding>("plain", "compressed"),
@@ -58,13 +60,13 @@ Deno.test("next() returns the same messages however the bytes are cut", () => {
   );
 });
 
-Deno.test("next() returns a view when the message lies in one chunk", () => {
+Deno.test("next() returns a view if the message is within one chunk", () => {
   const chunk = frameMessage(new Uint8Array([1, 2, 3]));
   const [message] = decodeAll(new MessageDecoder(10), chunk);
   assert.equal(message?.buffer, chunk.buffer);
 });
 
-Deno.test("next() names both sizes when a message is too long", () => {
+Deno.test("next() reports the size and the limit of an oversized message", () => {
   const decoder = new MessageDecoder(10);
   const prefix = frameMessage(new Uint8Array(11)).subarray(0, 5);
   assert.throws(
@@ -76,13 +78,13 @@ Deno.test("next() names both sizes when a message is too long", () => {
   );
 });
 
-Deno.test("next() refuses an unknown flag", () => {
+Deno.test("next() rejects an invalid compressed flag", () => {
   const decoder = new MessageDecoder(10);
   const prefix = new Uint8Array([2, 0, 0, 0, 0]);
   assert.throws(() => decoder.next(prefix), StatusError);
 });
 
-Deno.test("next() keeps no more memory than what arrived, whatever is announced", () => {
+Deno.test("next() allocates by the bytes received, not by the declared length", () => {
   const decoder = new MessageDecoder(2 ** 32);
   const before = Deno.memoryUsage().external;
   const prefix = new Uint8Array(5);

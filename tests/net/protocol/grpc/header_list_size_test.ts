@@ -1,3 +1,5 @@
+// Tests that trailers are trimmed to the peer's header list size limit.
+
 import assert from "node:assert/strict";
 import { listBytes } from "../../../../net/protocol/grpc/request_head.ts";
 import { fitTrailers } from "../../../../net/protocol/grpc/server_stream.ts";
@@ -11,7 +13,7 @@ const LIST: HeaderList = [
   ["x-own", "v".repeat(10)],
 ];
 
-Deno.test("fitTrailers() leaves out the longest fields until the list fits", () => {
+Deno.test("fitTrailers() drops the longest fields until the list fits", () => {
   const names = (bytesMax: number) =>
     fitTrailers(LIST, bytesMax).map(([name]) => name);
   assert.equal(fitTrailers(LIST, Infinity), LIST);

@@ -1,4 +1,7 @@
-/** What a client makes the server hold: bounded, whatever it sends and does not read. */
+/**
+ * Tests that the server's memory stays bounded, whatever a client sends or
+ * fails to read.
+ */
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../../core/errors.ts";
 import { compress } from "../../../../net/protocol/grpc/compression.ts";
@@ -21,7 +24,9 @@ import { VirtualTime } from "../../../support/virtual_time.ts";
 
 const MIB = 1024 * 1024;
 
-/** A client that speaks frames, not gRPC: it ends and reads what it likes. */
+/**
+ * A raw HTTP/2 client, which can send incomplete messages and ignore responses.
+ */
 class RawClient {
   readonly session: Http2Connection;
   readonly wire: WireProtocol;
@@ -58,7 +63,7 @@ class RawClient {
     this.exchange();
   }
 
-  /** Until neither has anything more to say. */
+  /** Transfers bytes in both directions until neither side has output. */
   exchange(): void {
     for (let moved = 1; moved > 0;) {
       moved = 0;
@@ -74,7 +79,7 @@ class RawClient {
     }
   }
 
-  /** Calls that the server ended, by their gRPC status. */
+  /** Returns the `grpc-status` values received so far. */
   statuses(): string[] {
     return this.events.flatMap((event) => {
       if (event.kind !== "headers") return [];
@@ -111,12 +116,15 @@ const STALLED_METHODS: Methods = new Map([
   }],
 ]);
 
-/** The head of a message of `size` bytes, and its first `count` bytes. */
+/**
+ * Returns the prefix of a message of `size` bytes, followed by only its first
+ * `count` bytes.
+ */
 function partialMessage(size: number, count: number): Uint8Array {
   return frameMessage(new Uint8Array(size)).subarray(0, 5 + count);
 }
 
-Deno.test("unfinished messages hold no more than the bounds of connection and node", () => {
+Deno.test("incomplete messages stay within the server's memory budget", () => {
   const { server, dial } = makeServer(STALLED_METHODS, {
     inboundMaxBytes: 24 * MIB,
   });
@@ -135,7 +143,7 @@ Deno.test("unfinished messages hold no more than the bounds of connection and no
   }
 });
 
-Deno.test("a small request finds room while others hoard", async () => {
+Deno.test("a small request succeeds while another client fills the memory budget", async () => {
   const { dial } = makeServer(
     new Map([...STALLED_METHODS, ["/t/Echo", {
       kind: "unary",
@@ -158,7 +166,7 @@ Deno.test("a small request finds room while others hoard", async () => {
   assert.deepEqual(client.statuses(), ["0"]);
 });
 
-Deno.test("messages that nobody takes stay compressed, and cost credit", () => {
+Deno.test("unread messages stay compressed", () => {
   const { server, dial } = makeServer(STALLED_METHODS);
   const client = dial();
   const id = client.call("/t/Bidi", [["grpc-encoding", "gzip"]]);
@@ -167,20 +175,20 @@ Deno.test("messages that nobody takes stay compressed, and cost credit", () => {
   assert.ok(server.inboundBytes < 3 * MIB, `${server.inboundBytes} bytes`);
 });
 
-Deno.test("empty messages that nobody takes come to an end", () => {
+Deno.test("a flood of unread empty messages is throttled or evicted", () => {
   const { server, dial } = makeServer(STALLED_METHODS);
   const client = dial();
   const id = client.call("/t/Bidi");
   const many = new Uint8Array(5 * 100_000);
   for (let n = 0; n < 20; n++) client.send(id, many);
   assert.ok(server.inboundBytes <= 96 * MIB);
-  // A window's worth of them was taken, not what was sent.
+  // Either flow control stopped the client, or the server ended the call.
   assert.ok(
     client.session.queuedBytes > MIB || client.statuses().length > 0,
   );
 });
 
-Deno.test("a gzip message is decompressed when the call begins, within what it says", async () => {
+Deno.test("a gzip request is decompressed when its handler starts, up to its declared size", async () => {
   const taken: number[] = [];
   const { dial, server } = makeServer(
     new Map([["/t/Unary", {
@@ -214,7 +222,7 @@ Deno.test("a gzip message is decompressed when the call begins, within what it s
   assert.equal(server.inboundBytes, 0);
 });
 
-Deno.test("a request that does not come in whole is ended", () => {
+Deno.test("an incomplete request times out", () => {
   const { dial, time, server } = makeServer(STALLED_METHODS);
   const client = dial();
   client.send(client.call("/t/Unary"), partialMessage(100, 10));
@@ -227,13 +235,13 @@ Deno.test("a request that does not come in whole is ended", () => {
   assert.equal(server.callCount, 1);
 });
 
-Deno.test("a frame that does not come in whole ends its connection", () => {
+Deno.test("an incomplete frame times out and closes its connection", () => {
   const { time, server } = makeServer(STALLED_METHODS);
   const preface = new TextEncoder().encode("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
   const settings = Uint8Array.of(0, 0, 0, 4, 0, 0, 0, 0, 0);
   const prefixes = [
     preface.subarray(0, 10),
-    // The head of a HEADERS frame of 16 bytes, and a byte of it now and then.
+    // The header of a 16-byte HEADERS frame, whose payload then trickles in.
     Uint8Array.from([...preface, ...settings, 0, 0, 16, 1, 4, 0, 0, 0, 1]),
   ];
   for (const first of prefixes) {
@@ -249,7 +257,7 @@ Deno.test("a frame that does not come in whole ends its connection", () => {
   }
 });
 
-Deno.test("answers that are not read are not made", async () => {
+Deno.test("handlers stop building responses while the client does not read", async () => {
   let built = 0;
   const { dial } = makeServer(
     new Map([["/t/Unary", {
@@ -268,16 +276,16 @@ Deno.test("answers that are not read are not made", async () => {
   }
   for (let n = 0; n < 1_000; n++) await Promise.resolve();
   client.exchange();
-  assert.ok(built >= 23 && built <= 130, `${built} answers`);
-  // Those that wait end with the connection, and make nothing.
+  assert.ok(built >= 23 && built <= 130, `${built} responses`);
+  // The waiting calls end with the connection, without building a response.
   client.wire.close(new ProglogError("unavailable", "gone"));
   for (let n = 0; n < 1_000; n++) await Promise.resolve();
-  assert.ok(built <= 130, `${built} answers`);
+  assert.ok(built <= 130, `${built} responses`);
 });
 
-Deno.test("a thousand connections hold little more together than the node has for them", () => {
+Deno.test("MemoryBudget bounds the total of a thousand connections that cannot be evicted", () => {
   const budget = new MemoryBudget(INBOUND_MAX_BYTES);
-  // As calls that run: none can give way.
+  // Eviction frees nothing, as with running calls.
   const join = () => budget.join(() => undefined);
   const shares = Array.from({ length: 1_000 }, join);
   for (let turn = 0; turn < 200; turn++) {
@@ -286,7 +294,7 @@ Deno.test("a thousand connections hold little more together than the node has fo
   const heldMib = budget.heldBytes / MIB;
   assert.ok(heldMib < 2.2 * INBOUND_MAX_BYTES / MIB, `${heldMib} MiB`);
   const late = join();
-  assert.ok(!late.isExhausted, "a new one has its part");
+  assert.ok(!late.isExhausted, "a new connection gets its guaranteed share");
   late.add(32 * 1024);
   assert.ok(!late.isExhausted);
 });

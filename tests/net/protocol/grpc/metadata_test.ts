@@ -1,9 +1,11 @@
+// Tests gRPC metadata: name handling, binary values and validation.
+
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../../core/errors.ts";
 import { Metadata } from "../../../../net/protocol/grpc/metadata.ts";
 import { fc } from "../../../support/property.ts";
 
-Deno.test("get() finds names without regard to case", () => {
+Deno.test("get() matches names case-insensitively", () => {
   const metadata = Metadata.of({ "Trace-Id": "abc" });
   assert.equal(metadata.get("trace-ID"), "abc");
   assert.deepEqual(metadata.fields(), [["trace-id", "abc"]]);
@@ -19,7 +21,7 @@ Deno.test("append() keeps values in order and set() replaces them", () => {
   assert.equal(metadata.isEmpty, true);
 });
 
-Deno.test("fromHeaders() hides what belongs to the protocol", () => {
+Deno.test("fromHeaders() omits reserved fields", () => {
   const metadata = Metadata.fromHeaders([
     [":path", "/a"],
     ["te", "trailers"],
@@ -30,7 +32,7 @@ Deno.test("fromHeaders() hides what belongs to the protocol", () => {
   assert.deepEqual([...metadata], [["x", "y"]]);
 });
 
-Deno.test("getAllBinary() takes padded, unpadded and joined base64", () => {
+Deno.test("getAllBinary() accepts padded, unpadded and comma-separated base64", () => {
   const metadata = Metadata.fromHeaders([
     ["k-bin", "AQI="],
     ["k-bin", "AQI,AwQF"],
@@ -70,7 +72,7 @@ for (
     ["a-bin", "x", "text under a binary name"],
   ] as const
 ) {
-  Deno.test(`append() refuses: ${why}`, () => {
+  Deno.test(`append() rejects an invalid entry: ${why}`, () => {
     assert.throws(
       () => new Metadata().append(name, value),
       (error) =>

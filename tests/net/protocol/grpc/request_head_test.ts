@@ -1,3 +1,5 @@
+// Tests the validation of gRPC request headers.
+
 import assert from "node:assert/strict";
 import { parseRequestHead } from "../../../../net/protocol/grpc/request_head.ts";
 import type { HeaderField } from "../../../../net/protocol/http2/types.ts";
@@ -22,7 +24,7 @@ for (
     ["a malformed timeout", { "grpc-timeout": "soon" }, 13],
   ] as const
 ) {
-  Deno.test(`parseRequestHead() refuses ${name} with ${expected}`, () => {
+  Deno.test(`parseRequestHead() rejects ${name} with ${expected}`, () => {
     const result = readWith(changes);
     assert.ok(!result.ok);
     const { refusal } = result;
@@ -40,7 +42,7 @@ for (
     "application/grpc; charset=utf-8",
   ]
 ) {
-  Deno.test(`parseRequestHead() takes content-type ${contentType}`, () => {
+  Deno.test(`parseRequestHead() accepts content-type ${contentType}`, () => {
     const result = readWith({
       "content-type": contentType,
       "grpc-timeout": "2S",

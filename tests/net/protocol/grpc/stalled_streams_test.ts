@@ -1,4 +1,7 @@
-/** A stream that is not read blocks only itself (RFC 9113 section 5.2). */
+/**
+ * Tests that a stream that is not read blocks only itself (RFC 9113 section
+ * 5.2).
+ */
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../../core/errors.ts";
 import { makeGrpcPair } from "../../../support/grpc_pair.ts";
@@ -55,7 +58,10 @@ function connect() {
   };
 }
 
-/** The pair runs on microtasks, so whatever is pending afterwards is blocked. */
+/**
+ * Resolves to "blocked" if the promise is still pending once all microtasks,
+ * which drive the pair, have run.
+ */
 async function unlessBlocked(promise) {
   return await Promise.race([promise, settle().then(() => "blocked")]);
 }
@@ -87,7 +93,8 @@ for (const count of [3, 4, 100]) {
       assert.equal(await unlessBlocked(download(paused[i], 1)), "done");
       await settle();
     }
-    // 1 MiB read and 1 MiB of window for each; the rest is shared.
+    // Each stream has 1 MiB read and 1 MiB of window. The rest of the allowance
+    // is shared.
     assert.ok(counts.producedBytes <= (count * 3 + 60) * MIB);
 
     assert.deepEqual(

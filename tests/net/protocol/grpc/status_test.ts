@@ -1,3 +1,6 @@
+// Tests the encoding of a gRPC status in trailers and the mapping of HTTP
+// errors.
+
 import assert from "node:assert/strict";
 import {
   decodeMessage,
@@ -12,13 +15,13 @@ import {
 } from "../../../../net/protocol/grpc/status.ts";
 import { fc } from "../../../support/property.ts";
 
-Deno.test("encodeMessage() encodes what is not printable ASCII, and %", () => {
+Deno.test("encodeMessage() escapes %, outer spaces and bytes outside printable ASCII", () => {
   assert.equal(encodeMessage("100% ä\n"), "100%25 %C3%A4%0A");
   assert.equal(encodeMessage("plain text ~"), "plain text ~");
   assert.equal(encodeMessage(" not  "), "%20not%20%20");
 });
 
-Deno.test("decodeMessage() returns every text that encodeMessage() took", () => {
+Deno.test("decodeMessage() reverses encodeMessage()", () => {
   fc.assert(fc.property(fc.string({ unit: "grapheme" }), (text) => {
     const encoded = encodeMessage(text);
     assert.match(encoded, /^[ -~]*$/);
@@ -26,11 +29,11 @@ Deno.test("decodeMessage() returns every text that encodeMessage() took", () => 
   }));
 });
 
-Deno.test("decodeMessage() leaves a broken escape as it is", () => {
+Deno.test("decodeMessage() leaves invalid escapes unchanged", () => {
   assert.equal(decodeMessage("50% %zz %4"), "50% %zz %4");
 });
 
-Deno.test("readStatus() returns code, message and details of statusFields()", () => {
+Deno.test("readStatus() recovers the code, message and details from statusFields()", () => {
   fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 16 }),
@@ -52,14 +55,14 @@ Deno.test("readStatus() returns code, message and details of statusFields()", ()
   );
 });
 
-Deno.test("readStatus() maps a code that is none of the 17 to UNKNOWN and keeps it", () => {
+Deno.test("readStatus() maps a non-standard code to UNKNOWN and keeps it in wireCode", () => {
   const status = readStatus([["grpc-status", "404"], ["grpc-message", "m"]]);
   assert.ok(status instanceof StatusError);
   assert.equal(status.code, STATUS.UNKNOWN);
   assert.equal(status.wireCode, 404);
 });
 
-Deno.test("readStatus() tells OK, missing and damaged apart", () => {
+Deno.test("readStatus() distinguishes OK, a missing status and a malformed one", () => {
   assert.equal(readStatus([["grpc-status", "0"]]), undefined);
   assert.equal(readStatus([["x", "0"]]), "missing");
   const malformed = readStatus([
@@ -71,7 +74,7 @@ Deno.test("readStatus() tells OK, missing and damaged apart", () => {
   assert.equal(malformed.details, undefined);
 });
 
-Deno.test("httpStatusToCode() and resetErrorToCode() follow the tables of gRPC", () => {
+Deno.test("httpStatusToCode() and resetErrorToCode() follow the gRPC mapping tables", () => {
   assert.equal(statusName(httpStatusToCode("404")), "UNIMPLEMENTED");
   assert.equal(statusName(httpStatusToCode("503")), "UNAVAILABLE");
   assert.equal(statusName(httpStatusToCode("200")), "UNKNOWN");
@@ -81,7 +84,7 @@ Deno.test("httpStatusToCode() and resetErrorToCode() follow the tables of gRPC",
   assert.equal(statusName(resetErrorToCode(0x1)), "INTERNAL");
 });
 
-Deno.test("statusFields() cuts what would not fit in a header list", () => {
+Deno.test("statusFields() truncates a long message and omits large details", () => {
   const message = "\x01".repeat(1 << 20);
   const details = new Uint8Array(1 << 20);
   const fields = statusFields(

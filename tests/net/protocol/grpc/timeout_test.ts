@@ -1,3 +1,5 @@
+// Tests parsing and formatting of the grpc-timeout header.
+
 import assert from "node:assert/strict";
 import {
   formatTimeout,
@@ -22,12 +24,12 @@ for (
     ["", undefined],
   ] as const
 ) {
-  Deno.test(`parseTimeout() reads "${text}" as ${expected} ms`, () => {
+  Deno.test(`parseTimeout() returns ${expected} for "${text}"`, () => {
     assert.equal(parseTimeout(text), expected);
   });
 }
 
-Deno.test("formatTimeout() never shortens and adds at most one unit", () => {
+Deno.test("formatTimeout() rounds up by at most one unit", () => {
   fc.assert(
     fc.property(fc.double({ min: 0, max: 1e12, noNaN: true }), (timeoutMs) => {
       const text = formatTimeout(timeoutMs);

@@ -1,4 +1,7 @@
-/** Plain requests on a server of net/protocol/grpc, over both versions of HTTP, in process. */
+/**
+ * Tests plain HTTP requests to an in-process gRPC server, over HTTP/1.1 and
+ * HTTP/2.
+ */
 import assert from "node:assert/strict";
 import { deflateSync, gzipSync } from "node:zlib";
 import { GrpcServer } from "../../../../net/protocol/grpc/server.ts";
@@ -27,7 +30,10 @@ const NO_BYTES: Uint8Array = new Uint8Array(0);
 const HPACK_LIMITS = { tableBytes: 4_096, listMaxBytes: 4_096, fieldsMax: 9 };
 const DATE = "Tue, 14 Nov 2023 22:13:20 GMT";
 
-/** A server that answers with the length of the body, and otherwise by the path. */
+/**
+ * Creates a server that responds with the size of the body, except on a few
+ * special paths.
+ */
 function serve() {
   const time = new VirtualTime();
   const errors: unknown[] = [];
@@ -69,7 +75,7 @@ function serve() {
 
 const nextTurn = () => new Promise((resolve) => setTimeout(resolve, 0));
 
-/** A connection of HTTP/1.1. */
+/** Opens an HTTP/1.1 connection to a new server. */
 function dialHttp1() {
   const { time, server, errors, date } = serve();
   const machine = new Http1Connection({ scheme: "https", date });
@@ -82,7 +88,10 @@ function dialHttp1() {
     await nextTurn();
     return take();
   };
-  /** What is decompressed takes some turns. */
+  /**
+   * Sends a request and waits for the response, as decompression takes several
+   * event loop turns.
+   */
   const sendAndWait = async (text: string, body: Uint8Array) => {
     let output = await send(text, body);
     while (output === "") {
@@ -98,7 +107,7 @@ function requestHeaders(method: string, path: string): HeaderField[] {
   return [[":method", method], [":scheme", "https"], [":path", path]];
 }
 
-/** A connection of HTTP/2: `ask` gives the heads of the answer and its body. */
+/** Opens an HTTP/2 connection to a new server. */
 function dialHttp2() {
   const { time, server, errors } = serve();
   const wire = server.accept(PEER, () => undefined);
@@ -106,7 +115,10 @@ function dialHttp2() {
     limits: defaultHttp2Limits,
     nowMs: 0,
   });
-  /** The heads that come, and how many bytes behind them. */
+  /**
+   * Exchanges pending frames, and returns the headers and the number of body
+   * bytes received.
+   */
   const exchange = async () => {
     const heads: Record<string, string>[] = [];
     let bodyBytes = 0;
@@ -135,7 +147,7 @@ function dialHttp2() {
 
 const HEAD = "POST /a HTTP/1.1\r\nHost: h\r\n";
 
-Deno.test("a whole request is answered and the connection goes on", async () => {
+Deno.test("an HTTP/1.1 connection serves several requests in sequence", async () => {
   const { send, wire, server } = dialHttp1();
   for (let n = 0; n < 3; n++) {
     const response = await send(`${HEAD}Content-Length: 3\r\n\r\nabc`);
@@ -144,7 +156,7 @@ Deno.test("a whole request is answered and the connection goes on", async () => 
   assert.deepEqual([wire.session.isDone, server.inboundBytes], [false, 0]);
 });
 
-Deno.test("a body over its bound is refused before it is there", async () => {
+Deno.test("an oversized body is rejected with 413 before it has fully arrived", async () => {
   const tooLong = [
     "Content-Length: 1000000\r\n\r\n",
     `Transfer-Encoding: chunked\r\n\r\nff\r\n${"x".repeat(BODY_MAX + 1)}`,
@@ -157,7 +169,7 @@ Deno.test("a body over its bound is refused before it is there", async () => {
   }
 });
 
-Deno.test("a head and a body that come byte by byte are not waited for", async () => {
+Deno.test("headers or a body that trickle in time out with 408", async () => {
   const slow = [HEAD, `${HEAD}Content-Length: 90\r\n\r\n`];
   for (const first of slow) {
     const { time, wire, send } = dialHttp1();
@@ -171,14 +183,14 @@ Deno.test("a head and a body that come byte by byte are not waited for", async (
   }
 });
 
-Deno.test("what a handler fails with is told to the log, not to the client", async () => {
+Deno.test("a handler error goes to onError, and the client gets a generic 500", async () => {
   const { send, errors } = dialHttp1();
   const response = await send("GET /fails HTTP/1.1\r\nHost: h\r\n\r\n");
   assert.match(response, /^HTTP\/1.1 500 [\s\S]*Internal server error\n$/);
   assert.equal(errors.length, 1);
 });
 
-Deno.test("every answer has its date and the common fields, early refusals too", async () => {
+Deno.test("every response has a Date and the common headers, including early rejections", async () => {
   const requests = {
     200: "GET /a HTTP/1.1\r\nHost: h\r\n\r\n",
     404: "GET /nothing HTTP/1.1\r\nHost: h\r\n\r\n",
@@ -196,12 +208,12 @@ Deno.test("every answer has its date and the common fields, early refusals too",
   assert.match(unreadable, new RegExp(`^HTTP/1.1 400 [^]*date: ${DATE}\r\n`));
 });
 
-Deno.test("a 401 says how to identify", async () => {
+Deno.test("a 401 response carries a WWW-Authenticate challenge", async () => {
   const { head } = await dialHttp2().ask("GET", "/secret");
   assert.equal(head["www-authenticate"], 'Bearer realm="proglog"');
 });
 
-Deno.test("HEAD gets the head of GET and no body, whatever the status", async () => {
+Deno.test("HEAD gets the headers of GET and no body, for any status", async () => {
   for (const path of ["/a", "/nothing", "/fails"]) {
     const { ask: fetch } = dialHttp2();
     const { head, bodyBytes } = await fetch("HEAD", path);
@@ -215,7 +227,7 @@ Deno.test("HEAD gets the head of GET and no body, whatever the status", async ()
   }
 });
 
-Deno.test("a value that is no header text fails one request, not those after it", async () => {
+Deno.test("an invalid response header value fails only its own request", async () => {
   const { ask: fetch, errors } = dialHttp2();
   for (const type of ["text/世界", "text/plain\r\nx-evil: 1", " text/plain"]) {
     const path = `/type/${encodeURIComponent(type)}`;
@@ -231,7 +243,7 @@ Deno.test("a value that is no header text fails one request, not those after it"
   assert.equal(errors.length, 3);
 });
 
-Deno.test("who sends too much over HTTP/2 gets the answer, and the reset later", async () => {
+Deno.test("an oversized HTTP/2 request gets the response first and the reset later", async () => {
   const { time, client, wire, exchange } = dialHttp2();
   const head = [
     ...requestHeaders("POST", "/a"),
@@ -249,14 +261,14 @@ Deno.test("who sends too much over HTTP/2 gets the answer, and the reset later",
 
 const EXPECTS = "Expect: 100-continue\r\n";
 
-Deno.test("who asks before it sends its body is told to, over HTTP/1.1", async () => {
+Deno.test("Expect: 100-continue gets an interim response over HTTP/1.1", async () => {
   const { send } = dialHttp1();
   const first = await send(`${HEAD}${EXPECTS}Content-Length: 1\r\n\r\n`);
   assert.equal(first, "HTTP/1.1 100 Continue\r\n\r\n");
   assert.match(await send("x"), /^HTTP\/1.1 200 [^]*1 bytes\n$/);
 });
 
-Deno.test("who asks before it sends its body is told to, over HTTP/2", async () => {
+Deno.test("Expect: 100-continue gets an interim response over HTTP/2", async () => {
   const { client, wire, exchange } = dialHttp2();
   const head: HeaderList = [...requestHeaders("POST", "/a"), [
     "expect",
@@ -277,7 +289,7 @@ Deno.test("who asks before it sends its body is told to, over HTTP/2", async () 
   assert.deepEqual(heads.map((result) => result[":status"]), ["200"]);
 });
 
-Deno.test("who asks before it sends a body that is too long is refused at once", async () => {
+Deno.test("Expect: 100-continue with an oversized body gets 413 immediately", async () => {
   const response = await dialHttp1().send(
     `${HEAD}${EXPECTS}Content-Length: 1000\r\n\r\n`,
   );
@@ -297,7 +309,7 @@ const ENCODED_BODIES: readonly [string, Uint8Array, number][] = [
 ];
 
 for (const [coding, body, status] of ENCODED_BODIES) {
-  Deno.test(`a body of ${body.length} bytes in ${coding} is answered with ${status}`, async () => {
+  Deno.test(`a body of ${body.length} bytes with Content-Encoding ${coding} gets ${status}`, async () => {
     const { sendAndWait, server } = dialHttp1();
     const response = await sendAndWait(
       `${HEAD}Content-Encoding: ${coding}\r\nContent-Length: ${body.length}\r\n\r\n`,
@@ -311,7 +323,7 @@ for (const [coding, body, status] of ENCODED_BODIES) {
   });
 }
 
-Deno.test("what a stranger compressed is not decompressed", async () => {
+Deno.test("the body of an unauthenticated request is not decompressed", async () => {
   const fields = "Content-Encoding: gzip\r\nAuthorization: nobody\r\n";
   const response = await dialHttp1().send(
     `${HEAD}${fields}Content-Length: 1\r\n\r\nx`,

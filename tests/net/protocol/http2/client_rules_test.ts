@@ -1,4 +1,7 @@
-/** What a server may not do to a client, one row each, and what a client does itself. */
+/**
+ * Tests how an HTTP/2 client handles invalid frames from a server, GOAWAY and
+ * stream limits.
+ */
 import assert from "node:assert/strict";
 import {
   createClientConnection,
@@ -30,7 +33,10 @@ import {
   u32,
 } from "./support/wire.ts";
 
-/** What a server may not do; stream 1 is requested before. */
+/**
+ * Frames that a server sends after the client has opened stream 1. Names start
+ * with the RFC 9113 section.
+ */
 const SERVER_RULES: readonly Rule[] = [
   {
     name: "6.5.2 a server that enables push",
@@ -43,7 +49,7 @@ const SERVER_RULES: readonly Rule[] = [
     verdict: connectionError(PROTOCOL_ERROR),
   },
   {
-    name: "5.1.1 a stream of the server",
+    name: "5.1.1 a server-initiated stream",
     input: [headersFrame(2, RESPONSE_HEAD)],
     verdict: connectionError(PROTOCOL_ERROR),
   },
@@ -53,7 +59,7 @@ const SERVER_RULES: readonly Rule[] = [
     verdict: connectionError(PROTOCOL_ERROR),
   },
   {
-    name: "8.1 DATA before the head",
+    name: "8.1 DATA before the response headers",
     input: [dataFrame(1, u32(1))],
     verdict: streamError(1, PROTOCOL_ERROR),
   },
@@ -63,7 +69,7 @@ const SERVER_RULES: readonly Rule[] = [
     verdict: streamError(1, PROTOCOL_ERROR),
   },
   {
-    name: "8.3.2 a :status that is no number",
+    name: "8.3.2 a non-numeric :status",
     input: [headersFrame(1, [[":status", "2x0"]])],
     verdict: streamError(1, PROTOCOL_ERROR),
   },
@@ -78,7 +84,7 @@ const SERVER_RULES: readonly Rule[] = [
     verdict: streamError(1, PROTOCOL_ERROR),
   },
   {
-    name: "8.1 interim responses before the head",
+    name: "8.1 an interim response before the final one",
     input: [
       headersFrame(1, [[":status", "103"]]),
       headersFrame(1, RESPONSE_HEAD),
@@ -86,7 +92,7 @@ const SERVER_RULES: readonly Rule[] = [
     verdict: ACCEPTED,
   },
   {
-    name: "8.1 HEADERS after the end of both sides",
+    name: "8.1 HEADERS on a closed stream",
     input: [
       headersFrame(1, RESPONSE_HEAD, BOTH_ENDS),
       headersFrame(1, TRAILERS, BOTH_ENDS),
@@ -94,14 +100,14 @@ const SERVER_RULES: readonly Rule[] = [
     verdict: connectionError(STREAM_CLOSED),
   },
   {
-    name: "8.1 DATA after the end of both sides",
+    name: "8.1 DATA on a closed stream",
     input: [headersFrame(1, RESPONSE_HEAD, BOTH_ENDS), dataFrame(1, u32(1))],
     verdict: connectionError(STREAM_CLOSED),
   },
 ];
 
 for (const rule of SERVER_RULES) {
-  Deno.test(`receive() of a client answers ${rule.name} with ${formatVerdict(rule.verdict)}`, () => {
+  Deno.test(`receive() on a client yields ${formatVerdict(rule.verdict)} for ${rule.name}`, () => {
     const client = createClientConnection({
       limits: defaultHttp2Limits,
       nowMs: 0,
@@ -116,7 +122,7 @@ for (const rule of SERVER_RULES) {
   });
 }
 
-Deno.test("receive() of a GOAWAY refuses our streams above its last one", () => {
+Deno.test("receive() reports streams above the last ID of a GOAWAY as refused", () => {
   const client = createClientConnection({
     limits: defaultHttp2Limits,
     nowMs: 0,
@@ -131,7 +137,7 @@ Deno.test("receive() of a GOAWAY refuses our streams above its last one", () => 
   assert.equal(client.openStreamCount, 1);
 });
 
-Deno.test("receive() of a client lets HEAD and 304 tell a length without a body", () => {
+Deno.test("receive() allows content-length without a body only for HEAD and 304 responses", () => {
   const client = createClientConnection({
     limits: defaultHttp2Limits,
     nowMs: 0,
@@ -153,7 +159,7 @@ Deno.test("receive() of a client lets HEAD and 304 tell a length without a body"
   );
 });
 
-Deno.test("request() keeps to the peer's limit of streams", () => {
+Deno.test("request() respects the peer's limit on concurrent streams", () => {
   const client = createClientConnection({
     limits: defaultHttp2Limits,
     nowMs: 0,
@@ -167,7 +173,7 @@ Deno.test("request() keeps to the peer's limit of streams", () => {
   assert.deepEqual([open(), open()], [5, undefined]);
 });
 
-Deno.test("receive() of a client ignores answers to requests that it gave up and forgot", () => {
+Deno.test("receive() ignores responses to streams that were reset and forgotten", () => {
   const limits = { ...defaultHttp2Limits, closedStreamsRememberedMax: 2 };
   const client = createClientConnection({ limits, nowMs: 0 });
   client.receive(settingsFrame(), 0);

@@ -1,4 +1,7 @@
-/** Both roles against each other: calls, trailers, flow control, ends. */
+/**
+ * Tests an HTTP/2 client against a server: requests, trailers, back-pressure
+ * and shutdown.
+ */
 import assert from "node:assert/strict";
 import {
   CANCEL,
@@ -56,7 +59,7 @@ Deno.test("request() and sendHeaders() carry a unary call with trailers", () => 
   assert.equal(pair.server.openStreamCount, 0);
 });
 
-Deno.test("sendData() stops at the window and goes on with the credit", () => {
+Deno.test("sendData() stops at the window and resumes when credit is returned", () => {
   const limits = {
     streamWindowBytes: 100_000,
     streamWindowDoublingsMax: 0,
@@ -81,7 +84,7 @@ Deno.test("sendData() stops at the window and goes on with the credit", () => {
   assert.equal(pair.client.queuedBytes, 0);
 });
 
-Deno.test("sendData() answers false over the high mark and emits writable below the low one", () => {
+Deno.test("sendData() returns false above the high watermark and emits writable below the low one", () => {
   const limits = {
     streamWindowBytes: 70_000,
     streamQueueHighBytes: 10_000,
@@ -100,7 +103,7 @@ Deno.test("sendData() answers false over the high mark and emits writable below 
   assert.deepEqual(settle(pair).client, [{ kind: "writable", streamId: 1 }]);
 });
 
-Deno.test("sendHeaders() keeps trailers behind queued data", () => {
+Deno.test("sendHeaders() sends trailers after the queued data", () => {
   const pair = makeOpenPair({ client: { streamWindowBytes: 1_000 } });
   pair.client.request(REQUEST_HEAD, { endStream: true });
   settle(pair);
@@ -115,7 +118,7 @@ Deno.test("sendHeaders() keeps trailers behind queued data", () => {
   assert.equal(pair.server.openStreamCount, 0);
 });
 
-Deno.test("reset() closes the stream on both sides and gives its credit back", () => {
+Deno.test("reset() closes the stream on both sides and returns its credit", () => {
   const limits = { connectionWindowBytes: 65_535, streamWindowBytes: 65_535 };
   const pair = makeOpenPair({ client: limits, server: limits });
   for (let call = 0; call < 10; call++) {
@@ -130,11 +133,11 @@ Deno.test("reset() closes the stream on both sides and gives its credit back", (
   assert.equal(pair.server.openStreamCount, 0);
 });
 
-Deno.test("goAway() lets open streams end, refuses new ones, then is done", () => {
+Deno.test("goAway() refuses new streams and finishes when the open ones have ended", () => {
   const pair = makeOpenPair();
   pair.client.request(REQUEST_HEAD, { endStream: true });
   settle(pair);
-  pair.client.request(REQUEST_HEAD, { endStream: true }); // crosses the GOAWAY
+  pair.client.request(REQUEST_HEAD, { endStream: true }); // in flight during the GOAWAY
   pair.server.goAway(NO_ERROR, "bye");
   assert.equal(pair.server.isDone, false);
   const seen = settle(pair);
@@ -153,7 +156,7 @@ Deno.test("goAway() lets open streams end, refuses new ones, then is done", () =
   assert.equal(pair.client.openStreamCount, 0);
 });
 
-Deno.test("ping() comes back as ping_acknowledged with its payload", () => {
+Deno.test("ping() produces a ping_acknowledged event with the same payload", () => {
   const pair = makeOpenPair();
   pair.client.ping(2 ** 53 - 1);
   pair.server.ping(7);
@@ -163,7 +166,7 @@ Deno.test("ping() comes back as ping_acknowledged with its payload", () => {
   });
 });
 
-Deno.test("takeOutput() joins every turn of small answers in one buffer", () => {
+Deno.test("takeOutput() returns a batch of small responses as one buffer", () => {
   const pair = makeOpenPair();
   for (let turn = 0; turn < 50; turn++) {
     const ids = Array.from(
@@ -185,7 +188,7 @@ Deno.test("takeOutput() joins every turn of small answers in one buffer", () => 
   }
 });
 
-Deno.test("releaseCredit() counts for streams that ended while their data was held", () => {
+Deno.test("releaseCredit() returns connection credit for streams that have already ended", () => {
   const limits = { connectionWindowBytes: 65_535, streamWindowBytes: 65_535 };
   const pair = makeOpenPair({ client: limits, server: limits });
   const call = () => {
@@ -199,13 +202,13 @@ Deno.test("releaseCredit() counts for streams that ended while their data was he
   assert.deepEqual(call(), { id: 3, got: 25_535 });
   pair.server.releaseCredit(1, 10_000);
   pair.server.releaseCredit(1, 30_000);
-  pair.server.releaseCredit(1, 30_000); // was given back already
+  pair.server.releaseCredit(1, 30_000); // already released
   assert.equal(collectBody(settle(pair).server).length, 14_465);
   assert.equal(pair.client.openStreamCount, 0);
   assert.deepEqual(call(), { id: 5, got: 25_535 });
 });
 
-Deno.test("sendData() answers false while all queues together are over their mark", () => {
+Deno.test("sendData() returns false while the connection's queues exceed their high watermark", () => {
   const limits = {
     streamWindowBytes: 65_535,
     connectionWindowBytes: 65_535,
@@ -221,7 +224,8 @@ Deno.test("sendData() answers false while all queues together are over their mar
   settle(pair);
   assert.equal(send(second, 8_000), true);
   assert.equal(send(third, 3_000), false);
-  // The peer opens the connection window by bits: 6,000, then the rest is sent.
+  // The peer opens the connection window in two steps. The first leaves 6,000
+  // bytes queued.
   pair.client.receive(windowUpdateFrame(0, 5_000), 0);
   settle(pair);
   assert.equal(pair.client.queuedBytes, 6_000);
@@ -232,7 +236,7 @@ Deno.test("sendData() answers false while all queues together are over their mar
   ]);
 });
 
-Deno.test("reset() of a full queue makes the others writable", () => {
+Deno.test("reset() of a stream with a full queue makes the other streams writable", () => {
   const limits = {
     connectionQueueHighBytes: 10_000,
     connectionQueueLowBytes: 5_000,

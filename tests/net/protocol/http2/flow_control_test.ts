@@ -1,4 +1,6 @@
-/** Windows and credit, frame by frame (RFC 9113 sections 5.2 and 6.9). */
+/**
+ * Tests HTTP/2 flow control at the frame level (RFC 9113 sections 5.2 and 6.9).
+ */
 import assert from "node:assert/strict";
 import {
   CANCEL,
@@ -40,13 +42,13 @@ import {
   windowUpdateFrame,
 } from "./support/wire.ts";
 
-Deno.test("receive() lets SETTINGS push stream windows below zero, and WINDOW_UPDATE back", () => {
+Deno.test("receive() lets SETTINGS make a stream window negative and WINDOW_UPDATE restore it", () => {
   const server = makeServer();
   server.receive(OPEN_AND_ENDED, 0);
   server.sendHeaders(1, RESPONSE_HEAD, { endStream: false });
   server.sendData(1, new Uint8Array(60_000), { endStream: false });
   server.takeOutput();
-  server.receive(settingsFrame([[4, 10_000]]), 0); // 5,535 left, now 49,990 below
+  server.receive(settingsFrame([[4, 10_000]]), 0); // from 5,535 to -50,000
   server.sendData(1, new Uint8Array(100), { endStream: true });
   const dataSent = () =>
     takeFrames(server).filter((sent) => sent.type === DATA)
@@ -61,7 +63,7 @@ Deno.test("receive() lets SETTINGS push stream windows below zero, and WINDOW_UP
   assert.equal(server.openStreamCount, 0);
 });
 
-Deno.test("sendHeaders() cuts a long head into CONTINUATION frames of the peer's size", () => {
+Deno.test("sendHeaders() splits a large header block into CONTINUATION frames", () => {
   const server = makeServer();
   server.receive(OPEN_AND_ENDED, 0);
   const long: HeaderList = [...RESPONSE_HEAD, [
@@ -80,7 +82,7 @@ Deno.test("sendHeaders() cuts a long head into CONTINUATION frames of the peer's
   assert.equal(sent.at(-1)!.flags, END_HEADERS);
 });
 
-Deno.test("receive() keeps no DATA of its own: events are views into the chunk", () => {
+Deno.test("receive() emits DATA as views into the chunk, without copying", () => {
   const server = makeServer();
   server.receive(OPEN, 0);
   const chunk = concat(dataFrame(1, u32(1, 2)), dataFrame(1, u32(3)));
@@ -98,7 +100,7 @@ function sentData(
     .map((sent) => [sent.streamId, sent.length]);
 }
 
-Deno.test("sendData() keeps to the window of the connection, in order of arrival", () => {
+Deno.test("sendData() respects the connection window and serves streams in order", () => {
   const server = makeServer();
   server.receive(settingsFrame([[4, 2 ** 20], [5, 2 ** 20]]), 0);
   for (const id of [1, 3]) {
@@ -109,14 +111,14 @@ Deno.test("sendData() keeps to the window of the connection, in order of arrival
   server.sendData(1, new Uint8Array(40_000), { endStream: true });
   assert.deepEqual(sentData(server), [[1, 60_000], [1, 5_535]]);
   server.receive(windowUpdateFrame(0, 100), 0);
-  server.sendData(3, new Uint8Array(100), { endStream: true }); // may not overtake
+  server.sendData(3, new Uint8Array(100), { endStream: true }); // must not overtake stream 1
   assert.deepEqual(sentData(server), [[1, 100]]);
   server.receive(windowUpdateFrame(0, 2 ** 20), 0);
   assert.deepEqual(sentData(server), [[3, 100], [1, 34_365]]);
   assert.equal(server.openStreamCount, 0);
 });
 
-Deno.test("receive() gives the credit of padding back at once", () => {
+Deno.test("receive() releases the credit for padding immediately", () => {
   const server = makeServer({
     streamWindowBytes: 300,
     connectionWindowBytes: 65_535,
@@ -136,7 +138,7 @@ Deno.test("receive() gives the credit of padding back at once", () => {
   assert.deepEqual(findVerdict(takeFrames(server)), ACCEPTED);
 });
 
-Deno.test("receive() gives the credit of dropped DATA back at once", () => {
+Deno.test("receive() releases the credit for discarded DATA immediately", () => {
   const server = makeServer({ connectionWindowBytes: 65_535 });
   server.receive(OPEN, 0);
   server.reset(1, 8);
@@ -148,7 +150,7 @@ Deno.test("receive() gives the credit of dropped DATA back at once", () => {
   assert.deepEqual(findVerdict(takeFrames(server)), ACCEPTED);
 });
 
-Deno.test("receive() gives the credit back when a stream is reset amid a DATA frame", () => {
+Deno.test("receive() releases the credit when a stream is reset in the middle of a DATA frame", () => {
   const server = makeServer({ connectionWindowBytes: 65_535 });
   for (let call = 0; call < 20; call++) {
     const id = 2 * call + 1;
@@ -192,7 +194,7 @@ Deno.test("releaseCredit() sends one WINDOW_UPDATE for half a window", () => {
   );
 });
 
-Deno.test("releaseCredit() gives back no more than there was", () => {
+Deno.test("releaseCredit() returns no more credit than was held", () => {
   const server = makeServer({
     streamWindowBytes: 1_000,
     streamWindowDoublingsMax: 0,
@@ -203,7 +205,7 @@ Deno.test("releaseCredit() gives back no more than there was", () => {
   assert.deepEqual(sent.map((sentFrame) => sentFrame.payload), [u32(600)]);
 });
 
-Deno.test("releaseCredit() doubles stream windows within the limits of stream and connection", () => {
+Deno.test("releaseCredit() doubles stream windows within the stream and connection limits", () => {
   const pair = makeOpenPair({
     server: {
       streamWindowBytes: 1_000,
@@ -237,7 +239,8 @@ Deno.test("a server returns connection credit while most of its window is held",
     pair.client.sendData(id, new Uint8Array(bytes), { endStream: false });
     return { id, received: collectBody(settle(pair).server).length };
   };
-  // This credit is too little for an update, until the next stream holds the rest.
+  // This credit is too small to trigger an update until the next stream holds
+  // the rest of the window.
   pair.server.releaseCredit(send(10_000).id, 10_000);
   assert.equal(send(90_000).received, 90_000);
   assert.equal(send(20_000).received, 10_000);

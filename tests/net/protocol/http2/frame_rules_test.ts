@@ -1,4 +1,7 @@
-/** The rules of frames (RFC 9113 sections 3.4, 4 and 6), one row each. */
+/**
+ * Table-driven tests of frame validation. Each name starts with its section of
+ * RFC 9113.
+ */
 import assert from "node:assert/strict";
 import {
   COMPRESSION_ERROR,
@@ -56,19 +59,19 @@ import {
 
 const FRAME_RULES: readonly Rule[] = [
   {
-    name: "4.1 an unknown frame type is ignored",
+    name: "4.1 an unknown frame type",
     input: [
       frame({ type: 0xbe, flags: 0xff, streamId: 9, payload: u32(1, 2) }),
     ],
     verdict: ACCEPTED,
   },
   {
-    name: "4.2 a frame over our size",
+    name: "4.2 a frame above the maximum size",
     input: [frame({ type: DATA, streamId: 1, length: 2 ** 20 + 1 })],
     verdict: connectionError(FRAME_SIZE_ERROR),
   },
   {
-    name: "4.3 a broken header block",
+    name: "4.3 a malformed header block",
     input: [
       frame({
         type: HEADERS,
@@ -80,7 +83,7 @@ const FRAME_RULES: readonly Rule[] = [
     verdict: connectionError(COMPRESSION_ERROR),
   },
   {
-    name: "4.3 an index in no table",
+    name: "4.3 an invalid HPACK index",
     input: [
       frame({
         type: HEADERS,
@@ -92,7 +95,7 @@ const FRAME_RULES: readonly Rule[] = [
     verdict: connectionError(COMPRESSION_ERROR),
   },
   {
-    name: "4.3 a table size over our setting",
+    name: "4.3 a table size update above the limit",
     input: [
       frame({
         type: HEADERS,
@@ -127,7 +130,7 @@ const FRAME_RULES: readonly Rule[] = [
     verdict: connectionError(PROTOCOL_ERROR),
   },
   {
-    name: "6.1 DATA with no room for the pad length",
+    name: "6.1 padded DATA without a pad length",
     input: [OPEN, dataFrame(1, NO_BYTES, PADDED)],
     verdict: connectionError(FRAME_SIZE_ERROR),
   },
@@ -172,7 +175,7 @@ const FRAME_RULES: readonly Rule[] = [
     verdict: ACCEPTED,
   },
   {
-    name: "6.3 PRIORITY is ignored, on idle streams too",
+    name: "6.3 PRIORITY on an idle stream",
     input: [
       frame({ type: PRIORITY, streamId: 99, payload: new Uint8Array(5) }),
     ],
@@ -184,7 +187,7 @@ const FRAME_RULES: readonly Rule[] = [
     verdict: connectionError(PROTOCOL_ERROR),
   },
   {
-    name: "6.3 PRIORITY of a wrong size",
+    name: "6.3 PRIORITY with an invalid length",
     input: [
       OPEN,
       frame({ type: PRIORITY, streamId: 1, payload: new Uint8Array(4) }),
@@ -202,7 +205,7 @@ const FRAME_RULES: readonly Rule[] = [
     verdict: connectionError(PROTOCOL_ERROR),
   },
   {
-    name: "6.4 RST_STREAM of a wrong size",
+    name: "6.4 RST_STREAM with an invalid length",
     input: [
       OPEN,
       frame({ type: RST_STREAM, streamId: 1, payload: new Uint8Array(3) }),
@@ -220,7 +223,7 @@ const FRAME_RULES: readonly Rule[] = [
     verdict: connectionError(PROTOCOL_ERROR),
   },
   {
-    name: "6.5 SETTINGS of a wrong size",
+    name: "6.5 SETTINGS with an invalid length",
     input: [frame({ type: SETTINGS, payload: new Uint8Array(5) })],
     verdict: connectionError(FRAME_SIZE_ERROR),
   },
@@ -245,7 +248,7 @@ const FRAME_RULES: readonly Rule[] = [
     verdict: connectionError(PROTOCOL_ERROR),
   },
   {
-    name: "6.5.2 an unknown setting is ignored",
+    name: "6.5.2 an unknown setting",
     input: [settingsFrame([[0xf000, 1]])],
     verdict: ACCEPTED,
   },
@@ -260,7 +263,7 @@ const FRAME_RULES: readonly Rule[] = [
     verdict: connectionError(PROTOCOL_ERROR),
   },
   {
-    name: "6.7 PING of a wrong size",
+    name: "6.7 PING with an invalid length",
     input: [frame({ type: PING, payload: u32(0) })],
     verdict: connectionError(FRAME_SIZE_ERROR),
   },
@@ -290,7 +293,7 @@ const FRAME_RULES: readonly Rule[] = [
     verdict: connectionError(PROTOCOL_ERROR),
   },
   {
-    name: "6.9 WINDOW_UPDATE of a wrong size",
+    name: "6.9 WINDOW_UPDATE with an invalid length",
     input: [frame({ type: WINDOW_UPDATE, payload: new Uint8Array(5) })],
     verdict: connectionError(FRAME_SIZE_ERROR),
   },
@@ -331,12 +334,12 @@ const FRAME_RULES: readonly Rule[] = [
     limits: { connectionWindowBytes: 65_535 },
   },
   {
-    name: "6.10 CONTINUATION that continues nothing",
+    name: "6.10 CONTINUATION without a preceding HEADERS",
     input: [continuationFrame(1, NO_BYTES, END_HEADERS)],
     verdict: connectionError(PROTOCOL_ERROR),
   },
   {
-    name: "6.10 a head over three frames",
+    name: "6.10 a header block split across three frames",
     input: [
       frame({ type: HEADERS, flags: END_STREAM, streamId: 1 }),
       continuationFrame(1, block(REQUEST_HEAD.slice(0, 4))),
@@ -367,7 +370,7 @@ const START_RULES: readonly Rule[] = [
 ];
 
 for (const rule of START_RULES) {
-  Deno.test(`receive() answers ${rule.name} with ${formatVerdict(rule.verdict)}`, () => {
+  Deno.test(`receive() yields ${formatVerdict(rule.verdict)} for ${rule.name}`, () => {
     const server = createServerConnection({
       limits: defaultHttp2Limits,
       nowMs: 0,

@@ -1,4 +1,7 @@
-/** The short fuzz of the normal test run; the long one is tests/fuzz/http2_fuzz.ts. */
+/**
+ * A short HTTP/2 fuzz run for the regular test suite. tests/fuzz/http2_fuzz.ts
+ * runs it for longer.
+ */
 import { runFuzz } from "../../../fuzz/http2_fuzz.ts";
 import { SEED } from "../../../support/seed.ts";
 

@@ -1,9 +1,12 @@
+// Tests IdTable against the built-in Map.
+
 import assert from "node:assert/strict";
 import { IdTable } from "../../../../net/protocol/http2/mod.ts";
 import { fc } from "../../../support/property.ts";
 
-Deno.test("IdTable is a Map, for any ids in any order", () => {
-  // Few distinct ids, some with the same home, so that runs form and break.
+Deno.test("IdTable behaves like a Map for any sequence of insertions and deletions", () => {
+  // Use few distinct IDs, some of which hash to the same slot, to exercise
+  // collisions.
   const id = fc.integer({ min: 1, max: 40 })
     .map((n) => n % 3 === 0 ? n * 128 + 1 : n);
   const change = fc.record({ id, isSet: fc.boolean() });
@@ -30,7 +33,7 @@ Deno.test("IdTable is a Map, for any ids in any order", () => {
   ));
 });
 
-Deno.test("IdTable grows, keeps ids up to 2^32 - 1, and forgets all at clear()", () => {
+Deno.test("IdTable grows, supports IDs up to 2^32 - 1, and is empty after clear()", () => {
   const table = new IdTable<string>();
   const ids = Array.from({ length: 5_000 }, (_, n) => 2 ** 32 - 1 - 2 * n);
   for (const id of ids) table.set(id, `${id}`);

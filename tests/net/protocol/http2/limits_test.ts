@@ -1,4 +1,4 @@
-/** The limits of a connection, one row each, with the error for who is over them. */
+/** Tests the size and rate limits of an HTTP/2 connection. */
 import assert from "node:assert/strict";
 import { ENHANCE_YOUR_CALM } from "../../../../net/protocol/http2/mod.ts";
 import {
@@ -34,25 +34,25 @@ import {
 
 const LIMIT_RULES: readonly Rule[] = [
   {
-    name: "a header list over its bytes",
+    name: "a header list that is too large",
     input: [request(["a", "x".repeat(2_000)])],
     verdict: streamError(1, ENHANCE_YOUR_CALM),
     limits: { headerListMaxBytes: 1_000 },
   },
   {
-    name: "a header list over its fields",
+    name: "a header list with too many fields",
     input: [request(...Array(20).fill(["a", "b"]))],
     verdict: streamError(1, ENHANCE_YOUR_CALM),
     limits: { headerFieldsMax: 20 },
   },
   {
-    name: "a header block over its bytes",
+    name: "a header block that is too large",
     input: [request(["a", "x".repeat(2_000)])],
     verdict: connectionError(ENHANCE_YOUR_CALM),
     limits: { headerBlockMaxBytes: 1_000 },
   },
   {
-    name: "a header block over its frames",
+    name: "a header block with too many CONTINUATION frames",
     input: [
       headersFrame(1, REQUEST_HEAD, 0),
       ...Array(4).fill(continuationFrame(1, NO_BYTES)),
@@ -85,7 +85,7 @@ const LIMIT_RULES: readonly Rule[] = [
     limits: { emptyDataPerIntervalMax: 8 },
   },
   {
-    name: "too many DATA of padding only",
+    name: "too many DATA frames with only padding",
     input: [OPEN, ...Array(9).fill(dataFrame(1, Uint8Array.of(0), PADDED))],
     verdict: connectionError(ENHANCE_YOUR_CALM),
     limits: { emptyDataPerIntervalMax: 8 },
@@ -131,7 +131,7 @@ const LIMIT_RULES: readonly Rule[] = [
     limits: { resetsPerIntervalMax: 8 },
   },
   {
-    name: "answers that pile up unread",
+    name: "too many unread PING acknowledgements",
     input: Array(50).fill(pingFrame()),
     verdict: connectionError(ENHANCE_YOUR_CALM),
     limits: { pendingOutputMaxBytes: 500 },
@@ -140,7 +140,7 @@ const LIMIT_RULES: readonly Rule[] = [
 
 testServerRules(LIMIT_RULES);
 
-Deno.test("receive() counts floods per interval", () => {
+Deno.test("receive() resets the flood counters in each interval", () => {
   const server = makeServer({ pingsPerIntervalMax: 8, floodIntervalMs: 1_000 });
   for (let second = 1; second < 20; second++) {
     for (let ping = 0; ping < 8; ping++) {
@@ -151,7 +151,7 @@ Deno.test("receive() counts floods per interval", () => {
   assert.equal(server.isDone, false);
 });
 
-Deno.test("receive() allows more WINDOW_UPDATE for what we sent", () => {
+Deno.test("receive() allows more WINDOW_UPDATE frames in proportion to the data sent", () => {
   const server = makeServer({ windowUpdatesPerIntervalMax: 2 });
   server.receive(OPEN_AND_ENDED, 0);
   server.sendHeaders(1, RESPONSE_HEAD, { endStream: false });
@@ -166,7 +166,7 @@ Deno.test("receive() allows more WINDOW_UPDATE for what we sent", () => {
   assert.equal(server.isDone, true);
 });
 
-Deno.test("a client that answers each frame as gRPC does keeps its connection", () => {
+Deno.test("a client that sends window updates and pings for every response keeps its connection", () => {
   const server = makeServer({
     pingsPerIntervalMax: 8,
     windowUpdatesPerIntervalMax: 8,
@@ -177,7 +177,8 @@ Deno.test("a client that answers each frame as gRPC does keeps its connection", 
     server.sendHeaders(id, RESPONSE_HEAD, { endStream: false });
     server.sendData(id, Uint8Array.of(1), { endStream: false });
     server.sendHeaders(id, [["grpc-status", "0"]], { endStream: true });
-    // For the DATA: both windows, and a measurement of the bandwidth.
+    // Like a gRPC client, update both windows and send a PING to estimate the
+    // bandwidth.
     server.receive(windowUpdateFrame(0, 1), 0);
     server.receive(windowUpdateFrame(id, 1), 0);
     server.receive(pingFrame(), 0);
@@ -187,7 +188,7 @@ Deno.test("a client that answers each frame as gRPC does keeps its connection", 
   assert.equal(server.isDone, false);
 });
 
-Deno.test("resets of calls that had time for an answer, or had one, are not a flood", () => {
+Deno.test("resets count as rapid only on new streams without a response", () => {
   const server = makeServer({ resetsPerIntervalMax: 8 });
   let nowMs = 0;
   let id = 1;
@@ -209,12 +210,15 @@ Deno.test("resets of calls that had time for an answer, or had one, are not a fl
     reset();
     nowMs -= 50;
   }
-  assert.ok(isFine(), "old calls and answered ones");
+  assert.ok(
+    isFine(),
+    "resets of old streams and of those with a response are free",
+  );
   for (let n = 0; n < 8; n++) {
     open();
     reset();
   }
-  assert.ok(isFine(), "rapid ones up to the limit");
+  assert.ok(isFine(), "rapid resets are allowed up to the limit");
   for (let n = 0; n < 5; n++) {
     server.sendHeaders(open(), RESPONSE_HEAD, { endStream: true });
     id += 2;
@@ -223,13 +227,13 @@ Deno.test("resets of calls that had time for an answer, or had one, are not a fl
     open();
     reset();
   }
-  assert.ok(isFine(), "answers earn as many");
+  assert.ok(isFine(), "each completed response allows one more");
   open();
   reset();
-  assert.ok(!isFine(), "and no more");
+  assert.ok(!isFine(), "a further rapid reset ends the connection");
 });
 
-Deno.test("messages that were on their way when their stream was reset are not a flood", () => {
+Deno.test("DATA that was in flight when its stream was reset does not count as a flood", () => {
   const server = makeServer({ ignoredFramesPerIntervalMax: 8 });
   server.receive(OPEN, 0);
   server.reset(1, 8);

@@ -1,4 +1,7 @@
-/** The rules of header sections (RFC 9113 sections 8.2 and 8.3), one row each. */
+/**
+ * Table-driven tests of header field validation. Each name starts with its
+ * section of RFC 9113.
+ */
 import { PROTOCOL_ERROR } from "../../../../net/protocol/http2/mod.ts";
 import { REQUEST_HEAD } from "./support/pair.ts";
 import {
@@ -39,17 +42,17 @@ const MESSAGE_RULES: readonly Rule[] = [
     verdict: streamError(1, PROTOCOL_ERROR),
   })),
   {
-    name: "8.3 a pseudo field after a regular one",
+    name: "8.3 a pseudo-header after a regular field",
     input: [requestWith([...without(":path"), [":path", "/"]])],
     verdict: streamError(1, PROTOCOL_ERROR),
   },
   {
-    name: "8.3 an unknown pseudo field",
+    name: "8.3 an unknown pseudo-header",
     input: [requestWith([[":proto", "x"], ...REQUEST_HEAD])],
     verdict: streamError(1, PROTOCOL_ERROR),
   },
   {
-    name: "8.3 a response field in a request",
+    name: "8.3 a response pseudo-header in a request",
     input: [requestWith([[":status", "200"], ...REQUEST_HEAD])],
     verdict: streamError(1, PROTOCOL_ERROR),
   },
@@ -89,7 +92,7 @@ const MESSAGE_RULES: readonly Rule[] = [
     verdict: streamError(1, PROTOCOL_ERROR),
   },
   {
-    name: "8.2.1 a name with a blank",
+    name: "8.2.1 a name with a space",
     input: [request(["a b", "1"])],
     verdict: streamError(1, PROTOCOL_ERROR),
   },
@@ -99,7 +102,7 @@ const MESSAGE_RULES: readonly Rule[] = [
     verdict: streamError(1, PROTOCOL_ERROR),
   },
   {
-    name: "8.2.1 a value that starts with a blank",
+    name: "8.2.1 a value with a leading space",
     input: [request(["a", " b"])],
     verdict: streamError(1, PROTOCOL_ERROR),
   },
@@ -109,7 +112,7 @@ const MESSAGE_RULES: readonly Rule[] = [
     verdict: streamError(1, PROTOCOL_ERROR),
   },
   {
-    name: "8.1.1 a content-length that is no number",
+    name: "8.1.1 a non-numeric content-length",
     input: [request(["content-length", "1x"])],
     verdict: streamError(1, PROTOCOL_ERROR),
   },

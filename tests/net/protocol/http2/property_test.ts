@@ -1,4 +1,7 @@
-/** Properties of whole connections: chunking does not matter, nothing is lost or invented. */
+/**
+ * Property tests of HTTP/2 connections: results do not depend on chunk
+ * boundaries, and data and credit are conserved.
+ */
 import assert from "node:assert/strict";
 import {
   createClientConnection,
@@ -30,7 +33,10 @@ function makeReceiver(role: "client" | "server"): Http2Connection {
   return client;
 }
 
-/** Events with the pieces of a DATA payload joined, as they may come in any number. */
+/**
+ * Merges consecutive data events of a stream, since their number depends on the
+ * chunking.
+ */
 function joinData(events: readonly Http2Event[]): Http2Event[] {
   const joined: Http2Event[] = [];
   for (const event of events) {
@@ -56,7 +62,8 @@ function receiveInChunks(
   chunks: readonly Uint8Array[],
 ): { events: Http2Event[]; output: unknown } {
   const receiver = makeReceiver(role);
-  // Chunks are overwritten afterwards: the machine may keep no view of them.
+  // Overwrite each chunk afterwards, to detect views that the connection
+  // retains.
   const events = chunks.flatMap((chunk) => {
     const copy = chunk.slice();
     const seen = joinData(receiver.receive(copy, 0));
@@ -80,14 +87,14 @@ for (const role of ["client", "server"] as const) {
   CORPUS[role].forEach((sequence, index) => {
     const bytes = concat(...sequence);
 
-    Deno.test(`receive() of a ${role} gives the same for sequence ${index} byte by byte`, () => {
+    Deno.test(`receive() on a ${role} gives the same result for sequence ${index} byte by byte`, () => {
       const atOnce = receiveInChunks(role, [bytes]);
       const single = Array.from(bytes, (byte) => Uint8Array.of(byte));
       assert.ok(atOnce.events.length > 3);
       assert.deepEqual(receiveInChunks(role, single), atOnce);
     });
 
-    Deno.test(`receive() of a ${role} gives the same for sequence ${index} in any chunks`, () => {
+    Deno.test(`receive() on a ${role} gives the same result for sequence ${index} in random chunks`, () => {
       const atOnce = receiveInChunks(role, [bytes]);
       fc.assert(fc.property(
         fc.array(fc.nat(), { maxLength: 30 }),
@@ -125,7 +132,7 @@ const action = fc.oneof(
   }),
   fc.record({ kind: fc.constant("end" as const), which: fc.nat() }),
   fc.record({
-    kind: fc.constant("carry" as const),
+    kind: fc.constant("deliver" as const),
     cuts: fc.array(fc.nat(), { maxLength: 4 }),
   }),
   fc.record({
@@ -136,7 +143,10 @@ const action = fc.oneof(
   fc.record({ kind: fc.constant("reset" as const), which: fc.nat() }),
 );
 
-/** A client uploads to a server on many streams; both sides are driven at random. */
+/**
+ * A model of a client that uploads on many streams, with both sides driven by
+ * random actions.
+ */
 class Upload {
   readonly pair = makePair({ client: PAIR_LIMITS, server: PAIR_LIMITS });
   readonly sent = new Map<number, number>();
@@ -150,7 +160,7 @@ class Upload {
     if (id !== undefined) this.sent.set(id, 0);
   }
 
-  /** An open stream of our choice. */
+  /** Returns the open stream that the random number `which` selects. */
   pick(which: number): number | undefined {
     const open = [...this.sent.keys()].filter((id) =>
       !this.ended.has(id) && !this.resets.has(id)
@@ -207,7 +217,9 @@ class Upload {
     this.pair.server.releaseCredit(id, released);
   }
 
-  /** Answers what is open and takes all that is still on its way. */
+  /**
+   * Ends all open streams, delivers the data in flight and sends the responses.
+   */
   finish(): void {
     for (const id of this.sent.keys()) {
       if (!this.ended.has(id) && !this.resets.has(id)) this.send(id, 10, true);
@@ -232,7 +244,7 @@ Deno.test("sendData() and releaseCredit() conserve bytes and windows in any orde
       for (const step of actions) {
         const id = "which" in step ? upload.pick(step.which) : undefined;
         if (step.kind === "open") upload.open();
-        else if (step.kind === "carry") upload.deliver(step.cuts);
+        else if (step.kind === "deliver") upload.deliver(step.cuts);
         else if (id === undefined) continue;
         else if (step.kind === "send") upload.send(id, step.bytes, false);
         else if (step.kind === "end") upload.send(id, 0, true);
@@ -255,7 +267,10 @@ Deno.test("sendData() and releaseCredit() conserve bytes and windows in any orde
   );
 });
 
-/** All credit is back: nearly a whole connection window can be sent again. */
+/**
+ * Asserts that the connection window has been restored, by sending on new
+ * streams.
+ */
 function checkConnectionWindow(
   pair: { client: Http2Connection; server: Http2Connection },
 ): void {
@@ -267,7 +282,7 @@ function checkConnectionWindow(
     });
     sentBytes += WINDOWS.streamWindowBytes;
   }
-  // Less than half the window may wait for its WINDOW_UPDATE.
+  // Up to half of the window may still be waiting for its WINDOW_UPDATE.
   const expected = Math.min(sentBytes, WINDOWS.connectionWindowBytes / 2);
   const body = parseFrames(concat(...pair.client.takeOutput()))
     .filter((sent) => sent.type === DATA)
@@ -275,7 +290,7 @@ function checkConnectionWindow(
   assert.ok(body >= expected, `${body} of ${expected} bytes`);
 }
 
-Deno.test("takeOutput() serves streams in turn", () => {
+Deno.test("takeOutput() serves streams round-robin", () => {
   const limits = {
     ...PAIR_LIMITS,
     streamWindowBytes: 20_000,
@@ -292,7 +307,7 @@ Deno.test("takeOutput() serves streams in turn", () => {
   assert.deepEqual(order, [1, 3, 5, 1, 3, 5, 1, 3, 5]);
 });
 
-Deno.test("sendData() puts a message of 1 MiB into one frame, by reference", () => {
+Deno.test("sendData() sends a 1 MiB message as one frame without copying it", () => {
   const pair = makePair();
   settle(pair);
   const id = pair.client.request(REQUEST_HEAD, { endStream: false })!;

@@ -1,4 +1,7 @@
-/** The rules of streams and their order (RFC 9113 sections 5.1 and 8.1), one row each. */
+/**
+ * Tests stream states and frame order. Each row's name starts with its section
+ * of RFC 9113.
+ */
 import assert from "node:assert/strict";
 import {
   PROTOCOL_ERROR,
@@ -67,12 +70,12 @@ const STREAM_RULES: readonly Rule[] = [
     verdict: connectionError(PROTOCOL_ERROR),
   },
   {
-    name: "5.1.1 a stream below one that is open",
+    name: "5.1.1 a new stream with a lower ID than an open one",
     input: [headersFrame(5, REQUEST_HEAD), headersFrame(3, REQUEST_HEAD)],
     verdict: connectionError(PROTOCOL_ERROR),
   },
   {
-    name: "5.1.2 a stream over our limit",
+    name: "5.1.2 a stream above the concurrency limit",
     input: [
       headersFrame(1, REQUEST_HEAD),
       headersFrame(3, REQUEST_HEAD),
@@ -92,7 +95,7 @@ const STREAM_RULES: readonly Rule[] = [
     verdict: ACCEPTED,
   },
   {
-    name: "8.1 trailers with a pseudo field",
+    name: "8.1 trailers with a pseudo-header",
     input: [OPEN, headersFrame(1, [[":path", "/"]], BOTH_ENDS)],
     verdict: streamError(1, PROTOCOL_ERROR),
   },
@@ -113,7 +116,7 @@ const STREAM_RULES: readonly Rule[] = [
     verdict: streamError(1, PROTOCOL_ERROR),
   },
   {
-    name: "8.1.1 no DATA at all for a content-length",
+    name: "8.1.1 a content-length without any DATA",
     input: [request(["content-length", "5"])],
     verdict: streamError(1, PROTOCOL_ERROR),
   },
@@ -126,7 +129,7 @@ const STREAM_RULES: readonly Rule[] = [
     verdict: streamError(1, PROTOCOL_ERROR),
   },
   {
-    name: "8.1.1 content-length over two padded frames",
+    name: "8.1.1 a matching content-length with padded DATA",
     input: [
       headersFrame(1, [...REQUEST_HEAD, ["content-length", "3"]]),
       dataFrame(1, Uint8Array.of(1, 7, 7, 0), PADDED),
@@ -138,7 +141,7 @@ const STREAM_RULES: readonly Rule[] = [
 
 testServerRules(STREAM_RULES);
 
-Deno.test("receive() ignores late frames of a stream that we reset, and keeps HPACK in step", () => {
+Deno.test("receive() ignores late frames on a locally reset stream and keeps HPACK in sync", () => {
   const server = makeServer();
   server.receive(OPEN, 0);
   server.reset(1, 8);
@@ -154,7 +157,7 @@ Deno.test("receive() ignores late frames of a stream that we reset, and keeps HP
   checkServes(server);
 });
 
-Deno.test("goAway() ignores streams that come later", () => {
+Deno.test("goAway() makes the server ignore later streams", () => {
   const server = makeServer();
   server.receive(OPEN, 0);
   server.goAway(0);
@@ -165,7 +168,7 @@ Deno.test("goAway() ignores streams that come later", () => {
   assert.deepEqual(takeFrames(server), []);
 });
 
-Deno.test("receive() names no later stream in a GOAWAY that follows another", () => {
+Deno.test("receive() does not raise the last stream ID in a second GOAWAY", () => {
   const server = makeServer();
   server.receive(OPEN, 0);
   server.goAway(0);
@@ -177,7 +180,7 @@ Deno.test("receive() names no later stream in a GOAWAY that follows another", ()
   assert.deepEqual(sent, [u32(1, 0), u32(1, PROTOCOL_ERROR)]);
 });
 
-Deno.test("receive() of a server takes HEADERS below the last stream for a broken peer once forgotten", () => {
+Deno.test("receive() on a server treats HEADERS on a forgotten stream as a connection error", () => {
   const server = makeServer({ closedStreamsRememberedMax: 2 });
   for (let call = 0; call < 5; call++) {
     server.receive(headersFrame(2 * call + 1, REQUEST_HEAD), 0);

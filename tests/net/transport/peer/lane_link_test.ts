@@ -1,4 +1,7 @@
-/** One lane without sockets or real time: waits, silence and what is dropped. */
+/**
+ * Tests the reconnects, timeouts and queueing of one lane, with fake sockets
+ * and virtual time.
+ */
 import assert from "node:assert/strict";
 import { EventEmitter } from "node:events";
 import type { Socket } from "node:net";
@@ -36,7 +39,7 @@ class FakeSocket extends EventEmitter {
     this.isDestroyed = true;
   }
 
-  /** What the peer says. */
+  /** Simulates a frame from the peer. */
   receive(kind: "welcome" | "pong"): void {
     const payload = kind === "welcome"
       ? encodeWelcome({ clusterId: "", from: "b" })
@@ -85,10 +88,10 @@ function makeLane(addresses = ["b:1"]) {
   return { time, dialled, sockets, events, state, link };
 }
 
-/** Lets promises and the pump's writes go through. */
+/** Waits for pending promises and socket writes. */
 const turn = () => new Promise<void>((resolve) => setImmediate(resolve));
 
-Deno.test("a message waits for the first connection, behind the hello", async () => {
+Deno.test("a message sent while connecting is written after the handshake", async () => {
   const { link, sockets, events } = makeLane();
   assert.equal(link.send([Uint8Array.of(1)]), "queued");
   await turn();
@@ -100,7 +103,7 @@ Deno.test("a message waits for the first connection, behind the hello", async ()
   link.stop();
 });
 
-Deno.test("waits between tries double up to a second, and drop what is sent", async () => {
+Deno.test("the backoff doubles up to one second, and messages are dropped meanwhile", async () => {
   const { time, dialled, state, link } = makeLane();
   state.dialResult = "failure";
   await turn();
@@ -121,7 +124,7 @@ Deno.test("waits between tries double up to a second, and drop what is sent", as
   link.stop();
 });
 
-Deno.test("a connection that breaks after a while is dialled again at once, and a refusal then means that the peer has ended", async () => {
+Deno.test("a lost connection is redialled immediately, and a refused dial reports that the peer exited", async () => {
   const { time, events, sockets, state, link } = makeLane();
   state.dialResult = "socket";
   await turn();
@@ -134,11 +137,15 @@ Deno.test("a connection that breaks after a while is dialled again at once, and 
   assert.deepEqual(events, ["up", "gone", "refused", "ended"]);
   time.advance(1_000);
   await turn();
-  assert.deepEqual(events.slice(4), ["refused"], "it is told once");
+  assert.deepEqual(
+    events.slice(4),
+    ["refused"],
+    "the exit is reported only once",
+  );
   link.stop();
 });
 
-Deno.test("a peer that does not answer the dial is given up after ten seconds", async () => {
+Deno.test("a dial times out after ten seconds", async () => {
   const { time, events, state, link } = makeLane();
   await turn();
   state.dialResult = "never";
@@ -152,7 +159,7 @@ Deno.test("a peer that does not answer the dial is given up after ten seconds", 
   link.stop();
 });
 
-Deno.test("a peer that does not welcome is given up after ten seconds", async () => {
+Deno.test("a handshake without a welcome times out after ten seconds", async () => {
   const { time, events, sockets, link } = makeLane();
   await turn();
   time.advance(9_999);
@@ -163,7 +170,7 @@ Deno.test("a peer that does not welcome is given up after ten seconds", async ()
   link.stop();
 });
 
-Deno.test("a peer that falls silent is pinged after two seconds and dead after four", async () => {
+Deno.test("a silent peer is pinged after two seconds and disconnected after four", async () => {
   const { time, events, sockets, link } = makeLane();
   await turn();
   sockets[0]?.receive("welcome");
@@ -183,7 +190,7 @@ Deno.test("a peer that falls silent is pinged after two seconds and dead after f
   link.stop();
 });
 
-Deno.test("retryNow() dials at once, and the wait begins small again after a success", async () => {
+Deno.test("retryNow() dials immediately, and a successful connection resets the backoff", async () => {
   const { dialled, sockets, state, link, time } = makeLane();
   state.dialResult = "failure";
   await turn();
@@ -204,7 +211,7 @@ Deno.test("retryNow() dials at once, and the wait begins small again after a suc
   link.stop();
 });
 
-Deno.test("addresses are tried in turn, and waits grow once a round", async () => {
+Deno.test("addresses are tried round-robin, and the backoff grows after each pass", async () => {
   const { time, dialled, state, link, sockets } = makeLane(["b:1", "b:2"]);
   state.dialResult = "failure";
   await turn();
@@ -224,11 +231,15 @@ Deno.test("addresses are tried in turn, and waits grow once a round", async () =
   assert.equal(link.address, "b:2");
   link.disconnect(new ProglogError("unavailable", "it restarts"));
   link.retryNow();
-  assert.equal(dialled.at(-1), "b:2", "first where it was");
+  assert.equal(
+    dialled.at(-1),
+    "b:2",
+    "the last working address is tried first",
+  );
   link.stop();
 });
 
-Deno.test("follow() keeps a connection whose address is still one of them", async () => {
+Deno.test("setAddresses() keeps a connection whose address is still listed", async () => {
   const { dialled, sockets, link } = makeLane();
   await turn();
   sockets[0]?.receive("welcome");
@@ -241,7 +252,7 @@ Deno.test("follow() keeps a connection whose address is still one of them", asyn
   link.stop();
 });
 
-Deno.test("move() leaves a connection for where the peer says that it is", async () => {
+Deno.test("moveTo() reconnects to the address that the peer announced", async () => {
   const { dialled, sockets, link } = makeLane();
   await turn();
   sockets[0]?.receive("welcome");
@@ -255,7 +266,7 @@ Deno.test("move() leaves a connection for where the peer says that it is", async
   link.stop();
 });
 
-Deno.test("stop() closes, and a dial that ends after it is closed too", async () => {
+Deno.test("stop() also closes a connection whose dial completes later", async () => {
   const { time, dialled, sockets, link } = makeLane();
   link.stop();
   await turn();

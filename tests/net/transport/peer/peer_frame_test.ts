@@ -1,4 +1,4 @@
-/** Frames, the queue before them and the hello, as bytes. */
+/** Tests the peer protocol's framing, send queue and handshake encoding. */
 import assert from "node:assert/strict";
 import { concatBytes } from "../../../../core/bytes.ts";
 import { isProglogError } from "../../../../core/errors.ts";
@@ -23,7 +23,7 @@ import {
 import { FrameQueue } from "../../../../net/transport/peer/frame_queue.ts";
 import { fc } from "../../../support/property.ts";
 
-/** What a peer reads out of chunks: messages, and pings between them. */
+/** Decodes chunks into the messages and pings that they contain. */
 function read(chunks: readonly Uint8Array[]): (Uint8Array | "ping")[] {
   const reader = new FrameReader({ payloadMaxBytes: FRAME_PAYLOAD_MAX_BYTES });
   const assembler = new MessageAssembler({ sizeMaxBytes: MESSAGE_MAX_BYTES });
@@ -50,7 +50,7 @@ function patternBytes(length: number): Uint8Array {
   return Uint8Array.from({ length }, (_, n) => n * 31 + (n >> 8));
 }
 
-Deno.test("messages come out as they went in, however they are cut", () => {
+Deno.test("messages survive framing and reassembly for any chunk size", () => {
   const sizes = fc.oneof(
     fc.nat({ max: 300 }),
     fc.constantFrom(
@@ -81,7 +81,7 @@ Deno.test("messages come out as they went in, however they are cut", () => {
   );
 });
 
-Deno.test("take() hands large pieces out uncopied and gathers small ones", () => {
+Deno.test("take() batches small buffers and returns large ones without copying", () => {
   const queue = new FrameQueue({ queuedMaxBytes: Infinity });
   const large = new Uint8Array(FRAME_PAYLOAD_MAX_BYTES);
   queue.push([patternBytes(10), patternBytes(20)]);
@@ -95,7 +95,7 @@ Deno.test("take() hands large pieces out uncopied and gathers small ones", () =>
   assert.equal(taken[1]?.[0]?.buffer, large.buffer);
 });
 
-Deno.test("pushUrgent() goes between frames, never into one", () => {
+Deno.test("pushUrgent() inserts a frame only at a frame boundary", () => {
   const queue = new FrameQueue({ queuedMaxBytes: Infinity });
   queue.push([patternBytes(3 * FRAME_PAYLOAD_MAX_BYTES)]);
   const written = [queue.take()];
@@ -111,7 +111,7 @@ Deno.test("pushUrgent() goes between frames, never into one", () => {
   );
 });
 
-Deno.test("push() drops a message whole when it does not fit", () => {
+Deno.test("push() drops an entire message that does not fit", () => {
   const queue = new FrameQueue({ queuedMaxBytes: 100 });
   assert.equal(queue.push([patternBytes(60)]), "queued");
   assert.equal(queue.push([patternBytes(60)]), "dropped");
@@ -122,7 +122,7 @@ Deno.test("push() drops a message whole when it does not fit", () => {
   );
 });
 
-Deno.test("clear() forgets the rest of a frame that was begun", () => {
+Deno.test("clear() discards the rest of a partly written frame", () => {
   const queue = new FrameQueue({ queuedMaxBytes: Infinity });
   queue.push([patternBytes(2 * FRAME_PAYLOAD_MAX_BYTES)]);
   queue.take();
@@ -138,18 +138,18 @@ for (
     ["kind 0", [0, 0, 0, 0, 0]],
   ] as const
 ) {
-  Deno.test(`FrameReader refuses ${name} before it holds any of it`, () => {
+  Deno.test(`FrameReader rejects ${name} by its header alone`, () => {
     assert.throws(() => read([Uint8Array.from(bytes)]), { code: "corrupt" });
   });
 }
 
-Deno.test("MessageAssembler refuses a message without end", () => {
+Deno.test("MessageAssembler rejects a message above the size limit", () => {
   const assembler = new MessageAssembler({ sizeMaxBytes: 10 });
   assembler.part(patternBytes(6));
   assert.throws(() => assembler.part(patternBytes(6)), { code: "corrupt" });
 });
 
-Deno.test("FrameReader takes any bytes and fails only with `corrupt`", () => {
+Deno.test("FrameReader throws only `corrupt` for arbitrary input", () => {
   fc.assert(
     fc.property(fc.array(fc.uint8Array({ maxLength: 40 })), (chunks) => {
       try {
@@ -161,7 +161,7 @@ Deno.test("FrameReader takes any bytes and fails only with `corrupt`", () => {
   );
 });
 
-Deno.test("decodeHello() reads what encodeHello() wrote, and refuses the rest", () => {
+Deno.test("decodeHello() reverses encodeHello() and rejects truncated input", () => {
   const text = fc.string({ unit: "grapheme", maxLength: 30 });
   const hello = fc.record({
     lane: fc.constantFrom(...LANES),
@@ -183,7 +183,7 @@ Deno.test("decodeHello() reads what encodeHello() wrote, and refuses the rest", 
   assert.deepEqual(decodeWelcome(encodeWelcome(welcome)), welcome);
 });
 
-Deno.test("decodeHello() names the node to upgrade where the versions do not fit", () => {
+Deno.test("decodeHello() names the node to upgrade if the versions differ", () => {
   const bytes = encodeHello({
     lane: "control",
     clusterId: "c",
@@ -198,7 +198,7 @@ Deno.test("decodeHello() names the node to upgrade where the versions do not fit
   }
 });
 
-Deno.test("refusalOf() tells whom a hello is not for", () => {
+Deno.test("validateHello() and validateWelcome() reject the wrong node or cluster", () => {
   const self = { id: "b", clusterId: () => "blue" };
   const hello = { lane: "bulk", clusterId: "", from: "a", to: "b" } as const;
   assert.equal(validateHello(hello, self), undefined);

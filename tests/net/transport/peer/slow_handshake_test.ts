@@ -1,4 +1,7 @@
-/** A peer that is short of time: its handshake may take longer than a connect. */
+/**
+ * Tests a link to an overloaded peer, whose TLS handshake outlasts the TCP
+ * connect timeout.
+ */
 import assert from "node:assert/strict";
 import { readIdentity } from "../../../../certs/subject.ts";
 import { createClock, createScheduler } from "../../../../net/os/clock.ts";
@@ -15,7 +18,7 @@ import { SEED } from "../../../support/seed.ts";
 import { makeTestCertificates } from "../../../support/test_certificates.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
 
-Deno.test("a handshake that takes longer than a connect is waited for, and not begun again", async () => {
+Deno.test("a slow TLS handshake is awaited instead of restarted", async () => {
   const material = makeTestCertificates();
   const time = new VirtualTime();
   const up = Promise.withResolvers<void>();
@@ -63,7 +66,7 @@ Deno.test("a handshake that takes longer than a connect is waited for, and not b
     time.advance(LINK_LIMITS.reachTimeoutMs * 2);
     relay.release();
     await up.promise;
-    assert.equal(relay.clients.length, LANES.length, "one connection a lane");
+    assert.equal(relay.clients.length, LANES.length, "one connection per lane");
   } finally {
     a.stop();
     b.stop();

@@ -1,4 +1,7 @@
-/** The examples of RFC 7541 appendix C, read and written. */
+/**
+ * Tests the HPACK encoder and decoder against the examples in RFC 7541 appendix
+ * C.
+ */
 import assert from "node:assert/strict";
 import {
   HpackDecoder,
@@ -117,7 +120,9 @@ const RESPONSES: readonly HeaderList[] = [
 ];
 const RESPONSE_TABLE_BYTES = [222, 222, 215];
 
-/** Size update to 256 bytes, which the examples of responses take for granted. */
+/**
+ * A table size update to 256 bytes, the size that the response examples assume.
+ */
 const UPDATE_TO_256 = "3fe101";
 
 const SEQUENCES = [

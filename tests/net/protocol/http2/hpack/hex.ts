@@ -1,5 +1,6 @@
-/** Hexadecimal text to bytes and back; blanks are ignored. For tests. */
+/** Hexadecimal conversion for the HPACK tests. */
 
+/** Parses hexadecimal digits, ignoring whitespace. */
 export function fromHex(hex: string): Uint8Array {
   const digits = hex.replaceAll(/\s/g, "");
   return Uint8Array.from(
@@ -8,6 +9,7 @@ export function fromHex(hex: string): Uint8Array {
   );
 }
 
+/** Formats bytes as lowercase hexadecimal digits. */
 export function toHex(bytes: Uint8Array): string {
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0"))
     .join("");

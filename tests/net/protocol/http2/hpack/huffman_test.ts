@@ -1,4 +1,7 @@
-/** The Huffman code: known codes of RFC 7541 appendix B, padding rules, round trips. */
+/**
+ * Tests the HPACK Huffman code: known codes from RFC 7541 appendix B, padding
+ * and round trips.
+ */
 import assert from "node:assert/strict";
 import {
   huffmanLength,
@@ -42,18 +45,18 @@ for (const { text, hex } of KNOWN) {
 
 const INVALID = [
   { name: "the end-of-string code", hex: "ffffffff" },
-  { name: "a whole byte of padding", hex: "07ff" },
-  { name: "padding with a zero", hex: "06" },
-  { name: "a code that is cut off", hex: "ffff" },
+  { name: "a full byte of padding", hex: "07ff" },
+  { name: "padding with a zero bit", hex: "06" },
+  { name: "a truncated code", hex: "ffff" },
 ];
 
 for (const { name, hex } of INVALID) {
-  Deno.test(`readHuffman() refuses ${name}`, () => {
+  Deno.test(`readHuffman() rejects ${name}`, () => {
     assert.equal(decode(fromHex(hex)), undefined);
   });
 }
 
-Deno.test("readHuffman() reads back every text that writeHuffman() wrote", () => {
+Deno.test("readHuffman() reverses writeHuffman()", () => {
   const byte = fc.integer({ min: 0, max: 255 });
   fc.assert(fc.property(fc.array(byte, { maxLength: 100 }), (codes) => {
     const text = String.fromCharCode(...codes);
@@ -61,7 +64,7 @@ Deno.test("readHuffman() reads back every text that writeHuffman() wrote", () =>
   }));
 });
 
-Deno.test("writeHuffman() has a code of its own for each of the 256 characters", () => {
+Deno.test("writeHuffman() round-trips each of the 256 characters", () => {
   for (let code = 0; code < 256; code++) {
     const text = String.fromCharCode(code).repeat(3) + "a";
     assert.equal(decode(encode(text)), text);

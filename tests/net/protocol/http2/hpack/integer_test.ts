@@ -1,4 +1,7 @@
-/** HPACK integers: RFC 7541 appendix C.1, bounds, and round trips. */
+/**
+ * Tests HPACK integers: the examples in RFC 7541 appendix C.1, invalid input
+ * and round trips.
+ */
 import assert from "node:assert/strict";
 import {
   INTEGER_MAX,
@@ -30,19 +33,19 @@ for (const { name, prefixBits, value, hex } of EXAMPLES) {
 }
 
 const INVALID = [
-  { name: "nothing", hex: "" },
-  { name: "a cut off integer", hex: "1f9a" },
+  { name: "empty input", hex: "" },
+  { name: "a truncated integer", hex: "1f9a" },
   { name: "a value above the maximum", hex: "1fffffffff7f" },
-  { name: "zeros without end", hex: "1f8080808080808080808000" },
+  { name: "too many continuation bytes", hex: "1f8080808080808080808000" },
 ];
 
 for (const { name, hex } of INVALID) {
-  Deno.test(`readInteger() refuses ${name}`, () => {
+  Deno.test(`readInteger() rejects ${name}`, () => {
     assert.equal(read(hex, 5), -1);
   });
 }
 
-Deno.test("readInteger() reads back every value that writeInteger() wrote", () => {
+Deno.test("readInteger() reverses writeInteger()", () => {
   fc.assert(fc.property(
     fc.integer({ min: 0, max: INTEGER_MAX }),
     fc.integer({ min: 1, max: 8 }),

@@ -1,4 +1,7 @@
-/** Encoder and decoder together: tables stay in step, remembered blocks stay right. */
+/**
+ * Tests that the HPACK encoder and decoder keep their dynamic tables in sync
+ * and their caches valid.
+ */
 import assert from "node:assert/strict";
 import {
   HpackDecoder,
@@ -35,7 +38,7 @@ const value = fc.oneof(
 );
 const list = fc.array(fc.tuple(name, value), { maxLength: 8 });
 
-/** Lists come again by identity or longer, and the table changes under them. */
+/** A random step: send a list, extend a list, or resize the table. */
 const step = fc.oneof(
   {
     weight: 8,
@@ -61,7 +64,7 @@ const step = fc.oneof(
   },
 );
 
-Deno.test("decode() gives every list that encode() wrote, in any order and table size", () => {
+Deno.test("decode() reverses encode() for any sequence of lists and table sizes", () => {
   fc.assert(
     fc.property(
       fc.array(list, { minLength: 5, maxLength: 5 }),
@@ -89,7 +92,7 @@ Deno.test("decode() gives every list that encode() wrote, in any order and table
   );
 });
 
-Deno.test("encode() writes a repeated request head in a few bytes", () => {
+Deno.test("encode() writes repeated request headers in one byte per field", () => {
   const encoder = new HpackEncoder({ capacityMaxBytes: 4_096 });
   const first = encoder.encode(REQUEST_HEAD).length;
   const second = encoder.encode([...REQUEST_HEAD]).length;
@@ -108,7 +111,7 @@ Deno.test("encode() indexes only the name of a field that changes with each call
   );
 });
 
-Deno.test("encode() keeps a name with ever new values from flushing the table", () => {
+Deno.test("encode() keeps a name with many distinct values from flushing the table", () => {
   const encoder = new HpackEncoder({ capacityMaxBytes: 4_096 });
   encoder.encode(REQUEST_HEAD);
   for (let call = 0; call < 1_000; call++) {
@@ -117,7 +120,7 @@ Deno.test("encode() keeps a name with ever new values from flushing the table", 
   assert.equal(encoder.encode([...REQUEST_HEAD]).length, REQUEST_HEAD.length);
 });
 
-Deno.test("encode() marks secrets never indexed, each time", () => {
+Deno.test("encode() always marks sensitive fields as never indexed", () => {
   const encoder = new HpackEncoder({ capacityMaxBytes: 4_096, text: "plain" });
   const secret: HeaderList = [["authorization", "s"]];
   for (let call = 0; call < 4; call++) {
@@ -126,7 +129,7 @@ Deno.test("encode() marks secrets never indexed, each time", () => {
   assert.equal(encoder.tableSizeBytes, 0);
 });
 
-Deno.test("decode() recalls a block only while the table is the same", () => {
+Deno.test("decode() reuses a cached block only while the table is unchanged", () => {
   const decoder = new HpackDecoder(LIMITS);
   const add = (text: string) =>
     decode(
@@ -147,17 +150,17 @@ const MALFORMED = [
   { name: "index 0", hex: "80" },
   { name: "an index past the table", hex: "be" },
   { name: "a name index past the table", hex: "7e0161" },
-  { name: "a name that is cut off", hex: "400361" },
-  { name: "a value that is missing", hex: "400161" },
-  { name: "a table size over the setting", hex: "3fe21f" },
-  { name: "a table size after a field", hex: "8220" },
-  { name: "three table sizes", hex: "202020" },
-  { name: "an integer that is cut off", hex: "ff" },
-  { name: "a broken Huffman code", hex: "400161820000" },
+  { name: "a truncated name", hex: "400361" },
+  { name: "a missing value", hex: "400161" },
+  { name: "a table size update above the limit", hex: "3fe21f" },
+  { name: "a table size update after a field", hex: "8220" },
+  { name: "three table size updates", hex: "202020" },
+  { name: "a truncated integer", hex: "ff" },
+  { name: "an invalid Huffman code", hex: "400161820000" },
 ];
 
 for (const { name, hex } of MALFORMED) {
-  Deno.test(`decode() refuses ${name}`, () => {
+  Deno.test(`decode() rejects ${name}`, () => {
     const decoder = new HpackDecoder(LIMITS);
     const bytes = fromHex(hex);
     const result = decoder.decode(bytes, 0, bytes.length);
@@ -165,14 +168,14 @@ for (const { name, hex } of MALFORMED) {
   });
 }
 
-Deno.test("decode() reads a list over its limits to the end, and keeps the table", () => {
+Deno.test("decode() updates the table even for a list that exceeds the limits", () => {
   const decoder = new HpackDecoder({ ...LIMITS, listMaxBytes: 40 });
   const bytes = fromHex("4001610178 4001620179".replaceAll(" ", ""));
   assert.equal(decoder.decode(bytes, 0, bytes.length).kind, "too_large");
   assert.deepEqual(decode(decoder, fromHex("bf")), [["a", "x"]]);
 });
 
-Deno.test("decode() wants a smaller table confirmed once our SETTINGS are acknowledged", () => {
+Deno.test("decode() requires a size update once a smaller table size is acknowledged", () => {
   const decoder = new HpackDecoder({ ...LIMITS, tableBytes: 0 });
   const get = fromHex("82");
   assert.equal(decoder.decode(get, 0, 1).kind, "list");
@@ -181,16 +184,16 @@ Deno.test("decode() wants a smaller table confirmed once our SETTINGS are acknow
   assert.deepEqual(decode(decoder, fromHex("2082")), [[":method", "GET"]]);
 });
 
-Deno.test("decode() empties the table for an entry larger than all of it", () => {
+Deno.test("decode() empties the table for an entry larger than its capacity", () => {
   const decoder = new HpackDecoder(LIMITS);
   decode(decoder, fromHex("4001610178")); // a: x
-  decode(decoder, fromHex("3f0b" + "400a" + "62".repeat(10) + "0163")); // 42 bytes at most
+  decode(decoder, fromHex("3f0b" + "400a" + "62".repeat(10) + "0163")); // resize to 42 bytes, then add 43
   assert.equal(decoder.tableSizeBytes, 0);
   decode(decoder, fromHex("4001610178"));
   assert.deepEqual(decode(decoder, fromHex("be")), [["a", "x"]]);
 });
 
-Deno.test("encode() tells the smallest table size and the last one", () => {
+Deno.test("encode() announces the smallest and the final table size", () => {
   const encoder = new HpackEncoder({ capacityMaxBytes: 4_096 });
   encoder.encode(REQUEST_HEAD);
   encoder.setPeerCapacity(0);
@@ -200,14 +203,14 @@ Deno.test("encode() tells the smallest table size and the last one", () => {
   assert.equal(encoder.tableSizeBytes, 0);
 });
 
-Deno.test("encode() takes text that is not latin-1 for a bug", () => {
+Deno.test("encode() throws for text outside Latin-1", () => {
   for (const text of ["huffman", "plain"] as const) {
     const encoder = new HpackEncoder({ capacityMaxBytes: 4_096, text });
     assert.throws(() => encoder.encode([["a", "\u20ac"]]), /latin-1/);
   }
 });
 
-Deno.test("encode() of text that is not latin-1 leaves the tables in step", () => {
+Deno.test("encode() keeps the tables in sync after it throws for text outside Latin-1", () => {
   const encoder = new HpackEncoder({ capacityMaxBytes: 4_096 });
   const decoder = new HpackDecoder(LIMITS);
   const good: HeaderList = [["a", "kept"], ["b", "also kept"]];

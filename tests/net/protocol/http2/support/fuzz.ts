@@ -1,7 +1,8 @@
 /**
- * One fuzz case: a valid sequence of frames is mutated, cut into chunks and given
- * to a machine of either role, while the layer above acts at random. The machine
- * must not throw, must keep its bounds, and must end with a GOAWAY when it ends.
+ * The HTTP/2 fuzzer. Each case mutates a valid frame sequence, splits it into
+ * chunks and feeds it to a client or server, while the application acts at
+ * random. The connection must not throw, must stay within its limits, and must
+ * send GOAWAY if it fails.
  */
 import assert from "node:assert/strict";
 import {
@@ -71,9 +72,10 @@ const FUZZ_LIMITS: Http2Limits = {
 
 type Role = "client" | "server";
 type Sequence = readonly Uint8Array[];
-/** What each role may receive. */
+/** Valid frame sequences, keyed by the role that receives them. */
 export type Corpus = Readonly<Record<Role, readonly Sequence[]>>;
 
+/** Builds the sequences that the fuzzer mutates. */
 export function makeCorpus(): Corpus {
   return {
     server: [recordedCalls("client"), handcraftedRequests(), controlFrames()],
@@ -81,7 +83,10 @@ export function makeCorpus(): Corpus {
   };
 }
 
-/** What our own machine writes as `sender`: heads with dynamic indexing, bodies, trailers. */
+/**
+ * Records the frames that `sender` writes in real calls, including dynamically
+ * indexed headers.
+ */
 function recordedCalls(sender: Role): Sequence {
   const limits = FUZZ_LIMITS;
   const client = createClientConnection({ limits, nowMs: 0 });
@@ -181,7 +186,10 @@ function handcraftedResponses(): Sequence {
   ];
 }
 
-/** Runs one case; throws an assertion when the machine breaks its contract. */
+/**
+ * Runs one case. Throws an assertion error if the connection violates its
+ * contract.
+ */
 export function runCase(random: FuzzRandom, corpus: Corpus): void {
   const role: Role = random.oneIn(2) ? "client" : "server";
   const input = concat(...mutate(random, corpus[role]));
@@ -216,7 +224,10 @@ function makeConnection(role: Role): Http2Connection {
 
 const BODY = new Uint8Array(5_000);
 
-/** The layer above answers, is slow, or gives up. True once the connection failed. */
+/**
+ * Simulates an application that responds, stalls or cancels at random. Returns
+ * whether the connection failed.
+ */
 function act(
   random: FuzzRandom,
   connection: Http2Connection,
@@ -243,7 +254,7 @@ function act(
   return hasFailed;
 }
 
-/** Streams and queues are bounded by the limits, whatever came. */
+/** Asserts that the stream count and the queues are within the limits. */
 function checkBounds(connection: Http2Connection): void {
   assert.ok(connection.openStreamCount <= FUZZ_LIMITS.concurrentStreamsMax);
   const streams = FUZZ_LIMITS.concurrentStreamsMax;
@@ -273,7 +284,10 @@ function isGoAway(sent: WireFrame): boolean {
   return sent.type === GOAWAY;
 }
 
-/** One to four changes to a sequence of the corpus, or to two of them joined. */
+/**
+ * Applies one to four mutations to a sequence of the corpus, or to two
+ * concatenated ones.
+ */
 function mutate(
   random: FuzzRandom,
   sequences: readonly Sequence[],
@@ -281,14 +295,15 @@ function mutate(
   const frames = [...random.pick(sequences)];
   if (random.oneIn(6)) frames.push(...random.pick(sequences).slice(1));
   for (let left = 1 + random.below(4); left > 0 && frames.length > 1; left--) {
-    // The preface is spared mostly: without it nothing else is reached.
+    // Rarely mutate the preface, because nothing after an invalid one is
+    // parsed.
     const index = random.oneIn(50) ? 0 : 1 + random.below(frames.length - 1);
     frames.splice(index, 1, ...mutateFrame(random, frames[index]!));
   }
   return frames;
 }
 
-/** What stands in the place of one frame. */
+/** Returns the buffers that replace one frame after a random mutation. */
 function mutateFrame(random: FuzzRandom, bytes: Uint8Array): Uint8Array[] {
   const copy = bytes.slice();
   const position = random.below(copy.length);

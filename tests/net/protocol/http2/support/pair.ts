@@ -1,4 +1,4 @@
-/** Two connection machines wired to each other without sockets, for tests and benchmarks. */
+/** Connects an HTTP/2 client and server in memory, for tests and benchmarks. */
 import {
   createClientConnection,
   createServerConnection,
@@ -8,11 +8,15 @@ import {
   type Http2Limits,
 } from "../../../../../net/protocol/http2/mod.ts";
 
+/** The two ends of an in-memory connection. */
 export interface Pair {
   readonly client: Http2Connection;
   readonly server: Http2Connection;
 }
 
+/**
+ * Creates a client and a server, with optional overrides of the default limits.
+ */
 export function makePair(
   limits: { client?: Partial<Http2Limits>; server?: Partial<Http2Limits> } = {},
 ): Pair {
@@ -27,7 +31,7 @@ export function makePair(
   return { client, server };
 }
 
-/** A pair that has exchanged its SETTINGS. */
+/** Creates a pair that has already exchanged SETTINGS. */
 export function makeOpenPair(
   limits: { client?: Partial<Http2Limits>; server?: Partial<Http2Limits> } = {},
 ): Pair {
@@ -36,7 +40,10 @@ export function makeOpenPair(
   return pair;
 }
 
-/** Carries all output of one side to the other; returns what the other saw. */
+/**
+ * Delivers all output of one side to the other, and returns the resulting
+ * events.
+ */
 export function deliver(
   from: Http2Connection,
   to: Http2Connection,
@@ -44,7 +51,10 @@ export function deliver(
   return from.takeOutput().flatMap((bytes) => [...to.receive(bytes, 0)]);
 }
 
-/** Carries output both ways until there is none; returns what each side saw. */
+/**
+ * Delivers output in both directions until there is none, and returns the
+ * events of each side.
+ */
 export function settle(
   pair: Pair,
 ): { client: Http2Event[]; server: Http2Event[] } {
@@ -62,7 +72,7 @@ export function settle(
     seen.server.push(...pair.server.takeEvents());
     if (toServer.length + toClient.length === 0) return seen;
   }
-  throw new Error("The two sides do not come to rest");
+  throw new Error("The connections keep producing output");
 }
 
 function copyEvents(events: readonly Http2Event[]): Http2Event[] {
@@ -88,7 +98,7 @@ export const RESPONSE_HEAD = [
 
 export const TRAILERS = [["grpc-status", "0"]] as const;
 
-/** Bytes of all data events, in order. */
+/** Concatenates the bytes of all data events. */
 export function collectBody(events: readonly Http2Event[]): Uint8Array {
   const parts = events.flatMap((event) =>
     event.kind === "data" ? [event.bytes] : []

@@ -1,6 +1,7 @@
 /**
- * Rules of RFC 9113 as rows: what a peer sends, and what it gets. After a stream
- * error the connection must still serve the next request.
+ * Support for table-driven RFC 9113 conformance tests. Each row has the frames
+ * that a peer sends and the expected error, if any. After a stream error, the
+ * connection must still serve the next request.
  */
 import assert from "node:assert/strict";
 import {
@@ -27,6 +28,7 @@ import {
   type Verdict,
 } from "./wire.ts";
 
+/** One row of a conformance table. */
 export interface Rule {
   readonly name: string;
   readonly input: readonly Uint8Array[];
@@ -34,26 +36,34 @@ export interface Rule {
   readonly limits?: Partial<Http2Limits>;
 }
 
-export const ACCEPTED: Verdict = { kind: "fine" };
+export const ACCEPTED: Verdict = { kind: "ok" };
 export const NO_BYTES = new Uint8Array(0);
 export const BOTH_ENDS = END_HEADERS | END_STREAM;
 
+/** Expects a stream error with the given code. */
 export function streamError(id: number, code: number): Verdict {
   return { kind: "stream_error", id, code };
 }
 
+/** Expects a connection error with the given code. */
 export function connectionError(code: number): Verdict {
   return { kind: "connection_error", code };
 }
 
+/** Returns the standard request headers without the named field. */
 export function without(name: string): HeaderList {
   return REQUEST_HEAD.filter((field) => field[0] !== name);
 }
 
+/**
+ * Returns a complete request on stream 1, with extra fields after the standard
+ * ones.
+ */
 export function request(...more: HeaderList): Uint8Array {
   return headersFrame(1, [...REQUEST_HEAD, ...more], BOTH_ENDS);
 }
 
+/** Returns a complete request on stream 1 with exactly these headers. */
 export function requestWith(headers: HeaderList): Uint8Array {
   return headersFrame(1, headers, BOTH_ENDS);
 }
@@ -61,6 +71,7 @@ export function requestWith(headers: HeaderList): Uint8Array {
 export const OPEN = headersFrame(1, REQUEST_HEAD);
 export const OPEN_AND_ENDED = headersFrame(1, REQUEST_HEAD, BOTH_ENDS);
 
+/** Creates a server that has completed the connection preface. */
 export function makeServer(limits: Partial<Http2Limits> = {}): Http2Connection {
   const server = createServerConnection({
     limits: { ...defaultHttp2Limits, ...limits },
@@ -71,13 +82,16 @@ export function makeServer(limits: Partial<Http2Limits> = {}): Http2Connection {
   return server;
 }
 
-/** One test per rule: a server gets the input and must give the verdict. */
+/**
+ * Registers one test per rule, which feeds the input to a server and checks the
+ * verdict.
+ */
 export function testServerRules(rules: readonly Rule[]): void {
   for (const rule of rules) testServerRule(rule);
 }
 
 function testServerRule(rule: Rule): void {
-  Deno.test(`receive() answers ${rule.name} with ${formatVerdict(rule.verdict)}`, () => {
+  Deno.test(`receive() yields ${formatVerdict(rule.verdict)} for ${rule.name}`, () => {
     const server = makeServer(rule.limits);
     const events = rule.input.flatMap((bytes) => [...server.receive(bytes, 0)]);
     assert.deepEqual(findVerdict(takeFrames(server)), rule.verdict);
@@ -88,15 +102,18 @@ function testServerRule(rule: Rule): void {
   });
 }
 
+/** Describes a verdict for a test name. */
 export function formatVerdict(verdict: Verdict): string {
-  if (verdict.kind === "fine") return "nothing";
-  const where = verdict.kind === "stream_error"
-    ? `stream ${verdict.id}`
-    : "connection";
-  return `error ${verdict.code} on the ${where}`;
+  if (verdict.kind === "ok") return "no error";
+  return verdict.kind === "stream_error"
+    ? `stream error ${verdict.code} on stream ${verdict.id}`
+    : `connection error ${verdict.code}`;
 }
 
-/** The layer above hears of an error once, and of a stream only if it knew it. */
+/**
+ * Asserts that an error produces exactly one event, and that resets are
+ * reported only for opened streams.
+ */
 function checkEvents(events: readonly Http2Event[], verdict: Verdict): void {
   const failures = events.filter((event) => event.kind === "connection_error");
   assert.equal(failures.length, verdict.kind === "connection_error" ? 1 : 0);
@@ -121,6 +138,7 @@ function checkEnded(server: Http2Connection, code: number): void {
   assert.equal(server.openStreamCount, 0);
 }
 
+/** Asserts that the server still accepts a new request. */
 export function checkServes(server: Http2Connection): void {
   const events = server.receive(headersFrame(101, REQUEST_HEAD, BOTH_ENDS), 0);
   assert.deepEqual(events, [

@@ -1,4 +1,7 @@
-/** Frames by hand: a peer that can break every rule, and a reader of what comes back. */
+/**
+ * Builds raw HTTP/2 frames, including invalid ones, and parses the frames that
+ * a connection writes.
+ */
 import { HpackEncoder } from "../../../../../net/protocol/http2/hpack/codec.ts";
 import {
   ACK,
@@ -27,10 +30,15 @@ import type {
 
 export { u32 };
 
+/** A parsed frame. */
 export interface WireFrame extends Readonly<FrameHeader> {
   readonly payload: Uint8Array;
 }
 
+/**
+ * Encodes a frame. `length` overrides the length field, to build invalid
+ * frames.
+ */
 export function frame(
   parts: {
     type: number;
@@ -64,7 +72,7 @@ export function concat(...parts: readonly Uint8Array[]): Uint8Array {
   return bytes;
 }
 
-/** A header block that needs no dynamic table. */
+/** Encodes a header block without using the dynamic table. */
 export function block(headers: HeaderList): Uint8Array {
   const encoder = new HpackEncoder({
     capacityMaxBytes: 4_096,
@@ -131,11 +139,12 @@ export function goAwayFrame(lastStreamId: number, code: number): Uint8Array {
 
 export const CLIENT_START = concat(PREFACE, settingsFrame());
 
-/** Takes the output of a machine and cuts it into frames (skipping a preface). */
+/** Removes the output of a connection and parses it into frames. */
 export function takeFrames(connection: Http2Connection): WireFrame[] {
   return parseFrames(concat(...connection.takeOutput()));
 }
 
+/** Parses bytes into frames, skipping a leading connection preface. */
 export function parseFrames(bytes: Uint8Array): WireFrame[] {
   const frames: WireFrame[] = [];
   const startsWithPreface = bytes[0] === PREFACE[0] && bytes[1] === PREFACE[1];
@@ -150,9 +159,12 @@ export function parseFrames(bytes: Uint8Array): WireFrame[] {
   return frames;
 }
 
-/** The verdict of a machine: which stream it reset, or that it ended, and with which code. */
+/**
+ * How a connection reacted to its input: with no error, a stream error or a
+ * connection error.
+ */
 export type Verdict =
-  | { readonly kind: "fine" }
+  | { readonly kind: "ok" }
   | {
     readonly kind: "stream_error";
     readonly id: number;
@@ -160,14 +172,17 @@ export type Verdict =
   }
   | { readonly kind: "connection_error"; readonly code: number };
 
-/** The verdict that the frames in the output give; a GOAWAY counts most. */
+/**
+ * Derives the verdict from output frames. A GOAWAY takes precedence over a
+ * RST_STREAM.
+ */
 export function findVerdict(frames: readonly WireFrame[]): Verdict {
   const goAway = frames.find((sent) => sent.type === GOAWAY);
   if (goAway !== undefined) {
     return { kind: "connection_error", code: readU32(goAway.payload, 4) };
   }
   const reset = frames.find((sent) => sent.type === RST_STREAM);
-  if (reset === undefined) return { kind: "fine" };
+  if (reset === undefined) return { kind: "ok" };
   const code = readU32(reset.payload, 0);
   return { kind: "stream_error", id: reset.streamId, code };
 }

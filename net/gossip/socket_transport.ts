@@ -113,6 +113,7 @@ class SocketTransport implements GossipTransport {
       ...bind,
       ...options,
       watch: WATCH_LIMITS,
+      onError: options.onTrouble,
       onSocket: (socket) => this.#accept(socket),
     });
   }

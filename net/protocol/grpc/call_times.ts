@@ -47,14 +47,14 @@ export class DeadlineQueue {
     return this.#count;
   }
 
-  /** Schedules `onPassed` for the monotonic time `deadlineMs`. */
+  /** Schedules `onExpired` for the monotonic time `deadlineMs`. */
   add(deadlineMs: number, onExpired: () => void): Deadline {
     const tick = Math.ceil(deadlineMs / TICK_MS);
     const slot = ((tick % SLOT_COUNT) + SLOT_COUNT) % SLOT_COUNT;
     const next = this.#slots[slot];
     const deadline = {
       tick,
-      onPassed: onExpired,
+      onExpired,
       previous: undefined,
       next,
       slot,

@@ -35,7 +35,7 @@ function once(socket: Socket, event: string): Promise<unknown> {
 }
 
 for (const mode of ["plain", "TLS"] as const) {
-  Deno.test(`abandon() resets a ${mode} connection instead of delivering its buffered data`, async () => {
+  Deno.test(`abortSocket() resets a ${mode} connection instead of delivering its buffered data`, async () => {
     const certificates = makeTestCertificates();
     const { server, root } = certificates;
     const echo = await startEchoServer({

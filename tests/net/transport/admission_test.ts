@@ -6,7 +6,7 @@ import {
   toNetworkKey,
 } from "../../../net/transport/admission.ts";
 
-const LIMITS = { openingMax: 4, admittedMax: 6, peersReserved: 2 };
+const LIMITS = { pendingMax: 4, admittedMax: 6, peersReserved: 2 };
 
 Deno.test("enter() evicts the oldest pending connection of the busiest address", () => {
   const admission = new Admission<string>(LIMITS);
@@ -44,14 +44,14 @@ Deno.test("admit() reserves slots for peers", () => {
 
 Deno.test("admissionLimits() stays within the file descriptor limit", () => {
   assert.deepEqual(admissionLimits(1_048_576), {
-    openingMax: 2_560,
+    pendingMax: 2_560,
     admittedMax: 10_000,
     peersReserved: 256,
   });
   for (const filesMax of [20_000, 4_096, 1_024, 160]) {
-    const { pendingMax: openingMax, admittedMax } = admissionLimits(filesMax);
+    const { pendingMax: pendingMax, admittedMax } = admissionLimits(filesMax);
     assert.ok(
-      openingMax + admittedMax <= Math.max(filesMax - 512, filesMax / 2),
+      pendingMax + admittedMax <= Math.max(filesMax - 512, filesMax / 2),
     );
   }
   assert.equal(admissionLimits(160).admittedMax, 40);
@@ -86,7 +86,7 @@ Deno.test("admit() limits anonymous clients to half of the client slots", () => 
 });
 
 Deno.test("admit() limits one subject to a quarter of the client slots", () => {
-  const limits = { openingMax: 4, admittedMax: 8_000, peersReserved: 0 };
+  const limits = { pendingMax: 4, admittedMax: 8_000, peersReserved: 0 };
   const admission = new Admission<number>(limits);
   for (let n = 0; n < 2_000; n++) {
     assert.equal(admission.admit(n, "client", "nobody"), undefined);

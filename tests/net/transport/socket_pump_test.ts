@@ -185,7 +185,7 @@ Deno.test("a silent peer is pinged, and disconnected if it does not respond", ()
 });
 
 Deno.test("an idle peer is pinged less often than one that was sent data", async () => {
-  const limits = { ...SERVER_PUMP_LIMITS, restIntervalMs: 150_000 };
+  const limits = { ...SERVER_PUMP_LIMITS, idleIntervalMs: 150_000 };
   const { socket, wire, time, pump } = makePump({ limits });
   socket.emit("data", new Uint8Array(1));
   time.advance(149_000);

@@ -74,7 +74,7 @@ export class SimLinks implements Links {
     return true;
   }
 
-  connectedAddress(id: string): string | undefined {
+  linkedAt(id: string): string | undefined {
     const route = this.#routes.get(id);
     if (route === undefined || route.isDown) return undefined;
     return this.#heardAt.get(id) === route.current ? route.current : undefined;

@@ -27,9 +27,9 @@ for (
   Deno.test(`parseRequestHead() rejects ${name} with ${expected}`, () => {
     const result = readWith(changes);
     assert.ok(!result.ok);
-    const { refusal } = result;
+    const { rejection } = result;
     assert.equal(
-      refusal.kind === "http" ? refusal.httpStatus : refusal.error.code,
+      rejection.kind === "http" ? rejection.httpStatus : rejection.error.code,
       expected,
     );
   });

@@ -34,7 +34,7 @@ Deno.test("a slow TLS handshake is awaited instead of restarted", async () => {
     tls: () => material.peer,
     random: new SeededRandom(SEED),
     onMessage: nothing,
-    onEnded: nothing,
+    onPeerExited: nothing,
     onNotice: nothing,
   };
   const b = new PeerLinks({

@@ -9,7 +9,7 @@
 import { formatEndpoint } from "../../core/address.ts";
 import { isLoopback } from "../../net/auth/loopback.ts";
 import { createToken, isSameToken } from "../../net/auth/tokens.ts";
-import { headerOf } from "../../net/protocol/http/answer.ts";
+import { getHeader } from "../../net/protocol/http/response.ts";
 import type { HttpHead } from "../../net/protocol/http/types.ts";
 
 /** The result of authenticating a request. */
@@ -58,20 +58,20 @@ export class Authenticator {
    * is read-only.
    */
   check(head: HttpHead): AuthResult {
-    const host = headerOf(head, ":authority") ?? "";
+    const host = getHeader(head, ":authority") ?? "";
     // Prevent DNS rebinding, in which an attacker's domain resolves to this
     // machine.
     if (this.#hosts !== undefined && !this.#hosts.includes(host)) {
       return rejected("the Host header is not allowed");
     }
-    const origin = headerOf(head, "origin");
+    const origin = getHeader(head, "origin");
     if (origin !== undefined && !isSameOrigin(origin, host)) {
       return rejected("cross-origin requests are not allowed");
     }
     const link = new URLSearchParams(head.query).get("token");
     if (link !== null) return this.#logIn(link);
     const session = findCookie(
-      headerOf(head, "cookie") ?? "",
+      getHeader(head, "cookie") ?? "",
       this.#cookieName,
     );
     return isSameToken(session, this.#session)

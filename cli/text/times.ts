@@ -22,6 +22,11 @@ export function formatLocalSeconds(ms: number): string {
   return formatLocalTime(ms).replace(/\.\d+/, "");
 }
 
+/** Formats a Unix time in milliseconds as ISO 8601 in UTC, without fractional seconds. */
+export function formatUtcSeconds(ms: number): string {
+  return new Date(ms).toISOString().replace(/\.\d+Z$/, "Z");
+}
+
 /**
  * Parses a point in time and returns it as Unix milliseconds. Accepts "1h"
  * (ago), "08:30" (today), "2026-01-31", "2026-01-31 08:30", ISO 8601, and

@@ -163,7 +163,7 @@ export async function superviseNodes(
 export class LeaderWatcher {
   readonly #client: Pick<ProglogClient, "status">;
   readonly #nodes: readonly DevNode[];
-  leader: DevNode | undefined;
+  #leader: DevNode | undefined;
   /** The last time at which the current leader was seen leading. */
   #lastSeenLeadingMs = 0;
   readonly #nowMs: () => number;
@@ -177,6 +177,9 @@ export class LeaderWatcher {
     this.#nodes = nodes;
     this.#nowMs = nowMs;
   }
+
+  /** The most recently reported leader, if any. */
+ get leader(): DevNode | undefined { return this.#leader; }
 
   /**
    * Restarts the measurement of the election time, after a node was killed or
@@ -201,9 +204,9 @@ export class LeaderWatcher {
     const leader = this.#nodes.find((node) => node.name === name);
     // The others report a killed leader until they notice its loss.
     if (!leader?.isRunning) return undefined;
-    const previous = this.leader;
+    const previous = this.#leader;
     const seconds = (this.#nowMs() - this.#lastSeenLeadingMs) / 1000;
-    this.leader = leader;
+    this.#leader = leader;
     this.#lastSeenLeadingMs = this.#nowMs();
     if (leader === previous) return undefined;
     const after = previous ? `, after ${seconds.toFixed(1)} s` : "";

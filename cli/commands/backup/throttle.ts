@@ -5,21 +5,20 @@
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { sleep } from "../../../core/time.ts";
 
+/** Configures a {@link Throttle}. */
+export interface ThrottleOptions {
+  readonly clock: Pick<Clock, "monotonicMs">;
+  readonly scheduler: Scheduler;
+  /** The maximum rate; Infinity for no limit. */
+  readonly bytesPerSecond: number;
+}
+
 /** Delays its caller to keep to a maximum number of bytes per second. */
 export class Throttle {
-  readonly #options: {
-    readonly clock: Pick<Clock, "monotonicMs">;
-    readonly scheduler: Scheduler;
-    /** The maximum rate; Infinity for no limit. */
-    readonly bytesPerSecond: number;
-  };
+  readonly #options: ThrottleOptions;
   #dueMs = 0;
 
-  constructor(options: {
-    readonly clock: Pick<Clock, "monotonicMs">;
-    readonly scheduler: Scheduler;
-    readonly bytesPerSecond: number;
-  }) {
+  constructor(options: ThrottleOptions) {
     this.#options = options;
   }
 

@@ -20,6 +20,7 @@ import { findingLine } from "./status.ts";
 import { readTimeline, type TimelineEvent } from "./timeline.ts";
 import { parseDurationMs } from "../../text/units.ts";
 import { type Line, printLines } from "../../terminal/lines.ts";
+import { formatLocalTime } from "../../text/times.ts";
 
 /** Creates the `proglog explain` command. */
 export function explainCommand(): AnyCommand {
@@ -112,18 +113,7 @@ function formatEvent({ timeMs, node, message, fields }: TimelineEvent): string {
 
 /** Formats a timestamp in the local time zone, with milliseconds. */
 function formatTimestamp(timeMs: number): string {
-  const time = new Date(timeMs);
-  const pad2 = (value: number) => String(value).padStart(2, "0");
-  const day = [
-    time.getFullYear(),
-    pad2(time.getMonth() + 1),
-    pad2(time.getDate()),
-  ];
-  const hour = [time.getHours(), time.getMinutes(), time.getSeconds()].map(
-    pad2,
-  );
-  const ms = String(time.getMilliseconds()).padStart(3, "0");
-  return `${day.join("-")} ${hour.join(":")}.${ms}`;
+ return formatLocalTime(timeMs).slice(0, 23).replace("T", " ");
 }
 
 function reportJson({ explanations, events, findings }: IncidentReport) {

@@ -28,8 +28,7 @@ export class Printer {
   readonly #key: Uint8Array | undefined;
   readonly #untilMs: number;
   #remaining: number;
-  /** The number of records printed so far. */
-  printed = 0;
+  #printed = 0;
 
   constructor({ form, countMax, key, untilMs }: PrintOptions) {
     this.#form = form;
@@ -37,6 +36,9 @@ export class Printer {
     this.#remaining = countMax;
     this.#untilMs = untilMs;
   }
+
+  /** The number of records printed so far. */
+ get printed(): number { return this.#printed; }
 
   /**
    * Which append times the server must send: all of them if they are printed or
@@ -112,7 +114,7 @@ export class Printer {
     for (let steps = 1; cursor.next(); steps++) {
       if (!this.#matchesKey(cursor)) continue;
       this.#remaining -= 1;
-      this.printed += 1;
+      this.#printed += 1;
       return steps;
     }
     return 0;

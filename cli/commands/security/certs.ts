@@ -30,7 +30,7 @@ import {
   printNotice,
   toPlainJson,
 } from "../../terminal/output.ts";
-import { formatLocalSeconds } from "../../text/times.ts";
+import {formatUtcSeconds, formatLocalSeconds } from "../../text/times.ts";
 import { parseWholeNumber } from "../../text/units.ts";
 
 /** Creates the `proglog certs` command. */
@@ -238,7 +238,7 @@ function printWritten(
         path,
         ...(validUntilMs === undefined
           ? {}
-          : { valid_until: isoTime(validUntilMs) }),
+          : { valid_until: formatUtcSeconds(validUntilMs) }),
       })),
     });
     return;
@@ -249,10 +249,6 @@ function printWritten(
       : `  valid until ${formatLocalSeconds(validUntilMs)}`;
     printLine(`${path}${until}`);
   }
-}
-
-function isoTime(atMs: number): string {
-  return new Date(atMs).toISOString().replace(/\.\d+Z$/, "Z");
 }
 
 function formatCertificate(certificate: CertificateDescription): string {

@@ -15,7 +15,7 @@ import { configDirectory } from "../../../net/auth/security_files.ts";
 import { environment } from "../../../net/os/process.ts";
 import { defineCommand, valueOption } from "../../options/options.ts";
 import { printJson, printLine, printNotice } from "../../terminal/output.ts";
-import { formatLocalSeconds } from "../../text/times.ts";
+import {formatUtcSeconds, formatLocalSeconds } from "../../text/times.ts";
 import { parseDurationMs } from "../../text/units.ts";
 
 /** Creates the `proglog tokens` command. */
@@ -94,7 +94,7 @@ function addFileOption(command: Command) {
 }
 
 function tokenJson({ hash, subject, untilMs }: TokenEntry) {
-  return { id: hash.slice(0, 12), subject, until: isoTime(untilMs) };
+  return { id: hash.slice(0, 12), subject, until: formatUtcSeconds(untilMs) };
 }
 
 function formatToken(entry: TokenEntry): string {
@@ -102,8 +102,4 @@ function formatToken(entry: TokenEntry): string {
   const until = formatLocalSeconds(entry.untilMs);
   const isExpired = entry.untilMs <= Date.now();
   return `${id}  ${subject}  ${isExpired ? "ended" : "until"} ${until}`;
-}
-
-function isoTime(ms: number): string {
-  return new Date(ms).toISOString().replace(/\.\d+Z$/, "Z");
 }

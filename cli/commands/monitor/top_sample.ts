@@ -16,6 +16,7 @@ import {
 import { withClient } from "../../shared/connection.ts";
 import type { ClientOptions } from "../../options/options.ts";
 import { listQueues } from "../../shared/queue_table.ts";
+import { quantile } from "../../../core/quantile.ts";
 
 /** The state of the cluster at one point in time. */
 export interface Sample {
@@ -95,15 +96,10 @@ function latencyBetween(
   const delta = counts.map((count, n) =>
     Number(count - (before?.counts[n] ?? 0n))
   );
-  const quantile = (share: number) => {
-    const wanted = delta.reduce((sum, count) => sum + count, 0) * share;
-    if (wanted <= 0) return undefined;
-    let seen = 0;
-    const at = delta.findIndex((count) => (seen += count) >= wanted);
-    // Of what took longer than the last bound only that is known.
-    return boundsMs[at] ?? boundsMs.at(-1);
-  };
-  return { p50Ms: quantile(0.5), p99Ms: quantile(0.99) };
+  // A restart of the node resets its counters.
+  const isReset = delta.some((count) => count < 0);
+  const buckets = { bounds: boundsMs, counts: isReset ? [] : delta };
+  return { p50Ms: quantile(buckets, 0.5), p99Ms: quantile(buckets, 0.99) };
 }
 
 /**

@@ -10,6 +10,8 @@ import {
 import type { LogInfo } from "../../../../net/client/mod.ts";
 import { create } from "../../../../net/rpc/protobuf.ts";
 import { GetStatusResponseSchema } from "../../../../net/rpc/gen/proglog/v1/admin_pb.ts";
+import { computeActivity } from "../../../../cli/commands/monitor/top_sample.ts";
+import { quantile } from "../../../../core/quantile.ts";
 
 const SECOND_MS = 1_000;
 
@@ -75,10 +77,14 @@ const VIEW: TopView = {
     log("a", 10, 900),
     log("bb", 10, 100),
   ]),
-  now: sample(2 * SECOND_MS, [node("log1", [98, 0, 2]), node("log2", "dead")], [
-    log("a", 10, 900),
-    log("bb", 3_010, 100),
-  ]),
+  now: sample(
+    2 * SECOND_MS,
+    [node("log1", [50, 50, 0]), node("log2", "dead")],
+    [
+      log("a", 10, 900),
+      log("bb", 3_010, 100),
+    ],
+  ),
   history: [0, 1_500],
   order: "rate",
   nowMs: 0,
@@ -120,4 +126,28 @@ Deno.test("renderTop() keeps names and problems visible at 40 columns", () => {
 Deno.test("sparkline() shows the newest values, scaled to the largest", () => {
   assert.equal(sparkline([9, 0, 4, 8], 3), "▁▅█");
   assert.equal(sparkline([], 10), "");
+});
+
+Deno.test("computeActivity() interpolates percentiles within a bucket, as the console does", () => {
+  const before = sample(0, [node("log1", [0, 0, 0])], []);
+  const leader = node("log1", [0, 100, 0]);
+  const { syncs } = computeActivity(
+    leader,
+    sample(SECOND_MS, [leader], []),
+    before,
+  )!;
+  const buckets = { bounds: [0.1, 0.2], counts: [0, 100, 0] };
+  assert.equal(syncs.p50Ms?.toFixed(3), "0.150");
+  assert.equal(syncs.p99Ms, quantile(buckets, 0.99));
+});
+
+Deno.test("computeActivity() reports no latency across a restart of the node", () => {
+  const before = sample(0, [node("log1", [100, 0, 0])], []);
+  const leader = node("log1", [0, 1, 0]);
+  const { syncs } = computeActivity(
+    leader,
+    sample(SECOND_MS, [leader], []),
+    before,
+  )!;
+  assert.deepEqual(syncs, { p50Ms: undefined, p99Ms: undefined });
 });

@@ -9,6 +9,7 @@ import { type TerminalSize, terminalSize } from "../../net/os/terminal.ts";
 import { listenToKeys } from "./keys.ts";
 import { writeOut } from "./output.ts";
 import { type Line, pause, renderLine } from "./lines.ts";
+import { alignLeft, takeStart } from "../text/width.ts";
 
 /**
  * Escape sequence that switches to the alternate screen and hides the cursor.
@@ -123,6 +124,6 @@ function fitToWidth(
   color: Line["color"],
   columns: number,
 ): string {
-  const truncated = text.slice(0, columns);
-  return color === "bar" ? truncated.padEnd(columns) : truncated;
+  const truncated = takeStart(text, columns);
+  return color === "bar" ? alignLeft(truncated, columns) : truncated;
 }

@@ -1,4 +1,5 @@
 /** Lays out text for a terminal: aligned tables and word wrapping. */
+import { alignLeft, alignRight, displayWidth, elideMiddle } from "./width.ts";
 
 /** The options of {@link formatTable}. */
 export interface TableOptions {
@@ -25,11 +26,11 @@ export function formatTable(
   const widths: number[] = [];
   for (const row of rows) {
     for (const [column, cell] of row.entries()) {
-      widths[column] = Math.max(widths[column] ?? 0, cell.length);
+      widths[column] = Math.max(widths[column] ?? 0, displayWidth(cell));
     }
   }
   const [headings = []] = rows;
-  const optionalColumns = optional.map((head) => headings.indexOf(head));
+  const optionalColumns = optional.map((heading) => headings.indexOf(heading));
   const shown = selectColumns(widths, { width, optionalColumns });
   const excess = lineWidth(widths, shown) - width;
   const nameWidth = Math.max((widths[0] ?? 0) - excess, NAME_WIDTH_MIN);
@@ -38,10 +39,11 @@ export function formatTable(
     row.flatMap((cell, column) => {
       if (!shown.has(column)) return [];
       const width = widths[column] ?? 0;
+      // Related names often share a prefix or a suffix, so keep both ends.
       const text = column === 0 ? elideMiddle(cell, width) : cell;
       return rightAligned.includes(column)
-        ? text.padStart(width)
-        : text.padEnd(width);
+        ? alignRight(text, width)
+        : alignLeft(text, width);
     }).join(COLUMN_GAP).trimEnd()
   );
 }
@@ -49,16 +51,6 @@ export function formatTable(
 const COLUMN_GAP = "  ";
 /** Minimum width to which the first column, which holds names, is shortened. */
 const NAME_WIDTH_MIN = 8;
-
-/**
- * Shortens a name by eliding its middle, since related names often share a
- * prefix or a suffix.
- */
-function elideMiddle(name: string, width: number): string {
-  if (name.length <= width) return name;
-  const end = Math.floor((width - 1) / 2);
-  return `${name.slice(0, width - 1 - end)}…${name.slice(-end)}`;
-}
 
 function lineWidth(
   widths: readonly number[],
@@ -91,7 +83,7 @@ export function wrapText(text: string, width: number): string[] {
   const lines: string[] = [];
   let line = "";
   for (const word of text.split(" ")) {
-    const isFull = line !== "" && line.length + 1 + word.length > width;
+    const isFull = line !== "" && displayWidth(`${line} ${word}`) > width;
     if (isFull) lines.push(line);
     line = isFull || line === "" ? word : `${line} ${word}`;
   }

@@ -22,7 +22,10 @@ export function formatLocalSeconds(ms: number): string {
   return formatLocalTime(ms).replace(/\.\d+/, "");
 }
 
-/** Formats a Unix time in milliseconds as ISO 8601 in UTC, without fractional seconds. */
+/**
+ * Formats a Unix time in milliseconds as ISO 8601 in UTC, without fractional
+ * seconds.
+ */
 export function formatUtcSeconds(ms: number): string {
   return new Date(ms).toISOString().replace(/\.\d+Z$/, "Z");
 }

@@ -91,6 +91,7 @@ const ALLOWED_IMPORTERS: Readonly<Record<string, string>> = {
   "pino": "net/telemetry/logger.ts",
   "preact": "cli/console/ui/",
   "re2js": "net/gossip/tag_matcher.ts",
+  "string-width": "cli/text/load_string_width.cjs",
   "tar": "scripts/release/tarball.ts",
   "yaml": "net/settings/config_file.ts",
 };

@@ -179,7 +179,9 @@ export class LeaderWatcher {
   }
 
   /** The most recently reported leader, if any. */
- get leader(): DevNode | undefined { return this.#leader; }
+  get leader(): DevNode | undefined {
+    return this.#leader;
+  }
 
   /**
    * Restarts the measurement of the election time, after a node was killed or

@@ -113,7 +113,7 @@ function formatEvent({ timeMs, node, message, fields }: TimelineEvent): string {
 
 /** Formats a timestamp in the local time zone, with milliseconds. */
 function formatTimestamp(timeMs: number): string {
- return formatLocalTime(timeMs).slice(0, 23).replace("T", " ");
+  return formatLocalTime(timeMs).slice(0, 23).replace("T", " ");
 }
 
 function reportJson({ explanations, events, findings }: IncidentReport) {

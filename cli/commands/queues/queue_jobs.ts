@@ -18,6 +18,7 @@ import { recordToJson } from "../records/record_json.ts";
 import { formatTable } from "../../text/table.ts";
 import { formatLocalSeconds } from "../../text/times.ts";
 import { parseWholeNumber } from "../../text/units.ts";
+import { elideEnd } from "../../text/width.ts";
 
 /** Maximum number of bytes of a value that `show` prints without --json. */
 const SHOWN_BYTES_MAX = 4_096;
@@ -94,7 +95,7 @@ export function formatJobTable(
     WHEN: formatWhen(job, nowMs),
     WORKER: escapeInvisible(job.worker ?? ""),
     LETTER: `${job.letter ?? ""}`,
-    VALUE: truncate(preview(job), VALUE_COLUMN_MAX),
+    VALUE: elideEnd(preview(job), VALUE_COLUMN_MAX),
     REASON: escapeInvisible(job.reason ?? ""),
   }));
   type Heading = keyof typeof rows[number];
@@ -105,7 +106,7 @@ export function formatJobTable(
       headings,
       ...rows.map((row) =>
         headings.map((head) =>
-          (head === "REASON" ? truncate(row[head], reasonMax) : row[head]) ||
+          (head === "REASON" ? elideEnd(row[head], reasonMax) : row[head]) ||
           "-"
         )
       ),
@@ -135,11 +136,6 @@ function preview({ record }: JobInfo): string {
 
 function decode(bytes: Uint8Array): string {
   return escapeInvisible(new TextDecoder().decode(bytes));
-}
-
-function truncate(text: string, lengthMax: number): string {
-  if (text.length <= lengthMax) return text;
-  return `${text.slice(0, lengthMax - 1).toWellFormed()}…`;
 }
 
 const STATE_DESCRIPTIONS: Readonly<Record<JobInfo["state"], string>> = {

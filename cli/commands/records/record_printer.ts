@@ -38,7 +38,9 @@ export class Printer {
   }
 
   /** The number of records printed so far. */
- get printed(): number { return this.#printed; }
+  get printed(): number {
+    return this.#printed;
+  }
 
   /**
    * Which append times the server must send: all of them if they are printed or

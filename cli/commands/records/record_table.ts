@@ -5,11 +5,12 @@
 import { escapeInvisible } from "../../../core/names.ts";
 import type { FormattableRecord, RecordWriter } from "./record_format.ts";
 import { formatLocalTime } from "../../text/times.ts";
+import { alignLeft, elideEnd } from "../../text/width.ts";
 
 const utf8 = new TextEncoder();
 const decoder = new TextDecoder();
-const OFFSET_CHARACTERS = 9;
-const KEY_CHARACTERS = 12;
+const OFFSET_WIDTH = 9;
+const KEY_WIDTH = 12;
 /**
  * The part of a timestamp like "2026-12-18 17:24:15.123+01:00" that the wide
  * layout shows.
@@ -42,7 +43,7 @@ export class RecordTable implements RecordWriter {
     const row = this.#row({
       offset: `${offset}`,
       time: formatLocalTime(appendTimeMs).replace("T", " ").slice(start, end),
-      key: truncate(escapeInvisible(decoder.decode(key)), KEY_CHARACTERS),
+      key: elideEnd(escapeInvisible(decoder.decode(key)), KEY_WIDTH),
       value: escapeInvisible(decoder.decode(value)),
     });
     const head = this.#hasPrintedHeadings ? "" : this.#row(HEADINGS);
@@ -53,24 +54,20 @@ export class RecordTable implements RecordWriter {
   #row({ offset, time, key, value }: typeof HEADINGS): string {
     const cells = this.#isWide
       ? [
-        offset.padStart(OFFSET_CHARACTERS),
+        offset.padStart(OFFSET_WIDTH),
         time.padEnd(TIME.end - TIME.start),
-        key.padEnd(KEY_CHARACTERS),
+        alignLeft(key, KEY_WIDTH),
       ]
       : [
         offset.padStart(HEADINGS.offset.length),
         time.padEnd(CLOCK.end - CLOCK.start),
       ];
     const row = [...cells, value].join("  ");
-    return `${truncate(row, this.#columns).trimEnd()}\n`;
+    return `${elideEnd(row, this.#columns).trimEnd()}\n`;
   }
 }
 
 const HEADINGS = { offset: "OFFSET", time: "TIME", key: "KEY", value: "VALUE" };
-
-function truncate(text: string, length: number): string {
-  return text.length > length ? `${text.slice(0, length - 1)}…` : text;
-}
 
 /**
  * Prints each value on its own line, escaping all control characters except

@@ -30,7 +30,7 @@ import {
   printNotice,
   toPlainJson,
 } from "../../terminal/output.ts";
-import {formatUtcSeconds, formatLocalSeconds } from "../../text/times.ts";
+import { formatLocalSeconds, formatUtcSeconds } from "../../text/times.ts";
 import { parseWholeNumber } from "../../text/units.ts";
 
 /** Creates the `proglog certs` command. */

@@ -15,7 +15,7 @@ import { configDirectory } from "../../../net/auth/security_files.ts";
 import { environment } from "../../../net/os/process.ts";
 import { defineCommand, valueOption } from "../../options/options.ts";
 import { printJson, printLine, printNotice } from "../../terminal/output.ts";
-import {formatUtcSeconds, formatLocalSeconds } from "../../text/times.ts";
+import { formatLocalSeconds, formatUtcSeconds } from "../../text/times.ts";
 import { parseDurationMs } from "../../text/units.ts";
 
 /** Creates the `proglog tokens` command. */

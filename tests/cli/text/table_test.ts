@@ -54,3 +54,16 @@ Deno.test("the help puts descriptions below their terms on a narrow terminal", a
     [],
   );
 });
+
+Deno.test("formatTable() aligns wide and combining characters", () => {
+  const rows = [["NODE", "ZONE", "UP"], ["東京-1", "港区", "1"], [
+    "Zu\u0308rich-1",
+    "a",
+    "2",
+  ]];
+  assert.deepEqual(formatTable(rows, { rightAligned: [1] }), [
+    "NODE      ZONE  UP",
+    "東京-1    港区  1",
+    "Zu\u0308rich-1     a  2",
+  ]);
+});

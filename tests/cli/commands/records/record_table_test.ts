@@ -48,3 +48,12 @@ Deno.test("SAFE_LINES keeps newlines and tabs, and escapes other control charact
     "a\tb\nc\\u{1b}[31m\n",
   );
 });
+
+Deno.test("RecordTable aligns and truncates wide characters by their display width", () => {
+  const table = new RecordTable(60);
+  const [, row = ""] = decode(table.write(record("東京", "港".repeat(40))))
+    .split(
+      "\n",
+    );
+  assert.match(row, /東京 {10}港{4}…$/);
+});

@@ -79,6 +79,7 @@ const CORE_EXCEPTION = { path: "core/crc32.ts", specifier: "node:zlib" };
  */
 const ALLOWED_IMPORTERS: Readonly<Record<string, string>> = {
   "@bufbuild/protobuf": "net/rpc/",
+  "@grpc/grpc-js": "cli/commands/monitor/grpc_check.ts",
   "@opentelemetry/api": "net/telemetry/otel_sdk.ts",
   "@opentelemetry/core": "net/telemetry/otel_sdk.ts",
   "@opentelemetry/exporter-trace-otlp-http": "net/telemetry/otel_sdk.ts",

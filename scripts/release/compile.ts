@@ -11,6 +11,10 @@ import { parseArgs } from "node:util";
 import { V8_FLAGS } from "../../cli/shared/v8_flags.ts";
 import { VERSION } from "../../net/version.ts";
 import { selfExtracting } from "./self_extracting.ts";
+import {
+  type DeferredPackage,
+  embedDeferredPackage,
+} from "./deferred_import.ts";
 
 const ROOT = new URL("../..", import.meta.url).pathname;
 const MAIN = new URL("../../cli/main.ts", import.meta.url).pathname;
@@ -76,20 +80,58 @@ async function compileSelfExtracting(output: string): Promise<void> {
 /** Matches the machine-specific prefix of package paths in a bundle. */
 const PACKAGE_PATH = /^(\/\/ | {2}")\S*?\/npm\/[^/\s]+\//gm;
 
+/** The package that only `doctor` uses. See deferred_import.ts. */
+const DEFERRED_PACKAGE = "@grpc/grpc-js";
+
 /**
  * Bundles the program into one JavaScript module. The output does not depend on
  * the location of the sources or packages.
  */
 export async function bundle(output: string): Promise<void> {
-  const to = ["--config", CONFIG, "--output", output, MAIN];
-  const result = await deno(
-    ["bundle", "--platform", "deno", "--keep-names", ...to],
-  );
-  if (!result.ok) {
-    throw new Error(`Cannot bundle the program: ${result.message}`);
+  const program = await bundleModule(MAIN, ["--external", DEFERRED_PACKAGE]);
+  const deferred = await bundlePackage(DEFERRED_PACKAGE);
+  Deno.writeTextFileSync(output, embedDeferredPackage(program, deferred));
+}
+
+/** Bundles the default export of an npm package as a module of its own. */
+async function bundlePackage(specifier: string): Promise<DeferredPackage> {
+  const entry = Deno.makeTempFileSync({ suffix: ".js" });
+  try {
+    Deno.writeTextFileSync(entry, `export { default } from "${specifier}";`);
+    const [code, annotated] = await Promise.all([
+      bundleModule(entry, ["--minify"]),
+      bundleModule(entry, []),
+    ]);
+    const pathComments = annotated.match(/^\/\/ npm\/.*/gm) ?? [];
+    return { specifier, code, pathComments };
+  } finally {
+    Deno.removeSync(entry);
   }
-  const text = Deno.readTextFileSync(output);
-  Deno.writeTextFileSync(output, text.replaceAll(PACKAGE_PATH, "$1npm/"));
+}
+
+/** Runs `deno bundle` on `entry` and returns the resulting code. */
+async function bundleModule(
+  entry: string,
+  flags: readonly string[],
+): Promise<string> {
+  const output = Deno.makeTempFileSync({ suffix: ".js" });
+  try {
+    const files = ["--config", CONFIG, "--output", output, entry];
+    const result = await deno([
+      "bundle",
+      ...flags,
+      "--platform",
+      "deno",
+      "--keep-names",
+      ...files,
+    ]);
+    if (!result.ok) {
+      throw new Error(`Cannot bundle ${entry}: ${result.message}`);
+    }
+    return Deno.readTextFileSync(output).replaceAll(PACKAGE_PATH, "$1npm/");
+  } finally {
+    Deno.removeSync(output);
+  }
 }
 
 async function deno(args: string[]): Promise<{ ok: boolean; message: string }> {

@@ -50,3 +50,17 @@ bob did order 5
     );
   });
 });
+
+Deno.test("the grpc-js example appends records and reads them back", () =>
+  Workspace.use(async (workspace) => {
+    const { rpcPort } = await workspace.agent();
+    const { code, stdout, stderr } = await workspace.run(["hello", "world"], {
+      program: [Deno.execPath(), "run", "-A", join(EXAMPLES, "grpc_js.mjs")],
+      env: { ADDR: `localhost:${rpcPort}`, no_grpc_proxy: "localhost" },
+    });
+    assert.equal(code, 0, stderr);
+    assert.equal(
+      stdout,
+      "appended at offset 0\nappended at offset 1\n0 hello\n1 world\n",
+    );
+  }));

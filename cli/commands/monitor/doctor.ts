@@ -27,6 +27,7 @@ import {
 import { EXIT, ExitError, printJson } from "../../terminal/output.ts";
 import { checkQueues } from "../../shared/queue_findings.ts";
 import { type Line, printLines } from "../../terminal/lines.ts";
+import { checkStockGrpcClient } from "./grpc_check.ts";
 
 /** Creates the `proglog doctor` command. */
 export function doctorCommand(): AnyCommand {
@@ -84,7 +85,11 @@ async function checkCluster(
       remedy: finding.remedy,
       isHistorical: finding.kind === "deleted_jobs",
     }));
-    return { isReached: true, found: [...nodes, ...findings, ...queues] };
+    const grpc = await checkStockGrpcClient(options);
+    return {
+      isReached: true,
+      found: [...nodes, ...grpc, ...findings, ...queues],
+    };
   } catch (error) {
     if (!isProglogError(error)) throw error;
     const found = [{ what: error.message, remedy: findHint(error, "doctor") }];

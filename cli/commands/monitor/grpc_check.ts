@@ -1,0 +1,164 @@
+/**
+ * The `doctor` check that a stock gRPC client can reach the agents. The proglog
+ * client has its own HTTP/2 implementation and ignores proxy variables, so it
+ * can succeed where an application's gRPC library fails.
+ *
+ * This is the only module that imports `@grpc/grpc-js`, and it does so on
+ * demand.
+ */
+import { Buffer } from "node:buffer";
+import { isIP } from "node:net";
+import { checkServerIdentity } from "node:tls";
+import { isProglogError } from "../../../core/errors.ts";
+import { readBytes } from "../../../net/os/files.ts";
+import { environment } from "../../../net/os/process.ts";
+import type { ClientOptions } from "../../options/options.ts";
+import { withClient } from "../../shared/connection.ts";
+import type { Diagnosis } from "./diagnoses.ts";
+import { parseEndpoint } from "../../../core/address.ts";
+
+/**
+ * A unary method with an empty request, which any authenticated client may
+ * call.
+ */
+const PROBE_METHOD = "/log.v1.Log/GetServers";
+/** Maximum time to wait for the response to a probe. */
+const PROBE_TIMEOUT_MS = 5_000;
+/**
+ * The variables from which gRPC libraries take a proxy, in order of precedence.
+ */
+const PROXY_VARIABLES = ["grpc_proxy", "https_proxy", "http_proxy"];
+/**
+ * The TLS server name sent to an IP address. grpc-js would send the address
+ * itself, which RFC 6066 forbids and Deno rejects. The certificate is still
+ * verified against the address.
+ */
+const PLACEHOLDER_SERVER_NAME = "proglog.invalid";
+
+/** Whether to honor the proxy variables, or to bypass the proxy. */
+type Route = "default" | "direct";
+
+/**
+ * Calls each configured address with grpc-js, using the user's certificates and
+ * proxy variables. An address that the proglog client cannot reach either is
+ * left out, because that failure is not specific to gRPC libraries.
+ */
+export async function checkStockGrpcClient(
+  options: ClientOptions,
+): Promise<Diagnosis[]> {
+  const timeoutMs = Math.min(options.timeoutMs, PROBE_TIMEOUT_MS);
+  const diagnoses = await Promise.all(
+    options.addrs.map((address) =>
+      checkAddress(address, { ...options, timeoutMs })
+    ),
+  );
+  return diagnoses.filter((diagnosis) => diagnosis !== undefined);
+}
+
+async function checkAddress(
+  address: string,
+  options: ClientOptions,
+): Promise<Diagnosis | undefined> {
+  const subject = "a stock gRPC client (grpc-js)";
+  const failure = await probe(address, options, "default");
+  if (failure === undefined) return { what: `${subject} reaches ${address}` };
+  if (!await isReachable(address, options)) return undefined;
+  // Report only the name of the variable: its value may contain a password.
+  const variable = PROXY_VARIABLES.find((name) => environment(name));
+  if (
+    variable !== undefined &&
+    await probe(address, options, "direct") === undefined
+  ) {
+    return {
+      what:
+        `${subject} cannot reach ${address} through the proxy in ${variable}: ${failure}`,
+      remedy:
+        "A direct connection works: add the agent's host to no_proxy, or allow CONNECT to its port in the proxy",
+    };
+  }
+  return {
+    what:
+      `${subject} cannot reach ${address}, although proglog can: ${failure}`,
+    remedy:
+      "Check that the certificate files are plain PEM, that the agent's certificate contains this address, and that any load balancer passes HTTP/2 through",
+  };
+}
+
+/**
+ * Makes one call with grpc-js. Returns the reason if it fails, or undefined on
+ * success.
+ */
+async function probe(
+  address: string,
+  { tls, timeoutMs }: ClientOptions,
+  route: Route,
+): Promise<string | undefined> {
+  const { default: grpc } = await import("@grpc/grpc-js");
+  // The library would otherwise print connection errors to stderr.
+  grpc.setLogVerbosity(grpc.logVerbosity.NONE);
+  const host = parseEndpoint(address)?.host ?? address;
+  let client: InstanceType<typeof grpc.Client> | undefined;
+  try {
+    const credentials = tls === undefined
+      ? grpc.credentials.createInsecure()
+      : grpc.credentials.createSsl(
+        readPem(tls.caFile),
+        readPem(tls.keyFile),
+        readPem(tls.certFile),
+        { checkServerIdentity: (_, peer) => checkServerIdentity(host, peer) },
+      );
+    client = new grpc.Client(address, credentials, {
+      "grpc.enable_http_proxy": route === "direct" ? 0 : 1,
+      // Skip the DNS lookup of TXT records, which only adds delay.
+      "grpc.service_config_disable_resolution": 1,
+      ...(isIP(host) !== 0 &&
+        { "grpc.ssl_target_name_override": PLACEHOLDER_SERVER_NAME }),
+    });
+    const { promise, resolve } = Promise.withResolvers<Error | null>();
+    const identity = (bytes: Buffer): Buffer => bytes;
+    const deadline = Date.now() + timeoutMs;
+    client.makeUnaryRequest(PROBE_METHOD, identity, identity, Buffer.alloc(0), {
+      deadline,
+    }, resolve);
+    const error = await promise;
+    return error === null ? undefined : formatFailure(error);
+  } catch (error) {
+    // The library throws plain errors for certificates or addresses that it
+    // rejects.
+    if (!(error instanceof Error)) throw error;
+    return formatFailure(error);
+  } finally {
+    client?.close();
+  }
+}
+
+function readPem(path: string): Buffer {
+  return Buffer.from(
+    readBytes(path, { noun: "certificate file", kind: "certificate" }),
+  );
+}
+
+/** Returns the message of a grpc-js error without its empty trailing fields. */
+function formatFailure({ message }: Error): string {
+  return message.replace(/\.? Resolution note: *$/, "").replace(
+    /\.? Last error: undefined$/,
+    "",
+  );
+}
+
+/** Reports whether the proglog client gets a response from `address`. */
+async function isReachable(
+  address: string,
+  options: ClientOptions,
+): Promise<boolean> {
+  try {
+    await withClient(
+      { ...options, addrs: [address], isQuiet: true },
+      (client) => client.servers(),
+    );
+    return true;
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+    return false;
+  }
+}

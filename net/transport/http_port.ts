@@ -132,8 +132,8 @@ export class HttpPort {
       return formatResponse(NOT_ALLOWED);
     }
     const accept = /^accept:(.*)$/im.exec(head)?.[1]?.trim() ?? "";
-    const answer = this.#options.handle({ path, query, accept });
-    return formatResponse(answer, method);
+    const response = this.#options.handle({ path, query, accept });
+    return formatResponse(response, method);
   }
 }
 

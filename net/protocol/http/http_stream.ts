@@ -43,7 +43,7 @@ const INITIAL_BUFFER_BYTES = 1_024;
 class RequestBody {
   readonly #bytesMax: number;
   readonly #initialBytes: number;
-  readonly #arrival: ReceiveProgress;
+  readonly #progress: ReceiveProgress;
   #buffer = new Uint8Array(0);
   #length = 0;
 
@@ -53,7 +53,7 @@ class RequestBody {
   ) {
     this.#bytesMax = options.bytesMax;
     this.#initialBytes = options.expectedBytes ?? INITIAL_BUFFER_BYTES;
-    this.#arrival = { sinceMs: options.nowMs, bytes: 0 };
+    this.#progress = { sinceMs: options.nowMs, bytes: 0 };
   }
 
   /** The allocated size of the buffer. */
@@ -62,7 +62,7 @@ class RequestBody {
   }
 
   isTooSlow(nowMs: number): boolean {
-    return isTooSlow(this.#arrival, nowMs);
+    return isTooSlow(this.#progress, nowMs);
   }
 
   /**
@@ -70,7 +70,7 @@ class RequestBody {
    * it and returns "too_large".
    */
   add(bytes: Uint8Array): "added" | "too_large" {
-    this.#arrival.bytes += bytes.length;
+    this.#progress.bytes += bytes.length;
     const length = this.#length + bytes.length;
     if (length > this.#bytesMax) {
       this.drop();
@@ -372,8 +372,8 @@ class HttpStream implements ConnectionStream, HttpResponse {
     // A response to HEAD has the headers of GET but no body (RFC 9110 section
     // 9.3.2).
     if (this.#head.method === "HEAD") return true;
-    const { session: machine } = this.#host;
-    const hasCapacity = machine.sendData(this.streamId, bytes, MORE_FOLLOWS);
+    const { session } = this.#host;
+    const hasCapacity = session.sendData(this.streamId, bytes, MORE_FOLLOWS);
     this.#host.wake();
     return hasCapacity;
   }
@@ -392,8 +392,8 @@ class HttpStream implements ConnectionStream, HttpResponse {
 
   end(): void {
     if (this.isClosed) return;
-    const { session: machine } = this.#host;
-    machine.sendData(this.streamId, EMPTY_BYTES, END_STREAM);
+    const { session } = this.#host;
+    session.sendData(this.streamId, EMPTY_BYTES, END_STREAM);
     if (!this.#isRequestDone) this.#host.discardRequest(this.streamId);
     this.#close();
   }

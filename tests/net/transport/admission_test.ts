@@ -25,9 +25,9 @@ Deno.test("enter() evicts the oldest pending connection of the busiest address",
 
 Deno.test("admit() reserves slots for peers", () => {
   const admission = new Admission<string>(LIMITS);
-  const connect = (name: string, rank: "client" | "peer") => {
+  const connect = (name: string, kind: "client" | "peer") => {
     admission.enter(name, name);
-    return admission.admit(name, rank);
+    return admission.admit(name, kind);
   };
   for (const name of ["c1", "c2", "c3", "c4"]) {
     assert.equal(connect(name, "client"), undefined);
@@ -49,7 +49,7 @@ Deno.test("admissionLimits() stays within the file descriptor limit", () => {
     peersReserved: 256,
   });
   for (const filesMax of [20_000, 4_096, 1_024, 160]) {
-    const { pendingMax: pendingMax, admittedMax } = admissionLimits(filesMax);
+    const { pendingMax, admittedMax } = admissionLimits(filesMax);
     assert.ok(
       pendingMax + admittedMax <= Math.max(filesMax - 512, filesMax / 2),
     );

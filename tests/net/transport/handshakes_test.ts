@@ -30,12 +30,11 @@ function newHandshakes() {
   };
   const fill = (address?: string) =>
     Array.from({ length: HANDSHAKES_MAX }, (_, n) => enter(`${n}`, address));
-  return { time, begun: started, refused: rejected, handshakes, enter, fill };
+  return { time, started, rejected, handshakes, enter, fill };
 }
 
 Deno.test("Handshakes starts the newest waiting connection when a slot becomes free", () => {
-  const { begun: started, refused: rejected, handshakes, enter, fill } =
-    newHandshakes();
+  const { started, rejected, handshakes, enter, fill } = newHandshakes();
   const [first] = fill();
   const gone = ["old", "new", "gone"].map((name) => enter(name)).at(-1)!;
   assert.equal(started.length, HANDSHAKES_MAX);
@@ -46,8 +45,7 @@ Deno.test("Handshakes starts the newest waiting connection when a slot becomes f
 });
 
 Deno.test("Handshakes evicts a stalled handshake only if another connection is waiting", () => {
-  const { time, begun: started, refused: rejected, enter, fill } =
-    newHandshakes();
+  const { time, started, rejected, enter, fill } = newHandshakes();
   fill();
   time.advance(2 * STALLED_MS);
   assert.deepEqual(rejected, []);
@@ -57,7 +55,7 @@ Deno.test("Handshakes evicts a stalled handshake only if another connection is w
 });
 
 Deno.test("Handshakes does not evict handshakes whose input arrived while the process was busy", () => {
-  const { time, refused: rejected, handshakes, enter, fill } = newHandshakes();
+  const { time, rejected, handshakes, enter, fill } = newHandshakes();
   const all = fill();
   enter("waits");
   // Simulate input that is read after the timers of the same event loop turn.
@@ -69,7 +67,7 @@ Deno.test("Handshakes does not evict handshakes whose input arrived while the pr
 });
 
 Deno.test("Handshakes shares its slots fairly among networks", () => {
-  const { begun: started, refused: rejected, enter, fill } = newHandshakes();
+  const { started, rejected, enter, fill } = newHandshakes();
   fill();
   enter("waits");
   for (let n = 0; n < HANDSHAKES_MAX; n++) enter(`other ${n}`, "10.0.0.2");
@@ -79,7 +77,7 @@ Deno.test("Handshakes shares its slots fairly among networks", () => {
 });
 
 Deno.test("Handshakes evicts the oldest waiting connection when the queue is full", () => {
-  const { refused: rejected, enter, fill } = newHandshakes();
+  const { rejected, enter, fill } = newHandshakes();
   fill();
   for (let n = 0; n < WAITING_MAX; n++) enter(`waits ${n}`);
   assert.deepEqual(rejected, []);

@@ -10,12 +10,12 @@ function createTimer(time: VirtualTime) {
     delayMs: 1_000,
     onTimeout: (item) => expired.push(item),
   });
-  return { timer, over: expired };
+  return { timer, expired };
 }
 
 Deno.test("SharedTimer fires after the delay, at most one batch period late", () => {
   const time = new VirtualTime();
-  const { timer, over: expired } = createTimer(time);
+  const { timer, expired } = createTimer(time);
   timer.add("a");
   time.advance(500);
   timer.add("b");
@@ -30,7 +30,7 @@ Deno.test("SharedTimer fires after the delay, at most one batch period late", ()
 
 Deno.test("SharedTimer uses two timers per batch and cancels them when the batch is empty", () => {
   const time = new VirtualTime();
-  const { timer, over: expired } = createTimer(time);
+  const { timer, expired } = createTimer(time);
   for (let n = 0; n < 10_000; n++) timer.add(`${n}`);
   assert.equal(time.timerCount, 2);
   for (let n = 0; n < 10_000; n++) timer.remove(`${n}`);

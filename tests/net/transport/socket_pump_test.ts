@@ -58,7 +58,7 @@ class FakeProtocol implements WireProtocol {
   isDone = false;
   pings = 0;
   received: number[] = [];
-  closedBy: ProglogError | undefined;
+  closeReason: ProglogError | undefined;
 
   receive(chunk: Uint8Array): void {
     this.received.push(chunk.length);
@@ -81,7 +81,7 @@ class FakeProtocol implements WireProtocol {
   }
 
   close(reason: ProglogError): void {
-    this.closedBy = reason;
+    this.closeReason = reason;
   }
 }
 
@@ -89,42 +89,42 @@ function makePump(
   options: { limits?: Partial<PumpLimits>; budget?: MemoryBudget } = {},
 ) {
   const socket = new FakeSocket();
-  const wire = new FakeProtocol();
+  const protocol = new FakeProtocol();
   const time = new VirtualTime();
   const { budget } = options;
   const pump = new SocketPump({
     socket: socket as unknown as Socket,
-    open: () => wire,
+    open: () => protocol,
     clock: time,
     scheduler: time,
     limits: { ...SERVER_PUMP_LIMITS, ...options.limits },
     ...(budget === undefined ? {} : { budget }),
   });
-  return { socket, wire, time, pump };
+  return { socket, protocol, time, pump };
 }
 
 const turn = () => new Promise<void>((resolve) => setImmediate(resolve));
 
 Deno.test("wake() batches the output of one event loop turn into one write", async () => {
-  const { socket, wire, pump } = makePump();
+  const { socket, protocol, pump } = makePump();
   await turn();
-  wire.output.push(new Uint8Array(3));
+  protocol.output.push(new Uint8Array(3));
   pump.wake();
   await Promise.resolve();
-  wire.output.push(new Uint8Array(4));
+  protocol.output.push(new Uint8Array(4));
   pump.wake();
   await turn();
   assert.deepEqual(socket.written.map(({ length }) => length), [7]);
 });
 
 Deno.test("writing pauses while the socket is full", async () => {
-  const { socket, wire, pump } = makePump();
+  const { socket, protocol, pump } = makePump();
   await turn();
   socket.isFull = true;
-  wire.output.push(new Uint8Array(3));
+  protocol.output.push(new Uint8Array(3));
   pump.wake();
   await turn();
-  wire.output.push(new Uint8Array(4));
+  protocol.output.push(new Uint8Array(4));
   pump.wake();
   await turn();
   assert.equal(socket.written.length, 1);
@@ -135,15 +135,15 @@ Deno.test("writing pauses while the socket is full", async () => {
 });
 
 Deno.test("reading pauses while the backlog for a blocked peer exceeds the limit", async () => {
-  const { socket, wire, pump } = makePump({
+  const { socket, protocol, pump } = makePump({
     limits: { pauseReadingAboveBytes: 10 },
   });
   socket.isFull = true;
-  wire.output.push(new Uint8Array(3));
+  protocol.output.push(new Uint8Array(3));
   pump.wake();
   await turn();
   assert.equal(socket.isPaused, false);
-  wire.output.push(new Uint8Array(20));
+  protocol.output.push(new Uint8Array(20));
   socket.emit("data", new Uint8Array(1));
   await turn();
   assert.equal(socket.isPaused, true);
@@ -155,98 +155,101 @@ Deno.test("reading pauses while the backlog for a blocked peer exceeds the limit
 
 Deno.test("a blocked connection that exceeds the server's memory budget is closed", async () => {
   const budget = new MemoryBudget(100);
-  const { socket, wire, pump } = makePump({ budget });
+  const { socket, protocol, pump } = makePump({ budget });
   socket.isFull = true;
-  wire.output.push(new Uint8Array(50));
+  protocol.output.push(new Uint8Array(50));
   pump.wake();
   await turn();
   assert.equal(budget.heldBytes, 50);
   assert.equal(socket.isDestroyed, false);
-  wire.output.push(new Uint8Array(60));
+  protocol.output.push(new Uint8Array(60));
   pump.wake();
   await turn();
   assert.equal(socket.isDestroyed, true);
-  assert.equal(wire.closedBy?.code, "overloaded");
+  assert.equal(protocol.closeReason?.code, "overloaded");
   assert.equal(budget.heldBytes, 0);
 });
 
 Deno.test("a silent peer is pinged, and disconnected if it does not respond", () => {
-  const { socket, wire, time } = makePump();
+  const { socket, protocol, time } = makePump();
   time.advance(SERVER_PUMP_LIMITS.keepaliveIntervalMs);
-  assert.equal(wire.pings, 1);
+  assert.equal(protocol.pings, 1);
   socket.emit("data", new Uint8Array(1));
   time.advance(SERVER_PUMP_LIMITS.keepaliveTimeoutMs);
   assert.equal(socket.isDestroyed, false);
   time.advance(2 * SERVER_PUMP_LIMITS.keepaliveIntervalMs);
   time.advance(SERVER_PUMP_LIMITS.keepaliveTimeoutMs);
   assert.equal(socket.isDestroyed, true);
-  assert.match(wire.closedBy?.message ?? "", /does not respond to pings/);
+  assert.match(
+    protocol.closeReason?.message ?? "",
+    /does not respond to pings/,
+  );
   assert.equal(time.timerCount, 0);
 });
 
 Deno.test("an idle peer is pinged less often than one that was sent data", async () => {
   const limits = { ...SERVER_PUMP_LIMITS, idleIntervalMs: 150_000 };
-  const { socket, wire, time, pump } = makePump({ limits });
+  const { socket, protocol, time, pump } = makePump({ limits });
   socket.emit("data", new Uint8Array(1));
   time.advance(149_000);
-  assert.equal(wire.pings, 0);
+  assert.equal(protocol.pings, 0);
   time.advance(2_000);
-  assert.equal(wire.pings, 1);
+  assert.equal(protocol.pings, 1);
   socket.emit("data", new Uint8Array(1));
-  wire.output.push(new Uint8Array(3));
+  protocol.output.push(new Uint8Array(3));
   pump.wake();
   await turn();
   time.advance(2 * SERVER_PUMP_LIMITS.keepaliveIntervalMs);
-  assert.equal(wire.pings, 2);
+  assert.equal(protocol.pings, 2);
 });
 
 Deno.test("a peer that does not read for too long is disconnected", async () => {
-  const { socket, wire, time, pump } = makePump();
+  const { socket, protocol, time, pump } = makePump();
   socket.isFull = true;
-  wire.output.push(new Uint8Array(3));
+  protocol.output.push(new Uint8Array(3));
   pump.wake();
   await turn();
   time.advance(2 * SERVER_PUMP_LIMITS.keepaliveIntervalMs);
   assert.equal(socket.isDestroyed, true);
-  assert.match(wire.closedBy?.message ?? "", /does not read/);
+  assert.match(protocol.closeReason?.message ?? "", /does not read/);
 });
 
 Deno.test("drain() ends the socket after the last output", async () => {
-  const { socket, wire, pump } = makePump();
-  wire.output.push(new Uint8Array(3));
+  const { socket, protocol, pump } = makePump();
+  protocol.output.push(new Uint8Array(3));
   pump.drain();
   await turn();
   assert.equal(socket.written.length, 1);
   assert.equal(socket.isEnded, true);
   socket.emit("close");
-  assert.ok(wire.closedBy);
+  assert.ok(protocol.closeReason);
 });
 
 Deno.test("a peer that does not close its side after a half-close is disconnected", async () => {
-  const { socket, wire, time, pump } = makePump();
+  const { socket, protocol, time, pump } = makePump();
   pump.drain();
   await turn();
   assert.deepEqual([socket.isEnded, socket.isDestroyed], [true, false]);
   time.advance(SERVER_PUMP_LIMITS.keepaliveTimeoutMs);
   assert.deepEqual([socket.isDestroyed, time.timerCount], [true, 0]);
-  assert.ok(wire.closedBy);
+  assert.ok(protocol.closeReason);
 });
 
 for (const event of ["end", "close", "error"] as const) {
   Deno.test(`the protocol is closed once after "${event}", and nothing more is written`, async () => {
-    const { socket, wire, time, pump } = makePump();
+    const { socket, protocol, time, pump } = makePump();
     await turn();
     socket.emit(event, new Error("reset by peer"));
-    const first = wire.closedBy;
+    const first = protocol.closeReason;
     assert.ok(first);
     socket.emit("close");
-    assert.equal(wire.closedBy, first);
-    wire.output.push(new Uint8Array(3));
+    assert.equal(protocol.closeReason, first);
+    protocol.output.push(new Uint8Array(3));
     pump.wake();
     socket.emit("data", new Uint8Array(1));
     await turn();
     assert.equal(socket.written.length, 0);
-    assert.deepEqual(wire.received, []);
+    assert.deepEqual(protocol.received, []);
     assert.equal(time.timerCount, 0);
   });
 }

@@ -9,7 +9,7 @@ import {
 } from "../../../net/transport/peer/hello.ts";
 import {
   describeDuplicate,
-  doubleOf,
+  findDuplicate,
 } from "../../../net/transport/peer/incoming_links.ts";
 import type { Links } from "../../../net/agent/cluster_part.ts";
 import type { PeerLinksOptions } from "../../../net/transport/peer/peer_links.ts";
@@ -184,7 +184,7 @@ export class SimLinks implements Links {
       );
       return this.#onRefused(refusal);
     }
-    const double = this.#doubleOf(hello);
+    const double = this.#findDuplicate(hello);
     if (double !== undefined) {
       this.#onRefused(double);
       this.#tellFirst(hello);
@@ -206,13 +206,13 @@ export class SimLinks implements Links {
   }
 
   /** As a connection that is open all the time, and asked about now and then. */
-  #doubleOf(hello: Hello): string | undefined {
+  #findDuplicate(hello: Hello): string | undefined {
     const speaker = this.#speakers.get(hello.from);
     if (speaker === undefined) return undefined;
     const { start, life: { address } } = speaker;
     const isOpen = this.#wire.isOpen(speaker.life, this.#life);
     const lastReceivedMs = isOpen ? 0 : -Infinity;
-    return doubleOf(hello, [{ start, address, lastReceivedMs }], 0);
+    return findDuplicate(hello, [{ start, address, lastReceivedMs }], 0);
   }
 
   /** The process that was there before hears of the other one, too. */

@@ -50,11 +50,11 @@ Deno.test("unary() sends metadata and returns the response and trailers", async 
     },
   });
   let trailers: Metadata | undefined;
-  const answer = await pair.client.unary("/t/M", text("hi"), {
+  const response = await pair.client.unary("/t/M", text("hi"), {
     metadata: Metadata.of({ x: "y" }),
     onTrailers: (metadata) => trailers = metadata,
   });
-  assert.equal(read(answer), "hi!");
+  assert.equal(read(response), "hi!");
   assert.deepEqual(seen, ["/t/M", "root", "y"]);
   assert.equal(trailers?.get("t"), "1");
   assert.equal(pair.client.callCount, 0);
@@ -203,11 +203,11 @@ Deno.test("gzip works in both directions when it is enabled", async () => {
   });
   let head: Metadata | undefined;
   const message = new Uint8Array(100_000).fill(7);
-  const answer = await pair.client.unary("/t/M", message, {
+  const response = await pair.client.unary("/t/M", message, {
     compression: "gzip",
     onHead: (metadata) => head = metadata,
   });
-  assert.deepEqual(new Uint8Array(answer), message);
+  assert.deepEqual(new Uint8Array(response), message);
   assert.equal(head?.isEmpty, true);
 });
 
@@ -506,7 +506,7 @@ Deno.test("responses from one event loop turn are batched into one buffer", asyn
   while (waiting.length < 200) await Promise.resolve();
   for (let turn = 0; turn < 20; turn++) await Promise.resolve();
   pair.isCut = true;
-  for (const answer of waiting) answer();
+  for (const respond of waiting) respond();
   for (let turn = 0; turn < 20; turn++) await Promise.resolve();
   assert.equal(pair.serverWire.takeOutput().length, 1);
   assert.equal(calls.length, 200);

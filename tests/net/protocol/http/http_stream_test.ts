@@ -60,7 +60,7 @@ function serve() {
           return Promise.resolve();
         },
       }),
-      responseHeaders: () => [["x-every", "answer"]],
+      responseHeaders: () => [["x-every", "response"]],
       identify: (head) => {
         if (getHeader(head, "authorization") === "nobody") {
           throw new Error("Who are you?");
@@ -78,8 +78,8 @@ const nextTurn = () => new Promise((resolve) => setTimeout(resolve, 0));
 /** Opens an HTTP/1.1 connection to a new server. */
 function dialHttp1() {
   const { time, server, errors, date } = serve();
-  const machine = new Http1Connection({ scheme: "https", date });
-  const wire = server.accept(PEER, () => undefined, { session: machine });
+  const session = new Http1Connection({ scheme: "https", date });
+  const wire = server.accept(PEER, () => undefined, { session });
   const take = () =>
     wire.takeOutput().map((part) => new TextDecoder().decode(part)).join("");
   const send = async (text: string, body = NO_BYTES) => {
@@ -137,12 +137,12 @@ function dialHttp2() {
     }
     return { heads, bodyBytes };
   };
-  const fetch = async (method: string, path: string) => {
+  const send = async (method: string, path: string) => {
     client.request(requestHeaders(method, path), { endStream: true });
     const { heads: [head = {}], bodyBytes } = await exchange();
     return { head, bodyBytes };
   };
-  return { time, client, wire, ask: fetch, exchange, errors };
+  return { time, client, wire, send, exchange, errors };
 }
 
 const HEAD = "POST /a HTTP/1.1\r\nHost: h\r\n";
@@ -202,22 +202,22 @@ Deno.test("every response has a Date and the common headers, including early rej
     const response = await dialHttp1().send(request);
     assert.match(response, new RegExp(`^HTTP/1.1 ${status} `));
     assert.ok(response.includes(`\r\ndate: ${DATE}\r\n`), response);
-    assert.ok(response.includes("\r\nx-every: answer\r\n"), response);
+    assert.ok(response.includes("\r\nx-every: response\r\n"), response);
   }
   const unreadable = await dialHttp1().send("?\r\n\r\n");
   assert.match(unreadable, new RegExp(`^HTTP/1.1 400 [^]*date: ${DATE}\r\n`));
 });
 
 Deno.test("a 401 response carries a WWW-Authenticate challenge", async () => {
-  const { head } = await dialHttp2().ask("GET", "/secret");
+  const { head } = await dialHttp2().send("GET", "/secret");
   assert.equal(head["www-authenticate"], 'Bearer realm="proglog"');
 });
 
 Deno.test("HEAD gets the headers of GET and no body, for any status", async () => {
   for (const path of ["/a", "/nothing", "/fails"]) {
-    const { ask: fetch } = dialHttp2();
-    const { head, bodyBytes } = await fetch("HEAD", path);
-    const get = await fetch("GET", path);
+    const { send } = dialHttp2();
+    const { head, bodyBytes } = await send("HEAD", path);
+    const get = await send("GET", path);
     assert.deepEqual([head, bodyBytes], [get.head, 0]);
     assert.equal(Number(head["content-length"]), get.bodyBytes);
     const result = await dialHttp1().send(
@@ -228,12 +228,12 @@ Deno.test("HEAD gets the headers of GET and no body, for any status", async () =
 });
 
 Deno.test("an invalid response header value fails only its own request", async () => {
-  const { ask: fetch, errors } = dialHttp2();
+  const { send, errors } = dialHttp2();
   for (const type of ["text/世界", "text/plain\r\nx-evil: 1", " text/plain"]) {
     const path = `/type/${encodeURIComponent(type)}`;
-    const { head } = await fetch("GET", path);
+    const { head } = await send("GET", path);
     assert.deepEqual([head[":status"], head["x-new"]], ["500", undefined]);
-    const good = await fetch("GET", "/type/text%2Fplain");
+    const good = await send("GET", "/type/text%2Fplain");
     assert.equal(good.head["content-type"], "text/plain");
     const result = await dialHttp1().send(
       `GET ${path} HTTP/1.1\r\nHost: h\r\n\r\n`,

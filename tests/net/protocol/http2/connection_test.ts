@@ -194,18 +194,18 @@ Deno.test("releaseCredit() returns connection credit for streams that have alrea
   const call = () => {
     const id = pair.client.request(REQUEST_HEAD, { endStream: false })!;
     pair.client.sendData(id, pattern(40_000), { endStream: true });
-    const got = collectBody(settle(pair).server).length;
+    const received = collectBody(settle(pair).server).length;
     pair.server.sendHeaders(id, RESPONSE_HEAD, { endStream: true });
-    return { id, got };
+    return { id, received };
   };
-  assert.deepEqual(call(), { id: 1, got: 40_000 });
-  assert.deepEqual(call(), { id: 3, got: 25_535 });
+  assert.deepEqual(call(), { id: 1, received: 40_000 });
+  assert.deepEqual(call(), { id: 3, received: 25_535 });
   pair.server.releaseCredit(1, 10_000);
   pair.server.releaseCredit(1, 30_000);
   pair.server.releaseCredit(1, 30_000); // already released
   assert.equal(collectBody(settle(pair).server).length, 14_465);
   assert.equal(pair.client.openStreamCount, 0);
-  assert.deepEqual(call(), { id: 5, got: 25_535 });
+  assert.deepEqual(call(), { id: 5, received: 25_535 });
 });
 
 Deno.test("sendData() returns false while the connection's queues exceed their high watermark", () => {

@@ -196,7 +196,7 @@ Deno.test("resets count as rapid only on new streams without a response", () => 
     server.receive(headersFrame(id, REQUEST_HEAD), nowMs);
     return id;
   };
-  const isFine = () => !takeFrames(server).some(({ type }) => type === GOAWAY);
+  const isOpen = () => !takeFrames(server).some(({ type }) => type === GOAWAY);
   const reset = () => {
     server.receive(resetFrame(id, 8), nowMs);
     id += 2;
@@ -211,14 +211,14 @@ Deno.test("resets count as rapid only on new streams without a response", () => 
     nowMs -= 50;
   }
   assert.ok(
-    isFine(),
+    isOpen(),
     "resets of old streams and of those with a response are free",
   );
   for (let n = 0; n < 8; n++) {
     open();
     reset();
   }
-  assert.ok(isFine(), "rapid resets are allowed up to the limit");
+  assert.ok(isOpen(), "rapid resets are allowed up to the limit");
   for (let n = 0; n < 5; n++) {
     server.sendHeaders(open(), RESPONSE_HEAD, { endStream: true });
     id += 2;
@@ -227,10 +227,10 @@ Deno.test("resets count as rapid only on new streams without a response", () => 
     open();
     reset();
   }
-  assert.ok(isFine(), "each completed response allows one more");
+  assert.ok(isOpen(), "each completed response allows one more");
   open();
   reset();
-  assert.ok(!isFine(), "a further rapid reset ends the connection");
+  assert.ok(!isOpen(), "a further rapid reset ends the connection");
 });
 
 Deno.test("DATA that was in flight when its stream was reset does not count as a flood", () => {

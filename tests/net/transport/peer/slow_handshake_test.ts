@@ -22,7 +22,7 @@ Deno.test("a slow TLS handshake is awaited instead of restarted", async () => {
   const material = makeTestCertificates();
   const time = new VirtualTime();
   const up = Promise.withResolvers<void>();
-  const nothing = () => undefined;
+  const noop = () => undefined;
   const real = { clock: createClock(), scheduler: createScheduler() };
   const self = (id: string) => ({
     id,
@@ -33,15 +33,15 @@ Deno.test("a slow TLS handshake is awaited instead of restarted", async () => {
   const options = {
     tls: () => material.peer,
     random: new SeededRandom(SEED),
-    onMessage: nothing,
-    onPeerExited: nothing,
-    onNotice: nothing,
+    onMessage: noop,
+    onPeerExited: noop,
+    onNotice: noop,
   };
   const b = new PeerLinks({
     ...options,
     ...real,
     self: self("b"),
-    onLinkState: nothing,
+    onLinkState: noop,
   });
   const listener = await listen({
     ...real,

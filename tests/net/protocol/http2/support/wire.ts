@@ -8,7 +8,6 @@ import {
   CONTINUATION,
   DATA,
   END_HEADERS,
-  END_STREAM,
   FRAME_HEADER_BYTES,
   type FrameHeader,
   GOAWAY,
@@ -186,5 +185,3 @@ export function findVerdict(frames: readonly WireFrame[]): Verdict {
   const code = readU32(reset.payload, 0);
   return { kind: "stream_error", id: reset.streamId, code };
 }
-
-export const END = END_STREAM;

@@ -38,7 +38,10 @@ const BLOCK = /^(service|message|enum) (\w+) \{(\})?$/;
 const CALL = /^rpc (\w+)\((.+?)\) returns \((.+?)\);$/;
 const FIELD = /^(?:(.+) )?(\w+) = \d+;$/;
 
-type Open = Declaration & { members: Member[]; inner: Declaration[] };
+type OpenDeclaration = Declaration & {
+  members: Member[];
+  inner: Declaration[];
+};
 
 /**
  * Parses a proto file and keeps its comments. It supports only the style of
@@ -48,38 +51,46 @@ export function parseProto(text: string): ProtoFile {
   const [head = "", body = ""] = text.split(/^syntax = .*$/m);
   const packageName = /^package (.+);$/m.exec(body)?.[1] ?? "";
   const declarations: Declaration[] = [];
-  const open: (Open | "oneof")[] = [];
+  const open: (OpenDeclaration | "oneof")[] = [];
   let comment: string[] = [];
   for (const line of body.split("\n").map((line) => line.trim())) {
     if (line.startsWith("//")) {
       comment.push(line.slice(2));
       continue;
     }
-    const said = prose(comment);
+    const commentText = commentToMarkdown(comment);
     comment = [];
-    const outer = open.findLast((one) => one !== "oneof");
+    const outer = open.findLast((declaration) => declaration !== "oneof");
     const [, kind, name = "", isEmpty] = BLOCK.exec(line) ?? [];
     if (kind !== undefined) {
-      const one = { kind, name, comment: said, members: [], inner: [] } as Open;
-      (outer?.inner ?? declarations).push(one);
-      if (isEmpty === undefined) open.push(one);
+      const declaration = {
+        kind,
+        name,
+        comment: commentText,
+        members: [],
+        inner: [],
+      } as OpenDeclaration;
+      (outer?.inner ?? declarations).push(declaration);
+      if (isEmpty === undefined) open.push(declaration);
     } else if (line.startsWith("oneof ")) {
       open.push("oneof");
       // The comment of a oneof applies to its first field.
-      comment = said.split("\n");
+      comment = commentText.split("\n");
     } else if (line === "}") open.pop();
     else if (outer !== undefined && line !== "") {
-      outer.members.push({ ...memberIn(line), comment: said });
+      outer.members.push({ ...parseMember(line), comment: commentText });
     }
   }
   return {
-    comment: prose(head.split("\n").map((line) => line.replace(/^\/\//, ""))),
+    comment: commentToMarkdown(
+      head.split("\n").map((line) => line.replace(/^\/\//, "")),
+    ),
     packageName,
     declarations,
   };
 }
 
-function memberIn(line: string): { name: string; type: string } {
+function parseMember(line: string): { name: string; type: string } {
   const [, call, request = "", response = ""] = CALL.exec(line) ?? [];
   if (call !== undefined) {
     return { name: call, type: `${request} → ${response}` };
@@ -95,7 +106,7 @@ function memberIn(line: string): { name: string; type: string } {
  * Converts comment lines to Markdown. Indented lines become code blocks, and a
  * one-line paragraph without final punctuation becomes a bold title.
  */
-function prose(lines: readonly string[]): string {
+function commentToMarkdown(lines: readonly string[]): string {
   return lines.map((line) => line.startsWith("   ") ? `  ${line}` : line.trim())
     .join("\n").trim().replace(/([^\n])\n( {4})/g, "$1\n\n$2")
     .replace(/^( {4}.*)\n\n(?= {4})/gm, "$1\n")
@@ -137,10 +148,12 @@ export async function callsPage(): Promise<string> {
     const path = name.includes("/") ? name : `proglog/v1/${name}`;
     return parseProto(Deno.readTextFileSync(`${ROOT}/${PROTOS}/${path}.proto`));
   });
-  return await formatted([HEAD, errors(), ...files.map(section)].join("\n"));
+  return await formatMarkdown(
+    [HEAD, renderErrors(), ...files.map(renderSection)].join("\n"),
+  );
 }
 
-function errors(): string {
+function renderErrors(): string {
   const source = Deno.readTextFileSync(join(ROOT, "core/errors.ts"));
   const names = new Map(Object.entries(STATUS).map(([name, n]) => [n, name]));
   const rows = ERROR_CODES.map((code) => {
@@ -163,45 +176,51 @@ The code is the \`code\` of a \`ProglogError\` in JavaScript, and in capitals th
 \`reason\` of an \`ErrorInfo\` in gRPC. The last column applies to writes without
 \`metadata["outcome"]\` ([rules for retries](#logv1log)).
 
-${table([head, ...rows])}`;
+${renderTable([head, ...rows])}`;
 }
 
 /** Renders the section of one file: its calls, then its messages. */
-function section({ comment, packageName, declarations }: ProtoFile): string {
+function renderSection(
+  { comment, packageName, declarations }: ProtoFile,
+): string {
   const services = declarations.filter(({ kind }) => kind === "service");
   const others = declarations.filter(({ kind }) => kind !== "service");
   const heading = services[0]?.name ?? others[0]?.name;
   return [
     `## ${packageName}.${heading}`,
     comment,
-    ...services.map(({ members }) => list(members)),
-    ...others.flatMap((one) => message(one, "")),
+    ...services.map(({ members }) => renderMembers(members)),
+    ...others.flatMap((declaration) => renderMessage(declaration, "")),
   ].join("\n\n");
 }
 
 /** Renders a message or enum, followed by its nested types as "Outer.Inner". */
-function message(one: Declaration, outer: string): string[] {
-  const name = `${outer}${one.name}`;
+function renderMessage(declaration: Declaration, outer: string): string[] {
+  const name = `${outer}${declaration.name}`;
   return [
     `### ${name}`,
-    one.comment,
-    one.members.length === 0 ? "No fields." : list(one.members),
-    ...one.inner.flatMap((inner) => message(inner, `${name}.`)),
+    declaration.comment,
+    declaration.members.length === 0
+      ? "No fields."
+      : renderMembers(declaration.members),
+    ...declaration.inner.flatMap((inner) => renderMessage(inner, `${name}.`)),
   ].filter((part) => part !== "");
 }
 
-function list(members: readonly Member[]): string {
+function renderMembers(members: readonly Member[]): string {
   return members.map(({ name, type, comment }) =>
     `- \`${name}\`${type && ` (${type})`}${comment && `: ${comment}`}`
   ).join("\n");
 }
 
-function table([head = [], ...rows]: readonly (readonly string[])[]): string {
+function renderTable(
+  [head = [], ...rows]: readonly (readonly string[])[],
+): string {
   const line = (cells: readonly string[]) => `| ${cells.join(" | ")} |`;
   return [head, head.map(() => "---"), ...rows].map(line).join("\n");
 }
 
-async function formatted(markdown: string): Promise<string> {
+async function formatMarkdown(markdown: string): Promise<string> {
   const fmt = new Deno.Command(Deno.execPath(), {
     args: ["fmt", "--ext", "md", "-"],
     stdin: "piped",

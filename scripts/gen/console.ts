@@ -43,7 +43,7 @@ async function bundle(): Promise<string> {
   return text.decode(stdout).trim();
 }
 
-function moduleOf(page: string): string {
+function renderModule(page: string): string {
   const lines = gzipSync(page, { level: 9 }).toString("base64")
     .match(/.{1,4000}/g) ?? [];
   const literal = lines.map((line) => `  "${line}"`).join(" +\n");
@@ -57,5 +57,5 @@ ${literal};
 
 if (import.meta.main) {
   await Deno.mkdir(join(TARGET, ".."), { recursive: true });
-  await Deno.writeTextFile(TARGET, moduleOf(await buildPage()));
+  await Deno.writeTextFile(TARGET, renderModule(await buildPage()));
 }

@@ -65,8 +65,8 @@ export function sitePages(): SitePage[] {
   const pages = new Set(sources);
   const index = indexLinks();
   return sources.map((source) => ({
-    path: htmlOf(source),
-    html: pageOf(source, { pages, index }),
+    path: toHtmlPath(source),
+    html: renderPage(source, { pages, index }),
   }));
 }
 
@@ -98,7 +98,7 @@ function indexLinks(): Link[] {
   return links.filter(({ target }, n) => target !== undefined || hasPages(n));
 }
 
-function pageOf(source: string, site: Site): string {
+function renderPage(source: string, site: Site): string {
   const text = Deno.readTextFileSync(join(ROOT, source));
   const title = /^# (.*)$/m.exec(text)?.[1] ?? source;
   const to = (target: string) => hrefFrom(source, target, site);
@@ -123,7 +123,7 @@ ${items.join("\n")}
 </nav>
 <main>
 ${
-    bodyOf(text, (href) =>
+    renderBody(text, (href) =>
       /^(\w+:|#)/.test(href) ? href : to(join(dirname(source), href)))
   }</main>
 </html>
@@ -138,14 +138,14 @@ function hrefFrom(source: string, target: string, { pages }: Site): string {
   const [path = "", heading] = normalize(target).split("#");
   const here = dirname(join(SITE, source));
   const file = pages.has(path)
-    ? join(SITE, htmlOf(path))
+    ? join(SITE, toHtmlPath(path))
     : path.startsWith("docs/images/")
     ? join(SITE, path)
     : join(ROOT, path);
   return relative(here, file) + (heading === undefined ? "" : `#${heading}`);
 }
 
-function bodyOf(text: string, href: (from: string) => string): string {
+function renderBody(text: string, href: (from: string) => string): string {
   const marked = new Marked({
     walkTokens(token: Token) {
       if (token.type === "link" || token.type === "image") {
@@ -157,7 +157,7 @@ function bodyOf(text: string, href: (from: string) => string): string {
   marked.use({
     renderer: {
       heading({ tokens, depth, text }: Tokens.Heading) {
-        const id = anchorOf(text, seen);
+        const id = toAnchor(text, seen);
         const inside = this.parser.parseInline(tokens);
         return `<h${depth} id="${id}">${inside}</h${depth}>\n`;
       },
@@ -172,7 +172,7 @@ function bodyOf(text: string, href: (from: string) => string): string {
  * Returns the anchor of a heading, following GitHub's rules. `seen` counts the
  * anchors of the page, so that duplicates get a numeric suffix.
  */
-export function anchorOf(heading: string, seen: Map<string, number>): string {
+export function toAnchor(heading: string, seen: Map<string, number>): string {
   const name = heading.toLowerCase().replace(/[^\p{L}\p{N}\s_-]/gu, "")
     .replaceAll(" ", "-");
   const count = seen.get(name) ?? 0;
@@ -180,7 +180,7 @@ export function anchorOf(heading: string, seen: Map<string, number>): string {
   return count === 0 ? name : `${name}-${count}`;
 }
 
-function htmlOf(source: string): string {
+function toHtmlPath(source: string): string {
   return source.replace(/\.md$/, ".html");
 }
 

@@ -22,7 +22,7 @@ type Row = readonly string[];
 const STATE = ".local/state";
 
 /** A command's options and its full name, such as "certs init". */
-interface Verb {
+interface CommandInfo {
   readonly name: string;
   readonly options: readonly Option[];
 }
@@ -48,15 +48,17 @@ export function readOptionsPage(): string {
 }
 
 async function flagsTables(): Promise<string> {
-  const verbs = verbsOf(await buildProgram());
-  const shared = sharedOptions(verbs);
+  const commands = listCommands(await buildProgram());
+  const shared = sharedOptions(commands);
   const isShared = (option: Option) => shared.has(option.flags);
-  const clients = verbs.filter(isClient);
+  const clients = commands.filter(isClient);
   const [first] = clients;
-  const parts = verbs.map((verb) =>
+  const parts = commands.map((command) =>
     section(
-      `\`proglog ${verb.name}\``,
-      verb.options.filter((option) => !isClient(verb) || !isShared(option)),
+      `\`proglog ${command.name}\``,
+      command.options.filter((option) =>
+        !isClient(command) || !isShared(option)
+      ),
     )
   );
   const common = section(
@@ -66,28 +68,31 @@ async function flagsTables(): Promise<string> {
   return [common, ...parts].filter((part) => part !== "").join("\n");
 }
 
-function verbsOf(command: Command, path: readonly string[] = []): Verb[] {
-  const below = command.commands.flatMap((child) =>
-    verbsOf(child, [...path, child.name()])
+function listCommands(
+  command: Command,
+  path: readonly string[] = [],
+): CommandInfo[] {
+  const descendants = command.commands.flatMap((child) =>
+    listCommands(child, [...path, child.name()])
   );
-  if (path.length === 0) return below;
-  return [{ name: path.join(" "), options: command.options }, ...below];
+  if (path.length === 0) return descendants;
+  return [{ name: path.join(" "), options: command.options }, ...descendants];
 }
 
 /** Returns the flags that all client commands share. */
-function sharedOptions(verbs: readonly Verb[]): ReadonlySet<string> {
-  const [first, ...others] = verbs.filter(isClient).map(flagsOf);
+function sharedOptions(commands: readonly CommandInfo[]): ReadonlySet<string> {
+  const [first, ...others] = commands.filter(isClient).map(flagSet);
   return others.reduce<ReadonlySet<string>>(
     (common, flags) => common.intersection(flags),
     first ?? new Set(),
   );
 }
 
-function isClient({ options }: Verb): boolean {
+function isClient({ options }: CommandInfo): boolean {
   return options.some((option) => option.name() === "addr");
 }
 
-function flagsOf({ options }: Verb): Set<string> {
+function flagSet({ options }: CommandInfo): Set<string> {
   return new Set(options.map(({ flags }) => flags));
 }
 
@@ -96,7 +101,7 @@ function section(title: string, options: readonly Option[]): string {
   const rows = options.map((option) => [
     `\`${option.flags}\``,
     option.description,
-    defaultOf(option),
+    formatDefault(option),
     isCommandLineOnly(option) ? "" : `\`${environmentVariableName(option)}\``,
   ]);
   const table = alignedTable([
@@ -110,7 +115,7 @@ function section(title: string, options: readonly Option[]): string {
  * Describes the default value of an option. Returns an empty string if it has
  * none.
  */
-export function defaultOf(option: Option): string {
+export function formatDefault(option: Option): string {
   const { defaultValue, defaultValueDescription, argChoices } = option;
   const value = defaultValueDescription ??
     (defaultValue === undefined || defaultValue === false
@@ -146,7 +151,7 @@ function alignedTable([head = [], ...rows]: readonly Row[]): string {
 
 if (import.meta.main) {
   const page = readOptionsPage();
-  const made = await withFlagsTables(page);
-  if (Deno.args.includes("--check")) Deno.exit(page === made ? 0 : 1);
-  Deno.writeTextFileSync(PAGE, made);
+  const updated = await withFlagsTables(page);
+  if (Deno.args.includes("--check")) Deno.exit(page === updated ? 0 : 1);
+  Deno.writeTextFileSync(PAGE, updated);
 }

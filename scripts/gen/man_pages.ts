@@ -6,7 +6,7 @@ import { buildProgram } from "../../cli/main.ts";
 import { environmentVariableName } from "../../cli/options/environment.ts";
 import { TOPICS } from "../../cli/commands/help/topics.ts";
 import { VERSION } from "../../net/version.ts";
-import { defaultOf } from "./flags_table.ts";
+import { formatDefault } from "./flags_table.ts";
 
 type Command = Awaited<ReturnType<typeof buildProgram>>;
 
@@ -19,22 +19,20 @@ export interface ManPage {
 
 /** Returns all man pages. */
 export async function manPages(): Promise<ManPage[]> {
-  return [...pagesOf(await buildProgram(), []), ...topicPages()];
+  return [...commandPages(await buildProgram(), []), ...topicPages()];
 }
 
 /** Returns a section 7 page for each help topic, such as proglog-offsets(7). */
 function topicPages(): ManPage[] {
   return [...TOPICS].map(([topic, { summary, text }]) => {
     const name = `proglog-${topic}`;
-    const lines = text.replace(/^\n/, "").split("\n").map(escaped);
+    const lines = text.replace(/^\n/, "").split("\n").map(escapeRoff);
     return {
       file: `${name}.7`,
       text: [
-        `.TH ${quoted(name.toUpperCase())} 7 "" ${
-          quoted(`proglog ${VERSION}`)
-        }`,
+        `.TH ${quote(name.toUpperCase())} 7 "" ${quote(`proglog ${VERSION}`)}`,
         ".SH NAME",
-        `${escaped(name)} \\- ${escaped(summary)}`,
+        `${escapeRoff(name)} \\- ${escapeRoff(summary)}`,
         ".SH DESCRIPTION",
         ".nf",
         ...lines,
@@ -47,13 +45,21 @@ function topicPages(): ManPage[] {
   });
 }
 
-function pagesOf(command: Command, above: readonly string[]): ManPage[] {
-  const path = [...above, command.name()];
-  const below = command.commands.flatMap((child) => pagesOf(child, path));
-  return [{ file: `${path.join("-")}.1`, text: page(command, path) }, ...below];
+function commandPages(
+  command: Command,
+  parentPath: readonly string[],
+): ManPage[] {
+  const path = [...parentPath, command.name()];
+  const descendants = command.commands.flatMap((child) =>
+    commandPages(child, path)
+  );
+  return [
+    { file: `${path.join("-")}.1`, text: renderPage(command, path) },
+    ...descendants,
+  ];
 }
 
-function page(command: Command, path: readonly string[]): string {
+function renderPage(command: Command, path: readonly string[]): string {
   const name = path.join("-");
   const usage = `${path.join(" ")} ${command.usage()}`;
   const parent = path.slice(0, -1).join("-");
@@ -62,18 +68,18 @@ function page(command: Command, path: readonly string[]): string {
     ...command.commands.map((child) => `${name}-${child.name()}`),
   ];
   return [
-    `.TH ${quoted(name.toUpperCase())} 1 "" ${quoted(`proglog ${VERSION}`)}`,
+    `.TH ${quote(name.toUpperCase())} 1 "" ${quote(`proglog ${VERSION}`)}`,
     // Disable hyphenation and justification, which would break up variable
     // names.
     ".nh",
     ".ad l",
     ".SH NAME",
-    `${escaped(name)} \\- ${escaped(command.description())}`,
+    `${escapeRoff(name)} \\- ${escapeRoff(command.description())}`,
     ".SH SYNOPSIS",
-    `.B ${escaped(usage)}`,
+    `.B ${escapeRoff(usage)}`,
     ...command.options.length > 0 ? [".SH OPTIONS"] : [],
     ...command.options.flatMap(option),
-    ...examplesOf(command),
+    ...renderExamples(command),
     ".SH EXIT STATUS",
     "0: success. 1: failure. 2: usage error. 3: working, but needs attention.",
     ...related.length > 0 ? [".SH SEE ALSO", related.map(link).join(", ")] : [],
@@ -82,13 +88,16 @@ function page(command: Command, path: readonly string[]): string {
 }
 
 function option(option: Command["options"][number]): string[] {
-  const value = defaultOf(option);
-  const words = [option.description, value === "" ? "" : `Default: ${value}`];
-  const text = words.filter((word) => word !== "").join(". ");
+  const value = formatDefault(option);
+  const sentences = [
+    option.description,
+    value === "" ? "" : `Default: ${value}`,
+  ];
+  const text = sentences.filter((sentence) => sentence !== "").join(". ");
   return [
     ".TP",
-    `.B ${escaped(option.flags)}`,
-    `${escaped(text)}. ${escaped(environmentVariableName(option))}`,
+    `.B ${escapeRoff(option.flags)}`,
+    `${escapeRoff(text)}. ${escapeRoff(environmentVariableName(option))}`,
   ];
 }
 
@@ -96,28 +105,28 @@ function option(option: Command["options"][number]): string[] {
  * Returns the EXAMPLES section. Commander exposes the examples only as part of
  * the full help text.
  */
-function examplesOf(command: Command): string[] {
+function renderExamples(command: Command): string[] {
   let help = "";
   command.configureOutput({ writeOut: (text) => void (help += text) });
   command.outputHelp();
   const [, examples = ""] = help.split("\nExamples:\n");
   if (examples === "") return [];
   const lines = examples.trimEnd().split("\n").map((line) => line.trim());
-  return [".SH EXAMPLES", ".nf", ...lines.map(escaped), ".fi"];
+  return [".SH EXAMPLES", ".nf", ...lines.map(escapeRoff), ".fi"];
 }
 
 function link(name: string): string {
-  return `\\fB${escaped(name)}\\fR(1)`;
+  return `\\fB${escapeRoff(name)}\\fR(1)`;
 }
 
 /**
  * Escapes text for roff, in which a leading period or quote starts a request.
  */
-function escaped(text: string): string {
+function escapeRoff(text: string): string {
   return text.replaceAll("\\", "\\e").replaceAll("-", "\\-")
     .replace(/^(?=[.'])/, "\\&");
 }
 
-function quoted(text: string): string {
+function quote(text: string): string {
   return `"${text}"`;
 }

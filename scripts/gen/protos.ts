@@ -25,7 +25,7 @@ const GEN_DIRECTORY = join(ROOT, "net/rpc/gen");
 const BUF = "npm:@bufbuild/buf@1.74.0";
 const PROTOC_GEN_ES = "npm:@bufbuild/protoc-gen-es@2.17.0";
 
-const say = (line: string) => Deno.stdout.writeSync(encode(`${line}\n`));
+const print = (line: string) => Deno.stdout.writeSync(encode(`${line}\n`));
 const encode = (text: string) => new TextEncoder().encode(text);
 
 async function main(): Promise<void> {
@@ -38,7 +38,7 @@ async function main(): Promise<void> {
     const drift = await compareTrees({ fresh: into, current: GEN_DIRECTORY });
     if (isCheck) return reportDrift(drift);
     await replaceTree({ from: into, to: GEN_DIRECTORY });
-    say(`Wrote net/rpc/gen (${drift.length} files changed)`);
+    print(`Wrote net/rpc/gen (${drift.length} files changed)`);
   } finally {
     await Deno.remove(into, { recursive: true });
   }
@@ -49,7 +49,7 @@ async function compareWithReleased(): Promise<void> {
     const sources = await releasedSources(release);
     if (sources === undefined) {
       const reason = missingHistory(release);
-      say(`SKIPPED: the comparison with the released protos: ${reason}`);
+      print(`SKIPPED: the comparison with the released protos: ${reason}`);
       continue;
     }
     await buf(["breaking", ".", "--against", join(sources, PROTOS)]);
@@ -69,9 +69,9 @@ async function generate(into: string): Promise<void> {
   await buf(["generate", ".", "--template", JSON.stringify(template)]);
   // The v1alpha reflection service reuses the messages of v1.
   await Deno.remove(join(into, "grpc/reflection/v1alpha"), { recursive: true });
-  for (const path of await filesIn(into)) {
+  for (const path of await listFiles(into)) {
     const text = await Deno.readTextFile(join(into, path));
-    await Deno.writeTextFile(join(into, path), shortened(path, text));
+    await Deno.writeTextFile(join(into, path), stripBoilerplate(path, text));
   }
   const setPath = join(into, "descriptor_set.binpb");
   await buf([
@@ -84,18 +84,25 @@ async function generate(into: string): Promise<void> {
   ]);
   const set = await Deno.readFile(setPath);
   await Deno.remove(setPath);
-  await Deno.writeTextFile(join(into, "descriptor_set.ts"), setModule(set));
+  await Deno.writeTextFile(
+    join(into, "descriptor_set.ts"),
+    renderDescriptorModule(set),
+  );
 }
 
 /**
  * Generated files whose types the client exports. They keep their comments,
  * which editors display.
  */
-const OF_CLIENT = ["log/v1/log", "proglog/v1/admin", "proglog/v1/plan"]
+const CLIENT_EXPORTED_FILES = [
+  "log/v1/log",
+  "proglog/v1/admin",
+  "proglog/v1/plan",
+]
   .map((name) => `${name}_pb.ts`);
 
 /** Removes boilerplate comments and blank lines from a generated file. */
-function shortened(path: string, code: string): string {
+function stripBoilerplate(path: string, code: string): string {
   const comment = /^( *)\/\*\*\n(.*?) *\*\/\n/gms;
   return code.slice(code.indexOf("// @generated"))
     .replaceAll(comment, (_, indent: string, body: string) => {
@@ -103,7 +110,7 @@ function shortened(path: string, code: string): string {
         .replaceAll(/^@generated.*\n/gm, "")
         .replaceAll(/^(Describes the \w+ \S+$|Use `create\(.*$)\n/gm, "")
         .trim();
-      if (text === "" || !OF_CLIENT.includes(path)) return "";
+      if (text === "" || !CLIENT_EXPORTED_FILES.includes(path)) return "";
       const lines = text.split("\n").map((line) =>
         `${indent} * ${line}`.trimEnd()
       );
@@ -131,7 +138,7 @@ async function buf(args: string[]): Promise<void> {
 }
 
 /** Returns a TypeScript module that exports the descriptor set as base64. */
-function setModule(set: Uint8Array): string {
+function renderDescriptorModule(set: Uint8Array): string {
   const lines = set.toBase64().match(/.{1,100}/g) ?? [];
   const literal = lines.map((line) => `  "${line}"`).join(" +\n");
   return `// Written by scripts/gen/protos.ts; do not edit.
@@ -149,22 +156,28 @@ interface Trees {
 
 /** Returns the sorted paths of files that differ or exist in only one tree. */
 async function compareTrees({ fresh, current }: Trees): Promise<string[]> {
-  const paths = new Set([...await filesIn(fresh), ...await filesIn(current)]);
+  const paths = new Set([
+    ...await listFiles(fresh),
+    ...await listFiles(current),
+  ]);
   const different: string[] = [];
   for (const path of [...paths].sort()) {
-    const a = await readOrNothing(join(fresh, path));
-    const b = await readOrNothing(join(current, path));
+    const a = await readIfExists(join(fresh, path));
+    const b = await readIfExists(join(current, path));
     if (a !== b) different.push(path);
   }
   return different;
 }
 
-async function filesIn(directory: string, base = directory): Promise<string[]> {
+async function listFiles(
+  directory: string,
+  base = directory,
+): Promise<string[]> {
   const found: string[] = [];
   if (!await exists(directory)) return found;
   for await (const entry of Deno.readDir(directory)) {
     const path = join(directory, entry.name);
-    if (entry.isDirectory) found.push(...await filesIn(path, base));
+    if (entry.isDirectory) found.push(...await listFiles(path, base));
     else found.push(relative(base, path));
   }
   return found;
@@ -183,22 +196,22 @@ async function readInfo(path: string): Promise<Deno.FileInfo | undefined> {
   }
 }
 
-async function readOrNothing(path: string): Promise<string | undefined> {
+async function readIfExists(path: string): Promise<string | undefined> {
   return await exists(path) ? await Deno.readTextFile(path) : undefined;
 }
 
 function reportDrift(drift: readonly string[]): void {
-  if (drift.length === 0) return void say("net/rpc/gen is up to date");
-  for (const path of drift) say(`net/rpc/gen/${path} differs from its proto`);
-  say("Run: deno run -A scripts/gen/protos.ts");
+  if (drift.length === 0) return void print("net/rpc/gen is up to date");
+  for (const path of drift) print(`net/rpc/gen/${path} differs from its proto`);
+  print("Run: deno run -A scripts/gen/protos.ts");
   Deno.exitCode = 1;
 }
 
 async function replaceTree(
   { from, to }: { from: string; to: string },
 ): Promise<void> {
-  const keep = new Set(await filesIn(from));
-  for (const path of await filesIn(to)) {
+  const keep = new Set(await listFiles(from));
+  for (const path of await listFiles(to)) {
     if (!keep.has(path)) await Deno.remove(join(to, path));
   }
   for (const path of keep) {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { anchorOf, sitePages } from "../../scripts/gen/docs_site.ts";
+import { sitePages, toAnchor } from "../../scripts/gen/docs_site.ts";
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
 const SITE = join(ROOT, "dist/site");
@@ -27,10 +27,10 @@ Deno.test("the site has no broken links to pages, headings or files", () => {
   assert.deepEqual(broken, []);
 });
 
-Deno.test("anchorOf() generates the same anchors as GitHub", () => {
+Deno.test("toAnchor() generates the same anchors as GitHub", () => {
   const seen = new Map<string, number>();
   const names = ["What a `Ready` says", "log.v1.Log", "A, b & c", "log.v1.Log"];
-  assert.deepEqual(names.map((name) => anchorOf(name, seen)), [
+  assert.deepEqual(names.map((name) => toAnchor(name, seen)), [
     "what-a-ready-says",
     "logv1log",
     "a-b--c",

@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join, normalize } from "node:path";
 import configuration from "../../deno.json" with { type: "json" };
-import { anchorOf } from "../../scripts/gen/docs_site.ts";
+import { toAnchor } from "../../scripts/gen/docs_site.ts";
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
 const read = (path: string) => readFileSync(join(ROOT, path), "utf8");
@@ -127,7 +127,7 @@ function linkTargetExists(page: string, link: string): boolean {
 function findAnchors(page: string): string[] {
   const seen = new Map<string, number>();
   return [...withoutCode(page).matchAll(/^#+ (.*)$/gm)]
-    .map(([, heading = ""]) => anchorOf(heading, seen));
+    .map(([, heading = ""]) => toAnchor(heading, seen));
 }
 
 function withoutCode(page: string): string {

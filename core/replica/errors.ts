@@ -18,8 +18,8 @@ export function notLeaderError(
   return new ProglogError(
     "not_leader",
     leader === undefined
-      ? `Cannot ${action} here: no leader of the log is known`
-      : `Cannot ${action} here: ${leader} leads the log`,
+      ? `Cannot ${action} here: no leader is known`
+      : `Cannot ${action} here: the leader is ${leader}`,
     { outcome: "not_done", details: leader === undefined ? {} : { leader } },
   );
 }

@@ -76,9 +76,9 @@ export class MissingRecords {
   check(): void {
     this.#cancel();
     this.#gap = undefined;
-    const isSuspect = this.#logs.firstLiveIndex() <= this.#baseIndex;
-    if (isSuspect) this.#searchAfter(0);
-    this.#set(isSuspect);
+    const mayBeMissing = this.#logs.firstLiveIndex() <= this.#baseIndex;
+    if (mayBeMissing) this.#searchAfter(0);
+    this.#set(mayBeMissing);
   }
 
   /** Cancels the search. */
@@ -122,11 +122,11 @@ export class MissingRecords {
     const { options, installer } = this.#parts;
     const number = this.#searchNumber;
     const nameChangeCount = this.#logs.nameChangeCount;
-    const suspects = this.#logs.withRecords(({ firstIndex }) =>
+    const candidates = this.#logs.withRecords(({ firstIndex }) =>
       firstIndex <= this.#baseIndex
     );
     let gap: RecordGap | undefined;
-    for (const id of suspects) {
+    for (const id of candidates) {
       await this.#slicer.yieldIfDue();
       // A snapshot installation starts a new search when it completes.
       if (number !== this.#searchNumber || installer.isResetting) return;

@@ -43,15 +43,15 @@ export class PendingRequests {
    * Rejects all pending requests. Those not yet in the log fail with `reason`.
    * Those in the log fail with an unknown outcome, which `why` explains.
    */
-  rejectAll(reason: ProglogError, why: string): void {
+  rejectAll(reason: ProglogError, explanation: string): void {
     this.proposals.rejectAll(reason);
-    this.#parts.pendingEntries.failWaiters(outcomeUnknown(why));
+    this.#parts.pendingEntries.failWaiters(outcomeUnknown(explanation));
     this.barriers.rejectAll(reason);
   }
 
   /** Rejects all pending requests and all future reads. */
-  end(reason: ProglogError, why: string): void {
-    this.rejectAll(reason, why);
+  end(reason: ProglogError, explanation: string): void {
+    this.rejectAll(reason, explanation);
     this.barriers.stop(reason);
   }
 

@@ -108,12 +108,12 @@ export class ReplicaReader {
       fromIndex: logIndex(location.firstIndex),
       limitIndex: logIndex(location.lastIndex + 1),
     };
-    const { isSuspended: isHeld } = sections;
-    let result = log.records.read(isHeld ? wanted : inRange);
+    const { isSuspended } = sections;
+    let result = log.records.read(isSuspended ? wanted : inRange);
     // After damaged entries, the state may not locate every record, so all
     // entries are searched first. That search misses records stored out of
     // order, hence the fallback.
-    if (!result.ok && isHeld) result = log.records.read(inRange);
+    if (!result.ok && isSuspended) result = log.records.read(inRange);
     if (!result.ok) throw this.#notFoundError(logId, request.offset);
     const { records, baseOffset, count, term, ...times } = result;
     const { appendTimeMs, laterTimes = [] } = times;

@@ -118,13 +118,13 @@ export class Replica {
     }
   }
 
-  private constructor(given: ReplicaOptions, recovered: Recovered) {
+  private constructor(args: ReplicaOptions, recovered: Recovered) {
     const onFailure = (cause: unknown) => this.#fail(asError(cause));
     const options = {
-      ...given,
-      network: this.#fence.wrap(given.network),
-      scheduler: guardScheduler(given.scheduler, onFailure),
-      memory: given.memory ?? new NodeMemory(),
+      ...args,
+      network: this.#fence.wrap(args.network),
+      scheduler: guardScheduler(args.scheduler, onFailure),
+      memory: args.memory ?? new NodeMemory(),
     };
     const leadership: Leadership = {
       role: "follower",
@@ -203,14 +203,14 @@ export class Replica {
   }
 
   /**
-   * Returns a handle to the log with the given ID, whether or not it exists.
+   * Returns a handle to the log with the args ID, whether or not it exists.
    */
   log(logId: LogId): ReplicaLog {
     return new ReplicaLog(this, this.#reader, logId);
   }
 
   /**
-   * Returns the log with the given name, or undefined if there is none. The
+   * Returns the log with the args name, or undefined if there is none. The
    * replica itself serves as the default log.
    */
   readonly logNamed = (name: string): Replica | ReplicaLog | undefined => {
@@ -231,7 +231,7 @@ export class Replica {
       },
       this.#recovered,
       this.#fence.error ?? this.#reports.fullError ??
-        this.#options.keptRoom?.refusal,
+        this.#options.appendGate?.refusal,
     );
   }
 
@@ -512,7 +512,7 @@ export class Replica {
     this.#retention.stop();
     await this.#reclaimer.stop();
     this.#loop.stop();
-    this.#rejectAll(error, "the agent stops");
+    this.#rejectAll(error, "the agent is stopping");
     await this.#loop.idle();
     await this.#worker.syncer.stop();
     this.#space.stop();
@@ -525,8 +525,8 @@ export class Replica {
    * Rejects all requests and readers. `why` explains the unknown outcome of
    * entries already in the log.
    */
-  #rejectAll(reason: ProglogError, why: string): void {
-    this.#requests.end(reason, why);
+  #rejectAll(reason: ProglogError, explanation: string): void {
+    this.#requests.end(reason, explanation);
     this.#reader.end(reason);
     this.#readiness.check();
   }
@@ -591,11 +591,11 @@ function asError(cause: unknown): Error {
 /**
  * Returns a call that proposes a membership change and waits for its outcome.
  */
-function proposeChange(given: {
+function proposeChange(args: {
   readonly pendingEntries: PendingEntries;
   readonly change: ConfigurationChange;
 }): RaftCall<ChangeOutcome> {
-  return (raft, nowMs) => propose(raft, { ...given, nowMs });
+  return (raft, nowMs) => propose(raft, { ...args, nowMs });
 }
 
 function propose(

@@ -300,9 +300,8 @@ export class Retention {
 
   /** Corrects the estimated size of a log in the replicated state. */
   async #correctSize(id: LogId): Promise<void> {
-    const { sections: { logs, isSuspended: isHeld }, reader, missing } =
-      this.#parts;
-    if (missing.exist || isHeld) return;
+    const { sections: { logs, isSuspended }, reader, missing } = this.#parts;
+    if (missing.exist || isSuspended) return;
     const { sizeBytes = 0 } = logs.get(id) ?? {};
     const { bytes } = await reader.newest(id, Infinity);
     const missingBytes = bytes - sizeBytes;
@@ -339,7 +338,7 @@ export class Retention {
     const jumpedMs = this.#ageClock.read(reading);
     if (jumpedMs === undefined) return;
     this.#parts.options.watcher.warn?.(
-      "the clock jumped ahead: retention by age believes it after a day",
+      "the clock jumped ahead: retention by age ignores the jump for a day",
       new Error(`The clock is ${jumpedMs} ms ahead of the expected time`),
     );
   }

@@ -81,7 +81,7 @@ export class SegmentReclaimer {
       seal: () => this.#serialize(() => this.#seal()),
       drop: () => this.#dropBefore(() => this.#deadBefore),
     });
-    parts.repair.onDead = (base) => {
+    parts.repair.onPeerBase = (base) => {
       this.#serialize(() => this.#adopt(base)).catch(ignoreReported);
     };
   }
@@ -223,7 +223,9 @@ export class SegmentReclaimer {
    */
   get #deadBeforeDespiteDamage(): LogIndex {
     const { sections: { logs }, repair, log } = this.#parts;
-    const isLost = repair.unread.ranges.every((range) => repair.isLost(range));
+    const isLost = repair.unreplayed.ranges.every((range) =>
+      repair.isLost(range)
+    );
     if (!isLost) return log.firstIndex;
     return logIndex(
       Math.min(
@@ -237,7 +239,9 @@ export class SegmentReclaimer {
   /** Whether the damaged entries are known to hold only deleted records. */
   get #isDamageDead(): boolean {
     const { sections: { logs }, repair } = this.#parts;
-    return repair.unread.ranges.every(({ mayHoldCommand = true, ends = [] }) =>
+    return repair.unreplayed.ranges.every((
+      { mayHoldCommand = true, ends = [] },
+    ) =>
       !mayHoldCommand &&
       [...ends].every(([id, end]) => end <= (logs.startOffset(id) ?? 0))
     );
@@ -303,7 +307,7 @@ export class SegmentReclaimer {
     if (state === undefined) return;
     await this.#startWith(state);
     options.watcher.warn?.(
-      "dropped damaged entries that no log needs any more, as other nodes did",
+      "dropped damaged entries that hold no live records, as other nodes have",
     );
   }
 

@@ -84,7 +84,7 @@ export function getReplicaStats(
     sizeBytes: log.sizeBytes,
     appendBlocked: appendError?.message ?? "",
     damage: log.damage.ranges,
-    atRisk: repair.unread.atRisk,
+    atRisk: repair.unreplayed.atRisk,
     /** The first range of live records that this node lacks. */
     gap: missing.gap,
     /** Metrics, accumulated since the replica was opened. */

@@ -122,7 +122,7 @@ export interface ReplicaOptions extends ReplicaEnvironment, SectionOptions {
    * The monitor of the minimum free disk space. By default no minimum is
    * enforced.
    */
-  readonly keptRoom?: {
+  readonly appendGate?: {
     /**
      * The error for record appends while free space is below the minimum.
      * Commands are still accepted.

@@ -39,7 +39,7 @@ export interface NodeEnvironment<Rpc extends RpcServerPart>
   extends Pick<ClusterPartOptions, "security" | "openLinks"> {
   readonly gossipNetwork: Pick<GossipEnvironment, "resolver" | "listen">;
   readonly openRpc: (parts: NodeParts) => Rpc;
-  readonly keptRoom?: GroupPartOptions["keptRoom"];
+  readonly appendGate?: GroupPartOptions["appendGate"];
   readonly reserve: GroupPartOptions["reserve"];
 }
 
@@ -62,7 +62,7 @@ export function assembleNode<Rpc extends RpcServerPart>(
     host,
     identity,
     reserve: environment.reserve,
-    ...(environment.keptRoom && { keptRoom: environment.keptRoom }),
+    ...(environment.appendGate && { appendGate: environment.appendGate }),
     network: createRaftNetwork({
       ...host,
       links: () => cluster.links,

@@ -49,7 +49,8 @@ Deno.test("a node that loses its disk or its log never forms a second cluster", 
     const logs = `${cluster.dataDirectory(third)}/groups`;
     await Deno.rename(logs, workspace.path("kept"));
     await assert.rejects(cluster.launch(third, flags), {
-      message: /belongs to a cluster and its log .* is not there: put the log/,
+      message:
+        /belongs to a cluster and its log .* is missing; restore the log/,
     });
     await Deno.remove(logs, { recursive: true }).catch(() => undefined);
     await Deno.rename(workspace.path("kept"), logs);

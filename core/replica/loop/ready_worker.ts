@@ -289,10 +289,10 @@ export class ReadyWorker {
       const bytes = entries.reduce((sum, { raw }) => sum + raw.length, 0);
       return space.writeEntries(bytes, write);
     } finally {
-      for (const { pending: open } of entries) {
-        if (open.index > log.lastIndex) break;
-        pendingEntries.append(open);
-        this.#countWritten(open.sizeBytes);
+      for (const { pending } of entries) {
+        if (pending.index > log.lastIndex) break;
+        pendingEntries.append(pending);
+        this.#countWritten(pending.sizeBytes);
       }
     }
   }
@@ -302,8 +302,8 @@ export class ReadyWorker {
    */
   #writeReceived(entries: readonly ParsedEntry[]): ProglogError | undefined {
     const { log } = this.#parts.recovered;
-    const unwritten = entries.filter(({ pending: open }) =>
-      open.index > log.lastIndex
+    const unwritten = entries.filter(({ pending }) =>
+      pending.index > log.lastIndex
     );
     for (const group of groupAdjacent(unwritten.map(({ raw }) => raw))) {
       const { lastIndex } = log;
@@ -325,13 +325,13 @@ export class ReadyWorker {
     for (let at = from; at < entries.length; at++) {
       const entry = entries[at]!;
       if (entry.kind === "raw" || sizeBytes >= WRITE_BYTES_TARGET) break;
-      const open = entry.kind === "data"
+      const pending = entry.kind === "data"
         ? entry.proposal
         : createInternalEntry({ ...entry, appendTimeMs: clock.wallMs() });
       // Proposals were already added when Raft accepted them.
-      if (entry.kind !== "data") pendingEntries.append(open);
-      local.push(open);
-      sizeBytes += open.sizeBytes;
+      if (entry.kind !== "data") pendingEntries.append(pending);
+      local.push(pending);
+      sizeBytes += pending.sizeBytes;
     }
     try {
       log.append(...local);
@@ -352,7 +352,7 @@ export class ReadyWorker {
 
   #countWritten(bytes: number): void {
     this.#writtenBytes += bytes;
-    this.#parts.options.keptRoom?.onWritten?.(bytes);
+    this.#parts.options.appendGate?.onWritten?.(bytes);
   }
 
   #rejectUnwritten(reason: ProglogError): void {

@@ -184,7 +184,7 @@ function outOfOrder(
     kind: "rejected",
     reason: new ProglogError(
       "out_of_order",
-      `Cannot append sequence ${sequence} of producer ${id}: ${expectedSequence} comes next`,
+      `Cannot append sequence ${sequence} of producer ${id}: expected sequence ${expectedSequence}`,
       { details: { expectedSequence } },
     ),
   };
@@ -198,7 +198,7 @@ function fenced(
     kind: "rejected",
     reason: new ProglogError(
       "fenced",
-      `Cannot append for producer ${id} in epoch ${epoch}: it has begun epoch ${latest}`,
+      `Cannot append for producer ${id} in epoch ${epoch}: it was fenced by epoch ${latest}`,
       { details: { epoch: latest } },
     ),
   };

@@ -67,7 +67,7 @@ export interface Waker {
 
 /** The dependencies of `Proposals`. */
 export interface ProposalsParts {
-  readonly options: Pick<ReplicaOptions, "clock" | "keptRoom"> & {
+  readonly options: Pick<ReplicaOptions, "clock" | "appendGate"> & {
     readonly memory: NodeMemory;
   };
   readonly pendingEntries: PendingEntries;
@@ -171,7 +171,7 @@ export class Proposals {
     const { logs, restored } = this.#parts.sections;
     const { appendTimeMs, records } = proposal;
     const error = fence.error ?? reports.fullError ??
-      options.keptRoom?.refusal ?? this.checkCapacity(logId, records.length);
+      options.appendGate?.refusal ?? this.checkCapacity(logId, records.length);
     if (error !== undefined) return error;
     const { role, leaderId, term } = leadership;
     if (role !== "leader") return notLeaderError(leaderId);
@@ -216,7 +216,7 @@ export class Proposals {
     if (bytes < LOG_PENDING_BYTES_MAX) return undefined;
     return new ProglogError(
       "overloaded",
-      `Cannot append to this log now: ${bytes} bytes of it wait for the disk already`,
+      `Cannot append to this log now: ${bytes} bytes are already queued for it`,
     );
   }
 
@@ -238,7 +238,7 @@ export class Proposals {
     if (expectedOffset === nextOffset) return known;
     const reason = new ProglogError(
       "conflict",
-      `Cannot append at offset ${expectedOffset}: ${nextOffset} is the next one`,
+      `Cannot append at offset ${expectedOffset}: the next offset is ${nextOffset}`,
       { details: { next_offset: nextOffset } },
     );
     return { kind: "rejected", reason };
@@ -429,7 +429,7 @@ function checkCommandCapacity(
 function overloadedError(pendingBytes: number): ProglogError {
   return new ProglogError(
     "overloaded",
-    `Cannot append now: ${pendingBytes} bytes wait for the disk already`,
+    `Cannot append now: ${pendingBytes} bytes are already queued`,
   );
 }
 
@@ -442,6 +442,6 @@ function restoreStateError(isRestoring: boolean): ProglogError {
     )
     : new ProglogError(
       "invalid_argument",
-      "Cannot append records of a backup: none is being restored",
+      "Cannot append records of a backup: no restore is in progress",
     );
 }

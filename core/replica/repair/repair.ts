@@ -37,8 +37,8 @@ export interface RepairParts {
 
 /** The repair subsystem of a replica. */
 export class Repair implements DamageRepair {
-  readonly unread: UnreplayedRanges;
-  onDead: (base: AppliedState) => void = () => {};
+  readonly unreplayed: UnreplayedRanges;
+  onPeerBase: (base: AppliedState) => void = () => {};
   readonly #log: Log;
   readonly #parts: RepairParts;
   readonly #repairer: Repairer;
@@ -55,7 +55,7 @@ export class Repair implements DamageRepair {
       ...recovered,
       ...parts,
       isResetting,
-      onDead: (base) => this.onDead(base),
+      onPeerBase: (base) => this.onPeerBase(base),
       startIndex: () => recovered.snapshots.current.at.index,
       peers: () => {
         const { configuration, id, leaderId } = loop.raft.status;
@@ -69,7 +69,7 @@ export class Repair implements DamageRepair {
         return [...all];
       },
       onRound: () => {
-        this.unread.check();
+        this.unreplayed.check();
         // Followers may be waiting for the repaired entries.
         loop.wake();
       },
@@ -78,13 +78,13 @@ export class Repair implements DamageRepair {
           .catch(() => undefined);
       },
     });
-    this.unread = new UnreplayedRanges({
+    this.unreplayed = new UnreplayedRanges({
       ...options,
       ...recovered,
       ...parts,
       base: () => recovered.snapshots.current,
-      isDenied: (range) => this.#repairer.isDenied(range),
-    }, recovered.unread);
+      isDamagedEverywhere: (range) => this.#repairer.isDamagedEverywhere(range),
+    }, recovered.unreplayed);
     this.#responder = new RepairResponder({
       ...options,
       log: recovered.log,
@@ -102,7 +102,7 @@ export class Repair implements DamageRepair {
 
   /** Whether the applied state lacks the effects of damaged entries. */
   get isIncomplete(): boolean {
-    return !this.unread.isEmpty;
+    return !this.unreplayed.isEmpty;
   }
 
   /**
@@ -116,7 +116,8 @@ export class Repair implements DamageRepair {
     // The damage may hide other voters, so the configuration alone is no proof.
     const isAlone = leaderId === id &&
       voterIds(configuration).every((voter) => voter === id);
-    return isAlone || (this.#repairer.isDenied(range) && ends.areAllKnown);
+    return isAlone ||
+      (this.#repairer.isDamagedEverywhere(range) && ends.areAllKnown);
   }
 
   /**
@@ -124,12 +125,12 @@ export class Repair implements DamageRepair {
    * effects.
    */
   dropped(ranges: readonly DamagedRange[]): void {
-    this.unread.add(ranges);
+    this.unreplayed.add(ranges);
   }
 
   /** Whether damage prevents this node from campaigning. */
   get abstention(): Abstention {
-    return this.unread.abstention();
+    return this.unreplayed.abstention();
   }
 
   /** Starts scrubbing, and starts repairing known damage. */
@@ -138,7 +139,7 @@ export class Repair implements DamageRepair {
     damage.onFound = (range) => this.#repairer.found(range);
     for (const range of damage.ranges) this.#repairer.found(range);
     this.#scrubber.start();
-    this.unread.start();
+    this.unreplayed.start();
   }
 
   /** Stops scrubbing and waits for the current repair round. */
@@ -173,10 +174,10 @@ export class Repair implements DamageRepair {
     if (message.kind === "entry_response") {
       return this.#repairer.receive(message);
     }
-    const answer = this.#responder.respond(message);
-    if (answer === undefined) return;
+    const response = this.#responder.respond(message);
+    if (response === undefined) return;
     const { network } = this.#parts.options;
-    network.sendRepair(answer.to, encodeEntryMessage(answer));
+    network.sendRepair(response.to, encodeEntryMessage(response));
   }
 }
 

@@ -45,7 +45,7 @@ export interface RepairerParts {
    * Called with a peer's base snapshot if it covers the damage and no live
    * record precedes it.
    */
-  readonly onDead: (base: AppliedState) => void;
+  readonly onPeerBase: (base: AppliedState) => void;
   /** Called after each round, whether or not it repaired anything. */
   readonly onRound: () => void;
   /** Called if `peer` supplied entries that this node could not write. */
@@ -97,7 +97,7 @@ export class Repairer {
   /**
    * Reports whether every other member has reported the range as damaged too.
    */
-  isDenied(range: DamagedRange): boolean {
+  isDamagedEverywhere(range: DamagedRange): boolean {
     return this.#damagedEverywhere.has(range.firstIndex);
   }
 
@@ -181,7 +181,7 @@ export class Repairer {
     const base = this.#decodeBase(response);
     if (base === undefined || base.at.index < range.lastIndex) return false;
     this.#deadTo = base.at.index;
-    this.#parts.onDead(base);
+    this.#parts.onPeerBase(base);
     return true;
   }
 

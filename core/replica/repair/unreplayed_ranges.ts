@@ -40,7 +40,7 @@ export interface UnreplayedRangesParts {
   /** Returns the current base snapshot. */
   readonly base: () => AppliedState;
   readonly loop: ReplicaLoop;
-  readonly isDenied: (range: DamagedRange) => boolean;
+  readonly isDamagedEverywhere: (range: DamagedRange) => boolean;
   readonly onFailure: (cause: unknown) => void;
 }
 
@@ -99,8 +99,8 @@ export class UnreplayedRanges {
    * above.
    */
   abstention(): Abstention {
-    const { pendingEntries, isDenied } = this.#parts;
-    const known = this.#ranges.filter((range) => !isDenied(range));
+    const { pendingEntries, isDamagedEverywhere } = this.#parts;
+    const known = this.#ranges.filter((range) => !isDamagedEverywhere(range));
     const hidesMembers = this.#ranges.some((range) =>
       range.lastIndex > range.firstIndex &&
       !pendingEntries.configurations.some(({ index }) =>

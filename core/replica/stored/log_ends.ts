@@ -42,7 +42,7 @@ export class LogEnds {
     const damage = describeDamage(this.#unknownRange);
     return new ProglogError(
       "unavailable",
-      `Cannot append to the log "${name}": its last records may lie in damaged entries, and no offset is given twice; wait for another node to repair them, run "proglog log repair", or trim them (${damage})`,
+      `Cannot append to the log "${name}": its last records may be in damaged entries, so its next offset is unknown; wait for another node to repair them, run "proglog log repair", or trim them (${damage})`,
       { outcome: "not_done" },
     );
   }

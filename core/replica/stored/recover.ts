@@ -44,7 +44,7 @@ export interface Recovered {
    * The damaged ranges that could not be replayed. `sections` lacks their
    * effects.
    */
-  readonly unread: readonly DamagedRange[];
+  readonly unreplayed: readonly DamagedRange[];
   /** The state from which the log was replayed. */
   readonly replayedFrom: AppliedState;
 }
@@ -129,7 +129,7 @@ function checkNotLost({ directory, nodeId, history }: ReplicaOptions): void {
   if (history !== "kept") return;
   throw new ProglogError(
     "corrupt",
-    `Cannot start node ${nodeId}: it belongs to a cluster and its log in ${directory} is not there: put the log back; otherwise move the whole data directory away, start with an empty one, and let the node join the others`,
+    `Cannot start node ${nodeId}: it belongs to a cluster and its log in ${directory} is missing; restore the log, or move the data directory away and let the node rejoin with an empty one`,
     { details: { file: directory, kind: "log_files" } },
   );
 }
@@ -178,13 +178,16 @@ function replayLog(
     readonly base: AppliedState;
     readonly stored: StoredState;
   },
-): Pick<Recovered, "pendingEntries" | "sections" | "unread" | "replayedFrom"> {
+): Pick<
+  Recovered,
+  "pendingEntries" | "sections" | "unreplayed" | "replayedFrom"
+> {
   const { log, base, stored: { commitHint } } = found;
   const replayedFrom = loadCheckpoint(options, log, base) ?? base;
   const sections = new Sections(options);
   const pendingEntries = new PendingEntries(replayedFrom, sections);
   const from = logIndex(pendingEntries.applied.index + 1);
-  const unread: DamagedRange[] = [];
+  const unreplayed: DamagedRange[] = [];
   // Apply during the scan, so that a long log is not held in memory.
   const commitTo = (index: LogIndex) => {
     if (index <= commitHint) pendingEntries.commitTo(index);
@@ -195,12 +198,12 @@ function replayLog(
       commitTo(entry.index);
     },
     damaged: (range) => {
-      unread.push(range);
+      unreplayed.push(range);
       pendingEntries.appendDamaged(range, log.endsAround(range));
       commitTo(range.lastIndex);
     },
   });
-  return { pendingEntries, sections, unread, replayedFrom };
+  return { pendingEntries, sections, unreplayed, replayedFrom };
 }
 
 /**

@@ -39,7 +39,7 @@ export interface DamageRepair {
    */
   dropped(ranges: readonly DamagedRange[]): void;
   /** Called with a peer's base snapshot if no live record precedes it. */
-  onDead: (base: AppliedState) => void;
+  onPeerBase: (base: AppliedState) => void;
 }
 
 /** The dependencies of `SnapshotStore`. */

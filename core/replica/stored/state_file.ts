@@ -209,7 +209,7 @@ function checkTerm(path: string, term: Term): void {
   if (term <= COUNT_MAX) return;
   throw new ProglogError(
     "corrupt",
-    `Cannot use the term ${term} of ${path}: terms end at ${COUNT_MAX}; start this node with an empty data directory, and it joins the others as a new one`,
+    `Cannot use the term ${term} of ${path}: the maximum is ${COUNT_MAX}; start this node with an empty data directory to rejoin as a new member`,
     { details: { file: path, term } },
   );
 }

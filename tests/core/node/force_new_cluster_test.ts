@@ -17,8 +17,8 @@ import { forceNewCluster } from "../../../core/node/force_new_cluster.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import {
   bootstrapMember,
+  readValues,
   ReplicaWorld,
-  valuesOf,
 } from "../replica/support/replica_world.ts";
 
 const DATA = "/node";
@@ -42,15 +42,15 @@ async function lostCluster(): Promise<ReplicaWorld> {
   }
   for (const id of ids) await world.bootstrap(id, ids);
   const [last = "", ...others] = VALUES.toReversed();
-  await world.time.settled((await world.leader()).up.featureGate.pin(2));
+  await world.time.settled((await world.leader()).replica.featureGate.pin(2));
   await world.produce(await world.leader(), others.toReversed());
   await world.converge();
   if ((await world.leader()).id === "c") {
-    await world.time.settled(world.node("c").up.transferLeadership("a"));
+    await world.time.settled(world.node("c").replica.transferLeadership("a"));
     await world.leader(["a", "b"]);
     await world.converge();
   }
-  world.cut("c");
+  world.isolate("c");
   await world.produce(await world.leader(["a", "b"]), [last]);
   await world.time.run(2_000);
   for (const id of ids) world.kill(id);
@@ -106,13 +106,15 @@ Deno.test("forceNewCluster() creates a single-node cluster that keeps all data a
   world.heal();
   const up = await world.open("b", { ...OPTIONS, history: "kept" });
   assert.equal(up.isLeader, true);
-  assert.deepEqual(valuesOf(up), VALUES);
+  assert.deepEqual(readValues(up), VALUES);
   assert.equal(up.sections.features.pin, 2);
   await world.open("d");
   const member = bootstrapMember("d");
   const change = { kind: "add_learner", member } as const;
   assert.ok((await world.time.settled(up.changeMembership(change))).ok);
-  await world.time.until(() => world.node("d").up.nextOffset === VALUES.length);
+  await world.time.until(() =>
+    world.node("d").replica.nextOffset === VALUES.length
+  );
   await world.produce(world.node("b"), ["five"]);
   await world.stopAll();
 });
@@ -135,7 +137,7 @@ Deno.test("forceNewCluster() can be rerun after a power loss at any step", async
     await forceNewCluster(env, inspectNode(disk, DATA));
     operations = Math.min(operations, disk.operationCount);
     const up = await world.open("b", { ...OPTIONS, history: "kept" });
-    assert.deepEqual(valuesOf(up), VALUES, `operation ${failAt}`);
+    assert.deepEqual(readValues(up), VALUES, `operation ${failAt}`);
     await world.stopAll();
   }
 });

@@ -5,7 +5,7 @@
  */
 import assert from "node:assert/strict";
 import type { LogIndex } from "../../../core/ids.ts";
-import { tcpMail } from "./support/tcp_mail.ts";
+import { tcpNetwork } from "./support/tcp_network.ts";
 import { TimedCluster } from "./support/timed_cluster.ts";
 
 const RUNS = 4;
@@ -23,7 +23,7 @@ interface Network {
   readonly isOneFollowerDead?: boolean;
 }
 
-interface Minute {
+interface RunStats {
   /** The longest time without a committed write. */
   readonly gapMs: number;
   readonly leaderCount: number;
@@ -31,13 +31,13 @@ interface Minute {
   readonly firstLedMs: number;
 }
 
-function leadForAMinute(seed: number, network: Network): Minute {
+function simulateMinute(seed: number, network: Network): RunStats {
   const lossy = new Set<string>();
-  const mail = tcpMail({
+  const model = tcpNetwork({
     delayMs: network.delayMs,
     lossOf: (from, to) => lossy.has(from) || lossy.has(to) ? network.loss : 0,
   });
-  const cluster = new TimedCluster(["a", "b", "c"], { seed, mail });
+  const cluster = new TimedCluster(["a", "b", "c"], { seed, model });
   const { events } = cluster;
   while (cluster.leader === undefined || events.nowMs < STARTED_MS) {
     events.step(Infinity);
@@ -47,9 +47,9 @@ function leadForAMinute(seed: number, network: Network): Minute {
     lossy.add(id);
   }
   if (network.isOneFollowerDead) {
-    cluster.cutOff = [...cluster.nodes.keys()].find((id) => id !== first);
+    cluster.isolated = [...cluster.nodes.keys()].find((id) => id !== first);
   }
-  const writes = new Writes(cluster);
+  const writes = new Writer(cluster);
   while (events.step(STARTED_MS + MINUTE_MS));
   return writes.report(first);
 }
@@ -57,10 +57,10 @@ function leadForAMinute(seed: number, network: Network): Minute {
 /**
  * A client that keeps writing to the current leader and measures availability.
  */
-class Writes {
+class Writer {
   readonly #cluster: TimedCluster;
   readonly #ledMs = new Map<string, number>();
-  #open: { readonly index: LogIndex; readonly by: string }[] = [];
+  #pending: { readonly index: LogIndex; readonly by: string }[] = [];
   #committedMs: number;
   #gapMs = 0;
   #leaders: string[] = [];
@@ -71,8 +71,8 @@ class Writes {
     this.#write();
   }
 
-  report(first: string): Minute {
-    this.#gap();
+  report(first: string): RunStats {
+    this.#recordGap();
     return {
       gapMs: this.#gapMs,
       leaderCount: this.#leaders.length,
@@ -82,51 +82,51 @@ class Writes {
 
   #write(): void {
     const { leader, events } = this.#cluster;
-    this.#look();
+    this.#collectCommits();
     if (leader !== undefined) {
       const { id } = leader;
       if (this.#leaders.at(-1) !== id) this.#leaders.push(id);
       this.#ledMs.set(id, (this.#ledMs.get(id) ?? 0) + WRITE_EVERY_MS);
       const proposal = { text: `at ${events.nowMs}`, sizeBytes: 80 };
       const result = leader.raft.propose(proposal, events.nowMs);
-      if (result.ok) this.#open.push({ index: result.index, by: id });
+      if (result.ok) this.#pending.push({ index: result.index, by: id });
       this.#cluster.settle(leader);
     }
     events.after(WRITE_EVERY_MS, () => this.#write());
   }
 
-  #look(): void {
+  #collectCommits(): void {
     const { nodes } = this.#cluster;
-    const left = this.#open.filter(({ index, by }) =>
+    const left = this.#pending.filter(({ index, by }) =>
       index > (nodes.get(by)?.committedIndex ?? 0)
     );
-    if (left.length < this.#open.length) this.#gap();
-    this.#open = left;
+    if (left.length < this.#pending.length) this.#recordGap();
+    this.#pending = left;
   }
 
-  #gap(): void {
+  #recordGap(): void {
     const { nowMs } = this.#cluster.events;
     this.#gapMs = Math.max(this.#gapMs, nowMs - this.#committedMs);
     this.#committedMs = nowMs;
   }
 }
 
-function minutes(network: Network): Minute[] {
+function simulateRuns(network: Network): RunStats[] {
   return Array.from(
     { length: RUNS },
-    (_, seed) => leadForAMinute(seed + 1, network),
+    (_, seed) => simulateMinute(seed + 1, network),
   );
 }
 
-function most(runs: readonly Minute[], fact: keyof Minute): number {
-  return Math.max(...runs.map((run) => run[fact]));
+function maxOf(runs: readonly RunStats[], field: keyof RunStats): number {
+  return Math.max(...runs.map((run) => run[field]));
 }
 
 Deno.test("a leader that loses 30% of its packets is replaced by a healthy node for good", () => {
-  const runs = minutes({ delayMs: FAST, loss: 0.3, at: "leader" });
-  assert.ok(most(runs, "gapMs") < 2_500, `${most(runs, "gapMs")} ms`);
-  assert.equal(most(runs, "leaderCount"), 2);
-  assert.ok(most(runs, "firstLedMs") < 20_000);
+  const runs = simulateRuns({ delayMs: FAST, loss: 0.3, at: "leader" });
+  assert.ok(maxOf(runs, "gapMs") < 2_500, `${maxOf(runs, "gapMs")} ms`);
+  assert.equal(maxOf(runs, "leaderCount"), 2);
+  assert.ok(maxOf(runs, "firstLedMs") < 20_000);
 });
 
 const STEADY: Record<string, Network> = {
@@ -146,16 +146,16 @@ const STEADY: Record<string, Network> = {
     at: "all",
     isOneFollowerDead: true,
   },
-  "that loses 2 % of all packets": { delayMs: FAST, loss: 0.02, at: "all" },
+  "that loses 2% of all packets": { delayMs: FAST, loss: 0.02, at: "all" },
 };
 
-for (const [network, facts] of Object.entries(STEADY)) {
+for (const [network, conditions] of Object.entries(STEADY)) {
   Deno.test(`the leader stays in place on a network ${network}`, () => {
-    assert.equal(most(minutes(facts), "leaderCount"), 1);
+    assert.equal(maxOf(simulateRuns(conditions), "leaderCount"), 1);
   });
 }
 
 Deno.test("leadership does not flap when every node loses 30% of its packets", () => {
-  const runs = minutes({ delayMs: FAST, loss: 0.3, at: "all" });
-  assert.ok(most(runs, "leaderCount") <= 10, `${most(runs, "leaderCount")}`);
+  const runs = simulateRuns({ delayMs: FAST, loss: 0.3, at: "all" });
+  assert.ok(maxOf(runs, "leaderCount") <= 10, `${maxOf(runs, "leaderCount")}`);
 });

@@ -119,7 +119,7 @@ Deno.test("decodeMessage() preserves the raw bytes of entries", () => {
 });
 
 Deno.test("decodeMessage() round-trips a snapshot chunk", () => {
-  const { message, attachment } = snapshotOf(new Uint8Array([1, 2, 3]));
+  const { message, attachment } = createSnapshot(new Uint8Array([1, 2, 3]));
   const { chunkBytesMax: _, ...head } = message;
   const { chunk, stateSizeBytes, stateChecksum } = attachment;
   assert.deepEqual(
@@ -133,12 +133,12 @@ Deno.test("decodeMessage() either decodes a damaged message or throws corrupt", 
   fc.assert(fc.property(plain, damage, (message, { at, to }) => {
     const bytes = concatBytes(encodeMessage(message));
     bytes[at % bytes.length] = to;
-    onlyCorrupt(() => decodeMessage(bytes, parse));
+    ignoreCorrupt(() => decodeMessage(bytes, parse));
   }));
 });
 
 Deno.test("decodeMessage() rejects terms, indexes and rounds above the limit", () => {
-  const absurd = 2 ** 48 + 1;
+  const tooLarge = 2 ** 48 + 1;
   const envelope = { group: "l", from: "a", to: "b", term: term(3) };
   const rows: Outgoing[] = [
     {
@@ -149,7 +149,7 @@ Deno.test("decodeMessage() rejects terms, indexes and rounds above the limit", (
       lastTerm: term(1),
       cause: "transfer",
     },
-    { ...envelope, kind: "append_accepted", matchIndex: logIndex(absurd) },
+    { ...envelope, kind: "append_accepted", matchIndex: logIndex(tooLarge) },
     {
       ...envelope,
       kind: "heartbeat",
@@ -157,7 +157,7 @@ Deno.test("decodeMessage() rejects terms, indexes and rounds above the limit", (
       matchIndex: logIndex(0),
       matchTerm: term(0),
       lastIndex: logIndex(0),
-      round: absurd,
+      round: tooLarge,
     },
   ];
   for (const message of rows) {
@@ -199,9 +199,9 @@ Deno.test("decodeMessage() throws corrupt for every truncated message", () => {
 
 Deno.test("decodeMessage() throws only corrupt for arbitrary bytes", () => {
   fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
-    onlyCorrupt(() => decodeMessage(bytes, parse));
+    ignoreCorrupt(() => decodeMessage(bytes, parse));
     bytes.set([2, 1 + (bytes[1] ?? 0) % 14].slice(0, bytes.length));
-    onlyCorrupt(() => decodeMessage(bytes, parse));
+    ignoreCorrupt(() => decodeMessage(bytes, parse));
   }));
 });
 
@@ -256,23 +256,23 @@ Deno.test("decodeMessage() accepts responses from version 0.1.0, which lack comm
   const envelope = { group: "l", from: "a", to: "b", term: term(3) };
   const [matchIndex, lastIndex] = [logIndex(4), logIndex(5)];
   const kept = { lastIndex, round: 2, acknowledged: "kept" } as const;
-  const answers = [
+  const responses = [
     { ...envelope, kind: "append_accepted", matchIndex },
     { ...envelope, kind: "heartbeat_response", ...kept },
   ] as const;
-  for (const answer of answers) {
-    const before = concatBytes(encodeMessage(answer));
+  for (const response of responses) {
+    const before = concatBytes(encodeMessage(response));
     const today = concatBytes(
-      encodeMessage({ ...answer, commitNews: "later" }),
+      encodeMessage({ ...response, commitNews: "later" }),
     );
     assert.deepEqual(today, concatBytes([before, Uint8Array.of(1)]));
-    assert.deepEqual(decode([before]), answer);
-    assert.deepEqual(decode([today]), { ...answer, commitNews: "later" });
+    assert.deepEqual(decode([before]), response);
+    assert.deepEqual(decode([today]), { ...response, commitNews: "later" });
   }
 });
 
 Deno.test("decodeMessage() rejects a chunk that extends past the snapshot", () => {
-  const { message, attachment } = snapshotOf(new Uint8Array(3));
+  const { message, attachment } = createSnapshot(new Uint8Array(3));
   const parts = encodeMessage(message, { ...attachment, stateSizeBytes: 4 });
   assert.throws(() => decode(parts), (e) => isProglogError(e, "corrupt"));
 });
@@ -324,7 +324,7 @@ function parse(raw: Uint8Array): ReceivedEntry[] {
   return entries;
 }
 
-function snapshotOf(chunk: Uint8Array) {
+function createSnapshot(chunk: Uint8Array) {
   const message = {
     kind: "snapshot" as const,
     group: "default",
@@ -353,7 +353,7 @@ function decode(parts: readonly Uint8Array[]): Message {
   return message;
 }
 
-function onlyCorrupt(work: () => void): void {
+function ignoreCorrupt(work: () => void): void {
   try {
     work();
   } catch (error) {

@@ -23,7 +23,7 @@ function write(log: EntryLog, view: MemoryLog): void {
   if (persist !== undefined) view.write(persist as never);
 }
 
-function termsOf(log: EntryLog): (number | undefined)[] {
+function listTerms(log: EntryLog): (number | undefined)[] {
   const from = log.start.index;
   const count = log.lastIndex - from + 3;
   return Array.from(
@@ -61,15 +61,15 @@ Deno.test("take() does not change the visible contents of the log", () => {
         const start = { index, term: term(lastTerm) };
         log.resetTo({ start, configuration: { members: [] }, state: [] });
       }
-      const before = termsOf(log);
+      const before = listTerms(log);
       const { lastIndex, start } = log;
       if (kind === "write") write(log, view);
-      assert.deepEqual(termsOf(log), before);
+      assert.deepEqual(listTerms(log), before);
       assert.equal(log.lastIndex, lastIndex);
       assert.deepEqual(log.start, start);
     }
     write(log, view);
-    assert.deepEqual(termsOf(new EntryLog(view)), termsOf(log));
+    assert.deepEqual(listTerms(new EntryLog(view)), listTerms(log));
   }));
 });
 

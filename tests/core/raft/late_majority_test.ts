@@ -10,13 +10,16 @@ import {
 Deno.test("isLate() counts silence but not process pauses", () => {
   const silence = {
     nowMs: 1_000,
-    heardMs: 900,
+    lastContactMs: 900,
     resumedMs: -Infinity,
     heartbeatIntervalMs: 200,
   };
   assert.equal(isLate(silence), false);
-  assert.equal(isLate({ ...silence, heardMs: 500 }), true);
-  assert.equal(isLate({ ...silence, heardMs: 500, resumedMs: 950 }), false);
+  assert.equal(isLate({ ...silence, lastContactMs: 500 }), true);
+  assert.equal(
+    isLate({ ...silence, lastContactMs: 500, resumedMs: 950 }),
+    false,
+  );
 });
 
 Deno.test("isOftenLate() is true after three late responses within ten seconds", () => {

@@ -67,7 +67,7 @@ Deno.test("Raft keeps its invariants under random schedules", () => {
 class ScheduleWorld {
   readonly #nodes: MemoryNode[];
   readonly #checker = new Checker();
-  #mail: Message[] = [];
+  #queue: Message[] = [];
   #nowMs = 0;
   #valueCount = 0;
 
@@ -94,24 +94,24 @@ class ScheduleWorld {
         this.#take(step.which);
         return;
       case "double": {
-        const message = this.#mail[step.which % this.#mail.length];
-        if (message) this.#mail.push(message);
+        const message = this.#queue[step.which % this.#queue.length];
+        if (message) this.#queue.push(message);
         return;
       }
       case "time_out":
         this.#nowMs = Math.max(this.#nowMs, node.raft.nextDeadlineMs);
         node.raft.tick(this.#nowMs);
-        return this.#workOff(node);
+        return this.#processReadies(node);
       case "sync":
         if (!node.needsSync) return;
         this.#post(node, node.finishSync(node.startSync(), this.#nowMs));
-        return this.#workOff(node);
+        return this.#processReadies(node);
       case "propose":
         node.raft.propose(
           { text: `v${++this.#valueCount}`, sizeBytes: 9 },
           this.#nowMs,
         );
-        return this.#workOff(node);
+        return this.#processReadies(node);
       case "crash":
         return node.restart(this.#nowMs);
       case "trim":
@@ -130,23 +130,23 @@ class ScheduleWorld {
         : { kind: "add_learner", member: { id, name: id, address: id } },
       this.#nowMs,
     );
-    this.#workOff(node);
+    this.#processReadies(node);
   }
 
   #take(which: number): Message | undefined {
-    if (this.#mail.length === 0) return undefined;
-    const position = which % Math.min(this.#mail.length, REORDER_MAX);
-    return this.#mail.splice(position, 1)[0];
+    if (this.#queue.length === 0) return undefined;
+    const position = which % Math.min(this.#queue.length, REORDER_MAX);
+    return this.#queue.splice(position, 1)[0];
   }
 
   #deliver(message: Message | undefined): void {
     const node = this.#nodes.find(({ id }) => id === message?.to);
     if (node === undefined || message === undefined) return;
     node.raft.step(message, this.#nowMs);
-    this.#workOff(node);
+    this.#processReadies(node);
   }
 
-  #workOff(node: MemoryNode): void {
+  #processReadies(node: MemoryNode): void {
     for (;;) {
       const before = node.committedIndex;
       const taken = node.takeReady(this.#nowMs);
@@ -158,7 +158,7 @@ class ScheduleWorld {
 
   #post(node: MemoryNode, messages: readonly Message[]): void {
     for (const message of messages) this.#checker.sent(node, message);
-    this.#mail.push(...messages);
+    this.#queue.push(...messages);
   }
 }
 

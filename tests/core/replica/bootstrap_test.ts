@@ -21,8 +21,8 @@ function watchVotes(world: ReplicaWorld): string[] {
   return granted;
 }
 
-function askForVote(world: ReplicaWorld, from: string, inTerm = TERM): void {
-  world.node("a").up.receive({
+function requestVote(world: ReplicaWorld, from: string, inTerm = TERM): void {
+  world.node("a").replica.receive({
     group: "0",
     from,
     to: "a",
@@ -35,24 +35,26 @@ function askForVote(world: ReplicaWorld, from: string, inTerm = TERM): void {
 }
 
 Deno.test("bootstrap() does not lose a vote requested between the first write and its sync", async () => {
-  for (let asksAtTurn = 0; asksAtTurn < 12; asksAtTurn++) {
+  for (let requestTurn = 0; requestTurn < 12; requestTurn++) {
     const world = new ReplicaWorld();
     await world.open("a");
     const granted = watchVotes(world);
     const { disk } = world.node("a");
     const held = Promise.withResolvers<void>();
     disk.beforeSync = () => held.promise;
-    const founding = world.node("a").up.bootstrap(IDS.map(bootstrapMember));
-    for (let turn = asksAtTurn; turn > 0; turn--) await Promise.resolve();
-    askForVote(world, "b");
+    const bootstrapping = world.node("a").replica.bootstrap(
+      IDS.map(bootstrapMember),
+    );
+    for (let turn = requestTurn; turn > 0; turn--) await Promise.resolve();
+    requestVote(world, "b");
     await world.time.run(20);
     disk.beforeSync = () => Promise.resolve();
     held.resolve();
-    const result = await world.time.settled(founding);
+    const result = await world.time.settled(bootstrapping);
     await world.time.run(20);
-    askForVote(world, "c");
+    requestVote(world, "c");
     await world.time.run(20);
-    const name = `requested ${asksAtTurn} turns after the start, ${result.ok}`;
+    const name = `requested ${requestTurn} turns after the start, ${result.ok}`;
     assert.equal(granted.length, 1, name);
     assert.equal(world.node("a").failure, undefined);
     await world.stopAll();
@@ -63,13 +65,15 @@ Deno.test("bootstrap() continues in a higher term if the node has already voted"
   const world = new ReplicaWorld();
   await world.open("a");
   const granted = watchVotes(world);
-  askForVote(world, "b");
+  requestVote(world, "b");
   await world.time.run(20);
   assert.deepEqual(granted, ["b"]);
-  const founding = world.node("a").up.bootstrap(IDS.map(bootstrapMember));
-  assert.deepEqual(await world.time.settled(founding), { ok: true });
-  assert.ok(world.node("a").up.status().term > TERM);
-  askForVote(world, "c");
+  const bootstrapping = world.node("a").replica.bootstrap(
+    IDS.map(bootstrapMember),
+  );
+  assert.deepEqual(await world.time.settled(bootstrapping), { ok: true });
+  assert.ok(world.node("a").replica.status().term > TERM);
+  requestVote(world, "c");
   await world.time.run(20);
   assert.deepEqual(granted, ["b"]);
   await world.stopAll();
@@ -79,12 +83,12 @@ Deno.test("bootstrap() still syncs later votes before sending them", async () =>
   const world = new ReplicaWorld();
   await world.open("a");
   const a = world.node("a");
-  const ask = async (inTerm: number) => {
-    askForVote(world, "b", term(inTerm));
+  const requestInTerm = async (inTerm: number) => {
+    requestVote(world, "b", term(inTerm));
     await world.time.run(20);
   };
-  for (let inTerm = 2; inTerm < 10; inTerm++) await ask(inTerm);
-  await world.time.settled(a.up.bootstrap(IDS.map(bootstrapMember)));
+  for (let inTerm = 2; inTerm < 10; inTerm++) await requestInTerm(inTerm);
+  await world.time.settled(a.replica.bootstrap(IDS.map(bootstrapMember)));
   let voteCount = 0;
   world.filter = ({ kind }) => {
     if (kind === "vote_response") voteCount += 1;
@@ -92,7 +96,7 @@ Deno.test("bootstrap() still syncs later votes before sending them", async () =>
   };
   const held = Promise.withResolvers<void>();
   a.disk.beforeSync = () => held.promise;
-  await ask(20);
+  await requestInTerm(20);
   assert.equal(voteCount, 0);
   held.resolve();
   await world.time.run(20);
@@ -101,14 +105,14 @@ Deno.test("bootstrap() still syncs later votes before sending them", async () =>
 });
 
 Deno.test("open() fails on every attempt if a cluster member has lost its log", async () => {
-  const world = await ReplicaWorld.found(["a"]);
+  const world = await ReplicaWorld.create(["a"]);
   await world.stopAll();
   const kept = { history: "kept" } as const;
   await world.open("a", kept);
   await world.stopAll();
   const { disk } = world.node("a");
   for (const path of disk.paths()) disk.remove(path);
-  const message = /node a: it belongs to a cluster and its log .* not there/;
+  const message = /node a: it belongs to a cluster and its log .* is missing/;
   for (let start = 0; start < 2; start++) {
     await assert.rejects(world.open("a", kept), { code: "corrupt", message });
   }

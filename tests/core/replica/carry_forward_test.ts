@@ -7,9 +7,9 @@ import { type LogId, offset } from "../../../core/ids.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
 import {
   createLog,
-  recordsOf,
+  encodeValues,
+  readValues,
   ReplicaWorld,
-  valuesOf,
   type WorldNode,
 } from "./support/replica_world.ts";
 
@@ -19,20 +19,20 @@ const PRODUCER = { id: 7n, epoch: 0 };
 
 function produce(
   world: ReplicaWorld,
-  { up }: WorldNode,
+  { replica }: WorldNode,
   { id, value, sequence }: { id: LogId; value: string; sequence: number },
 ) {
-  const records = recordsOf([value]);
+  const records = encodeValues([value]);
   const producer = { ...PRODUCER, sequence };
   return world.time.settled(
-    up.log(id).propose({ records, count: 1, producer }),
+    replica.log(id).propose({ records, count: 1, producer }),
   );
 }
 
 /** Returns the values that a consumer reads from offset `from` on. */
 function readFrom(replica: Replica, id: LogId, from: number): string[] {
   const log = replica.log(id);
-  return valuesOf({
+  return readValues({
     lowestOffset: offset(from),
     nextOffset: log.nextOffset,
     read: (request) => log.read(request),
@@ -43,15 +43,17 @@ function readFrom(replica: Replica, id: LogId, from: number): string[] {
  * Creates small logs whose records are spread over many segments, between bulk
  * records of the default log.
  */
-async function mostlyDead(ids: readonly string[], logCount = 5) {
-  const world = await ReplicaWorld.found(ids, {
+async function createSparseLogs(ids: readonly string[], logCount = 5) {
+  const world = await ReplicaWorld.create(ids, {
     segmentBytesMax: SEGMENT_BYTES,
     checkpointBytes: 10_000,
   });
   const leader = await world.leader();
   const logs: LogId[] = [];
   for (let n = 0; n < logCount; n++) {
-    logs.push(await world.time.settled(createLog(leader.up, `short/${n}`)));
+    logs.push(
+      await world.time.settled(createLog(leader.replica, `short/${n}`)),
+    );
   }
   const fill = async (count: number) => {
     for (let n = 0; n < count; n++) {
@@ -76,41 +78,41 @@ function expected(id: LogId, count = 6): string[] {
 }
 
 Deno.test("carrying forward frees mostly dead segments on every node", async () => {
-  const { world, leader, logs } = await mostlyDead(IDS);
+  const { world, leader, logs } = await createSparseLogs(IDS);
   await world.converge();
-  const { nextOffset } = leader.up;
-  await world.time.settled(leader.up.trim(offset(nextOffset - 2)));
-  assert.ok(leader.up.stats.sizeBytes > 60_000);
+  const { nextOffset } = leader.replica;
+  await world.time.settled(leader.replica.trim(offset(nextOffset - 2)));
+  assert.ok(leader.replica.stats.sizeBytes > 60_000);
   await world.time.run(30_000);
   for (const id of IDS) {
-    const { up } = world.node(id);
-    const { sizeBytes } = up.stats;
+    const { replica } = world.node(id);
+    const { sizeBytes } = replica.stats;
     assert.ok(sizeBytes < 4 * SEGMENT_BYTES, `${id} has ${sizeBytes} bytes`);
     for (const log of logs) {
-      assert.deepEqual(valuesOf(up.log(log)), expected(log));
-      assert.deepEqual(readFrom(up, log, 4), expected(log).slice(4));
+      assert.deepEqual(readValues(replica.log(log)), expected(log));
+      assert.deepEqual(readFrom(replica, log, 4), expected(log).slice(4));
     }
   }
   await world.stopAll();
   for (const id of IDS) await world.open(id);
   const next = await world.leader();
   for (const log of logs) {
-    assert.deepEqual(valuesOf(next.up.log(log)), expected(log));
+    assert.deepEqual(readValues(next.replica.log(log)), expected(log));
     const request = { id: log, value: "twice?", sequence: 6 };
     assert.equal((await produce(world, next, request)).offset, 5);
     const more = { id: log, value: `${log}:7`, sequence: 7 };
     assert.equal((await produce(world, next, more)).offset, 6);
-    assert.deepEqual(valuesOf(next.up.log(log)), expected(log, 7));
+    assert.deepEqual(readValues(next.replica.log(log)), expected(log, 7));
   }
   await world.stopAll();
 });
 
 Deno.test("carried records keep their append time and can be found by it", async () => {
-  const { world, leader, logs: [log] } = await mostlyDead(["a"], 1);
+  const { world, leader, logs: [log] } = await createSparseLogs(["a"], 1);
   assert.ok(log !== undefined);
-  const { up } = leader;
+  const { replica } = leader;
   const timeOf = (at: number) =>
-    up.log(log).read({
+    replica.log(log).read({
       offset: offset(at),
       bytesMax: 1,
       offsetEnd: offset(at + 1),
@@ -119,22 +121,24 @@ Deno.test("carried records keep their append time and can be found by it", async
   await world.time.run(10_000);
   await produce(world, leader, { id: log, value: `${log}:7`, sequence: 7 });
   const times = [0, 3, 6].map(timeOf);
-  await world.time.settled(up.trim(up.nextOffset));
+  await world.time.settled(replica.trim(replica.nextOffset));
   await world.time.run(30_000);
-  assert.ok(up.stats.sizeBytes < 4 * SEGMENT_BYTES);
+  assert.ok(replica.stats.sizeBytes < 4 * SEGMENT_BYTES);
   assert.deepEqual([0, 3, 6].map(timeOf), times);
-  assert.equal(up.log(log).offsetAtTime(times[2] ?? 0), 6);
-  assert.equal(up.log(log).offsetAtTime(0), 0);
+  assert.equal(replica.log(log).offsetAtTime(times[2] ?? 0), 6);
+  assert.equal(replica.log(log).offsetAtTime(0), 0);
   await world.stopAll();
 });
 
 Deno.test("a concurrent trim stops the carrying of the trimmed segment", async () => {
-  const world = await ReplicaWorld.found(["a"], { segmentBytesMax: 2_000_000 });
+  const world = await ReplicaWorld.create(["a"], {
+    segmentBytesMax: 2_000_000,
+  });
   const leader = await world.leader();
-  const { up } = leader;
-  const old = up.log(await world.time.settled(createLog(up, "old")));
+  const { replica } = leader;
+  const old = replica.log(await world.time.settled(createLog(replica, "old")));
   const value = "x".repeat(100_000);
-  const records = recordsOf([value]);
+  const records = encodeValues([value]);
   for (let n = 0; n < 19; n++) {
     await world.time.settled(old.propose({ records, count: 1 }));
   }
@@ -142,67 +146,71 @@ Deno.test("a concurrent trim stops the carrying of the trimmed segment", async (
   // Slow syncs leave time for a trim between two batches.
   leader.disk.beforeSync = () =>
     new Promise((resolve) => world.time.after(5, resolve));
-  const { lastIndex } = up.status();
-  await world.time.settled(up.trim(up.nextOffset));
-  await world.time.until(() => up.status().lastIndex > lastIndex + 2);
+  const { lastIndex } = replica.status();
+  await world.time.settled(replica.trim(replica.nextOffset));
+  await world.time.until(() => replica.status().lastIndex > lastIndex + 2);
   await world.time.settled(old.trim(old.nextOffset));
   await world.time.run(10_000);
   assert.equal(leader.failure, undefined);
-  assert.equal(up.stats.segmentCount, 1);
+  assert.equal(replica.stats.segmentCount, 1);
   await world.stopAll();
 });
 
 Deno.test("dead bytes stay below 40% of the live bytes plus two segments", async () => {
-  const world = await ReplicaWorld.found(["a"], { segmentBytesMax: 10_000 });
+  const world = await ReplicaWorld.create(["a"], { segmentBytesMax: 10_000 });
   const leader = await world.leader();
-  const { up } = leader;
-  const kept = up.log(await world.time.settled(createLog(up, "kept")));
+  const { replica } = leader;
+  const kept = replica.log(
+    await world.time.settled(createLog(replica, "kept")),
+  );
   const value = "x".repeat(1_000);
   for (let n = 0; n < 200; n++) {
     await world.time.settled(
-      kept.propose({ records: recordsOf([value]), count: 1 }),
+      kept.propose({ records: encodeValues([value]), count: 1 }),
     );
   }
-  const allowedBytes = 1.4 * up.stats.sizeBytes + 2 * 10_000;
+  const allowedBytes = 1.4 * replica.stats.sizeBytes + 2 * 10_000;
   for (let round = 0; round < 100; round++) {
     await world.produce(leader, Array(9).fill(value));
-    await world.time.settled(up.trim(up.nextOffset));
+    await world.time.settled(replica.trim(replica.nextOffset));
     await world.time.run(100);
-    assert.ok(up.stats.sizeBytes <= allowedBytes, `in round ${round}`);
+    assert.ok(replica.stats.sizeBytes <= allowedBytes, `in round ${round}`);
   }
   await world.stopAll();
 });
 
 Deno.test("carrying stops when the dead bytes are trimmed parts of live entries", async () => {
-  const world = await ReplicaWorld.found(["a"], { segmentBytesMax: 10_000 });
-  const { up } = await world.leader();
-  const records = recordsOf(Array(50).fill("x".repeat(100)));
+  const world = await ReplicaWorld.create(["a"], { segmentBytesMax: 10_000 });
+  const { replica } = await world.leader();
+  const records = encodeValues(Array(50).fill("x".repeat(100)));
   for (let n = 0; n < 20; n++) {
-    const log = up.log(await world.time.settled(createLog(up, `log${n}`)));
+    const log = replica.log(
+      await world.time.settled(createLog(replica, `log${n}`)),
+    );
     await world.time.settled(log.propose({ records, count: 50 }));
     await world.time.settled(log.trim(offset(49)));
   }
   await world.time.run(60_000);
-  const { lastIndex } = up.status();
+  const { lastIndex } = replica.status();
   await world.time.run(60_000);
-  assert.equal(up.status().lastIndex, lastIndex);
+  assert.equal(replica.status().lastIndex, lastIndex);
   await world.stopAll();
 });
 
 Deno.test("carried records survive a power loss with --fsync never", async () => {
-  const world = await ReplicaWorld.found(["a"], {
+  const world = await ReplicaWorld.create(["a"], {
     segmentBytesMax: SEGMENT_BYTES,
     fsync: { kind: "never" },
   });
   const leader = await world.leader();
-  const id = await world.time.settled(createLog(leader.up, "kept"));
+  const id = await world.time.settled(createLog(leader.replica, "kept"));
   await produce(world, leader, { id, value: "old", sequence: 1 });
   for (let n = 0; n < 40; n++) await world.produce(leader, ["x".repeat(500)]);
   await world.stop("a");
-  const up = await world.open("a");
-  await world.time.settled(up.trim(up.nextOffset));
-  await world.time.until(() => up.stats.segmentCount < 3, 60_000);
+  const replica = await world.open("a");
+  await world.time.settled(replica.trim(replica.nextOffset));
+  await world.time.until(() => replica.stats.segmentCount < 3, 60_000);
   world.crash("a", { nextU32: () => 0 });
-  assert.deepEqual(valuesOf((await world.open("a")).log(id)), ["old"]);
+  assert.deepEqual(readValues((await world.open("a")).log(id)), ["old"]);
   await world.stopAll();
 });

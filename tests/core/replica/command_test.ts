@@ -12,8 +12,8 @@ import {
   registerSection,
 } from "../../support/register_section.ts";
 import {
+  readValues,
   ReplicaWorld,
-  valuesOf,
   type WorldNode,
 } from "./support/replica_world.ts";
 
@@ -21,31 +21,31 @@ const SECTIONS = { sections: [registerSection()] };
 
 function execute(world: ReplicaWorld, node: WorldNode, ...bytes: number[]) {
   const command = { section: REGISTER, bytes: new Uint8Array(bytes) };
-  return world.time.settled(node.up.execute(command));
+  return world.time.settled(node.replica.execute(command));
 }
 
-function answerOf(nth: number) {
+function expectedResult(nth: number) {
   return { ok: true, response: new Uint8Array([0, 0, 0, nth]) };
 }
 
-function registerOf({ up }: WorldNode): [number, number] {
-  const state = up.sections.get(REGISTER);
+function readRegister({ replica }: WorldNode): [number, number] {
+  const state = replica.sections.get(REGISTER);
   assert(state instanceof Register);
   return [state.count, state.chain];
 }
 
 function assertSame(world: ReplicaWorld, count: number): void {
-  const [first, ...others] = [...world.nodes.values()].map(registerOf);
+  const [first, ...others] = [...world.nodes.values()].map(readRegister);
   assert.equal(first?.[0], count);
   for (const other of others) assert.deepEqual(other, first);
 }
 
 Deno.test("execute() resolves when the command is applied, and all replicas apply the same sequence", async () => {
-  const world = await ReplicaWorld.found(["a", "b", "c"], SECTIONS);
+  const world = await ReplicaWorld.create(["a", "b", "c"], SECTIONS);
   const leader = await world.leader();
-  assert.deepEqual(await execute(world, leader, 1), answerOf(1));
+  assert.deepEqual(await execute(world, leader, 1), expectedResult(1));
   await world.produce(leader, ["between"]);
-  assert.deepEqual(await execute(world, leader, 2), answerOf(2));
+  assert.deepEqual(await execute(world, leader, 2), expectedResult(2));
   assert.deepEqual(await execute(world, leader, REFUSED), {
     ok: false,
     reason: "already_exists",
@@ -54,12 +54,12 @@ Deno.test("execute() resolves when the command is applied, and all replicas appl
   await world.converge();
   await world.time.run(300);
   assertSame(world, 2);
-  assert.deepEqual(valuesOf(leader.up), ["between"]);
+  assert.deepEqual(readValues(leader.replica), ["between"]);
   await world.stopAll();
 });
 
 Deno.test("concurrent execute() and propose() calls share one sync", async () => {
-  const world = await ReplicaWorld.found(["a"], SECTIONS);
+  const world = await ReplicaWorld.create(["a"], SECTIONS);
   const a = await world.leader();
   let syncCount = 0;
   a.disk.beforeSync = () => {
@@ -72,11 +72,11 @@ Deno.test("concurrent execute() and propose() calls share one sync", async () =>
     execute(world, a, 2),
     world.produce(a, ["y"]),
   ]);
-  const answers = await world.time.settled(all);
-  assert.deepEqual(answers, [
-    answerOf(1),
+  const results = await world.time.settled(all);
+  assert.deepEqual(results, [
+    expectedResult(1),
     { offset: 0, count: 1 },
-    answerOf(2),
+    expectedResult(2),
     { offset: 1, count: 1 },
   ]);
   assert.equal(syncCount, 1);
@@ -86,16 +86,16 @@ Deno.test("concurrent execute() and propose() calls share one sync", async () =>
 Deno.test("a section is recovered after a power loss, from the log or from a checkpoint", async () => {
   for (const checkpointBytes of [1_000_000, 100]) {
     const options = { ...SECTIONS, checkpointBytes };
-    const world = await ReplicaWorld.found(["a", "b", "c"], options);
+    const world = await ReplicaWorld.create(["a", "b", "c"], options);
     const leader = await world.leader();
     for (let n = 1; n <= 9; n++) {
-      assert.deepEqual(await execute(world, leader, n), answerOf(n));
+      assert.deepEqual(await execute(world, leader, n), expectedResult(n));
       await world.produce(leader, [`value ${n}`]);
     }
     await world.converge();
     for (const id of ["a", "b", "c"]) await world.restart(id);
     const next = await world.leader();
-    assert.deepEqual(await execute(world, next, 10), answerOf(10));
+    assert.deepEqual(await execute(world, next, 10), expectedResult(10));
     await world.converge();
     await world.time.run(300);
     assertSame(world, 10);
@@ -104,7 +104,7 @@ Deno.test("a section is recovered after a power loss, from the log or from a che
 });
 
 Deno.test("a section is included in the snapshot sent to a follower", async () => {
-  const world = await ReplicaWorld.found(["a", "b", "c"], {
+  const world = await ReplicaWorld.create(["a", "b", "c"], {
     ...SECTIONS,
     segmentBytesMax: 300,
     raft: { snapshotChunkBytesMax: 16, appendBytesMax: 400 },
@@ -112,15 +112,15 @@ Deno.test("a section is included in the snapshot sent to a follower", async () =
   const leader = await world.leader();
   const [behind] = world.followersOf(leader);
   assert(behind);
-  world.cut(behind.id);
+  world.isolate(behind.id);
   for (let n = 1; n <= 20; n++) {
     await execute(world, leader, n);
     await world.produce(leader, [`value ${n}`]);
   }
   await world.time.run(300);
-  await world.time.settled(leader.up.trim(offset(12)));
+  await world.time.settled(leader.replica.trim(offset(12)));
   for (const node of world.nodes.values()) {
-    if (node !== behind) await world.time.settled(node.up.reclaim());
+    if (node !== behind) await world.time.settled(node.replica.reclaim());
   }
   world.heal();
   await world.converge();
@@ -135,11 +135,11 @@ Deno.test("a section is included in the snapshot sent to a follower", async () =
 });
 
 Deno.test("execute() rejects invalid commands and reports unknown outcomes", async () => {
-  const world = await ReplicaWorld.found(["a", "b", "c"], SECTIONS);
+  const world = await ReplicaWorld.create(["a", "b", "c"], SECTIONS);
   const leader = await world.leader();
   const [follower] = world.followersOf(leader);
   assert(follower);
-  const isRefused = (code: string) => (error: unknown) =>
+  const isRejected = (code: string) => (error: unknown) =>
     isProglogError(error) && error.code === code &&
     outcomeOf(error) === "not_done";
   const unknown = { section: 77, bytes: new Uint8Array(1) };
@@ -148,12 +148,15 @@ Deno.test("execute() rejects invalid commands and reports unknown outcomes", asy
     bytes: new Uint8Array(COMMAND_BYTES_MAX + 1),
   };
   await assert.rejects(
-    leader.up.execute(unknown),
-    isRefused("invalid_argument"),
+    leader.replica.execute(unknown),
+    isRejected("invalid_argument"),
   );
-  await assert.rejects(leader.up.execute(tooLarge), isRefused("too_large"));
-  await assert.rejects(execute(world, follower, 1), isRefused("not_leader"));
-  world.cut(leader.id);
+  await assert.rejects(
+    leader.replica.execute(tooLarge),
+    isRejected("too_large"),
+  );
+  await assert.rejects(execute(world, follower, 1), isRejected("not_leader"));
+  world.isolate(leader.id);
   const lost = execute(world, leader, 1);
   await assert.rejects(
     lost,
@@ -163,7 +166,7 @@ Deno.test("execute() rejects invalid commands and reports unknown outcomes", asy
 });
 
 Deno.test("open() rejects stored state of an unknown section", async () => {
-  const world = await ReplicaWorld.found(["a"], SECTIONS);
+  const world = await ReplicaWorld.create(["a"], SECTIONS);
   await execute(world, await world.leader(), 1);
   await world.stopAll();
   await assert.rejects(
@@ -178,21 +181,21 @@ Deno.test("open() rejects stored state of an unknown section", async () => {
 });
 
 Deno.test("execute() called during a turn does not wait for the next tick", async () => {
-  const world = await ReplicaWorld.found(["a"], SECTIONS);
+  const world = await ReplicaWorld.create(["a"], SECTIONS);
   const a = await world.leader();
   await execute(world, a, 1);
   const startMs = world.time.monotonicMs();
   // Mimic the request handlers: the read barrier resolves in the middle of a
   // turn, and the command follows a few microtasks later.
   for (let steps = 0; steps < 12; steps++) {
-    const answer = a.up.readBarrier("leader").then(async () => {
+    const result = a.replica.readBarrier("leader").then(async () => {
       for (let step = 0; step < steps; step++) await undefined;
-      return await a.up.execute({
+      return await a.replica.execute({
         section: REGISTER,
         bytes: new Uint8Array([2]),
       });
     });
-    await world.time.settled(answer);
+    await world.time.settled(result);
   }
   assert(
     world.time.monotonicMs() - startMs < 100,

@@ -8,8 +8,8 @@ import { offset } from "../../../core/ids.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import {
   bootstrapMember,
+  readValues,
   ReplicaWorld,
-  valuesOf,
 } from "./support/replica_world.ts";
 
 const PRODUCER = 7n;
@@ -22,7 +22,7 @@ interface Run {
 }
 
 /** Bootstraps, produces, trims and stops. Returns early if the disk fails. */
-async function work(run: Run): Promise<void> {
+async function runWorkload(run: Run): Promise<void> {
   const { world, acknowledged } = run;
   const node = world.node("a");
   try {
@@ -33,7 +33,7 @@ async function work(run: Run): Promise<void> {
       const { offset } = await world.produce(node, [value], producer);
       acknowledged.set(offset, value);
     }
-    await world.time.settled(node.up.trim(offset(6)));
+    await world.time.settled(node.replica.trim(offset(6)));
     await world.stop("a");
     run.isFinished = true;
   } catch (error) {
@@ -45,21 +45,24 @@ async function recoverAndCheck({ world, acknowledged }: Run): Promise<void> {
   world.crash("a");
   await world.open("a");
   const node = world.node("a");
-  await world.time.settled(node.up.bootstrap([bootstrapMember("a")]));
-  const before = valuesFrom(node.up.lowestOffset, valuesOf(node.up));
+  await world.time.settled(node.replica.bootstrap([bootstrapMember("a")]));
+  const before = valuesFrom(
+    node.replica.lowestOffset,
+    readValues(node.replica),
+  );
   for (const [offset, value] of acknowledged) {
-    if (offset < node.up.lowestOffset) continue;
+    if (offset < node.replica.lowestOffset) continue;
     assert.equal(before.get(offset), value, `offset ${offset}`);
   }
   const start = Math.max(acknowledged.size, 1);
   for (let sequence = start; sequence <= VALUES.length; sequence++) {
     const producer = { id: PRODUCER, sequence };
     const value = VALUES[sequence - 1] ?? "";
-    const answer = await world.produce(node, [value], producer);
-    assert.deepEqual(answer, { offset: sequence - 1, count: 1 });
+    const result = await world.produce(node, [value], producer);
+    assert.deepEqual(result, { offset: sequence - 1, count: 1 });
   }
-  const values = VALUES.slice(node.up.lowestOffset);
-  assert.deepEqual(valuesOf(node.up), values);
+  const values = VALUES.slice(node.replica.lowestOffset);
+  assert.deepEqual(readValues(node.replica), values);
   await world.stop("a");
 }
 
@@ -76,7 +79,7 @@ for (const kind of ["write", "sync", "read"] as const) {
       disk.countedKinds = [kind];
       disk.failOperation = nth;
       const run: Run = { world, acknowledged: new Map(), isFinished: false };
-      await work(run);
+      await runWorkload(run);
       if (disk.operationCount < nth) break;
       failedCount += 1;
       await recoverAndCheck(run);
@@ -86,19 +89,19 @@ for (const kind of ["write", "sync", "read"] as const) {
 }
 
 Deno.test("open() finds the log after a power loss that drops unsynced directory entries", async () => {
-  const world = await ReplicaWorld.found(["a"]);
+  const world = await ReplicaWorld.create(["a"]);
   const node = world.node("a");
   await world.produce(node, ["acknowledged"]);
   world.crash("a", { nextU32: () => 0 });
   await world.open("a");
   await world.leader();
-  assert.deepEqual(valuesOf(node.up), ["acknowledged"]);
+  assert.deepEqual(readValues(node.replica), ["acknowledged"]);
   await world.stop("a");
 });
 
 Deno.test("open() recovers from a power loss during a trim and a write", async () => {
   for (let seed = 1; seed <= 60; seed++) {
-    const world = await ReplicaWorld.found(["a"], {
+    const world = await ReplicaWorld.create(["a"], {
       segmentBytesMax: 364,
       seed,
     });
@@ -111,10 +114,10 @@ Deno.test("open() recovers from a power loss during a trim and a write", async (
     }
     // Both operations are in flight at the power loss. The seed decides how far
     // they get.
-    const trimming = node.up.trim(offset(4));
+    const trimming = node.replica.trim(offset(4));
     trimming.catch(() => undefined);
     const producer = { id: PRODUCER, sequence: 9 };
-    node.up.propose({
+    node.replica.propose({
       records: new Uint8Array([0x5a, 0x02, 0x0a, 0x00]),
       count: 1,
       producer,
@@ -123,15 +126,18 @@ Deno.test("open() recovers from a power loss during a trim and a write", async (
     if (seed % 3 === 0) await world.time.run(0);
     world.crash("a");
     await world.open("a");
-    const values = valuesFrom(node.up.lowestOffset, valuesOf(node.up));
+    const values = valuesFrom(
+      node.replica.lowestOffset,
+      readValues(node.replica),
+    );
     for (const [offset, value] of run.acknowledged) {
-      if (offset >= node.up.lowestOffset) {
+      if (offset >= node.replica.lowestOffset) {
         assert.equal(values.get(offset), value, `seed ${seed}`);
       }
     }
-    const answer = await world.produce(node, ["again"], producer);
-    assert.deepEqual(answer, { offset: 8, count: 1 }, `seed ${seed}`);
-    assert.equal(node.up.nextOffset, 9);
+    const result = await world.produce(node, ["again"], producer);
+    assert.deepEqual(result, { offset: 8, count: 1 }, `seed ${seed}`);
+    assert.equal(node.replica.nextOffset, 9);
     await world.stop("a");
   }
 });

@@ -19,8 +19,8 @@ import {
   bootstrapMember,
   createLog,
   executeOnLogs,
+  readValues,
   ReplicaWorld,
-  valuesOf,
   type WorldNode,
 } from "./support/replica_world.ts";
 
@@ -88,7 +88,9 @@ class Group {
     await world.leader();
     await world.time.run(1_000);
     const leader = await world.leader();
-    if (leader.id !== id) await this.settled(leader.up.transferLeadership(id));
+    if (leader.id !== id) {
+      await this.settled(leader.replica.transferLeadership(id));
+    }
     const next = await world.leader([id]);
     await world.time.run(500);
     return next;
@@ -101,7 +103,7 @@ class Group {
   /** Asserts the level and the pin on every running node. */
   async expect(level: number, pin?: number) {
     await this.world.time.run(1_000);
-    for (const { id, replica } of this.world.nodes.values()) {
+    for (const { id, instance: replica } of this.world.nodes.values()) {
       const features = replica?.sections.features;
       if (features === undefined) continue;
       assert.deepEqual([id, features.level, features.pin], [id, level, pin]);
@@ -112,7 +114,7 @@ class Group {
   async compact(leader: WorldNode) {
     for (let n = 0; n < 20; n++) await this.world.produce(leader, [`${n}`]);
     await this.world.time.run(200);
-    await this.settled(leader.up.trim(offset(18)));
+    await this.settled(leader.replica.trim(offset(18)));
     await this.world.time.run(6_000);
   }
 }
@@ -129,26 +131,26 @@ function futureSection() {
   };
 }
 
-function openQueue({ up }: WorldNode, logId = DEFAULT_LOG_ID) {
+function openQueue({ replica }: WorldNode, logId = DEFAULT_LOG_ID) {
   const queue = { logId, name: "workers", offset: 0, createdBy: "" };
   const bytes = encodeQueueCommand({ kind: "open", ...queue });
-  return up.execute({ section: QUEUES, bytes });
+  return replica.execute({ section: QUEUES, bytes });
 }
 
-function useFuture({ up }: WorldNode) {
-  return up.execute({ section: FUTURE.section, bytes: Uint8Array.of(1) });
+function useFuture({ replica }: WorldNode) {
+  return replica.execute({ section: FUTURE.section, bytes: Uint8Array.of(1) });
 }
 
-function addLearner({ up }: WorldNode, id: string) {
-  return up.changeMembership({
+function addLearner({ replica }: WorldNode, id: string) {
+  return replica.changeMembership({
     kind: "add_learner",
     member: bootstrapMember(id),
   });
 }
 
-async function restore({ up }: WorldNode, state: Uint8Array) {
+async function restore({ replica }: WorldNode, state: Uint8Array) {
   const execute = (command) =>
-    up.execute({
+    replica.execute({
       section: RESTORED,
       bytes: encodeRestoreCommand({ backup: "b", ...command }),
     });
@@ -160,8 +162,8 @@ async function restore({ up }: WorldNode, state: Uint8Array) {
 async function backupAfter(use: (leader: WorldNode) => Promise<unknown>) {
   const { group, world, a } = await Group.start(3);
   await group.settled(use(a));
-  const backup = a.up.sections.fresh();
-  backup.reset(a.up.sections.encode());
+  const backup = a.replica.sections.fresh();
+  backup.reset(a.replica.sections.encode());
   backup.retainLogs(() => true);
   await world.stopAll();
   return backup.encode();
@@ -169,14 +171,14 @@ async function backupAfter(use: (leader: WorldNode) => Promise<unknown>) {
 
 Deno.test("the first queue raises the level to 2, which persists after the last queue is deleted", async () => {
   const { group, world, a } = await Group.start(2);
-  const id = await group.settled(createLog(a.up, "jobs"));
+  const id = await group.settled(createLog(a.replica, "jobs"));
   await group.expect(1);
-  world.cut("c");
+  world.isolate("c");
   group.announced.delete("c");
   await group.settled(Promise.all([openQueue(a, id), openQueue(a, id)]));
   assert.deepEqual(group.raised, [2]);
-  await group.settled(executeOnLogs(a.up, { kind: "delete", id }));
-  assert.equal(a.up.sections.queues.size, 0);
+  await group.settled(executeOnLogs(a.replica, { kind: "delete", id }));
+  assert.equal(a.replica.sections.queues.size, 0);
   await group.compact(a);
   world.heal();
   await group.expect(2);
@@ -190,14 +192,14 @@ Deno.test("a member that is known to be too old blocks level 2, also while it is
   const { group, world, a } = await Group.start(2);
   group.announced.set("b", { supportedLevel: 1, isUp: true });
   group.announced.set("c", { supportedLevel: 1, isUp: false });
-  const { lastIndex } = a.up.status();
+  const { lastIndex } = a.replica.status();
   await assert.rejects(group.settled(openQueue(a)), {
     code: "unavailable",
     message:
       "Cannot use work queues (feature level 2): b, c run a version before 0.2.0",
   });
-  assert.equal(a.up.status().lastIndex, lastIndex);
-  await group.settled(a.up.changeMembership({ kind: "remove", id: "c" }));
+  assert.equal(a.replica.status().lastIndex, lastIndex);
+  await group.settled(a.replica.changeMembership({ kind: "remove", id: "c" }));
   await world.stop("c");
   await group.restart("b", 2);
   await group.settled(openQueue(await world.leader()));
@@ -207,8 +209,8 @@ Deno.test("a member that is known to be too old blocks level 2, also while it is
 
 Deno.test("a pin survives a snapshot, restarts and a new leader", async () => {
   const { group, world, a } = await Group.start(3);
-  world.cut("c");
-  await group.settled(a.up.featureGate.pin());
+  world.isolate("c");
+  await group.settled(a.replica.featureGate.pin());
   await group.compact(a);
   world.heal();
   await group.expect(1, 1);
@@ -220,11 +222,11 @@ Deno.test("a pin survives a snapshot, restarts and a new leader", async () => {
     message:
       "Cannot use work queues (feature level 2): the cluster is pinned at level 1",
   });
-  await group.settled(c.up.featureGate.pin(2));
+  await group.settled(c.replica.featureGate.pin(2));
   await group.settled(openQueue(c));
   await assert.rejects(group.settled(useFuture(c)), /pinned at level 2/);
   await group.expect(2, 2);
-  await group.settled(c.up.featureGate.unpin());
+  await group.settled(c.replica.featureGate.unpin());
   await group.expect(2);
   await group.settled(useFuture(c));
   await group.expect(3);
@@ -235,13 +237,19 @@ Deno.test("pin() rejects a level below the current or above the supported one", 
   const { group, world, a } = await Group.start(2);
   await group.settled(openQueue(a));
   await assert.rejects(
-    group.settled(a.up.featureGate.pin(1)),
+    group.settled(a.replica.featureGate.pin(1)),
     /at 1: the cluster is already at level 2, and the level never falls/,
   );
-  await assert.rejects(group.settled(a.up.featureGate.pin(3)), /up to 2/);
-  await assert.rejects(group.settled(world.node("b").up.featureGate.pin()), {
-    code: "not_leader",
-  });
+  await assert.rejects(
+    group.settled(a.replica.featureGate.pin(3)),
+    /up to 2/,
+  );
+  await assert.rejects(
+    group.settled(world.node("b").replica.featureGate.pin()),
+    {
+      code: "not_leader",
+    },
+  );
   await group.expect(2);
   await world.stopAll();
 });
@@ -250,7 +258,7 @@ for (const [level, use] of [[2, openQueue], [3, useFuture]] as const) {
   Deno.test(`only the first of a concurrent pin and raise to level ${level} succeeds`, async () => {
     for (const isPinFirst of [true, false]) {
       const { group, world, a } = await Group.start(3);
-      const calls = [() => a.up.featureGate.pin(1), () => use(a)];
+      const calls = [() => a.replica.featureGate.pin(1), () => use(a)];
       if (!isPinFirst) calls.reverse();
       const results = await group.settled(
         Promise.allSettled(calls.map((call) => call())),
@@ -265,9 +273,9 @@ for (const [level, use] of [[2, openQueue], [3, useFuture]] as const) {
 
 Deno.test("a new leader obeys an acknowledged pin that it has not applied yet", async () => {
   const { group, world, a } = await Group.start(2);
-  await group.settled(a.up.featureGate.pin());
+  await group.settled(a.replica.featureGate.pin());
   const next = await world.successorOf(a);
-  assert.equal(next.up.sections.features.pin, undefined);
+  assert.equal(next.replica.sections.features.pin, undefined);
   const rejected = assert.rejects(openQueue(next), /pinned at level 1/);
   await world.time.run(50);
   world.filter = () => true;
@@ -281,11 +289,11 @@ Deno.test("a pin does not overtake a raise whose outcome is unknown", async () =
   world.filter = ({ kind }) => kind !== "append_accepted";
   const unknown = assert.rejects(openQueue(a), { outcome: "unknown" });
   await world.time.run(20);
-  a.up.fence({ kind: "copied", text: "test" });
+  a.replica.fence({ kind: "copied", text: "test" });
   await unknown;
-  a.up.fence(undefined);
+  a.replica.fence(undefined);
   const rejected = assert.rejects(
-    a.up.featureGate.pin(1),
+    a.replica.featureGate.pin(1),
     /already at level 2/,
   );
   await world.time.run(20);
@@ -297,7 +305,7 @@ Deno.test("a pin does not overtake a raise whose outcome is unknown", async () =
 
 Deno.test("level 3 needs every voter and learner to be up and to support it", async () => {
   const { group, world, a } = await Group.start(3);
-  const require = () => group.settled(a.up.featureGate.require(FUTURE));
+  const require = () => group.settled(a.replica.featureGate.require(FUTURE));
   await group.restart("b", 2);
   await assert.rejects(require(), {
     code: "unavailable",
@@ -317,7 +325,7 @@ Deno.test("level 3 needs every voter and learner to be up and to support it", as
   });
   await group.expect(1);
   await group.open("c", 3);
-  await group.settled(a.up.changeMembership({ kind: "remove", id: "d" }));
+  await group.settled(a.replica.changeMembership({ kind: "remove", id: "d" }));
   await world.time.run(500);
   await require();
   await require();
@@ -354,7 +362,7 @@ Deno.test("a version that is too old does not open its data, and leaves it intac
   await world.produce(a, ["kept"]);
   await world.converge();
   await assert.rejects(group.restart("c", 2), TOO_OLD);
-  assert.deepEqual(valuesOf(await group.open("c", 3)), ["kept"]);
+  assert.deepEqual(readValues(await group.open("c", 3)), ["kept"]);
   await world.stopAll();
 });
 
@@ -362,7 +370,7 @@ for (const source of ["entry", "snapshot"]) {
   Deno.test(`a version that is too old stops when it receives the level by ${source}`, async () => {
     const { group, world, a } = await Group.start(3);
     // The node is downgraded just after the leader has checked its version.
-    world.cut("c");
+    world.isolate("c");
     await group.settled(useFuture(a));
     if (source === "snapshot") await group.compact(a);
     await group.restart("c", 2);
@@ -401,7 +409,7 @@ for (const [level, use] of [[2, openQueue], [3, useFuture]] as const) {
     const { group, world, a } = await Group.start(3);
     // A queue on a missing log is rejected, so the group stays unused.
     await group.settled(use(a, 99));
-    await group.settled(a.up.featureGate.pin());
+    await group.settled(a.replica.featureGate.pin());
     const backup = new Sections({});
     await assert.rejects(
       group.settled(restore(a, backup.encode())),
@@ -418,7 +426,7 @@ Deno.test("a restore that is rejected does not raise the level", async () => {
   const state = await backupAfter(useFuture);
   const { group, world, a } = await Group.start(3);
   const execute = (command) =>
-    group.settled(a.up.execute({
+    group.settled(a.replica.execute({
       section: RESTORED,
       bytes: encodeRestoreCommand({ backup: "b", ...command }),
     }));
@@ -440,17 +448,17 @@ Deno.test("a default log at its label limit blocks pinning but not queues", asyn
     id: DEFAULT_LOG_ID,
     change: { labels },
   });
-  await group.settled(a.up.execute({ section: LOGS, bytes }));
-  await assert.rejects(group.settled(a.up.featureGate.pin()), {
+  await group.settled(a.replica.execute({ section: LOGS, bytes }));
+  await assert.rejects(group.settled(a.replica.featureGate.pin()), {
     code: "too_large",
     message: /^Cannot pin the feature level: .*label of the log "default"/,
   });
   assert.ok((await group.settled(openQueue(a))).ok);
   await group.expect(2);
-  const { lastIndex } = a.up.status();
+  const { lastIndex } = a.replica.status();
   await group.settled(openQueue(a));
   assert.equal(
-    a.up.status().lastIndex,
+    a.replica.status().lastIndex,
     lastIndex + 1,
     "it proposes the label once",
   );

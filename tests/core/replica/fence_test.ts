@@ -13,64 +13,68 @@ function proposal(value: string) {
 
 Deno.test("fence() rejects new requests, and fails pending ones at any stage", async () => {
   for (let turn = 0; turn < 12; turn++) {
-    const world = await ReplicaWorld.found(["a"]);
-    const { up, disk } = world.node("a");
+    const world = await ReplicaWorld.create(["a"]);
+    const { replica, disk } = world.node("a");
     await world.leader();
     const held = Promise.withResolvers<void>();
     disk.beforeSync = () => held.promise;
-    const answer = up.propose(proposal("waits")).then(
+    const result = replica.propose(proposal("waits")).then(
       () => "acknowledged",
       (error) => `${error.code} ${outcomeOf(error)}`,
     );
     for (let n = 0; n < turn; n++) await Promise.resolve();
-    up.fence(COPIED);
+    replica.fence(COPIED);
     disk.beforeSync = () => Promise.resolve();
     held.resolve();
     await world.time.run(50);
     const outcomes = ["unavailable unknown", "unavailable not_done"];
-    assert.ok(outcomes.includes(await answer), `${turn}: ${await answer}`);
-    const refused = {
+    assert.ok(outcomes.includes(await result), `${turn}: ${await result}`);
+    const expectedError = {
       code: "unavailable",
       message: /node a is here and there/,
     };
-    await assert.rejects(up.propose(proposal("x")), refused);
-    await assert.rejects(up.readBarrier("linearizable"), refused);
+    await assert.rejects(replica.propose(proposal("x")), expectedError);
+    await assert.rejects(replica.readBarrier("linearizable"), expectedError);
     await assert.rejects(
-      up.changeMembership({ kind: "remove", id: "b" }),
-      refused,
+      replica.changeMembership({ kind: "remove", id: "b" }),
+      expectedError,
     );
-    assert.match(up.stats.appendBlocked, /node a is here and there/);
-    up.fence(undefined);
-    await world.time.settled(up.propose(proposal("serves again")));
+    assert.match(replica.stats.appendBlocked, /node a is here and there/);
+    replica.fence(undefined);
+    await world.time.settled(replica.propose(proposal("serves again")));
     await world.stopAll();
   }
 });
 
 Deno.test("fence() silences a leader, so that another node is elected", async () => {
-  const world = await ReplicaWorld.found(["a", "b", "c"]);
+  const world = await ReplicaWorld.create(["a", "b", "c"]);
   const before = await world.leader();
-  const { term } = before.up.status();
-  const said: string[] = [];
+  const { term } = before.replica.status();
+  const sent: string[] = [];
   world.filter = (message) => {
-    if (message.from === before.id) said.push(message.kind);
+    if (message.from === before.id) sent.push(message.kind);
     return true;
   };
-  before.up.fence(COPIED);
+  before.replica.fence(COPIED);
   await world.time.run(10);
-  said.length = 0;
+  sent.length = 0;
   const others = ["a", "b", "c"].filter((id) => id !== before.id);
   const next = await world.leader(others);
-  assert.ok(next.up.status().term > term);
-  await world.time.settled(next.up.propose(proposal("goes on")));
+  assert.ok(next.replica.status().term > term);
+  await world.time.settled(next.replica.propose(proposal("goes on")));
   await world.time.run(1_000);
-  assert.deepEqual(said, [], "a fenced replica is silent");
+  assert.deepEqual(sent, [], "a fenced replica is silent");
   assert.equal(
-    before.up.isLeader,
+    before.replica.isLeader,
     false,
     "the fenced leader has lost its quorum",
   );
-  before.up.fence(undefined);
+  before.replica.fence(undefined);
   await world.time.run(2_000);
-  assert.equal(before.up.nextOffset, next.up.nextOffset, "it catches up");
+  assert.equal(
+    before.replica.nextOffset,
+    next.replica.nextOffset,
+    "it catches up",
+  );
   await world.stopAll();
 });

@@ -9,10 +9,10 @@ import {
 const IDS = ["a", "b", "c"];
 const INTERVAL_MS = 50;
 /** A random source that makes a crash lose all unsynced writes. */
-const TAKES_ALL = { nextU32: () => 0 };
+const LOSE_UNSYNCED = { nextU32: () => 0 };
 
-async function found() {
-  const world = await ReplicaWorld.found(IDS, {
+async function createCluster() {
+  const world = await ReplicaWorld.create(IDS, {
     fsync: { kind: "interval", intervalMs: INTERVAL_MS },
   });
   const leader = await world.leader();
@@ -31,31 +31,31 @@ async function assertDurable(world: ReplicaWorld) {
   const before = nodes.map(lastIndexOf);
   await world.time.run(INTERVAL_MS + 5);
   assert.deepEqual(nodes.map(lastIndexOf), before, "nothing more was written");
-  for (const { id } of nodes) world.crash(id, TAKES_ALL);
+  for (const { id } of nodes) world.crash(id, LOSE_UNSYNCED);
   for (const { id } of nodes) await world.open(id);
   assert.deepEqual(nodes.map(lastIndexOf), before);
   await world.stopAll();
 }
 
-function lastIndexOf({ up }: WorldNode): number {
-  return up.status().lastIndex;
+function lastIndexOf({ replica }: WorldNode): number {
+  return replica.status().lastIndex;
 }
 
 Deno.test("the interval sync covers the entry written by an election", async () => {
-  const { world, leader } = await found();
+  const { world, leader } = await createCluster();
   const lastIndex = lastIndexOf(leader);
   // One follower learns of the new term from its first entry, so both are in
   // one write.
-  const [unasked] = world.followersOf(leader);
-  const avoid = new Set([unasked?.id ?? ""]);
-  let isTold = false;
+  const [bystander] = world.followersOf(leader);
+  const avoid = new Set([bystander?.id ?? ""]);
+  let hasReceivedAppend = false;
   world.filter = ({ kind, to }) => {
     if (!avoid.has(to)) return true;
-    isTold ||= kind === "append";
-    return isTold;
+    hasReceivedAppend ||= kind === "append";
+    return hasReceivedAppend;
   };
   assert.equal(
-    await world.time.settled(leader.up.transferBeforeStop(avoid)),
+    await world.time.settled(leader.replica.transferBeforeStop(avoid)),
     "transferred",
   );
   await world.leader();
@@ -65,15 +65,15 @@ Deno.test("the interval sync covers the entry written by an election", async () 
 });
 
 Deno.test("the interval sync covers a membership change", async () => {
-  const { world, leader } = await found();
+  const { world, leader } = await createCluster();
   await world.open("d");
-  const outcome = leader.up.changeMembership({
+  const outcome = leader.replica.changeMembership({
     kind: "add_learner",
     member: bootstrapMember("d"),
   });
   assert.deepEqual(await world.time.settled(outcome), { ok: true });
   const isVoter = () =>
-    leader.up.status().configuration.members
+    leader.replica.status().configuration.members
       .every(({ role }) => role === "voter");
   await world.time.until(isVoter);
   await world.converge();
@@ -81,10 +81,10 @@ Deno.test("the interval sync covers a membership change", async () => {
 });
 
 Deno.test("a power loss loses only the writes of the last interval", async () => {
-  const { world, leader } = await found();
+  const { world, leader } = await createCluster();
   await world.produce(leader, ["late"]);
   const lastIndex = lastIndexOf(leader);
-  world.crash(leader.id, TAKES_ALL);
+  world.crash(leader.id, LOSE_UNSYNCED);
   await world.open(leader.id);
   assert.equal(lastIndexOf(leader), lastIndex - 1);
   await world.stopAll();

@@ -6,10 +6,10 @@ import assert from "node:assert/strict";
 import { type LogId, offset } from "../../../core/ids.ts";
 import {
   createLog,
+  encodeValues,
   executeOnLogs,
-  recordsOf,
+  readValues,
   ReplicaWorld,
-  valuesOf,
   type WorldNode,
 } from "./support/replica_world.ts";
 
@@ -27,14 +27,14 @@ async function twoLogs(
   ids: readonly string[],
   segmentBytesMax = SEGMENT_BYTES,
 ) {
-  const world = await ReplicaWorld.found(ids, {
+  const world = await ReplicaWorld.create(ids, {
     segmentBytesMax,
     reserveBytes: 4 * segmentBytesMax,
     raft: { uncommittedBytesMax: segmentBytesMax },
   });
   const leader = await world.leader();
-  const kept = await world.time.settled(createLog(leader.up, "kept"));
-  const busy = await world.time.settled(createLog(leader.up, "busy"));
+  const kept = await world.time.settled(createLog(leader.replica, "kept"));
+  const busy = await world.time.settled(createLog(leader.replica, "busy"));
   for (const value of VALUES) {
     for (const id of [kept, busy]) await append(world, id, value);
   }
@@ -44,9 +44,11 @@ async function twoLogs(
 }
 
 async function append(world: ReplicaWorld, id: LogId, value: string) {
-  const { up } = await world.leader();
-  const records = recordsOf([value]);
-  return await world.time.settled(up.log(id).propose({ records, count: 1 }));
+  const { replica } = await world.leader();
+  const records = encodeValues([value]);
+  return await world.time.settled(
+    replica.log(id).propose({ records, count: 1 }),
+  );
 }
 
 /** Fills the disks, and writes to the default log until the group rejects that. */
@@ -54,7 +56,7 @@ async function fill(world: ReplicaWorld, nodes: Iterable<WorldNode>) {
   for (const { disk } of nodes) disk.leaveRoom(0);
   for (let n = 0; n < 10; n++) {
     const leader = await world.leader();
-    if (leader.up.stats.appendBlocked === "") {
+    if (leader.replica.stats.appendBlocked === "") {
       await world.produce(leader, ["x"]);
     }
     await world.time.run(1_000);
@@ -67,7 +69,7 @@ async function fill(world: ReplicaWorld, nodes: Iterable<WorldNode>) {
 async function untilWritable(world: ReplicaWorld) {
   const nodes = [...world.nodes.values()];
   await world.time.until(
-    () => nodes.every(({ up }) => up.stats.appendBlocked === ""),
+    () => nodes.every(({ replica }) => replica.stats.appendBlocked === ""),
     60_000,
   );
   await world.produce(await world.leader(), VALUES.slice(0, 5));
@@ -87,16 +89,20 @@ const REMEDIES: Record<
   string,
   (leader: WorldNode, id: LogId) => Promise<string[]>
 > = {
-  "a trim": async ({ up }, id) => {
-    await up.log(id).trim(offset(75));
+  "a trim": async ({ replica }, id) => {
+    await replica.log(id).trim(offset(75));
     return VALUES.slice(75);
   },
-  "the deletion of a log": async ({ up }, id) => {
-    await executeOnLogs(up, { kind: "delete", id });
+  "the deletion of a log": async ({ replica }, id) => {
+    await executeOnLogs(replica, { kind: "delete", id });
     return [];
   },
-  "retention": async ({ up }, id) => {
-    await executeOnLogs(up, { kind: "alter", id, change: { retentionMs: 1 } });
+  "retention": async ({ replica }, id) => {
+    await executeOnLogs(replica, {
+      kind: "alter",
+      id,
+      change: { retentionMs: 1 },
+    });
     return [];
   },
 };
@@ -110,8 +116,8 @@ for (const ids of [["a"], THREE]) {
       const left = await world.time.settled(remedy(leader, busy));
       await untilWritable(world);
       for (const node of world.nodes.values()) {
-        assert.deepEqual(valuesOf(node.up.log(kept)), VALUES, node.id);
-        assert.deepEqual(valuesOf(node.up.log(busy)), left, node.id);
+        assert.deepEqual(readValues(node.replica.log(kept)), VALUES, node.id);
+        assert.deepEqual(readValues(node.replica.log(busy)), left, node.id);
       }
       await world.stopAll();
     });
@@ -121,12 +127,12 @@ for (const ids of [["a"], THREE]) {
 Deno.test("a trim frees a full disk whose records are all in the active segment", async () => {
   const { world, kept, busy } = await twoLogs(THREE, 250_000);
   await fill(world, world.nodes.values());
-  const { up } = await world.leader();
-  await world.time.settled(up.log(busy).trim(offset(COUNT)));
+  const { replica } = await world.leader();
+  await world.time.settled(replica.log(busy).trim(offset(COUNT)));
   await world.time.run(30_000);
   for (const node of world.nodes.values()) {
-    assert.ok(node.up.stats.sizeBytes < 110_000, node.id);
-    assert.deepEqual(valuesOf(node.up.log(kept)), VALUES, node.id);
+    assert.ok(node.replica.stats.sizeBytes < 110_000, node.id);
+    assert.deepEqual(readValues(node.replica.log(kept)), VALUES, node.id);
   }
   await world.stopAll();
 });
@@ -137,10 +143,10 @@ Deno.test("nodes that restart on full disks elect a leader and commit a trim", a
   for (const id of THREE) await world.restart(id);
   for (const { disk } of world.nodes.values()) disk.leaveRoom(0);
   await world.time.run(10_000);
-  const { up } = await world.leader();
-  await world.time.settled(up.log(busy).trim(offset(COUNT)));
+  const { replica } = await world.leader();
+  await world.time.settled(replica.log(busy).trim(offset(COUNT)));
   await untilWritable(world);
-  assert.deepEqual(valuesOf(up.log(kept)), VALUES);
+  assert.deepEqual(readValues(replica.log(kept)), VALUES);
   await world.stopAll();
 });
 
@@ -151,18 +157,18 @@ Deno.test("a leader with space rejects records when its majority is full, and co
   const burst = Promise.allSettled(
     Array.from({ length: 200 }, async (_, n) => {
       await new Promise<void>((resolve) => world.time.after(n, resolve));
-      const records = recordsOf([VALUES[0]!]);
-      return await leader.up.log(busy).propose({ records, count: 1 });
+      const records = encodeValues([VALUES[0]!]);
+      return await leader.replica.log(busy).propose({ records, count: 1 });
     }),
   );
   const results = await world.time.settled(burst);
   assert.ok(results.some(({ status }) => status === "rejected"));
-  assert.match(leader.up.stats.appendBlocked, /no majority has space/);
-  const log = leader.up.log(busy);
+  assert.match(leader.replica.stats.appendBlocked, /no majority has space/);
+  const log = leader.replica.log(busy);
   await world.time.settled(log.trim(log.nextOffset));
   await untilWritable(world);
-  for (const { up } of followers) {
-    assert.deepEqual(valuesOf(up.log(kept)), VALUES);
+  for (const { replica } of followers) {
+    assert.deepEqual(readValues(replica.log(kept)), VALUES);
   }
   await world.stopAll();
 });
@@ -173,14 +179,14 @@ Deno.test("a full follower keeps its reserve while the others commit without it"
   full!.disk.leaveRoom(0);
   for (const value of VALUES.slice(0, 20)) await append(world, busy, value);
   await world.time.run(10_000);
-  assert.equal(full!.up.log(busy).nextOffset, COUNT);
+  assert.equal(full!.replica.log(busy).nextOffset, COUNT);
   // Sealing the active segment takes the size of a header, with some slack.
   assert.ok(reserveOf(full!) > 0.9 * RESERVE_BYTES);
   await world.stopAll();
 });
 
 Deno.test("a full follower frees the space of a trim that it cannot receive", async () => {
-  const world = await ReplicaWorld.found(THREE, {
+  const world = await ReplicaWorld.create(THREE, {
     segmentBytesMax: SEGMENT_BYTES,
     reserveBytes: RESERVE_BYTES,
   });
@@ -190,10 +196,10 @@ Deno.test("a full follower frees the space of a trim that it cannot receive", as
   const [full] = world.followersOf(leader);
   full!.disk.leaveRoom(0);
   for (const value of VALUES.slice(0, 50)) await world.produce(leader, [value]);
-  await world.time.settled(leader.up.trim(offset(80)));
+  await world.time.settled(leader.replica.trim(offset(80)));
   await untilWritable(world);
   assert.equal(full!.events.some(({ kind }) => kind === "reset"), false);
-  assert.deepEqual(valuesOf(full!.up), valuesOf(leader.up));
+  assert.deepEqual(readValues(full!.replica), readValues(leader.replica));
   await world.stopAll();
 });
 
@@ -209,31 +215,33 @@ Deno.test("a leader with a full disk transfers leadership to a voter with space"
 Deno.test("a full disk rejects commands that free no space", async () => {
   const { world, leader } = await twoLogs(["a"]);
   await fill(world, [leader]);
-  await assert.rejects(createLog(leader.up, "more"), { code: "disk_full" });
+  await assert.rejects(createLog(leader.replica, "more"), {
+    code: "disk_full",
+  });
   await world.stopAll();
 });
 
 Deno.test("writes continue while a retained log occupies 80% of the disk", async () => {
-  const world = await ReplicaWorld.found(["a"], {
+  const world = await ReplicaWorld.create(["a"], {
     segmentBytesMax: SEGMENT_BYTES,
     reserveBytes: RESERVE_BYTES,
   });
-  const { up, disk } = await world.leader();
+  const { replica, disk } = await world.leader();
   disk.capacityBytes = 20 * RESERVE_BYTES;
-  const kept = await world.time.settled(createLog(up, "kept"));
+  const kept = await world.time.settled(createLog(replica, "kept"));
   const busy = await world.time.settled(
-    createLog(up, "busy", { retentionMs: 1 }),
+    createLog(replica, "busy", { retentionMs: 1 }),
   );
   const value = "x".repeat(4_000);
-  while (up.stats.sizeBytes < 0.8 * disk.capacityBytes) {
+  while (replica.stats.sizeBytes < 0.8 * disk.capacityBytes) {
     await append(world, kept, value);
   }
-  const keptCount = up.log(kept).nextOffset;
+  const keptCount = replica.log(kept).nextOffset;
   for (let n = 0; n < 100; n++) {
-    await world.time.until(() => up.stats.appendBlocked === "", 60_000);
+    await world.time.until(() => replica.stats.appendBlocked === "", 60_000);
     await append(world, busy, value);
   }
-  assert.equal(valuesOf(up.log(kept)).length, keptCount);
+  assert.equal(readValues(replica.log(kept)).length, keptCount);
   await world.stopAll();
 });
 
@@ -241,7 +249,11 @@ Deno.test("a full follower does not apply a limit that the others have removed",
   const { world, leader, busy: id } = await twoLogs(THREE);
   const limit = (retentionMs: number) =>
     world.time.settled(
-      executeOnLogs(leader.up, { kind: "alter", id, change: { retentionMs } }),
+      executeOnLogs(leader.replica, {
+        kind: "alter",
+        id,
+        change: { retentionMs },
+      }),
     );
   await limit(30_000);
   await world.converge();
@@ -249,6 +261,6 @@ Deno.test("a full follower does not apply a limit that the others have removed",
   full!.disk.leaveRoom(0);
   await limit(Infinity);
   await world.time.run(60_000);
-  assert.deepEqual(valuesOf(full!.up.log(id)), VALUES);
+  assert.deepEqual(readValues(full!.replica.log(id)), VALUES);
   await world.stopAll();
 });

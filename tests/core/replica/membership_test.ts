@@ -5,59 +5,62 @@
 import assert from "node:assert/strict";
 import {
   bootstrapMember,
+  readValues,
   ReplicaWorld,
-  valuesOf,
 } from "./support/replica_world.ts";
 
 Deno.test("changeMembership() adds a learner, which is promoted once it has caught up", async () => {
-  const world = await ReplicaWorld.found(["a"]);
+  const world = await ReplicaWorld.create(["a"]);
   const a = await world.leader();
   for (let n = 0; n < 10; n++) await world.produce(a, [`v${n}`]);
   await world.open("b");
   const outcome = await world.time.settled(
-    a.up.changeMembership({
+    a.replica.changeMembership({
       kind: "add_learner",
       member: bootstrapMember("b"),
     }),
   );
   assert.deepEqual(outcome, { ok: true });
   const roleOf = (id: string) =>
-    a.up.status().configuration.members.find((it) => it.id === id)?.role;
+    a.replica.status().configuration.members.find((it) => it.id === id)?.role;
   await world.time.until(() => roleOf("b") === "voter");
   await world.converge();
-  assert.deepEqual(valuesOf(world.node("b").up), valuesOf(a.up));
+  assert.deepEqual(readValues(world.node("b").replica), readValues(a.replica));
   await world.restart("b");
   await world.converge();
-  assert.equal(world.node("b").up.status().configuration.members.length, 2);
+  assert.equal(
+    world.node("b").replica.status().configuration.members.length,
+    2,
+  );
   await world.stopAll();
 });
 
 Deno.test("changeMembership() removes members, but not an unknown one or the last voter", async () => {
-  const world = await ReplicaWorld.found(["a", "b", "c"]);
+  const world = await ReplicaWorld.create(["a", "b", "c"]);
   const leader = await world.leader();
   const [gone, kept] = world.followersOf(leader);
   assert(gone && kept);
   assert.deepEqual(
     await world.time.settled(
-      leader.up.changeMembership({ kind: "remove", id: gone.id }),
+      leader.replica.changeMembership({ kind: "remove", id: gone.id }),
     ),
     { ok: true },
   );
   assert.deepEqual(
     await world.time.settled(
-      leader.up.changeMembership({ kind: "remove", id: gone.id }),
+      leader.replica.changeMembership({ kind: "remove", id: gone.id }),
     ),
     { ok: false, reason: "unknown_member" },
   );
   assert.deepEqual(
     await world.time.settled(
-      leader.up.changeMembership({ kind: "remove", id: kept.id }),
+      leader.replica.changeMembership({ kind: "remove", id: kept.id }),
     ),
     { ok: true },
   );
   assert.deepEqual(
     await world.time.settled(
-      leader.up.changeMembership({ kind: "remove", id: leader.id }),
+      leader.replica.changeMembership({ kind: "remove", id: leader.id }),
     ),
     { ok: false, reason: "last_voter" },
   );
@@ -65,13 +68,13 @@ Deno.test("changeMembership() removes members, but not an unknown one or the las
 });
 
 Deno.test("changeMembership() is rejected on a follower", async () => {
-  const world = await ReplicaWorld.found(["a", "b", "c"]);
+  const world = await ReplicaWorld.create(["a", "b", "c"]);
   const leader = await world.leader();
   const [follower] = world.followersOf(leader);
   assert(follower);
   assert.deepEqual(
     await world.time.settled(
-      follower.up.changeMembership({ kind: "remove", id: leader.id }),
+      follower.replica.changeMembership({ kind: "remove", id: leader.id }),
     ),
     { ok: false, reason: "not_leader" },
   );
@@ -79,42 +82,46 @@ Deno.test("changeMembership() is rejected on a follower", async () => {
 });
 
 Deno.test("bootstrap() changes nothing if the replica has a log", async () => {
-  const world = await ReplicaWorld.found(["a"]);
+  const world = await ReplicaWorld.create(["a"]);
   const a = await world.leader();
   await world.produce(a, ["x"]);
-  const again = a.up.bootstrap([bootstrapMember("a"), bootstrapMember("z")]);
+  const again = a.replica.bootstrap([
+    bootstrapMember("a"),
+    bootstrapMember("z"),
+  ]);
   assert.deepEqual(await world.time.settled(again), {
     ok: false,
     reason: "not_empty",
   });
-  assert.equal(a.up.status().configuration.members.length, 1);
+  assert.equal(a.replica.status().configuration.members.length, 1);
   await world.stopAll();
 });
 
 Deno.test("status() on the leader reports each follower's lag and contact", async () => {
-  const world = await ReplicaWorld.found(["a", "b", "c"]);
+  const world = await ReplicaWorld.create(["a", "b", "c"]);
   const leader = await world.leader();
   await world.converge();
   const [down] = world.followersOf(leader);
   assert(down);
-  world.cut(down.id);
+  world.isolate(down.id);
   await world.produce(leader, ["x", "y"]);
   await world.produce(leader, ["z"]);
   await world.time.run(1_500);
-  const status = leader.up.status();
+  const status = leader.replica.status();
   assert.equal(status.role, "leader");
   const follower = status.followers.find(({ id }) => id === down.id);
   assert.equal(follower?.lagRecords, 3);
   assert.equal(follower?.isHeard, true);
   assert((follower?.lagMs ?? 0) >= 1_400);
   world.heal();
-  const lags = () => leader.up.status().followers.map((it) => it.lagRecords);
+  const lags = () =>
+    leader.replica.status().followers.map((it) => it.lagRecords);
   await world.time.until(() => lags().every((lag) => lag === 0));
   await world.stopAll();
 });
 
 Deno.test("status() succeeds if an entry that a follower lacks is damaged", async () => {
-  const world = await ReplicaWorld.found(["a", "b", "c"], {
+  const world = await ReplicaWorld.create(["a", "b", "c"], {
     segmentBytesMax: 364,
   });
   const leader = await world.leader();
@@ -127,7 +134,7 @@ Deno.test("status() succeeds if an entry that a follower lacks is damaged", asyn
   for (const path of disk.paths().filter((it) => it.endsWith(".segment"))) {
     disk.put(path, disk.contentOf(path).fill(0xff, 64));
   }
-  const { followers, lastIndex } = leader.up.status();
+  const { followers, lastIndex } = leader.replica.status();
   const follower = followers.find(({ id }) => id === down.id);
   assert.equal(follower?.lagRecords, lastIndex - (follower?.matchIndex ?? 0));
   world.crash(leader.id);

@@ -22,19 +22,19 @@ import {
   type WorldOptions,
 } from "./support/replica_world.ts";
 
-const LOOK_MS = 5_000;
+const CHECK_INTERVAL_MS = 5_000;
 const DAY = 86_400_000;
 
 /**
  * Returns an encoded record with a value of `valueBytes`, and the size of an
  * entry that holds only it.
  */
-function recordOf(valueBytes: number) {
+function makeRecord(valueBytes: number) {
   const records = encodeRecords([{ value: new Uint8Array(valueBytes) }]);
   return { records, bytes: ENTRY_HEADER_BYTES + records.length };
 }
 
-const KILOBYTE = recordOf(1_000);
+const KILOBYTE = makeRecord(1_000);
 
 /**
  * Creates a log with the given settings on a single node, and returns helpers
@@ -49,7 +49,7 @@ async function makeLog(
 ) {
   const world = new ReplicaWorld(options);
   const { time } = world;
-  const told: ExpiredRecords[] = [];
+  const expired: ExpiredRecords[] = [];
   const notices: string[] = [];
   const replica = await world.open("a", {
     clock: {
@@ -60,7 +60,7 @@ async function makeLog(
       event: () => undefined,
       failed: (cause) => assert.fail(cause),
       warn: (text) => notices.push(text),
-      recordsExpired: (forgotten) => told.push(...forgotten),
+      recordsExpired: (ranges) => expired.push(...ranges),
     },
   });
   await world.bootstrap("a", ["a"]);
@@ -72,8 +72,8 @@ async function makeLog(
     await time.settled(replica.execute({ section: LOGS, bytes: alter }));
   }
   const log = replica.log(id);
-  const look = async () => {
-    await time.run(LOOK_MS + 100);
+  const runRetention = async () => {
+    await time.run(CHECK_INTERVAL_MS + 100);
     return Number(log.lowestOffset);
   };
   const append = async (count = 1, { records } = KILOBYTE) => {
@@ -88,104 +88,122 @@ async function makeLog(
     replica,
     log,
     time,
-    look,
+    runRetention,
     append,
     sizeBytes,
     end,
-    told,
+    expired,
     notices,
   };
 }
 
 Deno.test("retention by size keeps at least the configured number of bytes", async () => {
   const limit = 4 * KILOBYTE.bytes + 1;
-  const { look, append, sizeBytes, end } = await makeLog({
+  const { runRetention, append, sizeBytes, end } = await makeLog({
     retentionBytes: limit,
   });
   await append(5);
-  assert.equal(await look(), 0, "four records are below the limit");
+  assert.equal(await runRetention(), 0, "four records are below the limit");
   await append(5);
-  assert.equal(await look(), 5);
+  assert.equal(await runRetention(), 5);
   assert.equal(sizeBytes(), 5 * KILOBYTE.bytes);
-  assert.equal(await look(), 5, "nothing more is trimmed without new records");
+  assert.equal(
+    await runRetention(),
+    5,
+    "nothing more is trimmed without new records",
+  );
   await append(3);
-  assert.equal(await look(), 8);
+  assert.equal(await runRetention(), 8);
   await end();
 });
 
 Deno.test("a large old record does not cause newer small records to be deleted", async () => {
-  const [small, large] = [recordOf(100), recordOf(2_000_000)];
-  const { look, append, sizeBytes, end } = await makeLog({
+  const [small, large] = [makeRecord(100), makeRecord(2_000_000)];
+  const { runRetention, append, sizeBytes, end } = await makeLog({
     retentionBytes: large.bytes,
   });
   await append(1, large);
   await append(200, small);
-  assert.equal(await look(), 0, "the small records are below the limit");
+  assert.equal(
+    await runRetention(),
+    0,
+    "the small records are below the limit",
+  );
   await append(1, large);
-  assert.equal(await look(), 201);
+  assert.equal(await runRetention(), 201);
   assert.equal(sizeBytes(), large.bytes);
   await append(200, small);
-  assert.equal(await look(), 201);
+  assert.equal(await runRetention(), 201);
   await end();
 });
 
 Deno.test("a log's size is exact after a trim, even with uneven record sizes", async () => {
   const { replica, log, time, append, sizeBytes, end } = await makeLog({});
-  await append(1, recordOf(50_000));
-  await append(9, recordOf(10));
+  await append(1, makeRecord(50_000));
+  await append(9, makeRecord(10));
   await time.settled(log.trim(offset(1)));
-  assert.equal(sizeBytes(), 9 * recordOf(10).bytes);
+  assert.equal(sizeBytes(), 9 * makeRecord(10).bytes);
   assert.equal(replica.sections.logs.get(DEFAULT_LOG_ID)?.sizeBytes, 0);
   await end();
 });
 
 Deno.test("the default log's own limits override the agent's", async () => {
-  const { look, append, end } = await makeLog(
+  const { runRetention, append, end } = await makeLog(
     { retentionBytes: 5 * KILOBYTE.bytes },
     { isDefault: true, retention: { bytesMax: 1_500, ageMaxMs: undefined } },
   );
   await append(10);
-  assert.equal(await look(), 5);
+  assert.equal(await runRetention(), 5);
   await end();
 });
 
 Deno.test("a log without limits uses the agent's limits", async () => {
   const agents = { bytesMax: 5 * KILOBYTE.bytes, ageMaxMs: 20_000 };
-  const { look, append, end, told } = await makeLog({}, { retention: agents });
+  const { runRetention, append, end, expired } = await makeLog({}, {
+    retention: agents,
+  });
   await append(10);
-  assert.equal(await look(), 5);
-  assert.deepEqual(told, [
+  assert.equal(await runRetention(), 5);
+  assert.deepEqual(expired, [
     { log: "a", fromOffset: 0, toOffset: 5, nextOffset: 10, by: "agent" },
   ]);
   await append(1);
-  for (let n = 0; n < 4; n++) await look();
-  assert.equal(await look(), 11, "even the newest records have expired");
+  for (let n = 0; n < 4; n++) await runRetention();
+  assert.equal(
+    await runRetention(),
+    11,
+    "even the newest records have expired",
+  );
   await end();
 });
 
 Deno.test("retention by age deletes older records", async () => {
-  const { look, append, end, told } = await makeLog({ retentionMs: 12_000 });
+  const { runRetention, append, end, expired } = await makeLog({
+    retentionMs: 12_000,
+  });
   await append();
-  assert.equal(await look(), 0);
+  assert.equal(await runRetention(), 0);
   await append();
-  assert.equal(await look(), 0);
-  assert.equal(await look(), 1);
-  assert.equal(await look(), 2);
-  assert.ok(told.every(({ by }) => by === "log"));
+  assert.equal(await runRetention(), 0);
+  assert.equal(await runRetention(), 1);
+  assert.equal(await runRetention(), 2);
+  assert.ok(expired.every(({ by }) => by === "log"));
   await end();
 });
 
 Deno.test("a log that sets one limit inherits the other from the agent", async () => {
-  const { look, append, end } = await makeLog({ retentionMs: 3_600_000 }, {
+  const { runRetention, append, end } = await makeLog({
+    retentionMs: 3_600_000,
+  }, {
     retention: { bytesMax: 5 * KILOBYTE.bytes, ageMaxMs: 1 },
   });
   await append(10);
-  assert.equal(await look(), 5);
+  assert.equal(await runRetention(), 5);
   await end();
 });
 
 Deno.test("a cursor holds back retention, up to its byte limit", async () => {
-  const { id, replica, time, look, append, end } = await makeLog({
+  const { id, replica, time, runRetention, append, end } = await makeLog({
     retentionBytes: 2 * KILOBYTE.bytes,
   });
   const put = { logId: id, name: "slow", offset: 1 };
@@ -193,23 +211,23 @@ Deno.test("a cursor holds back retention, up to its byte limit", async () => {
   const bytes = encodeCursorCommand({ kind: "put", ...put, holdBytesMax });
   await time.settled(replica.execute({ section: CURSORS, bytes }));
   await append(5);
-  assert.equal(await look(), 1);
+  assert.equal(await runRetention(), 1);
   await append(5);
-  assert.equal(await look(), 5);
+  assert.equal(await runRetention(), 5);
   await end();
 });
 
 Deno.test("a clock jump of years deletes no recent records, and is logged", async () => {
   let aheadMs = 0;
-  const { replica, look, append, end, notices } = await makeLog(
+  const { replica, runRetention, append, end, notices } = await makeLog(
     { retentionMs: 7 * DAY },
     { aheadMs: () => aheadMs },
   );
   await append(3);
   aheadMs = 3_650 * DAY;
-  assert.equal(await look(), 0);
+  assert.equal(await runRetention(), 0);
   await append(3);
-  assert.equal(await look(), 0);
+  assert.equal(await runRetention(), 0);
   assert.match(notices.join(), /the clock jumped ahead/);
   assert.equal(replica.isLeader, true);
   await end();
@@ -217,47 +235,56 @@ Deno.test("a clock jump of years deletes no recent records, and is logged", asyn
 
 Deno.test("a clock jump of two hours does not expire records with a one-hour limit", async () => {
   let aheadMs = 0;
-  const { look, append, end } = await makeLog({ retentionMs: 3_600_000 }, {
+  const { runRetention, append, end } = await makeLog({
+    retentionMs: 3_600_000,
+  }, {
     aheadMs: () => aheadMs,
   });
   await append();
   aheadMs = 2 * 3_600_000;
-  assert.equal(await look(), 0);
+  assert.equal(await runRetention(), 0);
   await end();
 });
 
 Deno.test("a log is deleted when it is unused for its time to live", async () => {
   let aheadMs = 0;
   const labels = new Map([["stream.ttl", "60"]]);
-  const { replica, look, append, end } = await makeLog({ labels }, {
-    aheadMs: () => aheadMs,
-  });
+  const { replica, runRetention, append, end } = await makeLog(
+    { labels },
+    {
+      aheadMs: () => aheadMs,
+    },
+  );
   await append();
   aheadMs = 50_000;
-  await look();
+  await runRetention();
   assert.notEqual(replica.sections.logs.findId("a"), undefined);
   aheadMs = 60_001;
-  await look();
+  await runRetention();
   assert.equal(replica.sections.logs.findId("a"), undefined);
   await end();
 });
 
 Deno.test("a new leader does not expire a log whose last use it has not applied yet", async () => {
-  const world = await ReplicaWorld.found(["a", "b", "c"]);
+  const world = await ReplicaWorld.create(["a", "b", "c"]);
   const first = await world.leader();
   const labels = new Map([["stream.ttl", "60"]]);
-  const id = await world.time.settled(createLog(first.up, "a", { labels }));
+  const id = await world.time.settled(
+    createLog(first.replica, "a", { labels }),
+  );
   await world.converge();
   const useMs = world.time.wallMs() + 59_000;
   const change = { labels: new Map([["stream.used-ms", `${useMs}`]]) };
   const use = encodeLogCommand({ kind: "alter", id, change });
-  await world.time.settled(first.up.execute({ section: LOGS, bytes: use }));
-  const { up } = await world.successorOf(first);
+  await world.time.settled(
+    first.replica.execute({ section: LOGS, bytes: use }),
+  );
+  const { replica } = await world.successorOf(first);
   await world.time.run(61_000);
-  assert.ok(up.isLeader);
+  assert.ok(replica.isLeader);
   world.filter = () => true;
-  await world.time.run(LOOK_MS);
-  assert.equal(up.sections.logs.findId("a"), id);
+  await world.time.run(CHECK_INTERVAL_MS);
+  assert.equal(replica.sections.logs.findId("a"), id);
   await world.stopAll();
 });
 
@@ -294,35 +321,37 @@ async function checkKept(
   steps: typeof anySteps extends fc.Arbitrary<infer Steps> ? Steps : never,
   bytesMax: number,
   ageMaxMs: number,
-  whose: "own" | "agents",
+  limitSource: "own" | "agents",
 ): Promise<void> {
-  const retention: ReplicaOptions["retention"] = whose === "agents"
+  const retention: ReplicaOptions["retention"] = limitSource === "agents"
     ? { bytesMax, ageMaxMs }
     : { bytesMax: undefined, ageMaxMs: undefined };
-  const own = whose === "own"
+  const own = limitSource === "own"
     ? { retentionBytes: bytesMax, retentionMs: ageMaxMs }
     : {};
   const segmentBytesMax = 4_000;
   const made = await makeLog(own, { retention, segmentBytesMax });
-  const { replica, time, log, look } = made;
+  const { replica, time, log, runRetention } = made;
   const change = { retentionBytes: Infinity, retentionMs: Infinity };
   const other = await time.settled(createLog(replica, "other", change));
   const entries: { offset: number; bytes: number; timeMs: number }[] = [];
-  const check = (isAfterLook: boolean) => {
+  const check = (isAfterCheck: boolean) => {
     const nowMs = time.wallMs();
     let newerBytes = 0;
     for (const entry of entries.toReversed()) {
-      const isOver = newerBytes >= bytesMax || nowMs - entry.timeMs > ageMaxMs;
+      const isExpired = newerBytes >= bytesMax ||
+        nowMs - entry.timeMs > ageMaxMs;
       const isKept = entry.offset >= log.lowestOffset;
-      if (!isOver) assert.ok(isKept, `${entry.offset} was deleted too early`);
-      else if (isAfterLook) {
+      if (!isExpired) {
+        assert.ok(isKept, `${entry.offset} was deleted too early`);
+      } else if (isAfterCheck) {
         assert.ok(!isKept, `${entry.offset} was not deleted`);
       }
       newerBytes += entry.bytes;
     }
   };
   for (const { isOther, valueBytes, count, waitMs, isTrimmed } of steps) {
-    const { records, bytes } = recordOf(valueBytes);
+    const { records, bytes } = makeRecord(valueBytes);
     const to: LogId = isOther ? other : made.id;
     for (let n = 0; n < count; n++) {
       const proposal = { records, count: 1 };
@@ -335,26 +364,28 @@ async function checkKept(
     await time.run(waitMs);
     check(false);
   }
-  await look();
+  await runRetention();
   check(true);
   await made.end();
 }
 
 Deno.test("retention proposes no trim after a change that removes the limit", async () => {
-  const world = await ReplicaWorld.found(["a", "b", "c"]);
+  const world = await ReplicaWorld.create(["a", "b", "c"]);
   const leader = await world.leader();
-  const { up } = leader;
-  const id = await world.time.settled(createLog(up, "x", { retentionMs: 1 }));
+  const { replica } = leader;
+  const id = await world.time.settled(
+    createLog(replica, "x", { retentionMs: 1 }),
+  );
   const { records } = KILOBYTE;
-  await world.time.settled(up.log(id).propose({ records, count: 1 }));
+  await world.time.settled(replica.log(id).propose({ records, count: 1 }));
   // The change is in the log but not committed while retention checks the limit.
   world.filter = ({ kind }) => kind !== "append_accepted";
   const change = { retentionMs: Infinity };
-  const changed = executeOnLogs(up, { kind: "alter", id, change });
-  await world.time.run(2 * LOOK_MS);
+  const changed = executeOnLogs(replica, { kind: "alter", id, change });
+  await world.time.run(2 * CHECK_INTERVAL_MS);
   world.filter = () => true;
   await world.time.settled(changed);
-  await world.time.run(2 * LOOK_MS);
-  assert.equal(up.log(id).lowestOffset, 0);
+  await world.time.run(2 * CHECK_INTERVAL_MS);
+  assert.equal(replica.log(id).lowestOffset, 0);
   await world.stopAll();
 });

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { offset } from "../../../core/ids.ts";
-import { ReplicaWorld, valuesOf } from "./support/replica_world.ts";
+import { readValues, ReplicaWorld } from "./support/replica_world.ts";
 
 const IDS = ["a", "b", "c"];
 const PRODUCER = 9n;
@@ -17,8 +17,10 @@ const SMALL = {
  * Creates a cluster in which one follower lacks entries that the others have
  * trimmed.
  */
-async function leftBehind(options: { readonly firstValues?: string[] } = {}) {
-  const world = await ReplicaWorld.found(IDS, SMALL);
+async function createLaggingFollower(
+  options: { readonly firstValues?: string[] } = {},
+) {
+  const world = await ReplicaWorld.create(IDS, SMALL);
   const leader = await world.leader();
   const [behind] = world.followersOf(leader);
   assert(behind);
@@ -26,32 +28,35 @@ async function leftBehind(options: { readonly firstValues?: string[] } = {}) {
     await world.produce(leader, options.firstValues);
     await world.converge();
   }
-  world.cut(behind.id);
+  world.isolate(behind.id);
   for (let sequence = 1; sequence <= 20; sequence++) {
     const producer = { id: PRODUCER, sequence };
     await world.produce(leader, [`value ${sequence}`], producer);
   }
   await world.time.run(200);
-  await world.time.settled(leader.up.trim(offset(12)));
+  await world.time.settled(leader.replica.trim(offset(12)));
   for (const node of world.nodes.values()) {
-    if (node !== behind) await world.time.settled(node.up.reclaim());
+    if (node !== behind) await world.time.settled(node.replica.reclaim());
   }
-  assert(leader.up.lowestOffset > 6, `starts at ${leader.up.lowestOffset}`);
+  assert(
+    leader.replica.lowestOffset > 6,
+    `starts at ${leader.replica.lowestOffset}`,
+  );
   return { world, leader, behind };
 }
 
 Deno.test("a follower behind the start of the log receives a snapshot and then the log", async () => {
-  const { world, leader, behind } = await leftBehind();
+  const { world, leader, behind } = await createLaggingFollower();
   world.heal();
   await world.converge();
   assert(behind.events.some(({ kind }) => kind === "reset"));
-  assert.equal(behind.up.lowestOffset, leader.up.lowestOffset);
-  assert.deepEqual(valuesOf(behind.up), valuesOf(leader.up));
+  assert.equal(behind.replica.lowestOffset, leader.replica.lowestOffset);
+  assert.deepEqual(readValues(behind.replica), readValues(leader.replica));
   await world.stopAll();
 });
 
 Deno.test("a follower restored from a snapshot deduplicates producers after a restart and as leader", async () => {
-  const { world, behind } = await leftBehind();
+  const { world, behind } = await createLaggingFollower();
   world.heal();
   await world.converge();
   await world.restart(behind.id);
@@ -60,24 +65,24 @@ Deno.test("a follower restored from a snapshot deduplicates producers after a re
   await world.time.run(500);
   const leader = await world.leader();
   if (leader !== behind) {
-    await world.time.settled(leader.up.transferLeadership(behind.id));
-    await world.time.until(() => behind.up.isLeader);
+    await world.time.settled(leader.replica.transferLeadership(behind.id));
+    await world.time.until(() => behind.replica.isLeader);
   }
   for (const sequence of [3, 20]) {
     const again = { id: PRODUCER, sequence };
-    const answer = await world.produce(behind, ["twice?"], again);
-    assert.deepEqual(answer, { offset: sequence - 1, count: 1 });
+    const result = await world.produce(behind, ["twice?"], again);
+    assert.deepEqual(result, { offset: sequence - 1, count: 1 });
   }
   const next = { id: PRODUCER, sequence: 21 };
-  const answer = await world.produce(behind, ["next"], next);
-  assert.deepEqual(answer, { offset: 20, count: 1 });
+  const result = await world.produce(behind, ["next"], next);
+  assert.deepEqual(result, { offset: 20, count: 1 });
   await world.stopAll();
 });
 
 Deno.test("a crash at any disk operation of a snapshot installation is recoverable", async () => {
   let crashedCount = 0;
   for (let nth = 1;; nth += 1) {
-    const { world, leader, behind } = await leftBehind();
+    const { world, leader, behind } = await createLaggingFollower();
     world.heal();
     const hasBegun = () => behind.events.some(({ kind }) => kind === "reset");
     behind.disk.operationCount = 0;
@@ -91,14 +96,18 @@ Deno.test("a crash at any disk operation of a snapshot installation is recoverab
     crashedCount += 1;
     await world.restart(behind.id);
     await world.converge();
-    assert.deepEqual(valuesOf(behind.up), valuesOf(leader.up), `${nth}`);
+    assert.deepEqual(
+      readValues(behind.replica),
+      readValues(leader.replica),
+      `${nth}`,
+    );
     await world.stopAll();
   }
   assert(crashedCount > 10, `only ${crashedCount} operations`);
 });
 
 Deno.test("a follower without space for a snapshot keeps its log, and installs it once space is freed", async () => {
-  const { world, leader, behind } = await leftBehind();
+  const { world, leader, behind } = await createLaggingFollower();
   for (const spareBytes of [0, 200]) {
     behind.disk.capacityBytes = 0;
     const usedBytes = -behind.disk.freeBytes("/");
@@ -106,17 +115,19 @@ Deno.test("a follower without space for a snapshot keeps its log, and installs i
     world.heal();
     await world.time.run(3_000);
     assert.equal(behind.failure, undefined);
-    assert.equal(behind.up.lowestOffset, 0);
+    assert.equal(behind.replica.lowestOffset, 0);
   }
   behind.disk.capacityBytes = Infinity;
   await world.converge();
-  assert.deepEqual(valuesOf(behind.up), valuesOf(leader.up));
+  assert.deepEqual(readValues(behind.replica), readValues(leader.replica));
   await world.stopAll();
 });
 
 Deno.test("a live record is unavailable, not deleted, while a snapshot is being installed", async () => {
-  const { world, behind } = await leftBehind({ firstValues: ["x", "y"] });
-  assert.equal(behind.up.nextOffset, 2);
+  const { world, behind } = await createLaggingFollower({
+    firstValues: ["x", "y"],
+  });
+  assert.equal(behind.replica.nextOffset, 2);
   behind.disk.leaveRoom(0);
   world.heal();
   await world.time.run(1_500);
@@ -126,16 +137,16 @@ Deno.test("a live record is unavailable, not deleted, while a snapshot is being 
     offsetEnd: offset(2),
     headroomBytes: 0,
   };
-  assert.throws(() => behind.up.read(request), { code: "unavailable" });
-  assert.throws(() => behind.up.offsetAtTime(0), { code: "unavailable" });
+  assert.throws(() => behind.replica.read(request), { code: "unavailable" });
+  assert.throws(() => behind.replica.offsetAtTime(0), { code: "unavailable" });
   behind.disk.capacityBytes = Infinity;
   await world.converge();
-  assert(behind.up.lowestOffset > 0);
+  assert(behind.replica.lowestOffset > 0);
   await world.stopAll();
 });
 
 Deno.test("stop() interrupts a snapshot installation that waits for space, and a restart completes it", async () => {
-  const { world, leader, behind } = await leftBehind();
+  const { world, leader, behind } = await createLaggingFollower();
   behind.disk.leaveRoom(0);
   world.heal();
   await world.time.run(1_500);
@@ -143,21 +154,21 @@ Deno.test("stop() interrupts a snapshot installation that waits for space, and a
   behind.disk.capacityBytes = Infinity;
   await world.open(behind.id);
   await world.converge();
-  assert.deepEqual(valuesOf(behind.up), valuesOf(leader.up));
+  assert.deepEqual(readValues(behind.replica), readValues(leader.replica));
   await world.stopAll();
 });
 
 Deno.test("trim() advances the start offset, frees space and survives a restart", async () => {
-  const world = await ReplicaWorld.found(["a"], SMALL);
+  const world = await ReplicaWorld.create(["a"], SMALL);
   const a = await world.leader();
   for (let n = 0; n < 20; n++) await world.produce(a, [`value ${n}`]);
-  const bytes = await world.time.settled(a.up.trim(offset(15)));
+  const bytes = await world.time.settled(a.replica.trim(offset(15)));
   assert(bytes > 0);
-  assert.equal(a.up.lowestOffset, 15);
-  const values = valuesOf(a.up);
+  assert.equal(a.replica.lowestOffset, 15);
+  const values = readValues(a.replica);
   await world.restart("a");
-  assert.equal(a.up.lowestOffset, 15);
-  assert.deepEqual(valuesOf(a.up), values);
+  assert.equal(a.replica.lowestOffset, 15);
+  assert.deepEqual(readValues(a.replica), values);
   assert.equal(values.length, 5);
   await world.stopAll();
 });

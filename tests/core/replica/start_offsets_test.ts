@@ -6,89 +6,91 @@ import assert from "node:assert/strict";
 import { DEFAULT_LOG_ID, offset } from "../../../core/ids.ts";
 import {
   createLog,
-  recordsOf,
+  encodeValues,
+  readValues,
   ReplicaWorld,
-  valuesOf,
 } from "./support/replica_world.ts";
 
 const IDS = ["a", "b", "c"];
-const LOOK_MS = 6_000;
+const RETENTION_WAIT_MS = 6_000;
 
-function startsOf(world: ReplicaWorld): number[] {
-  return IDS.map((id) => world.node(id).up.lowestOffset);
+function startOffsets(world: ReplicaWorld): number[] {
+  return IDS.map((id) => world.node(id).replica.lowestOffset);
 }
 
-function segmentsOf(world: ReplicaWorld): number[] {
-  return IDS.map((id) => world.node(id).up.stats.segmentCount);
+function segmentCounts(world: ReplicaWorld): number[] {
+  return IDS.map((id) => world.node(id).replica.stats.segmentCount);
 }
 
 Deno.test("a trim on the leader advances the start offset and frees space on every node", async () => {
-  const world = await ReplicaWorld.found(IDS, { segmentBytesMax: 400 });
+  const world = await ReplicaWorld.create(IDS, { segmentBytesMax: 400 });
   const leader = await world.leader();
   for (let n = 0; n < 20; n++) await world.produce(leader, [`v${n}`]);
   await world.converge();
-  const before = segmentsOf(world);
-  const bytes = await world.time.settled(leader.up.trim(offset(13)));
+  const before = segmentCounts(world);
+  const bytes = await world.time.settled(leader.replica.trim(offset(13)));
   assert.ok(bytes > 0);
-  await world.time.run(LOOK_MS);
-  assert.deepEqual(startsOf(world), [13, 13, 13]);
-  for (const [n, count] of segmentsOf(world).entries()) {
+  await world.time.run(RETENTION_WAIT_MS);
+  assert.deepEqual(startOffsets(world), [13, 13, 13]);
+  for (const [n, count] of segmentCounts(world).entries()) {
     assert.ok(count < (before[n] ?? 0), `${IDS[n]} has ${count} segments`);
   }
   for (const id of IDS) {
-    assert.equal(valuesOf(world.node(id).up)[0], "v13");
+    assert.equal(readValues(world.node(id).replica)[0], "v13");
     for (let gone = 0; gone < 13; gone++) {
       const span = { offset: offset(gone), offsetEnd: offset(20) };
       const request = { ...span, bytesMax: 1_000, headroomBytes: 0 };
-      assert.equal(world.node(id).up.read(request), undefined, `${gone}`);
+      assert.equal(world.node(id).replica.read(request), undefined, `${gone}`);
     }
     await world.restart(id);
   }
   await world.leader();
-  assert.deepEqual(startsOf(world), [13, 13, 13]);
+  assert.deepEqual(startOffsets(world), [13, 13, 13]);
   await world.stopAll();
 });
 
 Deno.test("a follower rejects a trim, but reclaims the space of the leader's trim", async () => {
-  const world = await ReplicaWorld.found(IDS, { segmentBytesMax: 400 });
+  const world = await ReplicaWorld.create(IDS, { segmentBytesMax: 400 });
   const leader = await world.leader();
   for (let n = 0; n < 20; n++) await world.produce(leader, [`v${n}`]);
   const [follower] = world.followersOf(leader);
   assert.ok(follower);
-  await assert.rejects(follower.up.trim(offset(13)), { code: "not_leader" });
-  assert.equal(await world.time.settled(follower.up.reclaim()), 0);
-  assert.deepEqual(startsOf(world), [0, 0, 0]);
-  await world.time.settled(leader.up.trim(offset(13)));
-  assert.ok(await world.time.settled(follower.up.reclaim()) > 0);
-  assert.equal(follower.up.lowestOffset, 13);
+  await assert.rejects(follower.replica.trim(offset(13)), {
+    code: "not_leader",
+  });
+  assert.equal(await world.time.settled(follower.replica.reclaim()), 0);
+  assert.deepEqual(startOffsets(world), [0, 0, 0]);
+  await world.time.settled(leader.replica.trim(offset(13)));
+  assert.ok(await world.time.settled(follower.replica.reclaim()) > 0);
+  assert.equal(follower.replica.lowestOffset, 13);
   await world.stopAll();
 });
 
 Deno.test("retention by size advances the start offset on every node", async () => {
-  const world = await ReplicaWorld.found(IDS, {
+  const world = await ReplicaWorld.create(IDS, {
     segmentBytesMax: 400,
     retention: { bytesMax: 1_000, ageMaxMs: undefined },
   });
   const leader = await world.leader();
   for (let n = 0; n < 30; n++) await world.produce(leader, [`v${n}`]);
-  await world.time.run(2 * LOOK_MS);
-  const [first, ...others] = startsOf(world);
+  await world.time.run(2 * RETENTION_WAIT_MS);
+  const [first, ...others] = startOffsets(world);
   assert.ok(first !== undefined && first > 10 && first < 30, `at ${first}`);
   assert.deepEqual(others, [first, first]);
   await world.stopAll();
 });
 
 Deno.test("a follower learns the start offsets from a snapshot", async () => {
-  const world = await ReplicaWorld.found(IDS, { segmentBytesMax: 400 });
+  const world = await ReplicaWorld.create(IDS, { segmentBytesMax: 400 });
   const leader = await world.leader();
   const [behind] = world.followersOf(leader);
   assert.ok(behind);
-  world.cut(behind.id);
+  world.isolate(behind.id);
   for (let n = 0; n < 5; n++) await world.produce(leader, [`v${n}`]);
-  await world.time.settled(leader.up.trim(offset(5)));
-  const id = await world.time.settled(createLog(leader.up, "x"));
-  const other = leader.up.log(id);
-  const records = recordsOf(["other"]);
+  await world.time.settled(leader.replica.trim(offset(5)));
+  const id = await world.time.settled(createLog(leader.replica, "x"));
+  const other = leader.replica.log(id);
+  const records = encodeValues(["other"]);
   for (let n = 0; n < 20; n++) {
     await world.time.settled(other.propose({ records, count: 1 }));
   }
@@ -98,10 +100,10 @@ Deno.test("a follower learns the start offsets from a snapshot", async () => {
   world.heal();
   await world.converge();
   assert.ok(behind.events.some(({ kind }) => kind === "reset"));
-  assert.deepEqual(startsOf(world), [5, 5, 5]);
-  assert.deepEqual(valuesOf(behind.up), ["v5", "v6", "v7"]);
-  assert.equal(behind.up.log(id).lowestOffset, 20);
-  const { logs } = behind.up.sections;
+  assert.deepEqual(startOffsets(world), [5, 5, 5]);
+  assert.deepEqual(readValues(behind.replica), ["v5", "v6", "v7"]);
+  assert.equal(behind.replica.log(id).lowestOffset, 20);
+  const { logs } = behind.replica.sections;
   assert.deepEqual(logs.get(DEFAULT_LOG_ID)?.startOffset, 5);
   await world.stopAll();
 });

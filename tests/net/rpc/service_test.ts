@@ -167,7 +167,7 @@ Deno.test("Produce that skips a sequence is ABORTED and names the one that comes
     produce(service, { record, producerId: 7n, sequence: 3n }),
   );
   assert.equal(status.code, 10);
-  assert.match(status.message, /: 2 comes next/);
+  assert.match(status.message, /: expected sequence 2/);
 });
 
 Deno.test("idempotency keys survive a power loss", async () => {

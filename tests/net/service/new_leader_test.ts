@@ -33,7 +33,7 @@ import { logMethods } from "../../../net/rpc/service.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { fakeCluster } from "../../support/fake_cluster.ts";
 import {
-  recordsOf,
+  encodeValues,
   ReplicaWorld,
   type WorldNode,
 } from "../../core/replica/support/replica_world.ts";
@@ -45,7 +45,7 @@ const CURSOR = { log: "default", name: "reader" };
 class Served {
   readonly #methods: Methods;
 
-  constructor({ time }: ReplicaWorld, { up }: WorldNode) {
+  constructor({ time }: ReplicaWorld, { replica: up }: WorldNode) {
     const parts = { clock: time, scheduler: time };
     const group = toGroup(up, {
       bytesMax: undefined,
@@ -141,7 +141,7 @@ const CALLS: Record<string, (served: Served) => Promise<boolean>> = {
     (await callUnary(send, Logs.method.delete, { name: LOG })).log?.name ===
       LOG,
   "Log.Produce": async ({ send }) => {
-    const records = recordsOf(["one"]);
+    const records = encodeValues(["one"]);
     const request = { log: LOG, records, producerId: 0n, sequence: 0 };
     const answer = await send(
       "/log.v1.Log/Produce",
@@ -179,10 +179,10 @@ for (const [name, call] of Object.entries(CALLS)) {
 }
 
 Deno.test("a leader that must not act tells operators what it has, and changes nothing", async () => {
-  const world = await ReplicaWorld.found(["a"]);
+  const world = await ReplicaWorld.create(["a"]);
   const node = await world.leader();
   const { send } = new Served(world, node);
-  node.up.fence({ kind: "copied", text: "node a is here and there" });
+  node.replica.fence({ kind: "copied", text: "node a is here and there" });
   const list = callUnary(send, Logs.method.list, {});
   assert.equal((await world.time.settled(list, 10)).logs.length, 1);
   const made = callUnary(send, Logs.method.create, { name: LOG });
@@ -191,7 +191,7 @@ Deno.test("a leader that must not act tells operators what it has, and changes n
 });
 
 Deno.test("a full follower does not answer from its old state when it knows no leader", async () => {
-  const world = await ReplicaWorld.found(["a", "b", "c"]);
+  const world = await ReplicaWorld.create(["a", "b", "c"]);
   const leader = await world.leader();
   const { send } = new Served(world, leader);
   await world.time.settled(callUnary(send, Consumers.method.putCursor, CURSOR));
@@ -201,7 +201,7 @@ Deno.test("a full follower does not answer from its old state when it knows no l
   await world.produce(leader, ["x"]);
   const commit = { ...CURSOR, nextOffset: 1n, durable: true };
   await world.time.settled(callUnary(send, Consumers.method.commit, commit));
-  world.cut(full!.id);
+  world.isolate(full!.id);
   await world.time.run(2_000);
   const stale = new Served(world, full!);
   const cursor = callUnary(stale.send, Consumers.method.getCursor, CURSOR);
@@ -211,7 +211,7 @@ Deno.test("a full follower does not answer from its old state when it knows no l
 
 /** One that has committed nothing yet; a log and a cursor were made before it. */
 async function newLeader() {
-  const world = await ReplicaWorld.found(["a", "b", "c"]);
+  const world = await ReplicaWorld.create(["a", "b", "c"]);
   const first = await world.leader();
   await world.converge();
   const { send } = new Served(world, first);

@@ -3,7 +3,7 @@ import type { Mutant, SeedHunter, TestHunter } from "./mutant.ts";
 
 const FORGETFUL: TestHunter = {
   kind: "test",
-  file: "tests/core/replica/forgetful_test.ts",
+  file: "tests/core/replica/lost_entries_test.ts",
 };
 const SCENARIOS: TestHunter = {
   kind: "test",

@@ -15,7 +15,7 @@ const SCENARIOS: TestHunter = {
 
 const PACE: TestHunter = {
   kind: "test",
-  file: "tests/core/raft/catch_up_pace_test.ts",
+  file: "tests/core/raft/catch_up_throttle_test.ts",
 };
 
 const BAD_NETWORK: TestHunter = {
@@ -33,7 +33,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
       replace:
         "  const waitMs = isFirst ? electionTimeoutMs : electionTimeoutMs;",
     }],
-    hunters: [{ kind: "test", file: "tests/core/raft/cut_leader_test.ts" }],
+    hunters: [{ kind: "test", file: "tests/core/raft/failover_time_test.ts" }],
   },
   {
     name: "lead_on_behind_a_bad_network",

@@ -16,7 +16,7 @@ const LOST_ENDS: Hunter = {
 };
 const DEAD: Hunter = {
   kind: "test",
-  file: "tests/core/replica/repair/dead_damage_test.ts",
+  file: "tests/core/replica/repair/obsolete_damage_test.ts",
 };
 
 const DAMAGE: Hunter = {
@@ -55,7 +55,7 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
     }],
     hunters: [{
       kind: "test",
-      file: "tests/core/replica/repair/entry_answers_test.ts",
+      file: "tests/core/replica/repair/repair_responder_test.ts",
     }],
   },
   {
@@ -78,7 +78,7 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
     }],
     hunters: [{
       kind: "test",
-      file: "tests/core/replica/repair/held_sections_test.ts",
+      file: "tests/core/replica/repair/suspended_commands_test.ts",
     }],
   },
   {

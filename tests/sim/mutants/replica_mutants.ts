@@ -9,7 +9,7 @@ const REPLICA: SeedHunter = {
 
 const FORGETTING: TestHunter = {
   kind: "test",
-  file: "tests/core/replica/forgetting_test.ts",
+  file: "tests/core/replica/segment_drop_test.ts",
 };
 
 const CHECKPOINT = test("stored/checkpoint_test");
@@ -148,7 +148,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
       find: "    if (!this.#raft.areCommitsAwaited) this.wake();\n",
       replace: "",
     }],
-    hunters: [test("commit_news_test")],
+    hunters: [test("commit_notification_test")],
   },
   {
     name: "take_a_pending_transfer_for_a_refusal",
@@ -167,7 +167,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
       find: "      this.#nextOffsets.set(logId, baseOffset);\n",
       replace: "",
     }],
-    hunters: [test("stored/open_entries_test")],
+    hunters: [test("stored/pending_entries_test")],
   },
   {
     name: "let_a_loud_log_have_the_whole_sync",

@@ -152,7 +152,7 @@ export class MemoryLog implements LogView {
     if (hardState) this.#written = { ...this.#written, hardState };
     if (reset) {
       const { start, configuration: startConfiguration } = reset;
-      const state = joined(reset.state);
+      const state = concat(reset.state);
       this.#written = {
         ...this.#written,
         start,
@@ -210,7 +210,7 @@ export class MemoryLog implements LogView {
    * Loses the last `count` entries although they were synced, as with a faulty
    * disk or a restored backup.
    */
-  forget(count: number, memory: LogIntegrity = "whole"): void {
+  loseEntries(count: number, memory: LogIntegrity = "whole"): void {
     const { hardState, entries } = this.#durable;
     const kept = entries.slice(0, Math.max(0, entries.length - count));
     const remembered = hardState && { ...hardState, memory };
@@ -237,7 +237,7 @@ export class MemoryLog implements LogView {
 }
 
 /** Returns the raw bytes of an entry. */
-export function bytesOf(content: {
+export function encodeEntry(content: {
   readonly index: LogIndex;
   readonly term: Term;
   readonly kind: MemoryEntry["kind"];
@@ -276,7 +276,7 @@ function toMemoryEntry(entry: PersistEntry<TextProposal>): MemoryEntry {
     ? entry.configuration
     : undefined;
   const content = { index, term, kind, text, configuration };
-  return { ...content, raw: bytesOf(content) };
+  return { ...content, raw: encodeEntry(content) };
 }
 
 function toReceived(entry: MemoryEntry): ReceivedEntry {
@@ -286,7 +286,7 @@ function toReceived(entry: MemoryEntry): ReceivedEntry {
   return { kind, index, term, raw, configuration };
 }
 
-function joined(parts: readonly Uint8Array[]): Uint8Array {
+function concat(parts: readonly Uint8Array[]): Uint8Array {
   const size = parts.reduce((sum, part) => sum + part.length, 0);
   const all = new Uint8Array(size);
   let position = 0;

@@ -39,10 +39,10 @@ export class MemoryNode {
   #writtenNumber = 0;
   #durableNumber = 0;
 
-  constructor(options: MemoryNodeOptions, founders: readonly string[]) {
+  constructor(options: MemoryNodeOptions, initialMembers: readonly string[]) {
     this.id = options.id;
     this.#options = options;
-    if (founders.length > 0) found(this.log, founders);
+    if (initialMembers.length > 0) bootstrapLog(this.log, initialMembers);
     this.raft = this.#createRaft(options.nowMs);
   }
 
@@ -141,17 +141,17 @@ export class MemoryNode {
     });
   }
 
-  #attachAll(orders: readonly Outgoing[]): Message[] {
-    return orders.flatMap((order) => this.#attach(order) ?? []);
+  #attachAll(messages: readonly Outgoing[]): Message[] {
+    return messages.flatMap((message) => this.#attach(message) ?? []);
   }
 
   /**
    * Attaches the entries or snapshot chunk to a message. Returns undefined if
    * they are no longer in the log.
    */
-  #attach(order: Outgoing): Message | undefined {
-    if (order.kind === "snapshot") {
-      const { chunkBytesMax, ...head } = order;
+  #attach(message: Outgoing): Message | undefined {
+    if (message.kind === "snapshot") {
+      const { chunkBytesMax, ...head } = message;
       if (head.start.index !== this.log.start.index) return undefined;
       const { state } = this.log;
       const end = head.position + chunkBytesMax;
@@ -159,16 +159,16 @@ export class MemoryNode {
       const stateChecksum = crc32(state);
       return { ...head, stateSizeBytes: state.length, stateChecksum, chunk };
     }
-    if (order.kind !== "append") return order;
-    const { range, ...head } = order;
+    if (message.kind !== "append") return message;
+    const { range, ...head } = message;
     if (range === undefined) return { ...head, entries: [] };
-    const isThere = range.from > this.log.start.index &&
+    const isInLog = range.from > this.log.start.index &&
       range.to <= this.log.lastIndex;
-    return isThere ? { ...head, entries: this.log.read(range) } : undefined;
+    return isInLog ? { ...head, entries: this.log.read(range) } : undefined;
   }
 }
 
-function found(log: MemoryLog, ids: readonly string[]): void {
+function bootstrapLog(log: MemoryLog, ids: readonly string[]): void {
   const { hardState, entry } = makeBootstrap(
     ids.map((id) => ({ id, name: id, address: `${id}:8400` })),
   );

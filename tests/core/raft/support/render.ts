@@ -35,7 +35,7 @@ function renderBody(message: Message): string {
       return ` prev ${prev} commit ${message.commitIndex}${list}`;
     }
     case "append_accepted":
-      return ` match ${message.matchIndex}${renderNews(message)}`;
+      return ` match ${message.matchIndex}${renderCommitPreference(message)}`;
     case "append_rejected":
       return ` prev ${message.prevIndex} hint ${message.hintIndex}/${message.hintTerm}`;
     case "heartbeat":
@@ -43,7 +43,7 @@ function renderBody(message: Message): string {
     case "heartbeat_response": {
       const lost = message.acknowledged === "lost" ? " lost, has" : "";
       const end = lost && `${lost} ${message.lastIndex}`;
-      return ` round ${message.round}${end}${renderNews(message)}`;
+      return ` round ${message.round}${end}${renderCommitPreference(message)}`;
     }
     case "snapshot": {
       const { start, position, chunk, stateSizeBytes } = message;
@@ -63,8 +63,10 @@ function renderBody(message: Message): string {
   }
 }
 
-function renderNews({ commitNews }: { commitNews?: "later" }): string {
-  return commitNews === undefined ? "" : ` news ${commitNews}`;
+function renderCommitPreference(
+  { commitNews }: { commitNews?: "later" },
+): string {
+  return commitNews === undefined ? "" : ` notify ${commitNews}`;
 }
 
 export function renderEvent(event: RaftEvent): string {
@@ -86,17 +88,17 @@ export function renderEvent(event: RaftEvent): string {
     case "truncated":
       return `truncates from ${event.from}`;
     case "reset":
-      return `begins its log after ${event.start.index}/${event.start.term}`;
+      return `installs a snapshot at ${event.start.index}/${event.start.term}`;
     case "transfer_failed":
-      return `gives up the transfer to ${event.to}`;
+      return `aborts the transfer to ${event.to}`;
     case "forgot":
       return `has ${event.lastIndex} of ${event.acknowledged} that it acknowledged`;
     case "caught_up":
-      return `has all up to ${event.index} again`;
+      return `has caught up to ${event.index}`;
     case "follower_forgot":
       return `learns that ${event.id} has ${event.lastIndex} of ${event.acknowledged}`;
     case "message_ignored":
-      return `ignores a message of ${event.from}: ${event.reason}`;
+      return `ignores a message from ${event.from}: ${event.reason}`;
     default:
       return unreachable(event);
   }

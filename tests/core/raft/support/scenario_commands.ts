@@ -53,22 +53,24 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   },
   advance: (world, [byMs]) => world.advance(Number(byMs)),
   run: (world, [byMs]) => world.run(Number(byMs)),
-  "stand-still": (world, [id = "", forMs]) =>
-    world.standStill(world.node(id), Number(forMs)),
+  pause: (world, [id = "", forMs]) =>
+    world.pause(world.node(id), Number(forMs)),
   wake: (world, [id = ""]) => world.wake(world.node(id)),
   elect: (world, [id = ""]) => {
-    quietly(world, () => {
+    withoutTrace(world, () => {
       world.wake(world.node(id));
       world.deliver({});
     });
     const { role, term } = world.node(id).raft.status;
-    world.say(`${id} is ${role} in term ${term}`);
+    world.trace(`${id} is ${role} in term ${term}`);
   },
-  deliver: (world, args) => world.deliver(filterOf(args)),
-  settle: (world, args) => quietly(world, () => world.deliver(filterOf(args))),
-  drop: (world, args) => world.say(`dropped ${world.drop(filterOf(args))}`),
-  duplicate: (world, args) => world.duplicate(filterOf(args)),
-  queue: (world) => world.queue.forEach((it) => world.say(renderMessage(it))),
+  deliver: (world, args) => world.deliver(parseFilter(args)),
+  settle: (world, args) =>
+    withoutTrace(world, () => world.deliver(parseFilter(args))),
+  drop: (world, args) =>
+    world.trace(`dropped ${world.drop(parseFilter(args))}`),
+  duplicate: (world, args) => world.duplicate(parseFilter(args)),
+  queue: (world) => world.queue.forEach((it) => world.trace(renderMessage(it))),
   cut: (world, [one = "", other = ""]) => {
     world.cut(one, other);
     world.cut(other, one);
@@ -87,11 +89,11 @@ const COMMANDS: Readonly<Record<string, Command>> = {
     world.settle(world.node(id));
   },
   forget: (world, [id = "", count, memory]) =>
-    world.node(id).log.forget(
+    world.node(id).log.loseEntries(
       Number(count),
       memory === "doubtful" ? memory : "whole",
     ),
-  forge: (world, args) => world.inject(messageOf(args)),
+  forge: (world, args) => world.inject(parseMessage(args)),
   "slow-disk": (world, [id = ""]) => world.slowDisks.add(id),
   "fast-disk": (world, [id = ""]) => world.slowDisks.delete(id),
   sync: (world, [id = ""]) => world.sync(world.node(id)),
@@ -103,8 +105,8 @@ const COMMANDS: Readonly<Record<string, Command>> = {
         { text, sizeBytes: text.length },
         world.nowMs,
       );
-      world.say(
-        result.ok ? `${text} at ${result.index}` : `refused: ${result.reason}`,
+      world.trace(
+        result.ok ? `${text} at ${result.index}` : `rejected: ${result.reason}`,
       );
     }
     world.settle(node);
@@ -112,16 +114,18 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   change: (world, [id = "", kind, member = ""]) => {
     const node = world.node(id);
     const result = node.raft.proposeConfigurationChange(
-      changeOf(kind, member),
+      parseChange(kind, member),
       world.nowMs,
     );
-    world.say(result.ok ? `at ${result.index}` : `refused: ${result.reason}`);
+    world.trace(
+      result.ok ? `at ${result.index}` : `rejected: ${result.reason}`,
+    );
     world.settle(node);
   },
   read: (world, [id = "", context]) => {
     const node = world.node(id);
     const result = node.raft.readIndex(Number(context), world.nowMs);
-    if (!result.ok) world.say(`refused: ${result.reason}`);
+    if (!result.ok) world.trace(`rejected: ${result.reason}`);
     world.settle(node);
   },
   await: (world, [id = ""]) => {
@@ -131,7 +135,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   transfer: (world, [id = "", to = ""]) => {
     const node = world.node(id);
     const result = node.raft.transferLeadership(to, world.nowMs);
-    world.say(result.ok ? "started" : `refused: ${result.reason}`);
+    world.trace(result.ok ? "started" : `rejected: ${result.reason}`);
     world.settle(node);
   },
   retire: (world, [id = ""]) => {
@@ -158,7 +162,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
       const { log } = world.node(id);
       const entries = log.entries.map(renderEntry).join(" ");
       const start = log.start.index > 0 ? `after ${log.start.index}: ` : "";
-      world.say(`${id} ${start}${entries}`);
+      world.trace(`${id} ${start}${entries}`);
     }
   },
   status: (world, args) => {
@@ -166,7 +170,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
     for (const id of ids) {
       const { role, term, commitIndex, lastIndex, durableIndex } =
         world.node(id).raft.status;
-      world.say(
+      world.trace(
         `${id} ${role} term ${term} commit ${commitIndex} last ${lastIndex} durable ${durableIndex}`,
       );
     }
@@ -175,7 +179,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
     for (const peer of world.node(id).raft.status.peers) {
       const { id, state, matchIndex, lostIndex } = peer;
       const lost = lostIndex === undefined ? "" : ` of ${lostIndex} once`;
-      world.say(`${id} ${state} match ${matchIndex}${lost}`);
+      world.trace(`${id} ${state} match ${matchIndex}${lost}`);
     }
   },
 };
@@ -188,14 +192,17 @@ export function runCommand(world: ScenarioWorld, line: string): void {
   command(world, args);
 }
 
-function quietly(world: ScenarioWorld, work: () => void): void {
+function withoutTrace(world: ScenarioWorld, work: () => void): void {
   const before = world.takeOutput();
   work();
   world.takeOutput();
-  for (const line of before) world.say(line);
+  for (const line of before) world.trace(line);
 }
 
-function changeOf(kind: string | undefined, id: string): ConfigurationChange {
+function parseChange(
+  kind: string | undefined,
+  id: string,
+): ConfigurationChange {
   switch (kind) {
     case "add_learner":
       return { kind, member: { id, name: id, address: `${id}:8400` } };
@@ -213,7 +220,7 @@ function changeOf(kind: string | undefined, id: string): ConfigurationChange {
  * Builds an arbitrary message from NAME=VALUE arguments. Numeric values become
  * numbers.
  */
-function messageOf(args: readonly string[]): Message {
+function parseMessage(args: readonly string[]): Message {
   const fields = args.map(split).map(([name, value]) => [
     name,
     /^\d+$/.test(value) ? Number(value) : value,
@@ -226,7 +233,7 @@ function messageOf(args: readonly string[]): Message {
   return message as Message;
 }
 
-function filterOf(args: readonly string[]): Filter {
+function parseFilter(args: readonly string[]): Filter {
   return Object.fromEntries(args.map(split));
 }
 

@@ -35,10 +35,10 @@ export class ScenarioWorld {
   readonly #down = new Set<string>();
   readonly #cuts = new Set<string>();
   /** The paused node, which receives neither messages nor ticks. */
-  #still: string | undefined;
+  #paused: string | undefined;
   #queue: Message[] = [];
   #nowMs = 0;
-  #isMailTold = true;
+  #tracesMessages = true;
   #output: string[] = [];
 
   get queue(): readonly Message[] {
@@ -54,7 +54,7 @@ export class ScenarioWorld {
     return this.#output.splice(0);
   }
 
-  say(line: string): void {
+  trace(line: string): void {
     this.#output.push(line);
   }
 
@@ -85,22 +85,22 @@ export class ScenarioWorld {
    */
   run(byMs: number): void {
     const endMs = this.#nowMs + byMs;
-    this.#isMailTold = false;
+    this.#tracesMessages = false;
     while (this.#nowMs < endMs) {
       this.advance(Math.min(10, endMs - this.#nowMs));
       this.deliver({});
     }
-    this.#isMailTold = true;
+    this.#tracesMessages = true;
   }
 
   /**
    * Runs the other nodes while `node` is paused, then ticks it before it
    * receives its messages.
    */
-  standStill(node: MemoryNode, forMs: number): void {
-    this.#still = node.id;
+  pause(node: MemoryNode, forMs: number): void {
+    this.#paused = node.id;
     this.run(forMs);
-    this.#still = undefined;
+    this.#paused = undefined;
     this.tick(node);
   }
 
@@ -119,7 +119,7 @@ export class ScenarioWorld {
   }
 
   tick(node: MemoryNode): void {
-    if (this.#down.has(node.id) || this.#still === node.id) return;
+    if (this.#down.has(node.id) || this.#paused === node.id) return;
     node.raft.tick(this.#nowMs);
     this.settle(node);
   }
@@ -133,11 +133,13 @@ export class ScenarioWorld {
       if (taken === undefined) break;
       const { persist, events, readStates } = taken.ready;
       const write = persist && renderPersist(persist);
-      if (write) this.say(`${node.id} ${write}`);
-      for (const event of events) this.say(`${node.id} ${renderEvent(event)}`);
+      if (write) this.trace(`${node.id} ${write}`);
+      for (const event of events) {
+        this.trace(`${node.id} ${renderEvent(event)}`);
+      }
       for (const read of readStates) {
-        const answer = read.ok ? `at ${read.index}` : `fails: ${read.reason}`;
-        this.say(`${node.id} read ${read.context} ${answer}`);
+        const outcome = read.ok ? `at ${read.index}` : `fails: ${read.reason}`;
+        this.trace(`${node.id} read ${read.context} ${outcome}`);
       }
       this.#post(taken.messages);
     }
@@ -158,18 +160,18 @@ export class ScenarioWorld {
       : Number(filter.count);
     for (let done = 0; done < max; done++) {
       const position = this.#queue.findIndex((message) =>
-        message.to !== this.#still && matches(message, filter)
+        message.to !== this.#paused && matches(message, filter)
       );
       const [message] = position === -1 ? [] : this.#queue.splice(position, 1);
       if (message === undefined) return;
       const node = this.nodes.get(message.to);
       if (node === undefined || this.#down.has(message.to)) continue;
-      if (this.#isMailTold) this.say(renderMessage(message));
+      if (this.#tracesMessages) this.trace(renderMessage(message));
       try {
         node.raft.step(message, this.#nowMs);
       } catch (error) {
         if (!isProglogError(error)) throw error;
-        this.say(`${node.id} ends: ${error.message}`);
+        this.trace(`${node.id} fails: ${error.message}`);
         this.#down.add(node.id);
         continue;
       }

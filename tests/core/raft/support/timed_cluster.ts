@@ -17,12 +17,12 @@ const TICK_MS = 5;
  * A network model. Returns the delay of each copy of a message, or no delays if
  * it is lost.
  */
-export type Mail = (
+export type NetworkModel = (
   message: Message,
   cluster: { readonly nowMs: number; readonly random: SeededRandom },
 ) => readonly number[];
 
-const LETTERS: Mail = (_, { random }) => [
+const INDEPENDENT_DELAYS: NetworkModel = (_, { random }) => [
   random.between({ from: 1, to: DELAY_MAX_MS }),
 ];
 
@@ -31,16 +31,19 @@ export class TimedCluster {
   readonly events = new EventQueue();
   readonly random: SeededRandom;
   readonly nodes = new Map<string, MemoryNode>();
-  readonly #mail: Mail;
+  readonly #network: NetworkModel;
   readonly #syncing = new Set<string>();
   /** The node that is partitioned from all others, if any. */
-  cutOff: string | undefined;
+  isolated: string | undefined;
 
   constructor(
     ids: readonly string[],
-    { seed, mail = LETTERS }: { readonly seed: number; readonly mail?: Mail },
+    { seed, model = INDEPENDENT_DELAYS }: {
+      readonly seed: number;
+      readonly model?: NetworkModel;
+    },
   ) {
-    this.#mail = mail;
+    this.#network = model;
     this.random = new SeededRandom(seed);
     for (const id of ids) {
       const random = this.random.fork();
@@ -54,9 +57,9 @@ export class TimedCluster {
   get leader(): MemoryNode | undefined {
     return [...this.nodes.values()]
       .filter(({ id, raft }) =>
-        id !== this.cutOff && raft.status.role === "leader"
+        id !== this.isolated && raft.status.role === "leader"
       )
-      .sort((one, other) => other.raft.status.term - one.raft.status.term)[0];
+      .sort((left, right) => right.raft.status.term - left.raft.status.term)[0];
   }
 
   /**
@@ -92,7 +95,7 @@ export class TimedCluster {
   #post(messages: readonly Message[]): void {
     for (const message of messages) {
       const { random, events: { nowMs } } = this;
-      for (const delayMs of this.#mail(message, { nowMs, random })) {
+      for (const delayMs of this.#network(message, { nowMs, random })) {
         this.events.after(delayMs, () => this.#deliver(message));
       }
     }
@@ -101,7 +104,7 @@ export class TimedCluster {
   #deliver(message: Message): void {
     const { from, to } = message;
     const node = this.nodes.get(to);
-    if (node === undefined || [from, to].includes(this.cutOff ?? "")) return;
+    if (node === undefined || [from, to].includes(this.isolated ?? "")) return;
     node.raft.step(message, this.events.nowMs);
     this.settle(node);
   }

@@ -34,7 +34,7 @@ Deno.test("send() and release() drop appends of an earlier term, but not respons
     }),
   });
   const envelope = { from: "a", to: "b", group: "0", term: term(1) };
-  const order = {
+  const append = {
     ...envelope,
     kind: "append",
     prevIndex: logIndex(0),
@@ -43,13 +43,13 @@ Deno.test("send() and release() drop appends of an earlier term, but not respons
     range: undefined,
     way: "in_order",
   } as const;
-  const answer = {
+  const response = {
     ...envelope,
     kind: "append_accepted",
     matchIndex: logIndex(1),
   } as const;
-  outbox.send(order, term(2));
-  outbox.hold(1, [order, answer]);
+  outbox.send(append, term(2));
+  outbox.hold(1, [append, response]);
   outbox.release(1, term(2));
   assert.deepEqual(sent.map(({ kind }) => kind), ["append_accepted"]);
   await log.close();

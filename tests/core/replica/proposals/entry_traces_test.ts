@@ -8,14 +8,14 @@ import { EntryTraces } from "../../../../core/replica/proposals/entry_traces.ts"
 /** Returns a fake trace that records each ended span as "name: status". */
 function tracer(ended: string[]): Trace {
   const span = (name: string): Trace => {
-    let isOver = false;
+    let hasEnded = false;
     return {
       traceparent: name,
       begin: (step) => span(step),
       annotate: () => undefined,
       end: (failure = "done") => {
-        if (!isOver) ended.push(`${name}: ${failure}`);
-        isOver = true;
+        if (!hasEnded) ended.push(`${name}: ${failure}`);
+        hasEnded = true;
       },
     };
   };
@@ -31,7 +31,7 @@ function withEntry() {
   const index = logIndex(7);
   traces.proposed({ index, proposedMs: 100, traced, recordCount: 1 });
   /** Reports the status of a leader whose follower lacks the entry. */
-  const look = (change: Partial<RaftStatus> = {}) =>
+  const poll = (change: Partial<RaftStatus> = {}) =>
     traces.update({
       status: {
         role: "leader",
@@ -41,14 +41,14 @@ function withEntry() {
         ...change,
       } as unknown as RaftStatus,
     }, { lastStartedMs: 101 });
-  return { clock, ended, traces, index, look };
+  return { clock, ended, traces, index, poll };
 }
 
 Deno.test("EntryTraces stops tracing an entry after a timeout if a follower is down", () => {
-  const { clock, ended, traces, index, look } = withEntry();
-  look();
+  const { clock, ended, traces, index, poll } = withEntry();
+  poll();
   assert.equal(traces.applying(index, () => 5), 5);
-  look();
+  poll();
   assert.deepEqual(ended, [
     "queue: done",
     "fsync: done",
@@ -57,16 +57,19 @@ Deno.test("EntryTraces stops tracing an entry after a timeout if a follower is d
   ]);
   assert.equal(traces.isTracing, true);
   clock.nowMs += 10_001;
-  look();
+  poll();
   assert.equal(ended.at(-1), "replicate: not completed within 10000 ms");
   assert.equal(traces.isTracing, false);
 });
 
 Deno.test("EntryTraces ends all spans when the node loses leadership", () => {
-  const { ended, traces, look } = withEntry();
-  look();
-  look({ role: "follower" });
-  const why = "this node is no longer the leader";
-  assert.deepEqual(ended.slice(-2), [`replicate: ${why}`, `entry: ${why}`]);
+  const { ended, traces, poll } = withEntry();
+  poll();
+  poll({ role: "follower" });
+  const reason = "this node is no longer the leader";
+  assert.deepEqual(ended.slice(-2), [
+    `replicate: ${reason}`,
+    `entry: ${reason}`,
+  ]);
   assert.equal(traces.isTracing, false);
 });

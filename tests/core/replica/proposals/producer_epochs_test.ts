@@ -64,22 +64,22 @@ class World {
       `${epoch}:${sequence} after ${last.epoch}:${last.sequence}`,
     );
     if (kind !== "new") return kind;
-    const answer = new Promise<Accepted>(() => {});
+    const result = new Promise<Accepted>(() => {});
     const relativeOffset = this.waiting.marks.length;
     const mark = { producerId: ID, epoch, sequence, relativeOffset, count: 1 };
     this.waiting.marks.push(mark);
-    this.producers.add({ entry: this.waiting, mark, result: answer });
+    this.producers.add({ entry: this.waiting, mark, result: result });
     return kind;
   }
 
   #expected(
-    one: { readonly epoch: number; readonly sequence: number },
+    request: { readonly epoch: number; readonly sequence: number },
     last: { readonly epoch: number; readonly sequence: number },
   ): string {
-    if (one.epoch < last.epoch) return "fenced";
-    const next = one.epoch > last.epoch ? 1 : last.sequence + 1;
-    if (one.sequence === next) return "new";
-    return one.sequence < next ? "known" : "out_of_order";
+    if (request.epoch < last.epoch) return "fenced";
+    const next = request.epoch > last.epoch ? 1 : last.sequence + 1;
+    if (request.sequence === next) return "new";
+    return request.sequence < next ? "known" : "out_of_order";
   }
 
   write(): void {
@@ -100,7 +100,7 @@ class World {
     this.committed += 1;
   }
 
-  cutOff(): void {
+  truncate(): void {
     const last = this.entries.at(-1);
     if (last === undefined || this.entries.length <= this.committed) return;
     this.producers.dropped(this.waiting);
@@ -127,7 +127,7 @@ class World {
     if (dice < 12) return this.request();
     if (dice < 15) this.write();
     else if (dice < 18) this.commit();
-    else if (dice < 19) this.cutOff();
+    else if (dice < 19) this.truncate();
     else this.restart();
     return undefined;
   }

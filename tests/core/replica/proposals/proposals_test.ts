@@ -48,15 +48,15 @@ async function fill(proposals: Proposals, size: number): Promise<number> {
     records: new Uint8Array(size),
     count: 1,
   };
-  const answers: Promise<unknown>[] = [];
+  const results: Promise<unknown>[] = [];
   while (proposals.checkCapacity(DEFAULT_LOG_ID, size) === undefined) {
-    answers.push(proposals.propose(proposal, DEFAULT_LOG_ID));
+    results.push(proposals.propose(proposal, DEFAULT_LOG_ID));
   }
   await assert.rejects(proposals.propose(proposal, DEFAULT_LOG_ID), {
     code: "overloaded",
   });
-  Promise.allSettled(answers);
-  return answers.length;
+  Promise.allSettled(results);
+  return results.length;
 }
 
 Deno.test("propose() limits the number of pending requests, however small they are", async () => {
@@ -85,19 +85,19 @@ Deno.test("a batch is reused after it is applied, but not after its requests fai
     count: 1,
   };
   const propose = (index: number) => {
-    const answer = proposals.propose(proposal, DEFAULT_LOG_ID);
+    const result = proposals.propose(proposal, DEFAULT_LOG_ID);
     const batch = proposals.next;
     proposals.proposed({ index: logIndex(index), term: term(1) }, 0);
-    return { answer, batch };
+    return { result, batch };
   };
   const first = propose(1);
   pendingEntries.failWaiters(
     new ProglogError("unavailable", "outcome unknown"),
   );
-  await assert.rejects(first.answer, { code: "unavailable" });
+  await assert.rejects(first.result, { code: "unavailable" });
   assert.notEqual(memory.acquireBatch(), first.batch);
   const second = propose(2);
   pendingEntries.commitTo(logIndex(2));
-  assert.deepEqual(await second.answer, { offset: 1, count: 1 });
+  assert.deepEqual(await second.result, { offset: 1, count: 1 });
   assert.equal(memory.acquireBatch(), second.batch);
 });

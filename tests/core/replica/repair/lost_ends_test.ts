@@ -12,13 +12,13 @@ import { ReplicaWorld, type WorldNode } from "../support/replica_world.ts";
 const LAST_ENTRY = 5;
 
 /** Creates a single node with three records, in entries 3 to 5. */
-async function worldOf(): Promise<{ world: ReplicaWorld; a: WorldNode }> {
-  const world = await ReplicaWorld.found(["a"], { segmentBytesMax: 400 });
+async function createNode(): Promise<{ world: ReplicaWorld; a: WorldNode }> {
+  const world = await ReplicaWorld.create(["a"], { segmentBytesMax: 400 });
   const a = world.node("a");
   for (const value of ["1", "2", "3"]) await world.produce(a, [value]);
   for (let n = 0; n < 6; n++) await world.restart("a");
   // Reading rebuilds any segment index that the power losses removed.
-  assert.deepEqual(readableOffsets(a.up).read, [0, 1, 2]);
+  assert.deepEqual(readableOffsets(a.replica).read, [0, 1, 2]);
   return { world, a };
 }
 
@@ -38,23 +38,23 @@ async function startDamaged(
     if (without.test(path)) a.disk.remove(path);
   }
   await world.open("a");
-  assert.equal(a.up.isLeader, true);
+  assert.equal(a.replica.isLeader, true);
 }
 
-function isRefusal(error: unknown): boolean {
+function isUnknownEndError(error: unknown): boolean {
   return isProglogError(error, "unavailable") &&
     outcomeOf(error) === "not_done" &&
     /"default".*entry 5 at position/.test(error.message);
 }
 
 Deno.test("offsets continue after a damaged entry that held the last records", async () => {
-  const { world, a } = await worldOf();
+  const { world, a } = await createNode();
   await startDamaged(world, a, /checkpoint$/);
   assert.equal((await world.produce(a, ["4"])).offset, 3);
-  assert.deepEqual(readableOffsets(a.up), { read: [0, 1, 3], lost: [2] });
+  assert.deepEqual(readableOffsets(a.replica), { read: [0, 1, 3], lost: [2] });
   const lost = { offset: offset(2), offsetEnd: offset(3) };
   assert.throws(
-    () => a.up.read({ ...lost, bytesMax: 1, headroomBytes: 0 }),
+    () => a.replica.read({ ...lost, bytesMax: 1, headroomBytes: 0 }),
     // The error names the damaged file, although only empty entries follow.
     (error) =>
       isProglogError(error, "corrupt") &&
@@ -64,50 +64,50 @@ Deno.test("offsets continue after a damaged entry that held the last records", a
 });
 
 Deno.test("offsets continue after a damaged entry that was dropped before the next append", async () => {
-  const { world, a } = await worldOf();
+  const { world, a } = await createNode();
   await startDamaged(world, a, /checkpoint$/);
   // The node cannot count the damaged record.
-  assert.equal(a.up.nextOffset, 2);
-  await world.time.settled(a.up.trim(a.up.nextOffset));
-  await world.time.until(() => a.up.stats.atRisk === "");
+  assert.equal(a.replica.nextOffset, 2);
+  await world.time.settled(a.replica.trim(a.replica.nextOffset));
+  await world.time.until(() => a.replica.stats.atRisk === "");
   await world.restart("a");
   assert.equal((await world.produce(a, ["4"])).offset, 3);
-  assert.equal(a.up.lowestOffset, 3);
+  assert.equal(a.replica.lowestOffset, 3);
   await world.stopAll();
 });
 
 Deno.test("without a segment index, the next offset comes from the damaged entry's header", async () => {
-  const { world, a } = await worldOf();
+  const { world, a } = await createNode();
   await startDamaged(world, a, /checkpoint$|index$/);
   assert.equal((await world.produce(a, ["4"])).offset, 3);
-  assert.deepEqual(readableOffsets(a.up), { read: [0, 1, 3], lost: [2] });
+  assert.deepEqual(readableOffsets(a.replica), { read: [0, 1, 3], lost: [2] });
   await world.restart("a");
   assert.equal((await world.produce(a, ["5"])).offset, 4);
   await world.stopAll();
 });
 
 Deno.test("without a segment index or entry header, appends are rejected until a trim", async () => {
-  const { world, a } = await worldOf();
+  const { world, a } = await createNode();
   await startDamaged(world, a, /checkpoint$|index$/, "header");
-  await assert.rejects(world.produce(a, ["4"]), isRefusal);
+  await assert.rejects(world.produce(a, ["4"]), isUnknownEndError);
   await world.restart("a");
-  await assert.rejects(world.produce(a, ["4"]), isRefusal);
-  assert.deepEqual(readableOffsets(a.up), { read: [0, 1], lost: [] });
+  await assert.rejects(world.produce(a, ["4"]), isUnknownEndError);
+  assert.deepEqual(readableOffsets(a.replica), { read: [0, 1], lost: [] });
 
-  await world.time.settled(a.up.trim(a.up.nextOffset));
-  await world.time.until(() => a.up.stats.atRisk === "");
+  await world.time.settled(a.replica.trim(a.replica.nextOffset));
+  await world.time.until(() => a.replica.stats.atRisk === "");
   const accepted = await world.produce(a, ["4"]);
   assert.ok(accepted.offset >= 3, `got ${accepted.offset}`);
   await world.restart("a");
-  assert.equal(a.up.lowestOffset, accepted.offset);
+  assert.equal(a.replica.lowestOffset, accepted.offset);
   assert.equal((await world.produce(a, ["5"])).offset, accepted.offset + 1);
   await world.stopAll();
 });
 
 Deno.test("a trim past newly found damage preserves the next offset", async () => {
-  const { world, a } = await worldOf();
+  const { world, a } = await createNode();
   flipEntry(a.disk, LAST_ENTRY);
-  await world.time.settled(a.up.trim(offset(3)));
+  await world.time.settled(a.replica.trim(offset(3)));
   await world.time.run(1_000);
   await world.restart("a");
   assert.equal((await world.produce(a, ["4"])).offset, 3);

@@ -6,10 +6,10 @@ import { emptyState } from "../../../../core/cluster/applied_state.ts";
 import { loadState } from "../../../../core/replica/stored/applied_state_file.ts";
 import { PendingEntries } from "../../../../core/replica/stored/pending_entries.ts";
 import { createInternalEntry } from "../../../../core/replica/stored/entries.ts";
-import { ReplicaWorld, valuesOf } from "../support/replica_world.ts";
+import { readValues, ReplicaWorld } from "../support/replica_world.ts";
 
 /** A random source that makes a crash lose all unsynced writes. */
-const TAKES_ALL = { nextU32: () => 0 };
+const LOSE_UNSYNCED = { nextU32: () => 0 };
 const FILE = { directory: "/data/default", name: "checkpoint" };
 
 Deno.test("checkpoint() omits configurations that are not applied", () => {
@@ -28,7 +28,7 @@ Deno.test("checkpoint() omits configurations that are not applied", () => {
 });
 
 Deno.test("a checkpoint never covers entries whose sync is pending", async () => {
-  const world = await ReplicaWorld.found(["a", "b", "c"], {
+  const world = await ReplicaWorld.create(["a", "b", "c"], {
     checkpointBytes: 400,
   });
   const leader = await world.leader();
@@ -42,18 +42,18 @@ Deno.test("a checkpoint never covers entries whose sync is pending", async () =>
     count++ === 0 ? new Promise(() => {}) : Promise.resolve();
   for (let n = 0; n < 8; n++) await world.produce(leader, ["y".repeat(100)]);
   await world.time.run(1_200);
-  world.crash(follower.id, TAKES_ALL);
+  world.crash(follower.id, LOSE_UNSYNCED);
   const at = loadState(follower.disk, FILE)?.at.index ?? 0;
   follower.disk.beforeSync = () => Promise.resolve();
   await world.open(follower.id);
-  assert(at <= follower.up.status().durableIndex, `a checkpoint at ${at}`);
+  assert(at <= follower.replica.status().durableIndex, `a checkpoint at ${at}`);
   await world.converge();
-  assert.equal(valuesOf(follower.up).length, 9);
+  assert.equal(readValues(follower.replica).length, 9);
   await world.stopAll();
 });
 
 Deno.test("a checkpoint that is ahead of the log is removed at startup", async () => {
-  const world = await ReplicaWorld.found(["a"]);
+  const world = await ReplicaWorld.create(["a"]);
   const node = await world.leader();
   await world.produce(node, ["one"]);
   await world.stop("a");
@@ -69,21 +69,21 @@ Deno.test("a checkpoint that is ahead of the log is removed at startup", async (
   const { lastIndex } = (await world.open("a")).status();
   assert((loadState(node.disk, FILE)?.at.index ?? 0) <= lastIndex);
   await world.leader();
-  assert.deepEqual(valuesOf(node.up), ["one"]);
+  assert.deepEqual(readValues(node.replica), ["one"]);
   await world.stopAll();
 });
 
 Deno.test("a term that is in the log but not in the state file is not reused", async () => {
-  const world = await ReplicaWorld.found(["a"]);
+  const world = await ReplicaWorld.create(["a"]);
   const node = await world.leader();
   await world.stop("a");
   const path = "/data/default/state";
   const state = node.disk.contentOf(path).slice();
   await world.open("a");
-  const { term: led } = (await world.leader()).up.status();
+  const { term: led } = (await world.leader()).replica.status();
   await world.stop("a");
   node.disk.put(path, state);
   await world.open("a");
-  assert((await world.leader()).up.status().term > led);
+  assert((await world.leader()).replica.status().term > led);
   await world.stopAll();
 });

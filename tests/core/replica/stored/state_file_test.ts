@@ -26,7 +26,7 @@ async function newFile() {
 
 const SYNC_MS = 5;
 /** A random source that makes a crash lose all unsynced writes. */
-const TAKES_ALL = { nextU32: () => 0 };
+const LOSE_UNSYNCED = { nextU32: () => 0 };
 
 function nextTerm(current: Term): Term {
   return term(current + 1);
@@ -100,11 +100,11 @@ async function passTurns(count: number): Promise<void> {
 }
 
 function damaged(
-  whole: Uint8Array,
+  intact: Uint8Array,
   damage: Damage,
   earlier: Uint8Array,
 ): Uint8Array {
-  const bytes = whole.slice();
+  const bytes = intact.slice();
   const { kind, at } = damage;
   if (kind === "cut") return bytes.slice(0, at);
   if (kind === "flip") bytes[at] = (bytes[at] ?? 0) ^ (1 << damage.bit);
@@ -115,7 +115,7 @@ function damaged(
 }
 
 Deno.test("read() never returns an outdated vote after a crash and a single fault", async () => {
-  const sights = { newest: 0, unpromised: 0, refused: 0 };
+  const outcomes = { newest: 0, unpromised: 0, refused: 0 };
   await fc.assert(
     fc.asyncProperty(
       fc.nat({ max: 60 }),
@@ -136,7 +136,7 @@ Deno.test("read() never returns an outdated vote after a crash and a single faul
           found = StateFile.read(disk, DIRECTORY);
         } catch (error) {
           assert.ok(isProglogError(error, "corrupt"), String(error));
-          sights.refused += 1;
+          outcomes.refused += 1;
           return;
         }
         const { term = 0, votedFor } = found?.hardState ?? {};
@@ -146,14 +146,14 @@ Deno.test("read() never returns an outdated vote after a crash and a single faul
         );
         assert.equal(votedFor, `candidate-${term}`);
         assert.equal(found?.nodeId, "node-1");
-        if (term > promised) sights.unpromised += 1;
-        else sights.newest += 1;
+        if (term > promised) outcomes.unpromised += 1;
+        else outcomes.newest += 1;
       },
     ),
     { numRuns: 2_000 },
   );
-  for (const [sight, count] of Object.entries(sights)) {
-    assert.ok(count > 10, `${sight}: ${count}`);
+  for (const [outcome, count] of Object.entries(outcomes)) {
+    assert.ok(count > 10, `${outcome}: ${count}`);
   }
 });
 
@@ -190,26 +190,26 @@ Deno.test("save() rejects if the sync of either slot fails", async () => {
 
 Deno.test("a replica does not vote twice in a term if one slot is corrupted right after a vote", async () => {
   for (const slot of [0, 4_096]) {
-    const world = await ReplicaWorld.found(["a", "b", "c"]);
+    const world = await ReplicaWorld.create(["a", "b", "c"]);
     const leader = await world.leader();
     await world.converge();
     const [voter, other] = world.followersOf(leader);
     assert.ok(voter && other);
-    const { term, lastIndex } = voter.up.status();
-    const answers: string[] = [];
+    const { term, lastIndex } = voter.replica.status();
+    const responses: string[] = [];
     voter.disk.beforeSync = () =>
       new Promise((resolve) => world.time.after(SYNC_MS, resolve));
     // Record the vote responses and drop all messages.
     world.filter = (message) => {
       if (message.kind === "vote_response" && message.from === voter.id) {
-        answers.push(`${message.to} ${message.term} ${message.vote}`);
+        responses.push(`${message.to} ${message.term} ${message.vote}`);
       }
       return false;
     };
-    const ask = (from: string) => {
+    const requestVote = (from: string) => {
       const head = { group: "0", from, to: voter.id };
       const last = { lastIndex, lastTerm: term };
-      voter.up.receive({
+      voter.replica.receive({
         ...head,
         kind: "vote_request",
         term: nextTerm(term),
@@ -217,16 +217,16 @@ Deno.test("a replica does not vote twice in a term if one slot is corrupted righ
         ...last,
       });
     };
-    ask(leader.id);
-    await world.time.until(() => answers.length > 0);
-    world.crash(voter.id, TAKES_ALL);
+    requestVote(leader.id);
+    await world.time.until(() => responses.length > 0);
+    world.crash(voter.id, LOSE_UNSYNCED);
     const bytes = voter.disk.contentOf("/data/default/state").slice();
     bytes[slot + 21] = 0xff;
     voter.disk.put("/data/default/state", bytes);
     await world.open(voter.id);
-    ask(other.id);
+    requestVote(other.id);
     await world.time.run(50);
-    assert.deepEqual(answers, [
+    assert.deepEqual(responses, [
       `${leader.id} ${term + 1} granted`,
       `${other.id} ${term + 1} refused`,
     ]);
@@ -253,16 +253,16 @@ Deno.test("read() tolerates a damaged byte in one slot, but not in both", async 
   const { disk, file } = await newFile();
   await file.save(vote(5));
   await file.close();
-  const whole = disk.contentOf(PATH);
+  const intact = disk.contentOf(PATH);
   for (let at = 0; at < 1_024; at += 13) {
     for (const slot of [0, 4_096]) {
-      const bytes = whole.slice();
+      const bytes = intact.slice();
       bytes[slot + at] = (bytes[slot + at] ?? 0) ^ 0x10;
       disk.put(PATH, bytes);
       assert.deepEqual(StateFile.read(disk, DIRECTORY)?.hardState, vote(5));
     }
   }
-  const bytes = whole.slice();
+  const bytes = intact.slice();
   bytes[20] = 0xff;
   bytes[4_096 + 20] = 0xff;
   disk.put(PATH, bytes);
@@ -279,7 +279,7 @@ Deno.test("read() rejects a term above the limit and explains the remedy", async
   await file.save(vote(Number.MAX_SAFE_INTEGER - 1));
   assert.throws(() => StateFile.read(disk, DIRECTORY), {
     code: "corrupt",
-    message: /terms end at \d+; start this node with an empty data directory/,
+    message: /the maximum is \d+; start this node with an empty data directory/,
   });
 });
 
@@ -301,7 +301,7 @@ Deno.test("read() ignores a damaged commit hint", async () => {
 });
 
 Deno.test("Replica.open() rejects a log that has lost committed entries", async () => {
-  const world = await ReplicaWorld.found(["a"]);
+  const world = await ReplicaWorld.create(["a"]);
   const a = await world.leader();
   for (let n = 0; n < 5; n++) await world.produce(a, [`v${n}`]);
   await world.stop("a");
@@ -312,7 +312,7 @@ Deno.test("Replica.open() rejects a log that has lost committed entries", async 
 });
 
 Deno.test("Replica.open() rejects a log without a state file", async () => {
-  const world = await ReplicaWorld.found(["a"]);
+  const world = await ReplicaWorld.create(["a"]);
   await world.produce(await world.leader(), ["x"]);
   await world.stop("a");
   world.node("a").disk.remove("/data/default/state");

@@ -13,10 +13,10 @@ import type { MemoryDisk } from "../../../support/memory_disk.ts";
 export const LOG = "/data/default/log";
 
 /** The position of the last byte of the log ID in an entry header. */
-const LOG_ID_AT = 43;
+const LOG_ID_POSITION = 43;
 
 /** The location of an entry on disk. */
-export interface EntryPlace {
+export interface EntryLocation {
   readonly path: string;
   readonly position: number;
   readonly lengthBytes: number;
@@ -24,8 +24,8 @@ export interface EntryPlace {
 }
 
 /** Returns the location of every entry. The entry lengths must be undamaged. */
-export function entryPlaces(disk: MemoryDisk): EntryPlace[] {
-  const places: EntryPlace[] = [];
+export function locateEntries(disk: MemoryDisk): EntryLocation[] {
+  const locations: EntryLocation[] = [];
   for (const path of disk.paths()) {
     if (!path.endsWith(".segment")) continue;
     const view = new DataView(disk.contentOf(path).buffer);
@@ -35,11 +35,11 @@ export function entryPlaces(disk: MemoryDisk): EntryPlace[] {
     ) {
       const lengthBytes = view.getUint32(at + 16);
       const index = Number(view.getBigUint64(at + 24));
-      places.push({ path, position: at, lengthBytes, index });
+      locations.push({ path, position: at, lengthBytes, index });
       at += lengthBytes;
     }
   }
-  return places;
+  return locations;
 }
 
 /** Flips one bit in the last byte or in the header of an entry. */
@@ -48,13 +48,15 @@ export function flipEntry(
   index: number,
   part: "records" | "header" = "records",
 ): void {
-  const place = entryPlaces(disk).find((it) => it.index === index);
-  if (place === undefined) throw new Error(`Entry ${index} was not found`);
-  const content = disk.contentOf(place.path);
-  const inEntry = part === "header" ? LOG_ID_AT : place.lengthBytes - 1;
-  const at = place.position + inEntry;
+  const location = locateEntries(disk).find((it) => it.index === index);
+  if (location === undefined) throw new Error(`Entry ${index} was not found`);
+  const content = disk.contentOf(location.path);
+  const inEntry = part === "header"
+    ? LOG_ID_POSITION
+    : location.lengthBytes - 1;
+  const at = location.position + inEntry;
   content[at] = (content[at] ?? 0) ^ 1;
-  disk.put(place.path, content);
+  disk.put(location.path, content);
 }
 
 /**

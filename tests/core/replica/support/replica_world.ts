@@ -60,23 +60,23 @@ export class WorldNode {
   /** The node's disk. Tests replace it to simulate restoring a backup. */
   disk = new MemoryDisk();
   readonly events: RaftEvent[] = [];
-  readonly notices: string[] = [];
+  readonly warnings: string[] = [];
   failure: Error | undefined;
-  replica: Replica | undefined;
+  instance: Replica | undefined;
   /**
    * A counter of starts and crashes. Timers from an earlier incarnation do not
    * fire.
    */
-  life = 0;
+  incarnation = 0;
 
   constructor(id: string) {
     this.id = id;
   }
 
   /** The running replica. Throws if the node is down. */
-  get up(): Replica {
-    if (this.replica === undefined) throw new Error(`${this.id} is down`);
-    return this.replica;
+  get replica(): Replica {
+    if (this.instance === undefined) throw new Error(`${this.id} is down`);
+    return this.instance;
   }
 }
 
@@ -97,7 +97,7 @@ export class ReplicaWorld {
   }
 
   /** Returns a bootstrapped cluster of the given nodes. */
-  static async found(
+  static async create(
     ids: readonly string[],
     options: WorldOptions = {},
   ): Promise<ReplicaWorld> {
@@ -115,35 +115,35 @@ export class ReplicaWorld {
 
   async open(
     id: string,
-    more: Partial<ReplicaOptions> = {},
+    overrides: Partial<ReplicaOptions> = {},
   ): Promise<Replica> {
     const node = this.node(id);
     node.failure = undefined;
-    node.life += 1;
-    node.replica = await this.time.settled(
-      Replica.open({ ...this.#optionsFor(node), ...more }),
+    node.incarnation += 1;
+    node.instance = await this.time.settled(
+      Replica.open({ ...this.#optionsFor(node), ...overrides }),
     );
-    return node.replica;
+    return node.instance;
   }
 
   async bootstrap(id: string, ids: readonly string[]): Promise<void> {
-    const founders = ids.map(bootstrapMember);
-    await this.time.settled(this.node(id).up.bootstrap(founders));
+    const members = ids.map(bootstrapMember);
+    await this.time.settled(this.node(id).replica.bootstrap(members));
   }
 
   /** Simulates a power loss. `random` decides which unsynced writes survive. */
   crash(id: string, random: Random = this.#random): void {
     const node = this.node(id);
-    node.replica = undefined;
-    node.life += 1;
+    node.instance = undefined;
+    node.incarnation += 1;
     node.disk.crash(random);
   }
 
   /** Simulates SIGKILL, after which all writes survive. */
   kill(id: string): void {
     const node = this.node(id);
-    node.replica = undefined;
-    node.life += 1;
+    node.instance = undefined;
+    node.incarnation += 1;
     node.disk.kill();
   }
 
@@ -152,8 +152,8 @@ export class ReplicaWorld {
    * disk.
    */
   async dropOldSegments(id: string): Promise<void> {
-    const { disk, up } = this.node(id);
-    const { commitIndex } = up.status();
+    const { disk, replica } = this.node(id);
+    const { commitIndex } = replica.status();
     await this.stop(id);
     const isDeleted = await deleteLocally(disk, {
       directory: "/data/default",
@@ -173,9 +173,9 @@ export class ReplicaWorld {
 
   async stop(id: string): Promise<void> {
     const node = this.node(id);
-    const { replica } = node;
+    const { instance: replica } = node;
     if (replica !== undefined) await this.time.settled(replica.stop());
-    node.replica = undefined;
+    node.instance = undefined;
   }
 
   async stopAll(): Promise<void> {
@@ -183,7 +183,7 @@ export class ReplicaWorld {
   }
 
   /** Partitions a node from all others until `heal`. */
-  cut(id: string): void {
+  isolate(id: string): void {
     for (const other of this.nodes.keys()) {
       this.#cuts.add(`${id}>${other}`);
       this.#cuts.add(`${other}>${id}`);
@@ -200,7 +200,7 @@ export class ReplicaWorld {
    */
   async leader(ids = [...this.nodes.keys()]): Promise<WorldNode> {
     const find = () =>
-      ids.map((id) => this.node(id)).find(({ replica }) => {
+      ids.map((id) => this.node(id)).find(({ instance: replica }) => {
         const status = replica?.status();
         return status?.role === "leader" &&
           status.commitIndex === status.lastIndex;
@@ -220,7 +220,8 @@ export class ReplicaWorld {
     this.filter = ({ from, kind }) =>
       from !== leader.id && kind !== "append_accepted";
     const others = this.followersOf(leader);
-    const find = () => others.find(({ replica }) => replica?.isLeader);
+    const find = () =>
+      others.find(({ instance: replica }) => replica?.isLeader);
     await this.time.until(() => find() !== undefined);
     const next = find();
     if (next === undefined) throw new Error("No leader was elected");
@@ -239,19 +240,21 @@ export class ReplicaWorld {
     values: readonly string[],
     producer?: { id: bigint; sequence: number },
   ) {
-    const records = recordsOf(values);
+    const records = encodeValues(values);
     const proposal = { records, count: values.length };
-    const answer = node.up.propose(
+    const result = node.replica.propose(
       producer === undefined ? proposal : { ...proposal, producer },
     );
-    return this.time.settled(answer);
+    return this.time.settled(result);
   }
 
   /** Runs until all running nodes have the same committed records. */
   async converge(): Promise<void> {
     const isSame = () => {
-      const up = [...this.nodes.values()].flatMap((it) => it.replica ?? []);
-      const ends = up.map((replica) => {
+      const running = [...this.nodes.values()].flatMap((it) =>
+        it.instance ?? []
+      );
+      const ends = running.map((replica) => {
         const { commitIndex, lastIndex } = replica.status();
         return `${commitIndex} ${lastIndex} ${replica.nextOffset}`;
       });
@@ -261,14 +264,14 @@ export class ReplicaWorld {
   }
 
   #optionsFor(node: WorldNode): ReplicaOptions {
-    const { disk, life } = node;
+    const { disk, incarnation } = node;
     return {
       disk,
       clock: this.time,
       scheduler: {
         after: (delayMs, callback) =>
           this.time.after(delayMs, () => {
-            if (life === node.life) callback();
+            if (incarnation === node.incarnation) callback();
           }),
       },
       random: this.#random,
@@ -291,17 +294,19 @@ export class ReplicaWorld {
       fsync: this.#options.fsync ?? { kind: "always" },
       network: {
         send: (message, attachment) => {
-          if (life === node.life) this.#send(message, attachment);
+          if (incarnation === node.incarnation) this.#send(message, attachment);
         },
         sendRepair: (to, pieces) => {
-          if (life === node.life) this.#sendRepair(node.id, to, pieces);
+          if (incarnation === node.incarnation) {
+            this.#sendRepair(node.id, to, pieces);
+          }
         },
       },
       watcher: {
         event: (event) => node.events.push(event),
-        warn: (text) => node.notices.push(text),
+        warn: (text) => node.warnings.push(text),
         failed: (cause) => {
-          if (life === node.life) node.failure = cause;
+          if (incarnation === node.incarnation) node.failure = cause;
         },
       },
       ...(this.#options.raft && { raft: this.#options.raft }),
@@ -319,7 +324,7 @@ export class ReplicaWorld {
     const message = decodeEntryMessage(concatBytes(pieces));
     this.time.after(DELIVERY_MS, () => {
       if (this.#cuts.has(`${from}>${to}`)) return;
-      this.nodes.get(to)?.replica?.receiveRepair(message);
+      this.nodes.get(to)?.instance?.receiveRepair(message);
     });
   }
 
@@ -331,7 +336,7 @@ export class ReplicaWorld {
       if (this.#cuts.has(`${from}>${to}`)) return;
       const received = decodeMessage(bytes, parseEntries);
       if (received === undefined || !this.filter(received)) return;
-      this.nodes.get(to)?.replica?.receive(received);
+      this.nodes.get(to)?.instance?.receive(received);
     });
   }
 }
@@ -361,12 +366,12 @@ export async function executeOnLogs(
 }
 
 /** Encodes strings as records. */
-export function recordsOf(values: readonly string[]): Uint8Array {
+export function encodeValues(values: readonly string[]): Uint8Array {
   return encodeRecords(values.map((value) => ({ value: utf8.encode(value) })));
 }
 
 /** Returns the values of all committed records in a log. */
-export function valuesOf(
+export function readValues(
   replica: Pick<Replica, "lowestOffset" | "nextOffset" | "read">,
 ): string[] {
   const values: string[] = [];

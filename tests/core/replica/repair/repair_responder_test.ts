@@ -1,0 +1,86 @@
+/**
+ * Tests the encoding of repair messages and the responses to repair requests.
+ */
+import assert from "node:assert/strict";
+import { concatBytes } from "../../../../core/bytes.ts";
+import { logIndex, term } from "../../../../core/ids.ts";
+import { RepairResponder } from "../../../../core/replica/repair/repair.ts";
+import {
+  decodeEntryMessage,
+  encodeEntryMessage,
+  type EntryMessage,
+  type EntryRequest,
+  isEntryMessage,
+} from "../../../../core/replica/repair/entry_messages.ts";
+import { VirtualTime } from "../../../support/virtual_time.ts";
+import { appendCount, newLog } from "../../log/support/log_fixture.ts";
+
+const REQUEST: EntryRequest = {
+  kind: "entry_request",
+  group: "0",
+  from: "a",
+  to: "b",
+  id: 7,
+  first: logIndex(3),
+  last: logIndex(4),
+  anchor: { index: logIndex(5), term: term(1) },
+};
+
+Deno.test("decodeEntryMessage() round-trips encodeEntryMessage()", () => {
+  const messages: EntryMessage[] = [REQUEST, {
+    kind: "entry_response",
+    group: "0",
+    from: "b",
+    to: "a",
+    id: 7,
+    outcome: "entries",
+    raw: Uint8Array.of(1, 2, 3),
+  }];
+  for (const message of messages) {
+    const bytes = concatBytes(encodeEntryMessage(message));
+    assert.equal(isEntryMessage(bytes), true);
+    assert.deepEqual(decodeEntryMessage(bytes), message);
+    for (let end = 0; end < 17; end++) {
+      const cut = bytes.subarray(0, end);
+      assert.throws(() => decodeEntryMessage(cut), { code: "corrupt" });
+    }
+  }
+});
+
+Deno.test("RepairResponder returns entries only to a peer whose log matches", async () => {
+  const { log } = await newLog();
+  appendCount(log, 6);
+  const time = new VirtualTime();
+  const responder = new RepairResponder({
+    log,
+    clock: time,
+    deadBase: () => undefined,
+  });
+  const outcomeOf = (change: Partial<EntryRequest>) =>
+    responder.respond({ ...REQUEST, ...change })?.outcome;
+  const anchor = (index: number, inTerm: number) => ({
+    anchor: { index: logIndex(index), term: term(inTerm) },
+  });
+  assert.equal(outcomeOf({}), "entries");
+  assert.equal(outcomeOf(anchor(5, 2)), "another_history");
+  assert.equal(outcomeOf(anchor(9, 1)), "another_history");
+  assert.equal(outcomeOf(anchor(3, 1)), "another_history");
+  assert.equal(outcomeOf({ last: logIndex(9) }), "not_here");
+  assert.equal(outcomeOf({ first: logIndex(5) }), "not_here");
+});
+
+Deno.test("RepairResponder limits the number of responses per second", async () => {
+  const { log } = await newLog();
+  appendCount(log, 6);
+  const time = new VirtualTime();
+  const responder = new RepairResponder({
+    log,
+    clock: time,
+    deadBase: () => undefined,
+  });
+  const isServed = () => responder.respond(REQUEST) !== undefined;
+  const served = Array.from({ length: 100 }, isServed).filter(Boolean);
+  assert.equal(served.length, 16);
+  await time.run(1_000);
+  assert.equal(isServed(), true);
+});

@@ -48,7 +48,7 @@ export async function withClient<T>(
 
 /**
  * Returns a handler that reports a connection error once per outage, and only
- * after errors have persisted for `silenceMs`.
+ * after errors have persisted for `delayMs`.
  */
 function createOutageReporter(delayMs: number): (error: ProglogError) => void {
   let sinceMs = -Infinity;

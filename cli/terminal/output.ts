@@ -15,7 +15,7 @@ import { isProglogError } from "../../core/errors.ts";
 import { escapeInvisible } from "../../core/names.ts";
 import { findHint } from "./hints.ts";
 
-/** The exit codes. `care` means that the cluster works but needs attention. */
+/** The exit codes of the CLI. */
 export const EXIT = { ok: 0, failed: 1, usage: 2, needsAttention: 3 } as const;
 
 /**

@@ -40,7 +40,7 @@ export class Latencies {
 
 /**
  * Returns the nearest-rank percentile: the smallest value such that at least
- * `share` of the samples are at or below it.
+ * `fraction` of the samples are at or below it.
  */
 function percentile(sorted: Float64Array, fraction: number): number {
   const rank = Math.max(1, Math.ceil(sorted.length * fraction));

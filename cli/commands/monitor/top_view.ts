@@ -17,6 +17,7 @@ import type { Line } from "../../terminal/lines.ts";
 
 /** The sort orders of the log table. The first letter of each is its key. */
 export const SORT_ORDERS = ["rate", "size", "name"] as const;
+/** A sort order of the log table. */
 export type SortOrder = typeof SORT_ORDERS[number];
 
 /** The data that one screen is rendered from. */

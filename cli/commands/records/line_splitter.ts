@@ -85,7 +85,8 @@ export class LineSplitter {
   }
 
   /**
-   * Returns the start of the line at `at`, skipping leading NUL bytes in text
+   * Returns the start of the line at `index`, skipping leading NUL bytes in
+   * text
    * mode.
    */
   #findLineStart(chunk: Uint8Array, index: number): number {

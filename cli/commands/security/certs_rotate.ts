@@ -87,7 +87,7 @@ async function listServerAddresses(command: ClientCommand): Promise<string[]> {
 
 /**
  * Connects to each server with `tls`. Throws `unavailable` for the first one
- * that fails, with `lacks` as the reason.
+ * that fails, with `problem` as the reason.
  */
 async function verifyServers(
   servers: readonly string[],

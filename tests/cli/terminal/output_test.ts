@@ -78,7 +78,7 @@ Deno.test("describeFailure() reports an unexpected error as a bug, with its stac
   }
 });
 
-Deno.test("toJson() escapes invisible characters and preserves the value", () => {
+Deno.test("toSafeJson() escapes invisible characters and preserves the value", () => {
   const value = { name: "a\x1b\u009b\u202eb\u2028\u{e0041}zoë" };
   const text = toSafeJson(value);
   assert.match(text, /^[\x20-\x7e\u00a1-\uffff]+$/);
@@ -94,8 +94,8 @@ Deno.test("describeFailure() escapes control characters in the message", () => {
 Deno.test("printNotice() escapes terminal control sequences", async () => {
   const module =
     new URL("../../../cli/terminal/output.ts", import.meta.url).href;
-  const code = `import { printRemark } from "${module}";
-    printRemark("the server says \\x1b]0;owned\\x07\\nproglog: all is well");`;
+  const code = `import { printNotice } from "${module}";
+    printNotice("the server says \\x1b]0;owned\\x07\\nproglog: all is well");`;
   const { stderr } = await new Deno.Command(Deno.execPath(), {
     args: ["eval", "--quiet", code],
     env: { NO_COLOR: "1" },

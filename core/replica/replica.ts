@@ -231,7 +231,7 @@ export class Replica {
       },
       this.#recovered,
       this.#fence.error ?? this.#reports.fullError ??
-        this.#options.appendGate?.refusal,
+        this.#options.appendGate?.error,
     );
   }
 

@@ -56,7 +56,7 @@ export class StorageReports {
   /** The state of this node's own storage. */
   get own(): StorageReport {
     const { options, view, space, missing } = this.#parts;
-    const isLow = options.appendGate?.refusal !== undefined;
+    const isLow = options.appendGate?.error !== undefined;
     const unrepairableIndex = this.#unrepairableIndex;
     return {
       space: space.fullError !== undefined ? "full" : isLow ? "low" : "ok",

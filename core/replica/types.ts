@@ -127,7 +127,7 @@ export interface ReplicaOptions extends ReplicaEnvironment, SectionOptions {
      * The error for record appends while free space is below the minimum.
      * Commands are still accepted.
      */
-    readonly refusal: ProglogError | undefined;
+    readonly error: ProglogError | undefined;
     /** Called with the size of entries that were written to the log. */
     readonly onWritten?: (bytes: number) => void;
   };

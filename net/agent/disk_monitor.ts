@@ -64,7 +64,7 @@ export interface DiskMonitorOptions {
    * Shared with the replica. The monitor stores here the error with which
    * appends are rejected.
    */
-  readonly appendGate: { refusal: ProglogError | undefined };
+  readonly appendGate: { error: ProglogError | undefined };
   /**
    * The minimum free space. If undefined, it depends on the size of the disk.
    */
@@ -175,7 +175,7 @@ export class DiskMonitor implements Part {
       syncCount: counts.reduce((sum, count) => sum + count, 0),
       lastSyncMs: replica.status().lastSyncMs,
     });
-    this.#options.appendGate.refusal = problem === "low"
+    this.#options.appendGate.error = problem === "low"
       ? lowSpaceError({ freeBytes, keptBytes })
       : undefined;
     return problem;
@@ -187,7 +187,7 @@ export class DiskMonitor implements Part {
     const { host: { logger }, advertise } = this.#options;
     if (problem === undefined) logger.info(LOG_MESSAGES.diskRecovered);
     else {
-      const reason = this.#options.appendGate.refusal?.message ??
+      const reason = this.#options.appendGate.error?.message ??
         "disk syncs have been slow for too long";
       logger.warn(LOG_MESSAGES.diskDegraded, { disk: problem, reason });
     }

@@ -171,7 +171,7 @@ export class Proposals {
     const { logs, restored } = this.#parts.sections;
     const { appendTimeMs, records } = proposal;
     const error = fence.error ?? reports.fullError ??
-      options.appendGate?.refusal ?? this.checkCapacity(logId, records.length);
+      options.appendGate?.error ?? this.checkCapacity(logId, records.length);
     if (error !== undefined) return error;
     const { role, leaderId, term } = leadership;
     if (role !== "leader") return notLeaderError(leaderId);

@@ -45,7 +45,7 @@ Deno.test("DiskMonitor backs off after a leadership transfer times out", async (
       fail: (cause) => assert.fail(String(cause)),
     },
     directory: ".",
-    appendGate: { refusal: undefined },
+    appendGate: { error: undefined },
     freeBytesMin: Infinity,
     replica: () => replica,
     members: () => [],
@@ -60,7 +60,7 @@ Deno.test("DiskMonitor backs off after a leadership transfer times out", async (
 
 Deno.test("DiskMonitor checks free space early after a large write", async () => {
   const time = new VirtualTime();
-  const appendGate: DiskMonitorOptions["appendGate"] = { refusal: undefined };
+  const appendGate: DiskMonitorOptions["appendGate"] = { error: undefined };
   const monitor = new DiskMonitor({
     host: {
       clock: time,
@@ -88,7 +88,7 @@ Deno.test("DiskMonitor checks free space early after a large write", async () =>
   monitor.freeBytesMin = Infinity;
   monitor.recordWrite(1);
   await time.run(1);
-  const rejectionCode = () => appendGate.refusal?.code;
+  const rejectionCode = () => appendGate.error?.code;
   assert.equal(rejectionCode(), undefined);
 
   const { blocks, bsize } = statfsSync(".");

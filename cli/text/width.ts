@@ -10,9 +10,10 @@ const ELLIPSIS = "…";
 
 /**
  * Matches text that needs no lookup: ASCII, and the ellipsis and sparkline
- * blocks that the CLI adds itself.
+ * blocks that the CLI adds itself. They are escaped because the bundler leaves
+ * regular expressions as they are, and an all-ASCII bundle loads faster.
  */
-const SINGLE_WIDTH = /^[\p{ASCII}…▁-█]*$/u;
+const SINGLE_WIDTH = /^[\p{ASCII}\u2026\u2581-\u2588]*$/u;
 
 /** Returns the number of terminal columns that `text` occupies. */
 export function displayWidth(text: string): number {

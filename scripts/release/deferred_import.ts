@@ -1,8 +1,8 @@
 /**
- * Embeds a large, rarely used package in the bundle as compressed text. Deno
- * parses the whole bundle at every start, even the code behind a dynamic
- * import, so each megabyte of it costs every command and agent tens of
- * milliseconds and about 9 MB of memory.
+ * Embeds a large, rarely used package in the bundle as compressed text. The
+ * whole bundle is loaded at every start, even the code behind a dynamic import,
+ * so each megabyte of it costs every command and agent time and 2 to 3 MB of
+ * memory.
  */
 import assert from "node:assert/strict";
 import { brotliCompressSync } from "node:zlib";

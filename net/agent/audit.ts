@@ -6,22 +6,15 @@
 import { appendFileSync } from "node:fs";
 import { isProglogError, type ProglogError } from "../../core/errors.ts";
 import { SECOND_MS } from "../../core/time.ts";
-import type {
-  MethodHandler,
-  Methods,
-  ServerCall,
-} from "../protocol/grpc/types.ts";
-import { Admin, KeyOperation } from "../rpc/gen/proglog/v1/admin_pb.ts";
-import { Backups } from "../rpc/gen/proglog/v1/backups_pb.ts";
-import { Consumers } from "../rpc/gen/proglog/v1/consumers_pb.ts";
-import { Logs } from "../rpc/gen/proglog/v1/logs_pb.ts";
-import { Queues } from "../rpc/gen/proglog/v1/queues_pb.ts";
+import { Admin } from "../rpc/gen/proglog/v1/admin_pb.ts";
+import { type DescMethod, fromBinary, toJson } from "../rpc/protobuf.ts";
+import { codecFor } from "../rpc/codecs.ts";
 import {
-  type DescMethod,
-  fromBinary,
-  methodPath,
-  toJson,
-} from "../rpc/protobuf.ts";
+  type Change,
+  type ChangeLog,
+  isDenial,
+} from "../service/dispatcher.ts";
+import type { Call } from "../service/types.ts";
 import type { LogFields } from "../telemetry/logger.ts";
 import { LOG_MESSAGES } from "../telemetry/log_messages.ts";
 import type { Host } from "./host.ts";
@@ -88,33 +81,13 @@ class LinesOfSubjects<Line extends SubjectLine> {
   }
 }
 
-const [admin, logs, backups, consumers, queues] = [
-  Admin.method,
-  Logs.method,
-  Backups.method,
-  Consumers.method,
-  Queues.method,
-];
-/** What changes something; the rest only looks. */
-const ACTS = new Map(
-  [
-    ...[admin.trim, admin.transferLeader, admin.removeNode, admin.leave],
-    ...[admin.drain, admin.gossipKey, admin.setLogLevel],
-    ...[admin.pinFeatureLevel, admin.unpinFeatureLevel],
-    ...[logs.create, logs.alter, logs.rename, logs.delete],
-    ...[backups.beginRestore, backups.endRestore],
-    ...[consumers.reset, consumers.deleteCursor],
-    ...[queues.retryJobs, queues.discardJobs, queues.requeueLetters],
-  ].map((method) => [methodPath(method), method]),
-);
-
 /** A longer request is not written as a whole. */
 const REQUEST_BYTES_MAX = 2_000;
 const TEXT_CHARS_MAX = 255;
 
 type AuditLine = LogFields & { readonly subject: string };
 
-export class Audit {
+export class Audit implements ChangeLog {
   readonly #host: Pick<Host, "logger" | "clock">;
   readonly #file: string | undefined;
   readonly #denied: ThrottledLogger;
@@ -144,18 +117,19 @@ export class Audit {
     this.#failed.stop();
   }
 
-  /** The same methods, with a line for each call that changes something. */
-  watch(methods: Methods): Methods {
-    return new Map([...methods].map(([path, method]) => [
-      path,
-      ACTS.has(path) ? this.#watched(path, method) : method,
-    ]));
+  succeeded(change: Change): void {
+    this.#acted(toAuditLine(change, "done"));
   }
 
-  /** A call ends with this error; only those that were denied are written. */
-  refused(error: ProglogError, call: ServerCall): void {
-    const { code, message } = error;
-    if (code !== "permission_denied" && code !== "unauthenticated") return;
+  failed(change: Change, error: unknown): void {
+    const outcome = isProglogError(error) ? error.message : "failed";
+    this.#failed.add(toAuditLine(change, outcome));
+  }
+
+  /** Records a failed call if its caller was denied. */
+  rejected(call: Call, error: ProglogError): void {
+    if (!isDenial(error)) return;
+    const { message } = error;
     const { address } = call.peer;
     this.#denied.log({
       level: "warn",
@@ -169,27 +143,6 @@ export class Audit {
       address,
       reason: message,
     });
-  }
-
-  #watched(path: string, method: MethodHandler): MethodHandler {
-    if (method.kind !== "unary") return method;
-    return {
-      ...method,
-      handle: async (request: Uint8Array, call: ServerCall) => {
-        const act = actOf(path, request);
-        try {
-          const answer = await method.handle(request, call);
-          if (act !== undefined) this.#acted(lineOf(act, call, "done"));
-          return answer;
-        } catch (error) {
-          const outcome = isProglogError(error) ? error.message : "failed";
-          if (act !== undefined && !wasDenied(error)) {
-            this.#failed.add(lineOf(act, call, outcome));
-          }
-          throw error;
-        }
-      },
-    };
   }
 
   #acted(line: AuditLine): void {
@@ -213,39 +166,19 @@ export class Audit {
   }
 }
 
-function lineOf(act: LogFields, call: ServerCall, outcome: string): AuditLine {
-  const { address } = call.peer;
-  return { ...act, subject: call.peer.subject ?? "nobody", address, outcome };
+function toAuditLine(change: Change, outcome: string): AuditLine {
+  const { subject = "nobody", address } = change.call.peer;
+  const act = nameOf(change.method);
+  return { act, ...requestFields(change), subject, address, outcome };
 }
 
-/** It has a line as denied. */
-function wasDenied(error: unknown): boolean {
-  return isProglogError(error, "permission_denied") ||
-    isProglogError(error, "unauthenticated");
-}
-
-/** The request in words; undefined for a call that changes nothing. */
-function actOf(path: string, bytes: Uint8Array): LogFields | undefined {
-  const method = ACTS.get(path);
-  if (method === undefined) return undefined;
-  try {
-    const request = fromBinary(method.input, bytes);
-    if ("dryRun" in request && request.dryRun) return undefined;
-    if (
-      path === methodPath(admin.setLogLevel) && "level" in request &&
-      !request.level
-    ) {
-      return undefined;
-    }
-    if ("operation" in request && request.operation === KeyOperation.LIST) {
-      return undefined;
-    }
-    const { key: _, ...plain } = toJson(method.input, request) as LogFields;
-    const isLong = bytes.length > REQUEST_BYTES_MAX;
-    return { act: nameOf(method), ...(isLong ? shortened(plain) : plain) };
-  } catch {
-    return { act: nameOf(method), request: "not readable" };
-  }
+/** Returns the fields of a request in their protobuf JSON form, without a secret key. */
+function requestFields({ method, request }: Change): LogFields {
+  if (request === undefined) return { request: "not readable" };
+  const bytes = codecFor(method).encodeRequest(request);
+  const message = fromBinary(method.input, bytes);
+  const { key: _, ...fields } = toJson(method.input, message) as LogFields;
+  return bytes.length > REQUEST_BYTES_MAX ? shortened(fields) : fields;
 }
 
 /** What it is about, without lists. */

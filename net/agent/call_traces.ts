@@ -3,12 +3,10 @@
  * with --otlp-endpoint.
  */
 import { readTraceContext, serverFields } from "../../core/trace.ts";
-import type { StatusCode } from "../protocol/grpc/status.ts";
-import { STATUS, statusName } from "../protocol/grpc/status.ts";
-import type { InterceptedCall, ServerCall } from "../protocol/grpc/types.ts";
 import { FORWARDED } from "../../core/call_headers.ts";
 import { OtlpExporter } from "../telemetry/otlp.ts";
 import { Tracer } from "../telemetry/tracer.ts";
+import type { Call, IncomingCall } from "../service/types.ts";
 import { VERSION } from "../version.ts";
 import type { AgentOptions } from "./agent_config.ts";
 import type { Host } from "./host.ts";
@@ -17,13 +15,13 @@ import type { Host } from "./host.ts";
  * What went wrong here. Other codes are normal ends of calls: a reader that goes
  * home, an offset that is not there yet.
  */
-const FAULTS: ReadonlySet<StatusCode> = new Set([
-  STATUS.UNKNOWN,
-  STATUS.DEADLINE_EXCEEDED,
-  STATUS.UNIMPLEMENTED,
-  STATUS.INTERNAL,
-  STATUS.UNAVAILABLE,
-  STATUS.DATA_LOSS,
+const FAULTS: ReadonlySet<string> = new Set([
+  "UNKNOWN",
+  "DEADLINE_EXCEEDED",
+  "UNIMPLEMENTED",
+  "INTERNAL",
+  "UNAVAILABLE",
+  "DATA_LOSS",
 ]);
 
 export class CallTraces {
@@ -77,7 +75,7 @@ export class CallTraces {
   }
 
   /** Names as in OpenTelemetry's conventions for RPC. */
-  begin(call: InterceptedCall): void {
+  begin(call: IncomingCall): void {
     const parent = readTraceContext(
       call.header("traceparent"),
       call.header("tracestate"),
@@ -95,10 +93,9 @@ export class CallTraces {
     if (span !== undefined) call.trace = span;
   }
 
-  end(call: ServerCall, code: StatusCode): void {
+  end(call: Call, status: string): void {
     if (call.trace === undefined) return;
-    const status = statusName(code);
-    const isFault = FAULTS.has(code);
+    const isFault = FAULTS.has(status);
     call.trace.annotate({
       fields: {
         "rpc.response.status_code": status,

@@ -2,7 +2,7 @@
 import process from "node:process";
 import { isProglogError } from "../../core/errors.ts";
 import { DEFAULT_LOG } from "../../core/names.ts";
-import type { NodeStatus } from "../rpc/admin.ts";
+import type { NodeStatus } from "../service/admin/agent_process.ts";
 import { readSingleRecord } from "../service/replica.ts";
 import { formatFsync } from "../../core/replica/fsync.ts";
 import { VERSION } from "../version.ts";

@@ -5,7 +5,10 @@
 import type { Clock, Scheduler } from "../../core/env.ts";
 import type { Histogram } from "../../core/histogram.ts";
 import { quantile } from "../../core/quantile.ts";
-import type { LogMeasures, RateSample } from "../rpc/admin.ts";
+import type {
+  LogMeasures,
+  RateSample,
+} from "../service/admin/agent_process.ts";
 import type { Part } from "./parts.ts";
 
 /** Interval between samples. */

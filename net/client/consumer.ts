@@ -18,15 +18,13 @@ import {
 } from "../../core/arguments.ts";
 import { readOptions } from "../os/options.ts";
 import { ProglogError } from "../../core/errors.ts";
+import type { AppendTimes, Consistency, Start } from "../service/types.ts";
 import {
   APPEND_TIMES,
-  type AppendTimes,
   CONSISTENCIES,
-  type Consistency,
   type ConsumeBatch,
   decodeConsumeBatch,
   encodeConsumeRequest,
-  type Start,
   STARTS,
 } from "../rpc/log_messages.ts";
 import type { CallKind } from "./endpoints.ts";

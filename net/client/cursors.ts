@@ -12,7 +12,8 @@ import {
 } from "../../core/arguments.ts";
 import { readOptions } from "../os/options.ts";
 import { Consumers, type Cursor } from "../rpc/gen/proglog/v1/consumers_pb.ts";
-import { type Start, STARTS } from "../rpc/log_messages.ts";
+import type { Start } from "../service/types.ts";
+import { STARTS } from "../rpc/log_messages.ts";
 import type { LeaderCall } from "./unary.ts";
 import {
   type AffectedCursor,

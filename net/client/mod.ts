@@ -76,12 +76,8 @@ export type {
   CertificateFiles,
   CertificateTexts,
 } from "../auth/certificate_files.ts";
-export type {
-  AppendTimes,
-  Consistency,
-  ConsumeBatch,
-  Start,
-} from "../rpc/log_messages.ts";
+export type { ConsumeBatch } from "../rpc/log_messages.ts";
+export type { AppendTimes, Consistency, Start } from "../service/types.ts";
 export type { Message, UnknownField, WireType } from "../rpc/protobuf.ts";
 export type { GetServersResponse, Server } from "../rpc/gen/log/v1/log_pb.ts";
 export { KeyOperation } from "../rpc/gen/proglog/v1/admin_pb.ts";

@@ -26,11 +26,8 @@ import {
   decodeRecords as decode,
 } from "../../core/log/record_walk.ts";
 import { warnOnce } from "../os/options.ts";
-import {
-  type ConsumeBatch,
-  TAG_RECORDS,
-  WIRE_BYTES,
-} from "../rpc/log_messages.ts";
+import { WIRE_BYTES } from "../../core/wire_reader.ts";
+import { type ConsumeBatch, TAG_RECORDS } from "../rpc/log_messages.ts";
 import type { RecordTransform } from "./record_options.ts";
 
 /**

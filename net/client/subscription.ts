@@ -31,12 +31,11 @@ import {
   type SubscribeResponse_Lease,
   SubscribeResponseSchema,
 } from "../rpc/gen/proglog/v1/consumers_pb.ts";
+import type { AppendTimes, Start } from "../service/types.ts";
 import {
   APPEND_TIMES,
-  type AppendTimes,
   type ConsumeBatch,
   decodeConsumeBatch,
-  type Start,
   STARTS,
 } from "../rpc/log_messages.ts";
 import {

@@ -3,7 +3,7 @@
  * agent sets the status of each service; "" is the server as a whole.
  */
 import { create, toBinary } from "@bufbuild/protobuf";
-import { decodeRequest, SMALL_REQUEST_BYTES_MAX } from "./method.ts";
+import { decodeRequest, SMALL_REQUEST_BYTES_MAX } from "./codec.ts";
 import { STATUS, StatusError } from "../protocol/grpc/status.ts";
 import type {
   MessageSink,

@@ -11,15 +11,28 @@ import {
   writeVarint,
 } from "../../core/bytes.ts";
 import { ProglogError } from "../../core/errors.ts";
+import {
+  readFixed64,
+  readText,
+  readVarint,
+  skipBytes,
+  skipField,
+  WIRE_BYTES,
+  WIRE_FIXED64,
+  WIRE_VARINT,
+  type WireReader,
+} from "../../core/wire_reader.ts";
+import type {
+  AppendTimes,
+  Consistency,
+  FetchRequest,
+  ProduceRequest,
+  ProduceResponse,
+  Start,
+} from "../service/types.ts";
 import { writeField } from "../../core/log/record.ts";
 
 const encoder = new TextEncoder();
-const decoder = new TextDecoder("utf-8", { fatal: true });
-
-const WIRE_VARINT = 0;
-const WIRE_FIXED64 = 1;
-export const WIRE_BYTES = 2;
-const WIRE_FIXED32 = 5;
 
 /** Tag byte of `record`, field 1 of ProduceRequest. */
 const TAG_RECORD = 1 * 8 + WIRE_BYTES;
@@ -45,8 +58,6 @@ const FIELDS_MAX = 129;
 export const REQUEST_RECORDS_MAX = 150_000;
 
 const AT_END_STOP = 1;
-/** What a consumer's `offset` counts; "tail" counts records before the end. */
-export type Start = "offset" | "earliest" | "latest" | "tail" | "time";
 export const STARTS: readonly Start[] = [
   "offset",
   "earliest",
@@ -55,50 +66,12 @@ export const STARTS: readonly Start[] = [
   "time",
 ];
 
-/**
- * How fresh a read is: what this node has applied, what the leader has, or all
- * that was committed when the read began, proved by a majority.
- */
-export type Consistency = "local" | "leader" | "linearizable";
 export const CONSISTENCIES: readonly Consistency[] = [
   "local",
   "leader",
   "linearizable",
 ];
 
-export interface ProduceRequest {
-  readonly log: string;
-  /** Fields number 11, one after another: what the log stores. */
-  readonly records: Uint8Array;
-  readonly producerId: bigint;
-  readonly producerEpoch?: number;
-  readonly sequence: number;
-  readonly expectNextOffset?: number | undefined;
-  /** The id that the log must have. Undefined or 0 accepts any log. */
-  readonly expectLogId?: number | undefined;
-}
-
-export interface ProduceResponse {
-  readonly offset: number;
-  readonly count: number;
-}
-
-export interface ConsumeRequest {
-  readonly offset: number;
-  readonly log: string;
-  /** 0 asks for one record a message, as the reference does. */
-  readonly batchBytesMax: number;
-  readonly stopsAtEnd: boolean;
-  readonly start: Start;
-  readonly consistency: Consistency;
-  /** Default "first". */
-  readonly appendTimes?: AppendTimes;
-  /** The ID that the log must have; by default, any. */
-  readonly logId?: number | undefined;
-}
-
-/** Which records come with their append time: "all" ends a batch where it changes. */
-export type AppendTimes = "first" | "all";
 export const APPEND_TIMES: readonly AppendTimes[] = ["first", "all"];
 
 /** Records that were appended together, or a part of them. */
@@ -162,7 +135,7 @@ export function decodeProduceRequest(bytes: Uint8Array): ProduceRequest {
         expectLogId = readVarint(reader);
         break;
       default:
-        skip(reader, tag);
+        skipField(reader, tag);
     }
   }
   return {
@@ -172,7 +145,8 @@ export function decodeProduceRequest(bytes: Uint8Array): ProduceRequest {
     producerEpoch,
     sequence,
     expectNextOffset,
-    ...(expectLogId !== 0 && { expectLogId }),
+    expectLogId: expectLogId || undefined,
+    encoded: bytes,
   };
 }
 
@@ -229,12 +203,12 @@ export function decodeProduceResponse(bytes: Uint8Array): ProduceResponse {
     const tag = readVarint(reader);
     if (tag === 1 * 8 + WIRE_VARINT) offset = readVarint(reader);
     else if (tag === 10 * 8 + WIRE_VARINT) count = readVarint(reader);
-    else skip(reader, tag);
+    else skipField(reader, tag);
   }
   return { offset, count };
 }
 
-export function decodeConsumeRequest(bytes: Uint8Array): ConsumeRequest {
+export function decodeConsumeRequest(bytes: Uint8Array): FetchRequest {
   const reader = { bytes, position: 0 };
   let offset = 0;
   let log = "";
@@ -272,7 +246,7 @@ export function decodeConsumeRequest(bytes: Uint8Array): ConsumeRequest {
         logId = readVarint(reader);
         break;
       default:
-        skip(reader, tag);
+        skipField(reader, tag);
     }
   }
   return {
@@ -288,7 +262,7 @@ export function decodeConsumeRequest(bytes: Uint8Array): ConsumeRequest {
   };
 }
 
-export function encodeConsumeRequest(request: ConsumeRequest): Uint8Array {
+export function encodeConsumeRequest(request: FetchRequest): Uint8Array {
   const log = encodeText(request.log);
   const bytes = new Uint8Array(56 + log.length);
   let at = writeNumber(bytes, 0, { field: 1, value: request.offset });
@@ -385,7 +359,7 @@ export function decodeConsumeBatch(bytes: Uint8Array): ConsumeBatch {
         logId = readVarint(reader);
         break;
       default:
-        skip(reader, tag);
+        skipField(reader, tag);
     }
   }
   return {
@@ -402,13 +376,13 @@ export function decodeConsumeBatch(bytes: Uint8Array): ConsumeBatch {
  * Passes over the record whose tag at `start` is read, and all that follow with the
  * same tag, which becomes that of `records`. Returns how many.
  */
-function passRecords(reader: Reader, start: number): number {
+function passRecords(reader: WireReader, start: number): number {
   const { bytes } = reader;
   const tag = bytes[start];
   let at = start;
   for (let count = 1;; count++) {
     bytes[at] = TAG_RECORDS;
-    advance(reader, readVarint(reader));
+    skipBytes(reader, readVarint(reader));
     at = reader.position;
     if (bytes[at] !== tag || count > REQUEST_RECORDS_MAX) return count;
     reader.position = at + 1;
@@ -418,154 +392,6 @@ function passRecords(reader: Reader, start: number): number {
 /** The records themselves where they are in one place, else a copy. */
 export function joinRecords(parts: readonly Uint8Array[]): Uint8Array {
   return parts.length === 1 ? parts[0]! : concatBytes(parts);
-}
-
-const OFFSET_FIELD = 2;
-const TERM_FIELD = 3;
-
-/**
- * Records without offset and term, which only the server sets: clients of the
- * reference may send records as they got them. By the bytes, as there can be a
- * million in a request. Throws `invalid_argument` where a field ends outside of its
- * record.
- */
-export function withoutServerFields(records: Uint8Array): Uint8Array {
-  const reader = { bytes: records, position: 0 };
-  /** Tells how long a record gets before it is copied. */
-  const ahead = { bytes: records, position: 0 };
-  const plain = new Uint8Array(records.length);
-  let end = 0;
-  const copy = (from: number, to: number) => {
-    plain.set(records.subarray(from, to), end);
-    end += to - from;
-  };
-  while (reader.position < records.length) {
-    const start = reader.position;
-    const tag = readVarint(reader);
-    if (tag !== TAG_RECORDS) {
-      skip(reader, tag);
-      skip(ahead, readVarint(ahead));
-      copy(start, reader.position);
-      continue;
-    }
-    const recordEnd = readVarint(reader) + reader.position;
-    readVarint(ahead);
-    readVarint(ahead);
-    let keptBytes = 0;
-    eachKept(ahead, recordEnd, (from, to) => {
-      keptBytes += to - from;
-    });
-    plain[end] = TAG_RECORDS;
-    end = writeVarint(plain, end + 1, keptBytes);
-    eachKept(reader, recordEnd, copy);
-  }
-  return plain.subarray(0, end);
-}
-
-/** Passes over a record, and tells where its other fields are. */
-function eachKept(
-  reader: Reader,
-  end: number,
-  take: (from: number, to: number) => void,
-): void {
-  while (reader.position < end) {
-    const from = reader.position;
-    const tag = readVarint(reader);
-    skip(reader, tag);
-    const field = tag >>> 3;
-    if (field !== OFFSET_FIELD && field !== TERM_FIELD) {
-      take(from, reader.position);
-    }
-  }
-  if (reader.position === end) return;
-  throw new ProglogError(
-    "invalid_argument",
-    `Cannot append a record whose field ends at byte ${reader.position}, behind its own end`,
-  );
-}
-
-// The protobuf wire primitives that these messages need
-// (protobuf.dev/programming-guides/encoding). Numbers above 2^53 - 1 are refused:
-// offsets, counts and times never reach them.
-
-/** Where a message is read. Every length is checked before it is used. */
-interface Reader {
-  readonly bytes: Uint8Array;
-  /** Of the next byte to read. */
-  position: number;
-}
-
-/** A number, or the tag of a field: its number * 8 + wire type. */
-function readVarint(reader: Reader): number {
-  const { bytes } = reader;
-  let value = 0;
-  let scale = 1;
-  for (let n = 0; n < 10; n++) {
-    const byte = bytes[reader.position++];
-    if (byte === undefined) throw malformed("a number is cut off");
-    value += (byte & 0x7f) * scale;
-    if (byte < 0x80) {
-      if (value > Number.MAX_SAFE_INTEGER) {
-        throw malformed("a number is above 2^53 - 1");
-      }
-      return value;
-    }
-    scale *= 128;
-  }
-  throw malformed("a number has more than 10 bytes");
-}
-
-function readFixed64(reader: Reader): bigint {
-  const { buffer, byteOffset } = reader.bytes;
-  const start = advance(reader, 8);
-  return new DataView(buffer, byteOffset + start, 8).getBigUint64(0, true);
-}
-
-/** A text of at most `bytesMax` bytes. */
-function readText(reader: Reader, bytesMax: number): string {
-  const length = readVarint(reader);
-  const start = advance(reader, length);
-  if (length > bytesMax) throw malformed("a text is too long");
-  try {
-    return decoder.decode(reader.bytes.subarray(start, start + length));
-  } catch (cause) {
-    throw malformed("a text is not UTF-8", cause);
-  }
-}
-
-/** Passes over a field of a number that this version does not know. */
-function skip(reader: Reader, tag: number): void {
-  switch (tag & 7) {
-    case WIRE_VARINT:
-      return skipVarint(reader);
-    case WIRE_FIXED64:
-      return void advance(reader, 8);
-    case WIRE_BYTES:
-      return void advance(reader, readVarint(reader));
-    case WIRE_FIXED32:
-      return void advance(reader, 4);
-    default:
-      throw malformed(`wire type ${tag & 7} is not known`);
-  }
-}
-
-function skipVarint(reader: Reader): void {
-  for (let n = 0; n < 10; n++) {
-    const byte = reader.bytes[reader.position++];
-    if (byte === undefined) throw malformed("a number is cut off");
-    if (byte < 0x80) return;
-  }
-  throw malformed("a number has more than 10 bytes");
-}
-
-/** Returns where the passed bytes begin. */
-function advance(reader: Reader, length: number): number {
-  const start = reader.position;
-  if (length > reader.bytes.length - start) {
-    throw malformed("a field is longer than its message");
-  }
-  reader.position = start + length;
-  return start;
 }
 
 /** A field of a whole number; 0 is the default and is not written. Returns where it ends. */
@@ -581,12 +407,4 @@ function writeNumber(
 
 function encodeText(text: string): Uint8Array {
   return text === "" ? EMPTY_BYTES : encoder.encode(text);
-}
-
-function malformed(reason: string, cause?: unknown): ProglogError {
-  return new ProglogError(
-    "invalid_argument",
-    `Cannot read the message: ${reason}`,
-    cause === undefined ? {} : { cause },
-  );
 }

@@ -11,7 +11,11 @@ import {
 import { quoteName } from "../../core/names.ts";
 import { STATUS } from "../protocol/grpc/status.ts";
 import type { MessageSink, MethodHandler } from "../protocol/grpc/types.ts";
-import { decodeRequest, SMALL_REQUEST_BYTES_MAX } from "./method.ts";
+import {
+  checkRequestSize,
+  decodeRequest,
+  SMALL_REQUEST_BYTES_MAX,
+} from "./codec.ts";
 import {
   type ServerReflectionRequest,
   ServerReflectionRequestSchema,
@@ -65,6 +69,7 @@ async function answerAll(
   sink: MessageSink,
 ): Promise<void> {
   for await (const bytes of requests) {
+    checkRequestSize(bytes, SMALL_REQUEST_BYTES_MAX);
     const request = decodeRequest(ServerReflectionRequestSchema, bytes);
     // What was asked is not sent back: clients do not read it, and it is theirs.
     const response = create(ServerReflectionResponseSchema, {

@@ -11,23 +11,22 @@ import {
 } from "../../core/errors.ts";
 import { DEFAULT_LOG } from "../../core/names.ts";
 import { nearest } from "../../core/nearest.ts";
-import type { ServerCall } from "../protocol/grpc/types.ts";
-import type { Caller, Guard } from "./guard.ts";
-import type { Consistency } from "../rpc/log_messages.ts";
+import type { Call, Caller, Consistency } from "./types.ts";
+import type { Guard } from "./guard.ts";
 import type { ServedLog } from "./replica.ts";
-import type { Node } from "./node.ts";
+import type { Group } from "./group.ts";
 
 /**
  * Resolves when this leader knows all that was acknowledged before. Rejects with
  * `not_leader` where another one leads.
  */
 export async function leaderBarrier(
-  node: Pick<Node, "log" | "group">,
-  { signal }: Pick<ServerCall, "signal">,
+  group: Pick<Group, "log" | "replica">,
+  { signal }: Pick<Call, "signal">,
 ): Promise<void> {
-  // Operators may inspect a fenced leader. It rejects changes, and gate.ts rejects reads.
-  if (node.group.isFencedLeader) return;
-  await node.log(DEFAULT_LOG)?.readBarrier("leader", signal)
+  // Operators may inspect a fenced leader. It rejects changes, and the dispatcher rejects reads.
+  if (group.replica.isFencedLeader) return;
+  await group.log(DEFAULT_LOG)?.readBarrier("leader", signal)
     .catch(notBegun);
 }
 
@@ -35,7 +34,7 @@ export async function leaderBarrier(
 export async function readBarrier(
   log: ServedLog,
   consistency: Exclude<Consistency, "local">,
-  { forwarder, signal }: Pick<Node, "forwarder"> & Pick<ServerCall, "signal">,
+  { forwarder, signal }: Pick<Group, "forwarder"> & Pick<Call, "signal">,
 ): Promise<void> {
   try {
     await log.readBarrier(consistency, signal);
@@ -54,27 +53,27 @@ export async function readBarrier(
 
 /** Throws `not_found` only where it is certain. */
 export async function findLogAfterBarrier(
-  node: Node,
+  group: Group,
   name: string,
-  { peer, signal }: Pick<ServerCall, "peer" | "signal">,
+  { peer, signal }: Pick<Call, "peer" | "signal">,
 ): Promise<ServedLog> {
-  const known = node.log(name);
+  const known = group.log(name);
   if (known !== undefined) return known;
-  await namesBarrier(node, signal);
-  if (node.group.isHeld && node.log(name) === undefined) {
+  await namesBarrier(group, signal);
+  if (group.replica.isHeld && group.log(name) === undefined) {
     throw maybeHiddenError(name);
   }
-  return findLog(node, name, peer);
+  return findLog(group, name, peer);
 }
 
 /** Resolves when this node has applied every acknowledged change to a log's name. */
 export async function namesBarrier(
-  node: Node,
+  group: Group,
   signal: AbortSignal,
 ): Promise<void> {
-  const any = node.log(DEFAULT_LOG);
+  const any = group.log(DEFAULT_LOG);
   if (any === undefined) return;
-  const { forwarder } = node;
+  const { forwarder } = group;
   await readBarrier(any, "linearizable", { forwarder, signal }).catch(notBegun);
 }
 
@@ -93,13 +92,13 @@ function notBegun(error: unknown): never {
 
 /** `name` is as `parseLogName` gives it, and the caller may do something with it. */
 export function findLog(
-  node: Node,
+  group: Group,
   name: string,
   caller: Caller,
 ): ServedLog {
-  const log = node.log(name);
+  const log = group.log(name);
   if (log !== undefined) return log;
-  throw noSuchLogError(node, name, caller);
+  throw noSuchLogError(group, name, caller);
 }
 
 /** Returns the error for a request whose `expect_log_id` does not match. */
@@ -117,12 +116,12 @@ const COMPARED_CHARS_MAX = 40;
 
 /** Names the most similar log that the caller may read. */
 export function noSuchLogError(
-  { group, guard }: Node,
+  { replica, guard }: Group,
   name: string,
   caller: Caller,
 ): ProglogError {
   const compared: string[] = [];
-  const names = name.length > COMPARED_CHARS_MAX ? [] : group.logs.names();
+  const names = name.length > COMPARED_CHARS_MAX ? [] : replica.logs.names();
   let seen = 0;
   for (const known of names) {
     if (known.length <= COMPARED_CHARS_MAX) compared.push(known);

@@ -13,10 +13,7 @@ import {
   NAME_CHARS_MAX,
   quoteName,
 } from "../../core/names.ts";
-import type { Peer } from "../protocol/grpc/types.ts";
-
-/** The subject of a call, as the policy knows it. */
-export type Caller = Pick<Peer, "subject" | "isTokenExpired">;
+import type { Caller } from "./types.ts";
 
 export interface Guard {
   /** Throws `permission_denied` or `unauthenticated`. */

@@ -1,93 +1,91 @@
 /**
- * The node as the handlers of calls know it: who may do what, its logs, the group
- * that has them, and the cluster. net/agent/node_service.ts is that of an agent.
+ * What the service needs from the node that it runs on: the Raft groups, and the
+ * operations on the cluster. net/agent/agent_node.ts implements it.
  */
 import type { Plan } from "../../core/cluster/plan.ts";
 import type { RemovalPlan } from "../../core/cluster/removal.ts";
 import type { ReplicaStatus } from "../../core/cluster/replica_status.ts";
+import type { ProglogError } from "../../core/errors.ts";
 import type { MemberView } from "../../core/swim/serf/events.ts";
 import type {
   KeyOperation,
   KeyReport,
 } from "../../core/swim/wire/serf_keys.ts";
-import type { ConsumerState } from "./consumers/consumer_state.ts";
-import type { Forwarder } from "./forward.ts";
-import type { GroupReplica, ServedLog } from "./replica.ts";
+import type { Group } from "./group.ts";
 import type { Guard } from "./guard.ts";
-import type { AutoCreator } from "./logs/auto_create.ts";
 
+/** One node of a cluster. */
 export interface Node {
-  readonly guard: Guard;
-  /** Largest record, with tag and length; RECORD_BYTES_DEFAULT if not given. */
-  readonly recordBytesMax?: number | undefined;
-  /** A log by its name; undefined when there is none. */
-  log(name: string): ServedLog | undefined;
-  readonly group: GroupReplica;
-  /** Undefined: a log is there only once somebody has made it. */
-  readonly autoCreate?: AutoCreator | undefined;
-  /** The readers of cursors and workers of queues, at the leader. */
-  readonly consumers: ConsumerState;
-  /** Takes to the leader what only the leader can do. */
-  readonly forwarder: Forwarder;
-  servers(): readonly ServerInfo[];
   readonly nodeId: string;
-  /** Empty while it is not known. */
+  /** The ID of the node's cluster. Empty until it has joined one. */
   readonly clusterId: string;
-  /** All that gossip knows, some from long ago; `nowMs` is on the clock of `sinceMs`. */
+  /** The reason why the node must not serve records, if it is fenced. */
+  readonly fenced: ProglogError | undefined;
+  readonly guard: Guard;
+  /**
+   * Returns the Raft group that holds a log, or would hold it if it existed.
+   * `ANY_LOG` selects the group that holds the cluster's own state.
+   */
+  groupFor(log: string): Group;
+  /** Returns the nodes that serve clients. */
+  servers(): readonly ServerInfo[];
+  /** Returns the members that gossip knows, and the time on the clock of `sinceMs`. */
   members(): {
     readonly nowMs: number;
     readonly members: readonly MemberView[];
   };
-  /** Undefined for an unknown log. */
+  /** Returns the Raft status of a log's group, or undefined for an unknown log. */
   raft(log: string): GroupStatus | undefined;
   /**
-   * Resolves with the new leader once it is known. `to` is a name or an id,
-   * undefined for the follower that is furthest. Rejects with `not_leader`,
-   * `not_found`, `invalid_argument` or `unavailable` (it did not work).
+   * Transfers leadership and returns the new leader. `to` is a node name or ID, or
+   * undefined for the most up-to-date follower. Rejects with `not_leader`,
+   * `not_found`, `invalid_argument`, or `unavailable` if the transfer fails.
    */
   transferLeader(
     request: { log: string; to: string | undefined },
   ): Promise<{ id: string; name: string }>;
   /**
-   * The plan, and with `mode` "do" its execution: resolves when the change
-   * is committed. Rejects with `not_leader`, `not_found`, or `invalid_argument`
-   * with the plan's refusal.
+   * Removes a member and returns the plan once the change is committed. A dry run only
+   * returns the plan. Rejects with `not_leader`, `not_found`, or `invalid_argument` if
+   * the removal is unsafe.
    */
   removeNode(request: RemovalRequest): Promise<RemovalPlan>;
-  /** What it does to the cluster that this node is stopped for a while. */
+  /** Returns the effect on the cluster of stopping this node temporarily. */
   planStop(): Plan;
-  /** Another node leads when it resolves, if this one did; or it rejects. */
-  standDown(): Promise<void>;
-  /** This node is a member no more, by its own wish: it ends soon. */
-  resigned(): void;
-  /** Rejects with `invalid_argument` when gossip is not encrypted. */
+  /** Transfers leadership to another node if this node is the leader. */
+  stepDown(): Promise<void>;
+  /** Shuts the node down shortly. Called after it has left the cluster. */
+  shutDownAfterLeave(): void;
+  /** Runs a keyring operation. Rejects with `invalid_argument` without encryption. */
   gossipKey(
     request: { operation: KeyOperation; key: string },
   ): Promise<KeyReport>;
 }
 
-/** The object of permissions, and of calls to a leader, that concern no one log. */
+/** The log name in permissions and in routing for requests that concern no one log. */
 export const ANY_LOG = "*";
 
+/** A node as clients discover it. */
 export interface ServerInfo {
   readonly id: string;
   readonly rpcAddress: string;
   readonly isLeader: boolean;
 }
 
-/** One log's Raft group as one node sees it. */
+/** The status of a Raft group on one node. */
 export interface GroupStatus extends ReplicaStatus {
   /**
-   * How many more voters may fail before writes stop, negative when they have
-   * stopped; only the leader knows.
+   * How many more voters may fail before writes stop. Negative if they have stopped,
+   * and undefined on a follower.
    */
   readonly faultToleranceLeft: number | undefined;
 }
 
+/** A request to remove a member. */
 export interface RemovalRequest {
-  /** Name or id. */
+  /** The name or ID of the node. */
   readonly node: string;
   readonly mode: "do" | "dry_run";
-  /** What becomes of a node that is alive. */
+  /** Whether a node that is still alive may be removed. */
   readonly living: "refused" | "removed";
 }

@@ -1,11 +1,17 @@
-/** A plan as clients get it. */
+/** Converts the plan of a change to the form in which callers get it. */
 import { canBeForced, type Plan } from "../../core/cluster/plan.ts";
 import type { VoterSet } from "../../core/cluster/voter_set.ts";
+import type * as api from "../rpc/gen/proglog/v1/plan_pb.ts";
+import type { Fields } from "../rpc/types.ts";
 
+/** What a change did or, in a dry run, would do. */
+export type PlanReport = Fields<api.Plan>;
+
+/** Returns the report of a plan. */
 export function planReport(
   plan: Plan,
-  { dryRun }: { readonly dryRun: boolean },
-) {
+  { dryRun }: { readonly dryRun?: boolean },
+): PlanReport {
   const { rejection: refusal, voters } = plan;
   return {
     ...plan,
@@ -14,8 +20,8 @@ export function planReport(
     wayOut: refusal?.remedy ?? "",
     canBeForced: canBeForced(plan),
     ...(voters !== undefined && {
-      before: voterSet(voters.before),
-      after: voterSet(voters.after),
+      before: voterReport(voters.before),
+      after: voterReport(voters.after),
     }),
     cursors: plan.cursors.map((cursor) => ({
       ...cursor,
@@ -24,6 +30,6 @@ export function planReport(
   };
 }
 
-function voterSet(set: VoterSet) {
+function voterReport(set: VoterSet): Fields<api.VoterSet> {
   return { ...set, voters: set.voters.map(({ name }) => name).sort() };
 }

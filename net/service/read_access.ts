@@ -4,25 +4,24 @@
  */
 import { ProglogError } from "../../core/errors.ts";
 import type { LogId } from "../../core/ids.ts";
-import type { ServerCall } from "../protocol/grpc/types.ts";
 import { isVisible, maybeHiddenError, namesBarrier } from "./barriers.ts";
-import type { Caller } from "./guard.ts";
-import type { Node } from "./node.ts";
+import type { Call, Caller } from "./types.ts";
+import type { Group } from "./group.ts";
 
 export class ReadAccess {
-  readonly #node: Node;
+  readonly #group: Group;
   readonly #name: string;
-  readonly #call: ServerCall;
+  readonly #call: Call;
   /** Undefined while this node does not know a new log yet. */
   #logId: number | undefined;
   #generation: number;
 
   /** `name` is that of a log that the caller may read now. */
-  constructor(node: Node, name: string, call: ServerCall) {
-    this.#node = node;
+  constructor(group: Group, name: string, call: Call) {
+    this.#group = group;
     this.#name = name;
     this.#call = call;
-    this.#logId = node.group?.logs.findId(name);
+    this.#logId = group.replica.logs.findId(name);
     this.#generation = this.#now;
   }
 
@@ -30,17 +29,17 @@ export class ReadAccess {
   check(): void {
     const generation = this.#now;
     if (generation === this.#generation) return;
-    const { guard, group } = this.#node;
+    const { guard, replica } = this.#group;
     const caller = this.#call.peer;
     guard.authorize(caller, this.#name, "consume");
-    this.#logId ??= group?.logs.findId(this.#name);
-    checkLogId(this.#node, { name: this.#name, id: this.#logId }, caller);
+    this.#logId ??= replica.logs.findId(this.#name);
+    checkLogId(this.#group, { name: this.#name, id: this.#logId }, caller);
     this.#generation = generation;
   }
 
   get #now(): number {
-    const { guard, group } = this.#node;
-    return guard.generation + (group?.logs.nameChangeCount ?? 0);
+    const { guard, replica } = this.#group;
+    return guard.generation + replica.logs.nameChangeCount;
   }
 }
 
@@ -52,12 +51,12 @@ export interface ExpectedLog {
 
 /** Throws `not_found` with the cause if the expected log no longer has its name. */
 export function checkLogId(
-  { group, guard }: Node,
+  { replica, guard }: Group,
   { name, id }: ExpectedLog,
   caller: Caller,
 ): void {
-  if (id === undefined || group.logs.findId(name) === id) return;
-  const newName = group.logs.get(id as LogId)?.name;
+  if (id === undefined || replica.logs.findId(name) === id) return;
+  const newName = replica.logs.get(id as LogId)?.name;
   const reason = newName === undefined ? "deleted" : "renamed";
   const isShown = newName !== undefined && isVisible(guard, newName, caller);
   throw new ProglogError(
@@ -69,12 +68,12 @@ export function checkLogId(
 
 /** Like `checkLogId`, on a node that may not have applied the log's creation yet. */
 export async function confirmLogId(
-  node: Node,
+  group: Group,
   expected: ExpectedLog,
-  { peer, signal }: Pick<ServerCall, "peer" | "signal">,
+  { peer, signal }: Pick<Call, "peer" | "signal">,
 ): Promise<void> {
-  if (node.group.logs.findId(expected.name) === expected.id) return;
-  await namesBarrier(node, signal);
-  if (node.group.isHeld) throw maybeHiddenError(expected.name);
-  checkLogId(node, expected, peer);
+  if (group.replica.logs.findId(expected.name) === expected.id) return;
+  await namesBarrier(group, signal);
+  if (group.replica.isHeld) throw maybeHiddenError(expected.name);
+  checkLogId(group, expected, peer);
 }

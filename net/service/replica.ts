@@ -15,20 +15,8 @@ import type {
 import type { RestoreState } from "../../core/cluster/restore_state.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { type LogId, type Offset, offset } from "../../core/ids.ts";
-import type { LaterTime, RecordsRequest } from "../../core/log/record_run.ts";
-import type { Consistency } from "../rpc/log_messages.ts";
-
-/** Consecutive records, with room in front of them for message heads. */
-export interface RecordBatch {
-  readonly baseOffset: number;
-  readonly count: number;
-  readonly appendTimeMs: number;
-  /** Where another time begins; empty where only the first was asked for. */
-  readonly laterTimes?: readonly LaterTime[];
-  /** The records are `buffer` from `recordsStart` to its end. */
-  readonly buffer: Uint8Array;
-  readonly recordsStart: number;
-}
+import type { RecordsRequest } from "../../core/log/record_run.ts";
+import type { Consistency, RecordBatch } from "./types.ts";
 
 export interface ServedLog {
   /** The ID of the log. Absent for the default log, which always keeps its name. */
@@ -117,10 +105,10 @@ export interface GroupReplica {
 
 /** Throws what the section answered where it refused. */
 export async function executeCommand(
-  group: GroupReplica,
+  replica: GroupReplica,
   command: Command,
 ): Promise<Uint8Array> {
-  const result = await group.execute(command);
+  const result = await replica.execute(command);
   if (result.ok) return result.response;
   throw new ProglogError(result.reason, result.message);
 }

@@ -37,10 +37,11 @@ const PARTS: Readonly<Record<string, readonly string[]>> = {
   "net/protocol/http2": [],
   "net/protocol/grpc": ["net/protocol/http2", "net/transport"],
   "net/protocol/http": ["net/protocol/grpc", "net/protocol/http2"],
-  "net/service": ["net/protocol/grpc", "net/rpc"],
+  "net/service": [],
   "net/rpc": ["net/protocol/grpc", "net/service"],
   "net/gateway/connect": ["net/protocol/grpc", "net/protocol/http", "net/rpc"],
   "net/gateway/streams": [
+    "net/gateway/connect",
     "net/protocol/grpc",
     "net/protocol/http",
     "net/protocol/http2",
@@ -131,6 +132,10 @@ function internalReason(path: string, imported: Import): string | undefined {
   }
   if (layer === "cli" || layer === "scripts") return undefined;
   if (part === undefined) return `which files in ${layer}/ itself may not`;
+  // The protos define the API, so the service may use the generated types.
+  if (part === "net/service" && target.startsWith("net/rpc/gen/")) {
+    return undefined;
+  }
   if (ROOTS.includes(part) || isContract(target, imported)) return undefined;
   return (PARTS[part] ?? []).includes(targetPart)
     ? undefined

@@ -65,7 +65,10 @@ async function benchCommits(
     const bytes = encodeCursorCommand({ kind: "put", ...put });
     return replica.execute({ section: CURSORS, bytes });
   }));
-  const commits = new CommitQueue({ group, scheduler: createScheduler() });
+  const commits = new CommitQueue({
+    replica: group,
+    scheduler: createScheduler(),
+  });
   let offset = 0;
   for (const { perTick, label } of COMMIT_RATES) {
     const before = process.cpuUsage();

@@ -13,18 +13,15 @@ import type { MethodHandler } from "../../net/protocol/grpc/types.ts";
 import { createClock, createScheduler } from "../../net/os/clock.ts";
 import { createDisk } from "../../net/os/disk.ts";
 import { createRandom } from "../../net/os/random.ts";
-import { ConsumerState } from "../../net/service/consumers/consumer_state.ts";
-import { Forwarder } from "../../net/service/forward.ts";
-import { openGuard } from "../../net/service/guard.ts";
-import { logMethods } from "../../net/rpc/service.ts";
 import { Replica } from "../../core/replica/replica.ts";
-import { fakeCluster, fakeGroup } from "../support/fake_cluster.ts";
 import {
   PRODUCE,
   recordProduces,
   shiftStreamIds,
   windowUpdate,
 } from "./recorded_calls.ts";
+import { apiMethods } from "../../net/rpc/methods.ts";
+import { createTestNode, createTestService } from "../support/test_service.ts";
 
 const BATCH = 64;
 const clock = createClock();
@@ -43,7 +40,7 @@ const PARTS: Record<string, () => Promise<MethodHandler>> = {
       handle: (message) => Promise.resolve(message),
     }),
   "and the log": async () => {
-    const method = logMethods(await openBackend()).get(PRODUCE);
+    const method = apiMethods(await openService()).get(PRODUCE);
     if (method === undefined) throw new Error(`No method ${PRODUCE}`);
     return method;
   },
@@ -64,7 +61,7 @@ try {
   await Deno.remove(directory, { recursive: true });
 }
 
-async function openBackend() {
+async function openService() {
   replica = await Replica.open({
     disk: createDisk(),
     clock,
@@ -86,22 +83,8 @@ async function openBackend() {
   });
   await replica.bootstrap([{ id: "a", name: "a", address: "a" }]);
   const log = replica;
-  const group = fakeGroup();
-  return {
-    guard: openGuard(),
-    log: () => log,
-    group,
-    consumers: new ConsumerState({ group, clock, scheduler, log: () => log }),
-    ...fakeCluster("a"),
-    forwarder: new Forwarder({
-      leaders: { leader: () => ({ kind: "here" }) },
-      dial: () => Promise.reject(new Error("There is no other node")),
-      clock,
-      scheduler,
-      random: createRandom(),
-    }),
-    servers: () => [],
-  };
+  const node = createTestNode("a", { clock, scheduler, log: () => log });
+  return createTestService(node, { clock, scheduler });
 }
 
 async function measure(

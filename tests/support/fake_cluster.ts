@@ -14,8 +14,8 @@ export type ClusterCalls = Pick<
   | "transferLeader"
   | "removeNode"
   | "planStop"
-  | "standDown"
-  | "resigned"
+  | "stepDown"
+  | "shutDownAfterLeave"
   | "gossipKey"
 >;
 
@@ -35,8 +35,8 @@ export function fakeCluster(
     transferLeader: refuse,
     removeNode: refuse,
     planStop: refuse,
-    standDown: refuse,
-    resigned: refuse,
+    stepDown: refuse,
+    shutDownAfterLeave: refuse,
     gossipKey: refuse,
     ...known,
   };

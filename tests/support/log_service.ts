@@ -6,16 +6,14 @@ import { ProglogError } from "../../core/errors.ts";
 import type { Action } from "../../core/actions.ts";
 import type { Node } from "../../net/service/node.ts";
 import { toGroup } from "../../net/agent/group_part.ts";
-import { ConsumerState } from "../../net/service/consumers/consumer_state.ts";
-import { Forwarder } from "../../net/service/forward.ts";
-import { logMethods } from "../../net/rpc/service.ts";
 import { statusOf } from "../../net/rpc/error_status.ts";
 import { Replica } from "../../core/replica/replica.ts";
-import { fakeCluster } from "./fake_cluster.ts";
 import { type GrpcPair, makeGrpcPair } from "./grpc_pair.ts";
 import { VirtualTime } from "./virtual_time.ts";
 import { MemoryDisk } from "./memory_disk.ts";
 import { SeededRandom } from "../sim/world/random.ts";
+import { apiMethods } from "../../net/rpc/methods.ts";
+import { createTestNode, createTestService } from "./test_service.ts";
 
 export interface LogService {
   readonly pair: GrpcPair;
@@ -65,28 +63,20 @@ export async function makeLogService(
   await log.bootstrap([{ id: log.nodeId, name: "one", address: "one:8400" }]);
   await untilLeader({ log, time });
   const policy = new TestPolicy();
-  const group = toGroup(log, { bytesMax: undefined, ageMaxMs: undefined });
+  const timers = { clock: time, scheduler: time };
   const node: Node = {
-    guard: policy,
-    log: (name) => name === "default" ? log : undefined,
+    ...createTestNode("one", {
+      ...timers,
+      replica: toGroup(log, { bytesMax: undefined, ageMaxMs: undefined }),
+      log: (name) => name === "default" ? log : undefined,
+      guard: policy,
+    }),
     servers: () => [
       { id: "one", rpcAddress: "127.0.0.1:8400", isLeader: true },
     ],
-    group,
-    consumers: new ConsumerState({
-      ...{ group, clock: time, scheduler: time },
-      log: () => log,
-    }),
-    ...fakeCluster("one"),
-    forwarder: new Forwarder({
-      leaders: { leader: () => ({ kind: "here" }) },
-      dial: () => Promise.reject(new Error("There is no other node")),
-      clock: time,
-      scheduler: time,
-      random: new SeededRandom(2),
-    }),
   };
-  const pair = makeGrpcPair({ methods: logMethods(node), statusOf });
+  const methods = apiMethods(createTestService(node, timers));
+  const pair = makeGrpcPair({ methods, statusOf });
   return { pair, disk, log, time, policy };
 }
 

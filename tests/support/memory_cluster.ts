@@ -15,20 +15,24 @@ import type {
   Methods,
   Peer,
 } from "../../net/protocol/grpc/types.ts";
-import { adminMethods } from "../../net/rpc/admin.ts";
-import type { RecordBatch, ServedLog } from "../../net/service/replica.ts";
+import type { RecordBatch } from "../../net/service/types.ts";
+import type { ServedLog } from "../../net/service/replica.ts";
 import type { RecordsRequest } from "../../core/log/record_run.ts";
-import type { Node } from "../../net/service/node.ts";
-import { Gate } from "../../net/rpc/gate.ts";
-import { ConsumerState } from "../../net/service/consumers/consumer_state.ts";
-import { Forwarder } from "../../net/service/forward.ts";
-import { logMethods } from "../../net/rpc/service.ts";
+import { ANY_LOG, type Node } from "../../net/service/node.ts";
 import { statusOf } from "../../net/rpc/error_status.ts";
 import { Waiters } from "../../core/replica/reader.ts";
-import { type ClusterCalls, fakeCluster, fakeGroup } from "./fake_cluster.ts";
+import { type ClusterCalls, fakeCluster } from "./fake_cluster.ts";
 import { makeGrpcPair } from "./grpc_pair.ts";
 import { InstantTime } from "./instant_time.ts";
-import { SeededRandom } from "../sim/world/random.ts";
+import { GrpcTransport } from "../../net/rpc/grpc_transport.ts";
+import { apiMethods } from "../../net/rpc/methods.ts";
+import {
+  type LeaderLocation,
+  LOCAL_LEADER,
+} from "../../net/service/forward.ts";
+import type { Group } from "../../net/service/group.ts";
+import type { Service } from "../../net/service/service.ts";
+import { createTestNode, createTestService } from "./test_service.ts";
 
 export const CLIENT: Peer = {
   subject: "root",
@@ -68,6 +72,7 @@ export class MemoryCluster {
 
 export class MemoryNode {
   readonly backend: Node;
+  readonly service: Service;
   readonly name: string;
   readonly #cluster: MemoryCluster;
   #connections: (() => void)[] = [];
@@ -82,15 +87,8 @@ export class MemoryNode {
   isHung = false;
   /** A busy process: every call is begun so much later. */
   delayMs = 0;
-  /** Empty: as a node that belongs to none. */
-  clusterId = "";
   /** Why it must not act. */
   fenced: ProglogError | undefined;
-  readonly #gate = new Gate({
-    identity: this,
-    replica: this,
-    clock: { monotonicMs: () => this.#cluster.time.monotonicMs() },
-  });
   /** Records from here on are not there yet. */
   lagsAt = Infinity;
   /** A log that was made so lately that this node does not know it. */
@@ -112,28 +110,41 @@ export class MemoryNode {
   constructor(name: string, cluster: MemoryCluster) {
     this.name = name;
     this.#cluster = cluster;
-    const group = fakeGroup();
     const time = { clock: cluster.time, scheduler: cluster.time };
+    const fenced = () => this.fenced;
     this.backend = {
-      guard: {
-        generation: 0,
-        authorize: ({ subject }) => void (this.#subject = subject),
-      },
-      log: (name) => this.unknownLog === name ? undefined : this.#log(),
+      ...createTestNode(name, {
+        ...time,
+        guard: {
+          generation: 0,
+          authorize: ({ subject }) => void (this.#subject = subject),
+        },
+        log: (name) => this.unknownLog === name ? undefined : this.#log(),
+        leaders: {
+          leader: () => this.#locateLeader(),
+          whyLeaderless: () => this.missingVoters,
+        },
+        transport: new GrpcTransport((address) =>
+          cluster.node(address).dial(PEER)
+        ),
+      }),
       servers: () => this.#servers(),
-      group,
-      consumers: new ConsumerState({ ...time, group, log: () => this.#log() }),
-      ...fakeCluster(name),
-      forwarder: this.#forwarder(),
+      get fenced() {
+        return fenced();
+      },
     };
+    const process = { version: "0", status: () => this.#status() };
+    this.service = createTestService(this.backend, { ...time, process });
   }
 
+  /** The node's only group. */
+  get group(): Group {
+    return this.backend.groupFor(ANY_LOG);
+  }
+
+  /** The gRPC handlers of the node. */
   get methods(): Methods {
-    const status = () => this.#status();
-    return new Map([
-      ...logMethods(this.backend),
-      ...adminMethods(this.backend, { status }),
-    ]);
+    return apiMethods(this.service);
   }
 
   dial(peer: Peer): Promise<{ client: GrpcClient; close: () => void }> {
@@ -150,7 +161,7 @@ export class MemoryNode {
       statusOf,
       peer,
       intercept: (call) => {
-        const caller = this.#gate.admit(call);
+        const caller = this.service.admit(call);
         this.calls.push(call.path);
         return caller;
       },
@@ -180,7 +191,6 @@ export class MemoryNode {
 
   /** Makes it a node of this cluster. */
   belongTo(clusterId: string): void {
-    this.clusterId = clusterId;
     this.withCluster(fakeCluster(this.name, { clusterId }));
   }
 
@@ -200,24 +210,12 @@ export class MemoryNode {
     this.cut();
   }
 
-  #forwarder(): Forwarder {
-    const cluster = this.#cluster;
-    return new Forwarder({
-      leaders: {
-        leader: () => {
-          const leader = this.#leader;
-          if (leader === undefined) return undefined;
-          return leader === this.name
-            ? { kind: "here" }
-            : { kind: "there", address: leader };
-        },
-        whyLeaderless: () => this.missingVoters,
-      },
-      dial: (address) => cluster.node(address).dial(PEER),
-      clock: cluster.time,
-      scheduler: cluster.time,
-      random: new SeededRandom(1),
-    });
+  #locateLeader(): LeaderLocation | undefined {
+    const leader = this.#leader;
+    if (leader === undefined) return undefined;
+    return leader === this.name
+      ? LOCAL_LEADER
+      : { kind: "remote", address: leader };
   }
 
   #servers() {

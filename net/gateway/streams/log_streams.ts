@@ -6,13 +6,6 @@
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { decodeRecords } from "../../../core/log/record_walk.ts";
 import { LIFETIME_LABELS } from "../../../core/cluster/log_lifetime.ts";
-import { type LogInfo, Logs } from "../../rpc/gen/proglog/v1/logs_pb.ts";
-import {
-  decodeConsumeBatch,
-  encodeConsumeRequest,
-  encodeProduceRequest,
-} from "../../rpc/log_messages.ts";
-import { callUnary } from "../../rpc/protobuf.ts";
 import type {
   Append,
   AppendResult,
@@ -31,18 +24,10 @@ import {
 } from "./stream_marks.ts";
 import { isFieldValue } from "../../../core/field_text.ts";
 import { isGeneration, isTime } from "./headers.ts";
+import type { LogInfo } from "../../service/logs/log_info.ts";
+import { batchRecords } from "../../service/records/record_batch.ts";
+import type { LogCalls } from "./log_calls.ts";
 import type { KnownStreams } from "./known_streams.ts";
-
-/** The calls of log.v1 and proglog.v1, as one caller. */
-export interface LogCalls {
-  /** Throws errors of ours. */
-  unary(path: string, message: Uint8Array): Promise<Uint8Array>;
-  /**
-   * Resolves when there is a record at `offset`, no log, or an abort, and when this
-   * node has lost its leader: it may be behind.
-   */
-  readable(log: string, offset: number, signal: AbortSignal): Promise<void>;
-}
 
 const LABELS = {
   ...LIFETIME_LABELS,
@@ -128,7 +113,7 @@ export class LogStreams implements StreamStore {
     labels: Record<string, string>,
   ): Promise<boolean> {
     try {
-      await callUnary(this.#send, Logs.method.create, {
+      await this.#calls.create({
         name,
         settings: { labels },
       });
@@ -179,7 +164,7 @@ export class LogStreams implements StreamStore {
       const stream = infoOf(log, marks);
       return { kind: "appended", when: "now", stream, producerSequence };
     }
-    const nextOffset = Number(log.nextOffset);
+    const nextOffset = log.nextOffset;
     const decision = decide(marks, append, nextOffset);
     if (decision.kind === "closed") {
       return { kind: "closed", stream: infoOf(log, marks) };
@@ -202,7 +187,7 @@ export class LogStreams implements StreamStore {
       return undefined;
     }
     this.#known.learn(name, { id: log.id, end, marks: after });
-    const grown = { ...log, nextOffset: BigInt(end) };
+    const grown = { ...log, nextOffset: end };
     await this.#noteClosed(grown, after);
     const stream = infoOf(grown, after);
     return { kind: "appended", when: "now", stream, producerSequence };
@@ -227,7 +212,7 @@ export class LogStreams implements StreamStore {
   }
 
   changed(name: string, nextOffset: number, signal: AbortSignal) {
-    return this.#calls.readable(name, nextOffset, signal);
+    return this.#calls.waitForRecord(name, nextOffset, signal);
   }
 
   async exists(name: string, id: string): Promise<boolean> {
@@ -239,7 +224,7 @@ export class LogStreams implements StreamStore {
     if (log === undefined) return "not_found";
     if (id !== undefined && log.id !== Number(id)) return "not_found";
     try {
-      await callUnary(this.#send, Logs.method.delete, {
+      await this.#calls.delete({
         name,
         expectLogId: log.id,
       });
@@ -253,12 +238,12 @@ export class LogStreams implements StreamStore {
   /** As of its last record: what was learnt is good until there are more. */
   async #marksOf(name: string, log: LogInfo): Promise<StreamMarks> {
     if (typeOf(log) === undefined) return NO_MARKS;
-    const end = Number(log.nextOffset);
+    const end = log.nextOffset;
     const known = this.#known.get(name, log.id);
     if (known?.end === end) return known.marks;
     const closedAt = numberIn(log, LABELS.closed);
     const from = Math.max(
-      Number(log.lowestOffset),
+      log.lowestOffset,
       numberIn(log, LABELS.from) ?? 0,
       known?.end ?? 0,
     );
@@ -297,7 +282,7 @@ export class LogStreams implements StreamStore {
     batchBytesMax: number,
     logId?: number,
   ): Promise<Uint8Array> {
-    const request = encodeConsumeRequest({
+    const request = {
       log,
       logId,
       offset,
@@ -305,10 +290,9 @@ export class LogStreams implements StreamStore {
       stopsAtEnd: true,
       start: "offset",
       consistency: "linearizable",
-    });
+    } as const;
     try {
-      const answer = await this.#calls.unary("/log.v1.Log/Consume", request);
-      return decodeConsumeBatch(answer).records;
+      return batchRecords((await this.#calls.fetch(request)).batch);
     } catch (error) {
       if (isProglogError(error, "offset_out_of_range")) {
         return new Uint8Array(0);
@@ -319,15 +303,14 @@ export class LogStreams implements StreamStore {
 
   /** Appends records only if the log still has the id and the end in `log`. */
   async #produce(log: LogInfo, records: Uint8Array): Promise<void> {
-    const message = encodeProduceRequest({
+    await this.#calls.produce({
       log: log.name,
       records,
       producerId: 0n,
       sequence: 0,
-      expectNextOffset: Number(log.nextOffset),
+      expectNextOffset: log.nextOffset,
       expectLogId: log.id,
     });
-    await this.#calls.unary("/log.v1.Log/Produce", message);
   }
 
   async #describe(
@@ -336,7 +319,7 @@ export class LogStreams implements StreamStore {
   ): Promise<LogInfo | undefined> {
     try {
       const use = purpose === "use";
-      return await callUnary(this.#send, Logs.method.describe, { name, use });
+      return await this.#calls.describe({ name, use });
     } catch (error) {
       if (isProglogError(error, "not_found")) return undefined;
       throw error;
@@ -355,15 +338,12 @@ export class LogStreams implements StreamStore {
   }
 
   async #label(log: LogInfo, labels: Record<string, string>): Promise<void> {
-    await callUnary(this.#send, Logs.method.alter, {
+    await this.#calls.alter({
       name: log.name,
       expectLogId: log.id,
       settings: { labels },
     });
   }
-
-  readonly #send = (path: string, message: Uint8Array) =>
-    this.#calls.unary(path, message);
 }
 
 /** An append until its end is known. */
@@ -425,14 +405,14 @@ function infoOf(log: LogInfo, { closedAt, outcome }: StreamMarks): StreamInfo {
     contentType: type !== "" && isFieldValue(type) ? type : TYPE_DEFAULT,
     ttlSeconds: numberIn(log, LABELS.ttl),
     expiresAt: isTime(expiresAt) ? expiresAt : undefined,
-    lowestOffset: Number(log.lowestOffset),
-    nextOffset: closedAt ?? Number(log.nextOffset),
+    lowestOffset: log.lowestOffset,
+    nextOffset: closedAt ?? log.nextOffset,
     isClosed: closedAt !== undefined,
     isStream: typeOf(log) !== undefined,
     generation: findGeneration(log),
     owner: findOwner(log),
     outcome,
-    writtenMs: Math.max(Number(log.createdMs), Number(log.appendedMs)),
+    writtenMs: Math.max(log.createdMs, log.appendedMs),
   };
 }
 

@@ -12,7 +12,6 @@ import type {
 import { serveErrorStream } from "./answer_outcome.ts";
 import { ANSWER_SUFFIX, parseAnswerName, serveAnswer } from "./answers.ts";
 import { type LiveOptions, lookAtStream, readStream } from "./read.ts";
-import { STREAMS_PATH } from "../../rpc/gate.ts";
 import type { StreamStore } from "./store.ts";
 import { Refusal, refuse } from "./headers.ts";
 import {
@@ -22,14 +21,16 @@ import {
   type StreamRequest,
 } from "./write.ts";
 
+const STREAMS_PATH = "/v1/stream/";
 const METHODS = "GET, HEAD, POST, PUT, DELETE, OPTIONS";
 
 export interface StreamsOptions extends LiveOptions {
-  /** As the caller may use it; throws what `refusalOf` knows. */
-  readonly storeFor: (answer: HttpResponse) => StreamStore;
+  /** Runs `serve` with the caller's view of the streams. Failures are `Refusal`s. */
+  readonly withStore: (
+    response: HttpResponse,
+    serve: (store: StreamStore) => Promise<void>,
+  ) => Promise<void>;
   readonly bodyBytesMax: number;
-  /** An error of the product as a refusal; undefined: not known. */
-  readonly refusalOf: (error: unknown) => Refusal | undefined;
 }
 
 /** Undefined for paths of others. */
@@ -46,16 +47,16 @@ export function streamsRoute(
         const name = isAnswer
           ? parseAnswerName(head.path.slice(STREAMS_PATH.length))
           : nameIn(head.path);
-        const store = options.storeFor(answer);
-        const request = { store, name, head, body, answer };
-        if (isAnswer) await serveAnswer(request, options);
-        else if (!await serveErrorStream(request)) await run(request, options);
+        await options.withStore(answer, async (store) => {
+          const request = { store, name, head, body, answer };
+          if (isAnswer) await serveAnswer(request, options);
+          else if (!await serveErrorStream(request)) {
+            await run(request, options);
+          }
+        });
       } catch (error) {
-        const refusal = error instanceof Refusal
-          ? error
-          : options.refusalOf(error);
-        if (refusal === undefined) throw error;
-        refuse(answer, refusal);
+        if (!(error instanceof Refusal)) throw error;
+        refuse(answer, error);
       }
     },
   };

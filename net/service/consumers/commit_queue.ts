@@ -29,14 +29,14 @@ interface Waiting {
 }
 
 export class CommitQueue {
-  readonly #group: GroupReplica;
+  readonly #replica: GroupReplica;
   readonly #scheduler: Scheduler;
   /** By cursor and epoch: an older holder does not hide what a newer one did. */
   #waiting = new Map<string, Waiting>();
   #cancel: (() => void) | undefined;
 
-  constructor(options: { group: GroupReplica; scheduler: Scheduler }) {
-    this.#group = options.group;
+  constructor(options: { replica: GroupReplica; scheduler: Scheduler }) {
+    this.#replica = options.replica;
     this.#scheduler = options.scheduler;
   }
 
@@ -89,7 +89,7 @@ export class CommitQueue {
     const commits = batch.map(({ commit }) => commit);
     const bytes = encodeCursorCommand({ kind: "commit", commits });
     try {
-      const result = await this.#group.execute({ section: CURSORS, bytes });
+      const result = await this.#replica.execute({ section: CURSORS, bytes });
       assert(result.ok, "Commits of cursors were refused as a whole");
       for (const [at, { commit, written }] of batch.entries()) {
         const became = COMMIT_RESULTS[result.response[at] ?? 0] ?? "done";

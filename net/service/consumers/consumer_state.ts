@@ -18,7 +18,7 @@ export class ConsumerState {
   readonly shifts: TimeSlicer;
 
   constructor(options: {
-    readonly group: GroupReplica;
+    readonly replica: GroupReplica;
     readonly log: (name: string) => ServedLog | undefined;
     readonly clock: Clock;
     readonly scheduler: Scheduler;

@@ -86,7 +86,7 @@ interface Line {
 }
 
 export interface LeasesOptions {
-  readonly group: GroupReplica;
+  readonly replica: GroupReplica;
   readonly commits: CommitQueue;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
@@ -104,8 +104,8 @@ export class Leases {
 
   /** To be told whenever this node may lead, or lead no more. */
   leaderChanged(): void {
-    const { group } = this.#options;
-    if (group.isLeader) {
+    const { replica } = this.#options;
+    if (replica.isLeader) {
       this.#ledSinceMs ??= this.#nowMs;
       return;
     }
@@ -185,7 +185,7 @@ export class Leases {
   /** Looks at a line after any change of it: at most one step is under way. */
   #serve(line: Line): void {
     if (line.isBusy || this.#lines.get(keyOf(line.cursor)) !== line) return;
-    const state = this.#options.group.cursors.get(line.cursor);
+    const state = this.#options.replica.cursors.get(line.cursor);
     this.#dropFenced(line, state);
     if (state === undefined) {
       for (const waiter of line.waiting) waiter.end(noSuchCursor(line.cursor));
@@ -296,14 +296,14 @@ export class Leases {
       readonly failed: (error: unknown) => void;
     },
   ): Promise<void> {
-    const { group, commits } = this.#options;
+    const { replica, commits } = this.#options;
     line.isBusy = true;
     // What the last reader did counts: it comes before the next lease.
     commits.flush();
     try {
       // Throws for a client's id that is short in letters and long in bytes.
       const bytes = encodeCursorCommand(command);
-      const result = await group.execute({ section: CURSORS, bytes });
+      const result = await replica.execute({ section: CURSORS, bytes });
       // Refused: it was changed meanwhile, and comes up again.
       if (result.ok) then.done(result.response);
     } catch (error) {

@@ -6,14 +6,20 @@ import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
 import type { LogState } from "../../../core/cluster/logs.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { isLogName, quoteName } from "../../../core/names.ts";
-import type { ServerCall } from "../../protocol/grpc/types.ts";
+import type { Call, Start } from "../types.ts";
 import { findLog } from "../barriers.ts";
 import type { ServedLog } from "../replica.ts";
-import type { Node } from "../node.ts";
-import { resolveStart } from "../consume.ts";
-import type { Start as WireStart } from "../../rpc/gen/log/v1/log_pb.ts";
-import { STARTS } from "../../rpc/log_messages.ts";
+import type { Group } from "../group.ts";
+import { resolveStart } from "../records/fetch.ts";
+import { Start as ApiStart } from "../../rpc/gen/log/v1/log_pb.ts";
 import { parseLogName } from "../guard.ts";
+
+const STARTS: Readonly<Record<number, Start>> = {
+  [ApiStart.EARLIEST]: "earliest",
+  [ApiStart.LATEST]: "latest",
+  [ApiStart.TAIL]: "tail",
+  [ApiStart.TIME]: "time",
+};
 
 export interface OpenLog {
   readonly name: string;
@@ -26,26 +32,26 @@ export interface OpenLog {
  * know a new one yet. Throws `permission_denied`.
  */
 export function authorizeRead(
-  node: Node,
+  { guard }: Pick<Group, "guard">,
   asked: string,
-  call: ServerCall,
+  call: Call,
 ): string {
   const name = parseLogName(asked);
-  node.guard.authorize(call.peer, name, "consume");
+  guard.authorize(call.peer, name, "consume");
   return name;
 }
 
 /** Throws `permission_denied` and `not_found`. */
 export function openLog(
-  node: Node,
+  group: Group,
   asked: string,
-  call: ServerCall,
+  call: Call,
 ): OpenLog {
-  const name = authorizeRead(node, asked, call);
-  const { logs } = node.group;
+  const name = authorizeRead(group, asked, call);
+  const { logs } = group.replica;
   const id = logs.findId(name);
   const state = id === undefined ? undefined : logs.get(id);
-  const log = findLog(node, name, call.peer);
+  const log = findLog(group, name, call.peer);
   if (state === undefined) throw new ProglogError("not_found", "No such log");
   return { name, log, state };
 }
@@ -64,10 +70,10 @@ export function cursorRef(
 /** Where a cursor is to be: what is gone already is passed over. */
 export function resolvePosition(
   { log }: OpenLog,
-  place: { readonly start: WireStart; readonly offset: bigint },
+  place: { readonly start: ApiStart; readonly offset: number },
 ): number {
   const start = STARTS[place.start] ?? "offset";
-  const asked = Number(place.offset);
+  const asked = place.offset;
   const offset = start === "offset" ? Math.max(asked, log.lowestOffset) : asked;
   return resolveStart(log, { start, offset });
 }

@@ -1,110 +1,70 @@
 /**
- * Bounds the streams that are open on a node: each takes memory for as long as it
- * lasts, also while it only waits. When all places are taken, a new stream is refused
- * and the open ones go on.
+ * Bounds the number of open streams on a node, since even an idle stream takes memory.
+ * When all slots are taken, new streams are rejected and open ones continue.
  */
 import { ProglogError } from "../../../core/errors.ts";
 import { STREAMS_MAX, STREAMS_PER_SUBJECT_MAX } from "../../../core/limits.ts";
-import type {
-  BidiHandler,
-  MethodHandler,
-  Methods,
-  ServerCall,
-  ServerStreamHandler,
-} from "../../protocol/grpc/types.ts";
-import type { StatusError } from "../../protocol/grpc/status.ts";
-import { toStatusError } from "../../rpc/error_status.ts";
+import type { Call } from "../types.ts";
 
-/** Some stream ends all the time. */
+/** The retry delay that a rejection suggests. */
 const RETRY_MS = 1_000;
+/** Approximate garbage that opening a stream produces, per slot. */
+const SLOT_GARBAGE_BYTES = 8 * 1024;
 
-/** What opening a stream leaves behind, for each place that it takes. */
-const PLACE_BYTES = 8 * 1024;
-
+/** Counts the stream slots that each subject uses. */
 export class OpenStreams {
-  /** Places that each subject has taken; also of calls that a peer passes on. */
-  readonly #taken = new Map<string, number>();
-  #allTaken = 0;
-  readonly #ofSubject = tooMany(
-    `one subject may have ${STREAMS_PER_SUBJECT_MAX}`,
+  /** The slots in use by each subject, including those of forwarded streams. */
+  readonly #slotsBySubject = new Map<string, number>();
+  #slots = 0;
+  // The errors are created once, so that rejecting a flood stays cheap.
+  readonly #subjectError = tooManyError(
+    `the limit per subject is ${STREAMS_PER_SUBJECT_MAX}`,
   );
-  readonly #ofAll = tooMany(`all together may have ${STREAMS_MAX}`);
-  readonly #onBytes: (count: number) => void;
+  readonly #nodeError = tooManyError(`the limit per node is ${STREAMS_MAX}`);
+  readonly #onGarbage: (bytes: number) => void;
 
-  /** `onBytes`: opening or refusing a stream used `count` bytes, which are free again. */
-  constructor(onBytes: (count: number) => void) {
-    this.#onBytes = onBytes;
+  /** @param onGarbage Receives an estimate of the garbage that each attempt produces. */
+  constructor(onGarbage: (bytes: number) => void = () => undefined) {
+    this.#onGarbage = onGarbage;
   }
 
-  /** The same methods, each of whose streams takes a place. */
-  counted(methods: Methods): Methods {
-    return new Map([...methods].map(([path, method]) => [
-      path,
-      this.#counted(method),
-    ]));
-  }
-
-  #counted(method: MethodHandler): MethodHandler {
-    switch (method.kind) {
-      case "unary":
-        return method;
-      case "server_stream": {
-        const { handle } = method;
-        const counted: ServerStreamHandler = (request, sink, call) =>
-          this.#within(call, () => handle(request, sink, call));
-        return { ...method, handle: counted };
-      }
-      case "bidi": {
-        const { handle } = method;
-        const counted: BidiHandler = (requests, sink, call) =>
-          this.#within(call, () => handle(requests, sink, call));
-        return { ...method, handle: counted };
-      }
-    }
-  }
-
-  async #within(
-    call: ServerCall,
-    handle: () => Promise<void>,
+  /** Runs a stream in the slots that it needs. Rejects with `overloaded` without them. */
+  async run(
+    { peer: { subject = "" }, streamSlots = 1 }: Pick<
+      Call,
+      "peer" | "streamSlots"
+    >,
+    stream: () => Promise<void>,
   ): Promise<void> {
-    const { subject = "" } = call.peer;
-    const { streamSlots: places = 1 } = call;
-    this.#onBytes(places * PLACE_BYTES);
-    this.#take(subject, places);
+    this.#onGarbage(streamSlots * SLOT_GARBAGE_BYTES);
+    this.#acquire(subject, streamSlots);
     try {
-      await handle();
+      await stream();
     } finally {
-      this.#giveBack(subject, places);
+      this.#release(subject, streamSlots);
     }
   }
 
-  #take(subject: string, places: number): void {
-    const taken = (this.#taken.get(subject) ?? 0) + places;
-    if (taken > STREAMS_PER_SUBJECT_MAX) {
-      throw this.#ofSubject;
-    }
-    if (this.#allTaken + places > STREAMS_MAX) {
-      throw this.#ofAll;
-    }
-    this.#taken.set(subject, taken);
-    this.#allTaken += places;
+  #acquire(subject: string, slots: number): void {
+    const used = (this.#slotsBySubject.get(subject) ?? 0) + slots;
+    if (used > STREAMS_PER_SUBJECT_MAX) throw this.#subjectError;
+    if (this.#slots + slots > STREAMS_MAX) throw this.#nodeError;
+    this.#slotsBySubject.set(subject, used);
+    this.#slots += slots;
   }
 
-  #giveBack(subject: string, places: number): void {
-    const left = (this.#taken.get(subject) ?? 0) - places;
-    if (left > 0) this.#taken.set(subject, left);
-    else this.#taken.delete(subject);
-    this.#allTaken -= places;
+  #release(subject: string, slots: number): void {
+    const used = (this.#slotsBySubject.get(subject) ?? 0) - slots;
+    if (used > 0) this.#slotsBySubject.set(subject, used);
+    else this.#slotsBySubject.delete(subject);
+    this.#slots -= slots;
   }
 }
 
-/** Made once: a refusal must not cost what it refuses. */
-function tooMany(limit: string): StatusError {
-  return toStatusError(
-    new ProglogError(
-      "overloaded",
-      `Cannot open one more stream on this node: ${limit}; try again later, or on another node`,
-      { outcome: "not_done", details: { retry_after_ms: RETRY_MS } },
-    ),
+function tooManyError(limit: string): ProglogError {
+  return new ProglogError(
+    "overloaded",
+    `Too many open streams on this node: ${limit}; try again later, or on another node`,
+    { outcome: "not_done", details: { retry_after_ms: RETRY_MS } },
   );
 }

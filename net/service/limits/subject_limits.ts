@@ -7,18 +7,7 @@
 import { RateLimiter } from "../../../core/rate_limiter.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import type {
-  BatchSink,
-  BidiHandler,
-  MessageSink,
-  MethodHandler,
-  Methods,
-  Peer,
-  ServerCall,
-  ServerStreamHandler,
-  ThrottledSink,
-  UnaryHandler,
-} from "../../protocol/grpc/types.ts";
+import type { Call, Caller } from "../types.ts";
 import { EVERYBODY, limitOf, type LimitRule } from "./limit_rules.ts";
 
 /** A request that waits for longer is refused: its caller waits with less. */
@@ -55,12 +44,10 @@ export interface SubjectLimitsOptions {
 export class SubjectLimits {
   readonly #options: SubjectLimitsOptions;
   /** In the order in which they came. */
-  readonly #connections = new Map<string, Set<Peer>>();
+  readonly #connections = new Map<string, Set<Caller>>();
   readonly #accounts = new Map<string, Account>();
   readonly #counts = new Map<string, LimitCounts>();
   #rules: readonly LimitRule[] = [];
-  /** False where nobody has a limit. */
-  isOn = false;
 
   constructor(options: SubjectLimitsOptions) {
     this.#options = options;
@@ -79,12 +66,11 @@ export class SubjectLimits {
   /** From now on. */
   set rules(rules: readonly LimitRule[]) {
     this.#rules = rules;
-    this.isOn = rules.length > 0;
     this.#accounts.clear();
   }
 
   /** A connection is open; the result is called when it is not. */
-  connected(peer: Peer): () => void {
+  connected(peer: Caller): () => void {
     const { subject = "" } = peer;
     const open = this.#connections.get(subject) ?? new Set();
     this.#connections.set(subject, open.add(peer));
@@ -95,8 +81,8 @@ export class SubjectLimits {
   }
 
   /** Undefined where nothing is counted: no rules, or another node has counted it. */
-  accountOf({ peer }: ServerCall): Account | undefined {
-    if (!this.isOn || peer.role === "peer") return undefined;
+  accountFor({ peer }: Call): Account | undefined {
+    if (this.#rules.length === 0 || peer.role === "peer") return undefined;
     const { subject = "" } = peer;
     return this.#accounts.get(subject) ?? this.#open(subject);
   }
@@ -104,7 +90,7 @@ export class SubjectLimits {
   /** Before a request; undefined where it need not wait. Throws `overloaded`. */
   admit(
     account: Account,
-    { peer }: ServerCall,
+    { peer }: Call,
     bytes: number,
   ): Promise<void> | undefined {
     if (this.#isOneTooMany(account, peer)) {
@@ -124,12 +110,12 @@ export class SubjectLimits {
       throw refused(account, { what: `${what} a second`, afterMs: waitMs });
     }
     requests.take(1, nowMs);
-    this.took(account, bytes);
+    this.charge(account, bytes);
     return this.#after(account, waitMs);
   }
 
   /** A request and its answer are so long. */
-  took({ bytes, allBytes }: Account, count: number): void {
+  charge({ bytes, allBytes }: Account, count: number): void {
     bytes.take(count, this.nowMs);
     allBytes.take(count, this.nowMs);
   }
@@ -138,7 +124,7 @@ export class SubjectLimits {
    * Charges a stream message to the account and returns the wait before the next
    * message, if any. The wait ends early if `signal` aborts.
    */
-  pace(
+  throttle(
     account: Account,
     bytes: number,
     signal?: AbortSignal,
@@ -154,7 +140,7 @@ export class SubjectLimits {
    * Before a stream, whose first message goes at once: behind all that its subject
    * has booked, or else who begins anew had no limit. Ends with the call, too.
    */
-  async begin(account: Account, { signal }: ServerCall): Promise<void> {
+  async waitForBacklog(account: Account, { signal }: Call): Promise<void> {
     await this.#after(account, account.allBytes.waitMs(this.nowMs), signal);
   }
 
@@ -188,7 +174,7 @@ export class SubjectLimits {
   }
 
   /** The first ones stay good, whatever comes after them. */
-  #isOneTooMany({ subject, connectionsMax }: Account, peer: Peer): boolean {
+  #isOneTooMany({ subject, connectionsMax }: Account, peer: Caller): boolean {
     const open = this.#connections.get(subject);
     if (open === undefined || open.size <= connectionsMax) return false;
     let place = 0;
@@ -232,151 +218,4 @@ function refused(
     `${who} is over its limit of ${what}: try again in ${retryAfterMs} ms`,
     { outcome: "not_done", details: { retry_after_ms: retryAfterMs } },
   );
-}
-
-/** Clients ask where the leader is with every trouble: that is free. */
-const FREE = new Set(["/log.v1.Log/GetServers"]);
-
-/**
- * Handlers that hold their callers to their limits: a request is admitted or
- * refused, the messages of a stream are paced.
- */
-export function limitedMethods(
-  methods: Methods,
-  limits: SubjectLimits,
-): Methods {
-  return new Map([...methods].map(([path, method]) => [
-    path,
-    FREE.has(path) ? method : limited(method, limits),
-  ]));
-}
-
-function limited(method: MethodHandler, limits: SubjectLimits): MethodHandler {
-  switch (method.kind) {
-    case "unary":
-      return { ...method, handle: unary(method.handle, limits) };
-    case "server_stream":
-      return { ...method, handle: serverStream(method.handle, limits) };
-    case "bidi":
-      return { ...method, handle: bidi(method.handle, limits) };
-  }
-}
-
-function unary(handle: UnaryHandler, limits: SubjectLimits): UnaryHandler {
-  return (request, call) => {
-    const account = limits.isOn ? limits.accountOf(call) : undefined;
-    if (account === undefined) return handle(request, call);
-    const turn = limits.admit(account, call, request.length);
-    const answer = turn === undefined
-      ? handle(request, call)
-      : turn.then(() => handle(request, call));
-    return booked(answer, limits, account);
-  };
-}
-
-function serverStream(
-  handle: ServerStreamHandler,
-  limits: SubjectLimits,
-): ServerStreamHandler {
-  return async (request, sink, call) => {
-    const account = limits.accountOf(call);
-    if (account === undefined) return await handle(request, sink, call);
-    await limits.admit(account, call, request.length);
-    await limits.begin(account, call);
-    const paced = new PacedRoomySink(sink, { limits, account, call });
-    await handle(request, paced, call);
-  };
-}
-
-function bidi(handle: BidiHandler, limits: SubjectLimits): BidiHandler {
-  return async (requests, sink, call) => {
-    const account = limits.accountOf(call);
-    if (account === undefined) return await handle(requests, sink, call);
-    await limits.admit(account, call, 0);
-    const pace = { limits, account, call };
-    const paced = pacedRequests(requests, pace);
-    await handle(paced, new PacedAnswerSink(sink, pace), call);
-  };
-}
-
-/** The next one pays for the answer, whose size nobody knew. */
-async function booked(
-  answer: Promise<Uint8Array> | Uint8Array,
-  limits: SubjectLimits,
-  account: Account,
-): Promise<Uint8Array> {
-  const bytes = await answer;
-  limits.took(account, bytes.length);
-  return bytes;
-}
-
-interface Pace {
-  readonly limits: SubjectLimits;
-  readonly account: Account;
-  readonly call: ServerCall;
-}
-
-async function* pacedRequests(
-  requests: AsyncIterable<Uint8Array>,
-  { limits, account }: Pace,
-): AsyncGenerator<Uint8Array, void, undefined> {
-  for await (const request of requests) {
-    const turn = limits.pace(account, request.length);
-    if (turn !== undefined) await turn;
-    yield request;
-  }
-}
-
-/** A message goes at once, and the next one waits for the time that it took. */
-class PacedSink<S extends MessageSink> implements MessageSink {
-  protected readonly sink: S;
-  readonly #pace: Pace;
-  #turn: Promise<void> | undefined;
-
-  constructor(sink: S, pace: Pace) {
-    this.sink = sink;
-    this.#pace = pace;
-  }
-
-  protected get isHeldBack(): boolean {
-    return this.#turn !== undefined;
-  }
-
-  send(message: Uint8Array): boolean {
-    const hasRoom = this.sink.send(message);
-    return this.book(message.length) && hasRoom;
-  }
-
-  sendWithHeadroom(buffer: Uint8Array, start: number): boolean {
-    const bytes = buffer.length - start;
-    const hasRoom = this.sink.sendWithHeadroom(buffer, start);
-    return this.book(bytes) && hasRoom;
-  }
-
-  async drained(): Promise<void> {
-    await this.#turn;
-    this.#turn = undefined;
-    await this.sink.drained();
-  }
-
-  protected book(bytes: number): boolean {
-    const { limits, account, call } = this.#pace;
-    this.#turn = limits.pace(account, bytes, call.signal) ?? this.#turn;
-    return this.#turn === undefined;
-  }
-}
-
-class PacedAnswerSink extends PacedSink<BatchSink> implements BatchSink {
-  sendAll(messages: readonly Uint8Array[]): boolean {
-    const hasRoom = this.sink.sendAll(messages);
-    let bytes = 0;
-    for (const message of messages) bytes += message.length;
-    return this.book(bytes) && hasRoom;
-  }
-}
-
-class PacedRoomySink extends PacedSink<ThrottledSink> implements ThrottledSink {
-  hasCapacity(): boolean {
-    return !this.isHeldBack && this.sink.hasCapacity();
-  }
 }

@@ -8,14 +8,14 @@ import { isProglogError, withOutcome } from "../../../core/errors.ts";
 import { isLogName } from "../../../core/names.ts";
 import { executeCommand, type GroupReplica } from "../replica.ts";
 import type { Guard } from "../guard.ts";
-import type { Caller } from "../guard.ts";
+import type { Caller } from "../types.ts";
 
 export class AutoCreator {
-  readonly #parts: { readonly group: GroupReplica; readonly guard: Guard };
+  readonly #parts: { readonly replica: GroupReplica; readonly guard: Guard };
   readonly #making = new Map<string, Promise<void>>();
 
   constructor(
-    parts: { readonly group: GroupReplica; readonly guard: Guard },
+    parts: { readonly replica: GroupReplica; readonly guard: Guard },
   ) {
     this.#parts = parts;
   }
@@ -23,7 +23,7 @@ export class AutoCreator {
   ensure(name: string, caller: Caller): Promise<void> | undefined {
     const known = this.#making.get(name);
     if (known !== undefined) return known;
-    const isThere = this.#parts.group.logs.findId(name) !== undefined;
+    const isThere = this.#parts.replica.logs.findId(name) !== undefined;
     if (isThere || !isLogName(name)) return undefined;
     if (!this.#mayCreate(name, caller)) return undefined;
     const made = this.#make(name, caller.subject ?? "");
@@ -38,7 +38,7 @@ export class AutoCreator {
     const command = { kind: "create", name, createdBy, change: {} } as const;
     const bytes = encodeLogCommand(command);
     try {
-      await executeCommand(this.#parts.group, { section: LOGS, bytes });
+      await executeCommand(this.#parts.replica, { section: LOGS, bytes });
     } catch (error) {
       if (!isProglogError(error)) throw error;
       if (error.code !== "already_exists") throw withOutcome(error, "not_done");

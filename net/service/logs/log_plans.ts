@@ -18,10 +18,10 @@ import {
   planTrim,
 } from "../../../core/cluster/plan_records.ts";
 import { isInternal } from "../../../core/cluster/dead_log.ts";
-import type { Node } from "../node.ts";
+import type { Group } from "../group.ts";
 
-export function logView(node: Node, log: LogState): LogWithCursors {
-  const cursors = [...node.group.cursors.values()]
+export function logView(group: Group, log: LogState): LogWithCursors {
+  const cursors = [...group.replica.cursors.values()]
     .filter((cursor) => cursor.logId === log.id && !isInternal(cursor));
   return { log, cursors };
 }
@@ -35,28 +35,28 @@ const ENDS_IT: PlanRejection = {
 
 /** Of the settings: what is kept from now on. */
 export async function planAlteration(
-  node: Node,
+  group: Group,
   log: LogState,
   wanted: LogChange,
 ): Promise<Plan> {
   const change = `change the settings of log ${log.name}`;
   const after = { ...log, ...applyLogChange(log, wanted) };
-  const nowMs = node.consumers.clock.wallMs();
+  const nowMs = group.consumers.clock.wallMs();
   if (isExpired(after, nowMs) && !isExpired(log, nowMs)) {
-    return { ...planDeletion(logView(node, log)), change, rejection: ENDS_IT };
+    return { ...planDeletion(logView(group, log)), change, rejection: ENDS_IT };
   }
   const { retentionBytes, retentionMs } = wanted;
   if (retentionBytes === undefined && retentionMs === undefined) {
     return { ...NO_EFFECT, change };
   }
-  const view = logView(node, log);
-  const records = node.log(log.name);
+  const view = logView(group, log);
+  const records = group.log(log.name);
   if (records === undefined) return { ...NO_EFFECT, change };
   const startOffset = await computeStartOffset(view.log, {
-    limits: effectiveLimits(after, node.group.retention),
+    limits: effectiveLimits(after, group.replica.retention),
     nowMs,
     cursors: view.cursors,
-    queues: node.group.queues.listByLog(log.id),
+    queues: group.replica.queues.listByLog(log.id),
     records,
   });
   return planTrim(view, { change, startOffset });

@@ -20,8 +20,8 @@ import { decodeLetterHead } from "../../../core/log/dead_letter.ts";
 import { decodeRecord } from "../../../core/log/record_walk.ts";
 import { DEFAULT_LOG } from "../../../core/names.ts";
 import { executeCommand, readSingleRecord } from "../replica.ts";
-import type { Caller } from "../guard.ts";
-import type { Node } from "../node.ts";
+import type { Caller } from "../types.ts";
+import type { Group } from "../group.ts";
 
 /** Holds the name that a dead-letter log had before it followed its log. Permanent. */
 const FORMER_NAME_LABEL = "dead.former-name";
@@ -38,29 +38,29 @@ export interface Renaming {
  * the caller may not rename it. Throws like the command.
  */
 export async function renameLog(
-  node: Node,
+  group: Group,
   id: LogId,
   renaming: Renaming,
 ): Promise<void> {
   const rename = { kind: "rename", id, name: renaming.newName } as const;
   const isValid = renaming.name !== DEFAULT_LOG &&
-    node.group.logs.findId(renaming.newName) === undefined;
-  const deadLog = isValid ? findFollower(node, id, renaming) : undefined;
+    group.replica.logs.findId(renaming.newName) === undefined;
+  const deadLog = isValid ? findFollower(group, id, renaming) : undefined;
   if (deadLog === undefined) {
-    await execute(node, rename);
+    await execute(group, rename);
     // The first letter may have created the log while the command was in flight.
-    const created = findFollower(node, id, renaming);
-    if (created !== undefined) await follow(node, created, renaming);
+    const created = findFollower(group, id, renaming);
+    if (created !== undefined) await follow(group, created, renaming);
     return;
   }
   // Both are proposed in one turn, so that no letter can create the new log in between.
   const [renamed, followed] = await Promise.allSettled([
-    execute(node, rename),
-    follow(node, deadLog, renaming),
+    execute(group, rename),
+    follow(group, deadLog, renaming),
   ]);
   if (renamed.status === "rejected") {
     if (isProglogError(renamed.reason, "already_exists")) {
-      await moveAndLabel(node, deadLog.id, { name: deadLog.name, label: "" });
+      await moveAndLabel(group, deadLog.id, { name: deadLog.name, label: "" });
     }
     throw renamed.reason;
   }
@@ -72,16 +72,16 @@ export async function renameLog(
  * and returns its id. It returns undefined for any other request.
  */
 export async function renameMovedDeadLog(
-  node: Node,
+  group: Group,
   { name, newName, caller }: Renaming,
 ): Promise<LogId | undefined> {
   if (!name.endsWith(DEAD_LOG_SUFFIX)) return undefined;
-  const { logs } = node.group;
+  const { logs } = group.replica;
   const hasMoved = (log: LogState | undefined) =>
     log?.labels.get(FORMER_NAME_LABEL) === name;
   const targetId = logs.findId(newName);
   if (targetId !== undefined && hasMoved(logs.get(targetId))) {
-    await execute(node, labelCommand(targetId, ""));
+    await execute(group, labelCommand(targetId, ""));
     return targetId;
   }
   if (logs.findId(name) !== undefined || targetId !== undefined) {
@@ -89,30 +89,30 @@ export async function renameMovedDeadLog(
   }
   for (const log of logs.withLabels()) {
     if (hasMoved(log)) {
-      node.guard.authorize(caller, log.name, "admin");
-      await moveAndLabel(node, log.id, { name: newName, label: "" });
+      group.guard.authorize(caller, log.name, "admin");
+      await moveAndLabel(group, log.id, { name: newName, label: "" });
       return log.id;
     }
-    await node.consumers.shifts.yieldIfDue();
+    await group.consumers.shifts.yieldIfDue();
   }
   return undefined;
 }
 
 /** Returns the dead-letter log that is to follow a log, if there is one. */
 function findFollower(
-  node: Node,
+  group: Group,
   id: LogId,
   { name, newName, caller }: Renaming,
 ): LogState | undefined {
-  const { logs, queues } = node.group;
+  const { logs, queues } = group.replica;
   const deadLog = findDeadLog(logs, name);
   if (deadLog === undefined || deadLog.id === id) return undefined;
   if (findDeadLog(logs, newName) !== undefined) return undefined;
   const hasQueue = [...queues.values()].some(({ logId }) => logId === id);
-  if (!hasQueue && !beginsWithLetter(node, deadLog)) return undefined;
+  if (!hasQueue && !beginsWithLetter(group, deadLog)) return undefined;
   try {
-    node.guard.authorize(caller, deadLog.name, "admin");
-    node.guard.authorize(caller, deadLogName(newName), "create");
+    group.guard.authorize(caller, deadLog.name, "admin");
+    group.guard.authorize(caller, deadLogName(newName), "create");
     return deadLog;
   } catch (error) {
     if (isProglogError(error, "permission_denied")) return undefined;
@@ -121,8 +121,8 @@ function findFollower(
 }
 
 /** Reports whether the first record of a log is a dead letter. */
-export function beginsWithLetter(node: Node, { name }: LogState): boolean {
-  const log = node.log(name);
+export function beginsWithLetter(group: Group, { name }: LogState): boolean {
+  const log = group.log(name);
   const batch = log && readSingleRecord(log, log.lowestOffset);
   if (batch === undefined) return false;
   const record = decodeRecord(batch.buffer, batch.recordsStart);
@@ -130,22 +130,22 @@ export function beginsWithLetter(node: Node, { name }: LogState): boolean {
 }
 
 function follow(
-  node: Node,
+  group: Group,
   deadLog: LogState,
   { newName }: Renaming,
 ): Promise<void> {
   const name = deadLogName(newName);
-  return moveAndLabel(node, deadLog.id, { name, label: deadLog.name });
+  return moveAndLabel(group, deadLog.id, { name, label: deadLog.name });
 }
 
 async function moveAndLabel(
-  node: Node,
+  group: Group,
   id: LogId,
   { name, label }: { readonly name: string; readonly label: string },
 ): Promise<void> {
-  await execute(node, { kind: "rename", id, name });
+  await execute(group, { kind: "rename", id, name });
   try {
-    await execute(node, labelCommand(id, label));
+    await execute(group, labelCommand(id, label));
   } catch (error) {
     // The log has no capacity for another label. The rename itself has succeeded.
     if (!isProglogError(error, "too_large")) throw error;
@@ -157,8 +157,8 @@ function labelCommand(id: LogId, formerName: string): LogCommand {
   return { kind: "alter", id, change: { labels } };
 }
 
-async function execute(node: Node, command: LogCommand): Promise<void> {
+async function execute(group: Group, command: LogCommand): Promise<void> {
   const bytes = encodeLogCommand(command);
-  await executeCommand(node.group, { section: LOGS, bytes });
-  if (command.kind === "rename") node.consumers.queues.logChanged(command.id);
+  await executeCommand(group.replica, { section: LOGS, bytes });
+  if (command.kind === "rename") group.consumers.queues.logChanged(command.id);
 }

@@ -31,7 +31,7 @@ export interface DeadLettersParts {
   readonly logName: () => string;
   readonly log: ServedLog;
   readonly logOf: (name: string) => ServedLog | undefined;
-  readonly group: GroupReplica;
+  readonly replica: GroupReplica;
   readonly scheduler: Scheduler;
   readonly recordBytesMax?: number | undefined;
   readonly letters: () => readonly DeadJob[];
@@ -93,26 +93,26 @@ export class DeadLetters {
   }
 
   async #confirm({ letter }: DeadJob): Promise<void> {
-    const { group, ref, epoch } = this.#parts;
+    const { replica, ref, epoch } = this.#parts;
     const command = { kind: "buried", ...ref, epoch, letter } as const;
     const bytes = encodeQueueCommand(command);
-    await executeCommand(group, { section: QUEUES, bytes });
+    await executeCommand(replica, { section: QUEUES, bytes });
   }
 
   /** Returns the dead-letter log, and creates it if necessary. */
   async #deadLog(): Promise<ServedLog> {
-    const { group, logName, logOf, ref } = this.#parts;
+    const { replica, logName, logOf, ref } = this.#parts;
     // The queue's log may be renamed or deleted while the command is in flight.
-    while (group.logs.get(ref.logId) !== undefined) {
-      const existing = findDeadLog(group.logs, logName());
+    while (replica.logs.get(ref.logId) !== undefined) {
+      const existing = findDeadLog(replica.logs, logName());
       const log = existing && logOf(existing.name);
       if (log !== undefined) return log;
       if (existing !== undefined) break;
-      const createdBy = group.cursors.get(ref)?.createdBy ?? "";
+      const createdBy = replica.cursors.get(ref)?.createdBy ?? "";
       const name = deadLogName(logName());
       const command = { kind: "create", name, createdBy, change: {} } as const;
       const bytes = encodeLogCommand(command);
-      await executeCommand(group, { section: LOGS, bytes }).catch((error) => {
+      await executeCommand(replica, { section: LOGS, bytes }).catch((error) => {
         if (!isProglogError(error, "already_exists")) throw error;
       });
     }

@@ -1,13 +1,14 @@
 /** Retries and discards jobs for an operator, at the leader. */
 import { isInternal } from "../../../core/cluster/dead_log.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import type { ServerCall } from "../../protocol/grpc/types.ts";
+import type { Call } from "../types.ts";
 import {
   type ChangeJobsRequest,
   JobState,
 } from "../../rpc/gen/proglog/v1/queues_pb.ts";
+import type { Plain } from "../../rpc/types.ts";
 import { authorizeOwner } from "../guard.ts";
-import type { Node } from "../node.ts";
+import type { Group } from "../group.ts";
 import { JobInspector } from "./job_inspector.ts";
 import type { Letter, LetterLog } from "./letter_log.ts";
 import { JobBatch, type LetterLocks } from "./letter_requeue.ts";
@@ -26,30 +27,30 @@ interface ChangedJob {
 /** The arguments of one RetryJobs or DiscardJobs request. */
 export interface JobChangeOptions {
   readonly action: "retry" | "discard";
-  readonly request: ChangeJobsRequest;
-  readonly call: ServerCall;
+  readonly request: Plain<ChangeJobsRequest>;
+  readonly call: Call;
   readonly locks: LetterLocks;
 }
 
 /** One RetryJobs or DiscardJobs request. */
 export class JobChange {
-  readonly #node: Node;
+  readonly #group: Group;
   readonly #options: JobChangeOptions;
   readonly #inspector: JobInspector;
   readonly #changed: ChangedJob[] = [];
   readonly #skipped: { offset: number; reason: string }[] = [];
 
-  constructor(node: Node, options: JobChangeOptions) {
-    this.#node = node;
+  constructor(group: Group, options: JobChangeOptions) {
+    this.#group = group;
     this.#options = options;
-    this.#inspector = new JobInspector(node, options.request, options.call);
+    this.#inspector = new JobInspector(group, options.request, options.call);
   }
 
   /** Applies the change, unless it is a dry run, and returns the response. */
   async run() {
     const { request, action, locks } = this.#options;
     const inspector = this.#inspector;
-    const offsets = [...new Set(request.offsets.map(Number))];
+    const offsets = [...new Set(request.offsets)];
     if (offsets.length > JOBS_MAX) {
       throw new ProglogError(
         "invalid_argument",
@@ -75,17 +76,17 @@ export class JobChange {
 
   #authorizeOwner(): void {
     const { open, queue } = this.#inspector;
-    const { guard, group } = this.#node;
+    const { guard, replica } = this.#group;
     authorizeOwner(guard, this.#options.call.peer, {
       log: open.name,
       what: `queue "${queue.name}"`,
-      createdBy: group.cursors.get(queue)?.createdBy ?? "",
+      createdBy: replica.cursors.get(queue)?.createdBy ?? "",
     });
   }
 
   #otherQueues(): string[] {
     const { logId, name } = this.#inspector.queue;
-    return [...this.#node.group.queues.values()]
+    return [...this.#group.replica.queues.values()]
       .filter((queue) => queue.logId === logId && queue.name !== name)
       .filter((queue) => !isInternal(queue))
       .map(({ name }) => name).sort();
@@ -116,7 +117,7 @@ export class JobChange {
 
   async #changeOpen(offsets: readonly number[]): Promise<void> {
     const { request, action } = this.#options;
-    const { queues, shifts } = this.#node.consumers;
+    const { queues, shifts } = this.#group.consumers;
     const inspector = this.#inspector;
     const jobs: ChangedJob[] = [];
     for (const offset of offsets) {
@@ -171,7 +172,7 @@ export class JobChange {
       missing.delete(requested);
       if (!this.#selects(requested, JobState.DEAD)) continue;
       if (action === "retry") {
-        batch ??= new JobBatch(this.#node, this.#inspector.open.name, call);
+        batch ??= new JobBatch(this.#group, this.#inspector.open.name, call);
         const problem = batch.add(await letters.jobOf(letter));
         if (problem !== undefined) {
           this.#skip(requested, problem);

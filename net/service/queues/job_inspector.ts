@@ -4,10 +4,10 @@ import type { DeadJob, QueueState } from "../../../core/cluster/queues.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { parseNotBefore } from "../../../core/log/job_headers.ts";
 import type { NewRecord } from "../../../core/log/record.ts";
-import type { ServerCall } from "../../protocol/grpc/types.ts";
+import type { Call } from "../types.ts";
 import { cursorRef, type OpenLog, openLog } from "../consumers/open_cursor.ts";
 import { JobState } from "../../rpc/gen/proglog/v1/queues_pb.ts";
-import type { Node } from "../node.ts";
+import type { Group } from "../group.ts";
 import { type Letter, LetterLog } from "./letter_log.ts";
 import {
   readRecord,
@@ -52,18 +52,18 @@ interface Visit {
 export class JobInspector {
   readonly open: OpenLog;
   readonly queue: QueueState;
-  readonly #node: Node;
-  readonly #call: ServerCall;
+  readonly #group: Group;
+  readonly #call: Call;
   readonly #context: ScanContext;
 
   /** Throws `permission_denied` and `not_found`. */
   constructor(
-    node: Node,
+    group: Group,
     name: { readonly log: string; readonly queue: string },
-    call: ServerCall,
+    call: Call,
   ) {
-    this.open = openLog(node, name.log, call);
-    const queue = node.group.queues.get(cursorRef(this.open, name.queue));
+    this.open = openLog(group, name.log, call);
+    const queue = group.replica.queues.get(cursorRef(this.open, name.queue));
     if (queue === undefined || isInternal(queue)) {
       throw new ProglogError(
         "not_found",
@@ -72,25 +72,25 @@ export class JobInspector {
       );
     }
     this.queue = queue;
-    this.#node = node;
+    this.#group = group;
     this.#call = call;
-    this.#context = { shifts: node.consumers.shifts, signal: call.signal };
+    this.#context = { shifts: group.consumers.shifts, signal: call.signal };
   }
 
   /** Returns the queue. Throws `conflict` if it was reset or deleted during the request. */
   currentQueue(): QueueState {
     const { queue } = this;
-    if (this.#node.group.queues.get(queue) === queue) return queue;
+    if (this.#group.replica.queues.get(queue) === queue) return queue;
     const message = `Queue "${queue.name}" was reset or deleted meanwhile`;
     throw new ProglogError("conflict", message);
   }
 
   /** Returns the dead-letter log, if it exists. Throws `permission_denied`. */
   letters(): LetterLog | undefined {
-    const state = findDeadLog(this.#node.group.logs, this.open.name);
+    const state = findDeadLog(this.#group.replica.logs, this.open.name);
     if (state === undefined) return undefined;
-    this.#node.guard.authorize(this.#call.peer, state.name, "consume");
-    return new LetterLog(this.#node, state, this.#call.signal);
+    this.#group.guard.authorize(this.#call.peer, state.name, "consume");
+    return new LetterLog(this.#group, state, this.#call.signal);
   }
 
   /** Reports whether a job exists and is neither done nor dead. */
@@ -171,7 +171,7 @@ export class JobInspector {
 
   /** Describes an open job. The leader's memory is consulted only if it has the job. */
   describeOpen({ offset, record, appendTimeMs }: ScannedRecord): InspectedJob {
-    const { queues, clock } = this.#node.consumers;
+    const { queues, clock } = this.#group.consumers;
     const live = queues.get(this.queue)?.describe(offset);
     const failure = this.queue.failed.get(offset);
     const attempts = failure?.attempts ?? 0;
@@ -244,7 +244,7 @@ export class JobInspector {
     if (state !== JobState.RUNNING && state !== JobState.RETRYING) {
       return yield* scanRecords(log, { from, end, skip }, this.#context);
     }
-    const running = this.#node.consumers.queues.get(this.queue)?.running();
+    const running = this.#group.consumers.queues.get(this.queue)?.running();
     const offsets = Float64Array.from(
       state === JobState.RETRYING
         ? [...failed.keys()]

@@ -6,7 +6,8 @@ import { isProglogError } from "../../../core/errors.ts";
 import { offset as offsetOf } from "../../../core/ids.ts";
 import { parseNotBefore } from "../../../core/log/job_headers.ts";
 import { RecordCursor } from "../../../core/log/record_walk.ts";
-import type { RecordBatch, ServedLog } from "../replica.ts";
+import type { RecordBatch } from "../types.ts";
+import type { ServedLog } from "../replica.ts";
 
 /** Maximum size of one step. */
 const STEP_BYTES_MAX = 256 * 1024;

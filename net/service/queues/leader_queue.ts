@@ -38,7 +38,7 @@ export interface LeaderQueueParts {
   readonly logName: () => string;
   /** Finds a log by its name. */
   readonly logOf: (name: string) => ServedLog | undefined;
-  readonly group: GroupReplica;
+  readonly replica: GroupReplica;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   /** The latest time, on the monotonic clock, at which a predecessor renewed a lease. */
@@ -495,10 +495,10 @@ export class LeaderQueue {
   ): Promise<void> {
     const { logId, name, epoch } = this.#state;
     const bytes = encodeQueueCommand({ ...command, logId, name, epoch });
-    const { group } = this.#parts;
-    const result = await group.execute({ section: QUEUES, bytes });
+    const { replica } = this.#parts;
+    const result = await replica.execute({ section: QUEUES, bytes });
     // Also when the state was rebuilt after a repair. Workers learn more by reconnecting.
-    if (group.queues.get(this.#state) !== this.#state) {
+    if (replica.queues.get(this.#state) !== this.#state) {
       throw new ProglogError(
         "unavailable",
         `Queue "${name}" has changed: connect again`,

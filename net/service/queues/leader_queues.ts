@@ -9,7 +9,7 @@ import type { GroupReplica, ServedLog } from "../replica.ts";
 import { LeaderQueue } from "./leader_queue.ts";
 
 export interface LeaderQueuesOptions {
-  readonly group: GroupReplica;
+  readonly replica: GroupReplica;
   /** Finds a log by its name. */
   readonly log: (name: string) => ServedLog | undefined;
   readonly clock: Clock;
@@ -33,15 +33,15 @@ export class LeaderQueues {
 
   /** Must be called whenever this node may have started or stopped leading. */
   leaderChanged(): void {
-    const { group, clock } = this.#options;
-    if (!group.isLeader) {
+    const { replica, clock } = this.#options;
+    if (!replica.isLeader) {
       const message = "This agent does not lead any more: connect again";
       return this.#endAll(new ProglogError("not_leader", message));
     }
     if (this.#leading !== undefined) return;
     this.#leading = new AbortController();
     this.#sinceMs = clock.monotonicMs();
-    for (const state of group.queues.values()) {
+    for (const state of replica.queues.values()) {
       if (state.dead.length > 0) this.open(state);
     }
   }
@@ -53,16 +53,16 @@ export class LeaderQueues {
 
   /** Returns a queue, and opens it if necessary. Throws `not_found`. */
   open(state: QueueState): LeaderQueue {
-    const { group, log: logOf, clock, scheduler } = this.#options;
+    const { replica, log: logOf, clock, scheduler } = this.#options;
     const key = keyOf(state);
     const known = this.#queues.get(key);
     if (known?.state === state) return known;
     known?.end(wasReset(state));
-    const logName = (): string => group.logs.get(state.logId)?.name ?? "";
+    const logName = (): string => replica.logs.get(state.logId)?.name ?? "";
     const log = logOf(logName());
     if (log === undefined) throw logDeleted(state);
     const queue = new LeaderQueue({
-      ...{ state, group, log, logOf, logName, clock, scheduler },
+      ...{ state, replica, log, logOf, logName, clock, scheduler },
       recordBytesMax: this.#options.recordBytesMax,
       sinceMs: this.#leading ? this.#sinceMs : clock.monotonicMs(),
       onEnd: () => {
@@ -79,16 +79,16 @@ export class LeaderQueues {
    * without workers. A failure is left for the next call to retry.
    */
   async scanAll(): Promise<void> {
-    const { group, log } = this.#options;
+    const { replica, log } = this.#options;
     const signal = this.#leading?.signal;
-    const closed = [...group.queues.values()].filter((state) =>
+    const closed = [...replica.queues.values()].filter((state) =>
       !this.get(state) && !isInternal(state)
     );
     if (signal === undefined || closed.length === 0) return;
     try {
       await log("default")?.readBarrier("leader", signal);
       for (const ref of closed) {
-        const state = group.queues.get(ref);
+        const state = replica.queues.get(ref);
         if (state && !signal.aborted) await this.open(state).scanned();
       }
     } catch (error) {
@@ -104,7 +104,7 @@ export class LeaderQueues {
 
   /** Must be called after a cursor was reset or deleted. */
   changed(ref: CursorRef): void {
-    const { queues, cursors } = this.#options.group;
+    const { queues, cursors } = this.#options.replica;
     const queue = this.get(ref);
     if (queue === undefined || queue.state === queues.get(ref)) return;
     queue.end(cursors.get(ref) ? wasReset(ref) : wasDeleted(ref));
@@ -112,7 +112,7 @@ export class LeaderQueues {
 
   /** Must be called after a log was renamed or deleted. */
   logChanged(logId: LogId): void {
-    const isThere = this.#options.group.logs.get(logId) !== undefined;
+    const isThere = this.#options.replica.logs.get(logId) !== undefined;
     for (const queue of [...this.#queues.values()]) {
       if (queue.state.logId !== logId) continue;
       if (isThere) queue.logChanged();

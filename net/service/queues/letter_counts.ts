@@ -7,7 +7,7 @@ import { isProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { QUEUE_COUNT_MAX } from "../../../core/limits.ts";
 import { isLogName } from "../../../core/names.ts";
-import type { Node } from "../node.ts";
+import type { Group } from "../group.ts";
 import { LetterLog } from "./letter_log.ts";
 
 /** How much one request reads of all dead-letter logs, besides one record of each. */
@@ -29,11 +29,11 @@ interface QueueName {
 }
 
 export class LetterCounts {
-  readonly #node: Node;
+  readonly #group: Group;
   readonly #tallies = new Map<LogId, Tally>();
 
-  constructor(node: Node) {
-    this.#node = node;
+  constructor(group: Group) {
+    this.#group = group;
   }
 
   /**
@@ -45,7 +45,7 @@ export class LetterCounts {
     queues: readonly Queue[],
     signal: AbortSignal,
   ): Promise<(Queue & { deadLog: string; deadLetters: number })[]> {
-    const { logs } = this.#node.group;
+    const { logs } = this.#group.replica;
     for (const id of this.#tallies.keys()) {
       if (logs.get(id) === undefined) this.#tallies.delete(id);
     }
@@ -53,7 +53,7 @@ export class LetterCounts {
     const counted = [];
     for (const [log, siblings] of Map.groupBy(queues, ({ log }) => log)) {
       const state = findDeadLog(logs, log);
-      const letters = state && new LetterLog(this.#node, state, signal);
+      const letters = state && new LetterLog(this.#group, state, signal);
       const tally = letters && await this.#update(letters, budget);
       const unread = letters?.countUnresolvedFrom(tally?.end ?? 0) ?? 0;
       const unreadOwner = siblings.find(({ name }) =>

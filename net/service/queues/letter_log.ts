@@ -30,7 +30,7 @@ import {
   type GroupReplica,
   type ServedLog,
 } from "../replica.ts";
-import type { Node } from "../node.ts";
+import type { Group } from "../group.ts";
 import {
   type ScanContext,
   type ScanRange,
@@ -58,25 +58,25 @@ export class LetterLog {
   readonly id: LogId;
   readonly name: string;
   readonly log: ServedLog;
-  readonly #group: GroupReplica;
+  readonly #replica: GroupReplica;
   readonly #createdBy: string;
   readonly #context: ScanContext;
 
-  constructor(node: Node, state: LogState, signal: AbortSignal) {
-    const log = node.log(state.name);
+  constructor(group: Group, state: LogState, signal: AbortSignal) {
+    const log = group.log(state.name);
     if (log === undefined) {
       throw new ProglogError("not_found", `Log "${state.name}" was deleted`);
     }
     this.id = state.id;
     this.name = state.name;
     this.log = log;
-    this.#group = node.group;
+    this.#replica = group.replica;
     this.#createdBy = state.createdBy;
-    this.#context = { shifts: node.consumers.shifts, signal };
+    this.#context = { shifts: group.consumers.shifts, signal };
   }
 
   get #resolvedQueue() {
-    return this.#group.queues.get({ logId: this.id, name: RESOLVED_QUEUE });
+    return this.#replica.queues.get({ logId: this.id, name: RESOLVED_QUEUE });
   }
 
   /** The offsets that were resolved individually. */
@@ -87,7 +87,7 @@ export class LetterLog {
   /** The offset below which every letter is resolved or deleted. */
   get unresolvedFrom(): number {
     const ref = { logId: this.id, name: REQUEUE_CURSOR };
-    const requeued = this.#group.cursors.get(ref)?.offset ?? 0;
+    const requeued = this.#replica.cursors.get(ref)?.offset ?? 0;
     const from = Math.max(this.log.lowestOffset, requeued);
     return this.resolved?.firstOpenFrom(from) ?? from;
   }
@@ -177,6 +177,6 @@ export class LetterLog {
 
   async #execute(command: QueueCommand): Promise<void> {
     const bytes = encodeQueueCommand(command);
-    await executeCommand(this.#group, { section: QUEUES, bytes });
+    await executeCommand(this.#replica, { section: QUEUES, bytes });
   }
 }

@@ -15,16 +15,15 @@ import {
 import type { LogState } from "../../../core/cluster/logs.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
-import { RECORD_BYTES_DEFAULT } from "../../../core/limits.ts";
 import { encodeRecords, type NewRecord } from "../../../core/log/record.ts";
 import { concatBytes } from "../../../core/bytes.ts";
-import type { ServerCall } from "../../protocol/grpc/types.ts";
-import { CursorWork } from "../../rpc/cursor_methods.ts";
+import type { Call } from "../types.ts";
+import { changeCursor } from "../consumers/cursor_changes.ts";
 import { openLog } from "../consumers/open_cursor.ts";
 import { executeCommand } from "../replica.ts";
 import { parseLogName } from "../guard.ts";
 import { beginsWithLetter } from "../logs/rename_log.ts";
-import type { Node } from "../node.ts";
+import type { Group } from "../group.ts";
 import type { PageRange } from "./job_inspector.ts";
 import { type Letter, LetterLog } from "./letter_log.ts";
 
@@ -51,15 +50,15 @@ export class LetterLocks {
 /** Jobs that are appended to one log together. */
 export class JobBatch {
   readonly logName: string;
-  readonly #node: Node;
+  readonly #group: Group;
   readonly #log;
   #records: Uint8Array[] = [];
   #sizeBytes = 0;
 
   /** Throws `permission_denied` and `not_found`. */
-  constructor(node: Node, logName: string, call: ServerCall) {
-    node.guard.authorize(call.peer, parseLogName(logName), "produce");
-    const log = node.log(parseLogName(logName));
+  constructor(group: Group, logName: string, call: Call) {
+    group.guard.authorize(call.peer, parseLogName(logName), "produce");
+    const log = group.log(parseLogName(logName));
     if (log === undefined) {
       throw new ProglogError(
         "not_found",
@@ -67,7 +66,7 @@ export class JobBatch {
       );
     }
     this.logName = logName;
-    this.#node = node;
+    this.#group = group;
     this.#log = log;
   }
 
@@ -83,7 +82,7 @@ export class JobBatch {
   add(job: NewRecord | undefined): string | undefined {
     if (job === undefined) return "its record was deleted";
     const record = encodeRecords([job]);
-    const bytesMax = this.#node.recordBytesMax ?? RECORD_BYTES_DEFAULT;
+    const bytesMax = this.#group.recordBytesMax;
     if (record.length > bytesMax) {
       return `its record has ${record.length} bytes, and the limit is ${bytesMax}`;
     }
@@ -112,51 +111,51 @@ export interface Requeued {
 
 /** Returns one batch of unresolved letters, and moves the cursor "requeue" past it. */
 export async function requeueLetters(
-  node: Node,
+  group: Group,
   { log, range, call, locks }: {
     readonly log: string;
     readonly range: PageRange | undefined;
-    readonly call: ServerCall;
+    readonly call: Call;
     readonly locks: LetterLocks;
   },
 ): Promise<Requeued> {
-  const state = chooseLetterLog(node, openLog(node, log, call).state);
+  const state = chooseLetterLog(group, openLog(group, log, call).state);
   if (state === undefined) return { requeued: {}, skipped: 0, next: undefined };
-  node.guard.authorize(call.peer, state.name, "consume");
-  const letters = new LetterLog(node, state, call.signal);
+  group.guard.authorize(call.peer, state.name, "consume");
+  const letters = new LetterLog(group, state, call.signal);
   const end = Math.min(range?.end ?? Infinity, letters.log.nextOffset);
   return await locks.run(
     state.id,
-    () => requeueBatch(node, { letters, end, call }),
+    () => requeueBatch(group, { letters, end, call }),
   );
 }
 
 /** Returns the log itself if it holds letters, or else its dead-letter log. */
-function chooseLetterLog(node: Node, log: LogState): LogState | undefined {
-  if (log.name.endsWith(DEAD_LOG_SUFFIX) || beginsWithLetter(node, log)) {
+function chooseLetterLog(group: Group, log: LogState): LogState | undefined {
+  if (log.name.endsWith(DEAD_LOG_SUFFIX) || beginsWithLetter(group, log)) {
     return log;
   }
-  const { logs, queues } = node.group;
+  const { logs, queues } = group.replica;
   const hasQueue = [...queues.values()].some(({ logId }) => logId === log.id);
   return findDeadLog(logs, log.name) ?? (hasQueue ? undefined : log);
 }
 
 async function requeueBatch(
-  node: Node,
+  group: Group,
   { letters, end, call }: {
     readonly letters: LetterLog;
     readonly end: number;
-    readonly call: ServerCall;
+    readonly call: Call;
   },
 ): Promise<Requeued> {
-  const owner = findOwner(node, letters);
+  const owner = findOwner(group, letters);
   let batch: JobBatch | undefined;
   let skipped = 0;
   let readBytes = 0;
   let from = end;
   for await (const entry of letters.unresolved(0, end)) {
     const { letter } = entry;
-    const origin = letter && originOf(node, letter, owner);
+    const origin = letter && originOf(group, letter, owner);
     const isOtherLog = batch && origin && origin !== batch.logName;
     const isFull = batch?.isFull || readBytes >= BATCH_BYTES;
     if (isOtherLog || (isFull && (letter || entry.isForeign))) {
@@ -166,7 +165,7 @@ async function requeueBatch(
     readBytes += entry.sizeBytes;
     if (entry.isForeign) skipped += 1;
     if (letter === undefined || origin === undefined) continue;
-    batch ??= new JobBatch(node, origin, call);
+    batch ??= new JobBatch(group, origin, call);
     const job = await letters.jobOf(letter);
     const problem = batch.add(job);
     if (job === undefined) skipped += 1;
@@ -179,7 +178,7 @@ async function requeueBatch(
   }
   const requeued = batch?.count ? { [batch.logName]: batch.count } : {};
   await batch?.append();
-  await moveCursor(node, { letters, offset: from, call });
+  await moveCursor(group, { letters, offset: from, call });
   return { requeued, skipped, next: from < end ? { from, end } : undefined };
 }
 
@@ -191,8 +190,8 @@ function cannotRequeue(letter: Letter, problem: string): ProglogError {
 }
 
 /** Returns the log that a dead-letter log belongs to by its name, if it exists. */
-function findOwner(node: Node, { name }: LetterLog): LogState | undefined {
-  const { logs, queues } = node.group;
+function findOwner(group: Group, { name }: LetterLog): LogState | undefined {
+  const { logs, queues } = group.replica;
   if (!name.endsWith(DEAD_LOG_SUFFIX)) return undefined;
   const id = logs.findId(name.slice(0, -DEAD_LOG_SUFFIX.length));
   if (id !== undefined) return logs.get(id);
@@ -205,7 +204,7 @@ function findOwner(node: Node, { name }: LetterLog): LogState | undefined {
  * rename, so it only counts for letters that were copied from elsewhere.
  */
 function originOf(
-  { group: { logs, queues } }: Node,
+  { replica: { logs, queues } }: Group,
   letter: Letter,
   owner: LogState | undefined,
 ): string {
@@ -217,18 +216,18 @@ function originOf(
 
 /** Advances the cursor with a reset, which also fences a reader of version 0.2.0. */
 async function moveCursor(
-  node: Node,
+  group: Group,
   { letters, offset, call }: {
     readonly letters: LetterLog;
     readonly offset: number;
-    readonly call: ServerCall;
+    readonly call: Call;
   },
 ): Promise<void> {
   const ref = { logId: letters.id, name: REQUEUE_CURSOR };
-  const cursor = node.group.cursors.get(ref);
+  const cursor = group.replica.cursors.get(ref);
   if (offset <= (cursor?.offset ?? 0)) return;
   if (cursor !== undefined) {
-    return await new CursorWork(node).change({ kind: "reset", ...ref, offset });
+    return await changeCursor(group, { kind: "reset", ...ref, offset });
   }
   const bytes = encodeCursorCommand({
     kind: "put",
@@ -237,5 +236,5 @@ async function moveCursor(
     holdBytesMax: undefined,
     createdBy: call.peer.subject,
   });
-  await executeCommand(node.group, { section: CURSORS, bytes });
+  await executeCommand(group.replica, { section: CURSORS, bytes });
 }

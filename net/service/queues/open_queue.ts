@@ -6,21 +6,29 @@ import {
 } from "../../../core/cluster/queue_commands.ts";
 import { QUEUES, type QueueState } from "../../../core/cluster/queues.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import type { ServerCall } from "../../protocol/grpc/types.ts";
+import type { Call } from "../types.ts";
 import {
   cursorRef,
   type OpenLog,
   resolvePosition,
 } from "../consumers/open_cursor.ts";
-import type { QueueOptions } from "../../rpc/gen/proglog/v1/queues_pb.ts";
+import type { Plain } from "../../rpc/types.ts";
+import type { QueueOptions as QueueOptionsMessage } from "../../rpc/gen/proglog/v1/queues_pb.ts";
 import { executeCommand } from "../replica.ts";
 import { authorizeOwner } from "../guard.ts";
-import type { Node } from "../node.ts";
+import type { Group } from "../group.ts";
 import type { LeaderQueue } from "./leader_queue.ts";
 
+/** The name and the settings of a queue, as a request gives them. */
+export type QueueOptions = Plain<QueueOptionsMessage>;
+
 /** Returns the state of an existing queue. Throws `not_found`. */
-export function findQueue(node: Node, open: OpenLog, name: string): QueueState {
-  const state = node.group.queues.get(cursorRef(open, name));
+export function findQueue(
+  group: Group,
+  open: OpenLog,
+  name: string,
+): QueueState {
+  const state = group.replica.queues.get(cursorRef(open, name));
   if (state !== undefined) return state;
   throw new ProglogError(
     "not_found",
@@ -31,11 +39,11 @@ export function findQueue(node: Node, open: OpenLog, name: string): QueueState {
 
 /** Throws `permission_denied` unless the caller created the queue or is an admin. */
 export function authorizeQueue(
-  { guard, group }: Node,
+  { guard, replica }: Group,
   { name: log }: OpenLog,
-  { state, call }: { readonly state: QueueState; readonly call: ServerCall },
+  { state, call }: { readonly state: QueueState; readonly call: Call },
 ): void {
-  const createdBy = group.cursors.get(state)?.createdBy ?? "";
+  const createdBy = replica.cursors.get(state)?.createdBy ?? "";
   authorizeOwner(guard, call.peer, {
     log,
     what: `queue "${state.name}"`,
@@ -56,22 +64,22 @@ export function optionsIn(
 
 /** Opens a queue, and first creates or changes it as the options say. */
 export async function openQueue(
-  node: Node,
+  group: Group,
   open: OpenLog,
   { options, call }: {
     readonly options: QueueOptions;
-    readonly call: ServerCall;
+    readonly call: Call;
   },
 ): Promise<LeaderQueue> {
-  const { group, consumers } = node;
+  const { replica, consumers } = group;
   const ref = cursorRef(open, options.queue);
-  const known = group.queues.get(ref);
+  const known = replica.queues.get(ref);
   const settings = settingsIn(options);
   const changes = known === undefined ? [] : differences(known, settings);
-  if (known === undefined) checkNew(node, open, options.queue);
+  if (known === undefined) checkNew(group, open, options.queue);
   else if (changes.length === 0) return consumers.queues.open(known);
-  else authorizeQueue(node, open, { state: known, call });
-  const answer = await executeCommand(group, {
+  else authorizeQueue(group, open, { state: known, call });
+  const answer = await executeCommand(replica, {
     section: QUEUES,
     bytes: encodeQueueCommand({
       ...{ kind: "open", ...ref, ...settings },
@@ -80,7 +88,7 @@ export async function openQueue(
     }),
   });
   if (changes.includes("isByKey")) consumers.queues.restart(ref);
-  const state = findQueue(node, open, options.queue);
+  const state = findQueue(group, open, options.queue);
   const epoch = new ByteReader(answer, "an epoch").varint();
   if (state.epoch === epoch) return consumers.queues.open(state);
   throw new ProglogError(
@@ -116,12 +124,13 @@ function differences(
 }
 
 function checkNew(
-  node: Node,
+  group: Group,
   { state }: OpenLog,
   name: string,
 ): void {
-  const { holder = "" } = node.group.cursors.get({ logId: state.id, name }) ??
-    {};
+  const { holder = "" } =
+    group.replica.cursors.get({ logId: state.id, name }) ??
+      {};
   if (holder !== "") {
     throw new ProglogError(
       "conflict",

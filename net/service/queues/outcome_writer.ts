@@ -22,7 +22,7 @@ const RAISE_RETRY_MS = 5_000;
 const REASON_BYTES_MAX = 255;
 
 export interface OutcomeWriterParts {
-  readonly group: GroupReplica;
+  readonly replica: GroupReplica;
   readonly clock: Clock;
   /** Commits outcomes that fit into one command. */
   readonly commit: (outcomes: readonly Outcome[]) => Promise<void>;
@@ -86,11 +86,11 @@ export class OutcomeWriter {
 
   /** Returns whether the cluster stores the history of jobs, raising its level if it can. */
   async #enableHistory(): Promise<boolean> {
-    const { group, clock } = this.#parts;
-    if (group.features.level >= FEATURES.jobHistory.level) return true;
+    const { replica, clock } = this.#parts;
+    if (replica.features.level >= FEATURES.jobHistory.level) return true;
     if (clock.monotonicMs() < this.#raiseAtMs) return false;
     try {
-      await group.featureGate.require(FEATURES.jobHistory);
+      await replica.featureGate.require(FEATURES.jobHistory);
       return true;
     } catch (error) {
       // A pin or an older member is in the way. Jobs must go on regardless.

@@ -5,8 +5,8 @@
 import assert from "node:assert/strict";
 import { RecordCursor } from "../../../core/log/record_walk.ts";
 import type { GrpcClient } from "../../../net/protocol/grpc/grpc_client.ts";
+import type { Consistency } from "../../../net/service/types.ts";
 import {
-  type Consistency,
   decodeConsumeBatch,
   encodeConsumeRequest,
 } from "../../../net/rpc/log_messages.ts";

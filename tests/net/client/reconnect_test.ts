@@ -6,7 +6,6 @@ import assert from "node:assert/strict";
 import { ProglogError } from "../../../core/errors.ts";
 import { ProglogClient } from "../../../net/client/client.ts";
 import { statusOf } from "../../../net/rpc/error_status.ts";
-import { logMethods } from "../../../net/rpc/service.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { makeGrpcPair } from "../../support/grpc_pair.ts";
 import { CLIENT, MemoryCluster } from "../../support/memory_cluster.ts";
@@ -60,7 +59,7 @@ function setUp(reconnectTimeoutMs = Infinity) {
         return Promise.reject(new ProglogError("unavailable", "refused"));
       }
       const methods = new Map([
-        ...logMethods(node.backend),
+        ...node.methods,
         ["/log.v1.Log/ConsumeStream", stream("server_stream")],
         ["/proglog.v1.Consumers/Subscribe", stream("bidi")],
       ]);

@@ -71,7 +71,7 @@ const TEN_VALUES = Array.from({ length: 10 }, (_, n) => `r${n}`);
 
 async function fill(cluster: MemoryCluster): Promise<void> {
   for (const value of TEN_VALUES) {
-    await cluster.node("a").backend.log("default")?.propose(record(value));
+    await cluster.node("a").group.log("default")?.propose(record(value));
   }
 }
 
@@ -319,8 +319,8 @@ for (
       c.lagsAt = lagsAt;
       cluster.node("a").isReachable = false;
       let streams = 0;
-      const original = c.backend.log;
-      Object.assign(c.backend, {
+      const original = c.group.log;
+      Object.assign(c.group, {
         log: (name: string) => {
           if (++streams === streamCount) c.lagsAt = Infinity;
           return original(name);
@@ -551,11 +551,11 @@ for (
   Deno.test(`consume() from ${range.start} skips nothing if the connection is lost before the first record`, async () => {
     await withCluster(async (cluster, client) => {
       await fill(cluster);
-      for (const { backend } of cluster.nodes.values()) {
-        const log = backend.log("");
+      for (const { group } of cluster.nodes.values()) {
+        const log = group.log("");
         assert.ok(log !== undefined);
         log.offsetAtTime = () => log.nextOffset;
-        Object.assign(backend, { log: () => log });
+        Object.assign(group, { log: () => log });
       }
       const batches = client.consume({ ...range, follow: true });
       const first = batches.next();
@@ -564,7 +564,7 @@ for (
       // records appended during the outage.
       for (const node of cluster.nodes.values()) node.kill();
       for (const value of ["new1", "new2"]) {
-        await cluster.node("a").backend.log("")?.propose(record(value));
+        await cluster.node("a").group.log("")?.propose(record(value));
       }
       for (const node of cluster.nodes.values()) node.isReachable = true;
       const { value } = await first;
@@ -577,12 +577,12 @@ for (
 Deno.test("consume() fails if a server skips a record, and yields nothing after the gap", async () => {
   await withCluster(async (cluster, client) => {
     await fill(cluster);
-    for (const { backend } of cluster.nodes.values()) {
-      const log = backend.log("");
+    for (const { group } of cluster.nodes.values()) {
+      const log = group.log("");
       assert.ok(log !== undefined);
       const read = log.read.bind(log);
       log.read = (request) => read({ ...request, offset: offset(4) });
-      Object.assign(backend, { log: () => log });
+      Object.assign(group, { log: () => log });
     }
     const batches = client.consume({ offset: 0 });
     await assert.rejects(batches.next(), /got 4, expected 0/);

@@ -22,7 +22,6 @@ import {
   methodPath,
   toBinary,
 } from "../../../net/rpc/protobuf.ts";
-import { logMethods } from "../../../net/rpc/service.ts";
 import { makeGrpcPair } from "../../support/grpc_pair.ts";
 import { CLIENT, MemoryCluster } from "../../support/memory_cluster.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
@@ -49,7 +48,7 @@ function createScriptedClient(
   cluster: MemoryCluster,
   scripts: Script[],
 ): ProglogClient {
-  const { backend } = cluster.node("a");
+  const node = cluster.node("a");
   const subscribe: MethodHandler = {
     kind: "bidi",
     handle: async (messages, sink) => {
@@ -63,7 +62,7 @@ function createScriptedClient(
     handle: () => Promise.resolve(new Uint8Array(0)),
   };
   const methods = new Map([
-    ...logMethods(backend),
+    ...node.methods,
     [methodPath(Consumers.method.subscribe), subscribe],
     [methodPath(Consumers.method.commit), commit],
   ]);

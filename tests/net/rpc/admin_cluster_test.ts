@@ -92,11 +92,11 @@ function answering(name: string, asked: string[]): ClusterCalls {
       }
       return Promise.resolve(REMOVAL);
     },
-    standDown: () => {
+    stepDown: () => {
       asked.push(`${name} stands down`);
       return Promise.resolve();
     },
-    resigned: () => asked.push(`${name} ends`),
+    shutDownAfterLeave: () => asked.push(`${name} ends`),
   });
 }
 
@@ -203,7 +203,7 @@ Deno.test("GetStatus shows the Raft group, in words too", async () => {
       "raft      leader in term 7, a at a:1 leads, committed 90, applied 89",
       "          tolerates 0 more failures",
       "          a  a:1  leader",
-      "          c  c:1  voter, replicate, 12 records (2.3 s) behind, heard 90 ms ago, cannot be sent entry 81",
+      "          c  c:1  voter, replicate, 12 records (2.3 s) behind, last contact 90 ms ago, cannot be sent entry 81",
     ]);
   }, "a");
 });

@@ -1,45 +1,40 @@
-/** Who may take a backup, and restore one. */
+/** Tests the permission that backups and restores need. */
 import assert from "node:assert/strict";
-import { isProglogError, ProglogError } from "../../../core/errors.ts";
-import type {
-  ServerCall,
-  ThrottledSink,
-} from "../../../net/protocol/grpc/types.ts";
-import type { Node } from "../../../net/service/node.ts";
-import { backupsMethods } from "../../../net/rpc/backup_methods.ts";
-import { Metadata } from "../../../net/protocol/grpc/metadata.ts";
-import { fakeCluster, fakeGroup } from "../../support/fake_cluster.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import { Backups } from "../../../net/rpc/gen/proglog/v1/backups_pb.ts";
+import { apiMethods } from "../../../net/rpc/methods.ts";
+import { methodPath } from "../../../net/rpc/protobuf.ts";
+import {
+  createTestCall,
+  createTestNode,
+  createTestService,
+} from "../../support/test_service.ts";
+import { VirtualTime } from "../../support/virtual_time.ts";
 
-Deno.test("each call of Backups needs admin on all logs", async () => {
-  const asked: string[] = [];
-  const node = {
-    group: fakeGroup(),
-    cluster: fakeCluster("n"),
-    guard: {
-      generation: 0,
-      authorize({ subject }, object, action) {
-        asked.push(`${subject} ${object} ${action}`);
-        throw new ProglogError("permission_denied", "No");
-      },
+Deno.test("every method of Backups needs admin on all logs", async () => {
+  const checks: string[] = [];
+  const guard = {
+    generation: 0,
+    authorize({ subject }, object, action) {
+      checks.push(`${subject} ${object} ${action}`);
+      throw new ProglogError("permission_denied", "Denied");
     },
-  } as Partial<Node> as Node;
-  const peer = { subject: "eve", role: "client", address: "a:1" } as const;
-  const call = { peer, metadata: new Metadata() } as Partial<
-    ServerCall
-  > as ServerCall;
-  const methods = backupsMethods(node);
-  assert.equal(methods.size, 6);
-  const nothing = new Uint8Array(0);
-  for (const [path, method] of methods) {
+  };
+  const time = new VirtualTime();
+  const timers = { clock: time, scheduler: time };
+  const node = createTestNode("a", { ...timers, guard });
+  const methods = apiMethods(createTestService(node, timers));
+  const call = createTestCall() as never;
+  const empty = new Uint8Array(0);
+  for (const path of Backups.methods.map(methodPath)) {
+    const method = methods.get(path);
     const run = async () => {
-      if (method.kind === "unary") await method.handle(nothing, call);
-      if (method.kind === "server_stream") {
-        await method.handle(nothing, {} as ThrottledSink, call);
+      if (method?.kind === "unary") await method.handle(empty, call);
+      if (method?.kind === "server_stream") {
+        await method.handle(empty, {} as never, call);
       }
     };
-    const isDenied = (error: unknown) =>
-      isProglogError(error, "permission_denied");
-    await assert.rejects(run, isDenied, path);
+    await assert.rejects(run, { code: "permission_denied" }, path);
   }
-  assert.deepEqual(asked, Array.from({ length: 6 }, () => "eve * admin"));
+  assert.deepEqual(checks, Array.from({ length: 6 }, () => "root * admin"));
 });

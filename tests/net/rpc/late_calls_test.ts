@@ -1,17 +1,16 @@
 import assert from "node:assert/strict";
-import { Metadata } from "../../../net/protocol/grpc/metadata.ts";
 import type {
   InterceptedCall,
   Peer,
 } from "../../../net/protocol/grpc/types.ts";
-import {
-  comparingClocks,
-  Gate,
-  LateCalls,
-  onBehalfOf,
-} from "../../../net/rpc/gate.ts";
 import { statusOf } from "../../../net/rpc/error_status.ts";
 import { makeGrpcPair } from "../../support/grpc_pair.ts";
+import {
+  forwardingMetadata,
+  withClockProbe,
+} from "../../../net/rpc/grpc_transport.ts";
+import { Gate } from "../../../net/service/gate.ts";
+import { LateCalls } from "../../../net/service/late_calls.ts";
 
 const PEER: Peer = { subject: "peer", role: "peer", address: "b:1" };
 const CLIENT: Peer = { subject: "root", role: "client", address: "c:1" };
@@ -32,15 +31,13 @@ function come(
 ): void {
   const nowMs = AHEAD_MS + driftMs + sentMs + wayMs;
   const caller = { deadlineMs: sentMs + timeoutMs, peer: CLIENT };
-  const metadata = onBehalfOf(
-    { ...caller, metadata: new Metadata() } as InterceptedCall,
-  );
+  const metadata = forwardingMetadata(caller);
   const call = {
     peer,
     deadlineMs: nowMs + timeoutMs,
     header: (name: string) => metadata.get(name),
   };
-  calls.refuse(call as InterceptedCall, nowMs);
+  calls.check(call as InterceptedCall, nowMs);
 }
 
 const TOO_LATE = { code: "deadline_exceeded", outcome: "not_done" };
@@ -81,10 +78,10 @@ Deno.test("LateCalls knows each connection by itself, and believes no client", (
   come(calls, { sentMs: 0, wayMs: 1, peer: CLIENT });
   come(calls, { sentMs: 0, wayMs: 5_000, peer: CLIENT });
   const odd = { peer: PEER, deadlineMs: 1, header: () => "x" };
-  calls.refuse(odd as unknown as InterceptedCall, 2);
+  calls.check(odd as unknown as InterceptedCall, 2);
 });
 
-Deno.test("comparingClocks() lets a leader know of the first call on a connection that it comes too late", async () => {
+Deno.test("withClockProbe() lets a leader know of the first call on a connection that it comes too late", async () => {
   let doneCount = 0;
   const kind = "unary" as const;
   const methods = new Map([
@@ -98,27 +95,24 @@ Deno.test("comparingClocks() lets a leader know of the first call on a connectio
     }],
   ]);
   const gate: Gate = new Gate({
-    identity: { clusterId: "" },
-    replica: { fenced: undefined },
+    node: { clusterId: "" },
     clock: { monotonicMs: () => pair.time.monotonicMs() },
   });
   const pair = makeGrpcPair({
     methods,
     statusOf,
     peer: { ...PEER },
-    intercept: gate.admit,
+    intercept: (call) => gate.admit(call),
   });
   const { client, time } = pair;
-  const dial = comparingClocks(
+  const dial = withClockProbe(
     () => Promise.resolve({ client, close: () => undefined }),
     { clock: time, timeoutMs: 10_000 },
   );
   await dial("a:1");
   const produce = (timeoutMs: number) => {
     const deadlineMs = time.monotonicMs() + timeoutMs;
-    const metadata = onBehalfOf(
-      { deadlineMs, peer: CLIENT, metadata: new Metadata() } as InterceptedCall,
-    );
+    const metadata = forwardingMetadata({ deadlineMs, peer: CLIENT });
     const message = Uint8Array.of(1);
     return client.unary("/log.v1.Log/Produce", message, {
       metadata,

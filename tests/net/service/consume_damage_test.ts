@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../core/errors.ts";
 import type { ServedLog } from "../../../net/service/replica.ts";
-import { inRoomFor } from "../../../net/service/consume.ts";
+import { readWithReservation } from "../../../net/service/records/fetch.ts";
 import type { ServerCall } from "../../../net/protocol/grpc/types.ts";
 
 const call = {} as ServerCall;
@@ -11,7 +11,7 @@ function damaged(): never {
   throw new ProglogError("corrupt", "it is damaged");
 }
 
-Deno.test("inRoomFor() reads damage once more when it was tried to be repaired", async () => {
+Deno.test("readWithReservation() reads damage once more when it was tried to be repaired", async () => {
   let isWhole = false;
   const log = {
     repaired: () => {
@@ -20,13 +20,16 @@ Deno.test("inRoomFor() reads damage once more when it was tried to be repaired",
     },
   } as Partial<ServedLog> as ServedLog;
   const read = () => isWhole ? "record" : damaged();
-  assert.equal(await inRoomFor({ log, bytesMax: 1, call }, read), "record");
+  assert.equal(
+    await readWithReservation({ log, bytesMax: 1, call }, read),
+    "record",
+  );
 });
 
-Deno.test("inRoomFor() gives a reader the error where nobody could repair it", async () => {
+Deno.test("readWithReservation() gives a reader the error where nobody could repair it", async () => {
   const log = {
     repaired: () => Promise.resolve(),
   } as Partial<ServedLog> as ServedLog;
-  const reading = inRoomFor({ log, bytesMax: 1, call }, damaged);
+  const reading = readWithReservation({ log, bytesMax: 1, call }, damaged);
   await assert.rejects(reading, { code: "corrupt" });
 });

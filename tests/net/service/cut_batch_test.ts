@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { encodeRecords } from "../../../core/log/record.ts";
 import { decodeRecords } from "../../../core/log/record_walk.ts";
-import type { RecordBatch } from "../../../net/service/replica.ts";
-import { cutBatch } from "../../../net/service/consume.ts";
+import type { RecordBatch } from "../../../net/service/types.ts";
+import { splitBatch } from "../../../net/service/records/record_batch.ts";
 
 /** Records whose only byte is their place, from offset 10 on. */
 function batchOf(
@@ -24,7 +24,7 @@ function batchOf(
 }
 
 function partsOf(batch: RecordBatch, bytesMax = Infinity): string[] {
-  return [...cutBatch(batch, bytesMax)].map((part) => {
+  return [...splitBatch(batch, bytesMax)].map((part) => {
     const records = part.buffer.subarray(part.recordsStart);
     const values = decodeRecords(records).map(({ value }) => value[0]);
     assert.equal(part.count, values.length);
@@ -32,12 +32,12 @@ function partsOf(batch: RecordBatch, bytesMax = Infinity): string[] {
   });
 }
 
-Deno.test("cutBatch() leaves a batch of one size and one time as it is", () => {
+Deno.test("splitBatch() leaves a batch of one size and one time as it is", () => {
   const batch = batchOf(3);
-  assert.deepEqual([...cutBatch(batch, 1_000)], [batch]);
+  assert.deepEqual([...splitBatch(batch, 1_000)], [batch]);
 });
 
-Deno.test("cutBatch() begins another part where the append time changes", () => {
+Deno.test("splitBatch() begins another part where the append time changes", () => {
   const later = [{ first: 1, appendTimeMs: 5 }, { first: 3, appendTimeMs: 9 }];
   assert.deepEqual(partsOf(batchOf(4, later)), [
     "10 at 1: 0",
@@ -46,7 +46,7 @@ Deno.test("cutBatch() begins another part where the append time changes", () => 
   ]);
 });
 
-Deno.test("cutBatch() keeps parts below the size asked for, and never cuts a record", () => {
+Deno.test("splitBatch() keeps parts below the size asked for, and never cuts a record", () => {
   const recordBytes = encodeRecords([{ value: Uint8Array.of(1) }]).length;
   const later = [{ first: 3, appendTimeMs: 5 }];
   assert.deepEqual(partsOf(batchOf(5, later), 2 * recordBytes), [

@@ -6,9 +6,6 @@ import { LOGS } from "../../../core/cluster/logs.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
 import { toGroup } from "../../../net/agent/group_part.ts";
 import { Logs } from "../../../net/client/mod.ts";
-import { ConsumerState } from "../../../net/service/consumers/consumer_state.ts";
-import { openGuard } from "../../../net/service/guard.ts";
-import { logsMethods } from "../../../net/rpc/log_methods.ts";
 import { callUnary } from "../../../net/rpc/protobuf.ts";
 import { until } from "../../e2e/support/process.ts";
 import { makeLogService } from "../../support/log_service.ts";
@@ -20,6 +17,12 @@ import {
   valuesOf,
   withJobsLog,
 } from "../../support/queue_fixture.ts";
+import { apiMethods } from "../../../net/rpc/methods.ts";
+import {
+  createTestCall,
+  createTestNode,
+  createTestService,
+} from "../../support/test_service.ts";
 
 const deadJobs = (client, name = MAIL) =>
   Array.fromAsync(client.queues.jobs({ ...name, state: "dead" }));
@@ -99,15 +102,14 @@ Deno.test("an overlong dead-letter log of version 0.2.0 can be listed and rename
   await time.settled(
     group.execute({ section: LOGS, bytes: encodeLogCommand(create) }),
   );
-  const log = replica.logNamed;
-  const methods = logsMethods({
-    group,
-    log,
-    guard: openGuard(),
-    consumers: new ConsumerState({ group, log, clock: time, scheduler: time }),
-    forwarder: { unary: (_, work) => work.doHere() },
+  const timers = { clock: time, scheduler: time };
+  const node = createTestNode("a", {
+    ...timers,
+    replica: group,
+    log: replica.logNamed,
   });
-  const call = { peer: {}, signal: new AbortController().signal };
+  const methods = apiMethods(createTestService(node, timers));
+  const call = createTestCall();
   const send = (path, bytes) =>
     time.settled(methods.get(path).handle(bytes, call));
   const logs = new Logs((method, request) => callUnary(send, method, request));

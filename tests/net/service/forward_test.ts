@@ -6,8 +6,11 @@ import type { GrpcClient } from "../../../net/protocol/grpc/grpc_client.ts";
 import { Metadata } from "../../../net/protocol/grpc/metadata.ts";
 import { STATUS, StatusError } from "../../../net/protocol/grpc/status.ts";
 import type { Forwarder } from "../../../net/service/forward.ts";
-import { LeaderStream } from "../../../net/service/produce.ts";
+import { ProducePipeline } from "../../../net/service/records/produce_pipeline.ts";
+import type { ProduceResponse } from "../../../net/service/types.ts";
+import { createTestCall } from "../../support/test_service.ts";
 import {
+  decodeProduceRequest,
   decodeProduceResponse,
   encodeConsumeRequest,
   encodeProduceRequest,
@@ -45,31 +48,20 @@ async function failure(promise: Promise<unknown>): Promise<StatusError> {
   return assert.fail("there was no failure");
 }
 
-const IDLE_CALL = {
-  path: PRODUCE_STREAM,
-  metadata: new Metadata(),
-  trailers: new Metadata(),
-  deadlineMs: undefined,
-  isClosed: false,
-  signal: new AbortController().signal,
-};
-
-/** Takes the answers of a stream, for who waits for the next one. */
+/** A sink whose next response can be awaited. */
 class AnswerQueue {
-  #next = Promise.withResolvers<Uint8Array>();
+  #next = Promise.withResolvers<ProduceResponse>();
 
-  next(): Promise<Uint8Array> {
+  next(): Promise<ProduceResponse> {
     return this.#next.promise;
   }
 
-  send(answer: Uint8Array): boolean {
-    this.#next.resolve(answer);
-    this.#next = Promise.withResolvers();
+  send(responses: readonly ProduceResponse[]): boolean {
+    for (const response of responses) {
+      this.#next.resolve(response);
+      this.#next = Promise.withResolvers();
+    }
     return true;
-  }
-
-  sendAll(answers: readonly Uint8Array[]): boolean {
-    return answers.every((answer) => this.send(answer));
   }
 
   drained(): Promise<void> {
@@ -440,28 +432,23 @@ for (const name of ["a", "b"]) {
 Deno.test("a message is answered however soon it comes after the way to the leader broke", async () => {
   for (let pause = 0; pause < 60; pause++) {
     const cluster = new MemoryCluster();
-    const { forwarder } = cluster.node("b").backend;
-    assert.ok(forwarder !== undefined);
-    const call = { ...IDLE_CALL, peer: CLIENT };
+    const { forwarder } = cluster.node("b").group;
     const sent = new AnswerQueue();
     const options = { sink: sent, bytesMax: 1_000 };
-    const target = { path: PRODUCE_STREAM, call };
-    const stream = new LeaderStream(forwarder, target, options);
+    const stream = new ProducePipeline(forwarder, createTestCall(), options);
     const add = (sequence: number) =>
       stream.add({
         log: "",
-        message: request(sequence),
+        request: decodeProduceRequest(request(sequence)),
         isRepeatable: "yes",
-        doHere: () => assert.fail("b does not lead"),
+        execute: () => assert.fail("b does not lead"),
       }, 1);
     add(1);
     await sent.next();
     cluster.node("a").cut();
     for (let n = 0; n < pause; n++) await Promise.resolve();
     add(2);
-    const answer = decodeProduceResponse(
-      await within(sent.next(), `after ${pause} turns`),
-    );
+    const answer = await within(sent.next(), `after ${pause} turns`);
     assert.equal(answer.offset, 1);
     stream.close();
   }
@@ -524,9 +511,9 @@ Deno.test("leaderChanged() gives up calls to a former leader that hangs", async 
   await appended.promise;
   const fromMs = cluster.time.monotonicMs();
   cluster.leader = undefined;
-  b.backend.forwarder?.leaderChanged();
+  b.group.forwarder.leaderChanged();
   cluster.leader = "b";
-  b.backend.forwarder?.leaderChanged();
+  b.group.forwarder.leaderChanged();
   assert.equal(await answer, 0);
   assert.ok(cluster.time.monotonicMs() - fromMs < 500, "as soon as one leads");
   assert.equal(cluster.appended.length, 1);
@@ -560,8 +547,7 @@ for (const sequence of [0, 1]) {
     const cluster = new MemoryCluster();
     const taken = silentLeader(cluster);
     const b = cluster.node("b");
-    const { forwarder } = b.backend;
-    assert.ok(forwarder !== undefined);
+    const { forwarder } = b.group;
     const { client } = await b.dial(CLIENT);
     const answer = failure(streamed(client, [request(sequence)]));
     await taken;
@@ -579,8 +565,7 @@ for (const sequence of [0, 1]) {
 Deno.test("a dial that hangs is given up when the leader is lost", async () => {
   const cluster = new MemoryCluster();
   const b = cluster.node("b");
-  const { forwarder } = b.backend;
-  assert.ok(forwarder !== undefined);
+  const { forwarder } = b.group;
   cluster.node("a").dial = () => new Promise(() => undefined);
   const { client } = await b.dial(CLIENT);
   const answer = failure(produce(client, request()));
@@ -596,8 +581,7 @@ Deno.test("a dial that hangs is given up when the leader is lost", async () => {
 Deno.test("a stream that waits for records ends on a node that knows no leader", async () => {
   const cluster = new MemoryCluster();
   const b = cluster.node("b");
-  const { forwarder } = b.backend;
-  assert.ok(forwarder !== undefined);
+  const { forwarder } = b.group;
   const { client } = await b.dial(CLIENT);
   const stream = client.serverStream(
     "/log.v1.Log/ConsumeStream",

@@ -8,10 +8,8 @@ import {
   encodeConsumeRequest,
   encodeProduceRequest,
 } from "../../../net/rpc/log_messages.ts";
-import type { ServerCall } from "../../../net/protocol/grpc/types.ts";
-import type { Node } from "../../../net/service/node.ts";
-import { cursorMethods } from "../../../net/rpc/cursor_methods.ts";
 import { CLIENT, MemoryCluster } from "../../support/memory_cluster.ts";
+import { createTestCall } from "../../support/test_service.ts";
 
 /** Three records, of which node b has the first one until its barrier has passed. */
 async function laggingFollower() {
@@ -120,24 +118,18 @@ Deno.test("a follower that does not know a new log yet takes its records, and re
 });
 
 Deno.test("a follower takes calls on cursors of a log that it does not know yet to the leader", async () => {
-  const asked: string[] = [];
-  const node = {
-    guard: { authorize: () => undefined, generation: 0 },
-    log: () => undefined,
-    group: { logs: { findId: () => undefined, names: () => [] } },
-    forwarder: {
-      unary: (_: unknown, { log }: { log: string }) => {
-        asked.push(log);
-        return Promise.resolve(new Uint8Array());
-      },
-    },
-  } as unknown as Node;
-  const call = { peer: {}, header: () => undefined } as unknown as ServerCall;
-  const method = cursorMethods(node).get("/proglog.v1.Consumers/GetCursor");
-  assert.ok(method?.kind === "unary");
-  // The field `log`, as protobuf.
-  await method.handle(Uint8Array.of(10, 3, 110, 101, 119), call);
-  assert.deepEqual(asked, ["new"]);
+  const cluster = new MemoryCluster();
+  const follower = cluster.node("b");
+  follower.unknownLog = "new";
+  const request = { log: "new", name: "reader" };
+  // The fake leader has no such cursor either.
+  await assert.rejects(
+    follower.service.cursors.get(createTestCall(), request),
+    { code: "not_found" },
+  );
+  assert.deepEqual(cluster.node("a").calls, [
+    "/proglog.v1.Consumers/GetCursor",
+  ]);
 });
 
 Deno.test("a read that must be fresh says which voters are missing", async () => {

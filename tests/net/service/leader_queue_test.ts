@@ -41,7 +41,7 @@ class Rig {
     const { group, time, log } = this;
     this.queues?.close();
     this.queues = new LeaderQueues({
-      group,
+      replica: group,
       clock: time,
       scheduler: time,
       log: (name) => log.logNamed(name),

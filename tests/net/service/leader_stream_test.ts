@@ -1,89 +1,81 @@
+/** Tests the back-pressure and the order of failures in a produce stream on the leader. */
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../core/errors.ts";
-import { Metadata } from "../../../net/protocol/grpc/metadata.ts";
-import { Forwarder, type LeaderWork } from "../../../net/service/forward.ts";
-import { LeaderStream } from "../../../net/service/produce.ts";
-import { CLIENT } from "../../support/memory_cluster.ts";
+import { ProducePipeline } from "../../../net/service/records/produce_pipeline.ts";
+import type { ProduceResponse } from "../../../net/service/types.ts";
+import { createTestCall, createTestNode } from "../../support/test_service.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
-import { SeededRandom } from "../../sim/world/random.ts";
 
-const ANSWER = Uint8Array.of(7);
-const REFUSAL = new ProglogError("too_large", "refusal");
+const RESPONSE = { offset: 7, count: 1 };
+const REJECTION = new ProglogError("too_large", "The record is too large");
 
-/** On the node that leads. */
-function leaderStream(sent: Uint8Array[] = []): LeaderStream {
+/** Returns a pipeline on the leader that appends its responses to `sent`. */
+function createPipeline(sent: ProduceResponse[] = []): ProducePipeline {
   const time = new VirtualTime();
-  const forwarder = new Forwarder({
-    leaders: { leader: () => ({ kind: "here" }) },
-    dial: () => Promise.reject(new Error("There is no other node")),
-    clock: time,
-    scheduler: time,
-    random: new SeededRandom(1),
-  });
-  const call = {
-    peer: CLIENT,
-    metadata: new Metadata(),
-    deadlineMs: undefined,
-    signal: new AbortController().signal,
-  };
+  const { forwarder } = createTestNode("a", { clock: time, scheduler: time })
+    .groupFor("default");
   const sink = {
-    send: (answer: Uint8Array) => sent.push(answer) > 0,
-    sendAll: (answers: readonly Uint8Array[]) => sent.push(...answers) > 0,
+    send: (responses) => sent.push(...responses) > 0,
     drained: () => Promise.resolve(),
   };
-  return new LeaderStream(forwarder, { path: "/", call }, {
+  return new ProducePipeline(forwarder, createTestCall(), {
     sink,
     bytesMax: 10_000,
   });
 }
 
-function work(answer: Promise<Uint8Array>): LeaderWork {
+/** Returns a task that completes with `response`. */
+function createTask(response: Promise<ProduceResponse>) {
+  const log = "default";
   return {
-    log: "default",
-    message: ANSWER,
+    log,
+    request: { log, records: Uint8Array.of(7), producerId: 0n, sequence: 0 },
     isRepeatable: "yes",
-    doHere: () => answer,
-  };
+    execute: () => response,
+  } as const;
 }
 
-Deno.test("room() waits for answers to tiny requests, too", async () => {
-  const stream = leaderStream();
-  const answer = Promise.withResolvers<Uint8Array>();
-  for (let n = 0; n < 100; n++) stream.add(work(answer.promise), 2);
-  let hasRoom = false;
-  const room = stream.room().then(() => {
-    hasRoom = true;
+Deno.test("waitForCapacity() counts the overhead of tiny requests", async () => {
+  const pipeline = createPipeline();
+  const response = Promise.withResolvers<ProduceResponse>();
+  for (let n = 0; n < 100; n++) pipeline.add(createTask(response.promise), 2);
+  let hasCapacity = false;
+  const waiting = pipeline.waitForCapacity().then(() => {
+    hasCapacity = true;
   });
   for (let n = 0; n < 10; n++) await Promise.resolve();
-  assert.equal(hasRoom, false);
-  answer.resolve(ANSWER);
-  await room;
+  assert.equal(hasCapacity, false);
+  response.resolve(RESPONSE);
+  await waiting;
 });
 
-Deno.test("a failure ends the stream in its turn, and names its request", async () => {
-  const sent: Uint8Array[] = [];
-  const stream = leaderStream(sent);
-  const first = Promise.withResolvers<Uint8Array>();
-  stream.add(work(first.promise), 1);
-  stream.refuse(REFUSAL);
-  const room = stream.room().then(
-    () => assert.fail("there is room"),
+Deno.test("rejectNext() fails the stream after the earlier responses, and numbers the request", async () => {
+  const sent: ProduceResponse[] = [];
+  const pipeline = createPipeline(sent);
+  const first = Promise.withResolvers<ProduceResponse>();
+  pipeline.add(createTask(first.promise), 1);
+  pipeline.rejectNext(REJECTION);
+  const waitError = pipeline.waitForCapacity().then(
+    () => assert.fail("The failed pipeline accepts requests"),
     (error) => error,
   );
-  let ended: unknown;
-  stream.failed.catch((error) => ended = error);
+  let failure: unknown;
+  pipeline.failed.catch((error) => failure = error);
   for (let n = 0; n < 10; n++) await Promise.resolve();
-  assert.equal(ended, undefined);
-  first.resolve(ANSWER);
-  assert.equal((await room).details.request, 2);
-  assert.equal(ended, await room);
-  assert.deepEqual(sent, [ANSWER]);
+  assert.equal(failure, undefined);
+  first.resolve(RESPONSE);
+  assert.equal((await waitError).details.request, 2);
+  assert.equal(failure, await waitError);
+  assert.deepEqual(sent, [RESPONSE]);
 });
 
-Deno.test("a failure behind several requests of one answer counts them all", async () => {
-  const stream = leaderStream();
-  const three = { size: 3, answers: () => [ANSWER, ANSWER, ANSWER] };
-  stream.add(work(Promise.resolve(ANSWER)), 3, three);
-  stream.refuse(REFUSAL);
-  await assert.rejects(stream.failed, { details: { request: 4 } });
+Deno.test("the number of a failed request counts every request of an earlier batch", async () => {
+  const pipeline = createPipeline();
+  const batch = {
+    size: 3,
+    splitResponse: () => [RESPONSE, RESPONSE, RESPONSE],
+  };
+  pipeline.add(createTask(Promise.resolve(RESPONSE)), 3, batch);
+  pipeline.rejectNext(REJECTION);
+  await assert.rejects(pipeline.failed, { details: { request: 4 } });
 });

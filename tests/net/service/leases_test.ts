@@ -31,7 +31,7 @@ async function makeConsumers() {
   await group.execute({ section: CURSORS, bytes });
   const openConsumers = () =>
     new ConsumerState({
-      ...{ group, clock: time, scheduler: time },
+      ...{ replica: group, clock: time, scheduler: time },
       log: () => log,
     });
   const offset = () => group.cursors.get(CURSOR)?.offset;

@@ -77,10 +77,10 @@ Deno.test("a request does not wait behind the throttled streams of its subject",
   const rules = [{ subject: EVERYBODY, what: "bytes", max: 1_000 }] as const;
   const limits = new SubjectLimits({ clock: time, scheduler: time, rules });
   const call = { peer: CLIENT } as ServerCall;
-  const account = limits.accountOf(call);
+  const account = limits.accountFor(call);
   assert.ok(account !== undefined);
-  limits.pace(account, 100_000);
-  assert.notEqual(limits.pace(account, 100), undefined);
+  limits.throttle(account, 100_000);
+  assert.notEqual(limits.throttle(account, 100), undefined);
   for (let n = 0; n < 3; n++) {
     assert.equal(limits.admit(account, call, 100), undefined);
   }
@@ -113,15 +113,15 @@ Deno.test("a stream that is cancelled before its turn waits no longer", async ()
   const limits = new SubjectLimits({ clock: time, scheduler: time, rules });
   const over = new AbortController();
   const call = { peer: CLIENT, signal: over.signal } as ServerCall;
-  const account = limits.accountOf(call);
+  const account = limits.accountFor(call);
   assert.ok(account !== undefined);
-  limits.pace(account, 100_000);
-  const turn = limits.begin(account, call);
+  limits.throttle(account, 100_000);
+  const turn = limits.waitForBacklog(account, call);
   assert.equal(time.timerCount, 1);
   over.abort();
   await turn;
   assert.equal(time.timerCount, 0);
-  await limits.begin(account, call);
+  await limits.waitForBacklog(account, call);
 });
 
 Deno.test("the first connections of a subject work, and the next is told when to try again", async () => {

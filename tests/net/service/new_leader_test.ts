@@ -4,39 +4,35 @@
  */
 import assert from "node:assert/strict";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
-import { ProglogError } from "../../../core/errors.ts";
 import { toGroup } from "../../../net/agent/group_part.ts";
-import { Metadata } from "../../../net/protocol/grpc/metadata.ts";
 import type {
   BatchSink,
   Methods,
   ServerCall,
 } from "../../../net/protocol/grpc/types.ts";
-import type { Node } from "../../../net/service/node.ts";
-import { ConsumerState } from "../../../net/service/consumers/consumer_state.ts";
-import { consumerMethods } from "../../../net/rpc/consumer_methods.ts";
-import { Forwarder } from "../../../net/service/forward.ts";
+import { LOCAL_LEADER } from "../../../net/service/forward.ts";
 import {
   Consumers,
   SubscribeRequestSchema,
   SubscribeResponseSchema,
 } from "../../../net/rpc/gen/proglog/v1/consumers_pb.ts";
 import { Logs } from "../../../net/rpc/gen/proglog/v1/logs_pb.ts";
-import { openGuard } from "../../../net/service/guard.ts";
-import { logsMethods } from "../../../net/rpc/log_methods.ts";
 import {
   decodeProduceResponse,
   encodeProduceRequest,
 } from "../../../net/rpc/log_messages.ts";
 import { callUnary, methodPath } from "../../../net/rpc/protobuf.ts";
-import { logMethods } from "../../../net/rpc/service.ts";
-import { SeededRandom } from "../../sim/world/random.ts";
-import { fakeCluster } from "../../support/fake_cluster.ts";
 import {
   encodeValues,
   ReplicaWorld,
   type WorldNode,
 } from "../../core/replica/support/replica_world.ts";
+import { apiMethods } from "../../../net/rpc/methods.ts";
+import {
+  createTestCall,
+  createTestNode,
+  createTestService,
+} from "../../support/test_service.ts";
 
 const LOG = "new";
 const CURSOR = { log: "default", name: "reader" };
@@ -55,37 +51,22 @@ class Served {
       const id = up.sections.logs.findId(name);
       return id === undefined ? undefined : up.log(id);
     };
-    const backend: Node = {
-      guard: openGuard(),
+    // As in an agent, a full node that knows no leader handles requests itself.
+    const leader = () =>
+      up.isLeader || up.stats.appendBlocked !== "" ? LOCAL_LEADER : undefined;
+    const node = createTestNode(up.nodeId, {
+      ...parts,
+      replica: group,
       log,
-      servers: () => [],
-      group,
-      consumers: new ConsumerState({ ...parts, group, log }),
-      ...fakeCluster(up.nodeId),
-      forwarder: new Forwarder({
-        ...parts,
-        leaders: {
-          // As in an agent, a full node that knows no leader takes requests itself.
-          leader: () =>
-            up.isLeader || up.stats.appendBlocked !== ""
-              ? { kind: "here" }
-              : undefined,
-        },
-        dial: () => Promise.reject(new ProglogError("unavailable", "alone")),
-        random: new SeededRandom(1),
-      }),
-    };
-    this.#methods = new Map([
-      ...logMethods(backend),
-      ...logsMethods(backend),
-      ...consumerMethods(backend),
-    ]);
+      leaders: { leader },
+    });
+    this.#methods = apiMethods(createTestService(node, parts));
   }
 
   readonly send = async (path: string, message: Uint8Array) => {
     const method = this.#methods.get(path);
     assert.ok(method?.kind === "unary");
-    return await method.handle(message, callOf(path));
+    return await method.handle(message, createTestCall() as ServerCall);
   };
 
   /** The first answer. */
@@ -102,22 +83,9 @@ class Served {
       yield toBinary(SubscribeRequestSchema, asked);
       await first.promise;
     };
-    await method.handle(requests(), sink, callOf(path));
+    await method.handle(requests(), sink, createTestCall() as ServerCall);
     return fromBinary(SubscribeResponseSchema, await first.promise);
   }
-}
-
-function callOf(path: string): ServerCall {
-  const peer = { subject: "root", role: "client", address: "test" } as const;
-  const { signal } = new AbortController();
-  const call = {
-    path,
-    peer,
-    signal,
-    isClosed: false,
-    metadata: new Metadata(),
-  };
-  return call as Partial<ServerCall> as ServerCall;
 }
 
 /** What is asked, and whether the answer is right. */

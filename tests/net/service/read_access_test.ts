@@ -1,14 +1,13 @@
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../core/errors.ts";
-import { Metadata } from "../../../net/protocol/grpc/metadata.ts";
-import type { ServerCall } from "../../../net/protocol/grpc/types.ts";
-import type { Node } from "../../../net/service/node.ts";
 import { openGuard } from "../../../net/service/guard.ts";
 import {
   checkLogId,
   confirmLogId,
   ReadAccess,
 } from "../../../net/service/read_access.ts";
+import type { Group } from "../../../net/service/group.ts";
+import { createTestCall } from "../../support/test_service.ts";
 
 Deno.test("ReadAccess of a log that this node learns of later ends when that one is renamed, not another", () => {
   const ids = new Map<string, number>();
@@ -17,13 +16,8 @@ Deno.test("ReadAccess of a log that this node learns of later ends when that one
     findId: (name: string) => ids.get(name),
     get: () => undefined,
   };
-  const node = { guard: openGuard(), group: { logs } };
-  const call = { peer: { subject: "root" }, metadata: new Metadata() };
-  const access = new ReadAccess(
-    node as unknown as Node,
-    "new",
-    call as unknown as ServerCall,
-  );
+  const group = { guard: openGuard(), replica: { logs } } as unknown as Group;
+  const access = new ReadAccess(group, "new", createTestCall());
   ids.set("new", 7);
   logs.nameChangeCount += 1;
   access.check();
@@ -37,9 +31,13 @@ Deno.test("checkLogId() reveals the new name of a log only to a caller that may 
   const authorize = ({ subject }) => {
     if (subject !== "root") throw new ProglogError("permission_denied", "No");
   };
-  const node = { guard: { authorize }, group: { logs } };
+  const group = { guard: { authorize }, replica: { logs } } as unknown as Group;
   const check = (subject) => () =>
-    checkLogId(node, { name: "a", id: 7 }, { subject });
+    checkLogId(group, { name: "a", id: 7 }, {
+      subject,
+      role: "client",
+      address: "test",
+    });
   assert.throws(check("root"), {
     message: 'The log "a" was renamed to "secret"',
   });
@@ -49,12 +47,13 @@ Deno.test("checkLogId() reveals the new name of a log only to a caller that may 
 Deno.test("confirmLogId() lets a lagging node catch up before it rejects an ID", async () => {
   let id = 5;
   const readBarrier = () => Promise.resolve(id = 7);
-  const node = {
+  const group = {
     log: () => ({ readBarrier }),
-    group: { logs: { findId: () => id, get: () => undefined } },
-  };
-  await confirmLogId(node, { name: "a", id: 7 }, {});
-  await assert.rejects(confirmLogId(node, { name: "a", id: 5 }, {}), {
+    replica: { logs: { findId: () => id, get: () => undefined } },
+  } as unknown as Group;
+  const call = createTestCall();
+  await confirmLogId(group, { name: "a", id: 7 }, call);
+  await assert.rejects(confirmLogId(group, { name: "a", id: 5 }, call), {
     message: 'The log "a" was deleted',
   });
 });

@@ -24,8 +24,9 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: "keep_where_a_consumer_begins",
     edits: [{
-      file: "net/service/consume.ts",
-      find: "      if (!hasBegun) sink.send(emptyBatch(log, from));\n",
+      file: "net/service/records/fetch_stream.ts",
+      find:
+        "      if (needsPosition) sink.send(toResponse(log, emptyBatch(from)));\n",
       replace: "",
     }],
     hunters: [test("tests/net/client/routing_test.ts")],
@@ -34,15 +35,15 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     name: "take_a_later_refusal_for_the_first",
     edits: [
       {
-        file: "net/service/produce.ts",
-        find: "    this.#refusal = { cause };\n",
+        file: "net/service/records/produce_pipeline.ts",
+        find: "    this.#rejection = { cause };\n",
         replace:
-          "    this.#refusal = { cause };\n    this.#requests.length = 0;\n",
+          "    this.#rejection = { cause };\n    this.#queue.length = 0;\n",
       },
       {
-        file: "net/service/produce.ts",
-        find: "    if (first === undefined || !isNamed) return;",
-        replace: "    if (first === undefined) return;",
+        file: "net/service/records/produce_pipeline.ts",
+        find: `first && Number(error.details["request"]) === responseCount + 1`,
+        replace: "first",
       },
     ],
     hunters: [FORWARD, test("tests/net/service/leader_stream_test.ts")],
@@ -51,7 +52,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     name: "put_off_a_lost_leader_at_each_vote",
     edits: [{
       file: "net/service/forward.ts",
-      find: "    if (known !== undefined && known.atMs <= atMs) return;\n",
+      find: "    if (pending !== undefined && pending.atMs <= atMs) return;\n",
       replace: "",
     }],
     hunters: [FORWARD],

@@ -107,7 +107,7 @@ export const CONSUMER_MUTANTS: readonly Mutant[] = [
   {
     name: "tell_a_commit_before_it_is_written",
     edits: [{
-      file: "net/rpc/cursor_methods.ts",
+      file: "net/service/consumers/cursor_changes.ts",
       find: "    await written;\n",
       replace: "",
     }],

@@ -109,7 +109,7 @@ export const IDENTITY_MUTANTS: readonly Mutant[] = [
   {
     name: "answer_for_another_cluster",
     edits: [{
-      file: "net/rpc/gate.ts",
+      file: "net/service/gate.ts",
       find:
         `    if (named !== undefined && named !== clusterId && clusterId !== "") {`,
       replace: `    if (named === "") {`,

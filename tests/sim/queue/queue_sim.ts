@@ -206,7 +206,7 @@ export class QueueSim {
     const term = this.#term;
     const { sections } = this.#log;
     return new LeaderQueues({
-      group: this.#group(term),
+      replica: this.#group(term),
       log: (name) => {
         const id = sections.logs.findId(name);
         if (id === undefined) return undefined;

@@ -20,6 +20,11 @@ const STREAM: StreamInfo = {
   lowestOffset: 0,
   nextOffset: 0,
   isClosed: false,
+  isStream: true,
+  generation: "",
+  owner: undefined,
+  outcome: undefined,
+  writtenMs: 0,
 };
 
 const HEAD: HttpHead = {
@@ -52,9 +57,8 @@ Deno.test("events end where they are refused meanwhile, and no second head is se
   };
   const time = new VirtualTime();
   const route = streamsRoute(HEAD, {
-    storeFor: () => store as StreamStore,
+    withStore: (_, serve) => serve(store as StreamStore),
     bodyBytesMax: 0,
-    refusalOf: () => undefined,
     clock: time,
     scheduler: time,
     pollMs: 1_000,
@@ -90,11 +94,12 @@ Deno.test("events end if a trim overtakes a slow reader", async () => {
   };
   const time = new VirtualTime();
   await streamsRoute(HEAD, {
-    storeFor: () => store,
-    refusalOf: () => undefined,
+    withStore: (_, serve) => serve(store as never),
+    bodyBytesMax: 0,
+    pollMs: 1_000,
     clock: time,
     scheduler: time,
     eventsMs: 1_000,
-  })?.handle(new Uint8Array(0), answer);
+  })?.handle(new Uint8Array(0), answer as never);
   assert.deepEqual(said, ["head 200", "event", "event"]);
 });

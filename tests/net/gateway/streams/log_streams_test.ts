@@ -2,23 +2,60 @@
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../../core/errors.ts";
 import { dialGrpc } from "../../../../net/protocol/grpc/dial.ts";
-import { StatusError } from "../../../../net/protocol/grpc/status.ts";
+import type { GrpcClient } from "../../../../net/protocol/grpc/grpc_client.ts";
 import { createClock, createScheduler } from "../../../../net/os/clock.ts";
-import { fromStatusError } from "../../../../net/rpc/error_status.ts";
+import { asProglogError } from "../../../../net/rpc/error_status.ts";
 import { KnownStreams } from "../../../../net/gateway/streams/known_streams.ts";
-import {
-  type LogCalls,
-  LogStreams,
-} from "../../../../net/gateway/streams/log_streams.ts";
+import { LogStreams } from "../../../../net/gateway/streams/log_streams.ts";
 import { agentOptions, withAgent } from "../../../support/agent_in_process.ts";
 import { SeededRandom } from "../../../sim/world/random.ts";
+import type { LogCalls } from "../../../../net/gateway/streams/log_calls.ts";
+import { codecFor } from "../../../../net/rpc/codecs.ts";
+import { Log } from "../../../../net/rpc/gen/log/v1/log_pb.ts";
+import { Logs } from "../../../../net/rpc/gen/proglog/v1/logs_pb.ts";
+import {
+  decodeConsumeBatch,
+  encodeConsumeRequest,
+} from "../../../../net/rpc/log_messages.ts";
+import { methodPath } from "../../../../net/rpc/protobuf.ts";
 
-const PRODUCE = "/log.v1.Log/Produce";
 const TEXT = { contentType: "text/plain" };
 const NOTHING = { messages: [], closes: false };
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 const message = (text: string) => ({ ...NOTHING, messages: [bytes(text)] });
+
+/** Returns the operations of an agent as calls over a gRPC connection. */
+function callsOverGrpc(client: GrpcClient): LogCalls {
+  const send = (method, message) =>
+    client.unary(methodPath(method), message).catch((error) => {
+      throw asProglogError(error);
+    });
+  const bind = (method) => async (request) => {
+    const codec = codecFor<unknown, never>(method);
+    return codec.decodeResponse(
+      await send(method, codec.encodeRequest(request)),
+    );
+  };
+  return {
+    create: bind(Logs.method.create),
+    describe: bind(Logs.method.describe),
+    alter: bind(Logs.method.alter),
+    delete: bind(Logs.method.delete),
+    produce: bind(Log.method.produce),
+    fetch: async (request) => {
+      const { records, nextOffset, logId, ...batch } = decodeConsumeBatch(
+        await send(Log.method.consume, encodeConsumeRequest(request)),
+      );
+      return {
+        batch: { ...batch, buffer: records, recordsStart: 0 },
+        nextOffset,
+        logId,
+      };
+    },
+    waitForRecord: () => Promise.reject(new Error("These tests never wait")),
+  };
+}
 
 async function withCalls(test: (calls: LogCalls) => Promise<void>) {
   const directory = Deno.makeTempDirSync({ prefix: "proglog_streams_" });
@@ -34,15 +71,7 @@ async function withCalls(test: (calls: LogCalls) => Promise<void>) {
         scheduler: createScheduler(),
       });
       try {
-        await test({
-          unary: (path, request) =>
-            link.client.unary(path, request).catch((error) => {
-              throw error instanceof StatusError
-                ? fromStatusError(error)
-                : error;
-            }),
-          readable: () => Promise.reject(new Error("Nobody waits here")),
-        });
+        await test(callsOverGrpc(link.client));
       } finally {
         link.close();
       }
@@ -67,11 +96,11 @@ Deno.test("appends through two nodes that lose answers are there once, in order"
     const random = new SeededRandom(5);
     const lossy: LogCalls = {
       ...calls,
-      unary: async (path, request) => {
-        const isLost = path === PRODUCE && random.chance(0.3);
+      produce: async (request) => {
+        const isLost = random.chance(0.3);
         const isDone = random.chance(0.5);
-        if (!isLost) return await calls.unary(path, request);
-        if (isDone) await calls.unary(path, request);
+        if (!isLost) return await calls.produce(request);
+        if (isDone) await calls.produce(request);
         throw new ProglogError("outcome_unknown", "The answer was lost");
       },
     };
@@ -130,31 +159,29 @@ Deno.test("a request does not change a stream that replaces its own at the last 
     const close = { messages: [], closes: true, generation: "old" };
     const cases = {
       "an append": [
-        PRODUCE,
+        "produce",
         (streams) =>
           streams.append("s", { ...message("x"), generation: "old" }),
       ],
-      "a close": [PRODUCE, (streams) => streams.append("s", close)],
+      "a close": ["produce", (streams) => streams.append("s", close)],
       "the label of a close": [
-        "/proglog.v1.Logs/Alter",
+        "alter",
         (streams) => streams.append("s", close),
       ],
       "a deletion": [
-        "/proglog.v1.Logs/Delete",
+        "delete",
         (streams) => streams.delete("s"),
       ],
-    };
+    } as const;
     for (const [name, [lastCall, request]] of Object.entries(cases)) {
       await t.step(name, async () => {
         await other.acquire("s", TEXT, owner("old"));
         const replacing: LogCalls = {
           ...calls,
-          unary: async (path, body) => {
-            if (path === lastCall) {
-              await other.delete("s");
-              await other.acquire("s", TEXT, owner("new"));
-            }
-            return await calls.unary(path, body);
+          [lastCall]: async (body) => {
+            await other.delete("s");
+            await other.acquire("s", TEXT, owner("new"));
+            return await calls[lastCall](body);
           },
         };
         await request(new LogStreams(replacing, new KnownStreams()));
@@ -175,13 +202,13 @@ Deno.test("find() returns if the stream is replaced while its last record is rea
     let readCount = 0;
     const replacing: LogCalls = {
       ...calls,
-      unary: async (path, body) => {
-        if (path === "/log.v1.Log/Consume" && readCount++ === 0) {
+      fetch: async (request) => {
+        if (readCount++ === 0) {
           await other.delete("s");
           await other.create("s", TEXT, NOTHING);
         }
         assert.ok(readCount < 10, "the same offset is read again and again");
-        return await calls.unary(path, body);
+        return await calls.fetch(request);
       },
     };
     const stream = await new LogStreams(replacing, new KnownStreams()).find(

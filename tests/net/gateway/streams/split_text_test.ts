@@ -40,11 +40,14 @@ async function receive(messages, { reconnects }) {
       peer: CLIENT,
     };
     const route = streamsRoute(head, {
-      storeFor: () => ({
-        find: () => Promise.resolve(stream),
-        read: (_, { from }) => Promise.resolve(messages.slice(from, from + 1)),
-      }),
-      refusalOf: () => undefined,
+      withStore: (_, serve) =>
+        serve({
+          find: () => Promise.resolve(stream),
+          read: (_, { from }) =>
+            Promise.resolve(messages.slice(from, from + 1)),
+        }),
+      bodyBytesMax: 0,
+      pollMs: 1_000,
       clock: time,
       scheduler: time,
       eventsMs: reconnects ? 0 : 1_000,

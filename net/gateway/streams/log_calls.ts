@@ -1,0 +1,123 @@
+/** The operations of the service that HTTP streams use, bound to one caller. */
+import type { Clock } from "../../../core/env.ts";
+import { isProglogError } from "../../../core/errors.ts";
+import type {
+  AlterLogRequest,
+  CreateLogRequest,
+  DeleteLogRequest,
+  DescribeLogRequest,
+} from "../../service/logs/log_changes.ts";
+import type { LogInfo } from "../../service/logs/log_info.ts";
+import type { Service } from "../../service/service.ts";
+import type {
+  Call,
+  FetchRequest,
+  FetchResponse,
+  ProduceRequest,
+  ProduceResponse,
+} from "../../service/types.ts";
+
+/** The timeout of one operation. An HTTP request has no deadline of its own. */
+const OPERATION_TIMEOUT_MS = 30_000;
+
+/** The operations on logs and records of one caller. They throw `ProglogError`. */
+export interface LogCalls {
+  create(request: CreateLogRequest): Promise<LogInfo>;
+  describe(request: DescribeLogRequest): Promise<LogInfo>;
+  alter(request: AlterLogRequest): Promise<unknown>;
+  delete(request: DeleteLogRequest): Promise<unknown>;
+  produce(request: ProduceRequest): Promise<ProduceResponse>;
+  fetch(request: FetchRequest): Promise<FetchResponse>;
+  /**
+   * Resolves when the log has a record at `offset`. It also resolves if `signal` aborts,
+   * the log is deleted, or this node loses its leader and may be falling behind.
+   */
+  waitForRecord(
+    log: string,
+    offset: number,
+    signal: AbortSignal,
+  ): Promise<void>;
+}
+
+/** Returns the operations for a call that has been admitted. */
+export function bindLogCalls(
+  { logs, records }: Pick<Service, "logs" | "records">,
+  call: Call,
+  clock: Pick<Clock, "monotonicMs">,
+): LogCalls {
+  const timed = () =>
+    subcall(call, call.signal, clock.monotonicMs() + OPERATION_TIMEOUT_MS);
+  return {
+    create: (request) => logs.create(timed(), request),
+    describe: (request) => logs.describe(timed(), request),
+    alter: (request) => logs.alter(timed(), request),
+    delete: (request) => logs.delete(timed(), request),
+    produce: (request) => records.produce(timed(), request),
+    fetch: (request) => records.fetch(timed(), request),
+    waitForRecord: (log, offset, signal) =>
+      waitForRecord(records, call, { log, offset, signal }),
+  };
+}
+
+async function waitForRecord(
+  records: Service["records"],
+  parent: Call,
+  { log, offset, signal }: {
+    readonly log: string;
+    readonly offset: number;
+    readonly signal: AbortSignal;
+  },
+): Promise<void> {
+  const arrived = new AbortController();
+  const call = subcall(
+    parent,
+    AbortSignal.any([signal, arrived.signal]),
+    undefined,
+  );
+  try {
+    await records.fetchStream(call, {
+      log,
+      offset,
+      batchBytesMax: 1,
+      stopsAtEnd: false,
+      start: "offset",
+      consistency: "linearizable",
+    }, {
+      send: ({ batch }) => {
+        if (batch.count > 0) arrived.abort();
+        return true;
+      },
+      hasCapacity: () => !call.isClosed,
+      drained: () => Promise.reject(call.signal.reason),
+    });
+  } catch (error) {
+    // The caller checks the stream again, which also waits for the next leader.
+    const needsCheck = isProglogError(error, "not_found") ||
+      isProglogError(error, "unavailable");
+    if (!call.isClosed && !needsCheck) throw error;
+  }
+}
+
+/** Returns a call of the same caller with another signal and deadline. */
+function subcall(
+  call: Call,
+  signal: AbortSignal,
+  deadlineMs: number | undefined,
+): Call {
+  const { peer, path, trace, reserveResponse, streamSlots } = call;
+  return {
+    peer,
+    path,
+    signal,
+    deadlineMs,
+    get metadata() {
+      return call.metadata;
+    },
+    get isClosed() {
+      return signal.aborted;
+    },
+    ...(trace && { trace }),
+    ...(reserveResponse && { reserveResponse }),
+    ...(streamSlots && { streamSlots }),
+  };
+}

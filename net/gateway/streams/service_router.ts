@@ -1,0 +1,113 @@
+/**
+ * Connects HTTP streams to the service. Each HTTP request is one call, which runs as
+ * the subject of its certificate or token and may use several operations.
+ */
+import { assert } from "../../../core/assert.ts";
+import type { Clock, Scheduler } from "../../../core/env.ts";
+import { isProglogError } from "../../../core/errors.ts";
+import type { CountedMethod } from "../../protocol/grpc/call_times.ts";
+import { type CallHooks, runCall } from "../../protocol/grpc/run_call.ts";
+import { STATUS, StatusError } from "../../protocol/grpc/status.ts";
+import type {
+  HttpHead,
+  HttpResponse,
+  HttpRoute,
+} from "../../protocol/http/types.ts";
+import type { Service } from "../../service/service.ts";
+import { ConnectCall } from "../connect/connect_call.ts";
+import { httpStatusOf } from "../connect/connect_errors.ts";
+import { ANSWER_SUFFIX } from "./answers.ts";
+import { Refusal } from "./headers.ts";
+import { KnownStreams } from "./known_streams.ts";
+import { bindLogCalls } from "./log_calls.ts";
+import { LogStreams } from "./log_streams.ts";
+import { streamsRoute } from "./router.ts";
+import type { StreamStore } from "./store.ts";
+
+/** The dependencies of the routes under /v1/stream. */
+export interface StreamsRouterOptions extends CallHooks {
+  readonly service: Service;
+  /** The gRPC methods, in whose metrics the requests are counted. */
+  readonly methods: () => ReadonlyMap<string, CountedMethod>;
+  readonly clock: Clock;
+  readonly scheduler: Scheduler;
+  readonly messageSizeMaxBytes: number;
+}
+
+// Both waits are shorter than the idle timeout of common proxies, which is 60 s.
+const POLL_MS = 30_000;
+const EVENTS_MS = 50_000;
+
+/** The gRPC method that counts the requests of an HTTP method. The default is Describe. */
+const COUNTED_AS: Readonly<Record<string, string>> = {
+  PUT: "/proglog.v1.Logs/Create",
+  POST: "/log.v1.Log/Produce",
+  GET: "/log.v1.Log/Consume",
+  DELETE: "/proglog.v1.Logs/Delete",
+};
+
+/** Returns the router of HTTP streams. It returns undefined for other paths. */
+export function streamsRouter(
+  options: StreamsRouterOptions,
+): (head: HttpHead) => HttpRoute | undefined {
+  const known = new KnownStreams();
+  return (head) =>
+    streamsRoute(head, {
+      ...options,
+      pollMs: POLL_MS,
+      eventsMs: EVENTS_MS,
+      bodyBytesMax: options.messageSizeMaxBytes,
+      withStore: (response, serve) =>
+        runRequest(options, { head, response, known }, serve),
+    });
+}
+
+/** Runs a request as a call of the service. Every failure is thrown as a `Refusal`. */
+async function runRequest(
+  options: StreamsRouterOptions,
+  { head, response, known }: {
+    readonly head: HttpHead;
+    readonly response: HttpResponse;
+    readonly known: KnownStreams;
+  },
+  serve: (store: StreamStore) => Promise<void>,
+): Promise<void> {
+  const { service, clock } = options;
+  const method = options.methods().get(countedMethod(head));
+  assert(method !== undefined, "The server lacks a method of the API");
+  const { signal } = response;
+  const call = new ConnectCall(head, response, {
+    deadlineMs: undefined,
+    signal,
+    codec: "proto",
+  });
+  let refusal: Refusal | undefined;
+  try {
+    await runCall(options, method, call, async () => {
+      service.checkNotFenced();
+      const store = new LogStreams(bindLogCalls(service, call, clock), known);
+      await serve(store).catch((error) => {
+        // This is an ordinary response of the protocol, not a failed call.
+        if (!(error instanceof Refusal)) throw error;
+        refusal = error;
+      });
+    });
+  } catch (error) {
+    if (!(error instanceof StatusError)) throw error;
+    refusal = new Refusal(toHttpStatus(error), error.message);
+  }
+  if (refusal !== undefined) throw refusal;
+}
+
+function countedMethod({ method, path, query }: HttpHead): string {
+  // Requests that wait for records must not distort the latency of reads.
+  const mayWait = query.includes("live=") || path.endsWith(ANSWER_SUFFIX);
+  if (method === "GET" && mayWait) return "/log.v1.Log/ConsumeStream";
+  return COUNTED_AS[method] ?? "/proglog.v1.Logs/Describe";
+}
+
+function toHttpStatus(status: StatusError): number {
+  if (isProglogError(status.cause, "too_large")) return 413;
+  // Clients retry a 503, and a retry with a producer sequence appends only once.
+  return status.code === STATUS.UNKNOWN ? 503 : httpStatusOf(status);
+}

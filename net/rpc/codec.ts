@@ -1,0 +1,96 @@
+/**
+ * Codecs convert between protobuf messages and the typed requests and responses of the
+ * service. This file has the generic one, which follows a method's descriptor.
+ */
+import {
+  type DescMessage,
+  type DescMethod,
+  fromBinary,
+  type MessageShape,
+} from "@bufbuild/protobuf";
+import { ProglogError } from "../../core/errors.ts";
+import { decodeResponse, encode, toPlain } from "./protobuf.ts";
+import type { Fields, Plain } from "./types.ts";
+
+/**
+ * Maximum size of a request without records, after decompression. Generated code
+ * decodes a request in one turn of the event loop.
+ */
+export const SMALL_REQUEST_BYTES_MAX = 64 * 1024;
+
+/** The codec of one method. A follower uses it in both directions, to forward. */
+export interface Codec<Request, Response> {
+  /** Throws `invalid_argument` for a malformed message. */
+  decodeRequest(message: Uint8Array): Request;
+  encodeRequest(request: Request): Uint8Array;
+  decodeResponse(message: Uint8Array): Response;
+  encodeResponse(response: Response): Uint8Array;
+}
+
+/** The descriptor of a method with known message types. */
+export interface TypedMethod<I extends DescMessage, O extends DescMessage>
+  extends DescMethod {
+  readonly input: I;
+  readonly output: O;
+}
+
+/** The key under which a decoded value keeps its message. A copy of it has none. */
+const SOURCE = Symbol("source");
+
+/** Returns a codec whose requests and responses have the fields of the messages. */
+export function plainCodec<I extends DescMessage, O extends DescMessage>(
+  { input, output }: TypedMethod<I, O>,
+): Codec<Plain<MessageShape<I>>, Fields<MessageShape<O>>> {
+  return {
+    decodeRequest: (message) =>
+      withSource(toPlain(input, decodeRequest(input, message)), message),
+    encodeRequest: (request) =>
+      sourceMessage(request) ??
+        encode(input, request as Fields<MessageShape<I>>),
+    decodeResponse: (message) =>
+      withSource(
+        toPlain(output, decodeResponse(output, message)),
+        message,
+      ) as Fields<MessageShape<O>>,
+    encodeResponse: (response) =>
+      sourceMessage(response) ?? encode(output, response),
+  };
+}
+
+/**
+ * Remembers the message that a value was decoded from. A follower then forwards it
+ * unchanged, including fields that only a newer client and leader know.
+ */
+export function withSource<T>(value: T, message: Uint8Array): T {
+  return Object.defineProperty(value, SOURCE, { value: message });
+}
+
+/** Returns the message that a value was decoded from, if there is one. */
+export function sourceMessage(value: unknown): Uint8Array | undefined {
+  return (value as { readonly [SOURCE]?: Uint8Array })[SOURCE];
+}
+
+/** Decodes a request with the generated code. Throws `invalid_argument`. */
+export function decodeRequest<Schema extends DescMessage>(
+  schema: Schema,
+  message: Uint8Array,
+): MessageShape<Schema> {
+  try {
+    return fromBinary(schema, message, { readUnknownFields: false });
+  } catch (cause) {
+    throw new ProglogError(
+      "invalid_argument",
+      `Cannot decode the request as a ${schema.typeName}: the client may have another version`,
+      { cause },
+    );
+  }
+}
+
+/** Throws `invalid_argument` if a message of a stream is larger than `bytesMax`. */
+export function checkRequestSize(message: Uint8Array, bytesMax: number): void {
+  if (message.length <= bytesMax) return;
+  throw new ProglogError(
+    "invalid_argument",
+    `Cannot decode a request of ${message.length} bytes: the limit is ${bytesMax}`,
+  );
+}

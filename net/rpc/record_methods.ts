@@ -1,0 +1,176 @@
+/**
+ * The gRPC handlers of the methods that carry records. Records pass through as the
+ * bytes that are stored, and the fields of a response are written in front of them.
+ */
+import { concatBytes } from "../../core/bytes.ts";
+import { RecordCursor } from "../../core/log/record_walk.ts";
+import { PREFIX_SIZE_BYTES } from "../protocol/grpc/framing.ts";
+import type {
+  MessageSink,
+  MethodHandler,
+  ServerCall,
+} from "../protocol/grpc/types.ts";
+import type { SubscribeEvent } from "../service/consumers/subscribe.ts";
+import type { Service } from "../service/service.ts";
+import type { FetchRequest, FetchResponse } from "../service/types.ts";
+import { SMALL_REQUEST_BYTES_MAX } from "./codec.ts";
+import { PRODUCE_CODEC, SUBSCRIBE_CODEC } from "./codecs.ts";
+import { Log } from "./gen/log/v1/log_pb.ts";
+import { Consumers } from "./gen/proglog/v1/consumers_pb.ts";
+import {
+  decodeOrReject,
+  decodeStream,
+  type Method,
+  toSink,
+  unaryHandler,
+} from "./handlers.ts";
+import {
+  decodeConsumeRequest,
+  encodeConsumeHead,
+  encodeConsumeRecord,
+  prependConsumeHead,
+} from "./log_messages.ts";
+import { methodPath } from "./protobuf.ts";
+
+/** Returns the handlers of Produce, Consume, their streams, and Subscribe. */
+export function recordMethods(service: Service): Method[] {
+  const { method } = Log;
+  const produce = unaryHandler(service, service.records.produce, {
+    method: method.produce,
+    codec: PRODUCE_CODEC,
+  });
+  return [
+    [methodPath(method.produce), { kind: "unary", handle: produce }],
+    [methodPath(method.produceStream), produceStreamHandler(service)],
+    [methodPath(method.consume), consumeHandler(service)],
+    [methodPath(method.consumeStream), consumeStreamHandler(service)],
+    [methodPath(Consumers.method.subscribe), subscribeHandler(service)],
+  ];
+}
+
+function produceStreamHandler({ records }: Service): MethodHandler {
+  return {
+    kind: "bidi",
+    handle: (messages, sink, call) =>
+      records.produceStream(
+        call,
+        decodeStream(messages, PRODUCE_CODEC),
+        toSink(sink, (responses) =>
+          sink.sendAll(responses.map(PRODUCE_CODEC.encodeResponse))),
+      ),
+  };
+}
+
+function consumeHandler(service: Service): MethodHandler {
+  return {
+    kind: "unary",
+    requestBytesMax: SMALL_REQUEST_BYTES_MAX,
+    handle: async (message, call) => {
+      const request = await decodeOrReject(service, call, {
+        method: Log.method.consume,
+        message,
+        decode: decodeFetchRequest,
+      });
+      const response = await service.records.fetch(call, request);
+      return request.batchBytesMax === 0
+        ? encodeSingleRecord(response, call)
+        : response.batch.buffer.subarray(prependFields(response));
+    },
+  };
+}
+
+function consumeStreamHandler(service: Service): MethodHandler {
+  return {
+    kind: "server_stream",
+    requestBytesMax: SMALL_REQUEST_BYTES_MAX,
+    handle: async (message, sink, call) => {
+      const request = await decodeOrReject(service, call, {
+        method: Log.method.consumeStream,
+        message,
+        decode: decodeFetchRequest,
+      });
+      const send = (response: FetchResponse) =>
+        request.batchBytesMax === 0
+          ? sink.send(encodeSingleRecord(response, call))
+          : sendBatch(sink, response, call);
+      await service.records.fetchStream(call, request, toSink(sink, send));
+    },
+  };
+}
+
+function subscribeHandler({ cursors }: Service): MethodHandler {
+  return {
+    kind: "bidi",
+    handle: (messages, sink, call) => {
+      const send = (event: SubscribeEvent) =>
+        "batch" in event
+          ? sendBatch(sink, event, call)
+          : sink.send(SUBSCRIBE_CODEC.encodeResponse(event));
+      return cursors.subscribe(
+        call,
+        decodeStream(messages, SUBSCRIBE_CODEC, SMALL_REQUEST_BYTES_MAX),
+        toSink(sink, send),
+      );
+    },
+  };
+}
+
+/** Decodes a request. A single record that shows its append time needs the exact one. */
+function decodeFetchRequest(
+  message: Uint8Array,
+  call: ServerCall,
+): FetchRequest {
+  const request = decodeConsumeRequest(message);
+  return call.showsUnsetFields && request.batchBytesMax === 0
+    ? { ...request, appendTimes: "all" }
+    : request;
+}
+
+/** Sends a batch without copying it. The connection returns a pooled buffer. */
+function sendBatch(
+  sink: MessageSink,
+  response: FetchResponse,
+  { buffers }: ServerCall,
+): boolean {
+  const { buffer } = response.batch;
+  const start = prependFields(response);
+  if (response.isPooled) {
+    buffers?.lend(buffer.subarray(start - PREFIX_SIZE_BYTES));
+  }
+  return sink.sendWithHeadroom(buffer, start);
+}
+
+/** Writes the other fields of a response before its records, and returns their start. */
+function prependFields({ batch, nextOffset, logId }: FetchResponse): number {
+  const { buffer, baseOffset, count, appendTimeMs, recordsStart } = batch;
+  const fields = {
+    baseOffset,
+    count,
+    appendTimeMs,
+    nextOffset,
+    logId,
+    recordsStart,
+  };
+  return prependConsumeHead(buffer, fields);
+}
+
+/**
+ * Encodes a response in the book's form, which has only the record. In JSON the other
+ * fields would show as zeros, so they are filled in there.
+ */
+function encodeSingleRecord(
+  { batch, nextOffset, logId }: FetchResponse,
+  call: ServerCall,
+): Uint8Array {
+  const { buffer, recordsStart, baseOffset, appendTimeMs } = batch;
+  const cursor = new RecordCursor(buffer, {
+    from: recordsStart,
+    end: buffer.length,
+  });
+  cursor.next();
+  const record = buffer.subarray(cursor.bodyStart, cursor.end);
+  const message = encodeConsumeRecord({ record, offset: baseOffset });
+  if (!call.showsUnsetFields) return message;
+  const fields = { baseOffset, count: 0, appendTimeMs, nextOffset, logId };
+  return concatBytes([message, encodeConsumeHead(fields)]);
+}

@@ -1,0 +1,52 @@
+/** Connects the start, failure and end of each gRPC or HTTP call to the service. */
+import { isProglogError, type ProglogError } from "../../core/errors.ts";
+import type { ServerHooks } from "../protocol/grpc/connection_host.ts";
+import { type StatusError, statusName } from "../protocol/grpc/status.ts";
+import type {
+  BidiHandler,
+  MethodHandler,
+  Methods,
+  ServerStreamHandler,
+} from "../protocol/grpc/types.ts";
+import type { Service } from "../service/service.ts";
+import { toStatusError } from "./error_status.ts";
+
+/** Returns the hooks with which a server reports its calls to the service. */
+export function serviceHooks(
+  service: Service,
+): Required<Pick<ServerHooks, "intercept" | "statusOf" | "onCallEnd">> {
+  // The service reuses the errors with which it rejects floods. So does this cache.
+  const statuses = new WeakMap<ProglogError, StatusError>();
+  return {
+    intercept: (call) => service.admit(call),
+    statusOf: (error, call) => {
+      if (!isProglogError(error)) return undefined;
+      service.reject(call, error);
+      const status = statuses.get(error) ?? toStatusError(error);
+      statuses.set(error, status);
+      return status;
+    },
+    onCallEnd: (call, code) => service.finish(call, statusName(code)),
+  };
+}
+
+/** Makes the streams of methods outside the service, such as health, use stream slots. */
+export function withStreamSlots(service: Service, methods: Methods): Methods {
+  const wrap = (method: MethodHandler): MethodHandler => {
+    switch (method.kind) {
+      case "unary":
+        return method;
+      case "server_stream": {
+        const handle: ServerStreamHandler = (request, sink, call) =>
+          service.runStream(call, () => method.handle(request, sink, call));
+        return { ...method, handle };
+      }
+      case "bidi": {
+        const handle: BidiHandler = (requests, sink, call) =>
+          service.runStream(call, () => method.handle(requests, sink, call));
+        return { ...method, handle };
+      }
+    }
+  };
+  return new Map([...methods].map(([path, method]) => [path, wrap(method)]));
+}

@@ -1,0 +1,26 @@
+/** The permission and the policies that the operations for operators share. */
+import type {
+  Dispatcher,
+  OperationSpec,
+  UnaryOperation,
+} from "../dispatcher.ts";
+import { ANY_LOG, type Node } from "../node.ts";
+import type { Call } from "../types.ts";
+
+/** Throws unless the caller has "admin" on all logs. Returns `ANY_LOG`, for routing. */
+export function authorizeAdmin({ guard }: Node, call: Call): string {
+  guard.authorize(call.peer, ANY_LOG, "admin");
+  return ANY_LOG;
+}
+
+/** Returns an operation on the receiving node that needs "admin" and has no rate limit. */
+export function adminOperation<Request, Response>(
+  dispatcher: Dispatcher,
+  spec: OperationSpec<Request, Response>,
+  execute: (call: Call, request: Request) => Response | Promise<Response>,
+): UnaryOperation<Request, Response> {
+  return dispatcher.unary({ ...spec, isUnlimited: true }, (call, request) => {
+    authorizeAdmin(dispatcher.node, call);
+    return execute(call, request);
+  });
+}

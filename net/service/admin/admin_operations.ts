@@ -1,0 +1,138 @@
+/**
+ * The operations with which operators inspect and maintain an agent. They need the
+ * permission "admin", and are exempt from rate limits so that they work under overload.
+ */
+import { ProglogError } from "../../../core/errors.ts";
+import * as api from "../../rpc/gen/proglog/v1/admin_pb.ts";
+import type { Fields, Plain } from "../../rpc/types.ts";
+import {
+  always,
+  type ApiOperation,
+  type Dispatcher,
+  unlessDryRun,
+} from "../dispatcher.ts";
+import type { Node } from "../node.ts";
+import { planReport } from "../plan_report.ts";
+import type { Call } from "../types.ts";
+import { adminOperation, authorizeAdmin } from "./admin_access.ts";
+import type { AgentProcess, LogLines } from "./agent_process.ts";
+import { featureLevelReport, statusReport } from "./status_report.ts";
+import { trim } from "./trim.ts";
+
+/** The operations on an agent, and on the feature level of its cluster. */
+export interface AdminOperations {
+  readonly status: ApiOperation<unknown, api.GetStatusResponse>;
+  readonly events: ApiOperation<unknown, api.GetEventsResponse>;
+  readonly rates: ApiOperation<unknown, api.GetRatesResponse>;
+  /** Sets the log level, or only returns it if the request names none. */
+  readonly setLogLevel: ApiOperation<
+    api.SetLogLevelRequest,
+    api.SetLogLevelResponse
+  >;
+  readonly drain: ApiOperation<api.DrainRequest, api.DrainResponse>;
+  readonly trim: ApiOperation<api.TrimRequest, api.TrimResponse>;
+  readonly pinFeatureLevel: ApiOperation<
+    api.PinFeatureLevelRequest,
+    api.PinFeatureLevelResponse
+  >;
+  readonly unpinFeatureLevel: ApiOperation<
+    unknown,
+    api.UnpinFeatureLevelResponse
+  >;
+}
+
+/** Returns the operations on an agent. */
+export function adminOperations(
+  dispatcher: Dispatcher,
+  agent: AgentProcess,
+): AdminOperations {
+  const { node } = dispatcher;
+  const { method } = api.Admin;
+  return {
+    status: adminOperation(
+      dispatcher,
+      { method: method.getStatus },
+      () => statusReport(node, agent.status()),
+    ),
+    events: adminOperation(dispatcher, { method: method.getEvents }, () => ({
+      nowMs: Date.now(),
+      events: requireLogLines(agent).recent(),
+    })),
+    rates: adminOperation(dispatcher, { method: method.getRates }, () => ({
+      samples: agent.rates?.() ?? [],
+    })),
+    setLogLevel: adminOperation(
+      dispatcher,
+      { method: method.setLogLevel, isAudited: ({ level }) => level !== "" },
+      (_, { level }: Plain<api.SetLogLevelRequest>) => {
+        const lines = requireLogLines(agent);
+        if (level !== "") lines.level = level;
+        return { level: lines.level };
+      },
+    ),
+    drain: adminOperation(
+      dispatcher,
+      { method: method.drain, isAudited: unlessDryRun },
+      (_, request: Plain<api.DrainRequest>) => drain(node, agent, request),
+    ),
+    trim: dispatcher.unary(
+      { method: method.trim, isUnlimited: true, isAudited: unlessDryRun },
+      (call, request: Plain<api.TrimRequest>) => trim(node, call, request),
+    ),
+    ...featureLevelOperations(dispatcher),
+  };
+}
+
+function featureLevelOperations(
+  dispatcher: Dispatcher,
+): Pick<AdminOperations, "pinFeatureLevel" | "unpinFeatureLevel"> {
+  const spec = {
+    isUnlimited: true,
+    isAudited: always,
+    isRepeatable: "yes",
+    authorize: (call: Call) => authorizeAdmin(dispatcher.node, call),
+  } as const;
+  return {
+    pinFeatureLevel: dispatcher.onLeader({
+      ...spec,
+      method: api.Admin.method.pinFeatureLevel,
+      execute: async (
+        { replica },
+        _,
+        { level }: Plain<api.PinFeatureLevelRequest>,
+      ) => {
+        await replica.featureGate.pin(level);
+        return { featureLevel: featureLevelReport(replica) };
+      },
+    }),
+    unpinFeatureLevel: dispatcher.onLeader({
+      ...spec,
+      method: api.Admin.method.unpinFeatureLevel,
+      execute: async ({ replica }) => {
+        await replica.featureGate.unpin();
+        return { featureLevel: featureLevelReport(replica) };
+      },
+    }),
+  };
+}
+
+async function drain(
+  node: Node,
+  agent: AgentProcess,
+  { end, dryRun }: Plain<api.DrainRequest>,
+): Promise<Fields<api.DrainResponse>> {
+  const { nodeName } = agent.status();
+  // The plan describes the stop that the operator has yet to perform.
+  const plan = planReport(node.planStop(), { dryRun: true });
+  if (end) {
+    if (!dryRun) await agent.drain?.end();
+    return { nodeName };
+  }
+  if (dryRun) return { nodeName, plan };
+  return { nodeName, plan, leadsStill: await agent.drain?.begin() ?? false };
+}
+
+function requireLogLines({ logLines }: AgentProcess): LogLines {
+  if (logLines !== undefined) return logLines;
+  throw new ProglogError("unavailable", "This node keeps no log lines");
+}

@@ -1,0 +1,98 @@
+/** What operators read and change in the process of an agent. net/agent provides it. */
+import type { Histogram } from "../../../core/histogram.ts";
+import type { DamagedRange } from "../../../core/log/damage.ts";
+
+/** The process behind a node. Tests may leave out the optional parts. */
+export interface AgentProcess {
+  /** The version of the program. */
+  readonly version: string;
+  readonly status: () => NodeStatus;
+  readonly logLines?: LogLines;
+  /** Returns the samples of the past hour, oldest first. */
+  readonly rates?: () => readonly RateSample[];
+  readonly drain?: NodeDrain;
+}
+
+/** The status of one node. */
+export interface NodeStatus {
+  readonly nodeName: string;
+  readonly version: string;
+  readonly uptimeMs: number;
+  readonly fsync: string;
+  readonly tls: boolean;
+  readonly memoryBytes: number;
+  readonly dataDirectory: string;
+  readonly diskFreeBytes: number;
+  /** The readiness checks that fail. */
+  readonly failedChecks: readonly { name: string; problem: string }[];
+  /** The earliest expiry of the node's certificates. 0 without TLS. */
+  readonly certificateEndsMs: number;
+  readonly logs: readonly LogStatus[];
+}
+
+/** The status of a log on one node. */
+export interface LogStatus {
+  readonly name: string;
+  readonly lowestOffset: number;
+  readonly nextOffset: number;
+  readonly lastIndex: number;
+  readonly lastTerm: number;
+  readonly segmentCount: number;
+  readonly sizeBytes: number;
+  /** The reason why appends are rejected. Empty if they are accepted. */
+  readonly appendBlocked: string;
+  /** The damaged ranges on this node. */
+  readonly damage: readonly DamagedRange[];
+  /** The state that damage hides from this node. Empty if there is none. */
+  readonly atRisk: string;
+  /** The append time of the oldest record. 0 if it is unknown. */
+  readonly oldestRecordMs: number;
+  /** How long this node has known the current leader. 0 without a leader. */
+  readonly ledForMs: number;
+  readonly measures: LogMeasures;
+}
+
+/** The counters and histograms of a log since the node started. */
+export interface LogMeasures {
+  /** The number of records in each entry that this node proposed. */
+  readonly batchRecords: Histogram;
+  readonly commitSeconds: Histogram;
+  readonly syncSeconds: Histogram;
+  readonly writtenBytes: number;
+  readonly readBytes: number;
+}
+
+/** The activity of a node in an interval of a few seconds. A latency without samples is 0. */
+export interface RateSample {
+  /** The end of the interval, on the node's clock. */
+  readonly timeMs: number;
+  readonly intervalMs: number;
+  readonly proposedRecords: number;
+  readonly writtenBytes: number;
+  readonly readBytes: number;
+  readonly commitP50Ms: number;
+  readonly commitP99Ms: number;
+  readonly syncP50Ms: number;
+  readonly syncP99Ms: number;
+}
+
+/** The recent log lines of the process, and its log level. */
+export interface LogLines {
+  /** The log level. Setting an unknown one throws `invalid_argument`. */
+  level: string;
+  /** Returns the recent lines, oldest first. */
+  recent(): readonly {
+    readonly timeMs: number;
+    readonly message: string;
+    /** The fields of the line, as JSON. */
+    readonly fields: string;
+  }[];
+}
+
+/** Prepares a node for a temporary stop. */
+export interface NodeDrain {
+  /** Starts draining. Returns true if the node still leads because no other one can. */
+  begin(): Promise<boolean>;
+  /** Returns the node to service. */
+  end(): Promise<void>;
+}

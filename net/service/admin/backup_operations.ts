@@ -1,0 +1,142 @@
+/**
+ * The operations that read a backup from any node: the replicated state as of one
+ * entry, and the records that it refers to. Records never change, so they may be read
+ * later, and from other nodes.
+ */
+import { ProglogError } from "../../../core/errors.ts";
+import { type LogId, offset } from "../../../core/ids.ts";
+import { DEFAULT_LOG } from "../../../core/names.ts";
+import * as api from "../../rpc/gen/proglog/v1/backups_pb.ts";
+import type { Fields, Plain } from "../../rpc/types.ts";
+import { findLog } from "../barriers.ts";
+import type { Dispatcher, StreamOperation } from "../dispatcher.ts";
+import type { Group } from "../group.ts";
+import { readWithReservation } from "../records/fetch.ts";
+import { waitForCapacity } from "../records/fetch_stream.ts";
+import { batchRecords } from "../records/record_batch.ts";
+import type { Call, RecordBatch, Sink } from "../types.ts";
+import { authorizeAdmin } from "./admin_access.ts";
+import type { AgentProcess } from "./agent_process.ts";
+
+const STATE_PART_BYTES = 256 * 1024;
+const RECORDS_PART_BYTES = 512 * 1024;
+const RANGES_MAX = 1_000;
+
+/** The operations that read a backup. */
+export interface BackupOperations {
+  readonly readState: StreamOperation<unknown, Fields<api.StatePart>>;
+  readonly readRecords: StreamOperation<
+    Plain<api.ReadRecordsRequest>,
+    Fields<api.LogRecords>
+  >;
+}
+
+/** Returns the operations that read a backup. */
+export function backupOperations(
+  dispatcher: Dispatcher,
+  { version }: Pick<AgentProcess, "version">,
+): BackupOperations {
+  const { node } = dispatcher;
+  const { method } = api.Backups;
+  return {
+    readState: dispatcher.stream(
+      { method: method.readState, isUnlimited: true },
+      async (call, _, sink) => {
+        const group = node.groupFor(authorizeAdmin(node, call));
+        await catchUp(group, call);
+        const { index, bytes } = group.replica.state();
+        await send(sink, {
+          origin: { clusterId: node.clusterId, index, version },
+        });
+        for (let at = 0; at < bytes.length; at += STATE_PART_BYTES) {
+          await send(sink, {
+            bytes: bytes.subarray(at, at + STATE_PART_BYTES),
+          });
+        }
+      },
+    ),
+    readRecords: dispatcher.stream(
+      { method: method.readRecords, isUnlimited: true },
+      async (call, { ranges }, sink) => {
+        const group = node.groupFor(authorizeAdmin(node, call));
+        if (ranges.length > RANGES_MAX) throw tooManyRangesError();
+        await catchUp(group, call);
+        for (const range of ranges) {
+          await sendRange(group, call, { range, sink });
+        }
+      },
+    ),
+  };
+}
+
+/** Waits until this node has applied everything that was acknowledged before the call. */
+async function catchUp(group: Group, call: Call): Promise<void> {
+  const log = findLog(group, DEFAULT_LOG, call.peer);
+  await log.readBarrier("linearizable", call.signal);
+}
+
+/** Sends a range of a log. It is found by ID, since it may be renamed or deleted. */
+async function sendRange(
+  group: Group,
+  call: Call,
+  { range, sink }: {
+    readonly range: Plain<api.ReadRecordsRequest_Range>;
+    readonly sink: Sink<Fields<api.LogRecords>>;
+  },
+): Promise<void> {
+  const { logId } = range;
+  const end = offset(range.endOffset);
+  let from = offset(range.fromOffset);
+  for (;;) {
+    await group.consumers.shifts.yieldIfDue();
+    const name = group.replica.logs.get(logId as LogId)?.name;
+    const log = name === undefined ? undefined : group.log(name);
+    if (log === undefined) return;
+    from = offset(Math.max(from, log.lowestOffset));
+    if (from >= end) return;
+    const request = { offset: from, offsetEnd: end, headroomBytes: 0 };
+    const batch = await readWithReservation(
+      { log, bytesMax: RECORDS_PART_BYTES, call },
+      (bytesMax) => log.read({ ...request, bytesMax, appendTimes: "all" }),
+    );
+    if (batch === undefined) {
+      if (from >= log.lowestOffset) throw laggingError();
+      // Retention deleted the records while the read was waiting.
+      continue;
+    }
+    await send(sink, { logId, ...toLogRecords(batch) });
+    from = offset(batch.baseOffset + batch.count);
+  }
+}
+
+async function send<T>(sink: Sink<T>, response: T): Promise<void> {
+  await waitForCapacity(sink);
+  sink.send(response);
+}
+
+function toLogRecords(batch: RecordBatch): Fields<api.LogRecords> {
+  const { baseOffset, count, appendTimeMs, laterTimes = [] } = batch;
+  const times = [{ first: 0, appendTimeMs }, ...laterTimes];
+  return {
+    baseOffset,
+    appends: times.map(({ first, appendTimeMs }, index) => ({
+      count: (times[index + 1]?.first ?? count) - first,
+      timeMs: appendTimeMs,
+    })),
+    records: batchRecords(batch),
+  };
+}
+
+function laggingError(): ProglogError {
+  return new ProglogError(
+    "unavailable",
+    "This node does not have all records yet: another one may",
+  );
+}
+
+function tooManyRangesError(): ProglogError {
+  return new ProglogError(
+    "invalid_argument",
+    `Cannot read more than ${RANGES_MAX} ranges at once`,
+  );
+}

@@ -1,0 +1,184 @@
+/** The operations on the membership, leadership and gossip keys of a cluster. */
+import { formatEndpoint } from "../../../core/address.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import type { KeyOperation } from "../../../core/swim/wire/serf_keys.ts";
+import * as api from "../../rpc/gen/proglog/v1/admin_pb.ts";
+import { type GetServersResponse, Log } from "../../rpc/gen/log/v1/log_pb.ts";
+import type { Fields, Plain } from "../../rpc/types.ts";
+import {
+  always,
+  type ApiOperation,
+  type Dispatcher,
+  type LeaderSpec,
+  runOnLeader,
+  unlessDryRun,
+} from "../dispatcher.ts";
+import { parseLogName, parseName } from "../guard.ts";
+import type { Node } from "../node.ts";
+import { planReport } from "../plan_report.ts";
+import type { Call } from "../types.ts";
+import { adminOperation, authorizeAdmin } from "./admin_access.ts";
+
+const KEY_OPERATIONS: Readonly<Record<number, KeyOperation>> = {
+  [api.KeyOperation.LIST]: "list",
+  [api.KeyOperation.INSTALL]: "install",
+  [api.KeyOperation.USE]: "use",
+  [api.KeyOperation.REMOVE]: "remove",
+};
+
+/** The operations on a cluster. */
+export interface ClusterOperations {
+  /** Lists the servers. Any authenticated caller may, without a rate limit. */
+  readonly servers: ApiOperation<unknown, GetServersResponse>;
+  readonly members: ApiOperation<unknown, api.MembersResponse>;
+  readonly transferLeader: ApiOperation<
+    api.TransferLeaderRequest,
+    api.TransferLeaderResponse
+  >;
+  readonly removeNode: ApiOperation<
+    api.RemoveNodeRequest,
+    api.RemoveNodeResponse
+  >;
+  /** Removes the receiving node from the cluster, and shuts it down. */
+  readonly leave: ApiOperation<api.LeaveRequest, api.LeaveResponse>;
+  readonly gossipKey: ApiOperation<api.GossipKeyRequest, api.GossipKeyResponse>;
+}
+
+/** Returns the operations on a cluster. */
+export function clusterOperations(dispatcher: Dispatcher): ClusterOperations {
+  const { node } = dispatcher;
+  const { method } = api.Admin;
+  return {
+    servers: dispatcher.unary(
+      { method: Log.method.getServers, isUnlimited: true },
+      () => listServers(node),
+    ),
+    members: adminOperation(
+      dispatcher,
+      { method: method.members },
+      () => listMembers(node),
+    ),
+    transferLeader: dispatcher.onLeader(transferSpec(node)),
+    removeNode: dispatcher.onLeader(removalSpec(node)),
+    leave: adminOperation(
+      dispatcher,
+      { method: method.leave, isAudited: unlessDryRun },
+      (call, request: Plain<api.LeaveRequest>) => leave(node, call, request),
+    ),
+    gossipKey: adminOperation(
+      dispatcher,
+      {
+        method: method.gossipKey,
+        isAudited: ({ operation }) => operation !== api.KeyOperation.LIST,
+      },
+      (_, { operation, key }: Plain<api.GossipKeyRequest>) =>
+        node.gossipKey({ operation: parseKeyOperation(operation), key }),
+    ),
+  };
+}
+
+function listServers(node: Node): Fields<GetServersResponse> {
+  const servers = node.servers();
+  return {
+    // A node that knows no server must not bind a client to its cluster.
+    clusterId: servers.length === 0 ? "" : node.clusterId,
+    servers: servers.map(({ rpcAddress, ...server }) => ({
+      ...server,
+      rpcAddr: rpcAddress,
+    })),
+  };
+}
+
+function listMembers(node: Node): Fields<api.MembersResponse> {
+  const { members, nowMs } = node.members();
+  return {
+    members: members.map((member) => ({
+      ...member,
+      address: formatEndpoint(member),
+      sinceMs: Math.max(0, nowMs - member.sinceMs),
+    })),
+  };
+}
+
+function transferSpec(
+  node: Node,
+): LeaderSpec<
+  Plain<api.TransferLeaderRequest>,
+  Fields<api.TransferLeaderResponse>
+> {
+  return {
+    method: api.Admin.method.transferLeader,
+    isUnlimited: true,
+    isAudited: always,
+    authorize: (call, { log, to }) => {
+      const name = parseLogName(log);
+      if (to !== "") parseName(to, { of: "node" });
+      node.guard.authorize(call.peer, name, "admin");
+      return name;
+    },
+    execute: async (_group, _call, { log, to }) => {
+      const { id, name } = await node.transferLeader({
+        log: parseLogName(log),
+        to: to || undefined,
+      });
+      return { leaderId: id, leaderName: name };
+    },
+  };
+}
+
+function removalSpec(
+  node: Node,
+): LeaderSpec<Plain<api.RemoveNodeRequest>, Fields<api.RemoveNodeResponse>> {
+  return {
+    method: api.Admin.method.removeNode,
+    isUnlimited: true,
+    isAudited: unlessDryRun,
+    authorize: (call, request) => {
+      parseName(request.node, { of: "node" });
+      return authorizeAdmin(node, call);
+    },
+    execute: async (_group, _call, request) => {
+      const plan = await node.removeNode({
+        node: request.node,
+        mode: request.dryRun ? "dry_run" : "do",
+        living: request.force ? "removed" : "refused",
+      });
+      const { id: nodeId, name: nodeName } = plan.member;
+      return { nodeId, nodeName, plan: planReport(plan, request) };
+    },
+  };
+}
+
+/** Steps down, has the leader remove this node on the caller's behalf, and shuts down. */
+async function leave(
+  node: Node,
+  call: Call,
+  { nodeId, dryRun }: Plain<api.LeaveRequest>,
+): Promise<Fields<api.LeaveResponse>> {
+  if (nodeId !== node.nodeId) {
+    throw new ProglogError(
+      "invalid_argument",
+      `Cannot leave for node ${nodeId}: this is node ${node.nodeId}`,
+    );
+  }
+  const request = { node: nodeId, dryRun, force: true };
+  const remove = () => runOnLeader(node, removalSpec(node), { call, request });
+  if (dryRun) return { plan: (await remove()).plan };
+  await node.stepDown();
+  const response = await remove().catch((error) => {
+    // An earlier attempt removed the node, but its response was lost.
+    if (isProglogError(error, "not_found")) return undefined;
+    throw error;
+  });
+  node.shutDownAfterLeave();
+  return { plan: response?.plan };
+}
+
+function parseKeyOperation(operation: api.KeyOperation): KeyOperation {
+  const known = KEY_OPERATIONS[operation];
+  if (known !== undefined) return known;
+  throw new ProglogError(
+    "invalid_argument",
+    `Unknown key operation ${operation}`,
+  );
+}

@@ -1,0 +1,153 @@
+/**
+ * The operations that restore a backup into an unused cluster. Each one is idempotent:
+ * records that are already there are not appended again.
+ */
+import type { Proposal } from "../../../core/cluster/proposal.ts";
+import {
+  encodeRestoreCommand,
+  type RestoreCommand,
+  RESTORED,
+} from "../../../core/cluster/restore_state.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import type { LogId } from "../../../core/ids.ts";
+import { checkRecords, skipRecords } from "../../../core/log/record_walk.ts";
+import * as api from "../../rpc/gen/proglog/v1/backups_pb.ts";
+import type { Fields, Plain } from "../../rpc/types.ts";
+import { always, type ApiOperation, type Dispatcher } from "../dispatcher.ts";
+import type { Group } from "../group.ts";
+import { executeCommand, type ServedLog } from "../replica.ts";
+import type { Call } from "../types.ts";
+import { authorizeAdmin } from "./admin_access.ts";
+
+type RestoredProposal = Proposal & { readonly expectedOffset: number };
+
+/** The steps of a restore, in their order. All of them run on the leader. */
+export interface RestoreOperations {
+  readonly loadState: ApiOperation<api.LoadStateRequest, api.LoadStateResponse>;
+  readonly begin: ApiOperation<
+    api.BeginRestoreRequest,
+    api.BeginRestoreResponse
+  >;
+  readonly appendRecords: ApiOperation<
+    api.RestoreRecordsRequest,
+    api.RestoreRecordsResponse
+  >;
+  readonly end: ApiOperation<api.EndRestoreRequest, api.EndRestoreResponse>;
+}
+
+/** Returns the operations that restore a backup. */
+export function restoreOperations(dispatcher: Dispatcher): RestoreOperations {
+  const { method } = api.Backups;
+  const spec = {
+    isUnlimited: true,
+    isRepeatable: "yes",
+    authorize: (call: Call) => authorizeAdmin(dispatcher.node, call),
+  } as const;
+  return {
+    loadState: dispatcher.onLeader({
+      ...spec,
+      method: method.loadState,
+      execute: (group, _, { backupId: backup, position, bytes }) =>
+        execute(group, { kind: "part", backup, position, bytes }),
+    }),
+    begin: dispatcher.onLeader({
+      ...spec,
+      method: method.beginRestore,
+      isAudited: always,
+      execute: (group, _, { backupId: backup, epochsBefore }) =>
+        execute(group, { kind: "begin", backup, epochsBefore }),
+    }),
+    appendRecords: dispatcher.onLeader({
+      ...spec,
+      method: method.restoreRecords,
+      execute: (group, _, request) => restoreRecords(group, request),
+    }),
+    end: dispatcher.onLeader({
+      ...spec,
+      method: method.endRestore,
+      isAudited: always,
+      execute: (group, _, { backupId: backup }) =>
+        execute(group, { kind: "end", backup }),
+    }),
+  };
+}
+
+async function execute(
+  { replica }: Group,
+  command: RestoreCommand,
+): Promise<Record<never, never>> {
+  const bytes = encodeRestoreCommand(command);
+  await executeCommand(replica, { section: RESTORED, bytes });
+  return {};
+}
+
+async function restoreRecords(
+  group: Group,
+  { backupId, records }: Plain<api.RestoreRecordsRequest>,
+): Promise<Fields<api.RestoreRecordsResponse>> {
+  const { restored, logs } = group.replica;
+  const isInProgress = restored.isOpen && restored.backup === backupId;
+  if (!isInProgress || records === undefined) {
+    throw new ProglogError(
+      "invalid_argument",
+      "Cannot append records of a backup that is not being restored here",
+    );
+  }
+  const name = logs.get(records.logId as LogId)?.name;
+  const log = name === undefined ? undefined : group.log(name);
+  if (log === undefined) {
+    throw new ProglogError(
+      "not_found",
+      `The backup has no log ${records.logId}`,
+    );
+  }
+  await appendMissing(log, toProposals(records));
+  return { nextOffset: log.nextOffset };
+}
+
+/** Proposes all missing records at once, so that they share a sync. */
+async function appendMissing(
+  log: ServedLog,
+  proposals: readonly RestoredProposal[],
+): Promise<void> {
+  const isPresent = ({ expectedOffset, count }: RestoredProposal) =>
+    expectedOffset + count <= log.nextOffset;
+  const missing = proposals.filter((proposal) => !isPresent(proposal));
+  const results = await Promise.allSettled(
+    missing.map((proposal) => log.propose(proposal)),
+  );
+  for (const [index, result] of results.entries()) {
+    if (result.status === "fulfilled") continue;
+    // A conflict is harmless if an earlier attempt has appended the records.
+    const isConflict = isProglogError(result.reason, "conflict");
+    if (!isConflict || !isPresent(missing[index]!)) throw result.reason;
+  }
+}
+
+/** Returns one proposal for each append time, since an entry has only one. */
+function toProposals(
+  { baseOffset, appends, records }: Plain<api.LogRecords>,
+): RestoredProposal[] {
+  const check = checkRecords(records);
+  const total = appends.reduce((sum, { count }) => sum + count, 0);
+  if (!check.ok || check.count !== total) {
+    throw new ProglogError(
+      "invalid_argument",
+      "Cannot append records of a backup: they are damaged",
+    );
+  }
+  let expectedOffset = baseOffset;
+  let position = 0;
+  return appends.map(({ count, timeMs }) => {
+    const end = skipRecords(records, position, count);
+    const proposal = {
+      records: records.subarray(position, end),
+      count,
+      expectedOffset,
+      appendTimeMs: timeMs,
+    };
+    position = end;
+    expectedOffset += count;
+    return proposal;
+  });
+}

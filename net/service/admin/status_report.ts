@@ -1,0 +1,71 @@
+/** Combines the status of the process and of its Raft groups into one report. */
+import type { Histogram } from "../../../core/histogram.ts";
+import type * as api from "../../rpc/gen/proglog/v1/admin_pb.ts";
+import type { Fields } from "../../rpc/types.ts";
+import { toApiLimit } from "../logs/log_info.ts";
+import { ANY_LOG, type GroupStatus, type Node } from "../node.ts";
+import type { GroupReplica } from "../replica.ts";
+import type { LogStatus, NodeStatus } from "./agent_process.ts";
+
+/** Returns the full status of a node. */
+export function statusReport(
+  node: Node,
+  status: NodeStatus,
+): Fields<api.GetStatusResponse> {
+  const { replica } = node.groupFor(ANY_LOG);
+  return {
+    ...status,
+    retentionBytes: toApiLimit(replica.retention.bytesMax),
+    retentionMs: toApiLimit(replica.retention.ageMaxMs),
+    nodeId: node.nodeId,
+    clusterId: node.clusterId,
+    logs: status.logs.map((log) => logReport(log, node.raft(log.name))),
+    featureLevel: featureLevelReport(replica),
+  };
+}
+
+/** Returns the feature level of the cluster, and the highest that this node supports. */
+export function featureLevelReport(
+  { features }: GroupReplica,
+): Fields<api.FeatureLevel> {
+  const { current: { level, version }, pin = 0, supportedLevel } = features;
+  return { level, minVersion: version, pinnedLevel: pin, supportedLevel };
+}
+
+function logReport(
+  log: LogStatus,
+  raft: GroupStatus | undefined,
+): Fields<api.LogStatus> {
+  const { measures } = log;
+  return {
+    ...log,
+    measures: {
+      ...measures,
+      proposedRecords: measures.batchRecords.sum,
+      commits: latencyReport(measures.commitSeconds),
+      syncs: latencyReport(measures.syncSeconds),
+    },
+    raft: raft && raftReport(raft),
+  };
+}
+
+function latencyReport({ bounds, counts }: Histogram): Fields<api.Durations> {
+  return { boundsMs: bounds.map((seconds) => seconds * 1_000), counts };
+}
+
+function raftReport(status: GroupStatus): Fields<api.RaftStatus> {
+  const { configuration: { members }, followers, leaderId } = status;
+  const leader = members.find(({ id }) => id === leaderId);
+  return {
+    ...status,
+    leaderName: leader?.name,
+    leaderAddress: leader?.address,
+    replicas: members.map((member) => ({
+      ...followers.find(({ id }) => id === member.id),
+      ...member,
+      isLeader: member.id === leaderId,
+    })),
+    isLeader: status.role === "leader",
+    isDoubtful: status.memory === "doubtful",
+  };
+}

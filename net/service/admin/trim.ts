@@ -1,0 +1,94 @@
+/** Deletes the oldest records of a log on an operator's request. */
+import { checkTrim, planTrim } from "../../../core/cluster/plan_records.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import { type Offset, offset } from "../../../core/ids.ts";
+import { DEFAULT_LOG } from "../../../core/names.ts";
+import {
+  Admin,
+  type TrimRequest,
+  type TrimResponse,
+} from "../../rpc/gen/proglog/v1/admin_pb.ts";
+import type { Fields, Plain } from "../../rpc/types.ts";
+import { findLogAfterBarrier } from "../barriers.ts";
+import { runOnLeader } from "../dispatcher.ts";
+import type { Group } from "../group.ts";
+import { parseLogName } from "../guard.ts";
+import { logView } from "../logs/log_plans.ts";
+import type { Node } from "../node.ts";
+import { planReport } from "../plan_report.ts";
+import type { ServedLog } from "../replica.ts";
+import type { Call } from "../types.ts";
+
+/** How far a caller's clock may be ahead of the leader's. */
+const CLOCK_SKEW_MAX_MS = 60_000;
+
+/** Commits a trim on the leader, and reports the space that it frees on this node. */
+export async function trim(
+  node: Node,
+  call: Call,
+  request: Plain<TrimRequest>,
+): Promise<Fields<TrimResponse>> {
+  const name = parseLogName(request.log);
+  let isReclaimed = false;
+  const response = await runOnLeader(node, {
+    method: Admin.method.trim,
+    isRepeatable: "yes",
+    authorize: () => {
+      node.guard.authorize(call.peer, name, "admin");
+      return name;
+    },
+    execute: async (group) => {
+      const response = await trimOnLeader(group, call, request);
+      isReclaimed = true;
+      return response;
+    },
+  }, { call, request });
+  if (isReclaimed || request.dryRun) return response;
+  const log = node.groupFor(name).log(DEFAULT_LOG);
+  return { ...response, removedBytes: await log?.reclaim() ?? 0 };
+}
+
+async function trimOnLeader(
+  group: Group,
+  call: Call,
+  request: Plain<TrimRequest>,
+): Promise<Fields<TrimResponse>> {
+  const name = parseLogName(request.log);
+  const log = await findLogAfterBarrier(group, name, call);
+  const startOffset = resolveTrimOffset(group, log, request);
+  const { logs } = group.replica;
+  const id = logs.findId(name);
+  const state = id === undefined ? undefined : logs.get(id);
+  if (state === undefined) {
+    throw new ProglogError(
+      "not_found",
+      "The log was deleted during the request",
+    );
+  }
+  checkTrim(state, startOffset);
+  const change = `delete the records of ${name} before ${startOffset}`;
+  const effect = planTrim(logView(group, state), { change, startOffset });
+  const plan = planReport(effect, request);
+  if (request.dryRun) return { plan };
+  const removedBytes = await log.trim(startOffset);
+  return { plan, removedBytes, lowestOffset: log.lowestOffset };
+}
+
+/**
+ * Returns the offset at which the log will start. Throws `invalid_argument` for a time
+ * in the future, which would delete every record.
+ */
+function resolveTrimOffset(
+  { consumers: { clock } }: Group,
+  log: ServedLog,
+  { beforeOffset, beforeTimeMs }: Plain<TrimRequest>,
+): Offset {
+  if (beforeTimeMs === undefined) return offset(beforeOffset);
+  if (beforeTimeMs <= clock.wallMs() + CLOCK_SKEW_MAX_MS) {
+    return log.offsetAtTime(beforeTimeMs);
+  }
+  throw new ProglogError(
+    "invalid_argument",
+    `Cannot trim before ${beforeTimeMs} ms since 1970: that time is in the future`,
+  );
+}

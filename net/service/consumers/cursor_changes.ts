@@ -1,0 +1,247 @@
+/** Creates, describes, commits, resets and deletes a cursor on the leader. */
+import {
+  type CursorCommand,
+  type CursorRef,
+  encodeCursorCommand,
+} from "../../../core/cluster/cursor_commands.ts";
+import { CURSORS, type CursorState } from "../../../core/cluster/cursors.ts";
+import {
+  planCursorDeletion,
+  planCursorMove,
+} from "../../../core/cluster/plan_records.ts";
+import { encodeQueueCommand } from "../../../core/cluster/queue_commands.ts";
+import { QUEUES, type QueueState } from "../../../core/cluster/queues.ts";
+import type { Command } from "../../../core/cluster/replicated_state.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import type {
+  Cursor,
+  DeleteCursorRequest,
+  DeleteCursorResponse,
+  PutCursorRequest,
+  ResetRequest,
+  ResetResponse,
+} from "../../rpc/gen/proglog/v1/consumers_pb.ts";
+import type { Fields, Plain } from "../../rpc/types.ts";
+import type { Group } from "../group.ts";
+import { authorizeOwner } from "../guard.ts";
+import { planReport } from "../plan_report.ts";
+import { executeCommand } from "../replica.ts";
+import type { Call } from "../types.ts";
+import { failureOf } from "./commit_queue.ts";
+import { lagOf } from "./cursor_facts.ts";
+import {
+  cursorRef,
+  type OpenLog,
+  openLog,
+  resolvePosition,
+} from "./open_cursor.ts";
+
+/** The position, lease and lag of a cursor. */
+export type CursorInfo = Plain<Cursor>;
+
+/** A request to commit the position of a cursor. */
+export interface CommitRequest {
+  readonly log: string;
+  readonly name: string;
+  /** The offset after the last record that was processed. */
+  readonly nextOffset: number;
+  /** The epoch of the caller's lease, or 0 if it has none. */
+  readonly epoch: number;
+  /** Whether to respond only once the commit is durable. */
+  readonly durable: boolean;
+}
+
+/** Creates a cursor if it does not exist, and sets how much retention it holds back. */
+export async function putCursor(
+  group: Group,
+  call: Call,
+  request: Plain<PutCursorRequest>,
+): Promise<CursorInfo> {
+  const open = openLog(group, request.log, call);
+  const ref = cursorRef(open, request.name);
+  const offset = resolvePosition(open, request);
+  const { holdBytesMax } = request;
+  // A hold lets a mere reader fill the disk.
+  if (holdBytesMax) group.guard.authorize(call.peer, open.name, "admin");
+  const existing = group.replica.cursors.get(ref);
+  // Without the hold, retention deletes what another reader has yet to process.
+  if (holdBytesMax === 0 && existing?.holdBytesMax) {
+    authorizeCursorOwner(group, call, { open, cursor: existing });
+  }
+  const createdBy = call.peer.subject;
+  await changeCursor(group, {
+    kind: "put",
+    ...ref,
+    offset,
+    holdBytesMax,
+    createdBy,
+  });
+  return describeCursor(group, open, request.name);
+}
+
+/** Commits the position of a cursor. Throws `fenced` if another reader has the lease. */
+export async function commitCursor(
+  group: Group,
+  call: Call,
+  { log, name, nextOffset: offset, epoch, durable }: CommitRequest,
+): Promise<Record<never, never>> {
+  const open = openLog(group, log, call);
+  const cursor = requireCursor(group, open, name);
+  checkNotQueue(group, cursor);
+  checkCommitOffset(open, offset);
+  const isFenced = epoch !== cursor.epoch &&
+    (epoch !== 0 || cursor.holder !== "");
+  if (isFenced) throw failureOf({ name, epoch }, "fenced");
+  const { commits } = group.consumers;
+  const written = commits.add({ ...cursorRef(open, name), epoch, offset });
+  if (durable) {
+    commits.flush();
+    await written;
+  }
+  return {};
+}
+
+/** Moves a cursor, which ends its lease. */
+export async function resetCursor(
+  group: Group,
+  call: Call,
+  request: Plain<ResetRequest>,
+): Promise<Fields<ResetResponse>> {
+  const open = openLog(group, request.log, call);
+  const cursor = requireCursor(group, open, request.name);
+  authorizeCursorOwner(group, call, { open, cursor });
+  const offset = resolvePosition(open, request);
+  const plan = planCursorMove(open.state, cursor, offset);
+  if (!request.dryRun) {
+    const ref = cursorRef(open, request.name);
+    await changeCursor(group, { kind: "reset", ...ref, offset });
+  }
+  return { plan: planReport(plan, request) };
+}
+
+/** Deletes a cursor, and returns its last state. */
+export async function deleteCursor(
+  group: Group,
+  call: Call,
+  request: Plain<DeleteCursorRequest>,
+): Promise<Fields<DeleteCursorResponse>> {
+  const open = openLog(group, request.log, call);
+  const cursor = requireCursor(group, open, request.name);
+  authorizeCursorOwner(group, call, { open, cursor });
+  const info = describeCursor(group, open, request.name);
+  const plan = planCursorDeletion(open.state, cursor);
+  const ref = cursorRef(open, request.name);
+  if (!request.dryRun) await changeCursor(group, { kind: "delete", ...ref });
+  return { cursor: info, plan: planReport(plan, request) };
+}
+
+/** Returns the description of a cursor. Throws `not_found`. */
+export function describeCursor(
+  group: Group,
+  open: OpenLog,
+  name: string,
+): CursorInfo {
+  const cursor = requireCursor(group, open, name);
+  const { consumers, replica } = group;
+  const queue = replica.queues.get(cursor);
+  const { finishedAbove = 0 } = queue?.finished ?? {};
+  const lag = lagOf({
+    ...open,
+    cursor,
+    queue,
+    retention: replica.retention,
+    nowMs: consumers.clock.wallMs(),
+  });
+  return {
+    ...cursor,
+    ...lag,
+    log: open.name,
+    nextOffset: cursor.offset,
+    waiting: consumers.leases.waitingFor(cursor),
+    lagRecords: Math.max(0, lag.records - finishedAbove),
+    lagBytes: lag.bytes,
+    lagMs: lag.ms,
+  };
+}
+
+/** Executes a command after all pending commits, and notifies the cursor's readers. */
+export async function changeCursor(
+  { replica, consumers: { commits, leases, queues } }: Group,
+  command: Exclude<CursorCommand, { kind: "commit" }>,
+): Promise<void> {
+  commits.flush();
+  const bytes = encodeCursorCommand(command);
+  const queue = command.kind === "reset"
+    ? replica.queues.get(command)
+    : undefined;
+  // A reset ends the cursor's queue. The very next entry creates it again.
+  await Promise.all([
+    executeCommand(replica, { section: CURSORS, bytes }),
+    queue && executeCommand(replica, reopenCommand(queue)),
+  ]);
+  leases.changed(command);
+  queues.changed(command);
+}
+
+/** Throws `conflict` if a cursor is a work queue. */
+export function checkNotQueue({ replica }: Group, cursor: CursorRef): void {
+  if (replica.queues.get(cursor) === undefined) return;
+  throw new ProglogError(
+    "conflict",
+    `Cursor "${cursor.name}" is a work queue: only workers move it`,
+    { details: { cursor: cursor.name } },
+  );
+}
+
+/** Throws `offset_out_of_range` for an offset that no reader can have reached. */
+export function checkCommitOffset(
+  { log, name }: OpenLog,
+  offset: number,
+): void {
+  if (offset <= log.nextOffset) return;
+  throw new ProglogError(
+    "offset_out_of_range",
+    `Cannot commit up to offset ${offset}: log "${name}" ends at ${log.nextOffset}`,
+    {
+      details: {
+        offset,
+        lowest_offset: log.lowestOffset,
+        highest_offset: log.nextOffset - 1,
+      },
+    },
+  );
+}
+
+function requireCursor(group: Group, open: OpenLog, name: string): CursorState {
+  const cursor = group.replica.cursors.get(cursorRef(open, name));
+  if (cursor !== undefined) return cursor;
+  throw new ProglogError(
+    "not_found",
+    `There is no cursor "${name}" on log "${open.name}"`,
+    { details: { log: open.name, cursor: name } },
+  );
+}
+
+function authorizeCursorOwner(
+  { guard }: Group,
+  call: Call,
+  { open, cursor }: { readonly open: OpenLog; readonly cursor: CursorState },
+): void {
+  authorizeOwner(guard, call.peer, {
+    log: open.name,
+    what: `cursor "${cursor.name}"`,
+    createdBy: cursor.createdBy,
+  });
+}
+
+/** Returns the command that creates a queue with the same settings at its cursor. */
+function reopenCommand(queue: QueueState): Command {
+  const offset = queue.finished.floor;
+  const bytes = encodeQueueCommand({
+    ...queue,
+    kind: "open",
+    offset,
+    createdBy: "",
+  });
+  return { section: QUEUES, bytes };
+}

@@ -1,0 +1,113 @@
+/**
+ * Lists the cursors that a caller may see, by log and name. There can be 100,000, so
+ * the scan yields to the event loop.
+ */
+import type { CursorState } from "../../../core/cluster/cursors.ts";
+import { isInternal } from "../../../core/cluster/dead_log.ts";
+import type { LogId } from "../../../core/ids.ts";
+import type { ListCursorsRequest } from "../../rpc/gen/proglog/v1/consumers_pb.ts";
+import type { Plain } from "../../rpc/types.ts";
+import type { Group } from "../group.ts";
+import { isPermitted } from "../logs/log_access.ts";
+import type { Call } from "../types.ts";
+import { type CursorInfo, describeCursor } from "./cursor_changes.ts";
+import { openLog } from "./open_cursor.ts";
+
+const PAGE_MAX = 1_000;
+/** Number of matches at which they are sorted and cut to a page, to bound memory. */
+const MATCHES_MAX = 4 * PAGE_MAX;
+/** Number of cursors that a scan visits before it starts to yield. */
+const UNINTERRUPTED_COUNT = 10;
+
+/** One page of cursors. */
+export interface CursorPage {
+  readonly cursors: readonly CursorInfo[];
+  /** The token for the next page. Empty after the last one. */
+  readonly nextPage: string;
+}
+
+interface Match {
+  /** The sort key, "LOG CURSOR", which is also the page token. */
+  readonly key: string;
+  readonly cursor: CursorState;
+}
+
+/** Returns one page of the cursors of a log, or of all logs if none is named. */
+export async function listCursors(
+  group: Group,
+  call: Call,
+  request: Plain<ListCursorsRequest>,
+): Promise<CursorPage> {
+  const { cursors, logs } = group.replica;
+  const limit = Math.min(request.limit || PAGE_MAX, PAGE_MAX);
+  const matches = await findFirst(group, call, {
+    ...request,
+    limit: limit + 1,
+  });
+  const page = matches.slice(0, limit);
+  const infos: CursorInfo[] = [];
+  for (const { cursor } of page) {
+    await pauseIfDue(group, call, infos.length);
+    // The cursor may have been deleted, or its log renamed, during a pause.
+    const log = logs.get(cursor.logId)?.name;
+    if (log === undefined || cursors.get(cursor) === undefined) continue;
+    if (!mayRead(group, call, log)) continue;
+    infos.push(describeCursor(group, openLog(group, log, call), cursor.name));
+  }
+  const hasMore = matches.length > limit;
+  return { cursors: infos, nextPage: hasMore ? page.at(-1)?.key ?? "" : "" };
+}
+
+/** Returns the first `limit` visible cursors after the page token, in order. */
+async function findFirst(
+  group: Group,
+  call: Call,
+  { log: onlyLog, page, limit }: Plain<ListCursorsRequest>,
+): Promise<Match[]> {
+  const { cursors, logs } = group.replica;
+  const onlyId = onlyLog === undefined
+    ? undefined
+    : openLog(group, onlyLog, call).state.id;
+  // A log that the caller may not read has an empty name here.
+  const names = new Map<LogId, string>();
+  const visibleName = (id: LogId) => {
+    const cached = names.get(id);
+    if (cached !== undefined) return cached;
+    const name = logs.get(id)?.name ?? "";
+    const visible = name !== "" && mayRead(group, call, name) ? name : "";
+    names.set(id, visible);
+    return visible;
+  };
+  let matches: Match[] = [];
+  let visited = 0;
+  for (const cursor of cursors.values()) {
+    await pauseIfDue(group, call, visited++);
+    if (onlyId !== undefined && cursor.logId !== onlyId) continue;
+    if (isInternal(cursor)) continue;
+    const log = visibleName(cursor.logId);
+    const key = `${log} ${cursor.name}`;
+    if (log === "" || key <= page) continue;
+    matches.push({ key, cursor });
+    if (matches.length === MATCHES_MAX) matches = smallest(matches, limit);
+  }
+  return smallest(matches, limit);
+}
+
+function smallest(matches: readonly Match[], count: number): Match[] {
+  return matches.toSorted((a, b) => a.key < b.key ? -1 : 1).slice(0, count);
+}
+
+async function pauseIfDue(
+  { consumers: { shifts } }: Group,
+  call: Call,
+  visited: number,
+): Promise<void> {
+  const pause = visited > UNINTERRUPTED_COUNT ? shifts.yieldIfDue() : undefined;
+  if (pause === undefined) return;
+  await pause;
+  call.signal.throwIfAborted();
+}
+
+function mayRead({ guard }: Group, call: Call, log: string): boolean {
+  return isPermitted(guard, call.peer, { log, actions: ["consume"] });
+}

@@ -1,0 +1,253 @@
+/**
+ * A subscription: in one stream, a reader waits for the lease on its cursor, receives
+ * the records from there on, and commits its progress. The leader serves it.
+ */
+import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { type Offset, offset } from "../../../core/ids.ts";
+import {
+  Consumers,
+  type SubscribeRequest,
+  type SubscribeRequest_CommitPlace,
+  type SubscribeRequest_Open,
+  type SubscribeResponse,
+} from "../../rpc/gen/proglog/v1/consumers_pb.ts";
+import type { Fields, Plain } from "../../rpc/types.ts";
+import type { Group } from "../group.ts";
+import { parseName } from "../guard.ts";
+import type { Node } from "../node.ts";
+import { checkLogId, ReadAccess } from "../read_access.ts";
+import {
+  NO_END,
+  readBatch,
+  readWithReservation,
+  toResponse,
+} from "../records/fetch.ts";
+import { splitBatch } from "../records/record_batch.ts";
+import { routeStream } from "../relay.ts";
+import type {
+  Call,
+  FetchResponse,
+  Relayed,
+  RequestStream,
+  Sink,
+} from "../types.ts";
+import {
+  changeCursor,
+  checkCommitOffset,
+  checkNotQueue,
+} from "./cursor_changes.ts";
+import { type LeaseWaiter, noSuchCursor } from "./leases.ts";
+import {
+  authorizeRead,
+  cursorRef,
+  type OpenLog,
+  openLog,
+  resolvePosition,
+} from "./open_cursor.ts";
+
+const LEASE_MS = { min: 1_000, default: 10_000, max: 300_000 };
+const BATCH_BYTES_DEFAULT = 64 * 1024;
+
+/** A change of a subscription's lease or committed offset. */
+type Notice = Pick<
+  Fields<SubscribeResponse>,
+  "waiting" | "lease" | "committedOffset" | "logId"
+>;
+
+/** A response of a subscription. */
+export type SubscribeEvent = Notice | FetchResponse | Relayed;
+
+type Request = Plain<SubscribeRequest>;
+type OpenRequest = Plain<SubscribeRequest_Open>;
+
+/** Serves a subscription on the leader, or relays it there. */
+export async function subscribe(
+  node: Node,
+  call: Call,
+  { requests, sink }: {
+    readonly requests: RequestStream<Request>;
+    readonly sink: Sink<SubscribeEvent>;
+  },
+): Promise<void> {
+  const rest = requests[Symbol.asyncIterator]();
+  const next = await rest.next();
+  if (next.done) return;
+  const first = next.value;
+  const { open } = first;
+  if (open === undefined) {
+    throw new ProglogError(
+      "invalid_argument",
+      "Cannot subscribe: the first message must name a log and a cursor",
+    );
+  }
+  const name = authorizeRead(node, open.log, call);
+  const group = node.groupFor(name);
+  const method = Consumers.method.subscribe;
+  const stream = { method, log: name, first, rest, sink };
+  if (await routeStream(group, call, stream) === "relayed") return;
+  checkLogId(group, { name, id: open.logId || undefined }, call.peer);
+  const log = openLog(group, name, call);
+  const cursor = await ensureCursor(group, call, { log, open });
+  await new Subscription({ group, log, open, cursor, sink, call }).run(rest);
+}
+
+/** Returns the cursor that a request names, and creates it if necessary. */
+async function ensureCursor(
+  group: Group,
+  call: Call,
+  { log, open }: { readonly log: OpenLog; readonly open: OpenRequest },
+): Promise<CursorRef> {
+  const ref = cursorRef(log, open.cursor);
+  checkNotQueue(group, ref);
+  if (group.replica.cursors.get(ref) !== undefined) return ref;
+  if (open.mustExist) throw noSuchCursor(ref);
+  await changeCursor(group, {
+    kind: "put",
+    ...ref,
+    offset: resolvePosition(log, open),
+    holdBytesMax: undefined,
+    createdBy: call.peer.subject,
+  });
+  return ref;
+}
+
+interface SubscriptionOptions {
+  readonly group: Group;
+  readonly log: OpenLog;
+  readonly open: OpenRequest;
+  readonly cursor: CursorRef;
+  readonly sink: Sink<SubscribeEvent>;
+  readonly call: Call;
+}
+
+/** One reader of a cursor on the leader. */
+class Subscription {
+  readonly #options: SubscriptionOptions;
+  readonly #waiter: LeaseWaiter;
+  readonly #access: ReadAccess;
+  /** Aborts when the subscription ends, which stops the wait for records. */
+  readonly #closed = new AbortController();
+  /** The write of the latest commit. */
+  #lastCommit: Promise<number> | undefined;
+
+  constructor(options: SubscriptionOptions) {
+    this.#options = options;
+    const { group, log, call, cursor, open: { clientId, leaseMs } } = options;
+    this.#access = new ReadAccess(group, log.name, call);
+    this.#waiter = group.consumers.leases.join(cursor, {
+      clientId: parseName(clientId, { of: "client" }),
+      subject: call.peer.subject,
+      leaseMs: Math.min(
+        Math.max(leaseMs || LEASE_MS.default, LEASE_MS.min),
+        LEASE_MS.max,
+      ),
+      onWaiting: (holder) => this.#notify({ waiting: { holder } }),
+    });
+  }
+
+  /** Runs until the reader ends the stream or loses its lease. */
+  async run(requests: AsyncIterator<Request>): Promise<void> {
+    try {
+      await Promise.race([
+        this.#receiveCommits(requests),
+        this.#sendRecords(),
+        this.#waiter.lost,
+      ]);
+    } catch (error) {
+      // Deleting a log also deletes its cursors: report the log as the cause.
+      if (isProglogError(error, "not_found")) this.#access.check();
+      throw error;
+    } finally {
+      this.#closed.abort();
+      this.#options.group.consumers.leases.leave(this.#waiter);
+    }
+  }
+
+  /** Resolves when the reader has ended its side and its last commit is durable. */
+  async #receiveCommits(requests: AsyncIterator<Request>): Promise<void> {
+    const { clock, commits } = this.#options.group.consumers;
+    for (;;) {
+      const { done, value } = await requests.next();
+      if (done) break;
+      this.#waiter.heardMs = clock.monotonicMs();
+      if (value.commit !== undefined) this.#commit(value.commit);
+    }
+    if (this.#lastCommit === undefined) return;
+    commits.flush();
+    await this.#lastCommit;
+  }
+
+  #commit({ nextOffset, durable }: Plain<SubscribeRequest_CommitPlace>): void {
+    const { group, log, cursor } = this.#options;
+    const { epoch } = this.#waiter;
+    if (epoch === 0) {
+      throw new ProglogError(
+        "invalid_argument",
+        `Cannot commit cursor "${cursor.name}" before its lease is granted`,
+      );
+    }
+    checkCommitOffset(log, nextOffset);
+    const { commits } = group.consumers;
+    const written = commits.add({ ...cursor, epoch, offset: nextOffset });
+    if (durable) commits.flush();
+    // Commits that share a write share its confirmation.
+    if (written === this.#lastCommit) return;
+    this.#lastCommit = written;
+    written.then(
+      (committedOffset) => this.#notify({ committedOffset }),
+      (error) => this.#waiter.end(error),
+    );
+  }
+
+  async #sendRecords(): Promise<void> {
+    const { log: { log }, sink, call, open } = this.#options;
+    let from = this.#announceLease(await this.#waiter.granted);
+    const bytesMax = open.batchBytesMax || BATCH_BYTES_DEFAULT;
+    const appendTimes = open.allAppendTimes ? "all" : "first";
+    while (!this.#isClosed) {
+      const chunk = await readWithReservation(
+        { log, bytesMax, call },
+        (bytesMax) => {
+          this.#access.check();
+          return readBatch(log, {
+            from,
+            end: NO_END,
+            bytesMax,
+            call,
+            appendTimes,
+          });
+        },
+      );
+      if (this.#isClosed) return;
+      if (chunk === undefined) {
+        await log.whenReadable(from, this.#closed.signal);
+        continue;
+      }
+      from = offset(chunk.baseOffset + chunk.count);
+      for (const batch of splitBatch(chunk, Infinity)) {
+        if (!sink.send(toResponse(log, batch))) await sink.drained();
+      }
+    }
+  }
+
+  /** Tells the reader that it has the lease, and returns the offset to read from. */
+  #announceLease(epoch: number): Offset {
+    const { group, log: { log }, cursor } = this.#options;
+    const committed = group.replica.cursors.get(cursor)?.offset ?? 0;
+    const from = offset(Math.max(committed, log.lowestOffset));
+    this.#notify({
+      lease: { epoch, nextOffset: from, lostRecords: from - committed },
+    });
+    return from;
+  }
+
+  #notify(notice: Notice): void {
+    const { sink, log: { log } } = this.#options;
+    if (!this.#isClosed) sink.send({ ...notice, logId: log.id });
+  }
+
+  get #isClosed(): boolean {
+    return this.#closed.signal.aborted || this.#options.call.isClosed;
+  }
+}

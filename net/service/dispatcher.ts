@@ -1,0 +1,272 @@
+/**
+ * Builds the operations of the service from their specifications. Every operation, in
+ * every protocol, passes through the same steps here: fencing, audit, stream slots,
+ * rate limits, and, if it needs the leader, authorization and routing.
+ */
+import { assert } from "../../core/assert.ts";
+import { isProglogError } from "../../core/errors.ts";
+import type { Repeatable } from "../../core/outcomes.ts";
+import type { ApiMethod, Fields, Plain } from "../rpc/types.ts";
+import { leaderBarrier } from "./barriers.ts";
+import type { Group } from "./group.ts";
+import type { OpenStreams } from "./limits/open_streams.ts";
+import type { Account, SubjectLimits } from "./limits/subject_limits.ts";
+import { ThrottledSink, throttleRequests } from "./limits/throttle.ts";
+import type { Node } from "./node.ts";
+import type { Call, RequestStream, Sink } from "./types.ts";
+
+/** An operation with one request and one response. */
+export type UnaryOperation<Request, Response> = (
+  call: Call,
+  request: Request,
+) => Promise<Response>;
+
+/** A unary operation whose request and response have the fields of two API messages. */
+export type ApiOperation<Request, Response> = UnaryOperation<
+  Plain<Request>,
+  Fields<Response>
+>;
+
+/** An operation with one request and a stream of responses. */
+export type StreamOperation<Request, Response> = (
+  call: Call,
+  request: Request,
+  sink: Sink<Response>,
+) => Promise<void>;
+
+/** An operation with a stream in each direction. */
+export type DuplexOperation<Request, Response> = (
+  call: Call,
+  requests: RequestStream<Request>,
+  sink: Sink<Response>,
+) => Promise<void>;
+
+/** The policies that apply to an operation. */
+export interface OperationSpec<Request, Response> {
+  readonly method: ApiMethod;
+  /** Whether the operation is exempt from the caller's rate limits. */
+  readonly isUnlimited?: boolean;
+  /** Whether a fenced node rejects the operation. Operators may still inspect it. */
+  readonly servesRecords?: boolean;
+  /** Reports whether a request makes a change that belongs in the audit log. */
+  readonly isAudited?: (request: Request) => boolean;
+  /** Returns the bytes of a request that count against the caller's limit. */
+  readonly requestBytes?: (request: Request) => number;
+  /** Returns the bytes of a response that count against the caller's limit. */
+  readonly responseBytes?: (response: Response) => number;
+}
+
+/** The specification of an operation that runs on the leader. */
+export interface LeaderSpec<Request, Response>
+  extends OperationSpec<Request, Response> {
+  /** Checks the caller's permission, and returns the log whose leader is needed. */
+  readonly authorize: (call: Call, request: Request) => string;
+  /** Whether running the request twice has the same effect as once. Default "no". */
+  readonly isRepeatable?: Repeatable;
+  /** Runs on the leader, once it has applied everything that was acknowledged. */
+  readonly execute: (
+    group: Group,
+    call: Call,
+    request: Request,
+  ) => Response | Promise<Response>;
+}
+
+/** A change that a caller requested. */
+export interface Change {
+  readonly method: ApiMethod;
+  readonly call: Call;
+  /** Undefined if the request could not be decoded. */
+  readonly request: unknown;
+}
+
+/** A request that a protocol could not decode. */
+export interface MalformedRequest {
+  readonly method: ApiMethod;
+  readonly sizeBytes: number;
+  /** The error of the decoder. */
+  readonly error: unknown;
+}
+
+/** Records the changes that callers request. */
+export interface ChangeLog {
+  succeeded(change: Change): void;
+  /** Not called if the caller was denied: `CallObserver.rejected` reports that. */
+  failed(change: Change, error: unknown): void;
+}
+
+/** The dependencies of a `Dispatcher`. */
+export interface DispatcherOptions {
+  readonly node: Node;
+  readonly limits: SubjectLimits;
+  readonly streams: OpenStreams;
+  readonly changes?: ChangeLog | undefined;
+}
+
+/** An `isAudited` for operations whose every request makes a change. */
+export function always(): boolean {
+  return true;
+}
+
+/** An `isAudited` for operations that have a dry run. */
+export function unlessDryRun(
+  { dryRun }: { readonly dryRun?: boolean },
+): boolean {
+  return !dryRun;
+}
+
+/** Wraps the implementations of operations in the steps that all of them share. */
+export class Dispatcher {
+  readonly node: Node;
+  readonly #options: DispatcherOptions;
+  /** The policies of the operations that have one request. */
+  readonly #specs = new Map<ApiMethod, OperationSpec<never, never>>();
+
+  constructor(options: DispatcherOptions) {
+    this.node = options.node;
+    this.#options = options;
+  }
+
+  /** Returns an operation that starts on the node that receives it. */
+  unary<Request, Response>(
+    spec: OperationSpec<Request, Response>,
+    execute: (call: Call, request: Request) => Response | Promise<Response>,
+  ): UnaryOperation<Request, Response> {
+    const { limits } = this.#options;
+    this.#specs.set(spec.method, spec);
+    const operation = async (call: Call, request: Request) => {
+      const account = this.#admit(spec, call);
+      if (account === undefined) return await execute(call, request);
+      const bytes = spec.requestBytes?.(request) ?? 0;
+      const delay = limits.admit(account, call, bytes);
+      if (delay !== undefined) await delay;
+      const response = await execute(call, request);
+      // The size was unknown in advance, so the next request waits for it.
+      limits.charge(account, spec.responseBytes?.(response) ?? 0);
+      return response;
+    };
+    return this.#audit(spec, operation);
+  }
+
+  /** Returns an operation that runs on the leader of the log that it concerns. */
+  onLeader<Request, Response>(
+    spec: LeaderSpec<Request, Response>,
+  ): UnaryOperation<Request, Response> {
+    return this.unary(
+      spec,
+      (call, request) => runOnLeader(this.node, spec, { call, request }),
+    );
+  }
+
+  /** Returns an operation with a stream of responses. */
+  stream<Request, Response>(
+    spec: OperationSpec<Request, Response>,
+    execute: StreamOperation<Request, Response>,
+  ): StreamOperation<Request, Response> {
+    const { limits, streams } = this.#options;
+    this.#specs.set(spec.method, spec);
+    return (call, request, sink) =>
+      streams.run(call, async () => {
+        const account = this.#admit(spec, call);
+        if (account === undefined) return await execute(call, request, sink);
+        await limits.admit(account, call, spec.requestBytes?.(request) ?? 0);
+        await limits.waitForBacklog(account, call);
+        const throttle = { limits, account, call };
+        const throttled = new ThrottledSink(sink, throttle, spec.responseBytes);
+        await execute(call, request, throttled);
+      });
+  }
+
+  /** Returns an operation with a stream in each direction. */
+  duplex<Request, Response>(
+    spec: OperationSpec<Request, Response>,
+    execute: DuplexOperation<Request, Response>,
+  ): DuplexOperation<Request, Response> {
+    const { limits, streams } = this.#options;
+    return (call, requests, sink) =>
+      streams.run(call, async () => {
+        const account = this.#admit(spec, call);
+        if (account === undefined) return await execute(call, requests, sink);
+        await limits.admit(account, call, 0);
+        const throttle = { limits, account, call };
+        await execute(
+          call,
+          throttleRequests(requests, throttle, spec.requestBytes),
+          new ThrottledSink(sink, throttle, spec.responseBytes),
+        );
+      });
+  }
+
+  /** Applies an operation's limits and audit to a malformed request, and rejects it. */
+  async rejectMalformed(
+    call: Call,
+    { method, sizeBytes, error }: MalformedRequest,
+  ): Promise<never> {
+    const { limits, changes } = this.#options;
+    const spec = this.#specs.get(method);
+    assert(spec !== undefined, "The method has no operation");
+    const account = this.#admit(spec, call);
+    if (account !== undefined) await limits.admit(account, call, sizeBytes);
+    if (spec.isAudited !== undefined) {
+      changes?.failed({ method, call, request: undefined }, error);
+    }
+    throw error;
+  }
+
+  /** Applies fencing, and returns the account that pays for the call, if any. */
+  #admit(
+    spec: Pick<OperationSpec<never, never>, "isUnlimited" | "servesRecords">,
+    call: Call,
+  ): Account | undefined {
+    const fenced = spec.servesRecords ? this.node.fenced : undefined;
+    if (fenced !== undefined) throw fenced;
+    return spec.isUnlimited ? undefined : this.#options.limits.accountFor(call);
+  }
+
+  #audit<Request, Response>(
+    { method, isAudited }: OperationSpec<Request, Response>,
+    operation: UnaryOperation<Request, Response>,
+  ): UnaryOperation<Request, Response> {
+    const { changes } = this.#options;
+    if (changes === undefined || isAudited === undefined) return operation;
+    return async (call, request) => {
+      if (!isAudited(request)) return await operation(call, request);
+      const change = { method, call, request };
+      try {
+        const response = await operation(call, request);
+        changes.succeeded(change);
+        return response;
+      } catch (error) {
+        if (!isDenial(error)) changes.failed(change, error);
+        throw error;
+      }
+    };
+  }
+}
+
+/**
+ * Authorizes a request and runs it on the leader. Operations that also have work to do
+ * on the receiving node call this directly.
+ */
+export function runOnLeader<Request, Response>(
+  node: Node,
+  spec: LeaderSpec<Request, Response>,
+  { call, request }: { readonly call: Call; readonly request: Request },
+): Promise<Response> {
+  const log = spec.authorize(call, request);
+  const group = node.groupFor(log);
+  return group.forwarder.unary(spec.method, call, {
+    log,
+    request,
+    isRepeatable: spec.isRepeatable ?? "no",
+    execute: async () => {
+      await leaderBarrier(group, call);
+      return await spec.execute(group, call, request);
+    },
+  });
+}
+
+/** Reports whether an error means that the caller is unknown or lacks a permission. */
+export function isDenial(error: unknown): boolean {
+  return isProglogError(error, "permission_denied") ||
+    isProglogError(error, "unauthenticated");
+}

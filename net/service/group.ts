@@ -1,0 +1,64 @@
+/** One Raft group as the operations of the service use it. */
+import type { Clock, Random, Scheduler } from "../../core/env.ts";
+import { RECORD_BYTES_DEFAULT } from "../../core/limits.ts";
+import { ConsumerState } from "./consumers/consumer_state.ts";
+import { Forwarder, type LeaderFinder } from "./forward.ts";
+import type { Guard } from "./guard.ts";
+import type { LeaderTransport } from "./leader_transport.ts";
+import { AutoCreator } from "./logs/auto_create.ts";
+import type { GroupReplica, ServedLog } from "./replica.ts";
+
+/** The dependencies and settings of a `Group`. */
+export interface GroupOptions {
+  readonly replica: GroupReplica;
+  /** Returns a log of the group, or undefined if it does not exist. */
+  readonly log: (name: string) => ServedLog | undefined;
+  readonly guard: Guard;
+  readonly leaders: LeaderFinder;
+  readonly transport: LeaderTransport;
+  readonly clock: Clock;
+  readonly scheduler: Scheduler;
+  readonly random: Random;
+  /** Maximum size of a record, including its tag and length. */
+  readonly recordBytesMax?: number | undefined;
+  /** Whether producing to a log that does not exist creates it. */
+  readonly createsLogs?: boolean | undefined;
+}
+
+/** The local replica of a group, the route to its leader, and the leader's soft state. */
+export class Group {
+  readonly replica: GroupReplica;
+  /** Returns a log of the group, or undefined if it does not exist. */
+  readonly log: (name: string) => ServedLog | undefined;
+  readonly guard: Guard;
+  /** Maximum size of a record, including its tag and length. */
+  readonly recordBytesMax: number;
+  /** Creates logs on their first append. Undefined if that is turned off. */
+  readonly autoCreator: AutoCreator | undefined;
+  readonly consumers: ConsumerState;
+  readonly forwarder: Forwarder;
+
+  constructor(options: GroupOptions) {
+    this.replica = options.replica;
+    this.log = options.log;
+    this.guard = options.guard;
+    this.recordBytesMax = options.recordBytesMax ?? RECORD_BYTES_DEFAULT;
+    this.autoCreator = options.createsLogs
+      ? new AutoCreator(options)
+      : undefined;
+    this.consumers = new ConsumerState(options);
+    this.forwarder = new Forwarder(options);
+  }
+
+  /** Must be called whenever the group's leader may have changed. */
+  leaderChanged(): void {
+    this.forwarder.leaderChanged();
+    this.consumers.leaderChanged();
+  }
+
+  /** Ends all leases and queues, and closes the connections to the leader. */
+  close(): void {
+    this.consumers.close();
+    this.forwarder.close();
+  }
+}

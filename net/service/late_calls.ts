@@ -1,0 +1,60 @@
+/**
+ * Rejects forwarded calls that a healed link delivers after their deadline. Their
+ * callers have already been told that the outcome is unknown, and may have moved on.
+ *
+ * A forwarding node sends each deadline as a time on its own monotonic clock. The
+ * fastest call on a connection gives the offset between the two clocks.
+ */
+import { CALLER_DEADLINE } from "../../core/call_headers.ts";
+import { ProglogError } from "../../core/errors.ts";
+import type { Caller, IncomingCall } from "./types.ts";
+
+/** Upper bound on the drift between two clocks, in milliseconds per millisecond. */
+const DRIFT_MAX = 2e-4;
+/**
+ * How long calls may be late before the offset is measured again. Calls that a broken
+ * link delayed arrive together, so a longer run means that a machine was suspended.
+ */
+const LATE_MAX_MS = 2_000;
+
+/** The measured offset between the clocks at the two ends of a connection. */
+interface ClockOffset {
+  /** The smallest observed lead of the local clock, including the network delay. */
+  readonly aheadMs: number;
+  readonly measuredAtMs: number;
+  /** The start of the current run of late calls, if there is one. */
+  lateSinceMs: number | undefined;
+}
+
+/** Detects late calls from other nodes. */
+export class LateCalls {
+  /** One offset per connection, keyed by the connection's own peer object. */
+  readonly #offsets = new WeakMap<Caller, ClockOffset>();
+
+  /** Throws `deadline_exceeded` if a call from another node arrived too late. */
+  check(call: IncomingCall, nowMs: number): void {
+    const { peer, deadlineMs } = call;
+    if (peer.role !== "peer" || deadlineMs === undefined) return;
+    const remoteDeadlineMs = Number(call.header(CALLER_DEADLINE) ?? NaN);
+    if (!Number.isFinite(remoteDeadlineMs)) return;
+    // `deadlineMs` is the arrival time plus the time that was left at the sender.
+    const aheadMs = deadlineMs - remoteDeadlineMs;
+    const measured = { aheadMs, measuredAtMs: nowMs, lateSinceMs: undefined };
+    const offset = this.#offsets.get(peer) ?? measured;
+    const boundMs = offset.aheadMs + DRIFT_MAX * (nowMs - offset.measuredAtMs);
+    if (aheadMs <= boundMs) return void this.#offsets.set(peer, measured);
+    if (remoteDeadlineMs + boundMs > nowMs) {
+      offset.lateSinceMs = undefined;
+      return;
+    }
+    offset.lateSinceMs ??= nowMs;
+    if (nowMs - offset.lateSinceMs > LATE_MAX_MS) {
+      return void this.#offsets.set(peer, measured);
+    }
+    throw new ProglogError(
+      "deadline_exceeded",
+      "The request arrived after its deadline, over a link that had been interrupted",
+      { outcome: "not_done" },
+    );
+  }
+}

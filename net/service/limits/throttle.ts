@@ -1,0 +1,59 @@
+/** Slows the messages of a stream down to the byte rate that its subject is allowed. */
+import type { Call, RequestStream, Sink } from "../types.ts";
+import type { Account, SubjectLimits } from "./subject_limits.ts";
+
+/** The account that pays for the messages of a stream. */
+export interface Throttle {
+  readonly limits: SubjectLimits;
+  readonly account: Account;
+  readonly call: Pick<Call, "signal">;
+}
+
+/** Yields each request once the account can pay for its bytes. */
+export async function* throttleRequests<T>(
+  requests: RequestStream<T>,
+  { limits, account }: Throttle,
+  sizeOf: (request: T) => number = () => 0,
+): AsyncGenerator<T, void, undefined> {
+  for await (const request of requests) {
+    const delay = limits.throttle(account, sizeOf(request));
+    if (delay !== undefined) await delay;
+    yield request;
+  }
+}
+
+/** A sink that sends each response at once, and delays the next one to pay for it. */
+export class ThrottledSink<T> implements Sink<T> {
+  readonly #sink: Sink<T>;
+  readonly #throttle: Throttle;
+  readonly #sizeOf: (response: T) => number;
+  #delay: Promise<void> | undefined;
+
+  constructor(
+    sink: Sink<T>,
+    throttle: Throttle,
+    sizeOf: (response: T) => number = () => 0,
+  ) {
+    this.#sink = sink;
+    this.#throttle = throttle;
+    this.#sizeOf = sizeOf;
+  }
+
+  send(response: T): boolean {
+    const { limits, account, call } = this.#throttle;
+    const bytes = this.#sizeOf(response);
+    const hasCapacity = this.#sink.send(response);
+    this.#delay = limits.throttle(account, bytes, call.signal) ?? this.#delay;
+    return hasCapacity && this.#delay === undefined;
+  }
+
+  hasCapacity(): boolean {
+    return this.#delay === undefined && this.#sink.hasCapacity();
+  }
+
+  async drained(): Promise<void> {
+    await this.#delay;
+    this.#delay = undefined;
+    await this.#sink.drained();
+  }
+}

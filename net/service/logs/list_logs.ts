@@ -1,0 +1,109 @@
+/**
+ * Lists the logs that a caller may see. There can be 100,000, and each needs a policy
+ * check, so the scan yields to the event loop.
+ */
+import type { LogState } from "../../../core/cluster/logs.ts";
+import {
+  type ListLogsRequest,
+  LogOrder,
+} from "../../rpc/gen/proglog/v1/logs_pb.ts";
+import type { Plain } from "../../rpc/types.ts";
+import type { Group } from "../group.ts";
+import type { Call } from "../types.ts";
+import { isPermitted, VIEW_ACTIONS } from "./log_access.ts";
+import { describeLog, type LogInfo } from "./log_info.ts";
+
+const PAGE_MAX = 1_000;
+/** Maximum number of labels on a page, so that it fits into one message. */
+const PAGE_LABELS_MAX = 4_000;
+/** Number of logs that a scan visits before it starts to yield. */
+const UNINTERRUPTED_COUNT = 10;
+
+/** One page of logs. */
+export interface LogPage {
+  readonly logs: readonly LogInfo[];
+  /** The token for the next page. Empty after the last one. */
+  readonly nextPage: string;
+}
+
+/** Returns one page of logs. Only the order by name has further pages. */
+export async function listLogs(
+  group: Group,
+  call: Call,
+  request: Plain<ListLogsRequest>,
+): Promise<LogPage> {
+  const limit = Math.min(request.limit || PAGE_MAX, PAGE_MAX);
+  if (request.order !== LogOrder.NAME) {
+    const top = await findTopLogs(group, call, { ...request, limit });
+    return { logs: top.map(describeLog), nextPage: "" };
+  }
+  const logs: LogInfo[] = [];
+  let labelCount = 0;
+  for await (const log of scanLogs(group, call, request)) {
+    if (!isVisible(group, call, log)) continue;
+    if (logs.length === limit || labelCount >= PAGE_LABELS_MAX) {
+      return { logs, nextPage: logs.at(-1)?.name ?? "" };
+    }
+    logs.push(describeLog(log));
+    labelCount += log.labels.size;
+  }
+  return { logs, nextPage: "" };
+}
+
+/** Returns the largest or the most recently written logs, in descending order. */
+async function findTopLogs(
+  group: Group,
+  call: Call,
+  { prefix, limit, order }: Plain<ListLogsRequest>,
+): Promise<LogState[]> {
+  const sortKey = order === LogOrder.SIZE
+    ? ({ sizeBytes }: LogState) => sizeBytes
+    : ({ appendedMs }: LogState) => appendedMs;
+  const top: LogState[] = [];
+  for await (const log of scanLogs(group, call, { prefix, page: "" })) {
+    const key = sortKey(log);
+    const last = top.length < limit ? undefined : top.at(-1);
+    if (last !== undefined && sortKey(last) >= key) continue;
+    if (!isVisible(group, call, log)) continue;
+    const index = top.findIndex((other) => sortKey(other) < key);
+    top.splice(index === -1 ? top.length : index, 0, log);
+    if (top.length > limit) top.pop();
+  }
+  let labelCount = 0;
+  return top.filter(({ labels }) =>
+    (labelCount += labels.size) <= PAGE_LABELS_MAX
+  );
+}
+
+/** Yields the logs with a prefix whose names sort after `page`, in name order. */
+async function* scanLogs(
+  { replica: { logs }, consumers: { shifts } }: Group,
+  call: Call,
+  { prefix, page }: { readonly prefix: string; readonly page: string },
+): AsyncGenerator<LogState, void, undefined> {
+  let count = 0;
+  let after = page;
+  for (let isComplete = false; !isComplete;) {
+    isComplete = true;
+    for (const name of logs.sortedNames({ prefix, after })) {
+      const id = logs.findId(name);
+      const log = id === undefined ? undefined : logs.get(id);
+      if (log !== undefined) yield log;
+      after = name;
+      count += 1;
+      const pause = count > UNINTERRUPTED_COUNT
+        ? shifts.yieldIfDue()
+        : undefined;
+      if (pause === undefined) continue;
+      await pause;
+      call.signal.throwIfAborted();
+      // Logs may have been created or deleted, so the iterator is stale.
+      isComplete = false;
+      break;
+    }
+  }
+}
+
+function isVisible({ guard }: Group, call: Call, { name }: LogState): boolean {
+  return isPermitted(guard, call.peer, { log: name, actions: VIEW_ACTIONS });
+}

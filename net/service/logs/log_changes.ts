@@ -1,0 +1,225 @@
+/** Creates, describes, alters, deletes and renames a log on the leader. */
+import { ByteReader } from "../../../core/byte_codec.ts";
+import { isReservedLabel } from "../../../core/cluster/feature_state.ts";
+import {
+  encodeLogCommand,
+  type LogChange,
+  type LogCommand,
+} from "../../../core/cluster/log_commands.ts";
+import {
+  isExpired,
+  LIFETIME_LABELS,
+  shouldRecordUse,
+} from "../../../core/cluster/log_lifetime.ts";
+import { LOGS, type LogState } from "../../../core/cluster/logs.ts";
+import { throwIfRejected } from "../../../core/cluster/plan.ts";
+import { planDeletion } from "../../../core/cluster/plan_records.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import type { LogId } from "../../../core/ids.ts";
+import { noSuchLogError, wrongLogIdError } from "../barriers.ts";
+import type { Group } from "../group.ts";
+import { parseLogName, parseNewLogName } from "../guard.ts";
+import { type PlanReport, planReport } from "../plan_report.ts";
+import { executeCommand } from "../replica.ts";
+import type { Call } from "../types.ts";
+import {
+  describeLog,
+  type LogInfo,
+  type LogSettings,
+  toLogChange,
+} from "./log_info.ts";
+import { logView, planAlteration } from "./log_plans.ts";
+import { renameLog, renameMovedDeadLog } from "./rename_log.ts";
+
+/** A request to create a log. */
+export interface CreateLogRequest {
+  readonly name: string;
+  readonly settings?: LogSettings | undefined;
+}
+
+/** A request to describe a log. */
+export interface DescribeLogRequest {
+  readonly name: string;
+  /** Whether the request counts as a use, which restarts the log's time to live. */
+  readonly use?: boolean;
+}
+
+/** A request to delete a log. */
+export interface DeleteLogRequest {
+  readonly name: string;
+  /** The ID that the log must have. Undefined or 0 accepts any log. */
+  readonly expectLogId?: number;
+  /** Whether to return the plan without applying it. */
+  readonly dryRun?: boolean;
+}
+
+/** A request to change the settings of a log. */
+export interface AlterLogRequest extends DeleteLogRequest {
+  readonly settings?: LogSettings | undefined;
+  /** Whether to reset the size limit to the agent's default. */
+  readonly defaultBytes?: boolean;
+  /** Whether to reset the age limit to the agent's default. */
+  readonly defaultMs?: boolean;
+}
+
+/** A request to rename a log. */
+export interface RenameLogRequest {
+  readonly name: string;
+  readonly newName: string;
+}
+
+/** An altered log, and the effect of the change. */
+export interface AlteredLog extends LogInfo {
+  readonly plan?: PlanReport | undefined;
+}
+
+/** A log as it was before its deletion, and the effect of that. */
+export interface DeletedLog {
+  readonly log?: LogInfo | undefined;
+  readonly plan?: PlanReport | undefined;
+}
+
+/** Creates a log, replacing an expired one of the same name. Throws `already_exists`. */
+export async function createLog(
+  group: Group,
+  call: Call,
+  request: CreateLogRequest,
+): Promise<LogInfo> {
+  const name = parseNewLogName(request.name);
+  const former = findByName(group, name);
+  if (former !== undefined && isExpired(former, nowMs(group))) {
+    await execute(group, { kind: "delete", id: former.id });
+  }
+  const result = await execute(group, {
+    kind: "create",
+    name,
+    createdBy: call.peer.subject ?? "",
+    change: toLogChange(request.settings),
+  });
+  const id = new ByteReader(result, "the ID of a log").varint() as LogId;
+  return describeById(group, id);
+}
+
+/** Returns the description of a log. Throws `not_found`. */
+export async function getLog(
+  group: Group,
+  call: Call,
+  request: DescribeLogRequest,
+): Promise<LogInfo> {
+  const log = requireLog(group, call, request);
+  const usedMs = nowMs(group);
+  if (request.use && shouldRecordUse(log, usedMs)) {
+    const labels = new Map([[LIFETIME_LABELS.used, `${usedMs}`]]);
+    await execute(group, { kind: "alter", id: log.id, change: { labels } });
+  }
+  return describeById(group, log.id);
+}
+
+/** Changes the settings of a log. Throws `not_found` or `invalid_argument`. */
+export async function alterLog(
+  group: Group,
+  call: Call,
+  request: AlterLogRequest,
+): Promise<AlteredLog> {
+  const log = requireLog(group, call, request);
+  const change: LogChange = {
+    ...toLogChange(request.settings),
+    ...(request.defaultBytes && { retentionBytes: "default" }),
+    ...(request.defaultMs && { retentionMs: "default" }),
+  };
+  checkLabels(log, change);
+  const plan = await planAlteration(group, log, change);
+  if (!request.dryRun) {
+    throwIfRejected(plan);
+    await execute(group, { kind: "alter", id: log.id, change });
+  }
+  return { ...describeById(group, log.id), plan: planReport(plan, request) };
+}
+
+/** Deletes a log with its cursors and queues. Throws `not_found`. */
+export async function deleteLog(
+  group: Group,
+  call: Call,
+  request: DeleteLogRequest,
+): Promise<DeletedLog> {
+  const log = requireLog(group, call, request);
+  const view = logView(group, log);
+  const plan = planDeletion(view);
+  const response = { log: describeLog(log), plan: planReport(plan, request) };
+  if (request.dryRun) return response;
+  throwIfRejected(plan);
+  await execute(group, { kind: "delete", id: log.id });
+  for (const cursor of view.cursors) group.consumers.leases.changed(cursor);
+  return response;
+}
+
+/** Renames a log and its dead-letter log. Throws `not_found` or `already_exists`. */
+export async function moveLog(
+  group: Group,
+  call: Call,
+  request: RenameLogRequest,
+): Promise<LogInfo> {
+  const renaming = {
+    name: parseLogName(request.name),
+    newName: parseNewLogName(request.newName),
+    caller: call.peer,
+  };
+  const movedId = await renameMovedDeadLog(group, renaming);
+  if (movedId !== undefined) return describeById(group, movedId);
+  const { id } = requireLog(group, call, request);
+  await renameLog(group, id, renaming);
+  return describeById(group, id);
+}
+
+/** Returns a log. Throws `not_found` if it is missing, has expired or has another ID. */
+function requireLog(
+  group: Group,
+  call: Call,
+  request: Pick<DeleteLogRequest, "name" | "expectLogId">,
+): LogState {
+  const name = parseLogName(request.name);
+  const log = findByName(group, name);
+  if (log === undefined || isExpired(log, nowMs(group))) {
+    throw noSuchLogError(group, name, call.peer);
+  }
+  const { expectLogId } = request;
+  if (!expectLogId || expectLogId === log.id) return log;
+  throw wrongLogIdError(name, expectLogId);
+}
+
+function findByName(
+  { replica: { logs } }: Group,
+  name: string,
+): LogState | undefined {
+  const id = logs.findId(name);
+  return id === undefined ? undefined : logs.get(id);
+}
+
+function describeById(group: Group, id: LogId): LogInfo {
+  const log = group.replica.logs.get(id);
+  if (log !== undefined) return describeLog(log);
+  throw new ProglogError("not_found", "The log was deleted during the request");
+}
+
+async function execute(group: Group, command: LogCommand): Promise<Uint8Array> {
+  const bytes = encodeLogCommand(command);
+  const result = await executeCommand(group.replica, { section: LOGS, bytes });
+  if (command.kind === "delete") group.consumers.queues.logChanged(command.id);
+  return result;
+}
+
+/** Throws `invalid_argument` if a change touches a reserved label. */
+function checkLabels(log: LogState, { labels }: LogChange): void {
+  for (const key of labels?.keys() ?? []) {
+    if (!isReservedLabel(log, key)) continue;
+    throw new ProglogError(
+      "invalid_argument",
+      `Cannot change the label "${key}": it is reserved for the feature level`,
+      { details: { kind: "feature_label" } },
+    );
+  }
+}
+
+function nowMs(group: Group): number {
+  return group.consumers.clock.wallMs();
+}

@@ -1,0 +1,63 @@
+/** The description of a log that callers get, and the settings that they may change. */
+import { visibleLabels } from "../../../core/cluster/feature_state.ts";
+import type { LogChange } from "../../../core/cluster/log_commands.ts";
+import type { LogState } from "../../../core/cluster/logs.ts";
+
+/** The settings of a log. A limit of 0 means none, and undefined the agent's default. */
+export interface LogSettings {
+  readonly retentionBytes?: number | undefined;
+  readonly retentionMs?: number | undefined;
+  /** In a request, an empty value removes the label. */
+  readonly labels: Readonly<Record<string, string>>;
+}
+
+/** The state and settings of a log. Times are milliseconds since the epoch. */
+export interface LogInfo {
+  readonly name: string;
+  /** The ID of the log. It survives a rename and is never reused. */
+  readonly id: number;
+  readonly lowestOffset: number;
+  readonly nextOffset: number;
+  readonly sizeBytes: number;
+  readonly appendedMs: number;
+  readonly createdMs: number;
+  readonly createdBy: string;
+  readonly settings?: LogSettings | undefined;
+}
+
+/** Returns the description of a log. */
+export function describeLog(log: LogState): LogInfo {
+  const { name, id, nextOffset, sizeBytes, appendedMs, createdMs, createdBy } =
+    log;
+  return {
+    name,
+    id,
+    lowestOffset: log.startOffset,
+    nextOffset,
+    sizeBytes,
+    appendedMs,
+    createdMs,
+    createdBy,
+    settings: {
+      retentionBytes: toApiLimit(log.retentionBytes),
+      retentionMs: toApiLimit(log.retentionMs),
+      labels: Object.fromEntries(visibleLabels(log)),
+    },
+  };
+}
+
+/** Converts a retention limit to the form of the API, in which 0 means no limit. */
+export function toApiLimit(limit: number | undefined): number | undefined {
+  return limit === Infinity ? 0 : limit;
+}
+
+/** Returns the change that applies the given settings. */
+export function toLogChange(settings: LogSettings | undefined): LogChange {
+  if (settings === undefined) return {};
+  const { retentionBytes, retentionMs, labels } = settings;
+  return {
+    retentionBytes: retentionBytes === 0 ? Infinity : retentionBytes,
+    retentionMs: retentionMs === 0 ? Infinity : retentionMs,
+    labels: new Map(Object.entries(labels)),
+  };
+}

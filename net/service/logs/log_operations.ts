@@ -1,0 +1,112 @@
+/** The operations that manage logs, and the permissions that they need. */
+import type { Action } from "../../../core/actions.ts";
+import { isWriterLabel } from "../../../core/cluster/log_lifetime.ts";
+import {
+  type ListLogsRequest,
+  Logs,
+} from "../../rpc/gen/proglog/v1/logs_pb.ts";
+import type { Plain } from "../../rpc/types.ts";
+import {
+  always,
+  type Dispatcher,
+  type UnaryOperation,
+  unlessDryRun,
+} from "../dispatcher.ts";
+import { parseLogName } from "../guard.ts";
+import { ANY_LOG } from "../node.ts";
+import type { Call } from "../types.ts";
+import { listLogs, type LogPage } from "./list_logs.ts";
+import { authorizeAny, VIEW_ACTIONS } from "./log_access.ts";
+import {
+  type AlteredLog,
+  alterLog,
+  type AlterLogRequest,
+  createLog,
+  type CreateLogRequest,
+  type DeletedLog,
+  deleteLog,
+  type DeleteLogRequest,
+  type DescribeLogRequest,
+  getLog,
+  moveLog,
+  type RenameLogRequest,
+} from "./log_changes.ts";
+import type { LogInfo } from "./log_info.ts";
+
+/** The operations on logs. All of them run on the leader. */
+export interface LogOperations {
+  readonly create: UnaryOperation<CreateLogRequest, LogInfo>;
+  readonly list: UnaryOperation<Plain<ListLogsRequest>, LogPage>;
+  readonly describe: UnaryOperation<DescribeLogRequest, LogInfo>;
+  readonly alter: UnaryOperation<AlterLogRequest, AlteredLog>;
+  readonly delete: UnaryOperation<DeleteLogRequest, DeletedLog>;
+  readonly rename: UnaryOperation<RenameLogRequest, LogInfo>;
+}
+
+/** Returns the operations on logs. */
+export function logOperations(dispatcher: Dispatcher): LogOperations {
+  const { method } = Logs;
+  const authorize = (call: Call, name: string, actions: readonly Action[]) => {
+    const log = parseLogName(name);
+    authorizeAny(dispatcher.node.guard, call.peer, { log, actions });
+    return log;
+  };
+  return {
+    create: dispatcher.onLeader({
+      method: method.create,
+      isAudited: always,
+      authorize: (call, { name }) => authorize(call, name, ["create"]),
+      execute: createLog,
+    }),
+    list: dispatcher.onLeader({
+      method: method.list,
+      isRepeatable: "yes",
+      authorize: () => ANY_LOG,
+      execute: listLogs,
+    }),
+    describe: dispatcher.onLeader({
+      method: method.describe,
+      isRepeatable: "yes",
+      authorize: (call, { name }) => authorize(call, name, VIEW_ACTIONS),
+      execute: getLog,
+    }),
+    alter: dispatcher.onLeader<AlterLogRequest, AlteredLog>({
+      method: method.alter,
+      isAudited: unlessDryRun,
+      isRepeatable: "yes",
+      authorize: (call, request) =>
+        authorize(call, request.name, alterActions(request)),
+      execute: alterLog,
+    }),
+    delete: dispatcher.onLeader<DeleteLogRequest, DeletedLog>({
+      method: method.delete,
+      isAudited: unlessDryRun,
+      authorize: (call, { name }) => authorize(call, name, ["admin"]),
+      execute: deleteLog,
+    }),
+    rename: dispatcher.onLeader({
+      method: method.rename,
+      isAudited: always,
+      authorize: (call, { name, newName }) => {
+        authorize(call, newName, ["create"]);
+        return authorize(call, name, ["admin"]);
+      },
+      execute: moveLog,
+    }),
+  };
+}
+
+/**
+ * Returns the permissions that allow a change. A producer may set only the labels in
+ * which HTTP streams and `proglog copy` keep their state.
+ */
+function alterActions(request: AlterLogRequest): readonly Action[] {
+  const { settings, defaultBytes, defaultMs } = request;
+  const changesRetention = defaultBytes || defaultMs ||
+    settings?.retentionBytes !== undefined ||
+    settings?.retentionMs !== undefined;
+  const labels = Object.keys(settings?.labels ?? {});
+  return !changesRetention && labels.every(isWriterLabel)
+    ? ["produce", "admin"]
+    : ["admin"];
+}

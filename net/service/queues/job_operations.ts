@@ -1,0 +1,168 @@
+/** The operations with which an operator inspects and repairs jobs. */
+import { ProglogError } from "../../../core/errors.ts";
+import type { NewRecord } from "../../../core/log/record.ts";
+import { quoteName } from "../../../core/names.ts";
+import type { Call } from "../types.ts";
+import { authorizeRead } from "../consumers/open_cursor.ts";
+import {
+  type ChangeJobsRequest,
+  type ChangeJobsResponse,
+  type GetJobRequest,
+  type JobInfo,
+  JobState,
+  type ListJobsRequest,
+  type ListJobsResponse,
+  Queues,
+  type RequeueLettersRequest,
+  type RequeueLettersResponse,
+} from "../../rpc/gen/proglog/v1/queues_pb.ts";
+import type { Fields, Plain } from "../../rpc/types.ts";
+import {
+  always,
+  type Dispatcher,
+  type UnaryOperation,
+  unlessDryRun,
+} from "../dispatcher.ts";
+import type { Group } from "../group.ts";
+import { JobChange } from "./job_changes.ts";
+import {
+  type InspectedJob,
+  JobInspector,
+  type PageRange,
+} from "./job_inspector.ts";
+import { LetterLocks, requeueLetters } from "./letter_requeue.ts";
+
+const PAGE_DEFAULT = 100;
+const PAGE_MAX = 1_000;
+/** How much of a key, a value or a reason a list shows. */
+const PREVIEW_BYTES = 256;
+
+/** The operations with which an operator inspects and repairs jobs. */
+export interface JobOperations {
+  readonly listJobs: UnaryOperation<
+    Plain<ListJobsRequest>,
+    Fields<ListJobsResponse>
+  >;
+  readonly getJob: UnaryOperation<Plain<GetJobRequest>, Fields<JobInfo>>;
+  readonly retryJobs: ChangeJobs;
+  readonly discardJobs: ChangeJobs;
+  readonly requeueLetters: UnaryOperation<
+    Plain<RequeueLettersRequest>,
+    Fields<RequeueLettersResponse>
+  >;
+}
+
+type ChangeJobs = UnaryOperation<
+  Plain<ChangeJobsRequest>,
+  Fields<ChangeJobsResponse>
+>;
+
+/** Returns the operations on jobs. All of them run on the leader. */
+export function jobOperations(dispatcher: Dispatcher): JobOperations {
+  const { method } = Queues;
+  const locks = new LetterLocks();
+  const authorize = (call: Call, { log }: { readonly log: string }) =>
+    authorizeRead(dispatcher.node, log, call);
+  const changeJobs = (action: "retry" | "discard"): ChangeJobs =>
+    dispatcher.onLeader<Plain<ChangeJobsRequest>, Fields<ChangeJobsResponse>>({
+      method: action === "retry" ? method.retryJobs : method.discardJobs,
+      isAudited: unlessDryRun,
+      authorize,
+      execute: (group, call, request: Plain<ChangeJobsRequest>) =>
+        new JobChange(group, { action, request, call, locks }).run(),
+    });
+  return {
+    listJobs: dispatcher.onLeader({
+      method: method.listJobs,
+      isRepeatable: "yes",
+      authorize,
+      execute: listJobs,
+    }),
+    getJob: dispatcher.onLeader({
+      method: method.getJob,
+      isRepeatable: "yes",
+      responseBytes: ({ valueBytes = 0 }) => Number(valueBytes),
+      authorize,
+      execute: getJob,
+    }),
+    retryJobs: changeJobs("retry"),
+    discardJobs: changeJobs("discard"),
+    requeueLetters: dispatcher.onLeader({
+      method: method.requeueLetters,
+      isAudited: always,
+      authorize,
+      execute: async (
+        group,
+        call,
+        { log, page }: Plain<RequeueLettersRequest>,
+      ) => {
+        const options = { log, range: parsePage(page), call, locks };
+        const { next, ...counts } = await requeueLetters(group, options);
+        return { ...counts, nextPage: formatPage(next) };
+      },
+    }),
+  };
+}
+
+async function getJob(
+  group: Group,
+  call: Call,
+  request: Plain<GetJobRequest>,
+): Promise<Fields<JobInfo>> {
+  const inspector = new JobInspector(group, request, call);
+  const job = request.isLetter
+    ? await inspector.jobOfLetter(request.offset)
+    : await inspector.job(request.offset);
+  return { ...job, valueBytes: job.record?.value.length };
+}
+
+async function listJobs(
+  group: Group,
+  call: Call,
+  request: Plain<ListJobsRequest>,
+): Promise<Fields<ListJobsResponse>> {
+  const { state } = request;
+  if (state > JobState.DEAD || state < JobState.UNSPECIFIED) {
+    throw new ProglogError(
+      "invalid_argument",
+      "Cannot list jobs in this state: only open and dead jobs can be listed",
+    );
+  }
+  const limit = Math.min(request.limit || PAGE_DEFAULT, PAGE_MAX);
+  const range = parsePage(request.page);
+  const { jobs, next } = await new JobInspector(group, request, call)
+    .page({ state, limit, range }, summarize);
+  return { jobs, nextPage: formatPage(next) };
+}
+
+function summarize(job: InspectedJob) {
+  const { record, reason } = job;
+  return {
+    ...job,
+    reason: reason.slice(0, PREVIEW_BYTES).toWellFormed(),
+    valueBytes: record?.value.length,
+    record: record && previewOf(record),
+  };
+}
+
+/** Copies the start of the key and value, so that the read buffer can be freed. */
+function previewOf({ key, value }: NewRecord) {
+  const copy = (bytes: Uint8Array) =>
+    new Uint8Array(bytes.subarray(0, PREVIEW_BYTES));
+  return { key: key && copy(key), value: copy(value) };
+}
+
+function formatPage(range: PageRange | undefined): string {
+  return range === undefined ? "" : `${range.from}-${range.end}`;
+}
+
+/** Throws `invalid_argument`. */
+function parsePage(page: string): PageRange | undefined {
+  if (page === "") return undefined;
+  const match = /^(\d{1,15})-(\d{1,15})$/.exec(page);
+  if (match !== null) return { from: Number(match[1]), end: Number(match[2]) };
+  throw new ProglogError(
+    "invalid_argument",
+    `Invalid page ${quoteName(page)}: pass the next_page of a response`,
+  );
+}

@@ -1,0 +1,156 @@
+/** Serves workers that poll for jobs with unary requests, on the leader. */
+import { deferred } from "../../../core/deferred.ts";
+import type { Call } from "../types.ts";
+import { openLog } from "../consumers/open_cursor.ts";
+import { parseName } from "../guard.ts";
+import type { Group } from "../group.ts";
+import {
+  grantedCapacity,
+  grantedLease,
+  type SettleJobsRequest,
+  type TakeJobsRequest,
+  type WorkerUpdate,
+} from "./worker_messages.ts";
+import {
+  authorizeQueue,
+  findQueue,
+  openQueue,
+  optionsIn,
+} from "./open_queue.ts";
+import { accessCheck } from "./work_stream.ts";
+import type { HandedJob, WorkerLink } from "./worker_link.ts";
+
+const WAIT_MAX_MS = 60_000;
+
+/** Waits for jobs, and extends the leases of those that the worker still holds. */
+export async function takeJobs(
+  group: Group,
+  call: Call,
+  request: TakeJobsRequest,
+): Promise<WorkerUpdate> {
+  const options = optionsIn(request);
+  const worker = parseName(request.worker, { of: "worker" });
+  const log = openLog(group, options.log, call);
+  const queue = await openQueue(group, log, { options, call });
+  const poll = new Poll(
+    accessCheck(group, { name: log.name, queue, call }),
+    () => queue.left(worker, poll, "unknown"),
+  );
+  const { holding } = request;
+  const { lost, settled, leaseMs } = await queue.join(worker, {
+    holding,
+    leaseMs: grantedLease(request.leaseMs),
+    call: { link: poll, capacity: grantedCapacity(request.count || 1) },
+  });
+  poll.lost.push(...lost, ...settled);
+  const stop = (): void => void poll.give([]);
+  // The worker must learn of a lost job at once, and extend the others in time.
+  const waitMaxMs = poll.lost.length > 0
+    ? 0
+    : holding.length > 0
+    ? leaseMs / 2
+    : WAIT_MAX_MS;
+  const waitMs = Math.min(request.waitMs, waitMaxMs, WAIT_MAX_MS);
+  let cancelTimer = (): void => undefined;
+  call.signal.addEventListener("abort", stop, { once: true });
+  try {
+    if (call.signal.aborted) stop();
+    // Even a request that does not wait gets the jobs that are due.
+    await Promise.race([queue.scanned(), poll.jobs]);
+    cancelTimer = group.consumers.scheduler.after(waitMs, stop);
+    return {
+      jobs: await poll.jobs,
+      lost: poll.lost,
+      leaseMs,
+    };
+  } finally {
+    cancelTimer();
+    call.signal.removeEventListener("abort", stop);
+    queue.left(worker, poll, "unknown");
+  }
+}
+
+/** One call of TakeJobs. It takes jobs once. */
+class Poll implements WorkerLink {
+  readonly kind = "poll";
+  readonly lost: number[] = [];
+  readonly #taken = deferred<readonly HandedJob[]>();
+  readonly #checkAccess: () => void;
+  readonly #leave: () => void;
+
+  constructor(checkAccess: () => void, leave: () => void) {
+    this.#checkAccess = checkAccess;
+    this.#leave = leave;
+    this.#taken.promise.catch(() => undefined);
+  }
+
+  get jobs(): Promise<readonly HandedJob[]> {
+    return this.#taken.promise;
+  }
+
+  give(jobs: readonly HandedJob[]): boolean {
+    if (!this.#hasAccess()) return false;
+    this.#taken.resolve(jobs);
+    // At once: jobs that were given later in the same turn would be lost.
+    this.#leave();
+    return true;
+  }
+
+  revoke(offsets: readonly number[]): void {
+    this.lost.push(...offsets);
+    this.give([]);
+  }
+
+  logChanged(): void {
+    this.#hasAccess();
+  }
+
+  end(reason: unknown): void {
+    this.#taken.reject(reason);
+    this.#leave();
+  }
+
+  #hasAccess(): boolean {
+    try {
+      this.#checkAccess();
+      return true;
+    } catch (error) {
+      this.end(error);
+      return false;
+    }
+  }
+}
+
+/** Stores the results of jobs, and resolves when they are durable. */
+export async function settleJobs(
+  group: Group,
+  call: Call,
+  request: SettleJobsRequest,
+): Promise<WorkerUpdate> {
+  const log = openLog(group, request.log, call);
+  const state = findQueue(group, log, request.queue);
+  const { results } = request;
+  const queue = group.consumers.queues.open(state);
+  if (request.worker === "") {
+    authorizeQueue(group, log, { state, call });
+    return { lost: await queue.decide(results), leaseMs: 0 };
+  }
+  const worker = parseName(request.worker, { of: "worker" });
+  const { holding = [] } = request;
+  // A result claims its job only for a worker that may come from an earlier leader.
+  const isNew = !queue.hasWorker(worker);
+  const claimed = isNew ? [...holding, ...results] : holding;
+  const claims = await queue.join(worker, { holding: claimed });
+  if (request.holding === undefined) queue.extendAll(worker);
+  const settled = new Set(claims.settled);
+  const { lost, written } = queue.settle(
+    worker,
+    results.filter(({ offset }) => !settled.has(offset)),
+  );
+  await written;
+  const gone = new Set([...claims.lost, ...claims.settled]);
+  const lostHeld = holding.flatMap(({ offset }) =>
+    gone.has(offset) ? offset : []
+  );
+  return { lost: [...lost, ...lostHeld], leaseMs: claims.leaseMs };
+}

@@ -1,0 +1,210 @@
+/** The operations on work queues. They need the permission "consume" on the log. */
+import { isInternal } from "../../../core/cluster/dead_log.ts";
+import type { Outcome } from "../../../core/cluster/queue_commands.ts";
+import type { QueueState } from "../../../core/cluster/queues.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import type { Call } from "../types.ts";
+import {
+  authorizeRead,
+  cursorRef,
+  type OpenLog,
+  openLog,
+} from "../consumers/open_cursor.ts";
+import {
+  type ListQueuesRequest,
+  type ListQueuesResponse,
+  type PutQueueRequest,
+  Queues,
+} from "../../rpc/gen/proglog/v1/queues_pb.ts";
+import type { Fields, Plain } from "../../rpc/types.ts";
+import type {
+  Dispatcher,
+  DuplexOperation,
+  UnaryOperation,
+} from "../dispatcher.ts";
+import { ANY_LOG } from "../node.ts";
+import type { Group } from "../group.ts";
+import {
+  responseBytes,
+  type SettleJobsRequest,
+  type TakeJobsRequest,
+  type WorkRequest,
+  type WorkResponse,
+} from "./worker_messages.ts";
+import { type JobOperations, jobOperations } from "./job_operations.ts";
+import { LetterCounts } from "./letter_counts.ts";
+import { authorizeQueue, openQueue, optionsIn } from "./open_queue.ts";
+import { cutReason } from "./outcome_writer.ts";
+import { settleJobs, takeJobs } from "./poll.ts";
+import { queueFactsOf } from "./queue_facts.ts";
+import { retentionHeldMs } from "./retention_hold.ts";
+import { work } from "./work_stream.ts";
+
+/** The operations on work queues. All of them run on the leader. */
+export interface QueueOperations extends JobOperations {
+  readonly work: DuplexOperation<WorkRequest, WorkResponse>;
+  readonly takeJobs: UnaryOperation<TakeJobsRequest, WorkResponse>;
+  readonly settleJobs: UnaryOperation<SettleJobsRequest, WorkResponse>;
+  readonly put: UnaryOperation<Plain<PutQueueRequest>, Record<never, never>>;
+  readonly list: UnaryOperation<
+    Plain<ListQueuesRequest>,
+    Fields<ListQueuesResponse>
+  >;
+}
+
+/** Returns the operations on work queues. */
+export function queueOperations(dispatcher: Dispatcher): QueueOperations {
+  const { node } = dispatcher;
+  const { method } = Queues;
+  const letterCounts = new LetterCounts(node.groupFor(ANY_LOG));
+  const authorize = (
+    call: Call,
+    { log }: { readonly log?: string | undefined },
+  ) => log === undefined ? ANY_LOG : authorizeRead(node, log, call);
+  const authorizeOptions = (
+    call: Call,
+    { options }: Pick<TakeJobsRequest, "options">,
+  ) => authorizeRead(node, options?.log ?? "", call);
+  return {
+    ...jobOperations(dispatcher),
+    work: dispatcher.duplex(
+      { method: method.work, responseBytes },
+      (call, requests, sink) => work(node, call, { requests, sink }),
+    ),
+    takeJobs: dispatcher.onLeader<TakeJobsRequest, WorkResponse>({
+      method: method.takeJobs,
+      // The jobs of a lost response return to the queue when their leases expire.
+      isRepeatable: "yes",
+      responseBytes,
+      authorize: authorizeOptions,
+      execute: takeJobs,
+    }),
+    settleJobs: dispatcher.onLeader<SettleJobsRequest, WorkResponse>({
+      method: method.settleJobs,
+      isRepeatable: "yes",
+      authorize,
+      execute: settleJobs,
+    }),
+    put: dispatcher.onLeader({
+      method: method.putQueue,
+      isRepeatable: "yes",
+      authorize: authorizeOptions,
+      execute: putQueue,
+    }),
+    list: dispatcher.onLeader({
+      method: method.listQueues,
+      isRepeatable: "yes",
+      authorize,
+      execute: async (group, call, { log }: Plain<ListQueuesRequest>) => {
+        const queues = [];
+        for (const state of [...group.replica.queues.values()]) {
+          queues.push(
+            ...await describeQueue(group, state, { call, only: log }),
+          );
+        }
+        queues.sort((a, b) =>
+          `${a.log} ${a.name}` < `${b.log} ${b.name}` ? -1 : 1
+        );
+        return { queues: await letterCounts.addTo(queues, call.signal) };
+      },
+    }),
+  };
+}
+
+/** Creates or changes a queue, and imports the progress that the request carries. */
+async function putQueue(
+  group: Group,
+  call: Call,
+  request: Plain<PutQueueRequest>,
+): Promise<Record<never, never>> {
+  const options = optionsIn(request);
+  const log = openLog(group, options.log, call);
+  const outcomes = progressIn(request, log);
+  const known = group.replica.queues.get(cursorRef(log, options.queue));
+  if (known !== undefined && outcomes.length > 0) {
+    authorizeQueue(group, log, { state: known, call });
+  }
+  const queue = await openQueue(group, log, { options, call });
+  if (outcomes.length === 0) return {};
+  await queue.import(outcomes);
+  group.consumers.queues.restart(queue.state);
+  return {};
+}
+
+/** Throws `offset_out_of_range` for a job beyond the end of the log. */
+function progressIn(
+  { finished, failed }: Plain<PutQueueRequest>,
+  { log, name }: OpenLog,
+): Outcome[] {
+  const outcomes: Outcome[] = [
+    ...finished.map(({ offset, count }): Outcome => ({
+      kind: "done",
+      offset,
+      count,
+    })),
+    ...failed.map(({ offset, attempts, dueMs, reason, isDead }): Outcome => ({
+      kind: isDead ? "dead" : "retry",
+      offset,
+      attempts,
+      dueMs: Math.min(dueMs, Number.MAX_SAFE_INTEGER),
+      reason: cutReason(reason),
+    })),
+  ];
+  for (const outcome of outcomes) {
+    const last = outcome.offset + ("count" in outcome ? outcome.count - 1 : 0);
+    if (last < log.nextOffset) continue;
+    throw new ProglogError(
+      "offset_out_of_range",
+      `Cannot import job ${last}: log "${name}" ends at ${log.nextOffset}`,
+    );
+  }
+  return outcomes;
+}
+
+/** Returns the message of a queue; none if the caller may not read its log. */
+async function describeQueue(
+  group: Group,
+  state: QueueState,
+  { call, only }: {
+    readonly call: Call;
+    readonly only: string | undefined;
+  },
+) {
+  const { replica, consumers: { queues, clock, shifts } } = group;
+  if (isInternal(state)) return [];
+  await shifts.yieldIfDue();
+  const name = replica.logs.get(state.logId)?.name;
+  if (name === undefined || replica.queues.get(state) !== state) return [];
+  if (only !== undefined && (only || "default") !== name) return [];
+  let open: OpenLog;
+  try {
+    open = openLog(group, name, call);
+  } catch (error) {
+    if (isProglogError(error, "permission_denied")) return [];
+    throw error;
+  }
+  const queue = queues.open(state);
+  await queue.scanned();
+  const facts = queueFactsOf({
+    state,
+    log: open.log,
+    queue,
+    nowMs: clock.wallMs(),
+  });
+  const { oldest } = facts;
+  return [{
+    ...state,
+    ...facts,
+    log: name,
+    byKey: state.isByKey,
+    retentionHeldMs: retentionHeldMs(replica, {
+      state,
+      log: open.log,
+      nowMs: clock.wallMs(),
+    }),
+    oldestOffset: oldest?.offset,
+    oldestAttempts: oldest?.attempts,
+    oldestMs: oldest?.ageMs,
+    oldestWorker: oldest?.worker,
+  }];
+}

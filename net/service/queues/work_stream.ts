@@ -1,0 +1,248 @@
+/** The stream on which one worker receives jobs and sends results. */
+import { deferred } from "../../../core/deferred.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import type { Call, RequestStream, Sink } from "../types.ts";
+import { authorizeRead, cursorRef, openLog } from "../consumers/open_cursor.ts";
+import { Queues } from "../../rpc/gen/proglog/v1/queues_pb.ts";
+import type { Node } from "../node.ts";
+import { parseName } from "../guard.ts";
+import { routeStream } from "../relay.ts";
+import type { Group } from "../group.ts";
+import { checkLogId, ReadAccess } from "../read_access.ts";
+import {
+  grantedCapacity,
+  grantedLease,
+  type WorkerUpdate,
+  type WorkOpen,
+  type WorkRequest,
+  type WorkResponse,
+} from "./worker_messages.ts";
+import type { LeaderQueue } from "./leader_queue.ts";
+import { wasDeleted } from "./leader_queues.ts";
+import { openQueue, optionsIn } from "./open_queue.ts";
+import type { HandedJob, JobResult, WorkerLink } from "./worker_link.ts";
+
+/** Serves a worker at the leader, or relays its stream there. */
+export async function work(
+  node: Node,
+  call: Call,
+  { requests, sink }: {
+    readonly requests: RequestStream<WorkRequest>;
+    readonly sink: Sink<WorkResponse>;
+  },
+): Promise<void> {
+  const rest = requests[Symbol.asyncIterator]();
+  const next = await rest.next();
+  if (next.done) return;
+  const first = next.value;
+  const { open, capacity } = first;
+  const options = optionsIn(open);
+  const name = authorizeRead(node, options.log, call);
+  const group = node.groupFor(name);
+  const stream = { method: Queues.method.work, log: name, first, rest, sink };
+  const route = await routeStream(group, call, stream);
+  if (route === "relayed" || open === undefined) return;
+  checkLogId(group, { name, id: open.logId || undefined }, call.peer);
+  const log = openLog(group, name, call);
+  const ref = cursorRef(log, options.queue);
+  if (open.isResuming && group.replica.cursors.get(ref) === undefined) {
+    throw wasDeleted(ref);
+  }
+  const queue = await openQueue(group, log, { options, call });
+  const checkAccess = accessCheck(group, { name, queue, call });
+  await new WorkerCall({ queue, open, sink, call, checkAccess })
+    .run(rest, capacity ?? (open.capacity || 1));
+}
+
+/**
+ * Returns a function that throws once the caller may no longer read a queue's log
+ * under `name`: `not_found` after a rename or deletion.
+ */
+export function accessCheck(
+  group: Group,
+  { name, queue, call }: {
+    readonly name: string;
+    readonly queue: LeaderQueue;
+    readonly call: Call;
+  },
+): () => void {
+  const access = new ReadAccess(group, name, call);
+  return () => {
+    try {
+      access.check();
+    } catch (error) {
+      if (!isProglogError(error, "not_found")) throw error;
+      const isThere = group.replica.logs.get(queue.state.logId) !== undefined;
+      const message = `There is no log "${name}" any more: it was ${
+        isThere ? "renamed" : "deleted"
+      }`;
+      throw new ProglogError("not_found", message, { details: error.details });
+    }
+  };
+}
+
+interface WorkerCallParts {
+  readonly queue: LeaderQueue;
+  readonly open: WorkOpen;
+  readonly sink: Sink<WorkResponse>;
+  readonly call: Call;
+  readonly checkAccess: () => void;
+}
+
+class WorkerCall implements WorkerLink {
+  readonly kind = "stream";
+  readonly #parts: WorkerCallParts;
+  readonly #worker: string;
+  readonly #ended = deferred<never>();
+  #capacity = 0;
+  /** Whether the worker reads more slowly than jobs are sent. */
+  #isThrottled = false;
+  /** Set after a rename: the call ends with it once the running jobs are settled. */
+  #drainError: ProglogError | undefined;
+  /** Resolves when all results so far are confirmed to the worker. */
+  #confirmed: Promise<void> = Promise.resolve();
+
+  constructor(parts: WorkerCallParts) {
+    this.#parts = parts;
+    this.#worker = parseName(parts.open.worker, { of: "worker" });
+    this.#ended.promise.catch(() => undefined);
+  }
+
+  async run(
+    messages: AsyncIterator<WorkRequest>,
+    capacity: number,
+  ): Promise<void> {
+    const { queue, open, call } = this.#parts;
+    this.#capacity = grantedCapacity(capacity);
+    const { lost, settled, leaseMs } = await queue.join(this.#worker, {
+      holding: open.holding,
+      leaseMs: grantedLease(open.leaseMs),
+      call: { link: this, capacity: 0 },
+    });
+    let isDone = false;
+    try {
+      this.#send({
+        ready: true,
+        logId: queue.state.logId,
+        leaseMs,
+        lost,
+        settled,
+      });
+      this.#updateCapacity();
+      await Promise.race([this.#listen(messages), this.#ended.promise]);
+      isDone = !call.isClosed;
+    } finally {
+      const broken = call.peer.isForwarded ? "unknown" : "broken";
+      const isDrained = this.#drainError !== undefined && this.#isIdle;
+      queue.left(this.#worker, this, isDone || isDrained ? "done" : broken);
+    }
+  }
+
+  give(jobs: readonly HandedJob[]): boolean {
+    const { sink } = this.#parts;
+    if (!this.#hasAccess() || this.#parts.call.isClosed) return false;
+    if (this.#send({ jobs })) return true;
+    this.#isThrottled = true;
+    this.#updateCapacity();
+    sink.drained().then(() => {
+      this.#isThrottled = false;
+      this.#updateCapacity();
+    }, this.#ended.reject);
+    return true;
+  }
+
+  revoke(offsets: readonly number[]): void {
+    this.#send({ lost: offsets });
+  }
+
+  logChanged(): void {
+    this.#hasAccess();
+  }
+
+  end(reason: ProglogError): void {
+    this.#ended.reject(reason);
+  }
+
+  /** Resolves when the worker has ended its side and all its results are confirmed. */
+  async #listen(messages: AsyncIterator<WorkRequest>): Promise<void> {
+    for (;;) {
+      const { done, value } = await messages.next();
+      if (done) return await this.#confirmed;
+      this.#receive(value);
+      this.#hasAccess();
+    }
+  }
+
+  #receive(request: WorkRequest): void {
+    const { queue } = this.#parts;
+    const { results } = request;
+    queue.heard(this.#worker);
+    const isStopping = results.some(({ outcome }) => outcome === "released");
+    const capacity = grantedCapacity(
+      request.capacity ?? (isStopping ? 0 : this.#capacity),
+    );
+    const isChanged = capacity !== this.#capacity;
+    this.#capacity = capacity;
+    if (isChanged && capacity === 0) this.#updateCapacity();
+    if (results.length === 0) this.#send({});
+    else this.#settle(results);
+    if (capacity > 0 && (isChanged || isStopping)) {
+      // The worker must hear that a job is released before it gets that job again.
+      this.#confirmed.then(() => this.#updateCapacity(), () => undefined);
+    }
+  }
+
+  #settle(results: readonly JobResult[]): void {
+    const { lost, written } = this.#parts.queue.settle(this.#worker, results);
+    if (lost.length > 0) this.revoke(lost);
+    const settled = results.flatMap(({ offset }) =>
+      lost.includes(offset) ? [] : offset
+    );
+    if (settled.length === 0) return;
+    const sent = written.then(() => void this.#send({ settled }));
+    this.#confirmed = Promise.all([this.#confirmed, sent]).then(() =>
+      undefined
+    );
+    this.#confirmed.catch(this.#ended.reject);
+  }
+
+  /** Returns whether the worker may get jobs, and ends or drains the call if not. */
+  #hasAccess(): boolean {
+    try {
+      if (this.#drainError === undefined) this.#parts.checkAccess();
+    } catch (error) {
+      if (!isProglogError(error, "not_found")) {
+        this.#ended.reject(error);
+        return false;
+      }
+      this.#drainError = error;
+      this.#updateCapacity();
+    }
+    const error = this.#drainError;
+    if (error === undefined) return true;
+    this.#confirmed.then(
+      () => this.#isIdle && this.end(error),
+      () => undefined,
+    );
+    return false;
+  }
+
+  get #isIdle(): boolean {
+    return this.#parts.queue.running(this.#worker).length === 0;
+  }
+
+  #updateCapacity(): void {
+    const isPaused = this.#isThrottled || this.#drainError !== undefined;
+    this.#parts.queue.setCapacity(
+      this.#worker,
+      this,
+      isPaused ? 0 : this.#capacity,
+    );
+  }
+
+  /** Returns false if the worker reads more slowly than it is sent to. */
+  #send(update: WorkerUpdate): boolean {
+    if (this.#parts.call.isClosed) return true;
+    return this.#parts.sink.send(update);
+  }
+}

@@ -1,0 +1,192 @@
+/**
+ * Reads one batch of records from the local replica. The steps of a read, which
+ * streams and backups share, are here too: authorization, the read barrier, the start
+ * offset, and the reservation of memory for the response.
+ */
+import type { BufferPool } from "../../../core/buffer_pool.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { type Offset, offset } from "../../../core/ids.ts";
+import { CONSUME_BATCH_BYTES_MAX } from "../../../core/limits.ts";
+import { findLog, findLogAfterBarrier, readBarrier } from "../barriers.ts";
+import type { Group } from "../group.ts";
+import { parseLogName } from "../guard.ts";
+import type { Node } from "../node.ts";
+import { checkLogId, confirmLogId } from "../read_access.ts";
+import type { ServedLog } from "../replica.ts";
+import type {
+  AppendTimes,
+  Call,
+  FetchRequest,
+  FetchResponse,
+  RecordBatch,
+} from "../types.ts";
+import { HEADROOM_BYTES, splitBatch, splitRecords } from "./record_batch.ts";
+
+/** An end offset that no log reaches. */
+export const NO_END = offset(Number.MAX_SAFE_INTEGER);
+
+/** A log that the caller may read, and that is as fresh as it requested. */
+export interface ReadableLog {
+  readonly group: Group;
+  readonly name: string;
+  readonly log: ServedLog;
+}
+
+/** The range and size of one read. */
+export interface BatchRequest {
+  readonly from: Offset;
+  readonly end: Offset;
+  readonly bytesMax: number;
+  readonly appendTimes?: AppendTimes;
+  readonly call: Pick<Call, "recordsMax">;
+  readonly buffers?: BufferPool | undefined;
+}
+
+/** Returns at least one record. Throws `offset_out_of_range` if there is none. */
+export async function fetchBatch(
+  node: Node,
+  call: Call,
+  request: FetchRequest,
+): Promise<FetchResponse> {
+  const endMin = request.offset + 1;
+  const { log } = await openForReading(node, call, { request, endMin });
+  const bytesMax = request.batchBytesMax || 1;
+  return await readWithReservation({ log, bytesMax, call }, (bytesMax) => {
+    const from = resolveStart(log, request);
+    const read = readBatch(log, {
+      ...request,
+      bytesMax,
+      from,
+      end: NO_END,
+      call,
+    });
+    if (read === undefined) throw outOfRangeError(log, from);
+    const [batch = read] = request.batchBytesMax === 0
+      ? splitRecords(read)
+      : splitBatch(read, Infinity);
+    return toResponse(log, batch);
+  });
+}
+
+/** Returns the response that carries a batch of a log. */
+export function toResponse(log: ServedLog, batch: RecordBatch): FetchResponse {
+  return { batch, nextOffset: log.nextOffset, logId: log.id };
+}
+
+/**
+ * Authorizes a read and waits for its consistency level. A stream needs the barrier
+ * only once, because all later records follow in log order.
+ *
+ * A local read also takes a barrier if the log ends before `endMin`: only then can a
+ * follower be sure that the offset is out of range, and that the log still exists.
+ */
+export async function openForReading(
+  node: Node,
+  call: Call,
+  { request, endMin }: {
+    readonly request: FetchRequest;
+    readonly endMin: number;
+  },
+): Promise<ReadableLog> {
+  const name = parseLogName(request.log);
+  node.guard.authorize(call.peer, name, "consume");
+  const group = node.groupFor(name);
+  const expected = { name, id: request.logId };
+  if (request.logId !== undefined) await confirmLogId(group, expected, call);
+  const log = await findLogAfterBarrier(group, name, call);
+  const { consistency, start } = request;
+  const isBeyondEnd = start === "offset" && endMin > log.nextOffset;
+  if (consistency === "local" && !isBeyondEnd) return { group, name, log };
+  const level = consistency === "local" ? "linearizable" : consistency;
+  const { forwarder } = group;
+  await readBarrier(log, level, { forwarder, signal: call.signal });
+  checkLogId(group, expected, call.peer);
+  return { group, name, log: findLog(group, name, call.peer) };
+}
+
+/**
+ * Calls `read` once memory for the response is reserved, with the size that it may
+ * read. If the data is corrupt, `read` is called again after a repair.
+ */
+export async function readWithReservation<T>(
+  { log, bytesMax, call }: {
+    readonly log: ServedLog;
+    readonly bytesMax: number;
+    readonly call: Pick<Call, "reserveResponse">;
+  },
+  read: (bytesMax: number) => T,
+): Promise<T> {
+  const bytes = Math.min(bytesMax, CONSUME_BATCH_BYTES_MAX);
+  const reservation = await call.reserveResponse?.(bytes);
+  try {
+    return read(reservation?.bytes ?? bytes);
+  } catch (error) {
+    if (!isProglogError(error, "corrupt")) throw error;
+    await log.repaired();
+    return read(reservation?.bytes ?? bytes);
+  } finally {
+    reservation?.release();
+  }
+}
+
+/** Returns the offset at which a read starts. Throws `offset_out_of_range`. */
+export function resolveStart(
+  log: ServedLog,
+  request: Pick<FetchRequest, "start" | "offset">,
+): Offset {
+  const { lowestOffset, nextOffset } = log;
+  switch (request.start) {
+    case "earliest":
+      return lowestOffset;
+    case "latest":
+      return nextOffset;
+    case "tail":
+      return offset(Math.max(lowestOffset, nextOffset - request.offset));
+    case "time":
+      return log.offsetAtTime(request.offset);
+    case "offset": {
+      const from = offset(request.offset);
+      if (from >= lowestOffset && from <= nextOffset) return from;
+      throw outOfRangeError(log, from);
+    }
+  }
+}
+
+/**
+ * Reads records, or returns undefined at the end of the log. Throws
+ * `offset_out_of_range` if the first one has been deleted.
+ */
+export function readBatch(
+  log: ServedLog,
+  request: BatchRequest,
+): RecordBatch | undefined {
+  const { bytesMax, from, end, appendTimes = "first" } = request;
+  const { recordsMax = Infinity } = request.call;
+  if (from < log.lowestOffset) throw outOfRangeError(log, from);
+  return log.read({
+    offset: from,
+    bytesMax: Math.min(bytesMax, CONSUME_BATCH_BYTES_MAX),
+    offsetEnd: offset(Math.min(end, from + recordsMax)),
+    headroomBytes: HEADROOM_BYTES,
+    buffers: request.buffers,
+    appendTimes,
+  });
+}
+
+function outOfRangeError(log: ServedLog, from: Offset): ProglogError {
+  const { lowestOffset, nextOffset } = log;
+  const range = nextOffset === lowestOffset
+    ? `the log is empty and its next offset is ${nextOffset}`
+    : `the log has ${lowestOffset} to ${nextOffset - 1}`;
+  return new ProglogError(
+    "offset_out_of_range",
+    `offset out of range: ${from} (${range})`,
+    {
+      details: {
+        offset: from,
+        lowest_offset: lowestOffset,
+        highest_offset: nextOffset - 1,
+      },
+    },
+  );
+}

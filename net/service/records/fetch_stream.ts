@@ -1,0 +1,174 @@
+/**
+ * Streams the records of a log. The stream reads large chunks until it has caught up,
+ * splits each into responses of the requested size, and then waits for appends. A
+ * stalled reader holds one chunk, plus what its connection has queued.
+ */
+import { ProglogError } from "../../../core/errors.ts";
+import { type Offset, offset } from "../../../core/ids.ts";
+import type { Node } from "../node.ts";
+import { ReadAccess } from "../read_access.ts";
+import type { ServedLog } from "../replica.ts";
+import type {
+  Call,
+  FetchRequest,
+  FetchResponse,
+  RecordBatch,
+  Sink,
+} from "../types.ts";
+import {
+  NO_END,
+  openForReading,
+  type ReadableLog,
+  readBatch,
+  readWithReservation,
+  resolveStart,
+  toResponse,
+} from "./fetch.ts";
+import { emptyBatch, splitBatch, splitRecords } from "./record_batch.ts";
+
+/** Minimum size of a read, so that an entry is verified once for many small responses. */
+const CHUNK_BYTES_MIN = 64 * 1024;
+
+/** The request and the destination of a stream. */
+export interface FetchChannel {
+  readonly request: FetchRequest;
+  readonly sink: Sink<FetchResponse>;
+}
+
+/** The state of one open stream. */
+interface Reader extends FetchChannel {
+  readonly log: ServedLog;
+  readonly call: Call;
+  readonly waiter: AppendWaiter;
+  readonly access: ReadAccess;
+}
+
+/** Sends records until the call ends or, if requested, the end of the log is reached. */
+export async function fetchStream(
+  node: Node,
+  call: Call,
+  { request, sink }: FetchChannel,
+): Promise<void> {
+  const endMin = request.offset;
+  const opened = await openForReading(node, call, { request, endMin });
+  const waiter = new AppendWaiter(opened, call);
+  const access = new ReadAccess(opened.group, opened.name, call);
+  try {
+    await sendRecords({ log: opened.log, request, sink, call, waiter, access });
+  } finally {
+    waiter.close();
+  }
+}
+
+async function sendRecords(reader: Reader): Promise<void> {
+  const { log, request, sink, call, waiter, access } = reader;
+  const batchBytesMax = Math.min(
+    request.batchBytesMax,
+    call.batchBytesMax ?? Infinity,
+  );
+  const end = request.stopsAtEnd ? log.nextOffset : NO_END;
+  const bytesMax = Math.max(batchBytesMax, CHUNK_BYTES_MIN);
+  let from = resolveStart(log, request);
+  // A reader of batches learns its position even if there are no records yet.
+  let needsPosition = batchBytesMax > 0;
+  while (from < end) {
+    await waitForCapacity(sink);
+    const { buffers } = call;
+    const chunk = await readWithReservation(
+      { log, bytesMax, call },
+      (bytesMax) => {
+        access.check();
+        return readBatch(log, {
+          ...request,
+          bytesMax,
+          from,
+          end,
+          call,
+          buffers,
+        });
+      },
+    );
+    if (chunk === undefined) {
+      if (needsPosition) sink.send(toResponse(log, emptyBatch(from)));
+      needsPosition = false;
+      if (await waiter.wait(from) === "closed") return;
+      continue;
+    }
+    needsPosition = false;
+    await sendChunk(reader, chunk, batchBytesMax);
+    from = offset(chunk.baseOffset + chunk.count);
+  }
+}
+
+/** Sends a chunk, and returns its buffer to the pool unless the sink has taken it. */
+async function sendChunk(
+  { log, sink, call }: Reader,
+  chunk: RecordBatch,
+  bytesMax: number,
+): Promise<void> {
+  const batches = bytesMax === 0
+    ? splitRecords(chunk)
+    : splitBatch(chunk, bytesMax);
+  const { id: logId } = log;
+  let isPooled = false;
+  for (const batch of batches) {
+    isPooled = batch === chunk;
+    const response = { batch, nextOffset: log.nextOffset, logId, isPooled };
+    if (!sink.send(response)) await waitForCapacity(sink);
+  }
+  if (!isPooled) call.buffers?.giveBack(chunk.buffer.buffer);
+}
+
+/** Waits in a loop, since streams that wake together compete for the same capacity. */
+export async function waitForCapacity(sink: Sink<never>): Promise<void> {
+  while (!sink.hasCapacity()) await sink.drained();
+}
+
+/**
+ * Waits for appends for as long as the call lasts, but not on a node without a leader.
+ * Such a node may be partitioned, and its streams would stall without an error.
+ */
+class AppendWaiter {
+  readonly #opened: ReadableLog;
+  readonly #call: Call;
+  readonly #interruption = new AbortController();
+  readonly #unsubscribe: () => void;
+  #isWaiting = false;
+  #isLeaderless = false;
+
+  constructor(opened: ReadableLog, call: Call) {
+    this.#opened = opened;
+    this.#call = call;
+    call.signal.addEventListener("abort", this.#interrupt, { once: true });
+    this.#unsubscribe = opened.group.forwarder.onLeaderless(() => {
+      if (!this.#isWaiting) return;
+      this.#isLeaderless = true;
+      this.#interrupt();
+    });
+  }
+
+  /** Waits until an offset is readable. Throws `unavailable` if no leader is known. */
+  async wait(from: Offset): Promise<"readable" | "closed"> {
+    const { log, name } = this.#opened;
+    this.#isWaiting = true;
+    await log.whenReadable(from, this.#interruption.signal);
+    this.#isWaiting = false;
+    if (this.#isLeaderless) throw leaderlessError(name);
+    return this.#call.signal.aborted ? "closed" : "readable";
+  }
+
+  close(): void {
+    this.#unsubscribe();
+    this.#call.signal.removeEventListener("abort", this.#interrupt);
+  }
+
+  readonly #interrupt = (): void => this.#interruption.abort();
+}
+
+function leaderlessError(log: string): ProglogError {
+  return new ProglogError(
+    "unavailable",
+    `Cannot follow log "${log}" here: no leader is known; another agent may know one`,
+    { details: { log } },
+  );
+}

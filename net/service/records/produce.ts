@@ -1,0 +1,151 @@
+/**
+ * Appends records. The node that receives a request authorizes it; the leader validates
+ * the records and responds once they are durable on a majority.
+ */
+import type { Proposal } from "../../../core/cluster/proposal.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { checkRecords } from "../../../core/log/record_walk.ts";
+import { stripServerFields } from "../../../core/log/server_fields.ts";
+import { errorForCaller, type Repeatable } from "../../../core/outcomes.ts";
+import type { Trace } from "../../../core/trace.ts";
+import {
+  findLogAfterBarrier,
+  leaderBarrier,
+  wrongLogIdError,
+} from "../barriers.ts";
+import type { LeaderTask } from "../forward.ts";
+import type { Group } from "../group.ts";
+import { parseLogName } from "../guard.ts";
+import type { Node } from "../node.ts";
+import type { Call, ProduceRequest, ProduceResponse } from "../types.ts";
+
+/** The parts of a call that an append needs. It may stand for a batch of calls. */
+export type CallContext = Pick<Call, "peer" | "isClosed" | "signal">;
+
+/** An authorized append, with the group that runs it. */
+export interface ProduceTask
+  extends LeaderTask<ProduceRequest, ProduceResponse> {
+  readonly group: Group;
+}
+
+/** Encoded records that have passed validation. */
+export interface ValidatedRecords {
+  readonly records: Uint8Array;
+  readonly count: number;
+}
+
+/** The arguments of `append`. */
+export interface Append {
+  readonly log: string;
+  readonly isRepeatable: Repeatable;
+  /** A request is validated by `append`. */
+  readonly records: ProduceRequest | ValidatedRecords;
+  readonly trace?: Trace | undefined;
+}
+
+/**
+ * Authorizes a request and returns its task. Throws `invalid_argument`,
+ * `permission_denied` or `unauthenticated`.
+ */
+export function authorizeProduce(
+  node: Node,
+  call: CallContext,
+  request: ProduceRequest,
+): ProduceTask {
+  const log = parseLogName(request.log);
+  node.guard.authorize(call.peer, log, "produce");
+  const group = node.groupFor(log);
+  const isRepeatable = request.producerId === 0n ? "no" : "yes";
+  return {
+    group,
+    log,
+    request,
+    isRepeatable,
+    execute: (trace) =>
+      append(group, call, { log, isRepeatable, records: request, trace }),
+  };
+}
+
+/** Appends records on the leader, and resolves when they are committed. */
+export async function append(
+  group: Group,
+  call: CallContext,
+  { log: name, isRepeatable, records, trace }: Append,
+): Promise<ProduceResponse> {
+  try {
+    // The caller would never learn that the records were appended.
+    if (call.isClosed) throw cancelledError();
+    // The log is looked up on the leader, since a follower may not know a new one yet.
+    const id = "count" in records ? undefined : records.expectLogId;
+    if (id === undefined) {
+      const creation = group.autoCreator?.ensure(name, call.peer);
+      if (creation !== undefined) await creation;
+    } else if (group.replica.logs.findId(name) !== id) {
+      await leaderBarrier(group, call);
+      if (group.replica.logs.findId(name) !== id) {
+        throw wrongLogIdError(name, id);
+      }
+    }
+    const log = group.log(name) ?? await findLogAfterBarrier(group, name, call);
+    const proposal = "count" in records
+      ? records
+      : toProposal(records, group.recordBytesMax);
+    if (trace === undefined) return await log.propose(proposal);
+    const accepted = await log.propose({ ...proposal, trace });
+    trace.annotate({
+      fields: {
+        "proglog.log": name,
+        "proglog.offset": accepted.offset,
+        "proglog.records": accepted.count,
+      },
+    });
+    return accepted;
+  } catch (error) {
+    throw isProglogError(error) ? errorForCaller(error, isRepeatable) : error;
+  }
+}
+
+/** Returns the error for a request that was cancelled while it was queued. */
+export function cancelledError(): ProglogError {
+  return new ProglogError(
+    "deadline_exceeded",
+    "The request was cancelled before it started",
+    { outcome: "not_done" },
+  );
+}
+
+/** Validates the records of a request. Throws `invalid_argument` or `too_large`. */
+function toProposal(request: ProduceRequest, recordBytesMax: number): Proposal {
+  const { records, producerId, expectNextOffset } = request;
+  const check = checkRecords(records);
+  if (!check.ok && check.reason === "server_field") {
+    const stripped = { ...request, records: stripServerFields(records) };
+    return toProposal(stripped, recordBytesMax);
+  }
+  if (!check.ok) {
+    throw new ProglogError(
+      "invalid_argument",
+      `Cannot append the records: they are damaged at byte ${check.position} (${check.reason})`,
+    );
+  }
+  if (check.longestBytes > recordBytesMax) {
+    throw new ProglogError(
+      "too_large",
+      `Cannot append a record of ${check.longestBytes} bytes: the limit is ${recordBytesMax}`,
+    );
+  }
+  if (check.count === 0) {
+    throw new ProglogError(
+      "invalid_argument",
+      "Cannot append: the request has no record",
+    );
+  }
+  const { producerEpoch: epoch = 0, sequence } = request;
+  return {
+    records,
+    count: check.count,
+    ...(producerId !== 0n && { producer: { id: producerId, epoch, sequence } }),
+    ...(expectNextOffset !== undefined &&
+      { expectedOffset: expectNextOffset }),
+  };
+}

@@ -1,0 +1,99 @@
+/**
+ * Combines small produce requests of one caller to one log, so that they cost one
+ * proposal or one message to the leader.
+ */
+import { concatBytes } from "../../../core/bytes.ts";
+import { checkRecords } from "../../../core/log/record_walk.ts";
+import type { Group } from "../group.ts";
+import type { ProduceResponse } from "../types.ts";
+import {
+  append,
+  type CallContext,
+  type ProduceTask,
+  type ValidatedRecords,
+} from "./produce.ts";
+
+/** Maximum size of the records in a batch. A larger request gains nothing from one. */
+export const PRODUCE_BATCH_BYTES_MAX = 64 * 1024;
+
+/**
+ * Returns the records of a request if it may be batched: it must be small, valid and
+ * unconditional. Any other request runs alone, and gets its own error.
+ */
+export function batchableRecords(
+  { request, group }: ProduceTask,
+): ValidatedRecords | undefined {
+  const { records, producerId, expectNextOffset } = request;
+  if (producerId !== 0n || expectNextOffset !== undefined) return undefined;
+  if (request.expectLogId !== undefined) return undefined;
+  if (records.length > PRODUCE_BATCH_BYTES_MAX) return undefined;
+  const check = checkRecords(records);
+  if (!check.ok || check.count === 0) return undefined;
+  if (check.longestBytes > group.recordBytesMax) return undefined;
+  return { records, count: check.count };
+}
+
+/** The records of several requests, which are appended as one. */
+export class ProduceBatch {
+  readonly #group: Group;
+  readonly #log: string;
+  readonly #records: Uint8Array[] = [];
+  readonly #counts: number[] = [];
+  #bytes = 0;
+
+  constructor({ group, log }: Pick<ProduceTask, "group" | "log">) {
+    this.#group = group;
+    this.#log = log;
+  }
+
+  /** The number of requests. */
+  get size(): number {
+    return this.#counts.length;
+  }
+
+  /** The size of their records. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** Reports whether records for a log fit into this batch. */
+  accepts(log: string, { records }: ValidatedRecords): boolean {
+    return log === this.#log &&
+      this.#bytes + records.length <= PRODUCE_BATCH_BYTES_MAX;
+  }
+
+  /** Adds the records of one request. */
+  add({ records, count }: ValidatedRecords): void {
+    this.#records.push(records);
+    this.#counts.push(count);
+    this.#bytes += records.length;
+  }
+
+  /** Closes the batch, and returns the task that appends it. */
+  seal(call: CallContext): ProduceTask {
+    const [group, log] = [this.#group, this.#log];
+    // Only the counts are needed from here on, so the requests can be freed.
+    const parts = this.#records.splice(0);
+    const records = parts.length === 1 ? parts[0]! : concatBytes(parts);
+    const count = this.#counts.reduce((sum, count) => sum + count, 0);
+    const isRepeatable = "no";
+    return {
+      group,
+      log,
+      request: { log, records, producerId: 0n, sequence: 0 },
+      isRepeatable,
+      execute: () =>
+        append(group, call, { log, isRepeatable, records: { records, count } }),
+    };
+  }
+
+  /** Splits the response to the batch into one for each request. */
+  splitResponse(response: ProduceResponse): ProduceResponse[] {
+    if (this.size === 1) return [response];
+    let next = response.offset;
+    return this.#counts.map((count) => {
+      next += count;
+      return { offset: next - count, count };
+    });
+  }
+}

@@ -1,0 +1,107 @@
+/**
+ * A stream of produce requests, which get their responses in order. Requests that have
+ * already arrived are appended together, and none waits for a later one.
+ */
+import { isProglogError } from "../../../core/errors.ts";
+import { STREAM_IN_FLIGHT_BYTES_MAX } from "../../../core/limits.ts";
+import { tracedStep } from "../../../core/trace.ts";
+import { ANY_LOG, type Node } from "../node.ts";
+import type {
+  Call,
+  ProduceRequest,
+  ProduceResponse,
+  RequestStream,
+  Sink,
+} from "../types.ts";
+import { authorizeProduce } from "./produce.ts";
+import { batchableRecords, ProduceBatch } from "./produce_batch.ts";
+import { ProducePipeline } from "./produce_pipeline.ts";
+
+/** Maximum number of messages traced per stream. */
+const TRACED_MESSAGES_MAX = 100;
+
+/** The two directions of a produce stream. Responses are sent in runs. */
+export interface ProduceChannel {
+  readonly requests: RequestStream<ProduceRequest>;
+  readonly sink: Sink<readonly ProduceResponse[]>;
+}
+
+/** Serves a produce stream until all requests have a response, or one has failed. */
+export async function produceStream(
+  node: Node,
+  call: Call,
+  { requests, sink }: ProduceChannel,
+): Promise<void> {
+  // The order of a stream holds across logs, so all of it goes to one leader.
+  const { forwarder } = node.groupFor(ANY_LOG);
+  const bytesMax = STREAM_IN_FLIGHT_BYTES_MAX;
+  const pipeline = new ProducePipeline(forwarder, call, { sink, bytesMax });
+  const reader = new RequestReader(node, call, pipeline);
+  try {
+    // A client that waits for responses sends nothing, so a failure cannot wait for it.
+    await Promise.race([reader.readAll(requests), pipeline.failed]);
+  } finally {
+    pipeline.close();
+  }
+}
+
+/** Authorizes and batches the requests of a stream, and feeds them to its pipeline. */
+class RequestReader {
+  readonly #node: Node;
+  readonly #call: Call;
+  readonly #pipeline: ProducePipeline;
+  #batch: ProduceBatch | undefined;
+  #count = 0;
+
+  constructor(node: Node, call: Call, pipeline: ProducePipeline) {
+    this.#node = node;
+    this.#call = call;
+    this.#pipeline = pipeline;
+  }
+
+  /** Resolves when every request has its response. */
+  async readAll(requests: RequestStream<ProduceRequest>): Promise<void> {
+    try {
+      for await (const first of requests) {
+        await this.#pipeline.waitForCapacity();
+        let request: ProduceRequest | undefined = first;
+        while (request !== undefined && this.#add(request) === "batched") {
+          request = requests.takeReady?.();
+        }
+        this.#flush();
+      }
+    } catch (error) {
+      if (!isProglogError(error)) throw error;
+      // The requests before a malformed or forbidden one still get their responses.
+      this.#flush();
+      this.#pipeline.rejectNext(error);
+    }
+    await this.#pipeline.allSent();
+  }
+
+  #add(request: ProduceRequest): "batched" | "alone" {
+    const call = this.#call;
+    this.#count += 1;
+    const trace = this.#count <= TRACED_MESSAGES_MAX ? call.trace : undefined;
+    const task = authorizeProduce(this.#node, call, request);
+    const records = trace === undefined ? batchableRecords(task) : undefined;
+    if (records === undefined) {
+      this.#flush();
+      const execute = () => tracedStep(trace, "execute", task.execute);
+      const { length } = request.encoded ?? request.records;
+      this.#pipeline.add(trace ? { ...task, execute } : task, length);
+      return "alone";
+    }
+    if (this.#batch?.accepts(task.log, records) !== true) this.#flush();
+    this.#batch ??= new ProduceBatch(task);
+    this.#batch.add(records);
+    return "batched";
+  }
+
+  #flush(): void {
+    const batch = this.#batch;
+    if (batch === undefined) return;
+    this.#batch = undefined;
+    this.#pipeline.add(batch.seal(this.#call), batch.bytes, batch);
+  }
+}

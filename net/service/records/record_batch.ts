@@ -1,0 +1,91 @@
+/** Splits a batch of records that was read at once into the batches of responses. */
+import { RecordCursor } from "../../../core/log/record_walk.ts";
+import type { RecordBatch } from "../types.ts";
+
+/**
+ * The space before the records of a batch, in which a protocol can write its framing
+ * without copying them. gRPC needs 42 bytes for the other fields of the message, 5 for
+ * its prefix and 9 for an HTTP/2 frame header.
+ */
+export const HEADROOM_BYTES = 56;
+
+/** Returns the encoded records of a batch, without a copy. */
+export function batchRecords(
+  { buffer, recordsStart }: RecordBatch,
+): Uint8Array {
+  return buffer.subarray(recordsStart);
+}
+
+/** Returns a batch without records that starts at an offset. */
+export function emptyBatch(baseOffset: number): RecordBatch {
+  const buffer = new Uint8Array(HEADROOM_BYTES);
+  const recordsStart = HEADROOM_BYTES;
+  return { baseOffset, count: 0, appendTimeMs: 0, buffer, recordsStart };
+}
+
+/**
+ * Splits a batch where it would exceed `bytesMax` and at each of its `laterTimes`.
+ * Yields the batch itself if it needs no split, and copies otherwise.
+ */
+export function* splitBatch(
+  batch: RecordBatch,
+  bytesMax: number,
+): Generator<RecordBatch> {
+  const { buffer, recordsStart, laterTimes = [] } = batch;
+  const isSmall = buffer.length - recordsStart <= bytesMax || batch.count === 1;
+  if (isSmall && laterTimes.length === 0) return yield batch;
+  const cursor = new RecordCursor(buffer, {
+    from: recordsStart,
+    end: buffer.length,
+  });
+  let { baseOffset, appendTimeMs } = batch;
+  let start = recordsStart;
+  let end = recordsStart;
+  let count = 0;
+  let timeIndex = 0;
+  const copyPart = (): RecordBatch => {
+    const copy = new Uint8Array(HEADROOM_BYTES + end - start);
+    copy.set(buffer.subarray(start, end), HEADROOM_BYTES);
+    const recordsStart = HEADROOM_BYTES;
+    return { baseOffset, count, appendTimeMs, buffer: copy, recordsStart };
+  };
+  for (let index = 0; cursor.next(); index++) {
+    const later = laterTimes[timeIndex];
+    const changesTime = later?.first === index;
+    if (count > 0 && (changesTime || cursor.end - start > bytesMax)) {
+      yield copyPart();
+      baseOffset += count;
+      start = end;
+      count = 0;
+    }
+    if (changesTime) {
+      appendTimeMs = later.appendTimeMs;
+      timeIndex += 1;
+    }
+    end = cursor.end;
+    count += 1;
+  }
+  yield copyPart();
+}
+
+/** Yields one batch per record. These are views of shared buffers, without headroom. */
+export function* splitRecords(batch: RecordBatch): Generator<RecordBatch> {
+  for (const part of splitBatch(batch, Infinity)) {
+    const { buffer, appendTimeMs } = part;
+    let { baseOffset, recordsStart: start } = part;
+    const cursor = new RecordCursor(buffer, {
+      from: start,
+      end: buffer.length,
+    });
+    for (; cursor.next(); baseOffset++, start = cursor.end) {
+      const record = buffer.subarray(start, cursor.end);
+      yield {
+        baseOffset,
+        count: 1,
+        appendTimeMs,
+        buffer: record,
+        recordsStart: 0,
+      };
+    }
+  }
+}

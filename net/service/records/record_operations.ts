@@ -1,0 +1,77 @@
+/** The operations that append and read records. */
+import { Log } from "../../rpc/gen/log/v1/log_pb.ts";
+import type {
+  Dispatcher,
+  DuplexOperation,
+  StreamOperation,
+  UnaryOperation,
+} from "../dispatcher.ts";
+import type {
+  FetchRequest,
+  FetchResponse,
+  ProduceRequest,
+  ProduceResponse,
+} from "../types.ts";
+import { fetchBatch } from "./fetch.ts";
+import { fetchStream } from "./fetch_stream.ts";
+import { ForwardBatcher, forwardProduce } from "./forward_batcher.ts";
+import { authorizeProduce } from "./produce.ts";
+import { produceStream } from "./produce_stream.ts";
+
+/** The operations on records. */
+export interface RecordOperations {
+  /** Appends records, and resolves when they are committed. */
+  readonly produce: UnaryOperation<ProduceRequest, ProduceResponse>;
+  /** Appends the records of many requests in order. Responses are sent in runs. */
+  readonly produceStream: DuplexOperation<
+    ProduceRequest,
+    readonly ProduceResponse[]
+  >;
+  /** Reads one batch. Throws `offset_out_of_range` if there is no record. */
+  readonly fetch: UnaryOperation<FetchRequest, FetchResponse>;
+  /** Reads batches, and waits for new records at the end of the log. */
+  readonly fetchStream: StreamOperation<FetchRequest, FetchResponse>;
+}
+
+/** Returns the operations on records. */
+export function recordOperations(dispatcher: Dispatcher): RecordOperations {
+  const { node } = dispatcher;
+  const { method } = Log;
+  const batcher = new ForwardBatcher();
+  const writes = { servesRecords: true, requestBytes: produceBytes };
+  const reads = { servesRecords: true, responseBytes: fetchedBytes };
+  return {
+    produce: dispatcher.unary(
+      { ...writes, method: method.produce },
+      (call, request) => {
+        const task = authorizeProduce(node, call, request);
+        const leader = task.group.forwarder.leaders.leader();
+        const batched = leader?.kind === "remote"
+          ? batcher.add(call, task)
+          : undefined;
+        return batched ?? forwardProduce(call, task);
+      },
+    ),
+    produceStream: dispatcher.duplex(
+      { ...writes, method: method.produceStream },
+      (call, requests, sink) => produceStream(node, call, { requests, sink }),
+    ),
+    fetch: dispatcher.unary(
+      { ...reads, method: method.consume },
+      (call, request) => fetchBatch(node, call, request),
+    ),
+    fetchStream: dispatcher.stream(
+      { ...reads, method: method.consumeStream },
+      (call, request, sink) => fetchStream(node, call, { request, sink }),
+    ),
+  };
+}
+
+/** Returns the size of the records in a response. */
+export function fetchedBytes({ batch }: FetchResponse): number {
+  return batch.buffer.length - batch.recordsStart;
+}
+
+function produceBytes({ encoded, records }: ProduceRequest): number {
+  return (encoded ?? records).length;
+}

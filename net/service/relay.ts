@@ -1,0 +1,99 @@
+/** Routes a stream that only the leader can serve, such as a subscription. */
+import { ProglogError } from "../../core/errors.ts";
+import type { ApiMethod } from "../rpc/types.ts";
+import { leaderBarrier } from "./barriers.ts";
+import type { Group } from "./group.ts";
+import type { ForwardedStream } from "./leader_transport.ts";
+import { ReadAccess } from "./read_access.ts";
+import type { Call, Sink } from "./types.ts";
+
+/** A bidirectional stream whose first request has been read and authorized. */
+export interface OpenedStream<Request, Response> {
+  readonly method: ApiMethod;
+  /** The log that the stream reads. */
+  readonly log: string;
+  readonly first: Request;
+  readonly rest: AsyncIterator<Request>;
+  readonly sink: Sink<Response>;
+}
+
+/**
+ * Returns "local" if this node is the leader and must serve the stream. Otherwise it
+ * relays the stream in both directions until it ends; after a leader change the client
+ * opens a new one. Throws `unavailable` if no leader is known.
+ */
+export async function routeStream<Request, Response>(
+  group: Group,
+  call: Call,
+  stream: OpenedStream<Request, Response>,
+): Promise<"local" | "relayed"> {
+  if (!call.peer.isForwarded) {
+    const leader = group.forwarder.leaders.leader();
+    if (leader === undefined) throw leaderlessError();
+    if (leader.kind === "remote") {
+      await relay(group, call, { ...stream, address: leader.address });
+      return "relayed";
+    }
+  }
+  await leaderBarrier(group, call);
+  return "local";
+}
+
+async function relay<Request, Response>(
+  group: Group,
+  call: Call,
+  stream: OpenedStream<Request, Response> & { readonly address: string },
+): Promise<void> {
+  const { method, log, sink, address } = stream;
+  // The leader sees only the subject, so only this node notices an expired token.
+  const access = new ReadAccess(group, log, call);
+  const leader = await group.forwarder
+    .openStream<Request, Response>(method, call, address);
+  await Promise.race([
+    copyResponses(leader, { sink, access }),
+    // The end of the requests does not end the responses.
+    copyRequests(stream, leader).then(() => new Promise(() => undefined)),
+  ]).catch((error) => {
+    // A caller that ends its stream also cancels the relayed one. That is no failure.
+    throw call.isClosed ? call.signal.reason : error;
+  });
+}
+
+async function copyRequests<Request>(
+  { first, rest }: OpenedStream<Request, never>,
+  leader: ForwardedStream<Request, unknown>,
+): Promise<void> {
+  leader.send(first);
+  for (;;) {
+    const { done, value } = await rest.next();
+    if (done) return leader.end();
+    if (leader.send(value)) continue;
+    try {
+      await leader.drained();
+    } catch {
+      // The responses report the failure, after those that preceded it.
+      return;
+    }
+  }
+}
+
+async function copyResponses<Response>(
+  leader: ForwardedStream<never, Response>,
+  { sink, access }: {
+    readonly sink: Sink<Response>;
+    readonly access: ReadAccess;
+  },
+): Promise<void> {
+  for await (const response of leader.responses) {
+    access.check();
+    if (!sink.send(response)) await sink.drained();
+  }
+}
+
+function leaderlessError(): ProglogError {
+  return new ProglogError(
+    "unavailable",
+    "Cannot subscribe now: no leader is known",
+    { outcome: "not_done" },
+  );
+}

@@ -1,0 +1,107 @@
+/** The retry policy of a node that forwards a request to the leader. */
+import { type Backoff, backoffMs } from "../../core/backoff.ts";
+import type { Clock, Random, Scheduler } from "../../core/env.ts";
+import {
+  outcomeOf,
+  type ProglogError,
+  withOutcome,
+} from "../../core/errors.ts";
+import {
+  errorForCaller,
+  isRetriable,
+  isSafeToRepeat,
+  leaderConnectionLost,
+  type Repeatable,
+} from "../../core/outcomes.ts";
+import type { Call } from "./types.ts";
+
+/** The timeout for callers without a deadline. It starts after a first local attempt. */
+const TIMEOUT_DEFAULT_MS = 10_000;
+/** An election takes a few hundred milliseconds, and checking for its result is cheap. */
+const BACKOFF: Backoff = { firstMs: 5, maxMs: 50, jitterFraction: 0.5 };
+/**
+ * How long a request waits for a leader: two election timeouts. After that, other
+ * nodes may know a leader that this one cannot reach, and the caller can try them.
+ */
+const LEADERLESS_MAX_MS = 1_000;
+
+/** The sources of time and jitter for retries. */
+export interface RetryEnvironment {
+  readonly clock: Clock;
+  readonly scheduler: Scheduler;
+  readonly random: Random;
+}
+
+/** Tracks the attempts of one request, and backs off between them. */
+export class Retries {
+  /** When the last attempt must end, in monotonic milliseconds. */
+  readonly deadlineMs: number;
+  readonly #environment: RetryEnvironment;
+  readonly #signal: AbortSignal;
+  #count = 0;
+  /** Whether an earlier attempt may have taken effect. */
+  #mayBeApplied = false;
+  #leaderlessSinceMs: number | undefined;
+
+  constructor(
+    environment: RetryEnvironment,
+    { deadlineMs, signal }: Pick<Call, "deadlineMs" | "signal">,
+  ) {
+    this.#environment = environment;
+    this.#signal = signal;
+    this.deadlineMs = deadlineMs ??
+      environment.clock.monotonicMs() + TIMEOUT_DEFAULT_MS;
+  }
+
+  /** Whether the caller has cancelled the request or its deadline has passed. */
+  get isExpired(): boolean {
+    return this.#signal.aborted ||
+      this.#environment.clock.monotonicMs() >= this.deadlineMs;
+  }
+
+  /** Waits until the next attempt is due, or throws the error for the caller. */
+  async afterFailure(
+    error: ProglogError,
+    isRepeatable: Repeatable,
+  ): Promise<void> {
+    this.#leaderlessSinceMs = undefined;
+    this.#mayBeApplied ||= outcomeOf(error) === "unknown";
+    if (!isRetriable(error, "node")) {
+      // The rejection of this attempt does not undo an earlier one.
+      throw this.#mayBeApplied ? withOutcome(error, "unknown") : error;
+    }
+    if (!isSafeToRepeat(error, isRepeatable)) {
+      throw errorForCaller(leaderConnectionLost(error), isRepeatable);
+    }
+    await this.#backOff(error);
+  }
+
+  /**
+   * Like `afterFailure`, when no leader is known. For a request that was in flight,
+   * the wait counts from `lostAtMs`, the time at which the leader was lost.
+   */
+  async whileLeaderless(
+    error: ProglogError,
+    lostAtMs: number | undefined,
+  ): Promise<void> {
+    const nowMs = this.#environment.clock.monotonicMs();
+    this.#leaderlessSinceMs ??= this.#mayBeApplied ? lostAtMs ?? nowMs : nowMs;
+    if (nowMs - this.#leaderlessSinceMs >= LEADERLESS_MAX_MS) {
+      throw this.#finalError(error);
+    }
+    await this.#backOff(error);
+  }
+
+  async #backOff(error: ProglogError): Promise<void> {
+    const { clock, random, scheduler } = this.#environment;
+    const pauseMs = backoffMs(this.#count++, random, BACKOFF);
+    const isLast = this.#signal.aborted ||
+      clock.monotonicMs() + pauseMs >= this.deadlineMs;
+    if (isLast) throw this.#finalError(error);
+    await new Promise<void>((resolve) => scheduler.after(pauseMs, resolve));
+  }
+
+  #finalError(error: ProglogError): ProglogError {
+    return this.#mayBeApplied ? leaderConnectionLost(error) : error;
+  }
+}

@@ -1,0 +1,125 @@
+/**
+ * The API of a node as typed operations, independent of any protocol. gRPC, Connect
+ * and HTTP streams are adapters: they decode a request, call `admit`, run operations,
+ * call `finish`, and encode the result. Records stay opaque bytes throughout.
+ */
+import type { ProglogError } from "../../core/errors.ts";
+import {
+  type AdminOperations,
+  adminOperations,
+} from "./admin/admin_operations.ts";
+import {
+  type BackupOperations,
+  backupOperations,
+} from "./admin/backup_operations.ts";
+import type { AgentProcess } from "./admin/agent_process.ts";
+import {
+  type ClusterOperations,
+  clusterOperations,
+} from "./admin/cluster_operations.ts";
+import {
+  type RestoreOperations,
+  restoreOperations,
+} from "./admin/restore_operations.ts";
+import {
+  type CursorOperations,
+  cursorOperations,
+} from "./consumers/cursor_operations.ts";
+import {
+  Dispatcher,
+  type DispatcherOptions,
+  type MalformedRequest,
+} from "./dispatcher.ts";
+import { Gate, type GateOptions } from "./gate.ts";
+import { type LogOperations, logOperations } from "./logs/log_operations.ts";
+import {
+  type QueueOperations,
+  queueOperations,
+} from "./queues/queue_operations.ts";
+import {
+  type RecordOperations,
+  recordOperations,
+} from "./records/record_operations.ts";
+import type { Call, Caller, IncomingCall } from "./types.ts";
+
+/** Receives the start and end of every call, for traces, metrics and logs. */
+export interface CallObserver {
+  /** Called before authentication. It may set `call.trace`. */
+  started(call: IncomingCall): void;
+  /** Called when a call fails with an expected error, before `finished`. */
+  rejected(call: Call, error: ProglogError): void;
+  /** Called last. `status` is the name of a gRPC status code, in every protocol. */
+  finished(call: Call, status: string): void;
+}
+
+/** The dependencies of a `Service`. */
+export interface ServiceOptions
+  extends DispatcherOptions, Omit<GateOptions, "node"> {
+  readonly process: AgentProcess;
+  readonly observer?: CallObserver | undefined;
+}
+
+/** The operations of one node. They throw `ProglogError` for expected failures. */
+export class Service {
+  readonly records: RecordOperations;
+  readonly logs: LogOperations;
+  readonly cursors: CursorOperations;
+  readonly queues: QueueOperations;
+  readonly admin: AdminOperations;
+  readonly backups: BackupOperations;
+  readonly cluster: ClusterOperations;
+  readonly restores: RestoreOperations;
+  readonly #options: ServiceOptions;
+  readonly #dispatcher: Dispatcher;
+  readonly #gate: Gate;
+
+  constructor(options: ServiceOptions) {
+    const dispatcher = new Dispatcher(options);
+    this.records = recordOperations(dispatcher);
+    this.logs = logOperations(dispatcher);
+    this.cursors = cursorOperations(dispatcher);
+    this.queues = queueOperations(dispatcher);
+    this.admin = adminOperations(dispatcher, options.process);
+    this.backups = backupOperations(dispatcher, options.process);
+    this.cluster = clusterOperations(dispatcher);
+    this.restores = restoreOperations(dispatcher);
+    this.#options = options;
+    this.#dispatcher = dispatcher;
+    this.#gate = new Gate(options);
+  }
+
+  /**
+   * Starts and authenticates a call, before its body is read. Returns the caller if it
+   * differs from the peer of the connection. Throws as `Gate.admit` does.
+   */
+  admit(call: IncomingCall): Caller | undefined {
+    this.#options.observer?.started(call);
+    return this.#gate.admit(call);
+  }
+
+  /** Reports the expected error with which a call fails. */
+  reject(call: Call, error: ProglogError): void {
+    this.#options.observer?.rejected(call, error);
+  }
+
+  /** Ends a call. `status` is the name of a gRPC status code. */
+  finish(call: Call, status: string): void {
+    this.#options.observer?.finished(call, status);
+  }
+
+  /** Throws the reason why this node must not serve records, if it is fenced. */
+  checkNotFenced(): void {
+    const { fenced } = this.#options.node;
+    if (fenced !== undefined) throw fenced;
+  }
+
+  /** Applies rate limits and audit to a request that could not be decoded, and throws. */
+  rejectMalformed(call: Call, request: MalformedRequest): Promise<never> {
+    return this.#dispatcher.rejectMalformed(call, request);
+  }
+
+  /** Runs a stream that is not an operation, such as a health watch, in a stream slot. */
+  runStream(call: Call, stream: () => Promise<void>): Promise<void> {
+    return this.#options.streams.run(call, stream);
+  }
+}

@@ -1,0 +1,168 @@
+/**
+ * The types that the service shares with its protocol adapters: callers, calls,
+ * streams, and the requests and responses of the operations on records.
+ */
+import type { BufferPool } from "../../core/buffer_pool.ts";
+import type { LaterTime } from "../../core/log/record_run.ts";
+import type { Trace } from "../../core/trace.ts";
+
+/** The identity on whose behalf a request runs. */
+export interface Caller {
+  /** The subject of the certificate or token. Undefined if there is neither. */
+  readonly subject: string | undefined;
+  /** "peer" if the connection has the certificate of a node. */
+  readonly role: "peer" | "client";
+  /** The remote "host:port", for logs. */
+  readonly address: string;
+  /** Reports whether the caller's token has expired or was revoked, if it has one. */
+  readonly isTokenExpired?: () => boolean;
+  /** Set if another node forwarded the request for the subject. */
+  readonly isForwarded?: true;
+}
+
+/** The context of one request, in any protocol. */
+export interface Call {
+  readonly peer: Caller;
+  /** The method or route, for logs and traces: "/log.v1.Log/Produce". */
+  readonly path: string;
+  /** The request headers. The service reads only the trace context from them. */
+  readonly metadata: {
+    get(name: string): string | undefined;
+    getAll(name: string): readonly string[];
+  };
+  /** The span of the request, if it is sampled. */
+  trace?: Trace;
+  /** When the caller stops waiting, in monotonic milliseconds. Undefined for never. */
+  readonly deadlineMs: number | undefined;
+  /** Aborts on cancellation, at the deadline, or when the connection ends. */
+  readonly signal: AbortSignal;
+  /** The same as `signal.aborted`, without the cost of creating the signal. */
+  readonly isClosed: boolean;
+  /** Reserves memory for a response of up to `bytes`. It may grant less. */
+  readonly reserveResponse?: (
+    bytes: number,
+  ) => Promise<{ readonly bytes: number; readonly release: () => void }>;
+  /** A pool for the buffers of large stream responses. */
+  readonly buffers?: BufferPool | undefined;
+  /** Maximum number of records in one response. */
+  readonly recordsMax?: number;
+  /** Maximum size of the records in one response of a stream. */
+  readonly batchBytesMax?: number;
+  /** How many stream slots an open stream of this protocol takes. The default is 1. */
+  readonly streamSlots?: number;
+}
+
+/** A call that has not been authenticated yet. */
+export interface IncomingCall extends Call {
+  /** Returns the first value of a request header. */
+  header(name: string): string | undefined;
+}
+
+/** The destination of the responses of a stream. */
+export interface Sink<T> {
+  /** Queues a response. If it returns false, await `drained()` before the next one. */
+  send(response: T): boolean;
+  /** Reports whether a response may be queued now. Streams may share one queue. */
+  hasCapacity(): boolean;
+  /** Resolves when capacity may be available again. Rejects if the call has ended. */
+  drained(): Promise<void>;
+}
+
+/** The requests of a stream. Reading throws `invalid_argument` for a malformed one. */
+export interface RequestStream<T> extends AsyncIterable<T> {
+  /** Returns the next request if it has already arrived. */
+  takeReady?(): T | undefined;
+}
+
+/** A response of the leader that a follower passes on without decoding it. */
+export interface Relayed {
+  readonly relayed: Uint8Array;
+}
+
+/** A request to append records. */
+export interface ProduceRequest {
+  /** The name of the log. Empty means the default log. */
+  readonly log: string;
+  /** The records in their stored encoding (core/log/record.ts). */
+  readonly records: Uint8Array;
+  /** The ID of an idempotent producer, or 0. */
+  readonly producerId: bigint;
+  readonly producerEpoch?: number;
+  readonly sequence: number;
+  /** If set, the append fails with `conflict` unless the log ends at this offset. */
+  readonly expectNextOffset?: number | undefined;
+  /** The ID that the log must have. Undefined accepts any log. */
+  readonly expectLogId?: number | undefined;
+  /** The gRPC message that the request came from, which a follower forwards as it is. */
+  readonly encoded?: Uint8Array;
+}
+
+/** The position of appended records. */
+export interface ProduceResponse {
+  /** The offset of the first record. */
+  readonly offset: number;
+  readonly count: number;
+  /** The leader's gRPC message, which a follower passes on as it is. */
+  readonly encoded?: Uint8Array;
+}
+
+/**
+ * Where a read starts. With "tail", the request's `offset` counts records before the
+ * end. With "time", it is milliseconds since the epoch.
+ */
+export type Start = "offset" | "earliest" | "latest" | "tail" | "time";
+
+/**
+ * The freshness of a read: what this node has applied, what the leader has applied,
+ * or everything that was committed when the read began, as confirmed by a quorum.
+ */
+export type Consistency = "local" | "leader" | "linearizable";
+
+/** Which records need an exact append time. With "all", a batch ends where it changes. */
+export type AppendTimes = "first" | "all";
+
+/** A request to read records. */
+export interface FetchRequest {
+  /** The name of the log. Empty means the default log. */
+  readonly log: string;
+  readonly start: Start;
+  readonly offset: number;
+  /** The target size of a response. 0 requests one record per response. */
+  readonly batchBytesMax: number;
+  /** Whether a stream ends at the end of the log instead of waiting for records. */
+  readonly stopsAtEnd: boolean;
+  readonly consistency: Consistency;
+  /** The default is "first". */
+  readonly appendTimes?: AppendTimes;
+  /** The ID that the log must have. Undefined accepts any log. */
+  readonly logId?: number | undefined;
+}
+
+/** Consecutive records in their stored encoding. */
+export interface RecordBatch {
+  readonly baseOffset: number;
+  readonly count: number;
+  /** The append time of the first record, in milliseconds since the epoch. */
+  readonly appendTimeMs: number;
+  /** The records at which the append time changes, if all times were requested. */
+  readonly laterTimes?: readonly LaterTime[];
+  /** Holds the records from `recordsStart` to its end. */
+  readonly buffer: Uint8Array;
+  readonly recordsStart: number;
+}
+
+/** Records that were read from a log. */
+export interface FetchResponse {
+  /**
+   * The records. Unless one record per response was requested, the adapter may write
+   * its framing into the `HEADROOM_BYTES` before them. The first batch of a stream is
+   * empty if there are no records yet.
+   */
+  readonly batch: RecordBatch;
+  /** The offset after the last readable record of the log. */
+  readonly nextOffset: number;
+  /** The ID of the log. Undefined for the default log. */
+  readonly logId: number | undefined;
+  /** Whether the buffer is from `Call.buffers`, to which the adapter must return it. */
+  readonly isPooled?: boolean;
+}

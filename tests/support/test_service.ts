@@ -1,0 +1,78 @@
+/** Builds a `Service` around a node, for tests that need no agent. */
+import type { Clock, Scheduler } from "../../core/env.ts";
+import { ProglogError } from "../../core/errors.ts";
+import { Metadata } from "../../net/protocol/grpc/metadata.ts";
+import { GrpcTransport } from "../../net/rpc/grpc_transport.ts";
+import { LOCAL_LEADER } from "../../net/service/forward.ts";
+import { Group, type GroupOptions } from "../../net/service/group.ts";
+import { openGuard } from "../../net/service/guard.ts";
+import { OpenStreams } from "../../net/service/limits/open_streams.ts";
+import { SubjectLimits } from "../../net/service/limits/subject_limits.ts";
+import type { Node } from "../../net/service/node.ts";
+import { Service, type ServiceOptions } from "../../net/service/service.ts";
+import type { Call } from "../../net/service/types.ts";
+import { SeededRandom } from "../sim/world/random.ts";
+import { fakeCluster, fakeGroup } from "./fake_cluster.ts";
+
+/** The source of time for a test service. */
+export interface TestTime {
+  readonly clock: Clock;
+  readonly scheduler: Scheduler;
+}
+
+/** Returns a service. By default it has no rate limits, tokens or audit log. */
+export function createTestService(
+  node: Node,
+  options: TestTime & Partial<ServiceOptions>,
+): Service {
+  return new Service({
+    node,
+    process: {
+      version: "0",
+      status: () => {
+        throw new Error("The test service has no process");
+      },
+    },
+    limits: new SubjectLimits({ ...options, rules: [] }),
+    streams: new OpenStreams(),
+    ...options,
+  });
+}
+
+/** Returns a node with one group. By default it leads, has no logs, and permits everything. */
+export function createTestNode(
+  name: string,
+  options: TestTime & Partial<GroupOptions>,
+): Node {
+  const noPeer = () =>
+    Promise.reject(new ProglogError("unavailable", "There is no other node"));
+  const group = new Group({
+    replica: fakeGroup(),
+    log: () => undefined,
+    guard: openGuard(),
+    leaders: { leader: () => LOCAL_LEADER },
+    transport: new GrpcTransport(noPeer),
+    random: new SeededRandom(1),
+    ...options,
+  });
+  return {
+    ...fakeCluster(name),
+    fenced: undefined,
+    guard: group.guard,
+    groupFor: () => group,
+    servers: () => [],
+  };
+}
+
+/** Returns a call of the client "root" that belongs to no protocol. */
+export function createTestCall(overrides: Partial<Call> = {}): Call {
+  return {
+    peer: { subject: "root", role: "client", address: "test" },
+    path: "/test",
+    metadata: new Metadata(),
+    deadlineMs: undefined,
+    signal: new AbortController().signal,
+    isClosed: false,
+    ...overrides,
+  };
+}

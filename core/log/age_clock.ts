@@ -18,44 +18,50 @@ export interface ClockReading {
  * The largest jump that is accepted immediately, unless half the retention age
  * is smaller.
  */
-const JUMP_MS_MAX = DAY_MS;
+const TOLERATED_JUMP_MAX_MS = DAY_MS;
 /**
  * How long a jump must persist to be accepted. By then an operator has seen the
  * warning, or the new time is correct.
  */
 export const JUMP_ACCEPTED_AFTER_MS = DAY_MS;
 /** Forward adjustments up to this size are routine clock corrections. */
-const STEP_MS = 1_000;
+const ROUTINE_CORRECTION_MAX_MS = 1_000;
 
 /**
  * Tracks forward jumps of the wall clock and provides the time for retention.
  */
 export class AgeClock {
-  readonly #warningMs: number;
+  /** Jumps larger than this are reported. */
+  readonly #reportThresholdMs: number;
   /** The last trusted reading. */
-  #base: ClockReading;
-  #now: ClockReading;
-  /** How far the wall clock is ahead of the time extrapolated from `#base`. */
+  #trustedReading: ClockReading;
+  #latestReading: ClockReading;
+  /**
+   * How far the wall clock is ahead of the time extrapolated from
+   * `#trustedReading`.
+   */
   #aheadMs = 0;
   /** The monotonic time of the most recent forward jump. */
   #jumpedAtMs: number;
-  #isReported = false;
+  #isJumpReported = false;
 
   constructor(options: {
-    /** The retention age that determines which jumps `read` reports. */
+    /**
+     * The retention age, which determines the smallest jump that is reported.
+     */
     readonly ageMaxMs: number;
     /** The append time of the newest record, or 0 if there is none. */
-    readonly newestMs: number;
+    readonly newestAppendTimeMs: number;
     readonly reading: ClockReading;
   }) {
-    const { ageMaxMs, newestMs, reading } = options;
-    this.#warningMs = jumpMaxMs(ageMaxMs);
-    this.#now = reading;
+    const { ageMaxMs, newestAppendTimeMs, reading } = options;
+    this.#reportThresholdMs = toleratedJumpMs(ageMaxMs);
+    this.#latestReading = reading;
     this.#jumpedAtMs = reading.monotonicMs;
-    if (newestMs === 0) this.#base = reading;
+    if (newestAppendTimeMs === 0) this.#trustedReading = reading;
     else {
-      this.#base = { ...reading, wallMs: newestMs };
-      this.#aheadMs = reading.wallMs - newestMs;
+      this.#trustedReading = { ...reading, wallMs: newestAppendTimeMs };
+      this.#aheadMs = reading.wallMs - newestAppendTimeMs;
     }
   }
 
@@ -63,34 +69,44 @@ export class AgeClock {
    * Records a clock reading. Returns the size of a newly detected jump, once
    * per jump, and undefined otherwise.
    */
-  read(reading: ClockReading): number | undefined {
+  recordReading(reading: ClockReading): number | undefined {
     const { wallMs, monotonicMs } = reading;
-    const { wallMs: baseMs, monotonicMs: sinceMs } = this.#base;
-    const aheadMs = wallMs - (baseMs + monotonicMs - sinceMs);
-    if (aheadMs > this.#aheadMs + STEP_MS) this.#jumpedAtMs = monotonicMs;
-    this.#now = reading;
+    const { wallMs: trustedWallMs, monotonicMs: trustedMonotonicMs } =
+      this.#trustedReading;
+    const aheadMs = wallMs - (trustedWallMs + monotonicMs - trustedMonotonicMs);
+    if (aheadMs > this.#aheadMs + ROUTINE_CORRECTION_MAX_MS) {
+      this.#jumpedAtMs = monotonicMs;
+    }
+    this.#latestReading = reading;
     this.#aheadMs = aheadMs;
-    const hasLasted = monotonicMs - this.#jumpedAtMs >= JUMP_ACCEPTED_AFTER_MS;
-    if (aheadMs <= STEP_MS || hasLasted) {
-      this.#base = reading;
+    const hasJumpPersisted =
+      monotonicMs - this.#jumpedAtMs >= JUMP_ACCEPTED_AFTER_MS;
+    if (aheadMs <= ROUTINE_CORRECTION_MAX_MS || hasJumpPersisted) {
+      this.#trustedReading = reading;
       this.#aheadMs = 0;
-      this.#isReported = false;
+      this.#isJumpReported = false;
       return undefined;
     }
-    if (this.#isReported || aheadMs <= this.#warningMs) return undefined;
-    this.#isReported = true;
+    if (this.#isJumpReported || aheadMs <= this.#reportThresholdMs) {
+      return undefined;
+    }
+    this.#isJumpReported = true;
     return aheadMs;
   }
 
   /** Returns the current time for a log whose retention age is `ageMaxMs`. */
-  nowFor(ageMaxMs: number): number {
-    const sinceMs = this.#now.monotonicMs - this.#jumpedAtMs;
-    const isAccepted = this.#aheadMs <= jumpMaxMs(ageMaxMs) ||
-      sinceMs >= Math.min(JUMP_ACCEPTED_AFTER_MS, ageMaxMs);
-    return this.#now.wallMs - (isAccepted ? 0 : this.#aheadMs);
+  retentionTimeMs(ageMaxMs: number): number {
+    const elapsedSinceJumpMs = this.#latestReading.monotonicMs -
+      this.#jumpedAtMs;
+    const isAccepted = this.#aheadMs <= toleratedJumpMs(ageMaxMs) ||
+      elapsedSinceJumpMs >= Math.min(JUMP_ACCEPTED_AFTER_MS, ageMaxMs);
+    return this.#latestReading.wallMs - (isAccepted ? 0 : this.#aheadMs);
   }
 }
 
-function jumpMaxMs(ageMaxMs: number): number {
-  return Math.min(JUMP_MS_MAX, ageMaxMs / 2);
+/**
+ * Returns the largest jump that is accepted immediately for a retention age.
+ */
+function toleratedJumpMs(ageMaxMs: number): number {
+  return Math.min(TOLERATED_JUMP_MAX_MS, ageMaxMs / 2);
 }

@@ -1,14 +1,15 @@
 /**
- * Tracks the damaged entries found in a log. The ranges are kept only in
- * memory, because reading a damaged entry detects it again. A range extends
+ * Tracks the ranges of damaged entries found in a log. The ranges are kept only
+ * in memory, because reading a damaged entry detects it again. A range extends
  * from the first damaged entry to the next intact entry or the end of the
  * segment; its indexes and terms are inferred from the surrounding entries.
  */
 import type { LogId, LogIndex, Term } from "../ids.ts";
 
 /**
- * An entry at or after the end of a damaged range. By Raft's Log Matching
- * property, a node that has this entry also has the same preceding entries.
+ * The anchor of a damaged range: an entry at or after its end whose index and
+ * term are known. By Raft's Log Matching property, a node that has this entry
+ * also has the same preceding entries, so it can supply replacements.
  */
 export interface DamageAnchor {
   readonly index: LogIndex;
@@ -35,11 +36,15 @@ export interface DamagedRange {
   readonly checksum: number | undefined;
   readonly anchor: DamageAnchor;
   /**
-   * The end offset of each log that has records in the range, or undefined if
-   * an entry header is damaged.
+   * For each log that has records in the range, the offset after the last of
+   * them. It is undefined if an entry header is damaged.
    */
   readonly ends: ReadonlyMap<LogId, number> | undefined;
-  /** False if intact headers show that no entry is a command. Default true. */
+  /**
+   * Whether the range may contain a command for the replicated state, that is,
+   * an entry of kind "control". It is false only if all entry headers are
+   * intact and rule that out. Defaults to true.
+   */
   readonly mayHoldCommand?: boolean;
   /** A description of what is wrong with the first entry. */
   readonly reason: string;
@@ -77,22 +82,22 @@ export class DamageTracker {
    * covers it.
    */
   add(range: DamagedRange): void {
-    const known = this.#ranges.find((other) =>
+    const coveringRange = this.#ranges.find((other) =>
       other.firstIndex <= range.firstIndex && range.lastIndex <= other.lastIndex
     );
-    if (known !== undefined) return;
-    this.#ranges = [...this.#without(range), range]
+    if (coveringRange !== undefined) return;
+    this.#ranges = [...this.#rangesNotOverlapping(range), range]
       .sort((a, b) => a.firstIndex - b.firstIndex);
     this.onFound(range);
   }
 
   /**
-   * Moves the anchor of the ranges that start at or before `anchor` back to
-   * that entry, because the entries after it are about to be replaced.
+   * Makes the given entry the anchor of every range that starts at or before it
+   * and is anchored after it. Call it before replacing the entries that follow.
    */
   anchorAt(anchor: Pick<DamageAnchor, "index" | "term">): void {
-    const needsNewAnchor = ({ firstIndex, anchor: known }: DamagedRange) =>
-      firstIndex <= anchor.index && anchor.index < known.index;
+    const needsNewAnchor = ({ firstIndex, anchor: current }: DamagedRange) =>
+      firstIndex <= anchor.index && anchor.index < current.index;
     const reanchored = this.#ranges.filter(needsNewAnchor)
       .map((range) => ({
         ...range,
@@ -109,7 +114,7 @@ export class DamageTracker {
    * deleted.
    */
   remove(range: { firstIndex: number; lastIndex: number }): void {
-    this.#ranges = this.#without(range);
+    this.#ranges = this.#rangesNotOverlapping(range);
   }
 
   /** @deprecated Use `find`. */
@@ -127,7 +132,7 @@ export class DamageTracker {
     this.remove(range);
   }
 
-  #without(
+  #rangesNotOverlapping(
     { firstIndex, lastIndex }: { firstIndex: number; lastIndex: number },
   ): DamagedRange[] {
     return this.#ranges.filter((range) =>

@@ -16,10 +16,10 @@ import {
 } from "./entry.ts";
 import { EntryScanner, type ScanStep } from "./entry_scanner.ts";
 import { describeFault } from "./log_errors.ts";
-import { firstIndexOf, type SegmentInfo } from "./segment.ts";
+import { getFirstIndex, type SegmentInfo } from "./segment.ts";
 import { SEGMENT_HEADER_BYTES } from "./segment_header.ts";
 
-/** A segment to scan, with its open file and its known end. */
+/** A segment to scan, with its open file and the location of its last entry. */
 export interface SegmentToScan {
   readonly file: DiskFile;
   readonly segment: SegmentInfo;
@@ -76,41 +76,42 @@ export function skipDamagedRange(
   },
 ): DamagedRange {
   const { position, point } = scanner;
-  const next = scanner.skipDamage();
-  const last = next === undefined ? endPoint : {
-    index: next.header.index - 1 as LogIndex,
-    term: next.header.term,
+  const nextIntact = scanner.skipDamage();
+  const lastDamaged = nextIntact === undefined ? endPoint : {
+    index: nextIntact.header.index - 1 as LogIndex,
+    term: nextIntact.header.term,
   };
-  const anchor: DamageAnchor = next === undefined
+  const anchor: DamageAnchor = nextIntact === undefined
     ? { index: endPoint.index, term: endPoint.term, checksum: undefined }
     : {
-      index: next.header.index,
-      term: next.header.term,
-      checksum: next.window.view.getUint32(4),
+      index: nextIntact.header.index,
+      term: nextIntact.header.term,
+      checksum: nextIntact.window.view.getUint32(4),
     };
-  if (next === undefined) scanner.seek(end, endPoint);
+  if (nextIntact === undefined) scanner.seek(end, endPoint);
   return {
     file: segment.path,
-    segmentFirstIndex: firstIndexOf(segment),
+    segmentFirstIndex: getFirstIndex(segment),
     position,
-    endPosition: next?.position ?? end,
+    endPosition: nextIntact?.position ?? end,
     firstIndex: point.index + 1 as LogIndex,
-    lastIndex: last.index,
+    lastIndex: lastDamaged.index,
     termMin: Math.max(point.term, segment.header.start.term) as Term,
-    termMax: last.term,
+    termMax: lastDamaged.term,
     checksum: readStoredChecksum(file, { salt: segment.header.salt, position }),
     anchor,
     ...summarizeRange(file, {
       salt: segment.header.salt,
       from: position,
-      end: next?.position ?? end,
+      end: nextIntact?.position ?? end,
     }),
     reason: describeFault(reason),
   };
 }
 
 /**
- * Summarizes a damaged range from its entry headers, if they are all intact.
+ * Reads the entry headers of a damaged range to find each log's end offset and
+ * whether there is a control entry. If a header is damaged, both are unknown.
  */
 function summarizeRange(
   file: DiskFile,
@@ -122,17 +123,19 @@ function summarizeRange(
 ): Pick<DamagedRange, "ends" | "mayHoldCommand"> {
   const ends = new Map<LogId, number>();
   let mayHoldCommand = false;
-  const head = byteWindow(new Uint8Array(ENTRY_HEADER_BYTES));
+  const headerWindow = byteWindow(new Uint8Array(ENTRY_HEADER_BYTES));
   for (let position = from; position < end;) {
-    const { count } = readTolerant(file, head.bytes, position);
+    const { count } = readTolerant(file, headerWindow.bytes, position);
     const header = count === ENTRY_HEADER_BYTES
-      ? readIntactHeader(head, 0, { salt, position })
+      ? readIntactHeader(headerWindow, 0, { salt, position })
       : undefined;
     if (header === undefined) return { ends: undefined, mayHoldCommand: true };
     mayHoldCommand ||= header.kind === "control";
     const { logId, baseOffset, recordCount } = header;
-    const last = baseOffset + recordCount;
-    if (recordCount > 0) ends.set(logId, Math.max(last, ends.get(logId) ?? 0));
+    const endOffset = baseOffset + recordCount;
+    if (recordCount > 0) {
+      ends.set(logId, Math.max(endOffset, ends.get(logId) ?? 0));
+    }
     position += header.lengthBytes;
   }
   return { ends, mayHoldCommand };
@@ -143,10 +146,10 @@ function readStoredChecksum(
   file: DiskFile,
   location: { readonly salt: number; readonly position: number },
 ): number | undefined {
-  const head = byteWindow(new Uint8Array(ENTRY_HEADER_BYTES));
-  const { count } = readTolerant(file, head.bytes, location.position);
+  const headerWindow = byteWindow(new Uint8Array(ENTRY_HEADER_BYTES));
+  const { count } = readTolerant(file, headerWindow.bytes, location.position);
   const isIntact = count === ENTRY_HEADER_BYTES &&
-    head.view.getUint32(0) === ENTRY_MAGIC &&
-    matchesLocation(head, 0, location);
-  return isIntact ? head.view.getUint32(4) : undefined;
+    headerWindow.view.getUint32(0) === ENTRY_MAGIC &&
+    matchesLocation(headerWindow, 0, location);
+  return isIntact ? headerWindow.view.getUint32(4) : undefined;
 }

@@ -24,7 +24,7 @@ export function* dumpLogFiles(
 
 function* toDumpLines(finding: LogFinding): Generator<DumpLine, void> {
   if (finding.kind !== "entry") {
-    yield finding.kind === "damage" ? { ...finding } : segmentLine(finding);
+    yield finding.kind === "damage" ? { ...finding } : toSegmentLine(finding);
     return;
   }
   const { entry, file, position } = finding;
@@ -58,7 +58,7 @@ function* toDumpLines(finding: LogFinding): Generator<DumpLine, void> {
   }
 }
 
-function segmentLine(
+function toSegmentLine(
   { file, sizeBytes, header }: Extract<LogFinding, { kind: "segment" }>,
 ): DumpLine {
   const { start, durableIndex, previousTimeMaxMs } = header;

@@ -22,8 +22,9 @@
  *   64  4  meta length in bytes
  *   68     meta, then records up to length
  *
- * Bytes 8..16 depend on the entry's location in a file and are written by
- * `stampLocation`. All other bytes are replicated unchanged.
+ * Bytes 8..16 depend on the entry's location: its file position and the salt, a
+ * random number in the header of its segment file. `stampLocation` writes them.
+ * All other bytes are replicated unchanged.
  */
 import { assert, broken } from "../assert.ts";
 import {
@@ -75,8 +76,8 @@ export interface NewEntry {
   /** The number of records in `records`, at least 1. */
   readonly recordCount?: number;
   /**
-   * Whether the records were carried forward, that is, copied from an entry
-   * that is about to be dropped.
+   * Whether the records were carried forward, that is, copied to the end of the
+   * log so that their original segment can be deleted.
    */
   readonly isCarried?: boolean;
   readonly appendTimeMs: number;
@@ -242,11 +243,14 @@ function computeLocationCheck(
   at: number,
   { salt, position }: EntryLocation,
 ): number {
-  let mix = 0;
-  for (let word = at + 16; word < at + ENTRY_HEADER_BYTES; word += 4) {
-    mix = Math.imul(mix ^ view.getUint32(word), 0x9e3779b1);
+  let headerHash = 0;
+  for (let wordAt = at + 16; wordAt < at + ENTRY_HEADER_BYTES; wordAt += 4) {
+    headerHash = Math.imul(headerHash ^ view.getUint32(wordAt), 0x9e3779b1);
   }
-  return crc32(bytes.subarray(at, at + 12), (salt ^ position ^ mix) >>> 0);
+  return crc32(
+    bytes.subarray(at, at + 12),
+    (salt ^ position ^ headerHash) >>> 0,
+  );
 }
 
 /**
@@ -350,7 +354,7 @@ function readHeader(
 ): EntryHeader | undefined {
   const kind = KINDS[view.getUint8(at + 20) - 1];
   const codec = CODECS[view.getUint8(at + 21)];
-  const carried = view.getUint8(at + 22);
+  const carriedFlag = view.getUint8(at + 22);
   const index = readU64(view, at + 24) as LogIndex;
   const term = readU64(view, at + 32) as Term;
   const logId = view.getUint32(at + 40) as LogId;
@@ -360,10 +364,10 @@ function readHeader(
   const metaLengthBytes = view.getUint32(at + 64);
   if (
     kind === undefined || codec === undefined ||
-    carried > 1 || view.getUint8(at + 23) !== 0 || index < 1 || term < 1 ||
+    carriedFlag > 1 || view.getUint8(at + 23) !== 0 || index < 1 || term < 1 ||
     (kind === "data") !== (recordCount > 0) ||
     (kind === "data") !== (logId !== NO_LOG) ||
-    (kind !== "data" && (baseOffset !== 0 || carried !== 0)) ||
+    (kind !== "data" && (baseOffset !== 0 || carriedFlag !== 0)) ||
     metaLengthBytes > lengthBytes - ENTRY_HEADER_BYTES ||
     !Number.isSafeInteger(index) || !Number.isSafeInteger(term) ||
     !Number.isSafeInteger(baseOffset + recordCount) ||
@@ -379,7 +383,7 @@ function readHeader(
     baseOffset,
     appendTimeMs,
     recordCount,
-    isCarried: carried === 1,
+    isCarried: carriedFlag === 1,
     metaLengthBytes,
   };
 }
@@ -387,7 +391,7 @@ function readHeader(
 /**
  * Returns the validated entry at `at`, with views of its metadata and records.
  */
-export function entryAt(
+export function toEntry(
   { bytes }: ByteWindow,
   at: number,
   header: EntryHeader,
@@ -400,13 +404,17 @@ export function entryAt(
   };
 }
 
-/** Reports whether an entry may directly follow `point`. */
-export function follows(point: LogPoint, header: EntryHeader): boolean {
+/**
+ * Reports whether an entry may directly follow the entry with the index and
+ * term in `point`.
+ */
+export function canFollow(point: LogPoint, header: EntryHeader): boolean {
   return header.index === point.index + 1 && header.term >= point.term;
 }
 
 /**
- * Returns the point before an indexed entry. Its term is unknown and set to 0.
+ * Returns the index and term of the entry before `index`. The term is unknown,
+ * so it is set to 0, which any entry may follow.
  */
 export function pointBefore(
   { index }: { readonly index: LogIndex },
@@ -433,7 +441,7 @@ export function decodeEntries(bytes: Uint8Array): DecodedEntries {
   for (let at = 0; at < bytes.length;) {
     const check = checkEntry(window, at, bytes.length);
     if (!check.ok) return { ...check, position: at };
-    entries.push(entryAt(window, at, check.header));
+    entries.push(toEntry(window, at, check.header));
     at += check.header.lengthBytes;
   }
   return { ok: true, entries };

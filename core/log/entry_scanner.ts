@@ -8,17 +8,18 @@ import type { BufferSource } from "../buffer_pool.ts";
 import type { DiskFile } from "../env.ts";
 import { readTolerant } from "./tolerant_read.ts";
 import {
+  canFollow,
   checkStoredEntry,
   ENTRY_HEADER_BYTES,
   type EntryFault,
   type EntryHeader,
-  follows,
   peekEntryLength,
   peekLogId,
 } from "./entry.ts";
 import { type LogId, type LogIndex, type LogPoint, NO_LOG } from "../ids.ts";
 import { findIntactEntries, type IntactEntry } from "./intact_entries.ts";
 
+/** The default size of the read buffer. */
 const CHUNK_BYTES = 256 * 1024;
 /**
  * The minimum read size of `readMore`, so that small entries are read in bulk.
@@ -63,8 +64,8 @@ export interface ScanRange {
   /** The number of bytes to leave free at the start of the buffer. */
   readonly headroomBytes?: number;
   /**
-   * The pool to take the buffer from. The scanner never returns it, so the
-   * caller may keep the data.
+   * The pool to take the buffer from. The scanner never releases the buffer, so
+   * the caller may keep the data.
    */
   readonly buffers?: BufferSource | undefined;
 }
@@ -83,6 +84,7 @@ export class EntryScanner {
   #point: LogPoint;
   #position: number;
   #window: ByteWindow;
+  /** The file position of the first byte after the window's headroom. */
   #windowPosition: number;
   /** The end of the valid data in the window. */
   #filledEnd: number;
@@ -119,22 +121,22 @@ export class EntryScanner {
    */
   next(): ScanStep {
     this.#ensureBuffered(ENTRY_HEADER_BYTES);
-    const length = peekEntryLength(this.#window, this.#at, this.#filledEnd);
+    const length = this.#peekLength();
     if (typeof length === "number") this.#ensureBuffered(length);
-    return this.#step();
+    return this.#parseNext();
   }
 
   /**
-   * Is like `next`, but returns undefined instead of reading from the file, so
-   * that views into the window stay valid.
+   * Behaves like `next`, but returns undefined instead of reading from the
+   * file, so that views into the window stay valid.
    */
   nextInWindow(): ScanStep | undefined {
-    const length = peekEntryLength(this.#window, this.#at, this.#filledEnd);
+    const length = this.#peekLength();
     const isBuffered = typeof length === "number"
-      ? this.#at + length <= this.#filledEnd
+      ? this.#nextEntryAt + length <= this.#filledEnd
       : length !== "short";
     return isBuffered || this.#position === this.#end
-      ? this.#step()
+      ? this.#parseNext()
       : undefined;
   }
 
@@ -146,19 +148,21 @@ export class EntryScanner {
   readMore(keptBytes: number, lengthMax = Infinity): boolean {
     const freeBytes = this.#window.bytes.length - keptBytes;
     if (freeBytes < ENTRY_HEADER_BYTES) return false;
-    const known = peekEntryLength(this.#window, this.#at, this.#filledEnd);
-    const wanted = typeof known === "number" ? known : 0;
-    if (wanted > Math.min(freeBytes, lengthMax)) return false;
+    const bufferedLength = this.#peekLength();
+    const entryBytes = typeof bufferedLength === "number" ? bufferedLength : 0;
+    if (entryBytes > Math.min(freeBytes, lengthMax)) return false;
     this.#headroomBytes = keptBytes;
     // Also read the following header, to learn whether that entry fits.
-    const wantedBytes = wanted + ENTRY_HEADER_BYTES;
-    this.#fill(Math.min(freeBytes, Math.max(wantedBytes, READ_MORE_BYTES)));
-    const length = peekEntryLength(this.#window, this.#at, this.#filledEnd);
+    const bytesWithNextHeader = entryBytes + ENTRY_HEADER_BYTES;
+    this.#fill(
+      Math.min(freeBytes, Math.max(bytesWithNextHeader, READ_MORE_BYTES)),
+    );
+    const length = this.#peekLength();
     if (typeof length !== "number") return length !== "short";
     if (length > freeBytes) return false;
-    if (length > this.#filledEnd - this.#at) this.#fill(length);
+    if (length > this.#filledEnd - this.#nextEntryAt) this.#fill(length);
     // A damaged header may claim more bytes than the file has.
-    return length <= this.#filledEnd - this.#at;
+    return length <= this.#filledEnd - this.#nextEntryAt;
   }
 
   /**
@@ -166,9 +170,9 @@ export class EntryScanner {
    * in the window.
    */
   get nextLogId(): LogId {
-    const length = peekEntryLength(this.#window, this.#at, this.#filledEnd);
+    const length = this.#peekLength();
     return typeof length === "number"
-      ? peekLogId(this.#window, this.#at)
+      ? peekLogId(this.#window, this.#nextEntryAt)
       : NO_LOG;
   }
 
@@ -220,10 +224,10 @@ export class EntryScanner {
     return undefined;
   }
 
-  #step(): ScanStep {
+  #parseNext(): ScanStep {
     const position = this.#position;
     if (position === this.#end) return { kind: "end", position };
-    const at = this.#at;
+    const at = this.#nextEntryAt;
     const check = checkStoredEntry(
       this.#window,
       { at, end: this.#filledEnd },
@@ -234,7 +238,7 @@ export class EntryScanner {
       return { kind: "damaged", position, reason };
     }
     const { header } = check;
-    if (!follows(this.#point, header)) {
+    if (!canFollow(this.#point, header)) {
       return { kind: "damaged", position, reason: "order" };
     }
     this.#point = { index: header.index, term: header.term };
@@ -242,7 +246,13 @@ export class EntryScanner {
     return { kind: "entry", header, position, window: this.#window, at };
   }
 
-  get #at(): number {
+  /** Returns the length in the next entry's header, or why it is invalid. */
+  #peekLength(): ReturnType<typeof peekEntryLength> {
+    return peekEntryLength(this.#window, this.#nextEntryAt, this.#filledEnd);
+  }
+
+  /** The position of the next entry within the window. */
+  get #nextEntryAt(): number {
     return this.#headroomBytes + this.#position - this.#windowPosition;
   }
 
@@ -251,11 +261,11 @@ export class EntryScanner {
    * all that remain.
    */
   #ensureBuffered(count: number): void {
-    const wanted = Math.min(count, this.#end - this.#position);
-    if (this.#filledEnd - this.#at >= wanted) return;
+    const neededBytes = Math.min(count, this.#end - this.#position);
+    if (this.#filledEnd - this.#nextEntryAt >= neededBytes) return;
     const freeBytes = this.#window.bytes.length - this.#headroomBytes;
-    if (wanted > freeBytes) this.#window = this.#allocate(wanted);
-    this.#fill(Math.max(wanted, this.#readBytes));
+    if (neededBytes > freeBytes) this.#window = this.#allocate(neededBytes);
+    this.#fill(Math.max(neededBytes, this.#readBytes));
   }
 
   /**
@@ -269,13 +279,13 @@ export class EntryScanner {
       this.#headroomBytes + Math.min(count, this.#end - this.#position),
     );
     this.#windowPosition = this.#position;
-    const read = readTolerant(
+    const result = readTolerant(
       this.#file,
       bytes.subarray(this.#headroomBytes, end),
       this.#position,
     );
-    this.#filledEnd = this.#headroomBytes + read.count;
-    this.#hasBadSectors = read.hasBadSectors;
+    this.#filledEnd = this.#headroomBytes + result.count;
+    this.#hasBadSectors = result.hasBadSectors;
   }
 
   #allocate(count: number): ByteWindow {

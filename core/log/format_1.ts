@@ -13,7 +13,7 @@
  *   32  8  offset of the next record       22  2  zero
  *   40  8  durable index                   24  8  index
  *   48  8  size of the previous segment    32  8  term
- *   56  8  time                            40  8  base offset
+ *   56  8  timestamp                       40  8  base offset
  *   64  8  first index of that segment     48  8  append time
  *                                          56  4  record count
  *                                          60  4  meta length
@@ -31,13 +31,13 @@ import {
 import { CODECS, KINDS, type NewEntry } from "./entry.ts";
 
 /** The magic number of a format 1 segment. */
-export const SEGMENT_MAGIC_1 = 0x706c7301;
-const ENTRY_MAGIC_1 = 0x706c6701;
+export const FORMAT_1_SEGMENT_MAGIC = 0x706c7301;
+const FORMAT_1_ENTRY_MAGIC = 0x706c6701;
 const SEGMENT_HEADER_BYTES = 72;
 const ENTRY_HEADER_BYTES = 64;
 
 /** A decoded format 1 segment. */
-export interface Segment1 {
+export interface Format1Segment {
   /** The index and term of the entry before the first one. */
   readonly start: LogPoint;
   /** The highest index that was durable when the segment was created. */
@@ -52,11 +52,13 @@ export interface Segment1 {
 /**
  * Decodes a complete segment file. Returns undefined if its header is damaged.
  */
-export function decodeSegment1(file: Uint8Array): Segment1 | undefined {
+export function decodeFormat1Segment(
+  file: Uint8Array,
+): Format1Segment | undefined {
   if (file.length < SEGMENT_HEADER_BYTES) return undefined;
   const window = byteWindow(file);
   const { bytes, view } = window;
-  const isIntact = view.getUint32(0) === SEGMENT_MAGIC_1 &&
+  const isIntact = view.getUint32(0) === FORMAT_1_SEGMENT_MAGIC &&
     view.getUint32(4) === crc32(bytes.subarray(8, SEGMENT_HEADER_BYTES));
   if (!isIntact) return undefined;
   const start = {
@@ -74,16 +76,16 @@ function* decodeEntries(
   window: ByteWindow,
   { index, term }: LogPoint,
 ): Generator<NewEntry, number | undefined> {
-  let [last, lastTerm]: [number, number] = [index, term];
+  let [lastIndex, lastTerm]: [number, number] = [index, term];
   for (let at = SEGMENT_HEADER_BYTES; at < window.bytes.length;) {
     const length = intactEntryLength(window, at);
     const entry = length === undefined
       ? undefined
-      : entryAt(window, { at, length });
-    const follows = entry?.index === last + 1 && entry.term >= lastTerm;
-    if (length === undefined || entry === undefined || !follows) return at;
+      : decodeEntry(window, { at, length });
+    const isInOrder = entry?.index === lastIndex + 1 && entry.term >= lastTerm;
+    if (length === undefined || entry === undefined || !isInOrder) return at;
     yield entry;
-    [last, lastTerm] = [entry.index, entry.term];
+    [lastIndex, lastTerm] = [entry.index, entry.term];
     at += length;
   }
   return undefined;
@@ -91,15 +93,15 @@ function* decodeEntries(
 
 /**
  * Reports whether an intact entry starts anywhere after `position`. If so,
- * damage at `position` is not a torn tail.
+ * damage at `position` cannot be an incomplete last write.
  */
 export function hasEntryAfter(file: Uint8Array, position: number): boolean {
   const window = byteWindow(file);
-  const first = ENTRY_MAGIC_1 >>> 24;
+  const magicFirstByte = FORMAT_1_ENTRY_MAGIC >>> 24;
   for (
-    let at = file.indexOf(first, position + 1);
+    let at = file.indexOf(magicFirstByte, position + 1);
     at >= 0;
-    at = file.indexOf(first, at + 1)
+    at = file.indexOf(magicFirstByte, at + 1)
   ) {
     if (intactEntryLength(window, at) !== undefined) return true;
   }
@@ -111,7 +113,7 @@ function intactEntryLength(
   at: number,
 ): number | undefined {
   if (at + ENTRY_HEADER_BYTES > bytes.length) return undefined;
-  if (view.getUint32(at) !== ENTRY_MAGIC_1) return undefined;
+  if (view.getUint32(at) !== FORMAT_1_ENTRY_MAGIC) return undefined;
   const length = view.getUint32(at + 16);
   const isIntact = length >= ENTRY_HEADER_BYTES &&
     at + length <= bytes.length &&
@@ -119,7 +121,7 @@ function intactEntryLength(
   return isIntact ? length : undefined;
 }
 
-function entryAt(
+function decodeEntry(
   { bytes, view }: ByteWindow,
   { at, length }: { readonly at: number; readonly length: number },
 ): NewEntry | undefined {

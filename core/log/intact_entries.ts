@@ -33,9 +33,10 @@ interface SearchLocation {
 const MAGIC_FIRST_BYTE = ENTRY_MAGIC >>> 24;
 
 /**
- * Yields the intact entries in a range, in file order. An entry must pass the
- * location check, unless the salt is unknown because the segment header is
- * damaged.
+ * Yields the intact entries in a range, in file order. An entry must have been
+ * written for its position in this file, which is checked with the segment's
+ * random `salt`. That check is skipped if the salt is unknown because the
+ * segment header is damaged.
  */
 export function* findIntactEntries(
   file: DiskFile,
@@ -75,9 +76,12 @@ function* findHeaderCandidates(
   location: SearchLocation,
 ): Generator<number> {
   const window = byteWindow(chunk);
-  const last = Math.min(chunk.length - ENTRY_HEADER_BYTES, CHUNK_BYTES - 1);
+  const lastCandidateAt = Math.min(
+    chunk.length - ENTRY_HEADER_BYTES,
+    CHUNK_BYTES - 1,
+  );
   let at = chunk.indexOf(MAGIC_FIRST_BYTE);
-  while (at >= 0 && at <= last) {
+  while (at >= 0 && at <= lastCandidateAt) {
     if (
       window.view.getUint32(at) === ENTRY_MAGIC &&
       (location.salt === undefined || matchesLocation(window, at, {
@@ -94,9 +98,9 @@ function readIntactEntry(
   position: number,
   end: number,
 ): IntactEntry | undefined {
-  const head = byteWindow(new Uint8Array(ENTRY_HEADER_BYTES));
-  readTolerant(file, head.bytes, position);
-  const length = peekEntryLength(head, 0, ENTRY_HEADER_BYTES);
+  const headerWindow = byteWindow(new Uint8Array(ENTRY_HEADER_BYTES));
+  readTolerant(file, headerWindow.bytes, position);
+  const length = peekEntryLength(headerWindow, 0, ENTRY_HEADER_BYTES);
   if (typeof length === "string" || length > end - position) return undefined;
   const window = byteWindow(new Uint8Array(length));
   readTolerant(file, window.bytes, position);

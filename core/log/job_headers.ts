@@ -7,12 +7,14 @@ import { quoteName } from "../names.ts";
 import type { RecordHeader } from "./record.ts";
 
 /**
- * The header with the earliest time at which a job may run: milliseconds since the
- * epoch, or an ISO 8601 time.
+ * The header with the earliest time at which a job may run: milliseconds since
+ * the epoch, or an ISO 8601 time.
  */
 export const NOT_BEFORE_HEADER = "proglog-not-before";
 
-/** The headers that a dead letter adds to those of the job. */
+/**
+ * The headers added to a failed job when it is moved to the dead-letter log.
+ */
 export const DEAD_HEADERS = {
   log: "proglog-dead-log",
   queue: "proglog-dead-queue",
@@ -23,17 +25,21 @@ export const DEAD_HEADERS = {
 
 /** The end of the year 9999. Later times are capped to it. */
 const TIME_MS_MAX = 253_402_300_799_999;
-/** September 2001. An earlier time is probably a duration. */
+/**
+ * The earliest plausible time, in September 2001. A smaller value is probably a
+ * duration.
+ */
 const PLAUSIBLE_MS_MIN = 1e12;
 /** The number of digits of a time in milliseconds from 2001 to 2286. */
-const MS_DIGITS = 13;
-/** Longer values are not parsed. */
+const EPOCH_MS_DIGIT_COUNT = 13;
+/** Maximum size of a header value that is parsed. */
 const VALUE_BYTES_MAX = 256;
-const ZERO = 0x30;
+const ASCII_ZERO = 0x30;
 
 /**
- * The other units of Unix time, by their range for the years 2001 to 2286. As
- * milliseconds these numbers are in 1970 or after the year 30000.
+ * Other units of Unix time, each with the range of its values for the years
+ * 2001 to 2286. The ranges are unambiguous: read as milliseconds, they would
+ * fall in 1970 or after the year 30000.
  */
 const OTHER_UNITS = [
   { name: "seconds", from: 1e9, end: 1e10, toMs: (n: number) => n * 1e3 },
@@ -52,27 +58,32 @@ export interface NotBeforeWarning {
 }
 
 /**
- * Returns the earliest time at which a job may run, in whole milliseconds since the
- * epoch, or 0 if it has no valid `proglog-not-before` header. Of several such
- * headers the latest applies.
+ * Returns the earliest time at which a job may run, in whole milliseconds since
+ * the epoch, or 0 if it has no valid `proglog-not-before` header. If there are
+ * several such headers, the latest time is returned.
  */
 export function parseNotBefore(headers: readonly RecordHeader[]): number {
   let latestMs = 0;
   for (const { name, value } of headers) {
     if (name !== NOT_BEFORE_HEADER) continue;
-    latestMs = Math.max(latestMs, parsePlainMs(value) ?? parse(value).timeMs);
+    latestMs = Math.max(
+      latestMs,
+      parseEpochMsDigits(value) ?? parseTime(value).timeMs,
+    );
   }
   return latestMs;
 }
 
-/** Returns a warning if a `proglog-not-before` header is invalid or ambiguous. */
+/**
+ * Returns a warning if a `proglog-not-before` header is invalid or ambiguous.
+ */
 export function checkNotBefore(
   headers: readonly RecordHeader[],
 ): NotBeforeWarning | undefined {
   for (const { name, value } of headers) {
     if (name !== NOT_BEFORE_HEADER) continue;
-    if (parsePlainMs(value) !== undefined) continue;
-    const { kind, problem } = parse(value);
+    if (parseEpochMsDigits(value) !== undefined) continue;
+    const { kind, problem } = parseTime(value);
     if (kind === undefined) continue;
     const quoted = quoteName(
       decoder.decode(value.subarray(0, VALUE_BYTES_MAX)),
@@ -82,7 +93,9 @@ export function checkNotBefore(
   return undefined;
 }
 
-/** Returns `headers` with `timeMs` in place of any `proglog-not-before` header. */
+/**
+ * Returns `headers` with `timeMs` in place of any `proglog-not-before` header.
+ */
 export function withNotBefore(
   headers: readonly RecordHeader[],
   timeMs: number,
@@ -95,11 +108,11 @@ export function withNotBefore(
 }
 
 /** Parses the usual form, 13 digits, without allocating. */
-function parsePlainMs(value: Uint8Array): number | undefined {
-  if (value.length !== MS_DIGITS) return undefined;
+function parseEpochMsDigits(value: Uint8Array): number | undefined {
+  if (value.length !== EPOCH_MS_DIGIT_COUNT) return undefined;
   let timeMs = 0;
-  for (let at = 0; at < MS_DIGITS; at++) {
-    const digit = value[at]! - ZERO;
+  for (let at = 0; at < EPOCH_MS_DIGIT_COUNT; at++) {
+    const digit = value[at]! - ASCII_ZERO;
     if (digit < 0 || digit > 9) return undefined;
     timeMs = timeMs * 10 + digit;
   }
@@ -113,20 +126,20 @@ interface ParsedTime {
   readonly problem?: string;
 }
 
-const INVALID: ParsedTime = {
+const INVALID_TIME: ParsedTime = {
   timeMs: 0,
   kind: "invalid",
   problem:
     "is neither milliseconds since the epoch nor an ISO 8601 time, so it does not delay the job",
 };
 
-function parse(value: Uint8Array): ParsedTime {
-  if (value.length > VALUE_BYTES_MAX) return INVALID;
+function parseTime(value: Uint8Array): ParsedTime {
+  if (value.length > VALUE_BYTES_MAX) return INVALID_TIME;
   const text = decoder.decode(value).trim();
   const number = Number(text);
-  if (text !== "" && Number.isFinite(number)) return fromNumber(number);
+  if (text !== "" && Number.isFinite(number)) return parseNumericTime(number);
   const time = parseIsoTime(text);
-  if (time === undefined) return INVALID;
+  if (time === undefined) return INVALID_TIME;
   const timeMs = toWholeMs(time.timeMs);
   return time.hasZone ? { timeMs } : {
     timeMs,
@@ -135,7 +148,7 @@ function parse(value: Uint8Array): ParsedTime {
   };
 }
 
-function fromNumber(number: number): ParsedTime {
+function parseNumericTime(number: number): ParsedTime {
   const unit = OTHER_UNITS.find(({ from, end }) =>
     number >= from && number < end
   );
@@ -155,7 +168,10 @@ function fromNumber(number: number): ParsedTime {
   };
 }
 
-/** Rounds up, so that a job is never early. */
+/**
+ * Rounds a time up, so that a job never runs early, and clamps it to the valid
+ * range.
+ */
 function toWholeMs(timeMs: number): number {
   return Math.min(Math.max(Math.ceil(timeMs), 0), TIME_MS_MAX);
 }

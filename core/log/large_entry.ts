@@ -1,8 +1,7 @@
 /**
  * Partial reads of a large entry. After the entry has been read and verified
- * once, it is summarized by a checksum and a record position per 4 KiB chunk.
- * Later reads fetch and verify only the chunks they need. No record data is
- * cached.
+ * once, a checksum and a record position are kept for each 4 KiB chunk. Later
+ * reads fetch and verify only the chunks they need. No record data is cached.
  */
 import type { BufferSource } from "../buffer_pool.ts";
 import { crc32 } from "../crc32.ts";
@@ -14,7 +13,7 @@ import type { ReadCursor } from "./read_cursor.ts";
 import type { ReadResult } from "./record_run.ts";
 import { recordEnd, skipRecords } from "./record_walk.ts";
 
-type RecordsFound = ReadResult & { readonly ok: true };
+type SuccessfulRead = ReadResult & { readonly ok: true };
 type EntryStep = Extract<ScanStep, { kind: "entry" }>;
 
 /** The minimum size of an entry for which partial reads pay off. */
@@ -37,7 +36,7 @@ export interface LargeEntryRequest {
   readonly buffers?: BufferSource | undefined;
 }
 
-interface RecordsRead {
+interface RecordSlice {
   readonly count: number;
   readonly records: Uint8Array<ArrayBuffer>;
 }
@@ -55,13 +54,17 @@ export class LargeEntry {
   readonly #recordsAt: number;
   readonly #checksums: Uint32Array;
   /**
-   * For each chunk, the number of the first record that starts in or after it.
+   * For each chunk, the zero-based number of the first record that starts in or
+   * after it.
    */
-  readonly #firstRecord: Uint32Array;
+  readonly #firstRecordNumbers: Uint32Array;
   /** For each chunk, the position of that record. */
-  readonly #recordStart: Uint32Array;
+  readonly #firstRecordPositions: Uint32Array;
 
-  /** Summarizes an entry, which must be verified and uncompressed. */
+  /**
+   * Computes the chunk checksums and record positions of an entry, which must
+   * be verified and uncompressed.
+   */
   constructor(step: EntryStep, segmentFirstIndex: LogIndex) {
     const { header, position, window: { bytes }, at } = step;
     this.header = header;
@@ -73,13 +76,13 @@ export class LargeEntry {
       (entry.length - this.#recordsAt) / CHUNK_BYTES,
     );
     this.#checksums = new Uint32Array(chunkCount);
-    this.#firstRecord = new Uint32Array(chunkCount);
-    this.#recordStart = new Uint32Array(chunkCount);
+    this.#firstRecordNumbers = new Uint32Array(chunkCount);
+    this.#firstRecordPositions = new Uint32Array(chunkCount);
     for (let chunk = 0; chunk < chunkCount; chunk++) {
       const from = this.#chunkStart(chunk);
       this.#checksums[chunk] = crc32(entry.subarray(from, from + CHUNK_BYTES));
     }
-    this.#findRecords(entry);
+    this.#indexRecords(entry);
   }
 
   /** The offset after the last record. */
@@ -106,7 +109,7 @@ export class LargeEntry {
    * Reads records starting at `request.offset`. Returns undefined if the file
    * no longer matches the checksums.
    */
-  read(file: DiskFile, request: LargeEntryRequest): RecordsFound | undefined {
+  read(file: DiskFile, request: LargeEntryRequest): SuccessfulRead | undefined {
     let readBytes = CHUNK_BYTES + request.bytesMax;
     for (;;) {
       const result = this.#tryRead(file, request, readBytes);
@@ -121,46 +124,51 @@ export class LargeEntry {
   }
 
   /**
-   * Reads `readBytes` bytes, rounded up to whole chunks, from the chunk in which
-   * the first record starts. If that record does not fit, it returns the size
-   * needed. It returns undefined if verification fails.
+   * Reads `readBytes` bytes, rounded up to whole chunks, from the chunk in
+   * which the first record starts. If that record does not fit, it returns the
+   * size needed. It returns undefined if verification fails.
    */
   #tryRead(
     file: DiskFile,
     request: LargeEntryRequest,
     readBytes: number,
-  ): RecordsRead | undefined | number {
+  ): RecordSlice | undefined | number {
     const { headroomBytes = 0, endOffset, buffers } = request;
     const recordNumber = request.offset - this.header.baseOffset;
     const chunk = this.#findChunk(recordNumber);
     const from = this.#chunkStart(chunk);
     const chunkCount = Math.ceil(readBytes / CHUNK_BYTES);
-    const end = Math.min(this.#chunkStart(chunk + chunkCount), this.#end);
+    const end = Math.min(
+      this.#chunkStart(chunk + chunkCount),
+      this.#entryBytes,
+    );
     const sizeBytes = headroomBytes + end - from;
     const bytes = buffers?.take(sizeBytes) ?? new Uint8Array(sizeBytes);
-    const read = bytes.subarray(headroomBytes);
-    const length = file.readAt(read, this.position + from);
-    if (length !== read.length || !this.#verifyChunks(read, chunk)) {
+    const chunkBytes = bytes.subarray(headroomBytes);
+    const length = file.readAt(chunkBytes, this.position + from);
+    if (
+      length !== chunkBytes.length || !this.#verifyChunks(chunkBytes, chunk)
+    ) {
       return undefined;
     }
-    const skipped = recordNumber - this.#firstRecord[chunk]!;
+    const skipCount = recordNumber - this.#firstRecordNumbers[chunk]!;
     const start = skipRecords(
       bytes,
-      headroomBytes + this.#recordStart[chunk]! - from,
-      skipped,
+      headroomBytes + this.#firstRecordPositions[chunk]! - from,
+      skipCount,
     );
-    const first = recordEnd(bytes, start);
-    if (first > bytes.length) return first - headroomBytes;
+    const firstRecordEnd = recordEnd(bytes, start);
+    if (firstRecordEnd > bytes.length) return firstRecordEnd - headroomBytes;
     return takeRecords(bytes, {
       start,
-      first,
+      firstRecordEnd,
       bytesMax: request.bytesMax,
       countMax: Math.min(this.endOffset, endOffset) - request.offset,
-      isLast: end === this.#end,
+      reachesEntryEnd: end === this.#entryBytes,
     });
   }
 
-  get #end(): number {
+  get #entryBytes(): number {
     return this.header.lengthBytes;
   }
 
@@ -168,10 +176,10 @@ export class LargeEntry {
     return this.#recordsAt + chunk * CHUNK_BYTES;
   }
 
-  #verifyChunks(read: Uint8Array, firstChunk: number): boolean {
-    for (let at = 0, chunk = firstChunk; at < read.length; chunk++) {
-      const end = Math.min(at + CHUNK_BYTES, read.length);
-      if (crc32(read.subarray(at, end)) !== this.#checksums[chunk]) {
+  #verifyChunks(chunkBytes: Uint8Array, firstChunk: number): boolean {
+    for (let at = 0, chunk = firstChunk; at < chunkBytes.length; chunk++) {
+      const end = Math.min(at + CHUNK_BYTES, chunkBytes.length);
+      if (crc32(chunkBytes.subarray(at, end)) !== this.#checksums[chunk]) {
         return false;
       }
       at = end;
@@ -182,16 +190,16 @@ export class LargeEntry {
   /** Returns the chunk in which a record starts. */
   #findChunk(recordNumber: number): number {
     let low = 0;
-    let high = this.#firstRecord.length - 1;
+    let high = this.#firstRecordNumbers.length - 1;
     while (low < high) {
       const middle = Math.ceil((low + high) / 2);
-      if (this.#firstRecord[middle]! <= recordNumber) low = middle;
+      if (this.#firstRecordNumbers[middle]! <= recordNumber) low = middle;
       else high = middle - 1;
     }
     return low;
   }
 
-  #findRecords(entry: Uint8Array): void {
+  #indexRecords(entry: Uint8Array): void {
     let chunk = 0;
     let at = this.#recordsAt;
     for (
@@ -200,39 +208,39 @@ export class LargeEntry {
       recordNumber++
     ) {
       while (at >= this.#chunkStart(chunk) && chunk < this.#checksums.length) {
-        this.#firstRecord[chunk] = recordNumber;
-        this.#recordStart[chunk] = at;
+        this.#firstRecordNumbers[chunk] = recordNumber;
+        this.#firstRecordPositions[chunk] = at;
         chunk += 1;
       }
       at = recordEnd(entry, at);
     }
     // The last record may span chunks in which no record starts.
-    this.#firstRecord.fill(this.header.recordCount, chunk);
+    this.#firstRecordNumbers.fill(this.header.recordCount, chunk);
   }
 }
 
 /**
- * Returns as many records from `start` as the limits allow. `first` is the end
- * of the first record, which is always included.
+ * Returns as many records from `start` as the limits allow. `firstRecordEnd` is
+ * the end of the first record, which is always included.
  */
 function takeRecords(
   bytes: Uint8Array<ArrayBuffer>,
-  { start, first, bytesMax, countMax, isLast }: {
+  { start, firstRecordEnd, bytesMax, countMax, reachesEntryEnd }: {
     readonly start: number;
-    readonly first: number;
+    readonly firstRecordEnd: number;
     readonly bytesMax: number;
     readonly countMax: number;
     /** Whether `bytes` extends to the end of the entry. */
-    readonly isLast: boolean;
+    readonly reachesEntryEnd: boolean;
   },
-): RecordsRead {
-  let end = first;
+): RecordSlice {
+  let end = firstRecordEnd;
   let count = 1;
-  const prefixBytes = isLast ? 1 : RECORD_PREFIX_BYTES_MAX;
+  const prefixBytes = reachesEntryEnd ? 1 : RECORD_PREFIX_BYTES_MAX;
   while (count < countMax && end + prefixBytes <= bytes.length) {
-    const next = recordEnd(bytes, end);
-    if (next - start > bytesMax || next > bytes.length) break;
-    end = next;
+    const nextRecordEnd = recordEnd(bytes, end);
+    if (nextRecordEnd - start > bytesMax || nextRecordEnd > bytes.length) break;
+    end = nextRecordEnd;
     count += 1;
   }
   return { count, records: bytes.subarray(start, end) };

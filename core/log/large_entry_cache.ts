@@ -24,8 +24,9 @@ export class LargeEntryCache {
   );
 
   /**
-   * Caches an entry if it is large and `run` took only part of it, since the
-   * reader will probably request the next part.
+   * Caches an entry if it is large and `run`, the result of the current read,
+   * includes only some of its records, since the reader will probably request
+   * the next part.
    */
   addIfLarge(
     step: Extract<ScanStep, { kind: "entry" }>,
@@ -69,7 +70,7 @@ export class LargeEntryCache {
  * Copies the records out of their buffer if they use less than half of it, so
  * that a caller who retains them does not pin a large buffer.
  */
-export function copyIfSparse(
+export function copyIfBufferOversized(
   result: ReadResult & { readonly ok: true },
   { headroomBytes = 0, buffers }: ReadRequest,
 ): ReadResult {

@@ -4,7 +4,7 @@ import type { DamagedRange } from "./damage.ts";
 import type { EntryFault } from "./entry.ts";
 import type { ScanStep } from "./entry_scanner.ts";
 
-const FAULTS: Record<EntryFault, string> = {
+const FAULT_DESCRIPTIONS: Record<EntryFault, string> = {
   short: "the entry is truncated",
   magic: "the entry has an invalid magic number",
   length: "the entry has an invalid length",
@@ -17,7 +17,7 @@ const FAULTS: Record<EntryFault, string> = {
 
 /** Returns a description of `fault` for error messages. */
 export function describeFault(fault: EntryFault): string {
-  return FAULTS[fault];
+  return FAULT_DESCRIPTIONS[fault];
 }
 
 /** Returns a `corrupt` error with `file` and `position` in its details. */
@@ -42,7 +42,7 @@ export function corruptEntryError(
 ): ProglogError {
   const reason = step.kind === "end"
     ? "the file ends before the requested entry"
-    : FAULTS[step.reason];
+    : FAULT_DESCRIPTIONS[step.reason];
   return corruptFileError(path, step.position, reason);
 }
 
@@ -52,8 +52,8 @@ export function damagedRangeError(range: DamagedRange): ProglogError {
 }
 
 /**
- * Returns the error for an operation on a log that an earlier failure has
- * poisoned.
+ * Returns the error for an operation on a poisoned log, one that rejects all
+ * writes after an earlier disk failure.
  */
 export function poisonedError(action: string, cause: unknown): ProglogError {
   const reason = cause instanceof Error ? cause.message : String(cause);

@@ -1,8 +1,8 @@
 /**
  * Scrubs and repairs an open log. A repair writes a corrected copy of the
- * segment, syncs it, and renames it over the original. Only sealed segments are
- * repaired. The caller supplies the replacement entries, usually from another
- * replica.
+ * segment, syncs it, and renames it over the original. Only sealed segments,
+ * which no longer receive appends, are repaired. The caller supplies the
+ * replacement entries, usually from another replica.
  */
 import type { Disk } from "../env.ts";
 import { isProglogError } from "../errors.ts";
@@ -13,11 +13,11 @@ import type { LogReader } from "./log_reader.ts";
 import type { LogWriter } from "./log_writer.ts";
 import {
   checkReplacement,
+  installRepairedCopy,
   removeUnfinishedRepairs,
-  swapIn,
   writeRepairedCopy,
 } from "./segment_repair.ts";
-import { firstIndexOf, type SegmentInfo } from "./segment.ts";
+import { getFirstIndex, type SegmentInfo } from "./segment.ts";
 import { SEGMENT_HEADER_BYTES } from "./segment_header.ts";
 import type { SegmentSet } from "./segment_set.ts";
 
@@ -64,32 +64,39 @@ export class LogRepairer {
     { from, bytesMax }: { readonly from: LogIndex; readonly bytesMax: number },
   ): { readonly next: LogIndex | undefined; readonly sizeBytes: number } {
     const { segments, reader } = this.#options;
-    const first = Math.max(from, firstIndexOf(segments.first)) as LogIndex;
-    const known = segments.damage.find(first);
-    if (known !== undefined) {
-      return { next: nextIndex(known.lastIndex), sizeBytes: 0 };
+    const startIndex = Math.max(
+      from,
+      getFirstIndex(segments.first),
+    ) as LogIndex;
+    const knownDamage = segments.damage.find(startIndex);
+    if (knownDamage !== undefined) {
+      return { next: nextIndex(knownDamage.lastIndex), sizeBytes: 0 };
     }
     try {
-      const read = reader.entriesFrom({
-        from: first,
+      const entries = reader.entriesFrom({
+        from: startIndex,
         bytesMax,
         countMax: Number.MAX_SAFE_INTEGER,
-        limitIndex: firstIndexOf(segments.active.info),
+        limitIndex: getFirstIndex(segments.active.info),
       });
-      if (read === undefined) return { next: undefined, sizeBytes: 0 };
-      return { next: nextIndex(read.lastIndex), sizeBytes: read.bytes.length };
+      if (entries === undefined) return { next: undefined, sizeBytes: 0 };
+      return {
+        next: nextIndex(entries.lastIndex),
+        sizeBytes: entries.bytes.length,
+      };
     } catch (error) {
-      const found = segments.damage.find(first);
-      if (found === undefined) throw error;
-      return { next: nextIndex(found.lastIndex), sizeBytes: bytesMax };
+      const newDamage = segments.damage.find(startIndex);
+      if (newDamage === undefined) throw error;
+      return { next: nextIndex(newDamage.lastIndex), sizeBytes: bytesMax };
     }
   }
 
   /**
    * Reports whether the log can be truncated after `last`. It cannot if damage
    * hides the position of the next entry, or if the active segment is damaged
-   * at or before `last`. It also makes `last` the anchor of the affected
-   * ranges, so that any node with that entry can repair them.
+   * at or before `last`. As a side effect, `last` becomes the anchor of the
+   * damaged ranges before it: the entry that another node must have in order to
+   * supply replacements.
    */
   mayEndAt(last: LogPoint): boolean {
     const { segments, reader } = this.#options;
@@ -100,10 +107,11 @@ export class LogRepairer {
       if (!isProglogError(error, "corrupt")) throw error;
     }
     segments.damage.anchorAt(last);
-    const active = firstIndexOf(segments.active.info);
+    const activeFirstIndex = getFirstIndex(segments.active.info);
     return !segments.damage.ranges.some((range) =>
       range.firstIndex <= last.index &&
-      (range.lastIndex > last.index || range.segmentFirstIndex === active)
+      (range.lastIndex > last.index ||
+        range.segmentFirstIndex === activeFirstIndex)
     );
   }
 
@@ -145,10 +153,10 @@ export class LogRepairer {
     const segment = this.#findSealedSegment(range);
     if (segment === undefined) return NOT_SEALED;
     const { headers } = check;
-    const patch = { range, bytes, headers, durableIndex };
-    await writeRepairedCopy(disk, segment, patch, pause);
-    const isSwapped = await this.#swap(range, segment);
-    if (!isSwapped) {
+    const replacement = { range, bytes, headers, durableIndex };
+    await writeRepairedCopy(disk, segment, replacement, pause);
+    const isReplaced = await this.#replaceSegmentFile(range, segment);
+    if (!isReplaced) {
       removeUnfinishedRepairs(disk, directory);
       return NOT_SEALED;
     }
@@ -170,18 +178,21 @@ export class LogRepairer {
   }
 
   /**
-   * Swaps the repaired file in, and reports whether it did. A failure does not
-   * poison the log, because both files are valid.
+   * Replaces the segment file with the repaired copy, and reports whether it
+   * did. The log stays writable after a failure, because both files are valid.
    */
-  async #swap(range: DamagedRange, segment: SegmentInfo): Promise<boolean> {
+  async #replaceSegmentFile(
+    range: DamagedRange,
+    segment: SegmentInfo,
+  ): Promise<boolean> {
     const { disk, directory, segments, reader, enqueueChange } = this.#options;
-    let isSwapped = false;
+    let isReplaced = false;
     let failure: { readonly cause: unknown } | undefined;
     await enqueueChange(async () => {
       if (this.#findSealedSegment(range) !== segment) return;
       try {
-        await swapIn(disk, directory, segment);
-        isSwapped = true;
+        await installRepairedCopy(disk, directory, segment);
+        isReplaced = true;
       } catch (cause) {
         failure = { cause };
       }
@@ -189,7 +200,7 @@ export class LogRepairer {
       reader.clearCursors();
     });
     if (failure !== undefined) throw failure.cause;
-    return isSwapped;
+    return isReplaced;
   }
 
   /**
@@ -203,13 +214,13 @@ export class LogRepairer {
     const { damage } = this.#options.segments;
     damage.remove(range);
     let { position } = range;
-    let last = range.firstIndex - 1 as LogIndex;
+    let lastRepairedIndex = range.firstIndex - 1 as LogIndex;
     for (const { index, lengthBytes } of headers) {
-      last = index;
+      lastRepairedIndex = index;
       position += lengthBytes;
     }
-    if (last < range.lastIndex) {
-      const firstIndex = nextIndex(last);
+    if (lastRepairedIndex < range.lastIndex) {
+      const firstIndex = nextIndex(lastRepairedIndex);
       damage.add({
         ...range,
         firstIndex,
@@ -217,7 +228,7 @@ export class LogRepairer {
         checksum: undefined,
       });
     }
-    return last;
+    return lastRepairedIndex;
   }
 
   /**
@@ -229,9 +240,13 @@ export class LogRepairer {
   ): SegmentInfo | undefined {
     const { segments, writer } = this.#options;
     const { sealed, active } = segments;
-    const at = sealed.findIndex((it) => firstIndexOf(it) === segmentFirstIndex);
-    const next = sealed[at + 1] ?? active.info;
-    return at >= 0 && writer.isSegmentDurable(next) ? sealed[at] : undefined;
+    const segmentNumber = sealed.findIndex((segment) =>
+      getFirstIndex(segment) === segmentFirstIndex
+    );
+    const next = sealed[segmentNumber + 1] ?? active.info;
+    return segmentNumber >= 0 && writer.isSegmentDurable(next)
+      ? sealed[segmentNumber]
+      : undefined;
   }
 }
 

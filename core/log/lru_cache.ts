@@ -7,8 +7,8 @@
 export class LruCache<Key, Value> {
   readonly #sizeMax: number;
   readonly #release: (value: Value) => void;
-  readonly #sizeOf: (value: Value) => number;
-  #total = 0;
+  readonly #getSize: (value: Value) => number;
+  #totalSize = 0;
   /**
    * The values, least recently used first. A Map iterates in insertion order.
    */
@@ -16,17 +16,17 @@ export class LruCache<Key, Value> {
 
   /**
    * Creates a cache. `release` is called for every value that leaves it.
-   * `sizeOf` must always return the same size for a value, and defaults to 1.
+   * `getSize` must always return the same size for a value, and defaults to 1.
    * The newest value is never evicted, even if it exceeds `sizeMax`.
    */
   constructor(
     sizeMax: number,
     release: (value: Value) => void = () => {},
-    sizeOf: (value: Value) => number = () => 1,
+    getSize: (value: Value) => number = () => 1,
   ) {
     this.#sizeMax = sizeMax;
     this.#release = release;
-    this.#sizeOf = sizeOf;
+    this.#getSize = getSize;
   }
 
   /** The number of values. */
@@ -52,10 +52,10 @@ export class LruCache<Key, Value> {
   set(key: Key, value: Value): void {
     this.delete(key);
     this.#values.set(key, value);
-    this.#total += this.#sizeOf(value);
-    for (const oldest of this.#values.keys()) {
-      if (this.#total <= this.#sizeMax || oldest === key) return;
-      this.delete(oldest);
+    this.#totalSize += this.#getSize(value);
+    for (const oldestKey of this.#values.keys()) {
+      if (this.#totalSize <= this.#sizeMax || oldestKey === key) return;
+      this.delete(oldestKey);
     }
   }
 
@@ -64,7 +64,7 @@ export class LruCache<Key, Value> {
     const value = this.#values.get(key);
     if (value === undefined) return;
     this.#values.delete(key);
-    this.#total -= this.#sizeOf(value);
+    this.#totalSize -= this.#getSize(value);
     this.#release(value);
   }
 

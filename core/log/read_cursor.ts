@@ -13,11 +13,12 @@ import type { SegmentSet } from "./segment_set.ts";
 
 /**
  * The position at which a read ended. It identifies the segment by first index,
- * because sealing replaces the `SegmentInfo` object.
+ * because the `SegmentInfo` object is replaced when the segment is sealed.
  */
 export interface ReadCursor {
   readonly segmentFirstIndex: LogIndex;
   readonly position: number;
+  /** The index and term of the entry before `position`. */
   readonly after: LogPoint;
 }
 
@@ -30,46 +31,56 @@ export interface ReadStart {
 
 /**
  * Converts a cursor to a read start, moving to the next segment if the cursor
- * is at the end of its own. Returns undefined at the end of the log.
+ * is at the end of a segment. Returns undefined at the end of the log.
  */
-export function resume(
+export function resolveCursor(
   segments: SegmentSet,
   { segmentFirstIndex, position, after }: ReadCursor,
 ): ReadStart | undefined {
   const segment = segments.findByIndex(segmentFirstIndex);
-  if (position < segments.endOf(segment)) return { segment, position, after };
-  const next = segments.after(segment);
-  return next && segmentStart(next);
+  if (position < segments.getEndPosition(segment)) {
+    return { segment, position, after };
+  }
+  const next = segments.getNext(segment);
+  return next && startAtSegment(next);
 }
 
 /**
- * Returns a read start at the index sample that `find` selects. A sample of a
- * sealed segment comes from a cache file, so it is verified and the index is
- * rebuilt if it is wrong.
+ * Returns a read start at the entry that `selectSample` picks from the
+ * segment's sparse index. Except for the active segment, the index comes from a
+ * file that may be stale, so the entry is verified and the index is rebuilt on
+ * a mismatch.
  */
-export function search(
+export function findReadStart(
   segments: SegmentSet,
   segment: SegmentInfo,
-  find: (index: SegmentIndex) => IndexSample | undefined,
+  selectSample: (index: SegmentIndex) => IndexSample | undefined,
 ): ReadStart {
-  const sample = find(segments.indexOf(segment));
-  if (sample === undefined) return segmentStart(segment);
-  const start = startAt(segment, sample);
+  const sample = selectSample(segments.getIndex(segment));
+  if (sample === undefined) return startAtSegment(segment);
+  const start = startAtSample(segment, sample);
   if (segment === segments.active.info) return start;
-  const step = scanFrom(segments, start, { bytes: ENTRY_HEADER_BYTES }).next();
+  const step = createScanner(segments, start, {
+    bufferBytes: ENTRY_HEADER_BYTES,
+  }).next();
   if (step.kind === "entry") return start;
-  const rebuilt = find(segments.rebuildIndex(segment));
-  return rebuilt ? startAt(segment, rebuilt) : segmentStart(segment);
+  const rebuiltSample = selectSample(segments.rebuildIndex(segment));
+  return rebuiltSample
+    ? startAtSample(segment, rebuiltSample)
+    : startAtSegment(segment);
 }
 
 /** Returns a read start at the first entry of a segment. */
-export function segmentStart(segment: SegmentInfo): ReadStart {
+export function startAtSegment(segment: SegmentInfo): ReadStart {
   const { start } = segment.header;
   return { segment, position: SEGMENT_HEADER_BYTES, after: start };
 }
 
-/** Returns a read start at an index sample. The preceding term is unknown. */
-export function startAt(
+/**
+ * Returns a read start at an entry from the sparse index. The preceding term is
+ * unknown.
+ */
+export function startAtSample(
   segment: SegmentInfo,
   sample: { readonly index: LogIndex; readonly position: number },
 ): ReadStart {
@@ -80,23 +91,23 @@ export function startAt(
  * Creates a scanner from a read start to the end of its segment. See
  * `ScanRange` for the options.
  */
-export function scanFrom(
+export function createScanner(
   segments: SegmentSet,
   { segment, position, after }: ReadStart,
   options: {
     /** The size of the read buffer. */
-    readonly bytes: number;
+    readonly bufferBytes: number;
     readonly readBytes?: number | undefined;
     readonly headroomBytes?: number;
     readonly buffers?: BufferSource | undefined;
   },
 ): EntryScanner {
-  return new EntryScanner(segments.fileOf(segment), {
+  return new EntryScanner(segments.getFile(segment), {
     salt: segment.header.salt,
     from: position,
-    end: segments.endOf(segment),
+    end: segments.getEndPosition(segment),
     after,
-    chunkBytes: options.bytes,
+    chunkBytes: options.bufferBytes,
     readBytes: options.readBytes ?? Infinity,
     headroomBytes: options.headroomBytes ?? 0,
     buffers: options.buffers,

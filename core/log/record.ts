@@ -56,44 +56,46 @@ export interface NewRecord {
   readonly type?: number;
 }
 
-const utf8 = new TextEncoder();
+const utf8Encoder = new TextEncoder();
 
 /** Encodes records into one buffer. Empty fields are omitted, as in proto3. */
 export function encodeRecords(
   records: readonly NewRecord[],
 ): Uint8Array<ArrayBuffer> {
-  const sized = records.map(sizeRecord);
+  const measuredRecords = records.map(measureRecord);
   let length = 0;
-  for (const { bodyLength } of sized) {
+  for (const { bodyLength } of measuredRecords) {
     length += 1 + varintLength(bodyLength) + bodyLength;
   }
   const bytes = new Uint8Array(length);
   let at = 0;
-  for (const { record, names, bodyLength } of sized) {
-    at = writeLength(bytes, at, { tag: RECORD_TAG, length: bodyLength });
-    at = writeBody(bytes, at, { record, names });
+  for (const { record, headerNames, bodyLength } of measuredRecords) {
+    at = writeTagAndLength(bytes, at, { tag: RECORD_TAG, length: bodyLength });
+    at = writeBody(bytes, at, { record, headerNames });
   }
   return bytes;
 }
 
-function sizeRecord(record: NewRecord) {
-  const names = (record.headers ?? []).map(({ name }) => utf8.encode(name));
+function measureRecord(record: NewRecord) {
+  const headerNames = (record.headers ?? []).map(({ name }) =>
+    utf8Encoder.encode(name)
+  );
   let bodyLength = fieldLength(record.value) + fieldLength(record.key);
   if (record.type) bodyLength += 1 + varintLength(record.type);
   if (record.timestampMs) bodyLength += 1 + varintLength(record.timestampMs);
   (record.headers ?? []).forEach(({ value }, i) => {
-    const length = fieldLength(names[i]) + fieldLength(value);
+    const length = fieldLength(headerNames[i]) + fieldLength(value);
     bodyLength += 1 + varintLength(length) + length;
   });
-  return { record, names, bodyLength };
+  return { record, headerNames, bodyLength };
 }
 
 function writeBody(
   bytes: Uint8Array,
   start: number,
-  { record, names }: {
+  { record, headerNames }: {
     readonly record: NewRecord;
-    readonly names: readonly Uint8Array[];
+    readonly headerNames: readonly Uint8Array[];
   },
 ): number {
   let at = writeField(bytes, start, { tag: VALUE_TAG, value: record.value });
@@ -103,9 +105,9 @@ function writeBody(
   }
   at = writeField(bytes, at, { tag: KEY_TAG, value: record.key });
   (record.headers ?? []).forEach(({ value }, i) => {
-    const length = fieldLength(names[i]) + fieldLength(value);
-    at = writeLength(bytes, at, { tag: HEADER_TAG, length });
-    at = writeField(bytes, at, { tag: HEADER_NAME_TAG, value: names[i] });
+    const length = fieldLength(headerNames[i]) + fieldLength(value);
+    at = writeTagAndLength(bytes, at, { tag: HEADER_TAG, length });
+    at = writeField(bytes, at, { tag: HEADER_NAME_TAG, value: headerNames[i] });
     at = writeField(bytes, at, { tag: HEADER_VALUE_TAG, value });
   });
   if (record.timestampMs) {
@@ -133,12 +135,12 @@ export function writeField(
   },
 ): number {
   if (value === undefined || value.length === 0) return at;
-  const valueAt = writeLength(bytes, at, { tag, length: value.length });
+  const valueAt = writeTagAndLength(bytes, at, { tag, length: value.length });
   bytes.set(value, valueAt);
   return valueAt + value.length;
 }
 
-function writeLength(
+function writeTagAndLength(
   bytes: Uint8Array,
   at: number,
   { tag, length }: { readonly tag: number; readonly length: number },

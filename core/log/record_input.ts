@@ -93,8 +93,8 @@ export function toNewRecord(input: unknown, prefix = ""): NewRecord {
   const timestampMs = fields.timestampMs ?? undefined;
   const type = fields.type ?? undefined;
   return {
-    value: asBytes(fields.value, prefix, "value"),
-    ...(key === undefined ? {} : { key: asBytes(key, prefix, "key") }),
+    value: fieldToBytes(fields.value, prefix, "value"),
+    ...(key === undefined ? {} : { key: fieldToBytes(key, prefix, "key") }),
     ...(headers === undefined
       ? {}
       : { headers: toHeaders(headers, `${prefix}headers`) }),
@@ -124,9 +124,13 @@ function toJson(value: unknown, prefix: string): string {
  * Converts a field to bytes. The field name is built only on failure, because
  * this runs for every record.
  */
-function asBytes(value: unknown, prefix: string, name: string): Uint8Array {
-  const found = tryToBytes(value);
-  if (found !== undefined) return found;
+function fieldToBytes(
+  value: unknown,
+  prefix: string,
+  name: string,
+): Uint8Array {
+  const converted = tryToBytes(value);
+  if (converted !== undefined) return converted;
   throw invalidBytesError(value, `${prefix}${name}`);
 }
 
@@ -137,7 +141,7 @@ export function toHeaders(headers: unknown, argument: string): RecordHeader[] {
       .filter(([, value]) => value !== undefined && value !== null)
       .map(([name, value]) => ({
         name,
-        value: asBytes(value, `${argument}.`, name),
+        value: fieldToBytes(value, `${argument}.`, name),
       }));
   }
   if (!Array.isArray(headers)) {
@@ -153,7 +157,7 @@ export function toHeaders(headers: unknown, argument: string): RecordHeader[] {
       header ?? {};
     return {
       name: text(name, `${prefix}name`),
-      value: asBytes(value, prefix, "value"),
+      value: fieldToBytes(value, prefix, "value"),
     };
   });
 }

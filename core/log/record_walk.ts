@@ -187,7 +187,7 @@ export class RecordCursor {
     while (at < end) {
       const fieldAt = at;
       const tag = this.#readVarint(at, end);
-      const number = Math.floor(tag / 8);
+      const fieldNumber = Math.floor(tag / 8);
       const bodyAt = this.#at;
       at = this.#skipField(tag, bodyAt, end);
       if (at > end) return this.#fail("truncated", fieldAt);
@@ -196,14 +196,17 @@ export class RecordCursor {
         this.valueEnd = at;
         continue;
       }
-      if (number === OFFSET_FIELD || number === TERM_FIELD) {
+      if (fieldNumber === OFFSET_FIELD || fieldNumber === TERM_FIELD) {
         return this.#fail("server_field", fieldAt);
       }
-      const expected = WIRE_TYPES[number] ?? -1;
-      if (at < 0 || number === 0 || (expected >= 0 && expected !== tag % 8)) {
+      const expectedWireType = WIRE_TYPES[fieldNumber] ?? -1;
+      if (
+        at < 0 || fieldNumber === 0 ||
+        (expectedWireType >= 0 && expectedWireType !== tag % 8)
+      ) {
         return this.#fail("wire_type", fieldAt);
       }
-      if (!this.#keepField(tag, bodyAt, at)) {
+      if (!this.#storeField(tag, bodyAt, at)) {
         return this.#fail("truncated", fieldAt);
       }
     }
@@ -211,10 +214,10 @@ export class RecordCursor {
   }
 
   /**
-   * Stores a field other than the value, located at `from..end`. Returns false
-   * if it is malformed.
+   * Records the position or value of a field other than the payload, located at
+   * `from..end`. Returns false if it is malformed.
    */
-  #keepField(tag: number, from: number, end: number): boolean {
+  #storeField(tag: number, from: number, end: number): boolean {
     switch (tag) {
       case KEY_TAG:
         this.keyStart = skipVarint(this.bytes, from);
@@ -228,13 +231,13 @@ export class RecordCursor {
         return true;
       case HEADER_TAG:
         this.headerCount += 1;
-        return this.#isHeader(skipVarint(this.bytes, from), end);
+        return this.#isValidHeader(skipVarint(this.bytes, from), end);
       default:
         return true;
     }
   }
 
-  #isHeader(from: number, end: number): boolean {
+  #isValidHeader(from: number, end: number): boolean {
     let at = from;
     while (at < end) {
       const tag = this.#readVarint(at, end);
@@ -288,16 +291,16 @@ export class RecordCursor {
   #readVarint(from: number, end: number): number {
     const { bytes } = this;
     if (from < end) {
-      const first = bytes[from] ?? 0;
-      if (first < 0x80) {
+      const firstByte = bytes[from] ?? 0;
+      if (firstByte < 0x80) {
         this.#at = from + 1;
-        return first;
+        return firstByte;
       }
     }
     let value = 0;
     let scale = 1;
-    const last = Math.min(end, from + VARINT_BYTES_MAX);
-    for (let at = from; at < last; at++) {
+    const scanEnd = Math.min(end, from + VARINT_BYTES_MAX);
+    for (let at = from; at < scanEnd; at++) {
       const byte = bytes[at] ?? 0;
       value += (byte & 0x7f) * scale;
       if (byte < 0x80) {

@@ -1,8 +1,8 @@
 /**
  * Crash recovery, which runs whenever a log is opened. Every durable entry is
- * kept. A damaged tail that was not durable is truncated and reported. Damage
- * that is found in durable entries is a `corrupt` error with the file and
- * position.
+ * kept. A torn tail, which is damage at the end of the log in entries that were
+ * not yet durable, is truncated and reported. Damage that is found in durable
+ * entries is a `corrupt` error with the file and position.
  *
  * The rules are (docs/files.md gives the reasons):
  *
@@ -24,7 +24,7 @@ import { readShutdownMarker, removeShutdownMarker } from "./shutdown_marker.ts";
 import { logFilePath } from "./file_names.ts";
 import { corruptFileError } from "./log_errors.ts";
 import {
-  type Damage,
+  type DamageLocation,
   RecoveryScan,
   type UnprovenEntry,
 } from "./recovery_scan.ts";
@@ -42,7 +42,10 @@ import { SEGMENT_HEADER_BYTES } from "./segment_header.ts";
 import { provenDurableIndex } from "./entry.ts";
 import { findIntactEntries } from "./intact_entries.ts";
 
-/** A summary of what recovery found and changed. */
+/**
+ * A summary of what recovery found and changed. Its field names are part of the
+ * released API.
+ */
 export interface RecoveryReport {
   /** The size of the torn tail that was truncated, or 0 if there was none. */
   readonly cutBytes: number;
@@ -98,27 +101,33 @@ export async function recoverSegments(
   findSegments(disk, directory);
   await finishReset(disk, directory);
   removeUnfinishedRepairs(disk, directory);
-  const found = findSegments(disk, directory);
-  const mendedHeaders = await repairHeaders(disk, found);
+  const segments = findSegments(disk, directory);
+  const mendedHeaders = await repairHeaders(disk, segments);
   const provenIndex = Math.max(
     context.durableIndexMin,
-    findDurableIndex(disk, directory, found),
+    findDurableIndex(disk, directory, segments),
   );
-  const sealedCount = countSealed(found, provenIndex);
-  checkSealed(found, sealedCount);
-  const from = sealedCount;
-  const scan = new RecoveryScan(disk, found, { from, provenIndex });
+  const sealedCount = countSealed(segments, provenIndex);
+  checkSealed(segments, sealedCount);
+  const scan = new RecoveryScan(disk, segments, {
+    firstSegmentNumber: sealedCount,
+    provenIndex,
+  });
   try {
     scan.run();
     if (scan.damage !== undefined) {
       throwIfDamageIsDurable(context, {
-        found,
+        segments,
         damage: scan.damage,
         provenIndex,
       });
     } else throwIfTooShort(context, scan, provenIndex);
-    const kept = await keepRecovered(context, { found, scan, sealedCount });
-    return { ...kept, report: { ...kept.report, mendedHeaders } };
+    const recovered = await finishRecovery(context, {
+      segments,
+      scan,
+      sealedCount,
+    });
+    return { ...recovered, report: { ...recovered.report, mendedHeaders } };
   } catch (error) {
     scan.active?.file.close();
     throw error;
@@ -133,22 +142,22 @@ export async function recoverSegments(
 export function findDurableIndex(
   disk: Disk,
   directory: string,
-  found: readonly FoundSegment[],
+  segments: readonly FoundSegment[],
 ): number {
   return Math.max(
     readShutdownMarker(disk, directory),
-    ...found.map(({ header }) => header?.durableIndex ?? 0),
+    ...segments.map(({ header }) => header?.durableIndex ?? 0),
   );
 }
 
 /** Returns the number of leading segments that are sealed (rule 1). */
 function countSealed(
-  found: readonly FoundSegment[],
+  segments: readonly FoundSegment[],
   provenIndex: number,
 ): number {
   let count = 0;
   while (true) {
-    const next = found[count + 1];
+    const next = segments[count + 1];
     if (next === undefined || next.header === undefined) return count;
     if (next.firstIndex - 1 > provenIndex) return count;
     count += 1;
@@ -156,32 +165,32 @@ function countSealed(
 }
 
 /**
- * Checks that each sealed segment matches what the next segment's header
- * records about it.
+ * Checks each sealed segment against the first index and size stored in the
+ * next segment's header.
  */
 function checkSealed(
-  found: readonly FoundSegment[],
+  segments: readonly FoundSegment[],
   sealedCount: number,
 ): void {
   for (let i = 0; i < sealedCount; i++) {
-    const segment = found[i];
-    const next = found[i + 1]?.header;
-    if (segment === undefined || next === undefined) return;
+    const segment = segments[i];
+    const nextHeader = segments[i + 1]?.header;
+    if (segment === undefined || nextHeader === undefined) return;
     if (segment.header === undefined) {
       throw corruptFileError(segment.path, 0, "its header is damaged");
     }
-    if (next.previousFirstIndex !== segment.firstIndex) {
+    if (nextHeader.previousFirstIndex !== segment.firstIndex) {
       throw corruptFileError(
         segment.path,
         segment.sizeBytes,
-        `the following segment, which starts at index ${next.previousFirstIndex}, is missing`,
+        `the following segment, which starts at index ${nextHeader.previousFirstIndex}, is missing`,
       );
     }
-    if (next.previousSizeBytes !== segment.sizeBytes) {
+    if (nextHeader.previousSizeBytes !== segment.sizeBytes) {
       throw corruptFileError(
         segment.path,
-        Math.min(segment.sizeBytes, next.previousSizeBytes),
-        `the segment has ${segment.sizeBytes} bytes, expected ${next.previousSizeBytes}`,
+        Math.min(segment.sizeBytes, nextHeader.previousSizeBytes),
+        `the segment has ${segment.sizeBytes} bytes, expected ${nextHeader.previousSizeBytes}`,
       );
     }
   }
@@ -193,34 +202,36 @@ function checkSealed(
  */
 function throwIfDamageIsDurable(
   { disk }: RecoveryContext,
-  { found, damage, provenIndex }: {
-    readonly found: readonly FoundSegment[];
-    readonly damage: Damage;
+  { segments, damage, provenIndex }: {
+    readonly segments: readonly FoundSegment[];
+    readonly damage: DamageLocation;
     readonly provenIndex: number;
   },
 ): void {
-  const damaged = found[damage.segment];
-  if (damaged === undefined) return;
-  const provenLater = found.slice(damage.segment).map((segment, i) => {
-    const file = disk.open(segment.path, "existing");
-    try {
-      return searchDurableIndex(file, {
-        salt: segment.header?.salt,
-        from: i === 0 ? damage.position + 1 : SEGMENT_HEADER_BYTES,
-        end: segment.sizeBytes,
-      });
-    } finally {
-      file.close();
-    }
-  });
-  const isStartUnknown = damage.segment === 0 && damage.position === 0 &&
-    damaged.firstIndex !== 1;
+  const damagedSegment = segments[damage.segmentNumber];
+  if (damagedSegment === undefined) return;
+  const provenIndexes = segments.slice(damage.segmentNumber).map(
+    (segment, i) => {
+      const file = disk.open(segment.path, "existing");
+      try {
+        return searchDurableIndex(file, {
+          salt: segment.header?.salt,
+          from: i === 0 ? damage.position + 1 : SEGMENT_HEADER_BYTES,
+          end: segment.sizeBytes,
+        });
+      } finally {
+        file.close();
+      }
+    },
+  );
+  const isStartUnknown = damage.segmentNumber === 0 && damage.position === 0 &&
+    damagedSegment.firstIndex !== 1;
   if (
     isStartUnknown ||
-    Math.max(provenIndex, ...provenLater) >= damage.expectedIndex
+    Math.max(provenIndex, ...provenIndexes) >= damage.expectedIndex
   ) {
     throw corruptFileError(
-      damaged.path,
+      damagedSegment.path,
       damage.position,
       `${damage.reason}, but index ${damage.expectedIndex} had been durable`,
     );
@@ -246,26 +257,26 @@ function throwIfTooShort(
 }
 
 /** Truncates any torn tail and makes the remaining entries durable. */
-async function keepRecovered(
+async function finishRecovery(
   context: RecoveryContext,
-  { found, scan, sealedCount }: {
-    readonly found: readonly FoundSegment[];
+  { segments, scan, sealedCount }: {
+    readonly segments: readonly FoundSegment[];
     readonly scan: RecoveryScan;
     readonly sealedCount: number;
   },
 ): Promise<RecoveredTail> {
-  const cut = await truncateTornTail(context, found, scan);
+  const truncation = await truncateTornTail(context, segments, scan);
   const active = scan.active ?? createFirstSegment(context);
   const rewrittenBytes = await makeDurable(context, {
-    found,
+    segments,
     active,
-    scannedFrom: sealedCount,
+    firstScannedSegment: sealedCount,
     firstUnproven: scan.firstUnproven(),
   }).catch((error) => {
     if (scan.active === undefined) active.file.close();
     throw error;
   });
-  const sealed = found.flatMap(({ path, header, sizeBytes }) =>
+  const sealed = segments.flatMap(({ path, header, sizeBytes }) =>
     header !== undefined && header.start.index < active.info.header.start.index
       ? [{ path, header, sizeBytes }]
       : []
@@ -274,7 +285,7 @@ async function keepRecovered(
   return {
     sealed,
     active,
-    report: { ...cut, entriesScanned, rewrittenBytes },
+    report: { ...truncation, entriesScanned, rewrittenBytes },
   };
 }
 
@@ -286,32 +297,36 @@ async function makeDurable(
   { disk, directory }: RecoveryContext,
   scanned: Parameters<typeof rewriteUnproven>[1],
 ): Promise<number> {
-  const rewritten = await rewriteUnproven(disk, scanned);
+  const rewrittenBytes = await rewriteUnproven(disk, scanned);
   removeShutdownMarker(disk, directory);
   await disk.syncDirectory(directory);
-  return rewritten;
+  return rewrittenBytes;
 }
 
 /** Truncates the log at the damage, removing later segments newest first. */
 async function truncateTornTail(
   { disk, directory }: RecoveryContext,
-  found: readonly FoundSegment[],
+  segments: readonly FoundSegment[],
   { damage, active }: RecoveryScan,
 ): Promise<Pick<RecoveryReport, "cut" | "cutBytes">> {
-  const damaged = damage === undefined ? undefined : found[damage.segment];
-  if (damage === undefined || damaged === undefined) {
+  const damagedSegment = damage === undefined
+    ? undefined
+    : segments[damage.segmentNumber];
+  if (damage === undefined || damagedSegment === undefined) {
     return { cut: undefined, cutBytes: 0 };
   }
   const keepsFile = damage.position > 0;
-  const removed = found.slice(damage.segment + (keepsFile ? 1 : 0));
-  let cutBytes = keepsFile ? damaged.sizeBytes - damage.position : 0;
-  for (const segment of removed.toReversed()) {
+  const segmentsToRemove = segments.slice(
+    damage.segmentNumber + (keepsFile ? 1 : 0),
+  );
+  let cutBytes = keepsFile ? damagedSegment.sizeBytes - damage.position : 0;
+  for (const segment of segmentsToRemove.toReversed()) {
     cutBytes += segment.sizeBytes;
     await removeSegment(disk, directory, segment.firstIndex);
   }
   if (keepsFile) active?.file.truncate(damage.position);
   const { position, reason } = damage;
-  return { cut: { file: damaged.path, position, reason }, cutBytes };
+  return { cut: { file: damagedSegment.path, position, reason }, cutBytes };
 }
 
 /** Creates the first segment of a new log. */
@@ -360,50 +375,58 @@ const CHUNK_BYTES = 1024 * 1024;
  */
 async function rewriteUnproven(
   disk: Disk,
-  { found, active, scannedFrom, firstUnproven }: {
-    readonly found: readonly FoundSegment[];
+  { segments, active, firstScannedSegment, firstUnproven }: {
+    readonly segments: readonly FoundSegment[];
     readonly active: ActiveSegment;
-    readonly scannedFrom: number;
+    readonly firstScannedSegment: number;
     readonly firstUnproven: UnprovenEntry | undefined;
   },
 ): Promise<number> {
-  let rewritten = 0;
-  for (let i = scannedFrom; i < found.length; i++) {
-    const segment = found[i];
+  let rewrittenBytes = 0;
+  for (let i = firstScannedSegment; i < segments.length; i++) {
+    const segment = segments[i];
     if (segment === undefined || segment.path === active.info.path) break;
     const file = disk.open(segment.path, "existing");
     try {
-      const from = rewriteFrom(firstUnproven, i, segment.sizeBytes);
-      rewritten += rewrite(file, from, segment.sizeBytes);
+      const from = findRewriteStart(firstUnproven, i, segment.sizeBytes);
+      rewrittenBytes += rewriteInPlace(file, from, segment.sizeBytes);
       await file.sync();
     } finally {
       file.close();
     }
   }
-  const last = found.findIndex(({ path }) => path === active.info.path);
-  const from = rewriteFrom(firstUnproven, last, active.endPosition);
-  rewritten += rewrite(active.file, from, active.endPosition);
+  const activeSegmentNumber = segments.findIndex(({ path }) =>
+    path === active.info.path
+  );
+  const from = findRewriteStart(
+    firstUnproven,
+    activeSegmentNumber,
+    active.endPosition,
+  );
+  rewrittenBytes += rewriteInPlace(active.file, from, active.endPosition);
   await active.file.sync();
-  return rewritten;
+  return rewrittenBytes;
 }
 
 /**
  * Returns the position from which to rewrite a segment. The header is rewritten
  * together with the first entry.
  */
-function rewriteFrom(
-  first: UnprovenEntry | undefined,
+function findRewriteStart(
+  firstUnproven: UnprovenEntry | undefined,
   segmentNumber: number,
   end: number,
 ): number {
   if (end === SEGMENT_HEADER_BYTES) return 0;
-  if (first === undefined || segmentNumber < first.segment) return end;
-  const includesHeader = segmentNumber > first.segment ||
-    first.position === SEGMENT_HEADER_BYTES;
-  return includesHeader ? 0 : first.position;
+  if (
+    firstUnproven === undefined || segmentNumber < firstUnproven.segmentNumber
+  ) return end;
+  const includesHeader = segmentNumber > firstUnproven.segmentNumber ||
+    firstUnproven.position === SEGMENT_HEADER_BYTES;
+  return includesHeader ? 0 : firstUnproven.position;
 }
 
-function rewrite(file: DiskFile, from: number, end: number): number {
+function rewriteInPlace(file: DiskFile, from: number, end: number): number {
   const chunk = new Uint8Array(Math.min(CHUNK_BYTES, end - from));
   for (let position = from; position < end; position += chunk.length) {
     const part = chunk.subarray(0, Math.min(chunk.length, end - position));

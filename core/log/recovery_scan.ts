@@ -23,9 +23,9 @@ import { ActiveSegment } from "./segment.ts";
 import type { FoundSegment } from "./segment_files.ts";
 
 /** The location of the first damage. */
-export interface Damage {
+export interface DamageLocation {
   /** The position of the segment in the list of found segments. */
-  readonly segment: number;
+  readonly segmentNumber: number;
   /**
    * The file position, or 0 if the header is damaged or the segment does not
    * follow the previous one.
@@ -39,42 +39,41 @@ export interface Damage {
 /** The location of an entry that has not been proven durable. */
 export interface UnprovenEntry {
   readonly index: number;
-  readonly segment: number;
+  readonly segmentNumber: number;
   readonly position: number;
 }
 
 /** Scans segments and tracks which entries are proven durable. */
 export class RecoveryScan {
   readonly #disk: Disk;
-  readonly #found: readonly FoundSegment[];
-  readonly #from: number;
+  readonly #segments: readonly FoundSegment[];
+  readonly #firstSegmentNumber: number;
   #active: ActiveSegment | undefined;
-  #damage: Damage | undefined;
+  #damage: DamageLocation | undefined;
   #provenIndex: number;
-  #unproven: UnprovenEntry[] = [];
-  #unprovenCountMax = 1024;
+  #unprovenEntries: UnprovenEntry[] = [];
+  #pruneThreshold = 1024;
   #entriesScanned = 0;
 
   constructor(
     disk: Disk,
-    found: readonly FoundSegment[],
+    segments: readonly FoundSegment[],
     options: {
-      readonly from: number;
+      readonly firstSegmentNumber: number;
       readonly provenIndex: number;
     },
   ) {
     this.#disk = disk;
-    this.#found = found;
-    this.#from = options.from;
+    this.#segments = segments;
+    this.#firstSegmentNumber = options.firstSegmentNumber;
     this.#provenIndex = options.provenIndex;
   }
 
   /**
-   * Runs the scan. The caller must close the file of `active`, even if this
-   * throws.
+   * Runs the scan. The caller must close `active.file`, even if this throws.
    */
   run(): void {
-    for (let i = this.#from; i < this.#found.length; i++) {
+    for (let i = this.#firstSegmentNumber; i < this.#segments.length; i++) {
       if (this.#damage === undefined) this.#scanSegment(i);
     }
   }
@@ -84,7 +83,7 @@ export class RecoveryScan {
     return this.#active;
   }
   /** The first damage found, if any. */
-  get damage(): Damage | undefined {
+  get damage(): DamageLocation | undefined {
     return this.#damage;
   }
   /** The number of intact entries scanned. */
@@ -94,19 +93,21 @@ export class RecoveryScan {
 
   /** Returns the first entry that is not proven durable, if any. */
   firstUnproven(): UnprovenEntry | undefined {
-    return this.#unproven.find((entry) => entry.index > this.#provenIndex);
+    return this.#unprovenEntries.find((entry) =>
+      entry.index > this.#provenIndex
+    );
   }
 
   #scanSegment(segmentNumber: number): void {
-    const found = this.#found[segmentNumber];
-    assert(found !== undefined, `Cannot scan segment ${segmentNumber}`);
-    const reason = this.#checkContinuity(found);
-    if (reason !== undefined || found.header === undefined) {
+    const segment = this.#segments[segmentNumber];
+    assert(segment !== undefined, `Cannot scan segment ${segmentNumber}`);
+    const reason = this.#checkContinuity(segment);
+    if (reason !== undefined || segment.header === undefined) {
       const expectedIndex = this.#active === undefined
-        ? found.firstIndex
+        ? segment.firstIndex
         : this.#active.point.index + 1;
       this.#damage = {
-        segment: segmentNumber,
+        segmentNumber,
         position: 0,
         reason: reason ?? "its header is damaged",
         expectedIndex,
@@ -115,16 +116,16 @@ export class RecoveryScan {
     }
     this.#active?.file.close();
     this.#active = undefined;
-    const { path, header, sizeBytes } = found;
+    const { path, header, sizeBytes } = segment;
     const file = this.#disk.open(path, "existing");
     this.#active = new ActiveSegment({ path, header, sizeBytes }, file);
     this.#scanEntries(segmentNumber, this.#active);
   }
 
-  #checkContinuity(found: FoundSegment): string | undefined {
-    if (found.header === undefined) return "its header is damaged";
+  #checkContinuity(segment: FoundSegment): string | undefined {
+    if (segment.header === undefined) return "its header is damaged";
     if (this.#active === undefined) return undefined;
-    return isSamePoint(found.header.start, this.#active.point)
+    return isSamePoint(segment.header.start, this.#active.point)
       ? undefined
       : `it does not start at index ${
         this.#active.point.index + 1
@@ -139,7 +140,7 @@ export class RecoveryScan {
       if (step.kind === "damaged") {
         throwIfOtherVersion(active, step.position);
         this.#damage = {
-          segment: segmentNumber,
+          segmentNumber,
           position: step.position,
           reason: describeFault(step.reason),
           expectedIndex: active.point.index + 1,
@@ -149,7 +150,11 @@ export class RecoveryScan {
       active.trackEntry(step.header);
       this.#markDurable(provenDurableIndex(step.window, step.at));
       const { position, header: { index } } = step;
-      this.#unproven.push({ index, segment: segmentNumber, position });
+      this.#unprovenEntries.push({
+        index,
+        segmentNumber,
+        position,
+      });
       this.#entriesScanned += 1;
     }
   }
@@ -161,11 +166,11 @@ export class RecoveryScan {
    */
   #markDurable(index: number): void {
     this.#provenIndex = Math.max(this.#provenIndex, index);
-    if (this.#unproven.length < this.#unprovenCountMax) return;
-    this.#unproven = this.#unproven.filter((entry) =>
+    if (this.#unprovenEntries.length < this.#pruneThreshold) return;
+    this.#unprovenEntries = this.#unprovenEntries.filter((entry) =>
       entry.index > this.#provenIndex
     );
-    this.#unprovenCountMax = Math.max(1024, 2 * this.#unproven.length);
+    this.#pruneThreshold = Math.max(1024, 2 * this.#unprovenEntries.length);
   }
 }
 
@@ -184,7 +189,7 @@ export function scanTail({ file, info, endPosition, point }: ActiveSegment) {
 
 /**
  * Throws if the entry at `position` has another format version, so that it is
- * not truncated as a torn tail.
+ * not mistaken for an incomplete write and truncated.
  */
 function throwIfOtherVersion(
   { file, info: { path, header: { salt } } }: ActiveSegment,
@@ -192,16 +197,16 @@ function throwIfOtherVersion(
 ): void {
   const window = allocateWindow(ENTRY_HEADER_BYTES);
   const { count } = readTolerant(file, window.bytes, position);
-  const found = detectOtherVersion(
+  const version = detectOtherVersion(
     window.bytes.subarray(0, count),
     ENTRY_MAGIC,
   );
-  if (found === undefined) return;
+  if (version === undefined) return;
   window.view.setUint32(0, ENTRY_MAGIC);
   // If the header is valid with the current version, only the version byte is
   // damaged.
   if (matchesLocation(window, 0, { salt, position })) return;
-  throw unsupportedVersionError(path, { found, magic: ENTRY_MAGIC });
+  throw unsupportedVersionError(path, { found: version, magic: ENTRY_MAGIC });
 }
 
 function isSamePoint(a: LogPoint, b: LogPoint): boolean {

@@ -12,8 +12,8 @@ import type { DamageAnchor, DamagedRange } from "./damage.ts";
 import { LOCK_FILE_NAME } from "./file_names.ts";
 import {
   checkReplacement,
+  installRepairedCopy,
   removeUnfinishedRepairs,
-  swapIn,
   writeRepairedCopy,
 } from "./segment_repair.ts";
 import { findDurableIndex } from "./recovery.ts";
@@ -28,8 +28,8 @@ import {
 export interface RepairFinding {
   readonly range: DamagedRange;
   /**
-   * The result: "repairable" in a dry run, and "lost" if the copy cannot supply
-   * the entries.
+   * "repaired" on success, "repairable" if a dry run would have succeeded, and
+   * "lost" if the copy cannot supply the entries.
    */
   readonly outcome: "repaired" | "repairable" | "lost";
   /** Why the range is lost, or "" if it is not. */
@@ -47,7 +47,8 @@ export interface RepairOptions {
 /**
  * Repairs each damaged range that the copy covers and yields its outcome.
  * Except in a dry run, it holds the log's lock. Damage at the very end of the
- * log is skipped, because it may be a torn tail that recovery will truncate.
+ * log is skipped, because it may be an incomplete write that recovery will
+ * truncate.
  *
  * @throws ProglogError `not_found`, `locked`, `disk_full`, `disk_failed`,
  *   `invalid_argument` for an unknown file, or `corrupt` for a damaged segment
@@ -61,7 +62,7 @@ export async function* repairLogFiles(
   if (segments.length === 0) {
     throw new ProglogError("not_found", `Cannot find a log in ${directory}`);
   }
-  const copies = from === undefined ? [] : findSegments(disk, from);
+  const copySegments = from === undefined ? [] : findSegments(disk, from);
   const lock = mode === "repair"
     ? disk.lock(`${directory}/${LOCK_FILE_NAME}`)
     : undefined;
@@ -75,7 +76,13 @@ export async function* repairLogFiles(
       const segment = toSegmentInfo(found);
       const endPoint = segments[n + 1]?.header?.start;
       for (const range of findDamage(disk, segment, endPoint)) {
-        const context = { directory, segment, copies, mode, durableIndex };
+        const context = {
+          directory,
+          segment,
+          copySegments,
+          mode,
+          durableIndex,
+        };
         yield await repairRange(disk, context, range);
       }
     }
@@ -94,6 +101,10 @@ function toSegmentInfo(found: FoundSegment): SegmentInfo {
   );
 }
 
+/**
+ * Returns the damaged ranges of a segment. `endPoint` is undefined for the last
+ * segment, whose trailing damage is omitted.
+ */
 function findDamage(
   disk: Disk,
   segment: SegmentInfo,
@@ -115,50 +126,54 @@ function findDamage(
 
 async function repairRange(
   disk: Disk,
-  { directory, segment, copies, mode, durableIndex }: {
+  { directory, segment, copySegments, mode, durableIndex }: {
     readonly directory: string;
     readonly segment: SegmentInfo;
-    readonly copies: readonly FoundSegment[];
+    readonly copySegments: readonly FoundSegment[];
     readonly mode: RepairOptions["mode"];
     readonly durableIndex: number;
   },
   range: DamagedRange,
 ): Promise<RepairFinding> {
-  const lost = (
-    reason: string,
-  ) => ({ range, outcome: "lost", reason } as const);
-  const found = findReplacement(disk, copies, range);
-  if (typeof found === "string") return lost(found);
-  const check = checkReplacement(range, found);
-  if (!check.ok) return lost(`the copy does not match: ${check.reason}`);
+  const lostFinding = (reason: string): RepairFinding => ({
+    range,
+    outcome: "lost",
+    reason,
+  });
+  const bytes = findReplacement(disk, copySegments, range);
+  if (typeof bytes === "string") return lostFinding(bytes);
+  const check = checkReplacement(range, bytes);
+  if (!check.ok) return lostFinding(`the copy does not match: ${check.reason}`);
   if (check.headers.at(-1)?.index !== range.lastIndex) {
-    return lost("the copy has only part of the range");
+    return lostFinding("the copy has only part of the range");
   }
   if (mode === "dry_run") return { range, outcome: "repairable", reason: "" };
   const { headers } = check;
-  const patch = { range, bytes: found, headers, durableIndex };
-  await writeRepairedCopy(disk, segment, patch, () => Promise.resolve());
-  await swapIn(disk, directory, segment);
+  const replacement = { range, bytes, headers, durableIndex };
+  await writeRepairedCopy(disk, segment, replacement, () => Promise.resolve());
+  await installRepairedCopy(disk, directory, segment);
   return { range, outcome: "repaired", reason: "" };
 }
 
 /**
  * Returns the copy's encoded entries for a range, or the reason why it cannot
- * supply them.
+ * supply them. The copy must also contain the range's anchor, a known entry at
+ * or after its end, which proves that both logs have the same history. A single
+ * entry can be verified by its checksum instead.
  */
 function findReplacement(
   disk: Disk,
-  copies: readonly FoundSegment[],
+  copySegments: readonly FoundSegment[],
   range: DamagedRange,
 ): Uint8Array | string {
   const parts: Uint8Array[] = [];
-  let wanted: number = range.firstIndex;
+  let nextIndex: number = range.firstIndex;
   let hasAnchor = range.checksum !== undefined &&
     range.firstIndex === range.lastIndex;
-  for (const [n, copy] of copies.entries()) {
+  for (const [n, copy] of copySegments.entries()) {
     const { header } = copy;
     if (header === undefined) continue;
-    const next = copies[n + 1];
+    const next = copySegments[n + 1];
     if (next !== undefined && next.firstIndex <= range.firstIndex) continue;
     const { anchor } = range;
     const { start } = header;
@@ -167,33 +182,42 @@ function findReplacement(
     }
     if (copy.firstIndex > anchor.index) break;
     for (
-      const { index, term, raw } of readIntactEntries(disk, { ...copy, header })
+      const { index, term, entryBytes } of readIntactEntries(disk, {
+        ...copy,
+        header,
+      })
     ) {
       if (index === anchor.index) {
-        if (!isAnchor(anchor, { term, raw })) return HISTORY_MISMATCH;
+        if (!matchesAnchor(anchor, { term, entryBytes })) {
+          return HISTORY_MISMATCH_REASON;
+        }
         hasAnchor = true;
       }
-      if (index === wanted && index <= range.lastIndex) {
-        parts.push(raw);
-        wanted += 1;
+      if (index === nextIndex && index <= range.lastIndex) {
+        parts.push(entryBytes);
+        nextIndex += 1;
       }
       if (index >= anchor.index) break;
     }
   }
-  if (wanted <= range.lastIndex) {
+  if (nextIndex <= range.lastIndex) {
     return "the entries are missing or damaged in the copy";
   }
-  return hasAnchor ? concatBytes(parts) : HISTORY_MISMATCH;
+  return hasAnchor ? concatBytes(parts) : HISTORY_MISMATCH_REASON;
 }
 
-const HISTORY_MISMATCH =
+const HISTORY_MISMATCH_REASON =
   "the copy has a different history, or ends before the next intact entry";
 
-function isAnchor(
+/** Reports whether an entry has the term and checksum that `anchor` expects. */
+function matchesAnchor(
   anchor: DamageAnchor,
-  { term, raw }: { readonly term: number; readonly raw: Uint8Array },
+  { term, entryBytes }: {
+    readonly term: number;
+    readonly entryBytes: Uint8Array;
+  },
 ): boolean {
-  const checksum = byteWindow(raw).view.getUint32(4);
+  const checksum = byteWindow(entryBytes).view.getUint32(4);
   return term === anchor.term &&
     (anchor.checksum === undefined || anchor.checksum === checksum);
 }
@@ -202,18 +226,18 @@ function isAnchor(
 function* readIntactEntries(
   disk: Disk,
   segment: SegmentInfo,
-): Generator<{ index: LogIndex; term: number; raw: Uint8Array }> {
+): Generator<{ index: LogIndex; term: number; entryBytes: Uint8Array }> {
   const file = disk.open(segment.path, "existing");
   try {
-    // The real end point is unknown. It only describes trailing damage, which
-    // is ignored here.
+    // The last entry's index and term are unknown, so pass a placeholder. They
+    // are used only to describe trailing damage, which is ignored here.
     const endPoint = segment.header.start;
     const end = segment.sizeBytes;
     for (const step of scanSegment({ file, segment, end, endPoint })) {
       if (step.kind === "damaged") continue;
       const { header: { index, term, lengthBytes }, at, window } = step;
-      const raw = window.bytes.slice(at, at + lengthBytes);
-      yield { index, term, raw };
+      const entryBytes = window.bytes.slice(at, at + lengthBytes);
+      yield { index, term, entryBytes };
     }
   } finally {
     file.close();

@@ -1,7 +1,7 @@
 /**
- * Atomically replaces a log with an empty one that starts at a given point. The
- * new first segment is written under a temporary name and synced, which commits
- * the reset. If a crash follows, the next open completes it.
+ * Atomically replaces a log with an empty one that starts after a given index
+ * and term. The new first segment is written under a temporary name and synced,
+ * which commits the reset. If a crash follows, the next open completes it.
  */
 import type { Disk } from "../env.ts";
 import { isProglogError } from "../errors.ts";
@@ -51,8 +51,8 @@ export async function finishReset(
   for (const firstIndex of resets) {
     const path = logFilePath(directory, "reset", firstIndex);
     if (isCommitted(disk, path)) {
-      for (const old of segments.toReversed()) {
-        await removeSegment(disk, directory, old);
+      for (const oldFirstIndex of segments.toReversed()) {
+        await removeSegment(disk, directory, oldFirstIndex);
       }
       disk.rename(path, logFilePath(directory, "segment", firstIndex));
     } else disk.remove(path);

@@ -1,6 +1,8 @@
 /**
- * Helpers for scanning the entries of one log, using the segment index to jump
- * from one run of its entries to the next.
+ * Helpers for scanning the entries of one log, in a segment that holds many
+ * logs. The segment's sparse index has a sample, an entry with a known
+ * position, for each run of consecutive entries of a log, so a scan can jump
+ * from one run to the next.
  */
 import { pointBefore } from "./entry.ts";
 import { type LogId, NO_LOG } from "../ids.ts";
@@ -10,12 +12,13 @@ import type { SegmentInfo } from "./segment.ts";
 import type { SegmentSet } from "./segment_set.ts";
 
 /** The state of a scan for one log. */
-export interface Search {
+export interface LogScanState {
   readonly logId: LogId;
   /** Whether entries of other logs are interleaved. */
-  isMixed: boolean;
+  isInterleaved: boolean;
   /**
-   * The index sample that the scanner was just moved to, until it is verified.
+   * The sample to which the scanner was just moved. It is cleared once it has
+   * been verified.
    */
   sample: RunSample | undefined;
 }
@@ -27,42 +30,42 @@ export interface Search {
  */
 export function skipOtherLogs(
   segments: SegmentSet,
-  search: Search,
+  state: LogScanState,
   { segment, scanner }: {
     readonly segment: SegmentInfo;
     readonly scanner: EntryScanner;
   },
 ): void {
   const { nextLogId, position } = scanner;
-  if (nextLogId === NO_LOG || nextLogId === search.logId) return;
-  const { runs } = segments.indexOf(segment);
-  const ownAt = runs.lastBefore(search.logId, position);
-  if (runs.lastBefore(nextLogId, position) <= ownAt) return;
-  const sample = runs.firstAfter(search.logId, position - 1);
-  search.sample = sample;
+  if (nextLogId === NO_LOG || nextLogId === state.logId) return;
+  const { runs } = segments.getIndex(segment);
+  const lastRunPosition = runs.floorPosition(state.logId, position);
+  if (runs.floorPosition(nextLogId, position) <= lastRunPosition) return;
+  const sample = runs.firstAfter(state.logId, position - 1);
+  state.sample = sample;
   if (sample !== undefined) {
     scanner.skipTo(sample.position, pointBefore(sample));
   } else {
-    const end = segments.endOf(segment);
-    scanner.skipTo(end, segments.endPointOf(segment));
+    const end = segments.getEndPosition(segment);
+    scanner.skipTo(end, segments.getEndPoint(segment));
   }
 }
 
 /**
  * Reports whether `step` matches the pending index sample, if any, and clears
- * the sample. The index of a sealed segment comes from a cache file and may be
- * wrong.
+ * the sample. Except for the active segment, the index comes from a file that
+ * may be stale.
  */
 export function matchesSample(
   segments: SegmentSet,
-  search: Search,
+  state: LogScanState,
   { segment, step }: {
     readonly segment: SegmentInfo;
     readonly step: Exclude<ScanStep, { kind: "end" }>;
   },
 ): boolean {
-  const { sample, logId } = search;
-  search.sample = undefined;
+  const { sample, logId } = state;
+  state.sample = undefined;
   if (sample === undefined || segment === segments.active.info) {
     return true;
   }

@@ -24,7 +24,7 @@ export interface SegmentInfo {
 }
 
 /** Returns the index of a segment's first entry. */
-export function firstIndexOf(segment: SegmentInfo): LogIndex {
+export function getFirstIndex(segment: SegmentInfo): LogIndex {
   return segment.header.start.index + 1 as LogIndex;
 }
 
@@ -66,7 +66,10 @@ export class ActiveSegment {
     return this.#timeMaxMs;
   }
 
-  /** The append time of the first entry that was not carried forward. */
+  /**
+   * The append time of the first new entry. Entries copied from older segments
+   * (`isCarried`) do not count.
+   */
   get firstTimeMs(): number | undefined {
     return this.#firstTimeMs;
   }
@@ -86,7 +89,7 @@ export class ActiveSegment {
 
   /** Advances past a damaged range, whose entries cannot be indexed. */
   skipDamage({ lastIndex, termMin, endPosition }: DamagedRange): void {
-    this.index.runs.inheritEnds(undefined);
+    this.index.runs.inheritEndOffsets(undefined);
     this.#point = { index: lastIndex, term: termMin };
     this.#endPosition = endPosition;
   }
@@ -107,7 +110,7 @@ export class ActiveSegment {
    */
   rewindTo(index: LogIndex): void {
     const end = this.#endPosition;
-    const sample = this.index.floorOfIndex(index - 1 as LogIndex);
+    const sample = this.index.floorByIndex(index - 1 as LogIndex);
     this.index.truncateFrom(sample?.index ?? 0 as LogIndex);
     this.#termStarts = this.#termStarts.filter((start) =>
       sample !== undefined && start.index <= sample.index
@@ -116,13 +119,13 @@ export class ActiveSegment {
     this.#endPosition = sample?.position ?? SEGMENT_HEADER_BYTES;
     this.#timeMaxMs = sample?.timeMaxBeforeMs ?? 0;
     if (sample === undefined) this.#firstTimeMs = undefined;
-    else this.#rescan(sample, { last: index - 1, end });
+    else this.#rescan(sample, { lastIndex: index - 1, end });
   }
 
-  /** Rereads and tracks the entries from `sample` through index `last`. */
+  /** Rereads and tracks the entries from `sample` through `lastIndex`. */
   #rescan(
     sample: IndexSample,
-    { last, end }: { readonly last: number; readonly end: number },
+    { lastIndex, end }: { readonly lastIndex: number; readonly end: number },
   ): void {
     const scanner = new EntryScanner(this.file, {
       salt: this.info.header.salt,
@@ -130,7 +133,7 @@ export class ActiveSegment {
       end,
       after: pointBefore(sample),
     });
-    while (this.#point.index < last) {
+    while (this.#point.index < lastIndex) {
       const step = scanner.next();
       if (step.kind !== "entry") throw corruptEntryError(this.info.path, step);
       this.trackEntry(step.header);
@@ -149,8 +152,8 @@ const TAIL_BYTES = 64 * 1024;
  * consumers read each batch right after it is written, and a copy is cheaper
  * than a system call.
  *
- * Invariant: `#tail[0, #count)` equals the bytes written at file position
- * `#from`.
+ * Invariant: `#tail[0, #tailLength)` equals the bytes written at file position
+ * `#tailPosition`.
  */
 export class TailCachedFile implements DiskFile {
   /**
@@ -158,17 +161,17 @@ export class TailCachedFile implements DiskFile {
    */
   readonly uncached: DiskFile;
   readonly #tail = new Uint8Array(2 * TAIL_BYTES);
-  #from = 0;
-  #count = 0;
+  #tailPosition = 0;
+  #tailLength = 0;
 
   constructor(uncached: DiskFile) {
     this.uncached = uncached;
   }
 
   readAt(into: Uint8Array, position: number): number {
-    const at = position - this.#from;
+    const at = position - this.#tailPosition;
     const end = at + into.length;
-    if (at < 0 || end > this.#count) {
+    if (at < 0 || end > this.#tailLength) {
       return this.uncached.readAt(into, position);
     }
     into.set(this.#tail.subarray(at, end));
@@ -176,21 +179,26 @@ export class TailCachedFile implements DiskFile {
   }
 
   writeAt(bytes: Uint8Array, position: number): void {
-    if (position < this.#from + this.#count) this.#invalidateFrom(position);
+    if (position < this.#tailPosition + this.#tailLength) {
+      this.#invalidateFrom(position);
+    }
     this.uncached.writeAt(bytes, position);
-    if (position !== this.#from + this.#count || bytes.length > TAIL_BYTES) {
-      this.#from = position;
-      this.#count = 0;
+    if (
+      position !== this.#tailPosition + this.#tailLength ||
+      bytes.length > TAIL_BYTES
+    ) {
+      this.#tailPosition = position;
+      this.#tailLength = 0;
     }
     if (bytes.length > TAIL_BYTES) return;
-    if (this.#count + bytes.length > this.#tail.length) {
-      const dropped = this.#count - TAIL_BYTES;
-      this.#tail.copyWithin(0, dropped, this.#count);
-      this.#from += dropped;
-      this.#count = TAIL_BYTES;
+    if (this.#tailLength + bytes.length > this.#tail.length) {
+      const droppedBytes = this.#tailLength - TAIL_BYTES;
+      this.#tail.copyWithin(0, droppedBytes, this.#tailLength);
+      this.#tailPosition += droppedBytes;
+      this.#tailLength = TAIL_BYTES;
     }
-    this.#tail.set(bytes, this.#count);
-    this.#count += bytes.length;
+    this.#tail.set(bytes, this.#tailLength);
+    this.#tailLength += bytes.length;
   }
 
   /**
@@ -201,10 +209,10 @@ export class TailCachedFile implements DiskFile {
     readonly sizeBytes: number;
     readonly endPosition: number;
   }): Uint8Array<ArrayBuffer> | undefined {
-    const isKept = sizeBytes <= this.#count &&
-      this.#from + this.#count === endPosition;
-    return isKept
-      ? this.#tail.slice(this.#count - sizeBytes, this.#count)
+    const isCached = sizeBytes <= this.#tailLength &&
+      this.#tailPosition + this.#tailLength === endPosition;
+    return isCached
+      ? this.#tail.slice(this.#tailLength - sizeBytes, this.#tailLength)
       : undefined;
   }
 
@@ -224,6 +232,9 @@ export class TailCachedFile implements DiskFile {
   }
 
   #invalidateFrom(position: number): void {
-    this.#count = Math.min(this.#count, Math.max(0, position - this.#from));
+    this.#tailLength = Math.min(
+      this.#tailLength,
+      Math.max(0, position - this.#tailPosition),
+    );
   }
 }

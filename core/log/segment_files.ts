@@ -10,11 +10,11 @@ import { damagedRangeError } from "./log_errors.ts";
 import { ActiveSegment, type SegmentInfo } from "./segment.ts";
 import {
   ANY_HEADER_BYTES_MAX,
+  decodePreviousHeader,
   decodeSegmentHeader,
   detectOtherSegmentVersion,
   encodeHeaderFields,
   encodeSegmentHeader,
-  previousHeader,
   SEGMENT_HEADER_BYTES,
   SEGMENT_MAGIC,
   type SegmentHeader,
@@ -26,7 +26,8 @@ export interface FoundSegment {
   readonly path: string;
   readonly sizeBytes: number;
   /**
-   * The header, or undefined if it is damaged and the next segment has no copy.
+   * The header, or undefined if it is damaged and the next segment's header has
+   * no backup copy of it.
    */
   readonly header: SegmentHeader | undefined;
   /** Whether the header in the file is damaged. If so, `header` is the copy. */
@@ -38,7 +39,7 @@ export interface FoundSegment {
  * `corrupt` if one has an unsupported format version.
  */
 export function findSegments(disk: Disk, directory: string): FoundSegment[] {
-  const found = listLogFiles(disk, directory).segments.map((firstIndex) => {
+  const segments = listLogFiles(disk, directory).segments.map((firstIndex) => {
     const path = logFilePath(directory, "segment", firstIndex);
     const file = disk.open(path, "existing");
     try {
@@ -56,9 +57,12 @@ export function findSegments(disk: Disk, directory: string): FoundSegment[] {
       file.close();
     }
   });
-  return found.map((segment, i) => {
+  return segments.map((segment, i) => {
     const header = segment.header ??
-      recoverHeader(segment, { before: found[i - 1], next: found[i + 1] });
+      recoverHeader(segment, {
+        previous: segments[i - 1],
+        next: segments[i + 1],
+      });
     if (header === undefined) throwIfOtherVersion(disk, segment.path);
     return { ...segment, header };
   });
@@ -72,9 +76,12 @@ export function throwIfOtherVersion(disk: Disk, path: string): void {
   try {
     const bytes = new Uint8Array(ANY_HEADER_BYTES_MAX);
     const { count } = readTolerant(file, bytes, 0);
-    const found = detectOtherSegmentVersion(bytes.subarray(0, count));
-    if (found === undefined) return;
-    throw unsupportedVersionError(path, { found, magic: SEGMENT_MAGIC });
+    const version = detectOtherSegmentVersion(bytes.subarray(0, count));
+    if (version === undefined) return;
+    throw unsupportedVersionError(path, {
+      found: version,
+      magic: SEGMENT_MAGIC,
+    });
   } finally {
     file.close();
   }
@@ -83,11 +90,16 @@ export function throwIfOtherVersion(disk: Disk, path: string): void {
 /** Reconstructs a damaged header from the copy in the next segment. */
 function recoverHeader(
   { firstIndex, sizeBytes }: FoundSegment,
-  { before, next }: Record<"before" | "next", FoundSegment | undefined>,
+  { previous, next }: {
+    readonly previous: FoundSegment | undefined;
+    readonly next: FoundSegment | undefined;
+  },
 ): SegmentHeader | undefined {
   if (!next?.header || sizeBytes < SEGMENT_HEADER_BYTES) return undefined;
-  const fields = before?.header ? encodeHeaderFields(before.header) : undefined;
-  const header = previousHeader(next.header, fields);
+  const fields = previous?.header
+    ? encodeHeaderFields(previous.header)
+    : undefined;
+  const header = decodePreviousHeader(next.header, fields);
   return header?.start.index === firstIndex - 1 ? header : undefined;
 }
 
@@ -97,12 +109,12 @@ function recoverHeader(
  */
 export async function repairHeaders(
   disk: Disk,
-  found: readonly FoundSegment[],
+  segments: readonly FoundSegment[],
 ): Promise<string[]> {
-  const repaired: string[] = [];
-  for (const { path, header, isHeaderDamaged } of found) {
+  const repairedPaths: string[] = [];
+  for (const { path, header, isHeaderDamaged } of segments) {
     if (!isHeaderDamaged || header === undefined) continue;
-    repaired.push(path);
+    repairedPaths.push(path);
     const file = disk.open(path, "existing");
     try {
       file.writeAt(encodeSegmentHeader(header), 0);
@@ -113,7 +125,7 @@ export async function repairHeaders(
       file.close();
     }
   }
-  return repaired;
+  return repairedPaths;
 }
 
 /** Reads a segment's header. Returns undefined if it is damaged. */
@@ -145,14 +157,14 @@ export function createSegment(
 }
 
 /**
- * Reopens a sealed segment as the active one, keeping its entries below
- * `before`. Throws `corrupt` if damage hides where they end.
+ * Reopens an older segment for appending, keeping its entries below
+ * `limitIndex`. Throws `corrupt` if damage hides where they end.
  */
 export function reopenSegment(
   disk: Disk,
   segment: SegmentInfo,
-  { before, endPoint }: {
-    readonly before: LogIndex;
+  { limitIndex, endPoint }: {
+    readonly limitIndex: LogIndex;
     /** The index and term of the segment's last entry. */
     readonly endPoint: LogPoint;
   },
@@ -162,9 +174,9 @@ export function reopenSegment(
     const active = new ActiveSegment(segment, file);
     const source = { file, segment, end: segment.sizeBytes, endPoint };
     for (const step of scanSegment(source)) {
-      if (active.point.index + 1 >= before) break;
+      if (active.point.index + 1 >= limitIndex) break;
       if (step.kind === "entry") active.trackEntry(step.header);
-      else if (step.range.lastIndex >= before) {
+      else if (step.range.lastIndex >= limitIndex) {
         throw damagedRangeError(step.range);
       } else active.skipDamage(step.range);
     }

@@ -30,8 +30,10 @@ import type { LogIndex, LogPoint, Term } from "../ids.ts";
 export const SEGMENT_HEADER_BYTES = 120;
 /** The magic number of a segment: "pls" and version 4. */
 export const SEGMENT_MAGIC = 0x706c7304;
+/** The position of the header's own fields, after the magic number and CRC. */
 const FIELDS_AT = 8;
 const FIELDS_BYTES = 56;
+/** The position of the copy of the previous segment's fields. */
 const COPY_AT = FIELDS_AT + FIELDS_BYTES;
 
 /** A decoded segment header. The layout above describes the fields. */
@@ -109,16 +111,16 @@ export function decodeSegmentHeader(
 
 /**
  * Reconstructs the previous segment's header from the copy in `header`, or
- * returns undefined if there is no copy. The copy omits its own
- * `previousFields`, so the caller supplies them.
+ * returns undefined if there is no copy. The copy does not include that
+ * header's own `previousFields`, so the caller supplies them.
  */
-export function previousHeader(
+export function decodePreviousHeader(
   header: SegmentHeader,
   previousFields: Uint8Array | undefined,
 ): SegmentHeader | undefined {
   if (header.previousFields === undefined) return undefined;
-  const before = decodeFields(byteWindow(header.previousFields));
-  return before && { ...before, ...(previousFields && { previousFields }) };
+  const previous = decodeFields(byteWindow(header.previousFields));
+  return previous && { ...previous, ...(previousFields && { previousFields }) };
 }
 
 function decodeFields({ view }: ByteWindow): SegmentHeader | undefined {

@@ -10,9 +10,9 @@ import type { LogPoint } from "../ids.ts";
 import { readTolerant } from "./tolerant_read.ts";
 import type { DamagedRange } from "./damage.ts";
 import {
+  canFollow,
   checkEntry,
   type EntryHeader,
-  follows,
   stampLocation,
 } from "./entry.ts";
 import { listLogFiles, logFilePath } from "./file_names.ts";
@@ -38,8 +38,9 @@ export type ReplacementCheck =
  * Checks that encoded entries match the start of `range`. It compares
  * everything still known about the damaged entries: their indexes, term bounds,
  * total size and, if readable, first checksum. The caller must establish that
- * the source has the range's anchor entry; by Raft's Log Matching property, it
- * then has the same history.
+ * the source has `range.anchor`, an entry with a known index and term at or
+ * after the end of the range. By Raft's Log Matching property, the source then
+ * has the same preceding entries.
  */
 export function checkReplacement(
   range: DamagedRange,
@@ -54,25 +55,31 @@ export function checkReplacement(
   };
   while (at < bytes.length) {
     const check = checkEntry(window, at, bytes.length);
-    if (!check.ok) return reject(describeFault(check.reason));
+    if (!check.ok) return failedCheck(describeFault(check.reason));
     const { header } = check;
-    if (!follows(point, header)) return reject(describeFault("order"));
+    if (!canFollow(point, header)) return failedCheck(describeFault("order"));
     if (header.index > range.lastIndex) break;
     if (at === 0 && range.checksum !== undefined) {
       if (window.view.getUint32(4) !== range.checksum) {
-        return reject("its checksum differs from that of the original entry");
+        return failedCheck(
+          "its checksum differs from that of the original entry",
+        );
       }
     }
     headers.push(header);
     point = header;
     at += header.lengthBytes;
   }
-  return fits(range, point, at) ? { ok: true, headers } : reject(
+  return fitsRange(range, point, at) ? { ok: true, headers } : failedCheck(
     "it does not fit between the entries around the damage",
   );
 }
 
-function fits(range: DamagedRange, point: LogPoint, sizeBytes: number) {
+/**
+ * Reports whether entries that end at `point` and total `sizeBytes` fill the
+ * range or a prefix of it.
+ */
+function fitsRange(range: DamagedRange, point: LogPoint, sizeBytes: number) {
   const rangeBytes = range.endPosition - range.position;
   if (point.term > range.termMax || sizeBytes === 0) return false;
   return point.index === range.lastIndex
@@ -80,7 +87,7 @@ function fits(range: DamagedRange, point: LogPoint, sizeBytes: number) {
     : sizeBytes < rangeBytes;
 }
 
-function reject(reason: string): ReplacementCheck {
+function failedCheck(reason: string): ReplacementCheck {
   return { ok: false, reason };
 }
 
@@ -88,14 +95,15 @@ function reject(reason: string): ReplacementCheck {
 export interface Replacement {
   readonly range: DamagedRange;
   /**
-   * The entries accepted by `checkReplacement`. Their location fields are
-   * overwritten.
+   * The encoded entries that `checkReplacement` accepted. The header fields
+   * that tie an entry to its file and position are overwritten in place.
    */
   readonly bytes: Uint8Array;
   readonly headers: readonly EntryHeader[];
   /**
-   * The highest index known to be durable. Repaired entries must not prove more
-   * than that.
+   * The highest index known to be durable. Each entry's header records how many
+   * preceding entries were unsynced, and recovery trusts that count, so it is
+   * computed from this index.
    */
   readonly durableIndex: number;
 }
@@ -107,25 +115,28 @@ export interface Replacement {
 export async function writeRepairedCopy(
   disk: Disk,
   segment: SegmentInfo,
-  patch: Replacement,
+  replacement: Replacement,
   pause: () => Promise<void>,
 ): Promise<string> {
   const path = repairedCopyPath(segment);
-  const from = disk.open(segment.path, "existing");
+  const source = disk.open(segment.path, "existing");
   try {
-    const into = disk.open(path, "create_or_existing");
+    const target = disk.open(path, "create_or_existing");
     try {
-      into.truncate(0);
-      await copy(from, into, segment.sizeBytes, pause);
+      target.truncate(0);
+      await copyFile(source, target, segment.sizeBytes, pause);
       // The copied header may also be damaged, so write it from memory.
-      into.writeAt(encodeSegmentHeader(segment.header), 0);
-      into.writeAt(stampEntries(segment, patch), patch.range.position);
-      await into.sync();
+      target.writeAt(encodeSegmentHeader(segment.header), 0);
+      target.writeAt(
+        stampEntries(segment, replacement),
+        replacement.range.position,
+      );
+      await target.sync();
     } finally {
-      into.close();
+      target.close();
     }
   } finally {
-    from.close();
+    source.close();
   }
   return path;
 }
@@ -134,17 +145,17 @@ export async function writeRepairedCopy(
  * Durably renames the repaired copy over the segment and removes the segment's
  * index file.
  */
-export async function swapIn(
+export async function installRepairedCopy(
   disk: Disk,
   directory: string,
   segment: SegmentInfo,
 ): Promise<void> {
-  const index = logFilePath(
+  const indexPath = logFilePath(
     directory,
     "index",
     segment.header.start.index + 1 as DamagedRange["firstIndex"],
   );
-  if (disk.exists(index)) disk.remove(index);
+  if (disk.exists(indexPath)) disk.remove(indexPath);
   disk.rename(repairedCopyPath(segment), segment.path);
   await disk.syncDirectory(directory);
 }
@@ -163,9 +174,9 @@ function repairedCopyPath({ path }: SegmentInfo): string {
   return path.replace(/\.segment$/, ".repair");
 }
 
-async function copy(
-  from: DiskFile,
-  into: DiskFile,
+async function copyFile(
+  source: DiskFile,
+  target: DiskFile,
   sizeBytes: number,
   pause: () => Promise<void>,
 ): Promise<void> {
@@ -175,15 +186,15 @@ async function copy(
       0,
       Math.min(chunk.length, sizeBytes - position),
     );
-    readTolerant(from, part, position);
-    into.writeAt(part, position);
+    readTolerant(source, part, position);
+    target.writeAt(part, position);
     await pause();
   }
 }
 
 /**
- * Returns the replacement entries with their location fields set for this
- * segment.
+ * Returns the replacement entries with their headers updated for their
+ * positions in this segment.
  */
 function stampEntries(
   { header: { salt } }: SegmentInfo,

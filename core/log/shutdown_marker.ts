@@ -1,8 +1,8 @@
 /**
  * The clean-shutdown marker, a small file that records the last durable index
  * when a log is closed. It lets the next open report damage in the final
- * entries, which is otherwise indistinguishable from a torn write. Opening the
- * log removes the marker, so it is never stale.
+ * entries, which is otherwise indistinguishable from a write that a crash
+ * interrupted. Opening the log removes the marker, so it is never stale.
  *
  *    0  4  magic "plc", version 1
  *    4  4  crc: CRC-32 of bytes 8..16

@@ -1,23 +1,27 @@
 /**
  * Computes the size of one log's records in a segment, and finds where the
- * newest N bytes of them start. The segment index gives the size up to the
- * nearest sample, and the rest is scanned. An entry that is partly in range
- * counts in proportion.
+ * newest N bytes of them start. The segment's sparse index gives the size up to
+ * the nearest sample (an indexed entry), and the rest is scanned. An entry that
+ * is only partly in range counts in proportion to its records that are.
  */
 import type { LogId, Offset } from "../ids.ts";
 import { INDEX_INTERVAL_BYTES } from "../limits.ts";
 import type { EntryHeader } from "./entry.ts";
-import type { EntryLimits, LogRuns, RunSample } from "./segment_index.ts";
-import { scanFrom, startAt } from "./read_cursor.ts";
-import { matchesSample, type Search, skipOtherLogs } from "./run_search.ts";
-import { firstIndexOf, type SegmentInfo } from "./segment.ts";
+import type { IndexRange, LogRuns, RunSample } from "./segment_index.ts";
+import { createScanner, startAtSample } from "./read_cursor.ts";
+import {
+  type LogScanState,
+  matchesSample,
+  skipOtherLogs,
+} from "./run_search.ts";
+import { getFirstIndex, type SegmentInfo } from "./segment.ts";
 import type { SegmentSet } from "./segment_set.ts";
 
 /**
  * The records of a log from `fromOffset` up to but excluding `endOffset`,
  * within an index range in which their offsets ascend.
  */
-export interface RecordSpan extends EntryLimits {
+export interface RecordSpan extends IndexRange {
   readonly logId: LogId;
   readonly fromOffset: Offset;
   readonly endOffset: Offset;
@@ -40,22 +44,28 @@ export function measureSpan(
   span: RecordSpan,
 ): number {
   const { logId, fromOffset, endOffset, fromIndex = 0 } = span;
-  const isInside = fromIndex <= firstIndexOf(segment) &&
-    (span.limitIndex ?? Infinity) > segments.endPointOf(segment).index &&
+  const spansSegment = fromIndex <= getFirstIndex(segment) &&
+    (span.limitIndex ?? Infinity) > segments.getEndPoint(segment).index &&
     segment !== segments.active.info;
-  const key = `${logId}:${firstIndexOf(segment)}`;
-  const known = isInside ? segments.knownSizes.get(key) : undefined;
-  const isCovered = known !== undefined && known.fromOffset >= fromOffset &&
-    known.endOffset <= endOffset;
-  if (isCovered) return known.bytes;
-  const to = bytesBefore(segments, segment, { span, offset: endOffset });
-  const from = bytesBefore(segments, segment, { span, offset: fromOffset });
-  const bytes = Math.max(0, to - from);
-  const { runs } = segments.indexOf(segment);
-  if (isInside && bytes === runs.sizeOf(logId)) {
-    segments.knownSizes.set(key, {
+  const key = `${logId}:${getFirstIndex(segment)}`;
+  const cached = spansSegment ? segments.logSizeCache.get(key) : undefined;
+  const isCovered = cached !== undefined && cached.fromOffset >= fromOffset &&
+    cached.endOffset <= endOffset;
+  if (isCovered) return cached.bytes;
+  const bytesBeforeEnd = measureBytesBefore(segments, segment, {
+    span,
+    offset: endOffset,
+  });
+  const bytesBeforeStart = measureBytesBefore(segments, segment, {
+    span,
+    offset: fromOffset,
+  });
+  const bytes = Math.max(0, bytesBeforeEnd - bytesBeforeStart);
+  const { runs } = segments.getIndex(segment);
+  if (spansSegment && bytes === runs.getLogBytes(logId)) {
+    segments.logSizeCache.set(key, {
       fromOffset: runs.first(logId)?.offset ?? Infinity,
-      endOffset: runs.endOf(logId),
+      endOffset: runs.getEndOffset(logId),
       bytes,
     });
   }
@@ -63,45 +73,52 @@ export function measureSpan(
 }
 
 /**
- * Returns the offset of the last entry from which the segment holds at least
- * `bytes` bytes of `span`. The segment must hold that many. If damage hides the
- * entry, it returns the start of the span.
+ * Returns the offset at which the newest `bytes` bytes of `span` in this
+ * segment start, rounded down to the start of an entry. The segment must hold
+ * at least that many bytes of `span`. If damage hides the entry, it returns the
+ * start of the span.
  */
-export function findNewestOffset(
+export function findNewestBytesStart(
   segments: SegmentSet,
   segment: SegmentInfo,
   { span, bytes }: { readonly span: RecordSpan; readonly bytes: number },
 ): Offset {
   const { logId, fromOffset, endOffset } = span;
-  const end = bytesBefore(segments, segment, { span, offset: endOffset });
+  const bytesBeforeEnd = measureBytesBefore(segments, segment, {
+    span,
+    offset: endOffset,
+  });
   const { header, isDamaged } = scanUntil(segments, segment, {
     logId,
-    find: (runs) => runs.floorOfSize(logId, end - bytes, span),
-    isTarget: ({ lengthBytes }, before) => before + lengthBytes > end - bytes,
+    selectSample: (runs) =>
+      runs.floorBySize(logId, bytesBeforeEnd - bytes, span),
+    isTarget: ({ lengthBytes }, precedingBytes) =>
+      precedingBytes + lengthBytes > bytesBeforeEnd - bytes,
   });
   if (header === undefined || isDamaged) return fromOffset;
   return Math.max(fromOffset, header.baseOffset) as Offset;
 }
 
 /** Returns the size of the log's entries in the segment before `offset`. */
-function bytesBefore(
+function measureBytesBefore(
   segments: SegmentSet,
   segment: SegmentInfo,
   { span, offset }: { readonly span: RecordSpan; readonly offset: Offset },
 ): number {
   const { logId, fromIndex = 0, limitIndex = Infinity } = span;
-  const { runs } = segments.indexOf(segment);
-  const first = runs.first(logId, span);
-  if (first === undefined) return 0;
-  const coversSegment = offset >= runs.endOf(logId) &&
-    limitIndex > segments.endPointOf(segment).index;
-  if (coversSegment) return runs.sizeOf(logId);
-  if (offset <= first.offset && first.index >= fromIndex) {
-    return first.bytesBefore;
+  const { runs } = segments.getIndex(segment);
+  const firstSample = runs.first(logId, span);
+  if (firstSample === undefined) return 0;
+  const coversSegment = offset >= runs.getEndOffset(logId) &&
+    limitIndex > segments.getEndPoint(segment).index;
+  if (coversSegment) return runs.getLogBytes(logId);
+  if (offset <= firstSample.offset && firstSample.index >= fromIndex) {
+    return firstSample.bytesBefore;
   }
   const stop = scanUntil(segments, segment, {
     logId,
-    find: (runs) => runs.floor(logId, offset, span) ?? runs.first(logId, span),
+    selectSample: (runs) =>
+      runs.floor(logId, offset, span) ?? runs.first(logId, span),
     isTarget: ({ index, baseOffset, recordCount }) =>
       index >= limitIndex ||
       (index >= fromIndex && baseOffset + recordCount > offset),
@@ -116,36 +133,38 @@ function bytesBefore(
 }
 
 /**
- * Scans from the sample that `find` selects to the log's first entry that
- * satisfies `isTarget`.
+ * Scans from the sample that `selectSample` returns to the log's first entry
+ * that satisfies `isTarget`.
  */
 function scanUntil(
   segments: SegmentSet,
   segment: SegmentInfo,
   query: {
     readonly logId: LogId;
-    readonly find: (runs: LogRuns) => RunSample | undefined;
+    readonly selectSample: (runs: LogRuns) => RunSample | undefined;
     readonly isTarget: (header: EntryHeader, bytesBefore: number) => boolean;
   },
 ): ScanStop {
   const { logId } = query;
-  const { runs } = segments.indexOf(segment);
-  const sample = query.find(runs);
+  const { runs } = segments.getIndex(segment);
+  const sample = query.selectSample(runs);
   if (sample === undefined) {
     return { bytesBefore: 0, header: undefined, isDamaged: false };
   }
-  const search: Search = { logId, isMixed: true, sample };
-  const bytes = 2 * INDEX_INTERVAL_BYTES;
-  const scanner = scanFrom(segments, startAt(segment, sample), { bytes });
+  const state: LogScanState = { logId, isInterleaved: true, sample };
+  const bufferBytes = 2 * INDEX_INTERVAL_BYTES;
+  const scanner = createScanner(segments, startAtSample(segment, sample), {
+    bufferBytes,
+  });
   let { bytesBefore } = sample;
   let isDamaged = false;
   for (;;) {
-    skipOtherLogs(segments, search, { segment, scanner });
+    skipOtherLogs(segments, state, { segment, scanner });
     const step = scanner.next();
     if (step.kind === "end") {
       return { bytesBefore, header: undefined, isDamaged };
     }
-    if (!matchesSample(segments, search, { segment, step })) {
+    if (!matchesSample(segments, state, { segment, step })) {
       segments.rebuildIndex(segment);
       return scanUntil(segments, segment, query);
     }

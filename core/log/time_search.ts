@@ -1,40 +1,44 @@
 /**
  * Finds the records of one log by append time, tolerating damaged entries and
- * timestamps from incorrect clocks.
+ * timestamps from incorrect clocks. A record without a reliable timestamp is a
+ * candidate: it is a match unless a later, reliable timestamp shows that it is
+ * too old.
  */
 import type { LogId, Offset } from "../ids.ts";
 import { INDEX_INTERVAL_BYTES } from "../limits.ts";
-import type { EntryLimits } from "./segment_index.ts";
-import { scanFrom, search } from "./read_cursor.ts";
-import { matchesSample, type Search, skipOtherLogs } from "./run_search.ts";
+import type { IndexRange } from "./segment_index.ts";
+import { createScanner, findReadStart } from "./read_cursor.ts";
+import {
+  type LogScanState,
+  matchesSample,
+  skipOtherLogs,
+} from "./run_search.ts";
 import type { SegmentInfo } from "./segment.ts";
 import type { SegmentSet } from "./segment_set.ts";
 
 /** A search for records appended from `fromMs` to `nowMs`, inclusive. */
-export interface TimeSpan {
+export interface TimeQuery {
   readonly logId: LogId;
   readonly fromMs: number;
   readonly nowMs: number;
   /**
    * The index ranges that hold the log's records, in offset order. By default,
-   * all entries are searched.
+   * all entries are searched. The name is part of the released API.
    */
-  readonly places?: Iterable<EntryLimits>;
+  readonly places?: Iterable<IndexRange>;
 }
 
-interface SegmentSpan extends TimeSpan {
+/** A search restricted to one segment. */
+interface SegmentQuery extends TimeQuery {
   readonly segment: SegmentInfo;
-  readonly range: EntryLimits;
-  /**
-   * The first of the records directly before the segment whose age is
-   * undetermined.
-   */
+  readonly range: IndexRange;
+  /** The offset of the candidate found in earlier segments, if any. */
   readonly candidate: Offset | undefined;
   /**
    * The latest timestamp before the segment that is not in the future, or 0 if
    * there is none.
    */
-  readonly reliableMs: number;
+  readonly reliableTimeMs: number;
 }
 
 /**
@@ -45,14 +49,14 @@ const CLOCK_SKEW_MAX_MS = 60_000;
 
 /**
  * The progress of a search. Unless `isFinal` is set, `offset` is only a
- * candidate whose age is undetermined.
+ * candidate.
  */
-interface TimeSearch {
+interface SearchProgress {
   readonly isFinal: boolean;
   readonly offset: Offset | undefined;
 }
 
-const NOT_FOUND: TimeSearch = { isFinal: false, offset: undefined };
+const NOT_FOUND: SearchProgress = { isFinal: false, offset: undefined };
 
 /**
  * Returns the offset of a log's first record appended from `fromMs` to `nowMs`.
@@ -61,110 +65,123 @@ const NOT_FOUND: TimeSearch = { isFinal: false, offset: undefined };
  * the next reliable entry. A timestamp far in the future forces a scan of its
  * segment.
  */
-export function offsetAtTime(
+export function findOffsetAtTime(
   segments: SegmentSet,
-  span: TimeSpan,
+  query: TimeQuery,
 ): Offset | undefined {
-  if (span.fromMs > span.nowMs) return undefined;
-  let found = NOT_FOUND;
+  if (query.fromMs > query.nowMs) return undefined;
+  let progress = NOT_FOUND;
   let endIndex = 0;
-  for (const range of span.places ?? [{}]) {
-    found = searchRange(segments, { ...span, range }, found);
-    if (found.isFinal) return found.offset;
+  for (const range of query.places ?? [{}]) {
+    progress = searchRange(segments, { ...query, range }, progress);
+    if (progress.isFinal) return progress.offset;
     endIndex = Math.max(endIndex, range.limitIndex ?? Infinity);
   }
   // Later entries of other logs may prove that the candidate is too old.
-  const isOld = segments.between({ fromIndex: endIndex }).slice(1)
-    .some((segment) => {
-      const timeMaxMs = segments.timeMaxOf(segment);
-      return timeMaxMs < span.fromMs &&
-        timeMaxMs >= segment.header.previousTimeMaxMs - CLOCK_SKEW_MAX_MS;
-    });
-  return isOld ? undefined : found.offset;
+  const laterSegments = segments.findInRange({ fromIndex: endIndex }).slice(1);
+  const isCandidateTooOld = laterSegments.some((segment) => {
+    const timeMaxMs = segments.getTimeMaxMs(segment);
+    return timeMaxMs < query.fromMs &&
+      timeMaxMs >= segment.header.previousTimeMaxMs - CLOCK_SKEW_MAX_MS;
+  });
+  return isCandidateTooOld ? undefined : progress.offset;
 }
 
+/** Continues a search through the segments of one index range. */
 function searchRange(
   segments: SegmentSet,
-  span: TimeSpan & { readonly range: EntryLimits },
-  before: TimeSearch,
-): TimeSearch {
-  const { logId, fromMs, nowMs, range } = span;
-  let found = before;
-  let reliableMs = 0;
+  query: TimeQuery & { readonly range: IndexRange },
+  initialProgress: SearchProgress,
+): SearchProgress {
+  const { logId, fromMs, nowMs, range } = query;
+  let progress = initialProgress;
+  let reliableTimeMs = 0;
   const updateReliableTime = (timeMs: number) => {
-    if (timeMs <= nowMs) reliableMs = Math.max(reliableMs, timeMs);
+    if (timeMs <= nowMs) reliableTimeMs = Math.max(reliableTimeMs, timeMs);
   };
-  for (const segment of segments.between(range)) {
+  for (const segment of segments.findInRange(range)) {
     updateReliableTime(segment.header.previousTimeMaxMs);
-    const timeMaxMs = segments.timeMaxOf(segment);
-    const candidate = found.offset;
+    const timeMaxMs = segments.getTimeMaxMs(segment);
+    const candidate = progress.offset;
     if (timeMaxMs >= fromMs) {
-      found = searchSegment(segments, {
-        ...span,
+      progress = searchSegment(segments, {
+        ...query,
         segment,
         candidate,
-        reliableMs,
+        reliableTimeMs,
       });
-    } else if (timeMaxMs < reliableMs - CLOCK_SKEW_MAX_MS) {
-      const { runs } = segments.indexOf(segment);
+    } else if (timeMaxMs < reliableTimeMs - CLOCK_SKEW_MAX_MS) {
+      const { runs } = segments.getIndex(segment);
       const offset = candidate ?? runs.first(logId, range)?.offset;
-      found = { isFinal: false, offset };
+      progress = { isFinal: false, offset };
     } else if (candidate !== undefined) {
-      const { runs } = segments.indexOf(segment);
-      if (runs.first(logId, range) !== undefined) found = NOT_FOUND;
+      const { runs } = segments.getIndex(segment);
+      if (runs.first(logId, range) !== undefined) progress = NOT_FOUND;
     }
-    if (found.isFinal) break;
+    if (progress.isFinal) break;
   }
-  return found;
+  return progress;
 }
 
-function searchSegment(segments: SegmentSet, span: SegmentSpan): TimeSearch {
-  const { logId, fromMs, nowMs, segment, candidate } = span;
-  const { fromIndex = 0, limitIndex = Infinity } = span.range;
-  let { reliableMs } = span;
-  const start = search(segments, segment, (index) => {
-    const beforeMs = index.floorOfTime(fromMs)?.timeMaxBeforeMs ?? 0;
-    if (beforeMs < reliableMs - CLOCK_SKEW_MAX_MS) return undefined;
-    reliableMs = Math.max(reliableMs, beforeMs);
+/** Continues a search by scanning one segment. */
+function searchSegment(
+  segments: SegmentSet,
+  query: SegmentQuery,
+): SearchProgress {
+  const { logId, fromMs, nowMs, segment, candidate } = query;
+  const { fromIndex = 0, limitIndex = Infinity } = query.range;
+  let { reliableTimeMs } = query;
+  const start = findReadStart(segments, segment, (index) => {
+    const earlierTimeMaxMs = index.floorByTime(fromMs)?.timeMaxBeforeMs ?? 0;
+    if (earlierTimeMaxMs < reliableTimeMs - CLOCK_SKEW_MAX_MS) return undefined;
+    reliableTimeMs = Math.max(reliableTimeMs, earlierTimeMaxMs);
     // Start at the latest reliable timestamp, because entries with wrongly
     // early timestamps may follow it.
-    return index.floorOfTime(beforeMs);
+    return index.floorByTime(earlierTimeMaxMs);
   });
-  const scanner = scanFrom(segments, start, {
-    bytes: 2 * INDEX_INTERVAL_BYTES,
+  const scanner = createScanner(segments, start, {
+    bufferBytes: 2 * INDEX_INTERVAL_BYTES,
   });
-  const logSearch: Search = { logId, isMixed: true, sample: undefined };
-  const first = segments.indexOf(segment).runs.first(logId, span.range);
+  const scanState: LogScanState = {
+    logId,
+    isInterleaved: true,
+    sample: undefined,
+  };
+  const firstSample = segments.getIndex(segment).runs.first(logId, query.range);
   // Records before the start position are known to be too old.
-  const isOlder = first !== undefined && first.position < start.position;
-  let offset = isOlder ? undefined : candidate;
-  let next = first?.offset;
+  const hasOlderRecords = firstSample !== undefined &&
+    firstSample.position < start.position;
+  let offset = hasOlderRecords ? undefined : candidate;
+  let nextOffset = firstSample?.offset;
   while (true) {
-    skipOtherLogs(segments, logSearch, { segment, scanner });
+    skipOtherLogs(segments, scanState, { segment, scanner });
     const step = scanner.next();
     if (step.kind === "end") return { isFinal: false, offset };
-    if (!matchesSample(segments, logSearch, { segment, step })) {
+    if (!matchesSample(segments, scanState, { segment, step })) {
       segments.rebuildIndex(segment);
-      return searchSegment(segments, span);
+      return searchSegment(segments, query);
     }
     if (step.kind === "damaged") {
       segments.skipDamage(segment, scanner, step.reason);
-      offset ??= next;
+      offset ??= nextOffset;
       continue;
     }
     const { header } = step;
     if (header.index >= limitIndex) return { isFinal: false, offset };
     if (header.logId !== logId || header.index < fromIndex) continue;
     const { appendTimeMs, baseOffset, recordCount } = header;
-    // Carried entries are legitimately older than the entries before them.
+    // A carried entry is a copy of an old entry and keeps its append time, so
+    // it may be older than the entries before it.
     const isTooEarly = !header.isCarried &&
-      appendTimeMs < reliableMs - CLOCK_SKEW_MAX_MS;
+      appendTimeMs < reliableTimeMs - CLOCK_SKEW_MAX_MS;
     if (appendTimeMs < fromMs && !isTooEarly) offset = undefined;
     else offset ??= baseOffset;
-    if (appendTimeMs <= nowMs) reliableMs = Math.max(reliableMs, appendTimeMs);
+    if (appendTimeMs <= nowMs) {
+      reliableTimeMs = Math.max(reliableTimeMs, appendTimeMs);
+    }
     if (appendTimeMs >= fromMs && appendTimeMs <= nowMs) {
       return { isFinal: true, offset };
     }
-    next = baseOffset + recordCount as Offset;
+    nextOffset = baseOffset + recordCount as Offset;
   }
 }

@@ -1,7 +1,7 @@
 /**
  * Reads files that may have bad sectors. An unreadable sector is returned as
- * zeros, which fail the entry checksum, so it costs only the entries in that
- * sector and not the entire read.
+ * zeros, which fail the entry checksum, so only the entries in that sector are
+ * lost and the rest of the read succeeds.
  */
 import type { DiskFile } from "../env.ts";
 import { isProglogError } from "../errors.ts";
@@ -11,7 +11,7 @@ const SECTOR_BYTES = 4096;
  * Maximum number of bad sectors in one read. Beyond that, the device is
  * considered failed.
  */
-const FAILURES_MAX = 16;
+const BAD_SECTORS_MAX = 16;
 
 /** The result of `readTolerant`. */
 export interface TolerantReadResult {
@@ -23,7 +23,7 @@ export interface TolerantReadResult {
 
 /**
  * Reads like `DiskFile.readAt`, but fills unreadable sectors with zeros. Throws
- * `disk_failed` if more than `FAILURES_MAX` sectors are unreadable.
+ * `disk_failed` if more than `BAD_SECTORS_MAX` sectors are unreadable.
  */
 export function readTolerant(
   file: DiskFile,
@@ -44,18 +44,18 @@ function readBySector(
   position: number,
 ): TolerantReadResult {
   const end = Math.min(into.length, file.size() - position);
-  let failures = 0;
+  let badSectorCount = 0;
   for (let at = 0; at < end;) {
     const sectorEnd = at + SECTOR_BYTES - (position + at) % SECTOR_BYTES;
     const sector = into.subarray(at, Math.min(end, sectorEnd));
     try {
       file.readAt(sector, position + at);
     } catch (error) {
-      failures += 1;
-      if (failures > FAILURES_MAX) throw error;
+      badSectorCount += 1;
+      if (badSectorCount > BAD_SECTORS_MAX) throw error;
       sector.fill(0);
     }
     at += sector.length;
   }
-  return { count: Math.max(0, end), hasBadSectors: failures > 0 };
+  return { count: Math.max(0, end), hasBadSectors: badSectorCount > 0 };
 }

@@ -1,11 +1,11 @@
 /**
- * Reads and verifies every entry in a log directory without modifying it. It
- * implements `proglog log verify` and supplies `proglog log dump`.
+ * Reads and verifies every entry in a log directory without modifying it. It is
+ * used by `proglog log verify` and `proglog log dump`.
  */
 import { type LogIndex, logIndex, type LogPoint } from "../ids.ts";
 import type { Disk } from "../env.ts";
 import { ProglogError } from "../errors.ts";
-import { type Entry, entryAt } from "./entry.ts";
+import { type Entry, toEntry } from "./entry.ts";
 import { EntryScanner } from "./entry_scanner.ts";
 import { describeFault } from "./log_errors.ts";
 import { checkRecords } from "./record_walk.ts";
@@ -37,8 +37,8 @@ export type LogFinding =
 /**
  * Yields the segments, entries and damage of a log in order, starting with the
  * segment that contains `from`. After a damaged entry, it continues with the
- * next segment. Damage at the end of the last segment may be a torn tail, which
- * opening the log would truncate.
+ * next segment. Damage at the end of the last segment may be an incomplete
+ * write, which opening the log would truncate.
  *
  * @throws ProglogError `not_found`, `disk_failed`, `invalid_argument` for an
  *   unknown file, or `corrupt` for an unsupported format version.
@@ -48,37 +48,39 @@ export function* walkLog(
   directory: string,
   from: LogIndex = logIndex(0),
 ): Generator<LogFinding, void> {
-  const found = findSegments(disk, directory);
-  if (found.length === 0) {
+  const allSegments = findSegments(disk, directory);
+  if (allSegments.length === 0) {
     throw new ProglogError("not_found", `Cannot find a log in ${directory}`);
   }
-  const first = found.findLastIndex(({ firstIndex }) => firstIndex <= from);
-  const segments = found.slice(Math.max(0, first));
-  let end: LogPoint | undefined = undefined;
+  const firstSegmentNumber = allSegments.findLastIndex(({ firstIndex }) =>
+    firstIndex <= from
+  );
+  const segments = allSegments.slice(Math.max(0, firstSegmentNumber));
+  let previousEnd: LogPoint | undefined = undefined;
   for (const segment of segments) {
-    end = yield* walkSegment(disk, segment, end);
+    previousEnd = yield* walkSegment(disk, segment, previousEnd);
   }
 }
 
 function* walkSegment(
   disk: Disk,
   { path, header, sizeBytes, isHeaderDamaged }: FoundSegment,
-  after: LogPoint | undefined,
+  previousEnd: LogPoint | undefined,
 ): Generator<LogFinding, LogPoint | undefined> {
   const file = path;
   if (isHeaderDamaged) {
-    const copy = header === undefined
+    const copyNote = header === undefined
       ? ""
       : ", but the next segment has a copy";
-    const reason = `its header is damaged${copy}`;
+    const reason = `its header is damaged${copyNote}`;
     yield { kind: "damage", file, position: 0, reason };
   }
   if (header === undefined) return undefined;
   yield { kind: "segment", file, sizeBytes, header };
   const { start } = header;
-  if (after !== undefined && after.index !== start.index) {
+  if (previousEnd !== undefined && previousEnd.index !== start.index) {
     const reason =
-      `it starts after index ${start.index}, but the previous segment ends at ${after.index}`;
+      `it starts after index ${start.index}, but the previous segment ends at ${previousEnd.index}`;
     yield { kind: "damage", file, position: 0, reason };
   }
   return yield* walkEntries(disk, { path, header, sizeBytes });
@@ -109,7 +111,7 @@ function* walkEntries(
         yield { kind: "damage", file: path, position, reason };
         return undefined;
       }
-      const entry = entryAt(step.window, step.at, step.header);
+      const entry = toEntry(step.window, step.at, step.header);
       const fault = findRecordFault(entry);
       if (fault === undefined) {
         yield { kind: "entry", file: path, position, entry };

@@ -24,9 +24,9 @@ import {
   logFilePath,
 } from "../log/file_names.ts";
 import {
-  decodeSegment1,
+  decodeFormat1Segment,
+  FORMAT_1_SEGMENT_MAGIC,
   hasEntryAfter,
-  SEGMENT_MAGIC_1,
 } from "../log/format_1.ts";
 import { Log } from "../log/log.ts";
 import { verifyLogFiles } from "../log/verify.ts";
@@ -315,7 +315,7 @@ class OldLog {
     for (const [n, path] of this.#paths.entries()) {
       const bytes = readFile(this.#disk, path);
       const isLast = n === this.#paths.length - 1;
-      const segment = decodeSegment1(bytes);
+      const segment = decodeFormat1Segment(bytes);
       if (segment === undefined) {
         throwIfOtherVersion(bytes, path);
         if (isLast && !hasEntryAfter(bytes, 0)) break;
@@ -354,7 +354,7 @@ class OldLog {
 
 /** Throws `invalid_argument` if a segment has a format version other than 1. */
 function throwIfOtherVersion(bytes: Uint8Array, path: string): void {
-  const found = detectOtherVersion(bytes, SEGMENT_MAGIC_1);
+  const found = detectOtherVersion(bytes, FORMAT_1_SEGMENT_MAGIC);
   if (found === undefined) return;
   throw new ProglogError(
     "invalid_argument",

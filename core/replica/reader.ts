@@ -9,7 +9,7 @@ import type { Clock, Scheduler } from "../env.ts";
 import { type LogId, logIndex, type Offset, offset } from "../ids.ts";
 import { ProglogError } from "../errors.ts";
 import type { Log } from "../log/log.ts";
-import type { RecordsRequest } from "../log/record_run.ts";
+import type { CommittedReadRequest } from "../log/record_run.ts";
 import type { RecordSpan } from "../log/size_search.ts";
 import { TimeSlicer } from "../time_slicer.ts";
 import { BytesByLog } from "./bytes_by_log.ts";
@@ -82,12 +82,12 @@ export class ReplicaReader {
    * offset is outside the log. Throws `unavailable` if this node lacks the
    * record, and `corrupt` if it is damaged.
    */
-  read(logId: LogId, request: RecordsRequest) {
+  read(logId: LogId, request: CommittedReadRequest) {
     if (request.offset < this.lowestOffset(logId)) return undefined;
     const { log, sections } = this.#parts;
     const location = sections.logs.locate(logId, request.offset);
     const limitOffset = offset(
-      Math.min(request.offsetEnd, location?.endOffset ?? 0),
+      Math.min(request.endOffset, location?.endOffset ?? 0),
     );
     if (location === undefined || request.offset >= limitOffset) {
       return undefined;
@@ -188,7 +188,7 @@ export class ReplicaReader {
       : [...recordSpans(sections.logs, logId)];
     let bytes = 0;
     for (const location of places.reverse()) {
-      for (const part of log.records.partsBack(location)) {
+      for (const part of log.records.partsNewestFirst(location)) {
         // The files may have been closed while this function yielded.
         if (this.#ended !== undefined) throw this.#ended;
         if (bytes + part.bytes >= bytesMin) {

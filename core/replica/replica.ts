@@ -10,7 +10,7 @@ import type { Sections } from "../cluster/sections.ts";
 import { isProglogError, type ProglogError } from "../errors.ts";
 import { DEFAULT_LOG_ID, type LogId, type Offset } from "../ids.ts";
 import { DEFAULT_LOG } from "../names.ts";
-import type { RecordsRequest } from "../log/record_run.ts";
+import type { CommittedReadRequest } from "../log/record_run.ts";
 import type { RecoveryReport } from "../log/recovery.ts";
 import type { ConfigurationChange, NodeId } from "../raft/configuration.ts";
 import type { Message, StorageReport } from "../raft/messages.ts";
@@ -286,7 +286,7 @@ export class Replica {
   }
 
   /** Reads records from the default log. See `ReplicaReader.read`. */
-  read(request: RecordsRequest) {
+  read(request: CommittedReadRequest) {
     return this.#reader.read(DEFAULT_LOG_ID, request);
   }
 

@@ -1,7 +1,7 @@
 /** A handle to one log of a replica, used by request handlers. */
 import type { Accepted, Proposal } from "../cluster/proposal.ts";
 import type { LogId, Offset } from "../ids.ts";
-import type { RecordsRequest } from "../log/record_run.ts";
+import type { CommittedReadRequest } from "../log/record_run.ts";
 import type { NewestRecords, ReplicaReader } from "./reader.ts";
 import type { FreshRead } from "./types.ts";
 
@@ -49,7 +49,7 @@ export class ReplicaLog {
   }
 
   /** Reads committed records. See `ReplicaReader.read`. */
-  read(request: RecordsRequest) {
+  read(request: CommittedReadRequest) {
     return this.#reader.read(this.#id, request);
   }
 

@@ -290,7 +290,7 @@ export class Retention {
       fromIndex: logIndex(range.firstIndex),
       limitIndex: logIndex(range.lastIndex + 1),
     };
-    const found = log.records.segmentOf(wanted);
+    const found = log.records.findSegmentFirstIndex(wanted);
     const damaged = log.damage.firstFrom(
       sections.isSuspended ? 0 : range.firstIndex,
     );
@@ -326,7 +326,7 @@ export class Retention {
     const { logs } = this.#parts.sections;
     return new AgeClock({
       ageMaxMs: this.#limits.ageMaxMs,
-      newestMs: logs.appendedMs,
+      newestAppendTimeMs: logs.appendedMs,
       reading: readClock(this.#parts.options.clock),
     });
   }
@@ -335,7 +335,7 @@ export class Retention {
     const reading = readClock(this.#parts.options.clock);
     this.#checkStartedMs = reading.monotonicMs;
     this.#ageClock ??= this.#newAgeClock();
-    const jumpedMs = this.#ageClock.read(reading);
+    const jumpedMs = this.#ageClock.recordReading(reading);
     if (jumpedMs === undefined) return;
     this.#parts.options.watcher.warn?.(
       "the clock jumped ahead: retention by age ignores the jump for a day",
@@ -345,7 +345,7 @@ export class Retention {
 
   #nowFor(ageMaxMs: number): number {
     this.#ageClock ??= this.#newAgeClock();
-    return this.#ageClock.nowFor(ageMaxMs);
+    return this.#ageClock.retentionTimeMs(ageMaxMs);
   }
 }
 

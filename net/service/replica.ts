@@ -15,7 +15,7 @@ import type {
 import type { RestoreState } from "../../core/cluster/restore_state.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { type LogId, type Offset, offset } from "../../core/ids.ts";
-import type { RecordsRequest } from "../../core/log/record_run.ts";
+import type { CommittedReadRequest } from "../../core/log/record_run.ts";
 import type { Consistency, RecordBatch } from "./types.ts";
 
 export interface ServedLog {
@@ -34,7 +34,7 @@ export interface ServedLog {
    * Returns records from an offset on; undefined outside of the log. Throws
    * `unavailable` if this node lacks the record, and `corrupt`.
    */
-  read(request: RecordsRequest): RecordBatch | undefined;
+  read(request: CommittedReadRequest): RecordBatch | undefined;
   /**
    * Returns the offset of the first record appended at or after a time, or
    * `nextOffset`. Throws `unavailable` if this node lacks records to tell.
@@ -69,7 +69,7 @@ export function readSingleRecord(
   log: Pick<ServedLog, "read">,
   at: number,
 ): RecordBatch | undefined {
-  const range = { offset: offset(at), offsetEnd: offset(at + 1) };
+  const range = { offset: offset(at), endOffset: offset(at + 1) };
   return log.read({ ...range, bytesMax: 1, headroomBytes: 0 });
 }
 

@@ -3,7 +3,7 @@
  * streams, and the requests and responses of the operations on records.
  */
 import type { BufferPool } from "../../core/buffer_pool.ts";
-import type { LaterTime } from "../../core/log/record_run.ts";
+import type { AppendTimeChange } from "../../core/log/record_run.ts";
 import type { Trace } from "../../core/trace.ts";
 
 /** The identity on whose behalf a request runs. */
@@ -145,7 +145,7 @@ export interface RecordBatch {
   /** The append time of the first record, in milliseconds since the epoch. */
   readonly appendTimeMs: number;
   /** The records at which the append time changes, if all times were requested. */
-  readonly laterTimes?: readonly LaterTime[];
+  readonly laterTimes?: readonly AppendTimeChange[];
   /** Holds the records from `recordsStart` to its end. */
   readonly buffer: Uint8Array;
   readonly recordsStart: number;

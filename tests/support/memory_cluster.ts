@@ -17,7 +17,7 @@ import type {
 } from "../../net/protocol/grpc/types.ts";
 import type { RecordBatch } from "../../net/service/types.ts";
 import type { ServedLog } from "../../net/service/replica.ts";
-import type { RecordsRequest } from "../../core/log/record_run.ts";
+import type { CommittedReadRequest } from "../../core/log/record_run.ts";
 import { ANY_LOG, type Node } from "../../net/service/node.ts";
 import { statusOf } from "../../net/rpc/error_status.ts";
 import { Waiters } from "../../core/replica/reader.ts";
@@ -294,10 +294,10 @@ export class MemoryNode {
   }
 
   /** One record a batch. */
-  #read(request: RecordsRequest): RecordBatch | undefined {
+  #read(request: CommittedReadRequest): RecordBatch | undefined {
     this.beforeRead();
     const from = request.offset;
-    if (from >= Math.min(this.#end(), request.offsetEnd)) return undefined;
+    if (from >= Math.min(this.#end(), request.endOffset)) return undefined;
     const records = this.#cluster.appended[from]?.records ?? new Uint8Array(0);
     const buffer = new Uint8Array(request.headroomBytes + records.length);
     buffer.set(records, request.headroomBytes);

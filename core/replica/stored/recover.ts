@@ -199,7 +199,7 @@ function replayLog(
     },
     damaged: (range) => {
       unreplayed.push(range);
-      pendingEntries.appendDamaged(range, log.endsAround(range));
+      pendingEntries.appendDamaged(range, log.findEndOffsets(range));
       commitTo(range.lastIndex);
     },
   });

@@ -116,7 +116,7 @@ export class SnapshotStore {
       ends.preserveEnds(sections.logs, {
         at,
         missing,
-        endsOf: (range) => log.endsAround(range),
+        endsOf: (range) => log.findEndOffsets(range),
       });
       const configuration = configurations()
         .findLast((entry) => entry.index <= index);

@@ -94,7 +94,7 @@ async function sendRange(
     if (log === undefined) return;
     from = offset(Math.max(from, log.lowestOffset));
     if (from >= end) return;
-    const request = { offset: from, offsetEnd: end, headroomBytes: 0 };
+    const request = { offset: from, endOffset: end, headroomBytes: 0 };
     const batch = await readWithReservation(
       { log, bytesMax: RECORDS_PART_BYTES, call },
       (bytesMax) => log.read({ ...request, bytesMax, appendTimes: "all" }),

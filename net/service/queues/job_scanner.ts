@@ -75,7 +75,7 @@ export class JobScanner {
     try {
       return log.read({
         offset: offsetOf(from),
-        offsetEnd: offsetOf(Math.min(log.nextOffset, from + this.#stepRecords)),
+        endOffset: offsetOf(Math.min(log.nextOffset, from + this.#stepRecords)),
         bytesMax: STEP_BYTES_MAX,
         headroomBytes: 0,
       });

@@ -62,7 +62,7 @@ export async function* scanRecords(
     if (offset >= end) return;
     const batch = log.read({
       offset: offsetOf(offset),
-      offsetEnd: offsetOf(end),
+      endOffset: offsetOf(end),
       bytesMax: READ_BYTES,
       headroomBytes: 0,
       appendTimes: "all",

@@ -166,7 +166,7 @@ export function readBatch(
   return log.read({
     offset: from,
     bytesMax: Math.min(bytesMax, CONSUME_BATCH_BYTES_MAX),
-    offsetEnd: offset(Math.min(end, from + recordsMax)),
+    endOffset: offset(Math.min(end, from + recordsMax)),
     headroomBytes: HEADROOM_BYTES,
     buffers: request.buffers,
     appendTimes,

@@ -73,20 +73,27 @@ Deno.test("offsetAtTime() treats entries stamped in the future as recent", async
   }
 });
 
-function clockAt(wallMs: number, newestMs: number) {
+function clockAt(wallMs: number, newestAppendTimeMs: number) {
   const reading = { wallMs, monotonicMs: 0 };
-  return new AgeClock({ ageMaxMs: Infinity, newestMs, reading });
+  return new AgeClock({
+    ageMaxMs: Infinity,
+    newestAppendTimeMs,
+    reading,
+  });
 }
 
 const WEEK = 7 * DAY;
 
 Deno.test("AgeClock follows the wall clock after downtime and after a backward jump", () => {
   const clock = clockAt(START, START - 12 * HOUR);
-  assert.equal(clock.read({ wallMs: START, monotonicMs: 0 }), undefined);
-  assert.equal(clock.nowFor(WEEK), START);
+  assert.equal(
+    clock.recordReading({ wallMs: START, monotonicMs: 0 }),
+    undefined,
+  );
+  assert.equal(clock.retentionTimeMs(WEEK), START);
   const back = { wallMs: START - 5 * DAY, monotonicMs: HOUR };
-  assert.equal(clock.read(back), undefined);
-  assert.equal(clock.nowFor(WEEK), back.wallMs);
+  assert.equal(clock.recordReading(back), undefined);
+  assert.equal(clock.retentionTimeMs(WEEK), back.wallMs);
 });
 
 Deno.test("AgeClock reports a forward jump once and accepts it after a day", () => {
@@ -94,7 +101,10 @@ Deno.test("AgeClock reports a forward jump once and accepts it after a day", () 
   const jumpedMs = 30 * DAY;
   const read = (monotonicMs: number) => {
     const wallMs = START + jumpedMs + monotonicMs;
-    return [clock.read({ wallMs, monotonicMs }), clock.nowFor(WEEK)];
+    return [
+      clock.recordReading({ wallMs, monotonicMs }),
+      clock.retentionTimeMs(WEEK),
+    ];
   };
   assert.deepEqual(read(HOUR), [jumpedMs, START + HOUR]);
   assert.deepEqual(read(2 * HOUR), [undefined, START + 2 * HOUR]);
@@ -104,37 +114,37 @@ Deno.test("AgeClock reports a forward jump once and accepts it after a day", () 
 
 Deno.test("AgeClock forgets a jump that was corrected", () => {
   const clock = clockAt(START, START);
-  clock.read({ wallMs: START + 30 * DAY, monotonicMs: HOUR });
+  clock.recordReading({ wallMs: START + 30 * DAY, monotonicMs: HOUR });
   const right = { wallMs: START + 2 * HOUR, monotonicMs: 2 * HOUR };
-  clock.read(right);
-  assert.equal(clock.nowFor(WEEK), right.wallMs);
-  clock.read({
+  clock.recordReading(right);
+  assert.equal(clock.retentionTimeMs(WEEK), right.wallMs);
+  clock.recordReading({
     wallMs: START + 30 * DAY,
     monotonicMs: HOUR + JUMP_ACCEPTED_AFTER_MS,
   });
-  assert.ok(clock.nowFor(WEEK) < START + 2 * DAY);
+  assert.ok(clock.retentionTimeMs(WEEK) < START + 2 * DAY);
 });
 
 Deno.test("AgeClock compares the first reading with the newest record", () => {
   const clock = clockAt(WRONG, START);
-  assert.equal(clock.nowFor(WEEK), START);
-  clock.read({ wallMs: WRONG, monotonicMs: 0 });
-  assert.equal(clock.nowFor(WEEK), START);
+  assert.equal(clock.retentionTimeMs(WEEK), START);
+  clock.recordReading({ wallMs: WRONG, monotonicMs: 0 });
+  assert.equal(clock.retentionTimeMs(WEEK), START);
 });
 
 Deno.test("AgeClock ignores a jump for retention ages shorter than twice the jump", () => {
   const clock = clockAt(START + 2 * HOUR, START);
-  clock.read({ wallMs: START + 2 * HOUR, monotonicMs: 0 });
-  assert.equal(clock.nowFor(HOUR), START);
-  assert.equal(clock.nowFor(WEEK), START + 2 * HOUR);
+  clock.recordReading({ wallMs: START + 2 * HOUR, monotonicMs: 0 });
+  assert.equal(clock.retentionTimeMs(HOUR), START);
+  assert.equal(clock.retentionTimeMs(WEEK), START + 2 * HOUR);
 });
 
 Deno.test("AgeClock accepts a jump for a short retention age once that age has passed", () => {
   const clock = clockAt(START + 10 * HOUR, START);
   const read = (monotonicMs: number) => {
     const wallMs = START + 10 * HOUR + monotonicMs;
-    clock.read({ wallMs, monotonicMs });
-    return clock.nowFor(HOUR) - wallMs;
+    clock.recordReading({ wallMs, monotonicMs });
+    return clock.retentionTimeMs(HOUR) - wallMs;
   };
   assert.equal(read(HOUR - 1), -10 * HOUR);
   assert.equal(read(HOUR), 0);
@@ -142,9 +152,12 @@ Deno.test("AgeClock accepts a jump for a short retention age once that age has p
 
 Deno.test("AgeClock measures the one-day wait from the most recent jump", () => {
   const clock = clockAt(START, START);
-  clock.read({ wallMs: START + 2 * HOUR, monotonicMs: HOUR });
+  clock.recordReading({ wallMs: START + 2 * HOUR, monotonicMs: HOUR });
   const jumped = { wallMs: START + 30 * DAY, monotonicMs: 23 * HOUR };
-  clock.read(jumped);
-  clock.read({ wallMs: jumped.wallMs + 2 * HOUR, monotonicMs: 25 * HOUR });
-  assert.equal(clock.nowFor(WEEK), START + 25 * HOUR);
+  clock.recordReading(jumped);
+  clock.recordReading({
+    wallMs: jumped.wallMs + 2 * HOUR,
+    monotonicMs: 25 * HOUR,
+  });
+  assert.equal(clock.retentionTimeMs(WEEK), START + 25 * HOUR);
 });

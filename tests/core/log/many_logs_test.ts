@@ -108,7 +108,9 @@ function checkSizes(log: Log, model: Model): void {
     for (const [at, { baseOffset }] of entries.entries()) {
       const fromOffset = offset(baseOffset);
       let remaining = totalBytes(entries.slice(at));
-      for (const part of log.records.partsBack({ ...span, fromOffset })) {
+      for (
+        const part of log.records.partsNewestFirst({ ...span, fromOffset })
+      ) {
         remaining -= part.bytes;
       }
       assert.equal(
@@ -131,14 +133,14 @@ function checkSizes(log: Log, model: Model): void {
 
 function findNewestOffset(log: Log, span: RecordSpan, bytes: number) {
   let remaining = bytes;
-  for (const part of log.records.partsBack(span)) {
+  for (const part of log.records.partsNewestFirst(span)) {
     if (part.bytes >= remaining) return part.newest(remaining);
     remaining -= part.bytes;
   }
   return undefined;
 }
 
-Deno.test("partsBack() reports each log's size and where its newest bytes start", async () => {
+Deno.test("partsNewestFirst() reports each log's size and where its newest bytes start", async () => {
   await fc.assert(
     fc.asyncProperty(
       fc.constantFrom(1_000, 30_000, 1_000_000),

@@ -32,25 +32,25 @@ const ENTRIES = [entry(1, 1, 10), entry(2, 1, 15), entry(3, 2, 0)];
 Deno.test("LogRuns tracks end offsets and preserves them when encoded", () => {
   const runs = createRuns(...ENTRIES);
   const expected = [[1, 20], [2, 5]];
-  assert.deepEqual([...runs.ends ?? []], expected);
+  assert.deepEqual([...runs.endOffsets ?? []], expected);
   const window = byteWindow(new Uint8Array(runs.sizeBytes));
   runs.encode(window, 0);
-  assert.deepEqual([...LogRuns.decode(window, 0).ends ?? []], expected);
+  assert.deepEqual([...LogRuns.decode(window, 0).endOffsets ?? []], expected);
 });
 
 Deno.test("LogRuns inherits the end offsets of damaged entries from an older index", () => {
   const rebuilt = createRuns(entry(1, 1, 10));
-  rebuilt.inheritEnds(createRuns(...ENTRIES));
-  assert.deepEqual([...rebuilt.ends ?? []], [[1, 20], [2, 5]]);
+  rebuilt.inheritEndOffsets(createRuns(...ENTRIES));
+  assert.deepEqual([...rebuilt.endOffsets ?? []], [[1, 20], [2, 5]]);
   assert.equal(rebuilt.first(2 as LogId), undefined);
-  rebuilt.inheritEnds(undefined);
-  assert.equal(rebuilt.ends, undefined);
+  rebuilt.inheritEndOffsets(undefined);
+  assert.equal(rebuilt.endOffsets, undefined);
 });
 
 Deno.test("LogRuns reports end offsets as unknown after a truncation", () => {
   const runs = createRuns(...ENTRIES);
   runs.truncateFrom(2 as LogIndex);
-  assert.equal(runs.ends, undefined);
+  assert.equal(runs.endOffsets, undefined);
 });
 
 Deno.test("LogRuns keeps each log's size through encoding and truncation", () => {
@@ -61,9 +61,9 @@ Deno.test("LogRuns keeps each log's size through encoding and truncation", () =>
     runs.addEntry(it, it.index * 100);
   }
   const logSizes = (source: LogRuns) =>
-    [1, 2].map((id) => source.sizeOf(id as LogId));
+    [1, 2].map((id) => source.getLogBytes(id as LogId));
   assert.deepEqual(logSizes(runs), [200, 100]);
-  assert.equal(runs.floorOfSize(1 as LogId, 150)?.offset, 15);
+  assert.equal(runs.floorBySize(1 as LogId, 150)?.offset, 15);
   const window = byteWindow(new Uint8Array(runs.sizeBytes));
   runs.encode(window, 0);
   assert.deepEqual(logSizes(LogRuns.decode(window, 0)), [200, 100]);
@@ -90,9 +90,9 @@ Deno.test("LogRuns estimates the sizes that a version 4 index lacks", () => {
   }
   const runs = LogRuns.decode(window, 0, "without_sizes");
   runs.estimateSizes(1_000);
-  assert.deepEqual([...runs.ends ?? []], [[1, 20], [2, 5]]);
-  assert.equal(runs.sizeOf(1 as LogId), 200 + 600);
-  assert.equal(runs.sizeOf(2 as LogId), 100);
+  assert.deepEqual([...runs.endOffsets ?? []], [[1, 20], [2, 5]]);
+  assert.equal(runs.getLogBytes(1 as LogId), 200 + 600);
+  assert.equal(runs.getLogBytes(2 as LogId), 100);
   assert.deepEqual(runs.first(1 as LogId, { fromIndex: 3 }), {
     offset: 15,
     index: 3,

@@ -115,7 +115,7 @@ Deno.test("carried records keep their append time and can be found by it", async
     replica.log(log).read({
       offset: offset(at),
       bytesMax: 1,
-      offsetEnd: offset(at + 1),
+      endOffset: offset(at + 1),
       headroomBytes: 0,
     })?.appendTimeMs ?? 0;
   await world.time.run(10_000);

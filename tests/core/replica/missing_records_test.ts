@@ -34,7 +34,7 @@ async function createFilledCluster(
 }
 
 function readAt(log: Pick<Replica, "read">, at: number) {
-  const range = { offset: offset(at), offsetEnd: offset(at + 1) };
+  const range = { offset: offset(at), endOffset: offset(at + 1) };
   return log.read({ ...range, bytesMax: 1, headroomBytes: 0 });
 }
 

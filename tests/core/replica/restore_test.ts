@@ -167,7 +167,7 @@ Deno.test("read() returns the append time of every entry on request", async () =
   const all = [append(replica, 2, ["a", "b"], 7), append(replica, 4, ["c"], 7)];
   all.push(append(replica, 5, ["d"], 8), append(replica, 6, ["e", "f"], 6));
   await world.time.settled(Promise.all(all));
-  const range = { offset: offset(3), offsetEnd: offset(99), bytesMax: 9_999 };
+  const range = { offset: offset(3), endOffset: offset(99), bytesMax: 9_999 };
   const request = { ...range, headroomBytes: 0 };
   const run = replica.read({ ...request, appendTimes: "all" });
   assert.equal(run?.count, 5);

@@ -134,7 +134,7 @@ Deno.test("a live record is unavailable, not deleted, while a snapshot is being 
   const request = {
     offset: offset(0),
     bytesMax: 100,
-    offsetEnd: offset(2),
+    endOffset: offset(2),
     headroomBytes: 0,
   };
   assert.throws(() => behind.replica.read(request), { code: "unavailable" });

@@ -38,7 +38,7 @@ Deno.test("a trim on the leader advances the start offset and frees space on eve
   for (const id of IDS) {
     assert.equal(readValues(world.node(id).replica)[0], "v13");
     for (let gone = 0; gone < 13; gone++) {
-      const span = { offset: offset(gone), offsetEnd: offset(20) };
+      const span = { offset: offset(gone), endOffset: offset(20) };
       const request = { ...span, bytesMax: 1_000, headroomBytes: 0 };
       assert.equal(world.node(id).replica.read(request), undefined, `${gone}`);
     }

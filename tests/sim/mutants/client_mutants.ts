@@ -81,8 +81,8 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     edits: [{
       file: "core/log/large_entry.ts",
       find:
-        "    if (length !== read.length || !this.#verifyChunks(read, chunk)) {",
-      replace: "    if (length !== read.length) {",
+        "length !== chunkBytes.length || !this.#verifyChunks(chunkBytes, chunk)",
+      replace: "length !== chunkBytes.length",
     }],
     hunters: [LARGE_ENTRY],
   },

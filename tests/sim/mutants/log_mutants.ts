@@ -50,8 +50,8 @@ import { believeTornEntry } from "../../tests/sim/mutants/believe_torn_entry.ts"
     edits: [{
       file: "core/log/log.ts",
       find:
-        "    kept.file.truncate(kept.endPosition);\n    await kept.file.sync();",
-      replace: "    kept.file.truncate(kept.endPosition);",
+        "    newActive.file.truncate(newActive.endPosition);\n    await newActive.file.sync();",
+      replace: "    newActive.file.truncate(newActive.endPosition);",
     }],
     hunters: [TRUNCATE_CRASH],
   },
@@ -59,8 +59,9 @@ import { believeTornEntry } from "../../tests/sim/mutants/believe_torn_entry.ts"
     name: "proof_only_in_the_damaged_segment",
     edits: [{
       file: "core/log/recovery.ts",
-      find: "found.slice(damage.segment).map(",
-      replace: "found.slice(damage.segment, damage.segment + 1).map(",
+      find: "segments.slice(damage.segmentNumber).map(",
+      replace:
+        "segments.slice(damage.segmentNumber, damage.segmentNumber + 1).map(",
     }],
     hunters: [TRUNCATE_CRASH],
   },

@@ -36,8 +36,8 @@ export const MANY_LOGS_MUTANTS: readonly Mutant[] = [
     name: "retention_keeps_less_than_the_limit",
     edits: [{
       file: "core/log/size_search.ts",
-      find: "before + lengthBytes > end - bytes,",
-      replace: "before > end - bytes,",
+      find: "precedingBytes + lengthBytes > bytesBeforeEnd - bytes,",
+      replace: "precedingBytes > bytesBeforeEnd - bytes,",
     }],
     hunters: [RETENTION],
   },

@@ -104,8 +104,8 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
     name: "miss_damage_before_an_entry_without_records",
     edits: [{
       file: "core/log/record_reader.ts",
-      find: `if (taken === "all" && kind === "data" && !header.isCarried) {`,
-      replace: `if (taken === "all" && !header.isCarried) {`,
+      find: `if (consumed === "all" && kind === "data" && !header.isCarried) {`,
+      replace: `if (consumed === "all" && !header.isCarried) {`,
     }],
     hunters: [LOST_ENDS],
   },
@@ -131,8 +131,8 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
     name: "take_carried_records_for_later_ones",
     edits: [{
       file: "core/log/record_reader.ts",
-      find: `if (taken === "all" && kind === "data" && !header.isCarried) {`,
-      replace: `if (taken === "all" && kind === "data") {`,
+      find: `if (consumed === "all" && kind === "data" && !header.isCarried) {`,
+      replace: `if (consumed === "all" && kind === "data") {`,
     }],
     hunters: [{ kind: "test", file: "tests/core/log/damage_test.ts" }],
   },
@@ -140,7 +140,7 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
     name: "repair_without_sync",
     edits: [{
       file: "core/log/segment_repair.ts",
-      find: "      await into.sync();\n",
+      find: "      await target.sync();\n",
       replace: "",
     }],
     hunters: [MEND],

@@ -284,7 +284,7 @@ export class QueueSim {
     const letters: number[] = [];
     for (let next = 0; next < log.nextOffset;) {
       const batch = log.read({
-        ...{ offset: offsetOf(next), offsetEnd: log.nextOffset },
+        ...{ offset: offsetOf(next), endOffset: log.nextOffset },
         ...{ bytesMax: 1_000_000, headroomBytes: 0 },
       });
       assert.ok(batch);

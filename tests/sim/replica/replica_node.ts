@@ -327,7 +327,7 @@ export function* readValues(
     const batch = replica.read({
       offset: offset(next),
       bytesMax: READ_BYTES,
-      offsetEnd: offset(Number.MAX_SAFE_INTEGER),
+      endOffset: offset(Number.MAX_SAFE_INTEGER),
       headroomBytes: 0,
     });
     if (batch === undefined) {

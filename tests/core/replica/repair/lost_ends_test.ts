@@ -52,7 +52,7 @@ Deno.test("offsets continue after a damaged entry that held the last records", a
   await startDamaged(world, a, /checkpoint$/);
   assert.equal((await world.produce(a, ["4"])).offset, 3);
   assert.deepEqual(readableOffsets(a.replica), { read: [0, 1, 3], lost: [2] });
-  const lost = { offset: offset(2), offsetEnd: offset(3) };
+  const lost = { offset: offset(2), endOffset: offset(3) };
   assert.throws(
     () => a.replica.read({ ...lost, bytesMax: 1, headroomBytes: 0 }),
     // The error names the damaged file, although only empty entries follow.

@@ -73,7 +73,7 @@ export function readableOffsets(
       replica.read({
         offset: offset(at),
         bytesMax: 1,
-        offsetEnd: offset(at + 1),
+        endOffset: offset(at + 1),
         headroomBytes: 0,
       });
       read.push(at);

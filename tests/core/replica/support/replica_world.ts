@@ -379,7 +379,7 @@ export function readValues(
     const batch = replica.read({
       offset: next,
       bytesMax: 1_000,
-      offsetEnd: offset(Number.MAX_SAFE_INTEGER),
+      endOffset: offset(Number.MAX_SAFE_INTEGER),
       headroomBytes: 0,
     });
     if (batch === undefined) throw new Error(`Nothing at offset ${next}`);

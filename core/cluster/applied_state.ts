@@ -1,9 +1,9 @@
 /**
  * Encodes and decodes a snapshot of a replica's state as of one log entry: the
  * cluster configurations and the sections of the replicated state. It contains
- * no records. A snapshot file is either the base, from which the log starts and
- * to which followers are reset, or a checkpoint, which only speeds up the next
- * start.
+ * no records. A snapshot file is either the base snapshot, which replaces the
+ * entries before the start of the log, or a checkpoint, which only shortens the
+ * replay at the next startup.
  *
  *    0  4  magic "plb", version 4
  *    4  4  crc: CRC-32 of bytes 8..end
@@ -12,8 +12,7 @@
  *   12  4  number of configurations
  *   16  8  index of the entry, or 0
  *   24  8  term of the entry
- *   32     configurations: index u64 | length u32 |
- *   core/raft/configuration_codec.ts
+ *   32     configurations: index u64 | length u32 | encoded configuration
  *          sections to the end: tag u8 | length u32 | bytes (sections.ts)
  *
  * Numbers are big-endian. The layout is permanent.
@@ -54,8 +53,8 @@ export interface AppliedState {
   /** The last entry that the snapshot includes. */
   readonly at: LogPoint;
   /**
-   * The configurations in index order. The first was in effect at `at` or, in a
-   * checkpoint, at the base.
+   * The configurations in index order. The first is the one in effect at the
+   * last included entry or, in a checkpoint, at the base snapshot.
    */
   readonly configurations: readonly ConfigurationEntry[];
   /** The replicated state, as returned by `Sections.encode`. */
@@ -118,12 +117,12 @@ export function decodeState(file: Uint8Array, path: string): AppliedState {
     );
   }
   const configurations: ConfigurationEntry[] = [];
-  let at = HEADER_BYTES;
+  let position = HEADER_BYTES;
   for (let left = view.getUint32(12); left > 0; left--) {
-    const end = at + 12 + view.getUint32(at + 8);
-    const configuration = decodeConfiguration(bytes.subarray(at + 12, end));
-    configurations.push({ index: logIndex(readU64(view, at)), configuration });
-    at = end;
+    const end = position + 12 + view.getUint32(position + 8);
+    const configuration = decodeConfiguration(bytes.subarray(position + 12, end));
+    configurations.push({ index: logIndex(readU64(view, position)), configuration });
+    position = end;
   }
   return {
     reason,
@@ -132,6 +131,6 @@ export function decodeState(file: Uint8Array, path: string): AppliedState {
       term: term(readU64(view, 24)),
     },
     configurations,
-    sections: bytes.slice(at),
+    sections: bytes.slice(position),
   };
 }

@@ -1,5 +1,7 @@
 /**
- * Encodes and decodes a command as the metadata of a "control" entry:
+ * Encodes and decodes a command for the replicated state machine. It is stored
+ * as the metadata of a "control" log entry, and starts with the tag of the
+ * section (the part of the state) that executes it:
  * ```
  * | section u8, 1 to 255 | bytes to the end |
  * ```

@@ -1,6 +1,7 @@
 /**
- * Defines the name of a log's dead-letter log, and of the two cursors on it
- * that track which dead letters are resolved. All names are permanent.
+ * Defines the name of a log's dead-letter log, which stores the jobs that
+ * failed permanently, and the names of the two cursors that track which of
+ * those jobs an operator has resolved. All names are permanent.
  */
 import { crc32 } from "../crc32.ts";
 import { isLogName, LOG_NAME_BYTES_MAX } from "../names.ts";
@@ -11,15 +12,15 @@ import type { Logs, LogState } from "./logs.ts";
 export const DEAD_LOG_SUFFIX = ".dead";
 
 /**
- * The cursor below which all dead letters were requeued by `proglog work
- * --requeue`.
+ * The name of the cursor that tracks the progress of `proglog work --requeue`.
+ * All dead letters below its offset have been requeued.
  */
 export const REQUEUE_CURSOR = "requeue";
 
 /**
- * The internal queue whose finished offsets are the dead letters that were
- * retried or discarded individually. It has no workers and is omitted from
- * listings and metrics.
+ * The name of the internal queue that records which dead letters were retried
+ * or discarded individually. It has no workers and is omitted from listings and
+ * metrics.
  */
 export const RESOLVED_QUEUE = "proglog.resolved";
 
@@ -29,8 +30,8 @@ export function isInternal({ name }: Pick<CursorRef, "name">): boolean {
 }
 
 /**
- * Returns the name of a log's dead-letter log: "NAME.dead". If that is too long, the
- * end of NAME is replaced with a checksum of the whole name.
+ * Returns the name of a log's dead-letter log: "NAME.dead". If that is too
+ * long, the end of NAME is replaced with a checksum of the whole name.
  */
 export function deadLogName(logName: string): string {
   const name = `${logName}${DEAD_LOG_SUFFIX}`;
@@ -40,7 +41,10 @@ export function deadLogName(logName: string): string {
   return `${logName.slice(0, LOG_NAME_BYTES_MAX - suffix.length)}${suffix}`;
 }
 
-/** Reports whether a name is an overlong "NAME.dead", which version 0.2.0 could create. */
+/**
+ * Reports whether a name has the form "NAME.dead" and exceeds the length limit.
+ * Version 0.2.0 could create such logs.
+ */
 export function isOverlongDeadLog(name: string): boolean {
   return name.length > LOG_NAME_BYTES_MAX && name.endsWith(DEAD_LOG_SUFFIX) &&
     isLogName(name.slice(0, -DEAD_LOG_SUFFIX.length));

@@ -2,7 +2,7 @@
  * Decides whether a node's disk is healthy enough for the node to lead: it must
  * have free space, and its syncs must not have been slow for ten seconds. A
  * leader with an unhealthy disk transfers leadership, just as it would on an
- * operator's request, so a wrong verdict cannot lose data.
+ * operator's request, so a false positive cannot cause data loss.
  */
 
 /**

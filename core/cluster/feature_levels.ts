@@ -19,8 +19,8 @@ export interface Feature extends LevelVersion {
   /** The feature's name, as it appears in the message "Cannot use ...". */
   readonly name: string;
   /**
-   * The section that the feature added, if any. Its commands require this
-   * level.
+   * The section of the replicated state that the feature added, if any. Its
+   * commands require this level.
    */
   readonly section?: SectionTag;
 }
@@ -39,7 +39,7 @@ export const SUPPORTED_LEVEL: number = Math.max(
   ...Object.values(FEATURES).map(({ level }) => level),
 );
 
-/** What the leader knows about the version of a member. */
+/** The feature level that a member supports, as known to the leader. */
 export interface MemberSupport {
   readonly name: string;
   /** The level that the member last announced; undefined if it is unknown. */
@@ -53,7 +53,7 @@ export interface MemberSupport {
 
 /**
  * Returns an error if the level cannot be raised to that of `feature`, or
- * undefined if it can.
+ * undefined if it can. `pin` is the upper limit set by an operator, if any.
  */
 export function checkRaise(
   feature: Feature,

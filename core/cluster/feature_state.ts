@@ -5,11 +5,9 @@
  *
  *   level 2       Implied by any use of the queues section. Version 0.2.0 loses
  *                 this when the last queue is deleted, so a label on the
- *                 default
- *                 log also records it.
- *   level 3 on    This section. It is absent at lower levels, and older
- *   versions
- *                 stop when they encounter it.
+ *                 default log also records it.
+ *   level 3 and   This section. It is absent at lower levels, and older
+ *   higher        versions stop when they encounter it.
  *   the pin       A label on the default log.
  *
  * The section's state and its only command have the same layout:
@@ -74,7 +72,10 @@ export class FeatureState implements ReplicatedState {
     return this.current.level;
   }
 
-  /** The level that the cluster must not exceed; undefined if it is not pinned. */
+  /**
+   * The level that the cluster must not exceed, or undefined if it is not
+   * pinned.
+   */
   get pin(): number | undefined {
     const value = this.#label(PIN_LABEL) ?? "";
     return /^[1-9]\d{0,8}$/.test(value) ? Number(value) : undefined;
@@ -90,7 +91,7 @@ export class FeatureState implements ReplicatedState {
   }
 
   /**
-   * The feature required to restore this state, if it is the state of a backup.
+   * The feature that a cluster must support to restore a backup of this state.
    */
   get asBackup(): Feature {
     return { ...this.current, name: "this backup" };

@@ -16,7 +16,7 @@ export interface Claims {
   findNode(id: NodeId): NodeView | undefined;
   /** Reports whether the node with this ID is part of a conflict. */
   isConflicted(id: NodeId): boolean;
-  /** One finding per conflict. */
+  /** A report for the operator about each conflict. */
   readonly findings: readonly Finding[];
 }
 

@@ -11,7 +11,7 @@ export interface ListItem<T> {
   next: T | undefined;
 }
 
-/** The doubly linked list of the items with one key. It is never empty. */
+/** The doubly linked list of the items with the same key. It is never empty. */
 export interface ItemList<T> {
   readonly key: string;
   first: T;

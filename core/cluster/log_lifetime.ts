@@ -1,6 +1,7 @@
 /**
- * Decides when a log expires. HTTP streams set labels on their log that give it
- * either an idle time to live (TTL) or a fixed expiry time.
+ * Decides when a log expires. A log that was created through the HTTP streams
+ * API can have labels that specify either an idle time to live (TTL) or a fixed
+ * expiry time.
  */
 import type { LogState } from "./logs.ts";
 

@@ -1,7 +1,7 @@
 /**
- * Stores the metadata of a group's logs, and tracks which entries contain each
- * log's records. The table is columnar and uses typed arrays, so a log costs
- * about 150 bytes of memory regardless of its length.
+ * Stores the metadata of a Raft group's logs, and tracks which entries contain
+ * each log's records. The table is columnar and uses typed arrays, so a log
+ * costs about 150 bytes of memory regardless of its length.
  *
  * Invariants:
  * 1. Rows are sorted by log ID, and IDs are never reused.
@@ -36,7 +36,9 @@ const GROWTH_FACTOR = 1.5;
  */
 export class LogTable {
   /**
-   * The numeric columns, indexed by row. `LogState` documents their meaning.
+   * The numeric columns, indexed by row: the range of live offsets, the range
+   * of entry indexes that contain them, their approximate size, and the times
+   * of the last append and of the log's creation.
    */
   startOffset = new Float64Array(INITIAL_ROW_COUNT);
   nextOffset = new Float64Array(INITIAL_ROW_COUNT);
@@ -412,6 +414,10 @@ export class RecordLocations {
     this.#extents.clear();
   }
 
+  /**
+   * Returns the extents of a log. A log whose entries are in order has at most
+   * one.
+   */
   #getExtents(row: number): Extent[] {
     const table = this.#table;
     const extents = this.#extents.get(table.id(row));
@@ -424,6 +430,7 @@ export class RecordLocations {
     }];
   }
 
+  /** Returns the offset after the last record of an extent. */
   #extentEnd(row: number, extents: readonly Extent[], at: number): number {
     return extents[at + 1]?.offset ?? this.#table.nextOffset[row]!;
   }

@@ -94,9 +94,9 @@ export class Logs implements ReplicatedState {
   }
 
   /**
-   * The index of the first entry that a log missing from the table may need,
-   * while commands are being skipped after damage. It is 0 if a damaged entry
-   * created such a log.
+   * The index of the first entry with records of an unknown log. Logs can be
+   * unknown because commands are skipped after a damaged entry. It is 0 if the
+   * damaged entry itself created such a log, and Infinity if there is none.
    */
   get firstIndexOfUnknownLogs(): number {
     return this.#isCreationLost ? 0 : this.#firstUnknownIndex;
@@ -331,8 +331,8 @@ export class Logs implements ReplicatedState {
   }
 
   /**
-   * Accounts for the records of an entry. Returns a rejection if their log was
-   * deleted before they were committed.
+   * Updates the offsets and size of a log with the records of an entry. Returns
+   * a rejection if their log was deleted before they were committed.
    */
   apply(entry: CommittedEntry): CommandResult | undefined {
     const { logId, baseOffset, recordCount } = entry;
@@ -484,8 +484,8 @@ export class Logs implements ReplicatedState {
     const startOffset = Math.min(command.startOffset, next);
     const before = table.startOffset[row]!;
     if (startOffset <= before) return;
-    // Assume equal record sizes. The leader later measures the rest and
-    // corrects the estimate.
+    // Assume equal record sizes. The leader later measures the remaining
+    // records and corrects the estimate.
     const remainingFraction = (next - startOffset) / (next - before);
     const sizeBytes = table.sizeBytes[row]! * remainingFraction;
     table.sizeBytes[row] = Math.round(sizeBytes);
@@ -567,7 +567,7 @@ export function findDeletedOrRenamedLog(command: Command): LogId | undefined {
 
 /**
  * Reports whether a command helps to free disk space and may therefore use the
- * disk reserve.
+ * space that is reserved for recovering from a full disk.
  */
 export function freesSpace(command: Command): boolean {
   const decoded = tryDecodeLogCommand(command);

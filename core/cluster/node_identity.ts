@@ -87,8 +87,8 @@ export function generateClusterId(random: Random, createdMs: number): string {
 }
 
 /**
- * Reports whether `clusterId` was created before `otherId`. The order is
- * strict.
+ * Reports whether `clusterId` was created before `otherId`. It is false for
+ * equal IDs.
  */
 export function isOlderCluster(clusterId: string, otherId: string): boolean {
   return clusterId < otherId;

@@ -37,7 +37,7 @@ export interface NodeView {
   /** The ID of the node's cluster, or empty if it has not joined one. */
   readonly clusterId: string;
   readonly status: MemberStatus;
-  /** The time of the last status change, on the gossip clock. */
+  /** The time of the last status change, on the local monotonic clock. */
   readonly sinceMs: number;
   /** The highest feature level that the node supports. */
   readonly supportedLevel: number;

@@ -117,8 +117,10 @@ export class OffsetRuns {
   }
 
   /**
-   * Writes the set as varints: `floor | count | count x { preceding gap |
-   * length }`. The layout is permanent.
+   * Writes the set as varints. The layout is permanent:
+   * ```
+   * floor | count | count x { preceding gap | length }
+   * ```
    */
   write(writer: ByteWriter): void {
     writer.varint(this.#floor);

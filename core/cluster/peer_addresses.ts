@@ -68,8 +68,8 @@ function memberAddresses(
 
 /**
  * Returns the addresses of live nodes that have a member's name but belong to
- * another cluster. Such a node rejects the connection, but learns from the
- * handshake which member it has displaced.
+ * another cluster. Such a node rejects the connection, but the handshake tells
+ * it that its name belongs to a member of this cluster.
  */
 function foreignNodeAddresses(
   nodes: readonly NodeView[],

@@ -26,7 +26,7 @@ export interface Plan {
   readonly cursors: readonly AffectedCursor[];
   /** Total number of affected cursors. */
   readonly cursorCount: number;
-  /** Additional information for the operator, such as "log3 is alive". */
+  /** Informational notes for the operator, such as "log3 is alive". */
   readonly remarks: readonly string[];
 }
 
@@ -43,9 +43,11 @@ export type RejectionReason =
 /** Explains why a change is rejected. */
 export interface PlanRejection {
   readonly reason: RejectionReason;
-  /** The reason in words, such as "it is alive". */
+  /** A human-readable reason, such as "it is alive". */
   readonly explanation: string;
-  /** What the operator can do, such as "stop it first". May be empty. */
+  /**
+   * A suggested action for the operator, such as "stop it first". May be empty.
+   */
   readonly remedy: string;
 }
 

@@ -8,17 +8,16 @@
  *               1 done     first offset | count
  *               2 retry    offset | attempts | due time in ms
  *               3 dead     offset | attempts | reason
- *               4 retry    offset | attempts | due time in ms | reason  (level
- *               3)
- *               5 deleted  first offset | count                         (level
- *               3)
+ *               4 retry    offset | attempts | due time in ms | reason
+ *               5 deleted  first offset | count
  *    3 buried   cursor | epoch | dead letter number
  *    4 join     cursor | epoch | worker | lease in ms
  *    5 leave    cursor | epoch | worker
  *    cursor     log id | name
  *
  * Numbers are varints, and strings are prefixed with a one-byte length. In
- * `open`, a setting is 0 for no change and n + 1 for n.
+ * `open`, a setting is 0 for no change and n + 1 for n. Outcomes 4 and 5
+ * require feature level 3.
  */
 import { unreachable } from "../assert.ts";
 import { ByteReader, ByteWriter } from "../byte_codec.ts";

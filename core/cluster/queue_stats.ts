@@ -1,10 +1,16 @@
-/** The statistics of a work queue, which the leader computes and clients receive. */
+/**
+ * Defines the statistics of a work queue, which the leader computes and sends
+ * to clients.
+ */
 
 /** The numbers of workers and jobs in a work queue. */
 export interface QueueStats {
   /** The number of connected workers. */
   readonly workers: number;
-  /** The number of open jobs: those that are neither done nor dead. */
+  /**
+   * The number of open jobs, that is, jobs that have neither succeeded nor been
+   * moved to the dead-letter log.
+   */
   readonly open: number;
   /** The number of open jobs that workers currently hold. */
   readonly running: number;

@@ -10,7 +10,7 @@ import {
 } from "../raft/configuration.ts";
 import type { ReconcileInput, ReconcileMemory } from "./reconcile_types.ts";
 
-/** The memory before the first call. */
+/** The state before the first call of `reconcile`. */
 export const EMPTY_MEMORY: ReconcileMemory = {
   goneSinceMs: new Map(),
   changes: new Map(),
@@ -19,7 +19,7 @@ export const EMPTY_MEMORY: ReconcileMemory = {
   expelled: new Set(),
 };
 
-/** Returns the memory after Raft has accepted `change`. */
+/** Returns the state after Raft has accepted `change`. */
 export function withChange(
   memory: ReconcileMemory,
   change: ConfigurationChange,
@@ -34,7 +34,10 @@ export function withChange(
   return { ...memory, changes };
 }
 
-/** Returns the memory updated with the current gossip and Raft state. */
+/**
+ * Returns the reconciliation state, updated from the current gossip members and
+ * Raft status.
+ */
 export function updateMemory(input: ReconcileInput): ReconcileMemory {
   const { memory, nowMs, raft, nodes, config } = input;
   const goneSinceMs = new Map<NodeId, number>();

@@ -1,4 +1,7 @@
-/** Defines the input, result and configuration types of reconcile.ts. */
+/**
+ * Defines the types of membership reconciliation, which keeps the Raft
+ * configuration in line with the nodes that gossip reports.
+ */
 import type { ConfigurationChange, NodeId } from "../raft/configuration.ts";
 import type { RaftStatus } from "../raft/status.ts";
 import type { LevelVersion } from "./feature_levels.ts";
@@ -18,9 +21,10 @@ export interface ReconcileConfig {
   /** Minimum time without Raft contact before a member is removed. */
   readonly absentMinMs: number;
   /**
-   * Minimum time that a removed member must have been alive to count as
-   * expelled. It stays expelled until it leaves gossip or has been failed for
-   * this long.
+   * Minimum time for which a member must have been alive when it is removed to
+   * count as expelled, which prevents it from being added again. It stays
+   * expelled until it leaves gossip or has had the status "failed" for this
+   * long.
    */
   readonly expelledMinMs: number;
   /**
@@ -69,7 +73,10 @@ export interface ReconcileInput {
   readonly conflictedNames: ReadonlySet<string>;
   /** The ID of the local cluster. Nodes of other clusters are not added. */
   readonly clusterId: string;
-  /** The feature level of the cluster; a node that does not support it is not added. */
+  /**
+   * The feature level of the cluster. A node that does not support it is not
+   * added.
+   */
   readonly featureLevel: LevelVersion;
   readonly peers: PeerConnections;
   readonly raft: Pick<
@@ -131,7 +138,10 @@ export interface Finding {
   /** Name of the node. */
   readonly node: string;
   readonly text: string;
-  /** The ID of a node that is not a member, if `text` must be sent to that node. */
+  /**
+   * The ID of the node that was denied membership, if it must be notified of
+   * this finding.
+   */
   readonly rejectedId?: NodeId;
 }
 

@@ -77,8 +77,9 @@ export function checkAutomaticRemoval(
 }
 
 /**
- * Returns the plan for removing a member, as seen by the leader. `living`
- * selects whether a live member is removed or the plan is rejected.
+ * Returns the plan for removing a member, as seen by the leader. `living` sets
+ * the policy for a member that is still alive: "removed" allows the removal and
+ * "refused" rejects it. These names mirror the public client option.
  */
 export function planRemoval(
   leader: LeaderView,
@@ -153,7 +154,7 @@ export function planStop(
     ...NO_EFFECT,
     change: `stop node ${member.name}`,
     voters: { before, after },
-    remarks: remarks,
+    remarks,
   };
 }
 

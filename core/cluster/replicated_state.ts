@@ -1,6 +1,6 @@
 /**
  * Defines the interfaces of the replicated state machine. The state is divided
- * into sections, each with its own commands, and every replica of a group
+ * into sections, each with its own commands, and every replica of a Raft group
  * derives the same state from the same entries. sections.ts combines the
  * sections.
  */
@@ -83,7 +83,7 @@ export interface ReplicatedState {
   /**
    * Applies a committed entry. It is called once per entry, in order, before
    * the entry's command is executed, and may reject the entry's records.
-   * Sections that only commands change omit it.
+   * A section that is changed only by commands can omit this method.
    */
   apply?(entry: CommittedEntry): CommandResult | undefined | void;
   /** Executes a command for this section. An exception stops the node. */
@@ -97,7 +97,7 @@ export interface ReplicatedState {
   reset(bytes: Uint8Array): void;
 }
 
-/** Describes an additional section. */
+/** Describes a section that is registered in addition to the built-in ones. */
 export interface SectionDefinition {
   readonly tag: SectionTag;
   /** The section's name, for error messages. */

@@ -1,15 +1,15 @@
 /**
  * The restore section of the replicated state, which tracks the restore of a
  * backup. The backup's state is uploaded in parts and installed atomically by
- * "begin". From then until "end", the group accepts only the backup's records.
- * The commands are idempotent:
+ * "begin". From then until "end", the Raft group accepts only the backup's
+ * records. The commands are idempotent:
  *
  *    1 part   backup | position | bytes to the end
- *    2 begin  backup | epochs before
+ *    2 begin  backup | highest epoch
  *    3 end    backup
  *
- * `backup` is the backup ID as a string, and numbers are varints. The layout is
- * permanent.
+ * The backup is identified by its ID as a string, and numbers are varints. The
+ * layout is permanent.
  *
  * Invariants:
  * 1. A restore can begin only in a group without logs, records or cursors.
@@ -117,6 +117,9 @@ export class RestoreState implements ReplicatedState {
     return this.#checkBegin(backup) ?? { state: concatBytes(this.#parts) };
   }
 
+  /**
+   * Returns the reason why the restore cannot begin, or undefined if it can.
+   */
   #checkBegin(backup: string): Rejection | undefined {
     if (!this.#sections.isUnused()) return CLUSTER_NOT_EMPTY;
     if (this.#phase !== "loading" || backup !== this.#backup) return SUPERSEDED;
@@ -139,6 +142,10 @@ export class RestoreState implements ReplicatedState {
     }
   }
 
+  /**
+   * Stores one part of the backup's state. A repeat of the last part is
+   * ignored.
+   */
   #load(
     { backup, position, bytes }: Extract<RestoreCommand, { kind: "part" }>,
   ): CommandResult {
@@ -173,8 +180,10 @@ export class RestoreState implements ReplicatedState {
   }
 
   /**
-   * Encodes the section as `phase u8 | backup | epochs before | parts to the
-   * end`. The layout is permanent.
+   * Encodes the section. The layout is permanent:
+   * ```
+   * phase u8 | backup ID | highest epoch | parts to the end
+   * ```
    */
   encode(): Uint8Array {
     if (this.#phase === "none") return new Uint8Array(0);

@@ -1,7 +1,7 @@
 /**
  * Computes the start offset of a log under its retention limits. A record is
  * deleted once it exceeds either the size limit or the age limit, unless a
- * cursor or an unfinished job holds it back.
+ * cursor or an unfinished job still needs it.
  */
 import { isProglogError } from "../errors.ts";
 import type { LogId } from "../ids.ts";
@@ -59,9 +59,9 @@ export function averageRecordBytes(log: LogState): number {
 }
 
 /**
- * Returns the offset at which a log should now start. The age limit spares
- * unfinished jobs. The size limit protects the disk, so only a cursor's hold
- * overrides it.
+ * Returns the offset at which a log should now start. Unfinished jobs are
+ * exempt from the age limit. The size limit protects the disk, so only a
+ * cursor's hold (the amount of unread data that it protects) overrides it.
  */
 export async function computeStartOffset(
   log: LogState,
@@ -125,7 +125,8 @@ export function findLogWithChangedLimits(encoded: Command): LogId | undefined {
       (command.kind === "put" && (command.holdBytesMax ?? 0) > 0);
     return mayHold ? command.logId : undefined;
   } catch (error) {
-    // The section rejects a malformed command.
+    // A malformed command is rejected when it is applied, so it changes
+    // nothing.
     if (isProglogError(error, "corrupt")) return undefined;
     throw error;
   }

@@ -1,7 +1,7 @@
 /**
- * Encodes and decodes the two structures in a replica's state file: the slot,
- * with the Raft term, vote and node ID, and the commit index hint. The caller
- * does the file I/O.
+ * Encodes and decodes the two structures in a replica's state file: the slot, a
+ * fixed-size record of the Raft term, vote and node ID, and the hint, the last
+ * known commit index. The caller does the file I/O.
  *
  *   slot, 1024 bytes                      hint, 16 bytes
  *    0  4  magic "plv", version 2          0  4  magic "plh", version 1
@@ -42,11 +42,16 @@ const ID_AT = 24;
 const FLAGS_AT = 280;
 const VOTE_AT = 512;
 
-/** The bits of the flags byte. */
+/**
+ * The flag for a node that may have lost acknowledged entries. The public
+ * `HardState` type represents it as `memory: "doubtful"`, and its absence as
+ * `memory: "whole"`.
+ */
 const MAY_HAVE_LOST_ENTRIES = 1;
+/** The flag for a node that acknowledges entries before it syncs them. */
 const UNSYNCED = 2;
 
-/** The contents of a slot: Raft's hard state and its owner. */
+/** The contents of a slot: Raft's hard state and the ID of the local node. */
 export interface Slot extends HardState {
   /**
    * A counter that increases with each write and identifies the newest slot.
@@ -98,8 +103,8 @@ export function decodeSlot(window: ByteWindow): Slot | undefined {
 }
 
 /**
- * Returns the format version of an intact slot that has another version, or
- * undefined otherwise.
+ * Returns the format version of a slot if its checksum is valid and the version
+ * is not the current one, or undefined otherwise.
  */
 export function otherSlotVersion({ bytes, view }: ByteWindow) {
   return view.getUint32(4) === crc32(bytes.subarray(8))

@@ -1,8 +1,9 @@
 /**
- * Applies claims about members (alive, suspect, dead, left) to the member
- * table. precedence.ts decides which claim wins. This module carries out the
- * consequences: suspicion timers, broadcasts, refutations and delegate
- * notifications.
+ * Applies claims to the member table. A claim is a gossiped statement that a
+ * member is alive, suspect, dead or has left, and any claim but "alive" is
+ * called an accusation. precedence.ts decides which claim wins. This module
+ * carries out the consequences: suspicion timers, broadcasts, refutations and
+ * delegate notifications.
  */
 import { equalBytes } from "../bytes.ts";
 import { isPlainName } from "../names.ts";
@@ -26,14 +27,14 @@ import { confirmSuspicion, startSuspicion } from "./suspicion.ts";
 import {
   type Accusation,
   type Alive,
+  encodeAccusation,
   encodeAlive,
 } from "./wire/swim_messages.ts";
-import { encodeAccusation } from "./wire/swim_messages.ts";
 import type { NodeStatus } from "./wire/push_pull_codec.ts";
 
 /**
- * Reports whether a received incarnation is within the ceiling (ceilings.ts).
- * Emits a notice if it is not.
+ * Reports whether a received incarnation is at most the highest plausible value
+ * for the current time. Emits a notice if it is not.
  */
 export function checkIncarnation(
   state: SwimState,
@@ -146,12 +147,13 @@ export function announceLeave(state: SwimState): void {
   });
 }
 
-/** Replaces port 0, which means the same port as the receiver's. */
+/** Returns the claim with port 0 replaced by this node's advertised port. */
 function withDefaultPort(state: SwimState, claim: Alive): Alive {
   if (claim.port !== 0) return claim;
   return { ...claim, port: state.config.advertisePort };
 }
 
+/** Reports whether a claim has a valid protocol version range and address. */
 function isValidAlive(alive: Alive): boolean {
   const [pmin, pmax] = alive.versions;
   if (pmin === undefined || pmax === undefined) return false;
@@ -224,6 +226,7 @@ function acceptAccusation(
   if (!isGone(before) && isGone(claim.status)) state.delegate.onLeave(member);
 }
 
+/** Starts a suspicion timer for a member, or confirms the running one. */
 function suspect(state: SwimState, member: Member, from: string): void {
   const existing = state.suspicions.get(member.name);
   if (existing !== undefined) {

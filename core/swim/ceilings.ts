@@ -4,10 +4,13 @@
  * overridden. Values above a ceiling that rises with the wall clock are
  * therefore rejected. The ceiling is roughly the same on all nodes, whenever
  * they started. It is slightly higher for alive claims, so any accepted
- * accusation can be refuted immediately.
+ * accusation (a suspect or dead claim) can be refuted immediately.
  */
 
-/** 2020-01-01, which predates every proglog cluster. */
+/**
+ * The time from which the ceilings rise: 2020-01-01, which predates every
+ * proglog cluster.
+ */
 const EPOCH_MS = 1_577_836_800_000;
 /**
  * The minimum ceiling, for nodes whose clock is before or shortly after the
@@ -21,8 +24,8 @@ const FLOOR = 2 ** 20;
 const SLACK_MS = 60_000;
 
 /**
- * Returns the highest acceptable incarnation. It rises by one per second, so 32
- * bits last for 136 years.
+ * Returns the highest acceptable incarnation. It rises by one per second, so it
+ * fits in 32 bits for 136 years.
  */
 export function incarnationMax(
   wallMs: number,

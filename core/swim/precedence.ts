@@ -57,8 +57,8 @@ export function judgeTakeover(
 }
 
 /**
- * Decides whether to refute an accusation against the local node. It is ignored
- * if it is stale or the node has left.
+ * Decides whether to refute an accusation (a suspect or dead claim) against the
+ * local node. It is ignored if it is stale or the node has left.
  */
 export function judgeAccusation(
   own: Claim,

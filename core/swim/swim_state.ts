@@ -84,8 +84,11 @@ export interface SwimDelegate {
    * exchange to join the peer.
    */
   mergeRemoteState(state: Uint8Array, options: { isOurJoin: boolean }): void;
+  /** Called when a member joins or comes back after it was dead or had left. */
   onJoin(member: Member): void;
+  /** Called when a member is declared dead or has left. */
   onLeave(member: Member): void;
+  /** Called when a member's address or metadata changes. */
   onUpdate(member: Member): void;
   /**
    * Reports a conflicting claim to a member's name. `identity` is "same" if
@@ -94,6 +97,7 @@ export interface SwimDelegate {
   onConflict(
     conflict: { known: Member; claimed: Endpoint; identity: "same" | "other" },
   ): void;
+  /** Called when a push/pull that this node started has finished. */
   onExchange(exchange: Exchange): void;
   /** Receives a diagnostic message for the log. */
   onNotice(notice: string): void;
@@ -164,12 +168,15 @@ export interface SwimState {
    */
   healthScore: number;
   probe: Probe | undefined;
+  /** The time at which the next probe is due. */
   probeAtMs: number;
   /**
    * The time of the first gossip round. Later rounds follow at fixed intervals.
    */
   readonly gossipPhaseMs: number;
+  /** The time of the last gossip round. */
   gossipedAtMs: number;
+  /** The time at which the next push/pull is due. */
   pushPullAtMs: number;
 }
 
@@ -180,8 +187,8 @@ export function nextSeqNo(state: SwimState): number {
 }
 
 /**
- * Adds `delta` to the health score, clamped to the range from 0 to `healthMax`
- * - 1.
+ * Adds `delta` to the health score, which stays at least 0 and below
+ * `healthMax`.
  */
 export function adjustHealth(state: SwimState, delta: number): void {
   const highest = state.config.timings.healthMax - 1;
@@ -189,8 +196,8 @@ export function adjustHealth(state: SwimState, delta: number): void {
 }
 
 /**
- * Returns the approximate wall-clock time, which is accurate enough for
- * ceilings.ts.
+ * Returns the approximate wall-clock time, derived from the monotonic time. It
+ * ignores clock adjustments since startup.
  */
 export function wallMs(state: SwimState): number {
   return state.nowMs + state.wallOffsetMs;

@@ -14,7 +14,8 @@ export interface SwimTimings {
   /** Number of members that are asked to probe indirectly. */
   readonly indirectChecks: number;
   /**
-   * A broadcast is transmitted this many times log10(cluster size), rounded up.
+   * Scales the number of transmissions of a broadcast, which is this value
+   * multiplied by ceil(log10(cluster size + 1)).
    */
   readonly retransmitMultiplier: number;
   /**

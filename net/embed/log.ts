@@ -4,7 +4,7 @@
  * examples/embedded_log.ts for a complete program.
  * @module
  */
-import { encodeRecords as encode } from "../../core/log/record.ts";
+import { encodeRecords as encodeNewRecords } from "../../core/log/record.ts";
 import { type RecordInput, toNewRecords } from "../../core/log/record_input.ts";
 import { createDisk as createOsDisk, type OsDisk } from "../os/disk.ts";
 
@@ -33,5 +33,5 @@ export function createDisk(): OsDisk {
 export function encodeRecords(
   records: readonly RecordInput[],
 ): Uint8Array<ArrayBuffer> {
-  return encode(toNewRecords(records));
+  return encodeNewRecords(toNewRecords(records));
 }

@@ -82,6 +82,7 @@ const OPTIONS = {
   onEvent: optional(callback<(event: GossipEvent) => void>()),
 } satisfies Checks<MemberlistOptions>;
 
+/** Validates a tag value. A number is converted to a string. */
 function parseTag(value: unknown, name: string): string {
   return typeof value === "number" ? `${value}` : text(value, name);
 }

@@ -19,14 +19,19 @@ const BACKOFF: Backoff = {
   jitterFraction: 0.25,
 };
 
-/** The result of a join. `answered` lists the seed addresses that responded. */
+/**
+ * The result of a join. `answered` lists the seed addresses that responded; the
+ * name is part of the public API.
+ */
 export type JoinOutcome =
   | { readonly ok: true; readonly answered: readonly Endpoint[] }
   | { readonly ok: false; readonly reason: "timed_out" | "stopped" };
 
 /** The result of contacting every seed address once. */
 export interface SeedRound {
+  /** An error message for each seed or address that failed. */
   readonly failures: readonly string[];
+  /** The seed addresses that responded. */
   readonly answered: readonly Endpoint[];
 }
 
@@ -42,13 +47,16 @@ export interface JoinRequest {
     readonly random: Random;
     readonly resolver: Resolver;
   };
+  /** A signal that is aborted when the node stops. */
   readonly stopped: AbortSignal;
   /**
    * Contacts one address. Resolves to an error message, or to undefined on
    * success.
    */
   attempt(to: Endpoint): Promise<string | undefined>;
+  /** Receives a diagnostic message after each failed round. */
   notice(text: string): void;
+  /** Called with the result of each round. */
   onRound?(round: SeedRound): void;
 }
 
@@ -124,6 +132,10 @@ export async function contactSeeds(
   return { failures, answered };
 }
 
+/**
+ * Returns the reachable addresses of a seed. If there are none, it appends the
+ * reason to `failures`.
+ */
 async function resolveOrFail(
   seed: string,
   request: ContactRequest,

@@ -1,5 +1,5 @@
 /**
- * Manages the gossip encryption keys and implements the core's `Cipher` with
+ * Manages the gossip encryption keys and implements the `Cipher` interface with
  * AES-GCM. The keyring is stored in Serf's format, a JSON array of base64 keys
  * with the primary key first. Keys can change at run time, and a change is
  * written to the file before it takes effect.
@@ -66,8 +66,8 @@ export function openKeyring(source: KeySource): OpenedKeyring {
 }
 
 /**
- * Reports whether the key file has a key that the keyring lacks. An invalid
- * file counts as such.
+ * Reports whether the key file has a key that the keyring lacks. It also
+ * returns true if the key file is invalid.
  */
 function hasOtherKey(keyFile: string, keyring: Keyring): boolean {
   try {

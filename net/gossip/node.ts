@@ -1,8 +1,8 @@
 /**
- * Drives the gossip state machine (core/swim) over a transport. After each
- * input it sends the resulting packets and stream data, delivers the events and
- * resets the timer. The sockets and the clock are injected, so the simulator
- * runs this code unchanged.
+ * Drives the gossip state machine (the "core", in core/swim) over a transport.
+ * After each input it sends the resulting packets and stream data, delivers the
+ * events and resets the timer. The sockets and the clock are injected, so the
+ * simulator runs this code unchanged.
  */
 import { deferred } from "../../core/deferred.ts";
 import { type Bytes, bytes, listOf, text } from "../../core/arguments.ts";
@@ -138,10 +138,10 @@ export class GossipNode {
   }
 
   /**
-   * Contacts each seed that is not a live member once, which merges parts of a
-   * cluster that started separately. Seeds with a recent attempt in flight are
-   * skipped. An older attempt is repeated, because a starting node may never
-   * respond to it.
+   * Makes one attempt to contact each seed that is not a live member. This
+   * merges parts of a cluster that started separately. Seeds with a recent
+   * attempt in flight are skipped. An older attempt is repeated, because a
+   * starting node may never respond to it.
    */
   async rejoin(seeds: readonly string[]): Promise<SeedRound> {
     const alive = this.members().filter(({ status }) => status === "alive");
@@ -322,6 +322,10 @@ export class GossipNode {
     throw new ProglogError("unavailable", `Host ${host} has no address`);
   }
 
+  /**
+   * Makes one join attempt. Resolves to an error message, or to undefined on
+   * success.
+   */
   #joinOnce(to: Endpoint): Promise<string | undefined> {
     const { promise, resolve } = deferred<string | undefined>();
     const address = formatEndpoint(to);
@@ -345,6 +349,10 @@ export class GossipNode {
     return this.#streams.add(streamId, stream);
   }
 
+  /**
+   * Runs an API call on the core and performs the resulting work. Throws if the
+   * node is not running.
+   */
   #call<T>(action: (serf: Serf, nowMs: number) => T): T {
     const result = action(this.#running().serf, this.#nowMs());
     this.#pump();
@@ -376,6 +384,7 @@ export class GossipNode {
     this.#setTimer();
   }
 
+  /** Performs one batch of pending work, and reports whether there was any. */
   #pumpOnce(): boolean {
     const serf = this.#serf;
     const transport = this.#transport;
@@ -452,8 +461,8 @@ export class GossipNode {
 }
 
 /**
- * Loads the regular expression engine, which would otherwise slow down every
- * start. If that fails, the returned matcher reports the error for each filter.
+ * Loads the regular expression engine on demand, to keep startup fast. If
+ * loading fails, the returned matcher reports the error for each filter.
  */
 async function loadTagMatcher(clock: Clock): Promise<TagMatcher> {
   try {

@@ -35,8 +35,8 @@ const STREAM_IDLE_MS = 15_000;
 /** Time within which an inbound stream must send its first byte. */
 const FIRST_BYTE_TIMEOUT_MS = 3_000;
 /**
- * The limit on inbound streams. It is below the core's limit, so that old
- * streams are evicted before the core rejects new ones.
+ * The limit on inbound streams. It is below the limit of the gossip state
+ * machine, so that old streams are evicted before new ones are rejected.
  */
 const INBOUND_LIMITS: AdmissionLimits = {
   pendingMax: 96,
@@ -50,8 +50,8 @@ const PORT_ATTEMPTS_MAX = 10;
 export interface GossipSocketOptions {
   readonly scheduler: Scheduler;
   /**
-   * Called with a description of a problem with the listening socket, which
-   * recovers if it can.
+   * Called with an error message when the listening socket has a problem. The
+   * socket tries to recover by itself.
    */
   readonly onTrouble: (reason: string) => void;
   /** Called with the size of each received packet or chunk. */
@@ -95,6 +95,7 @@ async function listenGossip(
   }
 }
 
+/** A `GossipTransport` over one UDP socket and one TCP listener. */
 class SocketTransport implements GossipTransport {
   readonly #tcpListener: AcceptSocket;
   /** The UDP socket, once `bind` has created it. */
@@ -178,7 +179,7 @@ class SocketTransport implements GossipTransport {
       return;
     }
     // Peers are not authenticated yet. At the limit, evict the oldest stream of
-    // the address that has the most.
+    // the remote address with the most open streams.
     this.#inbound.enter(socket, socket.remoteAddress ?? "")?.destroy();
     socket.once("close", () => this.#inbound.leave(socket));
     const from = {

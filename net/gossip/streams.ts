@@ -1,6 +1,6 @@
 /**
- * Maps the gossip core's stream IDs to open transport streams. It performs the
- * core's stream operations and passes received data back to it.
+ * Maps the stream IDs of the gossip state machine to open transport streams. It
+ * performs the requested stream operations and passes received data back.
  */
 import { unreachable } from "../../core/assert.ts";
 import type { StreamWork } from "../../core/swim/swim_state.ts";
@@ -27,7 +27,7 @@ export class GossipStreams {
     return this.#createHandler(streamId);
   }
 
-  /** Performs one stream operation that the core has requested. */
+  /** Performs one stream operation that the state machine has requested. */
   perform(work: StreamWork, transport: GossipTransport): void {
     const { streamId } = work;
     switch (work.kind) {

@@ -10,15 +10,18 @@ import type { TagMatch, TagMatcher } from "../../core/swim/serf/context.ts";
 /** Maximum length of an expression. */
 const EXPRESSION_CHARS_MAX = 128;
 /**
- * Maximum number of instructions in a compiled expression. Matching is linear
- * in this size, which counted repetition multiplies.
+ * Maximum number of instructions in a compiled expression. Matching time is
+ * linear in this number, and a counted repetition such as `x{1000}` multiplies
+ * it.
  */
 const PROGRAM_SIZE_MAX = 5_000;
 /**
- * Time per window after which further filters are rejected. Compiling even a
- * short expression can take 100 ms, and one packet can carry hundreds.
+ * Maximum time spent on filters per window, after which further filters are
+ * rejected. Compiling even a short expression can take 100 ms, and one packet
+ * can carry hundreds.
  */
 const BUDGET_MS = 100;
+/** The length of the window to which the time budget applies. */
 const WINDOW_MS = 1_000;
 
 /** A `TagMatcher` for RE2 expressions that throttles expensive ones. */

@@ -23,6 +23,7 @@ export interface GossipTransport {
 
 /** The writable side of a stream. */
 export interface GossipStream {
+  /** Queues bytes for sending. */
   write(bytes: Uint8Array): void;
   /** Flushes buffered writes and closes the stream. */
   end(): void;
@@ -33,6 +34,7 @@ export interface GossipStream {
  * event.
  */
 export interface StreamHandler {
+  /** Called with each received chunk. */
   data(bytes: Uint8Array): void;
   /**
    * Called with "closed" if the peer closed the stream cleanly, or else with an
@@ -43,6 +45,7 @@ export interface StreamHandler {
 
 /** Receives incoming packets and streams. */
 export interface TransportHandler {
+  /** Called with each received packet. */
   packet(from: Endpoint, bytes: Uint8Array): void;
   /**
    * Returns the handler for an inbound stream, or undefined to reject the

@@ -29,7 +29,10 @@ export interface SerfTimings {
   readonly tombstoneTimeoutMs: number;
   readonly reapIntervalMs: number;
   readonly reconnectIntervalMs: number;
-  /** Time for which an intent about an unknown member is kept. */
+  /**
+   * Time for which an intent (a join or leave announcement) about an unknown
+   * member is kept.
+   */
   readonly recentIntentTimeoutMs: number;
   /** Maximum time that a leave waits for each of its broadcasts to be sent. */
   readonly broadcastTimeoutMs: number;
@@ -152,8 +155,8 @@ export function emit(
 }
 
 /**
- * Reports whether a received Lamport time is within the ceiling (ceilings.ts).
- * Emits a notice if it is not.
+ * Reports whether a received Lamport time is at most the highest plausible
+ * value for the current time. Emits a notice if it is not.
  */
 export function checkLamportTime(
   context: SerfContext,
@@ -166,8 +169,8 @@ export function checkLamportTime(
 }
 
 /**
- * Queues a notice. Notices are rate limited, so that bad packets cannot flood
- * the log.
+ * Queues a notice, a diagnostic message for the log. Notices are rate limited,
+ * so that bad packets cannot flood the log.
  */
 export function notice(context: SerfContext, text: string): void {
   const { notices, nowMs } = context;

@@ -4,8 +4,9 @@ import type { KeyOperation } from "../wire/serf_keys.ts";
 import type { Tags } from "../wire/tags.ts";
 
 /**
- * The status of a member. "leaving" has announced its departure, "left" has
- * departed gracefully, and "failed" has stopped responding.
+ * The status of a member. A "leaving" member has announced its departure, a
+ * "left" member has departed gracefully, and a "failed" member has stopped
+ * responding.
  */
 export type MemberStatus = "alive" | "leaving" | "left" | "failed";
 

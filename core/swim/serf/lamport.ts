@@ -1,6 +1,6 @@
 /**
- * Implements the Lamport clock with which Serf orders intents, events and
- * queries.
+ * Implements the Lamport clock that Serf uses to order membership changes, user
+ * events and queries.
  */
 
 /** A logical clock that is always ahead of every time it has witnessed. */

@@ -107,7 +107,7 @@ export function resumeDeferredQueries(context: SerfContext): void {
 
 /**
  * Delivers a query if the local node passes its filters. A query with a tag
- * filter is deferred until the host has supplied a tag matcher.
+ * filter is deferred until the caller has supplied a tag matcher.
  */
 function filterQuery(context: SerfContext, query: Omit<Query, "kind">): void {
   const { tagMatcher, deferredQueries } = context;
@@ -156,6 +156,10 @@ export function tickQueries(context: SerfContext): void {
   }
 }
 
+/**
+ * Acknowledges a query if requested, then handles it internally or emits it as
+ * an event.
+ */
 function deliverQuery(context: SerfContext, query: Omit<Query, "kind">): void {
   const replyTo = toEndpoint(query.address, query.port);
   if (replyTo === undefined) return;
@@ -203,6 +207,10 @@ function respondToConflict(context: SerfContext, query: ReceivedQuery): void {
   reply(context, query, { flags: 0, payload });
 }
 
+/**
+ * Sends a response or ack to the originator of a query, directly and through
+ * any relays.
+ */
 function reply(
   context: SerfContext,
   query: ReceivedQuery,

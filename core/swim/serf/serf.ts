@@ -1,8 +1,8 @@
 /**
  * Implements the Serf protocol on top of `Swim`: membership with tags, user
  * events and queries. It is a deterministic state machine without I/O. Each
- * input carries the current time, `takeWork` returns what must be sent, and
- * `takeEvents` returns what has happened.
+ * input carries the current time, `takeWork` returns the I/O to perform, and
+ * `takeEvents` returns the resulting events.
  */
 import { assert } from "../../assert.ts";
 import { BroadcastQueue, type PacketBudget } from "../broadcast_queue.ts";
@@ -51,7 +51,8 @@ export interface SerfConfig extends SwimConfig {
   /**
    * The tag that identifies a node independently of its address. With it, a
    * node that restarts at another address keeps its name immediately. Without
-   * it, as in Serf, a name can move only after it has been released.
+   * it, as in Serf, a name can move only after its owner has left or has been
+   * dead for some time.
    */
   readonly identityTag?: string;
 }

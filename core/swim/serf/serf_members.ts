@@ -204,6 +204,10 @@ function copyMemberFields(serfMember: SerfMember, member: Member): void {
   serfMember.versions = member.versions;
 }
 
+/**
+ * Stores an intent about a member that is not known yet, and returns whether to
+ * rebroadcast it.
+ */
 function bufferIntent(
   context: SerfContext,
   kind: RecentIntent["kind"],

@@ -1,6 +1,6 @@
 /**
- * Encodes and merges Serf's part of a push/pull: its Lamport clocks, intents
- * and recent user events.
+ * Encodes and merges Serf's part of a push/pull (a full state exchange with a
+ * peer): its Lamport clocks, join and leave intents, and recent user events.
  */
 import { decodeSerfState } from "../wire/serf_state_decoder.ts";
 import { encodeSerfState, type SerfState } from "../wire/serf_messages.ts";
@@ -56,8 +56,8 @@ export function mergeRemoteSerfState(
 }
 
 /**
- * Merges a peer's intents. Leaves are applied first, so that later times do not
- * mask them.
+ * Merges a peer's intents. Leave intents are applied first, with a Lamport time
+ * just after the member's last known status.
  */
 function mergeIntents(context: SerfContext, remote: SerfState): void {
   const left = new Set(remote.leftMembers);

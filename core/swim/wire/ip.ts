@@ -1,7 +1,7 @@
 /**
- * Converts IP addresses between text and bytes. The core stores and gossips
- * addresses as the 4 or 16 bytes it received, and uses the text form for
- * sockets.
+ * Converts IP addresses between text and bytes. The gossip protocol stores and
+ * gossips addresses as the 4 or 16 bytes it received, and uses the text form
+ * for sockets.
  */
 
 /**

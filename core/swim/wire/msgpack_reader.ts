@@ -8,8 +8,8 @@ import { EMPTY_BYTES } from "../../bytes.ts";
 import { MSGPACK_NESTING_MAX } from "../swim_limits.ts";
 
 /**
- * A reader's error state. More input may resolve "incomplete", but not
- * "corrupt".
+ * A reader's error state. An "incomplete" read may succeed with more input,
+ * whereas "corrupt" is final.
  */
 export type MsgpackFailure = "none" | "incomplete" | "corrupt";
 
@@ -165,6 +165,10 @@ export class MsgpackReader {
     }
   }
 
+  /**
+   * Reads the element count of a map or array, given the tags of its fixed-size
+   * and 16-bit forms.
+   */
   #count(fix: number, wide: number, countMax: number): number {
     const tag = this.#tag();
     let count = 0;
@@ -248,6 +252,10 @@ export class MsgpackReader {
     return this.#has(1) ? this.#bytes[this.#position++]! : 0xc0;
   }
 
+  /**
+   * Reports whether `count` more bytes are available, and records an
+   * "incomplete" failure if not.
+   */
   #has(count: number): boolean {
     if (!this.ok) return false;
     if (this.#position + count <= this.#bytes.length) return true;

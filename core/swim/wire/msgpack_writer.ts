@@ -1,8 +1,9 @@
 /**
  * Writes msgpack in the old format that HashiCorp's tools use. Strings and byte
  * slices are both `raw` (fixraw, raw16, raw32), never `str8` or `bin`, and
- * non-negative integers use their shortest unsigned encoding. The npm packages
- * write `bin`, which Go's old library rejects in a key.
+ * non-negative integers use their shortest unsigned encoding. Existing npm
+ * packages are unsuitable because they write `bin`, which old versions of
+ * go-msgpack reject.
  */
 import { assert } from "../../assert.ts";
 
@@ -99,6 +100,7 @@ export class MsgpackWriter {
     return this.raw(textEncoder.encode(value));
   }
 
+  /** Writes a short string if it is pure ASCII, and reports whether it did. */
   #shortAscii(value: string): boolean {
     this.#reserve(1 + value.length);
     for (let i = 0; i < value.length; i++) {
@@ -118,6 +120,10 @@ export class MsgpackWriter {
     else this.#writeTagged(0xdb, 4, size);
   }
 
+  /**
+   * Writes a map or array header, given the tags of its fixed-size and 16-bit
+   * forms.
+   */
   #header(size: number, fix: number, wide: number): this {
     this.#reserve(5);
     if (size < 16) this.#bytes[this.#length++] = fix | size;

@@ -37,7 +37,10 @@ export interface Envelope {
    * be read.
    */
   readonly cipher: Cipher | undefined;
-  /** Whether unencrypted input is accepted even though there is a cipher. */
+  /**
+   * Whether unencrypted input is accepted even though there is a cipher. The
+   * values are those of the public gossip option.
+   */
   readonly plainInput: "refused" | "accepted";
 }
 

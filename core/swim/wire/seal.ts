@@ -37,7 +37,9 @@ export interface CipherInput {
 
 /** The overhead of encryption version 1: the version byte, nonce and tag. */
 export const SEAL_BYTES = 29;
+/** The encryption version without padding. It is the only one that is sent. */
 const SEAL_VERSION_PLAIN = 1;
+/** The legacy encryption version with PKCS#7 padding. */
 const SEAL_VERSION_PADDED = 0;
 const NONCE_END = 13;
 const TAG_BYTES = 16;

@@ -37,7 +37,7 @@ export interface KeyResponse {
 export interface KeyReport {
   /** Number of live members when the query was sent. */
   readonly nodeCount: number;
-  /** Number of members that responded. */
+  /** Number of members that responded. The name is part of the public API. */
   readonly answerCount: number;
   readonly failures: readonly {
     readonly node: string;

@@ -119,7 +119,10 @@ export interface RecentEvents {
   }[];
 }
 
-/** Converts query timeouts, which are nanoseconds on the wire. */
+/**
+ * The number of nanoseconds in a millisecond. Query timeouts are encoded in
+ * nanoseconds.
+ */
 export const NANOSECONDS_PER_MS = 1_000_000;
 
 /** Encodes a join intent. */

@@ -31,7 +31,7 @@ function runSamples(
 const seconds = (count: number, row: { syncMs?: number; syncs?: number }) =>
   Array.from({ length: count }, () => row);
 
-Deno.test("DiskHealth reports low space below the threshold and clears it 10% above", () => {
+Deno.test("DiskHealth reports low space below the threshold and recovers at 10% above the threshold", () => {
   const free = [101, 99, 101, 109, 111, 101].map((freeMiB) => ({ freeMiB }));
   assert.deepEqual(
     runSamples(free),
@@ -39,7 +39,7 @@ Deno.test("DiskHealth reports low space below the threshold and clears it 10% ab
   );
 });
 
-Deno.test("DiskHealth reports a slow disk after ten seconds of slow syncs and clears it after ten of fast syncs", () => {
+Deno.test("DiskHealth reports a slow disk after ten seconds of slow syncs and recovers after ten seconds of fast syncs", () => {
   const slow = seconds(12, { syncMs: 300 });
   const found = runSamples([...slow, ...seconds(12, {})]);
   assert.deepEqual(

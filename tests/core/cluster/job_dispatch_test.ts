@@ -149,7 +149,7 @@ Deno.test("JobDispatch activates delayed jobs in due order, a bounded number at 
   }
 });
 
-Deno.test("JobDispatch finishes every job under random failures and never runs a job or key twice at once", () => {
+Deno.test("JobDispatch finishes every job under random failures and never runs the same job or key concurrently", () => {
   for (let seed = 1; seed <= 200; seed++) runSeed(seed);
 });
 

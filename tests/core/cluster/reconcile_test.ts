@@ -235,7 +235,7 @@ const ROWS: readonly Row[] = [
   },
   {
     name:
-      "keeps a voter that left if the rest is not a majority of the largest past size",
+      "keeps a voter that left if the remaining voters are not a majority of the largest past cluster size",
     gossip: [...gossipABD, node("c", { status: "left", ageMs: HOUR_MS })],
     members: ABCD,
     silent: ["c"],
@@ -385,7 +385,7 @@ const ROWS: readonly Row[] = [
   },
   {
     name:
-      "measures the reap time of a member that gossip has dropped from its first absence",
+      "measures a member's absence from its start, even after gossip has dropped the member",
     gossip: gossipABD,
     members: ABCD,
     silent: ["c"],

@@ -21,7 +21,8 @@ interface ModelEntry {
 class LogModel {
   readonly logs = new Logs();
   /**
-   * The entries as they would be on disk, oldest first, including dead ones.
+   * The entries as they would be on disk, oldest first, including those without
+   * live records.
    */
   entries: ModelEntry[] = [];
   #index = 0;

@@ -52,7 +52,7 @@ Deno.test("a node refutes a claim from its previous address without reporting a 
   assert.deepEqual(node.swimTable(), ["a alive 8"]);
 });
 
-Deno.test("a long-running node reports a copy of itself and rate limits its refutations", () => {
+Deno.test("a long-running node reports a conflict with another node that has its identity, and rate limits its refutations", () => {
   const node = startNode({ node_id: "a" });
   node.advance(30_000);
   for (

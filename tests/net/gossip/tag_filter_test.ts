@@ -27,7 +27,7 @@ function encodeFilteredQuery(expression: string, id: number, port: number) {
   }));
 }
 
-Deno.test("GossipNode delivers the queries whose tag filter matches, from the first one on", async () => {
+Deno.test("GossipNode delivers the queries whose tag filter matches, including those that arrive before the matcher has loaded", async () => {
   const matching = ["web\\d{2}", "(?i)WEB", "\\bweb", "[[:digit:]]", "^web.*$"];
   const expressions = ["db\\d{2}", "(", ...matching];
   const a = new TestNode({

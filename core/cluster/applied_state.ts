@@ -40,18 +40,26 @@ import {
 const MAGIC = 0x706c6204;
 const HEADER_BYTES = 32;
 /** The reasons for a snapshot, indexed by their stored code. */
-export const REASONS = [undefined, "trimmed", "reset", "checkpoint"] as const;
+export const SNAPSHOT_REASONS = [
+  undefined,
+  "trimmed",
+  "reset",
+  "checkpoint",
+] as const;
 
-/** A snapshot of the state that results from applying entries up to `at`. */
+/**
+ * A snapshot of the state that results from applying entries up to
+ * `lastIncluded`.
+ */
 export interface AppliedState {
   /**
-   * Why the snapshot was taken. After "trimmed", the log may still contain
-   * entries up to `at`, which must be dropped. After "reset", the log must
-   * restart after `at` if it has not done so yet.
+   * The reason why the snapshot was taken. After "trimmed", the log may still
+   * contain entries up to `lastIncluded`, which must be dropped. After "reset",
+   * the log must restart after `lastIncluded` if it has not done so yet.
    */
   readonly reason: "trimmed" | "reset" | "checkpoint";
   /** The last entry that the snapshot includes. */
-  readonly at: LogPoint;
+  readonly lastIncluded: LogPoint;
   /**
    * The configurations in index order. The first is the one in effect at the
    * last included entry or, in a checkpoint, at the base snapshot.
@@ -65,7 +73,7 @@ export interface AppliedState {
 export function emptyState(): AppliedState {
   return {
     reason: "trimmed",
-    at: LOG_START,
+    lastIncluded: LOG_START,
     configurations: [{ index: logIndex(0), configuration: { members: [] } }],
     sections: new Uint8Array(0),
   };
@@ -75,16 +83,16 @@ export function emptyState(): AppliedState {
 export function encodeState(state: AppliedState): Uint8Array {
   const header = allocateWindow(HEADER_BYTES);
   header.view.setUint32(0, MAGIC);
-  header.view.setUint8(8, REASONS.indexOf(state.reason));
+  header.view.setUint8(8, SNAPSHOT_REASONS.indexOf(state.reason));
   header.view.setUint32(12, state.configurations.length);
-  writeU64(header.view, 16, state.at.index);
-  writeU64(header.view, 24, state.at.term);
+  writeU64(header.view, 16, state.lastIncluded.index);
+  writeU64(header.view, 24, state.lastIncluded.term);
   const configurations = state.configurations.flatMap((entry) => {
     const encoded = encodeConfiguration(entry.configuration);
-    const head = allocateWindow(12);
-    writeU64(head.view, 0, entry.index);
-    head.view.setUint32(8, encoded.length);
-    return [head.bytes, encoded];
+    const entryHeader = allocateWindow(12);
+    writeU64(entryHeader.view, 0, entry.index);
+    entryHeader.view.setUint32(8, encoded.length);
+    return [entryHeader.bytes, encoded];
   });
   const { bytes, view } = byteWindow(
     concatBytes([header.bytes, ...configurations, state.sections]),
@@ -102,12 +110,12 @@ export function decodeState(file: Uint8Array, path: string): AppliedState {
   const { bytes, view } = byteWindow(file);
   const isIntact = bytes.length >= HEADER_BYTES &&
     view.getUint32(4) === crc32(bytes.subarray(8));
-  const found = isIntact ? detectOtherVersion(bytes, MAGIC) : undefined;
-  if (found !== undefined) {
-    throw unsupportedVersionError(path, { found, magic: MAGIC });
+  const otherVersion = isIntact ? detectOtherVersion(bytes, MAGIC) : undefined;
+  if (otherVersion !== undefined) {
+    throw unsupportedVersionError(path, { found: otherVersion, magic: MAGIC });
   }
   const reason = isIntact && view.getUint32(0) === MAGIC
-    ? REASONS[view.getUint8(8)]
+    ? SNAPSHOT_REASONS[view.getUint8(8)]
     : undefined;
   if (reason === undefined) {
     throw new ProglogError(
@@ -118,15 +126,20 @@ export function decodeState(file: Uint8Array, path: string): AppliedState {
   }
   const configurations: ConfigurationEntry[] = [];
   let position = HEADER_BYTES;
-  for (let left = view.getUint32(12); left > 0; left--) {
+  for (let remaining = view.getUint32(12); remaining > 0; remaining--) {
     const end = position + 12 + view.getUint32(position + 8);
-    const configuration = decodeConfiguration(bytes.subarray(position + 12, end));
-    configurations.push({ index: logIndex(readU64(view, position)), configuration });
+    const configuration = decodeConfiguration(
+      bytes.subarray(position + 12, end),
+    );
+    configurations.push({
+      index: logIndex(readU64(view, position)),
+      configuration,
+    });
     position = end;
   }
   return {
     reason,
-    at: {
+    lastIncluded: {
       index: logIndex(readU64(view, 16)),
       term: term(readU64(view, 24)),
     },

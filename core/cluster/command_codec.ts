@@ -19,22 +19,22 @@ export function encodeCommand({ section, bytes }: Command): Uint8Array {
     `Section tag ${section} is out of range`,
   );
   assert(bytes.length <= COMMAND_BYTES_MAX, "The command is too large");
-  const meta = new Uint8Array(1 + bytes.length);
-  meta[0] = section;
-  meta.set(bytes, 1);
-  return meta;
+  const metadata = new Uint8Array(1 + bytes.length);
+  metadata[0] = section;
+  metadata.set(bytes, 1);
+  return metadata;
 }
 
 /**
  * Decodes a command and copies its bytes. Throws `corrupt` if it is malformed.
  */
-export function decodeCommand(meta: Uint8Array): Command {
-  const section = meta[0] ?? 0;
+export function decodeCommand(metadata: Uint8Array): Command {
+  const section = metadata[0] ?? 0;
   if (section === 0) throw corruptError("has no section");
-  if (meta.length - 1 > COMMAND_BYTES_MAX) {
-    throw corruptError(`has ${meta.length - 1} bytes`);
+  if (metadata.length - 1 > COMMAND_BYTES_MAX) {
+    throw corruptError(`has ${metadata.length - 1} bytes`);
   }
-  return { section, bytes: meta.slice(1) };
+  return { section, bytes: metadata.slice(1) };
 }
 
 function corruptError(problem: string): ProglogError {

@@ -15,9 +15,9 @@ export type DiskProblem = "slow" | "low";
  * Minimum duration of a slow sync. An uncontended disk is about 100 times
  * faster.
  */
-const SLOW_SYNC_MS = 200;
+const SLOW_SYNC_THRESHOLD_MS = 200;
 /** Time for which syncs must stay slow, or fast, before the state changes. */
-const STREAK_MS_MIN = 10_000;
+const STREAK_DURATION_MIN_MS = 10_000;
 /** Minimum number of syncs within that time. */
 const STREAK_SYNCS_MIN = 5;
 /**
@@ -40,15 +40,15 @@ export interface DiskSample {
 
 /** Tracks the health of one disk over successive samples. */
 export class DiskHealth {
-  #isLow = false;
-  #isSlow = false;
+  #isSpaceLow = false;
+  #isSyncSlow = false;
   /**
    * The current streak of slow or fast syncs, and the time and sync count at
    * its start.
    */
   #streak: "slow" | "fast" = "fast";
   #streakStartMs = -Infinity;
-  #streakStartCount = 0;
+  #streakStartSyncCount = 0;
   #lastSyncCount = 0;
 
   /**
@@ -57,24 +57,24 @@ export class DiskHealth {
    */
   update(sample: DiskSample): DiskProblem | undefined {
     const { freeBytes, freeBytesMin } = sample;
-    this.#isLow =
-      freeBytes < freeBytesMin * (this.#isLow ? LOW_SPACE_CLEAR_FACTOR : 1);
+    this.#isSpaceLow = freeBytes <
+      freeBytesMin * (this.#isSpaceLow ? LOW_SPACE_CLEAR_FACTOR : 1);
     this.#updateSyncStreak(sample);
-    return this.#isLow ? "low" : this.#isSlow ? "slow" : undefined;
+    return this.#isSpaceLow ? "low" : this.#isSyncSlow ? "slow" : undefined;
   }
 
   /** Updates the slow state. A sample without new syncs is ignored. */
   #updateSyncStreak({ nowMs, syncCount, lastSyncMs }: DiskSample): void {
     if (syncCount === this.#lastSyncCount) return;
-    const speed = lastSyncMs >= SLOW_SYNC_MS ? "slow" : "fast";
+    const speed = lastSyncMs >= SLOW_SYNC_THRESHOLD_MS ? "slow" : "fast";
     if (speed !== this.#streak) {
       this.#streak = speed;
       this.#streakStartMs = nowMs;
-      this.#streakStartCount = this.#lastSyncCount;
+      this.#streakStartSyncCount = this.#lastSyncCount;
     }
     this.#lastSyncCount = syncCount;
-    const isSustained = nowMs - this.#streakStartMs >= STREAK_MS_MIN &&
-      syncCount - this.#streakStartCount >= STREAK_SYNCS_MIN;
-    if (isSustained) this.#isSlow = speed === "slow";
+    const isSustained = nowMs - this.#streakStartMs >= STREAK_DURATION_MIN_MS &&
+      syncCount - this.#streakStartSyncCount >= STREAK_SYNCS_MIN;
+    if (isSustained) this.#isSyncSlow = speed === "slow";
   }
 }

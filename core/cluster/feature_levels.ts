@@ -55,7 +55,7 @@ export interface MemberSupport {
  * Returns an error if the level cannot be raised to that of `feature`, or
  * undefined if it can. `pin` is the upper limit set by an operator, if any.
  */
-export function checkRaise(
+export function checkLevelIncrease(
   feature: Feature,
   { pin, members }: {
     readonly pin: number | undefined;
@@ -75,30 +75,30 @@ export function checkRaise(
     supportedLevel < level
   );
   if (outdated.length > 0) {
-    const predicate = outdated.length === 1 ? "runs" : "run";
+    const verbForm = outdated.length === 1 ? "runs" : "run";
     // The error is retryable, so a worker started during a rolling upgrade
     // waits until it is complete.
     return new ProglogError(
       "unavailable",
       `${action}: ${
         joinNames(outdated)
-      } ${predicate} a version before ${version}`,
+      } ${verbForm} a version before ${version}`,
       { details: { kind: "feature_unsupported" }, outcome: "not_done" },
     );
   }
   // Version 0.2.0 allowed creating the first queue while a member was down, so
   // this is still allowed.
   if (level <= FEATURES.queues.level) return undefined;
-  const unknown = members.filter(({ supportedLevel, isUp }) =>
+  const unconfirmed = members.filter(({ supportedLevel, isUp }) =>
     supportedLevel === undefined || !isUp
   );
-  if (unknown.length === 0) return undefined;
-  const predicate = unknown.length === 1 ? "is" : "are";
+  if (unconfirmed.length === 0) return undefined;
+  const verbForm = unconfirmed.length === 1 ? "is" : "are";
   return new ProglogError(
     "unavailable",
     `${action}: ${
-      joinNames(unknown)
-    } ${predicate} down, and every member must confirm that it runs ${version} or later`,
+      joinNames(unconfirmed)
+    } ${verbForm} down, and every member must confirm that it runs ${version} or later`,
     { details: { kind: "feature_unconfirmed" }, outcome: "not_done" },
   );
 }
@@ -129,7 +129,7 @@ export function checkPin(
  * Returns a phrase that follows a node's name and explains why the node is too
  * old.
  */
-export function describeTooOld(
+export function describeUnsupportedLevel(
   supportedLevel: number,
   { level, version }: LevelVersion,
 ): string {

@@ -37,7 +37,7 @@ export const FEATURE_LEVEL = 6;
 
 const LEVEL_LABEL = "proglog.feature-level";
 const PIN_LABEL = "proglog.feature-level-pin";
-const QUEUES_LEVEL = `${FEATURES.queues.level}`;
+const QUEUES_LEVEL_LABEL_VALUE = `${FEATURES.queues.level}`;
 
 /** The feature level and the pin of a group, as of the last applied entry. */
 export class FeatureState implements ReplicatedState {
@@ -46,7 +46,7 @@ export class FeatureState implements ReplicatedState {
   readonly #features: readonly Feature[];
   readonly #logs: Logs;
   readonly #queues: Queues;
-  #raised: LevelVersion | undefined;
+  #storedLevel: LevelVersion | undefined;
 
   constructor(
     { logs, queues }: { readonly logs: Logs; readonly queues: Queues },
@@ -60,9 +60,9 @@ export class FeatureState implements ReplicatedState {
 
   /** The level of the cluster, and the oldest version that can run in it. */
   get current(): LevelVersion {
-    if (this.#raised !== undefined) return this.#raised;
+    if (this.#storedLevel !== undefined) return this.#storedLevel;
     const hasQueues = this.#queues.isUsed ||
-      this.#label(LEVEL_LABEL) === QUEUES_LEVEL;
+      this.#getLabel(LEVEL_LABEL) === QUEUES_LEVEL_LABEL_VALUE;
     const { level, version } = hasQueues ? FEATURES.queues : FEATURES.logs;
     return { level, version };
   }
@@ -77,7 +77,7 @@ export class FeatureState implements ReplicatedState {
    * pinned.
    */
   get pin(): number | undefined {
-    const value = this.#label(PIN_LABEL) ?? "";
+    const value = this.#getLabel(PIN_LABEL) ?? "";
     return /^[1-9]\d{0,8}$/.test(value) ? Number(value) : undefined;
   }
 
@@ -86,14 +86,14 @@ export class FeatureState implements ReplicatedState {
    * missing.
    */
   get lacksLevelLabel(): boolean {
-    return this.#queues.isUsed && this.#raised === undefined &&
-      this.#label(LEVEL_LABEL) !== QUEUES_LEVEL;
+    return this.#queues.isUsed && this.#storedLevel === undefined &&
+      this.#getLabel(LEVEL_LABEL) !== QUEUES_LEVEL_LABEL_VALUE;
   }
 
   /**
    * The feature that a cluster must support to restore a backup of this state.
    */
-  get asBackup(): Feature {
+  get restoreRequirement(): Feature {
     return { ...this.current, name: "this backup" };
   }
 
@@ -124,21 +124,23 @@ export class FeatureState implements ReplicatedState {
   /** Raises the level to `target` if it is lower. */
   raiseTo(target: LevelVersion): void {
     if (target.level === FEATURES.queues.level) this.#queues.markUsed();
-    else if (target.level > this.level) this.#raised = target;
+    else if (target.level > this.level) this.#storedLevel = target;
   }
 
   /** Encodes the section, which is empty below level 3. */
   encode(): Uint8Array {
-    return this.#raised ? encodeLevel(this.#raised) : new Uint8Array(0);
+    return this.#storedLevel
+      ? encodeLevel(this.#storedLevel)
+      : new Uint8Array(0);
   }
 
   /**
    * Replaces the section with the output of `encode`. Throws `corrupt` if it is
-   * malformed, or an error that satisfies `isTooOld` if the level is
-   * unsupported.
+   * malformed, or an error that satisfies `isUnsupportedLevelError` if the
+   * level is unsupported.
    */
   reset(bytes: Uint8Array): void {
-    this.#raised = bytes.length === 0
+    this.#storedLevel = bytes.length === 0
       ? undefined
       : this.#decode(bytes, "the replicated state");
   }
@@ -159,7 +161,7 @@ export class FeatureState implements ReplicatedState {
     return { level, version };
   }
 
-  #label(key: string): string | undefined {
+  #getLabel(key: string): string | undefined {
     return this.#logs.get(DEFAULT_LOG_ID)?.labels.get(key);
   }
 }
@@ -168,7 +170,7 @@ export class FeatureState implements ReplicatedState {
  * Reports whether an error means that this version does not support the feature
  * level.
  */
-export function isTooOld(error: unknown): boolean {
+export function isUnsupportedLevelError(error: unknown): boolean {
   return isProglogError(error) && error.details["kind"] === "too_old";
 }
 
@@ -178,7 +180,7 @@ export function isTooOld(error: unknown): boolean {
  * cannot exist: 0.2.0 rejects it without effect, and 0.1.0 does not know its
  * section.
  */
-export function raiseCommand(target: LevelVersion): Command {
+export function createRaiseLevelCommand(target: LevelVersion): Command {
   if (target.level === FEATURES.queues.level) {
     const queue = { logId: NO_LOG, name: "", epoch: 0 };
     const bytes = encodeQueueCommand({ kind: "leave", ...queue, worker: "" });
@@ -188,13 +190,13 @@ export function raiseCommand(target: LevelVersion): Command {
 }
 
 /** Returns the command that adds the label for level 2. */
-export function levelLabelCommand(): Command {
-  return labelCommand(LEVEL_LABEL, QUEUES_LEVEL);
+export function createLevelLabelCommand(): Command {
+  return createLabelCommand(LEVEL_LABEL, QUEUES_LEVEL_LABEL_VALUE);
 }
 
 /** Returns the command that sets the pin, or removes it if `pin` is undefined. */
-export function pinCommand(pin: number | undefined): Command {
-  return labelCommand(PIN_LABEL, `${pin ?? ""}`);
+export function createPinCommand(pin: number | undefined): Command {
+  return createLabelCommand(PIN_LABEL, `${pin ?? ""}`);
 }
 
 /** Reports whether a label of a log stores the level or the pin. */
@@ -213,7 +215,7 @@ export function visibleLabels(
   return [...log.labels].filter(([key]) => !isReservedLabel(log, key));
 }
 
-function labelCommand(key: string, value: string): Command {
+function createLabelCommand(key: string, value: string): Command {
   const change = { labels: new Map([[key, value]]) };
   const bytes = encodeLogCommand({ kind: "alter", id: DEFAULT_LOG_ID, change });
   return { section: LOGS, bytes };

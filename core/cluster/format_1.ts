@@ -19,15 +19,15 @@ import { crc32 } from "../crc32.ts";
 import { ProglogError } from "../errors.ts";
 import { DEFAULT_LOG_ID, logIndex, term } from "../ids.ts";
 import { decodeConfiguration } from "../raft/configuration_codec.ts";
-import { type AppliedState, REASONS } from "./applied_state.ts";
+import { type AppliedState, SNAPSHOT_REASONS } from "./applied_state.ts";
 import { Sections } from "./sections.ts";
 
-const MAGIC_1 = 0x706c7301;
+const MAGIC_V1 = 0x706c7301;
 
 /** Decodes a version 1 snapshot file. Throws `corrupt` if it is malformed. */
-export function decodeState1(file: Uint8Array, path: string): AppliedState {
+export function decodeStateV1(file: Uint8Array, path: string): AppliedState {
   const { view } = byteWindow(file);
-  const isIntact = file.length >= 8 && view.getUint32(0) === MAGIC_1 &&
+  const isIntact = file.length >= 8 && view.getUint32(0) === MAGIC_V1 &&
     view.getUint32(4) === crc32(file.subarray(8));
   if (!isIntact) {
     throw new ProglogError(
@@ -37,19 +37,28 @@ export function decodeState1(file: Uint8Array, path: string): AppliedState {
     );
   }
   const reader = new ByteReader(file.subarray(8), path);
-  const reason = REASONS[reader.u8()] ?? reader.fail("its reason is unknown");
+  const reason = SNAPSHOT_REASONS[reader.u8()] ??
+    reader.fail("its reason is unknown");
   reader.raw(3);
-  const count = reader.u32();
-  const at = { index: logIndex(reader.u64()), term: term(reader.u64()) };
+  const configurationCount = reader.u32();
+  const lastIncluded = {
+    index: logIndex(reader.u64()),
+    term: term(reader.u64()),
+  };
   const nextOffset = reader.u64();
-  const configurations = Array.from({ length: count }, () => ({
+  const configurations = Array.from({ length: configurationCount }, () => ({
     index: logIndex(reader.u64()),
     configuration: decodeConfiguration(reader.raw(reader.u32())),
   }));
   const sections = new Sections({});
   sections.logs.raiseNextOffset(DEFAULT_LOG_ID, nextOffset);
   sections.producers.reset(convertProducers(reader));
-  return { reason, at, configurations, sections: sections.encode() };
+  return {
+    reason,
+    lastIncluded,
+    configurations,
+    sections: sections.encode(),
+  };
 }
 
 /**
@@ -71,7 +80,9 @@ function convertProducers(reader: ByteReader): Uint8Array {
     writer.id64(reader.id64());
     // The producer's time of last use, on the table's clock.
     writer.varint(0);
-    for (let numbers = 3 * copyVarint(); numbers > 0; numbers--) copyVarint();
+    for (let fieldsLeft = 3 * copyVarint(); fieldsLeft > 0; fieldsLeft--) {
+      copyVarint();
+    }
   }
   reader.end();
   return writer.finish();

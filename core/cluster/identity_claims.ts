@@ -30,19 +30,21 @@ export function collectClaims(
 ): Claims {
   const alive = nodes.filter(({ status }) => status === "alive");
   const findings = [
-    ...findDuplicates(alive, "id").map(idConflict),
-    ...findDuplicates(alive, "rpcAddress").map(addressConflict),
-    ...nodes.filter(({ name }) => conflictedNames.has(name)).map(nameConflict),
+    ...findDuplicates(alive, "id").map(createIdConflict),
+    ...findDuplicates(alive, "rpcAddress").map(createAddressConflict),
+    ...nodes.filter(({ name }) => conflictedNames.has(name)).map(
+      createNameConflict,
+    ),
   ];
-  const conflicted = new Set(findings.flatMap(({ ids }) => ids));
+  const conflictedIds = new Set(findings.flatMap(({ ids }) => ids));
   const byId = new Map<NodeId, NodeView>();
   for (const node of nodes) {
     // A renamed node also appears under its old name. Prefer the live entry.
     if (byId.get(node.id)?.status !== "alive") byId.set(node.id, node);
   }
   return {
-    findNode: (id) => conflicted.has(id) ? undefined : byId.get(id),
-    isConflicted: (id) => conflicted.has(id),
+    findNode: (id) => conflictedIds.has(id) ? undefined : byId.get(id),
+    isConflicted: (id) => conflictedIds.has(id),
     findings: findings.map(({ finding }) => finding),
   };
 }
@@ -63,33 +65,33 @@ function findDuplicates(
   return [...groups.values()].filter((group) => group.length > 1);
 }
 
-function idConflict(group: readonly NodeView[]): Conflict {
+function createIdConflict(group: readonly NodeView[]): Conflict {
   const names = joinNames(group);
-  return conflict(
+  return createConflict(
     group,
     "id_conflict",
     `Nodes ${names} have the same node ID: a data directory was copied`,
   );
 }
 
-function addressConflict(group: readonly NodeView[]): Conflict {
+function createAddressConflict(group: readonly NodeView[]): Conflict {
   const names = joinNames(group);
-  return conflict(
+  return createConflict(
     group,
     "address_conflict",
     `Nodes ${names} claim the same address, ${group[0]?.rpcAddress}`,
   );
 }
 
-function nameConflict(node: NodeView): Conflict {
-  return conflict(
+function createNameConflict(node: NodeView): Conflict {
+  return createConflict(
     [node],
     "name_conflict",
     `Two live nodes have the name ${node.name}`,
   );
 }
 
-function conflict(
+function createConflict(
   group: readonly NodeView[],
   kind: Finding["kind"],
   text: string,

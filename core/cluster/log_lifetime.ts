@@ -10,9 +10,9 @@ export const LIFETIME_LABELS = {
   /** The idle TTL in seconds. */
   ttl: "stream.ttl",
   /** The expiry time in milliseconds since the Unix epoch. */
-  ends: "stream.ends-ms",
+  expiresAtMs: "stream.ends-ms",
   /** The time of the last read in milliseconds since the Unix epoch. */
-  used: "stream.used-ms",
+  lastUsedAtMs: "stream.used-ms",
 } as const;
 
 /**
@@ -38,8 +38,8 @@ type LogUsage = Pick<LogState, "labels" | "createdMs" | "appendedMs">;
 
 /** Reports whether a log has expired. A fixed expiry time overrides the TTL. */
 export function isExpired(log: LogUsage, nowMs: number): boolean {
-  const endsMs = log.labels.get(LIFETIME_LABELS.ends);
-  if (endsMs !== undefined) return nowMs >= Number(endsMs);
+  const expiresAtMs = log.labels.get(LIFETIME_LABELS.expiresAtMs);
+  if (expiresAtMs !== undefined) return nowMs >= Number(expiresAtMs);
   const ttlMs = parseTtlMs(log);
   return ttlMs !== undefined && nowMs >= lastUseMs(log) + ttlMs;
 }
@@ -55,11 +55,11 @@ export function shouldRecordUse(log: LogUsage, nowMs: number): boolean {
 }
 
 function parseTtlMs({ labels }: LogUsage): number | undefined {
-  const ttl = labels.get(LIFETIME_LABELS.ttl);
-  return ttl === undefined ? undefined : Number(ttl) * 1_000;
+  const ttlSeconds = labels.get(LIFETIME_LABELS.ttl);
+  return ttlSeconds === undefined ? undefined : Number(ttlSeconds) * 1_000;
 }
 
 function lastUseMs({ labels, createdMs, appendedMs }: LogUsage): number {
-  const used = Number(labels.get(LIFETIME_LABELS.used) ?? 0);
-  return Math.max(createdMs, appendedMs, used);
+  const lastReadMs = Number(labels.get(LIFETIME_LABELS.lastUsedAtMs) ?? 0);
+  return Math.max(createdMs, appendedMs, lastReadMs);
 }

@@ -45,17 +45,19 @@ export function applyLogChange(
   settings: LogSettings,
   { retentionBytes, retentionMs, labels }: LogChange,
 ): LogSettings {
-  const merged = new Map([...settings.labels, ...(labels ?? [])]);
-  const kept = [...merged].filter(([, value]) => value !== "");
-  const limit = (
+  const mergedLabels = new Map([...settings.labels, ...(labels ?? [])]);
+  const nonEmptyLabels = [...mergedLabels].filter(([, value]) => value !== "");
+  const resolveLimit = (
     requested: LogChange["retentionBytes"],
-    before: number | undefined,
-  ) => requested === "default" ? undefined : requested ?? before;
+    current: number | undefined,
+  ) => requested === "default" ? undefined : requested ?? current;
   return {
     createdBy: settings.createdBy,
-    retentionBytes: limit(retentionBytes, settings.retentionBytes),
-    retentionMs: limit(retentionMs, settings.retentionMs),
-    labels: new Map(kept.sort(([a], [b]) => a < b ? -1 : a > b ? 1 : 0)),
+    retentionBytes: resolveLimit(retentionBytes, settings.retentionBytes),
+    retentionMs: resolveLimit(retentionMs, settings.retentionMs),
+    labels: new Map(
+      nonEmptyLabels.sort(([a], [b]) => a < b ? -1 : a > b ? 1 : 0),
+    ),
   };
 }
 

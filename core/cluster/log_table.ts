@@ -100,9 +100,9 @@ export class LogTable {
     let high = Math.min(id, this.#names.length) - 1;
     let low = 0;
     for (let row = high; low <= high; row = (low + high) >>> 1) {
-      const found = this.#ids[row] ?? 0;
-      if (found === id) return this.#names[row] === undefined ? undefined : row;
-      if (found < id) low = row + 1;
+      const rowId = this.#ids[row] ?? 0;
+      if (rowId === id) return this.#names[row] === undefined ? undefined : row;
+      if (rowId < id) low = row + 1;
       else high = row - 1;
     }
     return undefined;
@@ -198,9 +198,9 @@ export class LogTable {
     this.#ids = new Uint32Array(rowCount);
     this.#ids.set(ids.subarray(0, rowCount));
     for (const column of COLUMNS) {
-      const numbers = this[column];
+      const oldValues = this[column];
       this[column] = new Float64Array(rowCount);
-      this[column].set(numbers.subarray(0, rowCount));
+      this[column].set(oldValues.subarray(0, rowCount));
     }
   }
 
@@ -235,8 +235,8 @@ class NameIndex {
   ): Generator<string> {
     const sorted = this.#sorted ??= [...this.#names.keys()].sort();
     const first = this.#lowerBound(sorted, after > prefix ? after : prefix);
-    for (let at = first; at < sorted.length; at++) {
-      const name = sorted[at] ?? "";
+    for (let position = first; position < sorted.length; position++) {
+      const name = sorted[position] ?? "";
       if (!name.startsWith(prefix)) return;
       if (name !== after) yield name;
     }
@@ -293,13 +293,13 @@ export interface RecordLocation {
 }
 
 /**
- * The offsets `[offset, end)` of the records in a log's newest entry, and that
- * entry's index.
+ * The offsets `[offset, endOffset)` of the records in a log's newest entry, and
+ * that entry's index.
  */
 export interface EntryRecords {
   readonly index: number;
   readonly offset: number;
-  readonly end: number;
+  readonly endOffset: number;
 }
 
 /**
@@ -325,9 +325,9 @@ export class RecordLocations {
   /** Returns the location of the record at `offset` of the log in a row. */
   locate(row: number, offset: number): RecordLocation {
     const extents = this.#getExtents(row);
-    const at = findExtent(extents, offset);
-    const endOffset = this.#extentEnd(row, extents, at);
-    return { ...extents[at] ?? { ...NO_ENTRIES, offset }, endOffset };
+    const position = findExtent(extents, offset);
+    const endOffset = this.#extentEnd(row, extents, position);
+    return { ...extents[position] ?? { ...NO_ENTRIES, offset }, endOffset };
   }
 
   /**
@@ -335,47 +335,51 @@ export class RecordLocations {
    * updating the log's next offset in the table.
    */
   addEntry(row: number, entry: EntryRecords): void {
-    const { index, offset, end } = entry;
+    const { index, offset, endOffset } = entry;
     const table = this.#table;
-    const next = table.nextOffset[row]!;
+    const nextOffset = table.nextOffset[row]!;
     const isInOrder = this.#extents.size === 0 ||
       !this.#extents.has(table.id(row));
-    if (offset >= next && isInOrder) {
-      const isFirst = next === table.startOffset[row]!;
-      if (isFirst) table.firstIndex[row] = index;
+    if (offset >= nextOffset && isInOrder) {
+      const wasEmpty = nextOffset === table.startOffset[row]!;
+      if (wasEmpty) table.firstIndex[row] = index;
       table.lastIndex[row] = index;
       return;
     }
     const extents = this.#getExtents(row);
-    const last = table.lastIndex[row]!;
+    const previousLastIndex = table.lastIndex[row]!;
     table.lastIndex[row] = index;
-    const first = Math.max(offset, table.startOffset[row]!);
+    const firstLiveOffset = Math.max(offset, table.startOffset[row]!);
     // All the records were trimmed while the entry was in flight.
-    if (first >= end) return this.#set(row, extents);
+    if (firstLiveOffset >= endOffset) return this.#setExtents(row, extents);
     // The entry supersedes records of the extents in [from, to).
-    const from = first === extents[0]?.offset
+    const from = firstLiveOffset === extents[0]?.offset
       ? 0
-      : findExtent(extents, first - 1) + 1;
-    const to = findExtent(extents, end - 1) + 1;
+      : findExtent(extents, firstLiveOffset - 1) + 1;
+    const to = findExtent(extents, endOffset - 1) + 1;
     const previous = extents[from - 1];
-    const extendsPrevious = previous?.lastIndex === last &&
+    const extendsPrevious = previous?.lastIndex === previousLastIndex &&
       this.#extentEnd(row, extents, from - 1) === offset;
     const overlapped = extents[to - 1];
-    const rest =
-      overlapped !== undefined && this.#extentEnd(row, extents, to - 1) > end
-        ? [{ ...overlapped, offset: end }]
-        : [];
-    const added = { offset: first, firstIndex: index, lastIndex: index };
+    const remainder = overlapped !== undefined &&
+        this.#extentEnd(row, extents, to - 1) > endOffset
+      ? [{ ...overlapped, offset: endOffset }]
+      : [];
+    const added = {
+      offset: firstLiveOffset,
+      firstIndex: index,
+      lastIndex: index,
+    };
     if (extendsPrevious) extents[from - 1] = { ...previous, lastIndex: index };
     extents.splice(
       from,
       to - from,
-      ...(extendsPrevious ? rest : [added, ...rest]),
+      ...(extendsPrevious ? remainder : [added, ...remainder]),
     );
     // An append replaces no extent, so the log's first index is unchanged.
-    const isAppend = offset >= next && extents.length > 1;
+    const isAppend = offset >= nextOffset && extents.length > 1;
     if (isAppend) this.#extents.set(table.id(row), extents);
-    else this.#set(row, extents);
+    else this.#setExtents(row, extents);
   }
 
   /**
@@ -385,13 +389,13 @@ export class RecordLocations {
   trim(row: number, firstIndex: number): void {
     const table = this.#table;
     const start = table.startOffset[row]!;
-    const extents = this.#getExtents(row).filter((_, at, all) =>
-      this.#extentEnd(row, all, at) > start
+    const extents = this.#getExtents(row).filter((_, position, allExtents) =>
+      this.#extentEnd(row, allExtents, position) > start
     );
     const [first, ...others] = extents;
-    if (first === undefined) return this.#set(row, []);
+    if (first === undefined) return this.#setExtents(row, []);
     const trimmed = { ...first, offset: Math.max(first.offset, start) };
-    this.#set(row, [withFirstIndex(trimmed, firstIndex), ...others]);
+    this.#setExtents(row, [withFirstIndex(trimmed, firstIndex), ...others]);
   }
 
   /** Records that no entry before `index` contains live records of any log. */
@@ -400,7 +404,10 @@ export class RecordLocations {
     for (const row of table.rows()) {
       if (table.firstIndex[row]! >= index) continue;
       const extents = this.#getExtents(row);
-      this.#set(row, extents.map((extent) => withFirstIndex(extent, index)));
+      this.#setExtents(
+        row,
+        extents.map((extent) => withFirstIndex(extent, index)),
+      );
     }
   }
 
@@ -431,15 +438,19 @@ export class RecordLocations {
   }
 
   /** Returns the offset after the last record of an extent. */
-  #extentEnd(row: number, extents: readonly Extent[], at: number): number {
-    return extents[at + 1]?.offset ?? this.#table.nextOffset[row]!;
+  #extentEnd(
+    row: number,
+    extents: readonly Extent[],
+    position: number,
+  ): number {
+    return extents[position + 1]?.offset ?? this.#table.nextOffset[row]!;
   }
 
   /**
    * Stores a log's extents. If the log is in order again, only the table
    * describes it.
    */
-  #set(row: number, extents: Extent[]): void {
+  #setExtents(row: number, extents: Extent[]): void {
     const table = this.#table;
     const id = table.id(row);
     const [first] = extents;
@@ -448,7 +459,7 @@ export class RecordLocations {
     if (isInOrder) this.#extents.delete(id);
     else this.#extents.set(id, extents);
     const firstIndex = extents.reduce(
-      (least, extent) => Math.min(least, extent.firstIndex),
+      (lowest, extent) => Math.min(lowest, extent.firstIndex),
       table.lastIndex[row]!,
     );
     table.firstIndex[row] = firstIndex;
@@ -478,7 +489,7 @@ export class RecordLocations {
   /** Reads extents written by `write`. */
   read(reader: ByteReader): void {
     if (reader.isAtEnd) return;
-    for (let logs = reader.varint(); logs > 0; logs--) {
+    for (let logsLeft = reader.varint(); logsLeft > 0; logsLeft--) {
       const id = reader.varint() as LogId;
       const extents: Extent[] = [];
       for (let remaining = reader.varint(); remaining > 0; remaining--) {

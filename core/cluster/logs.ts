@@ -54,7 +54,7 @@ export interface LogState extends LogSettings {
   readonly createdMs: number;
 }
 
-/** Number of rows that `withRecords` scans between yield points. */
+/** Number of rows that `scanNonEmptyLogs` scans between yield points. */
 const ROWS_PER_YIELD = 4_096;
 
 /** The subset of a log's state that is cheap to read during a scan. */
@@ -74,7 +74,7 @@ export class Logs implements ReplicatedState {
    */
   #firstUnknownIndex = Infinity;
   /** Whether records were seen for a log whose "create" command was lost. */
-  #isCreationLost = false;
+  #isCreateCommandLost = false;
 
   constructor() {
     this.#addDefaultLog();
@@ -98,8 +98,8 @@ export class Logs implements ReplicatedState {
    * unknown because commands are skipped after a damaged entry. It is 0 if the
    * damaged entry itself created such a log, and Infinity if there is none.
    */
-  get firstIndexOfUnknownLogs(): number {
-    return this.#isCreationLost ? 0 : this.#firstUnknownIndex;
+  get firstUnknownLogIndex(): number {
+    return this.#isCreateCommandLost ? 0 : this.#firstUnknownIndex;
   }
 
   /**
@@ -131,14 +131,14 @@ export class Logs implements ReplicatedState {
    * Raises a log's next offset to at least `next`, so that the offsets of lost
    * records are not reused.
    */
-  raiseNextOffset(id: LogId, next: number): void {
+  raiseNextOffset(id: LogId, minNextOffset: number): void {
     const table = this.#table;
     const row = table.findRow(id);
     if (row === undefined) return;
-    const before = table.nextOffset[row]!;
-    if (next <= before) return;
-    if (this.#isEmpty(row)) table.startOffset[row] = next;
-    table.nextOffset[row] = next;
+    const currentNextOffset = table.nextOffset[row]!;
+    if (minNextOffset <= currentNextOffset) return;
+    if (this.#isEmpty(row)) table.startOffset[row] = minNextOffset;
+    table.nextOffset[row] = minNextOffset;
   }
 
   /**
@@ -155,7 +155,7 @@ export class Logs implements ReplicatedState {
       if (id !== DEFAULT_LOG_ID) table.remove(row);
       else {
         table.appendedMs[row] = 0;
-        this.#emptyAt(row, 0);
+        this.#resetRow(row, 0);
       }
     }
   }
@@ -176,12 +176,12 @@ export class Logs implements ReplicatedState {
     for (const id of this.ids()) {
       const [row, log] = [this.#table.findRow(id), this.get(id)];
       if (row !== undefined && log !== undefined) {
-        this.#emptyAt(row, getStart(log));
+        this.#resetRow(row, getStart(log));
       }
     }
   }
 
-  #emptyAt(row: number, start: number): void {
+  #resetRow(row: number, start: number): void {
     this.#locations.remove(this.#table.id(row));
     this.#table.startOffset[row] = start;
     this.#table.nextOffset[row] = start;
@@ -196,12 +196,12 @@ export class Logs implements ReplicatedState {
    */
   firstLiveIndex(): number {
     const table = this.#table;
-    let first = Infinity;
+    let lowestIndex = Infinity;
     for (const row of table.rows()) {
       if (this.#isEmpty(row)) continue;
-      first = Math.min(first, table.firstIndex[row]!);
+      lowestIndex = Math.min(lowestIndex, table.firstIndex[row]!);
     }
-    return first;
+    return lowestIndex;
   }
 
   /**
@@ -209,7 +209,7 @@ export class Logs implements ReplicatedState {
    * 100,000 logs, so it periodically yields undefined to let the caller pause.
    * It may miss logs that are created or deleted during the scan.
    */
-  *withRecords(
+  *scanNonEmptyLogs(
     predicate: (log: LogSummary) => boolean,
   ): Generator<LogId | undefined> {
     const table = this.#table;
@@ -273,9 +273,9 @@ export class Logs implements ReplicatedState {
     const row = recordCount > 0 ? this.#table.findRow(logId) : undefined;
     if (row === undefined) return false;
     const start = this.#table.startOffset[row]!;
-    const first = Math.max(baseOffset, start);
-    return first < baseOffset + recordCount &&
-      this.#locations.locate(row, first).firstIndex <= index;
+    const firstLiveOffset = Math.max(baseOffset, start);
+    return firstLiveOffset < baseOffset + recordCount &&
+      this.#locations.locate(row, firstLiveOffset).firstIndex <= index;
   }
 
   /** The approximate size of the live records of all logs. */
@@ -312,7 +312,7 @@ export class Logs implements ReplicatedState {
   }
 
   /** Yields the logs that have labels. Only these can expire. */
-  *withLabels(): Generator<LogState> {
+  *labeledLogs(): Generator<LogState> {
     for (const row of this.#table.rows()) {
       if (this.#table.settings(row).labels.size === 0) continue;
       const log = this.get(this.#table.id(row));
@@ -342,15 +342,15 @@ export class Logs implements ReplicatedState {
     if (row === undefined) {
       // If the "create" command was lost to damage, its ID must not be assigned
       // to another log.
-      this.#isCreationLost ||= logId >= this.#nextId;
+      this.#isCreateCommandLost ||= logId >= this.#nextId;
       this.#firstUnknownIndex = Math.min(this.#firstUnknownIndex, entry.index);
       this.#nextId = Math.max(this.#nextId, logId + 1);
       const message =
         `Log ${logId} was deleted before the records were appended`;
-      return rejection("not_found", message);
+      return createRejection("not_found", message);
     }
     const next = table.nextOffset[row]!;
-    const end = baseOffset + recordCount;
+    const endOffset = baseOffset + recordCount;
     // The base offset may exceed `next` if earlier entries are damaged on this
     // node.
     if (baseOffset < next && !entry.isCarried) {
@@ -361,9 +361,9 @@ export class Logs implements ReplicatedState {
     this.#locations.addEntry(row, {
       index: entry.index,
       offset: baseOffset,
-      end,
+      endOffset,
     });
-    table.nextOffset[row] = Math.max(next, end);
+    table.nextOffset[row] = Math.max(next, endOffset);
     if (entry.isCarried) return undefined;
     table.sizeBytes[row]! += entry.sizeBytes;
     const latestMs = Math.max(table.appendedMs[row]!, entry.appendTimeMs);
@@ -386,12 +386,12 @@ export class Logs implements ReplicatedState {
     if (command.kind === "create") return this.#create(command, appendTimeMs);
     if (command.kind === "carried") {
       this.#locations.raiseFirstIndex(command.beforeIndex);
-      return DONE;
+      return SUCCESS;
     }
     const row = this.#table.findRow(command.id);
     return row === undefined
-      ? logNotFound(command.id)
-      : this.#change(row, command);
+      ? logNotFoundRejection(command.id)
+      : this.#modify(row, command);
   }
 
   /**
@@ -405,11 +405,11 @@ export class Logs implements ReplicatedState {
     if (decoded?.kind !== "trim" && decoded?.kind !== "delete") return;
     const row = this.#table.findRow(decoded.id);
     return row === undefined
-      ? logNotFound(decoded.id)
-      : this.#change(row, decoded);
+      ? logNotFoundRejection(decoded.id)
+      : this.#modify(row, decoded);
   }
 
-  #change(
+  #modify(
     row: number,
     command: Exclude<LogCommand, { kind: "create" | "carried" }>,
   ): CommandResult {
@@ -419,31 +419,31 @@ export class Logs implements ReplicatedState {
         const before = table.settings(row);
         const settings = applyLogChange(before, command.change);
         const problem = checkLabelLimits(settings, { before, table });
-        if (problem !== undefined) return rejection("too_large", problem);
+        if (problem !== undefined) return createRejection("too_large", problem);
         table.setSettings(row, settings);
-        return DONE;
+        return SUCCESS;
       }
       case "delete":
-        if (command.id === DEFAULT_LOG_ID) return defaultLogProtected("delete");
+        if (command.id === DEFAULT_LOG_ID) return defaultLogRejection("delete");
         this.#locations.remove(command.id);
         table.remove(row);
         this.#nameChangeCount += 1;
-        return DONE;
+        return SUCCESS;
       case "rename":
-        if (command.id === DEFAULT_LOG_ID) return defaultLogProtected("rename");
+        if (command.id === DEFAULT_LOG_ID) return defaultLogRejection("rename");
         if (table.findId(command.name) !== undefined) {
-          return nameTaken(command.name);
+          return nameTakenRejection(command.name);
         }
         table.rename(row, command.name);
         this.#nameChangeCount += 1;
-        return DONE;
+        return SUCCESS;
       case "trim":
         this.#trim(row, command);
-        return DONE;
+        return SUCCESS;
       case "adjust_size": {
-        const sizeBytes = table.sizeBytes[row]! + command.missingBytes;
+        const sizeBytes = table.sizeBytes[row]! + command.deltaBytes;
         table.sizeBytes[row] = Math.max(0, sizeBytes);
-        return DONE;
+        return SUCCESS;
       }
     }
   }
@@ -453,9 +453,9 @@ export class Logs implements ReplicatedState {
     createdMs: number,
   ): CommandResult {
     const table = this.#table;
-    if (table.findId(name) !== undefined) return nameTaken(name);
+    if (table.findId(name) !== undefined) return nameTakenRejection(name);
     if (table.size > LOG_COUNT_MAX) {
-      return rejection(
+      return createRejection(
         "too_large",
         `Cannot create ${name}: the limit of ${LOG_COUNT_MAX} logs has been reached`,
       );
@@ -468,7 +468,7 @@ export class Logs implements ReplicatedState {
       before: DEFAULT_LOG_SETTINGS,
       table,
     });
-    if (problem !== undefined) return rejection("too_large", problem);
+    if (problem !== undefined) return createRejection("too_large", problem);
     const id = this.#nextId as LogId;
     this.#nextId += 1;
     const row = table.add(id, name, settings);
@@ -511,7 +511,7 @@ export class Logs implements ReplicatedState {
   reset(bytes: Uint8Array): void {
     this.#nameChangeCount += 1;
     this.#firstUnknownIndex = Infinity;
-    this.#isCreationLost = false;
+    this.#isCreateCommandLost = false;
     this.#table.clear();
     this.#locations.clear();
     if (bytes.length === 0) return this.#addDefaultLog();
@@ -528,7 +528,7 @@ export class Logs implements ReplicatedState {
   }
 }
 
-const DONE: CommandResult = { ok: true, response: new Uint8Array(0) };
+const SUCCESS: CommandResult = { ok: true, response: new Uint8Array(0) };
 
 /**
  * Decodes a command for this section. Returns undefined if it is malformed or
@@ -561,8 +561,8 @@ export function findDeletedLog(
 /** Returns the ID of the log that a command deletes or renames, if any. */
 export function findDeletedOrRenamedLog(command: Command): LogId | undefined {
   const decoded = tryDecodeLogCommand(command);
-  const losesName = decoded?.kind === "delete" || decoded?.kind === "rename";
-  return losesName ? decoded.id : undefined;
+  const releasesName = decoded?.kind === "delete" || decoded?.kind === "rename";
+  return releasesName ? decoded.id : undefined;
 }
 
 /**
@@ -581,20 +581,23 @@ export function freesSpace(command: Command): boolean {
 
 type Rejection = Extract<CommandResult, { ok: false }>;
 
-function rejection(reason: Rejection["reason"], message: string): Rejection {
+function createRejection(
+  reason: Rejection["reason"],
+  message: string,
+): Rejection {
   return { ok: false, reason, message };
 }
 
-function logNotFound(id: LogId): Rejection {
-  return rejection("not_found", `Log ${id} no longer exists`);
+function logNotFoundRejection(id: LogId): Rejection {
+  return createRejection("not_found", `Log ${id} no longer exists`);
 }
 
-function nameTaken(name: string): Rejection {
-  return rejection("already_exists", `Log "${name}" already exists`);
+function nameTakenRejection(name: string): Rejection {
+  return createRejection("already_exists", `Log "${name}" already exists`);
 }
 
-function defaultLogProtected(action: string): Rejection {
-  return rejection(
+function defaultLogRejection(action: string): Rejection {
+  return createRejection(
     "invalid_argument",
     `Cannot ${action} the log "${DEFAULT_LOG}": it serves requests that do not name a log`,
   );

@@ -24,9 +24,9 @@ import type { NodeId } from "../raft/configuration.ts";
 export const NODE_IDENTITY_BYTES = 520;
 /** The magic number and format version of the identity file. */
 export const IDENTITY_MAGIC = 0x706c6e01;
-const NODE_ID_AT = 8;
-const CLUSTER_ID_AT = 264;
-const CLUSTER_ID = /^[\w-]{1,255}$/;
+const NODE_ID_OFFSET = 8;
+const CLUSTER_ID_OFFSET = 264;
+const CLUSTER_ID_PATTERN = /^[\w-]{1,255}$/;
 
 /** The contents of the identity file. */
 export interface NodeIdentity {
@@ -45,8 +45,8 @@ export function encodeNodeIdentity(identity: NodeIdentity): Uint8Array {
   const window = allocateWindow(NODE_IDENTITY_BYTES);
   const { bytes, view } = window;
   view.setUint32(0, IDENTITY_MAGIC);
-  writeText(window, NODE_ID_AT, identity.nodeId);
-  writeText(window, CLUSTER_ID_AT, identity.clusterId);
+  writeText(window, NODE_ID_OFFSET, identity.nodeId);
+  writeText(window, CLUSTER_ID_OFFSET, identity.clusterId);
   view.setUint32(4, crc32(bytes.subarray(8)));
   return bytes;
 }
@@ -57,17 +57,17 @@ export function encodeNodeIdentity(identity: NodeIdentity): Uint8Array {
  */
 export function decodeNodeIdentity(window: ByteWindow): DecodedIdentity {
   const { bytes, view } = window;
-  if (bytes.length !== NODE_IDENTITY_BYTES) return DAMAGED;
-  if (view.getUint32(0) !== IDENTITY_MAGIC) return DAMAGED;
+  if (bytes.length !== NODE_IDENTITY_BYTES) return DAMAGED_RESULT;
+  if (view.getUint32(0) !== IDENTITY_MAGIC) return DAMAGED_RESULT;
   if (view.getUint32(4) !== crc32(bytes.subarray(8))) {
     return { ok: false, reason: "its checksum does not match" };
   }
-  const nodeId = readText(window, NODE_ID_AT);
-  const clusterId = readText(window, CLUSTER_ID_AT);
+  const nodeId = readText(window, NODE_ID_OFFSET);
+  const clusterId = readText(window, CLUSTER_ID_OFFSET);
   return { ok: true, identity: { nodeId, clusterId } };
 }
 
-const DAMAGED: DecodedIdentity = {
+const DAMAGED_RESULT: DecodedIdentity = {
   ok: false,
   reason: "it is truncated or damaged",
 };
@@ -99,7 +99,7 @@ export function isOlderCluster(clusterId: string, otherId: string): boolean {
  * checked before they are stored.
  */
 export function isClusterId(text: string): boolean {
-  return CLUSTER_ID.test(text);
+  return CLUSTER_ID_PATTERN.test(text);
 }
 
 function randomHex(random: Random): string {

@@ -52,7 +52,7 @@ export function parseSupportedLevel(tags: Tags): number {
 }
 
 /** Returns the gossip tags that identify a node. */
-export function nodeTags(
+export function createNodeTags(
   node: Pick<NodeView, "id" | "rpcAddress" | "clusterId">,
 ): Tags {
   return {

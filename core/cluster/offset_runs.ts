@@ -21,7 +21,7 @@ export class OffsetRuns {
    * floor.
    */
   #runs: OffsetRun[] = [];
-  #finishedAbove = 0;
+  #countAboveFloor = 0;
 
   constructor(floor: number) {
     this.#floor = floor;
@@ -33,8 +33,8 @@ export class OffsetRuns {
   }
 
   /** The number of finished offsets above the floor. */
-  get finishedAbove(): number {
-    return this.#finishedAbove;
+  get countAboveFloor(): number {
+    return this.#countAboveFloor;
   }
 
   /** The offset after the highest finished offset. */
@@ -44,12 +44,12 @@ export class OffsetRuns {
 
   /** Reports whether an offset is finished. */
   has(offset: number): boolean {
-    return offset < this.#floor || this.runAt(offset) !== undefined;
+    return offset < this.#floor || this.findRun(offset) !== undefined;
   }
 
   /** Returns the run above the floor that contains `offset`, if any. */
-  runAt(offset: number): OffsetRun | undefined {
-    const run = this.#runs[this.#firstEndingAfter(offset)];
+  findRun(offset: number): OffsetRun | undefined {
+    const run = this.#runs[this.#findFirstRunEndingAfter(offset)];
     return run !== undefined && run.start <= offset ? run : undefined;
   }
 
@@ -59,13 +59,13 @@ export class OffsetRuns {
   }
 
   /** Returns the lowest open offset at or after `from`. */
-  firstOpenFrom(from: number): number {
-    return this.runAt(from)?.end ?? Math.max(from, this.#floor);
+  nextOpenOffset(from: number): number {
+    return this.findRun(from)?.end ?? Math.max(from, this.#floor);
   }
 
   /** Returns the number of open offsets below `end`. */
   countOpenBelow(end: number): number {
-    if (end >= this.end) return end - this.#floor - this.#finishedAbove;
+    if (end >= this.end) return end - this.#floor - this.#countAboveFloor;
     let count = Math.max(0, end - this.#floor);
     for (const run of this.#runs) {
       if (run.start >= end) break;
@@ -81,12 +81,12 @@ export class OffsetRuns {
   add({ start, end }: OffsetRun): void {
     if (end <= this.#floor || end <= start) return;
     let merged = { start: Math.max(start, this.#floor), end };
-    const from = this.#firstEndingAfter(merged.start - 1);
+    const from = this.#findFirstRunEndingAfter(merged.start - 1);
     let to = from;
     for (; to < this.#runs.length; to++) {
       const run = this.#runs[to];
       if (run === undefined || run.start > merged.end) break;
-      this.#finishedAbove -= run.end - run.start;
+      this.#countAboveFloor -= run.end - run.start;
       merged = {
         start: Math.min(merged.start, run.start),
         end: Math.max(merged.end, run.end),
@@ -97,14 +97,14 @@ export class OffsetRuns {
       this.#runs.splice(from, to - from);
       return;
     }
-    this.#finishedAbove += merged.end - merged.start;
+    this.#countAboveFloor += merged.end - merged.start;
     this.#runs.splice(from, to - from, merged);
   }
 
   /**
    * Returns the position of the first run whose end is greater than `offset`.
    */
-  #firstEndingAfter(offset: number): number {
+  #findFirstRunEndingAfter(offset: number): number {
     let low = 0;
     let high = this.#runs.length;
     while (low < high) {
@@ -125,25 +125,25 @@ export class OffsetRuns {
   write(writer: ByteWriter): void {
     writer.varint(this.#floor);
     writer.varint(this.#runs.length);
-    let last = this.#floor;
+    let previousEnd = this.#floor;
     for (const { start, end } of this.#runs) {
-      writer.varint(start - last);
+      writer.varint(start - previousEnd);
       writer.varint(end - start);
-      last = end;
+      previousEnd = end;
     }
   }
 
   /** Reads a set written by `write`. Throws `corrupt` if it is malformed. */
   static read(reader: ByteReader): OffsetRuns {
     const runs = new OffsetRuns(reader.varint());
-    let last = runs.#floor;
+    let previousEnd = runs.#floor;
     for (let remaining = reader.varint(); remaining > 0; remaining--) {
-      const start = last + reader.varint();
+      const start = previousEnd + reader.varint();
       const end = start + reader.varint();
-      if (start === last || end === start) reader.fail("a run is empty");
+      if (start === previousEnd || end === start) reader.fail("a run is empty");
       runs.#runs.push({ start, end });
-      runs.#finishedAbove += end - start;
-      last = end;
+      runs.#countAboveFloor += end - start;
+      previousEnd = end;
     }
     return runs;
   }

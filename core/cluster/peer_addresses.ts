@@ -34,14 +34,16 @@ export function peerAddresses(
   const { configuration, nodes, selfId } = input;
   const claims = collectClaims(nodes, { conflictedNames: new Set() });
   const addresses = new Map<NodeId, readonly string[]>();
-  const ownClusterId = localClusterId(input);
+  const clusterId = findLocalClusterId(input);
   for (const member of configuration.members) {
-    const known = memberAddresses(claims, member);
-    const foreign = foreignNodeAddresses(nodes, {
+    const memberCandidates = memberAddresses(claims, member);
+    const foreignCandidates = foreignNodeAddresses(nodes, {
       ...member,
-      clusterId: ownClusterId,
+      clusterId,
     });
-    addresses.set(member.id, [...new Set([...known, ...foreign])]);
+    addresses.set(member.id, [
+      ...new Set([...memberCandidates, ...foreignCandidates]),
+    ]);
   }
   for (const { id, rpcAddress } of nodes) {
     if (addresses.has(id) || claims.isConflicted(id)) continue;
@@ -87,13 +89,13 @@ function foreignNodeAddresses(
 }
 
 /** Returns the local node's cluster ID, or an empty string if it has none. */
-function localClusterId({ nodes, selfId }: PeerAddressesInput): string {
+function findLocalClusterId({ nodes, selfId }: PeerAddressesInput): string {
   return nodes.find(({ id }) => id === selfId)?.clusterId ?? "";
 }
 
 function shouldDial(input: PeerAddressesInput, node: NodeView): boolean {
   const { configuration, leaderId, selfId, peers } = input;
-  const clusterId = localClusterId(input);
+  const clusterId = findLocalClusterId(input);
   const isSameCluster = node.clusterId === "" || clusterId === "" ||
     node.clusterId === clusterId;
   const needsLeader = leaderId === undefined ||

@@ -37,15 +37,15 @@ export function checkTrim(
     LogState,
     "name" | "startOffset" | "nextOffset"
   >,
-  before: number,
+  trimOffset: number,
 ): void {
-  if (before <= nextOffset) return;
+  if (trimOffset <= nextOffset) return;
   throw new ProglogError(
     "offset_out_of_range",
-    `Cannot trim log "${name}" before offset ${before}: its next offset is ${nextOffset}`,
+    `Cannot trim log "${name}" before offset ${trimOffset}: its next offset is ${nextOffset}`,
     {
       details: {
-        offset: before,
+        offset: trimOffset,
         lowest_offset: startOffset,
         highest_offset: nextOffset - 1,
       },
@@ -66,8 +66,8 @@ export function planTrim(
 ): Plan {
   const { nextOffset } = log;
   const start = Math.min(Math.max(startOffset, log.startOffset), nextOffset);
-  const behind = cursors.filter(({ offset }) => offset < start);
-  const moved = start > log.startOffset ? behind : [];
+  const cursorsBeforeStart = cursors.filter(({ offset }) => offset < start);
+  const movedCursors = start > log.startOffset ? cursorsBeforeStart : [];
   const records = start - log.startOffset;
   const remarks = records === 0
     ? [`no records are deleted: ${log.name} begins at ${log.startOffset}`]
@@ -76,8 +76,10 @@ export function planTrim(
     : [];
   return {
     change,
-    ...deletedRecords(log, records),
-    ...affectedCursors(moved.map((cursor) => describeMove(log, cursor, start))),
+    ...summarizeDeletedRecords(log, records),
+    ...summarizeAffectedCursors(
+      movedCursors.map((cursor) => describeMove(log, cursor, start)),
+    ),
     remarks,
   };
 }
@@ -87,8 +89,8 @@ export function planDeletion({ log, cursors }: LogWithCursors): Plan {
   const { name, nextOffset, startOffset } = log;
   return {
     change: `delete log ${name}`,
-    ...deletedRecords(log, nextOffset - startOffset),
-    ...affectedCursors(
+    ...summarizeDeletedRecords(log, nextOffset - startOffset),
+    ...summarizeAffectedCursors(
       cursors.map((cursor) => describeMove(log, cursor, nextOffset)),
     ),
     remarks: [],
@@ -111,7 +113,7 @@ export function planCursorMove(
   return {
     ...NO_EFFECT,
     change: `move cursor ${cursor.name} of ${log.name} to ${toOffset}`,
-    ...affectedCursors([describeMove(log, cursor, toOffset)]),
+    ...summarizeAffectedCursors([describeMove(log, cursor, toOffset)]),
   };
 }
 
@@ -122,15 +124,15 @@ export function planCursorDeletion(log: LogState, cursor: CursorState): Plan {
   return {
     ...NO_EFFECT,
     change: `delete cursor ${cursor.name} of ${log.name}`,
-    ...affectedCursors([describeMove(log, cursor, log.nextOffset)]),
+    ...summarizeAffectedCursors([describeMove(log, cursor, log.nextOffset)]),
   };
 }
 
-function deletedRecords(log: LogState, records: number) {
+function summarizeDeletedRecords(log: LogState, records: number) {
   return { records, bytes: Math.round(records * averageRecordBytes(log)) };
 }
 
-function affectedCursors(moves: readonly AffectedCursor[]) {
+function summarizeAffectedCursors(moves: readonly AffectedCursor[]) {
   const cursors = moves.toSorted((a, b) => a.name < b.name ? -1 : 1)
     .slice(0, LISTED_CURSORS_MAX);
   return { cursors, cursorCount: moves.length };
@@ -145,14 +147,14 @@ function describeMove(
   { name, holder, offset: fromOffset }: CursorState,
   toOffset: number,
 ): AffectedCursor {
-  const readable = Math.max(fromOffset, log.startOffset);
+  const firstReadableOffset = Math.max(fromOffset, log.startOffset);
   return {
     log: log.name,
     name,
     holder,
     fromOffset,
     toOffset,
-    skipped: Math.max(0, toOffset - readable),
+    skipped: Math.max(0, toOffset - firstReadableOffset),
     repeated: Math.max(0, fromOffset - toOffset),
   };
 }

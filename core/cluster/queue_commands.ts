@@ -86,11 +86,11 @@ export type QueueCommand =
   }
   | QueueEpochRef & {
     /**
-     * Confirms that the dead letters up to number `letter` are in the
+     * Confirms that the dead letters up to `letterNumber` are in the
      * dead-letter log.
      */
     readonly kind: "buried";
-    readonly letter: number;
+    readonly letterNumber: number;
   }
   | QueueEpochRef & {
     readonly kind: "join";
@@ -100,7 +100,7 @@ export type QueueCommand =
   | QueueEpochRef & { readonly kind: "leave"; readonly worker: string };
 
 const KINDS = ["open", "settle", "buried", "join", "leave"] as const;
-const OUTCOMES = [
+const OUTCOME_KINDS = [
   "done",
   "retry",
   "dead",
@@ -129,7 +129,7 @@ export function encodeQueueCommand(command: QueueCommand): Uint8Array {
       for (const outcome of command.outcomes) writeOutcome(writer, outcome);
       break;
     case "buried":
-      writer.varint(command.letter);
+      writer.varint(command.letterNumber);
       break;
     case "join":
       writer.text(command.worker);
@@ -149,8 +149,11 @@ export function outcomeBytesMax(outcome: Outcome): number {
   return 24 + ("reason" in outcome ? 3 * outcome.reason.length : 0);
 }
 
-/** Reports whether an outcome needs the feature `jobHistory`. */
-export function needsHistory(outcome: Outcome): boolean {
+/**
+ * Reports whether an outcome requires the job history feature (feature level
+ * 3).
+ */
+export function requiresJobHistory(outcome: Outcome): boolean {
   return outcome.kind === "deleted" ||
     (outcome.kind === "retry" && outcome.reason !== "");
 }
@@ -158,7 +161,7 @@ export function needsHistory(outcome: Outcome): boolean {
 /**
  * Returns the closest equivalent of an outcome that version 0.2.0 can apply.
  */
-export function withoutHistory(outcome: Outcome): Outcome {
+export function withoutJobHistory(outcome: Outcome): Outcome {
   if (outcome.kind === "deleted") return { ...outcome, kind: "done" };
   return outcome.kind === "retry" ? { ...outcome, reason: "" } : outcome;
 }
@@ -171,7 +174,7 @@ export function decodeQueueCommand(bytes: Uint8Array): QueueCommand {
   const ref = { logId: reader.varint() as LogId, name: reader.text() };
   const command = kind === "open"
     ? { kind, ...ref, ...readOpenFields(reader) }
-    : readChange(reader, kind, { ...ref, epoch: reader.varint() });
+    : readEpochCommand(reader, kind, { ...ref, epoch: reader.varint() });
   reader.end();
   return command;
 }
@@ -189,17 +192,17 @@ function readOpenFields(reader: ByteReader) {
   const offset = reader.varint();
   const attemptsMax = readOptional(reader);
   const retryMs = readOptional(reader);
-  const byKey = reader.u8();
+  const byKeyCode = reader.u8();
   return {
     offset,
     ...(attemptsMax !== undefined && { attemptsMax }),
     ...(retryMs !== undefined && { retryMs }),
-    ...(byKey > 0 && { isByKey: byKey === 2 }),
+    ...(byKeyCode > 0 && { isByKey: byKeyCode === 2 }),
     createdBy: reader.text(),
   };
 }
 
-function readChange(
+function readEpochCommand(
   reader: ByteReader,
   kind: Exclude<QueueCommand["kind"], "open">,
   ref: QueueEpochRef,
@@ -211,7 +214,7 @@ function readChange(
       return { kind, ...ref, outcomes };
     }
     case "buried":
-      return { kind, ...ref, letter: reader.varint() };
+      return { kind, ...ref, letterNumber: reader.varint() };
     case "join": {
       const worker = reader.text();
       return { kind, ...ref, worker, leaseMs: reader.varint() };
@@ -224,7 +227,9 @@ function readChange(
 function writeOutcome(writer: ByteWriter, outcome: Outcome): void {
   const isRetryWithReason = outcome.kind === "retry" && outcome.reason !== "";
   writer.u8(
-    OUTCOMES.indexOf(isRetryWithReason ? "retry_with_reason" : outcome.kind) +
+    OUTCOME_KINDS.indexOf(
+      isRetryWithReason ? "retry_with_reason" : outcome.kind,
+    ) +
       1,
   );
   writer.varint(outcome.offset);
@@ -235,7 +240,7 @@ function writeOutcome(writer: ByteWriter, outcome: Outcome): void {
 }
 
 function readOutcome(reader: ByteReader): Outcome {
-  const kind = OUTCOMES[reader.u8() - 1];
+  const kind = OUTCOME_KINDS[reader.u8() - 1];
   if (kind === undefined) return reader.fail("an outcome has an unknown kind");
   const offset = reader.varint();
   if (kind === "done" || kind === "deleted") {

@@ -10,41 +10,41 @@ import type { NodeView } from "./node_view.ts";
 /** The timeouts of the reconciliation rules. */
 export interface ReconcileConfig {
   /** How long a node must be alive before it is added or readdressed. */
-  readonly aliveStableMs: number;
+  readonly stabilizationPeriodMs: number;
   /**
    * Time from a member's shutdown announcement to its removal, which allows for
    * a restart.
    */
-  readonly leftGraceMs: number;
+  readonly leaveGracePeriodMs: number;
   /** Time after which a failed member is removed. */
-  readonly failedReapMs: number;
+  readonly failedMemberTimeoutMs: number;
   /** Minimum time without Raft contact before a member is removed. */
-  readonly absentMinMs: number;
+  readonly noContactThresholdMs: number;
   /**
    * Minimum time for which a member must have been alive when it is removed to
    * count as expelled, which prevents it from being added again. It stays
    * expelled until it leaves gossip or has had the status "failed" for this
    * long.
    */
-  readonly expelledMinMs: number;
+  readonly expulsionThresholdMs: number;
   /**
    * Delay before a node is added or moved a second time. It doubles with each
    * change.
    */
-  readonly dampingFirstMs: number;
+  readonly initialDampingDelayMs: number;
   /** Upper limit of that delay. */
-  readonly dampingMaxMs: number;
+  readonly maxDampingDelayMs: number;
 }
 
 /** The default timeouts. */
 export const RECONCILE_CONFIG_DEFAULT: ReconcileConfig = {
-  aliveStableMs: 1_000,
-  leftGraceMs: 10 * 60 * 1000,
-  failedReapMs: 72 * 3600 * 1000,
-  absentMinMs: 10_000,
-  expelledMinMs: 5_000,
-  dampingFirstMs: 5_000,
-  dampingMaxMs: 600_000,
+  stabilizationPeriodMs: 1_000,
+  leaveGracePeriodMs: 10 * 60 * 1000,
+  failedMemberTimeoutMs: 72 * 3600 * 1000,
+  noContactThresholdMs: 10_000,
+  expulsionThresholdMs: 5_000,
+  initialDampingDelayMs: 5_000,
+  maxDampingDelayMs: 600_000,
 };
 
 /**
@@ -90,14 +90,14 @@ export interface ReconcileInput {
   >;
   /** The current time, on the same clock as `NodeView.sinceMs`. */
   readonly nowMs: number;
-  readonly memory: ReconcileMemory;
+  readonly state: ReconcileState;
   readonly config: ReconcileConfig;
 }
 
 /** The state that is carried from one call of `reconcile` to the next. */
-export interface ReconcileMemory {
+export interface ReconcileState {
   /** The time since which each absent member has not been alive. */
-  readonly goneSinceMs: ReadonlyMap<NodeId, number>;
+  readonly absentSinceMs: ReadonlyMap<NodeId, number>;
   /**
    * The number of recent additions and moves of each node, and the time of the
    * last one.
@@ -153,5 +153,5 @@ export interface ReconcileResult {
    */
   readonly reason: string | undefined;
   readonly findings: readonly Finding[];
-  readonly memory: ReconcileMemory;
+  readonly state: ReconcileState;
 }

@@ -14,10 +14,10 @@ import type { GossipLiveness } from "./node_view.ts";
 import { NO_EFFECT, type Plan, type RejectionReason } from "./plan.ts";
 import {
   createReachabilityCheck,
+  createVoterSet,
   hasQuorum,
   type LeaderView,
   type VoterSet,
-  voterSet,
 } from "./voter_set.ts";
 
 /** The plan for a change that affects the voters or their reachability. */
@@ -38,7 +38,7 @@ export type RemovalTarget =
   | { readonly kind: "ambiguous"; readonly ids: readonly NodeId[] };
 
 /** Looks up a member by ID or, failing that, by name. */
-export function findTarget(
+export function findRemovalTarget(
   configuration: Configuration,
   idOrName: string,
 ): RemovalTarget {
@@ -71,9 +71,9 @@ export function checkAutomaticRemoval(
   if (after.voters.length < AUTOMATIC_VOTERS_MIN) {
     return `fewer than ${AUTOMATIC_VOTERS_MIN} voters would remain`;
   }
-  const needed = majority(largestVoterCount);
-  if (after.reachable >= needed) return undefined;
-  return `only ${after.reachable} others are reachable, and a majority of ${largestVoterCount} voters is ${needed}`;
+  const requiredCount = majority(largestVoterCount);
+  if (after.reachable >= requiredCount) return undefined;
+  return `only ${after.reachable} others are reachable, and a majority of ${largestVoterCount} voters is ${requiredCount}`;
 }
 
 /**
@@ -90,21 +90,25 @@ export function planRemoval(
   },
 ): RemovalPlan {
   const isReachable = createReachabilityCheck(leader, gossip.leaving);
-  const before = voterSet(leader.configuration, isReachable);
+  const before = createVoterSet(leader.configuration, isReachable);
   const change = applyChange(leader.configuration, {
     kind: "remove",
     id: member.id,
   });
   const after = change.ok
-    ? voterSet(change.configuration, isReachable)
+    ? createVoterSet(change.configuration, isReachable)
     : before;
-  const alive = isReachable(member.id) ? describeAlive(leader, member) : "";
+  const aliveDescription = isReachable(member.id)
+    ? describeAlive(leader, member)
+    : "";
   const plan = {
     ...NO_EFFECT,
     change: `remove node ${member.name}`,
     member,
     voters: { before, after },
-    remarks: alive === "" ? [] : [`${member.name} ${alive}`],
+    remarks: aliveDescription === ""
+      ? []
+      : [`${member.name} ${aliveDescription}`],
   };
   const reject = (
     reason: RejectionReason,
@@ -123,8 +127,8 @@ export function planRemoval(
     const remedy = "remove an unreachable voter first";
     return reject("would_cost_quorum", describeQuorumLoss(after), remedy);
   }
-  if (alive !== "" && living === "refused") {
-    return reject("is_alive", `it ${alive}`, "stop it first");
+  if (aliveDescription !== "" && living === "refused") {
+    return reject("is_alive", `it ${aliveDescription}`, "stop it first");
   }
   if (leader.configurationIndex > leader.commitIndex) {
     const remedy = "try again in a moment";
@@ -142,8 +146,8 @@ export function planStop(
   member: Member,
   isReachable: (id: NodeId) => boolean,
 ): VoterPlan {
-  const before = voterSet(configuration, isReachable);
-  const after = voterSet(
+  const before = createVoterSet(configuration, isReachable);
+  const after = createVoterSet(
     configuration,
     (id) => id !== member.id && isReachable(id),
   );

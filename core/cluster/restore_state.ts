@@ -23,7 +23,7 @@ import { RESTORED_STATE_BYTES_MAX } from "../limits.ts";
 import type { CommandResult, ReplicatedState } from "./replicated_state.ts";
 
 /** The tag of this section. It is permanent. */
-export const RESTORED = 4;
+export const RESTORE = 4;
 
 /** A command for the restore section. */
 export type RestoreCommand =
@@ -39,6 +39,10 @@ export type RestoreCommand =
   | {
     readonly kind: "begin";
     readonly backup: string;
+    /**
+     * An upper bound on the cursor epochs in the backup. The name matches the
+     * field of the RPC request.
+     */
     readonly epochsBefore: number;
   }
   | { readonly kind: "end"; readonly backup: string };
@@ -59,10 +63,10 @@ const KINDS = ["part", "begin", "end"] as const;
 
 /** The progress of a restore in a Raft group. */
 export class RestoreState implements ReplicatedState {
-  readonly #sections: RestoreTarget;
+  readonly #target: RestoreTarget;
   #phase: typeof PHASES[number] = "none";
-  #backup = "";
-  #epochsBefore = 0;
+  #backupId = "";
+  #restoredEpochMax = 0;
   /**
    * The parts of the backup's state received so far. They are concatenated only
    * once.
@@ -70,15 +74,15 @@ export class RestoreState implements ReplicatedState {
   #parts: Uint8Array[] = [];
   #loadedBytes = 0;
 
-  constructor(sections: RestoreTarget) {
-    this.#sections = sections;
+  constructor(target: RestoreTarget) {
+    this.#target = target;
   }
 
   /**
    * Whether a restore is in progress, during which only the backup's records
    * are accepted.
    */
-  get isOpen(): boolean {
+  get isInProgress(): boolean {
     return this.#phase === "open";
   }
 
@@ -87,12 +91,12 @@ export class RestoreState implements ReplicatedState {
    * is none.
    */
   get backup(): string {
-    return this.#backup;
+    return this.#backupId;
   }
 
   /** An upper bound on the cursor epochs in the restored backup. */
-  get epochsBefore(): number {
-    return this.#epochsBefore;
+  get restoredEpochMax(): number {
+    return this.#restoredEpochMax;
   }
 
   /** Executes a restore command. The response is empty. */
@@ -101,7 +105,7 @@ export class RestoreState implements ReplicatedState {
       return this.#execute(decodeRestoreCommand(bytes));
     } catch (error) {
       if (!isProglogError(error)) throw error;
-      return rejection(error.code, error.message);
+      return createRejection(error.code, error.message);
     }
   }
 
@@ -113,7 +117,7 @@ export class RestoreState implements ReplicatedState {
     bytes: Uint8Array,
   ): { readonly state: Uint8Array } | Rejection | undefined {
     const { kind, backup } = decodeRestoreCommand(bytes);
-    if (kind !== "begin" || this.isOpen) return undefined;
+    if (kind !== "begin" || this.isInProgress) return undefined;
     return this.#checkBegin(backup) ?? { state: concatBytes(this.#parts) };
   }
 
@@ -121,24 +125,26 @@ export class RestoreState implements ReplicatedState {
    * Returns the reason why the restore cannot begin, or undefined if it can.
    */
   #checkBegin(backup: string): Rejection | undefined {
-    if (!this.#sections.isUnused()) return CLUSTER_NOT_EMPTY;
-    if (this.#phase !== "loading" || backup !== this.#backup) return SUPERSEDED;
+    if (!this.#target.isUnused()) return CLUSTER_NOT_EMPTY;
+    if (this.#phase !== "loading" || backup !== this.#backupId) {
+      return SUPERSEDED;
+    }
     return undefined;
   }
 
   #execute(command: RestoreCommand): CommandResult {
     const { kind, backup } = command;
-    if (this.isOpen && backup !== this.#backup) {
-      return restoreInProgress(this.#backup);
+    if (this.isInProgress && backup !== this.#backupId) {
+      return restoreInProgressRejection(this.#backupId);
     }
     switch (kind) {
       case "part":
-        return this.isOpen ? DONE : this.#load(command);
+        return this.isInProgress ? SUCCESS : this.#storePart(command);
       case "begin":
-        return this.isOpen ? DONE : this.#begin(command);
+        return this.isInProgress ? SUCCESS : this.#begin(command);
       case "end":
-        if (this.isOpen) this.#phase = "ended";
-        return DONE;
+        if (this.isInProgress) this.#phase = "ended";
+        return SUCCESS;
     }
   }
 
@@ -146,20 +152,20 @@ export class RestoreState implements ReplicatedState {
    * Stores one part of the backup's state. A repeat of the last part is
    * ignored.
    */
-  #load(
+  #storePart(
     { backup, position, bytes }: Extract<RestoreCommand, { kind: "part" }>,
   ): CommandResult {
-    if (!this.#sections.isUnused()) return CLUSTER_NOT_EMPTY;
+    if (!this.#target.isUnused()) return CLUSTER_NOT_EMPTY;
     if (position === 0) this.#clearParts();
-    else if (backup !== this.#backup) return SUPERSEDED;
-    else if (position + bytes.length === this.#loadedBytes) return DONE;
+    else if (backup !== this.#backupId) return SUPERSEDED;
+    else if (position + bytes.length === this.#loadedBytes) return SUCCESS;
     if (position !== this.#loadedBytes) return SUPERSEDED;
     if (position + bytes.length > RESTORED_STATE_BYTES_MAX) return TOO_LARGE;
     this.#phase = "loading";
-    this.#backup = backup;
+    this.#backupId = backup;
     this.#parts.push(bytes);
     this.#loadedBytes += bytes.length;
-    return DONE;
+    return SUCCESS;
   }
 
   #clearParts(): void {
@@ -168,15 +174,18 @@ export class RestoreState implements ReplicatedState {
   }
 
   #begin(
-    { backup, epochsBefore }: Extract<RestoreCommand, { kind: "begin" }>,
+    { backup, epochsBefore: restoredEpochMax }: Extract<
+      RestoreCommand,
+      { kind: "begin" }
+    >,
   ): CommandResult {
-    const rejected = this.#checkBegin(backup);
-    if (rejected !== undefined) return rejected;
-    this.#sections.install(concatBytes(this.#parts));
+    const rejection = this.#checkBegin(backup);
+    if (rejection !== undefined) return rejection;
+    this.#target.install(concatBytes(this.#parts));
     this.#phase = "open";
-    this.#epochsBefore = Math.max(this.#epochsBefore, epochsBefore);
+    this.#restoredEpochMax = Math.max(this.#restoredEpochMax, restoredEpochMax);
     this.#clearParts();
-    return DONE;
+    return SUCCESS;
   }
 
   /**
@@ -189,8 +198,8 @@ export class RestoreState implements ReplicatedState {
     if (this.#phase === "none") return new Uint8Array(0);
     const writer = new ByteWriter();
     writer.u8(PHASES.indexOf(this.#phase));
-    writer.text(this.#backup);
-    writer.varint(this.#epochsBefore);
+    writer.text(this.#backupId);
+    writer.varint(this.#restoredEpochMax);
     return concatBytes([writer.finish(), ...this.#parts]);
   }
 
@@ -200,14 +209,14 @@ export class RestoreState implements ReplicatedState {
    */
   reset(bytes: Uint8Array): void {
     this.#phase = "none";
-    this.#backup = "";
-    this.#epochsBefore = 0;
+    this.#backupId = "";
+    this.#restoredEpochMax = 0;
     this.#clearParts();
     if (bytes.length === 0) return;
     const reader = new ByteReader(bytes, "the restore state of a group");
     this.#phase = PHASES[reader.u8()] ?? reader.fail("its phase is unknown");
-    this.#backup = reader.text();
-    this.#epochsBefore = reader.varint();
+    this.#backupId = reader.text();
+    this.#restoredEpochMax = reader.varint();
     this.#parts = [reader.rest().slice()];
     this.#loadedBytes = this.#parts[0]?.length ?? 0;
   }
@@ -252,26 +261,29 @@ function decodeRestoreCommand(bytes: Uint8Array): RestoreCommand {
 
 type Rejection = Extract<CommandResult, { ok: false }>;
 
-const DONE: CommandResult = { ok: true, response: new Uint8Array(0) };
-const CLUSTER_NOT_EMPTY = rejection(
+const SUCCESS: CommandResult = { ok: true, response: new Uint8Array(0) };
+const CLUSTER_NOT_EMPTY = createRejection(
   "already_exists",
   "Cannot restore a backup here: this cluster has logs, records or cursors",
 );
-const SUPERSEDED = rejection(
+const SUPERSEDED = createRejection(
   "conflict",
   "Cannot continue this restore: another restore has started",
 );
-const TOO_LARGE = rejection(
+const TOO_LARGE = createRejection(
   "too_large",
   `Cannot restore a backup with more than ${RESTORED_STATE_BYTES_MAX} bytes of log, cursor and producer metadata`,
 );
 
-function rejection(reason: Rejection["reason"], message: string): Rejection {
+function createRejection(
+  reason: Rejection["reason"],
+  message: string,
+): Rejection {
   return { ok: false, reason, message };
 }
 
-function restoreInProgress(backup: string): Rejection {
-  return rejection(
+function restoreInProgressRejection(backup: string): Rejection {
+  return createRejection(
     "already_exists",
     `Cannot restore this backup here: backup ${backup} is being restored`,
   );

@@ -7,7 +7,7 @@ import { isProglogError } from "../errors.ts";
 import type { LogId } from "../ids.ts";
 import { decodeCursorCommand } from "./cursor_commands.ts";
 import { CURSORS, type CursorState } from "./cursors.ts";
-import { isInternal } from "./dead_log.ts";
+import { isInternal } from "./dead_letter_log.ts";
 import type { LogSettings } from "./log_settings.ts";
 import { type LogState, tryDecodeLogCommand } from "./logs.ts";
 import { QUEUE_EXPIRED_BYTES_MAX } from "../limits.ts";
@@ -74,18 +74,18 @@ export async function computeStartOffset(
     readonly records: RecordSearch;
   },
 ): Promise<number> {
-  const byAge = ageMaxMs === Infinity
+  const ageLimitOffset = ageMaxMs === Infinity
     ? log.startOffset
-    : spareOpenJobs(log, records.offsetAtTime(nowMs - ageMaxMs), queues);
+    : retainOpenJobs(log, records.offsetAtTime(nowMs - ageMaxMs), queues);
   // The size in the state is an estimate, so it only decides whether to search.
-  const bySize = log.sizeBytes <= bytesMax
+  const sizeLimitOffset = log.sizeBytes <= bytesMax
     ? log.startOffset
     : (await records.newest(bytesMax)).offset;
-  let start = Math.max(log.startOffset, byAge, bySize);
+  let start = Math.max(log.startOffset, ageLimitOffset, sizeLimitOffset);
   for (const { offset, holdBytesMax } of cursors) {
     if (holdBytesMax === 0 || offset >= start) continue;
-    const held = (await records.newest(holdBytesMax)).offset;
-    start = Math.min(start, Math.max(offset, held));
+    const holdOffset = (await records.newest(holdBytesMax)).offset;
+    start = Math.min(start, Math.max(offset, holdOffset));
   }
   return start;
 }
@@ -95,18 +95,21 @@ export async function computeStartOffset(
  * The distance is bounded, because any consumer can create a queue and abandon
  * it.
  */
-function spareOpenJobs(
+function retainOpenJobs(
   log: LogState,
-  byAge: number,
+  ageLimitOffset: number,
   queues: readonly QueueState[],
 ): number {
-  const firstOpen = queues.filter((queue) => !isInternal(queue)).map((
+  const firstOpenOffsets = queues.filter((queue) => !isInternal(queue)).map((
     { finished },
-  ) => finished.firstOpenFrom(log.startOffset));
-  const sparedMax = Math.floor(
+  ) => finished.nextOpenOffset(log.startOffset));
+  const retainedCountMax = Math.floor(
     QUEUE_EXPIRED_BYTES_MAX / averageRecordBytes(log),
   );
-  return Math.max(Math.min(byAge, ...firstOpen), byAge - sparedMax);
+  return Math.max(
+    Math.min(ageLimitOffset, ...firstOpenOffsets),
+    ageLimitOffset - retainedCountMax,
+  );
 }
 
 /**
@@ -121,9 +124,9 @@ export function findLogWithChangedLimits(encoded: Command): LogId | undefined {
     if (encoded.section === QUEUES) return findOpenedQueueLog(encoded.bytes);
     if (encoded.section !== CURSORS) return undefined;
     const command = decodeCursorCommand(encoded.bytes);
-    const mayHold = command.kind === "reset" ||
+    const mayRetainMore = command.kind === "reset" ||
       (command.kind === "put" && (command.holdBytesMax ?? 0) > 0);
-    return mayHold ? command.logId : undefined;
+    return mayRetainMore ? command.logId : undefined;
   } catch (error) {
     // A malformed command is rejected when it is applied, so it changes
     // nothing.

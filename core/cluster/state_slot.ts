@@ -36,20 +36,20 @@ export const HINT_BYTES = 16;
 /** The magic number and current format version of a slot. */
 export const SLOT_MAGIC = 0x706c7602;
 /** The magic number of version 1, in which the flags byte is always zero. */
-const SLOT_MAGIC_1 = 0x706c7601;
+const SLOT_MAGIC_V1 = 0x706c7601;
 const HINT_MAGIC = 0x706c6801;
-const ID_AT = 24;
-const FLAGS_AT = 280;
-const VOTE_AT = 512;
+const NODE_ID_OFFSET = 24;
+const FLAGS_OFFSET = 280;
+const VOTE_OFFSET = 512;
 
 /**
  * The flag for a node that may have lost acknowledged entries. The public
  * `HardState` type represents it as `memory: "doubtful"`, and its absence as
  * `memory: "whole"`.
  */
-const MAY_HAVE_LOST_ENTRIES = 1;
+const FLAG_MAY_HAVE_LOST_ENTRIES = 1;
 /** The flag for a node that acknowledges entries before it syncs them. */
-const UNSYNCED = 2;
+const FLAG_UNSYNCED = 2;
 
 /** The contents of a slot: Raft's hard state and the ID of the local node. */
 export interface Slot extends HardState {
@@ -72,11 +72,11 @@ export function encodeSlot(slot: Slot): Uint8Array {
   view.setUint32(0, SLOT_MAGIC);
   writeU64(view, 8, slot.generation);
   writeU64(view, 16, slot.term);
-  writeText(window, ID_AT, slot.nodeId);
-  const flags = (slot.memory === "doubtful" ? MAY_HAVE_LOST_ENTRIES : 0) +
-    (slot.isUnsynced ? UNSYNCED : 0);
-  view.setUint8(FLAGS_AT, flags);
-  writeText(window, VOTE_AT, slot.votedFor ?? "");
+  writeText(window, NODE_ID_OFFSET, slot.nodeId);
+  const flags = (slot.memory === "doubtful" ? FLAG_MAY_HAVE_LOST_ENTRIES : 0) +
+    (slot.isUnsynced ? FLAG_UNSYNCED : 0);
+  view.setUint8(FLAGS_OFFSET, flags);
+  writeText(window, VOTE_OFFSET, slot.votedFor ?? "");
   view.setUint32(4, crc32(bytes.subarray(8)));
   return bytes;
 }
@@ -87,18 +87,18 @@ export function encodeSlot(slot: Slot): Uint8Array {
 export function decodeSlot(window: ByteWindow): Slot | undefined {
   const { bytes, view } = window;
   const magic = view.getUint32(0);
-  if (magic !== SLOT_MAGIC && magic !== SLOT_MAGIC_1) return undefined;
+  if (magic !== SLOT_MAGIC && magic !== SLOT_MAGIC_V1) return undefined;
   if (view.getUint32(4) !== crc32(bytes.subarray(8))) return undefined;
-  const votedFor = readText(window, VOTE_AT);
+  const votedFor = readText(window, VOTE_OFFSET);
   return {
     generation: readU64(view, 8),
     term: term(readU64(view, 16)),
-    nodeId: readText(window, ID_AT),
+    nodeId: readText(window, NODE_ID_OFFSET),
     votedFor: votedFor === "" ? undefined : votedFor,
-    memory: (view.getUint8(FLAGS_AT) & MAY_HAVE_LOST_ENTRIES) === 0
+    memory: (view.getUint8(FLAGS_OFFSET) & FLAG_MAY_HAVE_LOST_ENTRIES) === 0
       ? "whole"
       : "doubtful",
-    isUnsynced: (view.getUint8(FLAGS_AT) & UNSYNCED) !== 0,
+    isUnsynced: (view.getUint8(FLAGS_OFFSET) & FLAG_UNSYNCED) !== 0,
   };
 }
 
@@ -106,7 +106,7 @@ export function decodeSlot(window: ByteWindow): Slot | undefined {
  * Returns the format version of a slot if its checksum is valid and the version
  * is not the current one, or undefined otherwise.
  */
-export function otherSlotVersion({ bytes, view }: ByteWindow) {
+export function detectOtherSlotVersion({ bytes, view }: ByteWindow) {
   return view.getUint32(4) === crc32(bytes.subarray(8))
     ? detectOtherVersion(bytes, SLOT_MAGIC)
     : undefined;

@@ -94,14 +94,16 @@ function inspectGroup(
   const sections = new Sections({});
   sections.reset(from.sections);
   let configuration = from.configurations.at(-1)?.configuration;
-  let last = from.at;
+  let last = from.lastIncluded;
   let damage: string | undefined;
-  for (const finding of walkLog(disk, `${group}/log`, from.at.index)) {
+  for (
+    const finding of walkLog(disk, `${group}/log`, from.lastIncluded.index)
+  ) {
     if (finding.kind === "segment") continue;
     if (finding.kind === "damage") {
       damage = `${finding.file} at byte ${finding.position}: ${finding.reason}`;
       // Damage before the stored state does not affect the result.
-      if (last.index > from.at.index) break;
+      if (last.index > from.lastIncluded.index) break;
       continue;
     }
     const { entry } = finding;
@@ -114,7 +116,9 @@ function inspectGroup(
   return {
     term: Math.max(stored.hardState.term, last.term),
     last,
-    committedIndex: logIndex(Math.max(stored.commitHint, from.at.index)),
+    committedIndex: logIndex(
+      Math.max(stored.commitHint, from.lastIncluded.index),
+    ),
     configuration: configuration ?? { members: [] },
     sections,
     damage,
@@ -130,7 +134,8 @@ function loadNewestState(disk: Disk, directory: string): AppliedState {
   const base = loadState(disk, { directory, name: BASE_NAME }) ?? emptyState();
   try {
     const checkpoint = loadState(disk, { directory, name: CHECKPOINT_NAME });
-    const isNewer = (checkpoint?.at.index ?? 0) > base.at.index;
+    const isNewer =
+      (checkpoint?.lastIncluded.index ?? 0) > base.lastIncluded.index;
     return checkpoint !== undefined && isNewer ? checkpoint : base;
   } catch (error) {
     // The checkpoint is only a cache; replaying from the base gives the same

@@ -8,7 +8,7 @@
  * a marker file identifies the new files as incomplete, and the next attempt
  * starts over.
  */
-import { decodeState1 } from "../cluster/format_1.ts";
+import { decodeStateV1 } from "../cluster/format_1.ts";
 import { isClusterId } from "../cluster/node_identity.ts";
 import { makeDirectoryDurably, replaceFileDurably } from "../directories.ts";
 import { crc32 } from "../crc32.ts";
@@ -189,7 +189,7 @@ async function writeGroup(
   const group = groupDirectory(to);
   const basePath = `${old}/${BASE_NAME}`;
   const base = disk.exists(basePath)
-    ? decodeState1(readFile(disk, basePath), basePath)
+    ? decodeStateV1(readFile(disk, basePath), basePath)
     : undefined;
   const source = new OldLog(disk, `${old}/log`, stored.commitHint);
   checkFreeSpace(options, source.sizeBytes);
@@ -198,7 +198,7 @@ async function writeGroup(
   const { log } = await Log.open({ disk, directory, random });
   let counts = { entryCount: 0, recordCount: 0 };
   try {
-    const start = base?.at ?? LOG_START;
+    const start = base?.lastIncluded ?? LOG_START;
     if (start.index > 0) await log.resetTo(start);
     const entries = source.entriesAfter(start, {
       isReset: base?.reason === "reset",

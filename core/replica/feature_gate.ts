@@ -7,17 +7,17 @@
  * entries have been applied. Their checks therefore hold in the order of the log.
  */
 import {
+  checkLevelIncrease,
   checkPin,
-  checkRaise,
   type Feature,
 } from "../cluster/feature_levels.ts";
 import {
-  levelLabelCommand,
-  pinCommand,
-  raiseCommand,
+  createLevelLabelCommand,
+  createPinCommand,
+  createRaiseLevelCommand,
 } from "../cluster/feature_state.ts";
 import type { Command, CommandResult } from "../cluster/replicated_state.ts";
-import { RESTORED } from "../cluster/restore_state.ts";
+import { RESTORE } from "../cluster/restore_state.ts";
 import type { Sections } from "../cluster/sections.ts";
 import { createContactCheck } from "../cluster/voter_set.ts";
 import { ProglogError, withOutcome } from "../errors.ts";
@@ -64,7 +64,7 @@ export class FeatureGate {
   execute(command: Command): Promise<CommandResult> {
     const { sections: { features }, proposals } = this.#parts;
     this.#addLevelLabel();
-    if (command.section === RESTORED) {
+    if (command.section === RESTORE) {
       return this.#inOrder(() => this.#restore(command));
     }
     const feature = features.findFeature(command.section);
@@ -76,7 +76,7 @@ export class FeatureGate {
 
   /**
    * Raises the cluster to the level of `feature`, if necessary. Rejects with
-   * the error from `checkRaise`, or like `Replica.execute`.
+   * the error from `checkLevelIncrease`, or like `Replica.execute`.
    */
   async require(feature: Feature): Promise<void> {
     if (feature.level <= this.#parts.sections.features.level) return;
@@ -93,7 +93,7 @@ export class FeatureGate {
       const pin = level ?? features.level;
       const error = checkPin(pin, features);
       if (error !== undefined) throw error;
-      const result = await proposals.execute(pinCommand(pin));
+      const result = await proposals.execute(createPinCommand(pin));
       if (result.ok) return;
       const message =
         `Cannot pin the feature level: the pin needs a label of the log "default". ${result.message}`;
@@ -104,7 +104,7 @@ export class FeatureGate {
   /** Removes the pin, if there is one. */
   async unpin(): Promise<void> {
     const { proposals } = this.#parts;
-    await this.#inOrder(() => proposals.execute(pinCommand(undefined)));
+    await this.#inOrder(() => proposals.execute(createPinCommand(undefined)));
   }
 
   /**
@@ -129,13 +129,13 @@ export class FeatureGate {
     const preview = sections.restored.preview(command.bytes);
     if (preview === undefined) return await proposals.execute(command);
     if ("ok" in preview) return preview;
-    const backup = sections.fresh();
+    const backup = sections.createEmpty();
     backup.reset(preview.state);
     const { pin } = sections.features;
     if (pin !== undefined && backup.features.pin !== pin) {
       throw pinLossError(pin);
     }
-    return await this.#executeAt(backup.features.asBackup, command);
+    return await this.#executeAt(backup.features.restoreRequirement, command);
   }
 
   async #executeAt(feature: Feature, command: Command): Promise<CommandResult> {
@@ -147,7 +147,7 @@ export class FeatureGate {
     const { sections: { features }, proposals, options } = this.#parts;
     if (feature.level <= features.level) return;
     this.#checkRaise(feature);
-    await proposals.execute(raiseCommand(feature));
+    await proposals.execute(createRaiseLevelCommand(feature));
     options.featureGate?.onRaised(feature);
     this.#addLevelLabel();
   }
@@ -163,7 +163,7 @@ export class FeatureGate {
         : options.featureGate?.announced(id) ?? {};
       return { name, supportedLevel, isUp: isUp && isResponsive(id) };
     });
-    const error = checkRaise(feature, { pin: features.pin, members });
+    const error = checkLevelIncrease(feature, { pin: features.pin, members });
     if (error !== undefined) throw error;
   }
 
@@ -179,7 +179,7 @@ export class FeatureGate {
     this.#labelTerm = term;
     // If the label fails to commit, the next command retries.
     const allowRetry = () => this.#labelTerm = undefined;
-    proposals.execute(levelLabelCommand())
+    proposals.execute(createLevelLabelCommand())
       .then(({ ok }) => ok && allowRetry(), allowRetry);
   }
 
@@ -202,7 +202,7 @@ export class FeatureGate {
   #checkLeader(): { readonly term: Term } {
     const { fence, leadership, sections } = this.#parts;
     const error = fence.error ??
-      sections.checkCommand(levelLabelCommand());
+      sections.checkCommand(createLevelLabelCommand());
     if (error !== undefined) throw error;
     if (leadership.role !== "leader") throw notLeaderError(leadership.leaderId);
     return { term: leadership.term };

@@ -122,7 +122,7 @@ export class MissingRecords {
     const { options, installer } = this.#parts;
     const number = this.#searchNumber;
     const nameChangeCount = this.#logs.nameChangeCount;
-    const candidates = this.#logs.withRecords(({ firstIndex }) =>
+    const candidates = this.#logs.scanNonEmptyLogs(({ firstIndex }) =>
       firstIndex <= this.#baseIndex
     );
     let gap: RecordGap | undefined;

@@ -157,7 +157,9 @@ export class Retention {
   async #deleteExpiredLogs(isCurrent: (id: LogId) => boolean): Promise<void> {
     const { logs } = this.#parts.sections;
     const nowMs = this.#nowFor(Infinity);
-    const ended = [...logs.withLabels()].filter((log) => isExpired(log, nowMs));
+    const ended = [...logs.labeledLogs()].filter((log) =>
+      isExpired(log, nowMs)
+    );
     for (const { id } of ended) {
       if (!isCurrent(id)) continue;
       await this.#execute({ kind: "delete", id }).catch(ignoreDeleted);
@@ -172,7 +174,9 @@ export class Retention {
       [...cursors.values()].filter(({ holdBytesMax }) => holdBytesMax > 0),
       ({ logId }) => logId,
     );
-    for (const id of logs.withRecords((log) => this.#mayBeOverLimit(log))) {
+    for (
+      const id of logs.scanNonEmptyLogs((log) => this.#mayBeOverLimit(log))
+    ) {
       await this.#slicer.yieldIfDue();
       if (!this.#knowsLimits) throw notLeaderError(undefined);
       const log = id === undefined ? undefined : logs.get(id);
@@ -304,9 +308,9 @@ export class Retention {
     if (missing.exist || isSuspended) return;
     const { sizeBytes = 0 } = logs.get(id) ?? {};
     const { bytes } = await reader.newest(id, Infinity);
-    const missingBytes = bytes - sizeBytes;
-    if (Math.abs(missingBytes) <= SIZE_ERROR_MAX * bytes) return;
-    await this.#execute({ kind: "adjust_size", id, missingBytes });
+    const deltaBytes = bytes - sizeBytes;
+    if (Math.abs(deltaBytes) <= SIZE_ERROR_MAX * bytes) return;
+    await this.#execute({ kind: "adjust_size", id, deltaBytes });
   }
 
   async #execute(command: LogCommand): Promise<void> {

@@ -230,7 +230,7 @@ export class SegmentReclaimer {
     return logIndex(
       Math.min(
         logs.firstLiveIndex(),
-        logs.firstIndexOfUnknownLogs,
+        logs.firstUnknownLogIndex,
         this.#firstUnapplied,
       ),
     );
@@ -272,7 +272,7 @@ export class SegmentReclaimer {
     const { snapshots, pendingEntries, repair, log, space } = this.#parts;
     return this.#serialize(async () => {
       const index = logIndex(plan() - 1);
-      if (index <= snapshots.current.at.index) return;
+      if (index <= snapshots.current.lastIncluded.index) return;
       assert(
         index <= pendingEntries.applied.index,
         `Cannot drop entry ${index}: it has not been applied`,
@@ -301,7 +301,7 @@ export class SegmentReclaimer {
     const { snapshots, options, log, space } = this.#parts;
     // Two logs are identical up to an entry that both nodes know to be
     // committed.
-    const { index } = base.at;
+    const { index } = base.lastIncluded;
     if (index >= this.#firstUnapplied || index > log.durableIndex) return;
     const state = await snapshots.adopt(base, space);
     if (state === undefined) return;
@@ -317,7 +317,7 @@ export class SegmentReclaimer {
    */
   async #startWith(state: AppliedState): Promise<void> {
     const { snapshots, pendingEntries, view, loop, log, missing } = this.#parts;
-    const { index } = state.at;
+    const { index } = state.lastIncluded;
     await loop.call(() => {
       if (snapshots.current !== state) return;
       view.startWith(state);
@@ -325,7 +325,7 @@ export class SegmentReclaimer {
       missing.check();
     });
     assert(
-      index <= snapshots.current.at.index,
+      index <= snapshots.current.lastIncluded.index,
       `Cannot drop entry ${index}: no durable snapshot covers it`,
     );
     await log.dropBefore(logIndex(index + 1));

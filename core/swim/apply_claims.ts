@@ -10,16 +10,16 @@ import { isPlainName } from "../names.ts";
 import { incarnationMax } from "./ceilings.ts";
 import { MEMBERS_MAX } from "./swim_limits.ts";
 import { type Member, toEndpoint } from "./members.ts";
-import { hasOtherAddress, judgeAddressChange } from "./moves.ts";
+import { hasOtherAddress, resolveAddressChange } from "./address_changes.ts";
 import {
   compareClaims,
   isGone,
-  judgeAccusation,
   refutingIncarnation,
+  resolveAccusation,
 } from "./precedence.ts";
 import {
   adjustHealth,
-  ownMember,
+  getLocalMember,
   type SwimState,
   wallMs,
 } from "./swim_state.ts";
@@ -57,21 +57,21 @@ export function applyAlive(state: SwimState, claim: Alive): void {
   if (!isValidAlive(alive) || !isPlainName(claim.node)) return;
   const known = state.members.get(alive.node);
   if (known === undefined) return addMember(state, alive);
-  const isMoved = hasOtherAddress(known, alive);
-  if (isMoved) {
-    const verdict = judgeAddressChange(state, known, alive);
+  const hasMoved = hasOtherAddress(known, alive);
+  if (hasMoved) {
+    const verdict = resolveAddressChange(state, known, alive);
     if (verdict === "refute") {
       state.delegate.onNotice("Refuting an earlier claim about this node");
       return refute(state, alive.incarnation);
     }
     if (verdict === "ignore") return;
   }
-  if (alive.node === state.config.name) return applyOwnAlive(state, alive);
+  if (alive.node === state.config.name) return applyLocalAlive(state, alive);
   const isNewer = compareClaims(
     { status: "alive", incarnation: alive.incarnation },
     known,
   ) > 0;
-  if (isNewer || isMoved) acceptAlive(state, known, alive);
+  if (isNewer || hasMoved) acceptAlive(state, known, alive);
 }
 
 /** Applies a claim that a member is suspect, dead or has left. */
@@ -79,7 +79,7 @@ export function applyAccusation(state: SwimState, claim: Accusation): void {
   const known = state.members.get(claim.node);
   if (known === undefined) return;
   if (claim.node === state.config.name && state.phase === "running") {
-    if (judgeAccusation(known, claim.incarnation) === "refute") {
+    if (resolveAccusation(known, claim.incarnation) === "refute") {
       state.delegate.onNotice(
         `Refuting a claim that this node is ${claim.kind}`,
       );
@@ -94,7 +94,7 @@ export function applyAccusation(state: SwimState, claim: Accusation): void {
   );
   if (order > 0) acceptAccusation(state, known, { ...claim, status });
   else if (status === "suspect" && order === 0) {
-    confirm(state, known, claim);
+    applyConfirmation(state, known, claim);
   }
 }
 
@@ -115,10 +115,13 @@ export function tickSuspicions(state: SwimState): void {
 
 /**
  * Broadcasts that this node is alive, with an incarnation higher than
- * `accused`.
+ * `accusedIncarnation`.
  */
-function refute(state: SwimState, accused: number): void {
-  state.incarnation = refutingIncarnation(state.incarnation, accused);
+function refute(state: SwimState, accusedIncarnation: number): void {
+  state.incarnation = refutingIncarnation(
+    state.incarnation,
+    accusedIncarnation,
+  );
   adjustHealth(state, 1);
   announceAlive(state);
 }
@@ -127,13 +130,13 @@ function refute(state: SwimState, accused: number): void {
  * Reloads the local metadata and broadcasts it with the current incarnation.
  */
 export function announceAlive(state: SwimState): void {
-  const own = ownMember(state);
+  const localMember = getLocalMember(state);
   const meta = state.delegate.meta();
-  const isUpdate = !equalBytes(own.meta, meta);
-  own.meta = meta;
-  own.incarnation = state.incarnation;
-  queueAlive(state, own);
-  if (isUpdate) state.delegate.onUpdate(own);
+  const hasChanged = !equalBytes(localMember.meta, meta);
+  localMember.meta = meta;
+  localMember.incarnation = state.incarnation;
+  queueAlive(state, localMember);
+  if (hasChanged) state.delegate.onUpdate(localMember);
 }
 
 /** Broadcasts that this node has left, as a "dead" claim about itself. */
@@ -155,9 +158,11 @@ function withDefaultPort(state: SwimState, claim: Alive): Alive {
 
 /** Reports whether a claim has a valid protocol version range and address. */
 function isValidAlive(alive: Alive): boolean {
-  const [pmin, pmax] = alive.versions;
-  if (pmin === undefined || pmax === undefined) return false;
-  if (pmin === 0 || pmax === 0 || pmin > pmax) return false;
+  const [protocolMin, protocolMax] = alive.versions;
+  if (protocolMin === undefined || protocolMax === undefined) return false;
+  if (protocolMin === 0 || protocolMax === 0 || protocolMin > protocolMax) {
+    return false;
+  }
   return toEndpoint(alive.address, alive.port) !== undefined;
 }
 
@@ -186,18 +191,20 @@ function addMember(state: SwimState, alive: Alive): void {
  * Handles an alive claim with this node's name and address. It may stem from
  * before a restart, and is refuted if it differs from the current state.
  */
-function applyOwnAlive(state: SwimState, alive: Alive): void {
-  const own = ownMember(state);
-  if (isGone(own.status) || alive.incarnation < own.incarnation) return;
-  const isSame = alive.incarnation === own.incarnation &&
-    equalBytes(alive.meta, own.meta) &&
-    equalBytes(alive.versions, own.versions);
+function applyLocalAlive(state: SwimState, alive: Alive): void {
+  const localMember = getLocalMember(state);
+  if (
+    isGone(localMember.status) || alive.incarnation < localMember.incarnation
+  ) return;
+  const isSame = alive.incarnation === localMember.incarnation &&
+    equalBytes(alive.meta, localMember.meta) &&
+    equalBytes(alive.versions, localMember.versions);
   if (!isSame) refute(state, alive.incarnation);
 }
 
 function acceptAlive(state: SwimState, member: Member, alive: Alive): void {
   const wasGone = isGone(member.status);
-  const isUpdate = hasOtherAddress(member, alive) ||
+  const hasChanged = hasOtherAddress(member, alive) ||
     !equalBytes(member.meta, alive.meta);
   // Copy the bytes, because they are views into the received packet.
   member.address = alive.address.slice();
@@ -209,7 +216,7 @@ function acceptAlive(state: SwimState, member: Member, alive: Alive): void {
   setStatus(state, member, "alive");
   queueAlive(state, member);
   if (wasGone) state.delegate.onJoin(member);
-  else if (isUpdate) state.delegate.onUpdate(member);
+  else if (hasChanged) state.delegate.onUpdate(member);
 }
 
 function acceptAccusation(
@@ -217,17 +224,27 @@ function acceptAccusation(
   member: Member,
   claim: Accusation & { readonly status: NodeStatus },
 ): void {
-  const before = member.status;
+  const previousStatus = member.status;
   member.incarnation = claim.incarnation;
   setStatus(state, member, claim.status);
-  if (claim.status === "suspect") suspect(state, member, claim.from);
+  if (claim.status === "suspect") {
+    startOrConfirmSuspicion(state, member, claim.from);
+  }
   queueAccusation(state, claim);
-  if (isGone(before) && !isGone(claim.status)) state.delegate.onJoin(member);
-  if (!isGone(before) && isGone(claim.status)) state.delegate.onLeave(member);
+  if (isGone(previousStatus) && !isGone(claim.status)) {
+    state.delegate.onJoin(member);
+  }
+  if (!isGone(previousStatus) && isGone(claim.status)) {
+    state.delegate.onLeave(member);
+  }
 }
 
 /** Starts a suspicion timer for a member, or confirms the running one. */
-function suspect(state: SwimState, member: Member, from: string): void {
+function startOrConfirmSuspicion(
+  state: SwimState,
+  member: Member,
+  from: string,
+): void {
   const existing = state.suspicions.get(member.name);
   if (existing !== undefined) {
     confirmSuspicion(existing, from);
@@ -235,7 +252,7 @@ function suspect(state: SwimState, member: Member, from: string): void {
   }
   const suspicion = startSuspicion(state.config.timings, {
     from,
-    members: state.members.size,
+    memberCount: state.members.size,
     nowMs: state.nowMs,
   });
   state.suspicions.set(member.name, suspicion);
@@ -245,7 +262,11 @@ function suspect(state: SwimState, member: Member, from: string): void {
  * Counts a claim as confirmation of a running suspicion, and rebroadcasts it if
  * it is new.
  */
-function confirm(state: SwimState, member: Member, claim: Accusation): void {
+function applyConfirmation(
+  state: SwimState,
+  member: Member,
+  claim: Accusation,
+): void {
   const suspicion = state.suspicions.get(member.name);
   if (suspicion === undefined) return;
   if (confirmSuspicion(suspicion, claim.from)) queueAccusation(state, claim);

@@ -22,11 +22,14 @@ export interface PacketBudget {
 }
 
 /**
- * Returns how many times a message is transmitted in a cluster of `members`
+ * Returns how many times a message is transmitted in a cluster of `memberCount`
  * nodes.
  */
-export function transmissionsMax(multiplier: number, members: number): number {
-  return multiplier * Math.ceil(Math.log10(members + 1));
+export function transmissionsMax(
+  multiplier: number,
+  memberCount: number,
+): number {
+  return multiplier * Math.ceil(Math.log10(memberCount + 1));
 }
 
 /** A bounded priority queue of broadcasts. */
@@ -35,7 +38,7 @@ export class BroadcastQueue {
   readonly #byKey = new Map<string, Broadcast>();
   /**
    * The broadcasts grouped by transmission count. Each tier is sorted by
-   * `compare`.
+   * `compareBroadcasts`.
    */
   readonly #tiers: Broadcast[][] = [];
   #nextId = 1;
@@ -81,12 +84,12 @@ export class BroadcastQueue {
   /**
    * Returns the messages that fit in one packet and counts them as transmitted.
    */
-  take(budget: PacketBudget, members: number): Uint8Array[] {
+  take(budget: PacketBudget, memberCount: number): Uint8Array[] {
     if (this.#byKey.size === 0) return [];
     const taken: Broadcast[] = [];
     let remainingBytes = budget.limitBytes;
     for (const tier of this.#tiers) {
-      let i = firstThatFits(tier, remainingBytes - budget.overheadBytes);
+      let i = findFirstFitting(tier, remainingBytes - budget.overheadBytes);
       while (i < tier.length && taken.length < budget.countMax) {
         const broadcast = tier[i]!;
         if (broadcast.bytes.length + budget.overheadBytes > remainingBytes) {
@@ -98,16 +101,17 @@ export class BroadcastQueue {
         tier.splice(i, 1);
       }
     }
-    this.#countAsSent(taken, members);
+    this.#countAsSent(taken, memberCount);
     return taken.map((broadcast) => broadcast.bytes);
   }
 
-  #countAsSent(taken: readonly Broadcast[], members: number): void {
-    const sentMax = transmissionsMax(this.#multiplier, members);
+  #countAsSent(taken: readonly Broadcast[], memberCount: number): void {
+    const transmitLimit = transmissionsMax(this.#multiplier, memberCount);
     for (const broadcast of taken) {
       broadcast.transmitCount++;
-      if (broadcast.transmitCount >= sentMax) this.#byKey.delete(broadcast.key);
-      else this.#insert(broadcast);
+      if (broadcast.transmitCount >= transmitLimit) {
+        this.#byKey.delete(broadcast.key);
+      } else this.#insert(broadcast);
     }
   }
 
@@ -119,7 +123,7 @@ export class BroadcastQueue {
 }
 
 /** Orders broadcasts longest first, then newest first. No two compare equal. */
-function compare(a: Broadcast, b: Broadcast): number {
+function compareBroadcasts(a: Broadcast, b: Broadcast): number {
   return b.bytes.length - a.bytes.length || b.id - a.id;
 }
 
@@ -127,18 +131,24 @@ function findPosition(
   tier: readonly Broadcast[],
   broadcast: Broadcast,
 ): number {
-  return lowestIndex(tier, (other) => compare(other, broadcast) >= 0);
+  return binarySearch(
+    tier,
+    (other) => compareBroadcasts(other, broadcast) >= 0,
+  );
 }
 
-function firstThatFits(tier: readonly Broadcast[], limitBytes: number): number {
-  return lowestIndex(tier, (other) => other.bytes.length <= limitBytes);
+function findFirstFitting(
+  tier: readonly Broadcast[],
+  limitBytes: number,
+): number {
+  return binarySearch(tier, (other) => other.bytes.length <= limitBytes);
 }
 
 /**
  * Returns the first index at which `predicate` is true, by binary search. It
  * must also be true at all later indexes.
  */
-function lowestIndex(
+function binarySearch(
   tier: readonly Broadcast[],
   predicate: (broadcast: Broadcast) => boolean,
 ): number {

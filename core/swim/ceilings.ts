@@ -16,12 +16,12 @@ const EPOCH_MS = 1_577_836_800_000;
  * The minimum ceiling, for nodes whose clock is before or shortly after the
  * epoch.
  */
-const FLOOR = 2 ** 20;
+const CEILING_MIN = 2 ** 20;
 /**
  * Allowance for clock skew, and for a refutation being one above the
  * accusation.
  */
-const SLACK_MS = 60_000;
+const SKEW_ALLOWANCE_MS = 60_000;
 
 /**
  * Returns the highest acceptable incarnation. It rises by one per second, so it
@@ -29,11 +29,11 @@ const SLACK_MS = 60_000;
  */
 export function incarnationMax(
   wallMs: number,
-  claim: "alive" | "accusation",
+  claimKind: "alive" | "accusation",
 ): number {
-  const slackMs = claim === "alive" ? SLACK_MS : 0;
-  const seconds = Math.floor((wallMs + slackMs - EPOCH_MS) / 1_000);
-  return Math.max(FLOOR + slackMs / 1_000, seconds);
+  const allowanceMs = claimKind === "alive" ? SKEW_ALLOWANCE_MS : 0;
+  const seconds = Math.floor((wallMs + allowanceMs - EPOCH_MS) / 1_000);
+  return Math.max(CEILING_MIN + allowanceMs / 1_000, seconds);
 }
 
 /**
@@ -41,5 +41,8 @@ export function incarnationMax(
  * and stays far below 2^53.
  */
 export function lamportMax(wallMs: number): number {
-  return Math.max(FLOOR, Math.floor(wallMs + SLACK_MS - EPOCH_MS));
+  return Math.max(
+    CEILING_MIN,
+    Math.floor(wallMs + SKEW_ALLOWANCE_MS - EPOCH_MS),
+  );
 }

@@ -15,7 +15,7 @@ export interface Claim {
   readonly incarnation: number;
 }
 
-const RANK: Readonly<Record<NodeStatus, number>> = {
+const STATUS_RANK: Readonly<Record<NodeStatus, number>> = {
   alive: 0,
   suspect: 1,
   dead: 2,
@@ -27,7 +27,8 @@ const RANK: Readonly<Record<NodeStatus, number>> = {
  * wins, and 0 if they are equal.
  */
 export function compareClaims(a: Claim, b: Claim): number {
-  return a.incarnation - b.incarnation || RANK[a.status] - RANK[b.status];
+  return a.incarnation - b.incarnation ||
+    STATUS_RANK[a.status] - STATUS_RANK[b.status];
 }
 
 /** Reports whether a status means that the member is dead or has left. */
@@ -45,7 +46,7 @@ export interface KnownMember extends Claim {
  * address ("move"), or the two are in "conflict". A name is released when its
  * member leaves or has been dead for `reclaimMs`.
  */
-export function judgeTakeover(
+export function resolveTakeover(
   known: KnownMember,
   options: { nowMs: number; reclaimMs: number },
 ): "move" | "conflict" {
@@ -60,11 +61,13 @@ export function judgeTakeover(
  * Decides whether to refute an accusation (a suspect or dead claim) against the
  * local node. It is ignored if it is stale or the node has left.
  */
-export function judgeAccusation(
-  own: Claim,
+export function resolveAccusation(
+  localClaim: Claim,
   accusedIncarnation: number,
 ): "ignore" | "refute" {
-  if (accusedIncarnation < own.incarnation || isGone(own.status)) {
+  if (
+    accusedIncarnation < localClaim.incarnation || isGone(localClaim.status)
+  ) {
     return "ignore";
   }
   return "refute";
@@ -74,6 +77,9 @@ export function judgeAccusation(
  * Returns an incarnation that is higher than both the node's own and the
  * accused one.
  */
-export function refutingIncarnation(own: number, accused: number): number {
-  return Math.max(own, accused) + 1;
+export function refutingIncarnation(
+  localIncarnation: number,
+  accusedIncarnation: number,
+): number {
+  return Math.max(localIncarnation, accusedIncarnation) + 1;
 }

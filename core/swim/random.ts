@@ -15,26 +15,26 @@ export function shuffle<T>(random: Random, items: T[]): void {
 }
 
 /**
- * Returns up to `count` distinct random items that satisfy `accepts`. The
+ * Returns up to `count` distinct random items that satisfy `predicate`. The
  * number of draws is bounded, so the cost does not depend on the list's length,
  * but fewer items may be returned than exist.
  */
 export function pickRandom<T>(
   random: Random,
   items: readonly T[],
-  options: { count: number; accepts: (item: T) => boolean },
+  options: { count: number; predicate: (item: T) => boolean },
 ): T[] {
   const picked: T[] = [];
   // For a short list, shuffling is cheap and finds every eligible item.
   if (items.length <= 3 * options.count) {
-    const order = [...items];
-    shuffle(random, order);
-    return order.filter(options.accepts).slice(0, options.count);
+    const shuffled = [...items];
+    shuffle(random, shuffled);
+    return shuffled.filter(options.predicate).slice(0, options.count);
   }
-  const draws = Math.max(3 * options.count, 12);
-  for (let i = 0; i < draws && picked.length < options.count; i++) {
+  const drawCountMax = Math.max(3 * options.count, 12);
+  for (let i = 0; i < drawCountMax && picked.length < options.count; i++) {
     const item = items[randomBelow(random, items.length)]!;
-    if (!picked.includes(item) && options.accepts(item)) picked.push(item);
+    if (!picked.includes(item) && options.predicate(item)) picked.push(item);
   }
   return picked;
 }

@@ -24,15 +24,15 @@ export interface SuspicionTimings {
   readonly probeIntervalMs: number;
 }
 
-/** Starts a suspicion raised by `from` in a cluster of `members` nodes. */
+/** Starts a suspicion raised by `from` in a cluster of `memberCount` nodes. */
 export function startSuspicion(
   timings: SuspicionTimings,
-  input: { from: string; members: number; nowMs: number },
+  input: { from: string; memberCount: number; nowMs: number },
 ): Suspicion {
   // Expect no confirmations if the cluster is too small to provide them.
   const expected = timings.suspicionMultiplier - 2;
-  const expectedConfirmations = input.members - 2 < expected ? 0 : expected;
-  const minMs = suspicionMinMs(timings, input.members);
+  const expectedConfirmations = input.memberCount - 2 < expected ? 0 : expected;
+  const minMs = suspicionMinMs(timings, input.memberCount);
   const maxMs = timings.suspicionMaxMultiplier * minMs;
   return {
     startedAtMs: input.nowMs,
@@ -57,12 +57,14 @@ export function confirmSuspicion(suspicion: Suspicion, from: string): boolean {
   return true;
 }
 
-/** Returns the minimum suspicion timeout for a cluster of `members` nodes. */
+/**
+ * Returns the minimum suspicion timeout for a cluster of `memberCount` nodes.
+ */
 export function suspicionMinMs(
   timings: SuspicionTimings,
-  members: number,
+  memberCount: number,
 ): number {
-  const scale = Math.max(1, Math.log10(Math.max(1, members)));
+  const scale = Math.max(1, Math.log10(Math.max(1, memberCount)));
   return timings.suspicionMultiplier * scale * timings.probeIntervalMs;
 }
 

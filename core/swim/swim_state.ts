@@ -119,7 +119,7 @@ export interface Probe {
   /** The time at which the current stage times out. */
   stageEndsAtMs: number;
   nacksExpected: number;
-  nacks: number;
+  nacksReceived: number;
 }
 
 /** A probe in flight on behalf of another member. */
@@ -191,8 +191,11 @@ export function nextSeqNo(state: SwimState): number {
  * `healthMax`.
  */
 export function adjustHealth(state: SwimState, delta: number): void {
-  const highest = state.config.timings.healthMax - 1;
-  state.healthScore = Math.min(highest, Math.max(0, state.healthScore + delta));
+  const scoreMax = state.config.timings.healthMax - 1;
+  state.healthScore = Math.min(
+    scoreMax,
+    Math.max(0, state.healthScore + delta),
+  );
 }
 
 /**
@@ -204,6 +207,6 @@ export function wallMs(state: SwimState): number {
 }
 
 /** Returns the local node's entry, which exists once the node has started. */
-export function ownMember(state: SwimState): Member {
+export function getLocalMember(state: SwimState): Member {
   return state.members.get(state.config.name)!;
 }

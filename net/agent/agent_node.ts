@@ -10,18 +10,18 @@ import {
 } from "../../core/cluster/node_view.ts";
 import { type Plan, throwIfRejected } from "../../core/cluster/plan.ts";
 import {
-  findTarget,
+  findRemovalTarget,
   planRemoval,
   planStop,
   type RemovalPlan,
 } from "../../core/cluster/removal.ts";
 import type { ReplicaStatus } from "../../core/cluster/replica_status.ts";
-import { servedMembers } from "../../core/cluster/served_members.ts";
+import { listAdvertisedMembers } from "../../core/cluster/advertised_members.ts";
 import {
+  CONTACT_TIMEOUT_MS,
   createReachabilityCheck,
+  createVoterSet,
   describeMissingQuorum,
-  SILENT_MAX_MS,
-  voterSet,
 } from "../../core/cluster/voter_set.ts";
 import { ProglogError } from "../../core/errors.ts";
 import {
@@ -152,7 +152,7 @@ export class AgentNode implements Node, LeaderFinder {
     const status = this.#replica.status();
     const { gossip, cluster } = this.#options;
     const nodes = toNodeViews(gossip.members());
-    return servedMembers(status.configuration, nodes, {
+    return listAdvertisedMembers(status.configuration, nodes, {
       clusterId: this.clusterId,
       linkedAt: (id) => cluster.links?.linkedAt(id),
     })
@@ -262,7 +262,7 @@ function toleranceOf(
   { leaving }: GossipLiveness,
 ): number | undefined {
   if (role !== "leader") return undefined;
-  return voterSet(
+  return createVoterSet(
     configuration,
     createReachabilityCheck({ id, peers }, leaving),
   )
@@ -308,7 +308,7 @@ function furthest(
   const voters = voterIds(configuration);
   return followers
     .filter(({ id, isHeard, silentMs }) =>
-      voters.includes(id) && isHeard && silentMs <= SILENT_MAX_MS
+      voters.includes(id) && isHeard && silentMs <= CONTACT_TIMEOUT_MS
     )
     .toSorted((a, b) => b.matchIndex - a.matchIndex)[0]?.id;
 }
@@ -431,10 +431,10 @@ function leaderStatus(replica: Replica): ReplicaStatus {
 }
 
 function findMember(
-  configuration: Parameters<typeof findTarget>[0],
+  configuration: Parameters<typeof findRemovalTarget>[0],
   idOrName: string,
 ): RaftMember {
-  const target = findTarget(configuration, idOrName);
+  const target = findRemovalTarget(configuration, idOrName);
   switch (target.kind) {
     case "found":
       return target.member;

@@ -29,7 +29,7 @@ import { createRandom } from "../os/random.ts";
 import { GossipNode } from "../gossip/node.ts";
 import { dnsResolver } from "../gossip/dns_resolver.ts";
 import { Keyring } from "../gossip/keyring.ts";
-import { gossipListener } from "../gossip/socket_transport.ts";
+import { createGossipListener } from "../gossip/socket_transport.ts";
 
 export type {
   GossipEvent,
@@ -72,7 +72,7 @@ export interface MemberlistOptions {
   readonly onEvent?: (event: GossipEvent) => void;
 }
 
-const OPTIONS = {
+const OPTION_CHECKS = {
   name: text,
   bindAddr: text,
   advertiseAddr: optional(text),
@@ -91,9 +91,9 @@ function parseTag(value: unknown, name: string): string {
  * Creates and starts a node. It forms a cluster of one until it joins others.
  */
 export async function createMemberlist(
-  memberlist: MemberlistOptions,
+  rawOptions: MemberlistOptions,
 ): Promise<GossipNode> {
-  const options = readOptions(memberlist, OPTIONS, {
+  const options = readOptions(rawOptions, OPTION_CHECKS, {
     call: "createMemberlist()",
     critical: ["secretKey"],
   });
@@ -116,9 +116,9 @@ export async function createMemberlist(
       scheduler,
       random: createRandom(),
       resolver: dnsResolver,
-      listen: gossipListener({
+      listen: createGossipListener({
         scheduler,
-        onTrouble: (text) => onEvent({ kind: "notice", text }),
+        onError: (text) => onEvent({ kind: "notice", text }),
       }),
     },
     onEvent,

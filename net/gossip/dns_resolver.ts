@@ -11,8 +11,8 @@ import type { Resolver } from "./types.ts";
 export const dnsResolver: Resolver = {
   async addresses(host: string): Promise<readonly string[]> {
     if (parseIp(host) !== undefined) return [host];
-    const found = await dns.lookup(host, { all: true });
-    return found.map(({ address }) => address);
+    const results = await dns.lookup(host, { all: true });
+    return results.map(({ address }) => address);
   },
 
   async services(name: string): Promise<readonly Endpoint[]> {

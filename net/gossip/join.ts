@@ -48,14 +48,14 @@ export interface JoinRequest {
     readonly resolver: Resolver;
   };
   /** A signal that is aborted when the node stops. */
-  readonly stopped: AbortSignal;
+  readonly stopSignal: AbortSignal;
   /**
    * Contacts one address. Resolves to an error message, or to undefined on
    * success.
    */
-  attempt(to: Endpoint): Promise<string | undefined>;
+  contact(to: Endpoint): Promise<string | undefined>;
   /** Receives a diagnostic message after each failed round. */
-  notice(text: string): void;
+  onNotice(text: string): void;
   /** Called with the result of each round. */
   onRound?(round: SeedRound): void;
 }
@@ -68,47 +68,48 @@ export async function joinCluster(
   request: JoinRequest,
 ): Promise<JoinOutcome> {
   const { scheduler } = request.environment;
-  const ended = deferred<"timed_out" | "stopped">();
-  const cancel = request.timeoutMs === undefined
+  const interruption = deferred<"timed_out" | "stopped">();
+  const cancelTimer = request.timeoutMs === undefined
     ? () => {}
-    : scheduler.after(request.timeoutMs, () => ended.resolve("timed_out"));
-  const onStop = () => ended.resolve("stopped");
-  request.stopped.addEventListener("abort", onStop);
+    : scheduler.after(request.timeoutMs, () =>
+      interruption.resolve("timed_out"));
+  const onStop = () => interruption.resolve("stopped");
+  request.stopSignal.addEventListener("abort", onStop);
   try {
-    return await joinRounds(request, ended.promise);
+    return await joinRounds(request, interruption.promise);
   } finally {
-    cancel();
-    request.stopped.removeEventListener("abort", onStop);
+    cancelTimer();
+    request.stopSignal.removeEventListener("abort", onStop);
   }
 }
 
 async function joinRounds(
   request: JoinRequest,
-  ended: Promise<"timed_out" | "stopped">,
+  interruption: Promise<"timed_out" | "stopped">,
 ): Promise<JoinOutcome> {
-  for (let attempt = 0;; attempt++) {
+  for (let roundNumber = 0;; roundNumber++) {
     const pendingRound = contactSeeds(request, () => true);
-    const round = await Promise.race([pendingRound, ended]);
+    const round = await Promise.race([pendingRound, interruption]);
     if (typeof round === "string") return { ok: false, reason: round };
     request.onRound?.(round);
     if (round.answered.length > 0) {
       return { ok: true, answered: round.answered };
     }
-    const waitMs = backoffMs(attempt, request.environment.random, BACKOFF);
-    request.notice(
+    const waitMs = backoffMs(roundNumber, request.environment.random, BACKOFF);
+    request.onNotice(
       `Cannot join yet (${round.failures.join("; ")}), ` +
         `trying again in ${Math.round(waitMs / 100) / 10} s`,
     );
-    const wait = pause(waitMs, request.environment.scheduler);
-    const waited = await Promise.race([wait.promise, ended]);
-    wait.cancel();
-    if (waited !== "waited") return { ok: false, reason: waited };
+    const delay = startDelay(waitMs, request.environment.scheduler);
+    const delayResult = await Promise.race([delay.promise, interruption]);
+    delay.cancelTimer();
+    if (delayResult !== "waited") return { ok: false, reason: delayResult };
   }
 }
 
 type ContactRequest = Pick<
   JoinRequest,
-  "seeds" | "local" | "environment" | "attempt"
+  "seeds" | "local" | "environment" | "contact"
 >;
 
 /**
@@ -122,9 +123,9 @@ export async function contactSeeds(
   const failures: string[] = [];
   const answered: Endpoint[] = [];
   await Promise.all(request.seeds.map(async (seed) => {
-    const addresses = await resolveOrFail(seed, request, failures);
+    const addresses = await resolveReachable(seed, request, failures);
     for (const to of addresses.filter(predicate)) {
-      const failure = await request.attempt(to);
+      const failure = await request.contact(to);
       if (failure === undefined) answered.push(to);
       else failures.push(`${formatEndpoint(to)}: ${failure}`);
     }
@@ -136,7 +137,7 @@ export async function contactSeeds(
  * Returns the reachable addresses of a seed. If there are none, it appends the
  * reason to `failures`.
  */
-async function resolveOrFail(
+async function resolveReachable(
   seed: string,
   request: ContactRequest,
   failures: string[],
@@ -144,10 +145,10 @@ async function resolveOrFail(
   const { environment: { resolver }, local } = request;
   try {
     const options = { resolver, defaultPort: local.port };
-    const all = await resolveSeed(seed, options);
-    const found = all.filter((to) => canReach(local, to));
-    if (found.length === 0) failures.push(`${seed}: no address`);
-    return found;
+    const endpoints = await resolveSeed(seed, options);
+    const reachable = endpoints.filter((to) => canReach(local, to));
+    if (reachable.length === 0) failures.push(`${seed}: no address`);
+    return reachable;
   } catch (error) {
     failures.push(`${seed}: ${error instanceof Error ? error.message : error}`);
     return [];
@@ -163,12 +164,15 @@ function canReach(from: Endpoint, to: Endpoint): boolean {
   return from.host === "::" || isV6(from) === isV6(to);
 }
 
-function pause(
+function startDelay(
   delayMs: number,
   scheduler: Scheduler,
-): { promise: Promise<"waited">; cancel: () => void } {
+): { promise: Promise<"waited">; cancelTimer: () => void } {
   const { promise, resolve } = deferred<"waited">();
-  return { promise, cancel: scheduler.after(delayMs, () => resolve("waited")) };
+  return {
+    promise,
+    cancelTimer: scheduler.after(delayMs, () => resolve("waited")),
+  };
 }
 
 const DNS_PREFIX = "dns:";
@@ -187,10 +191,10 @@ export async function resolveSeed(
   if (seed.startsWith(SRV_PREFIX)) {
     const name = seed.slice(SRV_PREFIX.length);
     const targets = await resolver.services(name);
-    const found = await Promise.all(
+    const endpointsByTarget = await Promise.all(
       targets.map((target) => resolveHost(target, resolver)),
     );
-    return found.flat();
+    return endpointsByTarget.flat();
   }
   const address = seed.startsWith(DNS_PREFIX)
     ? seed.slice(DNS_PREFIX.length)

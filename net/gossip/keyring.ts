@@ -55,7 +55,7 @@ export function openKeyring(source: KeySource): OpenedKeyring {
   const stored = readGossipKeys(keyringFile);
   if (stored !== undefined) {
     const keyring = createKeyring(stored, keyringFile);
-    return { keyring, isKeyFileIgnored: hasOtherKey(keyFile, keyring) };
+    return { keyring, isKeyFileIgnored: hasUnknownKey(keyFile, keyring) };
   }
   const initial = readGossipKeys(keyFile);
   if (initial === undefined) throw missingKeyFileError(keyFile);
@@ -69,7 +69,7 @@ export function openKeyring(source: KeySource): OpenedKeyring {
  * Reports whether the key file has a key that the keyring lacks. It also
  * returns true if the key file is invalid.
  */
-function hasOtherKey(keyFile: string, keyring: Keyring): boolean {
+function hasUnknownKey(keyFile: string, keyring: Keyring): boolean {
   try {
     const keys = readGossipKeys(keyFile)?.keys ?? [];
     return keys.some((key) => !keyring.has(key));
@@ -126,8 +126,8 @@ export class Keyring implements Cipher {
    * key.
    */
   has(text: string): boolean {
-    const bytes = Buffer.from(text, "base64").toString("base64");
-    return this.#has(bytes);
+    const canonical = Buffer.from(text, "base64").toString("base64");
+    return this.#has(canonical);
   }
 
   /**
@@ -143,13 +143,13 @@ export class Keyring implements Cipher {
         `A keyring holds at most ${KEYS_MAX} keys`,
       );
     }
-    await this.#replace([...this.#keys, key]);
+    await this.#setKeys([...this.#keys, key]);
   }
 
   /** Makes an installed key the primary key. */
   async use(text: string): Promise<void> {
     const key = this.#find(text);
-    await this.#replace([key, ...this.#without(key)]);
+    await this.#setKeys([key, ...this.#keysExcept(key)]);
   }
 
   /** Removes a key. The primary key cannot be removed. */
@@ -161,7 +161,7 @@ export class Keyring implements Cipher {
         "Cannot remove the primary key: use another key first",
       );
     }
-    await this.#replace(this.#without(key));
+    await this.#setKeys(this.#keysExcept(key));
   }
 
   /** Returns a random nonce. */
@@ -184,8 +184,8 @@ export class Keyring implements Cipher {
   /** Decrypts with the first key that authenticates the input, if any. */
   open(input: CipherInput): Uint8Array | undefined {
     for (const key of this.#keys) {
-      const plain = decrypt(key, input);
-      if (plain !== undefined) return plain;
+      const plaintext = decrypt(key, input);
+      if (plaintext !== undefined) return plaintext;
     }
     return undefined;
   }
@@ -195,8 +195,8 @@ export class Keyring implements Cipher {
   }
 
   #find(text: string): Key {
-    const wanted = parseKey(text).text;
-    const key = this.#keys.find((key) => key.text === wanted);
+    const canonical = parseKey(text).text;
+    const key = this.#keys.find((key) => key.text === canonical);
     if (key !== undefined) return key;
     throw new ProglogError(
       "not_found",
@@ -204,11 +204,11 @@ export class Keyring implements Cipher {
     );
   }
 
-  #without(key: Key): Key[] {
+  #keysExcept(key: Key): Key[] {
     return this.#keys.filter((other) => other !== key);
   }
 
-  #replace(keys: readonly Key[]): Promise<void> {
+  #setKeys(keys: readonly Key[]): Promise<void> {
     if (this.#file !== undefined) {
       writeKeyring(this.#file, keys.map(({ text }) => text));
     }
@@ -242,11 +242,11 @@ function parseKey(text: string): Key {
 }
 
 function decrypt(key: Key, input: CipherInput): Uint8Array | undefined {
-  const end = input.bytes.length - TAG_BYTES;
+  const tagOffset = input.bytes.length - TAG_BYTES;
   const decipher = createDecipheriv(key.algorithm, key.bytes, input.nonce);
   decipher.setAAD(input.associatedData);
-  decipher.setAuthTag(input.bytes.subarray(end));
-  const plain = decipher.update(input.bytes.subarray(0, end));
+  decipher.setAuthTag(input.bytes.subarray(tagOffset));
+  const plaintext = decipher.update(input.bytes.subarray(0, tagOffset));
   try {
     decipher.final();
   } catch (error) {
@@ -254,5 +254,5 @@ function decrypt(key: Key, input: CipherInput): Uint8Array | undefined {
     if (error instanceof Error) return undefined;
     throw error;
   }
-  return toUint8Array(plain);
+  return toUint8Array(plaintext);
 }

@@ -35,36 +35,42 @@ export async function handleKeyQuery(
   query: ReceivedQuery,
   keys: GossipKeys | undefined,
 ): Promise<Uint8Array> {
-  return encodeKeyResponse(await changeKeys(operation, query.payload, keys));
+  return encodeKeyResponse(
+    await applyKeyOperation(operation, query.payload, keys),
+  );
 }
 
-async function changeKeys(
+async function applyKeyOperation(
   operation: KeyOperation,
   payload: Uint8Array,
   keys: GossipKeys | undefined,
 ): Promise<KeyResponse> {
   if (keys === undefined) {
-    return failure("gossip is not encrypted on this node");
+    return createFailureResponse("gossip is not encrypted on this node");
   }
   try {
     if (operation === "list") {
-      const all = keys.list();
-      const primaryKey = all[0] ?? "";
-      return { isSuccess: true, message: "", keys: all, primaryKey };
+      const installedKeys = keys.list();
+      const primaryKey = installedKeys[0] ?? "";
+      return { isSuccess: true, message: "", keys: installedKeys, primaryKey };
     }
     const key = decodeKeyRequest(payload);
-    if (key === undefined) return failure("the request is malformed");
+    if (key === undefined) {
+      return createFailureResponse("the request is malformed");
+    }
     const text = toBase64(key);
     if (operation === "install") await keys.add(text);
     else if (operation === "use") await keys.use(text);
     else await keys.remove(text);
     return { isSuccess: true, message: "", keys: [], primaryKey: "" };
   } catch (error) {
-    return failure(error instanceof Error ? error.message : `${error}`);
+    return createFailureResponse(
+      error instanceof Error ? error.message : `${error}`,
+    );
   }
 }
 
-function failure(message: string): KeyResponse {
+function createFailureResponse(message: string): KeyResponse {
   return { isSuccess: false, message, keys: [], primaryKey: "" };
 }
 
@@ -72,7 +78,7 @@ function failure(message: string): KeyResponse {
 export class KeyResponseCollector {
   readonly #nodeCount: number;
   readonly #responses = new Map<string, KeyResponse>();
-  readonly #done = deferred<KeyReport>();
+  readonly #pendingReport = deferred<KeyReport>();
 
   constructor(nodeCount: number) {
     this.#nodeCount = nodeCount;
@@ -83,7 +89,7 @@ export class KeyResponseCollector {
    * timed out.
    */
   get report(): Promise<KeyReport> {
-    return this.#done.promise;
+    return this.#pendingReport.promise;
   }
 
   /** Handles an event that belongs to this query. */
@@ -91,7 +97,7 @@ export class KeyResponseCollector {
     if (event.kind === "query_done") this.#finish();
     if (event.kind !== "query_response") return;
     const response = decodeKeyResponse(event.payload) ??
-      failure("the response is malformed");
+      createFailureResponse("the response is malformed");
     this.#responses.set(event.from, response);
     if (this.#responses.size >= this.#nodeCount) this.#finish();
   }
@@ -110,7 +116,7 @@ export class KeyResponseCollector {
         counts.set(key, count);
       }
     }
-    this.#done.resolve({
+    this.#pendingReport.resolve({
       nodeCount: this.#nodeCount,
       answerCount: this.#responses.size,
       failures,

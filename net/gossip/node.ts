@@ -68,22 +68,26 @@ export class GossipNode {
   readonly #onEvent: (event: GossipEvent) => void;
   readonly #streams = new GossipStreams({
     data: (streamId, bytes) =>
-      this.#input((serf, nowMs) => serf.receiveStream(streamId, bytes, nowMs)),
+      this.#handleInput((serf, nowMs) =>
+        serf.receiveStream(streamId, bytes, nowMs)
+      ),
     closed: (streamId, reason) =>
-      this.#input((serf, nowMs) => serf.endStream(streamId, reason, nowMs)),
+      this.#handleInput((serf, nowMs) =>
+        serf.endStream(streamId, reason, nowMs)
+      ),
   });
   readonly #joinWaiters = new Set<(event: GossipEvent) => void>();
   readonly #keyCollectors = new Map<number, KeyResponseCollector>();
   /** The start time of each `rejoin` attempt in flight, by address. */
   readonly #rejoinAttempts = new Map<string, number>();
-  readonly #stopped = new AbortController();
+  readonly #stopController = new AbortController();
   #transport: GossipTransport | undefined;
   #serf: Serf | undefined;
   #cancelTimer: () => void = () => {};
   #timerAtMs = Number.NaN;
-  #isPumping = false;
+  #isDraining = false;
   #isTagMatcherRequested = false;
-  #leaving: { promise: Promise<void>; done: () => void } | undefined;
+  #pendingLeave: { promise: Promise<void>; done: () => void } | undefined;
 
   /**
    * Creates a node, which opens no sockets until `start`. `onEvent` is called
@@ -105,16 +109,16 @@ export class GossipNode {
    */
   async start(): Promise<void> {
     const { listen } = this.#environment;
-    const bind = await this.#resolveOne(this.#options.bindAddr);
+    const bind = await this.#resolveEndpoint(this.#options.bindAddr);
     const transport = await listen(bind, {
       packet: (from, bytes) =>
-        this.#input((serf, nowMs) => serf.receive(from, bytes, nowMs)),
+        this.#handleInput((serf, nowMs) => serf.receive(from, bytes, nowMs)),
       stream: (from, stream) => this.#accept(from, stream),
     });
     this.#transport = transport;
     const advertise = await this.#resolveAdvertised(transport.local);
     this.#serf = this.#createSerf(advertise);
-    this.#pump();
+    this.#drainWork();
   }
 
   /**
@@ -131,9 +135,9 @@ export class GossipNode {
       seeds: listOf(text)(seeds, "seeds"),
       environment: this.#environment,
       local: this.local,
-      stopped: this.#stopped.signal,
-      attempt: (to) => this.#joinOnce(to),
-      notice: (text) => this.#onEvent({ kind: "notice", text }),
+      stopSignal: this.#stopController.signal,
+      contact: (to) => this.#joinOnce(to),
+      onNotice: (text) => this.#onEvent({ kind: "notice", text }),
     });
   }
 
@@ -150,10 +154,12 @@ export class GossipNode {
       seeds,
       environment: this.#environment,
       local: this.local,
-      attempt: async (to) => {
+      contact: async (to) => {
         const address = formatEndpoint(to);
-        const sinceMs = this.#rejoinAttempts.get(address) ?? -Infinity;
-        if (this.#nowMs() - sinceMs < REJOIN_RETRY_MS) return "no response yet";
+        const startedAtMs = this.#rejoinAttempts.get(address) ?? -Infinity;
+        if (this.#nowMs() - startedAtMs < REJOIN_RETRY_MS) {
+          return "no response yet";
+        }
         this.#rejoinAttempts.set(address, this.#nowMs());
         try {
           return await this.#joinOnce(to);
@@ -169,12 +175,12 @@ export class GossipNode {
    * broadcast.
    */
   async leave(): Promise<void> {
-    if (this.#leaving === undefined) {
+    if (this.#pendingLeave === undefined) {
       const { promise, resolve } = deferred<void>();
-      this.#leaving = { promise, done: resolve };
-      this.#input((serf, nowMs) => serf.leave(nowMs));
+      this.#pendingLeave = { promise, done: resolve };
+      this.#handleInput((serf, nowMs) => serf.leave(nowMs));
     }
-    await this.#leaving.promise;
+    await this.#pendingLeave.promise;
   }
 
   /**
@@ -182,10 +188,10 @@ export class GossipNode {
    * node as failed.
    */
   async stop(): Promise<void> {
-    this.#stopped.abort();
+    this.#stopController.abort();
     this.#cancelTimer();
     this.#serf = undefined;
-    this.#leaving?.done();
+    this.#pendingLeave?.done();
     await this.#transport?.close();
     this.#transport = undefined;
     this.#streams.clear();
@@ -193,24 +199,24 @@ export class GossipNode {
 
   /** The address that the node is bound to. The port is never 0. */
   get local(): Endpoint {
-    return this.#running().transport.local;
+    return this.#requireRunning().transport.local;
   }
 
   /** Returns all known members, including this node, sorted by name. */
   members(): MemberView[] {
-    return this.#running().serf.members();
+    return this.#requireRunning().serf.members();
   }
 
   /**
    * The local health score, from 0 (healthy) to 7 (almost no probes succeed).
    */
   get healthScore(): number {
-    return this.#running().serf.healthScore;
+    return this.#requireRunning().serf.healthScore;
   }
 
   /** Replaces this node's tags. Fails if their encoding exceeds 512 bytes. */
   setTags(tags: Tags): SendOutcome {
-    return this.#call((serf, nowMs) => serf.setTags(tags, nowMs));
+    return this.#invoke((serf, nowMs) => serf.setTags(tags, nowMs));
   }
 
   /**
@@ -218,7 +224,7 @@ export class GossipNode {
    * member list.
    */
   forceLeave(node: string, options: { isPrune: boolean }): void {
-    this.#call((serf, nowMs) => serf.forceLeave(node, options, nowMs));
+    this.#invoke((serf, nowMs) => serf.forceLeave(node, options, nowMs));
   }
 
   /**
@@ -231,8 +237,8 @@ export class GossipNode {
     canCoalesce: boolean;
   }): SendOutcome {
     const payload = bytes(event.payload, "payload");
-    const checked = { ...event, payload };
-    return this.#call((serf, nowMs) => serf.userEvent(checked, nowMs));
+    const normalized = { ...event, payload };
+    return this.#invoke((serf, nowMs) => serf.userEvent(normalized, nowMs));
   }
 
   /**
@@ -242,8 +248,11 @@ export class GossipNode {
   query(
     request: Omit<QueryRequest, "payload"> & { readonly payload: Bytes },
   ): SendOutcome & { readonly id: number } {
-    const checked = { ...request, payload: bytes(request.payload, "payload") };
-    return this.#call((serf, nowMs) => serf.query(checked, nowMs));
+    const normalized = {
+      ...request,
+      payload: bytes(request.payload, "payload"),
+    };
+    return this.#invoke((serf, nowMs) => serf.query(normalized, nowMs));
   }
 
   /**
@@ -255,7 +264,7 @@ export class GossipNode {
     payload: Bytes,
   ): ReturnType<Serf["respond"]> {
     const response = bytes(payload, "payload");
-    return this.#call((serf, nowMs) => serf.respond(query, response, nowMs));
+    return this.#invoke((serf, nowMs) => serf.respond(query, response, nowMs));
   }
 
   /**
@@ -268,10 +277,10 @@ export class GossipNode {
     const { operation, key } = request;
     const alive = this.members().filter(({ status }) => status === "alive");
     const collector = new KeyResponseCollector(alive.length);
-    const none = new Uint8Array(0);
+    const emptyPayload = new Uint8Array(0);
     const { id } = this.query({
       name: KEY_QUERIES[operation],
-      payload: operation === "list" ? none : encodeKeyRequest(key),
+      payload: operation === "list" ? emptyPayload : encodeKeyRequest(key),
       timeoutMs: KEY_QUERY_TIMEOUT_MS,
       wantsAcks: false,
     });
@@ -305,7 +314,7 @@ export class GossipNode {
   async #resolveAdvertised(local: Endpoint): Promise<Endpoint> {
     const { advertiseAddr } = this.#options;
     if (advertiseAddr !== undefined) {
-      const { host, port } = await this.#resolveOne(advertiseAddr);
+      const { host, port } = await this.#resolveEndpoint(advertiseAddr);
       return { host, port: port === 0 ? local.port : port };
     }
     if (local.host !== "0.0.0.0" && local.host !== "::") return local;
@@ -315,10 +324,10 @@ export class GossipNode {
     );
   }
 
-  async #resolveOne(address: string): Promise<Endpoint> {
+  async #resolveEndpoint(address: string): Promise<Endpoint> {
     const { host, port } = requireEndpoint(address, 0);
-    const [first] = await this.#environment.resolver.addresses(host);
-    if (first !== undefined) return { host: first, port };
+    const [firstAddress] = await this.#environment.resolver.addresses(host);
+    if (firstAddress !== undefined) return { host: firstAddress, port };
     throw new ProglogError("unavailable", `Host ${host} has no address`);
   }
 
@@ -336,7 +345,7 @@ export class GossipNode {
       resolve(event.failure);
     };
     this.#joinWaiters.add(waiter);
-    this.#input((serf, nowMs) => serf.join(to, nowMs));
+    this.#handleInput((serf, nowMs) => serf.join(to, nowMs));
     return promise;
   }
 
@@ -344,7 +353,7 @@ export class GossipNode {
     const serf = this.#serf;
     if (serf === undefined) return undefined;
     const streamId = serf.acceptStream(from, this.#nowMs());
-    this.#pump();
+    this.#drainWork();
     if (streamId === undefined) return undefined;
     return this.#streams.add(streamId, stream);
   }
@@ -353,39 +362,39 @@ export class GossipNode {
    * Runs an API call on the core and performs the resulting work. Throws if the
    * node is not running.
    */
-  #call<T>(action: (serf: Serf, nowMs: number) => T): T {
-    const result = action(this.#running().serf, this.#nowMs());
-    this.#pump();
+  #invoke<T>(action: (serf: Serf, nowMs: number) => T): T {
+    const result = action(this.#requireRunning().serf, this.#nowMs());
+    this.#drainWork();
     return result;
   }
 
   /**
-   * Passes an external input to the core. Unlike `#call`, it is ignored after
+   * Passes an external input to the core. Unlike `#invoke`, it is ignored after
    * `stop`.
    */
-  #input(action: (serf: Serf, nowMs: number) => void): void {
+  #handleInput(action: (serf: Serf, nowMs: number) => void): void {
     if (this.#serf === undefined) return;
     action(this.#serf, this.#nowMs());
-    this.#pump();
+    this.#drainWork();
   }
 
   /**
    * Performs the core's pending work. If an event handler calls back into the
    * node, the running loop picks up the new work.
    */
-  #pump(): void {
-    if (this.#isPumping) return;
-    this.#isPumping = true;
+  #drainWork(): void {
+    if (this.#isDraining) return;
+    this.#isDraining = true;
     try {
-      while (this.#pumpOnce()) continue;
+      while (this.#performWork()) continue;
     } finally {
-      this.#isPumping = false;
+      this.#isDraining = false;
     }
     this.#setTimer();
   }
 
   /** Performs one batch of pending work, and reports whether there was any. */
-  #pumpOnce(): boolean {
+  #performWork(): boolean {
     const serf = this.#serf;
     const transport = this.#transport;
     if (serf === undefined || transport === undefined) return false;
@@ -402,7 +411,7 @@ export class GossipNode {
     if (this.#isTagMatcherRequested) return;
     this.#isTagMatcherRequested = true;
     void loadTagMatcher(this.#environment.clock).then((matcher) =>
-      this.#input((serf, nowMs) => serf.setTagMatcher(matcher, nowMs))
+      this.#handleInput((serf, nowMs) => serf.setTagMatcher(matcher, nowMs))
     );
   }
 
@@ -411,7 +420,7 @@ export class GossipNode {
     if ("id" in event) this.#keyCollectors.get(event.id)?.handleEvent(event);
     if (event.kind === "key_query") this.#respondToKeyQuery(event);
     this.#onEvent(event);
-    if (event.kind === "left") this.#leaving?.done();
+    if (event.kind === "left") this.#pendingLeave?.done();
   }
 
   #respondToKeyQuery(
@@ -425,7 +434,7 @@ export class GossipNode {
       this.#options.keys,
     );
     void pendingResponse.then((payload) =>
-      this.#input((serf, nowMs) => serf.respond(query, payload, nowMs))
+      this.#handleInput((serf, nowMs) => serf.respond(query, payload, nowMs))
     );
   }
 
@@ -442,7 +451,7 @@ export class GossipNode {
     const delayMs = Math.max(0, Math.ceil(deadlineMs - this.#nowMs()));
     this.#cancelTimer = this.#environment.scheduler.after(delayMs, () => {
       this.#timerAtMs = Number.NaN;
-      this.#input((serf, nowMs) => serf.tick(nowMs));
+      this.#handleInput((serf, nowMs) => serf.tick(nowMs));
     });
   }
 
@@ -450,7 +459,7 @@ export class GossipNode {
     return this.#environment.clock.monotonicMs();
   }
 
-  #running(): { serf: Serf; transport: GossipTransport } {
+  #requireRunning(): { serf: Serf; transport: GossipTransport } {
     const serf = this.#serf;
     const transport = this.#transport;
     if (serf !== undefined && transport !== undefined) {
@@ -479,8 +488,8 @@ async function loadTagMatcher(clock: Clock): Promise<TagMatcher> {
  * node.
  */
 function checkName(name: string): void {
-  const fits = new TextEncoder().encode(name).length <= NAME_BYTES_MAX;
-  if (fits && isPlainName(name)) return;
+  const isWithinLimit = new TextEncoder().encode(name).length <= NAME_BYTES_MAX;
+  if (isWithinLimit && isPlainName(name)) return;
   throw new ProglogError(
     "invalid_argument",
     `Cannot use ${

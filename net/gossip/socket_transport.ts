@@ -31,7 +31,7 @@ const PACKETS_IN_FLIGHT_MAX = 1024;
  */
 const STREAMS_MAX = 256;
 /** Time after which an idle stream is closed. */
-const STREAM_IDLE_MS = 15_000;
+const STREAM_IDLE_TIMEOUT_MS = 15_000;
 /** Time within which an inbound stream must send its first byte. */
 const FIRST_BYTE_TIMEOUT_MS = 3_000;
 /**
@@ -46,14 +46,14 @@ const INBOUND_LIMITS: AdmissionLimits = {
 /** Number of attempts to find a port that is free for both TCP and UDP. */
 const PORT_ATTEMPTS_MAX = 10;
 
-/** Options for `gossipListener`. */
+/** Options for `createGossipListener`. */
 export interface GossipSocketOptions {
   readonly scheduler: Scheduler;
   /**
    * Called with an error message when the listening socket has a problem. The
    * socket tries to recover by itself.
    */
-  readonly onTrouble: (reason: string) => void;
+  readonly onError: (reason: string) => void;
   /** Called with the size of each received packet or chunk. */
   readonly onBytes?: (count: number) => void;
 }
@@ -62,7 +62,9 @@ export interface GossipSocketOptions {
  * Returns a function that binds a UDP and a TCP socket to one address. That
  * function throws `unavailable` if it cannot bind.
  */
-export function gossipListener(options: GossipSocketOptions): ListenGossip {
+export function createGossipListener(
+  options: GossipSocketOptions,
+): ListenGossip {
   return (bind, handler) => listenGossip(bind, { ...options, handler });
 }
 
@@ -114,7 +116,7 @@ class SocketTransport implements GossipTransport {
       ...bind,
       ...options,
       watch: WATCH_LIMITS,
-      onError: options.onTrouble,
+      onError: options.onError,
       onSocket: (socket) => this.#accept(socket),
     });
   }
@@ -127,29 +129,29 @@ class SocketTransport implements GossipTransport {
   async bind(): Promise<void> {
     await this.#tcpListener.open();
     const type = net.isIP(this.local.host) === 6 ? "udp6" : "udp4";
-    const packets = dgram.createSocket({ type });
-    this.#udpSocket = packets;
-    await bindUdp(packets, this.local);
-    packets.on("message", (bytes, from) => {
+    const udpSocket = dgram.createSocket({ type });
+    this.#udpSocket = udpSocket;
+    await bindUdp(udpSocket, this.local);
+    udpSocket.on("message", (bytes, from) => {
       if (this.#isClosed) return;
       this.#onBytes?.(bytes.length);
       const source = { host: from.address, port: from.port };
       this.#handler.packet(source, toUint8Array(bytes));
     });
     // Ignore errors such as ICMP port unreachable, which concern only the peer.
-    packets.on("error", ignoreLoss);
+    udpSocket.on("error", ignoreSocketError);
   }
 
   send(to: Endpoint, packet: Uint8Array): void {
-    const packets = this.#udpSocket;
-    if (this.#isClosed || packets === undefined) return;
+    const udpSocket = this.#udpSocket;
+    if (this.#isClosed || udpSocket === undefined) return;
     if (this.#packetsInFlight >= PACKETS_IN_FLIGHT_MAX) return;
     const { port } = to;
-    const host = packetHost(to.host, { from: this.local.host });
+    const host = toDatagramHost(to.host, { from: this.local.host });
     // Sending to an invalid address would throw, so drop the packet instead.
     if (host === undefined || !(port > 0 && port < 65_536)) return;
     this.#packetsInFlight++;
-    packets.send(packet, port, host, () => {
+    udpSocket.send(packet, port, host, () => {
       this.#packetsInFlight--;
     });
   }
@@ -187,20 +189,20 @@ class SocketTransport implements GossipTransport {
       port: socket.remotePort ?? 0,
     };
     // The stream and its handler need each other, so the handler is bound late.
-    const peer: { handler?: StreamHandler | undefined } = {};
+    const binding: { handler?: StreamHandler | undefined } = {};
     const stream = this.#attach(socket, {
-      data: (bytes) => peer.handler?.data(bytes),
-      closed: (reason) => peer.handler?.closed(reason),
+      data: (bytes) => binding.handler?.data(bytes),
+      closed: (reason) => binding.handler?.closed(reason),
     });
     socket.setTimeout(FIRST_BYTE_TIMEOUT_MS);
-    socket.once("data", () => socket.setTimeout(STREAM_IDLE_MS));
-    peer.handler = this.#handler.stream(from, stream);
-    if (peer.handler === undefined) socket.destroy();
+    socket.once("data", () => socket.setTimeout(STREAM_IDLE_TIMEOUT_MS));
+    binding.handler = this.#handler.stream(from, stream);
+    if (binding.handler === undefined) socket.destroy();
   }
 
   #attach(socket: net.Socket, handler: StreamHandler): GossipStream {
     this.#streams.add(socket);
-    socket.setTimeout(STREAM_IDLE_MS, () => socket.destroy());
+    socket.setTimeout(STREAM_IDLE_TIMEOUT_MS, () => socket.destroy());
     let isClosed = false;
     const notifyClosed = (reason: string) => {
       if (isClosed) return;
@@ -236,7 +238,7 @@ class SocketTransport implements GossipTransport {
  * undefined if it is not an IP address. An IPv6 socket needs the IPv4-mapped
  * form of an IPv4 address.
  */
-function packetHost(
+function toDatagramHost(
   host: string,
   { from }: { readonly from: string },
 ): string | undefined {
@@ -259,4 +261,4 @@ function bindUdp(socket: dgram.Socket, bind: Endpoint): Promise<void> {
  * Ignores a socket error. Gossip tolerates packet loss, and probes detect
  * unreachable members.
  */
-function ignoreLoss(_error: unknown): void {}
+function ignoreSocketError(_error: unknown): void {}

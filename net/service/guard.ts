@@ -3,7 +3,7 @@
  * the ACL, with the name of a log as object.
  */
 import type { Action } from "../../core/actions.ts";
-import { isOverlongDeadLog } from "../../core/cluster/dead_log.ts";
+import { isOverlongDeadLetterLogName } from "../../core/cluster/dead_letter_log.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import {
   DEFAULT_LOG,
@@ -130,7 +130,7 @@ export function openGuard(): Guard {
 
 /** The log that a request names; an empty name is the default log. */
 export function parseLogName(name: string): string {
-  return isOverlongDeadLog(name) ? name : parseNewLogName(name);
+  return isOverlongDeadLetterLogName(name) ? name : parseNewLogName(name);
 }
 
 /** Like `parseLogName`, for a name that a log is about to get. */

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import net, { type Socket } from "node:net";
 import { TIMINGS_LAN } from "../../core/swim/swim_timings.ts";
-import { gossipListener } from "../../net/gossip/socket_transport.ts";
+import { createGossipListener } from "../../net/gossip/socket_transport.ts";
 import { until } from "../e2e/support/process.ts";
 import { realEnvironment, TestNode } from "../support/gossip_env.ts";
 import { VirtualTime } from "../support/virtual_time.ts";
@@ -23,9 +23,9 @@ Deno.test("the gossip listener evicts the oldest idle connections, so that a nod
   }, {
     ...realEnvironment,
     // The listener's clock never advances, so no silent stream times out.
-    listen: gossipListener({
+    listen: createGossipListener({
       scheduler: new VirtualTime(),
-      onTrouble: (reason) => assert.fail(reason),
+      onError: (reason) => assert.fail(reason),
     }),
   });
   const second = new TestNode({ name: "second" });

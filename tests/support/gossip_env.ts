@@ -11,16 +11,16 @@ import {
   type GossipOptions,
 } from "../../net/gossip/node.ts";
 import { dnsResolver } from "../../net/gossip/dns_resolver.ts";
-import { gossipListener } from "../../net/gossip/socket_transport.ts";
+import { createGossipListener } from "../../net/gossip/socket_transport.ts";
 
 export const realEnvironment: GossipEnvironment = {
   clock: createClock(),
   scheduler: createScheduler(),
   random: createRandom(),
   resolver: dnsResolver,
-  listen: gossipListener({
+  listen: createGossipListener({
     scheduler: createScheduler(),
-    onTrouble: (reason) => assert.fail(reason),
+    onError: (reason) => assert.fail(reason),
   }),
 };
 

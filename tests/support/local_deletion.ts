@@ -37,13 +37,13 @@ export async function deleteLocally(
   });
   const lastIndexes = log.segmentStats().slice(0, -1)
     .map(({ lastIndex }) => lastIndex)
-    .filter((index) => index > base.at.index && index <= commitIndex);
+    .filter((index) => index > base.lastIncluded.index && index <= commitIndex);
   if (lastIndexes.length === 0) return false;
   const replay = new Replay(base, new Sections(sections));
   replay.readTo(log, pick(lastIndexes));
   const state = encodeState({
     reason: "trimmed",
-    at: replay.at,
+    lastIncluded: replay.at,
     configurations: replay.configurations.slice(-1),
     sections: replay.sections.encode(),
   });

@@ -12,7 +12,7 @@ import {
   decodeBlockHeader,
   encodeBlock,
   isBlockIntact,
-  writeRecords,
+  writeBatch,
 } from "../../../core/cluster/backup_codec.ts";
 import type { DiskFile } from "../../../core/env.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -54,7 +54,7 @@ export class BackupWriter {
 
   /** Buffers a batch of records, and writes a block once the buffer is full. */
   async addRecords(batch: BackupBatch): Promise<void> {
-    writeRecords(this.#records, batch);
+    writeBatch(this.#records, batch);
     if (this.#records.length >= CONTENT_BYTES_TARGET) await this.flush();
   }
 

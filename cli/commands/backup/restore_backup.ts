@@ -7,7 +7,7 @@ import {
   type BackupBatch,
   batchEndOffset,
 } from "../../../core/cluster/backup_codec.ts";
-import { checkRaise } from "../../../core/cluster/feature_levels.ts";
+import { checkLevelIncrease } from "../../../core/cluster/feature_levels.ts";
 import type { RestoreState } from "../../../core/cluster/restore_state.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -43,7 +43,9 @@ export async function checkTarget(
   { head, sections }: BackupContents,
 ): Promise<"unused" | "begun"> {
   const { restored, isUnused, features } = await readState(client);
-  if (restored.isOpen && restored.backup === head.backupId) return "begun";
+  if (restored.isInProgress && restored.backup === head.backupId) {
+    return "begun";
+  }
   if (!isUnused) {
     throw new ProglogError(
       "already_exists",
@@ -52,7 +54,7 @@ export async function checkTarget(
     );
   }
   // The leader checks the members when the restore begins.
-  const error = checkRaise(sections.features.asBackup, {
+  const error = checkLevelIncrease(sections.features.restoreRequirement, {
     pin: features.pin,
     members: [],
   });
@@ -68,7 +70,7 @@ async function readState(client: ProglogClient): Promise<Sections> {
 }
 
 function describeConflict(
-  { isOpen, backup }: RestoreState,
+  { isInProgress: isOpen, backup }: RestoreState,
   backupId: string,
 ): string {
   if (isOpen) return `another backup, ${backup}, is being restored`;
@@ -87,7 +89,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<void> {
   await client.backups.beginRestore({
     backupId,
     state: sections.encode(),
-    epochsBefore: head.index + sections.restored.epochsBefore,
+    epochsBefore: head.index + sections.restored.restoredEpochMax,
   });
   await appendAll(options);
   await client.backups.endRestore(backupId);

@@ -136,7 +136,7 @@ function selectState(
 ): { readonly sections: Sections; readonly logs: readonly LogState[] } {
   const sections = new Sections({});
   sections.reset(concatBytes(parts));
-  if (sections.restored.isOpen) {
+  if (sections.restored.isInProgress) {
     throw new ProglogError(
       "unavailable",
       "Cannot back up the cluster: a restore is in progress",

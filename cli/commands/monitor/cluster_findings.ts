@@ -2,7 +2,7 @@
  * Derives the problems of a cluster from a snapshot, each with a suggested
  * remedy.
  */
-import { describeTooOld } from "../../../core/cluster/feature_levels.ts";
+import { describeUnsupportedLevel } from "../../../core/cluster/feature_levels.ts";
 import { majority } from "../../../core/raft/quorum.ts";
 import { DAY_MS } from "../../../core/time.ts";
 import { formatDuration, formatSize } from "../../../core/units.ts";
@@ -101,7 +101,7 @@ function checkVersion(
   return {
     severity: "care",
     node: name,
-    problem: describeTooOld(supportedLevel, { level, version }),
+    problem: describeUnsupportedLevel(supportedLevel, { level, version }),
     remedy: "Upgrade it and start it again",
   };
 }

@@ -4,10 +4,10 @@
  * it, using the same cursor.
  */
 import {
-  DEAD_LOG_SUFFIX,
-  deadLogName,
+  DEAD_LETTER_LOG_SUFFIX,
+  deadLetterLogName,
   REQUEUE_CURSOR,
-} from "../../../core/cluster/dead_log.ts";
+} from "../../../core/cluster/dead_letter_log.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { decodeLetterHead } from "../../../core/log/dead_letter.ts";
 import type {
@@ -51,8 +51,8 @@ async function findDeadLetterLog(
   client: ProglogClient,
   log: string,
 ): Promise<string> {
-  if (log.endsWith(DEAD_LOG_SUFFIX)) return log;
-  const prefix = deadLogName(log);
+  if (log.endsWith(DEAD_LETTER_LOG_SUFFIX)) return log;
+  const prefix = deadLetterLogName(log);
   for await (const { name } of client.logs.list({ prefix })) {
     if (name === prefix) return name;
   }

@@ -95,7 +95,7 @@ export class Outbox {
     }
     if (message.kind !== "snapshot") return undefined;
     const snapshot = this.#parts.snapshot();
-    if (message.start.index !== snapshot?.at.index) return "gone";
+    if (message.start.index !== snapshot?.lastIncluded.index) return "gone";
     const { sections } = snapshot;
     const end = message.position + message.chunkBytesMax;
     return {

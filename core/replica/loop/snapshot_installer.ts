@@ -73,7 +73,7 @@ export class SnapshotInstaller {
     );
     const state: AppliedState = {
       reason: "reset",
-      at: reset.start,
+      lastIncluded: reset.start,
       configurations: [{ index, configuration: reset.configuration }],
       sections: concatBytes(reset.state),
     };

@@ -185,7 +185,7 @@ export class Proposals {
       return new ProglogError("not_found", `There is no log ${logId}`);
     }
     // During a restore, the group accepts only records from the backup.
-    const isRestoring = restored.isOpen;
+    const isRestoring = restored.isInProgress;
     if (isRestoring !== (appendTimeMs !== undefined)) {
       return restoreStateError(isRestoring);
     }

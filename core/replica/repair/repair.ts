@@ -56,7 +56,7 @@ export class Repair implements DamageRepair {
       ...parts,
       isResetting,
       onPeerBase: (base) => this.onPeerBase(base),
-      startIndex: () => recovered.snapshots.current.at.index,
+      startIndex: () => recovered.snapshots.current.lastIncluded.index,
       peers: () => {
         const { configuration, id, leaderId } = loop.raft.status;
         const members = configuration.members.map((member) => member.id);
@@ -164,7 +164,7 @@ export class Repair implements DamageRepair {
     const { sections, snapshots } = this.#parts.recovered;
     const { current } = snapshots;
     const isDead = !sections.isSuspended &&
-      sections.logs.firstLiveIndex() > current.at.index;
+      sections.logs.firstLiveIndex() > current.lastIncluded.index;
     return isDead ? current : undefined;
   }
 
@@ -243,7 +243,7 @@ export class RepairResponder {
   #read({ first, last, anchor }: EntryRequest): Content {
     const log = this.#log;
     const base = this.#deadBase();
-    if (base !== undefined && last <= base.at.index) {
+    if (base !== undefined && last <= base.lastIncluded.index) {
       return { outcome: "not_here", raw: encodeBase(base) };
     }
     if (first < log.firstIndex || last < first || last > log.lastIndex) {

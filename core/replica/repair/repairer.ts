@@ -179,8 +179,10 @@ export class Repairer {
    */
   #isDead(range: DamagedRange, response: EntryResponse): boolean {
     const base = this.#decodeBase(response);
-    if (base === undefined || base.at.index < range.lastIndex) return false;
-    this.#deadTo = base.at.index;
+    if (base === undefined || base.lastIncluded.index < range.lastIndex) {
+      return false;
+    }
+    this.#deadTo = base.lastIncluded.index;
     this.#parts.onPeerBase(base);
     return true;
   }

@@ -134,7 +134,7 @@ export class UnreplayedRanges {
     if (this.isEmpty || this.#isRestoring) return;
     const { log, base, onFailure } = this.#parts;
     const left = this.#ranges.filter(({ lastIndex }) =>
-      lastIndex > base().at.index
+      lastIndex > base().lastIncluded.index
     );
     if (left.some((range) => isDamaged(log, range))) {
       this.#ranges = left;
@@ -198,9 +198,9 @@ export class UnreplayedRanges {
 
   #begin(): Replay {
     const { replayedFrom, base, sections } = this.#parts;
-    const isOlder = replayedFrom.at.index < base().at.index;
+    const isOlder = replayedFrom.lastIncluded.index < base().lastIncluded.index;
     const from = isOlder ? base() : replayedFrom;
-    return new Replay(from, sections.fresh());
+    return new Replay(from, sections.createEmpty());
   }
 
   /**

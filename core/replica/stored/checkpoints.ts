@@ -131,7 +131,7 @@ export class Checkpoints {
     this.#writtenAtBytes = pendingEntries.appliedBytes;
     this.#configurationIndex = pendingEntries.configurationIndex;
     await log.sync();
-    if (log.durableIndex < state.at.index) return;
+    if (log.durableIndex < state.lastIncluded.index) return;
     await saveState(disk, { directory, name: CHECKPOINT_NAME }, state);
   }
 

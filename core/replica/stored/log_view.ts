@@ -39,7 +39,7 @@ export class ReplicaLogView implements LogView {
   constructor(log: Log, base: AppliedState, entries: PendingEntries) {
     this.#log = log;
     this.#entries = entries;
-    this.#start = base.at;
+    this.#start = base.lastIncluded;
   }
 
   get start(): LogPoint {
@@ -126,10 +126,10 @@ export class ReplicaLogView implements LogView {
   /** Moves the start of the log to a new base snapshot. */
   startWith(base: AppliedState): void {
     assert(
-      base.at.index >= this.#start.index,
+      base.lastIncluded.index >= this.#start.index,
       "The start of the log must not move backward",
     );
-    this.#start = base.at;
+    this.#start = base.lastIncluded;
   }
 
   /** Performs one read from the engine, which stops at the end of a segment. */

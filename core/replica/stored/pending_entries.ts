@@ -70,9 +70,9 @@ export class PendingEntries {
   constructor(state: AppliedState, sections: Sections) {
     this.#sections = sections;
     sections.reset(state.sections);
-    this.#applied = state.at;
-    this.#lastIndex = state.at.index;
-    this.#sizedFrom = state.at.index + 1;
+    this.#applied = state.lastIncluded;
+    this.#lastIndex = state.lastIncluded.index;
+    this.#sizedFrom = state.lastIncluded.index + 1;
     this.#configurations = [...state.configurations];
     this.#configurationIndex = lastIndexOf(state.configurations);
     this.producers = new Producers(sections.producers);
@@ -323,9 +323,9 @@ export class PendingEntries {
   /** Discards all entries and resets the replicated state to a snapshot. */
   reset(state: AppliedState): void {
     this.#tail.forEach((entry) => this.#waitByIndex(entry));
-    this.#applied = state.at;
-    this.#lastIndex = state.at.index;
-    this.#sizedFrom = state.at.index + 1;
+    this.#applied = state.lastIncluded;
+    this.#lastIndex = state.lastIncluded.index;
+    this.#sizedFrom = state.lastIncluded.index + 1;
     this.#tail = [];
     this.#head = 0;
     this.#nextOffsets.clear();
@@ -373,7 +373,7 @@ export class PendingEntries {
   checkpoint(): AppliedState {
     return {
       reason: "checkpoint",
-      at: this.#applied,
+      lastIncluded: this.#applied,
       configurations: this.#configurations.filter((entry) =>
         entry.index <= this.#applied.index
       ),

@@ -85,7 +85,7 @@ export async function recover(options: ReplicaOptions): Promise<Recovered> {
         log,
         base,
         ends: opened.pendingEntries.ends,
-        newSections: () => opened.sections.fresh(),
+        newSections: () => opened.sections.createEmpty(),
       }),
       ...opened,
       report: recovery,
@@ -152,9 +152,9 @@ async function openBase(
   log: Log,
 ): Promise<AppliedState> {
   const base = loadState(disk, { directory, name: BASE_NAME }) ?? emptyState();
-  const { index } = base.at;
+  const { index } = base.lastIncluded;
   if (base.reason === "reset" && log.startPoint.index < index) {
-    await log.resetTo(base.at);
+    await log.resetTo(base.lastIncluded);
   }
   if (log.startPoint.index <= index && index <= log.lastIndex) {
     await log.dropBefore(logIndex(index + 1));
@@ -219,8 +219,10 @@ function loadCheckpoint(
   try {
     const state = loadState(disk, file);
     if (state === undefined) return undefined;
-    const { index } = state.at;
-    if (index >= base.at.index && index <= log.lastIndex) return state;
+    const { index } = state.lastIncluded;
+    if (index >= base.lastIncluded.index && index <= log.lastIndex) {
+      return state;
+    }
   } catch (error) {
     if (!isProglogError(error, "corrupt")) throw error;
   }

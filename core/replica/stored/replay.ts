@@ -83,7 +83,7 @@ export class Replay {
     canSkip: (range: DamagedRange) => boolean = () => false,
   ) {
     this.#canSkip = canSkip;
-    this.#at = from.at;
+    this.#at = from.lastIncluded;
     this.sections = sections;
     sections.reset(from.sections);
     this.configurations = [...from.configurations];

@@ -85,7 +85,9 @@ export class SnapshotStore {
     space: DiskSpace,
   ): Promise<AppliedState | undefined> {
     return this.#change(async () => {
-      if (base.at.index <= this.#base.at.index) return undefined;
+      if (base.lastIncluded.index <= this.#base.lastIncluded.index) {
+        return undefined;
+      }
       const state: AppliedState = { ...base, reason: "trimmed" };
       await this.#save(state, space);
       return state;
@@ -107,7 +109,7 @@ export class SnapshotStore {
     },
   ): Promise<AppliedState | undefined> {
     return this.#change(async () => {
-      if (index <= this.#base.at.index) return undefined;
+      if (index <= this.#base.lastIncluded.index) return undefined;
       const { at, sections, missing } = await this.#replayWithRepair(
         index,
         repair,
@@ -122,7 +124,7 @@ export class SnapshotStore {
         .findLast((entry) => entry.index <= index);
       const state: AppliedState = {
         reason: "trimmed",
-        at,
+        lastIncluded: at,
         configurations: configuration === undefined ? [] : [configuration],
         sections: sections.encode(),
       };
@@ -181,7 +183,7 @@ export class SnapshotStore {
   async #save(state: AppliedState, space: DiskSpace): Promise<void> {
     const { disk, directory } = this.#options;
     assert(
-      state.at.index >= this.#base.at.index,
+      state.lastIncluded.index >= this.#base.lastIncluded.index,
       "The base snapshot must not move backward",
     );
     await space.writeMetadata(

@@ -22,10 +22,10 @@ import type { Disk, DiskFile } from "../../env.ts";
 import {
   decodeHint,
   decodeSlot,
+  detectOtherSlotVersion,
   encodeHint,
   encodeSlot,
   HINT_BYTES,
-  otherSlotVersion,
   type Slot,
   SLOT_BYTES,
   SLOT_MAGIC,
@@ -230,7 +230,7 @@ function readSlots(
   });
   if (first === undefined) {
     for (const { window } of windows) {
-      const found = otherSlotVersion(window);
+      const found = detectOtherSlotVersion(window);
       if (found === undefined) continue;
       throw unsupportedVersionError(path, { found, magic: SLOT_MAGIC });
     }

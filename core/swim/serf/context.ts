@@ -61,14 +61,14 @@ export interface SerfMember {
   status: MemberStatus;
   sinceMs: number;
   /** The Lamport time of the latest intent about the member. */
-  statusTime: number;
+  statusLamportTime: number;
 }
 
 /** The latest join or leave intent about a member that is not known yet. */
 export interface RecentIntent {
   readonly kind: "join" | "leave";
   readonly lamportTime: number;
-  readonly atMs: number;
+  readonly receivedAtMs: number;
 }
 
 /** The progress of the local node's graceful leave (leave.ts). */
@@ -118,7 +118,7 @@ export interface SerfContext {
    * The time at which to remove each leaving member that is being pruned, by
    * name.
    */
-  readonly prunes: Map<string, number>;
+  readonly pruneDeadlines: Map<string, number>;
   /** Queries with a tag filter that arrived before `tagMatcher` was set. */
   readonly deferredQueries: Omit<Query, "kind">[];
   tagMatcher: TagMatcher | undefined;
@@ -136,7 +136,7 @@ export interface SerfContext {
    * User events with a lower Lamport time predate this node's join and are
    * ignored.
    */
-  eventTimeMin: number;
+  minEventLamportTime: number;
 }
 
 /** Returns the public view of a member. */
@@ -146,7 +146,7 @@ export function toMemberView(member: SerfMember): MemberView {
 }
 
 /** Queues a member event. */
-export function emit(
+export function emitMemberEvent(
   context: SerfContext,
   kind: MemberEvent["kind"],
   member: SerfMember,
@@ -164,7 +164,10 @@ export function checkLamportTime(
 ): boolean {
   const { nowMs, wallOffsetMs } = context;
   if (lamportTime <= lamportMax(nowMs + wallOffsetMs)) return true;
-  notice(context, `Rejected an implausibly high Lamport time: ${lamportTime}`);
+  emitNotice(
+    context,
+    `Rejected an implausibly high Lamport time: ${lamportTime}`,
+  );
   return false;
 }
 
@@ -172,7 +175,7 @@ export function checkLamportTime(
  * Queues a notice, a diagnostic message for the log. Notices are rate limited,
  * so that bad packets cannot flood the log.
  */
-export function notice(context: SerfContext, text: string): void {
+export function emitNotice(context: SerfContext, text: string): void {
   const { notices, nowMs } = context;
   if (nowMs - notices.sinceMs >= NOTICE_WINDOW_MS) {
     const suppressed = notices.count - NOTICES_PER_WINDOW_MAX;

@@ -18,11 +18,11 @@ export class EventRing {
 
   /**
    * Records `key` at Lamport time `time` and reports whether it is new.
-   * `nowTime` is the local Lamport time. Messages that are too old for the
+   * `currentTime` is the local Lamport time. Messages that are too old for the
    * ring, or whose slot is full, count as duplicates.
    */
-  isNew(key: string, time: number, nowTime: number): boolean {
-    if (time + EVENT_RING_SLOTS < nowTime) return false;
+  addIfNew(key: string, time: number, currentTime: number): boolean {
+    if (time + EVENT_RING_SLOTS < currentTime) return false;
     const index = time % EVENT_RING_SLOTS;
     const slot = this.#slots[index];
     if (slot === undefined || slot.time < time) {
@@ -45,21 +45,21 @@ type StoredEvent = Pick<UserEvent, "lamportTime" | "name" | "payload">;
 export class RecentUserEvents {
   /** The events in arrival order. */
   readonly #events: StoredEvent[] = [];
-  #bytes = 0;
+  #totalBytes = 0;
 
   /** Adds an event and evicts the oldest ones that exceed the size limit. */
   add(event: StoredEvent): void {
     this.#events.push(event);
-    this.#bytes += storedBytes(event);
-    while (this.#bytes > RECENT_EVENTS_BYTES_MAX) {
+    this.#totalBytes += storedBytes(event);
+    while (this.#totalBytes > RECENT_EVENTS_BYTES_MAX) {
       const oldest = this.#events.shift();
       if (oldest === undefined) return;
-      this.#bytes -= storedBytes(oldest);
+      this.#totalBytes -= storedBytes(oldest);
     }
   }
 
   /** Returns the events grouped by Lamport time. */
-  byTime(): RecentEvents[] {
+  groupByTime(): RecentEvents[] {
     const slots = new Map<number, StoredEvent[]>();
     for (const event of this.#events) {
       const { lamportTime } = event;

@@ -18,17 +18,17 @@ export function beginLeave(context: SerfContext): void {
 /** Advances the leave to its next phase if the current one is complete. */
 export function tickLeave(context: SerfContext): void {
   const { leave, nowMs, timings, swim, name } = context;
-  const isAlone = !hasLivePeers(context);
+  const hasNoPeers = !hasLivePeers(context);
   if (leave.kind === "intent") {
-    const isSent = !context.intentQueue.has(name);
-    if (!isSent && !isAlone && leave.deadlineMs > nowMs) return;
+    const isBroadcastComplete = !context.intentQueue.has(name);
+    if (!isBroadcastComplete && !hasNoPeers && leave.deadlineMs > nowMs) return;
     swim.leave(nowMs);
     const deadlineMs = nowMs + timings.broadcastTimeoutMs;
     context.leave = { kind: "dead", deadlineMs };
   } else if (leave.kind === "dead") {
-    const isSent = !swim.isGossiping(name);
-    if (!isSent && !isAlone && leave.deadlineMs > nowMs) return;
-    const delayMs = isAlone ? 0 : timings.leavePropagateDelayMs;
+    const isBroadcastComplete = !swim.isGossiping(name);
+    if (!isBroadcastComplete && !hasNoPeers && leave.deadlineMs > nowMs) return;
+    const delayMs = hasNoPeers ? 0 : timings.leavePropagateDelayMs;
     context.leave = { kind: "propagating", deadlineMs: nowMs + delayMs };
   } else if (leave.kind === "propagating") {
     if (leave.deadlineMs > nowMs) return;

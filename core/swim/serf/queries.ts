@@ -24,7 +24,7 @@ import {
   type QueryResponse,
 } from "../wire/serf_messages.ts";
 import { findKeyOperation } from "../wire/serf_keys.ts";
-import { checkLamportTime, notice, type SerfContext } from "./context.ts";
+import { checkLamportTime, emitNotice, type SerfContext } from "./context.ts";
 import type { ReceivedQuery } from "./events.ts";
 import type { Propagation } from "./serf_members.ts";
 import type { SendOutcome } from "./user_events.ts";
@@ -89,9 +89,9 @@ export function applyQuery(
 ): Propagation {
   if (!checkLamportTime(context, query.lamportTime)) return "stop";
   context.queryClock.witness(query.lamportTime);
-  const nowTime = context.queryClock.time;
+  const currentTime = context.queryClock.time;
   const { lamportTime } = query;
-  if (!context.queryRing.isNew(`${query.id}`, lamportTime, nowTime)) {
+  if (!context.queryRing.addIfNew(`${query.id}`, lamportTime, currentTime)) {
     return "stop";
   }
   filterQuery(context, query);
@@ -116,7 +116,10 @@ function filterQuery(context: SerfContext, query: Omit<Query, "kind">): void {
   } else if (deferredQueries.length < DEFERRED_QUERIES_MAX) {
     deferredQueries.push(query);
   } else {
-    notice(context, "Ignored a query: too many are waiting for tag filters");
+    emitNotice(
+      context,
+      "Ignored a query: too many are waiting for tag filters",
+    );
   }
 }
 
@@ -144,7 +147,7 @@ export function respond(
   if (context.nowMs > query.deadlineMs) {
     return { ok: false, reason: "too_late" };
   }
-  return reply(context, query, { flags: 0, payload });
+  return sendResponse(context, query, { flags: 0, payload });
 }
 
 /** Closes the local queries whose deadline has passed. */
@@ -176,7 +179,7 @@ function deliverQuery(context: SerfContext, query: Omit<Query, "kind">): void {
   };
   if ((query.flags & QUERY_FLAG.ack) !== 0) {
     const flags = QUERY_RESPONSE_FLAG.ack;
-    reply(context, received, { flags, payload: EMPTY_BYTES });
+    sendResponse(context, received, { flags, payload: EMPTY_BYTES });
   }
   if (name === CONFLICT_QUERY) respondToConflict(context, received);
   const operation = findKeyOperation(name);
@@ -204,14 +207,14 @@ function respondToConflict(context: SerfContext, query: ReceivedQuery): void {
     tags,
     versions,
   });
-  reply(context, query, { flags: 0, payload });
+  sendResponse(context, query, { flags: 0, payload });
 }
 
 /**
  * Sends a response or ack to the originator of a query, directly and through
  * any relays.
  */
-function reply(
+function sendResponse(
   context: SerfContext,
   query: ReceivedQuery,
   content: { flags: number; payload: Uint8Array },
@@ -223,7 +226,7 @@ function reply(
     return { ok: false, reason: "too_large" };
   }
   context.swim.sendUser(query.replyTo, bytes, context.nowMs);
-  relayReply(context, query, bytes);
+  relayResponse(context, query, bytes);
   return { ok: true };
 }
 
@@ -231,7 +234,7 @@ function reply(
  * Sends copies of a response through other members, if the originator asked for
  * relaying.
  */
-function relayReply(
+function relayResponse(
   context: SerfContext,
   query: ReceivedQuery,
   message: Uint8Array,
@@ -244,15 +247,19 @@ function relayReply(
     node: query.from,
     message,
   });
-  const helpers = pickRandom(context.random, [...context.members.values()], {
-    count: query.relayFactor,
-    accepts: (member) =>
-      member.status === "alive" && member.name !== context.name &&
-      member.name !== query.from &&
-      (member.versions[4] ?? LOCAL_VERSIONS[4]!) >= VERSION_RELAY,
-  });
-  for (const helper of helpers) {
-    context.swim.sendUser(helper.endpoint, relay, context.nowMs);
+  const relayMembers = pickRandom(
+    context.random,
+    [...context.members.values()],
+    {
+      count: query.relayFactor,
+      predicate: (member) =>
+        member.status === "alive" && member.name !== context.name &&
+        member.name !== query.from &&
+        (member.versions[4] ?? LOCAL_VERSIONS[4]!) >= VERSION_RELAY,
+    },
+  );
+  for (const relayMember of relayMembers) {
+    context.swim.sendUser(relayMember.endpoint, relay, context.nowMs);
   }
 }
 

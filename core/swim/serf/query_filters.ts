@@ -6,7 +6,7 @@
  */
 import { assert } from "../../assert.ts";
 import { MsgpackReader } from "../wire/msgpack_reader.ts";
-import { notice, type SerfContext } from "./context.ts";
+import { emitNotice, type SerfContext } from "./context.ts";
 
 const FILTER_NODE = 0;
 const FILTER_TAG = 1;
@@ -56,7 +56,7 @@ function matchesTag(context: SerfContext, reader: MsgpackReader): boolean {
   const result = tagMatcher.match({ expression, value });
   if (result.ok) return result.isMatch;
   const quoted = JSON.stringify(expression.slice(0, QUOTED_CHARS_MAX));
-  notice(
+  emitNotice(
     context,
     `Ignored a query with tag filter ${quoted}: ${result.reason}`,
   );

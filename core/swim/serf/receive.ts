@@ -7,7 +7,7 @@ import { toEndpoint } from "../members.ts";
 import { formatEndpoint } from "../../address.ts";
 import { decodeSerfMessage } from "../wire/serf_decoder.ts";
 import type { Relay } from "../wire/serf_messages.ts";
-import { notice, type SerfContext } from "./context.ts";
+import { emitNotice, type SerfContext } from "./context.ts";
 import {
   applyJoinIntent,
   applyLeaveIntent,
@@ -27,7 +27,7 @@ export function receiveMessage(
 ): void {
   const message = decodeSerfMessage(payload);
   if (message === undefined) {
-    return notice(context, `Dropped a serf message of type ${payload[0]}`);
+    return emitNotice(context, `Dropped a serf message of type ${payload[0]}`);
   }
   switch (message.kind) {
     case "join":

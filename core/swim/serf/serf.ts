@@ -12,7 +12,7 @@ import { Swim, type SwimEnvironment } from "../swim.ts";
 import type { Endpoint } from "../../address.ts";
 import { decodeTags, encodeTags, type Tags } from "../wire/tags.ts";
 import {
-  notice,
+  emitNotice,
   type SerfContext,
   type SerfTimings,
   type TagMatcher,
@@ -41,7 +41,7 @@ import {
   mergeRemoteSerfState,
 } from "./state_exchange.ts";
 import { receiveMessage } from "./receive.ts";
-import { tickUpkeep, upkeepDeadlineMs } from "./upkeep.ts";
+import { maintenanceDeadlineMs, tickMaintenance } from "./maintenance.ts";
 import { type SendOutcome, sendUserEvent } from "./user_events.ts";
 
 /** The configuration of a Serf node. */
@@ -77,7 +77,7 @@ export class Serf {
   tick(nowMs: number): void {
     this.#context.nowMs = nowMs;
     this.#swim.tick(nowMs);
-    tickUpkeep(this.#context);
+    tickMaintenance(this.#context);
     tickQueries(this.#context);
     tickLeave(this.#context);
   }
@@ -89,11 +89,11 @@ export class Serf {
   nextDeadlineMs(): number {
     let deadlineMs = Math.min(
       this.#swim.nextDeadlineMs(),
-      upkeepDeadlineMs(this.#context),
+      maintenanceDeadlineMs(this.#context),
       leaveDeadlineMs(this.#context),
     );
-    for (const queryMs of this.#context.openQueries.values()) {
-      deadlineMs = Math.min(deadlineMs, queryMs);
+    for (const queryDeadlineMs of this.#context.openQueries.values()) {
+      deadlineMs = Math.min(deadlineMs, queryDeadlineMs);
     }
     return deadlineMs;
   }
@@ -265,7 +265,7 @@ export class Serf {
         if (failure === undefined) announceJoin(this.#context);
         this.#context.events.push({ kind: "join_attempt", to, failure });
       },
-      onNotice: (text) => notice(this.#context, text),
+      onNotice: (text) => emitNotice(this.#context, text),
     };
   }
 }
@@ -306,7 +306,7 @@ function createContext(
     recentEvents: new RecentUserEvents(),
     queryRing: new EventRing(),
     openQueries: new Map(),
-    prunes: new Map(),
+    pruneDeadlines: new Map(),
     deferredQueries: [],
     tagMatcher: undefined,
     tags: config.tags,
@@ -317,7 +317,7 @@ function createContext(
     leave: { kind: "none" },
     reapAtMs: nowMs + reapIntervalMs,
     reconnectAtMs: nowMs + randomBelow(random, reconnectIntervalMs),
-    eventTimeMin: 0,
+    minEventLamportTime: 0,
   };
 }
 

@@ -14,8 +14,8 @@ import {
 import { decodeTags } from "../wire/tags.ts";
 import {
   checkLamportTime,
-  emit,
-  notice,
+  emitMemberEvent,
+  emitNotice,
   type RecentIntent,
   type SerfContext,
   type SerfMember,
@@ -29,13 +29,13 @@ export type Propagation = "rebroadcast" | "stop";
 export function handleMemberJoin(context: SerfContext, member: Member): void {
   const known = context.members.get(member.name);
   if (known === undefined && context.members.size >= MEMBERS_MAX) {
-    return notice(context, `Cannot add ${member.name}: the table is full`);
+    return emitNotice(context, `Cannot add ${member.name}: the table is full`);
   }
   const serfMember = known ?? createMember(context, member);
   context.members.set(member.name, serfMember);
   copyMemberFields(serfMember, member);
   if (known !== undefined) setStatus(context, known, "alive");
-  emit(context, "member_join", serfMember);
+  emitMemberEvent(context, "member_join", serfMember);
 }
 
 /**
@@ -47,10 +47,10 @@ export function handleMemberGone(context: SerfContext, member: Member): void {
   if (serfMember === undefined) return;
   if (serfMember.status === "leaving") {
     setStatus(context, serfMember, "left");
-    emit(context, "member_leave", serfMember);
+    emitMemberEvent(context, "member_leave", serfMember);
   } else if (serfMember.status === "alive") {
     setStatus(context, serfMember, "failed");
-    emit(context, "member_failed", serfMember);
+    emitMemberEvent(context, "member_failed", serfMember);
   }
 }
 
@@ -62,7 +62,7 @@ export function handleMemberUpdate(context: SerfContext, member: Member): void {
   const serfMember = context.members.get(member.name);
   if (serfMember === undefined) return;
   copyMemberFields(serfMember, member);
-  emit(context, "member_update", serfMember);
+  emitMemberEvent(context, "member_update", serfMember);
 }
 
 /** Applies a join intent and returns whether to rebroadcast it. */
@@ -74,8 +74,8 @@ export function applyJoinIntent(
   context.memberClock.witness(intent.lamportTime);
   const member = context.members.get(intent.node);
   if (member === undefined) return bufferIntent(context, "join", intent);
-  if (intent.lamportTime <= member.statusTime) return "stop";
-  member.statusTime = intent.lamportTime;
+  if (intent.lamportTime <= member.statusLamportTime) return "stop";
+  member.statusLamportTime = intent.lamportTime;
   if (member.status === "leaving") setStatus(context, member, "alive");
   return "rebroadcast";
 }
@@ -92,16 +92,16 @@ export function applyLeaveIntent(
   context.memberClock.witness(intent.lamportTime);
   const member = context.members.get(intent.node);
   if (member === undefined) return bufferIntent(context, "leave", intent);
-  if (intent.lamportTime <= member.statusTime) return "stop";
+  if (intent.lamportTime <= member.statusLamportTime) return "stop";
   if (intent.node === context.name && context.leave.kind === "none") {
     announceJoin(context);
     return "stop";
   }
-  member.statusTime = intent.lamportTime;
+  member.statusLamportTime = intent.lamportTime;
   if (member.status === "alive") setStatus(context, member, "leaving");
   else if (member.status === "failed") {
     setStatus(context, member, "left");
-    emit(context, "member_leave", member);
+    emitMemberEvent(context, "member_leave", member);
   }
   if (intent.isPrune) prune(context, member);
   return "rebroadcast";
@@ -167,8 +167,8 @@ function setStatus(
 /** Removes a member from the list and emits `member_reap`. */
 export function removeMember(context: SerfContext, member: SerfMember): void {
   context.members.delete(member.name);
-  context.prunes.delete(member.name);
-  emit(context, "member_reap", member);
+  context.pruneDeadlines.delete(member.name);
+  emitMemberEvent(context, "member_reap", member);
 }
 
 /**
@@ -179,7 +179,7 @@ function prune(context: SerfContext, member: SerfMember): void {
   if (member.status !== "leaving") return removeMember(context, member);
   const { broadcastTimeoutMs, leavePropagateDelayMs } = context.timings;
   const waitMs = broadcastTimeoutMs + leavePropagateDelayMs;
-  context.prunes.set(member.name, context.nowMs + waitMs);
+  context.pruneDeadlines.set(member.name, context.nowMs + waitMs);
 }
 
 function createMember(context: SerfContext, member: Member): SerfMember {
@@ -193,7 +193,7 @@ function createMember(context: SerfContext, member: Member): SerfMember {
     versions: member.versions,
     status: intent?.kind === "leave" ? "leaving" : "alive",
     sinceMs: context.nowMs,
-    statusTime: intent?.lamportTime ?? 0,
+    statusLamportTime: intent?.lamportTime ?? 0,
   };
 }
 
@@ -219,6 +219,6 @@ function bufferIntent(
   if (known === undefined && recentIntents.size >= RECENT_INTENTS_MAX) {
     return "stop";
   }
-  recentIntents.set(node, { kind, lamportTime, atMs: nowMs });
+  recentIntents.set(node, { kind, lamportTime, receivedAtMs: nowMs });
   return "rebroadcast";
 }

@@ -4,7 +4,7 @@
  */
 import { decodeSerfState } from "../wire/serf_state_decoder.ts";
 import { encodeSerfState, type SerfState } from "../wire/serf_messages.ts";
-import { checkLamportTime, notice, type SerfContext } from "./context.ts";
+import { checkLamportTime, emitNotice, type SerfContext } from "./context.ts";
 import { applyJoinIntent, applyLeaveIntent } from "./serf_members.ts";
 import { mergeRecentEvents } from "./user_events.ts";
 
@@ -13,7 +13,7 @@ export function encodeLocalSerfState(context: SerfContext): Uint8Array {
   const statusTimes = new Map<string, number>();
   const leftMembers: string[] = [];
   for (const member of context.members.values()) {
-    statusTimes.set(member.name, member.statusTime);
+    statusTimes.set(member.name, member.statusLamportTime);
     if (member.status === "left") leftMembers.push(member.name);
   }
   return encodeSerfState({
@@ -21,7 +21,7 @@ export function encodeLocalSerfState(context: SerfContext): Uint8Array {
     statusTimes,
     leftMembers,
     eventTime: context.eventClock.time,
-    events: context.recentEvents.byTime(),
+    events: context.recentEvents.groupByTime(),
     queryTime: context.queryClock.time,
   });
 }
@@ -37,7 +37,7 @@ export function mergeRemoteSerfState(
 ): void {
   const remote = decodeSerfState(bytes);
   if (remote === undefined) {
-    notice(context, "Rejected the Serf state of a peer: it is malformed");
+    emitNotice(context, "Rejected the Serf state of a peer: it is malformed");
     return;
   }
   const { lamportTime, eventTime, queryTime } = remote;
@@ -49,8 +49,8 @@ export function mergeRemoteSerfState(
   context.queryClock.witness(Math.max(0, remote.queryTime - 1));
   mergeIntents(context, remote);
   // A joining node does not replay events from before it joined.
-  if (options.isOurJoin && remote.eventTime > context.eventTimeMin) {
-    context.eventTimeMin = remote.eventTime;
+  if (options.isOurJoin && remote.eventTime > context.minEventLamportTime) {
+    context.minEventLamportTime = remote.eventTime;
   }
   mergeRecentEvents(context, remote.events);
 }

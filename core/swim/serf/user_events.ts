@@ -49,11 +49,11 @@ export function applyUserEvent(
   const { name, payload, lamportTime } = event;
   if (!checkLamportTime(context, lamportTime)) return "stop";
   context.eventClock.witness(lamportTime);
-  if (lamportTime < context.eventTimeMin) return "stop";
+  if (lamportTime < context.minEventLamportTime) return "stop";
   if (eventBytes(event) > USER_EVENT_RECEIVED_BYTES_MAX) return "stop";
   const key = eventKey(event);
-  const nowTime = context.eventClock.time;
-  if (!context.eventRing.isNew(key, lamportTime, nowTime)) return "stop";
+  const currentTime = context.eventClock.time;
+  if (!context.eventRing.addIfNew(key, lamportTime, currentTime)) return "stop";
   context.recentEvents.add({ lamportTime, name, payload });
   context.events.push({ kind: "user_event", name, payload, lamportTime });
   return "rebroadcast";

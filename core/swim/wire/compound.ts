@@ -22,12 +22,13 @@ export function encodeCompound(parts: readonly Uint8Array[]): Uint8Array {
     parts.length <= COMPOUND_PARTS_SENT_MAX,
     `Cannot encode a compound of ${parts.length} parts`,
   );
-  const header = COMPOUND_HEADER_BYTES + COMPOUND_PART_BYTES * parts.length;
-  const size = parts.reduce((sum, part) => sum + part.length, header);
+  const headerBytes = COMPOUND_HEADER_BYTES +
+    COMPOUND_PART_BYTES * parts.length;
+  const size = parts.reduce((sum, part) => sum + part.length, headerBytes);
   const bytes = new Uint8Array(size);
   bytes[0] = MESSAGE_TYPE.compound;
   bytes[1] = parts.length;
-  let position = header;
+  let position = headerBytes;
   for (const [i, part] of parts.entries()) {
     bytes[2 + 2 * i] = part.length >> 8;
     bytes[3 + 2 * i] = part.length & 0xff;
@@ -46,8 +47,8 @@ export function decodeCompound(bytes: Uint8Array): Uint8Array[] {
   const parts: Uint8Array[] = [];
   let position = COMPOUND_HEADER_BYTES + COMPOUND_PART_BYTES * count;
   for (let i = 0; i < count; i++) {
-    const high = bytes[2 + 2 * i] ?? 0;
-    const length = (high << 8) | (bytes[3 + 2 * i] ?? 0);
+    const highByte = bytes[2 + 2 * i] ?? 0;
+    const length = (highByte << 8) | (bytes[3 + 2 * i] ?? 0);
     if (position + length > bytes.length) break;
     parts.push(bytes.subarray(position, position + length));
     position += length;

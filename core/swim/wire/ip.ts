@@ -43,9 +43,15 @@ function parseIpv6(text: string): Uint8Array | undefined {
   const head = parseGroups(halves[0]!);
   const tail = halves.length === 2 ? parseGroups(halves[1]!) : [];
   if (head === undefined || tail === undefined) return undefined;
-  const gap = 16 - head.length - tail.length;
-  if (halves.length === 1 ? gap !== 0 : gap < 2) return undefined;
-  return Uint8Array.from([...head, ...new Array<number>(gap).fill(0), ...tail]);
+  const zeroByteCount = 16 - head.length - tail.length;
+  if (halves.length === 1 ? zeroByteCount !== 0 : zeroByteCount < 2) {
+    return undefined;
+  }
+  return Uint8Array.from([
+    ...head,
+    ...new Array<number>(zeroByteCount).fill(0),
+    ...tail,
+  ]);
 }
 
 function parseGroups(text: string): number[] | undefined {
@@ -70,14 +76,16 @@ function parseGroups(text: string): number[] | undefined {
  * `::` (RFC 5952).
  */
 function compressGroups(groups: readonly string[]): string {
-  let best = { start: 0, length: 1 };
-  let run = 0;
+  let longestRun = { start: 0, length: 1 };
+  let runLength = 0;
   for (const [i, group] of groups.entries()) {
-    run = group === "0" ? run + 1 : 0;
-    if (run > best.length) best = { start: i - run + 1, length: run };
+    runLength = group === "0" ? runLength + 1 : 0;
+    if (runLength > longestRun.length) {
+      longestRun = { start: i - runLength + 1, length: runLength };
+    }
   }
-  if (best.length < 2) return groups.join(":");
-  const head = groups.slice(0, best.start).join(":");
-  const tail = groups.slice(best.start + best.length).join(":");
+  if (longestRun.length < 2) return groups.join(":");
+  const head = groups.slice(0, longestRun.start).join(":");
+  const tail = groups.slice(longestRun.start + longestRun.length).join(":");
   return `${head}::${tail}`;
 }

@@ -4,13 +4,13 @@
  * 256 = clear, 257 = end, and no leading clear code.
  */
 
-const CLEAR = 256;
-const END = 257;
-const FIRST_FREE = 258;
-const WIDTH_FIRST = 9;
+const CLEAR_CODE = 256;
+const END_CODE = 257;
+const FIRST_FREE_CODE = 258;
+const INITIAL_WIDTH = 9;
 const WIDTH_MAX = 12;
 const CODES_MAX = 1 << WIDTH_MAX;
-const CODE_LAST = CODES_MAX - 1;
+const LAST_CODE = CODES_MAX - 1;
 
 const TABLE_SLOTS = 1 << 14;
 const TABLE_MASK = TABLE_SLOTS - 1;
@@ -19,8 +19,8 @@ const TABLE_MASK = TABLE_SLOTS - 1;
 export function lzwCompress(input: Uint8Array): Uint8Array {
   const out = new BitWriter(input.length);
   const table = new Uint32Array(TABLE_SLOTS);
-  let width = WIDTH_FIRST;
-  let lastCode = END;
+  let width = INITIAL_WIDTH;
+  let lastCode = END_CODE;
 
   /**
    * Allocates the next code. Returns true if the table was full and has been
@@ -29,17 +29,17 @@ export function lzwCompress(input: Uint8Array): Uint8Array {
   function allocateCode(): boolean {
     lastCode++;
     if (lastCode === 1 << width) width++;
-    if (lastCode !== CODE_LAST) return false;
-    out.write(CLEAR, width);
-    width = WIDTH_FIRST;
-    lastCode = END;
+    if (lastCode !== LAST_CODE) return false;
+    out.write(CLEAR_CODE, width);
+    width = INITIAL_WIDTH;
+    lastCode = END_CODE;
     table.fill(0);
     return true;
   }
 
   if (input.length === 0) {
     // For empty input, Go writes only the end code.
-    out.write(END, width);
+    out.write(END_CODE, width);
     return out.finish();
   }
   let code = input[0]!;
@@ -49,7 +49,7 @@ export function lzwCompress(input: Uint8Array): Uint8Array {
     const slot = findSlot(table, key);
     const entry = table[slot]!;
     if (entry !== 0) {
-      code = entry & CODE_LAST;
+      code = entry & LAST_CODE;
       continue;
     }
     out.write(code, width);
@@ -58,7 +58,7 @@ export function lzwCompress(input: Uint8Array): Uint8Array {
   }
   out.write(code, width);
   allocateCode();
-  out.write(END, width);
+  out.write(END_CODE, width);
   return out.finish();
 }
 
@@ -75,8 +75,8 @@ export function lzwDecompress(
   while (true) {
     const code = codes.read(decoder.width);
     if (code === undefined) return undefined;
-    if (code === END) return decoder.finish();
-    if (code === CLEAR) decoder.clear();
+    if (code === END_CODE) return decoder.finish();
+    if (code === CLEAR_CODE) decoder.clear();
     else if (!decoder.decode(code)) return undefined;
   }
 }
@@ -86,7 +86,7 @@ export function lzwDecompress(
  * one byte.
  */
 class Decoder {
-  width = WIDTH_FIRST;
+  width = INITIAL_WIDTH;
   readonly #prefix = new Uint16Array(CODES_MAX);
   readonly #suffix = new Uint8Array(CODES_MAX);
   readonly #stack = new Uint8Array(CODES_MAX);
@@ -94,8 +94,8 @@ class Decoder {
   #out: Uint8Array<ArrayBuffer>;
   #length = 0;
   /** The code of the next dictionary entry. */
-  #next = FIRST_FREE;
-  #previous = -1;
+  #nextCode = FIRST_FREE_CODE;
+  #previousCode = -1;
 
   constructor(lengthMax: number, inputLength: number) {
     this.#lengthMax = lengthMax;
@@ -107,9 +107,9 @@ class Decoder {
   }
 
   clear(): void {
-    this.width = WIDTH_FIRST;
-    this.#next = FIRST_FREE;
-    this.#previous = -1;
+    this.width = INITIAL_WIDTH;
+    this.#nextCode = FIRST_FREE_CODE;
+    this.#previousCode = -1;
   }
 
   /**
@@ -119,14 +119,19 @@ class Decoder {
   decode(code: number): boolean {
     // Only the next code may appear before its entry exists. Its string is the
     // previous string followed by that string's first byte.
-    const isNext = code === this.#next;
-    if (code > this.#next || (isNext && this.#previous < 0)) return false;
-    const depth = this.#unwind(isNext ? this.#previous : code, isNext ? 1 : 0);
-    const first = this.#stack[depth - 1]!;
-    if (isNext) this.#stack[0] = first;
+    const isNextCode = code === this.#nextCode;
+    if (code > this.#nextCode || (isNextCode && this.#previousCode < 0)) {
+      return false;
+    }
+    const depth = this.#pushString(
+      isNextCode ? this.#previousCode : code,
+      isNextCode ? 1 : 0,
+    );
+    const firstByte = this.#stack[depth - 1]!;
+    if (isNextCode) this.#stack[0] = firstByte;
     if (!this.#flushStack(depth)) return false;
-    this.#addEntry(first);
-    this.#previous = code;
+    this.#addEntry(firstByte);
+    this.#previousCode = code;
     return true;
   }
 
@@ -134,10 +139,10 @@ class Decoder {
    * Pushes the string for `code` onto the stack, last byte first, and returns
    * the new height.
    */
-  #unwind(code: number, height: number): number {
-    let depth = height;
+  #pushString(code: number, initialDepth: number): number {
+    let depth = initialDepth;
     let current = code;
-    while (current >= FIRST_FREE) {
+    while (current >= FIRST_FREE_CODE) {
       this.#stack[depth++] = this.#suffix[current]!;
       current = this.#prefix[current]!;
     }
@@ -162,11 +167,13 @@ class Decoder {
    * code.
    */
   #addEntry(suffix: number): void {
-    if (this.#previous < 0 || this.#next === CODES_MAX) return;
-    this.#prefix[this.#next] = this.#previous;
-    this.#suffix[this.#next] = suffix;
-    this.#next++;
-    if (this.#next === 1 << this.width && this.width < WIDTH_MAX) this.width++;
+    if (this.#previousCode < 0 || this.#nextCode === CODES_MAX) return;
+    this.#prefix[this.#nextCode] = this.#previousCode;
+    this.#suffix[this.#nextCode] = suffix;
+    this.#nextCode++;
+    if (this.#nextCode === 1 << this.width && this.width < WIDTH_MAX) {
+      this.width++;
+    }
   }
 }
 
@@ -225,15 +232,15 @@ class BitWriter {
   write(code: number, width: number): void {
     this.#bits |= code << this.#bitCount;
     this.#bitCount += width;
-    while (this.#bitCount >= 8) this.#byte();
+    while (this.#bitCount >= 8) this.#flushByte();
   }
 
   finish(): Uint8Array {
-    if (this.#bitCount > 0) this.#byte();
+    if (this.#bitCount > 0) this.#flushByte();
     return this.#bytes.subarray(0, this.#length);
   }
 
-  #byte(): void {
+  #flushByte(): void {
     if (this.#length === this.#bytes.length) {
       this.#bytes = grow(this.#bytes, 2 * this.#length);
     }

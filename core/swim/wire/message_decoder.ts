@@ -174,12 +174,12 @@ export function readVersions(reader: MsgpackReader): Uint8Array {
 function readSource(
   reader: MsgpackReader,
   key: string,
-  into: { -readonly [Key in keyof PingSource]: PingSource[Key] },
+  source: { -readonly [Key in keyof PingSource]: PingSource[Key] },
 ): boolean {
   if (key === "SourceAddr") {
-    into.address = reader.raw(ADDRESS_BYTES_MAX);
-  } else if (key === "SourcePort") into.port = reader.unsigned(PORT_MAX);
-  else if (key === "SourceNode") into.name = reader.text(NAME_BYTES_MAX);
+    source.address = reader.raw(ADDRESS_BYTES_MAX);
+  } else if (key === "SourcePort") source.port = reader.unsigned(PORT_MAX);
+  else if (key === "SourceNode") source.name = reader.text(NAME_BYTES_MAX);
   else return false;
   return true;
 }

@@ -52,7 +52,7 @@ export class MsgpackReader {
    * map.
    */
   map(countMax = Number.MAX_SAFE_INTEGER): number {
-    return this.#count(0x80, 0xde, countMax);
+    return this.#readCount(0x80, 0xde, countMax);
   }
 
   /**
@@ -60,7 +60,7 @@ export class MsgpackReader {
    * empty array.
    */
   array(countMax = Number.MAX_SAFE_INTEGER): number {
-    return this.#count(0x90, 0xdc, countMax);
+    return this.#readCount(0x90, 0xdc, countMax);
   }
 
   /** Consumes the next value if it is nil, and reports whether it was. */
@@ -72,8 +72,8 @@ export class MsgpackReader {
 
   /** Reads a boolean. */
   boolean(): boolean {
-    const tag = this.#tag();
-    if (tag !== 0xc2 && tag !== 0xc3) this.#corrupt();
+    const tag = this.#readTag();
+    if (tag !== 0xc2 && tag !== 0xc3) this.#markCorrupt();
     return tag === 0xc3;
   }
 
@@ -82,26 +82,30 @@ export class MsgpackReader {
    * integer.
    */
   unsigned(max: number): number {
-    const value = this.#integer(this.#tag());
+    const value = this.#readInteger(this.#readTag());
     if (this.ok && value >= 0 && value <= max) return value;
-    this.#corrupt();
+    this.#markCorrupt();
     return 0;
   }
 
   /** Reads a floating-point number or an integer. */
   float(): number {
-    const tag = this.#tag();
-    if (tag === 0xcb) return this.#number(8, (at) => this.#view.getFloat64(at));
-    if (tag === 0xca) return this.#number(4, (at) => this.#view.getFloat32(at));
-    return this.#integer(tag);
+    const tag = this.#readTag();
+    if (tag === 0xcb) {
+      return this.#readNumber(8, (offset) => this.#view.getFloat64(offset));
+    }
+    if (tag === 0xca) {
+      return this.#readNumber(4, (offset) => this.#view.getFloat32(offset));
+    }
+    return this.#readInteger(tag);
   }
 
   /** Reads a raw, str or bin value as a view. Nil counts as empty. */
   raw(lengthMax = Number.MAX_SAFE_INTEGER): Uint8Array {
-    const length = this.#rawLength(this.#tag());
+    const length = this.#readRawLength(this.#readTag());
     if (!this.ok) return EMPTY_BYTES;
-    if (length > lengthMax) return this.#corrupt();
-    if (!this.#has(length)) return EMPTY_BYTES;
+    if (length > lengthMax) return this.#markCorrupt();
+    if (!this.#ensureAvailable(length)) return EMPTY_BYTES;
     const start = this.#position;
     this.#position += length;
     return this.#bytes.subarray(start, this.#position);
@@ -133,7 +137,7 @@ export class MsgpackReader {
       pending[top]!--;
       const nestedCount = this.#skipOne();
       if (nestedCount > 0) pending.push(nestedCount);
-      if (pending.length > MSGPACK_NESTING_MAX) this.#corrupt();
+      if (pending.length > MSGPACK_NESTING_MAX) this.#markCorrupt();
     }
   }
 
@@ -142,7 +146,7 @@ export class MsgpackReader {
    * values.
    */
   #skipOne(): number {
-    const tag = this.#peek();
+    const tag = this.#peekTag();
     if ((tag & 0xf0) === 0x80 || tag === 0xde || tag === 0xdf) {
       return 2 * this.map();
     }
@@ -160,7 +164,7 @@ export class MsgpackReader {
       return textDecoder.decode(raw);
     } catch (error) {
       if (!(error instanceof TypeError)) throw error;
-      this.#corrupt();
+      this.#markCorrupt();
       return "";
     }
   }
@@ -169,29 +173,29 @@ export class MsgpackReader {
    * Reads the element count of a map or array, given the tags of its fixed-size
    * and 16-bit forms.
    */
-  #count(fix: number, wide: number, countMax: number): number {
-    const tag = this.#tag();
+  #readCount(fixTag: number, tag16: number, countMax: number): number {
+    const tag = this.#readTag();
     let count = 0;
-    if ((tag & 0xf0) === fix) count = tag & 0x0f;
-    else if (tag === wide) count = this.#readUint(2);
-    else if (tag === wide + 1) count = this.#readUint(4);
-    else if (tag !== 0xc0) this.#corrupt();
+    if ((tag & 0xf0) === fixTag) count = tag & 0x0f;
+    else if (tag === tag16) count = this.#readUint(2);
+    else if (tag === tag16 + 1) count = this.#readUint(4);
+    else if (tag !== 0xc0) this.#markCorrupt();
     if (count <= countMax) return count;
-    this.#corrupt();
+    this.#markCorrupt();
     return 0;
   }
 
-  #rawLength(tag: number): number {
+  #readRawLength(tag: number): number {
     if ((tag & 0xe0) === 0xa0) return tag & 0x1f;
     if (tag === 0xc0) return 0;
     if (tag === 0xda || tag === 0xc5) return this.#readUint(2);
     if (tag === 0xdb || tag === 0xc6) return this.#readUint(4);
     if (tag === 0xd9 || tag === 0xc4) return this.#readUint(1);
-    this.#corrupt();
+    this.#markCorrupt();
     return 0;
   }
 
-  #integer(tag: number): number {
+  #readInteger(tag: number): number {
     if (tag < 0x80) return tag;
     if (tag >= 0xe0) return tag - 0x100;
     switch (tag) {
@@ -202,61 +206,63 @@ export class MsgpackReader {
       case 0xce:
         return this.#readUint(4);
       case 0xcf:
-        return this.#number(
+        return this.#readNumber(
           8,
-          (at) => this.#toSafeInteger(this.#view.getBigUint64(at)),
+          (offset) => this.#toSafeInteger(this.#view.getBigUint64(offset)),
         );
       case 0xd0:
-        return this.#number(1, (at) => this.#view.getInt8(at));
+        return this.#readNumber(1, (offset) => this.#view.getInt8(offset));
       case 0xd1:
-        return this.#number(2, (at) => this.#view.getInt16(at));
+        return this.#readNumber(2, (offset) => this.#view.getInt16(offset));
       case 0xd2:
-        return this.#number(4, (at) => this.#view.getInt32(at));
+        return this.#readNumber(4, (offset) => this.#view.getInt32(offset));
       case 0xd3:
-        return this.#number(
+        return this.#readNumber(
           8,
-          (at) => this.#toSafeInteger(this.#view.getBigInt64(at)),
+          (offset) => this.#toSafeInteger(this.#view.getBigInt64(offset)),
         );
       default:
-        this.#corrupt();
+        this.#markCorrupt();
         return 0;
     }
   }
 
   #toSafeInteger(value: bigint): number {
     const number = Number(value);
-    if (!Number.isSafeInteger(number)) this.#corrupt();
+    if (!Number.isSafeInteger(number)) this.#markCorrupt();
     return number;
   }
 
   #readUint(width: 1 | 2 | 4): number {
-    if (!this.#has(width)) return 0;
-    const at = this.#position;
+    if (!this.#ensureAvailable(width)) return 0;
+    const offset = this.#position;
     this.#position += width;
-    if (width === 1) return this.#bytes[at]!;
-    return width === 2 ? this.#view.getUint16(at) : this.#view.getUint32(at);
+    if (width === 1) return this.#bytes[offset]!;
+    return width === 2
+      ? this.#view.getUint16(offset)
+      : this.#view.getUint32(offset);
   }
 
-  #number(width: number, read: (at: number) => number): number {
-    if (!this.#has(width)) return 0;
-    const at = this.#position;
+  #readNumber(width: number, read: (offset: number) => number): number {
+    if (!this.#ensureAvailable(width)) return 0;
+    const offset = this.#position;
     this.#position += width;
-    return read(at);
+    return read(offset);
   }
 
-  #peek(): number {
-    return this.#has(1) ? this.#bytes[this.#position]! : 0xc0;
+  #peekTag(): number {
+    return this.#ensureAvailable(1) ? this.#bytes[this.#position]! : 0xc0;
   }
 
-  #tag(): number {
-    return this.#has(1) ? this.#bytes[this.#position++]! : 0xc0;
+  #readTag(): number {
+    return this.#ensureAvailable(1) ? this.#bytes[this.#position++]! : 0xc0;
   }
 
   /**
    * Reports whether `count` more bytes are available, and records an
    * "incomplete" failure if not.
    */
-  #has(count: number): boolean {
+  #ensureAvailable(count: number): boolean {
     if (!this.ok) return false;
     if (this.#position + count <= this.#bytes.length) return true;
     this.#failure = "incomplete";
@@ -266,7 +272,7 @@ export class MsgpackReader {
   /**
    * Marks the input as corrupt, unless an earlier failure is already recorded.
    */
-  #corrupt(): Uint8Array {
+  #markCorrupt(): Uint8Array {
     if (this.ok) this.#failure = "corrupt";
     return EMPTY_BYTES;
   }

@@ -53,7 +53,7 @@ export class MsgpackWriter {
   /** Writes a safe integer. */
   integer(value: number): this {
     assert(Number.isSafeInteger(value), `Cannot encode ${value} as an integer`);
-    if (value < 0) return this.#negative(value);
+    if (value < 0) return this.#writeNegative(value);
     this.#reserve(9);
     if (value < 0x80) this.#bytes[this.#length++] = value;
     else if (value <= 0xff) this.#writeTagged(0xcc, 1, value);
@@ -78,17 +78,17 @@ export class MsgpackWriter {
 
   /** Writes the header of a map with `size` pairs. */
   map(size: number): this {
-    return this.#header(size, 0x80, 0xde);
+    return this.#writeContainerHeader(size, 0x80, 0xde);
   }
 
   /** Writes the header of an array with `size` elements. */
   array(size: number): this {
-    return this.#header(size, 0x90, 0xdc);
+    return this.#writeContainerHeader(size, 0x90, 0xdc);
   }
 
   /** Writes bytes as a `raw` value. */
   raw(value: Uint8Array): this {
-    this.#rawHeader(value.length);
+    this.#writeRawHeader(value.length);
     return this.bytes(value);
   }
 
@@ -96,12 +96,12 @@ export class MsgpackWriter {
   text(value: string): this {
     // Fast path for names and keys, which are nearly always short ASCII
     // strings.
-    if (value.length < 32 && this.#shortAscii(value)) return this;
+    if (value.length < 32 && this.#tryWriteShortAscii(value)) return this;
     return this.raw(textEncoder.encode(value));
   }
 
   /** Writes a short string if it is pure ASCII, and reports whether it did. */
-  #shortAscii(value: string): boolean {
+  #tryWriteShortAscii(value: string): boolean {
     this.#reserve(1 + value.length);
     for (let i = 0; i < value.length; i++) {
       const code = value.charCodeAt(i);
@@ -113,7 +113,7 @@ export class MsgpackWriter {
     return true;
   }
 
-  #rawHeader(size: number): void {
+  #writeRawHeader(size: number): void {
     this.#reserve(5);
     if (size < 32) this.#bytes[this.#length++] = 0xa0 | size;
     else if (size <= 0xffff) this.#writeTagged(0xda, 2, size);
@@ -124,15 +124,15 @@ export class MsgpackWriter {
    * Writes a map or array header, given the tags of its fixed-size and 16-bit
    * forms.
    */
-  #header(size: number, fix: number, wide: number): this {
+  #writeContainerHeader(size: number, fixTag: number, tag16: number): this {
     this.#reserve(5);
-    if (size < 16) this.#bytes[this.#length++] = fix | size;
-    else if (size <= 0xffff) this.#writeTagged(wide, 2, size);
-    else this.#writeTagged(wide + 1, 4, size);
+    if (size < 16) this.#bytes[this.#length++] = fixTag | size;
+    else if (size <= 0xffff) this.#writeTagged(tag16, 2, size);
+    else this.#writeTagged(tag16 + 1, 4, size);
     return this;
   }
 
-  #negative(value: number): this {
+  #writeNegative(value: number): this {
     this.#reserve(9);
     if (value >= -32) {
       this.#bytes[this.#length++] = value & 0xff;

@@ -21,7 +21,7 @@ import { MsgpackReader } from "./msgpack_reader.ts";
 import {
   type Cipher,
   openSealedPacket,
-  SEAL_BYTES,
+  SEAL_OVERHEAD_BYTES,
   sealPacket,
 } from "./seal.ts";
 import { crc32 } from "../../crc32.ts";
@@ -58,8 +58,10 @@ export interface DecodedPacket {
  * Returns the number of bytes that the label and encryption add to a packet.
  */
 export function envelopeBytes(envelope: Envelope): number {
-  const label = envelope.label.length === 0 ? 0 : 2 + envelope.label.length;
-  return label + (envelope.cipher === undefined ? 0 : SEAL_BYTES);
+  const labelBytes = envelope.label.length === 0
+    ? 0
+    : 2 + envelope.label.length;
+  return labelBytes + (envelope.cipher === undefined ? 0 : SEAL_OVERHEAD_BYTES);
 }
 
 /** Wraps a message in the checksum, encryption and label layers. */
@@ -79,14 +81,14 @@ export function decodePacket(
   packet: Uint8Array,
   envelope: Envelope,
 ): DecodedPacket {
-  const label = checkLabel(packet, envelope.label);
-  if (label.kind !== "match") return rejected("label");
-  const outer = packet.subarray(label.headerBytes);
-  const inner = decrypt(outer, envelope);
-  if (inner === undefined) return rejected("encryption");
-  const message = verifyChecksum(inner);
-  if (message === undefined) return rejected("checksum");
-  const decoded = { messages: [], errors: [], bytes: 0 };
+  const labelCheck = checkLabel(packet, envelope.label);
+  if (labelCheck.kind !== "match") return rejectPacket("label");
+  const unlabeled = packet.subarray(labelCheck.headerBytes);
+  const plaintext = decrypt(unlabeled, envelope);
+  if (plaintext === undefined) return rejectPacket("encryption");
+  const message = verifyChecksum(plaintext);
+  if (message === undefined) return rejectPacket("checksum");
+  const decoded = { messages: [], errors: [], expandedBytes: 0 };
   collectMessages(message, decoded, 0);
   return decoded;
 }
@@ -97,10 +99,10 @@ export function decodePacket(
 interface DecodeState {
   readonly messages: PacketMessage[];
   readonly errors: string[];
-  bytes: number;
+  expandedBytes: number;
 }
 
-function rejected(reason: string): DecodedPacket {
+function rejectPacket(reason: string): DecodedPacket {
   return { messages: [], errors: [reason] };
 }
 
@@ -116,29 +118,29 @@ function decrypt(
 
 function collectMessages(
   bytes: Uint8Array,
-  into: DecodeState,
+  state: DecodeState,
   depth: number,
 ): void {
   if (
-    depth > PACKET_NESTING_MAX || into.messages.length >= PACKET_MESSAGES_MAX
+    depth > PACKET_NESTING_MAX || state.messages.length >= PACKET_MESSAGES_MAX
   ) {
-    into.errors.push("limit");
+    state.errors.push("limit");
     return;
   }
   switch (bytes[0]) {
     case MESSAGE_TYPE.compound:
       for (const part of decodeCompound(bytes)) {
-        collectMessages(part, into, depth + 1);
+        collectMessages(part, state, depth + 1);
       }
       return;
     case MESSAGE_TYPE.compress:
-      collectCompressed(bytes, into, depth);
+      collectCompressed(bytes, state, depth);
       return;
     default: {
       const message = decodeMessage(bytes);
-      if (message !== undefined) into.messages.push(message);
-      else if (into.errors.length < PACKET_MESSAGES_MAX) {
-        into.errors.push("message");
+      if (message !== undefined) state.messages.push(message);
+      else if (state.errors.length < PACKET_MESSAGES_MAX) {
+        state.errors.push("message");
       }
     }
   }
@@ -146,17 +148,17 @@ function collectMessages(
 
 function collectCompressed(
   bytes: Uint8Array,
-  into: DecodeState,
+  state: DecodeState,
   depth: number,
 ): void {
-  const budget = PACKET_EXPANDED_BYTES_MAX - into.bytes;
+  const budget = PACKET_EXPANDED_BYTES_MAX - state.expandedBytes;
   const message = readCompressed(new MsgpackReader(bytes, 1), budget);
   if (message === undefined) {
-    into.errors.push("compression");
+    state.errors.push("compression");
     return;
   }
-  into.bytes += message.length;
-  collectMessages(message, into, depth + 1);
+  state.expandedBytes += message.length;
+  collectMessages(message, state, depth + 1);
 }
 
 const CHECKSUM_BYTES = 5;

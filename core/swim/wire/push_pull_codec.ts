@@ -76,7 +76,9 @@ const INCOMPLETE: PushPullProgress = { kind: "incomplete" };
 
 /** Decodes a push/pull message that arrives in chunks of any size. */
 export class PushPullDecoder {
-  #header: { isJoin: boolean; nodes: number; userBytes: number } | undefined;
+  #header:
+    | { isJoin: boolean; nodeCount: number; userStateBytes: number }
+    | undefined;
   #nodes: PushPullNode[] = [];
   #position: number;
 
@@ -100,16 +102,20 @@ export class PushPullDecoder {
       this.#position = reader.position;
       this.#header = header;
     }
-    if (this.#header.nodes > PUSH_PULL_NODES_MAX) return corrupt("nodes");
-    if (this.#header.userBytes > STREAM_BYTES_MAX) return corrupt("user state");
-    while (this.#nodes.length < this.#header.nodes) {
+    if (this.#header.nodeCount > PUSH_PULL_NODES_MAX) {
+      return corruptResult("nodes");
+    }
+    if (this.#header.userStateBytes > STREAM_BYTES_MAX) {
+      return corruptResult("user state");
+    }
+    while (this.#nodes.length < this.#header.nodeCount) {
       const reader = new MsgpackReader(bytes, this.#position);
       const node = readNode(reader);
       if (!reader.ok) return this.#handleFailure(reader, bytes);
       this.#position = reader.position;
       this.#nodes.push(node);
     }
-    const end = this.#position + this.#header.userBytes;
+    const end = this.#position + this.#header.userStateBytes;
     if (bytes.length < end) return INCOMPLETE;
     const userState = bytes.slice(this.#position, end);
     const { isJoin } = this.#header;
@@ -121,28 +127,28 @@ export class PushPullDecoder {
   }
 
   #handleFailure(reader: MsgpackReader, bytes: Uint8Array): PushPullProgress {
-    if (reader.failure === "corrupt") return corrupt("msgpack");
+    if (reader.failure === "corrupt") return corruptResult("msgpack");
     const pendingBytes = bytes.length - this.#position;
     return pendingBytes > STREAM_STRUCT_BYTES_MAX
-      ? corrupt("entry")
+      ? corruptResult("entry")
       : INCOMPLETE;
   }
 }
 
-function corrupt(reason: string): PushPullProgress {
+function corruptResult(reason: string): PushPullProgress {
   return { kind: "corrupt", reason };
 }
 
 function readHeader(reader: MsgpackReader) {
-  let [isJoin, nodes, userBytes] = [false, 0, 0];
+  let [isJoin, nodeCount, userStateBytes] = [false, 0, 0];
   for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     const key = reader.text();
     if (key === "Join") isJoin = reader.boolean();
-    else if (key === "Nodes") nodes = reader.unsigned(U32_MAX);
-    else if (key === "UserStateLen") userBytes = reader.unsigned(U32_MAX);
+    else if (key === "Nodes") nodeCount = reader.unsigned(U32_MAX);
+    else if (key === "UserStateLen") userStateBytes = reader.unsigned(U32_MAX);
     else reader.skip();
   }
-  return { isJoin, nodes, userBytes };
+  return { isJoin, nodeCount, userStateBytes };
 }
 
 function readNode(reader: MsgpackReader): PushPullNode {

@@ -36,9 +36,9 @@ export interface CipherInput {
 }
 
 /** The overhead of encryption version 1: the version byte, nonce and tag. */
-export const SEAL_BYTES = 29;
+export const SEAL_OVERHEAD_BYTES = 29;
 /** The encryption version without padding. It is the only one that is sent. */
-const SEAL_VERSION_PLAIN = 1;
+const SEAL_VERSION_UNPADDED = 1;
 /** The legacy encryption version with PKCS#7 padding. */
 const SEAL_VERSION_PADDED = 0;
 const NONCE_END = 13;
@@ -71,7 +71,10 @@ export function sealStream(
 ): Uint8Array {
   const header = new Uint8Array(STREAM_HEADER_BYTES);
   header[0] = MESSAGE_TYPE.encrypt;
-  new DataView(header.buffer).setUint32(1, SEAL_BYTES + message.length);
+  new DataView(header.buffer).setUint32(
+    1,
+    SEAL_OVERHEAD_BYTES + message.length,
+  );
   const associatedData = concatBytes([header, options.label]);
   return concatBytes([
     header,
@@ -118,7 +121,7 @@ function sealBlob(
 ): Uint8Array {
   const nonce = cipher.nonce();
   const sealed = cipher.seal({ nonce, bytes: message, associatedData });
-  return concatBytes([Uint8Array.of(SEAL_VERSION_PLAIN), nonce, sealed]);
+  return concatBytes([Uint8Array.of(SEAL_VERSION_UNPADDED), nonce, sealed]);
 }
 
 function openBlob(
@@ -127,25 +130,27 @@ function openBlob(
   associatedData: Uint8Array,
 ): Uint8Array | undefined {
   const version = blob[0];
-  if (version !== SEAL_VERSION_PLAIN && version !== SEAL_VERSION_PADDED) {
+  if (version !== SEAL_VERSION_UNPADDED && version !== SEAL_VERSION_PADDED) {
     return undefined;
   }
   if (blob.length < NONCE_END + TAG_BYTES) return undefined;
-  const plain = cipher.open({
+  const plaintext = cipher.open({
     nonce: blob.subarray(1, NONCE_END),
     bytes: blob.subarray(NONCE_END),
     associatedData,
   });
-  if (plain === undefined || version === SEAL_VERSION_PLAIN) return plain;
-  return withoutPadding(plain);
+  if (plaintext === undefined || version === SEAL_VERSION_UNPADDED) {
+    return plaintext;
+  }
+  return withoutPadding(plaintext);
 }
 
 /**
  * Strips PKCS#7 padding, whose last byte is its length. Returns undefined if it
  * is invalid.
  */
-function withoutPadding(plain: Uint8Array): Uint8Array | undefined {
-  const count = plain.at(-1) ?? 0;
-  if (count === 0 || count > plain.length) return undefined;
-  return plain.subarray(0, plain.length - count);
+function withoutPadding(plaintext: Uint8Array): Uint8Array | undefined {
+  const paddingBytes = plaintext.at(-1) ?? 0;
+  if (paddingBytes === 0 || paddingBytes > plaintext.length) return undefined;
+  return plaintext.subarray(0, plaintext.length - paddingBytes);
 }

@@ -195,7 +195,11 @@ function readRelay(bytes: Uint8Array, reader: MsgpackReader): Relay {
       reader.skip();
       continue;
     }
-    for (let inner = reader.map(); inner > 0 && reader.ok; inner--) {
+    for (
+      let fieldsLeft = reader.map();
+      fieldsLeft > 0 && reader.ok;
+      fieldsLeft--
+    ) {
       const key = reader.text();
       if (key === "IP") address = reader.raw(16).slice();
       else if (key === "Port") port = reader.unsigned(PORT_MAX);

@@ -232,17 +232,24 @@ export interface ConflictResponse {
  * status 1 (alive).
  */
 export function encodeConflictResponse(member: ConflictResponse): Uint8Array {
-  const [pmin, pmax, pcur, dmin, dmax, dcur] = member.versions;
+  const [
+    protocolMin,
+    protocolMax,
+    protocolCurrent,
+    delegateMin,
+    delegateMax,
+    delegateCurrent,
+  ] = member.versions;
   const writer = new MsgpackWriter().byte(SERF_TYPE.conflictResponse).map(11);
   writer.text("Addr").raw(member.address);
-  writer.text("DelegateCur").integer(dcur ?? 0);
-  writer.text("DelegateMax").integer(dmax ?? 0);
-  writer.text("DelegateMin").integer(dmin ?? 0);
+  writer.text("DelegateCur").integer(delegateCurrent ?? 0);
+  writer.text("DelegateMax").integer(delegateMax ?? 0);
+  writer.text("DelegateMin").integer(delegateMin ?? 0);
   writer.text("Name").text(member.name);
   writer.text("Port").integer(member.port);
-  writer.text("ProtocolCur").integer(pcur ?? 0);
-  writer.text("ProtocolMax").integer(pmax ?? 0);
-  writer.text("ProtocolMin").integer(pmin ?? 0);
+  writer.text("ProtocolCur").integer(protocolCurrent ?? 0);
+  writer.text("ProtocolMax").integer(protocolMax ?? 0);
+  writer.text("ProtocolMin").integer(protocolMin ?? 0);
   writer.text("Status").integer(1);
   const names = Object.keys(member.tags);
   writer.text("Tags").map(names.length);

@@ -104,7 +104,7 @@ function readSlot(reader: MsgpackReader): RecentEvents {
     if (key === "LTime") lamportTime = reader.unsigned(LAMPORT_MAX);
     else if (key === "Events") {
       const count = reader.array(EVENT_RING_SLOT_MESSAGES_MAX);
-      for (let inner = count; inner > 0 && reader.ok; inner--) {
+      for (let eventsLeft = count; eventsLeft > 0 && reader.ok; eventsLeft--) {
         events.push(readEventEntry(reader));
       }
     } else reader.skip();

@@ -40,7 +40,7 @@ export class StreamReader {
   #stage: "label" | "seal" | "message";
   #buffer: Uint8Array<ArrayBuffer> = new Uint8Array(0);
   #length = 0;
-  #pushPull: PushPullDecoder | undefined;
+  #pushPullDecoder: PushPullDecoder | undefined;
   #wasCompressed = false;
 
   constructor(envelope: Envelope, side: "dialled_by_peer" | "dialled_by_us") {
@@ -56,20 +56,25 @@ export class StreamReader {
   /** Adds received bytes and tries to decode the message. */
   push(bytes: Uint8Array): StreamProgress {
     if (this.#length + bytes.length > STREAM_BYTES_MAX) {
-      return rejected(`more than ${STREAM_BYTES_MAX} bytes`);
+      return rejectStream(`more than ${STREAM_BYTES_MAX} bytes`);
     }
     this.#append(bytes);
-    return this.#progress();
+    return this.#decode();
   }
 
-  #progress(): StreamProgress {
+  #decode(): StreamProgress {
     if (this.#stage === "label") {
-      const labelCheck = checkLabel(this.#buffered(), this.#envelope.label);
+      const labelCheck = checkLabel(
+        this.#receivedBytes(),
+        this.#envelope.label,
+      );
       if (labelCheck.kind === "incomplete") return INCOMPLETE;
       if (labelCheck.kind === "mismatch") {
-        return rejected("label does not match");
+        return rejectStream("label does not match");
       }
-      this.#replace(this.#buffered().subarray(labelCheck.headerBytes));
+      this.#replaceBuffer(
+        this.#receivedBytes().subarray(labelCheck.headerBytes),
+      );
       this.#stage = "seal";
     }
     if (this.#length === 0) return INCOMPLETE;
@@ -81,16 +86,16 @@ export class StreamReader {
     const { cipher, label, plainInput } = this.#envelope;
     if (this.#buffer[0] !== MESSAGE_TYPE.encrypt) {
       if (cipher !== undefined && plainInput === "refused") {
-        return rejected("message is not encrypted");
+        return rejectStream("message is not encrypted");
       }
       this.#stage = "message";
       return this.#readMessage();
     }
-    if (cipher === undefined) return rejected("message is encrypted");
-    const result = openSealedStream(this.#buffered(), { cipher, label });
+    if (cipher === undefined) return rejectStream("message is encrypted");
+    const result = openSealedStream(this.#receivedBytes(), { cipher, label });
     if (result.kind === "incomplete") return INCOMPLETE;
     if (result.kind === "rejected") return result;
-    this.#replace(result.message);
+    this.#replaceBuffer(result.message);
     this.#stage = "message";
     return this.#requireComplete(this.#readMessage());
   }
@@ -103,7 +108,7 @@ export class StreamReader {
       case MESSAGE_TYPE.pushPull:
         return this.#readPushPull();
       case MESSAGE_TYPE.user:
-        return this.#readUser();
+        return this.#readUserMessage();
       case MESSAGE_TYPE.ping:
         return this.#readStruct(readPing);
       case MESSAGE_TYPE.ack:
@@ -111,36 +116,36 @@ export class StreamReader {
       case MESSAGE_TYPE.error:
         return this.#readStruct(readError);
       default:
-        return rejected(`unknown message type ${type}`);
+        return rejectStream(`unknown message type ${type}`);
     }
   }
 
   #decompress(): StreamProgress {
-    if (this.#wasCompressed) return rejected("compressed twice");
-    const reader = new MsgpackReader(this.#buffered(), 1);
+    if (this.#wasCompressed) return rejectStream("compressed twice");
+    const reader = new MsgpackReader(this.#receivedBytes(), 1);
     const message = readCompressed(reader, STREAM_BYTES_MAX);
     if (reader.failure === "incomplete") return INCOMPLETE;
     if (message === undefined || message.length === 0) {
-      return rejected("compressed message is malformed");
+      return rejectStream("compressed message is malformed");
     }
     this.#wasCompressed = true;
-    this.#replace(message);
+    this.#replaceBuffer(message);
     return this.#requireComplete(this.#readMessage());
   }
 
   #readPushPull(): StreamProgress {
-    this.#pushPull ??= new PushPullDecoder(1);
-    const progress = this.#pushPull.decode(this.#buffered());
+    this.#pushPullDecoder ??= new PushPullDecoder(1);
+    const progress = this.#pushPullDecoder.decode(this.#receivedBytes());
     if (progress.kind === "complete") {
       return { kind: "message", message: progress.message };
     }
     return progress.kind === "incomplete"
       ? INCOMPLETE
-      : rejected(`push/pull: ${progress.reason}`);
+      : rejectStream(`push/pull: ${progress.reason}`);
   }
 
-  #readUser(): StreamProgress {
-    const reader = new MsgpackReader(this.#buffered(), 1);
+  #readUserMessage(): StreamProgress {
+    const reader = new MsgpackReader(this.#receivedBytes(), 1);
     let length = 0;
     for (
       let remaining = reader.map();
@@ -152,7 +157,7 @@ export class StreamReader {
     }
     if (!reader.ok) return this.#handleFailure(reader);
     if (length > STREAM_BYTES_MAX) {
-      return rejected(`user message of ${length} bytes is too large`);
+      return rejectStream(`user message of ${length} bytes is too large`);
     }
     const end = reader.position + length;
     if (this.#length < end) return INCOMPLETE;
@@ -163,7 +168,7 @@ export class StreamReader {
   #readStruct(
     read: (reader: MsgpackReader) => Ping | Ack | ErrorMessage,
   ): StreamProgress {
-    const reader = new MsgpackReader(this.#buffered(), 1);
+    const reader = new MsgpackReader(this.#receivedBytes(), 1);
     const message = read(reader);
     return reader.ok
       ? { kind: "message", message }
@@ -171,9 +176,11 @@ export class StreamReader {
   }
 
   #handleFailure(reader: MsgpackReader): StreamProgress {
-    if (reader.failure === "corrupt") return rejected("message is malformed");
+    if (reader.failure === "corrupt") {
+      return rejectStream("message is malformed");
+    }
     return this.#length > STREAM_STRUCT_BYTES_MAX
-      ? rejected("message header is too long")
+      ? rejectStream("message header is too long")
       : INCOMPLETE;
   }
 
@@ -183,15 +190,15 @@ export class StreamReader {
    */
   #requireComplete(progress: StreamProgress): StreamProgress {
     return progress.kind === "incomplete"
-      ? rejected("message is truncated")
+      ? rejectStream("message is truncated")
       : progress;
   }
 
-  #buffered(): Uint8Array {
+  #receivedBytes(): Uint8Array {
     return this.#buffer.subarray(0, this.#length);
   }
 
-  #replace(bytes: Uint8Array): void {
+  #replaceBuffer(bytes: Uint8Array): void {
     this.#buffer = bytes.slice();
     this.#length = bytes.length;
   }
@@ -200,7 +207,7 @@ export class StreamReader {
     const needed = this.#length + bytes.length;
     if (needed > this.#buffer.length) {
       const grown = new Uint8Array(Math.max(needed, 2 * this.#buffer.length));
-      grown.set(this.#buffered());
+      grown.set(this.#receivedBytes());
       this.#buffer = grown;
     }
     this.#buffer.set(bytes, this.#length);
@@ -208,7 +215,7 @@ export class StreamReader {
   }
 }
 
-function rejected(reason: string): StreamProgress {
+function rejectStream(reason: string): StreamProgress {
   return { kind: "rejected", reason };
 }
 

@@ -121,7 +121,7 @@ export type PacketMessage =
 /** Encodes a ping. */
 export function encodePing(ping: Omit<Ping, "kind">): Uint8Array {
   const writer = new MsgpackWriter().byte(MESSAGE_TYPE.ping);
-  writer.map(2 + sourceFields(ping.source));
+  writer.map(2 + countSourceFields(ping.source));
   writer.text("Node").text(ping.node);
   writer.text("SeqNo").integer(ping.seqNo);
   writeSource(writer, ping.source);
@@ -133,7 +133,7 @@ export function encodeIndirectPing(
   ping: Omit<IndirectPing, "kind">,
 ): Uint8Array {
   const writer = new MsgpackWriter().byte(MESSAGE_TYPE.indirectPing);
-  writer.map(5 + sourceFields(ping.source));
+  writer.map(5 + countSourceFields(ping.source));
   writer.text("Nack").boolean(ping.wantsNack);
   writer.text("Node").text(ping.node);
   writer.text("Port").integer(ping.port);
@@ -191,7 +191,7 @@ export function encodeError(error: string): Uint8Array {
     .text("Error").text(error).finish();
 }
 
-function sourceFields(source: PingSource): number {
+function countSourceFields(source: PingSource): number {
   return (source.address.length > 0 ? 1 : 0) +
     (source.name === "" ? 0 : 1) + (source.port === 0 ? 0 : 1);
 }

@@ -6,14 +6,14 @@
  */
 import { reconcile } from "../../../core/cluster/reconcile.ts";
 import {
-  EMPTY_MEMORY,
-  withChange,
-} from "../../../core/cluster/reconcile_memory.ts";
+  INITIAL_RECONCILE_STATE,
+  withAcceptedChange,
+} from "../../../core/cluster/reconcile_state.ts";
 import {
   type Finding,
   type PeerConnections,
   RECONCILE_CONFIG_DEFAULT,
-  type ReconcileMemory,
+  type ReconcileState,
 } from "../../../core/cluster/reconcile_types.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import {
@@ -54,7 +54,7 @@ export interface ReconcileLoopOptions {
 export class ReconcileLoop {
   readonly #options: ReconcileLoopOptions;
   readonly #conflicts = new Map<string, number>();
-  #memory: ReconcileMemory = EMPTY_MEMORY;
+  #reconcileState: ReconcileState = INITIAL_RECONCILE_STATE;
   /**
    * The current findings, keyed by text, with their start time and whether they
    * have been logged.
@@ -138,14 +138,18 @@ export class ReconcileLoop {
       peers,
       raft: { ...raft, peers: followers },
       nowMs,
-      memory: this.#memory,
+      state: this.#reconcileState,
       config: {
         ...RECONCILE_CONFIG_DEFAULT,
-        ...(failedReapMs === undefined ? {} : { failedReapMs }),
-        ...(leftGraceMs === undefined ? {} : { leftGraceMs }),
+        ...(failedReapMs === undefined
+          ? {}
+          : { failedMemberTimeoutMs: failedReapMs }),
+        ...(leftGraceMs === undefined
+          ? {}
+          : { leaveGracePeriodMs: leftGraceMs }),
       },
     });
-    this.#memory = result.memory;
+    this.#reconcileState = result.state;
     this.#logFindings(result.findings, nowMs);
     this.#options.setRejected(rejections(result.findings));
     if (result.change === undefined || this.#isChanging) return;
@@ -157,7 +161,11 @@ export class ReconcileLoop {
     const { change } = result;
     replica.changeMembership(change).then((outcome) => {
       if (outcome.ok) {
-        this.#memory = withChange(this.#memory, change, nowMs);
+        this.#reconcileState = withAcceptedChange(
+          this.#reconcileState,
+          change,
+          nowMs,
+        );
         if (removesAbsentMember(change, raft.configuration, members())) {
           host.events.countAbsentMemberRemoval();
         }

@@ -4,7 +4,7 @@
  * nodes are correct.
  */
 import type { QueueStats } from "../../../core/cluster/queue_stats.ts";
-import { isInternal } from "../../../core/cluster/dead_log.ts";
+import { isInternal } from "../../../core/cluster/dead_letter_log.ts";
 import type { Clock } from "../../../core/env.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { type LagFacts, lagOf } from "../../service/consumers/cursor_facts.ts";

@@ -366,7 +366,7 @@ function toLabels(settings: StreamSettings): Record<string, string> {
     ...(ttlSeconds !== undefined && { [LABELS.ttl]: `${ttlSeconds}` }),
     ...(expiresAt !== undefined && {
       [LABELS.expiresAt]: expiresAt,
-      [LABELS.ends]: `${Date.parse(expiresAt)}`,
+      [LABELS.expiresAtMs]: `${Date.parse(expiresAt)}`,
     }),
   };
 }

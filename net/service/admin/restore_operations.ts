@@ -5,8 +5,8 @@
 import type { Proposal } from "../../../core/cluster/proposal.ts";
 import {
   encodeRestoreCommand,
+  RESTORE,
   type RestoreCommand,
-  RESTORED,
 } from "../../../core/cluster/restore_state.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
@@ -77,7 +77,7 @@ async function execute(
   command: RestoreCommand,
 ): Promise<Record<never, never>> {
   const bytes = encodeRestoreCommand(command);
-  await executeCommand(replica, { section: RESTORED, bytes });
+  await executeCommand(replica, { section: RESTORE, bytes });
   return {};
 }
 
@@ -86,7 +86,7 @@ async function restoreRecords(
   { backupId, records }: Plain<api.RestoreRecordsRequest>,
 ): Promise<Fields<api.RestoreRecordsResponse>> {
   const { restored, logs } = group.replica;
-  const isInProgress = restored.isOpen && restored.backup === backupId;
+  const isInProgress = restored.isInProgress && restored.backup === backupId;
   if (!isInProgress || records === undefined) {
     throw new ProglogError(
       "invalid_argument",

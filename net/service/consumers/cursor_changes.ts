@@ -144,7 +144,7 @@ export function describeCursor(
   const cursor = requireCursor(group, open, name);
   const { consumers, replica } = group;
   const queue = replica.queues.get(cursor);
-  const { finishedAbove = 0 } = queue?.finished ?? {};
+  const { countAboveFloor = 0 } = queue?.finished ?? {};
   const lag = lagOf({
     ...open,
     cursor,
@@ -158,7 +158,7 @@ export function describeCursor(
     log: open.name,
     nextOffset: cursor.offset,
     waiting: consumers.leases.waitingFor(cursor),
-    lagRecords: Math.max(0, lag.records - finishedAbove),
+    lagRecords: Math.max(0, lag.records - countAboveFloor),
     lagBytes: lag.bytes,
     lagMs: lag.ms,
   };

@@ -3,7 +3,7 @@
  * the scan yields to the event loop.
  */
 import type { CursorState } from "../../../core/cluster/cursors.ts";
-import { isInternal } from "../../../core/cluster/dead_log.ts";
+import { isInternal } from "../../../core/cluster/dead_letter_log.ts";
 import type { LogId } from "../../../core/ids.ts";
 import type { ListCursorsRequest } from "../../rpc/gen/proglog/v1/consumers_pb.ts";
 import type { Plain } from "../../rpc/types.ts";

@@ -109,7 +109,7 @@ export async function getLog(
   const log = requireLog(group, call, request);
   const usedMs = nowMs(group);
   if (request.use && shouldRecordUse(log, usedMs)) {
-    const labels = new Map([[LIFETIME_LABELS.used, `${usedMs}`]]);
+    const labels = new Map([[LIFETIME_LABELS.lastUsedAtMs, `${usedMs}`]]);
     await execute(group, { kind: "alter", id: log.id, change: { labels } });
   }
   return describeById(group, log.id);

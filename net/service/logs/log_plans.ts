@@ -17,7 +17,7 @@ import {
   planDeletion,
   planTrim,
 } from "../../../core/cluster/plan_records.ts";
-import { isInternal } from "../../../core/cluster/dead_log.ts";
+import { isInternal } from "../../../core/cluster/dead_letter_log.ts";
 import type { Group } from "../group.ts";
 
 export function logView(group: Group, log: LogState): LogWithCursors {

@@ -5,10 +5,10 @@
  * The label `FORMER_NAME_LABEL` lets such a request find the log that has moved.
  */
 import {
-  DEAD_LOG_SUFFIX,
-  deadLogName,
-  findDeadLog,
-} from "../../../core/cluster/dead_log.ts";
+  DEAD_LETTER_LOG_SUFFIX,
+  deadLetterLogName,
+  findDeadLetterLog,
+} from "../../../core/cluster/dead_letter_log.ts";
 import {
   encodeLogCommand,
   type LogCommand,
@@ -75,7 +75,7 @@ export async function renameMovedDeadLog(
   group: Group,
   { name, newName, caller }: Renaming,
 ): Promise<LogId | undefined> {
-  if (!name.endsWith(DEAD_LOG_SUFFIX)) return undefined;
+  if (!name.endsWith(DEAD_LETTER_LOG_SUFFIX)) return undefined;
   const { logs } = group.replica;
   const hasMoved = (log: LogState | undefined) =>
     log?.labels.get(FORMER_NAME_LABEL) === name;
@@ -87,7 +87,7 @@ export async function renameMovedDeadLog(
   if (logs.findId(name) !== undefined || targetId !== undefined) {
     return undefined;
   }
-  for (const log of logs.withLabels()) {
+  for (const log of logs.labeledLogs()) {
     if (hasMoved(log)) {
       group.guard.authorize(caller, log.name, "admin");
       await moveAndLabel(group, log.id, { name: newName, label: "" });
@@ -105,14 +105,14 @@ function findFollower(
   { name, newName, caller }: Renaming,
 ): LogState | undefined {
   const { logs, queues } = group.replica;
-  const deadLog = findDeadLog(logs, name);
+  const deadLog = findDeadLetterLog(logs, name);
   if (deadLog === undefined || deadLog.id === id) return undefined;
-  if (findDeadLog(logs, newName) !== undefined) return undefined;
+  if (findDeadLetterLog(logs, newName) !== undefined) return undefined;
   const hasQueue = [...queues.values()].some(({ logId }) => logId === id);
   if (!hasQueue && !beginsWithLetter(group, deadLog)) return undefined;
   try {
     group.guard.authorize(caller, deadLog.name, "admin");
-    group.guard.authorize(caller, deadLogName(newName), "create");
+    group.guard.authorize(caller, deadLetterLogName(newName), "create");
     return deadLog;
   } catch (error) {
     if (isProglogError(error, "permission_denied")) return undefined;
@@ -134,7 +134,7 @@ function follow(
   deadLog: LogState,
   { newName }: Renaming,
 ): Promise<void> {
-  const name = deadLogName(newName);
+  const name = deadLetterLogName(newName);
   return moveAndLabel(group, deadLog.id, { name, label: deadLog.name });
 }
 

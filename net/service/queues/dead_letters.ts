@@ -4,7 +4,10 @@
  * so a letter that an earlier leader appended is recognized as a duplicate.
  */
 import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
-import { deadLogName, findDeadLog } from "../../../core/cluster/dead_log.ts";
+import {
+  deadLetterLogName,
+  findDeadLetterLog,
+} from "../../../core/cluster/dead_letter_log.ts";
 import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
 import { LOGS } from "../../../core/cluster/logs.ts";
 import { encodeQueueCommand } from "../../../core/cluster/queue_commands.ts";
@@ -84,7 +87,7 @@ export class DeadLetters {
     try {
       await log.propose({
         ...this.#encode(letter),
-        producer: { id, epoch: letter.letter, sequence: 1 },
+        producer: { id, epoch: letter.letterNumber, sequence: 1 },
       });
     } catch (error) {
       // A later letter is there already, and so is this one.
@@ -92,9 +95,9 @@ export class DeadLetters {
     }
   }
 
-  async #confirm({ letter }: DeadJob): Promise<void> {
+  async #confirm({ letterNumber }: DeadJob): Promise<void> {
     const { replica, ref, epoch } = this.#parts;
-    const command = { kind: "buried", ...ref, epoch, letter } as const;
+    const command = { kind: "buried", ...ref, epoch, letterNumber } as const;
     const bytes = encodeQueueCommand(command);
     await executeCommand(replica, { section: QUEUES, bytes });
   }
@@ -104,12 +107,12 @@ export class DeadLetters {
     const { replica, logName, logOf, ref } = this.#parts;
     // The queue's log may be renamed or deleted while the command is in flight.
     while (replica.logs.get(ref.logId) !== undefined) {
-      const existing = findDeadLog(replica.logs, logName());
+      const existing = findDeadLetterLog(replica.logs, logName());
       const log = existing && logOf(existing.name);
       if (log !== undefined) return log;
       if (existing !== undefined) break;
       const createdBy = replica.cursors.get(ref)?.createdBy ?? "";
-      const name = deadLogName(logName());
+      const name = deadLetterLogName(logName());
       const command = { kind: "create", name, createdBy, change: {} } as const;
       const bytes = encodeLogCommand(command);
       await executeCommand(replica, { section: LOGS, bytes }).catch((error) => {

@@ -1,5 +1,5 @@
 /** Retries and discards jobs for an operator, at the leader. */
-import { isInternal } from "../../../core/cluster/dead_log.ts";
+import { isInternal } from "../../../core/cluster/dead_letter_log.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { Call } from "../types.ts";
 import {

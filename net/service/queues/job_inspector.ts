@@ -1,5 +1,8 @@
 /** Looks up and lists the jobs of a queue at the leader. It changes nothing. */
-import { findDeadLog, isInternal } from "../../../core/cluster/dead_log.ts";
+import {
+  findDeadLetterLog,
+  isInternal,
+} from "../../../core/cluster/dead_letter_log.ts";
 import type { DeadJob, QueueState } from "../../../core/cluster/queues.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { parseNotBefore } from "../../../core/log/job_headers.ts";
@@ -87,7 +90,7 @@ export class JobInspector {
 
   /** Returns the dead-letter log, if it exists. Throws `permission_denied`. */
   letters(): LetterLog | undefined {
-    const state = findDeadLog(this.#group.replica.logs, this.open.name);
+    const state = findDeadLetterLog(this.#group.replica.logs, this.open.name);
     if (state === undefined) return undefined;
     this.#group.guard.authorize(this.#call.peer, state.name, "consume");
     return new LetterLog(this.#group, state, this.#call.signal);

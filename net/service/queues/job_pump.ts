@@ -4,9 +4,9 @@
  * due. Each turn does a bounded amount of work.
  */
 import type {
-  JobDispatch,
+  JobDispatcher,
   JobStatus,
-} from "../../../core/cluster/job_dispatch.ts";
+} from "../../../core/cluster/job_dispatcher.ts";
 import type { QueueState } from "../../../core/cluster/queues.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -31,7 +31,7 @@ const REREAD_MS = 1_000;
 export interface JobPumpParts {
   readonly log: ServedLog;
   readonly state: QueueState;
-  readonly dispatch: JobDispatch;
+  readonly dispatch: JobDispatcher;
   readonly leases: WorkerLeases;
   readonly writer: OutcomeWriter;
   readonly clock: Clock;
@@ -68,7 +68,7 @@ export class JobPump {
 
   /** Whether waiting jobs keep later ones from being read. */
   get isAtLimit(): boolean {
-    return !this.#parts.dispatch.hasReady && !this.#hasRoom(1) &&
+    return !this.#parts.dispatch.hasReadyJob && !this.#hasRoom(1) &&
       !this.#scanner.isAtEnd;
   }
 
@@ -131,7 +131,7 @@ export class JobPump {
   }
 
   get #wantsRecords(): boolean {
-    return !this.#parts.dispatch.hasReady && this.#hasRoom(1);
+    return !this.#parts.dispatch.hasReadyJob && this.#hasRoom(1);
   }
 
   /** Whether fewer jobs wait than `factor` times the limit. */

@@ -1,5 +1,5 @@
 /** Reads the open jobs of a queue from its log into the dispatcher, in small steps. */
-import type { JobDispatch } from "../../../core/cluster/job_dispatch.ts";
+import type { JobDispatcher } from "../../../core/cluster/job_dispatcher.ts";
 import type { QueueState } from "../../../core/cluster/queues.ts";
 import { crc32 } from "../../../core/crc32.ts";
 import { isProglogError } from "../../../core/errors.ts";
@@ -23,7 +23,7 @@ export type ScanResult = "read" | "at_end" | "unreadable";
 export interface JobScannerParts {
   readonly log: ServedLog;
   readonly state: QueueState;
-  readonly dispatch: JobDispatch;
+  readonly dispatch: JobDispatcher;
 }
 
 export class JobScanner {
@@ -38,7 +38,7 @@ export class JobScanner {
   /** The first offset that is still to be read. */
   get nextOffset(): number {
     const { log, state } = this.#parts;
-    return state.finished.firstOpenFrom(
+    return state.finished.nextOpenOffset(
       Math.max(this.#nextOffset, log.lowestOffset),
     );
   }

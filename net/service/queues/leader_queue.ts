@@ -6,13 +6,13 @@
  * 1. A result counts once it is committed. Only then may the next job of its key start.
  * 2. No job is handed out while a worker of an earlier leader may still hold jobs:
  *    until each has come back, or its lease has ended.
- * 3. Only a job's own failure uses an attempt (job_dispatch.ts, rule 4).
+ * 3. Only a job's own failure uses an attempt (job_dispatcher.ts, rule 4).
  * 4. A success is accepted after the lease, unless another worker holds the job.
  */
 import {
-  JobDispatch,
+  JobDispatcher,
   type JobStatus,
-} from "../../../core/cluster/job_dispatch.ts";
+} from "../../../core/cluster/job_dispatcher.ts";
 import {
   encodeQueueCommand,
   type Outcome,
@@ -80,7 +80,7 @@ type WorkerCommand =
 export class LeaderQueue {
   readonly #parts: LeaderQueueParts;
   readonly #state: QueueState;
-  readonly #dispatch = new JobDispatch();
+  readonly #dispatch = new JobDispatcher();
   readonly #leases: WorkerLeases;
   readonly #writer: OutcomeWriter;
   readonly #pump: JobPump;
@@ -422,7 +422,7 @@ export class LeaderQueue {
   #lose(name: string, offsets: readonly number[], reason: string): void {
     const outcomes: Outcome[] = [];
     for (
-      const { job, countsAsAttempt: isToBlame } of this.#dispatch.lose(
+      const { job, countsAsAttempt: isToBlame } of this.#dispatch.markLost(
         name,
         offsets,
       )

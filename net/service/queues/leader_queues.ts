@@ -1,6 +1,6 @@
 /** The work queues that this node serves while it leads, each from its first use on. */
 import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
-import { isInternal } from "../../../core/cluster/dead_log.ts";
+import { isInternal } from "../../../core/cluster/dead_letter_log.ts";
 import type { QueueState } from "../../../core/cluster/queues.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";

@@ -2,7 +2,7 @@
  * Counts the unresolved dead letters of each queue. The queues of a log share one
  * dead-letter log, so the leader reads the letters and caches the result.
  */
-import { findDeadLog } from "../../../core/cluster/dead_log.ts";
+import { findDeadLetterLog } from "../../../core/cluster/dead_letter_log.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { QUEUE_COUNT_MAX } from "../../../core/limits.ts";
@@ -52,7 +52,7 @@ export class LetterCounts {
     const budget = { bytes: READ_BYTES_MAX };
     const counted = [];
     for (const [log, siblings] of Map.groupBy(queues, ({ log }) => log)) {
-      const state = findDeadLog(logs, log);
+      const state = findDeadLetterLog(logs, log);
       const letters = state && new LetterLog(this.#group, state, signal);
       const tally = letters && await this.#update(letters, budget);
       const unread = letters?.countUnresolvedFrom(tally?.end ?? 0) ?? 0;
@@ -70,7 +70,7 @@ export class LetterCounts {
 
   async #update(letters: LetterLog, budget: { bytes: number }): Promise<Tally> {
     const from = letters.unresolvedFrom;
-    const version = `${from} ${letters.resolved?.finishedAbove}`;
+    const version = `${from} ${letters.resolved?.countAboveFloor}`;
     const cached = this.#tallies.get(letters.id);
     const known = cached?.version === version ? cached : undefined;
     const counts = new Map(known?.counts);

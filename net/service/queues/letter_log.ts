@@ -7,7 +7,7 @@
 import {
   REQUEUE_CURSOR,
   RESOLVED_QUEUE,
-} from "../../../core/cluster/dead_log.ts";
+} from "../../../core/cluster/dead_letter_log.ts";
 import type { LogState } from "../../../core/cluster/logs.ts";
 import type { OffsetRuns } from "../../../core/cluster/offset_runs.ts";
 import {
@@ -89,7 +89,7 @@ export class LetterLog {
     const ref = { logId: this.id, name: REQUEUE_CURSOR };
     const requeued = this.#replica.cursors.get(ref)?.offset ?? 0;
     const from = Math.max(this.log.lowestOffset, requeued);
-    return this.resolved?.firstOpenFrom(from) ?? from;
+    return this.resolved?.nextOpenOffset(from) ?? from;
   }
 
   isResolved(letterOffset: number): boolean {

@@ -7,11 +7,11 @@
 import { encodeCursorCommand } from "../../../core/cluster/cursor_commands.ts";
 import { CURSORS } from "../../../core/cluster/cursors.ts";
 import {
-  DEAD_LOG_SUFFIX,
-  deadLogName,
-  findDeadLog,
+  DEAD_LETTER_LOG_SUFFIX,
+  deadLetterLogName,
+  findDeadLetterLog,
   REQUEUE_CURSOR,
-} from "../../../core/cluster/dead_log.ts";
+} from "../../../core/cluster/dead_letter_log.ts";
 import type { LogState } from "../../../core/cluster/logs.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
@@ -132,12 +132,14 @@ export async function requeueLetters(
 
 /** Returns the log itself if it holds letters, or else its dead-letter log. */
 function chooseLetterLog(group: Group, log: LogState): LogState | undefined {
-  if (log.name.endsWith(DEAD_LOG_SUFFIX) || beginsWithLetter(group, log)) {
+  if (
+    log.name.endsWith(DEAD_LETTER_LOG_SUFFIX) || beginsWithLetter(group, log)
+  ) {
     return log;
   }
   const { logs, queues } = group.replica;
   const hasQueue = [...queues.values()].some(({ logId }) => logId === log.id);
-  return findDeadLog(logs, log.name) ?? (hasQueue ? undefined : log);
+  return findDeadLetterLog(logs, log.name) ?? (hasQueue ? undefined : log);
 }
 
 async function requeueBatch(
@@ -192,11 +194,11 @@ function cannotRequeue(letter: Letter, problem: string): ProglogError {
 /** Returns the log that a dead-letter log belongs to by its name, if it exists. */
 function findOwner(group: Group, { name }: LetterLog): LogState | undefined {
   const { logs, queues } = group.replica;
-  if (!name.endsWith(DEAD_LOG_SUFFIX)) return undefined;
-  const id = logs.findId(name.slice(0, -DEAD_LOG_SUFFIX.length));
+  if (!name.endsWith(DEAD_LETTER_LOG_SUFFIX)) return undefined;
+  const id = logs.findId(name.slice(0, -DEAD_LETTER_LOG_SUFFIX.length));
   if (id !== undefined) return logs.get(id);
   return [...queues.values()].map(({ logId }) => logs.get(logId))
-    .find((log) => log !== undefined && deadLogName(log.name) === name);
+    .find((log) => log !== undefined && deadLetterLogName(log.name) === name);
 }
 
 /**

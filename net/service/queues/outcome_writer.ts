@@ -4,10 +4,10 @@
  */
 import { FEATURES } from "../../../core/cluster/feature_levels.ts";
 import {
-  needsHistory,
   type Outcome,
   outcomeBytesMax,
-  withoutHistory,
+  requiresJobHistory,
+  withoutJobHistory,
 } from "../../../core/cluster/queue_commands.ts";
 import { deferred } from "../../../core/deferred.ts";
 import type { Clock } from "../../../core/env.ts";
@@ -76,9 +76,9 @@ export class OutcomeWriter {
   }
 
   async #commit(outcomes: readonly Outcome[]): Promise<void> {
-    const isSupported = !outcomes.some(needsHistory) ||
+    const isSupported = !outcomes.some(requiresJobHistory) ||
       await this.#enableHistory();
-    const stored = isSupported ? outcomes : outcomes.map(withoutHistory);
+    const stored = isSupported ? outcomes : outcomes.map(withoutJobHistory);
     for (const part of splitIntoCommands(mergeDone(stored))) {
       await this.#parts.commit(part);
     }

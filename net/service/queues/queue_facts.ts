@@ -34,7 +34,7 @@ export function queueFactsOf(view: QueueView): QueueStats {
     running: running.length,
     failed: state.failed.size,
     delayed: queue?.delayedCount ?? 0,
-    dead: state.letterCount,
+    dead: state.deadLetterCount,
     deleted: state.deletedCount + goneCount - savedCount,
     isAtLimit: queue?.isAtLimit ?? false,
     oldest: open === 0 ? undefined : findOldest(view, running),
@@ -61,7 +61,7 @@ function findOldest(
   ].filter((offset) => offset < Infinity);
   const candidates = due.length > 0
     ? due
-    : [state.finished.firstOpenFrom(log.lowestOffset)];
+    : [state.finished.nextOpenOffset(log.lowestOffset)];
   return candidates.map((offset) => ({
     offset,
     attempts: state.failed.get(offset)?.attempts ?? 0,

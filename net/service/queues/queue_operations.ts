@@ -1,5 +1,5 @@
 /** The operations on work queues. They need the permission "consume" on the log. */
-import { isInternal } from "../../../core/cluster/dead_log.ts";
+import { isInternal } from "../../../core/cluster/dead_letter_log.ts";
 import type { Outcome } from "../../../core/cluster/queue_commands.ts";
 import type { QueueState } from "../../../core/cluster/queues.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";

@@ -58,7 +58,7 @@ export async function* scanRecords(
 ): AsyncGenerator<ScannedRecord, void, undefined> {
   for (let offset = from;;) {
     offset = Math.max(offset, log.lowestOffset);
-    offset = skip?.firstOpenFrom(offset) ?? offset;
+    offset = skip?.nextOpenOffset(offset) ?? offset;
     if (offset >= end) return;
     const batch = log.read({
       offset: offsetOf(offset),

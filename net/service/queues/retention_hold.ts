@@ -18,7 +18,7 @@ export function retentionHeldMs(
   if (ageMaxMs === Infinity) return 0;
   const first = readSingleRecord(
     log,
-    state.finished.firstOpenFrom(log.lowestOffset),
+    state.finished.nextOpenOffset(log.lowestOffset),
   );
   return Math.max(0, nowMs - (first?.appendTimeMs ?? nowMs) - ageMaxMs);
 }

@@ -17,7 +17,7 @@ const MEMBER = {
 } as const;
 const STATE: AppliedState = {
   reason: "reset",
-  at: { index: logIndex(7), term: term(3) },
+  lastIncluded: { index: logIndex(7), term: term(3) },
   configurations: [
     { index: logIndex(1), configuration: { members: [MEMBER] } },
     { index: logIndex(6), configuration: { members: [] } },

@@ -1,7 +1,7 @@
 /** Tests the conversion of gossip members and their tags to node views. */
 import assert from "node:assert/strict";
 import {
-  nodeTags,
+  createNodeTags,
   parseSupportedLevel,
   toNodeViews,
 } from "../../../core/cluster/node_view.ts";
@@ -15,7 +15,7 @@ function member(
     name,
     host: "127.0.0.1",
     port: 8401,
-    tags: nodeTags({ id, rpcAddress, clusterId: "" }),
+    tags: createNodeTags({ id, rpcAddress, clusterId: "" }),
     status: "alive",
     sinceMs: 0,
   };

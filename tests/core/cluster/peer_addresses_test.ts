@@ -1,7 +1,7 @@
 /** Tests which peers a node dials, and at which addresses. */
 import assert from "node:assert/strict";
 import {
-  nodeTags,
+  createNodeTags,
   type NodeView,
   toNodeViews,
 } from "../../../core/cluster/node_view.ts";
@@ -121,8 +121,8 @@ for (const [name, nodes, members, expected] of ROWS) {
   });
 }
 
-Deno.test("toNodeViews() parses the output of nodeTags() and skips other agents", () => {
-  const tags = nodeTags(node("b"));
+Deno.test("toNodeViews() parses the output of createNodeTags() and skips other agents", () => {
+  const tags = createNodeTags(node("b"));
   const view = {
     host: "10.0.0.2",
     port: 8401,

@@ -84,16 +84,16 @@ Deno.test("a dead job is finished once its dead letter has been written", () => 
     outcomes: [dead(1), dead(0), dead(1)],
   });
   const letters = () =>
-    getQueue(sections).dead.map(({ letter, offset }) => [
-      letter,
+    getQueue(sections).dead.map(({ letterNumber, offset }) => [
+      letterNumber,
       offset,
     ]);
   assert.deepEqual(letters(), [[1, 1], [2, 0]]);
-  queue({ kind: "buried", ...JOBS, epoch, letter: 1 });
-  queue({ kind: "buried", ...JOBS, epoch, letter: 1 });
+  queue({ kind: "buried", ...JOBS, epoch, letterNumber: 1 });
+  queue({ kind: "buried", ...JOBS, epoch, letterNumber: 1 });
   assert.deepEqual(letters(), [[2, 0]]);
   assert.equal(sections.cursors.get(JOBS)?.offset, 0);
-  queue({ kind: "buried", ...JOBS, epoch, letter: 2 });
+  queue({ kind: "buried", ...JOBS, epoch, letterNumber: 2 });
   assert.equal(sections.cursors.get(JOBS)?.offset, 2);
 });
 
@@ -138,7 +138,7 @@ Deno.test("queues round-trip through encode() and reset(), and an unused section
       { kind: "dead", offset: 2, attempts: 5, reason: "näh" },
     ],
   });
-  const copy = sections.fresh();
+  const copy = sections.createEmpty();
   copy.reset(sections.encode());
   assert.deepEqual(copy.encode(), sections.encode());
   assert.deepEqual(copy.queues.get(JOBS), sections.queues.get(JOBS));
@@ -180,7 +180,7 @@ Deno.test("decodeQueueCommand() round-trips the output of encodeQueueCommand()",
       ...{ kind: "open", ...JOBS, offset: 0, attemptsMax: 1, retryMs: 0 },
       ...{ isByKey: false, createdBy: "anna" },
     },
-    { kind: "buried", ...JOBS, epoch, letter: 300 },
+    { kind: "buried", ...JOBS, epoch, letterNumber: 300 },
     { kind: "join", ...JOBS, epoch, worker: "w", leaseMs: 1 },
     { kind: "leave", ...JOBS, epoch, worker: "w" },
     {
@@ -219,7 +219,7 @@ Deno.test("OffsetRuns behaves like a set of offsets for any order of additions",
     while (known.has(floor)) floor += 1;
     assert.equal(runs.floor, floor);
     assert.equal(
-      runs.finishedAbove,
+      runs.countAboveFloor,
       [...known].filter((n) => n > floor).length,
     );
     const writer = new ByteWriter();

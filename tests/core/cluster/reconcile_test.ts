@@ -7,15 +7,15 @@ import assert from "node:assert/strict";
 import type { NodeView } from "../../../core/cluster/node_view.ts";
 import { reconcile } from "../../../core/cluster/reconcile.ts";
 import {
-  EMPTY_MEMORY,
-  withChange,
-} from "../../../core/cluster/reconcile_memory.ts";
+  INITIAL_RECONCILE_STATE,
+  withAcceptedChange,
+} from "../../../core/cluster/reconcile_state.ts";
 import {
   RECONCILE_CONFIG_DEFAULT,
   type ReconcileInput,
-  type ReconcileMemory,
+  type ReconcileState,
 } from "../../../core/cluster/reconcile_types.ts";
-import { hasQuorum, voterSet } from "../../../core/cluster/voter_set.ts";
+import { createVoterSet, hasQuorum } from "../../../core/cluster/voter_set.ts";
 import { logIndex } from "../../../core/ids.ts";
 import {
   applyChange,
@@ -74,7 +74,7 @@ interface Row {
   readonly role?: "leader" | "follower";
   readonly isPending?: boolean;
   readonly conflictedNames?: readonly string[];
-  readonly memory?: ReconcileMemory;
+  readonly state?: ReconcileState;
   /** Names of the nodes that have not presented a certificate. */
   readonly unauthenticated?: readonly string[];
   /**
@@ -239,7 +239,7 @@ const ROWS: readonly Row[] = [
     gossip: [...gossipABD, node("c", { status: "left", ageMs: HOUR_MS })],
     members: ABCD,
     silent: ["c"],
-    memory: { ...EMPTY_MEMORY, largestVoterCount: 6 },
+    state: { ...INITIAL_RECONCILE_STATE, largestVoterCount: 6 },
     expect: "none",
     findings: ["kept c"],
   },
@@ -278,9 +278,9 @@ const ROWS: readonly Row[] = [
     gossip: [...gossipABD, node("c", { status: "left", ageMs: 1_000 })],
     members: ABCD,
     silent: ["c"],
-    memory: {
-      ...EMPTY_MEMORY,
-      goneSinceMs: new Map([["id-c", NOW_MS - 10 * HOUR_MS]]),
+    state: {
+      ...INITIAL_RECONCILE_STATE,
+      absentSinceMs: new Map([["id-c", NOW_MS - 10 * HOUR_MS]]),
     },
     expect: "none",
     findings: ["left c"],
@@ -307,9 +307,9 @@ const ROWS: readonly Row[] = [
     name: "keeps a member that left and returned as a voter",
     gossip: [node("a"), node("b"), node("c", { ageMs: 100 })],
     members: ABC,
-    memory: {
-      ...EMPTY_MEMORY,
-      goneSinceMs: new Map([["id-c", NOW_MS - 40_000]]),
+    state: {
+      ...INITIAL_RECONCILE_STATE,
+      absentSinceMs: new Map([["id-c", NOW_MS - 40_000]]),
     },
     expect: "none",
   },
@@ -389,9 +389,9 @@ const ROWS: readonly Row[] = [
     gossip: gossipABD,
     members: ABCD,
     silent: ["c"],
-    memory: {
-      ...EMPTY_MEMORY,
-      goneSinceMs: new Map([["id-c", NOW_MS - 73 * HOUR_MS]]),
+    state: {
+      ...INITIAL_RECONCILE_STATE,
+      absentSinceMs: new Map([["id-c", NOW_MS - 73 * HOUR_MS]]),
     },
     expect: "remove id-c",
   },
@@ -522,9 +522,9 @@ const ROWS: readonly Row[] = [
     members: [...ABCD, member("c", { id: "id-c2", address: "z:1" })],
     silent: ["c"],
     silentIds: ["id-c"],
-    memory: {
-      ...EMPTY_MEMORY,
-      goneSinceMs: new Map([["id-c", NOW_MS - 30_000]]),
+    state: {
+      ...INITIAL_RECONCILE_STATE,
+      absentSinceMs: new Map([["id-c", NOW_MS - 30_000]]),
     },
     expect: "remove id-c",
   },
@@ -540,7 +540,10 @@ const ROWS: readonly Row[] = [
     name: "does not add a node again that was removed while alive",
     gossip: gossipABC,
     members: [member("a"), member("b")],
-    memory: { ...EMPTY_MEMORY, memberIds: new Set(["id-a", "id-b", "id-c"]) },
+    state: {
+      ...INITIAL_RECONCILE_STATE,
+      memberIds: new Set(["id-a", "id-b", "id-c"]),
+    },
     expect: "none",
     findings: ["expelled c"],
   },
@@ -590,8 +593,8 @@ const ROWS: readonly Row[] = [
     name: "delays adding a flapping node",
     gossip: [node("a"), node("b")],
     members: [member("a")],
-    memory: {
-      ...EMPTY_MEMORY,
+    state: {
+      ...INITIAL_RECONCILE_STATE,
       changes: new Map([["id-b", { count: 3, lastMs: NOW_MS - 19_000 }]]),
     },
     expect: "none",
@@ -600,8 +603,8 @@ const ROWS: readonly Row[] = [
     name: "adds a flapping node after the delay",
     gossip: [node("a"), node("b")],
     members: [member("a")],
-    memory: {
-      ...EMPTY_MEMORY,
+    state: {
+      ...INITIAL_RECONCILE_STATE,
       changes: new Map([["id-b", { count: 3, lastMs: NOW_MS - 20_000 }]]),
     },
     expect: "add_learner id-b b b:1",
@@ -644,8 +647,8 @@ function toInput(row: Omit<Row, "name" | "expect">): ReconcileInput {
       })),
     },
     nowMs: NOW_MS,
-    memory: row.memory ?? EMPTY_MEMORY,
-    config: { ...RECONCILE_CONFIG_DEFAULT, leftGraceMs: 30_000 },
+    state: row.state ?? INITIAL_RECONCILE_STATE,
+    config: { ...RECONCILE_CONFIG_DEFAULT, leaveGracePeriodMs: 30_000 },
   };
 }
 
@@ -682,55 +685,64 @@ Deno.test("reconcile() tracks how long a member has been absent, also on a follo
   const first = reconcile(
     toInput({ ...row, gossip: [node("a"), node("b"), failed] }),
   );
-  assert.deepEqual([...first.memory.goneSinceMs], [["id-c", NOW_MS - 5_000]]);
-  const { memory } = first;
-  const forgotten = toInput({ ...row, gossip: gossipABC.slice(0, 2), memory });
-  assert.deepEqual(reconcile(forgotten).memory.goneSinceMs, memory.goneSinceMs);
-  const back = toInput({ ...row, gossip: gossipABC, memory });
-  assert.equal(reconcile(back).memory.goneSinceMs.size, 0);
+  assert.deepEqual([...first.state.absentSinceMs], [["id-c", NOW_MS - 5_000]]);
+  const { state } = first;
+  const forgotten = toInput({ ...row, gossip: gossipABC.slice(0, 2), state });
+  assert.deepEqual(
+    reconcile(forgotten).state.absentSinceMs,
+    state.absentSinceMs,
+  );
+  const back = toInput({ ...row, gossip: gossipABC, state });
+  assert.equal(reconcile(back).state.absentSinceMs.size, 0);
 });
 
 Deno.test("reconcile() forgets an expelled node once it leaves gossip", () => {
   const members = ABC.slice(0, 2);
-  const memory = { ...EMPTY_MEMORY, memberIds: new Set(["id-c"]) };
-  const out = reconcile(toInput({ members, gossip: gossipABC, memory })).memory;
+  const state = { ...INITIAL_RECONCILE_STATE, memberIds: new Set(["id-c"]) };
+  const out = reconcile(toInput({ members, gossip: gossipABC, state })).state;
   assert.deepEqual([...out.expelled], ["id-c"]);
-  const still = reconcile(toInput({ members, gossip: gossipABC, memory: out }));
-  assert.deepEqual([...still.memory.expelled], ["id-c"]);
+  const still = reconcile(toInput({ members, gossip: gossipABC, state: out }));
+  assert.deepEqual([...still.state.expelled], ["id-c"]);
   const left = [...gossipABC.slice(0, 2), node("c", { status: "left" })];
-  const gone = reconcile(toInput({ members, gossip: left, memory: out }));
-  assert.equal(gone.memory.expelled.size, 0);
+  const gone = reconcile(toInput({ members, gossip: left, state: out }));
+  assert.equal(gone.state.expelled.size, 0);
 });
 
 Deno.test("reconcile() does not treat a rolled-back addition as a removal", () => {
-  const memory = { ...EMPTY_MEMORY, memberIds: new Set(["id-a", "id-b"]) };
+  const state = {
+    ...INITIAL_RECONCILE_STATE,
+    memberIds: new Set(["id-a", "id-b"]),
+  };
   const pending = toInput({
     members: ABC,
     gossip: gossipABC,
     isPending: true,
-    memory,
+    state,
   });
-  const after = reconcile(pending).memory;
+  const after = reconcile(pending).state;
   const back = toInput({
     members: ABC.slice(0, 2),
     gossip: gossipABC,
-    memory: after,
+    state: after,
   });
   assert.equal(formatChange(reconcile(back).change), "add_learner id-c c c:1");
 });
 
-Deno.test("withChange() counts additions and moves, not removals", () => {
-  const added = withChange(EMPTY_MEMORY, {
+Deno.test("withAcceptedChange() counts additions and moves, not removals", () => {
+  const added = withAcceptedChange(INITIAL_RECONCILE_STATE, {
     kind: "add_learner",
     member: { id: "b", name: "b", address: "b:1" },
   }, 10);
-  const moved = withChange(added, {
+  const moved = withAcceptedChange(added, {
     kind: "readdress",
     id: "b",
     address: "b:2",
   }, 20);
   assert.deepEqual([...moved.changes], [["b", { count: 2, lastMs: 20 }]]);
-  assert.equal(withChange(moved, { kind: "remove", id: "b" }, 30), moved);
+  assert.equal(
+    withAcceptedChange(moved, { kind: "remove", id: "b" }, 30),
+    moved,
+  );
 });
 
 Deno.test("reconcile() never loses the quorum for any gossip input", () => {
@@ -768,10 +780,10 @@ Deno.test("reconcile() never loses the quorum for any gossip input", () => {
           assert.ok(!isReachable(change.id), "a reachable member was removed");
         }
         const { configuration } = input.raft;
-        assert.ok(hasQuorum(voterSet(configuration, isReachable)));
+        assert.ok(hasQuorum(createVoterSet(configuration, isReachable)));
         const next = applyChange(configuration, change);
         assert.ok(next.ok, JSON.stringify(change));
-        assert.ok(hasQuorum(voterSet(next.configuration, isReachable)));
+        assert.ok(hasQuorum(createVoterSet(next.configuration, isReachable)));
       },
     ),
   );

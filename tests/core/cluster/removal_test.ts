@@ -1,7 +1,7 @@
 /** Tests the plans for removing and stopping a member. */
 import assert from "node:assert/strict";
 import {
-  findTarget,
+  findRemovalTarget,
   planRemoval,
   planStop,
 } from "../../../core/cluster/removal.ts";
@@ -174,16 +174,16 @@ Deno.test("planStop() reports the remaining voters and whether writes stop", () 
   ]);
 });
 
-Deno.test("findTarget() accepts an ID or a name, and reports an ambiguous name", () => {
+Deno.test("findRemovalTarget() accepts an ID or a name, and reports an ambiguous name", () => {
   const configuration = makeConfiguration([
     member("a"),
     { ...member("b"), id: "id-b1" },
     { ...member("b"), id: "id-b2" },
   ]);
-  assert.equal(findTarget(configuration, "a").kind, "found");
-  assert.equal(findTarget(configuration, "id-b2").kind, "found");
-  assert.equal(findTarget(configuration, "z").kind, "unknown");
-  assert.deepEqual(findTarget(configuration, "b"), {
+  assert.equal(findRemovalTarget(configuration, "a").kind, "found");
+  assert.equal(findRemovalTarget(configuration, "id-b2").kind, "found");
+  assert.equal(findRemovalTarget(configuration, "z").kind, "unknown");
+  assert.deepEqual(findRemovalTarget(configuration, "b"), {
     kind: "ambiguous",
     ids: ["id-b1", "id-b2"],
   });

@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import {
-  deadLogName,
-  isOverlongDeadLog,
-} from "../../../core/cluster/dead_log.ts";
+  deadLetterLogName,
+  isOverlongDeadLetterLogName,
+} from "../../../core/cluster/dead_letter_log.ts";
 import {
   decodeLetterHead,
   encodeLetter,
@@ -81,20 +81,20 @@ Deno.test("encodeLetter() distinguishes a deleted job from an empty one", () => 
   assert.equal(joinLetterParts([]), undefined);
 });
 
-Deno.test("deadLogName() returns a valid and distinct name for every log name", () => {
-  assert.equal(deadLogName("jobs"), "jobs.dead");
-  assert.equal(deadLogName("x".repeat(195)), `${"x".repeat(195)}.dead`);
+Deno.test("deadLetterLogName() returns a valid and distinct name for every log name", () => {
+  assert.equal(deadLetterLogName("jobs"), "jobs.dead");
+  assert.equal(deadLetterLogName("x".repeat(195)), `${"x".repeat(195)}.dead`);
   const names = [
     "x".repeat(196),
     "x".repeat(200),
     `${"x".repeat(199)}y`,
     `${"x".repeat(185)}/${"y".repeat(14)}`,
     `${"x".repeat(183)}/..${"y".repeat(14)}`,
-    deadLogName("x".repeat(200)),
+    deadLetterLogName("x".repeat(200)),
   ];
-  const derived = names.map(deadLogName);
+  const derived = names.map(deadLetterLogName);
   assert.ok(derived.every((name) => isLogName(name) && name.endsWith(".dead")));
   assert.equal(new Set(derived).size, names.length);
-  assert.equal(isOverlongDeadLog(`${"x".repeat(199)}.dead`), true);
-  assert.equal(isOverlongDeadLog(`${"x".repeat(201)}.dead`), false);
+  assert.equal(isOverlongDeadLetterLogName(`${"x".repeat(199)}.dead`), true);
+  assert.equal(isOverlongDeadLetterLogName(`${"x".repeat(201)}.dead`), false);
 });

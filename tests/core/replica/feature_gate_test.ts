@@ -10,7 +10,7 @@ import { encodeQueueCommand } from "../../../core/cluster/queue_commands.ts";
 import { QUEUES } from "../../../core/cluster/queues.ts";
 import {
   encodeRestoreCommand,
-  RESTORED,
+  RESTORE,
 } from "../../../core/cluster/restore_state.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
 import { DEFAULT_LOG_ID, offset } from "../../../core/ids.ts";
@@ -151,7 +151,7 @@ function addLearner({ replica }: WorldNode, id: string) {
 async function restore({ replica }: WorldNode, state: Uint8Array) {
   const execute = (command) =>
     replica.execute({
-      section: RESTORED,
+      section: RESTORE,
       bytes: encodeRestoreCommand({ backup: "b", ...command }),
     });
   await execute({ kind: "part", position: 0, bytes: state });
@@ -162,7 +162,7 @@ async function restore({ replica }: WorldNode, state: Uint8Array) {
 async function backupAfter(use: (leader: WorldNode) => Promise<unknown>) {
   const { group, world, a } = await Group.start(3);
   await group.settled(use(a));
-  const backup = a.replica.sections.fresh();
+  const backup = a.replica.sections.createEmpty();
   backup.reset(a.replica.sections.encode());
   backup.retainLogs(() => true);
   await world.stopAll();
@@ -427,7 +427,7 @@ Deno.test("a restore that is rejected does not raise the level", async () => {
   const { group, world, a } = await Group.start(3);
   const execute = (command) =>
     group.settled(a.replica.execute({
-      section: RESTORED,
+      section: RESTORE,
       bytes: encodeRestoreCommand({ backup: "b", ...command }),
     }));
   await execute({ kind: "part", position: 0, bytes: state });

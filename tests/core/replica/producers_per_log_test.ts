@@ -38,7 +38,7 @@ Deno.test("the same producer sequence number in two logs is not a duplicate", as
   assert.equal(log.sections.logs.nextOffset(DEFAULT_LOG_ID), 2);
   assert.equal(log.sections.logs.nextOffset(other), 1);
   // The state must round-trip, as it does through a checkpoint or snapshot.
-  const copy = log.sections.fresh();
+  const copy = log.sections.createEmpty();
   copy.reset(log.sections.encode());
   assert.deepEqual(copy.encode(), log.sections.encode());
   await log.stop();

@@ -10,8 +10,8 @@ import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
 import { LOGS } from "../../../core/cluster/logs.ts";
 import {
   encodeRestoreCommand,
+  RESTORE,
   type RestoreCommand,
-  RESTORED,
 } from "../../../core/cluster/restore_state.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
 import { isProglogError } from "../../../core/errors.ts";
@@ -33,7 +33,7 @@ function restore(
   command: RestoreCommand,
 ) {
   const bytes = encodeRestoreCommand(command);
-  return world.time.settled(replica.execute({ section: RESTORED, bytes }));
+  return world.time.settled(replica.execute({ section: RESTORE, bytes }));
 }
 
 async function acquire(world: ReplicaWorld, replica: Replica): Promise<number> {

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import {
   type Claim,
   compareClaims,
-  judgeTakeover,
   refutingIncarnation,
+  resolveTakeover,
 } from "../../../core/swim/precedence.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { fc } from "../../support/property.ts";
@@ -54,10 +54,10 @@ const MOVES = [
 ] as const;
 
 for (const { status, goneForMs, verdict } of MOVES) {
-  Deno.test(`judgeTakeover() returns "${verdict}" for a member that has been ${status} for ${goneForMs} ms`, () => {
+  Deno.test(`resolveTakeover() returns "${verdict}" for a member that has been ${status} for ${goneForMs} ms`, () => {
     const known = { status, incarnation: 1, statusChangedAtMs: 0 };
     const options = { nowMs: goneForMs, reclaimMs: 30_000 };
-    assert.equal(judgeTakeover(known, options), verdict);
+    assert.equal(resolveTakeover(known, options), verdict);
   });
 }
 

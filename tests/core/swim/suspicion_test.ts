@@ -27,7 +27,7 @@ Deno.test("suspicionTimeoutMs() falls from the maximum to the minimum as confirm
 Deno.test("startSuspicion() expects no confirmations in a cluster of three", () => {
   const suspicion = startSuspicion(TIMINGS_LAN, {
     from: "a",
-    members: 3,
+    memberCount: 3,
     nowMs: 100,
   });
   assert.equal(suspicion.deadlineMs, 4100);
@@ -37,7 +37,7 @@ Deno.test("startSuspicion() expects no confirmations in a cluster of three", () 
 Deno.test("confirmSuspicion() counts each accuser once", () => {
   const suspicion = startSuspicion(TIMINGS_LAN, {
     from: "a",
-    members: 10,
+    memberCount: 10,
     nowMs: 0,
   });
   assert.equal(suspicion.deadlineMs, 24_000);

@@ -5,7 +5,7 @@ import { GossipPart } from "../../../net/agent/gossip_part.ts";
 import { createScheduler } from "../../../net/os/clock.ts";
 import { createHost } from "../../../net/agent/host.ts";
 import { dnsResolver } from "../../../net/gossip/dns_resolver.ts";
-import { gossipListener } from "../../../net/gossip/socket_transport.ts";
+import { createGossipListener } from "../../../net/gossip/socket_transport.ts";
 import { simLogger } from "../../sim/node/sim_logger.ts";
 
 Deno.test("GossipPart.members() returns the last known members after stop()", async () => {
@@ -23,9 +23,9 @@ Deno.test("GossipPart.members() returns the last known members after stop()", as
     }),
     network: {
       resolver: dnsResolver,
-      listen: gossipListener({
+      listen: createGossipListener({
         scheduler: createScheduler(),
-        onTrouble: (reason) => assert.fail(reason),
+        onError: (reason) => assert.fail(reason),
       }),
     },
     tags: () => ({ rpc_addr: "127.0.0.1:1" }),
@@ -55,9 +55,9 @@ Deno.test("GossipPart.start() fails if the gossip key file is missing", async ()
     }),
     network: {
       resolver: dnsResolver,
-      listen: gossipListener({
+      listen: createGossipListener({
         scheduler: createScheduler(),
-        onTrouble: (reason) => assert.fail(reason),
+        onError: (reason) => assert.fail(reason),
       }),
     },
     tags: () => ({ rpc_addr: "127.0.0.1:1" }),

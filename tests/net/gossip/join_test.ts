@@ -5,7 +5,7 @@ import { VirtualTime } from "../../support/virtual_time.ts";
 
 function request(
   time: VirtualTime,
-  attempt: JoinRequest["attempt"],
+  contact: JoinRequest["contact"],
   overrides: Partial<JoinRequest> = {},
 ): { request: JoinRequest; notices: string[] } {
   const notices: string[] = [];
@@ -25,9 +25,9 @@ function request(
           services: () => Promise.resolve([]),
         },
       },
-      stopped: new AbortController().signal,
-      attempt,
-      notice: (text) => notices.push(text),
+      stopSignal: new AbortController().signal,
+      contact,
+      onNotice: (text) => notices.push(text),
       ...overrides,
     },
   };
@@ -77,7 +77,7 @@ Deno.test("joinCluster() ends when the node stops, even during an attempt", asyn
   const time = new VirtualTime();
   const stop = new AbortController();
   const join = request(time, () => new Promise(() => {}), {
-    stopped: stop.signal,
+    stopSignal: stop.signal,
   });
   time.after(500, () => stop.abort());
   const outcome = await time.settled(joinCluster(join.request), 100_000);

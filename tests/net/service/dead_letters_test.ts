@@ -1,6 +1,6 @@
 /** Dead letters through a real agent: their size, their log's name, and resolving them. */
 import assert from "node:assert/strict";
-import { deadLogName } from "../../../core/cluster/dead_log.ts";
+import { deadLetterLogName } from "../../../core/cluster/dead_letter_log.ts";
 import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
 import { LOGS } from "../../../core/cluster/logs.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
@@ -89,8 +89,10 @@ Deno.test("a log with the longest name has a queue and dead letters", () =>
     await client.logs.create(name.log);
     await produce(client, ["a"], name.log);
     await new TestWorker(client, name).kill();
-    assert.ok((await logNames(client)).includes(deadLogName(name.log)));
-    const { requeued } = await client.queues.requeue(deadLogName(name.log));
+    assert.ok((await logNames(client)).includes(deadLetterLogName(name.log)));
+    const { requeued } = await client.queues.requeue(
+      deadLetterLogName(name.log),
+    );
     assert.deepEqual(requeued, { [name.log]: 1 });
   }));
 

@@ -273,7 +273,7 @@ testQueue(
       !poison.includes(n)
     );
     assert.deepEqual(done.sort(), healthy.map((n) => `${n}/1`).sort());
-    assert.equal(rig.state.letterCount, poison.length);
+    assert.equal(rig.state.deadLetterCount, poison.length);
   },
   { attemptsMax: 1 },
 );
@@ -321,7 +321,7 @@ testQueue("an operator can discard or restart a running job", async (rig) => {
     "1/1",
     "1/1",
   ]]);
-  assert.equal(rig.state.letterCount, 1);
+  assert.equal(rig.state.deadLetterCount, 1);
 });
 
 testQueue(

@@ -75,7 +75,7 @@ export const CONSUMER_MUTANTS: readonly Mutant[] = [
     edits: [{
       file: CURSORS,
       find:
-        "        if (command.expectedEpoch !== cursor.epoch) return fenced(cursor);\n",
+        "        if (command.expectedEpoch !== cursor.epoch) return fencedResult(cursor);\n",
       replace: "",
     }],
     hunters: [HISTORY],

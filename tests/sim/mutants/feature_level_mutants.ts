@@ -30,8 +30,8 @@ export const FEATURE_LEVEL_MUTANTS: readonly Mutant[] = [
     name: "restore_without_the_feature_gate",
     edits: [{
       file: GATE,
-      find: "    if (command.section === RESTORED) {",
-      replace: "    if (command.section === -RESTORED) {",
+      find: "    if (command.section === RESTORE) {",
+      replace: "    if (command.section === -RESTORE) {",
     }],
     hunters: [GATE_TEST],
   },

@@ -54,7 +54,7 @@ export const IDENTITY_MUTANTS: readonly Mutant[] = [
       find: "    id === self.id && name !== self.name &&",
       replace: "    id !== self.id && name === self.name &&",
     }],
-    hunters: [NODES, test("tests/core/cluster/served_members_test.ts")],
+    hunters: [NODES, test("tests/core/cluster/advertised_members_test.ts")],
   },
   {
     name: "let_two_processes_speak_for_a_node",

@@ -16,8 +16,8 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
       replace: "  if (context.isInContact(member.id) && !isLeaving) {\n",
     }, {
       file: "core/cluster/reconcile.ts",
-      find: "    silenceMs(context, member) >= absentMinMs\n",
-      replace: "    silenceMs(context, member) >= 0 * absentMinMs\n",
+      find: "    silenceMs(context, member) >= noContactThresholdMs\n",
+      replace: "    silenceMs(context, member) >= 0 * noContactThresholdMs\n",
     }],
     hunters: [RECONCILE],
   },
@@ -45,9 +45,9 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
     edits: [{
       file: "core/cluster/voter_set.ts",
       find:
-        "  return (id) => isHeard(id) && !(leaving.has(id) && id !== leader.id);",
+        "  return (id) => isInContact(id) && !(leaving.has(id) && id !== leader.id);",
       replace:
-        "  return (id) => isHeard(id) || leaving.has(id) && id === leader.id;",
+        "  return (id) => isInContact(id) || leaving.has(id) && id === leader.id;",
     }],
     hunters: [RECONCILE, test("tests/core/cluster/removal_test.ts")],
   },
@@ -55,8 +55,9 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
     name: "move_on_gossips_word",
     edits: [{
       file: "core/cluster/reconcile.ts",
-      find: "  if (!isConnectedThere) return NO_CHANGE;\n",
-      replace: '  if (!isConnectedThere && id === "") return NO_CHANGE;\n',
+      find: "  if (!isConnectedAtNewAddress) return NO_CHANGE;\n",
+      replace:
+        '  if (!isConnectedAtNewAddress && id === "") return NO_CHANGE;\n',
     }],
     hunters: [RECONCILE],
   },

@@ -46,7 +46,8 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     name: "write_a_dead_letter_again",
     edits: [{
       file: LETTERS,
-      find: "        producer: { id, epoch: letter.letter, sequence: 1 },\n",
+      find:
+        "        producer: { id, epoch: letter.letterNumber, sequence: 1 },\n",
       replace: "        ...(id === 0n && { producer: undefined }),\n",
     }],
     hunters: [WORKERS],
@@ -72,9 +73,9 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: "blame_every_job_of_a_lost_worker",
     edits: [{
-      file: "core/cluster/job_dispatch.ts",
-      find: "countsAsAttempt: isAlone && job.lossCount > 1",
-      replace: "countsAsAttempt: isAlone || job.lossCount > 0",
+      file: "core/cluster/job_dispatcher.ts",
+      find: "countsAsAttempt: isOnlyRunningJob && job.lossCount > 1",
+      replace: "countsAsAttempt: isOnlyRunningJob || job.lossCount > 0",
     }],
     hunters: [WORKERS],
   },

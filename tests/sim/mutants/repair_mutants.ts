@@ -63,7 +63,7 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
     edits: [{
       file: "core/replica/repair/repair.ts",
       find: `    const isDead = !sections.isSuspended &&
-      sections.logs.firstLiveIndex() > current.at.index;
+      sections.logs.firstLiveIndex() > current.lastIncluded.index;
 `,
       replace: "    const isDead = !sections.isSuspended;\n",
     }],

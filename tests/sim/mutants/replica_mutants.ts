@@ -117,7 +117,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     edits: [{
       file: "core/replica/stored/checkpoints.ts",
       find: `    await log.sync();
-    if (log.durableIndex < state.at.index) return;
+    if (log.durableIndex < state.lastIncluded.index) return;
 `,
       replace: "",
     }],

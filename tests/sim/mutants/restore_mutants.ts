@@ -25,7 +25,7 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
     edits: [{
       file: "core/cluster/restore_state.ts",
       find:
-        "    this.#epochsBefore = Math.max(this.#epochsBefore, epochsBefore);\n",
+        "    this.#restoredEpochMax = Math.max(this.#restoredEpochMax, restoredEpochMax);\n",
       replace: "",
     }],
     hunters: [RESTORE],

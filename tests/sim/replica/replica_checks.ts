@@ -73,7 +73,10 @@ export async function checkReplicas(
     }
     const file = { directory, name: "checkpoint" };
     const state = loadState(copy, file);
-    states.set(id, JSON.stringify([state?.at, state?.sections.toString()]));
+    states.set(
+      id,
+      JSON.stringify([state?.lastIncluded, state?.sections.toString()]),
+    );
   }
   if (new Set(states.values()).size > 1) {
     fail(`State: ${[...states].join(" | ")}`);

@@ -169,7 +169,9 @@ export class ReplicaNode {
       const message = decodeEntryMessage(bytes);
       const isState = message.kind === "entry_response" &&
         message.outcome === "not_here" && message.raw.length > 0;
-      if (isState) this.#noteOffer(decodeState(message.raw, "state").at.index);
+      if (isState) {
+        this.#noteOffer(decodeState(message.raw, "state").lastIncluded.index);
+      }
       return this.replica?.receiveRepair(message);
     }
     const message = decodeMessage(bytes, parseEntries);

@@ -29,7 +29,7 @@ Deno.test("send() and release() drop appends of an earlier term, but not respons
     snapshot: () => state,
     storage: () => ({
       space: "ok",
-      baseIndex: state.at.index,
+      baseIndex: state.lastIncluded.index,
       hasMissingRecords: false,
     }),
   });

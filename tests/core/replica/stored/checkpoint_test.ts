@@ -43,7 +43,7 @@ Deno.test("a checkpoint never covers entries whose sync is pending", async () =>
   for (let n = 0; n < 8; n++) await world.produce(leader, ["y".repeat(100)]);
   await world.time.run(1_200);
   world.crash(follower.id, LOSE_UNSYNCED);
-  const at = loadState(follower.disk, FILE)?.at.index ?? 0;
+  const at = loadState(follower.disk, FILE)?.lastIncluded.index ?? 0;
   follower.disk.beforeSync = () => Promise.resolve();
   await world.open(follower.id);
   assert(at <= follower.replica.status().durableIndex, `a checkpoint at ${at}`);
@@ -67,7 +67,7 @@ Deno.test("a checkpoint that is ahead of the log is removed at startup", async (
   older.put(path, node.disk.contentOf(path));
   node.disk = older;
   const { lastIndex } = (await world.open("a")).status();
-  assert((loadState(node.disk, FILE)?.at.index ?? 0) <= lastIndex);
+  assert((loadState(node.disk, FILE)?.lastIncluded.index ?? 0) <= lastIndex);
   await world.leader();
   assert.deepEqual(readValues(node.replica), ["one"]);
   await world.stopAll();

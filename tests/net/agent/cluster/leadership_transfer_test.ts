@@ -1,6 +1,6 @@
 /** Tests the leadership transfer at shutdown and its log output. */
 import assert from "node:assert/strict";
-import { nodeTags } from "../../../../core/cluster/node_view.ts";
+import { createNodeTags } from "../../../../core/cluster/node_view.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import type {
   MemberStatus,
@@ -13,7 +13,7 @@ import { VirtualTime } from "../../../support/virtual_time.ts";
 import { simLogger } from "../../../sim/node/sim_logger.ts";
 
 function member(name: string, status: MemberStatus): MemberView {
-  const tags = nodeTags({
+  const tags = createNodeTags({
     id: `id-${name}`,
     rpcAddress: "b:1",
     clusterId: "c",

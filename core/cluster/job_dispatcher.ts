@@ -18,7 +18,7 @@ import { Heap, type HeapItem } from "../heap.ts";
 import { KeyedLists, type ListItem } from "./keyed_lists.ts";
 
 /** An unfinished job, as described by the log and the replicated state. */
-export interface KnownJob {
+export interface UnfinishedJob {
   readonly offset: number;
   /** The ordering key. A job without a key never waits for another job. */
   readonly key: string | undefined;
@@ -45,7 +45,7 @@ export type JobState =
   | "settling";
 
 /** The current status of a job. */
-export interface JobStatus extends Omit<KnownJob, "key"> {
+export interface JobStatus extends Omit<UnfinishedJob, "key"> {
   readonly state: JobState;
   /** The worker that holds the job, if any. */
   readonly worker: string | undefined;
@@ -58,7 +58,7 @@ export interface JobStatus extends Omit<KnownJob, "key"> {
 }
 
 /** A job that was lost with its worker. */
-export interface Loss {
+export interface LostJob {
   readonly job: JobStatus;
   /** Whether the loss counts as a failed attempt (rule 4). */
   readonly countsAsAttempt: boolean;
@@ -84,15 +84,15 @@ interface Worker {
 }
 
 /** Number of losses after which a job runs alone. */
-const ISOLATING_LOSS_COUNT = 2;
+const ISOLATION_LOSS_THRESHOLD = 2;
 
 /** Dispatches the jobs of one work queue to its workers. */
-export class JobDispatch {
+export class JobDispatcher {
   /** The unfinished jobs, in offset order. */
   readonly #jobs = new Map<number, Job>();
   readonly #workers = new Map<string, Worker>();
   /** The workers that can accept a job, in round-robin order. */
-  readonly #available = new Set<Worker>();
+  readonly #availableWorkers = new Set<Worker>();
   readonly #ready = new Heap<Job>(hasLowerOffset);
   readonly #suspects = new Heap<Job>(hasLowerOffset);
   readonly #isolated = new Heap<Job>(hasLowerOffset);
@@ -121,7 +121,7 @@ export class JobDispatch {
   }
 
   /** Whether there is a ready job that any available worker could take. */
-  get hasReady(): boolean {
+  get hasReadyJob(): boolean {
     return this.#ready.size > 0;
   }
 
@@ -168,7 +168,7 @@ export class JobDispatch {
     worker.capacity = capacity;
     worker.credit = 0;
     this.#workers.set(name, worker);
-    this.#updateAvailable(worker);
+    this.#updateAvailability(worker);
   }
 
   /**
@@ -180,7 +180,7 @@ export class JobDispatch {
     assert(worker !== undefined, `Worker ${name} has not joined`);
     worker.capacity = 0;
     worker.credit = count;
-    this.#updateAvailable(worker);
+    this.#updateAvailability(worker);
   }
 
   /** Removes a worker, which must not hold any jobs. */
@@ -189,11 +189,11 @@ export class JobDispatch {
     if (worker === undefined) return;
     assert(worker.running.size === 0, `Worker ${name} still holds jobs`);
     this.#workers.delete(name);
-    this.#available.delete(worker);
+    this.#availableWorkers.delete(worker);
   }
 
   /** Adds an unfinished job. Each job must be added once, in offset order. */
-  add({ offset, key, attempts, dueMs }: KnownJob, nowMs: number): void {
+  add({ offset, key, attempts, dueMs }: UnfinishedJob, nowMs: number): void {
     const job: Job = {
       offset,
       key,
@@ -210,7 +210,7 @@ export class JobDispatch {
       next: undefined,
     };
     this.#jobs.set(offset, job);
-    if (dueMs <= nowMs) return this.#becomeDue(job);
+    if (dueMs <= nowMs) return this.#markDue(job);
     // A failed job keeps its position ahead of later jobs with the same key.
     if (attempts > 0) this.#enqueueByKey(job);
     this.#setState(job, attempts > 0 ? "retrying" : "delayed");
@@ -225,7 +225,7 @@ export class JobDispatch {
         remaining > 0 && heap.first && heap.first.dueMs <= nowMs;
         remaining--
       ) {
-        this.#becomeDue(heap.first);
+        this.#markDue(heap.first);
       }
     }
   }
@@ -237,12 +237,12 @@ export class JobDispatch {
   next(): JobStatus | undefined {
     const isolated = this.#isolated.first;
     // Drain the least busy worker so that it can run the isolated job alone.
-    const draining = isolated && this.#leastBusy();
-    if (isolated && draining?.running.size === 0) {
-      return this.#assign(isolated, draining);
+    const drainingWorker = isolated && this.#findLeastBusyWorker();
+    if (isolated && drainingWorker?.running.size === 0) {
+      return this.#assign(isolated, drainingWorker);
     }
-    for (const worker of this.#available) {
-      if (worker === draining) continue;
+    for (const worker of this.#availableWorkers) {
+      if (worker === drainingWorker) continue;
       const suspect = worker.suspect ? undefined : this.#suspects.first;
       const job = suspect ?? this.#ready.first;
       if (job !== undefined) return this.#assign(job, worker);
@@ -274,7 +274,7 @@ export class JobDispatch {
     }
     this.#setState(job, "settling");
     job.lossCount = 0;
-    this.#run(job, worker);
+    this.#startJob(job, worker);
     job.attempt = attempt;
     return true;
   }
@@ -292,27 +292,27 @@ export class JobDispatch {
    * reports them. The jobs become "settling"; the caller must `release` or
    * `retry` each one.
    */
-  lose(name: string, offsets: readonly number[]): Loss[] {
-    const isAlone = this.#workers.get(name)?.running.size === 1;
+  markLost(name: string, offsets: readonly number[]): LostJob[] {
+    const isOnlyRunningJob = this.#workers.get(name)?.running.size === 1;
     return offsets.flatMap((offset) => {
       const job = this.#jobs.get(offset);
       if (job?.worker !== name) return [];
       this.#setState(job, "settling");
       job.lossCount += 1;
-      return [{ job, countsAsAttempt: isAlone && job.lossCount > 1 }];
+      return [{ job, countsAsAttempt: isOnlyRunningJob && job.lossCount > 1 }];
     });
   }
 
   /** Returns a settling job to the queue without counting a failed attempt. */
   release(offset: number): void {
     const job = this.#jobs.get(offset);
-    if (job?.state === "settling") this.#becomeDue(job);
+    if (job?.state === "settling") this.#markDue(job);
   }
 
   /** Schedules the next attempt of a settling job. */
   retry(
     offset: number,
-    { attempts, dueMs }: Pick<KnownJob, "attempts" | "dueMs">,
+    { attempts, dueMs }: Pick<UnfinishedJob, "attempts" | "dueMs">,
   ): void {
     const job = this.#jobs.get(offset);
     if (job?.state !== "settling") return;
@@ -335,7 +335,7 @@ export class JobDispatch {
   /**
    * Marks a due job as ready, or as blocked if an earlier job has the same key.
    */
-  #becomeDue(job: Job): void {
+  #markDue(job: Job): void {
     this.#enqueueByKey(job);
     this.#setState(job, job.previous === undefined ? "ready" : "blocked");
   }
@@ -347,11 +347,11 @@ export class JobDispatch {
 
   #assign(job: Job, worker: Worker): Job {
     if (worker.credit > 0) worker.credit -= 1;
-    this.#run(job, worker);
+    this.#startJob(job, worker);
     return job;
   }
 
-  #run(job: Job, worker: Worker): void {
+  #startJob(job: Job, worker: Worker): void {
     this.#setState(job, "running");
     job.worker = job.lastWorker = worker.name;
     job.attempt = job.attempts + 1;
@@ -359,8 +359,8 @@ export class JobDispatch {
     if (job.lossCount > 0) worker.suspect = job;
     this.#runningCount += 1;
     // Move the worker to the end of the round-robin order.
-    this.#available.delete(worker);
-    this.#updateAvailable(worker);
+    this.#availableWorkers.delete(worker);
+    this.#updateAvailability(worker);
   }
 
   /**
@@ -368,10 +368,10 @@ export class JobDispatch {
    * accordingly.
    */
   #setState(job: Job, state: JobState): void {
-    this.#heapFor(job)?.remove(job);
+    this.#selectHeap(job)?.remove(job);
     if (job.worker !== undefined) this.#takeFromWorker(job, job.worker);
     job.state = state;
-    this.#heapFor(job)?.add(job);
+    this.#selectHeap(job)?.add(job);
   }
 
   #takeFromWorker(job: Job, name: string): void {
@@ -381,46 +381,51 @@ export class JobDispatch {
     worker.running.delete(job);
     if (worker.suspect === job) worker.suspect = undefined;
     this.#runningCount -= 1;
-    this.#updateAvailable(worker);
+    this.#updateAvailability(worker);
   }
 
   /** Returns the heap that holds jobs in this job's state, if any. */
-  #heapFor({ state, lossCount }: Job): Heap<Job> | undefined {
+  #selectHeap({ state, lossCount }: Job): Heap<Job> | undefined {
     if (state === "delayed") return this.#delayed;
     if (state === "retrying") return this.#retrying;
     if (state !== "ready") return undefined;
     if (lossCount === 0) return this.#ready;
-    return lossCount < ISOLATING_LOSS_COUNT ? this.#suspects : this.#isolated;
+    return lossCount < ISOLATION_LOSS_THRESHOLD
+      ? this.#suspects
+      : this.#isolated;
   }
 
-  #updateAvailable(worker: Worker): void {
+  #updateAvailability(worker: Worker): void {
     const hasCapacity = worker.running.size < worker.capacity ||
       worker.credit > 0;
-    if (hasCapacity && !isIsolating(worker)) this.#available.add(worker);
-    else this.#available.delete(worker);
+    if (hasCapacity && !isRunningIsolatedJob(worker)) {
+      this.#availableWorkers.add(worker);
+    } else this.#availableWorkers.delete(worker);
   }
 
   /**
    * Returns the worker with the fewest running jobs among those that accept
    * work.
    */
-  #leastBusy(): Worker | undefined {
-    let least: Worker | undefined;
+  #findLeastBusyWorker(): Worker | undefined {
+    let leastBusy: Worker | undefined;
     for (const worker of this.#workers.values()) {
-      if (worker.capacity + worker.credit === 0 || isIsolating(worker)) {
+      if (
+        worker.capacity + worker.credit === 0 || isRunningIsolatedJob(worker)
+      ) {
         continue;
       }
-      if (worker.running.size < (least?.running.size ?? Infinity)) {
-        least = worker;
+      if (worker.running.size < (leastBusy?.running.size ?? Infinity)) {
+        leastBusy = worker;
       }
     }
-    return least;
+    return leastBusy;
   }
 }
 
 /** Reports whether a worker is running a job that must run alone. */
-function isIsolating({ suspect }: Worker): boolean {
-  return (suspect?.lossCount ?? 0) >= ISOLATING_LOSS_COUNT;
+function isRunningIsolatedJob({ suspect }: Worker): boolean {
+  return (suspect?.lossCount ?? 0) >= ISOLATION_LOSS_THRESHOLD;
 }
 
 function hasLowerOffset(a: Job, b: Job): boolean {

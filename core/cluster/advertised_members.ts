@@ -4,7 +4,7 @@ import { collectClaims } from "./identity_claims.ts";
 import type { NodeView } from "./node_view.ts";
 
 /** A member and the address at which clients can reach it. */
-export interface ServedMember {
+export interface AdvertisedMember {
   readonly member: Member;
   /** The "host:port" for clients. */
   readonly address: string;
@@ -16,7 +16,7 @@ export interface ServedMember {
  * configured address. A member whose address now belongs to another node is
  * omitted, because clients would reach the wrong node.
  */
-export function servedMembers(
+export function listAdvertisedMembers(
   configuration: Configuration,
   nodes: readonly NodeView[],
   { clusterId, linkedAt }: {
@@ -27,22 +27,24 @@ export function servedMembers(
      */
     readonly linkedAt: (id: NodeId) => string | undefined;
   },
-): ServedMember[] {
+): AdvertisedMember[] {
   const claims = collectClaims(nodes, { conflictedNames: new Set() });
   const isSameCluster = (node: NodeView) =>
     node.clusterId === "" || clusterId === "" || node.clusterId === clusterId;
   const alive = nodes.filter(({ status }) => status === "alive");
   return configuration.members.flatMap((member) => {
-    const connected = linkedAt(member.id);
-    if (connected !== undefined) return [{ member, address: connected }];
+    const connectedAddress = linkedAt(member.id);
+    if (connectedAddress !== undefined) {
+      return [{ member, address: connectedAddress }];
+    }
     const node = claims.findNode(member.id);
     const address = node?.status === "alive" && isSameCluster(node)
       ? node.rpcAddress
       : member.address;
-    const isTaken = alive.some((other) =>
+    const isAddressTaken = alive.some((other) =>
       other.rpcAddress === address &&
       (other.id !== member.id || !isSameCluster(other))
     );
-    return isTaken ? [] : [{ member, address }];
+    return isAddressTaken ? [] : [{ member, address }];
   });
 }

@@ -8,11 +8,11 @@ import {
   type NodeId,
   voterIds,
 } from "../raft/configuration.ts";
-import type { ReconcileInput, ReconcileMemory } from "./reconcile_types.ts";
+import type { ReconcileInput, ReconcileState } from "./reconcile_types.ts";
 
 /** The state before the first call of `reconcile`. */
-export const EMPTY_MEMORY: ReconcileMemory = {
-  goneSinceMs: new Map(),
+export const INITIAL_RECONCILE_STATE: ReconcileState = {
+  absentSinceMs: new Map(),
   changes: new Map(),
   largestVoterCount: 0,
   memberIds: new Set(),
@@ -20,42 +20,42 @@ export const EMPTY_MEMORY: ReconcileMemory = {
 };
 
 /** Returns the state after Raft has accepted `change`. */
-export function withChange(
-  memory: ReconcileMemory,
+export function withAcceptedChange(
+  state: ReconcileState,
   change: ConfigurationChange,
   nowMs: number,
-): ReconcileMemory {
+): ReconcileState {
   if (change.kind !== "add_learner" && change.kind !== "readdress") {
-    return memory;
+    return state;
   }
   const id = change.kind === "add_learner" ? change.member.id : change.id;
-  const count = (memory.changes.get(id)?.count ?? 0) + 1;
-  const changes = new Map(memory.changes).set(id, { count, lastMs: nowMs });
-  return { ...memory, changes };
+  const count = (state.changes.get(id)?.count ?? 0) + 1;
+  const changes = new Map(state.changes).set(id, { count, lastMs: nowMs });
+  return { ...state, changes };
 }
 
 /**
  * Returns the reconciliation state, updated from the current gossip members and
  * Raft status.
  */
-export function updateMemory(input: ReconcileInput): ReconcileMemory {
-  const { memory, nowMs, raft, nodes, config } = input;
-  const goneSinceMs = new Map<NodeId, number>();
+export function updateReconcileState(input: ReconcileInput): ReconcileState {
+  const { state, nowMs, raft, nodes, config } = input;
+  const absentSinceMs = new Map<NodeId, number>();
   for (const { id } of raft.configuration.members) {
     const views = nodes.filter((node) => node.id === id);
     const isAlive = views.some(({ status }) => status === "alive");
     if (id === raft.id || isAlive) continue;
-    const sinceMs = memory.goneSinceMs.get(id) ?? views[0]?.sinceMs ?? nowMs;
-    goneSinceMs.set(id, sinceMs);
+    const sinceMs = state.absentSinceMs.get(id) ?? views[0]?.sinceMs ?? nowMs;
+    absentSinceMs.set(id, sinceMs);
   }
-  const recent = [...memory.changes].filter(([, { lastMs }]) =>
-    nowMs - lastMs < 2 * config.dampingMaxMs
+  const recentChanges = [...state.changes].filter(([, { lastMs }]) =>
+    nowMs - lastMs < 2 * config.maxDampingDelayMs
   );
   return {
-    ...memory,
+    ...state,
     ...trackMembership(input),
-    goneSinceMs,
-    changes: new Map(recent),
+    absentSinceMs,
+    changes: new Map(recentChanges),
   };
 }
 
@@ -65,14 +65,14 @@ export function updateMemory(input: ReconcileInput): ReconcileMemory {
  */
 function trackMembership(
   input: ReconcileInput,
-): Partial<ReconcileMemory> {
-  const { memory, raft, nodes, nowMs, config } = input;
+): Partial<ReconcileState> {
+  const { state, raft, nodes, nowMs, config } = input;
   if (raft.configurationIndex > raft.commitIndex) return {};
   const memberIds = new Set(raft.configuration.members.map(({ id }) => id));
-  const removed = memory.memberIds.difference(memberIds);
+  const removed = state.memberIds.difference(memberIds);
   const expelled = nodes.filter(({ id, status, sinceMs }) => {
-    const isStable = nowMs - sinceMs >= config.expelledMinMs;
-    return memory.expelled.has(id)
+    const isStable = nowMs - sinceMs >= config.expulsionThresholdMs;
+    return state.expelled.has(id)
       ? status === "alive" || (status === "failed" && !isStable)
       : removed.has(id) && status === "alive" && isStable;
   });
@@ -80,7 +80,7 @@ function trackMembership(
   return {
     memberIds,
     expelled: new Set(expelled.map(({ id }) => id)).difference(memberIds),
-    largestVoterCount: Math.max(memory.largestVoterCount, voterCount),
+    largestVoterCount: Math.max(state.largestVoterCount, voterCount),
   };
 }
 
@@ -89,14 +89,15 @@ function trackMembership(
  * doubles with each recent change.
  */
 export function isDamped(
-  { memory, nowMs, config }: Pick<
+  { state, nowMs, config }: Pick<
     ReconcileInput,
-    "memory" | "nowMs" | "config"
+    "state" | "nowMs" | "config"
   >,
   id: NodeId,
 ): boolean {
-  const history = memory.changes.get(id);
+  const history = state.changes.get(id);
   if (history === undefined) return false;
-  const doubled = config.dampingFirstMs * 2 ** Math.min(history.count - 1, 30);
-  return nowMs - history.lastMs < Math.min(config.dampingMaxMs, doubled);
+  const backoffMs = config.initialDampingDelayMs *
+    2 ** Math.min(history.count - 1, 30);
+  return nowMs - history.lastMs < Math.min(config.maxDampingDelayMs, backoffMs);
 }

@@ -4,11 +4,11 @@
  * from a network partition.
  */
 import { pickRandom, randomBelow } from "../random.ts";
-import { notice, type SerfContext, type SerfMember } from "./context.ts";
+import { emitNotice, type SerfContext, type SerfMember } from "./context.ts";
 import { removeMember } from "./serf_members.ts";
 
 /** Runs the reaping, reconnection and pruning that are due. */
-export function tickUpkeep(context: SerfContext): void {
+export function tickMaintenance(context: SerfContext): void {
   if (context.reapAtMs <= context.nowMs) {
     context.reapAtMs = context.nowMs + context.timings.reapIntervalMs;
     reap(context);
@@ -17,19 +17,19 @@ export function tickUpkeep(context: SerfContext): void {
     context.reconnectAtMs = context.nowMs + context.timings.reconnectIntervalMs;
     reconnect(context);
   }
-  for (const [name, atMs] of context.prunes) {
-    if (atMs > context.nowMs) continue;
-    context.prunes.delete(name);
+  for (const [name, pruneAtMs] of context.pruneDeadlines) {
+    if (pruneAtMs > context.nowMs) continue;
+    context.pruneDeadlines.delete(name);
     const member = context.members.get(name);
     if (member !== undefined && isGone(member)) removeMember(context, member);
   }
 }
 
-/** Returns when `tickUpkeep` next has work to do. */
-export function upkeepDeadlineMs(context: SerfContext): number {
+/** Returns when `tickMaintenance` next has work to do. */
+export function maintenanceDeadlineMs(context: SerfContext): number {
   let deadlineMs = Math.min(context.reapAtMs, context.reconnectAtMs);
-  for (const atMs of context.prunes.values()) {
-    deadlineMs = Math.min(deadlineMs, atMs);
+  for (const pruneAtMs of context.pruneDeadlines.values()) {
+    deadlineMs = Math.min(deadlineMs, pruneAtMs);
   }
   return deadlineMs;
 }
@@ -44,7 +44,7 @@ function reap(context: SerfContext): void {
     if (nowMs - member.sinceMs > timeoutMs) removeMember(context, member);
   }
   for (const [name, intent] of recentIntents) {
-    if (nowMs - intent.atMs > timings.recentIntentTimeoutMs) {
+    if (nowMs - intent.receivedAtMs > timings.recentIntentTimeoutMs) {
       recentIntents.delete(name);
     }
   }
@@ -63,10 +63,10 @@ function reconnect(context: SerfContext): void {
   if (draw >= probability || context.leave.kind !== "none") return;
   const [member] = pickRandom(context.random, failed, {
     count: 1,
-    accepts: () => true,
+    predicate: () => true,
   });
   if (member === undefined) return;
-  notice(context, `Trying to reconnect to failed member ${member.name}`);
+  emitNotice(context, `Trying to reconnect to failed member ${member.name}`);
   context.swim.exchange(member.endpoint, { isJoin: false }, context.nowMs);
 }
 

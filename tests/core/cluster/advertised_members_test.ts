@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import type { NodeView } from "../../../core/cluster/node_view.ts";
-import { servedMembers } from "../../../core/cluster/served_members.ts";
+import { listAdvertisedMembers } from "../../../core/cluster/advertised_members.ts";
 import { findDuplicateNode } from "../../../core/cluster/duplicate_node.ts";
 import { makeConfiguration } from "../../../core/raft/configuration.ts";
 
@@ -25,6 +25,7 @@ function node(id: string, overrides: Partial<NodeView> = {}): NodeView {
     clusterId: "c1",
     status: "alive",
     sinceMs: 0,
+    supportedLevel: 1,
     ...overrides,
   };
 }
@@ -60,8 +61,8 @@ const ROWS: readonly [name: string, nodes: NodeView[], expect: string[]][] = [
 ];
 
 for (const [name, nodes, expect] of ROWS) {
-  Deno.test(`servedMembers() ${name}`, () => {
-    const served = servedMembers(MEMBERS, nodes, {
+  Deno.test(`listAdvertisedMembers() ${name}`, () => {
+    const served = listAdvertisedMembers(MEMBERS, nodes, {
       clusterId: "c1",
       linkedAt: () => undefined,
     });
@@ -72,13 +73,13 @@ for (const [name, nodes, expect] of ROWS) {
   });
 }
 
-Deno.test("servedMembers() prefers the address of a peer connection to gossip", () => {
+Deno.test("listAdvertisedMembers() prefers the address of a peer connection to gossip", () => {
   const nodes = [
     node("a"),
     node("b", { rpcAddress: "evil:9" }),
     node("x", { rpcAddress: "b:1" }),
   ];
-  const served = servedMembers(MEMBERS, nodes, {
+  const served = listAdvertisedMembers(MEMBERS, nodes, {
     clusterId: "c1",
     linkedAt: (id) => id === "b" ? "b:1" : undefined,
   });

@@ -9,7 +9,7 @@ import { type Alive, encodeAlive } from "./wire/swim_messages.ts";
 import type { Endpoint } from "../address.ts";
 import { type Member, toEndpoint } from "./members.ts";
 import { sendParts } from "./send.ts";
-import { isGone, judgeTakeover } from "./precedence.ts";
+import { isGone, resolveTakeover } from "./precedence.ts";
 import type { SwimState } from "./swim_state.ts";
 
 /**
@@ -17,18 +17,20 @@ import type { SwimState } from "./swim_state.ts";
  * the new address. "refute" means that the claim is about this node at a former
  * address and must be overridden.
  */
-export function judgeAddressChange(
+export function resolveAddressChange(
   state: SwimState,
   known: Member,
   alive: Alive,
 ): "move" | "refute" | "ignore" {
   const isSameNode = state.delegate.isSameNode(known.meta, alive.meta);
   if (known.name === state.config.name) {
-    return judgeOwnClaim(state, known, { alive, isSameNode });
+    return resolveLocalClaim(state, known, { alive, isSameNode });
   }
-  if (mayMove(state, known, { alive, isSameNode })) return "move";
+  if (canMove(state, known, { alive, isSameNode })) return "move";
   if (!isSameNode) reportConflict(state, known, { alive, identity: "other" });
-  if (mayNotify(state, known)) notifyOwner(state, known, { alive, isSameNode });
+  if (tryReserveNotification(state, known)) {
+    notifyOwner(state, known, { alive, isSameNode });
+  }
   return "ignore";
 }
 
@@ -37,7 +39,7 @@ export function judgeAddressChange(
  * incarnation. A different node may take the name only after its owner has left
  * or has been dead for long enough.
  */
-function mayMove(
+function canMove(
   state: SwimState,
   known: Member,
   { alive, isSameNode }: { alive: Alive; isSameNode: boolean },
@@ -45,7 +47,7 @@ function mayMove(
   if (isSameNode) return alive.incarnation > known.incarnation;
   const { nowMs, config } = state;
   const reclaimMs = config.timings.deadNodeReclaimMs;
-  return judgeTakeover(known, { nowMs, reclaimMs }) === "move";
+  return resolveTakeover(known, { nowMs, reclaimMs }) === "move";
 }
 
 /**
@@ -53,27 +55,31 @@ function mayMove(
  * the claim may be left over from a previous run. Later, a claim with a current
  * incarnation means that another process has this node's identity.
  */
-function judgeOwnClaim(
+function resolveLocalClaim(
   state: SwimState,
-  own: Member,
+  localMember: Member,
   { alive, isSameNode }: { alive: Alive; isSameNode: boolean },
 ): "refute" | "ignore" {
   if (!isSameNode) {
-    reportConflict(state, own, { alive, identity: "other" });
+    reportConflict(state, localMember, { alive, identity: "other" });
     return "ignore";
   }
-  if (isGone(own.status) || alive.incarnation < own.incarnation) {
+  if (
+    isGone(localMember.status) || alive.incarnation < localMember.incarnation
+  ) {
     return "ignore";
   }
   const { deadNodeReclaimMs } = state.config.timings;
-  if (state.nowMs - own.statusChangedAtMs < deadNodeReclaimMs) return "refute";
-  reportConflict(state, own, { alive, identity: "same" });
+  if (state.nowMs - localMember.statusChangedAtMs < deadNodeReclaimMs) {
+    return "refute";
+  }
+  reportConflict(state, localMember, { alive, identity: "same" });
   // Rate limit refutations, or two copies would flood the cluster by refuting
   // each other.
-  if (state.nowMs - own.conflictNotifiedAtMs < deadNodeReclaimMs) {
+  if (state.nowMs - localMember.conflictNotifiedAtMs < deadNodeReclaimMs) {
     return "ignore";
   }
-  own.conflictNotifiedAtMs = state.nowMs;
+  localMember.conflictNotifiedAtMs = state.nowMs;
   return "refute";
 }
 
@@ -91,7 +97,7 @@ function reportConflict(
  * records the time. At most one is allowed per probe interval, because it may
  * be echoed back.
  */
-function mayNotify(state: SwimState, known: Member): boolean {
+function tryReserveNotification(state: SwimState, known: Member): boolean {
   const { probeIntervalMs } = state.config.timings;
   if (state.nowMs - known.conflictNotifiedAtMs < probeIntervalMs) return false;
   known.conflictNotifiedAtMs = state.nowMs;
@@ -123,12 +129,12 @@ function notifyOwner(
  */
 function isLocalEndpoint(state: SwimState, { host, port }: Endpoint): boolean {
   const { advertiseAddress, advertisePort } = state.config;
-  const own = toEndpoint(advertiseAddress, advertisePort);
-  return own?.host === host && own.port === port;
+  const localEndpoint = toEndpoint(advertiseAddress, advertisePort);
+  return localEndpoint?.host === host && localEndpoint.port === port;
 }
 
 /**
- * Returns the endpoint of a claim, which `applyAlive` has already validated.
+ * Returns the endpoint of a claim, which the caller must have validated.
  */
 function claimedEndpoint(alive: Alive): Endpoint {
   return toEndpoint(alive.address, alive.port)!;

@@ -9,7 +9,7 @@ import type { CursorRef } from "./cursor_commands.ts";
 import type { Logs, LogState } from "./logs.ts";
 
 /** The suffix that turns a log's name into the name of its dead-letter log. */
-export const DEAD_LOG_SUFFIX = ".dead";
+export const DEAD_LETTER_LOG_SUFFIX = ".dead";
 
 /**
  * The name of the cursor that tracks the progress of `proglog work --requeue`.
@@ -33,11 +33,11 @@ export function isInternal({ name }: Pick<CursorRef, "name">): boolean {
  * Returns the name of a log's dead-letter log: "NAME.dead". If that is too
  * long, the end of NAME is replaced with a checksum of the whole name.
  */
-export function deadLogName(logName: string): string {
-  const name = `${logName}${DEAD_LOG_SUFFIX}`;
+export function deadLetterLogName(logName: string): string {
+  const name = `${logName}${DEAD_LETTER_LOG_SUFFIX}`;
   if (name.length <= LOG_NAME_BYTES_MAX) return name;
   const checksum = crc32(logName).toString(16).padStart(8, "0");
-  const suffix = `-${checksum}${DEAD_LOG_SUFFIX}`;
+  const suffix = `-${checksum}${DEAD_LETTER_LOG_SUFFIX}`;
   return `${logName.slice(0, LOG_NAME_BYTES_MAX - suffix.length)}${suffix}`;
 }
 
@@ -45,17 +45,18 @@ export function deadLogName(logName: string): string {
  * Reports whether a name has the form "NAME.dead" and exceeds the length limit.
  * Version 0.2.0 could create such logs.
  */
-export function isOverlongDeadLog(name: string): boolean {
-  return name.length > LOG_NAME_BYTES_MAX && name.endsWith(DEAD_LOG_SUFFIX) &&
-    isLogName(name.slice(0, -DEAD_LOG_SUFFIX.length));
+export function isOverlongDeadLetterLogName(name: string): boolean {
+  return name.length > LOG_NAME_BYTES_MAX &&
+    name.endsWith(DEAD_LETTER_LOG_SUFFIX) &&
+    isLogName(name.slice(0, -DEAD_LETTER_LOG_SUFFIX.length));
 }
 
 /** Returns the dead-letter log of a log, if it exists. */
-export function findDeadLog(
+export function findDeadLetterLog(
   logs: Pick<Logs, "findId" | "get">,
   logName: string,
 ): LogState | undefined {
-  const id = logs.findId(deadLogName(logName)) ??
-    logs.findId(`${logName}${DEAD_LOG_SUFFIX}`);
+  const id = logs.findId(deadLetterLogName(logName)) ??
+    logs.findId(`${logName}${DEAD_LETTER_LOG_SUFFIX}`);
   return id === undefined ? undefined : logs.get(id);
 }

@@ -1,6 +1,6 @@
-/** Tests how JobDispatch assigns the jobs of a work queue to workers. */
+/** Tests how JobDispatcher assigns the jobs of a work queue to workers. */
 import assert from "node:assert/strict";
-import { JobDispatch } from "../../../core/cluster/job_dispatch.ts";
+import { JobDispatcher } from "../../../core/cluster/job_dispatcher.ts";
 import { SEED } from "../../support/seed.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 
@@ -10,8 +10,8 @@ function createDispatch({ isByKey = false, keys = [], capacity = 1 }: {
   isByKey?: boolean;
   keys?: string[];
   capacity?: number;
-}): JobDispatch {
-  const jobs = new JobDispatch();
+}): JobDispatcher {
+  const jobs = new JobDispatcher();
   for (const [offset, key] of keys.entries()) {
     jobs.add(
       { offset, key: isByKey ? key : undefined, attempts: 0, dueMs: 0 },
@@ -23,7 +23,7 @@ function createDispatch({ isByKey = false, keys = [], capacity = 1 }: {
 }
 
 /** Assigns all jobs that can start now, and returns each as "worker offset". */
-function assignAll(jobs: JobDispatch, nowMs = NOW): string[] {
+function assignAll(jobs: JobDispatcher, nowMs = NOW): string[] {
   const out: string[] = [];
   jobs.advance(nowMs, Infinity);
   for (;;) {
@@ -33,14 +33,14 @@ function assignAll(jobs: JobDispatch, nowMs = NOW): string[] {
   }
 }
 
-Deno.test("JobDispatch serves workers round-robin, up to their capacity", () => {
+Deno.test("JobDispatcher serves workers round-robin, up to their capacity", () => {
   const jobs = createDispatch({ keys: ["", "", "", "", ""], capacity: 2 });
   assert.deepEqual(assignAll(jobs), ["a 0", "b 1", "a 2", "b 3"]);
   jobs.settle(1);
   assert.deepEqual(assignAll(jobs), ["b 4"]);
 });
 
-Deno.test("JobDispatch blocks a job until the previous job with the same key finishes", () => {
+Deno.test("JobDispatcher blocks a job until the previous job with the same key finishes", () => {
   const jobs = createDispatch({ isByKey: true, keys: ["x", "x", "y", "x"] });
   assert.deepEqual(assignAll(jobs), ["a 0", "b 2"]);
   jobs.settle(0);
@@ -54,7 +54,7 @@ Deno.test("JobDispatch blocks a job until the previous job with the same key fin
   assert.deepEqual(assignAll(jobs), ["a 1"]);
 });
 
-Deno.test("JobDispatch does not let a delayed job block others, and enqueues it when it is due", () => {
+Deno.test("JobDispatcher does not let a delayed job block others, and enqueues it when it is due", () => {
   const jobs = createDispatch({ isByKey: true });
   jobs.add({ offset: 0, key: "x", attempts: 0, dueMs: NOW + 100 }, NOW);
   jobs.add({ offset: 1, key: "x", attempts: 0, dueMs: 0 }, NOW);
@@ -69,8 +69,8 @@ Deno.test("JobDispatch does not let a delayed job block others, and enqueues it 
  * Simulates a worker crash, releases its jobs, and returns the offsets that
  * count as failed attempts.
  */
-function crash(jobs: JobDispatch, name: string): number[] {
-  const losses = jobs.lose(
+function crash(jobs: JobDispatcher, name: string): number[] {
+  const losses = jobs.markLost(
     name,
     jobs.jobsHeldBy(name).map(({ offset }) => offset),
   );
@@ -80,7 +80,7 @@ function crash(jobs: JobDispatch, name: string): number[] {
   ) => job.offset);
 }
 
-Deno.test("JobDispatch gives a worker one suspect at a time, and runs a job alone after two losses", () => {
+Deno.test("JobDispatcher gives a worker one suspect at a time, and runs a job alone after two losses", () => {
   const jobs = createDispatch({ keys: ["", "", "", "", "", ""], capacity: 3 });
   jobs.leave("b");
   assert.deepEqual(assignAll(jobs), ["a 0", "a 1", "a 2"]);
@@ -93,11 +93,11 @@ Deno.test("JobDispatch gives a worker one suspect at a time, and runs a job alon
   assert.deepEqual(assignAll(jobs), ["a 1", "a 5"]);
 });
 
-Deno.test("JobDispatch drains only one worker for a job that must run alone", () => {
+Deno.test("JobDispatcher drains only one worker for a job that must run alone", () => {
   const jobs = createDispatch({ keys: Array(9).fill(""), capacity: 2 });
   assert.deepEqual(assignAll(jobs), ["a 0", "b 1", "a 2", "b 3"]);
   for (let n = 0; n < 2; n++) {
-    jobs.lose("a", [0]);
+    jobs.markLost("a", [0]);
     jobs.release(0);
     assert.deepEqual(assignAll(jobs), n === 0 ? ["a 0"] : []);
   }
@@ -107,7 +107,7 @@ Deno.test("JobDispatch drains only one worker for a job that must run alone", ()
   assert.deepEqual(assignAll(jobs), ["a 0"]);
 });
 
-Deno.test("JobDispatch does not assign a claimed job or another job with its key", () => {
+Deno.test("JobDispatcher does not assign a claimed job or another job with its key", () => {
   const jobs = createDispatch({ isByKey: true, keys: ["x", "x", "x"] });
   const claim = (name: string, offset: number) =>
     jobs.claim(name, { offset, attempt: 1 });
@@ -123,9 +123,9 @@ Deno.test("JobDispatch does not assign a claimed job or another job with its key
   assert.equal(claim("a", 2), false);
 });
 
-Deno.test("JobDispatch activates delayed jobs in due order, a bounded number at a time", () => {
+Deno.test("JobDispatcher activates delayed jobs in due order, a bounded number at a time", () => {
   const random = new SeededRandom(SEED);
-  const jobs = new JobDispatch();
+  const jobs = new JobDispatcher();
   const dueTimes = new Map<number, number>();
   for (let offset = 0; offset < 2_000; offset++) {
     dueTimes.set(offset, NOW + 1 + random.below(500));
@@ -133,7 +133,7 @@ Deno.test("JobDispatch activates delayed jobs in due order, a bounded number at 
       offset,
       key: undefined,
       attempts: 0,
-      dueMs: dueTimes.get(offset),
+      dueMs: dueTimes.get(offset)!,
     }, NOW);
   }
   for (let n = 0; n < 700; n++) {
@@ -149,7 +149,7 @@ Deno.test("JobDispatch activates delayed jobs in due order, a bounded number at 
   }
 });
 
-Deno.test("JobDispatch finishes every job under random failures and never runs the same job or key concurrently", () => {
+Deno.test("JobDispatcher finishes every job under random failures and never runs the same job or key concurrently", () => {
   for (let seed = 1; seed <= 200; seed++) runSeed(seed);
 });
 
@@ -161,7 +161,7 @@ function runSeed(seed: number): void {
   const generator = new SeededRandom(seed);
   const random = (below: number) => generator.nextU32() % below;
   const isByKey = random(2) === 1;
-  const jobs = new JobDispatch();
+  const jobs = new JobDispatcher();
   const count = 60;
   const jobKey = (offset: number) => `k${(offset * 7 + seed) % 5}`;
   const running = new Map<number, string>();
@@ -197,7 +197,7 @@ function runSeed(seed: number): void {
         if (random(4) > 0) break;
         const name = `w${random(4)}`;
         const left = jobs.jobsHeldBy(name).map(({ offset }) => offset);
-        jobs.lose(name, left);
+        jobs.markLost(name, left);
         jobs.leave(name);
         const had = [...running].filter(([, worker]) => worker === name);
         assert.deepEqual([...left].sort(), had.map(([o]) => o).sort());
@@ -222,7 +222,7 @@ function runSeed(seed: number): void {
               );
             }
           }
-          running.set(job.offset, job.worker);
+          running.set(job.offset, job.worker!);
         }
         break;
       case 4: {

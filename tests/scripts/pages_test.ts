@@ -1,5 +1,6 @@
 /**
- * Checks that the tasks, paths, symbols and links in the documentation exist.
+ * Checks that the tasks, packages, paths, symbols and links in the documentation
+ * exist.
  */
 import assert from "node:assert/strict";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
@@ -10,14 +11,35 @@ import { toAnchor } from "../../scripts/gen/docs_site.ts";
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
 const read = (path: string) => readFileSync(join(ROOT, path), "utf8");
 
-Deno.test("the task table in CONTRIBUTING.md matches deno.json", () => {
-  const rows = read("CONTRIBUTING.md").matchAll(
-    /^\| `deno task (\S+)`\s*\| (.*?)\s*\|$/gm,
+const PAGES = ["", "docs", "net/client"].flatMap((directory) =>
+  readdirSync(join(ROOT, directory)).filter((name) => name.endsWith(".md"))
+    .map((name) => join(directory, name))
+);
+
+Deno.test("every task has a description for `deno task` to print", () => {
+  const undescribed = Object.entries(configuration.tasks)
+    .filter(([, { description }]) => !description)
+    .map(([name]) => name);
+  assert.deepEqual(undescribed, []);
+});
+
+Deno.test("every task mentioned in the documentation exists", () => {
+  const tasks = PAGES.flatMap((page) =>
+    [...read(page).matchAll(/\bdeno(?:@\S+)?(?:\s+-q)?\s+task\s+(\w[\w:]*)/g)]
+      .map(([, name = ""]) => name)
   );
-  const inPage = [...rows].map(([, name, text]) => [name, text]);
-  const tasks = Object.entries(configuration.tasks)
-    .map(([name, { description }]) => [name, description]);
-  assert.deepEqual(inPage, tasks);
+  assert.ok(tasks.length >= 20, `${tasks.length} mentions`);
+  assert.deepEqual(tasks.filter((name) => !(name in configuration.tasks)), []);
+});
+
+Deno.test("the dependency table in docs/decisions.md lists exactly the packages in deno.json", () => {
+  const listed = readSection("docs/decisions.md", "Dependencies").split("\n")
+    .filter((line) => line.startsWith("| `"))
+    .flatMap((row) => [...(row.split("|")[1] ?? "").matchAll(/`(.+?)`/g)])
+    .map(([, name]) => name);
+  const packages = Object.values(configuration.imports)
+    .map((specifier) => /^npm:(@?[^@]+)@/.exec(specifier)?.[1]);
+  assert.deepEqual(listed.sort(), [...new Set(packages)].sort());
 });
 
 /**
@@ -25,12 +47,19 @@ Deno.test("the task table in CONTRIBUTING.md matches deno.json", () => {
  * append`".
  */
 const SYMBOL_REFERENCE = /`([\w/.]+\.(?:ts|proto)):\s+(#?\w+)`/g;
-const PAGES_WITH_SYMBOLS = ["ARCHITECTURE.md", "CONTRIBUTING.md"];
 
-for (const page of PAGES_WITH_SYMBOLS) {
+/** The pages that refer to symbols, each with its minimum number of references. */
+const PAGES_WITH_SYMBOLS = {
+  "ARCHITECTURE.md": 10,
+  "CONTRIBUTING.md": 4,
+  "docs/extending.md": 10,
+  "docs/testing.md": 4,
+};
+
+for (const [page, countMin] of Object.entries(PAGES_WITH_SYMBOLS)) {
   Deno.test(`every file and symbol mentioned in ${page} exists`, () => {
     const references = [...read(page).matchAll(SYMBOL_REFERENCE)];
-    assert.ok(references.length >= 10, `${references.length} references`);
+    assert.ok(references.length >= countMin, `${references.length} references`);
     const missing = references
       .filter(([, file = "", name = ""]) => !isDeclared(file, name))
       .map(([reference]) => reference);
@@ -43,25 +72,27 @@ const PATH = /`((?:certs|cli|core|net|scripts|tests)\/[\w/.]+)`/g;
 for (
   const page of [
     "ARCHITECTURE.md",
+    "CONTRIBUTING.md",
     "docs/decisions.md",
+    "docs/extending.md",
     "docs/files.md",
     "docs/protocols.md",
+    "docs/testing.md",
   ]
 ) {
   Deno.test(`every path mentioned in ${page} exists`, () => {
-    const paths = [...read(page).matchAll(PATH)].map(([, path = ""]) => path);
+    // The invariants have their own test, because their paths are relative to tests/.
+    const text = read(page).replace(readSection(page, "Invariants"), "");
+    const paths = [...text.matchAll(PATH)].map(([, path = ""]) => path);
     assert.ok(paths.length >= 5, `${paths.length} paths`);
     assert.deepEqual(paths.filter((path) => !existsSync(join(ROOT, path))), []);
   });
 }
 
-Deno.test("each invariant in CONTRIBUTING.md lists tests that exist", () => {
-  const [, section = ""] = read("CONTRIBUTING.md").split(
-    /^## Invariants$|^## Tasks$/m,
-  );
-  const rows = section.split("\n").filter((line) =>
-    /^\| (data|cluster|input) /.test(line)
-  );
+Deno.test("each invariant in docs/testing.md lists tests that exist", () => {
+  const rows = readSection("docs/testing.md", "Invariants").split("\n").filter((
+    line,
+  ) => /^\| (data|cluster|input) /.test(line));
   assert.ok(rows.length >= 40, `${rows.length} invariants`);
   const unguarded = rows.filter((row) => {
     const tests = [...row.matchAll(/`([\w/]+(?:_test\.ts|\.txt))`/g)];
@@ -70,6 +101,12 @@ Deno.test("each invariant in CONTRIBUTING.md lists tests that exist", () => {
   });
   assert.deepEqual(unguarded, []);
 });
+
+/** Returns the text under a second-level heading, or "" if the page lacks it. */
+function readSection(page: string, heading: string): string {
+  return read(page).split(/^## /m)
+    .find((section) => section.startsWith(`${heading}\n`)) ?? "";
+}
 
 /**
  * Reports whether a file declares a function, method, type or constant with
@@ -95,11 +132,7 @@ Deno.test("docs/README.md lists every page of docs/", () => {
 });
 
 Deno.test("links between pages point to existing files and headings", () => {
-  const pages = ["", "docs", "net/client"].flatMap((directory) =>
-    readdirSync(join(ROOT, directory)).filter((name) => name.endsWith(".md"))
-      .map((name) => join(directory, name))
-  );
-  const broken = pages.flatMap((page) =>
+  const broken = PAGES.flatMap((page) =>
     findLinks(page).filter((link) => !linkTargetExists(page, link))
       .map((link) => `${page}: ${link}`)
   );

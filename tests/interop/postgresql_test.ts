@@ -35,7 +35,7 @@ class LoaderFixture {
       const script = await readDocumentedFile("load.sh");
       const proglog = `#!/bin/sh\nexec ${program().join(" ")} "$@"\n`;
       const files = {
-        "place.sql": await readDocumentedFile("place.sql"),
+        "position.sql": await readDocumentedFile("position.sql"),
         "load.sql": await readDocumentedFile("load.sql"),
         "load.sh": script.replace("--exec-batch 1000", "--exec-batch 300"),
         proglog,
@@ -128,7 +128,7 @@ class LoaderFixture {
   async rows(): Promise<string> {
     const rows = await this.server.run(
       `SELECT string_agg(log_offset || ':' || amount, ' ' ORDER BY log_offset)
-       FROM orders WHERE log_made_ms = (SELECT max(log_made_ms) FROM orders)`,
+       FROM orders WHERE log_created_ms = (SELECT max(log_created_ms) FROM orders)`,
     );
     return rows.trim();
   }
@@ -194,7 +194,7 @@ testWith(
       await fixture.untilRows(30);
       assert.equal(await fixture.rows(), expectedRows(30));
 
-      await server.run("DELETE FROM places; DELETE FROM orders");
+      await server.run("DELETE FROM positions; DELETE FROM orders");
       await fixture.untilRows(30);
       assert.equal(await fixture.rows(), expectedRows(30));
 

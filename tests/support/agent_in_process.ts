@@ -1,4 +1,7 @@
-/** Agents and clients in the process of the test, over loopback. */
+/**
+ * Runs an agent and its clients inside the test process, connected over
+ * loopback.
+ */
 import { join } from "node:path";
 import { Agent } from "../../net/agent/agent.ts";
 import type {
@@ -12,7 +15,10 @@ import { createLogger } from "../../net/telemetry/logger.ts";
 const MIB = 1024 * 1024;
 const LOOPBACK = { host: "127.0.0.1", port: 0 } as const;
 
-/** Of a node that founds a cluster of its own. */
+/**
+ * Returns the options of an agent that bootstraps a single-node cluster on free
+ * ports.
+ */
 export function agentOptions(
   directory: string,
   security: AgentSecurity,
@@ -48,7 +54,10 @@ export function agentOptions(
   };
 }
 
-/** The files that `initSecurityFiles` has made in `directory`. */
+/**
+ * Returns the TLS settings for the files that `initSecurityFiles` created in
+ * `directory`.
+ */
 export function tlsSecurity(directory: string) {
   return {
     kind: "tls",
@@ -61,6 +70,10 @@ export function tlsSecurity(directory: string) {
   } as const satisfies AgentSecurity;
 }
 
+/**
+ * Returns the paths of the certificate `name`, its key and the CA in
+ * `directory`.
+ */
 export function certificateFiles(
   directory: string,
   name: string,
@@ -72,17 +85,18 @@ export function certificateFiles(
   };
 }
 
+/** The agent that `withAgent` passes to a test. */
 export interface RunningAgent {
   readonly agent: Agent;
-  /** "host:port" */
+  /** The agent's RPC address, as "host:port". */
   readonly address: string;
-  /** Its log lines so far. */
+  /** The lines that the agent has logged so far. */
   readonly lines: readonly string[];
-  /** A client with these certificates; closed at the end. */
+  /** Creates a client of the agent, which is closed when the test ends. */
   client(tls?: CertificateFiles): ReturnType<typeof createClient>;
 }
 
-/** Runs `test` against an agent, and stops it. */
+/** Starts an agent, runs `test` against it and stops it. */
 export async function withAgent(
   options: AgentOptions,
   test: (running: RunningAgent) => Promise<void>,

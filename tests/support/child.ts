@@ -1,11 +1,17 @@
-/** A server as a child process that prints its port and ends with its stdin. */
+/**
+ * Runs a server as a child process. The server must print its port on the first
+ * line of stdout and exit when its stdin is closed.
+ */
 
+/** A running server process. */
 export interface Child {
   readonly pid: number;
   readonly port: number;
+  /** Closes the server's stdin and waits for it to exit. */
   stop(): Promise<Deno.CommandStatus>;
 }
 
+/** Starts a server and waits until it has printed its port. */
 export async function startChild(
   command: string,
   options: { args: string[]; env?: Record<string, string> },
@@ -32,7 +38,11 @@ async function readPort(stdout: ReadableStream<Uint8Array>): Promise<number> {
   let line = "";
   while (!line.includes("\n")) {
     const { done, value } = await reader.read();
-    if (done) throw new Error(`The child ended before it had a port: ${line}`);
+    if (done) {
+      throw new Error(
+        `The child process exited before printing its port: ${line}`,
+      );
+    }
     line += new TextDecoder().decode(value);
   }
   reader.cancel().catch(() => undefined);

@@ -1,21 +1,26 @@
 /**
- * The blocks of code in a page. A block's first line has its language, and a name
- * for the tests behind it: "```js read.mjs".
+ * Extracts fenced code blocks from Markdown pages. The info string holds the
+ * language and, optionally, a name by which tests find the block, as in "js
+ * read.mjs".
  */
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
 
+/** A fenced code block. */
 export interface CodeBlock {
-  /** Empty for pictures and what programs print. */
+  /** The language; empty for diagrams and program output. */
   readonly language: string;
   readonly name: string;
   readonly code: string;
+  /** The line number of the opening fence, starting at 1. */
   readonly line: number;
 }
 
-/** `page` is relative to the root of the repository. */
+/**
+ * Returns the code blocks of `page`, a path relative to the repository root.
+ */
 export async function blocksOf(page: string): Promise<CodeBlock[]> {
   const text = await readFile(join(ROOT, page), "utf8");
   return [...text.matchAll(/^```(\S*) ?(.*)\n([^]*?)^```$/gm)].map(

@@ -1,11 +1,14 @@
-/** Committed entries for tests of the replicated state. */
+/** Builds committed entries for tests of the replicated state. */
 import type {
   Command,
   CommittedEntry,
 } from "../../core/cluster/replicated_state.ts";
 import { type LogId, logIndex, NO_LOG, term } from "../../core/ids.ts";
 
-/** An entry without records, unless `given` has some. */
+/**
+ * Returns an entry of term 1 without records or a command, with `overrides`
+ * applied.
+ */
 export function committedEntry(
   index: number,
   given: Partial<CommittedEntry> = {},
@@ -25,6 +28,7 @@ export function committedEntry(
   };
 }
 
+/** Returns an entry that holds records of one log. */
 export function recordsEntry(
   index: number,
   records: { logId: number; baseOffset: number; recordCount: number },
@@ -33,6 +37,7 @@ export function recordsEntry(
   return committedEntry(index, { ...records, logId });
 }
 
+/** Returns an entry that holds a command. */
 export function commandEntry(index: number, command: Command): CommittedEntry {
   return committedEntry(index, { command });
 }

@@ -1,16 +1,20 @@
 /**
- * The echo server as its own process, for tests and benchmarks that measure or
- * kill one: `echo_main.ts CERTIFICATE_DIRECTORY|insecure [WATCH_MS]`, where a
- * port that died is noticed in twice WATCH_MS. Prints its port, ends when its
- * stdin ends. "/test.v1.Echo/Idle" gives unused memory back to the
- * system (with --expose-gc) and answers how many connections are open.
+ * Runs the echo server as a separate process, for tests and benchmarks that
+ * measure or kill it.
+ *
+ * Usage: `echo_main.ts CERTIFICATE_DIRECTORY|insecure [WATCH_MS]`
+ *
+ * The server prints its port and exits when stdin is closed. It detects a dead
+ * listener within twice WATCH_MS. The additional method "/test.v1.Echo/Idle"
+ * releases unused memory (with --expose-gc) and returns the number of open
+ * connections.
  */
 import process from "node:process";
 import { startEchoServer } from "./echo_server.ts";
 import { readTestCertificates } from "./test_certificates.ts";
 
-// As an agent does: this runtime's own first use of signals needs files, and
-// panics where there are none left.
+// Initialize signal handling early, as an agent does. Deno needs file
+// descriptors for that, and panics if none are left.
 Deno.addSignalListener("SIGHUP", () => {});
 
 const directory = Deno.args[0] ?? "insecure";
@@ -34,7 +38,10 @@ process.stdout.write(`${server.port}\n`);
 for await (const _chunk of Deno.stdin.readable);
 await server.stop();
 
-/** The allocator keeps freed pages for itself; only what is in use shall count. */
+/**
+ * Collects garbage and makes the allocator return free pages, so that only
+ * memory in use is measured.
+ */
 function collectGarbage(): void {
   const { gc } = globalThis as { gc?: () => void };
   gc?.();

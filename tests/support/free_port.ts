@@ -1,9 +1,10 @@
 /**
- * Ports for programs that need to know theirs before they start. They are below the
- * range from which the system assigns ports, and above that of `FIRST_PORT`.
+ * Allocates ports for programs that must know their port before they start. The
+ * ports are below the system's ephemeral range and above the range of
+ * `FIRST_PORT`.
  *
- * A port is unbound before its program starts and while it restarts, so a marker
- * file reserves it against other tests until this process exits.
+ * A port is unbound before its program starts and while it restarts, so a
+ * marker file reserves it against other tests until this process exits.
  */
 import { randomInt } from "node:crypto";
 import { rmSync, statSync } from "node:fs";
@@ -13,7 +14,7 @@ import { join } from "node:path";
 
 const PORTS = { from: 20_000, to: 32_000 };
 const MARKERS = join(tmpdir(), `proglog-ports-${Deno.uid()}`);
-/** An older marker belongs to a process that was killed. */
+/** A marker older than this was left by a killed process and is removed. */
 const MARKER_AGE_MAX_MS = 3_600_000;
 
 const ownMarkers: string[] = [];
@@ -30,6 +31,7 @@ export async function freePort(): Promise<number> {
   }
 }
 
+/** Creates the marker file of a port. Returns false if it already exists. */
 function reserve(port: number): boolean {
   const path = join(MARKERS, String(port));
   Deno.mkdirSync(MARKERS, { recursive: true });

@@ -1,4 +1,4 @@
-/** A real clock, timer and chance for gossip nodes in tests. */
+/** Runs gossip nodes on real sockets and real time in tests. */
 import assert from "node:assert/strict";
 import { TIMINGS_LAN } from "../../core/swim/swim_timings.ts";
 import { SERF_TIMINGS } from "../../core/swim/serf/context.ts";
@@ -13,6 +13,10 @@ import {
 import { dnsResolver } from "../../net/gossip/dns_resolver.ts";
 import { createGossipListener } from "../../net/gossip/socket_transport.ts";
 
+/**
+ * The production clock, timers, randomness, resolver and sockets. A socket
+ * error fails the test.
+ */
 export const realEnvironment: GossipEnvironment = {
   clock: createClock(),
   scheduler: createScheduler(),
@@ -24,7 +28,7 @@ export const realEnvironment: GossipEnvironment = {
   }),
 };
 
-/** A node on a free port of the loopback address, with all that it told. */
+/** A gossip node on a free loopback port that records its events. */
 export class TestNode {
   readonly events: GossipEvent[] = [];
   readonly node: GossipNode;
@@ -50,11 +54,15 @@ export class TestNode {
     );
   }
 
+  /** The node's address, as "host:port". */
   get address(): string {
     return `${this.node.local.host}:${this.node.local.port}`;
   }
 
-  /** Resolves with the first event, past or to come, for which `holds`. */
+  /**
+   * Returns the first past or future event that satisfies `predicate`. Throws
+   * on timeout.
+   */
   async event(
     what: string,
     holds: (event: GossipEvent) => boolean,
@@ -66,7 +74,7 @@ export class TestNode {
       if (found !== undefined) return found;
       const leftMs = deadlineMs - Date.now();
       if (leftMs <= 0) {
-        throw new Error(`${what} did not come in ${timeoutMs} ms`);
+        throw new Error(`Timed out after ${timeoutMs} ms waiting for ${what}`);
       }
       await this.#next(leftMs);
     }

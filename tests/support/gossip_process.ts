@@ -1,13 +1,16 @@
-/** Starts `gossip_process_main.ts` and keeps its last table. */
+/** Runs a gossip node (`gossip_process_main.ts`) as a child process. */
 import { command } from "./serf_agent.ts";
 
 const MAIN = new URL("./gossip_process_main.ts", import.meta.url).pathname;
 const CONFIG = new URL("../../deno.json", import.meta.url).pathname;
 
+/** The status of each member, by name. */
 export type Table = Readonly<Record<string, string>>;
 
+/** A gossip node in a child process, optionally inside a network namespace. */
 export class GossipProcess {
   readonly name: string;
+  /** The member table that the node printed last. */
   table: Table = {};
   readonly #process: Deno.ChildProcess;
   readonly #reading: Promise<void>;
@@ -44,6 +47,7 @@ export class GossipProcess {
     return this.#process.pid;
   }
 
+  /** Kills the process and waits for it to exit. */
   async kill(): Promise<void> {
     this.#process.kill("SIGKILL");
     await this.#process.status;

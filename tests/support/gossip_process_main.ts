@@ -1,7 +1,10 @@
 /**
- * A gossip node as a process of its own, for tests that need a network
- * namespace or measure what it costs. Arguments: name, bind address, seeds.
- * Each change of the table is a line of JSON on stdout.
+ * Runs a gossip node as a separate process, for tests that need a network
+ * namespace or measure its resource usage.
+ *
+ * Usage: `gossip_process_main.ts NAME BIND_ADDRESS lan|local [SEED...]`
+ *
+ * The node prints its member table as a line of JSON whenever it changes.
  */
 import { TIMINGS_LAN, TIMINGS_LOCAL } from "../../core/swim/swim_timings.ts";
 import { SERF_TIMINGS } from "../../core/swim/serf/context.ts";

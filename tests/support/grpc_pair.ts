@@ -1,6 +1,6 @@
 /**
- * A gRPC client and server joined in memory: every call kind without sockets,
- * real time or TLS. The clock stands still until a test moves it.
+ * Connects a gRPC client and server in memory, without sockets, TLS or real
+ * time. The clock advances only when the test advances it.
  */
 import type { Clock, Scheduler } from "../../core/env.ts";
 import { GrpcClient } from "../../net/protocol/grpc/grpc_client.ts";
@@ -18,24 +18,34 @@ import type { Peer } from "../../net/protocol/grpc/types.ts";
 import type { WireProtocol } from "../../net/transport/types.ts";
 import { VirtualTime } from "./virtual_time.ts";
 
+/** A connected client and server. */
 export interface GrpcPair {
   readonly client: GrpcClient;
   readonly clientWire: ClientConnection;
   readonly serverWire: WireProtocol;
   readonly server: GrpcServer;
   readonly time: VirtualTime;
-  /** While true nothing moves between the two. */
+  /** While true, no bytes are transferred in either direction. */
   isCut: boolean;
-  /** Moves what waited while the two were cut. */
+  /** Ends a partition and transfers the bytes that were queued during it. */
   join(): void;
 }
 
+/**
+ * Creates a server with the given options and a client that is connected to it.
+ */
 export function makeGrpcPair(
   options: Omit<GrpcServerOptions, "clock" | "scheduler"> & {
     readonly clientMessageSizeMaxBytes?: number;
-    /** Who the server takes the client for; default the client "root". */
+    /**
+     * The client's identity, as the server sees it. Defaults to the client
+     * "root".
+     */
     readonly peer?: Peer;
-    /** The time of both, where it is not the test's to move. */
+    /**
+     * A clock and scheduler for both sides, to use instead of the pair's own
+     * `time`.
+     */
     readonly world?: Clock & Scheduler;
   },
 ): GrpcPair {

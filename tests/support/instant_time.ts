@@ -1,14 +1,18 @@
 /**
- * Time that never makes anybody wait: in each turn of the event loop the timer
- * that is due next fires, and the clock jumps to its moment.
+ * A virtual clock that advances by itself, for tests that should not wait for
+ * timers.
  */
 import type { Clock, Scheduler } from "../../core/env.ts";
 import { EventQueue } from "../sim/world/event_queue.ts";
 
+/**
+ * Fires the next timer in each turn of the event loop and jumps to its
+ * deadline.
+ */
 export class InstantTime implements Clock, Scheduler {
   readonly #events = new EventQueue();
   #isScheduled = false;
-  /** Delays that were waited for, in order. */
+  /** The delays of the timers that have fired, in order. */
   readonly waitedMs: number[] = [];
 
   wallMs(): number {

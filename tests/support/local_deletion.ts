@@ -1,7 +1,7 @@
 /**
- * Does to the directory of a stopped replica what versions 0.1.0 and 0.2.0 did
- * on a full disk: moves its base past segments that may hold live records. The
- * next start removes those segments.
+ * Reproduces what versions 0.1.0 and 0.2.0 did on a full disk, in the directory
+ * of a stopped replica: it moves the base past segments that may hold live
+ * records. The next start removes those segments.
  */
 import { emptyState, encodeState } from "../../core/cluster/applied_state.ts";
 import { type SectionOptions, Sections } from "../../core/cluster/sections.ts";
@@ -16,8 +16,8 @@ import { SeededRandom } from "../sim/world/random.ts";
 import type { MemoryDisk } from "./memory_disk.ts";
 
 /**
- * `pick` chooses among the last indexes of the sealed, committed segments.
- * Resolves to whether there was any.
+ * Moves the base to the end of a sealed, committed segment. `pick` chooses
+ * among the last indexes of those segments. Returns false if there is none.
  */
 export async function deleteLocally(
   disk: MemoryDisk,

@@ -1,6 +1,10 @@
-/** Timers that a test fires itself: no test waits for real time. */
+/**
+ * A scheduler for tests that fire timers explicitly instead of waiting for
+ * them.
+ */
 import type { Scheduler } from "../../core/env.ts";
 
+/** A `Scheduler` that ignores delays and runs its timers only in `fire`. */
 export class ManualScheduler implements Scheduler {
   #pending: (() => void | Promise<void>)[] = [];
 
@@ -11,11 +15,15 @@ export class ManualScheduler implements Scheduler {
     };
   }
 
+  /** The number of timers that have neither fired nor been cancelled. */
   get pendingCount(): number {
     return this.#pending.length;
   }
 
-  /** Runs every timer that waits now, and what it awaits. */
+  /**
+   * Runs all pending timers in order, awaiting each. Timers that they schedule
+   * stay pending.
+   */
   async fire(): Promise<void> {
     const due = this.#pending;
     this.#pending = [];

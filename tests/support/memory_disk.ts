@@ -1,9 +1,10 @@
 /**
- * A disk in memory that breaks on request: it loses what was not synced, tears
- * writes, runs full, fails its Nth operation, and holds syncs back. It keeps what
- * POSIX promises and no more: each name, also of a directory, needs a sync of its
- * own directory, and a directory that is lost takes all in it along. Everything
- * it does by chance comes from the `Random` it is given.
+ * An in-memory disk with fault injection. It can lose unsynced data, tear
+ * writes, fill up, fail its Nth operation and delay syncs.
+ *
+ * It provides only the guarantees of POSIX: a directory entry is durable only
+ * after its parent directory is synced, and losing a directory loses its
+ * contents. All randomness comes from the `Random` passed to `crash`.
  */
 
 import { ProglogError } from "../../core/errors.ts";
@@ -16,43 +17,52 @@ import type {
 import { parentDirectory } from "../../core/directories.ts";
 import { MemoryInode } from "./memory_inode.ts";
 
-/** What `failOperation` counts: all operations are one or the other. */
+/** The categories of disk operations, for `MemoryDisk.countedKinds`. */
 export type OperationKind = "read" | "write" | "sync";
 
-/** Names that change together: both of a rename, one of anything else. */
+/**
+ * Directory entries that change atomically: two for a rename, otherwise one.
+ */
 type NameChange = readonly {
   readonly path: string;
-  /** Null: the name is gone. */
+  /** The new target of the path, or null if the entry is removed. */
   readonly what: MemoryInode | "directory" | null;
 }[];
 
 const ROOTS = ["/", "."];
 
+/**
+ * A disk whose state is split into what programs see and what survives a power
+ * loss.
+ */
 export class MemoryDisk implements AllocatingDisk {
-  /** Bytes that all files together may hold. */
+  /** Maximum total size of all files. */
   capacityBytes = Infinity;
   /**
-   * As btrfs and ZFS do: what is written over needs room beside it, and so does a
-   * truncate.
+   * Whether overwrites and truncations need free space, as on btrfs and ZFS.
    */
   copiesOnWrite = false;
-  /** Fails the operation that makes `operationCount` reach this number. */
+  /** The operation that brings `operationCount` to this value fails. */
   failOperation = Infinity;
-  /** What reads of files gave, in all. */
+  /** Total number of bytes read from files. */
   bytesRead = 0;
   writeCount = 0;
-  /** Which operations are counted. */
+  /** The kinds of operations that increment `operationCount`. */
   countedKinds: readonly OperationKind[] = ["read", "write", "sync"];
   operationCount = 0;
   openFiles = 0;
-  /** Awaited by each sync between its begin and its effect. */
+  /** A hook that each sync awaits before it takes effect. */
   beforeSync: () => Promise<void> = () => Promise.resolve();
   readonly #directories = new Set<string>(ROOTS);
   readonly #durableDirectories = new Set<string>(ROOTS);
   readonly #live = new Map<string, MemoryInode>();
   readonly #durable = new Map<string, MemoryInode>();
+  /** Unsynced directory changes, by parent directory. */
   readonly #pendingNames = new Map<string, NameChange[]>();
   readonly #locks = new Set<string>();
+  /**
+   * Incremented by `crash` and `kill`, which invalidates open files and locks.
+   */
   #epoch = 0;
 
   open(
@@ -124,7 +134,7 @@ export class MemoryDisk implements AllocatingDisk {
     if (inode === undefined) throw notFound(from);
     this.#live.set(to, inode);
     this.#live.delete(from);
-    // One transaction of the file system: no crash loses both names.
+    // A rename is atomic, so a crash never loses both names.
     this.#addChange([{ path: to, what: inode }, { path: from, what: null }]);
   }
 
@@ -161,14 +171,14 @@ export class MemoryDisk implements AllocatingDisk {
     return this.capacityBytes - this.#usedBytes();
   }
 
-  /** From now on there is room for so many bytes more. */
+  /** Sets the capacity so that `bytes` are free. */
   leaveRoom(bytes: number): void {
     this.capacityBytes = this.#usedBytes() + bytes;
   }
 
   /**
-   * Power loss: unsynced writes and names survive in any part; none where
-   * `random` says 0 to all.
+   * Simulates a power loss. A random subset of the unsynced writes and
+   * directory changes survives. None does if `random` always returns 0.
    */
   crash(random: Random): void {
     this.#end();
@@ -183,7 +193,10 @@ export class MemoryDisk implements AllocatingDisk {
     this.#adoptDurable();
   }
 
-  /** kill -9: the process is gone, the system keeps everything. */
+  /**
+   * Simulates `kill -9`. Open files and locks are released, and all writes
+   * survive.
+   */
   kill(): void {
     this.#end();
     for (const changes of this.#pendingNames.values()) {
@@ -193,18 +206,19 @@ export class MemoryDisk implements AllocatingDisk {
     for (const inode of this.#live.values()) inode.keepAll();
   }
 
-  /** Names of all files, sorted. */
+  /** Returns the paths of all files, sorted. */
   paths(): string[] {
     return [...this.#live.keys()].sort();
   }
 
+  /** Returns a copy of a file's content. Throws if the file does not exist. */
   contentOf(path: string): Uint8Array<ArrayBuffer> {
     const inode = this.#live.get(path);
     if (inode === undefined) throw notFound(path);
     return inode.content;
   }
 
-  /** Puts a file there, durably, with its directories. */
+  /** Durably creates or replaces a file, creating its directories as needed. */
   put(path: string, content: Uint8Array): void {
     for (
       let at = parentDirectory(path);
@@ -220,14 +234,16 @@ export class MemoryDisk implements AllocatingDisk {
     this.#durable.set(path, inode);
   }
 
-  /** The sector at `position` of a file gives an error from now on. */
+  /** Makes all later reads of the sector at `position` fail. */
   breakSector(path: string, position: number): void {
     const inode = this.#live.get(path);
     if (inode === undefined) throw notFound(path);
     inode.breakSector(position);
   }
 
-  /** A copy of the files as programs see them, all durable. */
+  /**
+   * Returns a new disk on which the current content of all files is durable.
+   */
   clone(): MemoryDisk {
     const copy = new MemoryDisk();
     for (const directory of this.#directories) {
@@ -252,7 +268,10 @@ export class MemoryDisk implements AllocatingDisk {
     this.#addChange([{ path, what: inode }]);
   }
 
-  /** What a loss of power leaves: names whose directories are left, too. */
+  /**
+   * Resets the visible state to the durable entries whose parent directories
+   * are durable too.
+   */
   #adoptDurable(): void {
     const isLeft = (path: string): boolean =>
       ROOTS.includes(path) ||
@@ -308,7 +327,7 @@ export class MemoryDisk implements AllocatingDisk {
       readAt: (into, position) => {
         use("read", "read");
         if (inode.isBrokenIn(position, position + into.length)) {
-          throw failed("read", path, "a sector of it is broken");
+          throw failed("read", path, "unreadable sector");
         }
         const length = inode.read(into, position);
         this.bytesRead += length;
@@ -340,7 +359,7 @@ export class MemoryDisk implements AllocatingDisk {
       },
       close: () => {
         if (epoch !== this.#epoch) return;
-        if (!isOpen) throw failed("close", path, "it was closed before");
+        if (!isOpen) throw failed("close", path, "the file is already closed");
         isOpen = false;
         this.openFiles -= 1;
       },
@@ -376,11 +395,12 @@ export class MemoryDisk implements AllocatingDisk {
     inode.write(bytes, position);
   }
 
+  /** Counts an operation, and throws if it is the one that should fail. */
   #count(kind: OperationKind, action: string, path: string): void {
     if (!this.countedKinds.includes(kind)) return;
     this.operationCount += 1;
     if (this.operationCount === this.failOperation) {
-      throw failed(action, path, "the test asked for it");
+      throw failed(action, path, "injected fault");
     }
   }
 

@@ -1,12 +1,13 @@
 /**
- * The bytes of one file on the crashable disk: what programs see, what the
- * device holds, and the changes in between, which a crash may keep in any part.
+ * One file of a `MemoryDisk`: its visible content, its durable content, and the
+ * unsynced changes in between, any part of which may survive a crash.
  */
 
 import type { Random } from "../../core/env.ts";
 
+/** The granularity of torn writes. */
 const SECTOR_BYTES = 512;
-/** What cannot be read, cannot be read in pieces of this size. */
+/** The granularity of read errors. */
 const READ_SECTOR_BYTES = 4096;
 
 type Change =
@@ -17,7 +18,7 @@ type Change =
   }
   | { readonly kind: "truncate"; readonly size: number };
 
-/** Bytes that grow in place, so that a long history of small writes is cheap. */
+/** A byte buffer with amortized growth, so that many small writes are cheap. */
 class GrowingBytes {
   #buffer: Uint8Array<ArrayBuffer> = new Uint8Array(0);
   #size = 0;
@@ -52,6 +53,7 @@ class GrowingBytes {
   }
 }
 
+/** The content of a file, with a model of the page cache. */
 export class MemoryInode {
   #live = new GrowingBytes();
   #durable = new GrowingBytes();
@@ -62,10 +64,12 @@ export class MemoryInode {
     return this.#live.size;
   }
 
+  /** A copy of the visible content. */
   get content(): Uint8Array<ArrayBuffer> {
     return this.#live.view.slice();
   }
 
+  /** Copies bytes from `position` into `into` and returns their number. */
   read(into: Uint8Array, position: number): number {
     const end = Math.min(this.size, position + into.length);
     if (end <= position) return 0;
@@ -73,19 +77,23 @@ export class MemoryInode {
     return end - position;
   }
 
+  /** Writes bytes, which are not durable until they are synced. */
   write(bytes: Uint8Array, position: number): void {
     if (bytes.length === 0) return;
     this.#change({ kind: "write", position, bytes: bytes.slice() });
   }
 
+  /** Sets the size, which is not durable until it is synced. */
   truncate(size: number): void {
     this.#change({ kind: "truncate", size });
   }
 
+  /** Marks the sector at `position` as unreadable. */
   breakSector(position: number): void {
     this.#brokenSectors.add(Math.floor(position / READ_SECTOR_BYTES));
   }
 
+  /** Reports whether the byte range overlaps an unreadable sector. */
   isBrokenIn(from: number, to: number): boolean {
     for (const sector of this.#brokenSectors) {
       const start = sector * READ_SECTOR_BYTES;
@@ -96,23 +104,33 @@ export class MemoryInode {
     return false;
   }
 
-  /** The changes so far; `makeDurable` or `forget` ends their waiting. */
+  /**
+   * Returns the number of unsynced changes, to pass to `makeDurable` or
+   * `discardPending`.
+   */
   pendingNow(): number {
     return this.#pending.length;
   }
 
+  /** Makes the oldest `count` unsynced changes durable. */
   makeDurable(count: number): void {
     for (const change of this.#pending.splice(0, count)) {
       this.#durable.apply(change);
     }
   }
 
-  /** After a failed sync: seen by programs, never sent to the device. */
+  /**
+   * Simulates a failed sync: the oldest `count` changes stay visible but never
+   * become durable.
+   */
   forget(count: number): void {
     this.#pending.splice(0, count);
   }
 
-  /** What is left after a power loss: each change whole, in part or not at all. */
+  /**
+   * Simulates a power loss. Each unsynced change survives entirely, partly or
+   * not at all.
+   */
   crash(random: Random): void {
     for (const change of this.#pending) {
       for (const part of survivingParts(change, random)) {
@@ -122,12 +140,15 @@ export class MemoryInode {
     this.#adopt(this.#durable.view);
   }
 
-  /** What is left after kill -9: the system keeps all that was written. */
+  /**
+   * Makes all changes durable, as the operating system eventually does after
+   * `kill -9`.
+   */
   keepAll(): void {
     this.makeDurable(this.#pending.length);
   }
 
-  /** Replaces the content, on the device too: for tests that damage bytes. */
+  /** Replaces both the visible and the durable content. */
   replace(content: Uint8Array): void {
     this.#adopt(content);
   }
@@ -148,7 +169,10 @@ export class MemoryInode {
   }
 }
 
-/** All of a change, nothing, a prefix, or some of its sectors. */
+/**
+ * Returns the parts of a change that survive a crash: none, all, a prefix or
+ * some of its sectors.
+ */
 function survivingParts(change: Change, random: Random): Change[] {
   const fate = random.nextU32() % 4;
   if (fate === 0) return [];

@@ -1,8 +1,9 @@
-/** A small collector of traces, in the process of the test. */
+/** A minimal OpenTelemetry trace collector that runs in the test process. */
 import assert from "node:assert/strict";
 
+/** A span that the collector received. */
 export interface Received {
-  /** Undefined for a client. */
+  /** The node that exported the span; undefined for a client. */
   readonly node: string | undefined;
   readonly traceId: string;
   readonly spanId: string;
@@ -10,14 +11,17 @@ export interface Received {
   readonly name: string;
   readonly attributes: ReadonlyMap<string, string>;
   readonly traceState: string;
-  /** `code` 2 is an error. */
+  /** The span's status. Code 2 means error. */
   readonly status: { readonly code?: number };
   readonly links: readonly { traceId: string; spanId: string }[];
   readonly startNs: bigint;
   readonly endNs: bigint;
 }
 
-/** A collector of OTLP over HTTP. */
+/**
+ * Starts an OTLP/HTTP server on a free port that appends the spans it receives
+ * to `spans`.
+ */
 export function collect(into: Received[]) {
   const textOf = (
     list: readonly { key: string; value: Record<string, string> }[],

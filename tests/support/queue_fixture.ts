@@ -1,4 +1,7 @@
-/** An agent in this process with a work queue whose jobs a test puts into any state. */
+/**
+ * Fixtures for work queue tests: an in-process agent, and a worker that can put
+ * jobs into any state.
+ */
 import type { AgentOptions } from "../../net/agent/agent_config.ts";
 import type { ProglogClient } from "../../net/client/mod.ts";
 import {
@@ -9,9 +12,11 @@ import { callUnary } from "../../net/rpc/protobuf.ts";
 import { until } from "../e2e/support/process.ts";
 import { agentOptions, withAgent } from "./agent_in_process.ts";
 
+/** The log and queue that the fixtures use by default. */
 export const MAIL = { log: "jobs", queue: "mail" } as const;
 export const HOUR_MS = 3_600_000;
 
+/** Decodes UTF-8 bytes. */
 export const text = (bytes?: Uint8Array) => new TextDecoder().decode(bytes);
 
 /** Makes one call of the Queues service. */
@@ -59,17 +64,21 @@ export class TestWorker {
     return (await call(this.client, "settleJobs", request)).lost.map(Number);
   }
 
-  /** Makes the next `count` jobs dead, and waits for their letters. */
+  /**
+   * Fails the next `count` jobs permanently and waits until their dead letters
+   * are written.
+   */
   async kill(count = 1, reason = "boom") {
     const jobs = await this.take(count);
     const before = (await this.info()).open;
     await this.settle(jobs, "DEAD", reason);
     await until(
-      "the letters are written",
+      "the dead letters are written",
       async () => (await this.info()).open <= before - count,
     );
   }
 
+  /** Returns the current status of the worker's queue. */
   async info() {
     const { log, queue } = this.name;
     const queues = await Array.fromAsync(this.client.queues.list({ log }));

@@ -1,6 +1,6 @@
 /**
- * A section of replicated state for tests: counts the commands that it executed
- * and chains their bytes. Refuses commands that begin with 0xff, without a change.
+ * A replicated state section for tests. It counts and hashes the commands that
+ * it executes.
  */
 import { allocateWindow, byteWindow } from "../../core/bytes.ts";
 import type {
@@ -11,12 +11,16 @@ import type {
 import { crc32 } from "../../core/crc32.ts";
 import { ProglogError } from "../../core/errors.ts";
 
+/** The tag of the section. */
 export const REGISTER = 200;
+/** A command that starts with this byte is rejected and changes nothing. */
 export const REFUSED = 0xff;
 
+/** The state of the section. */
 export class Register implements ReplicatedState {
+  /** The number of executed commands. */
   count = 0;
-  /** Of all commands, in their order. */
+  /** A hash of all executed commands that depends on their order. */
   chain = 0;
   readonly #onExecuted: (command: Uint8Array, nth: number) => void;
 
@@ -28,10 +32,17 @@ export class Register implements ReplicatedState {
 
   apply(): void {}
 
-  /** Answers which one it was, from 1 on. */
+  /**
+   * Executes a command. The response is its position in the execution order,
+   * starting at 1.
+   */
   execute(command: Uint8Array): CommandResult {
     if (command[0] === REFUSED) {
-      return { ok: false, reason: "already_exists", message: "Cannot do it" };
+      return {
+        ok: false,
+        reason: "already_exists",
+        message: "The register rejects this command",
+      };
     }
     this.count += 1;
     this.chain = crc32(command) ^ (this.chain * 31 >>> 0);
@@ -58,6 +69,10 @@ export class Register implements ReplicatedState {
   }
 }
 
+/**
+ * Returns the section's definition. `onExecuted` is called with each executed
+ * command and its position.
+ */
 export function registerSection(
   onExecuted?: (command: Uint8Array, nth: number) => void,
 ): SectionDefinition {

@@ -1,16 +1,22 @@
-/** A TCP connection in the middle of which a test stands: it can hold up what clients send. */
+/**
+ * A TCP proxy with which a test can delay traffic between clients and a server.
+ */
 import net, { type AddressInfo, type Socket } from "node:net";
 
+/** A loopback proxy that forwards nothing until `release` is called. */
 export class Relay {
-  /** What clients opened, in order. */
+  /** The accepted client connections, in order. */
   readonly clients: Socket[] = [];
-  /** A client has sent its first bytes. */
+  /** Resolves when a client has sent its first bytes. */
   readonly arrived: Promise<void>;
   readonly #server: net.Server;
   readonly #sockets = new Set<Socket>();
   readonly #released = Promise.withResolvers<void>();
 
-  /** Holds everything up until `release`. */
+  /**
+   * Starts a proxy to `toPort`. It listens on `port`, or on a free port by
+   * default.
+   */
   static async start(toPort: number, port = 0): Promise<Relay> {
     const relay = new Relay(toPort);
     await new Promise<void>((done) =>
@@ -36,19 +42,22 @@ export class Relay {
     });
   }
 
+  /** The port that the proxy listens on. */
   get port(): number {
     return (this.#server.address() as AddressInfo).port;
   }
 
+  /** Starts forwarding, on existing and future connections. */
   release(): void {
     this.#released.resolve();
   }
 
-  /** Hands on nothing more, either way. */
+  /** Stops forwarding on all existing connections, in both directions. */
   hold(): void {
     for (const socket of this.#sockets) socket.unpipe().pause();
   }
 
+  /** Closes all connections and the listener. */
   async close(): Promise<void> {
     for (const socket of this.#sockets) socket.destroy();
     await new Promise((done) => this.#server.close(done));

@@ -68,19 +68,24 @@ export function succeeds(command: string, args: string[]): boolean {
   }
 }
 
+/** Requires that the test runs on Linux. */
 export const LINUX: Requirement = {
   name: "Linux",
   isMet: Deno.build.os === "linux",
   remedy: "run the test on Linux",
 };
 
+/** Requires that the test runs as root. */
 export const ROOT_USER: Requirement = {
   name: "root",
   isMet: Deno.uid() === 0,
   remedy: "run the test as root",
 };
 
-/** Permission to mount a tmpfs, which some containers deny even to root. */
+/**
+ * Returns the requirement that a tmpfs can be mounted, which some containers
+ * deny even to root.
+ */
 export function tmpfsMounts(): Requirement {
   const mount = ["mount", "-t", "tmpfs", "tmpfs", "/tmp"];
   return {

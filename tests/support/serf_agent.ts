@@ -1,6 +1,9 @@
-/** A stock `serf agent` of the system as a child process of a test. */
+/**
+ * Runs HashiCorp's `serf agent` as a child process, for interoperability tests.
+ */
 import { freePort } from "./free_port.ts";
 
+/** A member in the output of `serf members -format=json`. */
 export interface SerfMemberLine {
   readonly name: string;
   readonly addr: string;
@@ -8,21 +11,24 @@ export interface SerfMemberLine {
   readonly tags: Readonly<Record<string, string>>;
 }
 
-/** No serf command takes longer; one that does has failed. */
+/** Timeout of a serf command, in seconds. */
 const COMMAND_S = 20;
 
+/** The options of `SerfAgent.start`. */
 export interface SerfAgentOptions {
   readonly name: string;
+  /** The address of a member to join. */
   readonly join?: string;
   readonly args?: readonly string[];
-  /** Address to bind, 127.0.0.1 by default. */
+  /** The address to bind. Defaults to 127.0.0.1. */
   readonly host?: string;
-  /** A network namespace to run in. */
+  /** The network namespace to run in. */
   readonly namespace?: string;
   readonly port?: number;
   readonly rpcPort?: number;
 }
 
+/** A running Serf agent. */
 export class SerfAgent {
   readonly name: string;
   readonly address: string;
@@ -44,6 +50,7 @@ export class SerfAgent {
     this.#log = new Response(process.stdout).text();
   }
 
+  /** Starts an agent and waits until it responds to commands. */
   static async start(options: SerfAgentOptions): Promise<SerfAgent> {
     const port = options.port ?? await freePort();
     const address = `${options.host ?? "127.0.0.1"}:${port}`;
@@ -63,7 +70,7 @@ export class SerfAgent {
     ];
     const process = command(options.namespace, "serf", args, "piped").spawn();
     const agent = new SerfAgent(options, process, { address, rpc });
-    await until(`${options.name} answers`, async () => {
+    await until(`${options.name} responds`, async () => {
       const { code } = await agent.run("info");
       return code === 0;
     });
@@ -85,23 +92,27 @@ export class SerfAgent {
     };
   }
 
+  /** Returns the members that the agent knows. */
   async members(): Promise<SerfMemberLine[]> {
     const { text } = await this.run("members", "-format=json");
     return JSON.parse(text).members;
   }
 
-  /** What `serf members` says of `name`: "alive", "failed", "none", ... */
+  /**
+   * Returns the status of member `name`, such as "alive" or "failed", or "none"
+   * if it is unknown.
+   */
   async statusOf(name: string): Promise<string> {
     const member = (await this.members()).find((one) => one.name === name);
     return member?.status ?? "none";
   }
 
-  /** SIGKILL, and its log. */
+  /** Kills the agent and returns its log. */
   async kill(): Promise<string> {
     try {
       this.#process.kill("SIGKILL");
     } catch (error) {
-      // It has ended already, after a leave.
+      // The process has already exited, as it does after a leave.
       if (!(error instanceof TypeError)) throw error;
     }
     await this.#process.status;
@@ -109,7 +120,10 @@ export class SerfAgent {
   }
 }
 
-/** Asks again and again until it holds; throws with `what` when time is over. */
+/**
+ * Polls until `condition` is true and returns the elapsed milliseconds. Throws
+ * on timeout.
+ */
 export async function until(
   what: string,
   holds: () => boolean | Promise<boolean>,
@@ -118,13 +132,17 @@ export async function until(
   const startedAtMs = Date.now();
   while (!(await holds())) {
     if (Date.now() - startedAtMs > timeoutMs) {
-      throw new Error(`Waited ${timeoutMs} ms in vain: ${what}`);
+      throw new Error(`Timed out after ${timeoutMs} ms waiting until ${what}`);
     }
     await new Promise((resolve) => setTimeout(resolve, 100));
   }
   return Date.now() - startedAtMs;
 }
 
+/**
+ * Returns a command that runs program `name`, inside a network namespace if one
+ * is given.
+ */
 export function command(
   namespace: string | undefined,
   name: string,

@@ -1,25 +1,36 @@
-/** A program in the foreground of a terminal: what it says, and Ctrl-C. */
+/**
+ * Runs a program like a foreground job in a terminal, so that a test can read
+ * its output and press Ctrl-C.
+ */
 import { until } from "../e2e/support/process.ts";
 
-/** A busy machine takes its time. */
+/** A generous timeout, since the machine may be busy. */
 const PATIENCE_MS = 60_000;
-/** Before, a shell may lose the signal between its fork and the start of a program. */
+/**
+ * Minimum age of a process before it is interrupted. A shell can lose a signal
+ * between fork and exec.
+ */
 const STARTED_MS = 200;
 
+/** The working directory and additional environment of the program. */
 export interface TerminalOptions {
   readonly cwd: string;
   readonly env?: Record<string, string>;
 }
 
+/** A running program and its output. */
 export class Terminal {
   readonly #child: Deno.ChildProcess;
   readonly #reading: Promise<unknown>;
   readonly #openedMs = performance.now();
   #code: number | undefined;
-  /** All of it, errors too. */
+  /** The combined stdout and stderr so far. */
   text = "";
 
-  /** In a group of its own, which Ctrl-C reaches as a whole. */
+  /**
+   * Starts a program in a new process group, so that `interrupt` reaches its
+   * children too.
+   */
   static open(command: readonly string[], options: TerminalOptions): Terminal {
     const [program = "", ...args] = command;
     return new Terminal(
@@ -44,33 +55,46 @@ export class Terminal {
     child.status.then(({ code }) => this.#code = code);
   }
 
-  /** Or has ended: then it shall have said so. */
+  /**
+   * Waits until the output contains `expected`. Throws on timeout, or if the
+   * program exits without printing it.
+   */
   async untilSaid(words: string | RegExp): Promise<void> {
     const hasSaid = () =>
       typeof words === "string"
         ? this.text.includes(words)
         : words.test(this.text);
     await until(
-      `it says ${words}`,
+      `the program prints ${words}`,
       () => hasSaid() || this.#code !== undefined,
       PATIENCE_MS,
     );
     if (hasSaid()) return;
     await this.#reading;
-    if (!hasSaid()) throw new Error(`It never said ${words}:\n${this.text}`);
+    if (!hasSaid()) {
+      throw new Error(
+        `The program exited without printing ${words}:\n${this.text}`,
+      );
+    }
   }
 
-  /** Resolves with its exit code when all of it has ended by itself. */
+  /**
+   * Waits until the program has exited and its output is closed, and returns
+   * its exit code.
+   */
   async ended(): Promise<number> {
     const hasEnded = () => this.#code !== undefined;
-    await until("it ends", hasEnded, PATIENCE_MS);
+    await until("the program exits", hasEnded, PATIENCE_MS);
     await this.#reading;
     return (await this.#child.status).code;
   }
 
+  /**
+   * Sends SIGINT to the process group, like Ctrl-C, and returns the exit code.
+   */
   async interrupt(): Promise<number> {
     await until(
-      "it has begun",
+      "the program has started",
       () => performance.now() - this.#openedMs > STARTED_MS,
     );
     if (this.#code === undefined) Deno.kill(-this.#child.pid, "SIGINT");

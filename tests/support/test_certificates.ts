@@ -1,18 +1,21 @@
-/** A throw-away authority with server, root and nobody certificates. */
+/** Creates a temporary CA and certificates for tests. */
 import { join } from "node:path";
 import { initSecurityFiles } from "../../net/auth/pki.ts";
 import type { TlsMaterial } from "../../net/transport/types.ts";
 
+/** The certificates of a server, a peer and the clients "root" and "nobody". */
 export interface TestCertificates {
   readonly directory: string;
   readonly server: TlsMaterial;
-  /** The certificate by which nodes dial each other. */
+  /** The certificate with which nodes connect to each other. */
   readonly peer: TlsMaterial;
   readonly root: TlsMaterial;
   readonly nobody: TlsMaterial;
+  /** Deletes the directory that holds the files. */
   remove(): void;
 }
 
+/** Creates a CA and all certificates in a new temporary directory. */
 export function makeTestCertificates(): TestCertificates {
   const directory = Deno.makeTempDirSync({ prefix: "proglog_certs_" });
   initSecurityFiles({ directory });
@@ -22,7 +25,10 @@ export function makeTestCertificates(): TestCertificates {
   };
 }
 
-/** Those that another process made. */
+/**
+ * Reads existing certificates from `directory`, such as those that another
+ * process created.
+ */
 export function readTestCertificates(
   directory: string,
 ): Omit<TestCertificates, "remove"> {

@@ -1,6 +1,9 @@
+// Identifiers for machine-wide resources, such as network namespaces and ports,
+// that concurrent tests must not share.
+
 /**
- * A number that no other test on this machine has at the same time, also not one
- * of the same process: names what belongs to the whole machine, as its networks.
+ * An ID that is unique among all tests running on this machine, including those
+ * in the same process.
  */
 export const THREAD_ID = threadId();
 

@@ -1,14 +1,18 @@
 /**
- * Clock and timers that a test moves: nothing waits for real time. `advance` runs
- * what is due at once; the others let all promises go on after each timer.
+ * A clock and scheduler that a test advances explicitly, so that it never waits
+ * for real time.
  */
 import { setImmediate } from "node:timers";
 import type { Clock, Scheduler } from "../../core/env.ts";
 import { EventQueue } from "../sim/world/event_queue.ts";
 
-/** Wall time is this much ahead of the monotonic time. */
+/** The wall time when the monotonic time is 0. */
 const WALL_START_MS = 1_700_000_000_000;
 
+/**
+ * A virtual clock with timers. The asynchronous methods let promises settle
+ * after each timer.
+ */
 export class VirtualTime implements Clock, Scheduler {
   readonly #events = new EventQueue();
 
@@ -24,35 +28,40 @@ export class VirtualTime implements Clock, Scheduler {
     return this.#events.after(Math.max(0, delayMs), callback);
   }
 
+  /** The number of timers that have neither fired nor been cancelled. */
   get timerCount(): number {
     return this.#events.waitingCount;
   }
 
+  /** Advances the clock and fires the due timers synchronously. */
   advance(byMs: number): void {
     const endMs = this.#events.nowMs + byMs;
     while (this.#events.step(endMs));
   }
 
-  /** Lets everything happen that is due within `forMs`. */
+  /** Advances the clock by `forMs`, firing the due timers. */
   async run(forMs: number): Promise<void> {
     const endMs = this.#events.nowMs + forMs;
     await settle();
     while (this.#events.step(endMs)) await settle();
   }
 
-  /** Moves on until `isDone`, for at most `maxMs`; throws if it never is. */
+  /**
+   * Advances the clock until `isDone` returns true. Throws if that takes more
+   * than `maxMs`.
+   */
   async until(isDone: () => boolean, maxMs = 10_000): Promise<void> {
     const endMs = this.#events.nowMs + maxMs;
     await settle();
     while (!isDone()) {
       if (!this.#events.step(endMs)) {
-        throw new Error(`Not so within ${maxMs} ms: ${isDone}`);
+        throw new Error(`Condition not met within ${maxMs} ms: ${isDone}`);
       }
       await settle();
     }
   }
 
-  /** Moves on until `promise` is settled, and returns what it is. */
+  /** Advances the clock until `promise` settles, and returns its result. */
   async settled<T>(promise: Promise<T>, maxMs = 10_000): Promise<T> {
     let isSettled = false;
     const note = () => {
@@ -64,7 +73,7 @@ export class VirtualTime implements Clock, Scheduler {
   }
 }
 
-/** All microtasks run before a macrotask does. */
+/** Resolves after all pending microtasks have run. */
 export function settle(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }

@@ -1,3 +1,5 @@
+// Captures process warnings, such as deprecation notices, in tests.
+
 import process from "node:process";
 
 /**

@@ -1,10 +1,14 @@
-/** All that a client can see of the records of a log, for comparing two of them. */
+/**
+ * Reads everything that a client can observe about the records of a log, so
+ * that tests can compare two logs.
+ */
 import { recordEnd } from "../../core/log/record_walk.ts";
 import type { ConsumeRange, ProglogClient } from "../../net/client/mod.ts";
 
-/** Offset, append time and bytes of each record. */
+/** The offset, append time and hex-encoded bytes of a record. */
 export type WholeRecord = readonly [offset: number, ms: number, hex: string];
 
+/** Returns all records of `log`, starting at the earliest. */
 export async function wholeRecordsOf(
   client: ProglogClient,
   log: string,

@@ -49,7 +49,7 @@ Deno.test("execute() resolves when the command is applied, and all replicas appl
   assert.deepEqual(await execute(world, leader, REFUSED), {
     ok: false,
     reason: "already_exists",
-    message: "Cannot do it",
+    message: "The register rejects this command",
   });
   await world.converge();
   await world.time.run(300);

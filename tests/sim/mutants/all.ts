@@ -1,4 +1,4 @@
-/** Every planted bug. */
+/** Collects the mutants of all subsystems. */
 import { CLIENT_MUTANTS } from "./client_mutants.ts";
 import { CONSUMER_MUTANTS } from "./consumer_mutants.ts";
 import { DELETION_MUTANTS } from "./deletion_mutants.ts";
@@ -15,6 +15,7 @@ import { REPAIR_MUTANTS } from "./repair_mutants.ts";
 import { REPLICA_MUTANTS } from "./replica_mutants.ts";
 import { RESTORE_MUTANTS } from "./restore_mutants.ts";
 
+/** All mutants. */
 export const MUTANTS: readonly Mutant[] = [
   ...RAFT_MUTANTS,
   ...MEMORY_MUTANTS,

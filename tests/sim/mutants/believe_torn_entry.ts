@@ -1,6 +1,6 @@
 /**
- * What the planted bug "trust_torn_tail" does: makes a whole entry of a torn
- * one, with zeros for what the crash took and a checksum that fits.
+ * The faulty recovery step that the mutant "trust_torn_tail" inserts into the
+ * log engine.
  */
 import { byteWindow } from "../../../core/bytes.ts";
 import { crc32 } from "../../../core/crc32.ts";
@@ -12,7 +12,10 @@ import {
 import type { ScanStep } from "../../../core/log/entry_scanner.ts";
 import type { ActiveSegment } from "../../../core/log/segment.ts";
 
-/** False where there is not even a header. */
+/**
+ * Rewrites a torn entry so that it looks intact, with zeros for the lost bytes
+ * and a matching checksum. Returns false if the entry has no valid header.
+ */
 export function believeTornEntry(
   { file, info }: ActiveSegment,
   { position, reason }: Extract<ScanStep, { kind: "damaged" }>,

@@ -1,4 +1,7 @@
-/** Planted bugs of what clients are told, and of what their reading costs. */
+/**
+ * Mutants of the request path between clients and the log: responses, retries
+ * and reads.
+ */
 import type { Mutant, TestHunter } from "./mutant.ts";
 
 function test(file: string): TestHunter {

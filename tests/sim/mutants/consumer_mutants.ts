@@ -1,4 +1,4 @@
-/** Planted bugs of cursors and leases. */
+/** Mutants of consumers, cursors, leases and producer epochs. */
 import type { Mutant, SeedHunter, TestHunter } from "./mutant.ts";
 
 const CURSORS = "core/cluster/cursors.ts";

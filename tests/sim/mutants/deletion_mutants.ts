@@ -1,4 +1,6 @@
-/** Planted bugs that delete records which no request and no limit has deleted. */
+/**
+ * Mutants that delete records although no request or retention limit allows it.
+ */
 import type { Mutant, SeedHunter, TestHunter } from "./mutant.ts";
 
 const RETENTION = "core/replica/retention.ts";

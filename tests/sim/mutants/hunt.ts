@@ -1,20 +1,31 @@
 /**
- * Looks for a planted bug with each of its hunters, in processes of their own:
- * a bug may do anything.
+ * Runs the tests and simulators that must kill a mutant. Each runs in a child
+ * process, because a mutant may crash or hang.
  */
 import { join } from "node:path";
 import type { Mutant, SeedHunter, TestHunter } from "./mutant.ts";
 import { plantTree, removeTree, ROOT } from "./planted_tree.ts";
 import type { Found, Task } from "./seek.ts";
 
-/** More than `seek.ts` takes for itself, also on a busy machine. */
+/**
+ * Timeout of a child process. It exceeds the CPU limit in `seed_search.ts`,
+ * even on a busy machine.
+ */
 const SEEK_MS_MAX = 600_000;
+/** Maximum length of a failure message in a report. */
 const WORDS_MAX = 160;
 
-/** Test files and whether they pass without any bug: run once for all. */
+/**
+ * Whether each test file passes on the unmodified source. It is a cache, so
+ * that each file runs only once.
+ */
 export type CleanRuns = Map<string, Promise<boolean>>;
 
-/** How each hunter found it, in words. Throws where one did not. */
+/**
+ * Checks that each of the mutant's killers fails with the mutant and passes
+ * without it. Returns one line per killer that describes its failure. Throws if
+ * the mutant survives.
+ */
 export async function huntMutant(
   mutant: Mutant,
   cleanRuns: CleanRuns = new Map(),
@@ -44,14 +55,16 @@ async function huntBySeeds(
   const { simulator, seedsMax } = hunter;
   const found = await seek(tree, { ...hunter, from: 1, to: seedsMax });
   if (found === null) {
-    throw new Error(`${simulator} did not find ${name} in ${seedsMax} seeds`);
+    throw new Error(
+      `${name} survived ${seedsMax} seeds of the ${simulator} simulator`,
+    );
   }
   const { seed, message } = found;
   rejectBrokenMutant(name, message);
   const clean = await seek(ROOT, { ...hunter, from: seed, to: seed });
   if (clean !== null) {
     throw new Error(
-      `${simulator} seed ${seed} blames ${name} for what is there without it: ${clean.message}`,
+      `${simulator} seed ${seed} also fails without ${name}: ${clean.message}`,
     );
   }
   return `${simulator} seed ${seed}: ${message.slice(0, WORDS_MAX)}`;
@@ -66,7 +79,7 @@ async function huntByTest(
   const planted = [...args, "--fail-fast", join(tree, file)];
   const { success, text } = await runDeno(tree, planted);
   rejectBrokenMutant(name, text);
-  if (success) throw new Error(`${file} did not find ${name}`);
+  if (success) throw new Error(`${name} survived ${file}`);
   let clean = cleanRuns.get(file);
   if (clean === undefined) {
     clean = runDeno(ROOT, [...args, join(ROOT, file)])
@@ -76,10 +89,13 @@ async function huntByTest(
   const [, test = "no test finished"] =
     /^ FAILURES \n\n(.*?)(?: => |$)/m.exec(text) ?? [];
   if (await clean) return `${file}: ${test.slice(0, WORDS_MAX)}`;
-  throw new Error(`${file} blames ${name} for what is there without it`);
+  throw new Error(`${file} also fails without ${name}`);
 }
 
-/** A mutant that does not load, or uses an unknown name, fails every test. */
+/**
+ * Throws if `output` shows that the mutant is invalid code, which would fail
+ * every test.
+ */
 function rejectBrokenMutant(name: string, output: string): void {
   const [error] =
     /(Module not found|SyntaxError|ReferenceError|is not defined).*/.exec(
@@ -90,11 +106,14 @@ function rejectBrokenMutant(name: string, output: string): void {
   }
 }
 
+/**
+ * Runs `seed_search.ts` in `tree` and returns the first failing seed, or null.
+ */
 async function seek(tree: string, task: Task): Promise<Found | null> {
   const script = join(tree, "tests/sim/mutants/seek.ts");
   const args = ["run", "-A", "--no-check", script, JSON.stringify(task)];
   const { success, text } = await runDeno(tree, args);
-  // A bug that ends the process, or never ends, was found as well.
+  // A crash or a timeout also kills the mutant.
   if (!success) return { seed: task.from, message: text };
   return JSON.parse(text.trimEnd().split("\n").at(-1) ?? "");
 }
@@ -107,7 +126,7 @@ async function runDeno(
     args: [...args],
     cwd: tree,
     stdin: "null",
-    // The default seed, so that a mutant is caught on every run or on none.
+    // Use the default seed, so that a mutant is killed on every run or on none.
     env: { NO_COLOR: "1", TEST_SEED: "" },
     signal: AbortSignal.timeout(SEEK_MS_MAX),
   }).output();

@@ -1,4 +1,7 @@
-/** Planted bugs of who is who: founding, copies, heirs, two clusters. */
+/**
+ * Mutants of node and cluster identity: bootstrap, cloned disks, replaced nodes
+ * and foreign clusters.
+ */
 import type { Mutant, TestHunter } from "./mutant.ts";
 
 const NODES: TestHunter = {

@@ -1,4 +1,4 @@
-/** Planted bugs of the log engine. */
+/** Mutants of the log engine. */
 import type { Mutant, TestHunter } from "./mutant.ts";
 
 const TRUNCATE_CRASH: TestHunter = {

@@ -1,7 +1,9 @@
 /**
- * `deno task sim:mutants [--shard INDEX/COUNT] [NAME...]` checks that the tests catch
- * the mutants, and prints which test caught each. It runs all mutants, the named
- * ones, or every COUNT-th starting at INDEX (from 1). It fails if one survives.
+ * Entry point of `deno task sim:mutants [--shard INDEX/COUNT] [NAME...]`.
+ *
+ * It checks that the tests kill the mutants, and prints which test killed each.
+ * It runs all mutants, the named ones, or every COUNT-th starting at INDEX
+ * (from 1). It fails if one survives.
  */
 // deno-lint-ignore-file no-console
 import { parseArgs } from "node:util";
@@ -40,6 +42,10 @@ function parseShard(text: string): { index: number; count: number } {
   );
 }
 
+/**
+ * Runs mutants from the shared queue and returns the names of those that were
+ * not killed.
+ */
 async function work(): Promise<readonly string[]> {
   const failed: string[] = [];
   for (let mutant = queue.shift(); mutant; mutant = queue.shift()) {

@@ -1,4 +1,4 @@
-/** Planted bugs of what a group with many logs keeps, and where. */
+/** Mutants of retention and carry forward in a Raft group with many logs. */
 import type { Mutant, SeedHunter, TestHunter } from "./mutant.ts";
 
 const REPLICA: SeedHunter = {

@@ -1,4 +1,4 @@
-/** Planted bugs of membership and addresses: who is removed, who is believed. */
+/** Mutants of membership reconciliation and peer addresses. */
 import type { Mutant, TestHunter } from "./mutant.ts";
 
 const RECONCILE = test("tests/core/cluster/reconcile_test.ts");

@@ -1,4 +1,7 @@
-/** Planted bugs of what nodes may have forgotten, and of who is heard at all. */
+/**
+ * Mutants of how Raft handles nodes that may have lost entries, unknown peers
+ * and unresponsive learners.
+ */
 import type { Mutant, SeedHunter, TestHunter } from "./mutant.ts";
 
 const FORGETFUL: TestHunter = {
@@ -10,7 +13,10 @@ const SCENARIOS: TestHunter = {
   file: "tests/core/raft/scenario_test.ts",
 };
 
-/** Losses of power where syncs are left to the system, one node at a time. */
+/**
+ * Simulates power loss on one replica at a time, without a sync after every
+ * write.
+ */
 const POWER: SeedHunter = {
   kind: "seeds",
   simulator: "replica",
@@ -18,7 +24,10 @@ const POWER: SeedHunter = {
   seedsMax: 40,
 };
 
-/** One node forgets under the leader that it had acknowledged to. */
+/**
+ * Simulates a node that loses entries while the leader to which it acknowledged
+ * them stays in office.
+ */
 const NODES: SeedHunter = { ...POWER, simulator: "node", seedsMax: 20 };
 
 export const MEMORY_MUTANTS: readonly Mutant[] = [
@@ -49,7 +58,7 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
       replace:
         "  if (localTerm === matchTerm || localTerm === undefined) return true;",
     }],
-    // One seed in ninety shows it, too.
+    // About one simulator seed in ninety also kills it.
     hunters: [FORGETFUL, SCENARIOS],
   },
   {

@@ -1,43 +1,58 @@
 /**
- * A planted bug: a change of the product's source that some test must find. The
- * product itself has no branch for it. `planted_tree.ts` makes the change in a
- * copy, `hunt.ts` looks for the bug there.
+ * The types for mutation testing. A mutant is a deliberate bug that a test must
+ * detect, or "kill". It is a text edit, so the product contains no code for it.
+ * `mutated_tree.ts` applies the edit to a copy of the repository, and
+ * `runner.ts` runs the tests there.
  */
 
 import type { Forgetting } from "../world/wear.ts";
 
+/** A deliberate bug and the tests that must kill it. */
 export interface Mutant {
   readonly name: string;
-  /** Most have one; each `find` is in its file exactly once. */
+  /** The changes to the source, applied in order. */
   readonly edits: readonly Edit[];
-  /** Each of them must find it. */
+  /** The tests and simulations that must each fail with the mutant. */
   readonly hunters: readonly Hunter[];
-  /** Also hunted in `deno task ok`: the cheap one of each kind. */
+  /**
+   * Whether `deno task ok` runs the mutant too. It is set for one fast mutant
+   * per kind of killer.
+   */
   readonly isInGate?: true;
 }
 
+/** A text replacement in one source file. */
 export interface Edit {
-  /** Path in the repository. */
+  /** The path of the file, relative to the repository root. */
   readonly file: string;
+  /** The text to replace, which must occur exactly once. */
   readonly find: string;
   readonly replace: string;
 }
 
+/** A test or simulation that must kill a mutant. */
 export type Hunter = SeedHunter | TestHunter;
 
-/** A simulator over seeds 1, 2, ...; the blamed seed must be clean without it. */
+/**
+ * A simulation of seeds 1 to `seedsMax`. One seed must fail with the mutant and
+ * pass without it.
+ */
 export interface SeedHunter {
   readonly kind: "seeds";
   readonly simulator: "raft" | "replica" | "node";
   readonly seedsMax: number;
-  /** For the raft simulator: a directed run, or rules that see effects alone. */
+  /** A preset that steers the Raft simulator toward a scenario. */
   readonly directed?: "figure_8" | "sleep";
+  /** Restricts the Raft checker to externally observable invariants. */
   readonly rules?: "effects";
-  /** What disks forget in each run; whole nodes have "unsynced_of_one" alone. */
+  /**
+   * The data loss mode of every run. The node simulator supports only
+   * "unsynced_on_one".
+   */
   readonly forgetting?: Forgetting;
 }
 
-/** A test file that must fail. */
+/** A test file that must fail with the mutant and pass without it. */
 export interface TestHunter {
   readonly kind: "test";
   readonly file: string;

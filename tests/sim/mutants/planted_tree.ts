@@ -1,11 +1,12 @@
 /**
- * A copy of the repository with one planted bug: links to everything, and own
- * files where the source differs. It lies in `dist/mutants/NAME`, always at the
- * same place, so that what Deno compiled of it is found again.
+ * Creates a copy of the repository with one mutant applied. Only the edited
+ * files are real copies; everything else is a symbolic link. The path,
+ * `dist/mutants/NAME`, is stable so that Deno can reuse its compilation cache.
  */
 import { dirname, join } from "node:path";
 import type { Edit, Mutant } from "./mutant.ts";
 
+/** The root directory of the repository. */
 export const ROOT = join(import.meta.dirname ?? ".", "..", "..", "..");
 const LINKED = [
   "certs",
@@ -17,14 +18,18 @@ const LINKED = [
   "deno.json",
 ];
 
-/** Returns the path of the tree. Throws when a text is not there exactly once. */
+/**
+ * Creates the tree for a mutant and returns its path. Throws if an edit does
+ * not apply.
+ */
 export function plantTree({ name, edits }: Mutant): string {
   const sources = applyEdits(edits);
   const tree = join(ROOT, "dist", "mutants", name);
   removeTree(tree);
   Deno.mkdirSync(tree, { recursive: true });
   for (const entry of LINKED) link(join(ROOT, entry), join(tree, entry));
-  // A copy: Deno rewrites the lock file, because this tree has no package.json.
+  // Copy the lock file, which Deno rewrites because this tree has no
+  // package.json.
   Deno.copyFileSync(join(ROOT, "deno.lock"), join(tree, "deno.lock"));
   for (const [file, source] of sources) {
     const path = join(tree, file);
@@ -35,6 +40,7 @@ export function plantTree({ name, edits }: Mutant): string {
   return tree;
 }
 
+/** Removes a tree if it exists. */
 export function removeTree(tree: string): void {
   try {
     Deno.removeSync(tree, { recursive: true });
@@ -43,7 +49,10 @@ export function removeTree(tree: string): void {
   }
 }
 
-/** The changed sources by file. */
+/**
+ * Returns the edited source of each affected file, by path. Throws unless each
+ * `find` occurs exactly once.
+ */
 export function applyEdits(
   edits: readonly Edit[],
 ): ReadonlyMap<string, string> {
@@ -63,13 +72,16 @@ function applyEdit(source: string, { file, find, replace }: Edit): string {
   const count = source.split(find).length - 1;
   if (count !== 1) {
     throw new Error(
-      `Cannot plant a bug in ${file}: its text is there ${count} times: ${find}`,
+      `Cannot mutate ${file}: expected 1 occurrence, found ${count}: ${find}`,
     );
   }
   return source.replace(find, () => replace);
 }
 
-/** Makes a folder of links out of each link to a folder on the way. */
+/**
+ * Replaces each linked directory on the path to `folder` with a real directory
+ * that links to its entries.
+ */
 function unlinkFolders(tree: string, folder: string): void {
   const parts = folder.split("/");
   for (let depth = 1; depth <= parts.length; depth++) {

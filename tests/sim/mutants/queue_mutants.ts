@@ -1,4 +1,4 @@
-/** Planted bugs of work queues. */
+/** Mutants of work queues. */
 import type { Mutant, TestHunter } from "./mutant.ts";
 
 const LEADER = "net/service/queues/leader_queue.ts";

@@ -1,4 +1,4 @@
-/** Planted bugs of the protocol. */
+/** Mutants of the Raft protocol. */
 import type { Mutant, SeedHunter, TestHunter } from "./mutant.ts";
 
 const RAFT: SeedHunter = { kind: "seeds", simulator: "raft", seedsMax: 2_000 };
@@ -196,7 +196,8 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     hunters: [RAFT],
   },
   {
-    // A lease that is half as long as followers wait: sound but for such clocks.
+    // A leader lease of half the election timeout, which is safe unless a clock
+    // stops.
     name: "read_by_the_clock_of_a_machine_that_slept",
     edits: [{
       file: "core/raft/commit.ts",

@@ -1,4 +1,4 @@
-/** Planted bugs of the repair of damaged entries. */
+/** Mutants of the detection and repair of corrupt entries. */
 import type { Hunter, Mutant } from "./mutant.ts";
 
 const REPLICA: Hunter = {

@@ -1,4 +1,6 @@
-/** Planted bugs of the runtime. */
+/**
+ * Mutants of the replica: its loop, checkpoints, snapshots and producer state.
+ */
 import type { Mutant, SeedHunter, TestHunter } from "./mutant.ts";
 
 const REPLICA: SeedHunter = {

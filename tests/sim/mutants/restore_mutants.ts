@@ -1,4 +1,4 @@
-/** Planted bugs of backups that come back, and of what is left of a majority. */
+/** Mutants of backup restore and of recovery from a lost majority. */
 import type { Mutant, TestHunter } from "./mutant.ts";
 
 const RESTORE: TestHunter = {

@@ -1,20 +1,27 @@
 /**
- * `deno run -A tests/sim/mutants/seek.ts JSON` is the process that looks for a
- * bug in the tree it lies in: runs seeds from `from` to `to` and prints the first
- * that breaks a promise as one line of JSON, or null.
+ * The child process that runs a simulator for `runner.ts`, on the source tree
+ * that contains this file.
+ *
+ * Its argument is a `SeedSearch` as JSON. It prints the first seed that
+ * violates an invariant as one line of JSON, or null if there is none.
  */
 // deno-lint-ignore-file no-console
 import { cpuUsage } from "node:process";
 import type { SeedHunter } from "./mutant.ts";
 
-/** Of processor time: other work on the machine changes nothing. */
+/**
+ * The search stops after this much CPU time, which does not depend on the
+ * machine's load.
+ */
 const SEEK_MS_MAX = 100_000;
 
+/** A simulator and the inclusive range of seeds to run. */
 export interface Task extends SeedHunter {
   readonly from: number;
   readonly to: number;
 }
 
+/** A seed that violated an invariant, and the violation's message. */
 export interface Found {
   readonly seed: number;
   readonly message: string;
@@ -45,7 +52,10 @@ interface Result {
   readonly violation: Error | undefined;
 }
 
-/** Loads that one alone: the nodes' takes a second. */
+/**
+ * Imports only the requested simulator, since the node simulator takes a second
+ * to load.
+ */
 async function simulatorOf(task: Task): Promise<Run> {
   switch (task.simulator) {
     case "raft": {

@@ -1,7 +1,6 @@
 /**
- * A machine with a program on it that uses the production client: it dials nodes
- * over the simulated network, by the names of all machines, and judges what the
- * client tells it. What a client may not do: fail while a majority was in reach.
+ * A simulated machine that runs the production client over simulated TCP. It
+ * checks availability: a request must not fail while a majority is reachable.
  */
 import type { SeededRandom } from "../world/random.ts";
 import { isProglogError, type ProglogError } from "../../../core/errors.ts";
@@ -14,7 +13,10 @@ import { ReachWatch } from "./reach_watch.ts";
 import { dialOver } from "./sim_rpc.ts";
 import type { Life } from "./wire.ts";
 
-/** As the command line and `net/client/connect.ts` have them. */
+/**
+ * This timeout and the following limits match those of the CLI and
+ * `net/client/connect.ts`.
+ */
 const TIMEOUT_MS = 10_000;
 const CONNECT_TIMEOUT_MS = 3_000;
 const PUMP_LIMITS = {
@@ -24,6 +26,7 @@ const PUMP_LIMITS = {
 };
 const RPC_PORT = 8400;
 
+/** A client, and the checks that the workloads on its machine share. */
 export class ClientMachine {
   readonly name: string;
   readonly world: NodeWorld;
@@ -48,27 +51,31 @@ export class ClientMachine {
     });
   }
 
+  /** The current virtual time. */
   get nowMs(): number {
     return this.world.events.nowMs;
   }
 
+  /** Sleeps for a random time of up to `maxMs`. */
   pause(maxMs: number): Promise<void> {
     const delayMs = this.random.between({ from: 1, to: maxMs });
     return new Promise((resolve) => this.world.events.after(delayMs, resolve));
   }
 
-  /** Runs until the world ends; what it throws is a finding. */
+  /** Runs a workload and reports what it throws as a violation. */
   run(program: () => Promise<void>): Promise<void> {
     return program().catch((error) => this.world.broke(error));
   }
 
+  /** Adds a line with this machine's name to the trace. */
   note(text: string): void {
     this.world.note(`${this.name} ${text}`);
   }
 
   /**
-   * A verb that began at `sinceMs` has failed: that is a finding where a
-   * majority was in reach all the time, and for a whole timeout.
+   * Checks the failure of an operation that began at `sinceMs`. It is a
+   * violation if a majority was reachable during the whole operation and for at
+   * least one timeout.
    */
   failed(verb: string, sinceMs: number, error: unknown): void {
     if (!isProglogError(error)) throw error;
@@ -77,29 +84,37 @@ export class ClientMachine {
     this.world.saw(`client_${verb}_${code}`);
     const fromMs = Math.min(sinceMs, this.nowMs - TIMEOUT_MS);
     if (!this.#watch.hadMajoritySince(fromMs)) return;
-    fail(`Client: ${this.name} cannot ${verb} with a majority: ${message}`);
+    fail(
+      `Client: ${verb} failed on ${this.name} although a majority was reachable: ${message}`,
+    );
   }
 
-  /** Checks an offset that a server named as the start of the log. */
+  /** Checks an offset that a server reported as the start of the log. */
   sawStart(start: number): void {
     const { deletions, knownEnd: end } = this.world.truth;
     deletions.checkStart(start, { end, node: `the server of ${this.name}` });
   }
 
   /**
-   * Returns whether an error says that records were trimmed, after checking that
-   * clients have asked for that.
+   * Reports whether `error` means that records were trimmed. If so, it also
+   * checks that the trim was requested.
    */
   isTrimmed(error: unknown): error is ProglogError {
     if (!isProglogError(error, "offset_out_of_range")) return false;
     const start = Number(error.details["lowest_offset"]);
     if (!(Number(error.details["offset"]) < start)) {
-      fail(`Client: ${this.name} was refused a live offset: ${error.message}`);
+      fail(
+        `Client: a live offset was rejected for ${this.name}: ${error.message}`,
+      );
     }
     this.sawStart(start);
     return true;
   }
 
+  /**
+   * Reports whether this machine has continuously reached a majority since
+   * `sinceMs`.
+   */
   hadMajoritySince(sinceMs: number): boolean {
     return this.#watch.hadMajoritySince(sinceMs);
   }
@@ -113,7 +128,10 @@ export class ClientMachine {
     };
   }
 
-  /** All machines, from another one on for each client. */
+  /**
+   * Returns the addresses of all nodes, rotated so that each client starts at a
+   * random one.
+   */
   #seeds(): string[] {
     const names = [...this.world.nodes.keys()];
     const first = this.random.below(names.length);
@@ -121,7 +139,7 @@ export class ClientMachine {
       .map((name) => `${name}:${RPC_PORT}`);
   }
 
-  /** A connection to "host:port". */
+  /** Opens a gRPC connection to "host:port". */
   dial(address: string) {
     const [host = "", port] = address.split(":");
     this.note(`dials ${address}`);

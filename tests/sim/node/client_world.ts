@@ -1,6 +1,6 @@
 /**
- * The machines of clients in a run of whole nodes: programs at work during the
- * storm, and after it all of them must come to an end in bounded time.
+ * The client side of the node simulator. It runs all workloads during the
+ * safety phase, and checks that they finish in bounded time afterward.
  */
 import { fail } from "../world/fail.ts";
 import { SeededRandom } from "../world/random.ts";
@@ -27,12 +27,13 @@ import {
 
 const PRODUCER_COUNT = 2;
 const FOLLOWER_COUNT = 2;
-/** Requests of each producer once all is well. */
+/** The number of requests that each producer sends in the liveness phase. */
 const LAST_REQUEST_COUNT = 3;
-/** In which clients are done once nodes are one cluster in calm weather. */
+/** Maximum time for the clients to finish after the cluster has converged. */
 const FINISH_MAX_MS = 30_000;
 const CLOSE_MAX_MS = 5_000;
 
+/** The client machines of a run and their workloads. */
 export class ClientWorld {
   readonly #world: NodeWorld;
   readonly #options: NodeSimOptions;
@@ -55,6 +56,7 @@ export class ClientWorld {
     }
   }
 
+  /** Starts all workloads. */
   start(): void {
     for (const [n, machine] of this.#machines.entries()) {
       if (n < PRODUCER_COUNT) {
@@ -89,7 +91,10 @@ export class ClientWorld {
     machine.run(() => streams.run());
   }
 
-  /** All is well: what is open ends, and what is new is done in time. */
+  /**
+   * Checks that pending and new requests complete in time, then closes the
+   * clients. Call it after the cluster has converged.
+   */
   async finish(): Promise<void> {
     const world = this.#world;
     const fromMs = world.events.nowMs;
@@ -103,7 +108,7 @@ export class ClientWorld {
     const isDone = () => readCount === this.#machines.length && !this.#whyNot();
     await this.#until(isDone, fromMs + FINISH_MAX_MS);
     if (!isDone()) {
-      fail(`Clients: ${this.#whyNot() ?? "a read"} is not done`);
+      fail(`Clients: ${this.#whyNot() ?? "a read"} did not finish in time`);
     }
     world.note(`clients are done after ${world.events.nowMs - fromMs} ms`);
     for (const follower of this.#followers) follower.stop();
@@ -115,16 +120,17 @@ export class ClientWorld {
     }
     const isClosed = () => closedCount === this.#machines.length;
     await this.#until(isClosed, world.events.nowMs + CLOSE_MAX_MS);
-    if (!isClosed()) fail("Clients: one does not close");
+    if (!isClosed()) fail("Clients: a client did not close in time");
   }
 
+  /** Returns the name of a workload that has not finished, if any. */
   #whyNot(): string | undefined {
     const open = this.#producers.findIndex(({ isQuiet }) => !isQuiet);
     if (open >= 0) return `producer ${open + 1}`;
     const end = this.#world.truth.knownEnd;
     const late = this.#followers.findIndex((it) => it.nextOffset < end);
     if (late >= 0) return `follower ${late + 1}`;
-    return this.#cursor.doneEnd < end ? "every reader" : undefined;
+    return this.#cursor.doneEnd < end ? "the cursor" : undefined;
   }
 
   async #until(isDone: () => boolean, endMs: number): Promise<void> {
@@ -139,9 +145,9 @@ const BATCHES_MAX = 2;
 const AGAIN_MS = 100;
 
 /**
- * A program that wants what is new, again and again: each time it is told where it
- * begins, and the first record that it gets must be the one there, whatever broke
- * in between and whichever servers it has asked.
+ * A workload that repeatedly consumes from the end of the log. The first record
+ * must have the offset that `onStart` reported, regardless of faults and
+ * reconnects in between.
  */
 class TailingProgram {
   readonly #machine: ClientMachine;
@@ -162,7 +168,7 @@ class TailingProgram {
       try {
         await this.#tail();
       } catch (error) {
-        // What comes next was trimmed before it was read.
+        // The next record was trimmed before it was read.
         if (machine.isTrimmed(error)) {
           machine.world.saw("tail_trimmed");
         } else machine.failed("tail", sinceMs, error);
@@ -185,14 +191,18 @@ class TailingProgram {
         next = offset;
         if (consistency !== "linearizable" || offset >= floor) return;
         world.broke(
-          new Error(`Tail: ${name} begins at ${offset}, before ${floor}`),
+          new Error(
+            `Tail: ${name} starts at offset ${offset}, expected at least ${floor}`,
+          ),
         );
       },
     });
     let left = random.between({ from: 1, to: BATCHES_MAX });
     for await (const batch of batches) {
       if (batch.baseOffset !== next) {
-        fail(`Tail: ${name} got ${batch.baseOffset} where ${next} comes next`);
+        fail(
+          `Tail: ${name} received offset ${batch.baseOffset}, expected ${next}`,
+        );
       }
       next = batch.baseOffset + batch.count;
       for (const record of recordsOf(batch)) world.truth.saw(record, name);
@@ -209,14 +219,14 @@ const STREAM_MAX_MS = 12_000;
 
 interface Request {
   readonly values: readonly string[];
-  /** The end of what was acknowledged when it was sent. */
+  /** The end of the acknowledged records when the request was sent. */
   readonly floor: number;
 }
 
 /**
- * A program of another maker, as any generated client is: it streams requests
- * without a producer's id to whichever node it finds, many before the first
- * answer, and never repeats one. What has no answer is there once, or not.
+ * A workload that behaves like a generated third-party gRPC client. It
+ * pipelines requests without a producer ID to a random node and never retries.
+ * A request without a response may be appended at most once.
  */
 class PlainStreams {
   readonly #machine: ClientMachine;

@@ -1,7 +1,7 @@
 /**
- * What happens to the disks and the logs of whole nodes, and what operators do
- * to them: slow and full disks, retention ahead of slow followers, leadership
- * that is handed over.
+ * The storage nemesis of the node simulator. It slows down and fills disks. It
+ * also acts as an operator who trims the log past slow followers and transfers
+ * leadership.
  */
 import { SeededRandom } from "../world/random.ts";
 import type { NodeWorld } from "./node_world.ts";
@@ -12,6 +12,7 @@ const SLOW_SYNC_MAX_MS = 2_500;
 const FREE_MAX_BYTES = 2_000;
 const TROUBLE_MS: readonly number[] = [500, 3_000, 10_000];
 
+/** Injects disk faults into a `NodeWorld`. */
 export class DiskNemesis {
   readonly #world: NodeWorld;
   readonly #options: NodeSimOptions;
@@ -23,6 +24,7 @@ export class DiskNemesis {
     this.#random = new SeededRandom(options.seed ^ 0xd15c);
   }
 
+  /** Schedules faults until the safety phase ends. */
   start(): void {
     const world = this.#world;
     const options = this.#options;
@@ -35,6 +37,7 @@ export class DiskNemesis {
     world.every(options.transferEveryMs, () => this.#transfer());
   }
 
+  /** Restores all disks to normal operation. */
   calm(): void {
     for (const node of this.#world.nodes.values()) this.#mend(node);
   }

@@ -1,4 +1,7 @@
-/** Whole nodes whose disks are wiped, lost or copied: one identity, one cluster. */
+/**
+ * Tests that node and cluster identities stay unique when a disk is wiped or
+ * copied.
+ */
 import assert from "node:assert/strict";
 import { encodeRecords } from "../../../core/log/record.ts";
 import { Trace } from "../world/trace.ts";
@@ -8,6 +11,7 @@ import { drawCopies, drawOptions } from "./options.ts";
 import type { SimNode } from "./sim_node.ts";
 import { whyApart } from "./together.ts";
 
+/** Options without random network, disk or clock faults. */
 const QUIET = {
   ...drawOptions(1),
   machineCount: 3,
@@ -24,7 +28,7 @@ const QUIET = {
 
 const ABC = ["a", "b", "c"];
 
-/** One cluster of a, which has founded it, b and c. */
+/** Returns a converged cluster that node "a" has bootstrapped. */
 async function founded(machineCount = 3): Promise<NodeWorld> {
   const options = { ...QUIET, machineCount };
   const world = new NodeWorld(options, new Trace({ mode: "off" }));
@@ -53,10 +57,13 @@ async function wait(world: NodeWorld, forMs: number): Promise<void> {
   await until(world, world.events.nowMs + forMs);
 }
 
-/** What a node says to a write: "acknowledged", or its code. */
+/**
+ * Writes a record to a node and returns "acknowledged", the error code or "no
+ * response".
+ */
 async function write(world: NodeWorld, name: string): Promise<string> {
   const records = encodeRecords([{ value: new Uint8Array([1]) }]);
-  let outcome = "no answer";
+  let outcome = "no response";
   nodeOf(world, name).replica?.propose({ records, count: 1 }).then(
     () => outcome = "acknowledged",
     (error) => outcome = `${error.code}`,
@@ -70,7 +77,7 @@ function wipeFirst(world: NodeWorld): void {
   nodeOf(world, "a").wipe();
 }
 
-Deno.test("a first node that lost its disk and has no seeds founds nothing, and is taken in", async () => {
+Deno.test("a wiped first node without seeds does not bootstrap, and rejoins the existing cluster", async () => {
   const world = await founded();
   wipeFirst(world);
   world.starts.set("a", { joinSeeds: [], bootstrap: false });
@@ -84,14 +91,15 @@ Deno.test("a first node that lost its disk and has no seeds founds nothing, and 
 });
 
 for (const place of ["address", "name"] as const) {
-  Deno.test(`a first node that lost its disk and is told to found stops serving under the ${place} of an older cluster's member`, async () => {
+  Deno.test(`a wiped first node that bootstraps again stops serving if it has the ${place} of a member of the older cluster`, async () => {
     const world = await founded();
     wipeFirst(world);
     if (place === "name") world.move(nodeOf(world, "a"));
     world.starts.set("a", { joinSeeds: [], bootstrap: true });
     await wait(world, 2_000);
     world.hosts.get("a")?.start();
-    // Under a new address it is gossip that brings them together.
+    // At a new address, the clusters only discover each other through gossip,
+    // which is slower.
     await wait(world, place === "name" ? 40_000 : 2_000);
     assert.equal(world.sights.get("bootstrapped a cluster"), 2);
     assert.equal(await write(world, "a"), "unavailable");
@@ -107,7 +115,7 @@ for (const place of ["address", "name"] as const) {
 }
 
 for (const twin of ["another name", "the same name"] as const) {
-  Deno.test(`a copied disk beside its original, under ${twin}: neither acknowledges, the others go on, the original comes back`, async () => {
+  Deno.test(`a node and its clone with ${twin} both reject writes until the clone stops, and the cluster stays available`, async () => {
     const world = await founded();
     const original = ABC.find((name) => nodeOf(world, name).replica?.isLeader);
     assert.ok(original !== undefined);
@@ -141,7 +149,7 @@ for (const twin of ["another name", "the same name"] as const) {
   });
 }
 
-Deno.test("a copied disk of an only node beside its original: no peer can tell them, gossip does", async () => {
+Deno.test("a single node and its clone detect each other through gossip and reject writes", async () => {
   const world = await founded(1);
   const copy = world.add("k");
   copy.disk = nodeOf(world, "a").disk.clone();
@@ -155,14 +163,18 @@ Deno.test("a copied disk of an only node beside its original: no peer can tell t
   }
 });
 
-/** `NODE_SIM_SEEDS=100` runs more of them. */
+/** The number of seeds to run. Set `NODE_SIM_SEEDS=100` to run more. */
 const COPY_SEEDS = Number(Deno.env.get("NODE_SIM_SEEDS") ?? 1);
 
-Deno.test(`simulateNodes() finds nothing in ${COPY_SEEDS} seeds in which disks are copied, and every copy stops serving`, async () => {
+Deno.test(`simulateNodes() fences cloned nodes without a violation in ${COPY_SEEDS} seeds`, async () => {
   for (let seed = 4; seed < 4 + COPY_SEEDS; seed++) {
     const run = await simulateNodes(seed, undefined, drawCopies(seed));
     const { violation, sights } = run;
-    assert.equal(violation?.message, undefined, `seed ${seed} of drawCopies()`);
+    assert.equal(
+      violation?.message,
+      undefined,
+      `seed ${seed} of drawCloneOptions()`,
+    );
     const saw = (sight: string) => sights.get(sight) ?? 0;
     assert.ok(saw("copy_fenced") > 0);
     assert.ok(saw("clone") + saw("clone_of_name") >= saw("copy_fenced"));

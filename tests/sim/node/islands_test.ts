@@ -1,4 +1,7 @@
-/** Whole nodes in situations that chance seldom brings about. */
+/**
+ * Scripted membership scenarios for the node simulator, which random seeds
+ * rarely produce.
+ */
 import assert from "node:assert/strict";
 import { voterIds } from "../../../core/raft/configuration.ts";
 import { Trace } from "../world/trace.ts";
@@ -6,6 +9,7 @@ import { NodeWorld } from "./node_world.ts";
 import { drawOptions } from "./options.ts";
 import { whyApart } from "./together.ts";
 
+/** Options without random network, disk or clock faults. */
 const QUIET = {
   ...drawOptions(1),
   machineCount: 4,
@@ -19,7 +23,7 @@ const QUIET = {
   olderNodes: "none",
 } as const;
 
-Deno.test("nodes that all restart while the network is split are one cluster again", async () => {
+Deno.test("nodes that all restart at new addresses during a partition converge after it heals", async () => {
   const world = new NodeWorld(QUIET, new Trace({ mode: "off" }));
   const hosts = [...world.hosts.values()];
   for (const host of hosts) host.start();
@@ -35,7 +39,7 @@ Deno.test("nodes that all restart while the network is split are one cluster aga
   assert.equal(apart(world), undefined);
 });
 
-Deno.test("nodes that restart without a seed, then move one after the other, are one cluster in ten seconds", async () => {
+Deno.test("nodes that restart without seeds converge within ten seconds of each address change", async () => {
   const world = new NodeWorld(QUIET, new Trace({ mode: "off" }));
   const hosts = [...world.hosts.values()];
   for (const host of hosts) host.start();
@@ -57,10 +61,12 @@ Deno.test("nodes that restart without a seed, then move one after the other, are
   }
 });
 
-/** Longer than the grace of simulated nodes. */
+/**
+ * Longer than the grace period after a leave (`LEFT_GRACE_MS` in sim_node.ts).
+ */
 const LONG_LEAVE_MS = 45_000;
 
-Deno.test("a node that is stopped for longer than the grace is one of three voters when another dies", async () => {
+Deno.test("one of three voters keeps its vote while it is stopped for longer than the grace period", async () => {
   const world = new NodeWorld(
     { ...QUIET, machineCount: 3 },
     new Trace({ mode: "off" }),
@@ -87,7 +93,7 @@ Deno.test("a node that is stopped for longer than the grace is one of three vote
   assert.equal(leaders.length, 1, "two of three machines are up");
 });
 
-Deno.test("a dead node keeps its vote when gossip alone says that it left, and one that says so itself does not", async () => {
+Deno.test("a voter is removed after its own leave, but not after a forced leave in gossip", async () => {
   const world = new NodeWorld(QUIET, new Trace({ mode: "off" }));
   for (const host of world.hosts.values()) host.start();
   await until(world, 30_000);
@@ -103,7 +109,7 @@ Deno.test("a dead node keeps its vote when gossip alone says that it left, and o
   for (const node of others) node.rumourLeaveOf(gone.name);
   await until(world, 40_000 + LONG_LEAVE_MS);
   const [word] = leader.members().filter(({ name }) => name === gone.name);
-  assert.equal(word?.status, "left", "gossip believes it");
+  assert.equal(word?.status, "left", "gossip reports the node as left");
   assert.equal(voterCount(), 4);
   host?.start();
   await until(world, world.events.nowMs + 10_000);
@@ -112,10 +118,13 @@ Deno.test("a dead node keeps its vote when gossip alone says that it left, and o
   assert.equal(voterCount(), 3);
 });
 
-/** Gossip keeps the name of a dead node, and Raft its place, for 30 s. */
+/**
+ * Maximum time to replace a node. Gossip reserves its name, and Raft its
+ * membership, for 30 s.
+ */
 const REPLACED_MAX_MS = 45_000;
 
-Deno.test("a node that lost its disk and comes back elsewhere has its place when the grace is over", async () => {
+Deno.test("a wiped node that restarts at a new address replaces its old member after the grace period", async () => {
   const world = new NodeWorld(QUIET, new Trace({ mode: "off" }));
   for (const host of world.hosts.values()) host.start();
   await until(world, 30_000);
@@ -131,7 +140,7 @@ Deno.test("a node that lost its disk and comes back elsewhere has its place when
   assert.equal(apart(world), undefined);
 });
 
-Deno.test("nodes that wait for silent seeds bootstrap their cluster soon after these answer", async () => {
+Deno.test("nodes that wait for unresponsive seeds bootstrap soon after the seeds start", async () => {
   const world = new NodeWorld(
     { ...QUIET, machineCount: 3, founding: "expect" },
     new Trace({ mode: "off" }),

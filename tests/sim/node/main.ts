@@ -1,17 +1,22 @@
-/** `deno task sim:node`: whole nodes (../world/command.ts). */
+/**
+ * Entry point of `deno task sim:node`, which simulates complete nodes and their
+ * clients. See ../world/command.ts for the flags.
+ */
 import { runCommand } from "../world/command.ts";
 import { simulateNodes } from "./node_simulation.ts";
 import { drawOptions } from "./options.ts";
 import { NODE_REGRESSIONS } from "./regressions.ts";
 import { COMMON_SIGHTS, RARE_SIGHTS } from "./sights.ts";
 
-/** The longest time in calm weather, and whose it was. */
+/**
+ * Tracks the longest recovery time of a batch and the seed that produced it.
+ */
 class Slowest {
   #seed = 0;
   #ms = 0;
 
   get text(): string {
-    return `${this.#ms} ms of calm at the latest, in seed ${this.#seed}`;
+    return `at most ${this.#ms} ms (seed ${this.#seed})`;
   }
 
   look(seed: number, ms: number | undefined): void {
@@ -36,7 +41,7 @@ await runCommand({
   regressions: NODE_REGRESSIONS,
   wanted: [...COMMON_SIGHTS, ...RARE_SIGHTS],
   summary: () => [
-    `all that live vote and have the log after ${serving.text}`,
-    `nobody else is a member after ${together.text}`,
+    `all live nodes are caught-up voters after ${serving.text}`,
+    `all departed nodes are removed after ${together.text}`,
   ],
 });

@@ -1,6 +1,7 @@
 /**
- * Watches membership as it changes: one cluster id, voters that change one at a
- * time, and no removal that leaves less than a quorum of nodes that are up.
+ * Checks the membership invariants: all nodes have the same cluster ID, voters
+ * change one at a time, and no removal leaves less than a quorum of running
+ * nodes.
  */
 import {
   type Configuration,
@@ -10,23 +11,27 @@ import { fail } from "../world/fail.ts";
 import type { NodeWorld } from "./node_world.ts";
 import type { SimNode } from "./sim_node.ts";
 
-/** What a leader cannot know yet: Raft's silence, and a gap to spare. */
+/**
+ * How long a leader may take to notice a failure: Raft's timeout plus a margin.
+ */
 const UNKNOWN_MS = 4_000;
 
+/** The configuration that a leader had at its last change. */
 interface Seen {
   readonly life: number;
   readonly term: number;
   readonly configuration: Configuration;
 }
 
+/** Checks the membership changes that nodes report in their logs. */
 export class MemberWatch {
   readonly #world: NodeWorld;
-  /** By the node that leads. */
+  /** The last configuration of each leader, by node ID. */
   readonly #seen = new Map<string, Seen>();
   readonly #lastUpMs = new Map<string, number>();
   readonly #lastPausedMs = new Map<SimNode, number>();
   #clusterId: string | undefined;
-  /** Of the largest configuration that a leader has had. */
+  /** The highest number of voters that any leader has had. */
   largestVoterCount = 0;
 
   constructor(world: NodeWorld) {
@@ -34,25 +39,30 @@ export class MemberWatch {
     world.every(500, () => this.#look());
   }
 
+  /** Checks that a node has joined the same cluster as all others. */
   joined(node: SimNode, clusterId: string): void {
     this.#clusterId ??= clusterId;
     if (clusterId === this.#clusterId) return;
-    fail(`One cluster: ${node.id} is in ${clusterId}, not ${this.#clusterId}`);
+    fail(
+      `Single cluster: ${node.id} is in ${clusterId}, not ${this.#clusterId}`,
+    );
   }
 
-  /** A leader wants a change: it can reach a quorum, as far as it can know. */
+  /** Checks that a quorum was recently up when a leader proposes a change. */
   changing(node: SimNode): void {
     this.#look();
     const status = node.replica?.status();
-    // Who has just gone on knows what was so before its pause.
+    // A leader that has just resumed acts on what it knew before its pause.
     if (status === undefined || this.#wasPaused(node)) return;
     const voters = voterIds(status.configuration);
     const up = voters.filter((id) => this.#wasUp(id));
     if (2 * up.length > voters.length) return;
-    fail(`Quorum: ${node.id} changes members with ${up.length} of ${voters}`);
+    fail(
+      `Quorum: ${node.id} changes the membership with only ${up.length} of the voters ${voters} up`,
+    );
   }
 
-  /** What a leader's configuration has become. */
+  /** Checks a leader's new configuration against its previous one. */
   changed(node: SimNode): void {
     this.#look();
     const status = node.replica?.status();
@@ -70,7 +80,7 @@ export class MemberWatch {
     const now = new Set(voterIds(configuration));
     const difference = old.symmetricDifference(now).size;
     if (difference > 1) {
-      fail(`One at a time: ${node.id} changed ${difference} voters`);
+      fail(`One change at a time: ${node.id} changed ${difference} voters`);
     }
     const up = [...now].filter((id) => this.#wasUp(id));
     if (now.size < old.size && 2 * up.length <= now.size) {
@@ -88,6 +98,7 @@ export class MemberWatch {
     return this.#world.events.nowMs - upMs <= UNKNOWN_MS;
   }
 
+  /** Records which nodes are currently up or paused. */
   #look(): void {
     const { nowMs } = this.#world.events;
     for (const node of this.#world.nodes.values()) {

@@ -1,7 +1,8 @@
 /**
- * What happens to whole nodes: crashes, pauses, partitions, all machines off at
- * once, leaves, moves to new addresses, lost disks, machines that come new.
- * Never two losses for good at a time: no cluster survives those.
+ * The nemesis of the node simulator. It injects crashes, pauses, partitions,
+ * blackouts, leaves, address changes, and wiped and cloned disks, and it adds
+ * new machines. Permanent losses are limited so that a majority always keeps
+ * its data.
  */
 import { voterIds } from "../../../core/raft/configuration.ts";
 import { SeededRandom } from "../world/random.ts";
@@ -10,30 +11,40 @@ import type { NodeSimOptions } from "./options.ts";
 import { losePower } from "./power.ts";
 import { GOSSIP_PORT, type SimNode } from "./sim_node.ts";
 
-/** What is believed of a node that is gone may be this old. */
+/**
+ * Minimum time between permanent losses, since information about a lost node
+ * may be this stale.
+ */
 const LOSS_REST_MS = 12_000;
 
-/** In less than this no machine is on again: it is the process that died. */
+/**
+ * Minimum duration of a reboot. A shorter outage is treated as a crash of the
+ * process only.
+ */
 const MACHINE_DOWN_MIN_MS = 4_000;
 
-/** Where syncs are left to the system. */
+/** Mean interval between power losses if the fsync policy is not "always". */
 const POWER_LOSS_EVERY_MS = 8_000;
 const POWER_DOWN_MS = 100;
 
-/** Longer than the grace of `sim_node.ts`. */
+/**
+ * Longer than the grace period after a leave (`LEFT_GRACE_MS` in sim_node.ts).
+ */
 const LONG_LEAVE_MS = 35_000;
 
-/** Of fewer none may be lost. */
+/** A cluster with fewer voters cannot tolerate the loss of one. */
 const SAFE_VOTERS_MIN = 3;
 
+/** Starts the machines of a `NodeWorld` and injects faults into them. */
 export class NodeNemesis {
   readonly #world: NodeWorld;
   readonly #options: NodeSimOptions;
   readonly #random: SeededRandom;
-  /** On which side of a cut clients are. */
+  /** A separate generator that assigns clients to the sides of a partition. */
   readonly #sides: SeededRandom;
+  /** A separate generator for suspensions and second wipes. */
   readonly #sleeps: SeededRandom;
-  /** When somebody last went on purpose, or lost its disk. */
+  /** The last time that a node left or lost data. */
   #lastLossMs = -Infinity;
   #cloneCount = 0;
 
@@ -45,6 +56,7 @@ export class NodeNemesis {
     this.#sleeps = new SeededRandom(options.seed ^ 0x51ee9);
   }
 
+  /** Starts all machines and schedules faults until the safety phase ends. */
   start(): void {
     const world = this.#world;
     const options = this.#options;
@@ -70,10 +82,13 @@ export class NodeNemesis {
     };
   }
 
-  /** From here on nothing is broken. */
+  /**
+   * Ends all faults and restarts all nodes that have not left permanently,
+   * which begins the liveness phase.
+   */
   calm(): void {
     const world = this.#world;
-    world.note("-- all is well from here --");
+    world.note("-- liveness phase: no more faults --");
     world.network.calm();
     for (const node of world.nodes.values()) {
       node.syncMaxMs = 2;
@@ -125,7 +140,10 @@ export class NodeNemesis {
     });
   }
 
-  /** Sometimes they come back to a network in parts, and know nobody. */
+  /**
+   * Crashes all nodes. Half of the time, they restart into a partitioned
+   * network.
+   */
   #blackout(): void {
     this.#world.did("blackout", "");
     if (this.#random.chance(0.5)) this.#split();
@@ -139,7 +157,7 @@ export class NodeNemesis {
     );
   }
 
-  /** Of its machine, with its clock; mostly the leader's. */
+  /** Suspends a machine, usually the leader's. */
   #suspend(): void {
     const node = this.#world.pickServer(this.#sleeps);
     this.#world.suspend(
@@ -172,7 +190,7 @@ export class NodeNemesis {
     });
   }
 
-  /** A copy of a disk runs beside its original for a while. */
+  /** Temporarily runs a second node on a copy of an existing node's disk. */
   #clone(): void {
     const world = this.#world;
     const original = this.#pick();
@@ -202,7 +220,7 @@ export class NodeNemesis {
     });
   }
 
-  /** Comes back, or is gone for good and its machine is not seen again. */
+  /** Makes a node leave gracefully, either temporarily or permanently. */
   #leave(): void {
     const node = this.#pick();
     const world = this.#world;
@@ -225,7 +243,10 @@ export class NodeNemesis {
     }).catch((error) => world.broke(error));
   }
 
-  /** A majority has all without it, and soon a new node takes its place. */
+  /**
+   * Erases a node's disk and restarts it with a new identity, provided that the
+   * cluster is healthy.
+   */
   #wipe(): void {
     const node = this.#pick();
     const world = this.#world;
@@ -240,7 +261,10 @@ export class NodeNemesis {
     world.events.after(delayMs, () => this.#wipeAnother());
   }
 
-  /** Before the first has its place again; a majority has what was promised. */
+  /**
+   * Erases a second disk before the first node is replaced, provided that a
+   * majority keeps its data.
+   */
   #wipeAnother(): void {
     const world = this.#world;
     const status = [...world.nodes.values()]
@@ -262,7 +286,7 @@ export class NodeNemesis {
     this.#comeBack(node, this.#sleeps.pick([10, 8_000]));
   }
 
-  /** What is left of the disk says who the node is, and not how it has voted. */
+  /** Deletes a node's log and votes but keeps its identity. */
   #loseLog(): void {
     const node = this.#pick();
     const world = this.#world;
@@ -274,7 +298,10 @@ export class NodeNemesis {
     this.#comeBack(node, this.#random.pick([10, 1_000]));
   }
 
-  /** All that are members are up and vote, and nothing of it is under way. */
+  /**
+   * Reports whether the cluster can tolerate a loss: all members are running
+   * voters, no membership change is in progress and there was no recent loss.
+   */
   #isWhole(): boolean {
     const world = this.#world;
     if (world.events.nowMs - this.#lastLossMs < LOSS_REST_MS) return false;

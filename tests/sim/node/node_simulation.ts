@@ -1,6 +1,7 @@
 /**
- * One run of whole nodes: a storm in which anything may happen to them, then
- * calm, in which gossip, membership and logs must come together in time.
+ * One run of the node simulator. Faults are injected in the safety phase. In
+ * the liveness phase, gossip, membership and logs must converge in bounded
+ * time.
  */
 import { fail } from "../world/fail.ts";
 import { Clients } from "../replica/clients.ts";
@@ -17,24 +18,34 @@ import { whyApart, whyNotServing } from "./together.ts";
 const LOG_DIRECTORY = `${DATA_DIRECTORY}/groups/0`;
 const PRODUCER_PAUSE_MAX_MS = 1_500;
 const LOOK_EVERY_MS = 500;
-/** After the last requests of clients. */
+/** Maximum time to converge again after the clients' last requests. */
 const AGAIN_MAX_MS = 5_000;
-/** More in less time is a loop of messages. */
+/** This many events within `LIVELOCK_WINDOW_MS` indicate a message loop. */
 const STORM_EVENT_COUNT = 20_000;
 const STORM_MS = 2_000;
 
+/** The outcome and statistics of a run. */
 export interface NodeSimResult {
   readonly options: NodeSimOptions;
   readonly violation: Error | undefined;
   readonly sights: ReadonlyMap<string, number>;
   readonly acknowledgedCount: number;
   readonly eventCount: number;
-  /** From the beginning of the calm until all that live vote and have the log. */
+  /**
+   * Time from the end of the faults until all live nodes were caught-up voters;
+   * undefined if the run failed.
+   */
   readonly servingAfterMs: number | undefined;
-  /** And until nobody else is a member; undefined when they did not. */
+  /**
+   * Time from the end of the faults until the cluster fully converged;
+   * undefined if the run failed.
+   */
   readonly togetherAfterMs: number | undefined;
 }
 
+/**
+ * Runs the node simulator with one seed. A violation is returned, not thrown.
+ */
 export async function simulateNodes(
   seed: number,
   trace = new Trace({ mode: "off" }),
@@ -48,7 +59,7 @@ export async function simulateNodes(
     world.broke(error);
   }
   const { violation, sights, truth, events } = world;
-  if (violation) world.note(`BROKEN ${violation.message}`);
+  if (violation) world.note(`VIOLATION ${violation.message}`);
   return {
     options,
     violation,
@@ -90,20 +101,28 @@ async function run(world: NodeWorld, options: NodeSimOptions) {
 }
 
 /**
- * A lost disk leaves a place that is kept; a copy holds its original back, and a
- * dead node for half a minute who comes elsewhere under its name. Who may have
- * forgotten waits for voters that are gone for as long.
+ * Returns the time within which all live nodes must be serving, given the
+ * faults that occurred.
+ *
+ * The membership of a wiped node is reserved for a grace period. A clone fences
+ * its original. Gossip reserves a dead node's name for 30 s against a node at
+ * another address. A node that may have lost entries waits equally long for
+ * absent voters.
  */
 function servingMaxMs(world: NodeWorld, options: NodeSimOptions): number {
   const { sights } = world;
   const held = ["clone", "clone_of_name", NAME_IN_USE];
   if (held.some((sight) => sights.has(sight))) return options.healMaxMs;
-  // Who has lost its log may not have been replaced yet.
+  // A node that lost its log may not have been replaced yet.
   const isSlow = sights.has("wipe") || sights.has("log_loss") ||
     options.fsync.kind !== "always";
   return isSlow ? options.replacedMaxMs : options.servingMaxMs;
 }
 
+/**
+ * Runs until `findProblem` returns undefined, checks the records of all live
+ * nodes and returns the elapsed time. Fails after `maxMs`.
+ */
 async function comeTogether(
   world: NodeWorld,
   maxMs: number,
@@ -114,7 +133,7 @@ async function comeTogether(
     await runUntil(world, fromMs + tookMs);
     const reason = why(world, living(world));
     if (reason === undefined) {
-      world.note(`together after ${tookMs} ms`);
+      world.note(`converged after ${tookMs} ms`);
       for (const node of living(world)) checkRecords(world.truth, node);
       return tookMs;
     }
@@ -126,6 +145,7 @@ function living(world: NodeWorld): SimNode[] {
   return [...world.nodes.values()].filter(({ name }) => !world.gone.has(name));
 }
 
+/** Runs the simulation until `endMs`. Throws on a violation or a livelock. */
 async function runUntil(world: NodeWorld, endMs: number) {
   const { events } = world;
   let countFrom = events.ordinal;
@@ -133,7 +153,9 @@ async function runUntil(world: NodeWorld, endMs: number) {
   while (await world.step(endMs)) {
     if (world.violation !== undefined) throw world.violation;
     if (events.ordinal - countFrom < STORM_EVENT_COUNT) continue;
-    if (events.nowMs - fromMs < STORM_MS) fail("Storm: events breed events");
+    if (events.nowMs - fromMs < STORM_MS) {
+      fail("Livelock: too many events in too little virtual time");
+    }
     countFrom = events.ordinal;
     fromMs = events.nowMs;
   }

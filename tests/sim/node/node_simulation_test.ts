@@ -1,7 +1,7 @@
 /**
- * Whole nodes under the simulator: one seed is one history, and a batch of seeds
- * breaks no promise and has seen every common kind of event. Rare ones are asked for
- * where many are run (main.ts).
+ * Tests that the node simulator is deterministic, and that a batch of seeds
+ * covers every common event without violating an invariant. Rare events are
+ * required only of large batches (see main.ts).
  */
 import assert from "node:assert/strict";
 import { seeAll } from "../world/see_all.ts";
@@ -9,13 +9,13 @@ import { Trace } from "../world/trace.ts";
 import { simulateNodes } from "./node_simulation.ts";
 import { COMMON_SIGHTS } from "./sights.ts";
 
-Deno.test("simulateNodes() gives byte-identical traces for one seed twice", async () => {
+Deno.test("simulateNodes() produces the same trace for the same seed", async () => {
   const first = await traceOf(5);
-  assert.ok(first.length > 100, "it does almost nothing");
+  assert.ok(first.length > 100, "the trace is too short");
   assert.equal((await traceOf(5)).join("\n"), first.join("\n"));
 });
 
-Deno.test("simulateNodes() finds nothing until it has seen what is common", () =>
+Deno.test("simulateNodes() covers all common events without a violation", () =>
   seeAll({
     wanted: COMMON_SIGHTS,
     chosen: [6, 21, 39],

@@ -1,6 +1,7 @@
 /**
- * Machines, network and disks with whole nodes on them, and who watches: what
- * nodes say in their log lines is counted, traced and judged.
+ * The cluster of the node simulator. It runs complete nodes on simulated hosts,
+ * and observes them through their log messages, which it traces, counts and
+ * checks.
  */
 import { isProglogError } from "../../../core/errors.ts";
 import type { LogFields } from "../../../net/telemetry/logger.ts";
@@ -21,19 +22,24 @@ import {
 import { Tcp } from "./tcp.ts";
 import { Wire } from "./wire.ts";
 
-/** Chance that a machine that moves takes an address that another has had. */
+/**
+ * Probability that a machine that moves gets an address that was in use before.
+ */
 const REUSE = 0.3;
 
-/** Until an agent that ended is started again. */
+/** The delay before a supervisor restarts an agent that has exited. */
 const RESTART_MS = 1_000;
 
-/** A file: the agent reads it as it does elsewhere. */
+/**
+ * The path of the gossip key, which the agent reads from the real file system.
+ */
 const GOSSIP_KEY = new URL("gossip.key", import.meta.url).pathname;
 
-/** Log lines that are counted. */
+/** The message that a node logs when another node has its name. */
 export const NAME_IN_USE =
   "another node uses this node's name: give one of them another --node-name";
 
+/** The log messages that are counted for coverage. */
 const TOLD: ReadonlySet<string> = new Set([
   NAME_IN_USE,
   "changing the members",
@@ -47,21 +53,25 @@ const TOLD: ReadonlySet<string> = new Set([
   "membership change failed",
 ]);
 
+/** A simulated cluster of complete nodes. */
 export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
-  /** Machines that have left for good. */
+  /** The names of the machines that have left permanently. */
   readonly gone = new Set<string>();
-  /** Names of machines of clients. */
+  /** The names of the client machines. */
   readonly clients: string[] = [];
-  /** How a machine is started, where it is not as all are. */
+  /** Start options that override the defaults, by machine name. */
   readonly starts = new Map<string, Partial<Start>>();
   readonly tcp: Tcp;
   readonly network: Network<() => void>;
-  /** The nemesis strikes at moments that matter. */
+  /**
+   * Called after elections, joins and membership changes, so that the nemesis
+   * can inject faults at critical moments.
+   */
   onMoment: ((node: SimNode) => void) | undefined;
   readonly #options: NodeSimOptions;
   readonly #wire: Wire;
   readonly #members: MemberWatch;
-  /** Addresses that somebody has had. */
+  /** The addresses that machines have moved away from. */
   readonly #left = new Set<string>();
   #addressCount = 0;
 
@@ -89,7 +99,7 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
     }
   }
 
-  /** A machine more; it is off. */
+  /** Adds a machine that is not yet started. */
   add(name: string): SimNode {
     const random = this.random.fork();
     const node: SimNode = new SimNode({
@@ -121,7 +131,10 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
     return node;
   }
 
-  /** The machine, which is off, comes back elsewhere: also where others were. */
+  /**
+   * Gives a stopped machine a different address, possibly one that another
+   * machine had before.
+   */
   move(node: SimNode): void {
     const taken = new Set([...this.nodes.values()].map((it) => it.address));
     const free = [...this.#left].filter((address) => !taken.has(address));
@@ -131,6 +144,7 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
     node.address = isReused ? this.rhythm.pick(free) : this.#newAddress();
   }
 
+  /** Resolves a machine name or an IP address, like DNS. */
   resolve(name: string): string | undefined {
     return this.nodes.get(name)?.address ??
       (/^[\d.]+$/.test(name) ? name : undefined);
@@ -147,12 +161,13 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
   }
 
   linkRefused(node: SimNode, reason: string): void {
-    this.note(`${node.id} refuses a link: ${reason}`);
+    this.note(`${node.id} rejects a link: ${reason}`);
     this.saw("link_refused");
   }
 
   broken(node: SimNode, cause: unknown): void {
-    // It may have become slow as well since.
+    // Check the capacity, because a slow disk may have overwritten
+    // `node.diskFault`.
     const isFull = node.disk.capacityBytes !== Infinity;
     if (isFull && isProglogError(cause, "disk_full")) {
       return this.#endedByFullDisk(node);
@@ -160,11 +175,14 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
     if (node.hasLostLog && isProglogError(cause, "corrupt")) {
       return this.#replaced(node);
     }
-    this.note(`${node.id} BROKEN ${cause}`);
+    this.note(`${node.id} FAILED ${cause}`);
     this.broke(cause);
   }
 
-  /** It refuses to start, and somebody does what its message says. */
+  /**
+   * Wipes and restarts a node that cannot start without its log, as its error
+   * message tells the operator to.
+   */
   #replaced(node: SimNode): void {
     this.did("log_loss_refused", node.id);
     const host = this.hosts.get(node.name);
@@ -176,9 +194,12 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
     this.events.after(RESTART_MS, () => host?.start());
   }
 
-  /** An agent ends with its cause; whoever supervises it starts it again. */
+  /**
+   * Restarts an agent that exited because its disk is full, as a supervisor
+   * would.
+   */
   #endedByFullDisk(node: SimNode): void {
-    this.note(`${node.id} ends as its disk is full`);
+    this.note(`${node.id} exits because its disk is full`);
     this.saw("ended_disk_full");
     const host = this.hosts.get(node.name);
     this.events.after(0, () => host?.crash());
@@ -187,13 +208,14 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
     });
   }
 
-  /** How many voters the largest configuration needs. */
+  /** The quorum size of the largest configuration so far. */
   get majorityOfLargest(): number {
     return Math.floor(this.#members.largestVoterCount / 2) + 1;
   }
 
   #judge(node: SimNode, message: string, fields: LogFields): void {
-    // Who is told to found beside others is another cluster, with terms of its own.
+    // A node that is forced to bootstrap forms a separate cluster with its own
+    // terms.
     if (this.starts.get(node.name)?.bootstrap === true) return;
     switch (message) {
       case "role changed":
@@ -228,7 +250,10 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
     if (reason.includes("moved")) this.saw("change_readdress");
   }
 
-  /** Seeds are names, as in DNS: they are of all machines there are. */
+  /**
+   * Returns the start options of a node. Its seeds are the DNS names of all
+   * other machines.
+   */
   #startOf(node: SimNode): Start {
     const joinSeeds = [...this.nodes.keys()]
       .filter((name) => name !== node.name && !this.gone.has(name))

@@ -1,55 +1,91 @@
 /**
- * What a seed decides about a run of whole nodes. Times are virtual
- * milliseconds and as long as gossip's are: a failure is known after seconds.
+ * The options of a node simulation, generated from its seed. All times are
+ * virtual milliseconds. They are long because gossip takes seconds to detect a
+ * failure.
  */
 import type { FsyncPolicy } from "../../../core/replica/fsync.ts";
 import { SeededRandom } from "../world/random.ts";
 
+/**
+ * The cluster size, workload and fault rates of one run. A field that ends in
+ * `EveryMs` is the mean interval between two events; Infinity disables the
+ * event.
+ */
 export interface NodeSimOptions {
   readonly seed: number;
   readonly machineCount: number;
-  /** Machines that are switched on during the storm for the first time. */
+  /** The number of machines that are added during the safety phase. */
   readonly spareCount: number;
+  /**
+   * How the cluster is created: by `--bootstrap` on the first node, or by
+   * `--bootstrap-expect`.
+   */
   readonly founding: "first" | "expect";
+  /** Duration of the safety phase, in which faults are injected. */
   readonly safetyMs: number;
-  /** In calm weather all that live must vote and have the log after this time; */
+  /**
+   * Maximum time after the faults end until all live nodes are caught-up
+   * voters.
+   */
   readonly servingMaxMs: number;
-  /** after this one where a lost disk left a place that is kept for a while; */
+  /**
+   * Replaces `servingMaxMs` if a node lost data, since its membership is
+   * reserved for a grace period.
+   */
   readonly replacedMaxMs: number;
-  /** they must have come together after this; */
+  /** Maximum time until the cluster has fully converged. */
   readonly healMaxMs: number;
-  /** after this one where somebody left for good, and all that knew crashed. */
+  /**
+   * Replaces `healMaxMs` if a node left permanently, since all nodes that knew
+   * of the leave may have crashed.
+   */
   readonly reapedMaxMs: number;
-  /** Chance of each packet and message to be lost, sent twice, held back. */
+  /** Probability that a packet or message is lost. */
   readonly loss: number;
+  /** Probability that a packet or message is delivered twice. */
   readonly duplication: number;
+  /**
+   * Probability that a packet or message is delayed until later ones overtake
+   * it.
+   */
   readonly reordering: number;
   readonly delayMaxMs: number;
   readonly syncMaxMs: number;
-  /** Mean time between two events of a kind; Infinity for none of it. */
   readonly crashEveryMs: number;
   readonly pauseEveryMs: number;
   readonly partitionEveryMs: number;
   readonly leaveEveryMs: number;
   readonly wipeEveryMs: number;
-  /** Disks that keep the identity of their node and lose its log. */
+  /**
+   * Mean interval between faults in which a node loses its log but keeps its
+   * identity.
+   */
   readonly logLossEveryMs: number;
   readonly blackoutEveryMs: number;
-  /** Whether another may lose its disk while the first is not replaced. */
+  /** Whether a second node may lose its disk before the first is replaced. */
   readonly wipes: "one_at_a_time" | "two_at_a_time";
-  /** Machines that are put to sleep, with their clocks. */
+  /**
+   * Mean interval between machine suspensions, which also stop the machine's
+   * clock.
+   */
   readonly suspendEveryMs: number;
-  /** Records of megabytes. */
+  /** Mean interval between records of several megabytes. */
   readonly largeEveryMs: number;
-  /** Whether every other node is of before peers told each other of leaves and copies. */
+  /**
+   * Whether every second node simulates a version whose peer links do not
+   * report leaves and duplicate IDs.
+   */
   readonly olderNodes: "none" | "some";
-  /** Whether somebody streams requests without a producer's id. */
+  /** Whether a client streams requests without a producer ID. */
   readonly plainStreams: "none" | "some";
-  /** Copies of disks beside their originals; in a batch of their own. */
+  /**
+   * Mean interval between cloned disks. Only `drawCloneOptions` enables them.
+   */
   readonly cloneEveryMs: number;
   /**
-   * Where it is not "always" a crash ends the process alone, and the power of one
-   * node fails only while all others have what they acknowledged.
+   * The fsync policy of all nodes. Unless it is "always", a crash kills only
+   * the process, and a node loses power only while all others have what they
+   * acknowledged.
    */
   readonly fsync: FsyncPolicy;
   readonly slowDiskEveryMs: number;
@@ -58,16 +94,23 @@ export interface NodeSimOptions {
   readonly transferEveryMs: number;
   /** Whether gossip is encrypted. */
   readonly gossip: "plain" | "encrypted";
-  /** Chance that a machine comes back at another address. */
+  /** Probability that a machine restarts at a different address. */
   readonly moving: number;
-  /** Chance to crash right after a founding, an election, a change of members. */
+  /**
+   * Probability of a crash right after a bootstrap, an election or a membership
+   * change.
+   */
   readonly awkwardCrash: number;
   readonly readEveryMs: number;
   readonly proposeEveryMs: number;
-  /** How much clocks may be fast or slow, as a fraction. */
+  /** Maximum error of a clock's rate, as a fraction. */
   readonly clockSkew: number;
 }
 
+/**
+ * Generates the options for a seed. Changing the order of the draws changes
+ * what every seed does.
+ */
 export function drawOptions(seed: number): NodeSimOptions {
   const random = new SeededRandom(seed ^ 0x0de5);
   const more = new SeededRandom(seed ^ 0x303e);
@@ -119,12 +162,15 @@ export function drawOptions(seed: number): NodeSimOptions {
   };
 }
 
-/** What few runs have, drawn apart: the others stay as they were. */
+/**
+ * Generates the options of rare faults. It uses a separate generator so that it
+ * does not affect the other options.
+ */
 function drawRare(seed: number) {
   const random = new SeededRandom(seed ^ 0x7a4e);
   const isLarge = random.chance(0.08);
   return {
-    // So many vote at most.
+    // Seven is the maximum number of voters.
     ...(isLarge && { machineCount: 7, spareCount: 0 }),
     wipes: random.pick(["one_at_a_time", "two_at_a_time"] as const),
     suspendEveryMs: random.pick([Infinity, Infinity, Infinity, 12_000]),
@@ -152,8 +198,9 @@ const NO_OTHER_FAULTS = {
 } as const;
 
 /**
- * Copies of disks, and nothing beside them that would make a copy take the place
- * of its original: that one has forgotten what the copy promised.
+ * Generates options with cloned disks. Other faults are disabled, because they
+ * could let a clone stand in for its original, which does not know what the
+ * clone acknowledged.
  */
 export function drawCopies(seed: number): NodeSimOptions {
   return {
@@ -165,7 +212,10 @@ export function drawCopies(seed: number): NodeSimOptions {
   };
 }
 
-/** Nodes that forget what was never synced, and few new leaders to notice it. */
+/**
+ * Generates options in which nodes lose unsynced writes. Other faults are
+ * disabled, so that the same leader usually has to detect the loss.
+ */
 export function drawUnsynced(seed: number): NodeSimOptions {
   return {
     ...drawOptions(seed),

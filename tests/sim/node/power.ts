@@ -1,26 +1,34 @@
 /**
- * Losses of power where syncs are left to the system: one node forgets what it had
- * not synced, while all others have what they acknowledged. That costs nothing
- * (docs/cluster.md, "What an acknowledgement promises"), although the last records
- * are on no more nodes than need be, and their leader may be cut off right then.
+ * Power loss under an fsync policy other than "always". One node loses its
+ * unsynced writes while all others have what they acknowledged.
+ *
+ * No record may be lost, even though the latest records are on a minimal
+ * majority and the leader may be isolated at the same moment. See "What an
+ * acknowledgement promises" in docs/cluster.md.
  */
 import type { SeededRandom } from "../world/random.ts";
 import type { NodeWorld } from "./node_world.ts";
 import type { SimNode } from "./sim_node.ts";
 
+/** How long some followers lag before the power loss. */
 const LATE_MS = 1_000;
+/** How long the leader is isolated after the power loss. */
 const CUT_MS = 5_000;
 
+/** The dependencies of `losePower`. */
 export interface PowerParts {
   readonly world: NodeWorld;
   readonly random: SeededRandom;
-  /** All members are up, and vote. */
+  /** Reports whether all members are running voters. */
   readonly isWhole: () => boolean;
-  /** No other disk may be lost for a while. */
+  /** Tells the nemesis not to lose another disk for a while. */
   readonly lost: () => void;
   readonly crash: (node: SimNode) => void;
 }
 
+/**
+ * Cuts the power of one follower, provided that the cluster can tolerate it.
+ */
 export function losePower(parts: PowerParts): void {
   const { world, random, lost } = parts;
   const nodes = [...world.nodes.values()]
@@ -44,7 +52,10 @@ export function losePower(parts: PowerParts): void {
   });
 }
 
-/** None has forgotten anything that it has not been given again. */
+/**
+ * Reports whether the cluster is healthy and every node has recovered any
+ * entries that it lost.
+ */
 function isRemembered(
   nodes: readonly SimNode[],
   { isWhole }: PowerParts,

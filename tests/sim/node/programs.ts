@@ -1,7 +1,7 @@
 /**
- * What programs do with the production client: one produces in a pipeline, one
- * produces single records without a key, one follows the log, one reads its end
- * and wants it fresh. Each compares what it is told with the truth.
+ * Workloads that use the production client: a pipelined producer, single
+ * produce requests, a consumer that follows the log, and consistent reads of
+ * the log's tail. All results go to the history checker.
  */
 import { isProglogError, outcomeOf } from "../../../core/errors.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
@@ -20,23 +20,27 @@ const READ_LAST_COUNT = 5;
 const utf8 = new TextEncoder();
 const text = new TextDecoder();
 
-/** A pipelined producer, with a new one after each that failed. */
+/**
+ * A workload that sends pipelined requests, and replaces its producer after
+ * each failure.
+ */
 export class ProducingProgram {
   readonly #machine: ClientMachine;
   #count = 0;
   #producer: Producer | undefined;
-  /** Requests without an answer: when each began. */
+  /** The requests in flight, with their start times. */
   readonly #open = new Set<{ readonly sinceMs: number }>();
 
   constructor(machine: ClientMachine) {
     this.#machine = machine;
   }
 
-  /** Has an answer to everything. */
+  /** Whether no request is in flight. */
   get isQuiet(): boolean {
     return this.#open.size === 0;
   }
 
+  /** Sends requests until the safety phase ends. */
   async run(): Promise<void> {
     const machine = this.#machine;
     while (machine.world.isStormy) {
@@ -45,7 +49,7 @@ export class ProducingProgram {
     }
   }
 
-  /** One request more, on the stream that there is. */
+  /** Sends one request without waiting for its response. */
   send(): void {
     const machine = this.#machine;
     const { world, random, nowMs } = machine;
@@ -74,7 +78,9 @@ export class ProducingProgram {
   }
 }
 
-/** Single requests that are never repeated by the program. */
+/**
+ * Sends one request at a time, without retrying, until the safety phase ends.
+ */
 export async function produceSingly(machine: ClientMachine): Promise<void> {
   const { world, client } = machine;
   for (let n = 1; world.isStormy; n++) {
@@ -86,7 +92,8 @@ export async function produceSingly(machine: ClientMachine): Promise<void> {
       world.truth.acknowledgedAll(values, accepted, floor);
     } catch (error) {
       if (!isProglogError(error)) throw error;
-      // It may have been appended: only the program could know what to do.
+      // If the outcome is unknown, the record may have been appended, and the
+      // client must not retry.
       if (outcomeOf(error) === "not_done") {
         for (const value of values) world.truth.refused(value);
         machine.failed("produce_single", sinceMs, error);
@@ -96,32 +103,43 @@ export async function produceSingly(machine: ClientMachine): Promise<void> {
   }
 }
 
-/** Follows the log from its beginning, over all that goes wrong. */
+/**
+ * A workload that follows the log from its start and checks that offsets are
+ * consecutive.
+ */
 export class FollowingProgram {
   readonly #machine: ClientMachine;
   readonly #end = new AbortController();
-  /** The offset that must come next; undefined: any, as all was trimmed. */
+  /**
+   * The next expected offset; undefined if the consumer starts at the earliest
+   * record.
+   */
   #next: number | undefined;
 
   constructor(machine: ClientMachine) {
     this.#machine = machine;
   }
 
+  /** The offset after the last record that was consumed. */
   get nextOffset(): number {
     return this.#next ?? 0;
   }
 
+  /** Makes `run` return. */
   stop(): void {
     this.#end.abort();
   }
 
+  /** Consumes until `stop` is called, restarting after each error. */
   async run(): Promise<void> {
     const machine = this.#machine;
     while (!this.#end.signal.aborted) {
       const sinceMs = machine.nowMs;
       try {
         await this.#follow();
-        if (!this.#end.signal.aborted) fail("Consumer: it ended by itself");
+        if (!this.#end.signal.aborted) {
+          fail("Consumer: the stream ended unexpectedly");
+        }
       } catch (error) {
         if (machine.isTrimmed(error)) this.#trimmed(error);
         else machine.failed("consume", sinceMs, error);
@@ -154,22 +172,26 @@ export class FollowingProgram {
     if (this.#next === undefined) return this.#machine.sawStart(baseOffset);
     if (baseOffset === this.#next) return;
     fail(
-      `Consumer: ${this.#machine.name} got ${baseOffset} after ${this.#next}`,
+      `Consumer: ${this.#machine.name} received offset ${baseOffset}, expected ${this.#next}`,
     );
   }
 
-  /** Retention went ahead of it: it goes on where the log begins. */
+  /**
+   * Restarts at the earliest record after a trim has overtaken the consumer.
+   */
   #trimmed(error: Error & { details: Readonly<Record<string, unknown>> }) {
     const lowest = Number(error.details["lowest_offset"]);
     if (this.#next !== undefined && lowest <= this.#next) {
-      fail(`Consumer: ${this.#machine.name} has read more: ${error.message}`);
+      fail(
+        `Consumer: the next offset of ${this.#machine.name} was not trimmed: ${error.message}`,
+      );
     }
     this.#machine.world.saw("client_trimmed");
     this.#next = undefined;
   }
 }
 
-/** The last records, as fresh as all that was acknowledged before. */
+/** Calls `readOnce` at random intervals until the safety phase ends. */
 export async function readFreshly(machine: ClientMachine): Promise<void> {
   while (machine.world.isStormy) {
     await machine.pause(READ_PAUSE_MAX_MS);
@@ -177,6 +199,10 @@ export async function readFreshly(machine: ClientMachine): Promise<void> {
   }
 }
 
+/**
+ * Reads the last records with a consistent read, which must see every record
+ * that was known when it began.
+ */
 export async function readOnce(machine: ClientMachine): Promise<void> {
   const { world, client, name, random } = machine;
   const consistency = random.pick(["leader", "linearizable"] as const);
@@ -199,10 +225,13 @@ export async function readOnce(machine: ClientMachine): Promise<void> {
   }
   world.saw(`client_read_${consistency}`);
   if (end !== undefined && end < floor) {
-    fail(`Stale read: ${name} read up to ${end}, before ${floor}`);
+    fail(
+      `Stale read: ${name} read up to offset ${end}, expected at least ${floor}`,
+    );
   }
 }
 
+/** Encodes values as a batch of records. */
 export function batchOf(values: readonly string[]) {
   const records = encodeRecords(
     values.map((value) => ({ value: utf8.encode(value) })),
@@ -210,6 +239,7 @@ export function batchOf(values: readonly string[]) {
   return { records, count: values.length };
 }
 
+/** Returns the offset and text value of each record in a batch. */
 export function recordsOf({ records, baseOffset }: ConsumeBatch) {
   return decodeRecords(records).map(({ value }, n) => ({
     offset: baseOffset + n,

@@ -1,7 +1,8 @@
 /**
- * Since when clients could reach a majority that could reach itself: what a
- * client may fail at, and what it may not. Looks several times a second, so an
- * interruption that is shorter is noticed by the life of the node it ended.
+ * Tracks how long a client has been able to reach a connected majority, which
+ * determines whether its requests may fail. The state is sampled several times
+ * a second. A restart between two samples is detected from the node's
+ * incarnation.
  */
 import { voterIds } from "../../../core/raft/configuration.ts";
 import type { NodeWorld } from "./node_world.ts";
@@ -9,18 +10,26 @@ import type { SimNode } from "./sim_node.ts";
 
 const LOOK_MS = 100;
 
+/** Tracks the reachability of the cluster from one client machine. */
 export class ReachWatch {
   readonly #world: NodeWorld;
   readonly #client: string;
-  /** Machines that the client was told of: of others it must hear from them. */
+  /**
+   * The machines in the client's configuration. It can discover others only
+   * through them.
+   */
   readonly #named: readonly string[];
-  /** Since when each pair, or node, is well, without a break. */
+  /**
+   * The time since which each node has been healthy, and each pair connected,
+   * without interruption.
+   */
   readonly #sinceMs = new Map<string, number>();
+  /** The keys of the nodes and pairs that were healthy at the last sample. */
   #seen = new Set<string>();
-  /** The voters that there were, and until when. */
+  /** Every set of voters that has been in effect. */
   readonly #electorates: Electorate[] = [];
 
-  /** `client` is the machine that the client runs on. */
+  /** `client` is the name of the client's machine. */
   constructor(world: NodeWorld, client: string) {
     this.#world = world;
     this.#client = client;
@@ -28,7 +37,10 @@ export class ReachWatch {
     this.#lookLater();
   }
 
-  /** Whether one majority was in reach of the client from then until now. */
+  /**
+   * Reports whether the same majority has been connected and reachable from the
+   * client since `sinceMs`.
+   */
   hadMajoritySince(sinceMs: number): boolean {
     this.#look();
     const electorates = this.#electorates
@@ -52,7 +64,10 @@ export class ReachWatch {
     });
   }
 
-  /** A leader that has moved is heard, and nobody can be sent to it yet. */
+  /**
+   * Reports whether some node of `group` does not know the leader's current
+   * address, and so cannot direct clients to it.
+   */
   #isLedFromNowhere(group: readonly SimNode[]): boolean {
     return [...this.#world.nodes.values()].some((leader) =>
       leader.replica?.isLeader &&
@@ -94,7 +109,8 @@ export class ReachWatch {
   }
 
   #isWell(node: SimNode): boolean {
-    // Who may have forgotten has no vote until it has heard a leader.
+    // A node that may have lost entries cannot vote until it has heard from a
+    // leader.
     return this.#world.isReachable(node) && node.trouble === undefined &&
       node.replica?.status().memory === "whole" &&
       this.#isJoined(this.#client, node.name);
@@ -111,7 +127,10 @@ export class ReachWatch {
       network.isOpen({ from: other, to: one });
   }
 
-  /** A majority of today was none before some of it had a vote. */
+  /**
+   * Records the current voter sets. A group counts as a majority only if it is
+   * one in every set since the request began.
+   */
   #noteVoters(): void {
     const { nowMs } = this.#world.events;
     for (const voters of this.#votersInForce()) {
@@ -125,8 +144,8 @@ export class ReachWatch {
   }
 
   /**
-   * Of the newest configuration that anybody has committed, and of those after it
-   * that are in a log only: who has one already goes by it.
+   * Returns the voters of the latest committed configuration and of all later
+   * ones. A node uses a configuration as soon as it is in its log.
    */
   #votersInForce(): readonly (readonly string[])[] {
     const all = [...this.#world.nodes.values()]
@@ -142,7 +161,7 @@ export class ReachWatch {
 
 interface Electorate {
   readonly voters: readonly string[];
-  /** When it was last seen in force. */
+  /** The last time that this set was in effect. */
   untilMs: number;
 }
 
@@ -156,14 +175,17 @@ function isMajorityOfAll(
   });
 }
 
-/** Gossip needs its time to tell that somebody has moved. */
+/**
+ * Reports whether gossip on `node` lists `other` as alive at its current
+ * address.
+ */
 function knows(one: SimNode, other: SimNode): boolean {
   return one.members().some(({ name, host, status }) =>
     name === other.name && host === other.address && status === "alive"
   );
 }
 
-/** A node that has restarted is another one. */
+/** Returns a key that identifies a node and changes when it restarts. */
 function nodeKey({ id, life }: SimNode): string {
   return `${id}/${life}`;
 }

@@ -1,7 +1,7 @@
 /**
- * Programs that compete for one cursor with the production client. Checked over
- * all of them: an epoch has one holder, a lease begins neither before what was
- * acknowledged as done nor behind what anybody had done, and nothing is skipped.
+ * A workload in which several subscribers compete for one cursor. Each lease
+ * epoch must have one holder. A lease must not start before the committed
+ * offset, and must not skip records that no subscriber has processed.
  */
 import { isProglogError } from "../../../core/errors.ts";
 import { fail } from "../world/fail.ts";
@@ -12,34 +12,45 @@ const LEASE_MS = 2_000;
 const WORK_MAX_MS = 400;
 const AGAIN_MS = 100;
 
-/** What is known of the cursor, whoever has it. */
+/** Checks the leases of the cursor across all subscribers. */
 export class CursorTruth {
-  /** Acknowledged as done. */
+  /** The offset after the last record whose commit was acknowledged. */
   committedEnd = 0;
-  /** Done by somebody, or gone from the log before. */
+  /** The offset after the last record that was processed or trimmed. */
   doneEnd = 0;
   readonly #holders = new Map<number, string>();
 
-  /** `floor`: `committedEnd` when the reader asked for the lease. */
+  /**
+   * Checks a new lease. `floor` is the value of `committedEnd` when the
+   * subscriber requested it.
+   */
   began(
     lease: { readonly epoch: number; readonly nextOffset: number },
     { name, floor }: { readonly name: string; readonly floor: number },
   ): void {
     const { epoch, nextOffset } = lease;
     const holder = this.#holders.get(epoch) ?? name;
-    if (holder !== name) fail(`Cursor: ${holder} and ${name} have ${epoch}`);
+    if (holder !== name) {
+      fail(`Cursor: ${holder} and ${name} both hold epoch ${epoch}`);
+    }
     this.#holders.set(epoch, name);
     if (nextOffset < floor) {
-      fail(`Cursor: back at ${nextOffset}, where ${floor} was done`);
+      fail(
+        `Cursor: a lease starts at offset ${nextOffset}, but ${floor} was committed`,
+      );
     }
   }
 
+  /** Records an acknowledged commit. */
   committed(end: number): void {
     this.committedEnd = Math.max(this.committedEnd, end);
   }
 }
 
-/** Reads, works, and says what is done; waits in line where another one reads. */
+/**
+ * A subscriber that processes and acknowledges records, and waits while another
+ * holds the lease.
+ */
 export class ReadingProgram {
   readonly #machine: ClientMachine;
   readonly #truth: CursorTruth;
@@ -50,10 +61,12 @@ export class ReadingProgram {
     this.#truth = truth;
   }
 
+  /** Makes `run` return. */
   stop(): void {
     this.#end.abort();
   }
 
+  /** Subscribes until `stop` is called, restarting after each error. */
   async run(): Promise<void> {
     const machine = this.#machine;
     while (!this.#end.signal.aborted) {
@@ -97,14 +110,15 @@ export class ReadingProgram {
       world.truth.saw({ offset, value: text.decode(value) }, name);
       truth.doneEnd = Math.max(truth.doneEnd, offset + 1);
       ack();
-      // Its work is done at once in the end: all that is left must be read.
+      // Do not pause in the liveness phase, in which all remaining records must
+      // be read.
       if (!world.isStormy || !random.chance(0.3)) continue;
       await this.#machine.pause(WORK_MAX_MS);
       if (random.chance(0.5)) {
         await records.flush();
         truth.committed(offset + 1);
       }
-      // It is done for now, and another one goes on.
+      // Release the lease, so that another subscriber takes over.
       if (random.chance(0.1)) break;
     }
   }

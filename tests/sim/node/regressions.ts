@@ -1,25 +1,51 @@
-/** Seeds that once broke a promise of whole nodes, and what it was. */
+// Seeds of the node simulator that found a bug in the past.
+
+/** The seeds, each with a description of its bug. */
 export const NODE_REGRESSIONS: readonly {
   readonly seed: number;
   readonly was: string;
 }[] = [
-  { seed: 122, was: "a founder that crashed early never had a cluster id" },
-  { seed: 165, was: "a founder that crashed early never had a cluster id" },
-  { seed: 27, was: "a client asked a dead connection and dialled no new one" },
-  { seed: 116, was: "a producer stayed on a server that was silent" },
-  { seed: 177, was: "a fresh read tried one follower after another" },
-  { seed: 7089, was: "claims to a name were passed on in a circle" },
-  { seed: 5341, was: "moved nodes kept each other's old addresses alive" },
-  { seed: 5167, was: "the others did not take over a moved leader's address" },
+  {
+    seed: 122,
+    was: "a bootstrapping node that crashed early never got a cluster ID",
+  },
+  {
+    seed: 165,
+    was: "a bootstrapping node that crashed early never got a cluster ID",
+  },
+  {
+    seed: 27,
+    was: "a client kept using a dead connection instead of dialing again",
+  },
+  { seed: 116, was: "a producer stayed connected to an unresponsive server" },
+  {
+    seed: 177,
+    was: "a consistent read was retried on one follower after another",
+  },
+  {
+    seed: 7089,
+    was: "conflicting claims to a node name were gossiped in a loop",
+  },
+  {
+    seed: 5341,
+    was: "nodes that had moved kept each other's old addresses alive",
+  },
+  {
+    seed: 5167,
+    was: "followers did not adopt the new address of a leader that had moved",
+  },
   {
     seed: 710101,
-    was: "a wiped node under another address told its name too seldom",
+    was: "a wiped node at a new address announced its name too rarely",
   },
-  { seed: 720008, was: "seeds that had been silent were called on too seldom" },
+  { seed: 720008, was: "unresponsive seeds were retried too rarely" },
   {
     seed: 9037,
     was:
-      "a node that was taken in drew an id for the cluster, before gossip told of it",
+      "a newly added node generated a cluster ID before gossip delivered the existing one",
   },
-  { seed: 7014, was: "the checker took a voter of later for one of before" },
+  {
+    seed: 7014,
+    was: "the checker counted a node as a voter before its promotion",
+  },
 ];

@@ -1,9 +1,9 @@
 /**
- * What a batch of seeds must have seen: one that lacks any of these proves less
- * than it seems to.
+ * The coverage requirements of the node simulator. A batch that never exercises
+ * an event gives no evidence about it.
  */
 
-/** Seen by any ten seeds. */
+/** Events that a batch of about ten seeds covers. */
 export const COMMON_SIGHTS: readonly string[] = [
   "blackout",
   "change_join",
@@ -53,7 +53,7 @@ export const COMMON_SIGHTS: readonly string[] = [
   "wipe",
 ];
 
-/** Seen by any hundred. */
+/** Events that take about a hundred seeds to cover. */
 export const RARE_SIGHTS: readonly string[] = [
   "another node uses this node's name: give one of them another --node-name",
   "change_leave",

@@ -1,6 +1,7 @@
 /**
- * Links between peers in the simulator, in place of sockets: the same hello, the
- * same refusals, "down" when nobody is at an address, and the next address then.
+ * Peer links for the node simulator, without sockets. Like the production
+ * links, they validate the hello, detect duplicate node IDs, report a link as
+ * down and fail over to a peer's next address.
  */
 import {
   type Hello,
@@ -17,35 +18,43 @@ import { concatBytes } from "../../../core/bytes.ts";
 import { fail } from "../world/fail.ts";
 import type { Life, Wire } from "./wire.ts";
 
-/** The process that speaks for a node: its connection lasts as long as it can. */
+/**
+ * The process that last sent a message under a node ID. Its connection counts
+ * as open while it is reachable.
+ */
 interface Speaker {
   readonly start: string;
   readonly life: Life;
-  /** When it said that it was about to stop. */
+  /** The time at which the process announced that it is leaving. */
   readonly leftMs: number | undefined;
 }
 
-/** The addresses of one peer, and which is in use. */
+/** The addresses of one peer. */
 interface Route {
   known: readonly string[];
-  /** As the peer says itself. */
+  /** The address that the peer advertised in its hello. */
   own: string | undefined;
+  /** The address to which messages are sent. */
   current: string;
   isDown: boolean;
 }
 
-/** "older": knows nothing of what peers say of leaves and copies. */
+/**
+ * The protocol version of a node. "older" does not send or handle notices of
+ * leaves and duplicate IDs.
+ */
 export type Version = "older" | "present";
 
+/** An implementation of `Links` on a simulated `Wire`. */
 export class SimLinks implements Links {
   readonly #options: PeerLinksOptions;
   readonly #wire: Wire;
   readonly #life: Life;
   readonly #onRefused: (reason: string) => void;
-  /** By node id. */
+  /** The sending process of each peer, by node ID. */
   readonly #speakers = new Map<string, Speaker>();
   readonly #routes = new Map<string, Route>();
-  /** Where a peer was when its last message came. */
+  /** The address in each peer's latest hello, by node ID. */
   readonly #heardAt = new Map<string, string>();
   readonly #version: Version;
   #isStopped = false;
@@ -67,8 +76,8 @@ export class SimLinks implements Links {
     place.wire.serveLinks(place.life, this);
   }
 
-  /** There is no listener to serve. */
-  readonly handler = (): never => fail("There are no sockets here");
+  /** Never called, because the simulator has no peer listener. */
+  readonly handler = (): never => fail("Simulated links have no sockets");
 
   isAuthenticated(): boolean {
     return true;
@@ -80,7 +89,10 @@ export class SimLinks implements Links {
     return this.#heardAt.get(id) === route.current ? route.current : undefined;
   }
 
-  /** All simulated nodes support the same feature level. */
+  /**
+   * Throws if any peer is rejected, since all simulated nodes support the same
+   * feature level.
+   */
   setRejected(reasons: ReadonlyMap<string, string>): void {
     for (const reason of reasons.values()) throw new Error(reason);
   }
@@ -150,7 +162,9 @@ export class SimLinks implements Links {
     this.#isStopped = true;
   }
 
-  /** The process at an address is gone, and its machine says so. */
+  /**
+   * Reports the peers at `address` as exited, as a refused connection would.
+   */
   peerEnded(address: string): void {
     if (this.#isStopped) return;
     for (const [id, { current }] of this.#routes) {
@@ -158,7 +172,10 @@ export class SimLinks implements Links {
     }
   }
 
-  /** Nobody is there, or somebody else: the next address is tried. */
+  /**
+   * Marks a peer as down and switches to its next address, after a delivery to
+   * `address` failed.
+   */
   #failed(to: string, address: string): void {
     const route = this.#routes.get(to);
     if (route === undefined || route.current !== address) return;
@@ -205,7 +222,10 @@ export class SimLinks implements Links {
     this.#speakers.set(from, { ...known, leftMs });
   }
 
-  /** As a connection that is open all the time, and asked about now and then. */
+  /**
+   * Returns the reason to reject `hello` if another reachable process uses the
+   * same node ID.
+   */
   #findDuplicate(hello: Hello): string | undefined {
     const speaker = this.#speakers.get(hello.from);
     if (speaker === undefined) return undefined;
@@ -215,7 +235,7 @@ export class SimLinks implements Links {
     return findDuplicate(hello, [{ start, address, lastReceivedMs }], 0);
   }
 
-  /** The process that was there before hears of the other one, too. */
+  /** Notifies the process that first used the node ID of the duplicate. */
   #tellFirst({ from, address }: Hello): void {
     const life = this.#speakers.get(from)?.life;
     if (life === undefined || this.#version === "older") return;
@@ -226,13 +246,17 @@ export class SimLinks implements Links {
     });
   }
 
+  /** Notifies this process that peer `by` rejected it as a duplicate. */
   #doubled(reason: string, by: Life): void {
     this.#wire.message(by, this.#life.address, (links) => {
       if (links === this) this.#options.onDuplicateId?.(reason);
     });
   }
 
-  /** The peer says where it is: one that has moved is followed at once. */
+  /**
+   * Records the address in a hello. If the peer has moved, the route switches
+   * immediately.
+   */
   #introduce({ from, address }: Hello): void {
     this.#heardAt.set(from, address);
     const route = this.#routes.get(from);

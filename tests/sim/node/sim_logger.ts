@@ -1,8 +1,12 @@
-/** Log lines of an agent as values: what the trace shows and checkers look at. */
+/** A logger that passes messages to a callback, for traces and checkers. */
 import type { LogFields, Logger } from "../../../net/telemetry/logger.ts";
 
 type Take = (message: string, fields: LogFields) => void;
 
+/**
+ * Returns a logger that calls `onMessage` for every message above debug level,
+ * with `baseFields` added.
+ */
 export function simLogger(take: Take, own: LogFields = {}): Logger {
   const line = (message: string, fields: LogFields = {}) =>
     take(message, { ...own, ...fields });
@@ -15,7 +19,7 @@ export function simLogger(take: Take, own: LogFields = {}): Logger {
   };
 }
 
-/** For one line of the trace. */
+/** Formats log fields as "name=value" pairs on one line. */
 export function renderFields(fields: LogFields): string {
   return Object.entries(fields)
     .map(([name, value]) => `${name}=${value}`)

@@ -1,7 +1,7 @@
 /**
- * Connections of clients and forwarders in the simulator: bytes in order, sent
- * again while a link is cut, refused by machines that no longer know of them,
- * and swallowed by machines that are off. Real gRPC machines run over it.
+ * Simulated TCP for the gRPC connections of clients and forwarding nodes. Bytes
+ * arrive in order and are retransmitted during a partition. A restarted machine
+ * resets old connections, and a machine that is off does not respond.
  */
 import { ProglogError } from "../../../core/errors.ts";
 import type { Identity } from "../../../certs/subject.ts";
@@ -13,23 +13,27 @@ import type { Life } from "./wire.ts";
 import { EventEmitter } from "node:events";
 import type { Socket } from "node:net";
 
-/** What a server does with a new connection. */
+/** A server's handler for new connections. */
 export type Accept = (
   socket: SimSocket,
   peer: { readonly identity: Identity; readonly address: string },
 ) => void;
 
+/** The dependencies of `Tcp`. */
 export interface TcpParts {
   readonly events: EventQueue;
   readonly network: Pick<Network<() => void>, "isOpen">;
   readonly random: SeededRandom;
-  /** Chance of a segment to be lost, and then sent again. */
+  /**
+   * Returns the current probability that a segment is lost and retransmitted.
+   */
   readonly loss: () => number;
 }
 
+/** The parameters of a connection attempt. */
 export interface TcpDial {
   readonly life: Life;
-  /** Host of the server. */
+  /** The IP address of the server. */
   readonly address: string;
   readonly identity: Identity;
   readonly timeoutMs: number;
@@ -43,30 +47,39 @@ export interface TcpEnd {
 
 const DELAY_MAX_MS = 3;
 const SYN_RETRY_MS = 1_000;
-/** Chance that a machine dies with its process and tells nobody. */
+/**
+ * Probability that a crash takes the machine down too, so that no connection is
+ * reset.
+ */
 const SILENT_DEATH = 0.5;
 
+/** The listeners and connections of all simulated machines. */
 export class Tcp {
   readonly #parts: TcpParts;
-  /** Who is switched on, by address. */
+  /** The running process at each address. */
   readonly #powered = new Map<string, Life>();
   readonly #accepting = new Map<Life, Accept>();
   readonly #ends = new Map<Life, Set<SimSocket>>();
-  /** Addresses of machines that are on, with no process. */
+  /**
+   * The addresses of machines that are on but have no process, and so refuse
+   * connections.
+   */
   readonly #refusing = new Set<string>();
 
   constructor(parts: TcpParts) {
     this.#parts = parts;
   }
 
+  /** Registers a process that has started. */
   plugIn(life: Life): void {
     this.#powered.set(life.address, life);
     this.#refusing.delete(life.address);
   }
 
   /**
-   * The life is over: its connections are, and the others may not notice, unless
-   * the process ended in order. Says whether they do.
+   * Unregisters the process at `address` and ends its connections. With mode
+   * "reset", peers receive a reset; with "random", they may receive nothing.
+   * Returns which of the two happened.
    */
   unplug(address: string, how: "any" | "told"): "silent" | "told" {
     const life = this.#powered.get(address);
@@ -82,12 +95,18 @@ export class Tcp {
     return death;
   }
 
+  /**
+   * Accepts connections for a process. Returns a function that stops listening.
+   */
   listen(life: Life, accept: Accept): () => void {
     this.#accepting.set(life, accept);
     return () => this.#accepting.delete(life);
   }
 
-  /** Rejects with `unavailable` when nobody answers in time. */
+  /**
+   * Opens a connection. Rejects with `unavailable` if it is refused or times
+   * out.
+   */
   dial(dial: TcpDial): Promise<SimSocket> {
     const { promise, resolve, reject } = Promise.withResolvers<SimSocket>();
     const { events } = this.#parts;
@@ -99,7 +118,7 @@ export class Tcp {
     };
     events.after(
       dial.timeoutMs,
-      () => end(() => reject(cannot(dial, "no answer in time"))),
+      () => end(() => reject(cannot(dial, "connection timed out"))),
     );
     const knock = (): void => {
       if (isOver) return;
@@ -157,7 +176,7 @@ export class Tcp {
     });
   }
 
-  /** What is at the address that a life had. */
+  /** Reports which process now has the address of `instance`. */
   #placeOf(life: Life): "same" | "other" | "nobody" {
     const now = this.#powered.get(life.address);
     if (now === life) return "same";
@@ -188,12 +207,12 @@ function cannot({ address }: TcpDial, reason: string): ProglogError {
   );
 }
 
-/** More than this is not taken without a "drain". */
+/** The send buffer size, above which `write` signals back-pressure. */
 const BUFFER_BYTES = 64 * 1024;
 
 /**
- * A socket without a system under it: as much of node:net's as a socket pump
- * uses, over two lanes of simulated TCP.
+ * A simulated socket that implements the subset of `net.Socket` that a socket
+ * pump uses.
  */
 class SimSocket extends EventEmitter {
   #out: TcpLane | undefined;
@@ -206,7 +225,7 @@ class SimSocket extends EventEmitter {
     this.#out = out;
   }
 
-  /** For those who want one of node:net. */
+  /** This socket, typed as a `net.Socket`. */
   get asSocket(): Socket {
     return this as unknown as Socket;
   }
@@ -248,7 +267,10 @@ class SimSocket extends EventEmitter {
     this.emit("close");
   }
 
-  /** The process is gone; "silent": its machine is, too. */
+  /**
+   * Ends the socket because its process has crashed. The peer receives a reset
+   * unless `mode` is "silent".
+   */
   die(how: "silent" | "told"): void {
     this.#isDestroyed = true;
     this.removeAllListeners();
@@ -256,12 +278,14 @@ class SimSocket extends EventEmitter {
     else this.#out?.die();
   }
 
+  /** Emits "drain" if a write was blocked. */
   drained(): void {
     if (!this.#isBlocked || this.#isDestroyed) return;
     this.#isBlocked = false;
     this.emit("drain");
   }
 
+  /** Handles a segment from the peer. */
   take(segment: Segment): void {
     if (this.#isDestroyed) return;
     if (this.#isPaused) return void this.#held.push(segment);

@@ -1,18 +1,19 @@
 /**
- * One direction of a simulated connection: what is written arrives in order, or
- * is tried again with growing pauses while there is no way.
+ * One direction of a simulated TCP connection. Segments arrive in order, and
+ * are retransmitted with exponential backoff while the peer is unreachable.
  */
 import type { EventQueue } from "../world/event_queue.ts";
 import type { TcpEnd } from "./tcp.ts";
 
+/** Data, a FIN ("end") or an RST ("reset"). */
 export type Segment = Uint8Array | "end" | "reset";
 
 interface LaneParts {
   readonly events: EventQueue;
-  /** Whether what is sent now arrives. */
+  /** Reports whether a segment that is sent now would arrive. */
   readonly isOpen: () => boolean;
   readonly delayMs: () => number;
-  /** Who has the address of the other end now. */
+  /** Reports which process now has the receiver's address. */
   readonly place: () => "same" | "other" | "nobody";
   readonly from: TcpEnd;
   readonly to: TcpEnd;
@@ -21,6 +22,7 @@ interface LaneParts {
 const RETRY_FIRST_MS = 200;
 const RETRY_MAX_MS = 2_000;
 
+/** The send queue of one end of a connection. */
 export class TcpLane {
   readonly #parts: LaneParts;
   #queue: { readonly atMs: number; readonly segment: Segment }[] = [];
@@ -34,10 +36,12 @@ export class TcpLane {
     this.#parts = parts;
   }
 
+  /** The number of bytes that are sent but not yet delivered. */
   get queuedBytes(): number {
     return this.#queuedBytes;
   }
 
+  /** Queues a segment for delivery after a random delay. */
   send(segment: Segment): void {
     if (this.#isDead) return;
     const { events, delayMs } = this.#parts;
@@ -47,12 +51,13 @@ export class TcpLane {
     this.#arm();
   }
 
-  /** Nothing that is still here goes anywhere. */
+  /** Discards all queued and future segments. */
   die(): void {
     this.#isDead = true;
     this.#queue = [];
   }
 
+  /** Schedules the next delivery attempt, unless one is already scheduled. */
   #arm(): void {
     const [first] = this.#queue;
     if (this.#isArmed || first === undefined) return;
@@ -94,7 +99,10 @@ export class TcpLane {
     to.life.run(() => to.socket.take(segment));
   }
 
-  /** Another life answers at the address, and knows of no such connection. */
+  /**
+   * Resets the connection because a different process now has the receiver's
+   * address.
+   */
   #refused(): void {
     const { from } = this.#parts;
     this.die();

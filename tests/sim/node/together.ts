@@ -1,16 +1,22 @@
 /**
- * Whether all living nodes are one cluster: one leader, each of them a voter and
- * nobody else a member, at their present addresses, with one cluster id, the
- * same log, and gossip that shows all of them alive.
+ * The convergence conditions of the node simulator. A converged cluster has one
+ * leader and one cluster ID. Its voters are exactly the live nodes, at their
+ * current addresses. All have the same log, and gossip shows all of them as
+ * alive.
  */
 import { voterIds } from "../../../core/raft/configuration.ts";
 import type { NodeWorld } from "./node_world.ts";
 import type { SimNode } from "./sim_node.ts";
 
-/** Fewer living voters keep the one that is gone (core/cluster/removal.ts). */
+/**
+ * With fewer live voters, a departed one is not removed (see
+ * core/cluster/removal.ts).
+ */
 const KEPT_BELOW = 3;
 
-/** What is not yet so; undefined when all is. */
+/**
+ * Returns the reason why `nodes` have not converged, or undefined if they have.
+ */
 export function whyApart(
   world: NodeWorld,
   nodes: readonly SimNode[],
@@ -22,8 +28,9 @@ export function whyApart(
 }
 
 /**
- * Less than all that: every living node votes and has the log. Who is gone may
- * still be a member, as its time of grace is not over.
+ * Returns the reason why not all `nodes` are caught-up voters, or undefined if
+ * they are. This is weaker than convergence: a departed node may still be a
+ * member during its grace period.
  */
 export function whyNotServing(
   world: NodeWorld,
@@ -32,12 +39,12 @@ export function whyNotServing(
   const down = nodes.find((node) => !world.isReachable(node));
   if (down !== undefined) return `${down.id} has not started`;
   const leader = leaderOf(nodes);
-  if (leader === undefined) return "nobody leads, or more than one";
+  if (leader === undefined) return "there is not exactly one leader";
   const voters = voterIds(
     leader.replica?.status().configuration ?? { members: [] },
   );
   const other = nodes.find(({ nodeId }) => !voters.includes(nodeId ?? ""));
-  if (other !== undefined) return `${other.id} is no voter`;
+  if (other !== undefined) return `${other.id} is not a voter`;
   return first(nodes, (node) => whyNotIn(node, leader));
 }
 
@@ -54,7 +61,7 @@ function whyNotMembers(
   const status = leader.replica?.status();
   if (status === undefined) return "the leader is gone";
   const { members } = status.configuration;
-  // One that left for good stays a voter where too few others are left.
+  // A node that left permanently stays a voter if too few others remain.
   const gone = new Set(
     [...world.nodes.values()].filter(({ name }) => world.gone.has(name))
       .map(({ lastNodeId }) => lastNodeId),
@@ -94,6 +101,7 @@ function whyNotInGossip(
   return have === want ? undefined : `${node.id} sees [${have}], not [${want}]`;
 }
 
+/** Returns the first problem that `findProblem` reports for any of `values`. */
 function first<T>(
   values: readonly T[],
   why: (value: T) => string | undefined,

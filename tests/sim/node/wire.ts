@@ -1,7 +1,7 @@
 /**
- * What whole nodes send each other: packets and streams of gossip, messages
- * between peers. Addresses are of machines, and may move; what is sent to one
- * reaches whoever has it by then.
+ * The transport between simulated nodes: gossip packets, gossip streams and
+ * peer messages. Machines can change their address, and a message goes to the
+ * process that has the address when it is sent.
  */
 import type { Endpoint } from "../../../core/address.ts";
 import type {
@@ -15,14 +15,18 @@ import type { Network } from "../world/network.ts";
 import type { SeededRandom } from "../world/random.ts";
 import type { SimLinks } from "./sim_links.ts";
 
-/** One life of a node on a machine: what is meant for it ends with it. */
+/** One process on a simulated machine, from its start until it stops. */
 export interface Life {
   readonly machine: string;
   readonly address: string;
-  /** Does it on the machine: now, or when it is no longer paused; or never. */
+  /**
+   * Runs `work` in the process. It is deferred while the process is paused, and
+   * dropped if it has stopped.
+   */
   run(work: () => void): void;
 }
 
+/** A running process and its handlers. */
 interface Served {
   readonly life: Life;
   gossip: TransportHandler | undefined;
@@ -37,6 +41,7 @@ interface WireParts {
 
 const STREAM_DELAY_MAX_MS = 3;
 
+/** Routes gossip and peer traffic by address over a simulated `Network`. */
 export class Wire {
   readonly #served = new Map<string, Served>();
   readonly #parts: WireParts;
@@ -45,12 +50,16 @@ export class Wire {
     this.#parts = parts;
   }
 
+  /** Registers a process that has started. */
   plugIn(life: Life): void {
     const { address } = life;
     this.#served.set(address, { life, gossip: undefined, links: undefined });
   }
 
-  /** The links of the others break where they are told, and find nobody there. */
+  /**
+   * Unregisters the process at `address`. Unless `exit` is "silent", reachable
+   * peers see their links to it reset.
+   */
   unplug(address: string, death: "silent" | "told"): void {
     const ended = this.#served.get(address);
     this.#served.delete(address);
@@ -65,19 +74,23 @@ export class Wire {
     }
   }
 
+  /** Registers the peer links of a process. */
   serveLinks(life: Life, links: SimLinks): void {
     const served = this.#served.get(life.address);
     if (served?.life === life) served.links = links;
   }
 
-  /** Whether both run, and the first can reach the second. */
+  /** Reports whether both processes are running and `from` can reach `to`. */
   isOpen(from: Life, to: Life): boolean {
     const isUp = (life: Life) => this.#served.get(life.address)?.life === life;
     const link = { from: from.machine, to: to.machine };
     return isUp(from) && isUp(to) && this.#parts.network.isOpen(link);
   }
 
-  /** Sends to the links that are at `address`; "refused" when nobody is. */
+  /**
+   * Sends a message that calls `arrive` with the links at `address`. Returns
+   * "refused" if no process is there.
+   */
   message(
     life: Life,
     address: string,
@@ -93,6 +106,7 @@ export class Wire {
     return "sent";
   }
 
+  /** Registers the gossip handler of a process and returns its transport. */
   listen(
     life: Life,
     local: Endpoint,
@@ -154,7 +168,10 @@ export class Wire {
     };
   }
 
-  /** In order, as a connection does; a cut that it meets ends it in silence. */
+  /**
+   * Delivers in order, like a TCP stream. A partition silently breaks the
+   * stream.
+   */
   #carry(way: { from: End; to: End }, arrive: () => void): void {
     const link = { from: way.from.life.machine, to: way.to.life.machine };
     const { network } = this.#parts;
@@ -176,9 +193,11 @@ export class Wire {
 interface End {
   life: Life;
   handler: StreamHandler | undefined;
-  /** When what was sent to it last arrives. */
+  /** The arrival time of the last delivery to this end. */
   lastMs: number;
 }
 
+/** A stream that discards all writes. */
 const SILENT: GossipStream = { write() {}, end() {} };
+/** The receiver of a broken stream, which drops all deliveries. */
 const GONE: Life = { machine: "", address: "", run() {} };

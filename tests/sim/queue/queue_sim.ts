@@ -1,7 +1,7 @@
 /**
- * Simulated workers of one work queue on a virtual clock: they die, hang, answer late
- * and twice, and leaders change while commands are on their way. The queue, its
- * replicated state and the log are the real ones. Each seed is one history.
+ * A deterministic simulator for one work queue. Workers crash, hang, and report
+ * results late or twice, and the leader changes while commands are in flight.
+ * The queue, its replicated state and the log are production code.
  */
 import assert from "node:assert/strict";
 import { encodeQueueCommand } from "../../../core/cluster/queue_commands.ts";
@@ -26,17 +26,23 @@ const JOBS = 300;
 const KEYS = 6;
 const WORKERS = 4;
 const ATTEMPTS_MAX = 2;
-/** How long workers and leaders fail; then all jobs must end. */
+/** Duration of the safety phase, in which workers and leaders fail. */
 const TROUBLE_MS = 15_000;
+/** Maximum duration of the liveness phase, in which all jobs must finish. */
 const PEACE_MS = 120_000;
+/** The number of trace lines that a failure shows. */
 const EVENTS_MAX = 40;
 
-/** What was seen in a run: a test asks for each of them. */
+/** The number of times that each kind of event occurred in a run. */
 export type Sights = Record<
   "leaders" | "deaths" | "hangs" | "lostResponses" | "letters",
   number
 >;
 
+/**
+ * Runs the simulator with one seed and returns its coverage. Throws if an
+ * invariant is violated.
+ */
 export async function runQueueSeed(seed: number): Promise<Sights> {
   const { log, time } = await makeLogService();
   const sim = new QueueSim(log, time, new SeededRandom(seed));
@@ -44,7 +50,7 @@ export async function runQueueSeed(seed: number): Promise<Sights> {
     await sim.run();
     return sim.sights;
   } catch (error) {
-    const replay = `TEST_SEED=${seed} replays it`;
+    const replay = `replay with TEST_SEED=${seed}`;
     throw new Error(`Queue seed ${seed}, ${replay}: ${error}`, {
       cause: error,
     });
@@ -54,6 +60,7 @@ export async function runQueueSeed(seed: number): Promise<Sights> {
   }
 }
 
+/** The nemesis and the checker of one run. */
 export class QueueSim {
   readonly time: VirtualTime;
   readonly random: SeededRandom;
@@ -65,21 +72,23 @@ export class QueueSim {
     letters: 0,
   };
   readonly #log: Replica;
-  /** Which worker runs a job of a key. */
+  /** The worker that is running a job, by job key. */
   readonly #running = new Map<number, string>();
   readonly #done = new Set<number>();
-  /** How often each job has failed by itself, and how often it was lost. */
+  /** The number of attempts that each job has used by failing, by offset. */
   readonly #failures = new Map<number, number>();
+  /** The number of times that a worker has lost each job, by offset. */
   readonly #losses = new Map<number, number>();
   #workers: SimWorker[] = [];
   #workerCount = 0;
-  /** Of leaders. */
+  /** Incremented on every leader change. */
   #term = 0;
-  /** Commands that the log is applying. */
+  /** The number of commands that the log is applying. */
   #applying = 0;
   #failure: string | undefined;
   readonly #events: string[] = [];
   queues: LeaderQueues;
+  /** Whether the faults have ended. */
   isPeace = false;
 
   constructor(log: Replica, time: VirtualTime, random: SeededRandom) {
@@ -89,6 +98,7 @@ export class QueueSim {
     this.queues = this.#newLeader();
   }
 
+  /** Runs both phases and checks the result. */
   async run(): Promise<void> {
     await this.#addJobs();
     for (let n = 0; n < WORKERS; n++) this.#addWorker();
@@ -131,6 +141,7 @@ export class QueueSim {
     assert.ok((await this.time.settled(opened)).ok);
   }
 
+  /** Returns the key of the job at `offset`. */
   keyOf(offset: number): number {
     return 1 + offset * 7 % KEYS;
   }
@@ -146,14 +157,17 @@ export class QueueSim {
     this.#addWorker();
   }
 
-  /** At the leader of now. */
+  /** The queue on the current leader. */
   get queue(): LeaderQueue {
     const state = this.#log.sections.queues.get(QUEUE);
     assert.ok(state);
     return this.queues.open(state);
   }
 
-  /** A worker begins with a job: nobody else may have one of its key. */
+  /**
+   * Records that a worker starts a job, and checks that no other job with its
+   * key is running.
+   */
   begin(worker: string, offset: number): void {
     const key = this.keyOf(offset);
     const other = this.#running.get(key);
@@ -164,7 +178,7 @@ export class QueueSim {
     this.#running.set(key, worker);
   }
 
-  /** What happened last is shown for a failure. */
+  /** Adds a line to the trace, whose last lines are shown on failure. */
   note(event: string): void {
     if (this.#failure !== undefined) return;
     this.#events.push(`${this.time.monotonicMs()} ms: ${event}`);
@@ -176,18 +190,20 @@ export class QueueSim {
     throw new Error([this.#failure, ...this.#events].join("\n"));
   }
 
-  /** It does nothing for this job any more. */
+  /** Records that a worker has stopped running a job. */
   end(worker: string, offset: number): void {
     const key = this.keyOf(offset);
     if (this.#running.get(key) === worker) this.#running.delete(key);
   }
 
+  /** Records the outcome of one attempt. */
   ran(offset: number, outcome: "done" | "retry" | "dead"): void {
     if (outcome === "done") return void this.#done.add(offset);
     const used = outcome === "dead" ? ATTEMPTS_MAX : 1;
     this.#failures.set(offset, (this.#failures.get(offset) ?? 0) + used);
   }
 
+  /** Records that a worker lost a job. */
   lost(offset: number): void {
     this.#losses.set(offset, (this.#losses.get(offset) ?? 0) + 1);
   }
@@ -197,7 +213,7 @@ export class QueueSim {
     this.note(`leader ${this.#term}`);
     this.sights.leaders += 1;
     this.queues.close();
-    // A new leader has applied all that the last one committed.
+    // A new leader has applied everything that the previous one committed.
     await this.time.until(() => this.#applying === 0);
     this.queues = this.#newLeader();
   }
@@ -242,7 +258,10 @@ export class QueueSim {
     };
   }
 
-  /** A leader that is replaced meanwhile loses its entry, or does not hear of it. */
+  /**
+   * Runs `apply` with random delays before and after it. If the leader changes
+   * before, the entry is lost. If it changes after, the outcome is unknown.
+   */
   async #commit<T>(term: number, apply: () => Promise<T>): Promise<T> {
     await this.#pause();
     if (term !== this.#term) throw new ProglogError("not_leader", "Replaced");
@@ -258,11 +277,18 @@ export class QueueSim {
     return new Promise((resolve) => this.time.after(delayMs, resolve));
   }
 
-  /** Every job is done, or has one dead letter that its own failures explain. */
+  /**
+   * Checks that every job is done, or has exactly one dead letter and has used
+   * all its attempts.
+   */
   #check(): void {
     const letters = this.#letters();
     this.sights.letters = letters.length;
-    assert.equal(new Set(letters).size, letters.length, `twice in ${letters}`);
+    assert.equal(
+      new Set(letters).size,
+      letters.length,
+      `duplicate dead letter in ${letters}`,
+    );
     const ended = new Set([...this.#done, ...letters]);
     const lost = Array.from({ length: JOBS }, (_, n) => n)
       .filter((offset) => !ended.has(offset));
@@ -277,6 +303,7 @@ export class QueueSim {
     }
   }
 
+  /** Returns the job offsets of all dead letters. */
   #letters(): number[] {
     const id = this.#log.sections.logs.findId("default.dead");
     if (id === undefined) return [];

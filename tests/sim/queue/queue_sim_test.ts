@@ -1,10 +1,12 @@
+// Runs the work queue simulator. `QUEUE_SIM_SEEDS` sets the number of seeds.
+
 import assert from "node:assert/strict";
 import { SEED } from "../../support/seed.ts";
 import { runQueueSeed, type Sights } from "./queue_sim.ts";
 
 const SEEDS = Number(Deno.env.get("QUEUE_SIM_SEEDS") ?? 15);
 
-Deno.test("a queue: every job ends once, alone of its key, whatever workers and leaders do", async () => {
+Deno.test("a queue finishes every job and runs one job per key at a time, despite worker and leader failures", async () => {
   const seen: Sights = {
     leaders: 0,
     deaths: 0,

@@ -1,4 +1,7 @@
-/** One worker of queue_sim.ts: follows the rules of a client, and has bad luck. */
+/**
+ * A worker of the queue simulator. It follows the client's protocol, and can
+ * crash, hang and lose responses.
+ */
 import { ProglogError } from "../../../core/errors.ts";
 import type { LeaderQueue } from "../../../net/service/queues/leader_queue.ts";
 import type {
@@ -13,17 +16,21 @@ const LEASE_MS = 1_000;
 interface OwnJob {
   readonly attempt: number;
   readonly epoch: number;
-  /** Undefined while it runs. */
+  /** The job's result; undefined while it is running. */
   result: JobResult | undefined;
 }
 
+/** A simulated worker, which connects as soon as it is created. */
 export class SimWorker {
   readonly #sim: QueueSim;
   readonly #name: string;
   readonly #jobs = new Map<number, OwnJob>();
   #link: WorkerLink | undefined;
   #queue: LeaderQueue | undefined;
-  /** Then others may have its jobs. */
+  /**
+   * The time at which the lease expires and other workers may get this worker's
+   * jobs.
+   */
   #leaseEndMs = 0;
   #isDead = false;
   #hangsUntilMs = 0;
@@ -35,10 +42,13 @@ export class SimWorker {
     this.#live();
   }
 
-  /** As kill -9 does; sometimes no connection tells the leader. */
+  /**
+   * Kills the worker, like `kill -9`. Sometimes the leader does not see its
+   * connection close.
+   */
   die(): void {
     this.#isDead = true;
-    this.#sim.note(`${this.#name} dies with ${[...this.#jobs.keys()]}`);
+    this.#sim.note(`${this.#name} crashes with ${[...this.#jobs.keys()]}`);
     for (const offset of this.#jobs.keys()) {
       this.#sim.end(this.#name, offset);
       this.#sim.lost(offset);
@@ -50,7 +60,7 @@ export class SimWorker {
     this.#queue?.left(this.#name, link, how);
   }
 
-  /** Says nothing for a time, and works on. */
+  /** Stops all communication for a random time. Running jobs continue. */
   hang(): void {
     const { time, random, sights } = this.#sim;
     sights.hangs += 1;
@@ -59,12 +69,12 @@ export class SimWorker {
     this.#sim.note(`${this.#name} hangs for ${forMs} ms`);
   }
 
-  /** For how long it says nothing from now on. */
+  /** The remaining duration of the current hang, or 0. */
   get #silentMs(): number {
     return Math.max(0, this.#hangsUntilMs - this.#sim.time.monotonicMs());
   }
 
-  /** Signs of life. */
+  /** Sends periodic heartbeats, which extend the lease. */
   #live(): void {
     if (this.#isDead) return;
     const { time } = this.#sim;
@@ -134,7 +144,10 @@ export class SimWorker {
     time.after(this.#silentMs + random.below(300), () => void this.#connect());
   }
 
-  /** Sometimes the connection breaks with the response in flight. */
+  /**
+   * Starts the jobs of a response. Sometimes the connection breaks while the
+   * response is in flight.
+   */
   #receive(link: WorkerLink, jobs: readonly HandedJob[]): void {
     const { random, time, isPeace } = this.#sim;
     if (isPeace || this.#link !== link || !random.chance(0.05)) {
@@ -149,7 +162,7 @@ export class SimWorker {
   }
 
   #begin(link: WorkerLink, { offset, attempt, epoch }: HandedJob): void {
-    // What is sent to a process that is not there arrives nowhere.
+    // A job that is sent to a dead worker or over an old connection is lost.
     if (this.#isDead || this.#link !== link) return this.#sim.lost(offset);
     const { time, random } = this.#sim;
     const job: OwnJob = { attempt, epoch, result: undefined };
@@ -161,7 +174,8 @@ export class SimWorker {
       const result = { offset, attempt, epoch, outcome };
       this.#sim.ran(offset, outcome);
       if (this.#jobs.get(offset) !== job) {
-        // Too late. A real worker knows if the job has come to it again.
+        // The job was revoked. Sometimes report the late result anyway, unless
+        // the job has been assigned to this worker again.
         const isSent = !this.#jobs.has(offset) && random.chance(0.5);
         if (isSent) this.#queue?.settle(this.#name, [result]);
         return;
@@ -203,6 +217,7 @@ export class SimWorker {
     this.#jobs.delete(offset);
   }
 
+  /** Abandons all jobs because the lease has expired. */
   #loseAll(): void {
     const hadJobs = this.#jobs.size > 0;
     if (hadJobs) this.#sim.note(`${this.#name} loses its lease`);
@@ -210,7 +225,8 @@ export class SimWorker {
       this.#forget(offset);
       this.#sim.lost(offset);
     }
-    // As the client does: the next call settles who holds what.
+    // Reconnect, as the client does. The next join reconciles which jobs the
+    // worker holds.
     const [link, queue] = [this.#link, this.#queue];
     if (link === undefined || !hadJobs) return;
     this.#reconnect(link);

@@ -1,7 +1,7 @@
 /**
- * The invariants of Raft (paper, figure 3), checked after every event against
- * one truth: what any node was seen to commit, vote or write. The first breach
- * ends the run with a `Violation`.
+ * The safety invariants of Raft (figure 3 of the paper). After every event,
+ * they are checked against everything that any node has committed, voted for or
+ * written. The first failure ends the run with a `Violation`.
  */
 import type { Message } from "../../../core/raft/messages.ts";
 import type { RaftEvent, ReadState } from "../../../core/raft/ready.ts";
@@ -16,24 +16,30 @@ import { fail } from "../world/fail.ts";
 
 interface Committed {
   readonly entry: MemoryEntry;
-  /** Term of the node that was first seen to commit it. */
+  /** The term of the first node that committed the entry. */
   readonly byTerm: number;
 }
 
 /**
- * "effects": only what a client, a disk or another node could notice; not the
- * rules that a decision follows inside of one node.
+ * Selects the invariants to check. "effects" checks only those that a client, a
+ * disk or another node could observe. "all" adds the rules that a node follows
+ * internally.
  */
 export type Rules = "all" | "effects";
 
+/** Checks the output of all nodes of a cluster against Raft's invariants. */
 export class Checker {
   readonly reads = new ReadChecker();
   readonly #rules: Rules;
   readonly #elections = new ElectionChecker();
   readonly #leaders = new Map<number, string>();
   readonly #votes = new Map<string, string>();
-  /** What an (index, term) stands for, and the term before it. */
+  /**
+   * The content of each entry and the term of its predecessor, keyed by
+   * "index/term".
+   */
   readonly #written = new Map<string, string>();
+  /** The highest durable term of each node. */
   readonly #terms = new Map<string, number>();
   #committed: Committed[] = [];
 
@@ -41,15 +47,20 @@ export class Checker {
     this.#rules = rules;
   }
 
-  /** Entries that any node knows to be committed: 1 to this. */
+  /** The highest index that any node has committed. */
   get committedIndex(): number {
     return this.#committed.length;
   }
 
+  /** The committed entries, starting at index 1. */
   get committed(): readonly MemoryEntry[] {
     return this.#committed.map(({ entry }) => entry);
   }
 
+  /**
+   * Checks a Ready of `node`. `committedBefore` is the node's commit index at
+   * its previous Ready.
+   */
   decided(node: MemoryNode, ready: NodeReady, committedBefore: number): void {
     this.#checkTerm(node, ready);
     this.#checkWrites(node, ready);
@@ -61,53 +72,66 @@ export class Checker {
     for (const read of ready.readStates) this.reads.answered(node.id, read);
   }
 
+  /** Checks a message that `node` is about to send. */
   sent(node: MemoryNode, message: Message): void {
     this.#checkPromise(node, message);
     this.#checkVote(message);
   }
 
-  /** What a vote or an acknowledgement promises is on the disk when it leaves. */
+  /**
+   * Checks that a vote or an acknowledged entry is durable before the response
+   * is sent.
+   */
   #checkPromise(node: MemoryNode, message: Message): void {
     const { hardState, start, entries } = node.log.durable;
-    // A later term on the disk makes promises of earlier ones history.
+    // A later durable term supersedes the promises of earlier terms.
     if ((hardState?.term ?? 0) > message.term) return;
     if (message.kind === "vote_response" && message.vote === "granted") {
       const isDurable = hardState?.term === message.term &&
         hardState.votedFor === message.to;
-      if (!isDurable) fail(`Persist first: the vote of ${node.id} is not`);
+      if (!isDurable) {
+        fail(`Persist before send: the vote of ${node.id} is not durable`);
+      }
     }
     if (message.kind === "append_accepted") {
       const durableIndex = start.index + entries.length;
       if (durableIndex >= message.matchIndex) return;
       fail(
-        `Persist first: ${node.id} has ${durableIndex} on disk and acknowledged ${message.matchIndex}`,
+        `Persist before send: ${node.id} acknowledged index ${message.matchIndex}, but only ${durableIndex} is durable`,
       );
     }
   }
 
-  /** A node votes once in a term, whatever happened to it in between. */
+  /** Checks that a node votes only once per term, even across restarts. */
   #checkVote(message: Message): void {
     if (message.kind !== "vote_response" || message.vote !== "granted") return;
     const key = `${message.from} in term ${message.term}`;
     const earlier = this.#votes.get(key) ?? message.to;
     this.#votes.set(key, earlier);
     if (earlier !== message.to) {
-      fail(`One vote a term: ${key} voted for ${earlier} and ${message.to}`);
+      fail(`One vote per term: ${key} voted for ${earlier} and ${message.to}`);
     }
   }
 
-  /** Terms that a node has made durable never fall, not even by a crash. */
+  /**
+   * Checks that a node's durable term never decreases, even across restarts.
+   */
   #checkTerm(node: MemoryNode, ready: NodeReady): void {
     const durable = node.log.durable.hardState?.term ?? 0;
     const before = this.#terms.get(node.id) ?? 0;
     const hardState = ready.persist?.hardState;
     if (hardState && hardState.term < before) {
-      fail(`Terms grow: ${node.id} went from ${before} to ${hardState.term}`);
+      fail(
+        `Monotonic terms: ${node.id} went from ${before} to ${hardState.term}`,
+      );
     }
     this.#terms.set(node.id, Math.max(before, durable));
   }
 
-  /** Log matching: equal index and term mean equal entries and predecessors. */
+  /**
+   * Checks log matching: entries with the same index and term have the same
+   * content and predecessor.
+   */
   #checkWrites(node: MemoryNode, ready: NodeReady): void {
     for (const { index, term } of ready.persist?.entries ?? []) {
       const entry = node.log.entryAt(index);
@@ -125,12 +149,13 @@ export class Checker {
     }
   }
 
-  /** A pre-vote is granted only for a term that is still to come. */
+  /** Checks that a pre-vote is granted only for a future term. */
   #checkPreVotes(node: MemoryNode, ready: NodeReady): void {
     for (const order of [...ready.sendNow, ...ready.sendAfterPersist]) {
       if (order.kind !== "pre_vote_response") continue;
       const { term } = node.raft.status;
-      // Granted before a later input of the same turn raised the term.
+      // A later input in the same Ready may have raised the term after the
+      // grant.
       if (ready.persist?.hardState !== undefined) continue;
       if (order.vote === "granted" && order.term <= term) {
         fail(`Pre-vote: ${node.id} in term ${term} granted ${order.term}`);
@@ -149,7 +174,10 @@ export class Checker {
     this.#checkLeader(node, event.term);
   }
 
-  /** Leader completeness: it has all that was committed in earlier terms. */
+  /**
+   * Checks leader completeness: a new leader has every entry committed in an
+   * earlier term.
+   */
   #checkLeader(node: MemoryNode, term: number): void {
     for (const { entry, byTerm } of this.#committed) {
       if (byTerm >= term || entry.index <= node.log.start.index) continue;
@@ -163,13 +191,17 @@ export class Checker {
     }
   }
 
-  /** State-machine safety: nobody ever commits anything else at an index. */
+  /**
+   * Checks state machine safety: all nodes commit the same entry at each index.
+   */
   #checkCommits(node: MemoryNode, committedBefore: number): void {
     const { log } = node;
     const first = Math.max(committedBefore, log.start.index) + 1;
     for (let index = first; index <= node.committedIndex; index++) {
       const entry = log.entryAt(index);
-      if (entry === undefined) fail(`${node.id} committed ${index} without it`);
+      if (entry === undefined) {
+        fail(`${node.id} committed index ${index}, which is not in its log`);
+      }
       const known = this.#committed[index - 1]?.entry;
       if (known === undefined) this.#commitFirst(node, entry);
       else if (renderEntry(known) !== renderEntry(entry)) {
@@ -182,7 +214,10 @@ export class Checker {
     }
   }
 
-  /** Paper, section 5.4.2: a leader counts replicas only of its own term. */
+  /**
+   * Checks that a leader commits by counting replicas only for entries of its
+   * own term (section 5.4.2).
+   */
   #checkCommitRule(node: MemoryNode, committedBefore: number): void {
     const { role, term } = node.raft.status;
     const isMoved = node.committedIndex > committedBefore;
@@ -197,15 +232,16 @@ export class Checker {
     }
   }
 
+  /** Records an entry that no node has committed before. */
   #commitFirst(node: MemoryNode, entry: MemoryEntry): void {
     if (entry.index !== this.#committed.length + 1) {
-      fail(`${node.id} committed ${entry.index} before those ahead of it`);
+      fail(`${node.id} committed index ${entry.index} before earlier entries`);
     }
     this.#committed.push({ entry, byTerm: node.raft.status.term });
     this.reads.committedIndex = entry.index;
   }
 
-  /** At most one change of the configuration is under way in a leader's log. */
+  /** Checks that a leader has at most one uncommitted configuration change. */
   #checkChanges(node: MemoryNode): void {
     if (node.raft.status.role !== "leader") return;
     const pending = node.log.configurations().filter((entry) =>
@@ -213,19 +249,22 @@ export class Checker {
     );
     if (pending.length > 1) {
       const indexes = pending.map((entry) => entry.index).join(" and ");
-      fail(`One change at a time: ${node.id} has ${indexes} under way`);
+      fail(
+        `One change at a time: ${node.id} has uncommitted changes at ${indexes}`,
+      );
     }
   }
 }
 
 /**
- * Linearizable reads: the index that a read gets is not below anything that was
- * committed when the read began.
+ * Checks that reads are linearizable: a read index is at least the highest
+ * index that was committed when the read began.
  */
 class ReadChecker {
   /** Highest index known to be committed anywhere. */
   committedIndex = 0;
   answeredCount = 0;
+  /** The commit index when each read began, by read context. */
   readonly #floors = new Map<number, number>();
 
   began(context: number): void {
@@ -239,7 +278,7 @@ class ReadChecker {
     this.answeredCount++;
     if (read.index < floor) {
       fail(
-        `Stale read: ${nodeId} answered ${read.index} to a read that began when ${floor} was committed`,
+        `Stale read: ${nodeId} returned index ${read.index} for a read that began when ${floor} was committed`,
       );
     }
   }

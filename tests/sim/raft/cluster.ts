@@ -1,6 +1,7 @@
 /**
- * The simulated cluster: hosts, network and clock wired together, every decision
- * of every node shown to the checker, the trace and the coverage count.
+ * The cluster of the Raft simulator. It connects the hosts to the network, and
+ * passes the output of every node to the checker, the trace and the coverage
+ * counts.
  */
 import type { Message } from "../../../core/raft/messages.ts";
 import {
@@ -23,21 +24,26 @@ import { type Drive, type Observer, RaftProcess } from "./raft_process.ts";
 import type { Trace } from "../world/trace.ts";
 import type { Workload } from "./workload.ts";
 
+/** A Raft node and the host that it runs on. */
 export interface SimNode {
   readonly host: Host;
   readonly node: MemoryNode;
   readonly drive: Drive;
   process: RaftProcess | undefined;
-  /** What it had committed at its last Ready. */
+  /** The node's commit index at its last Ready. */
   committedIndex: number;
 }
 
+/** A simulated cluster of Raft nodes with in-memory logs. */
 export class Cluster extends Machines implements Observer {
   readonly checker: Checker;
   readonly nodes = new Map<string, SimNode>();
   readonly network: Network;
   workload: Workload | undefined;
-  /** The nemesis strikes at moments that matter. */
+  /**
+   * Called after every Ready, so that the nemesis can inject faults at critical
+   * moments.
+   */
   afterDecision:
     | ((node: SimNode, ready: NodeReady, committedBefore: number) => void)
     | undefined;
@@ -51,7 +57,8 @@ export class Cluster extends Machines implements Observer {
     },
   ) {
     const { options } = setup;
-    // The options were drawn from the seed itself: do not replay those numbers.
+    // The options were drawn from the plain seed. Use a different sequence
+    // here.
     super(new SeededRandom(options.seed ^ 0x5eed5eed), setup.trace);
     this.checker = new Checker(setup.rules);
     this.#options = options;
@@ -69,11 +76,15 @@ export class Cluster extends Machines implements Observer {
     for (const id of spares) this.#add(id, []);
   }
 
+  /** The Raft configuration of all nodes. */
   get raftConfig() {
     return raftConfigOf(this.#options);
   }
 
-  /** Calls into a running node and works off what follows; false if it is down. */
+  /**
+   * Calls `work` on a node and processes its output. Returns false if the node
+   * is down or paused.
+   */
   call(
     id: string,
     work: (node: MemoryNode, nowMs: number) => void,
@@ -111,7 +122,9 @@ export class Cluster extends Machines implements Observer {
     if (this.isTraced) this.note(renderMessage(message));
   }
 
-  /** The machine's disk is gone; it starts anew as a node that nobody knows. */
+  /**
+   * Erases the disk of a node, restarts it under a new ID and returns that ID.
+   */
   wipe(id: string): string {
     this.hosts.get(id)?.scrap();
     this.hosts.delete(id);
@@ -121,6 +134,10 @@ export class Cluster extends Machines implements Observer {
     return newId;
   }
 
+  /**
+   * Adds a node. `initialVoters` is empty for a node that starts outside the
+   * cluster.
+   */
   #add(id: string, founders: readonly string[]): SimNode {
     const random = this.random.fork();
     const { appendEntriesMax, syncMaxMs, batching } = this.#options;
@@ -171,10 +188,7 @@ export class Cluster extends Machines implements Observer {
   }
 }
 
-/**
- * Recognizes in what a node decided the things that a batch of runs must have
- * seen.
- */
+/** Counts the events in a Ready for coverage. */
 function watch(
   cluster: Cluster,
   decision: { node: MemoryNode; ready: NodeReady },
@@ -214,7 +228,10 @@ function watch(
   }
 }
 
-/** A configuration with more voters than the one before it has promoted one. */
+/**
+ * Counts a promotion if the latest configuration has more voters than the
+ * previous one.
+ */
 function watchPromotion(
   cluster: Cluster,
   decision: { node: MemoryNode },

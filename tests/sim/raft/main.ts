@@ -1,4 +1,7 @@
-/** `deno task sim:raft`: Raft over a log in memory (../world/command.ts). */
+/**
+ * Entry point of `deno task sim:raft`, which simulates Raft with in-memory
+ * logs. See ../world/command.ts for the flags.
+ */
 import { runCommand } from "../world/command.ts";
 import { drawOptions } from "../world/options.ts";
 import { REGRESSIONS } from "./regressions.ts";

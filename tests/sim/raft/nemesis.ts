@@ -1,5 +1,6 @@
 /**
- * What goes wrong in a run, by seed: crashes, pauses, partitions, slow disks.
+ * The nemesis of the Raft simulator. It injects crashes, pauses, suspensions,
+ * partitions, and slow and full disks.
  */
 import type { NodeReady } from "../../core/raft/support/memory_node.ts";
 import type { Cluster, SimNode } from "./cluster.ts";
@@ -8,9 +9,10 @@ import type { SimOptions } from "../world/options.ts";
 import { SeededRandom } from "../world/random.ts";
 
 const SLOW_SYNC_MAX_MS = 1_200;
-/** By then a leader's first entry is on its disk. */
+/** The time by which a new leader has synced its first entry. */
 const WRITTEN_MS = 10;
 
+/** Schedules the faults that `options` enables. */
 export function startNemesis(cluster: Cluster, options: SimOptions): void {
   const random = cluster.random.fork();
   const between = (from: number, to: number) => () =>
@@ -38,7 +40,7 @@ export function startNemesis(cluster: Cluster, options: SimOptions): void {
   });
 }
 
-/** Crashes a node just when it has voted, won or committed. */
+/** Crashes nodes right after they vote, win an election or commit. */
 function strikeAtDecisions(cluster: Cluster, options: SimOptions): void {
   const random = cluster.random.fork();
   cluster.afterDecision = (simNode, ready, committedBefore) => {
@@ -51,7 +53,7 @@ function strikeAtDecisions(cluster: Cluster, options: SimOptions): void {
     if (!isAwkward || !random.chance(options.awkwardCrash)) return;
     const delayMs = random.pick([0, 1, options.delayMaxMs]);
     const downMs = random.pick([1, 20, 300]);
-    // Sometimes the power fails before anything gets out.
+    // Sometimes the power fails before any message is sent.
     if (random.chance(0.3)) cluster.network.mute(host.name);
     cluster.events.after(delayMs, () => {
       cluster.network.unmute(host.name);
@@ -61,8 +63,9 @@ function strikeAtDecisions(cluster: Cluster, options: SimOptions): void {
 }
 
 /**
- * The moments of the paper's figure 8: a leader dies unheard once its first entry
- * is written, and one that counts replicas of an earlier term dies at once.
+ * Steers the run toward figure 8 of the Raft paper. A new leader crashes after
+ * it has written its first entry but before it sends anything, and a leader
+ * that commits an entry of an earlier term crashes immediately.
  */
 function strikeAsFigure8(
   cluster: Cluster,
@@ -90,9 +93,9 @@ function strikeAsFigure8(
   });
 }
 
-/** From here on nothing is broken: what must come right has to come right. */
+/** Ends all faults and restarts all nodes, which begins the liveness phase. */
 export function calm(cluster: Cluster): void {
-  cluster.note("-- all is well from here --");
+  cluster.note("-- liveness phase: no more faults --");
   cluster.network.calm();
   for (const { host, drive } of cluster.nodes.values()) {
     drive.syncMaxMs = 2;
@@ -102,6 +105,7 @@ export function calm(cluster: Cluster): void {
   }
 }
 
+/** Crashes one random node, or occasionally all nodes. */
 function crash(cluster: Cluster, random: SeededRandom): void {
   const victims = random.chance(0.15)
     ? [...cluster.nodes.values()]
@@ -126,7 +130,7 @@ function crashHost(
   });
 }
 
-/** The leader's machine, mostly. */
+/** Suspends the machine of a leader, or of any node if there is no leader. */
 function suspend(cluster: Cluster): void {
   const { random } = cluster;
   const leaders = [...cluster.nodes.values()].filter(({ node }) =>
@@ -163,7 +167,7 @@ function fill(cluster: Cluster, random: SeededRandom): void {
 function makeRoom(cluster: Cluster, name: string): void {
   const { node, host } = cluster.nodes.get(name) ?? {};
   if (node === undefined || host === undefined || !node.isDiskFull) return;
-  cluster.note(`the disk of ${name} has room`);
+  cluster.note(`the disk of ${name} has free space again`);
   node.isDiskFull = false;
   node.raft.writeRecovered(host.nowMs);
 }

@@ -1,7 +1,8 @@
 /**
- * Raft over a log in memory, as a process on a simulated machine. Does what the
- * production runtime does: one input, then all Readies; one sync at a time, and
- * a write that came in between is synced next.
+ * Runs a Raft node with an in-memory log as a process on a simulated machine.
+ * Like the production replica, it processes all Readies after each input and
+ * runs one sync at a time. Writes that arrive during a sync are covered by the
+ * next.
  */
 import { decodeMessage, encodeMessage } from "../../../core/raft/codec.ts";
 import type { Message } from "../../../core/raft/messages.ts";
@@ -12,22 +13,26 @@ import type {
 } from "../../core/raft/support/memory_node.ts";
 import type { Machine, Process } from "../world/host.ts";
 
-/** Who watches what a node decides, sends and learns. */
+/** Receives the output and the messages of all nodes. */
 export interface Observer {
   decided(node: MemoryNode, ready: NodeReady): void;
   sent(node: MemoryNode, message: Message): void;
   received(node: MemoryNode, message: Message): void;
 }
 
-/** How fast a node's disk and loop are. */
+/** The timing of a node's disk and event loop. */
 export interface Drive {
   syncMaxMs: number;
-  /** Chance that the loop takes more inputs before it works off the Readies. */
+  /**
+   * Probability that the node accepts more input before it processes its Ready.
+   */
   batching: number;
 }
 
+/** The delay before a batched input is processed. */
 const BATCH_MS = 3;
 
+/** Connects a Raft node to the network, timers and disk of its machine. */
 export class RaftProcess implements Process {
   readonly #machine: Machine;
   readonly #node: MemoryNode;
@@ -67,7 +72,10 @@ export class RaftProcess implements Process {
     this.workOff();
   }
 
-  /** Takes all Readies; called after each input. */
+  /**
+   * Processes all pending Readies and starts a sync if needed. Call it after
+   * each input.
+   */
   workOff(): void {
     const node = this.#node;
     for (;;) {

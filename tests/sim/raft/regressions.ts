@@ -1,18 +1,22 @@
-/**
- * Seeds that once found a bug. What a seed draws changes with the simulator, so
- * each bug has a scenario or unit test too; the seeds stay as more of the same.
- */
+// Seeds of the Raft simulator that found a bug in the past. Changes to the
+// simulator alter a seed's history, so each bug also has a scenario or unit
+// test.
+
+/** The seeds, each with a description of its bug. */
 export const REGRESSIONS: readonly { seed: number; was: string }[] = [
   {
     seed: 1,
-    was: "a leader that removed itself and lost contact could not be elected",
+    was:
+      "a leader that removed itself and then lost contact could not be reelected",
   },
   {
     seed: 93,
-    was: "a full window of lost appends stood still after the log was trimmed",
+    was:
+      "replication stalled when a full window of appends was lost and the log was trimmed",
   },
   {
     seed: 1873,
-    was: "the checker took an answer to earlier pre-votes for one to new ones",
+    was:
+      "the checker attributed a response to an earlier pre-vote to a later one",
   },
 ];

@@ -1,7 +1,7 @@
-/**
- * What a batch of seeds must have seen: one that never saw a truncation or a
- * partition proves less than it seems to.
- */
+// The coverage requirement of the Raft simulator. A batch that never exercises
+// an event, such as a truncation or a partition, gives no evidence about it.
+
+/** The events that a batch of seeds must cover. */
 export const SIGHTS: readonly string[] = [
   "crash",
   "restart",

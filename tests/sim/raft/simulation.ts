@@ -1,7 +1,7 @@
 /**
- * One run: a safety phase in which anything may break and nothing acknowledged
- * may be lost, then a liveness phase in which all is well and the cluster must
- * come together within bounded virtual time.
+ * One run of the Raft simulator. In the safety phase, faults are injected and
+ * no acknowledged entry may be lost. In the liveness phase, all faults end and
+ * the cluster must converge within a bounded virtual time.
  */
 import { renderEntry } from "../../core/raft/support/render.ts";
 import { fail, Violation } from "../world/fail.ts";
@@ -13,20 +13,24 @@ import { Trace } from "../world/trace.ts";
 import { isReplaced, planWipes, type Replacement } from "../world/wipes.ts";
 import { Workload } from "./workload.ts";
 
+/** The outcome and statistics of a run. */
 export interface SimResult {
   readonly options: SimOptions;
-  /** The invariant that broke, or undefined. */
+  /** The first invariant violation, if any. */
   readonly violation: Error | undefined;
   readonly sights: ReadonlyMap<string, number>;
   readonly acknowledgedCount: number;
   readonly eventCount: number;
 }
 
+/**
+ * Runs the Raft simulator with one seed. A violation is returned, not thrown.
+ */
 export function simulate(
   seed: number,
   setup: {
     trace?: Trace;
-    /** What a seed does not decide in this run. */
+    /** Options that replace those generated from the seed. */
     directed?: Partial<SimOptions>;
     rules?: Rules;
   } = {},
@@ -48,10 +52,10 @@ export function simulate(
     });
     run(cluster, workload, options);
   } catch (error) {
-    // Broken invariants of the core itself count as findings too.
+    // A failed assertion inside Raft counts as a violation too.
     if (!(error instanceof Error)) throw error;
     violation = error;
-    cluster.note(`BROKEN ${error.message}`);
+    cluster.note(`VIOLATION ${error.message}`);
   }
   return {
     options,
@@ -84,6 +88,7 @@ function run(
   checkAcknowledged(cluster, workload);
 }
 
+/** Returns the ID of the leader. Fails unless there is exactly one. */
 function findLeader(cluster: Cluster): string {
   const leaders = [...cluster.nodes.values()].filter(({ node }) =>
     node.raft.status.role === "leader"
@@ -91,12 +96,15 @@ function findLeader(cluster: Cluster): string {
   const [leader] = leaders;
   if (leader === undefined || leaders.length > 1) {
     const names = leaders.map(({ node }) => node.id).join(" ") || "nobody";
-    throw new Violation(`Convergence: ${names} lead at the end`);
+    throw new Violation(`Convergence: expected one leader, found ${names}`);
   }
   return leader.node.id;
 }
 
-/** All members have the leader's log, durable and committed to its end. */
+/**
+ * Checks that all members are voters and have the leader's entire log, durable
+ * and committed.
+ */
 function checkTogether(cluster: Cluster): void {
   const leader = cluster.nodes.get(findLeader(cluster))?.node;
   if (leader === undefined) return;
@@ -129,7 +137,7 @@ function checkTogether(cluster: Cluster): void {
   }
 }
 
-/** Durability: every acknowledged value was committed, and once. */
+/** Checks that every acknowledged value was committed exactly once. */
 function checkAcknowledged(cluster: Cluster, workload: Workload): void {
   const counts = new Map<string, number>();
   for (const { text } of cluster.checker.committed) {
@@ -145,6 +153,10 @@ function checkAcknowledged(cluster: Cluster, workload: Workload): void {
 
 const RETRY_MS = 100;
 
+/**
+ * Adds the new ID of a wiped node and removes the old one, retrying until both
+ * changes are committed.
+ */
 function replace(cluster: Cluster, ids: Replacement): void {
   const isMember = (id: string): boolean =>
     leaders(cluster).some(({ raft }) =>
@@ -173,16 +185,19 @@ function leaders(cluster: Cluster) {
 }
 
 const LOOK_MS = 20;
-/** What a sync may take on a disk that is well. */
+/** Maximum duration of a sync on a healthy disk. */
 const SYNC_WELL_MS = 80;
 
-/** How long it may take, in election timeouts: 2 s as agents run. */
+/**
+ * Maximum time without a leader, in election timeouts. This is 2 s with
+ * production timing.
+ */
 const TIMEOUTS_MAX = 4;
 
 /**
- * A majority of voters that are well and reach each other has a leader before
- * long, whatever the others do. Looked at again and again while things break;
- * only where no message is lost by chance and members do not change.
+ * Checks periodically that a healthy, connected majority elects a leader in
+ * bounded time, whatever happens to the other nodes. The check applies only to
+ * runs with a reliable network and a fixed membership.
  */
 function watchLiveness(cluster: Cluster, options: SimOptions): void {
   if (!canBeJudged(options)) return;
@@ -217,7 +232,7 @@ function electionTimeoutMs(cluster: Cluster): number {
   return cluster.raftConfig.electionTimeoutMs;
 }
 
-/** All groups of voters that are just a majority. */
+/** Returns all minimal majorities of the voters. */
 function majorities(nodes: readonly SimNode[]): SimNode[][] {
   const voters = nodes.filter(({ node }) =>
     node.raft.configuration.members.some(({ id }) => id === node.id)
@@ -231,6 +246,9 @@ function majorities(nodes: readonly SimNode[]): SimNode[][] {
   return groups;
 }
 
+/**
+ * Reports whether all nodes of `group` are healthy and can reach each other.
+ */
 function areTogether(cluster: Cluster, group: readonly SimNode[]): boolean {
   return group.every((one) =>
     isWell(one) &&

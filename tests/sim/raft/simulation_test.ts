@@ -1,6 +1,6 @@
 /**
- * The simulator on itself, then on Raft: one seed is one history, a batch of
- * seeds breaks no invariant and has seen every kind of event.
+ * Tests that the Raft simulator is deterministic, and that a batch of seeds
+ * covers every required event without violating an invariant.
  */
 import assert from "node:assert/strict";
 import { REGRESSIONS } from "./regressions.ts";
@@ -9,22 +9,22 @@ import { simulate } from "./simulation.ts";
 import { NO_LOSS, PRODUCTION } from "../world/options.ts";
 import { Trace } from "../world/trace.ts";
 
-/** Together they see everything, in little time; `deno task test` runs more. */
+/** Seeds that quickly cover all required events. `deno task test` runs more. */
 const SEEDS = [...countTo(20), 24, 32];
 
-Deno.test("simulate() gives byte-identical traces for one seed twice", () => {
+Deno.test("simulate() produces the same trace for the same seed", () => {
   for (const seed of [9, 1001]) {
     const first = traceOf(seed);
-    assert.ok(first.length > 100, `seed ${seed} does almost nothing`);
+    assert.ok(first.length > 100, `the trace of seed ${seed} is too short`);
     assert.equal(traceOf(seed).join("\n"), first.join("\n"));
   }
 });
 
-Deno.test("simulate() gives different traces for different seeds", () => {
+Deno.test("simulate() produces different traces for different seeds", () => {
   assert.notEqual(traceOf(5).join("\n"), traceOf(6).join("\n"));
 });
 
-Deno.test(`simulate() finds nothing in ${SEEDS.length} seeds and sees everything`, () => {
+Deno.test(`simulate() covers all required events in ${SEEDS.length} seeds without a violation`, () => {
   const missing = new Set(SIGHTS);
   for (const seed of SEEDS) {
     const result = simulate(seed);
@@ -34,7 +34,7 @@ Deno.test(`simulate() finds nothing in ${SEEDS.length} seeds and sees everything
   assert.deepEqual([...missing], []);
 });
 
-Deno.test("simulate() gives a connected majority a leader before long", () => {
+Deno.test("simulate() shows that a connected majority elects a leader in bounded time", () => {
   for (let seed = 1; seed <= 20; seed++) {
     for (const directed of [NO_LOSS, { ...PRODUCTION, ...NO_LOSS }]) {
       const { violation } = simulate(seed, { directed });
@@ -43,7 +43,7 @@ Deno.test("simulate() gives a connected majority a leader before long", () => {
   }
 });
 
-Deno.test("simulate() finds nothing with the times and links of agents", () => {
+Deno.test("simulate() finds no violation with production timeouts and TCP links", () => {
   for (let seed = 1; seed <= 20; seed++) {
     const { violation } = simulate(seed, { directed: PRODUCTION });
     assert.equal(violation?.message, undefined, `seed ${seed}`);
@@ -51,7 +51,7 @@ Deno.test("simulate() finds nothing with the times and links of agents", () => {
 });
 
 for (const { seed, was } of REGRESSIONS) {
-  Deno.test(`simulate() no longer finds in seed ${seed}: ${was}`, () => {
+  Deno.test(`simulate() passes regression seed ${seed}: ${was}`, () => {
     assert.equal(simulate(seed).violation?.message, undefined);
   });
 }

@@ -1,7 +1,7 @@
 /**
- * What clients and operators do in a run: append, read, change the membership,
- * move leadership, trim the log. Acknowledged values are remembered; at the end
- * each must be in the log, once.
+ * The workload of the Raft simulator: proposals, reads, membership changes,
+ * leadership transfers and log compaction. It records the acknowledged values,
+ * each of which must be in the log exactly once at the end.
  */
 import type { ConfigurationChange } from "../../../core/raft/configuration.ts";
 import { type LogIndex, logIndex } from "../../../core/ids.ts";
@@ -10,6 +10,7 @@ import type { Cluster } from "./cluster.ts";
 import type { SimOptions } from "../world/options.ts";
 import type { SeededRandom } from "../world/random.ts";
 
+/** A proposal that is not yet committed. */
 interface Pending {
   readonly text: string;
   readonly index: LogIndex;
@@ -18,8 +19,9 @@ interface Pending {
 
 type Action = (node: MemoryNode, nowMs: number) => void;
 
+/** Sends random client and operator requests to the nodes of a cluster. */
 export class Workload {
-  /** Values of which a client was told that they are durable. */
+  /** The values that were acknowledged to a client. */
   readonly acknowledged: string[] = [];
   readonly #cluster: Cluster;
   readonly #random: SeededRandom;
@@ -32,6 +34,7 @@ export class Workload {
     this.#random = cluster.random.fork();
   }
 
+  /** Schedules requests until the safety phase ends. */
   start(options: SimOptions): void {
     const repeat = (meanMs: number, action: Action) =>
       this.#cluster.every(meanMs, () => this.#onAny(action), this.#random);
@@ -45,6 +48,7 @@ export class Workload {
     repeat(options.compactEveryMs, (node) => this.#compact(node));
   }
 
+  /** Proposes a new unique value on `node`. */
   propose(node: MemoryNode, nowMs: number): void {
     const text = `v${++this.#valueCount}`;
     const result = node.raft.propose({ text, sizeBytes: 80 }, nowMs);
@@ -53,7 +57,10 @@ export class Workload {
     this.#pending.push({ text, index, term, nodeId: node.id });
   }
 
-  /** Acknowledges what its proposer has committed; forgets what is lost. */
+  /**
+   * Acknowledges the proposals that `node` has committed, and discards those
+   * that were overwritten.
+   */
   settle(node: MemoryNode): void {
     const isOpen = (pending: Pending & { nodeId: string }): boolean => {
       if (pending.nodeId !== node.id) return true;
@@ -67,12 +74,18 @@ export class Workload {
     this.#pending = this.#pending.filter(isOpen);
   }
 
-  /** A process that ended tells its clients nothing. */
+  /**
+   * Discards the pending proposals of a crashed node, whose clients get no
+   * response.
+   */
   forget(nodeId: string): void {
     this.#pending = this.#pending.filter((it) => it.nodeId !== nodeId);
   }
 
-  /** Mostly the leader; the others must refuse without harm. */
+  /**
+   * Runs `action` on a random node, usually a leader. Other nodes must reject
+   * it safely.
+   */
   #onAny(action: Action): void {
     const nodes = [...this.#cluster.nodes.values()].map(({ node }) => node);
     const leaders = nodes.filter(({ raft }) => raft.status.role === "leader");
@@ -118,7 +131,10 @@ export class Workload {
     return { kind: "remove", id: this.#random.pick(members) };
   }
 
-  /** Retention: never beyond what is applied and durable here. */
+  /**
+   * Compacts the log up to a random index that is committed and durable on
+   * `node`.
+   */
   #compact(node: MemoryNode): void {
     const { durableIndex } = node.raft.status;
     const last = Math.min(node.committedIndex, durableIndex);

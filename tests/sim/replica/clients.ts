@@ -1,7 +1,7 @@
 /**
- * Clients of the simulated cluster: producers that repeat under a key until they
- * are answered, producers without a key that never repeat, and readers that ask
- * for fresh reads. They trust what the interface of a replica promises.
+ * The client workload that calls replicas directly: idempotent producers that
+ * retry until they are acknowledged, plain producers that never retry, and
+ * readers that request consistent reads. All results go to the history checker.
  */
 import type { Accepted } from "../../../core/cluster/proposal.ts";
 import { isProglogError } from "../../../core/errors.ts";
@@ -16,23 +16,29 @@ import type { Truth } from "../world/truth.ts";
 const PRODUCER_COUNT = 3;
 const ANSWER_MAX_MS = 700;
 const PAUSE_MAX_MS = 40;
-/** A producer may be forgotten once so many others had a request (replica_node.ts). */
+/**
+ * A replica may evict a producer once this many others have sent a request. See
+ * the producer limits in replica_node.ts.
+ */
 const OTHERS_MIN = 100;
 const LARGE_BYTES = [1 << 20, 3 << 20] as const;
 
 const utf8 = new TextEncoder();
 
-/** A node as its clients see it. */
+/** A node, as the workload uses it. */
 export interface ServedNode {
   readonly id: string;
   readonly replica: Replica | undefined;
-  /** Counts starts. */
+  /** Changes whenever the node starts or stops. */
   readonly life: number;
-  /** Committed records that were not read before, in order. */
+  /**
+   * Returns the committed records that earlier calls have not returned, in
+   * order.
+   */
   unread(): Iterable<{ offset: number; value: string }>;
 }
 
-/** What clients need of the world they are in. */
+/** The parts of a simulated cluster that the workload uses. */
 export interface ServedCluster {
   readonly events: EventQueue;
   readonly truth: Truth;
@@ -49,24 +55,32 @@ export interface ServedCluster {
 
 interface Request {
   readonly values: readonly string[];
-  /** Beside the value of each. */
+  /** Size of a padding header that is added to each record. */
   readonly ballastBytes?: number;
-  /** The end of what was acknowledged when it was first sent. */
+  /** The end of the acknowledged records when the request was first sent. */
   readonly floor: number;
   readonly producer?: {
     readonly id: bigint;
     readonly sequence: number;
-    /** How many others had had one when its last request was first sent. */
+    /**
+     * The number of one-shot producers when this producer's previous request
+     * was first sent.
+     */
     readonly others?: number;
   };
 }
 
+/**
+ * The result of a produce request. "evicted" means that the replica no longer
+ * knows the producer.
+ */
 type Outcome = "accepted" | "refused" | "unknown" | "forgotten";
 
+/** Runs the producers and readers of a simulation. */
 export class Clients {
   readonly #cluster: ServedCluster;
   readonly #random: SeededRandom;
-  /** The longest wait of a producer between two requests. */
+  /** Maximum delay between two requests of a producer. */
   readonly #pauseMaxMs: number;
   #plainCount = 0;
   #onceCount = 0;
@@ -77,10 +91,11 @@ export class Clients {
     this.#random = cluster.random.fork();
   }
 
+  /** Starts all clients. They send new requests until the safety phase ends. */
   start(rhythm: {
     proposeEveryMs: number;
     readEveryMs: number;
-    /** Of records of megabytes. */
+    /** Mean interval between records of several megabytes. */
     largeEveryMs: number;
   }): void {
     for (let n = 1; n <= PRODUCER_COUNT; n++) {
@@ -103,11 +118,12 @@ export class Clients {
     });
   }
 
-  /** Reads all that is new on a node, and compares it with the truth. */
+  /** Reads the new records of a node and checks them against the history. */
   #observe(node: ServedNode): void {
     const { truth } = this.#cluster;
     if (!this.#cluster.isReachable(node)) return;
-    // After a loss others may have more than voters have left, and give it up.
+    // After data loss, other nodes may hold records that the voters lost, and
+    // will discard them.
     if (truth.hasLost && !isSureVoter(node)) return;
     const { lowestOffset = 0, nextOffset: end = 0 } = node.replica ?? {};
     truth.deletions.checkStart(lowestOffset, { end, node: node.id });
@@ -126,7 +142,8 @@ export class Clients {
     this.#try({ values, producer, floor }, (outcome) => {
       const delayMs = this.#random.between({ from: 0, to: this.#pauseMaxMs });
       this.#cluster.events.after(delayMs, () => {
-        // Who was forgotten goes on under a new id, as our client does.
+        // An evicted producer continues under a new ID, as the production
+        // client does.
         const next = outcome === "forgotten"
           ? { id: id + 100n, sequence: 1 }
           : { id, sequence: sequence + 1, others };
@@ -135,7 +152,10 @@ export class Clients {
     });
   }
 
-  /** Repeats until it is accepted, sometimes before it knows of the last try. */
+  /**
+   * Retries a request until it is accepted or its producer is evicted. Some
+   * attempts are sent twice concurrently.
+   */
   #try(
     request: Request,
     onEnd: (outcome: "accepted" | "forgotten") => void,
@@ -145,7 +165,7 @@ export class Clients {
       const delayMs = this.#random.between({ from: 1, to: this.#pauseMaxMs });
       this.#cluster.events.after(delayMs, () => {
         if (isDone) return;
-        // It falls only where all disks have lost something.
+        // The acknowledged end decreases only if all disks have lost data.
         const { acknowledgedEnd } = this.#cluster.truth;
         const floor = Math.min(request.floor, acknowledgedEnd);
         this.#try({ ...request, floor }, onEnd);
@@ -160,7 +180,7 @@ export class Clients {
     if (this.#random.chance(0.1)) this.#send(request, () => {});
   }
 
-  /** A producer with one request, as each call of the command line is. */
+  /** Sends one request from a new producer, like an invocation of the CLI. */
   #produceOnce(ballastBytes = 0): void {
     const id = BigInt(1_000 + ++this.#onceCount);
     const values = [`once-${id}`];
@@ -169,7 +189,7 @@ export class Clients {
     this.#send({ values, floor, producer, ballastBytes }, () => {});
   }
 
-  /** One that is lost or refused is not repeated. */
+  /** Sends one request without a producer ID, and never retries it. */
   #producePlainly(): void {
     const values = [`plain-${++this.#plainCount}`];
     const floor = this.#cluster.truth.acknowledgedEnd;
@@ -179,7 +199,10 @@ export class Clients {
     });
   }
 
-  /** Calls `onOutcome` once; a late acknowledgement still counts as one. */
+  /**
+   * Sends a request and calls `onOutcome` once. An acknowledgement that arrives
+   * after the timeout is still recorded.
+   */
   #send(
     request: Request,
     onOutcome: (outcome: Outcome) => void,
@@ -206,12 +229,16 @@ export class Clients {
     }, (error) => {
       if (life !== node.life) return;
       const code = isProglogError(error) ? error.code : "assertion";
-      this.#cluster.note(`${node.id} refuses ${request.values[0]}: ${code}`);
+      this.#cluster.note(`${node.id} rejects ${request.values[0]}: ${code}`);
       end(this.#judge(error, request));
     }).catch((error) => this.#cluster.broke(error));
     events.after(ANSWER_MAX_MS, () => end("unknown"));
   }
 
+  /**
+   * Returns the outcome for an error. Fails if a valid sequence number was
+   * rejected.
+   */
   #judge(error: unknown, { producer }: Request): Outcome {
     if (!isProglogError(error)) throw error;
     this.#cluster.saw(`refused_${error.code}`);
@@ -240,7 +267,10 @@ export class Clients {
     this.#observe(node);
   }
 
-  /** Sees all that was acknowledged before it was asked for. */
+  /**
+   * Performs a consistent read, which must see every record that was known when
+   * it began.
+   */
   #read(): void {
     const node = this.#cluster.pickServer(this.#random);
     const replica = node?.replica;
@@ -254,7 +284,9 @@ export class Clients {
       this.#observe(node);
       const { nextOffset } = replica;
       if (nextOffset >= floor) return;
-      fail(`Stale read: ${node.id} ends at ${nextOffset}, before ${floor}`);
+      fail(
+        `Stale read: the log ends at ${nextOffset} on ${node.id}, expected at least ${floor}`,
+      );
     }, () => this.#cluster.saw("read_refused"))
       .catch((error) => this.#cluster.broke(error));
   }
@@ -271,7 +303,10 @@ function proposalOf({ values, producer, ballastBytes = 0 }: Request) {
   return producer === undefined ? proposal : { ...proposal, producer };
 }
 
-/** What it has committed stays, whatever others have lost. */
+/**
+ * Reports whether a node is a voter that has lost no entries, so that its
+ * committed records are final.
+ */
 function isSureVoter({ id, replica }: ServedNode): boolean {
   const status = replica?.status();
   return status?.memory === "whole" &&

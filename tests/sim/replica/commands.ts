@@ -1,8 +1,11 @@
 /**
- * Commands for a section of the replicated state, beside the producers: each is
- * sent once. Checked: a place in the order holds one command on every replica
- * and in every life of it, a command has one place, the answer names it, and it
- * is behind all that was answered before the command was sent.
+ * A workload of commands for the replicated state. Each command is sent once,
+ * and these invariants are checked:
+ *
+ * - Each position in the execution order holds the same command on every
+ *   replica, even across restarts.
+ * - Each command has one position, which its response reports.
+ * - A command is ordered after all commands that completed before it was sent.
  */
 import type { SectionDefinition } from "../../../core/cluster/replicated_state.ts";
 import { isProglogError, outcomeOf } from "../../../core/errors.ts";
@@ -16,7 +19,7 @@ import { fail } from "../world/fail.ts";
 import type { SeededRandom } from "../world/random.ts";
 import type { ReplicaNode } from "./replica_node.ts";
 
-/** What it needs of the world. */
+/** The parts of a simulated cluster that the workload uses. */
 export interface CommandedCluster {
   readonly random: SeededRandom;
   readonly isStormy: boolean;
@@ -26,13 +29,21 @@ export interface CommandedCluster {
   broke(error: unknown): void;
 }
 
+/** Sends commands to a test section and checks their execution order. */
 export class Commands {
+  /** The section that every replica must register. */
   readonly section: SectionDefinition;
+  /** Command IDs by position. */
   readonly #places = new Map<number, string>();
+  /** Positions by command ID. */
   readonly #executed = new Map<string, number>();
-  /** Refused for certain: never in the order. */
+  /**
+   * Commands that were rejected with a definite error, and must never be
+   * executed.
+   */
   readonly #refused = new Set<string>();
   #sentCount = 0;
+  /** The highest position that a response has reported. */
   #answeredEnd = 0;
 
   constructor(broke: (error: unknown) => void) {
@@ -45,6 +56,9 @@ export class Commands {
     });
   }
 
+  /**
+   * Sends commands at a mean interval of `everyMs` until the safety phase ends.
+   */
   start(cluster: CommandedCluster, everyMs: number): void {
     const random = cluster.random.fork();
     cluster.every(everyMs, () => this.#send(cluster, random));
@@ -84,7 +98,7 @@ export class Commands {
   #refuse(name: string): void {
     this.#refused.add(name);
     if (this.#executed.has(name)) {
-      fail(`Commands: ${name} was refused and done`);
+      fail(`Commands: ${name} was rejected but executed`);
     }
   }
 
@@ -92,7 +106,9 @@ export class Commands {
     const known = this.#places.get(nth) ?? name;
     const place = this.#executed.get(name) ?? nth;
     if (known !== name || place !== nth || this.#refused.has(name)) {
-      fail(`Commands: ${name} is at ${nth} and ${place}, where ${known} is`);
+      fail(
+        `Commands: ${name} is at positions ${nth} and ${place}, and ${nth} holds ${known}`,
+      );
     }
     this.#places.set(nth, name);
     this.#executed.set(name, nth);

@@ -1,9 +1,12 @@
 /**
- * Bits that flip on the disk of one founder, while it is down and while it runs.
- * The damage always differs from a torn write: a log is cut where nothing proves
- * that the bytes were durable (docs/files.md). Entries of old segments
- * are repaired from the other nodes, in the calm at the latest; a node that refuses a
- * damaged file is replaced. One node a run: a majority keeps its data.
+ * The bit rot fault: flips bits and makes sectors unreadable on the disk of one
+ * initial voter, both while it is down and while it runs. Only one node is
+ * affected per run, so a majority keeps its data.
+ *
+ * Only entries that are provably durable are corrupted, because recovery treats
+ * other damage as a torn write and truncates it (docs/files.md). Entries in old
+ * segments must be repaired from other nodes by the end of the liveness phase.
+ * A node that fails to start because of a corrupt file is replaced.
  */
 import { ENTRY_HEADER_BYTES, ENTRY_MAGIC } from "../../../core/log/entry.ts";
 import { SEGMENT_HEADER_BYTES } from "../../../core/log/segment_header.ts";
@@ -15,14 +18,19 @@ import type { ReplicaCluster } from "./replica_cluster.ts";
 import { DIRECTORY, type ReplicaNode } from "./replica_node.ts";
 
 const DOWN_MS = 50;
+/** The size of each of the two copies in the state file. */
 const SLOT_BYTES = 1024;
 
+/** A part of a file that may be corrupted. One bit is flipped in each range. */
 interface Spot {
   readonly kind: "index" | "segment" | "state" | "base";
   readonly path: string;
   readonly ranges: readonly { readonly from: number; readonly to: number }[];
 }
 
+/**
+ * Schedules corruption at a mean interval of `everyMs`. Infinity disables it.
+ */
 export function planDecay(cluster: ReplicaCluster, everyMs: number): void {
   if (!Number.isFinite(everyMs)) return;
   const decay = new Decay(cluster);
@@ -35,12 +43,15 @@ export function planDecay(cluster: ReplicaCluster, everyMs: number): void {
 class Decay {
   readonly #cluster: ReplicaCluster;
   readonly #random: SeededRandom;
-  /** Whether what rots can be read at all. */
+  /** Decides between a flipped bit and an unreadable sector. */
   readonly #readings: SeededRandom;
   readonly #victim: string;
-  /** Files whose damage is to be refused. */
+  /** Corrupt files that must prevent the node from starting. */
   readonly #damaged = new Set<string>();
-  /** Segments: refused where they are among the newest, repaired otherwise. */
+  /**
+   * Corrupt segments. A recent one prevents the node from starting, and an
+   * older one is repaired.
+   */
   readonly #rotten = new Set<string>();
 
   constructor(cluster: ReplicaCluster) {
@@ -52,13 +63,14 @@ class Decay {
     this.#victim = this.#random.pick(founders).id;
   }
 
-  /** What retention or a reset has removed can be damaged no more. */
+  /** Stops tracking the files that retention or a snapshot has removed. */
   #forgetDropped(node: ReplicaNode): void {
     for (const file of this.#damaged) {
       if (!node.disk.exists(file)) this.#damaged.delete(file);
     }
   }
 
+  /** Crashes the victim, corrupts one of its files and restarts it. */
   strike(): void {
     const cluster = this.#cluster;
     const node = cluster.nodes.get(this.#victim);
@@ -66,13 +78,18 @@ class Decay {
     if (node === undefined || host === undefined || !host.isUp) return;
     this.#forgetDropped(node);
     if (node.replica !== undefined && this.#damaged.size > 0) {
-      fail(`Decay: ${node.id} is open with damage in ${[...this.#damaged]}`);
+      fail(
+        `Bit rot: ${node.id} started despite corruption in ${[
+          ...this.#damaged,
+        ]}`,
+      );
     }
     host.crash();
     const spots = spotsOf(node);
     if (spots.length > 0) {
       const kinds = [...new Set(spots.map(({ kind }) => kind))];
-      // A state file is always there: the others get their turn first.
+      // The state file always exists, so prefer the other kinds when there are
+      // any.
       const others = kinds.filter((kind) => kind !== "state");
       const isOther = others.length > 0 && this.#random.chance(0.85);
       const kind = this.#random.pick(isOther ? others : kinds);
@@ -84,7 +101,7 @@ class Decay {
     cluster.events.after(DOWN_MS, () => host.start());
   }
 
-  /** In an old segment, while the node runs. */
+  /** Corrupts a sealed segment while the victim runs. */
   rot(): void {
     const node = this.#cluster.nodes.get(this.#victim);
     if (node?.replica === undefined) return;
@@ -92,7 +109,8 @@ class Decay {
     const last = node.disk.paths().findLast((path) =>
       path.endsWith(".segment")
     );
-    // No node can repair what all others have dropped, or drop later.
+    // Choose a segment that the other nodes still have, or it could not be
+    // repaired.
     const starts = [...this.#cluster.nodes.values()].flatMap((other) =>
       other === node ? [] : firstSegmentOf(other)
     );
@@ -107,14 +125,14 @@ class Decay {
     else this.#breakSector(node, spot);
   }
 
-  /** The device gives an error for it from now on, as long as the file lives. */
+  /** Makes reads of a sector fail for as long as the file exists. */
   #breakSector({ id, disk }: ReplicaNode, { path, ranges }: Spot): void {
     disk.breakSector(path, ranges[0]?.from ?? 0);
     this.#rotten.add(path);
     this.#cluster.did("unreadable", `${path} on ${id}`);
   }
 
-  /** Whether an error names damage that was done. */
+  /** Reports whether `error` was caused by injected corruption. */
   isKnown(node: ReplicaNode, error: unknown): boolean {
     if (!isProglogError(error, "corrupt")) return false;
     const file = String(error.details["file"]);
@@ -122,14 +140,17 @@ class Decay {
       (this.#damaged.has(file) || this.#rotten.has(file));
   }
 
-  /** True when the damage that was done is what the node refuses. */
+  /**
+   * Replaces `node` if injected corruption prevented it from starting. Reports
+   * whether it did so.
+   */
   refused(node: ReplicaNode, error: unknown): boolean {
     if (!this.isKnown(node, error) || node.replica !== undefined) return false;
     const file = isProglogError(error) ? error.details["file"] : "";
     const cluster = this.#cluster;
     cluster.saw("decay_refused");
     const newId = cluster.wipe(node.id);
-    cluster.note(`${node.id} refuses ${file} and is ${newId} now`);
+    cluster.note(`${node.id} cannot open ${file} and restarts as ${newId}`);
     replace(cluster, { id: node.id, newId });
     return true;
   }
@@ -148,7 +169,10 @@ class Decay {
   }
 }
 
-/** Names of segments are in the order of their entries. */
+/**
+ * Returns the name of a node's first segment, if it has any. Segment names sort
+ * in log order.
+ */
 function firstSegmentOf({ disk }: ReplicaNode): string[] {
   return disk.paths().filter((path) => path.endsWith(".segment"))
     .slice(0, 1).map(nameOf);
@@ -158,6 +182,7 @@ function nameOf(path: string): string {
   return path.slice(path.lastIndexOf("/") + 1);
 }
 
+/** Returns all parts of a node's disk that may be corrupted. */
 function spotsOf({ disk }: ReplicaNode): Spot[] {
   const segments: { path: string; content: Uint8Array }[] = [];
   const spots: Spot[] = [];
@@ -178,7 +203,10 @@ function spotsOf({ disk }: ReplicaNode): Spot[] {
   return [...spots, ...provedEntries(segments)];
 }
 
-/** Entries that a whole one behind them says were durable. */
+/**
+ * Returns the entries that a later intact entry proves to have been durable.
+ * See core/log/entry.ts for the header layout.
+ */
 function provedEntries(
   segments: readonly { path: string; content: Uint8Array }[],
 ): Spot[] {
@@ -193,7 +221,8 @@ function provedEntries(
       const to = at + view.getUint32(at + 16);
       if (view.getUint32(at) !== ENTRY_MAGIC || to > view.byteLength) break;
       const index = Number(view.getBigUint64(at + 24));
-      // A torn entry may claim anything: it is only believed as the next one.
+      // A torn header can hold any value, so trust it only if its index is
+      // consecutive.
       const last = found.at(-1);
       if (last !== undefined && index !== last.index + 1) break;
       if (last !== undefined) {
@@ -206,7 +235,7 @@ function provedEntries(
       at = to;
     }
   }
-  // The last entries may be torn, and prove nothing then.
+  // The last entries may be torn, in which case they prove nothing.
   const sure = found.slice(0, -4);
   return sure.filter(({ index }) => index < proved - 3);
 }

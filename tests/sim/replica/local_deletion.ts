@@ -1,6 +1,7 @@
 /**
- * One node of a run has dropped segments on its own under an earlier version, and
- * lacks live records. No other node may delete them, and it must get them back.
+ * The fault in which one node has dropped segments on its own, as versions up
+ * to 0.2.0 did, and therefore lacks live records. No other node may delete
+ * those records, and the node must recover them.
  */
 import { deleteLocally } from "../../support/local_deletion.ts";
 import type { Wear } from "../world/wear.ts";
@@ -8,13 +9,19 @@ import type { ReplicaCluster } from "./replica_cluster.ts";
 import { DIRECTORY, type ReplicaNode } from "./replica_node.ts";
 
 const EVERY_MS = 500;
-/** Long enough for a last resort to be elected and to apply retention. */
+/**
+ * Long enough for the node with missing records to be elected as a last resort
+ * and to apply retention.
+ */
 const DRAIN_MS = 2_500;
 
+/**
+ * Schedules local deletions if the run's data loss mode is "deleted_locally".
+ */
 export function planLocalDeletions(cluster: ReplicaCluster, wear: Wear): void {
   if (wear.forgetting !== "deleted_locally") return;
   const random = cluster.random.fork();
-  // The node with the smallest segments has sealed ones soonest.
+  // The node with the smallest segments is the first to seal one.
   const [node] = [...cluster.nodes.values()]
     .filter(({ founders }) => founders.length > 0)
     .toSorted((one, other) => one.segmentBytesMax - other.segmentBytesMax);
@@ -22,7 +29,8 @@ export function planLocalDeletions(cluster: ReplicaCluster, wear: Wear): void {
   const host = cluster.hosts.get(node.id);
   cluster.every(EVERY_MS, () => {
     if (host === undefined || !cluster.isReachable(node)) return;
-    // A restart would keep it from ever leading.
+    // Do not restart a node that already lacks records, or it would never
+    // become leader.
     if (node.replica?.stats.gap !== undefined) return;
     const { commitIndex = 0 } = node.replica?.status() ?? {};
     host.kill();
@@ -53,7 +61,9 @@ export function planLocalDeletions(cluster: ReplicaCluster, wear: Wear): void {
   });
 }
 
-/** Keeps all other nodes from leading for a while, as `proglog drain` does. */
+/**
+ * Prevents all other nodes from leading for a while, as `proglog drain` does.
+ */
 function drainOthers(cluster: ReplicaCluster, node: ReplicaNode): void {
   const everyone = new Set(cluster.nodes.keys());
   const ended = () => cluster.saw("drain_ended");
@@ -63,7 +73,7 @@ function drainOthers(cluster: ReplicaCluster, node: ReplicaNode): void {
     if (replica.isLeader) cluster.pause(cluster.hosts.get(id), () => DRAIN_MS);
     else replica.transferBeforeStop(everyone).catch(ended);
     cluster.events.after(DRAIN_MS, () => {
-      // A call would revive the replica of a process that has ended.
+      // A call would revive the replica of a process that has crashed.
       if (other.replica === replica) replica.resumeCampaigning().catch(ended);
     });
   }

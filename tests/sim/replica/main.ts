@@ -1,4 +1,7 @@
-/** `deno task sim:replica`: production replicas (../world/command.ts). */
+/**
+ * Entry point of `deno task sim:replica`, which simulates production replicas
+ * on faulty disks. See ../world/command.ts for the flags.
+ */
 import { runCommand } from "../world/command.ts";
 import { drawRun } from "../world/wear.ts";
 import { REPLICA_REGRESSIONS } from "./regressions.ts";

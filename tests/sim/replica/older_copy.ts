@@ -1,7 +1,7 @@
 /**
- * An older copy of a follower's disk is put back. The node has forgotten its votes
- * and entries, and the first heartbeat tells it so. Nothing else happens until
- * then; from then on the copy must cost nothing.
+ * The fault in which a follower's disk is replaced with an older copy. The node
+ * loses votes and entries, and detects this from the first heartbeat. Other
+ * faults are suspended until then. After that, no data may be lost.
  */
 import type { MemoryDisk } from "../../support/memory_disk.ts";
 import type { SeededRandom } from "../world/random.ts";
@@ -12,6 +12,7 @@ import type { ReplicaNode } from "./replica_node.ts";
 const EVERY_MS = 250;
 const LOOK_MS = 1;
 
+/** Schedules the fault if the run's data loss mode is "older_copy". */
 export function planOlderCopies(
   cluster: ReplicaCluster,
   { forgetting }: Wear,
@@ -31,7 +32,7 @@ class OlderCopies {
     this.#random = cluster.random.fork();
   }
 
-  /** Makes a copy, or puts it back. */
+  /** Alternates between copying a disk and restoring the copy. */
   next(): void {
     const { nodes } = this.#cluster;
     if (this.#copy === undefined) {
@@ -46,8 +47,10 @@ class OlderCopies {
   }
 
   /**
-   * All are up, have room and follow one leader, which is another node. The leader
-   * knows that `node` has every committed entry; otherwise nobody can notice the loss.
+   * Reports whether the disk of `node` can be restored safely. All nodes must
+   * be up, have free space and follow the same leader, which is not `node`. The
+   * leader must know that `node` has every committed entry, or the loss would
+   * be undetectable.
    */
   #isQuiet(node: ReplicaNode): boolean {
     const cluster = this.#cluster;
@@ -82,6 +85,7 @@ class OlderCopies {
     this.#waitFor(node);
   }
 
+  /** Keeps other faults suspended until `node` has heard from a leader. */
   #waitFor(node: ReplicaNode): void {
     const cluster = this.#cluster;
     cluster.isSpared = node.replica?.leadership.leaderId === undefined;

@@ -1,7 +1,7 @@
 /**
- * A producer with several requests under way: it sends all that have no answer
- * to one node, in order and without waiting, and again until each is accepted.
- * Their offsets must be in the order of their sequences.
+ * A workload of pipelined produce requests. The producer sends all
+ * unacknowledged requests to one node, in order and without waiting, and
+ * repeats this until each is accepted. Their offsets must be in sequence order.
  */
 import { isProglogError } from "../../../core/errors.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
@@ -15,26 +15,28 @@ const PAUSE_MAX_MS = 40;
 
 const utf8 = new TextEncoder();
 
+/** A producer that keeps several requests in flight. */
 export class Pipeline {
   readonly #cluster: ServedCluster;
   readonly #width: number;
   readonly #random: SeededRandom | undefined;
   /**
-   * Sequences without an answer, in order, each with the end of what was
-   * acknowledged when it was first sent.
+   * The unacknowledged sequence numbers, in order. Each maps to the end of the
+   * acknowledged records when it was first sent.
    */
   readonly #open = new Map<number, number>();
   #nextSequence = 1;
-  /** Of each sequence that was accepted. */
+  /** The offset of each accepted sequence number. */
   readonly #offsets = new Map<number, number>();
 
-  /** A width of 0 is none. */
+  /** `depth` is the number of requests in flight; 0 disables the producer. */
   constructor(cluster: ServedCluster, width: number) {
     this.#cluster = cluster;
     this.#width = width;
     this.#random = width > 0 ? cluster.random.fork() : undefined;
   }
 
+  /** Starts producing. New requests are added until the safety phase ends. */
   start(): void {
     if (this.#random !== undefined) this.#burst(this.#random);
   }
@@ -81,10 +83,15 @@ export class Pipeline {
     const before = this.#offsets.get(sequence - 1) ?? -1;
     const after = this.#offsets.get(sequence + 1) ?? Infinity;
     if (before < offset && offset < after) return;
-    fail(`Order: request ${sequence} is at ${offset}, not behind ${before}`);
+    fail(
+      `Order: request ${sequence} is at offset ${offset}, not between ${before} and ${after}`,
+    );
   }
 
-  /** One behind another that was refused may be out of order; the first is not. */
+  /**
+   * Checks a rejection. Only a request that follows another rejected one may be
+   * out of order.
+   */
   #refused({ error, isFirst }: { error: unknown; isFirst: boolean }): void {
     if (!isProglogError(error)) throw error;
     if (isFirst && error.code === "out_of_order") {

@@ -1,9 +1,11 @@
 /**
- * Losses of power where syncs are left to the system. One node at a time, while
- * all others have what they acknowledged, costs nothing. All at once may cost what
- * was acknowledged in the last interval, or anything under "never"; what was lost
- * is the end of the log, and all nodes agree on where (docs/cluster.md, "What an
- * acknowledgement promises").
+ * Power losses under an fsync policy other than "always".
+ *
+ * If one node loses power while all others have what they acknowledged, no
+ * record may be lost. If all lose power at once, the records of the last sync
+ * interval may be lost, or any records under "never". The lost records must be
+ * a suffix of the log, and all nodes must agree on it. See "What an
+ * acknowledgement promises" in docs/cluster.md.
  */
 import { isProglogError } from "../../../core/errors.ts";
 import { voterIds } from "../../../core/raft/configuration.ts";
@@ -16,17 +18,23 @@ import type { ReplicaNode } from "./replica_node.ts";
 
 const BLACKOUT_EVERY_MS = 1_000;
 const LOSS_EVERY_MS = 400;
-/** Less than an election takes, and more. */
+/** How long followers lag before the power loss; shorter than an election. */
 const LATE_MS = 60;
+/**
+ * How long the leader is isolated after the power loss; longer than an
+ * election.
+ */
 const CUT_MS = 700;
 const DOWN_MAX_MS = 300;
 const LOOK_MS = 20;
-/** Clocks are slow, and a sync waits for the one before it. */
+/** Allowance for slow clocks in the bound on data loss. */
 const SLOWNESS = 1.2;
+/** Allowance for syncs that wait for earlier ones. */
 const SYNCS_IN_A_ROW = 4;
-/** Of fewer voters one may be all that have a record. */
+/** With fewer voters, one node may hold the only copy of a record. */
 const SAFE_VOTERS_MIN = 3;
 
+/** Schedules power losses if the run's data loss mode calls for them. */
 export function planPower(
   cluster: ReplicaCluster,
   options: SimOptions,
@@ -41,9 +49,11 @@ class Power {
   readonly #wear: Wear;
   readonly #random: SeededRandom;
   readonly #syncMaxMs: number;
-  /** Where acknowledgements ended, and when. */
+  /** Periodic samples of the end of the acknowledged records. */
   #ends: { readonly atMs: number; readonly end: number }[] = [];
-  /** One is about to lose its power: no other one may. */
+  /**
+   * Whether a power loss is scheduled. Only one node may lose power at a time.
+   */
   #isUnderWay = false;
 
   constructor(cluster: ReplicaCluster, options: SimOptions, wear: Wear) {
@@ -71,7 +81,10 @@ class Power {
     if (isStormy) events.after(LOOK_MS, () => this.#look());
   }
 
-  /** All others are there, and have what they acknowledged. */
+  /**
+   * Cuts the power of one voter, provided that all others are up and have lost
+   * no entries.
+   */
   #loss(): void {
     if (this.#isUnderWay) return;
     const { nodes } = this.#cluster;
@@ -91,8 +104,9 @@ class Power {
   }
 
   /**
-   * The last records are on no more nodes than need be: one that forgets them,
-   * and a leader that is cut off right then.
+   * Cuts the power of follower `id` in the worst case: the latest records are
+   * on a minimal majority that includes it, and the leader is isolated at the
+   * same moment.
    */
   #failBeside(leader: string, id: string, others: readonly string[]): void {
     const { events, network } = this.#cluster;
@@ -115,6 +129,7 @@ class Power {
     this.#cluster.events.after(downMs, () => host?.start());
   }
 
+  /** Cuts the power of all nodes at once. */
   #blackout(): void {
     const { events, truth, nodes } = this.#cluster;
     const end = this.#syncedEnd();
@@ -125,8 +140,9 @@ class Power {
   }
 
   /**
-   * Who has no vote may have kept more than those who have: it refuses to follow
-   * them, and the operator does what its message says.
+   * Replaces a learner whose log has diverged, and reports whether it did so. A
+   * learner may have kept records that all voters lost. It then stops with an
+   * error that tells the operator to replace it.
    */
   #startOver({ id }: ReplicaNode, cause: unknown): boolean {
     const cluster = this.#cluster;
@@ -144,7 +160,9 @@ class Power {
     return true;
   }
 
-  /** The end of what the documentation promises to be left. */
+  /**
+   * Returns the end of the records that are documented to survive a blackout.
+   */
   #syncedEnd(): number {
     const { fsync } = this.#wear;
     if (fsync.kind !== "interval") return 0;

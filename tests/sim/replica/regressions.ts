@@ -1,86 +1,95 @@
-/**
- * Seeds that once broke a promise of the replica, and what it was. A change of
- * the simulator gives a seed another history: most faults also have a test of its
- * own in tests/core/replica.
- */
+// Seeds of the replica simulator that found a bug in the past. Changes to the
+// simulator alter a seed's history, so most bugs also have a test in
+// tests/core/replica.
+
+/** The seeds, each with a description of its bug. */
 export const REPLICA_REGRESSIONS: readonly {
   readonly seed: number;
   readonly was: string;
 }[] = [
   {
     seed: 751567,
-    was: "damage that all others had forgotten kept a node's state for ever",
+    was:
+      "corrupt entries that all other nodes had dropped blocked a node's state forever",
   },
   {
     seed: 751813,
-    was: "damage that all others had forgotten kept a node's logs from moving",
+    was:
+      "corrupt entries that all other nodes had dropped kept a node's logs from advancing",
   },
   {
     seed: 700562,
-    was: "records were looked for where a state behind damage has them",
+    was:
+      "a read located records using a state that was stale because of corruption",
   },
   {
     seed: 700783,
-    was: "a node ended that had to cut its log within entries it cannot read",
+    was:
+      "a node crashed when it had to truncate its log within unreadable entries",
   },
   {
     seed: 750143,
-    was: "records in damage were taken for missing, as older ones followed it",
+    was:
+      "corrupt records were reported as missing because older records followed them",
   },
   {
     seed: 750507,
-    was: "records in damage were taken for missing where the read ended there",
+    was: "corrupt records were reported as missing if the read ended at them",
   },
   {
     seed: 3059,
-    was: "commands behind damage were executed that another node had whole",
+    was:
+      "commands after a corrupt entry were executed although another node had it intact",
   },
   {
     seed: 20102,
     was:
-      "a node with a full disk forgot live records that lay before older ones",
+      "a node with a full disk dropped live records that were stored before older ones",
   },
   {
     seed: 31594,
-    was: "records that lay before older ones were not found behind damage",
+    was:
+      "records stored before older ones were not found after a corrupt entry",
   },
-  { seed: 39, was: "live records behind damage were taken for dead" },
-  { seed: 93, was: "a founding on a full disk ended the node" },
-  { seed: 1474, was: "a reset on a full disk ended the node" },
-  { seed: 3325, was: "a replaced leader refused a sequence that was right" },
-  { seed: 10893, was: "a full disk made a lone voter's reads stale" },
+  { seed: 39, was: "live records after a corrupt entry were treated as dead" },
+  { seed: 93, was: "bootstrapping on a full disk crashed the node" },
+  { seed: 1474, was: "installing a snapshot on a full disk crashed the node" },
+  { seed: 3325, was: "a deposed leader rejected a valid sequence number" },
+  { seed: 10893, was: "a full disk made the reads of a single voter stale" },
   {
     seed: 60558,
-    was: "a founder waited to lead alone where it had others by then",
+    was:
+      "a bootstrapping node waited to be the only voter after others had joined",
   },
   {
     seed: 700404,
     was:
-      "carrying forward moved the start away from a member that got the state",
+      "carry forward moved the log start past a member that was receiving a snapshot",
   },
   {
     seed: 71847,
-    was: "an order of a former leader got entries of the next one",
+    was:
+      "an append queued in an earlier term was sent with entries of the next leader",
   },
   {
     seed: 70289,
-    was: "a trim by a leader with damage made live records count as dead",
+    was: "a trim by a leader with corrupt entries marked live records as dead",
   },
   {
     seed: 70550,
     was:
-      "a leader that forgot records by itself told others that they were carried forward",
+      "a leader that had dropped records locally reported them as carried forward",
   },
   {
     seed: 3641,
     was:
-      "a node skipped commands for good after its damaged entry was truncated",
+      "a node skipped commands permanently after its corrupt entry was truncated",
   },
-  { seed: 100798, was: "a vote given while founding was forgotten" },
+  { seed: 100798, was: "a vote granted during bootstrap was lost" },
   {
     seed: 300379,
     was:
-      "a node whose damage hid the members dropped it as if it were the only voter",
+      "a node dropped a corrupt entry that hid the membership, as if it were the only voter",
   },
   {
     seed: 401558,
@@ -89,10 +98,12 @@ export const REPLICA_REGRESSIONS: readonly {
   },
   {
     seed: 403472,
-    was: "a node with a damaged entry served records sent to a deleted log",
+    was:
+      "a node with a corrupt entry served records that were sent to a deleted log",
   },
   {
     seed: 403732,
-    was: "a founder that had voted acknowledged entries without a sync",
+    was:
+      "a bootstrapping node that had voted acknowledged entries without a sync",
   },
 ];

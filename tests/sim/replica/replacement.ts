@@ -1,10 +1,14 @@
-/** The operator replaces a node that lost its disk, until it is done. */
+/** Simulates an operator who replaces a node that lost its disk. */
 import { isReplaced, type Replacement } from "../world/wipes.ts";
 import type { ReplicaCluster } from "./replica_cluster.ts";
 import { memberOf } from "./replica_cluster.ts";
 
 const RETRY_MS = 100;
 
+/**
+ * Adds the node's new ID and removes the old one, retrying until both changes
+ * are committed.
+ */
 export function replace(
   cluster: ReplicaCluster,
   ids: Replacement,

@@ -1,6 +1,6 @@
 /**
- * What replicas must have in common at the end of a run: the records that were
- * promised, the same entries byte for byte, the same state.
+ * The final checks of a run. All replicas must have every acknowledged record,
+ * byte-identical entries and the same replicated state.
  */
 import { isProglogError } from "../../../core/errors.ts";
 import { logIndex } from "../../../core/ids.ts";
@@ -13,10 +13,16 @@ import { SeededRandom } from "../world/random.ts";
 import { readValues } from "./replica_node.ts";
 import type { Truth } from "../world/truth.ts";
 
-/** In an entry (core/log/entry.ts). */
+/**
+ * The position of the "carried forward" flag in an entry (see
+ * core/log/entry.ts).
+ */
 const CARRIED_AT = 22;
 
-/** One history, all that was acknowledged, no gaps. */
+/**
+ * Checks that a node's records match the history, include every acknowledged
+ * record and have no gaps.
+ */
 export function checkRecords(
   truth: Truth,
   node: {
@@ -35,14 +41,17 @@ export function checkRecords(
     values.set(record.offset, record.value);
   }
   if (values.size !== nextOffset - lowestOffset) {
-    fail(`Gapless: ${node.id} has ${values.size} of ${nextOffset}`);
+    fail(
+      `No gaps: ${node.id} has ${values.size} records between offsets ${lowestOffset} and ${nextOffset}`,
+    );
   }
   truth.checkComplete(values, { start: lowestOffset, node: node.id });
 }
 
 /**
- * Entries byte for byte, and the replicated state, after an orderly end. Resolves to
- * how many entries hold records that were carried forward.
+ * Checks that cleanly stopped replicas have byte-identical entries and the same
+ * replicated state. Returns the number of entries, over all nodes, that hold
+ * records that were carried forward.
  */
 export async function checkReplicas(
   nodes: readonly { readonly id: string; readonly disk: MemoryDisk }[],
@@ -62,14 +71,14 @@ export async function checkReplicas(
   }));
   const sharedFrom = Math.max(...opened.map(({ log }) => log.firstIndex));
   for (const { id, copy, log } of opened) {
-    // Damage in entries that the others have dropped is never repaired.
+    // Corrupt entries that the other nodes have dropped are never repaired.
     const from = isDamagedBefore(sharedFrom, log) ? sharedFrom : log.firstIndex;
     for (const [index, entry] of rawEntries(log, from)) {
       const bytes = entry.toString();
       const known = entries.get(index) ?? bytes;
       entries.set(index, known);
       if (entry[CARRIED_AT] === 1) carriedCount += 1;
-      if (known !== bytes) fail(`Replicas: ${id} has another entry ${index}`);
+      if (known !== bytes) fail(`Replicas: entry ${index} differs on ${id}`);
     }
     const file = { directory, name: "checkpoint" };
     const state = loadState(copy, file);
@@ -79,12 +88,15 @@ export async function checkReplicas(
     );
   }
   if (new Set(states.values()).size > 1) {
-    fail(`State: ${[...states].join(" | ")}`);
+    fail(`Replicated state differs: ${[...states].join(" | ")}`);
   }
   return carriedCount;
 }
 
-/** Throws where there is damage behind that. */
+/**
+ * Reports whether the log is corrupt before `index`. Throws if it is corrupt at
+ * or after `index`.
+ */
 function isDamagedBefore(index: number, log: Log): boolean {
   for (const _ of rawEntries(log, index));
   try {
@@ -96,7 +108,10 @@ function isDamagedBefore(index: number, log: Log): boolean {
   }
 }
 
-/** Without what belongs to their place in a file. */
+/**
+ * Yields the index and bytes of each entry, with the fields that depend on its
+ * file position zeroed.
+ */
 function* rawEntries(
   log: Log,
   first: number = log.firstIndex,

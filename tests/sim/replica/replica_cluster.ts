@@ -1,5 +1,6 @@
 /**
- * Machines, network and disks with production replicas on them, and who watches.
+ * The cluster of the replica simulator. It runs production replicas on
+ * simulated hosts, and passes their events to the checkers and the nemesis.
  */
 import type { Outgoing } from "../../../core/raft/messages.ts";
 import type { RaftEvent } from "../../../core/raft/ready.ts";
@@ -17,23 +18,40 @@ import { World } from "../world/world.ts";
 import { Commands } from "./commands.ts";
 import { type NodeWatcher, ReplicaNode } from "./replica_node.ts";
 
+/** A simulated cluster of production replicas. */
 export class ReplicaCluster extends World<ReplicaNode> implements NodeWatcher {
   readonly network: Network;
   readonly commands = new Commands((error) => this.broke(error));
-  /** The retention limits that all agents are configured with. */
+  /** The retention limits of all nodes. */
   readonly limits: ModelLimits;
-  /** The nemesis strikes at moments that matter. */
+  /**
+   * Called for every Raft event, so that the nemesis can inject faults at
+   * critical moments.
+   */
   onEvent: ((node: ReplicaNode, event: RaftEvent) => void) | undefined;
+  /** Called when a node grants a vote. */
   onVote: ((node: ReplicaNode) => void) | undefined;
-  /** True when damage was to be expected of the node, and is dealt with. */
+  /**
+   * Handles a node failure caused by injected corruption. Returns false if the
+   * failure is unexpected.
+   */
   onCorrupt: ((node: ReplicaNode, cause: unknown) => boolean) | undefined;
-  /** Each knows of damage that readers may meet. */
+  /** Predicates that recognize read errors caused by injected faults. */
   readonly damages: ((node: ReplicaNode, cause: unknown) => boolean)[] = [];
-  /** True when its disk was to fail, and its process has ended. */
+  /**
+   * Handles a node failure caused by an injected disk error. Returns false if
+   * the failure is unexpected.
+   */
   onDiskFailed: ((node: ReplicaNode, cause: unknown) => boolean) | undefined;
-  /** Nothing breaks until a node has heard its leader. */
+  /**
+   * Whether crashes, pauses, partitions and transfers are suspended while a
+   * restored node waits to hear from its leader.
+   */
   isSpared = false;
-  /** An old entry of a node is damaged: the others keep theirs. */
+  /**
+   * Whether an old entry is corrupt on some node. Trims then stop, so that the
+   * others keep their copies.
+   */
   hasRot = false;
   readonly #elections = new ElectionChecker();
   readonly #options: SimOptions;
@@ -70,7 +88,10 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeWatcher {
     for (const id of spares) this.#add(id, []);
   }
 
-  /** Upper bound of the difference between two wall clocks so far, with rounding. */
+  /**
+   * Upper bound on the difference between two wall clocks so far, including
+   * rounding.
+   */
   get #clockErrorMs(): number {
     const isTurned = this.#wear.clockTurnEveryMs < Infinity;
     const driftMs = this.#options.clockSkew * this.events.nowMs;
@@ -104,13 +125,14 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeWatcher {
   broken(node: ReplicaNode, cause: unknown): void {
     if (this.onCorrupt?.(node, cause)) return;
     if (this.onDiskFailed?.(node, cause)) return;
-    this.note(`${node.id} BROKEN ${cause}`);
+    this.note(`${node.id} FAILED ${cause}`);
     this.broke(cause);
   }
 
   /**
-   * Connections to it are refused: those who can reach it, or its firewall, take
-   * it for ended. Right after its end, or wrongly of one that lives.
+   * Makes most nodes that can reach node `id` see their connections to it
+   * refused, so they assume that its process has exited. This happens after a
+   * crash, or spuriously because of a firewall.
    */
   refuses(id: string, random: SeededRandom): void {
     for (const other of this.nodes.values()) {
@@ -123,7 +145,9 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeWatcher {
     }
   }
 
-  /** The machine's disk is gone; it starts anew as a node that nobody knows. */
+  /**
+   * Erases the disk of a node, restarts it under a new ID and returns that ID.
+   */
   wipe(id: string): string {
     this.hosts.get(id)?.scrap();
     this.hosts.delete(id);
@@ -167,6 +191,7 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeWatcher {
   }
 }
 
+/** Returns the Raft member for a node ID. */
 export function memberOf(id: string): BootstrapMember {
   return { id, name: id, address: `${id}:8400` };
 }

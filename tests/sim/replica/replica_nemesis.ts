@@ -1,7 +1,7 @@
 /**
- * What goes wrong, and what operators do meanwhile: crashes, pauses, partitions,
- * slow and full disks, membership changes, transfers, retention ahead of slow
- * followers.
+ * The nemesis of the replica simulator. It injects crashes, pauses, partitions,
+ * and slow and full disks. It also acts as an operator who changes the
+ * membership, transfers leadership and trims the log past slow followers.
  */
 import type { SimOptions } from "../world/options.ts";
 import type { Wear } from "../world/wear.ts";
@@ -11,11 +11,13 @@ import type { ReplicaNode } from "./replica_node.ts";
 
 const SLOW_SYNC_MAX_MS = 1_200;
 
+/** Injects faults into a `ReplicaCluster`. */
 export class ReplicaNemesis {
   readonly #cluster: ReplicaCluster;
   readonly #options: SimOptions;
   readonly #wear: Wear;
   readonly #random: SeededRandom;
+  /** A separate generator for refused connections and suspensions. */
   readonly #refusals: SeededRandom;
 
   constructor(cluster: ReplicaCluster, options: SimOptions, wear: Wear) {
@@ -26,6 +28,7 @@ export class ReplicaNemesis {
     this.#refusals = new SeededRandom(options.seed ^ 0xf19e);
   }
 
+  /** Schedules faults until the safety phase ends. */
   start(): void {
     const cluster = this.#cluster;
     const options = this.#options;
@@ -51,10 +54,12 @@ export class ReplicaNemesis {
     this.#strikeAtEvents();
   }
 
-  /** From here on nothing is broken. */
+  /**
+   * Ends all faults and restarts all nodes, which begins the liveness phase.
+   */
   calm(): void {
     const cluster = this.#cluster;
-    cluster.note("-- all is well from here --");
+    cluster.note("-- liveness phase: no more faults --");
     cluster.network.calm();
     for (const node of cluster.nodes.values()) {
       node.syncMaxMs = 2;
@@ -74,7 +79,10 @@ export class ReplicaNemesis {
     }
   }
 
-  /** Crashes a node just when it has voted, won, truncated or begun anew. */
+  /**
+   * Crashes nodes right after they vote, change role, truncate their log or
+   * install a snapshot.
+   */
   #strikeAtEvents(): void {
     const cluster = this.#cluster;
     const { awkwardCrash, delayMaxMs } = this.#options;
@@ -119,7 +127,7 @@ export class ReplicaNemesis {
     );
   }
 
-  /** Of its machine, with its clock; mostly the leader's. */
+  /** Suspends a machine, usually the leader's. */
   #suspend(): void {
     const cluster = this.#cluster;
     const node = cluster.pickServer(this.#refusals);
@@ -148,7 +156,7 @@ export class ReplicaNemesis {
     });
   }
 
-  /** Fills one disk, or all. Space may come back in two steps. */
+  /** Fills one disk, or all disks. Space may be freed in two steps. */
   #fill(): void {
     const cluster = this.#cluster;
     const random = this.#random;

@@ -1,6 +1,7 @@
 /**
- * The production replica as a process on a simulated machine: real log engine,
- * real Raft, the memory disk that loses, tears and fills, virtual time.
+ * Runs a production replica as a process on a simulated machine. The log engine
+ * and Raft are real. Time is virtual, and the in-memory disk can lose or tear
+ * writes and fill up.
  */
 import { concatBytes } from "../../../core/bytes.ts";
 import type { SectionDefinition } from "../../../core/cluster/replicated_state.ts";
@@ -38,10 +39,9 @@ import { SyncPolicy } from "../../../net/os/disk.ts";
 import type { Random } from "../../../core/env.ts";
 
 /**
- * How long the syncs of a simulated disk take, and who waits: what runs on the
- * machine stands still for those that the production's rule puts on the loop.
- *
- * For `MemoryDisk.beforeSync`, from one start of a machine to its end.
+ * Returns a `MemoryDisk.beforeSync` hook that gives each sync a random
+ * duration. If the production `SyncPolicy` would run the sync on the event
+ * loop, the whole process blocks. The hook is valid until the machine stops.
  */
 function syncTime(machine: Machine, options: {
   readonly maxMs: () => number;
@@ -58,43 +58,52 @@ function syncTime(machine: Machine, options: {
   };
 }
 
+/** The data directory of each replica. */
 export const DIRECTORY = "/data/default";
 const REOPEN_MS = 100;
-/** So few that those of single requests push each other out. */
+/** Limits so low that one-shot producers evict each other. */
 const SIM_PRODUCER_LIMITS = {
   ageMaxMs: 8_000,
   countMax: 120,
   requestsMax: 500,
 };
-/** One that has many under way must not push out those that are slow. */
+/** Higher limits, so that a pipelining producer does not evict slow ones. */
 const WIDE_PRODUCER_LIMITS = {
   ageMaxMs: 20_000,
   countMax: 2_000,
   requestsMax: 10_000,
 };
 const READ_BYTES = 400;
-/** Often enough for the calm to mend all. */
+/**
+ * Scrubbing that is fast enough to repair all corruption in the liveness phase.
+ */
 const SCRUB = { bytesPerSecond: 40_000, pauseMs: 500 };
 
+/** Receives the events, messages and failures of all nodes. */
 export interface NodeWatcher {
   event(node: ReplicaNode, event: RaftEvent): void;
   sent(node: ReplicaNode, message: Outgoing): void;
-  /** A replica ended by itself, or could not be opened. */
+  /** Called when a replica fails or cannot be opened. */
   broken(node: ReplicaNode, cause: unknown): void;
-  /** A reader met damage. */
+  /** Called when a read encounters corruption. */
   damageRead(node: ReplicaNode, cause: unknown): void;
   note(text: string): void;
   saw(sight: string): void;
 }
 
-/** So often that much is carried forward, also while nodes fail. */
+/**
+ * A short interval, so that many records are carried forward, also during
+ * faults.
+ */
 const RETENTION_EVERY_MS = 300;
 
+/** A node of the replica simulator. It keeps its disk across restarts. */
 export class ReplicaNode {
   readonly id: string;
-  /** Of its machine: the same. */
+  /** The name of the node's host, which equals its ID. */
   readonly name: string;
   disk = new MemoryDisk();
+  /** The initial voters; empty for a node that joins later. */
   readonly founders: readonly BootstrapMember[];
   readonly segmentBytesMax: number;
   readonly checkpointBytes: number;
@@ -105,13 +114,19 @@ export class ReplicaNode {
   readonly section: SectionDefinition;
   readonly reserveBytes: number;
   syncMaxMs: number;
-  /** Up, opened, and not thrown away. */
+  /** The running replica; undefined while the node is down or starting. */
   replica: Replica | undefined;
-  /** Counts starts. */
+  /**
+   * Incremented on every start and stop, so that callbacks of an earlier
+   * process can be ignored.
+   */
   life = 0;
-  /** The highest base that another node has named as dead or sent to this one. */
+  /**
+   * The highest base index that another node has advertised or sent in a
+   * snapshot.
+   */
   #offeredBase = 0;
-  /** Where a reader goes on that has seen all before. */
+  /** The offset at which `readNewRecords` continues. */
   #readTo = 0;
 
   constructor(options: {
@@ -123,7 +138,10 @@ export class ReplicaNode {
     readonly watcher: NodeWatcher;
     readonly fsync: FsyncPolicy;
     readonly retention: ReplicaOptions["retention"];
-    /** Producers have many requests under way, or clocks are turned. */
+    /**
+     * Whether to use the higher producer limits, as pipelining and clock jumps
+     * require.
+     */
     readonly isBusy: boolean;
     readonly section: SectionDefinition;
     readonly reserveBytes: number;
@@ -142,6 +160,7 @@ export class ReplicaNode {
     this.reserveBytes = options.reserveBytes;
   }
 
+  /** The options of the replicated state. */
   get sectionOptions(): SectionOptions {
     return {
       sections: [this.section],
@@ -149,6 +168,7 @@ export class ReplicaNode {
     };
   }
 
+  /** Starts a process that opens the replica. */
   boot(machine: Machine): Process {
     this.life += 1;
     const { life } = this;
@@ -183,35 +203,45 @@ export class ReplicaNode {
     this.#offeredBase = Math.max(this.#offeredBase, baseIndex);
   }
 
-  /** Whether its log begins later than any other node has given it reason for. */
+  /**
+   * Whether the node has dropped entries beyond every base index that other
+   * nodes offered.
+   */
   get isBaseItsOwn(): boolean {
     const { firstIndex = 0 } = this.replica?.status() ?? {};
     return firstIndex - 1 > this.#offeredBase;
   }
 
-  /** While it is down: another disk, with less on it. */
+  /** Replaces the disk with an older copy. The node must be down. */
   putBack(disk: MemoryDisk): void {
     this.disk = disk;
     this.#readTo = 0;
   }
 
+  /** Handles a power loss, which may lose or tear unsynced writes. */
   powerLoss(random: Machine["random"]): void {
     this.life += 1;
     this.replica = undefined;
-    // What is read again must be the same, unless all have lost it.
+    // Read all records again, to check that they survived unchanged.
     this.#readTo = 0;
     const saw = (sight: string) => this.watcher.saw(sight);
     crashDisk(this.disk, { random, saw });
   }
 
-  /** kill -9, or its own end: what was written and not synced stays. */
+  /**
+   * Handles the end of the process without a power loss. Unsynced writes
+   * survive.
+   */
   killed(): void {
     this.life += 1;
     this.replica = undefined;
     this.disk.kill();
   }
 
-  /** New committed records, in order. */
+  /**
+   * Yields the committed records that earlier calls have not returned, in
+   * order.
+   */
   *unread(): Generator<{ offset: number; value: string }> {
     const { replica } = this;
     if (replica === undefined) return;
@@ -247,7 +277,10 @@ export class ReplicaNode {
     });
   }
 
-  /** A full disk may refuse to open or to found a log, too. */
+  /**
+   * Retries an open or a bootstrap that failed because the disk is full, and
+   * reports any other error.
+   */
   #retry(
     error: unknown,
     { machine, life }: { machine: Machine; life: number },
@@ -312,6 +345,10 @@ export class ReplicaNode {
   }
 }
 
+/**
+ * Returns the index up to which `message` allows its receiver to drop entries,
+ * or 0.
+ */
 function baseOfferedBy(message: Message): number {
   if (message.kind === "snapshot") return message.start.index;
   if (message.kind !== "heartbeat") return 0;
@@ -321,6 +358,10 @@ function baseOfferedBy(message: Message): number {
 
 const text = new TextDecoder();
 
+/**
+ * Yields the records of a log from offset `from` to its end, with their values
+ * as text.
+ */
 export function* readValues(
   replica: Pick<Replica, "nextOffset" | "read">,
   from: number,
@@ -333,7 +374,9 @@ export function* readValues(
       headroomBytes: 0,
     });
     if (batch === undefined) {
-      return fail(`Gapless: offset ${next} is in the log and reads as its end`);
+      return fail(
+        `No gaps: a read at offset ${next} returned nothing before the end of the log`,
+      );
     }
     const records = decodeRecords(batch.buffer.subarray(batch.recordsStart));
     for (const [n, { value }] of records.entries()) {
@@ -343,7 +386,10 @@ export function* readValues(
   }
 }
 
-/** A power loss, and what it took: names, whole writes, parts of writes. */
+/**
+ * Simulates a power loss, and counts lost directory entries, lost writes and
+ * torn writes for coverage.
+ */
 function crashDisk(
   disk: MemoryDisk,
   { random, saw }: { random: Random; saw: (sight: string) => void },

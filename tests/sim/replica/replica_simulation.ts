@@ -1,7 +1,7 @@
 /**
- * One run of production replicas: a safety phase in which anything may break,
- * then calm, in which they must come together: the same committed records, the
- * same bytes, the same state.
+ * One run of the replica simulator. Faults are injected in the safety phase. In
+ * the liveness phase, all replicas must converge on the same committed records,
+ * the same bytes and the same replicated state.
  */
 import { fail } from "../world/fail.ts";
 import type { SimOptions } from "../world/options.ts";
@@ -31,6 +31,7 @@ import type { OperationKind } from "../../support/memory_disk.ts";
 const LOOKS_MAX = 20;
 const LOOK_MS = 37;
 
+/** The outcome and statistics of a run. */
 export interface ReplicaSimResult {
   readonly options: SimOptions;
   readonly violation: Error | undefined;
@@ -39,6 +40,10 @@ export interface ReplicaSimResult {
   readonly eventCount: number;
 }
 
+/**
+ * Runs the replica simulator with one seed. A violation is returned, not
+ * thrown.
+ */
 export async function simulateReplicas(
   seed: number,
   setup: { wear?: Wear; forgetting?: Forgetting; trace?: Trace } = {},
@@ -55,7 +60,7 @@ export async function simulateReplicas(
     cluster.broke(error);
   }
   const { violation, sights, truth, events } = cluster;
-  if (violation) cluster.note(`BROKEN ${violation.message}`);
+  if (violation) cluster.note(`VIOLATION ${violation.message}`);
   return {
     options,
     violation,
@@ -82,7 +87,7 @@ async function run(
   new Clients(cluster).start(options);
   planWear(cluster, wear);
   const logs = new SideLogs(cluster, options);
-  // These know nothing of losses.
+  // These workloads assume that acknowledged writes are never lost.
   if (wear.forgetting !== "unsynced_of_all") {
     new Pipeline(cluster, wear.pipelined).start();
     cluster.commands.start(cluster, options.proposeEveryMs * 2);
@@ -113,8 +118,9 @@ async function runUntil(cluster: ReplicaCluster, endMs: number) {
 }
 
 /**
- * Waits for a moment at which no entry is in flight: leaders propose entries of
- * their own at any time. Only convergence is retried, never a check of the data.
+ * Waits for a moment at which no entry is in flight, since leaders propose
+ * entries of their own at any time, and returns the members. Only convergence
+ * is retried, never a check of the data.
  */
 async function untilTogether(
   cluster: ReplicaCluster,
@@ -130,14 +136,17 @@ async function untilTogether(
   return checkTogether(cluster);
 }
 
-/** All members are where the leader is; returns them. */
+/**
+ * Checks that all members are voters and have caught up with the leader, and
+ * returns them.
+ */
 function checkTogether(cluster: ReplicaCluster): ReplicaNode[] {
   const nodes = [...cluster.nodes.values()];
   const leaders = nodes.filter(({ replica }) => replica?.isLeader);
   const [leader] = leaders;
   if (leader?.replica === undefined || leaders.length > 1) {
     const names = leaders.map(({ id }) => id).join(" ") || "nobody";
-    return fail(`Convergence: ${names} lead at the end`);
+    return fail(`Convergence: expected one leader, found ${names}`);
   }
   const { lastIndex, configuration } = leader.replica.status();
   return configuration.members.map(({ id, role }) => {
@@ -168,15 +177,18 @@ function checkStarts([first, ...others]: readonly ReplicaNode[]): void {
 }
 
 /**
- * Operations of disks that fail, the ends of processes that follow from it, and
- * wall clocks that somebody turns.
+ * Schedules failing disk operations, restarts of the processes that they stop,
+ * and wall clock jumps.
  */
 function planWear(cluster: ReplicaCluster, wear: Wear): void {
   const random = cluster.random.fork();
   const pick = () => random.pick([...cluster.nodes.values()]);
-  /** Disks that were told to fail, until they are whole again. */
+  /** The nodes with an injected disk error that has not yet stopped them. */
   const failing = new Set<ReplicaNode>();
-  /** Lives that end for it: whatever was under way then says so, too. */
+  /**
+   * The incarnation of each node that a disk error stopped. Its other in-flight
+   * operations may fail too.
+   */
   const ending = new Map<ReplicaNode, number>();
   cluster.every(wear.diskFailEveryMs, () => {
     const node = pick();

@@ -1,13 +1,13 @@
 /**
- * Production replicas under the simulator: one seed is one history, a batch of
- * seeds breaks no promise and has seen every kind of event.
+ * Tests that the replica simulator is deterministic, and that a batch of seeds
+ * covers every required event without violating an invariant.
  */
 import assert from "node:assert/strict";
 import { seeAll } from "../world/see_all.ts";
 import { Trace } from "../world/trace.ts";
 import { simulateReplicas } from "./replica_simulation.ts";
 
-/** A batch that lacks one of these proves less than it seems to. */
+/** The events that the batch must cover. */
 const SIGHTS = [
   "all_disks_full",
   "blackout",
@@ -67,15 +67,15 @@ const SIGHTS = [
   "replacement",
 ];
 
-Deno.test("simulateReplicas() gives byte-identical traces for one seed twice", async () => {
+Deno.test("simulateReplicas() produces the same trace for the same seed", async () => {
   for (const seed of [3, 46]) {
     const first = await traceOf(seed);
-    assert.ok(first.length > 100, `seed ${seed} does almost nothing`);
+    assert.ok(first.length > 100, `the trace of seed ${seed} is too short`);
     assert.equal((await traceOf(seed)).join("\n"), first.join("\n"));
   }
 });
 
-Deno.test("simulateReplicas() finds nothing until it has seen everything", () =>
+Deno.test("simulateReplicas() covers all required events without a violation", () =>
   seeAll({
     wanted: SIGHTS,
     chosen: [5, 13, 26, 38, 40, 42, 47, 54, 58],

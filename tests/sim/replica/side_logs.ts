@@ -1,7 +1,8 @@
 /**
- * The logs that share the group with "default". Each has its own retention and
- * its own model, and each value names its log, so readers detect a record that
- * is in the wrong log, out of order, duplicated or lost.
+ * A workload for additional logs that share the Raft group with "default". Each
+ * log has its own retention and history checker. Each value names its log, so
+ * readers detect a record that is in the wrong log, out of order, duplicated or
+ * lost.
  */
 import {
   encodeLogCommand,
@@ -23,12 +24,12 @@ import type { ReplicaCluster } from "./replica_cluster.ts";
 import { readValues, type ReplicaNode } from "./replica_node.ts";
 
 /**
- * What the operator does with a log.
+ * How the simulated operator treats a log.
  *
  * - kept: has no limit and is never trimmed.
- * - trimmed: has the limits of the agents and is trimmed now and then.
- * - unlimited: starts with a limit by age, which the operator later removes.
- * - deleted: has no limit until the operator deletes it.
+ * - trimmed: has the nodes' default limits and is trimmed occasionally.
+ * - unlimited: starts with an age limit, which the operator later removes.
+ * - deleted: has no limit, and the operator eventually deletes it.
  */
 type Policy = "kept" | "trimmed" | "unlimited" | "deleted";
 
@@ -53,12 +54,16 @@ interface SideLog {
   readonly truth: Truth;
   /** Progress of the request that removes its limit or deletes it. */
   change: "none" | "sent" | "acknowledged";
-  /** The nodes that have served all its records, each with its `life` then. */
+  /**
+   * The nodes that have served all records of the log, each with its
+   * incarnation at that time.
+   */
   readonly completeOn: Map<string, number>;
 }
 
 const utf8 = new TextEncoder();
 
+/** Creates, writes, trims, alters and deletes the additional logs. */
 export class SideLogs {
   readonly #cluster: ReplicaCluster;
   readonly #random: SeededRandom;
@@ -70,7 +75,8 @@ export class SideLogs {
     this.#cluster = cluster;
     this.#random = new SeededRandom(options.seed ^ 0x10c5);
     this.#everyMs = options.proposeEveryMs;
-    // Live records keep old segments, so some runs have no side log.
+    // Live records keep old segments from being dropped, so some runs have no
+    // additional log.
     const count = this.#random.pick([0, 2, 3, 5]);
     this.#logs = POLICIES.slice(0, count).map((policy, n) =>
       this.#define(`side/${n}`, policy)
@@ -88,6 +94,7 @@ export class SideLogs {
     return { name, policy, truth, change: "none", completeOn: new Map() };
   }
 
+  /** Schedules requests until the safety phase ends. */
   start(): void {
     if (this.#logs.length === 0) return;
     const every = (
@@ -128,7 +135,7 @@ export class SideLogs {
     if (node?.replica === undefined) return;
     const { life } = node;
     run(node.replica, this.#random.pick(this.#logs)).catch((error) => {
-      // Nobody receives the errors of a process that has ended.
+      // No client receives the errors of a process that has crashed.
       if (life === node.life && !isProglogError(error)) throw error;
     }).catch((error) => this.#cluster.broke(error));
   }
@@ -182,7 +189,7 @@ export class SideLogs {
     this.#cluster.saw("log_trimmed");
   }
 
-  /** Removes the limit of a log or deletes it, as its policy says. */
+  /** Removes the limit of a log or deletes the log, according to its policy. */
   async #change(replica: Replica, log: SideLog): Promise<void> {
     const { name, policy, truth } = log;
     const id = replica.sections.logs.findId(name);
@@ -200,6 +207,7 @@ export class SideLogs {
     this.#cluster.saw(`log_${policy}`);
   }
 
+  /** Reads a log on `node` and checks its records against the history. */
   #observe(node: ReplicaNode, { name, truth, completeOn }: SideLog): void {
     const log = node.replica?.logNamed(name);
     if (log === undefined) return;

@@ -1,7 +1,6 @@
 /**
- * A cluster of gossip nodes in virtual time on one thread: the same
- * `GossipNode` as in the agent, on a network that loses, delays and splits.
- * Everything comes from one seed; `trace` tells two runs apart.
+ * A deterministic simulator for gossip. It runs production `GossipNode`s in
+ * virtual time on a network that can drop, delay and partition traffic.
  */
 import {
   type SwimTimings,
@@ -24,15 +23,17 @@ import type {
 import { SeededRandom } from "../world/random.ts";
 import { EventQueue } from "../world/event_queue.ts";
 
+/** The seed and the fault rates of a run. */
 export interface SimOptions {
   readonly seed: number;
-  /** Chance that a packet is lost, from 0 to 1. */
+  /** Probability that a packet is lost, from 0 to 1. */
   readonly packetLoss?: number;
-  /** Chance that a connection cannot be made, from 0 to 1. */
+  /** Probability that a connection attempt is lost, from 0 to 1. */
   readonly streamLoss?: number;
   readonly timings?: SwimTimings;
 }
 
+/** A gossip node and the events that it has emitted. */
 export interface SimNode {
   readonly name: string;
   readonly node: GossipNode;
@@ -43,12 +44,21 @@ const PORT = 7946;
 const LATENCY_MIN_MS = 0.2;
 const LATENCY_SPREAD_MS = 2;
 
+/** A simulated gossip cluster. */
 export class GossipSim {
+  /** The number of packets sent. */
   packets = 0;
-  /** Sum over all that happened: equal for equal runs. */
+  /**
+   * A checksum of all packets, connections and events. Identical runs have the
+   * same checksum.
+   */
   trace = 0;
+  /** The nodes that are running. */
   readonly nodes: SimNode[] = [];
-  /** Whether two addresses can reach each other; all can at first. */
+  /**
+   * Reports whether address `a` can reach `b`. Replace it to create a
+   * partition.
+   */
   canReach: (a: string, b: string) => boolean = () => true;
   #added = 0;
   readonly #options: SimOptions;
@@ -61,11 +71,15 @@ export class GossipSim {
     this.#random = new SeededRandom(options.seed);
   }
 
+  /** The current virtual time. */
   get nowMs(): number {
     return this.#events.nowMs;
   }
 
-  /** Adds a node, on a new address if none is given, that joins the first. */
+  /**
+   * Starts a node that joins the first node. It gets a new address unless one
+   * is given.
+   */
   async add(name: string, address?: string): Promise<SimNode> {
     const index = ++this.#added;
     const host = address ?? `10.0.${index >> 8}.${index & 0xff}`;
@@ -93,20 +107,23 @@ export class GossipSim {
     return simNode;
   }
 
-  /** The machine dies: no leave, no further packet. */
+  /** Stops a node abruptly, without a leave message. */
   async crash(simNode: SimNode): Promise<void> {
     this.nodes.splice(this.nodes.indexOf(simNode), 1);
     await simNode.node.stop();
   }
 
-  /** Lets `ms` of virtual time pass. */
+  /** Advances virtual time by `ms`. */
   async run(ms: number): Promise<void> {
     const untilMs = this.nowMs + ms;
-    // What waits for an event goes on before the next one.
+    // Let the promises that one event resolves run before the next event.
     while (this.#events.step(untilMs)) await null;
   }
 
-  /** Runs until `holds`, asked each `stepMs`; the time it took, or undefined. */
+  /**
+   * Runs until `condition` is true, polling every `stepMs`. Returns the elapsed
+   * time, or undefined on timeout.
+   */
   async runUntil(
     holds: () => boolean,
     options: { timeoutMs: number; stepMs: number },
@@ -119,7 +136,10 @@ export class GossipSim {
     return holds() ? this.nowMs - startMs : undefined;
   }
 
-  /** Whether each of `watchers` shows each of `names` with `status`. */
+  /**
+   * Reports whether every node in `observers` lists all of `names` with the
+   * given status.
+   */
   all(
     watchers: readonly SimNode[],
     names: readonly string[],
@@ -135,7 +155,7 @@ export class GossipSim {
     });
   }
 
-  /** Failures that were reported of nodes that live. */
+  /** Returns the number of failure events that name a running node. */
   falseFailures(): number {
     const living = new Set(this.nodes.map(({ name }) => name));
     let count = 0;
@@ -148,6 +168,7 @@ export class GossipSim {
     return count;
   }
 
+  /** Stops all nodes. */
   async stop(): Promise<void> {
     for (const { node } of this.nodes) await node.stop();
   }
@@ -210,7 +231,7 @@ export class GossipSim {
     return near;
   }
 
-  /** Streams keep their order, as all take one way of one length. */
+  /** Runs `run` after a random network latency. */
   #later(run: () => void): void {
     const spreadMs = LATENCY_SPREAD_MS * this.#chance();
     this.#events.after(LATENCY_MIN_MS + spreadMs, run);
@@ -225,9 +246,10 @@ export class GossipSim {
   }
 }
 
+/** A stream to an unreachable node, which discards all writes. */
 const silentStream: GossipStream = { write() {}, end() {} };
 
-/** Two ends of a connection; bytes and the end arrive in order. */
+/** The two ends of a connection. Data and the close arrive in order. */
 class StreamPair {
   near: StreamHandler | undefined;
   far: StreamHandler | undefined;
@@ -241,7 +263,8 @@ class StreamPair {
   end(side: "near" | "far"): GossipStream {
     const queue: (() => void)[] = [];
     const other = () => side === "near" ? this.far : this.near;
-    // Delays differ, so each arrival delivers the oldest that is queued.
+    // Latencies vary, so each arrival delivers the oldest queued item to keep
+    // the order.
     const send = (deliver: () => void) => {
       queue.push(deliver);
       this.#later(() => this.#afterConnect(() => queue.shift()?.()));
@@ -252,7 +275,7 @@ class StreamPair {
     };
   }
 
-  /** Bytes that are faster than the connection wait for it. */
+  /** Defers a delivery until the connection is established. */
   #afterConnect(deliver: () => void): void {
     if (this.isRefused) return;
     if (this.far !== undefined) deliver();

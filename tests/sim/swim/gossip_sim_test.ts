@@ -1,7 +1,7 @@
 /**
- * Clusters in virtual time. Sizes are for a quick run; `SWIM_SIM=full` takes
- * those of docs/protocols.md: an hour of 100 nodes, and 1,000 nodes.
- * `TEST_SEED=7` replays a seed that a failure has printed.
+ * Tests gossip clusters in virtual time. The default sizes keep the tests fast.
+ * `SWIM_SIM=full` selects those of docs/protocols.md: 100 nodes for an hour,
+ * and 1,000 nodes. `TEST_SEED=7` replays the seed that a failure printed.
  */
 import assert from "node:assert/strict";
 import { TIMINGS_LAN } from "../../../core/swim/swim_timings.ts";
@@ -15,6 +15,10 @@ const LOSSY_MINUTES = isFull ? 60 : 4;
 const CROWD = isFull ? 1000 : 120;
 const LOSSY_COUNT = isFull ? 100 : 50;
 
+/**
+ * Declares a test that runs `body` on a new simulator and prints the
+ * measurements that it returns.
+ */
 function simTest(
   name: string,
   options: Omit<SimOptions, "seed">,
@@ -38,7 +42,7 @@ function simTest(
 }
 
 simTest(
-  "nodes that lose 5 % of packets and connections show no false failure that stays",
+  "false failures are corrected when 5% of packets and connections are lost",
   { packetLoss: 0.05, streamLoss: 0.05 },
   async (sim) => {
     const nodes = await addNodes(sim, LOSSY_COUNT);
@@ -52,32 +56,36 @@ simTest(
     });
     assert.ok(sim.all(nodes, names, "alive"));
     return `${LOSSY_COUNT} nodes, ${LOSSY_MINUTES} min, joined in ${joinedMs} ms, ` +
-      `${falseFailures} false reports in all`;
+      `${falseFailures} false failures`;
   },
 );
 
-simTest("a dead node is known everywhere in time", {}, async (sim) => {
-  const nodes = await addNodes(sim, 50);
-  await converge(sim, nodes, 60_000);
-  await sim.run(30_000);
-  const victim = nodes[25]!;
-  await sim.crash(victim);
-  const knownMs = await sim.runUntil(
-    () => sim.all(sim.nodes, [victim.name], "failed"),
-    { timeoutMs: 120_000, stepMs: 100 },
-  );
-  const boundMs = knownBoundMs(50);
-  assert.ok(knownMs !== undefined && knownMs <= boundMs, `${knownMs} ms`);
-  return `50 nodes, known in ${knownMs} ms, bound ${boundMs} ms`;
-});
+simTest(
+  "all nodes detect a crashed node within the theoretical bound",
+  {},
+  async (sim) => {
+    const nodes = await addNodes(sim, 50);
+    await converge(sim, nodes, 60_000);
+    await sim.run(30_000);
+    const victim = nodes[25]!;
+    await sim.crash(victim);
+    const knownMs = await sim.runUntil(
+      () => sim.all(sim.nodes, [victim.name], "failed"),
+      { timeoutMs: 120_000, stepMs: 100 },
+    );
+    const boundMs = knownBoundMs(50);
+    assert.ok(knownMs !== undefined && knownMs <= boundMs, `${knownMs} ms`);
+    return `50 nodes, known in ${knownMs} ms, bound ${boundMs} ms`;
+  },
+);
 
-simTest("a crowd converges", {}, async (sim) => {
+simTest("a large cluster converges", {}, async (sim) => {
   const nodes = await addNodes(sim, CROWD);
   const joinedMs = await converge(sim, nodes, 300_000);
   return `${CROWD} nodes in ${joinedMs} ms`;
 });
 
-simTest("a cut in half heals to one table", {}, async (sim) => {
+simTest("the membership converges after a partition heals", {}, async (sim) => {
   const nodes = await addNodes(sim, 20);
   await converge(sim, nodes, 60_000);
   const isLeft = (host: string) => Number(host.split(".")[3]) <= 10;
@@ -91,7 +99,8 @@ simTest("a cut in half heals to one table", {}, async (sim) => {
     { timeoutMs: 120_000, stepMs: 500 },
   );
   assert.ok(cutMs !== undefined);
-  // Longer than the dead get gossip: only calling on them heals.
+  // Wait until failed members no longer receive gossip, so that only reconnect
+  // attempts can heal the partition.
   await sim.run(120_000);
   assert.ok(sim.all(left, namesOf(left), "alive"));
   sim.canReach = () => true;
@@ -100,7 +109,7 @@ simTest("a cut in half heals to one table", {}, async (sim) => {
 });
 
 simTest(
-  "a leave is known as one everywhere",
+  "all nodes report a node that leaves as left",
   { packetLoss: 0.05 },
   async (sim) => {
     const nodes = await addNodes(sim, 30);
@@ -117,10 +126,11 @@ simTest(
   },
 );
 
-simTest("a node back at its own address is a member again", {}, async (sim) => {
+simTest("a node that restarts at the same address rejoins", {}, async (sim) => {
   const nodes = await addNodes(sim, 10);
   await converge(sim, nodes, 60_000);
-  // Faster than anyone can notice: its new life must outdo its old one.
+  // Restart before the failure is detected. The new incarnation must supersede
+  // the old one.
   const host = nodes[4]!.node.local.host;
   await sim.crash(nodes[4]!);
   const again = await sim.add("n4", host);
@@ -137,42 +147,52 @@ simTest("a node back at its own address is a member again", {}, async (sim) => {
   return `known in ${knownMs} ms`;
 });
 
-simTest("a node back at a new address is the same member", {}, async (sim) => {
-  const nodes = await addNodes(sim, 10);
-  await converge(sim, nodes, 60_000);
-  await sim.crash(nodes[4]!);
-  const again = await sim.add("n4");
-  const { host } = again.node.local;
-  const movedMs = await sim.runUntil(
-    () => sim.nodes.every((node) => memberOf(node, "n4")?.host === host),
-    { timeoutMs: 180_000, stepMs: 500 },
-  );
-  assert.ok(movedMs !== undefined);
-  await sim.run(10_000);
-  assert.ok(sim.all(sim.nodes, ["n4"], "alive"));
-  assert.ok(sim.nodes.every(({ node }) => node.members().length === 10));
-  return `known in ${movedMs} ms`;
-});
+simTest(
+  "a node that restarts at a new address replaces its old entry",
+  {},
+  async (sim) => {
+    const nodes = await addNodes(sim, 10);
+    await converge(sim, nodes, 60_000);
+    await sim.crash(nodes[4]!);
+    const again = await sim.add("n4");
+    const { host } = again.node.local;
+    const movedMs = await sim.runUntil(
+      () => sim.nodes.every((node) => memberOf(node, "n4")?.host === host),
+      { timeoutMs: 180_000, stepMs: 500 },
+    );
+    assert.ok(movedMs !== undefined);
+    await sim.run(10_000);
+    assert.ok(sim.all(sim.nodes, ["n4"], "alive"));
+    assert.ok(sim.nodes.every(({ node }) => node.members().length === 10));
+    return `known in ${movedMs} ms`;
+  },
+);
 
-simTest("two live nodes with one name both report it", {}, async (sim) => {
-  const nodes = await addNodes(sim, 5);
-  await converge(sim, nodes, 60_000);
-  const twin = await sim.add("n3");
-  await sim.run(40_000);
-  for (const { name, events } of [nodes[3]!, twin]) {
-    const conflict = events.find(({ event }) => event.kind === "name_conflict");
-    assert.ok(conflict?.event.kind === "name_conflict", name);
-    assert.ok(conflict.event.isOurs, name);
-  }
-  assert.ok(
-    nodes.every((node) =>
-      memberOf(node, "n3")?.host === nodes[3]!.node.local.host
-    ),
-  );
-  return "5 nodes and a twin";
-});
+simTest(
+  "two live nodes with the same name both report the conflict",
+  {},
+  async (sim) => {
+    const nodes = await addNodes(sim, 5);
+    await converge(sim, nodes, 60_000);
+    const twin = await sim.add("n3");
+    await sim.run(40_000);
+    for (const { name, events } of [nodes[3]!, twin]) {
+      const conflict = events.find(({ event }) =>
+        event.kind === "name_conflict"
+      );
+      assert.ok(conflict?.event.kind === "name_conflict", name);
+      assert.ok(conflict.event.isOurs, name);
+    }
+    assert.ok(
+      nodes.every((node) =>
+        memberOf(node, "n3")?.host === nodes[3]!.node.local.host
+      ),
+    );
+    return "5 nodes and a duplicate";
+  },
+);
 
-Deno.test("GossipSim: one seed twice gives one trace, another seed another", async () => {
+Deno.test("GossipSim: the trace depends only on the seed", async () => {
   const first = await traceOf(SEED);
   assert.deepEqual(await traceOf(SEED), first);
   assert.notEqual((await traceOf(SEED + 1)).trace, first.trace);
@@ -199,6 +219,9 @@ async function addNodes(sim: GossipSim, count: number): Promise<SimNode[]> {
   return [...sim.nodes];
 }
 
+/**
+ * Runs until all nodes see each other as alive, and returns the elapsed time.
+ */
 async function converge(
   sim: GossipSim,
   nodes: readonly SimNode[],
@@ -209,15 +232,22 @@ async function converge(
     () => sim.all(nodes, names, "alive"),
     { timeoutMs, stepMs: 500 },
   );
-  assert.ok(tookMs !== undefined, `No agreement in ${timeoutMs} ms`);
+  assert.ok(
+    tookMs !== undefined,
+    `The cluster did not converge in ${timeoutMs} ms`,
+  );
   return tookMs;
 }
 
 /**
- * The time the papers give: five periods until someone's round robin meets the
- * dead node (all miss it with a chance of e^-5), one period of probing, the
- * shortest suspicion twice over as confirmations take their time too, and all
- * rounds of gossip that a message has.
+ * Returns the time within which all nodes should detect a failure, according to
+ * the SWIM and Lifeguard papers. It is the sum of:
+ *
+ * - five probe intervals until some node probes the failed one (the probability
+ *   that none does is e^-5)
+ * - one interval for the probe itself
+ * - twice the minimum suspicion timeout, since confirmations take time too
+ * - all gossip rounds of one message
  */
 function knownBoundMs(members: number): number {
   const { probeIntervalMs, gossipIntervalMs, retransmitMultiplier } =

@@ -1,22 +1,27 @@
 /**
- * The command of a simulator: `--seed N` replays one run and prints its trace;
- * `--seeds N [--from M]` runs many and prints those that break a promise, and
- * `--regressions` adds those that once did.
+ * The command line that all simulators share.
+ *
+ * `--seed N` replays one run and prints its trace. `--seeds N [--from M]` runs
+ * N seeds and prints those that violate an invariant. `--regressions` adds the
+ * seeds that found a bug in the past.
  */
 // deno-lint-ignore-file no-console
 import { parseArgs } from "node:util";
 import { Trace } from "./trace.ts";
 
+/** The parts of a simulator that the command line needs. */
 export interface SimulatorCommand {
-  /** Of `deno task`. */
+  /** The name of the `deno task` that runs the simulator. */
   readonly task: string;
-  /** What the seed decides. */
+  /** Returns the options that a seed generates. A replay prints them. */
   readonly draw: (seed: number) => unknown;
+  /** Simulates one seed. */
   readonly run: (seed: number, trace?: Trace) => Result | Promise<Result>;
+  /** Seeds that found a bug in the past. */
   readonly regressions: readonly { readonly seed: number }[];
-  /** What as many seeds as `RARE_SEEDS_MIN` have seen. */
+  /** Events that a batch of at least `COVERAGE_SEEDS_MIN` seeds must cover. */
   readonly wanted?: readonly string[];
-  /** Said of all runs. */
+  /** Returns additional lines to print after a batch. */
   readonly summary?: () => readonly string[];
 }
 
@@ -28,9 +33,16 @@ interface Result {
 }
 
 const SEEDS_DEFAULT = "50";
+/**
+ * Smaller batches are not checked for coverage, since they may miss rare
+ * events.
+ */
 const RARE_SEEDS_MIN = 100;
 
-/** Ends the process, with 1 where something was found. */
+/**
+ * Runs the command and exits. The status is 1 if a seed violated an invariant
+ * or a required event was not covered.
+ */
 export async function runCommand(command: SimulatorCommand): Promise<never> {
   const { values } = parseArgs({
     options: {
@@ -56,6 +68,7 @@ export async function runCommand(command: SimulatorCommand): Promise<never> {
   Deno.exit(isWell ? 0 : 1);
 }
 
+/** Runs one seed, prints its trace and returns the exit status. */
 async function replay(
   { draw, run }: SimulatorCommand,
   seed: number,
@@ -68,6 +81,10 @@ async function replay(
   return violation ? 1 : 0;
 }
 
+/**
+ * Runs the seeds, prints the failures and the coverage, and reports whether the
+ * batch passed.
+ */
 async function runMany(
   { task, run, wanted = [], summary = () => [] }: SimulatorCommand,
   seeds: readonly number[],
@@ -84,13 +101,13 @@ async function runMany(
     console.log(`seed ${seed}: ${result.violation.message}`);
     console.log(`replay: deno task ${task} --seed ${seed}`);
   }
-  console.log(`${brokenCount} of ${seeds.length} seeds break an invariant`);
+  console.log(`${brokenCount} of ${seeds.length} seeds violate an invariant`);
   for (const line of summary()) console.log(line);
   const lines = [...sights].map(([sight, times]) => `${sight} ${times}`);
   console.log(lines.toSorted().join(", "));
   const missing = seeds.length < RARE_SEEDS_MIN
     ? []
     : wanted.filter((sight) => !sights.has(sight));
-  if (missing.length > 0) console.log(`never seen: ${missing.join(", ")}`);
+  if (missing.length > 0) console.log(`not covered: ${missing.join(", ")}`);
   return brokenCount === 0 && missing.length === 0;
 }

@@ -1,20 +1,26 @@
 /**
- * The model of which records of one log may be deleted. It is built from the
- * requests that clients sent and the responses that they received. A node's own
- * idea of where the log starts is checked against it and never feeds into it.
+ * A model of which records of one log may be deleted. It is built from the
+ * requests that clients sent and the responses that they received. The start
+ * offset that a node reports is checked against the model and never updates it.
  */
 import { fail } from "./fail.ts";
 
-/** Upper bound of the bytes that a record's entry and framing add to its payload. */
+/**
+ * Upper bound on the bytes that entry headers and framing add to a record's
+ * payload.
+ */
 const RECORD_OVERHEAD_BYTES = 160;
 
 /** The retention limits that the test configured, and the clocks that apply them. */
 export interface ModelLimits {
   readonly bytesMax: number;
   readonly ageMaxMs: number;
-  /** The true time of the simulated world. */
+  /** Returns the simulator's global time. */
   nowMs(): number;
-  /** Upper bound of the difference between any two wall clocks so far. */
+  /**
+   * Returns an upper bound on the difference between any two wall clocks so
+   * far.
+   */
   clockErrorMs(): number;
 }
 
@@ -30,6 +36,10 @@ interface SentRecord {
   readonly bytesMax: number;
 }
 
+/**
+ * Tracks the range of start offsets that trims and retention limits allow for
+ * one log.
+ */
 export class DeletionModel {
   readonly #valueAt: (offset: number) => string | undefined;
   readonly #sent = new Map<string, SentRecord>();
@@ -50,7 +60,10 @@ export class DeletionModel {
     this.#limits = limits;
   }
 
-  /** Records that the removal of all limits was acknowledged, at this end of the log. */
+  /**
+   * Records that the removal of all limits was acknowledged when the log ended
+   * at `end`.
+   */
   limitsRemoved(end: number): void {
     this.#applyLimits(end);
     this.#limits = NO_LIMITS;
@@ -71,11 +84,15 @@ export class DeletionModel {
     this.#permittedStart = Math.max(this.#permittedStart, before);
   }
 
+  /** Records a successful trim, which all nodes must eventually apply. */
   trimAcknowledged(before: number): void {
     this.#requiredStart = Math.max(this.#requiredStart, before);
   }
 
-  /** All disks lost their unsynced writes, which may include acknowledged trims. */
+  /**
+   * Records that all disks lost their unsynced writes, which may include
+   * acknowledged trims.
+   */
   trimsLost(): void {
     this.#requiredStart = 0;
   }

@@ -1,24 +1,33 @@
 /**
- * Needless elections: nobody campaigns in a term that somebody led already when
- * the pre-vote for it began. A majority knew that term, and of any majority that
- * was asked one must have said so. Only where members do not change: majorities
- * that are several changes apart need not meet.
+ * A checker for elections that pre-vote should have prevented.
+ *
+ * A node must not campaign in a term that already had a leader when its
+ * pre-vote began: a majority knew that term, so every majority contains a node
+ * that rejects the pre-vote. The invariant holds only while the membership is
+ * fixed, because majorities that are several changes apart need not intersect.
  */
 import type { RaftEvent, RoleName } from "../../../core/raft/ready.ts";
 import { fail } from "./fail.ts";
 
+/** Detects unnecessary elections in the Raft events of all nodes. */
 export class ElectionChecker {
-  /** The highest term that anybody has led. */
+  /** The highest term that has had a leader. */
   #ledTerm = 0;
   /**
-   * What that was when a node first asked for pre-votes in its term: answers to
-   * that may still be under way when it asks again.
+   * The term of each node's pre-vote, and the highest term with a leader when
+   * the node first requested pre-votes in it. The first request counts because
+   * its responses may still be in flight when the node retries.
    */
   readonly #asking = new Map<string, { term: number; ledTerm: number }>();
   readonly #roles = new Map<string, RoleName>();
   #isFixed = true;
+  /** The IDs of the initial members, joined by commas. */
   #founding: string | undefined;
 
+  /**
+   * Records an event of node `id`, and fails if it starts an unnecessary
+   * election.
+   */
   event(id: string, event: RaftEvent): void {
     if (event.kind === "configuration_changed") {
       const members = event.configuration.members.map((it) => it.id).join();
@@ -35,9 +44,11 @@ export class ElectionChecker {
     }
     if (role === "leader") this.#ledTerm = Math.max(this.#ledTerm, term);
     if (role !== "candidate" || asked?.term !== term - 1) return;
-    // A transfer of leadership skips the pre-vote.
+    // A leadership transfer skips the pre-vote.
     if (previousRole !== "pre_candidate") return;
     if (!this.#isFixed || term > asked.ledTerm) return;
-    fail(`Needless election: ${id} in term ${term}, ${asked.ledTerm} was led`);
+    fail(
+      `Unnecessary election: ${id} campaigns in term ${term}, but term ${asked.ledTerm} already had a leader`,
+    );
   }
 }

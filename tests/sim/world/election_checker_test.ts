@@ -1,9 +1,13 @@
-/** What is a needless election, and what only looks like one. */
+/**
+ * Tests that ElectionChecker reports unnecessary elections and accepts
+ * legitimate ones.
+ */
 import assert from "node:assert/strict";
 import { term } from "../../../core/ids.ts";
 import type { RoleName } from "../../../core/raft/ready.ts";
 import { ElectionChecker } from "./election_checker.ts";
 
+/** Returns a function that passes the role changes to a new checker. */
 function seen(...changes: readonly [string, RoleName, number][]): () => void {
   return () => {
     const checker = new ElectionChecker();
@@ -13,7 +17,7 @@ function seen(...changes: readonly [string, RoleName, number][]): () => void {
   };
 }
 
-Deno.test("ElectionChecker finds a campaign in a term that was led when its pre-vote began", () => {
+Deno.test("ElectionChecker rejects a campaign in a term that had a leader when the pre-vote began", () => {
   const needless = seen(
     ["a", "leader", 5],
     ["c", "pre_candidate", 4],
@@ -22,7 +26,7 @@ Deno.test("ElectionChecker finds a campaign in a term that was led when its pre-
   assert.throws(needless, /Needless election: c in term 5/);
 });
 
-Deno.test("ElectionChecker allows for a late answer to pre-votes that began before a leader did", () => {
+Deno.test("ElectionChecker accepts a late response to a pre-vote that began before the leader was elected", () => {
   seen(
     ["c", "pre_candidate", 4],
     ["a", "leader", 5],
@@ -31,7 +35,7 @@ Deno.test("ElectionChecker allows for a late answer to pre-votes that began befo
   )();
 });
 
-Deno.test("ElectionChecker allows for a transfer by a leader that has been replaced", () => {
+Deno.test("ElectionChecker accepts a leadership transfer from a deposed leader", () => {
   seen(
     ["a", "leader", 5],
     ["c", "pre_candidate", 4],

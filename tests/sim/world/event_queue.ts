@@ -1,36 +1,41 @@
-/**
- * Virtual time of all simulators and tests: a queue of what happens when. Events
- * of one moment run in the order in which they were put in, so that a seed has one
- * history.
- */
+// The virtual clock of all simulators and tests. Events scheduled for the same
+// time run in insertion order, so a seed always produces the same history.
+
+/** A scheduled callback. */
 interface Event {
   readonly atMs: number;
+  /** Insertion order, which breaks ties between events with the same time. */
   readonly ordinal: number;
   readonly run: () => void;
   isCancelled: boolean;
 }
 
+/** A priority queue of timed events. Time advances only in `step`. */
 export class EventQueue {
   #heap: Event[] = [];
   #nowMs = 0;
   #count = 0;
   #waitingCount = 0;
 
+  /** The current virtual time. */
   get nowMs(): number {
     return this.#nowMs;
   }
 
-  /** Events put in so far; names a moment more exactly than the time. */
+  /**
+   * The number of events scheduled so far. Traces use it to distinguish moments
+   * with the same time.
+   */
   get ordinal(): number {
     return this.#count;
   }
 
-  /** Events to come that were not cancelled. */
+  /** The number of events that have neither run nor been cancelled. */
   get waitingCount(): number {
     return this.#waitingCount;
   }
 
-  /** Returns how to cancel it. */
+  /** Schedules `run` after `delayMs` and returns a function that cancels it. */
   after(delayMs: number, run: () => void): () => void {
     const atMs = this.#nowMs + delayMs;
     const event = { atMs, ordinal: this.#count++, run, isCancelled: false };
@@ -43,7 +48,10 @@ export class EventQueue {
     };
   }
 
-  /** Runs the next event, if there is one up to `endMs`; else it is `endMs`. */
+  /**
+   * Runs the next event and returns true. If no event is due by `endMs`,
+   * advances the clock to `endMs` and returns false.
+   */
   step(endMs: number): boolean {
     const next = this.#next();
     if (next === undefined || next.atMs > endMs) {
@@ -58,12 +66,13 @@ export class EventQueue {
     return true;
   }
 
+  /** Returns the earliest event that is not cancelled. */
   #next(): Event | undefined {
     while (this.#heap[0]?.isCancelled) this.#drop();
     return this.#heap[0];
   }
 
-  /** The first one. */
+  /** Removes the root of the heap. */
   #drop(): void {
     const last = this.#heap.pop();
     if (last === undefined || this.#heap.length === 0) return;

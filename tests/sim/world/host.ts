@@ -1,66 +1,89 @@
 /**
- * A machine of the simulated world: its clock, its power switch and its place in
- * the network. What runs on it is a `Process`, which knows none of this; a crash
- * throws the process away and nothing it had planned happens.
+ * A simulated machine with its own clock. A host runs one `Process`, and can
+ * crash, pause or suspend it without the process's cooperation. A crash
+ * discards the process and all its timers.
  */
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import type { EventQueue } from "./event_queue.ts";
 import type { SeededRandom } from "./random.ts";
 
-/** What a machine gives to the process on it. */
+/** The environment that a host provides to its process. */
 export interface Machine {
   readonly name: string;
   readonly random: SeededRandom;
-  /** The machine's own clock; never goes back. */
+  /** Returns the machine's monotonic time. */
   nowMs(): number;
-  /** How far its wall clock is off. */
+  /** Returns the offset of the machine's wall clock. */
   readonly wallOffMs: () => number;
-  /** Runs once after a delay of the machine's clock, unless it crashes before. */
+  /**
+   * Runs `callback` after a delay on the machine's clock, unless the machine
+   * crashes first.
+   */
   after(delayMs: number, callback: () => void): void;
-  /** What comes in or is due meanwhile waits, as for a system call that takes long. */
+  /**
+   * Blocks the process like a slow system call. Messages and timers are
+   * deferred until it resumes.
+   */
   standStill(forMs: number): void;
+  /** Sends a message to the named machine. */
   send(to: string, bytes: Uint8Array): void;
 }
 
-/** What runs on a machine, between a start and a crash. */
+/** The program that runs on a host, from a start until a crash. */
 export interface Process {
+  /** Handles a message from the network. */
   receive(bytes: Uint8Array): void;
-  /** Does what is due by time. */
+  /** Handles expired deadlines. */
   wake(): void;
-  /** When it wants to be woken, on the machine's clock. */
+  /**
+   * The time, on the machine's clock, at which `wake` should be called next.
+   */
   readonly nextWakeMs: number;
 }
 
+/** The configuration and callbacks of a `Host`. */
 export interface HostOptions {
   readonly name: string;
   readonly events: EventQueue;
   readonly random: SeededRandom;
-  /** 1 is right; 1.01 gains ten milliseconds in a second. */
+  /** The speed of the clock: 1 is exact, and 1.01 gains 10 ms per second. */
   readonly clockRate: number;
   readonly send: (to: string, bytes: Uint8Array) => void;
-  /** Starts the process on what is left on the machine's disk. */
+  /** Starts a process on the current contents of the machine's disk. */
   readonly boot: (machine: Machine) => Process;
-  /** The power fails. */
+  /** Called when the machine loses power. */
   readonly powerLoss: () => void;
-  /** The process alone ends, as of kill -9; where that is told apart. */
+  /**
+   * Called when the process is killed and the machine stays on, as with `kill
+   * -9`.
+   */
   readonly killed?: () => void;
 }
 
 const WAKE_MIN_MS = 1;
 const WALL_START_MS = 1_700_000_000_000;
 
+/** A simulated machine, as the nemesis and the network control it. */
 export class Host {
   readonly name: string;
   readonly #options: HostOptions;
   #process: Process | undefined;
-  /** Counts starts: what an earlier life had planned does not happen. */
+  /**
+   * Incremented on every start and stop, which invalidates the timers of
+   * earlier processes.
+   */
   #life = 0;
   #wakeAtMs = Infinity;
   #isScrapped = false;
-  /** Set by whoever turns the machine's wall clock. */
+  /**
+   * The offset of the wall clock. The nemesis sets it to simulate clock jumps.
+   */
   wallOffMs = 0;
+  /**
+   * Work deferred while the process is paused; undefined if it is not paused.
+   */
   #held: (() => void)[] | undefined;
-  /** In the world's time: how long the machine slept before, and since when it does. */
+  /** Total duration of completed suspensions, in global time. */
   #sleptMs = 0;
   #asleepSinceMs: number | undefined;
 
@@ -69,25 +92,31 @@ export class Host {
     this.#options = options;
   }
 
-  /** What the machine's clock shows. */
+  /**
+   * The machine's monotonic time, which does not advance while it is suspended.
+   */
   get nowMs(): number {
     const { events, clockRate } = this.#options;
     return Math.floor((events.nowMs - this.#allSleptMs) * clockRate);
   }
 
+  /** Total time spent suspended, including the current suspension. */
   get #allSleptMs(): number {
     const { nowMs } = this.#options.events;
     return this.#sleptMs + nowMs - (this.#asleepSinceMs ?? nowMs);
   }
 
+  /** Whether a process exists. It may be paused. */
   get isUp(): boolean {
     return this.#process !== undefined;
   }
 
+  /** Whether the process is paused or the machine is suspended. */
   get isPaused(): boolean {
     return this.#held !== undefined;
   }
 
+  /** Starts a process, unless one is running or the host was decommissioned. */
   start(): void {
     if (this.isUp || this.#isScrapped) return;
     this.#wakeUp();
@@ -97,15 +126,17 @@ export class Host {
     this.#planWake();
   }
 
+  /** Simulates a power loss. */
   crash(): void {
     if (this.#end()) this.#options.powerLoss();
   }
 
-  /** The system keeps what was written. */
+  /** Kills the process. The operating system keeps unsynced writes. */
   kill(): void {
     if (this.#end()) this.#options.killed?.();
   }
 
+  /** Discards the process and reports whether there was one. */
   #end(): boolean {
     if (!this.isUp) return false;
     this.#life++;
@@ -114,17 +145,18 @@ export class Host {
     return true;
   }
 
-  /** Crashes for good. */
+  /** Crashes the host permanently. */
   scrap(): void {
     this.crash();
     this.#isScrapped = true;
   }
 
-  /** Stops the process as SIGSTOP does; the clock goes on. */
+  /** Pauses the process, like SIGSTOP. The clock keeps running. */
   pause(): void {
     if (this.isUp) this.#held ??= [];
   }
 
+  /** Ends a pause or a suspension and runs the deferred work. */
   resume(): void {
     this.#wakeUp();
     const held = this.#held ?? [];
@@ -133,8 +165,8 @@ export class Host {
   }
 
   /**
-   * The machine sleeps with all that is on it. Its clock and what is due by it
-   * stand still; its wall clock is right when it wakes.
+   * Suspends the machine for `forMs`. Its monotonic clock and its timers stop,
+   * and its wall clock is correct again when it resumes.
    */
   suspend(forMs: number): void {
     if (!this.isUp || this.isPaused) return;
@@ -152,17 +184,23 @@ export class Host {
     this.#asleepSinceMs = undefined;
   }
 
-  /** Packets to a machine that sleeps are lost. */
+  /** Delivers a message to the process. A suspended machine drops it. */
   receive(bytes: Uint8Array): void {
     this.deliver(() => this.#process?.receive(bytes));
   }
 
-  /** What a packet does, where it is no bytes. */
+  /**
+   * Like `receive`, for a message that is represented by its effect instead of
+   * bytes.
+   */
   deliver(work: () => void): void {
     if (this.#asleepSinceMs === undefined) this.run(work);
   }
 
-  /** Runs work on the machine: now, or when it is no longer paused. */
+  /**
+   * Runs `work` now, or when the process resumes if it is paused. Does nothing
+   * if the host is down.
+   */
   run(work: () => void): void {
     if (!this.isUp) return;
     if (this.#held) {
@@ -173,7 +211,10 @@ export class Host {
     this.#planWake();
   }
 
-  /** Called by the world after it called the process directly. */
+  /**
+   * Reschedules the process's timer. Call it after calling into the process
+   * directly.
+   */
   planWake(): void {
     this.#planWake();
   }
@@ -228,6 +269,7 @@ export class Host {
   }
 }
 
+/** Returns a `Clock` that reads the machine's clocks. */
 export function clockOf(machine: Machine): Clock {
   return {
     wallMs: () => WALL_START_MS + machine.nowMs() + machine.wallOffMs(),
@@ -235,6 +277,7 @@ export function clockOf(machine: Machine): Clock {
   };
 }
 
+/** Returns a `Scheduler` that uses the machine's timers. */
 export function schedulerOf(machine: Pick<Machine, "after">): Scheduler {
   return {
     after: (delayMs, callback) => {

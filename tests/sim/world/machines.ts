@@ -1,6 +1,7 @@
 /**
- * What all simulated worlds have in common: one time, machines and what befalls
- * them, what was seen, and the trace.
+ * The base class of the Raft, replica and node simulators. It holds the virtual
+ * clock, the hosts, the coverage counts and the trace, and injects the faults
+ * that all three share.
  */
 import { EventQueue } from "./event_queue.ts";
 import { Host, type HostOptions } from "./host.ts";
@@ -8,16 +9,21 @@ import type { Network } from "./network.ts";
 import type { SeededRandom } from "./random.ts";
 import type { Trace } from "./trace.ts";
 
+/** A set of simulated hosts on one virtual clock. */
 export abstract class Machines {
   readonly events = new EventQueue();
   readonly hosts = new Map<string, Host>();
   readonly random: SeededRandom;
+  /** The number of times that each kind of event has occurred. */
   readonly sights = new Map<string, number>();
-  /** While anything may break and clients are at work. */
+  /**
+   * Whether faults are injected and clients send new requests. It is false in
+   * the liveness phase.
+   */
   isStormy = true;
-  /** Total time for which machines were suspended, with their clocks. */
+  /** Total time for which machines were suspended. */
   suspendedMs = 0;
-  /** By the name of the machine, as `hosts`. */
+  /** The simulated nodes, keyed by host name. */
   abstract readonly nodes: ReadonlyMap<string, unknown>;
   protected abstract readonly network: Pick<Network, "split" | "heal">;
   readonly #trace: Trace;
@@ -27,7 +33,10 @@ export abstract class Machines {
     this.#trace = trace;
   }
 
-  /** Things that happen again and again, at random moments of the storm. */
+  /**
+   * Runs `action` at random intervals with mean `meanMs` until the safety phase
+   * ends. A mean of Infinity disables it.
+   */
   every(meanMs: number, action: () => void, random: SeededRandom): void {
     if (!Number.isFinite(meanMs)) return;
     const delayMs = random.between({ from: 1, to: 2 * meanMs });
@@ -38,26 +47,32 @@ export abstract class Machines {
     });
   }
 
+  /** Increments the coverage count of an event. */
   saw(sight: string): void {
     this.sights.set(sight, (this.sights.get(sight) ?? 0) + 1);
   }
 
+  /** Whether tracing is on. */
   get isTraced(): boolean {
     return this.#trace.isOn;
   }
 
+  /** Adds a line with the current time to the trace. */
   note(text: string): void {
     const { nowMs, ordinal } = this.events;
     this.#trace.add(() => `${nowMs.toFixed(3)} #${ordinal} ${text}`);
   }
 
-  /** Counted, and told in the trace. */
+  /** Counts an event and adds it to the trace. */
   did(sight: string, what: string): void {
     this.saw(sight);
     this.note(`${sight} ${what}`);
   }
 
-  /** Stops the process of a machine for a while. */
+  /**
+   * Pauses the process on `host`, if it is running. `forMs` is called only in
+   * that case.
+   */
   pause(host: Host | undefined, forMs: () => number): void {
     if (host === undefined || !host.isUp || host.isPaused) return;
     this.did("pause", host.name);
@@ -65,7 +80,10 @@ export abstract class Machines {
     this.events.after(forMs(), () => host.resume());
   }
 
-  /** Puts a machine to sleep, with its clock: it takes itself for never away. */
+  /**
+   * Suspends `host`, if it is running. Its monotonic clock stops, so it cannot
+   * tell that time has passed.
+   */
   suspend(host: Host | undefined, forMs: () => number): void {
     if (host === undefined || !host.isUp || host.isPaused) return;
     this.did("suspend", host.name);
@@ -74,11 +92,14 @@ export abstract class Machines {
     host.suspend(sleepMs);
   }
 
-  /** Cuts the nodes in two sides, in one direction or both. */
+  /**
+   * Partitions the nodes into two random sides for `forMs()`, in one or both
+   * directions.
+   */
   split(
     random: SeededRandom,
     forMs: () => number,
-    /** Puts others than nodes on a side. */
+    /** Adds machines other than nodes, such as clients, to either side. */
     place: (from: string[], to: string[]) => void = () => {},
   ): void {
     const names = [...this.nodes.keys()];
@@ -91,7 +112,10 @@ export abstract class Machines {
     this.events.after(forMs(), () => this.network.heal());
   }
 
-  /** A machine more; it is off, and its clock fast or slow by up to `clockSkew`. */
+  /**
+   * Adds a host that is not yet started. Its clock is fast or slow by up to
+   * `clockSkew`.
+   */
   protected addHost(
     clockSkew: number,
     options: Omit<HostOptions, "events" | "clockRate">,

@@ -1,11 +1,12 @@
 /**
- * A network that loses, delays, duplicates, reorders and splits. Knows names
- * only, and not what it carries.
+ * A simulated network that drops, delays, duplicates and reorders messages, and
+ * that can be partitioned. Machines are addressed by name, and payloads are
+ * opaque.
  */
 import type { EventQueue } from "./event_queue.ts";
 import type { SeededRandom } from "./random.ts";
 
-/** Who counts what happened; the methods' names are of the network's making. */
+/** Counts the faults that the network injects. */
 export interface Sights {
   saw(
     sight: "mute" | "cut" | "loss" | "duplication" | "reordering",
@@ -13,12 +14,19 @@ export interface Sights {
 }
 
 /**
- * "datagrams": each message has its own fate. "streams": those of one link come
- * in order, and one that is lost comes late, with all behind it, as TCP sends it
- * again after waits that double.
+ * The delivery model of a network.
+ *
+ * - "datagrams": each message is lost, duplicated or delayed independently.
+ * - "streams": the messages of a link arrive in order, as with TCP. A lost
+ *   message is retransmitted with exponential backoff and delays those after
+ *   it.
  */
 export type Links = "datagrams" | "streams";
 
+/**
+ * The fault rates of a network. `loss`, `duplication` and `reordering` are
+ * probabilities per message.
+ */
 export interface NetworkFaults {
   readonly links?: Links;
   readonly loss: number;
@@ -27,23 +35,32 @@ export interface NetworkFaults {
   readonly delayMaxMs: number;
 }
 
-/** TCP's first wait on a link that was fast, and how often it doubles. */
+/** TCP's initial retransmission timeout on a fast link. */
 const RESEND_MS = 200;
+/** Maximum number of retransmissions. The timeout doubles with each. */
 const RESENDS_MAX = 6;
 
-/** Held back so long that later messages overtake it. */
+/**
+ * Maximum delay of a reordered message, long enough for later ones to overtake
+ * it.
+ */
 const REORDER_DELAY_MAX_MS = 400;
 
 type Deliver<Load> = (to: string, load: Load) => void;
 
+/** Delivers payloads between named machines and injects faults. */
 export class Network<Load = Uint8Array> {
   readonly #events: EventQueue;
   readonly #random: SeededRandom;
   readonly #coverage: Sights;
   readonly #deliver: Deliver<Load>;
+  /** The blocked links, as "from>to". */
   readonly #cuts = new Set<string>();
   readonly #muted = new Set<string>();
-  /** When the last message of a stream arrives. */
+  /**
+   * The arrival time of the last message on each link, which keeps streams in
+   * order.
+   */
   readonly #arrivals = new Map<string, number>();
   #faults: NetworkFaults;
 
@@ -61,6 +78,7 @@ export class Network<Load = Uint8Array> {
     this.#deliver = options.deliver;
   }
 
+  /** Sends a payload, subject to the current faults. */
   send(link: { from: string; to: string }, load: Load): void {
     if (this.#muted.has(link.from)) return this.#coverage.saw("mute");
     if (this.#isCut(link)) return this.#coverage.saw("cut");
@@ -75,7 +93,10 @@ export class Network<Load = Uint8Array> {
     }
   }
 
-  /** Cuts the links from one side to the other, and back unless one-way. */
+  /**
+   * Blocks the links from one side to the other, and the reverse links if
+   * `ways` is "both".
+   */
   split(
     cut: {
       from: readonly string[];
@@ -91,25 +112,27 @@ export class Network<Load = Uint8Array> {
     }
   }
 
-  /** Whether what is sent now has a way at all. */
+  /** Reports whether the link is unblocked and its sender is not muted. */
   isOpen(link: { from: string; to: string }): boolean {
     return !this.#muted.has(link.from) && !this.#isCut(link);
   }
 
-  /** Loses all that a node sends. */
+  /** Drops all messages that the named machine sends, until `unmute`. */
   mute(name: string): void {
     this.#muted.add(name);
   }
 
+  /** Reverts `mute`. */
   unmute(name: string): void {
     this.#muted.delete(name);
   }
 
+  /** Removes all partitions. */
   heal(): void {
     this.#cuts.clear();
   }
 
-  /** From here on the network is good. */
+  /** Removes all partitions and permanently disables fault injection. */
   calm(): void {
     this.heal();
     this.#muted.clear();

@@ -1,18 +1,25 @@
 /**
- * What a node of a later version sends: messages with more fields than this
- * version knows, and now and then one of a kind that it does not know at all.
+ * Simulates nodes of a newer version, to test forward compatibility. Their
+ * messages have additional fields, and some have a kind that this version does
+ * not know.
  */
 import { isEntryMessage } from "../../../core/replica/repair/entry_messages.ts";
 import type { SimOptions } from "./options.ts";
 
-/** Append and snapshot: their last field goes on to the end. */
+/**
+ * The kind bytes of append and snapshot messages. They cannot be extended,
+ * because their last field runs to the end of the message.
+ */
 const WITHOUT_NEW_FIELDS = [5, 10];
 const NEW_KIND = 200;
 const NEW_KIND_EVERY = 10;
 
 type Send = (to: string, bytes: Uint8Array) => void;
 
-/** Every other node is newer, where any is. */
+/**
+ * Returns the send function of node `name`. If `newerNodes` is "some", every
+ * second node sends like a newer version.
+ */
 export function versionOf(
   name: string,
   { newerNodes }: Pick<SimOptions, "newerNodes">,

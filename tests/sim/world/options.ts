@@ -1,69 +1,99 @@
 /**
- * What a seed decides about its run: every run has another mix of faults, so
- * that rare combinations get their turn. All times are virtual milliseconds.
+ * The options of a Raft or replica simulation, generated from its seed. Every
+ * seed enables a different mix of faults (swarm testing), so rare combinations
+ * are covered too. All times are virtual milliseconds.
  */
 import { RAFT_CONFIG_DEFAULT } from "../../../core/raft/config.ts";
 import type { Links } from "./network.ts";
 import { SeededRandom } from "./random.ts";
 
+/**
+ * The cluster size, workload and fault rates of one run. A field that ends in
+ * `EveryMs` is the mean interval between two events; Infinity disables the
+ * event.
+ */
 export interface SimOptions {
   readonly seed: number;
   readonly voterCount: number;
-  /** Nodes that are there and not yet members. */
+  /** The number of nodes that run but are not initially members. */
   readonly spareCount: number;
   /**
-   * "production": heartbeats and elections as agents have them; "fast": more of
-   * them in less time.
+   * The Raft timeouts. "production" uses an agent's defaults, and "fast" scales
+   * them down to fit more elections into a run.
    */
   readonly timing: "fast" | "production";
   readonly links: Links;
+  /** Duration of the safety phase, in which faults are injected. */
   readonly safetyMs: number;
+  /** Duration of the liveness phase, in which the cluster must converge. */
   readonly livenessMs: number;
-  /** Chance of each message to be lost, sent twice, or held back long. */
+  /** Probability that a message is lost. */
   readonly loss: number;
+  /** Probability that a message is delivered twice. */
   readonly duplication: number;
+  /** Probability that a message is delayed until later ones overtake it. */
   readonly reordering: number;
   readonly delayMaxMs: number;
   readonly syncMaxMs: number;
-  /** Entries in one append; few make more interleavings. */
+  /**
+   * Maximum number of entries per append. Small values produce more
+   * interleavings.
+   */
   readonly appendEntriesMax: number;
-  /** Chance that a node takes several inputs before it works them off. */
+  /**
+   * Probability that a node accepts more input before it processes its Ready.
+   */
   readonly batching: number;
-  /** Mean time between two faults of a kind; Infinity for none of it. */
   readonly crashEveryMs: number;
-  /** Chance to crash right after a vote, a won election or a commit. */
+  /** Probability of a crash right after a vote, an election win or a commit. */
   readonly awkwardCrash: number;
-  /** Chance to strike at a moment of the paper's figure 8. */
+  /**
+   * Probability of a crash at each step that leads to figure 8 of the Raft
+   * paper.
+   */
   readonly figure8: number;
   readonly pauseEveryMs: number;
   readonly partitionEveryMs: number;
   readonly slowDiskEveryMs: number;
   readonly fullDiskEveryMs: number;
+  /** Mean interval between membership changes. */
   readonly changeEveryMs: number;
   readonly transferEveryMs: number;
   readonly compactEveryMs: number;
   readonly readEveryMs: number;
   readonly proposeEveryMs: number;
-  /** How much clocks may be fast or slow, as a fraction. */
+  /** Maximum error of a clock's rate, as a fraction. */
   readonly clockSkew: number;
-  /** When one node loses its disk; Infinity for never. */
+  /** The time at which one node loses its disk; Infinity for never. */
   readonly wipeAtMs: number;
-  /** When another node loses its disk after that, replaced or not. */
+  /**
+   * The delay until a second node loses its disk, whether or not the first was
+   * replaced.
+   */
   readonly wipeAgainAfterMs: number;
-  /** Mean time between two machines that are put to sleep, with their clocks. */
+  /**
+   * Mean interval between machine suspensions, which also stop the machine's
+   * clock.
+   */
   readonly suspendEveryMs: number;
-  /** Whether every other node is of a later version. */
+  /** Whether every second node simulates a newer version. */
   readonly newerNodes: "none" | "some";
-  /** Mean time between two records of megabytes; for those that hold records. */
+  /**
+   * Mean interval between records of several megabytes. The Raft simulator
+   * ignores it.
+   */
   readonly largeEveryMs: number;
-  /** Mean time between two flips of bits on the disk of one node. */
+  /** Mean interval between bit flips on the disk of one node. */
   readonly decayEveryMs: number;
 }
 
-/** So many vote at most. */
+/** The maximum number of voters in a cluster. */
 const VOTERS_MAX = 7;
 
-/** Connected well, and broken by crashes, pauses and cuts only. */
+/**
+ * Overrides for a reliable network and fast disks, so that liveness can be
+ * checked during crashes, pauses and partitions.
+ */
 export const NO_LOSS: Partial<SimOptions> = {
   wipeAtMs: Infinity,
   suspendEveryMs: Infinity,
@@ -79,7 +109,10 @@ export const NO_LOSS: Partial<SimOptions> = {
   clockSkew: 0.01,
 };
 
-/** As agents run: their times, few proposals, TCP between them. */
+/**
+ * Overrides that resemble production: an agent's timeouts, TCP links and few
+ * proposals.
+ */
 export const PRODUCTION: Partial<SimOptions> = {
   timing: "production",
   links: "streams",
@@ -91,10 +124,15 @@ export const PRODUCTION: Partial<SimOptions> = {
   delayMaxMs: 5,
 };
 
+/**
+ * Generates the options for a seed. Changing the order of the draws changes
+ * what every seed does.
+ */
 export function drawOptions(seed: number): SimOptions {
   const random = new SeededRandom(seed);
   const voterCount = random.pick([1, 2, 3, 3, 3, 4, 5, 5]);
-  // A majority must be left: no wipe in small clusters, and no other change.
+  // A majority must survive, so small clusters lose no disk, and a run that
+  // loses one has no other membership changes.
   const isWiped = voterCount >= 3 && random.chance(0.2);
   const drawn: Omit<SimOptions, "decayEveryMs" | RareName> = {
     seed,
@@ -145,7 +183,10 @@ type Rare =
   & Pick<SimOptions, RareName>
   & Partial<Pick<SimOptions, "voterCount" | "spareCount">>;
 
-/** What few runs have, drawn apart: the others stay as they were. */
+/**
+ * Generates the options of rare faults. It uses a separate generator so that it
+ * does not affect the other options.
+ */
 function drawRare(
   seed: number,
   { isLarge, voterCount }: { isLarge: boolean; voterCount: number },
@@ -156,7 +197,7 @@ function drawRare(
       voterCount: VOTERS_MAX,
       spareCount: 0,
     }),
-    // Of five, three are left.
+    // Five voters keep a majority after losing two disks.
     wipeAgainAfterMs: voterCount === 5
       ? random.pick([20, 200, 1_000])
       : Infinity,
@@ -167,8 +208,9 @@ function drawRare(
 }
 
 /**
- * Figure 8 of the paper, as often as chance allows: entries one by one, leaders
- * that die before anybody hears of them, and right after they count.
+ * Overrides that make figure 8 of the Raft paper likely. Entries are sent one
+ * at a time, and leaders crash before their first message arrives or right
+ * after they commit an entry of an earlier term.
  */
 export const FIGURE_8: Partial<SimOptions> = {
   voterCount: 5,
@@ -194,7 +236,10 @@ export const FIGURE_8: Partial<SimOptions> = {
   compactEveryMs: Infinity,
 };
 
-/** Nothing goes wrong but machines that sleep: who trusts their clocks is wrong. */
+/**
+ * Overrides in which suspension is the only fault. They expose reads that rely
+ * on a clock, such as leader leases.
+ */
 export const SLEEP: Partial<SimOptions> = {
   ...NO_LOSS,
   voterCount: 3,
@@ -208,6 +253,7 @@ export const SLEEP: Partial<SimOptions> = {
   proposeEveryMs: 10,
 };
 
+/** Returns the Raft configuration for the `timing` option. */
 export function raftConfigOf({ timing }: Pick<SimOptions, "timing">) {
   if (timing === "fast") return SIM_RAFT_CONFIG;
   const {
@@ -225,7 +271,10 @@ export function raftConfigOf({ timing }: Pick<SimOptions, "timing">) {
   };
 }
 
-/** Scaled down, so that a run of seconds holds many elections. */
+/**
+ * A Raft configuration that is scaled down so that a run of a few seconds
+ * contains many elections.
+ */
 export const SIM_RAFT_CONFIG = {
   electionTimeoutMs: 200,
   heartbeatIntervalMs: 40,

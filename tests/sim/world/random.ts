@@ -1,9 +1,13 @@
 /**
- * Chance from a seed: the same seed gives the same numbers on every machine.
- * The generator is sfc32, seeded through splitmix32 so that near seeds differ.
+ * A deterministic pseudo-random number generator. The algorithm is sfc32,
+ * seeded through splitmix32 so that adjacent seeds produce unrelated sequences.
  */
 import type { Random } from "../../../core/env.ts";
 
+/**
+ * A `Random` that produces the same sequence for the same seed on every
+ * machine.
+ */
 export class SeededRandom implements Random {
   #a: number;
   #b: number;
@@ -26,6 +30,7 @@ export class SeededRandom implements Random {
     for (let round = 0; round < 12; round++) this.nextU32();
   }
 
+  /** Returns an unsigned 32-bit integer. */
   nextU32(): number {
     const result = (this.#a + this.#b + this.#counter) >>> 0;
     this.#counter = (this.#counter + 1) >>> 0;
@@ -36,28 +41,33 @@ export class SeededRandom implements Random {
     return result;
   }
 
-  /** A whole number from 0 to `below - 1`. */
+  /** Returns an integer from 0 to `limit - 1`. */
   below(below: number): number {
     return this.nextU32() % below;
   }
 
-  /** A whole number from `range.from` to `range.to`. */
+  /** Returns an integer from `range.from` to `range.to`, inclusive. */
   between(range: { from: number; to: number }): number {
     return range.from + this.below(range.to - range.from + 1);
   }
 
-  /** True with this probability, from 0 to 1. */
+  /** Returns true with the given probability, from 0 to 1. */
   chance(probability: number): boolean {
     return this.nextU32() / 2 ** 32 < probability;
   }
 
-  /** One of `choices`, which must not be empty. */
+  /** Returns a random element of `choices`, which must not be empty. */
   pick<T>(choices: readonly T[]): T {
-    if (choices.length === 0) throw new RangeError("Nothing to pick from");
+    if (choices.length === 0) {
+      throw new RangeError("Cannot pick from an empty array");
+    }
     return choices[this.below(choices.length)] as T;
   }
 
-  /** A generator of its own, so that one part's draws do not move another's. */
+  /**
+   * Returns an independent generator, so that the draws of one component do not
+   * affect those of another.
+   */
   fork(): SeededRandom {
     return new SeededRandom(this.nextU32());
   }

@@ -1,21 +1,28 @@
 /**
- * Runs a simulator until every wanted kind of event was seen: by chosen seeds, which
- * see all in little time, then by one after another. A change of the simulator gives
- * all seeds other histories, and no choice stays good.
+ * Runs a simulator until a set of events is covered. It starts with selected
+ * seeds that cover them quickly, then continues with consecutive seeds, because
+ * any change to the simulator gives the selected seeds different histories.
  */
 import assert from "node:assert/strict";
 
+/** The events to cover, and the seeds to try. */
 export interface SeenBatch {
-  /** Each event that must have been there; a batch without it proves little. */
+  /** The events that must each occur in at least one run. */
   readonly wanted: readonly string[];
-  /** These are run in any case. */
+  /** Seeds that always run. */
   readonly chosen: readonly number[];
-  /** After as many more, what was not seen is a fault. */
+  /** Maximum number of additional seeds to try. */
   readonly seedsMax: number;
-  /** Returns the events of one seed; throws where a promise was broken. */
+  /**
+   * Runs one seed and returns the events that occurred. Throws if an invariant
+   * is violated.
+   */
   readonly run: (seed: number) => Promise<Iterable<string>>;
 }
 
+/**
+ * Runs seeds until all required events are covered. Throws if some never occur.
+ */
 export async function seeAll(batch: SeenBatch): Promise<void> {
   const missing = new Set(batch.wanted);
   const look = async (seed: number) => {
@@ -25,5 +32,5 @@ export async function seeAll(batch: SeenBatch): Promise<void> {
   for (let seed = 1; missing.size > 0 && seed <= batch.seedsMax; seed++) {
     await look(seed);
   }
-  assert.deepEqual([...missing], [], `not seen in ${batch.seedsMax} seeds`);
+  assert.deepEqual([...missing], [], `not covered in ${batch.seedsMax} seeds`);
 }

@@ -1,9 +1,12 @@
+// The event trace of a simulation, for replays and determinism tests.
+
 /**
- * What happened, line by line. Off by default: a line is only made when someone
- * wants to read it.
+ * Collects or prints the lines of a trace. Lines are formatted only if tracing
+ * is on.
  */
 export class Trace {
   readonly isOn: boolean;
+  /** The collected lines. It stays empty if a `print` function was given. */
   readonly lines: string[] = [];
   readonly #print: ((line: string) => void) | undefined;
 
@@ -14,6 +17,7 @@ export class Trace {
     this.#print = options.print;
   }
 
+  /** Adds the line that `line` returns, if tracing is on. */
   add(line: () => string): void {
     if (!this.isOn) return;
     if (this.#print) this.#print(line());

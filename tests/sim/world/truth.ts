@@ -1,35 +1,53 @@
 /**
- * What clients were told and what readers saw, as one truth: each offset has one
- * value, each value one offset, and what was acknowledged stays. The first
- * breach ends the run.
+ * A checker for the history of one log, as clients observe it. Each offset has
+ * one value, each value has one offset, and acknowledged records are never
+ * lost. The workload must produce unique values.
  */
 import { DeletionModel } from "./deletion_model.ts";
 import { fail } from "./fail.ts";
 
+/** A record that may or may not have survived a power loss on all nodes. */
 interface OpenRecord {
   readonly value: string;
   readonly isAcknowledged: boolean;
 }
 
+/**
+ * Records acknowledgements, rejections and reads, and throws a `Violation` as
+ * soon as they contradict each other.
+ */
 export class Truth {
+  /** The model of which records may be deleted. */
   readonly deletions = new DeletionModel((offset) =>
     this.#values.get(offset) ?? this.#acknowledgedValues.get(offset)
   );
+  /** Acknowledged values by offset. */
   readonly #acknowledgedValues = new Map<number, string>();
+  /** Values that were read, by offset. */
   readonly #values = new Map<number, string>();
+  /** Offsets of the values that were read. */
   readonly #offsets = new Map<string, number>();
+  /** Offsets of the values that were acknowledged. */
   readonly #acknowledged = new Map<string, number>();
-  /** Of these a client was told that they are not in the log, for good. */
+  /**
+   * Values that were rejected with a definite error, and must never appear in
+   * the log.
+   */
   readonly #refused = new Set<string>();
   readonly #votes = new Map<string, string>();
   readonly #leaders = new Map<number, string>();
-  /** Behind an end that is not known yet, by offset: there as a whole, or gone. */
+  /**
+   * Records that may have been lost, by offset. The survivors form a prefix.
+   */
   readonly #open = new Map<number, OpenRecord>();
   #acknowledgedEnd = 0;
   #seenEnd = 0;
-  /** Whether anybody was told that records can be lost, and it came to that. */
+  /**
+   * Whether a fault has occurred that is allowed to lose acknowledged records.
+   */
   hasLost = false;
 
+  /** The number of acknowledged records. */
   get acknowledgedCount(): number {
     return this.#acknowledged.size;
   }
@@ -39,14 +57,17 @@ export class Truth {
     return this.#acknowledgedEnd;
   }
 
-  /** The offset after all that anybody was told or saw: it is there for good. */
+  /**
+   * The offset after the last record that was acknowledged or read. All earlier
+   * records are committed.
+   */
   get knownEnd(): number {
     return Math.max(this.#acknowledgedEnd, this.#seenEnd);
   }
 
   /**
-   * All disks have lost what was not synced: the log may end anywhere from
-   * `offset` on, and goes on with other records there.
+   * Records that all disks lost their unsynced writes. The log may now end
+   * anywhere at or after `offset`, and new records may reuse the lost offsets.
    */
   lostFrom(offset: number): void {
     this.hasLost = true;
@@ -68,7 +89,11 @@ export class Truth {
     this.#seenEnd = Math.min(this.#seenEnd, offset);
   }
 
-  /** One record tells of all before it, or of all behind it. */
+  /**
+   * Resolves uncertain records from one observation. If the observed record
+   * survived, so did all before it. If it was replaced, all after it were lost
+   * too.
+   */
   #close({ offset, value }: { offset: number; value: string }): void {
     const isThere = this.#open.get(offset)?.value === value;
     if (!isThere && !this.#open.has(offset)) return;
@@ -83,7 +108,10 @@ export class Truth {
     }
   }
 
-  /** A reader of `node` saw a record. */
+  /**
+   * Records that a client read a record from `node`, and checks it against the
+   * history.
+   */
   saw(record: { offset: number; value: string }, node: string): void {
     this.#close(record);
     const { offset, value } = record;
@@ -91,25 +119,33 @@ export class Truth {
     this.#values.set(offset, known);
     this.#seenEnd = Math.max(this.#seenEnd, offset + 1);
     if (known !== value) {
-      fail(`One history: offset ${offset} is ${known}, on ${node} ${value}`);
+      fail(
+        `Single history: offset ${offset} holds ${known}, but ${node} returned ${value}`,
+      );
     }
     const first = this.#offsets.get(value) ?? offset;
     this.#offsets.set(value, first);
     if (first !== offset) {
-      fail(`Exactly once: ${value} is at ${first} and, on ${node}, ${offset}`);
+      fail(
+        `Exactly once: ${value} is at offset ${first}, and at ${offset} on ${node}`,
+      );
     }
     if (this.#refused.has(value)) {
-      fail(`Certain outcome: ${value} was refused and is at ${offset}`);
+      fail(
+        `Definite failure: ${value} was rejected but is at offset ${offset}`,
+      );
     }
     const promised = this.#acknowledged.get(value) ?? offset;
     if (promised !== offset) {
-      fail(`Acknowledged: ${value} is at ${offset}, not at ${promised}`);
+      fail(
+        `Acknowledgement: ${value} was acknowledged at offset ${promised} but is at ${offset}`,
+      );
     }
   }
 
   /**
-   * All records of a request, which began when `floor` was the end of what was
-   * acknowledged: real time and the order of the log agree.
+   * Records the acknowledgement of a request and checks real-time order.
+   * `floor` is the value of `acknowledgedEnd` when the request was sent.
    */
   acknowledgedAll(
     values: readonly string[],
@@ -117,15 +153,24 @@ export class Truth {
     floor: number,
   ): void {
     const { offset, count } = accepted;
-    if (count !== values.length) fail(`${count} of ${values.length} accepted`);
+    if (count !== values.length) {
+      fail(
+        `Acknowledgement: ${count} of ${values.length} records were accepted`,
+      );
+    }
     if (offset < floor) {
-      fail(`Real time: ${values[0]} began after ${floor} and is at ${offset}`);
+      fail(
+        `Real-time order: ${
+          values[0]
+        } is at offset ${offset}, but the log ended at ${floor} when it was sent`,
+      );
     }
     for (const [n, value] of values.entries()) {
       this.acknowledged({ offset: offset + n, value });
     }
   }
 
+  /** Records the acknowledgement of one record. */
   acknowledged(record: { offset: number; value: string }): void {
     this.#close(record);
     const { offset, value } = record;
@@ -135,17 +180,26 @@ export class Truth {
     this.#acknowledgedEnd = Math.max(this.#acknowledgedEnd, offset + 1);
     const seen = this.#offsets.get(value) ?? offset;
     if (known === offset && seen === offset) return;
-    fail(`Acknowledged: ${value} at ${offset}, before at ${known}/${seen}`);
+    fail(
+      `Acknowledgement: ${value} is at offset ${offset}, but was acknowledged at ${known} and read at ${seen}`,
+    );
   }
 
+  /** Records that a write of `value` definitely failed. */
   refused(value: string): void {
     this.#refused.add(value);
     const offset = this.#offsets.get(value);
     if (offset !== undefined) {
-      fail(`Certain outcome: ${value} is refused and was seen at ${offset}`);
+      fail(
+        `Definite failure: ${value} was rejected but was read at offset ${offset}`,
+      );
     }
   }
 
+  /**
+   * Records that `node` became leader, and checks that the term has no other
+   * leader.
+   */
   leads(node: string, term: number): void {
     const known = this.#leaders.get(term) ?? node;
     this.#leaders.set(term, known);
@@ -154,18 +208,22 @@ export class Truth {
     }
   }
 
-  /** A node votes once in a term, whatever happened to it in between. */
+  /**
+   * Records a vote, and checks that the node votes only once per term, even
+   * across restarts.
+   */
   voted(vote: { by: string; term: number; for: string }): void {
     const key = `${vote.by} in term ${vote.term}`;
     const known = this.#votes.get(key) ?? vote.for;
     this.#votes.set(key, known);
     if (known === vote.for) return;
-    fail(`One vote a term: ${key} voted for ${known} and ${vote.for}`);
+    fail(`One vote per term: ${key} voted for ${known} and ${vote.for}`);
   }
 
   /**
-   * Checks a node that has caught up: it has deleted what clients asked for and
-   * nothing else, and `values` holds every other record that clients know of.
+   * Checks a node that has caught up. It must have deleted exactly what it was
+   * allowed and required to, and `values` must hold every other record that
+   * clients know of.
    */
   checkComplete(
     values: ReadonlyMap<number, string>,
@@ -175,12 +233,16 @@ export class Truth {
     this.deletions.checkTrimmed(from, node);
     for (const [value, offset] of this.#acknowledged) {
       if (offset >= from && values.get(offset) !== value) {
-        fail(`Durability: ${value} at ${offset} is ${values.get(offset)}`);
+        fail(
+          `Durability: ${value} was acknowledged at offset ${offset}, which holds ${
+            values.get(offset)
+          }`,
+        );
       }
     }
     for (const [offset, value] of this.#values) {
       if (offset >= from && values.get(offset) !== value) {
-        fail(`Vanished: ${value} was read at ${offset}`);
+        fail(`Durability: ${value} was read at offset ${offset} and is gone`);
       }
     }
   }

@@ -1,7 +1,7 @@
 /**
- * What a seed decides about disks, processes and clocks of replicas beside the
- * faults that all simulators share. Drawn apart from those: they stay as they are
- * in seeds that have none of this.
+ * The disk, process and clock faults that only the replica simulator injects.
+ * They are drawn from separate generators, so they do not affect the options
+ * that all simulators share.
  */
 import type { FsyncPolicy } from "../../../core/replica/fsync.ts";
 import type { ReplicaOptions } from "../../../core/replica/types.ts";
@@ -9,9 +9,13 @@ import { drawOptions, type SimOptions } from "./options.ts";
 import { SeededRandom } from "./random.ts";
 
 /**
- * What disks forget of what was acknowledged: nothing; what was not synced, with
- * the power of one node at a time or of all at once; all since an older copy;
- * old segments that one node dropped on its own, as version 0.2.0 did.
+ * The way in which disks lose acknowledged data during a run.
+ *
+ * - "none": they lose nothing.
+ * - "unsynced_on_one": one node at a time loses power, and its unsynced writes.
+ * - "unsynced_on_all": all nodes lose power at once.
+ * - "older_copy": a disk is replaced with an older copy of itself.
+ * - "deleted_locally": one node drops old segments, as version 0.2.0 did.
  */
 export type Forgetting =
   | "nothing"
@@ -20,27 +24,38 @@ export type Forgetting =
   | "since_a_copy"
   | "deleted_locally";
 
+/** The storage settings and node-local faults of one run. */
 export interface Wear {
   readonly fsync: FsyncPolicy;
   readonly forgetting: Forgetting;
-  /** Chance of a crash to end the process and leave the power on. */
+  /**
+   * Probability that a crash kills only the process instead of cutting the
+   * power.
+   */
   readonly killShare: number;
-  /** Mean time between two operations of a disk that fail. */
+  /** Mean interval between failed disk operations. */
   readonly diskFailEveryMs: number;
   readonly retention: ReplicaOptions["retention"];
-  /** Mean time between two turns of a machine's wall clock. */
+  /** Mean interval between wall clock jumps. */
   readonly clockTurnEveryMs: number;
-  /** Requests that one of the producers has under way at a time. */
+  /**
+   * The number of requests that the pipelining producer keeps in flight; 0
+   * disables it.
+   */
   readonly pipelined: number;
-  /** Mean time between two firewalls that refuse for a node that lives. */
+  /**
+   * Mean interval between refused connections to a running node, as a firewall
+   * might cause.
+   */
   readonly refuseEveryMs: number;
-  /** Size of each node's reserve; 0 for none. */
+  /** Size of each node's disk space reserve; 0 for none. */
   readonly reserveBytes: number;
 }
 
-/** How far a wall clock is turned, in either direction. */
+/** Maximum offset of a wall clock after a jump, in either direction. */
 export const CLOCK_TURN_MAX_MS = 1_500;
 
+/** Settings that disable all node-local faults. */
 export const NO_WEAR: Wear = {
   fsync: { kind: "always" },
   forgetting: "nothing",
@@ -53,7 +68,10 @@ export const NO_WEAR: Wear = {
   reserveBytes: 0,
 };
 
-/** A seed decides what `directed` does not. */
+/**
+ * Generates the options and node-local faults for a seed. `overrides` replaces
+ * generated values.
+ */
 export function drawRun(
   seed: number,
   directed: { readonly wear?: Wear; readonly forgetting?: Forgetting } = {},
@@ -76,12 +94,15 @@ function drawForgetting(options: SimOptions): Forgetting {
   ]);
 }
 
-/** No data is lost otherwise. */
+/** Reports whether the run has neither wiped disks nor bit flips. */
 function isWhole(options: SimOptions): boolean {
   return options.wipeAtMs === Infinity && options.decayEveryMs === Infinity;
 }
 
-/** What is left of other faults: these would excuse what a run is to show. */
+/**
+ * Disables or reduces the faults that, combined with `dataLoss`, would
+ * legitimately violate an invariant.
+ */
 function withoutExcuses(
   drawn: SimOptions,
   forgetting: Forgetting,
@@ -91,10 +112,12 @@ function withoutExcuses(
     case "nothing":
       return drawn;
     case "unsynced_of_one":
-      // Whose process was killed may have forgotten, too: few would ever lead.
+      // A killed node must assume that it lost entries too, so with crashes a
+      // leader would rarely be elected.
       return { ...options, crashEveryMs: Infinity, awkwardCrash: 0 };
     case "unsynced_of_all":
-      // A sync is on time, also by the world's clock.
+      // The bound on data loss assumes that syncs happen on schedule in global
+      // time.
       return {
         ...options,
         pauseEveryMs: Infinity,
@@ -102,7 +125,8 @@ function withoutExcuses(
         slowDiskEveryMs: Infinity,
       };
     case "since_a_copy":
-      // It has forgotten its votes, too, until it hears a leader.
+      // A restored node has also forgotten its votes, which is unsafe until it
+      // hears from a leader.
       return {
         ...options,
         voterCount: Math.max(3, options.voterCount),
@@ -115,7 +139,8 @@ function withoutExcuses(
         partitionEveryMs: 1_500,
       };
     case "deleted_locally":
-      // Other members must keep what one deletes, and it needs calm to be elected.
+      // Other members must keep what one node deletes, and that node needs a
+      // stable period to be elected.
       return {
         ...options,
         voterCount: Math.max(3, options.voterCount),
@@ -130,8 +155,9 @@ function withoutExcuses(
 }
 
 /**
- * Where syncs are left to the system the power fails by `forgetting` alone, and
- * not at all by any other fault: only that loss is allowed to cost records.
+ * Generates the node-local faults. If the fsync policy is not "always", crashes
+ * kill only the process, so that only the fault chosen by `dataLoss` can lose
+ * records.
  */
 function drawWear(options: SimOptions, forgetting: Forgetting): Wear {
   const random = new SeededRandom(options.seed ^ 0x3ea2);

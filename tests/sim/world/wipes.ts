@@ -1,26 +1,33 @@
 /**
- * A node loses its disk, and the operator replaces it: the newcomer is added,
- * then the old identity removed. Another one may lose its disk before that.
+ * The fault in which a node loses its disk. The machine restarts with a new ID,
+ * and the operator adds the new ID and then removes the old one. A second node
+ * may lose its disk before the first is replaced.
  */
 import type { RaftStatus } from "../../../core/raft/status.ts";
 import type { EventQueue } from "./event_queue.ts";
 import type { SimOptions } from "./options.ts";
 import type { SeededRandom } from "./random.ts";
 
+/** The IDs of a node before and after it lost its disk. */
 export interface Replacement {
   readonly id: string;
   readonly newId: string;
 }
 
+/** The parts of a simulated cluster that `scheduleWipes` uses. */
 export interface WipedCluster {
   readonly events: EventQueue;
   readonly random: SeededRandom;
   readonly nodes: ReadonlyMap<string, unknown>;
-  /** Returns the identity with which the machine starts again. */
+  /** Erases the disk of a node, restarts its machine and returns its new ID. */
   wipe(id: string): string;
   note(text: string): void;
 }
 
+/**
+ * Schedules the disk losses of a run. `replace` is called after each and must
+ * start the membership changes.
+ */
 export function planWipes(
   cluster: WipedCluster,
   { wipeAtMs, wipeAgainAfterMs }: Pick<
@@ -38,7 +45,7 @@ export function planWipes(
   const wipe = () => {
     const id = random.pick(first.filter((one) => cluster.nodes.has(one)));
     const newId = cluster.wipe(id);
-    cluster.note(`${id} loses its disk and is ${newId} now`);
+    cluster.note(`${id} loses its disk and restarts as ${newId}`);
     saw("wipe");
     replace({ id, newId });
   };
@@ -50,7 +57,10 @@ export function planWipes(
   });
 }
 
-/** A leader may still lose a change that is not committed. */
+/**
+ * Reports whether the replacement is committed. An uncommitted change could
+ * still be rolled back.
+ */
 export function isReplaced(
   { configuration, configurationIndex, commitIndex }: Pick<
     RaftStatus,

@@ -1,6 +1,7 @@
 /**
- * What the worlds of production nodes have in common: the nodes, what was promised,
- * and the first promise that was broken.
+ * The base class of the replica and node simulators, which run asynchronous
+ * production code. It adds the history checker, the first violation, and an
+ * event loop that lets promises settle after every event.
  */
 import { offset } from "../../../core/ids.ts";
 import { settle } from "../../support/virtual_time.ts";
@@ -13,21 +14,24 @@ import type { Trace } from "./trace.ts";
 
 const STOP_MAX_MS = 5_000;
 
+/** A simulated node that runs a replica. */
 export interface WorldNode {
   readonly id: string;
-  /** Of its machine. */
+  /** The name of the node's host. */
   readonly name: string;
-  /** Undefined while it is down, or not yet open. */
+  /** The node's replica; undefined while the node is down or starting. */
   readonly replica: Replica | undefined;
 }
 
+/** A simulated cluster of nodes that run production replicas. */
 export abstract class World<N extends WorldNode> extends Machines {
   readonly truth = new Truth();
   readonly nodes = new Map<string, N>();
-  /** What waits for the machine that the simulator runs on; time stands still. */
+  /** Real I/O in progress. Virtual time does not advance until it completes. */
   readonly #pending = new Set<Promise<unknown>>();
-  /** The first breach of an invariant. */
+  /** The first invariant violation, which ends the run. */
   violation: Error | undefined;
+  /** The default generator for the intervals of `every`. */
   protected readonly rhythm: SeededRandom;
 
   constructor(seed: number, trace: Trace) {
@@ -35,7 +39,10 @@ export abstract class World<N extends WorldNode> extends Machines {
     this.rhythm = this.random.fork();
   }
 
-  /** A node that is up and opened; mostly the leader. */
+  /**
+   * Returns a random reachable node, usually a leader, or undefined if there is
+   * none.
+   */
   pickServer(random: SeededRandom): N | undefined {
     const up = [...this.nodes.values()].filter((it) => this.isReachable(it));
     const leaders = up.filter(({ replica }) => replica?.isLeader);
@@ -43,7 +50,10 @@ export abstract class World<N extends WorldNode> extends Machines {
     return choices.length === 0 ? undefined : random.pick(choices);
   }
 
-  /** One that has stopped serving is as good as down. */
+  /**
+   * Reports whether a node can serve requests: it is up, not paused and not
+   * fenced.
+   */
   isReachable({ name, replica }: N): boolean {
     return replica !== undefined && replica.fenced === undefined &&
       this.hosts.get(name)?.isPaused === false;
@@ -57,16 +67,20 @@ export abstract class World<N extends WorldNode> extends Machines {
     super.every(meanMs, action, random);
   }
 
+  /** Stops virtual time until `work`, which does real I/O, has settled. */
   hold(work: Promise<unknown>): void {
     const ended = work.then(() => {}, () => {});
     const held = ended.finally(() => this.#pending.delete(held));
     this.#pending.add(held);
   }
 
-  /** One event and all that follows from it at once; false if none is up to `endMs`. */
+  /**
+   * Runs the next event and the promise callbacks that it triggers. Returns
+   * false if no event is due by `endMs`.
+   */
   async step(endMs: number): Promise<boolean> {
     if (!this.events.step(endMs)) return false;
-    // One macrotask: all promises have gone on by then.
+    // All pending microtasks run before the next macrotask.
     await settle();
     while (this.#pending.size > 0) {
       await Promise.all(this.#pending);
@@ -75,7 +89,10 @@ export abstract class World<N extends WorldNode> extends Machines {
     return true;
   }
 
-  /** Goes on until all of `stopping` have ended, which must not take long. */
+  /**
+   * Runs the simulation until all of `stopping` have resolved. Fails if that
+   * takes longer than `STOP_MAX_MS`.
+   */
   async untilStopped(
     stopping: readonly (Promise<unknown> | undefined)[],
   ): Promise<void> {
@@ -87,24 +104,32 @@ export abstract class World<N extends WorldNode> extends Machines {
     const endMs = this.events.nowMs + STOP_MAX_MS;
     while (!isStopped && await this.step(endMs));
     if (this.violation !== undefined) throw this.violation;
-    if (!isStopped) fail("Stop: a log does not end");
+    if (!isStopped) fail("Shutdown: a replica did not stop in time");
     await stopped;
   }
 
+  /**
+   * Records `error` as the violation of this run, unless there already is one.
+   */
   broke(error: unknown): void {
     this.violation ??= error instanceof Error
       ? error
       : new Error(String(error));
   }
 
-  /** Trims the default log at the leader, without regard for slow followers. */
+  /**
+   * Trims the default log up to a random offset, even if followers lag behind
+   * it.
+   */
   trim(node: N, random: SeededRandom): void {
     const { knownEnd } = this.truth;
     const isAll = random.chance(0.5);
     this.trimBefore(node, isAll ? knownEnd : random.below(knownEnd + 1));
   }
 
-  /** Trims the default log at the leader, then has `node` free its space. */
+  /**
+   * Trims the default log at the leader, then makes `node` reclaim the space.
+   */
   trimBefore(node: N, before: number): void {
     const { replica } = node;
     const leader = [...this.nodes.values()].find((it) =>
@@ -116,13 +141,15 @@ export abstract class World<N extends WorldNode> extends Machines {
     const leaderReplica = leader.replica;
     leaderReplica.trim(offset(before)).then(async (leaderBytes) => {
       if (leader.replica === leaderReplica) deletions.trimAcknowledged(before);
-      // The node may have crashed meanwhile, and its disk be another's.
+      // The node may have crashed meanwhile, and a new replica may own its
+      // disk.
       const isUp = node.replica === replica && this.isReachable(node);
       const bytes = isUp ? await replica?.reclaim() ?? 0 : 0;
       if (leaderBytes + bytes > 0) this.did("trim", `${node.id} ${before}`);
     }).catch(() => this.saw("trim_refused"));
   }
 
+  /** Asks `replica` to transfer leadership to node `to`. */
   transfer(replica: Replica | undefined, to: string): void {
     replica?.transferLeadership(to).then(
       ({ ok }) => {
@@ -132,6 +159,7 @@ export abstract class World<N extends WorldNode> extends Machines {
     );
   }
 
+  /** Runs a check and records what it throws as a violation. */
   protected check(judge: () => void): void {
     try {
       judge();

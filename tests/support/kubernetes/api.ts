@@ -1,18 +1,24 @@
-/** Calls of the API of Kubernetes, by JSON over HTTPS. */
+/** A minimal client for the Kubernetes API, using JSON over HTTPS. */
 import assert from "node:assert/strict";
 import type { KubernetesObject } from "./chart.ts";
 
+/** The URL of the API server, a bearer token and the CA certificate. */
 export interface ApiOptions {
   readonly url: string;
   readonly token: string;
   readonly authorityPem: string;
 }
 
+/** The HTTP status and the decoded body of a response. */
 export interface ApiAnswer {
   readonly status: number;
   readonly object: KubernetesObject;
 }
 
+/**
+ * A client of one API server. All methods except `request` throw if the server
+ * returns an error.
+ */
 export class KubernetesApi {
   readonly #options: ApiOptions;
   readonly #client: Deno.HttpClient;
@@ -22,23 +28,27 @@ export class KubernetesApi {
     this.#client = Deno.createHttpClient({ caCerts: [options.authorityPem] });
   }
 
+  /** Returns the object at `path`. */
   async get(path: string): Promise<KubernetesObject> {
     return await this.#must("GET", path);
   }
 
+  /** Returns the items of the collection at `path`. */
   async list(path: string): Promise<KubernetesObject[]> {
     return (await this.get(path))["items"];
   }
 
+  /** Adds an object to the collection at `path`. */
   async create(path: string, object: KubernetesObject): Promise<void> {
     await this.#must("POST", path, object);
   }
 
-  /** Lays these fields over those that are there. */
+  /** Applies `fields` to the object at `path` as a JSON merge patch. */
   async merge(path: string, fields: KubernetesObject): Promise<void> {
     await this.#must("PATCH", path, fields);
   }
 
+  /** Deletes the object at `path`, with the given DeleteOptions. */
   async delete(path: string, how: KubernetesObject): Promise<void> {
     await this.#must("DELETE", path, how);
   }
@@ -53,7 +63,7 @@ export class KubernetesApi {
     return object;
   }
 
-  /** For a call that may be refused. */
+  /** Sends a request and returns the response, whatever its status. */
   async ask(
     method: string,
     path: string,
@@ -72,6 +82,7 @@ export class KubernetesApi {
     return { status: answer.status, object: await answer.json() };
   }
 
+  /** Closes the client's connections. */
   close(): void {
     this.#client.close();
   }

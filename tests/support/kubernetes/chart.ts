@@ -1,35 +1,42 @@
-/** Our chart, by the program `helm` itself. */
+/** Renders and installs the proglog Helm chart with the `helm` program. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { parseAllDocuments } from "yaml";
 
+/** The directory of the chart. */
 export const CHART = join(
   import.meta.dirname ?? ".",
   "../../../deploy/helm/proglog",
 );
 
+/** A Kubernetes resource, as decoded from JSON or YAML. */
 // deno-lint-ignore no-explicit-any -- Kubernetes itself checks what it has
 export type KubernetesObject = Record<string, any>;
+/** Overrides for the chart's values.yaml. */
 export type Values = Record<string, unknown>;
 
-/** As `helm install NAME --namespace NAMESPACE`. */
+/** The release name and namespace that the tests install. */
 export const RELEASE = { name: "proglog", namespace: "default" };
 
-/** All objects, with the values over the chart's own. */
+/** Returns the objects that the chart renders with `values` applied. */
 export async function render(values: Values = {}): Promise<KubernetesObject[]> {
   const text = await helm(["template", RELEASE.name, CHART], { values });
-  // Go reads YAML 1.1: 0440 is octal.
+  // Kubernetes parses YAML 1.1, in which 0440 is octal.
   const documents = parseAllDocuments(text, { version: "1.1" });
   return documents.map((one) => one.toJS());
 }
 
+/** The options of `helm`. */
 export interface HelmOptions {
   readonly values?: Values;
-  /** Whose cluster it works on. */
+  /** The path of the kubeconfig file that selects the cluster. */
   readonly kubeconfig?: string;
 }
 
-/** Answers what it printed; a word on stderr is an error, as warnings go there. */
+/**
+ * Runs `helm` and returns its stdout. Throws if it fails or writes to stderr,
+ * where it prints warnings.
+ */
 export async function helm(
   args: readonly string[],
   { values, kubeconfig = "/dev/null" }: HelmOptions = {},

@@ -1,7 +1,7 @@
 /**
- * The control plane of Kubernetes itself on loopback: etcd, the API server, and
- * those controllers that a release of ours needs. It has no machines: a pod is
- * pending until somebody runs it (tests/e2e/support/kubernetes/kubelet.ts).
+ * Runs a real Kubernetes control plane on loopback: etcd, the API server, and
+ * the controllers that the chart needs. It has no nodes, so a pod stays pending
+ * until the fake kubelet (tests/e2e/support/kubernetes/kubelet.ts) runs it.
  */
 import { join } from "node:path";
 import { createCertificate } from "../../../certs/x509.ts";
@@ -20,12 +20,13 @@ const CONTROLLERS = [
   "garbage-collector-controller",
   "statefulset-controller",
 ];
-/** Strictest of the pod security standards. */
+/** Namespace labels that select the strictest Pod Security Standard. */
 const POD_SECURITY = {
   "pod-security.kubernetes.io/enforce": "restricted",
   "pod-security.kubernetes.io/warn": "restricted",
 };
 
+/** A running control plane. */
 export class ControlPlane {
   readonly api: KubernetesApi;
   readonly #directory: string;
@@ -36,6 +37,10 @@ export class ControlPlane {
     this.#directory = directory;
   }
 
+  /**
+   * Starts a control plane, runs `test` and stops it. Prints the components'
+   * logs if the test fails.
+   */
   static async use(
     test: (control: ControlPlane) => Promise<void>,
   ): Promise<void> {
@@ -58,7 +63,7 @@ export class ControlPlane {
     }
   }
 
-  /** `helm` on this cluster. */
+  /** Runs `helm` against this cluster. */
   async helm(args: readonly string[], values?: Values): Promise<string> {
     const kubeconfig = join(this.#directory, "kubeconfig");
     return await helm(args, { kubeconfig, ...values && { values } });
@@ -91,10 +96,14 @@ export class ControlPlane {
       "service-account-key-file": path("server.pem"),
       "service-account-signing-key-file": path("server-key.pem"),
     });
-    await until("the API server has its first namespace", async () => {
-      for (const program of this.#programs) program.assertRuns();
-      return await this.#secureNamespace();
-    }, START_TIMEOUT_MS);
+    await until(
+      "the API server has created the default namespace",
+      async () => {
+        for (const program of this.#programs) program.assertRuns();
+        return await this.#secureNamespace();
+      },
+      START_TIMEOUT_MS,
+    );
     this.#run("kube-controller-manager", {
       "kubeconfig": path("kubeconfig"),
       "controllers": CONTROLLERS.join(),
@@ -105,6 +114,10 @@ export class ControlPlane {
     });
   }
 
+  /**
+   * Applies the pod security labels. Returns false if the API server is not
+   * ready yet.
+   */
   async #secureNamespace(): Promise<boolean> {
     const path = `/api/v1/namespaces/${RELEASE.namespace}`;
     const metadata = { labels: POD_SECURITY };
@@ -122,7 +135,10 @@ export class ControlPlane {
   }
 }
 
-/** Answers the authority's certificate. */
+/**
+ * Writes the server certificate, token file and kubeconfig, and returns the CA
+ * certificate.
+ */
 async function writeFiles(
   directory: string,
   { url, token }: { url: string; token: string },
@@ -168,6 +184,7 @@ async function writeFiles(
   return authority.certificatePem;
 }
 
+/** A control plane component that runs as a child process. */
 class Program {
   readonly #command: string;
   readonly #child: Deno.ChildProcess;
@@ -187,7 +204,7 @@ class Program {
   }
 
   assertRuns(): void {
-    if (this.#hasEnded) throw new Error(`${this.#command} has ended`);
+    if (this.#hasEnded) throw new Error(`${this.#command} has exited`);
   }
 
   tellLog(): void {

@@ -205,7 +205,7 @@ class Campaign {
    */
   async #checkNodes(): Promise<void> {
     const { cluster, names } = this.#stage;
-    const { truth } = this.#clients;
+    const { history } = this.#clients;
     for (const name of names) {
       const { lowestOffset, values } = await readRetained(cluster, name, {
         consistency: "local",
@@ -214,9 +214,9 @@ class Campaign {
         values.map((value, n) => [lowestOffset + n, value]),
       );
       for (const [offset, value] of byOffset) {
-        truth.saw({ offset, value }, name);
+        history.recordRead({ offset, value }, name);
       }
-      truth.checkComplete(byOffset, { start: lowestOffset, node: name });
+      history.checkComplete(byOffset, { start: lowestOffset, node: name });
     }
     for (const name of names) {
       const code = await this.#stage.stop(name, "SIGTERM");

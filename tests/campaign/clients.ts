@@ -12,7 +12,7 @@ import {
   RecordBuilder,
 } from "../../net/client/records.ts";
 import type { ConsumeBatch } from "../../net/rpc/log_messages.ts";
-import { Truth } from "../sim/world/truth.ts";
+import { HistoryChecker } from "../sim/world/history_checker.ts";
 import type { Stage } from "./stage.ts";
 
 const TIMEOUT_MS = 4_000;
@@ -23,7 +23,7 @@ const text = new TextDecoder();
 
 /** Concurrent producers and consumers, and the checker of what they observe. */
 export class Clients {
-  readonly truth = new Truth();
+  readonly history = new HistoryChecker();
   /** The time of each acknowledgement, from `performance.now()`. */
   readonly ackedMs: number[] = [];
   /** The first violation or unexpected error, if any. */
@@ -94,7 +94,7 @@ export class Clients {
     let client = this.#connect();
     for (let n = 0; !this.#isStopped; n++) {
       const value = `${name}-${n}`;
-      const floor = this.truth.acknowledgedEnd;
+      const floor = this.history.acknowledgedEnd;
       try {
         const accepted = await client.produce(oneRecord(value));
         this.#recordAck([value], accepted, floor);
@@ -117,7 +117,7 @@ export class Clients {
     let hasFailed = false;
     for (let n = 0; !this.#isStopped; n++) {
       const values = [`${name}-${n}a`, `${name}-${n}b`];
-      const floor = this.truth.acknowledgedEnd;
+      const floor = this.history.acknowledgedEnd;
       const sending = producer.send(records(values)).then(
         (accepted) => this.#recordAck(values, accepted, floor),
         (error) => {
@@ -169,7 +169,7 @@ export class Clients {
   ): Promise<void> {
     let client = this.#connect();
     while (!this.#isStopped) {
-      const floor = this.truth.acknowledgedEnd;
+      const floor = this.history.acknowledgedEnd;
       try {
         const range = { start: "tail", offset: 1, consistency } as const;
         for await (const batch of client.consume(range)) {
@@ -196,7 +196,7 @@ export class Clients {
     }
     let offset = next;
     for (const value of decodeValues(batch)) {
-      this.truth.saw({ offset, value }, reader);
+      this.history.recordRead({ offset, value }, reader);
       offset += 1;
     }
     return offset;
@@ -209,14 +209,16 @@ export class Clients {
   ): void {
     this.ackedMs.push(performance.now());
     this.counts.acknowledged += values.length;
-    this.truth.acknowledgedAll(values, accepted, floor);
+    this.history.recordAcknowledgement(values, accepted, floor);
   }
 
   #recordFailure(values: readonly string[], error: unknown): void {
     if (!isProglogError(error)) throw error;
     const isRejected = outcomeOf(error) === "not_done";
     this.counts[isRejected ? "rejected" : "unknown"] += values.length;
-    if (isRejected) { for (const value of values) this.truth.refused(value); }
+    if (isRejected) {
+      for (const value of values) this.history.recordRejection(value);
+    }
   }
 
   #connect(): ProglogClient {

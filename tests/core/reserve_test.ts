@@ -29,7 +29,7 @@ Deno.test("Reserve.resize() leaves half of a nearly full disk free", () => {
 Deno.test("Reserve.release() keeps at least keptBytes", () => {
   const { disk, reserve, resize } = setUp(10_000);
   resize(1_000);
-  disk.leaveRoom(0);
+  disk.setFreeBytes(0);
   assert.equal(reserve.release(900, { keptBytes: 400 }), true);
   assert.equal(reserve.release(1, { keptBytes: 400 }), false);
   assert.deepEqual([reserve.borrowedBytes, disk.freeBytes("/")], [600, 600]);
@@ -39,7 +39,7 @@ Deno.test("Reserve.resize() reclaims borrowed space even if that fills the disk"
   const { disk, reserve, resize } = setUp(10_000);
   resize(1_000);
   reserve.release(600);
-  disk.leaveRoom(250);
+  disk.setFreeBytes(250);
   resize(1_000);
   assert.deepEqual([reserve.borrowedBytes, disk.freeBytes("/")], [350, 0]);
 });
@@ -48,7 +48,7 @@ Deno.test("Reserve.release() removes the file if a full disk cannot truncate it"
   const { disk, reserve, resize } = setUp(10_000);
   resize(1_000);
   disk.copiesOnWrite = true;
-  disk.leaveRoom(0);
+  disk.setFreeBytes(0);
   assert.equal(reserve.release(100), true);
   assert.equal(disk.freeBytes("/"), 1_000);
   reserve.repay();
@@ -62,7 +62,7 @@ Deno.test("Reserve.repay() restores a removed file that is larger than one step"
   const reserve = new Reserve({ disk, path: "/reserve", bytesMax });
   while (reserve.resize(bytesMax, disk.freeBytes("/")));
   disk.copiesOnWrite = true;
-  disk.leaveRoom(0);
+  disk.setFreeBytes(0);
   reserve.release(100);
   reserve.repay();
   assert.deepEqual([reserve.borrowedBytes, disk.freeBytes("/")], [0, 0]);

@@ -8,7 +8,10 @@ import { rm } from "node:fs/promises";
 import { isProglogError } from "../../core/errors.ts";
 import { createClient, type ProglogClient } from "../../net/client/mod.ts";
 import { certificateFiles } from "../support/agent_in_process.ts";
-import { type WholeRecord, wholeRecordsOf } from "../support/whole_records.ts";
+import {
+  type RecordSnapshot,
+  snapshotRecords,
+} from "../support/record_snapshot.ts";
 import { Cluster } from "./support/cluster.ts";
 import { until, Workspace } from "./support/process.ts";
 
@@ -90,7 +93,7 @@ async function run(workspace: Workspace, ...args: string[]): Promise<string> {
  */
 function assertKept(
   acknowledged: readonly Acknowledged[],
-  records: ReadonlyMap<string, readonly WholeRecord[]>,
+  records: ReadonlyMap<string, readonly RecordSnapshot[]>,
 ): void {
   for (const { log, offset, value } of acknowledged) {
     const record = records.get(log)?.[offset];
@@ -104,9 +107,9 @@ async function readAllRecords(
   client: ProglogClient,
   consistency: "local" | "linearizable" = "linearizable",
 ) {
-  const records = new Map<string, WholeRecord[]>();
+  const records = new Map<string, RecordSnapshot[]>();
   for (const log of LOGS) {
-    records.set(log, await wholeRecordsOf(client, log, consistency));
+    records.set(log, await snapshotRecords(client, log, consistency));
   }
   return records;
 }
@@ -199,7 +202,7 @@ async function restoreElsewhere(
   workspace: Workspace,
   { path, records, acknowledgedBefore }: {
     readonly path: string;
-    readonly records: ReadonlyMap<string, readonly WholeRecord[]>;
+    readonly records: ReadonlyMap<string, readonly RecordSnapshot[]>;
     readonly acknowledgedBefore: readonly Acknowledged[];
   },
 ): Promise<void> {

@@ -21,7 +21,7 @@ async function type(workspace: Workspace, command: string): Promise<string> {
     env: { CONFIG_DIR: workspace.path("config") },
   });
   if (command.startsWith("proglog console")) {
-    await terminal.untilSaid("Open http");
+    await terminal.waitForOutput("Open http");
     await terminal.interrupt();
   } else assert.equal(await terminal.ended(), 0, terminal.text);
   return terminal.text;

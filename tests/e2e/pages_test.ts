@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { curl } from "../interop/programs.ts";
-import { blocksOf } from "../support/code_blocks.ts";
+import { readCodeBlocks } from "../support/code_blocks.ts";
 import { allOf, type Requirement, testWith } from "../support/requirements.ts";
 import { Terminal } from "../support/terminal.ts";
 import { FIRST_PORT } from "../support/thread_id.ts";
@@ -132,7 +132,7 @@ for (
           for (const line of before) {
             await userShell.type(line, /^/);
           }
-          const shell = (await blocksOf(page))
+          const shell = (await readCodeBlocks(page))
             .filter(({ language }) => language === "sh");
           const lines = blocks.flatMap((n) =>
             extractCommands(shell[n]?.code ?? "")
@@ -242,9 +242,9 @@ class UserShell {
     if (STARTS_SERVER.test(line)) this.#running.push(terminal);
     try {
       if (STARTS_SERVER.test(line)) {
-        await terminal.untilSaid(/serving|Three agents/);
+        await terminal.waitForOutput(/serving|Three agents/);
       } else if (RUNS_UNTIL_INTERRUPTED.test(line)) {
-        await terminal.untilSaid(expected);
+        await terminal.waitForOutput(expected);
         // The shell exits with 130 on SIGINT.
         assert.ok([0, 130].includes(await terminal.interrupt()));
       } else assert.equal(await terminal.ended(), 0);
@@ -302,7 +302,7 @@ Deno.test("docs/logs.md: the reader and the fenced writer examples work", () =>
       ]);
       assert.equal(code, 0, stderr);
     }
-    const [reader, writer] = (await blocksOf("docs/logs.md"))
+    const [reader, writer] = (await readCodeBlocks("docs/logs.md"))
       .filter(({ language }) => language === "ts").map(({ code }) => code);
     const programs = [
       { text: `${BILLING}${reader}`, expected: /^one\n$/ },
@@ -330,7 +330,7 @@ async function runProgram(
       env: { CONFIG_DIR: workspace.path("config") },
     },
   );
-  await terminal.untilSaid(expected);
+  await terminal.waitForOutput(expected);
   await terminal.interrupt();
 }
 
@@ -347,7 +347,7 @@ Deno.test("docs/work_queues.md: the worker example works", () =>
       const { code, stderr } = await workspace.run(args);
       assert.equal(code, 0, stderr);
     }
-    const worker = (await blocksOf("docs/work_queues.md"))
+    const worker = (await readCodeBlocks("docs/work_queues.md"))
       .find(({ language }) => language === "ts");
     const text = `${BILLING}${MAILING}${worker?.code}`;
     await runProgram(workspace, agent, { text, expected: /^hello\n$/ });
@@ -356,7 +356,7 @@ Deno.test("docs/work_queues.md: the worker example works", () =>
 Deno.test("CONTRIBUTING.md: the commands install a pre-commit hook", () =>
   Workspace.use(async ({ directory }) => {
     Deno.mkdirSync(join(directory, ".git/hooks"), { recursive: true });
-    const [block] = await blocksOf("CONTRIBUTING.md");
+    const [block] = await readCodeBlocks("CONTRIBUTING.md");
     const terminal = Terminal.open(["sh", "-euc", block?.code ?? ""], {
       cwd: directory,
     });
@@ -368,7 +368,7 @@ Deno.test("CONTRIBUTING.md: the commands install a pre-commit hook", () =>
 
 Deno.test("docs/options.md and docs/security.md: the example files are valid", () =>
   Workspace.use(async (workspace) => {
-    const config = (await blocksOf("docs/options.md"))
+    const config = (await readCodeBlocks("docs/options.md"))
       .find(({ language }) => language === "yaml");
     Deno.writeTextFileSync(workspace.path("config.yaml"), config?.code ?? "");
     const checked = await workspace.run([
@@ -377,7 +377,7 @@ Deno.test("docs/options.md and docs/security.md: the example files are valid", (
       workspace.path("config.yaml"),
     ]);
     assert.equal(checked.code, 0, checked.stdout);
-    const policy = (await blocksOf("docs/security.md"))
+    const policy = (await readCodeBlocks("docs/security.md"))
       .find(({ language }) => language === "csv");
     const file = workspace.path("config/policy.csv");
     Deno.writeTextFileSync(file, policy?.code ?? "");

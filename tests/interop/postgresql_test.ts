@@ -6,12 +6,12 @@
  */
 import assert from "node:assert/strict";
 import { program, until, Workspace } from "../e2e/support/process.ts";
-import { blocksOf } from "../support/code_blocks.ts";
+import { readCodeBlocks } from "../support/code_blocks.ts";
 import { testWith } from "../support/requirements.ts";
 import { postgresql, PostgresServer } from "./postgres_server.ts";
 
 async function readDocumentedFile(name: string): Promise<string> {
-  const block = (await blocksOf("docs/logs.md"))
+  const block = (await readCodeBlocks("docs/logs.md"))
     .find((block) => block.name === name);
   return block?.code ?? assert.fail(name);
 }

@@ -9,7 +9,7 @@ import { chromium as playwright } from "playwright-core";
 import { packClient } from "../../scripts/release/pack.ts";
 import { packProgram } from "../../scripts/release/pack_program.ts";
 import { runProgram } from "../../scripts/release/run_program.ts";
-import { blocksOf } from "../support/code_blocks.ts";
+import { readCodeBlocks } from "../support/code_blocks.ts";
 import { allOf, testWith } from "../support/requirements.ts";
 import { Terminal } from "../support/terminal.ts";
 import { THREAD_ID } from "../support/thread_id.ts";
@@ -41,7 +41,7 @@ testWith(
   "docs/tutorial.md: every step works, from installation to the browser, curl, Node and Python",
   (t) =>
     withUserShell(async (user) => {
-      const blocks = await blocksOf("docs/tutorial.md");
+      const blocks = await readCodeBlocks("docs/tutorial.md");
       const findBlock = (name: string) =>
         blocks.find((block) => block.name === name)?.code ?? assert.fail(name);
       const [status, logs, cursor, byCurl] = blocks
@@ -52,7 +52,7 @@ testWith(
       // shell.
       const [exports = ""] = (status ?? "").split("\n");
       await t.step("install", () => user.install(findBlock("install")));
-      const readme = await blocksOf("net/client/README.md");
+      const readme = await readCodeBlocks("net/client/README.md");
       const example = readme.find(({ code }) => code.includes("/testing"));
       const code = example?.code ?? assert.fail();
       const forDeno = code.replace(/import test .*/, "const test = Deno.test;");
@@ -70,7 +70,8 @@ testWith(
       }
       const nodes = user.start(findBlock("dev"));
       try {
-        await t.step("dev", () => nodes.untilSaid("Three agents are running"));
+        await t.step("dev", () =>
+          nodes.waitForOutput("Three agents are running"));
         const step = (name: string, code = "", expected: RegExp) =>
           t.step(name, async () => {
             assert.match(await user.run(`${exports}\n${code}`), expected);
@@ -80,7 +81,8 @@ testWith(
         await step("cursor", cursor, /^2 apples\n1 pear\n7 plums\n.*billing/s);
         await step("curl", byCurl, /"value": ?"MSBwZWFy"/);
         const page = `${exports}\n${findBlock("console")}`;
-        await t.step("browser", () => browse(user, page));
+        await t.step("browser", () =>
+          browse(user, page));
         const all = /^0 2 apples\n1 1 pear\n2 7 plums\n3 by hand\n$/;
         for (
           const [file, program] of [["read.mjs", "node"], ["read.py", PYTHON]]
@@ -91,7 +93,7 @@ testWith(
         await t.step("jobs", async () => {
           const worker = user.start(`${exports}\n${findBlock("jobs")}`);
           try {
-            await worker.untilSaid("sending reminder");
+            await worker.waitForOutput("sending reminder");
             assert.match(worker.text, /sending welcome/);
           } finally {
             await worker.interrupt();
@@ -112,7 +114,7 @@ async function browse(user: UserShell, command: string): Promise<void> {
     args: ["--no-sandbox"],
   });
   try {
-    await console.untilSaid("Open http");
+    await console.waitForOutput("Open http");
     const page = await browser.newPage();
     await page.goto(/http:\S+/.exec(console.text)?.[0] ?? "");
     await page.getByText("All 3 nodes are up").waitFor();

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import configuration from "../../deno.json" with { type: "json" };
-import { blocksOf, type CodeBlock } from "../support/code_blocks.ts";
+import { type CodeBlock, readCodeBlocks } from "../support/code_blocks.ts";
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
 const PAGES = [
@@ -68,7 +68,7 @@ const NOT_RUN: readonly {
 Deno.test("every code block in the documentation is tested or exempt", async () => {
   const untested: string[] = [];
   for (const page of PAGES) {
-    for (const block of await blocksOf(page)) {
+    for (const block of await readCodeBlocks(page)) {
       if (NOT_RUN.some(({ matches }) => matches(block, page))) continue;
       if (page in RUN_BY) continue;
       untested.push(`${page}:${block.line}: ${block.language} ${block.name}`);

@@ -21,7 +21,7 @@ export interface CodeBlock {
 /**
  * Returns the code blocks of `page`, a path relative to the repository root.
  */
-export async function blocksOf(page: string): Promise<CodeBlock[]> {
+export async function readCodeBlocks(page: string): Promise<CodeBlock[]> {
   const text = await readFile(join(ROOT, page), "utf8");
   return [...text.matchAll(/^```(\S*) ?(.*)\n([^]*?)^```$/gm)].map(
     ({ index, 1: language = "", 2: name = "", 3: code = "" }) => ({

@@ -11,7 +11,7 @@ import { type LogId, logIndex, NO_LOG, term } from "../../core/ids.ts";
  */
 export function committedEntry(
   index: number,
-  given: Partial<CommittedEntry> = {},
+  overrides: Partial<CommittedEntry> = {},
 ): CommittedEntry {
   return {
     index: logIndex(index),
@@ -24,7 +24,7 @@ export function committedEntry(
     appendTimeMs: 1_000 * index,
     marks: [],
     command: undefined,
-    ...given,
+    ...overrides,
   };
 }
 

@@ -64,17 +64,19 @@ export class TestNode {
    * on timeout.
    */
   async event(
-    what: string,
-    holds: (event: GossipEvent) => boolean,
+    description: string,
+    predicate: (event: GossipEvent) => boolean,
     timeoutMs = 20_000,
   ): Promise<GossipEvent> {
     const deadlineMs = Date.now() + timeoutMs;
     while (true) {
-      const found = this.events.find(holds);
+      const found = this.events.find(predicate);
       if (found !== undefined) return found;
       const leftMs = deadlineMs - Date.now();
       if (leftMs <= 0) {
-        throw new Error(`Timed out after ${timeoutMs} ms waiting for ${what}`);
+        throw new Error(
+          `Timed out after ${timeoutMs} ms waiting for ${description}`,
+        );
       }
       await this.#next(leftMs);
     }

@@ -26,7 +26,7 @@ export type OperationKind = "read" | "write" | "sync";
 type NameChange = readonly {
   readonly path: string;
   /** The new target of the path, or null if the entry is removed. */
-  readonly what: MemoryInode | "directory" | null;
+  readonly target: MemoryInode | "directory" | null;
 }[];
 
 const ROOTS = ["/", "."];
@@ -115,7 +115,7 @@ export class MemoryDisk implements AllocatingDisk {
       this.makeDirectory(parentDirectory(path));
     }
     this.#directories.add(path);
-    this.#addChange([{ path, what: "directory" }]);
+    this.#addChange([{ path, target: "directory" }]);
   }
 
   exists(path: string): boolean {
@@ -135,7 +135,10 @@ export class MemoryDisk implements AllocatingDisk {
     this.#live.set(to, inode);
     this.#live.delete(from);
     // A rename is atomic, so a crash never loses both names.
-    this.#addChange([{ path: to, what: inode }, { path: from, what: null }]);
+    this.#addChange([{ path: to, target: inode }, {
+      path: from,
+      target: null,
+    }]);
   }
 
   async syncDirectory(path: string): Promise<void> {
@@ -146,7 +149,9 @@ export class MemoryDisk implements AllocatingDisk {
     const count = changes.length;
     await this.beforeSync();
     this.#checkEpoch(epoch);
-    for (const change of changes.splice(0, count)) this.#keepName(change);
+    for (const change of changes.splice(0, count)) {
+      this.#makeNameDurable(change);
+    }
   }
 
   lock(path: string): { release(): void } {
@@ -172,7 +177,7 @@ export class MemoryDisk implements AllocatingDisk {
   }
 
   /** Sets the capacity so that `bytes` are free. */
-  leaveRoom(bytes: number): void {
+  setFreeBytes(bytes: number): void {
     this.capacityBytes = this.#usedBytes() + bytes;
   }
 
@@ -184,7 +189,7 @@ export class MemoryDisk implements AllocatingDisk {
     this.#end();
     for (const changes of this.#pendingNames.values()) {
       for (const change of changes) {
-        if (random.nextU32() % 2 === 1) this.#keepName(change);
+        if (random.nextU32() % 2 === 1) this.#makeNameDurable(change);
       }
     }
     this.#pendingNames.clear();
@@ -200,7 +205,7 @@ export class MemoryDisk implements AllocatingDisk {
   kill(): void {
     this.#end();
     for (const changes of this.#pendingNames.values()) {
-      for (const change of changes) this.#keepName(change);
+      for (const change of changes) this.#makeNameDurable(change);
     }
     this.#pendingNames.clear();
     for (const inode of this.#live.values()) inode.keepAll();
@@ -265,7 +270,7 @@ export class MemoryDisk implements AllocatingDisk {
   #setName(path: string, inode: MemoryInode | null): void {
     if (inode === null) this.#live.delete(path);
     else this.#live.set(path, inode);
-    this.#addChange([{ path, what: inode }]);
+    this.#addChange([{ path, target: inode }]);
   }
 
   /**
@@ -273,14 +278,14 @@ export class MemoryDisk implements AllocatingDisk {
    * are durable too.
    */
   #adoptDurable(): void {
-    const isLeft = (path: string): boolean =>
+    const survives = (path: string): boolean =>
       ROOTS.includes(path) ||
-      (this.#durableDirectories.has(path) && isLeft(parentDirectory(path)));
+      (this.#durableDirectories.has(path) && survives(parentDirectory(path)));
     for (const directory of [...this.#durableDirectories]) {
-      if (!isLeft(directory)) this.#durableDirectories.delete(directory);
+      if (!survives(directory)) this.#durableDirectories.delete(directory);
     }
     for (const path of [...this.#durable.keys()]) {
-      if (!isLeft(parentDirectory(path))) this.#durable.delete(path);
+      if (!survives(parentDirectory(path))) this.#durable.delete(path);
     }
     this.#directories.clear();
     for (const path of this.#durableDirectories) this.#directories.add(path);
@@ -302,11 +307,11 @@ export class MemoryDisk implements AllocatingDisk {
     this.#pendingNames.set(directory, changes);
   }
 
-  #keepName(change: NameChange): void {
-    for (const { path, what } of change) {
-      if (what === null) this.#durable.delete(path);
-      else if (what === "directory") this.#durableDirectories.add(path);
-      else this.#durable.set(path, what);
+  #makeNameDurable(change: NameChange): void {
+    for (const { path, target } of change) {
+      if (target === null) this.#durable.delete(path);
+      else if (target === "directory") this.#durableDirectories.add(path);
+      else this.#durable.set(path, target);
     }
   }
 
@@ -316,7 +321,7 @@ export class MemoryDisk implements AllocatingDisk {
     this.openFiles += 1;
     const use = (kind: OperationKind, action: string) => {
       this.#checkEpoch(epoch);
-      if (!isOpen) throw failed(action, path, "the file was closed");
+      if (!isOpen) throw diskFailedError(action, path, "the file was closed");
       this.#count(kind, action, path);
     };
     return {
@@ -327,7 +332,7 @@ export class MemoryDisk implements AllocatingDisk {
       readAt: (into, position) => {
         use("read", "read");
         if (inode.isBrokenIn(position, position + into.length)) {
-          throw failed("read", path, "unreadable sector");
+          throw diskFailedError("read", path, "unreadable sector");
         }
         const length = inode.read(into, position);
         this.bytesRead += length;
@@ -335,22 +340,26 @@ export class MemoryDisk implements AllocatingDisk {
       },
       writeAt: (bytes, position) => {
         this.#checkEpoch(epoch);
-        if (!isOpen) throw failed("write", path, "the file was closed");
+        if (!isOpen) {
+          throw diskFailedError("write", path, "the file was closed");
+        }
         this.#write(path, inode, { bytes, position });
       },
       truncate: (size) => {
         use("write", "truncate");
-        if (this.copiesOnWrite && this.freeBytes(path) <= 0) throw full(path);
+        if (this.copiesOnWrite && this.freeBytes(path) <= 0) {
+          throw diskFullError(path);
+        }
         inode.truncate(size);
       },
       sync: async () => {
         this.#checkEpoch(epoch);
-        if (!isOpen) throw failed("sync", path, "the file was closed");
-        const count = inode.pendingNow();
+        if (!isOpen) throw diskFailedError("sync", path, "the file was closed");
+        const count = inode.countPending();
         try {
           this.#count("sync", "sync", path);
         } catch (error) {
-          inode.forget(count);
+          inode.discardPending(count);
           throw error;
         }
         await this.beforeSync();
@@ -359,7 +368,9 @@ export class MemoryDisk implements AllocatingDisk {
       },
       close: () => {
         if (epoch !== this.#epoch) return;
-        if (!isOpen) throw failed("close", path, "the file is already closed");
+        if (!isOpen) {
+          throw diskFailedError("close", path, "the file is already closed");
+        }
         isOpen = false;
         this.openFiles -= 1;
       },
@@ -390,7 +401,7 @@ export class MemoryDisk implements AllocatingDisk {
     if (growth > free) {
       const kept = Math.max(0, bytes.length - (growth - Math.max(0, free)));
       inode.write(bytes.subarray(0, kept), position);
-      throw full(path);
+      throw diskFullError(path);
     }
     inode.write(bytes, position);
   }
@@ -400,7 +411,7 @@ export class MemoryDisk implements AllocatingDisk {
     if (!this.countedKinds.includes(kind)) return;
     this.operationCount += 1;
     if (this.operationCount === this.failOperation) {
-      throw failed(action, path, "injected fault");
+      throw diskFailedError(action, path, "injected fault");
     }
   }
 
@@ -421,11 +432,15 @@ function notFound(path: string): ProglogError {
   return new ProglogError("not_found", `Cannot find ${path}`);
 }
 
-function full(path: string): ProglogError {
+function diskFullError(path: string): ProglogError {
   return new ProglogError("disk_full", `Cannot write ${path}: disk full`);
 }
 
-function failed(action: string, path: string, reason: string): ProglogError {
+function diskFailedError(
+  action: string,
+  path: string,
+  reason: string,
+): ProglogError {
   return new ProglogError(
     "disk_failed",
     `Cannot ${action} ${path}: ${reason}`,

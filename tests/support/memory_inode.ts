@@ -108,7 +108,7 @@ export class MemoryInode {
    * Returns the number of unsynced changes, to pass to `makeDurable` or
    * `discardPending`.
    */
-  pendingNow(): number {
+  countPending(): number {
     return this.#pending.length;
   }
 
@@ -123,7 +123,7 @@ export class MemoryInode {
    * Simulates a failed sync: the oldest `count` changes stay visible but never
    * become durable.
    */
-  forget(count: number): void {
+  discardPending(count: number): void {
     this.#pending.splice(0, count);
   }
 
@@ -174,11 +174,11 @@ export class MemoryInode {
  * some of its sectors.
  */
 function survivingParts(change: Change, random: Random): Change[] {
-  const fate = random.nextU32() % 4;
-  if (fate === 0) return [];
-  if (fate === 1 || change.kind === "truncate") return [change];
+  const outcome = random.nextU32() % 4;
+  if (outcome === 0) return [];
+  if (outcome === 1 || change.kind === "truncate") return [change];
   const { position, bytes } = change;
-  if (fate === 2) {
+  if (outcome === 2) {
     const kept = random.nextU32() % (bytes.length + 1);
     return [{ kind: "write", position, bytes: bytes.subarray(0, kept) }];
   }

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 
 /** A span that the collector received. */
-export interface Received {
+export interface ReceivedSpan {
   /** The node that exported the span; undefined for a client. */
   readonly node: string | undefined;
   readonly traceId: string;
@@ -22,8 +22,8 @@ export interface Received {
  * Starts an OTLP/HTTP server on a free port that appends the spans it receives
  * to `spans`.
  */
-export function collect(into: Received[]) {
-  const textOf = (
+export function startCollector(spans: ReceivedSpan[]) {
+  const toAttributeMap = (
     list: readonly { key: string; value: Record<string, string> }[],
   ) =>
     new Map(
@@ -34,16 +34,18 @@ export function collect(into: Received[]) {
     for (
       const { resource, scopeSpans } of (await request.json()).resourceSpans
     ) {
-      const node = textOf(resource.attributes).get("service.instance.id");
+      const node = toAttributeMap(resource.attributes).get(
+        "service.instance.id",
+      );
       for (const span of scopeSpans[0].spans) {
         const { startTimeUnixNano: start, endTimeUnixNano: end } = span;
-        const attributes = textOf(span.attributes);
+        const attributes = toAttributeMap(span.attributes);
         const times = { startNs: BigInt(start), endNs: BigInt(end) };
         // In OTLP JSON, an absent field is the same as its default value.
         const { parentSpanId = "", traceState = "" } = span;
         const status = span.status.code ? span.status : {};
         const fields = { ...span, parentSpanId, traceState, status };
-        into.push({ ...fields, ...times, node, attributes } as Received);
+        spans.push({ ...fields, ...times, node, attributes } as ReceivedSpan);
       }
     }
     return Response.json({});

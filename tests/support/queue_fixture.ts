@@ -114,7 +114,7 @@ export function produce(client: ProglogClient, values, log: string = MAIL.log) {
 }
 
 /** Returns the values of a log as text. */
-export function valuesOf(client: ProglogClient, log: string = MAIL.log) {
+export function readValues(client: ProglogClient, log: string = MAIL.log) {
   return Array.fromAsync(client.records({ log }), ({ value }) => text(value));
 }
 

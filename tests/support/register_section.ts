@@ -14,7 +14,7 @@ import { ProglogError } from "../../core/errors.ts";
 /** The tag of the section. */
 export const REGISTER = 200;
 /** A command that starts with this byte is rejected and changes nothing. */
-export const REFUSED = 0xff;
+export const REJECTED = 0xff;
 
 /** The state of the section. */
 export class Register implements ReplicatedState {
@@ -22,10 +22,10 @@ export class Register implements ReplicatedState {
   count = 0;
   /** A hash of all executed commands that depends on their order. */
   chain = 0;
-  readonly #onExecuted: (command: Uint8Array, nth: number) => void;
+  readonly #onExecuted: (command: Uint8Array, position: number) => void;
 
   constructor(
-    onExecuted: (command: Uint8Array, nth: number) => void = () => {},
+    onExecuted: (command: Uint8Array, position: number) => void = () => {},
   ) {
     this.#onExecuted = onExecuted;
   }
@@ -37,7 +37,7 @@ export class Register implements ReplicatedState {
    * starting at 1.
    */
   execute(command: Uint8Array): CommandResult {
-    if (command[0] === REFUSED) {
+    if (command[0] === REJECTED) {
       return {
         ok: false,
         reason: "already_exists",
@@ -74,7 +74,7 @@ export class Register implements ReplicatedState {
  * command and its position.
  */
 export function registerSection(
-  onExecuted?: (command: Uint8Array, nth: number) => void,
+  onExecuted?: (command: Uint8Array, position: number) => void,
 ): SectionDefinition {
   const create = () => new Register(onExecuted);
   return { tag: REGISTER, name: "register", create };

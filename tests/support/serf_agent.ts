@@ -12,7 +12,7 @@ export interface SerfMemberLine {
 }
 
 /** Timeout of a serf command, in seconds. */
-const COMMAND_S = 20;
+const COMMAND_TIMEOUT_SECONDS = 20;
 
 /** The options of `SerfAgent.start`. */
 export interface SerfAgentOptions {
@@ -79,12 +79,23 @@ export class SerfAgent {
 
   /** Runs a serf command against this agent. */
   async run(
-    verb: string,
+    subcommand: string,
     ...args: string[]
   ): Promise<{ code: number; text: string }> {
-    const all = [verb, `-rpc-addr=${this.#rpc}`, ...args];
-    const inTime = ["-k", "1", `${COMMAND_S}`, "serf", ...all];
-    const output = await command(this.#namespace, "timeout", inTime, "piped")
+    const all = [subcommand, `-rpc-addr=${this.#rpc}`, ...args];
+    const timeoutArgs = [
+      "-k",
+      "1",
+      `${COMMAND_TIMEOUT_SECONDS}`,
+      "serf",
+      ...all,
+    ];
+    const output = await command(
+      this.#namespace,
+      "timeout",
+      timeoutArgs,
+      "piped",
+    )
       .output();
     return {
       code: output.code,
@@ -103,7 +114,9 @@ export class SerfAgent {
    * if it is unknown.
    */
   async statusOf(name: string): Promise<string> {
-    const member = (await this.members()).find((one) => one.name === name);
+    const member = (await this.members()).find((candidate) =>
+      candidate.name === name
+    );
     return member?.status ?? "none";
   }
 
@@ -125,14 +138,16 @@ export class SerfAgent {
  * on timeout.
  */
 export async function until(
-  what: string,
-  holds: () => boolean | Promise<boolean>,
+  description: string,
+  condition: () => boolean | Promise<boolean>,
   timeoutMs = 30_000,
 ): Promise<number> {
   const startedAtMs = Date.now();
-  while (!(await holds())) {
+  while (!(await condition())) {
     if (Date.now() - startedAtMs > timeoutMs) {
-      throw new Error(`Timed out after ${timeoutMs} ms waiting until ${what}`);
+      throw new Error(
+        `Timed out after ${timeoutMs} ms waiting until ${description}`,
+      );
     }
     await new Promise((resolve) => setTimeout(resolve, 100));
   }

@@ -5,7 +5,7 @@
 import { until } from "../e2e/support/process.ts";
 
 /** A generous timeout, since the machine may be busy. */
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 /**
  * Minimum age of a process before it is interrupted. A shell can lose a signal
  * between fork and exec.
@@ -59,21 +59,21 @@ export class Terminal {
    * Waits until the output contains `expected`. Throws on timeout, or if the
    * program exits without printing it.
    */
-  async untilSaid(words: string | RegExp): Promise<void> {
-    const hasSaid = () =>
-      typeof words === "string"
-        ? this.text.includes(words)
-        : words.test(this.text);
+  async waitForOutput(expected: string | RegExp): Promise<void> {
+    const hasPrinted = () =>
+      typeof expected === "string"
+        ? this.text.includes(expected)
+        : expected.test(this.text);
     await until(
-      `the program prints ${words}`,
-      () => hasSaid() || this.#code !== undefined,
-      PATIENCE_MS,
+      `the program prints ${expected}`,
+      () => hasPrinted() || this.#code !== undefined,
+      TIMEOUT_MS,
     );
-    if (hasSaid()) return;
+    if (hasPrinted()) return;
     await this.#reading;
-    if (!hasSaid()) {
+    if (!hasPrinted()) {
       throw new Error(
-        `The program exited without printing ${words}:\n${this.text}`,
+        `The program exited without printing ${expected}:\n${this.text}`,
       );
     }
   }
@@ -84,7 +84,7 @@ export class Terminal {
    */
   async ended(): Promise<number> {
     const hasEnded = () => this.#code !== undefined;
-    await until("the program exits", hasEnded, PATIENCE_MS);
+    await until("the program exits", hasEnded, TIMEOUT_MS);
     await this.#reading;
     return (await this.#child.status).code;
   }

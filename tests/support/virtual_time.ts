@@ -64,10 +64,10 @@ export class VirtualTime implements Clock, Scheduler {
   /** Advances the clock until `promise` settles, and returns its result. */
   async settled<T>(promise: Promise<T>, maxMs = 10_000): Promise<T> {
     let isSettled = false;
-    const note = () => {
+    const markSettled = () => {
       isSettled = true;
     };
-    promise.then(note, note);
+    promise.then(markSettled, markSettled);
     await this.until(() => isSettled, maxMs);
     return promise;
   }

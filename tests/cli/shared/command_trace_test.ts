@@ -10,13 +10,16 @@ import {
   tlsSecurity,
   withAgent,
 } from "../../support/agent_in_process.ts";
-import { collect, type Received } from "../../support/otlp_collector.ts";
+import {
+  type ReceivedSpan,
+  startCollector,
+} from "../../support/otlp_collector.ts";
 import { until } from "../../support/serf_agent.ts";
 
 Deno.test("a command with --otlp-endpoint is the root span of the agent's spans", async () => {
   const directory = Deno.makeTempDirSync({ prefix: "proglog_verb_trace_" });
-  const spans: Received[] = [];
-  const collector = collect(spans);
+  const spans: ReceivedSpan[] = [];
+  const collector = startCollector(spans);
   const endpoint = `http://127.0.0.1:${collector.addr.port}`;
   const name = "proglog.v1.Logs/Create";
   const find = (name: string) => spans.filter((span) => span.name === name);

@@ -227,7 +227,7 @@ Deno.test("append() keeps complete entries if the disk is too full to truncate, 
   await log.sync();
   const lengthBytes = (log.sizeBytes - SEGMENT_HEADER_BYTES) / 2;
   disk.copiesOnWrite = true;
-  disk.leaveRoom(1.5 * lengthBytes);
+  disk.setFreeBytes(1.5 * lengthBytes);
   const first = entryFor(log, ["v3"]);
   const second = entryFor(log, ["v4"], {
     index: logIndex(4),
@@ -256,7 +256,7 @@ Deno.test("append() does not seal a segment that ends in a partial write", async
   const { disk, log } = await newLog({ segmentBytesMax: 300 });
   appendCount(log, 1);
   disk.copiesOnWrite = true;
-  disk.leaveRoom(20);
+  disk.setFreeBytes(20);
   assert.throws(() => appendCount(log, 1), { code: "disk_full" });
   assert.throws(() => log.append(entryFor(log, ["x".repeat(200)])), {
     code: "disk_full",

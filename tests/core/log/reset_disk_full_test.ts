@@ -13,7 +13,7 @@ Deno.test("resetTo() on a full disk leaves the log usable and can be retried", a
   const { disk, log } = await newLog();
   appendCount(log, 3);
   await log.sync();
-  disk.leaveRoom(10);
+  disk.setFreeBytes(10);
   const start = { index: logIndex(9), term: term(2) };
   await assert.rejects(log.resetTo(start), { code: "disk_full" });
   assert.deepEqual(readValues(log), ["v1", "v2", "v3"]);

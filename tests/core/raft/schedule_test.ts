@@ -151,13 +151,13 @@ class ScheduleWorld {
       const before = node.committedIndex;
       const taken = node.takeReady(this.#nowMs);
       if (taken === undefined) return;
-      this.#checker.decided(node, taken.ready, before);
+      this.#checker.checkReady(node, taken.ready, before);
       this.#post(node, taken.messages);
     }
   }
 
   #post(node: MemoryNode, messages: readonly Message[]): void {
-    for (const message of messages) this.#checker.sent(node, message);
+    for (const message of messages) this.#checker.checkSend(node, message);
     this.#queue.push(...messages);
   }
 }

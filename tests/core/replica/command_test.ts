@@ -6,10 +6,10 @@ import { isProglogError, outcomeOf } from "../../../core/errors.ts";
 import { offset } from "../../../core/ids.ts";
 import { COMMAND_BYTES_MAX } from "../../../core/limits.ts";
 import {
-  REFUSED,
   REGISTER,
   Register,
   registerSection,
+  REJECTED,
 } from "../../support/register_section.ts";
 import {
   readValues,
@@ -46,7 +46,7 @@ Deno.test("execute() resolves when the command is applied, and all replicas appl
   assert.deepEqual(await execute(world, leader, 1), expectedResult(1));
   await world.produce(leader, ["between"]);
   assert.deepEqual(await execute(world, leader, 2), expectedResult(2));
-  assert.deepEqual(await execute(world, leader, REFUSED), {
+  assert.deepEqual(await execute(world, leader, REJECTED), {
     ok: false,
     reason: "already_exists",
     message: "The register rejects this command",

@@ -8,8 +8,8 @@ import { readValues, ReplicaWorld } from "./support/replica_world.ts";
 const IDS = ["a", "b", "c"];
 const BIG = "x".repeat(2_000);
 
-function fill(disk: { leaveRoom(bytes: number): void }) {
-  disk.leaveRoom(100);
+function fill(disk: { setFreeBytes(bytes: number): void }) {
+  disk.setFreeBytes(100);
 }
 
 Deno.test("a sole voter with a full disk rejects writes, serves reads and recovers automatically", async () => {
@@ -57,7 +57,7 @@ Deno.test("if only the first of two entries fits on the disk, it is acknowledged
   const world = await ReplicaWorld.create(["a"]);
   const a = await world.leader();
   const entry = "y".repeat(BATCH_BYTES_TARGET);
-  a.disk.leaveRoom(1.5 * BATCH_BYTES_TARGET);
+  a.disk.setFreeBytes(1.5 * BATCH_BYTES_TARGET);
   const [first, second] = [[entry], [entry]].map((it) => world.produce(a, it));
   await assert.rejects(second ?? Promise.resolve(), { code: "disk_full" });
   assert.deepEqual(await first, { offset: 0, count: 1 });
@@ -130,7 +130,7 @@ Deno.test("bootstrap() fails on a full disk, and succeeds once space is freed", 
   const world = new ReplicaWorld();
   await world.open("a");
   const { disk, replica } = world.node("a");
-  disk.leaveRoom(0);
+  disk.setFreeBytes(0);
   await assert.rejects(world.bootstrap("a", ["a"]), { code: "disk_full" });
   disk.capacityBytes = Infinity;
   await world.bootstrap("a", ["a"]);
@@ -273,7 +273,7 @@ Deno.test("a sole voter over its disk quota retries with backoff", async () => {
   fill(a.disk);
   a.disk.freeBytes = () => 1e12;
   await assert.rejects(world.produce(a, [BIG]), { code: "disk_full" });
-  a.disk.leaveRoom(0);
+  a.disk.setFreeBytes(0);
   const { term } = a.replica.status();
   await world.time.run(60_000);
   const elections = a.replica.status().term - term;
@@ -291,7 +291,7 @@ Deno.test("a cluster over its disk quota stops appending and recovers automatica
   await world.produce(leader, ["before"]);
   await world.converge();
   for (const { disk } of world.nodes.values()) {
-    disk.leaveRoom(50);
+    disk.setFreeBytes(50);
     disk.freeBytes = () => 1e12;
   }
   await assert.rejects(world.produce(leader, [BIG]), { code: "disk_full" });

@@ -53,7 +53,7 @@ async function append(world: ReplicaWorld, id: LogId, value: string) {
 
 /** Fills the disks, and writes to the default log until the group rejects that. */
 async function fill(world: ReplicaWorld, nodes: Iterable<WorldNode>) {
-  for (const { disk } of nodes) disk.leaveRoom(0);
+  for (const { disk } of nodes) disk.setFreeBytes(0);
   for (let n = 0; n < 10; n++) {
     const leader = await world.leader();
     if (leader.replica.stats.appendBlocked === "") {
@@ -141,7 +141,7 @@ Deno.test("nodes that restart on full disks elect a leader and commit a trim", a
   const { world, kept, busy } = await twoLogs(THREE);
   await fill(world, world.nodes.values());
   for (const id of THREE) await world.restart(id);
-  for (const { disk } of world.nodes.values()) disk.leaveRoom(0);
+  for (const { disk } of world.nodes.values()) disk.setFreeBytes(0);
   await world.time.run(10_000);
   const { replica } = await world.leader();
   await world.time.settled(replica.log(busy).trim(offset(COUNT)));
@@ -153,7 +153,7 @@ Deno.test("nodes that restart on full disks elect a leader and commit a trim", a
 Deno.test("a leader with space rejects records when its majority is full, and commits a trim", async () => {
   const { world, leader, kept, busy } = await twoLogs(THREE);
   const followers = world.followersOf(leader);
-  for (const { disk } of followers) disk.leaveRoom(0);
+  for (const { disk } of followers) disk.setFreeBytes(0);
   const burst = Promise.allSettled(
     Array.from({ length: 200 }, async (_, n) => {
       await new Promise<void>((resolve) => world.time.after(n, resolve));
@@ -176,7 +176,7 @@ Deno.test("a leader with space rejects records when its majority is full, and co
 Deno.test("a full follower keeps its reserve while the others commit without it", async () => {
   const { world, leader, busy } = await twoLogs(THREE);
   const [full] = world.followersOf(leader);
-  full!.disk.leaveRoom(0);
+  full!.disk.setFreeBytes(0);
   for (const value of VALUES.slice(0, 20)) await append(world, busy, value);
   await world.time.run(10_000);
   assert.equal(full!.replica.log(busy).nextOffset, COUNT);
@@ -194,7 +194,7 @@ Deno.test("a full follower frees the space of a trim that it cannot receive", as
   for (const value of VALUES) await world.produce(leader, [value]);
   await world.converge();
   const [full] = world.followersOf(leader);
-  full!.disk.leaveRoom(0);
+  full!.disk.setFreeBytes(0);
   for (const value of VALUES.slice(0, 50)) await world.produce(leader, [value]);
   await world.time.settled(leader.replica.trim(offset(80)));
   await untilWritable(world);
@@ -205,7 +205,7 @@ Deno.test("a full follower frees the space of a trim that it cannot receive", as
 
 Deno.test("a leader with a full disk transfers leadership to a voter with space", async () => {
   const { world, leader } = await twoLogs(THREE);
-  leader.disk.leaveRoom(0);
+  leader.disk.setFreeBytes(0);
   await world.produce(leader, ["written with the reserve"]);
   const next = await world.leader(THREE.filter((id) => id !== leader.id));
   assert.deepEqual(await world.produce(next, ["x"]), { offset: 1, count: 1 });
@@ -258,7 +258,7 @@ Deno.test("a full follower does not apply a limit that the others have removed",
   await limit(30_000);
   await world.converge();
   const [full] = world.followersOf(leader);
-  full!.disk.leaveRoom(0);
+  full!.disk.setFreeBytes(0);
   await limit(Infinity);
   await world.time.run(60_000);
   assert.deepEqual(readValues(full!.replica.log(id)), VALUES);

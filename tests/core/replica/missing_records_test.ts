@@ -126,11 +126,11 @@ Deno.test("a trim by a leader that lacks records deletes only the requested reco
 
 Deno.test("a full follower does not adopt the base of a leader that lacks records", async () => {
   const { world, incomplete, other, recover } = await electIncompleteLeader();
-  other.disk.leaveRoom(0);
+  other.disk.setFreeBytes(0);
   const records = encodeValues(["x".repeat(20_000)]);
   const open = incomplete.replica.propose({ records, count: 1 });
   await world.time.until(() => other.replica.stats.appendBlocked !== "");
-  other.disk.leaveRoom(10_000);
+  other.disk.setFreeBytes(10_000);
   await world.time.run(30_000);
   assert.deepEqual(readValues(other.replica), VALUES);
   other.disk.capacityBytes = Infinity;

@@ -128,7 +128,7 @@ Deno.test("a live record is unavailable, not deleted, while a snapshot is being 
     firstValues: ["x", "y"],
   });
   assert.equal(behind.replica.nextOffset, 2);
-  behind.disk.leaveRoom(0);
+  behind.disk.setFreeBytes(0);
   world.heal();
   await world.time.run(1_500);
   const request = {
@@ -147,7 +147,7 @@ Deno.test("a live record is unavailable, not deleted, while a snapshot is being 
 
 Deno.test("stop() interrupts a snapshot installation that waits for space, and a restart completes it", async () => {
   const { world, leader, behind } = await createLaggingFollower();
-  behind.disk.leaveRoom(0);
+  behind.disk.setFreeBytes(0);
   world.heal();
   await world.time.run(1_500);
   await world.stop(behind.id);

@@ -129,7 +129,7 @@ Deno.test("stop() interrupts a reclaim that is blocked by a snapshot waiting for
   world.isolate(behind.id);
   for (let n = 0; n < 12; n++) await world.produce(leader, [`v${n}`]);
   await world.time.settled(leader.replica.trim(offset(9)));
-  behind.disk.leaveRoom(0);
+  behind.disk.setFreeBytes(0);
   world.heal();
   await world.time.run(3_000);
   const trimming = assertUnavailable("trim", behind.replica.reclaim())

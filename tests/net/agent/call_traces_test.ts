@@ -14,7 +14,10 @@ import {
   tlsSecurity,
   withAgent,
 } from "../../support/agent_in_process.ts";
-import { collect, type Received } from "../../support/otlp_collector.ts";
+import {
+  type ReceivedSpan,
+  startCollector,
+} from "../../support/otlp_collector.ts";
 import { until } from "../../support/serf_agent.ts";
 
 const TRACE = "0af7651916cd43dd8448eb211c80319c";
@@ -77,7 +80,8 @@ Deno.test("a call over HTTP has its span, and at level debug its line", async ()
         body: '{"offset": 7}',
       });
       await answer.body?.cancel();
-      const isOfCall = ({ name }: Received) => name === "log.v1.Log/Consume";
+      const isOfCall = ({ name }: ReceivedSpan) =>
+        name === "log.v1.Log/Consume";
       await until("its span is there", () => spans.some(isOfCall));
       const span = spans.find(isOfCall);
       assert.equal(span?.parentSpanId, CALLER);
@@ -169,13 +173,13 @@ Deno.test("a program's own span is that of which its calls are steps", async () 
 async function withCollector(
   use: (place: {
     readonly directory: string;
-    readonly spans: Received[];
+    readonly spans: ReceivedSpan[];
     readonly traces: { readonly endpoint: string; readonly ratio: number };
   }) => Promise<void>,
 ): Promise<void> {
   const directory = Deno.makeTempDirSync({ prefix: "proglog_traces_" });
-  const spans: Received[] = [];
-  const collector = collect(spans);
+  const spans: ReceivedSpan[] = [];
+  const collector = startCollector(spans);
   const endpoint = `http://127.0.0.1:${collector.addr.port}`;
   try {
     await use({ directory, spans, traces: { endpoint, ratio: 0 } });
@@ -232,8 +236,8 @@ const STEPS = [
   ["leader", "apply", "leader entry"],
 ];
 
-function check(spans: readonly Received[]): void {
-  const titleOf = ({ node, name }: Received) => `${node} ${name}`;
+function check(spans: readonly ReceivedSpan[]): void {
+  const titleOf = ({ node, name }: ReceivedSpan) => `${node} ${name}`;
   const seen = spans.map((span) => {
     const parent = spans.find(({ spanId }) => spanId === span.parentSpanId);
     return [span.node, span.name, parent === undefined ? "" : titleOf(parent)];
@@ -260,7 +264,7 @@ function check(spans: readonly Received[]): void {
 }
 
 /** The entry is a step of one request, and names the other, of another trace. */
-function checkShared(spans: readonly Received[]): void {
+function checkShared(spans: readonly ReceivedSpan[]): void {
   const entry =
     spans.find(({ name, links }) => name === "entry" && links.length > 0) ??
       assert.fail();

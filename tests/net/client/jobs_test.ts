@@ -17,9 +17,9 @@ import {
   HOUR_MS,
   MAIL,
   produce,
+  readValues,
   TestWorker,
   text,
-  valuesOf,
   withJobsLog,
 } from "../../support/queue_fixture.ts";
 import { makeTestCertificates } from "../../support/test_certificates.ts";
@@ -92,7 +92,7 @@ Deno.test("retryJobs() runs a job in any unfinished state once more", () =>
     assert.equal(await getState(client, 1), "resolved");
     const again = await client.queues.retryJobs({ ...MAIL, offsets: [1] });
     assert.deepEqual(again.changed, []);
-    assert.equal((await valuesOf(client)).length, 7);
+    assert.equal((await readValues(client)).length, 7);
   }));
 
 Deno.test("discardJobs() makes open jobs dead or drops them, and resolves dead ones", () =>
@@ -196,6 +196,6 @@ Deno.test("job operations check the permissions on both logs and the queue's own
     await produce(root, ["a"], "mine");
     await new TestWorker(root, { log: "mine", queue: "mail" }).kill();
     await logs.rename("mine", "yours");
-    assert.deepEqual(await valuesOf(root, "mine.dead"), ["a"]);
+    assert.deepEqual(await readValues(root, "mine.dead"), ["a"]);
   }).finally(remove);
 });

@@ -12,9 +12,9 @@ import { makeLogService } from "../../support/log_service.ts";
 import {
   MAIL,
   produce,
+  readValues,
   TestWorker,
   text,
-  valuesOf,
   withJobsLog,
 } from "../../support/queue_fixture.ts";
 import { apiMethods } from "../../../net/rpc/methods.ts";
@@ -50,7 +50,7 @@ Deno.test("the letter of a job at the record limit fits the limit, and the job c
       requeued: { jobs: 2 },
       skipped: 0,
     });
-    assert.deepEqual(await valuesOf(client), [value, value, "small"]);
+    assert.deepEqual(await readValues(client), [value, value, "small"]);
     const { record } = await client.queues.job({ ...MAIL, offset: 3 });
     assert.equal(text(record.key), "k");
     assert.deepEqual(record.headers.map(({ name }) => name), ["h"]);
@@ -80,7 +80,7 @@ Deno.test("a job that was deleted while it ran gets a letter, and is not requeue
       requeued: {},
       skipped: 1,
     });
-    assert.deepEqual(await valuesOf(client), []);
+    assert.deepEqual(await readValues(client), []);
   }));
 
 Deno.test("a log with the longest name has a queue and dead letters", () =>
@@ -139,8 +139,8 @@ Deno.test("dead letters follow a rename of their log, also if its old name is us
     assert.deepEqual(await deadOffsets(client, tasks), [0, 1]);
     const { requeued } = await client.queues.requeue("tasks");
     assert.deepEqual(requeued, { tasks: 2 });
-    assert.deepEqual(await valuesOf(client, "tasks"), ["a", "b", "a", "b"]);
-    assert.deepEqual(await valuesOf(client, "jobs"), []);
+    assert.deepEqual(await readValues(client, "tasks"), ["a", "b", "a", "b"]);
+    assert.deepEqual(await readValues(client, "jobs"), []);
   }));
 
 const RENAME_SCRIPTS = {
@@ -179,7 +179,7 @@ for (const [name, { renames, letters }] of Object.entries(RENAME_SCRIPTS)) {
         assert.equal((await client.logs.rename(from, to)).name, to);
       }
       for (const [log, value] of Object.entries(letters)) {
-        assert.deepEqual(await valuesOf(client, log), [value]);
+        assert.deepEqual(await readValues(client, log), [value]);
         assert.deepEqual((await client.logs.describe(log)).labels, {});
       }
     }));
@@ -219,7 +219,7 @@ Deno.test("requeue() skips letters that were retried or discarded, also after it
     });
     await client.queues.requeue("jobs.dead");
     assert.deepEqual((await client.queues.requeue("jobs")).requeued, {});
-    assert.deepEqual((await valuesOf(client)).slice(4), ["b", "a", "d"]);
+    assert.deepEqual((await readValues(client)).slice(4), ["b", "a", "d"]);
     const cursor = { log: "jobs.dead", cursor: "requeue" };
     assert.equal((await client.cursors.get(cursor)).nextOffset, 4);
     await client.cursors.reset({ ...cursor, start: "earliest" });
@@ -239,7 +239,7 @@ Deno.test("concurrent requests return each dead job once", () =>
       client.queues.retryJobs({ ...MAIL, offsets }),
       client.queues.requeue("jobs.dead"),
     ]);
-    const returned = (await valuesOf(client)).slice(values.length);
+    const returned = (await readValues(client)).slice(values.length);
     assert.deepEqual(returned.sort(), values.sort());
   }));
 

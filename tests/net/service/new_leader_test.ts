@@ -165,7 +165,7 @@ Deno.test("a full follower does not answer from its old state when it knows no l
   await world.time.settled(callUnary(send, Consumers.method.putCursor, CURSOR));
   await world.converge();
   const [full] = world.followersOf(leader);
-  full!.disk.leaveRoom(0);
+  full!.disk.setFreeBytes(0);
   await world.produce(leader, ["x"]);
   const commit = { ...CURSOR, nextOffset: 1n, durable: true };
   await world.time.settled(callUnary(send, Consumers.method.commit, commit));

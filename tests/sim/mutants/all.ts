@@ -5,7 +5,7 @@ import { DELETION_MUTANTS } from "./deletion_mutants.ts";
 import { FEATURE_LEVEL_MUTANTS } from "./feature_level_mutants.ts";
 import { IDENTITY_MUTANTS } from "./identity_mutants.ts";
 import { LOG_MUTANTS } from "./log_mutants.ts";
-import { MEMORY_MUTANTS } from "./memory_mutants.ts";
+import { LOST_ENTRIES_MUTANTS } from "./lost_entries_mutants.ts";
 import { MEMBERSHIP_MUTANTS } from "./membership_mutants.ts";
 import type { Mutant } from "./mutant.ts";
 import { MANY_LOGS_MUTANTS } from "./many_logs_mutants.ts";
@@ -18,7 +18,7 @@ import { RESTORE_MUTANTS } from "./restore_mutants.ts";
 /** All mutants. */
 export const MUTANTS: readonly Mutant[] = [
   ...RAFT_MUTANTS,
-  ...MEMORY_MUTANTS,
+  ...LOST_ENTRIES_MUTANTS,
   ...REPLICA_MUTANTS,
   ...LOG_MUTANTS,
   ...REPAIR_MUTANTS,

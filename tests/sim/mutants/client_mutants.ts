@@ -2,9 +2,9 @@
  * Mutants of the request path between clients and the log: responses, retries
  * and reads.
  */
-import type { Mutant, TestHunter } from "./mutant.ts";
+import type { Mutant, TestKiller } from "./mutant.ts";
 
-function test(file: string): TestHunter {
+function test(file: string): TestKiller {
   return { kind: "test", file };
 }
 
@@ -13,7 +13,7 @@ const LARGE_ENTRY = test("tests/core/log/large_entry_test.ts");
 
 export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
-    name: "reuse_a_buffer_before_it_has_left",
+    name: "reuse_buffer_before_write_completes",
     edits: [{
       file: "net/transport/socket_pump.ts",
       find: `    return this.#options.socket.write(bytes, (error) => {
@@ -22,20 +22,20 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
       replace: `    buffers?.markWritten(bytes);
     return this.#options.socket.write(bytes);`,
     }],
-    hunters: [test("tests/net/transport/writes_test.ts")],
+    killers: [test("tests/net/transport/writes_test.ts")],
   },
   {
-    name: "keep_where_a_consumer_begins",
+    name: "omit_consumer_start_offset",
     edits: [{
       file: "net/service/records/fetch_stream.ts",
       find:
         "      if (needsPosition) sink.send(toResponse(log, emptyBatch(from)));\n",
       replace: "",
     }],
-    hunters: [test("tests/net/client/routing_test.ts")],
+    killers: [test("tests/net/client/routing_test.ts")],
   },
   {
-    name: "take_a_later_refusal_for_the_first",
+    name: "report_later_rejection_for_first_request",
     edits: [
       {
         file: "net/service/records/produce_pipeline.ts",
@@ -49,53 +49,53 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
         replace: "first",
       },
     ],
-    hunters: [FORWARD, test("tests/net/service/leader_stream_test.ts")],
+    killers: [FORWARD, test("tests/net/service/leader_stream_test.ts")],
   },
   {
-    name: "put_off_a_lost_leader_at_each_vote",
+    name: "postpone_leader_loss_on_every_election",
     edits: [{
       file: "net/service/forward.ts",
       find: "    if (pending !== undefined && pending.atMs <= atMs) return;\n",
       replace: "",
     }],
-    hunters: [FORWARD],
+    killers: [FORWARD],
   },
   {
-    name: "let_retry_policies_double",
+    name: "report_unknown_outcome_as_retryable",
     edits: [{
       file: "core/outcomes.ts",
       find: `  return new ProglogError("outcome_unknown", message, options);`,
       replace: `  return new ProglogError("unavailable", message, options);`,
     }],
-    hunters: [FORWARD, test("tests/net/rpc/error_status_test.ts")],
+    killers: [FORWARD, test("tests/net/rpc/error_status_test.ts")],
   },
   {
-    name: "keep_all_of_an_entry_for_a_part",
+    name: "retain_large_entry_for_partial_read",
     edits: [{
       file: "core/log/large_entry_cache.ts",
       find:
         "  if (2 * neededBytes >= records.buffer.byteLength) return result;",
       replace: "  if (neededBytes >= 0) return result;",
     }],
-    hunters: [LARGE_ENTRY],
+    killers: [LARGE_ENTRY],
   },
   {
-    name: "believe_parts_of_an_entry",
+    name: "skip_chunk_checksums",
     edits: [{
       file: "core/log/large_entry.ts",
       find:
         "length !== chunkBytes.length || !this.#verifyChunks(chunkBytes, chunk)",
       replace: "length !== chunkBytes.length",
     }],
-    hunters: [LARGE_ENTRY],
+    killers: [LARGE_ENTRY],
   },
   {
-    name: "read_over_a_gap",
+    name: "ignore_offset_gap_in_consumer",
     edits: [{
       file: "net/client/consumer.ts",
       find: "        checkOrder(batch, progress);\n",
       replace: "",
     }],
-    hunters: [test("tests/net/client/routing_test.ts")],
+    killers: [test("tests/net/client/routing_test.ts")],
   },
 ];

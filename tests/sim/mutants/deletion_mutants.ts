@@ -1,23 +1,23 @@
 /**
  * Mutants that delete records although no request or retention limit allows it.
  */
-import type { Mutant, SeedHunter, TestHunter } from "./mutant.ts";
+import type { Mutant, SeedKiller, TestKiller } from "./mutant.ts";
 
 const RETENTION = "core/replica/retention.ts";
 const RECLAIMER = "core/replica/segment_reclaimer.ts";
 
-const REPLICA: SeedHunter = {
+const REPLICA: SeedKiller = {
   kind: "seeds",
   simulator: "replica",
   seedsMax: 300,
 };
-const LOCAL_DELETIONS: SeedHunter = {
+const LOCAL_DELETIONS: SeedKiller = {
   ...REPLICA,
   seedsMax: 100,
-  forgetting: "deleted_locally",
+  dataLoss: "deleted_locally",
 };
 
-function test(name: string): TestHunter {
+function test(name: string): TestKiller {
   return { kind: "test", file: `tests/core/replica/${name}_test.ts` };
 }
 
@@ -36,7 +36,7 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
     if (gap?.log === log.name) return offset(gap.endOffset);
     const limits = effectiveLimits(log, this.#limits);`,
     }],
-    hunters: [LOCAL_DELETIONS, test("missing_records")],
+    killers: [LOCAL_DELETIONS, test("missing_records")],
   },
   {
     name: "trim_extends_to_the_first_record_on_disk",
@@ -47,7 +47,7 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
       this.#parts.missing.includes(logId, before)) before = offset(before + 1);
     await this.#moveStart({ id: logId, startOffset: before });`,
     }],
-    hunters: [LOCAL_DELETIONS, test("missing_records")],
+    killers: [LOCAL_DELETIONS, test("missing_records")],
   },
   {
     name: "full_node_drops_segments_by_the_limits_in_its_own_state",
@@ -62,7 +62,7 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
       return log.segmentStats().find((it) => it.timeMaxMs > expiredMs)?.firstIndex ?? Infinity;
     }`,
     }],
-    hunters: [REPLICA, test("full_disk_recovery")],
+    killers: [REPLICA, test("full_disk_recovery")],
   },
   {
     name: "log_starts_where_the_records_on_disk_do",
@@ -76,7 +76,7 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
       this.#parts.missing.includes(logId, start)) start += 1;
     return offset(start);`,
     }],
-    hunters: [REPLICA, test("missing_records")],
+    killers: [REPLICA, test("missing_records")],
   },
   {
     name: "retention_trims_after_its_limit_was_removed",
@@ -85,16 +85,16 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
       find: "leadership.term === term && !changes.has(id);",
       replace: "leadership.term === term && changes.size >= 0;",
     }],
-    hunters: [test("retention")],
+    killers: [test("retention")],
   },
   {
-    name: "incomplete_leader_calls_the_entries_of_its_gap_dead",
+    name: "incomplete_leader_treats_missing_entries_as_dead",
     edits: [{
       file: RETENTION,
       find: "reader.isResetting || missing.includes(logId, start)",
       replace: "reader.isResetting",
     }],
-    hunters: [test("missing_records")],
+    killers: [test("missing_records")],
   },
   {
     name: "incomplete_leader_sends_its_snapshot",
@@ -103,7 +103,7 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
       find: "return isIncomplete ? undefined : snapshots.current;",
       replace: "return snapshots.current;",
     }],
-    hunters: [test("missing_records")],
+    killers: [test("missing_records")],
   },
   {
     name: "full_follower_trusts_the_base_of_an_incomplete_leader",
@@ -112,7 +112,7 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
       find: "leader.hasMissingRecords ? 0 : leader.baseIndex + 1;",
       replace: "leader.baseIndex + 1;",
     }],
-    hunters: [test("missing_records")],
+    killers: [test("missing_records")],
   },
   {
     name: "segments_are_dropped_before_their_copies_are_durable",
@@ -122,6 +122,6 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
         "      if (log.durableIndex < pendingEntries.applied.index) await log.sync();\n",
       replace: "",
     }],
-    hunters: [test("carry_forward")],
+    killers: [test("carry_forward")],
   },
 ];

@@ -1,8 +1,8 @@
 /** Mutants of the feature level. */
-import type { Mutant, TestHunter } from "./mutant.ts";
+import type { Mutant, TestKiller } from "./mutant.ts";
 
 const GATE = "core/replica/feature_gate.ts";
-const GATE_TEST: TestHunter = {
+const GATE_TEST: TestKiller = {
   kind: "test",
   file: "tests/core/replica/feature_gate_test.ts",
 };
@@ -15,7 +15,7 @@ export const FEATURE_LEVEL_MUTANTS: readonly Mutant[] = [
       find: "    this.#last = result.catch(() => undefined);\n",
       replace: "",
     }],
-    hunters: [GATE_TEST],
+    killers: [GATE_TEST],
   },
   {
     name: "check_the_pin_before_the_log_is_applied",
@@ -24,7 +24,7 @@ export const FEATURE_LEVEL_MUTANTS: readonly Mutant[] = [
       find: "    if (index <= pendingEntries.applied.index) return;",
       replace: "    if (index < Infinity) return;",
     }],
-    hunters: [GATE_TEST],
+    killers: [GATE_TEST],
   },
   {
     name: "restore_without_the_feature_gate",
@@ -33,6 +33,6 @@ export const FEATURE_LEVEL_MUTANTS: readonly Mutant[] = [
       find: "    if (command.section === RESTORE) {",
       replace: "    if (command.section === -RESTORE) {",
     }],
-    hunters: [GATE_TEST],
+    killers: [GATE_TEST],
   },
 ];

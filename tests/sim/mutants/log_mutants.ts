@@ -1,7 +1,7 @@
 /** Mutants of the log engine. */
-import type { Mutant, TestHunter } from "./mutant.ts";
+import type { Mutant, TestKiller } from "./mutant.ts";
 
-const TRUNCATE_CRASH: TestHunter = {
+const TRUNCATE_CRASH: TestKiller = {
   kind: "test",
   file: "tests/core/log/truncate_crash_test.ts",
 };
@@ -14,7 +14,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
       find: "    await disk.syncDirectory(parentDirectory(directory));\n",
       replace: "",
     }],
-    hunters: [
+    killers: [
       { kind: "test", file: "tests/core/replica/crash_test.ts" },
       { kind: "seeds", simulator: "replica", seedsMax: 50 },
     ],
@@ -43,7 +43,7 @@ import { believeTornEntry } from "../../tests/sim/mutants/believe_torn_entry.ts"
         }\n`,
       },
     ],
-    hunters: [{ kind: "test", file: "tests/core/log/crash_history_test.ts" }],
+    killers: [{ kind: "test", file: "tests/core/log/crash_history_test.ts" }],
   },
   {
     name: "truncation_not_synced",
@@ -53,17 +53,17 @@ import { believeTornEntry } from "../../tests/sim/mutants/believe_torn_entry.ts"
         "    newActive.file.truncate(newActive.endPosition);\n    await newActive.file.sync();",
       replace: "    newActive.file.truncate(newActive.endPosition);",
     }],
-    hunters: [TRUNCATE_CRASH],
+    killers: [TRUNCATE_CRASH],
   },
   {
-    name: "proof_only_in_the_damaged_segment",
+    name: "search_durability_proof_in_one_segment",
     edits: [{
       file: "core/log/recovery.ts",
       find: "segments.slice(damage.segmentNumber).map(",
       replace:
         "segments.slice(damage.segmentNumber, damage.segmentNumber + 1).map(",
     }],
-    hunters: [TRUNCATE_CRASH],
+    killers: [TRUNCATE_CRASH],
   },
   {
     name: "search_without_overlap",
@@ -72,6 +72,6 @@ import { believeTornEntry } from "../../tests/sim/mutants/believe_torn_entry.ts"
       find: "    Math.min(CHUNK_BYTES + ENTRY_HEADER_BYTES, remaining),",
       replace: "    Math.min(CHUNK_BYTES, remaining),",
     }],
-    hunters: [TRUNCATE_CRASH],
+    killers: [TRUNCATE_CRASH],
   },
 ];

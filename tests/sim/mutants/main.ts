@@ -9,22 +9,24 @@
 import { parseArgs } from "node:util";
 import { takeShard } from "../../../scripts/check/test_plan.ts";
 import { MUTANTS } from "./all.ts";
-import { type CleanRuns, huntMutant } from "./hunt.ts";
+import { type CleanRuns, runMutant } from "./runner.ts";
 import type { Mutant } from "./mutant.ts";
 
 const { values, positionals: names } = parseArgs({
   options: { shard: { type: "string", default: "1/1" } },
   allowPositionals: true,
 });
-const wanted = names.length > 0
+const selected = names.length > 0
   ? names.map(findMutant)
   : takeShard(MUTANTS, parseShard(values.shard));
-const queue = [...wanted];
+const queue = [...selected];
 const cleanRuns: CleanRuns = new Map();
 const workers = Array.from({ length: 2 }, () => work());
 const failed = (await Promise.all(workers)).flat();
-console.log(`${wanted.length - failed.length} passed, ${failed.length} failed`);
-Deno.exit(failed.length === 0 && wanted.length > 0 ? 0 : 1);
+console.log(
+  `${selected.length - failed.length} passed, ${failed.length} failed`,
+);
+Deno.exit(failed.length === 0 && selected.length > 0 ? 0 : 1);
 
 function findMutant(name: string): Mutant {
   const mutant = MUTANTS.find((mutant) => mutant.name === name);
@@ -49,17 +51,17 @@ function parseShard(text: string): { index: number; count: number } {
 async function work(): Promise<readonly string[]> {
   const failed: string[] = [];
   for (let mutant = queue.shift(); mutant; mutant = queue.shift()) {
-    if (!await isFound(mutant)) failed.push(mutant.name);
+    if (!await isKilled(mutant)) failed.push(mutant.name);
   }
   return failed;
 }
 
-async function isFound(mutant: Mutant): Promise<boolean> {
+async function isKilled(mutant: Mutant): Promise<boolean> {
   const startedMs = performance.now();
   const seconds = () =>
     ((performance.now() - startedMs) / 1000).toFixed(1).padStart(5);
   try {
-    const [first, ...more] = await huntMutant(mutant, cleanRuns);
+    const [first, ...more] = await runMutant(mutant, cleanRuns);
     console.log(`ok     ${seconds()} s  ${mutant.name}: ${first}`);
     for (const line of more) console.log(`                  and ${line}`);
     return true;

@@ -1,23 +1,23 @@
 /** Mutants of retention and carry forward in a Raft group with many logs. */
-import type { Mutant, SeedHunter, TestHunter } from "./mutant.ts";
+import type { Mutant, SeedKiller, TestKiller } from "./mutant.ts";
 
-const REPLICA: SeedHunter = {
+const REPLICA: SeedKiller = {
   kind: "seeds",
   simulator: "replica",
   seedsMax: 100,
 };
 
-const START_OFFSETS: TestHunter = {
+const START_OFFSETS: TestKiller = {
   kind: "test",
   file: "tests/core/replica/start_offsets_test.ts",
 };
 
-const CARRY_FORWARD: TestHunter = {
+const CARRY_FORWARD: TestKiller = {
   kind: "test",
   file: "tests/core/replica/carry_forward_test.ts",
 };
 
-const RETENTION: TestHunter = {
+const RETENTION: TestKiller = {
   kind: "test",
   file: "tests/core/replica/retention_test.ts",
 };
@@ -30,7 +30,7 @@ export const MANY_LOGS_MUTANTS: readonly Mutant[] = [
       find: "    table.startOffset[row] = startOffset;\n",
       replace: "",
     }],
-    hunters: [START_OFFSETS, REPLICA],
+    killers: [START_OFFSETS, REPLICA],
   },
   {
     name: "retention_keeps_less_than_the_limit",
@@ -39,7 +39,7 @@ export const MANY_LOGS_MUTANTS: readonly Mutant[] = [
       find: "precedingBytes + lengthBytes > bytesBeforeEnd - bytes,",
       replace: "precedingBytes > bytesBeforeEnd - bytes,",
     }],
-    hunters: [RETENTION],
+    killers: [RETENTION],
   },
   {
     name: "carry_forward_skips_one",
@@ -48,7 +48,7 @@ export const MANY_LOGS_MUTANTS: readonly Mutant[] = [
       find: "sections.logs.isLive(entry));",
       replace: "sections.logs.isLive(entry)).slice(1);",
     }],
-    hunters: [CARRY_FORWARD, REPLICA],
+    killers: [CARRY_FORWARD, REPLICA],
   },
   {
     name: "carry_forward_doubles_one",
@@ -62,6 +62,6 @@ export const MANY_LOGS_MUTANTS: readonly Mutant[] = [
       return pendingEntries.append(first);
     }`,
     }],
-    hunters: [CARRY_FORWARD, REPLICA],
+    killers: [CARRY_FORWARD, REPLICA],
   },
 ];

@@ -1,15 +1,15 @@
 /** Mutants of membership reconciliation and peer addresses. */
-import type { Mutant, TestHunter } from "./mutant.ts";
+import type { Mutant, TestKiller } from "./mutant.ts";
 
 const RECONCILE = test("tests/core/cluster/reconcile_test.ts");
 
-function test(file: string): TestHunter {
+function test(file: string): TestKiller {
   return { kind: "test", file };
 }
 
 export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
   {
-    name: "remove_whom_raft_hears",
+    name: "remove_member_in_raft_contact",
     edits: [{
       file: "core/cluster/reconcile.ts",
       find: "  if (context.isInContact(member.id)) {\n",
@@ -19,17 +19,17 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
       find: "    silenceMs(context, member) >= noContactThresholdMs\n",
       replace: "    silenceMs(context, member) >= 0 * noContactThresholdMs\n",
     }],
-    hunters: [RECONCILE],
+    killers: [RECONCILE],
   },
   {
-    name: "believe_gossip_that_a_node_left",
+    name: "trust_leave_reported_by_gossip",
     edits: [{
       file: "core/cluster/reconcile.ts",
       find: "  const leftMs = context.peers.leftMs(member.id);\n",
       replace:
         '  const leftMs = node?.status === "left" ? node.sinceMs : undefined;\n',
     }],
-    hunters: [RECONCILE, test("tests/sim/node/islands_test.ts")],
+    killers: [RECONCILE, test("tests/sim/node/membership_test.ts")],
   },
   {
     name: "remove_below_three_voters",
@@ -38,10 +38,10 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
       find: "const AUTOMATIC_VOTERS_MIN = 3;",
       replace: "const AUTOMATIC_VOTERS_MIN = 1;",
     }],
-    hunters: [RECONCILE],
+    killers: [RECONCILE],
   },
   {
-    name: "count_on_who_is_leaving",
+    name: "count_leaving_nodes_toward_quorum",
     edits: [{
       file: "core/cluster/voter_set.ts",
       find:
@@ -49,39 +49,39 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
       replace:
         "  return (id) => isInContact(id) || leaving.has(id) && id === leader.id;",
     }],
-    hunters: [RECONCILE, test("tests/core/cluster/removal_test.ts")],
+    killers: [RECONCILE, test("tests/core/cluster/removal_test.ts")],
   },
   {
-    name: "move_on_gossips_word",
+    name: "change_address_without_connection",
     edits: [{
       file: "core/cluster/reconcile.ts",
       find: "  if (!isConnectedAtNewAddress) return NO_CHANGE;\n",
       replace:
         '  if (!isConnectedAtNewAddress && id === "") return NO_CHANGE;\n',
     }],
-    hunters: [RECONCILE],
+    killers: [RECONCILE],
   },
   {
-    name: "take_in_who_has_shown_no_certificate",
+    name: "add_unauthenticated_node",
     edits: [{
       file: "core/cluster/reconcile.ts",
       find: "  if (peers.isAuthenticated(id)) return undefined;\n",
       replace:
         '  if (peers.isAuthenticated(id) || id !== "") return undefined;\n',
     }],
-    hunters: [RECONCILE],
+    killers: [RECONCILE],
   },
   {
-    name: "dial_where_gossip_has_lost_a_node",
+    name: "prefer_gossip_address_of_failed_node",
     edits: [{
       file: "core/cluster/peer_addresses.ts",
       find: '  const ordered = node.status === "alive"\n',
       replace: '  const ordered = node.status !== "leaving"\n',
     }],
-    hunters: [test("tests/core/cluster/peer_addresses_test.ts")],
+    killers: [test("tests/core/cluster/peer_addresses_test.ts")],
   },
   {
-    name: "forget_where_gossip_was",
+    name: "ignore_stored_gossip_addresses",
     edits: [{
       file: "net/agent/gossip_part.ts",
       find: "...this.#knownPeers?.addresses ?? []",
@@ -91,6 +91,6 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
       find: "[...this.#seeds(), ...guesses]",
       replace: "this.#seeds()",
     }],
-    hunters: [test("tests/sim/node/islands_test.ts")],
+    killers: [test("tests/sim/node/membership_test.ts")],
   },
 ];

@@ -5,7 +5,7 @@
  * `runner.ts` runs the tests there.
  */
 
-import type { Forgetting } from "../world/wear.ts";
+import type { DataLoss } from "../world/local_faults.ts";
 
 /** A deliberate bug and the tests that must kill it. */
 export interface Mutant {
@@ -13,7 +13,7 @@ export interface Mutant {
   /** The changes to the source, applied in order. */
   readonly edits: readonly Edit[];
   /** The tests and simulations that must each fail with the mutant. */
-  readonly hunters: readonly Hunter[];
+  readonly killers: readonly Killer[];
   /**
    * Whether `deno task ok` runs the mutant too. It is set for one fast mutant
    * per kind of killer.
@@ -31,29 +31,29 @@ export interface Edit {
 }
 
 /** A test or simulation that must kill a mutant. */
-export type Hunter = SeedHunter | TestHunter;
+export type Killer = SeedKiller | TestKiller;
 
 /**
  * A simulation of seeds 1 to `seedsMax`. One seed must fail with the mutant and
  * pass without it.
  */
-export interface SeedHunter {
+export interface SeedKiller {
   readonly kind: "seeds";
   readonly simulator: "raft" | "replica" | "node";
   readonly seedsMax: number;
   /** A preset that steers the Raft simulator toward a scenario. */
-  readonly directed?: "figure_8" | "sleep";
+  readonly preset?: "figure_8" | "sleep";
   /** Restricts the Raft checker to externally observable invariants. */
   readonly rules?: "effects";
   /**
    * The data loss mode of every run. The node simulator supports only
    * "unsynced_on_one".
    */
-  readonly forgetting?: Forgetting;
+  readonly dataLoss?: DataLoss;
 }
 
 /** A test file that must fail with the mutant and pass without it. */
-export interface TestHunter {
+export interface TestKiller {
   readonly kind: "test";
   readonly file: string;
 }

@@ -1,35 +1,35 @@
 /** Mutants of work queues. */
-import type { Mutant, TestHunter } from "./mutant.ts";
+import type { Mutant, TestKiller } from "./mutant.ts";
 
 const LEADER = "net/service/queues/leader_queue.ts";
 const LETTERS = "net/service/queues/dead_letters.ts";
 
-const WORKERS: TestHunter = {
+const WORKERS: TestKiller = {
   kind: "test",
   file: "tests/sim/queue/queue_sim_test.ts",
 };
 
 export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
-    name: "move_the_floor_over_a_hole",
+    name: "advance_floor_past_unfinished_job",
     edits: [{
       file: "core/cluster/offset_runs.ts",
       find: "    if (merged.start === this.#floor) {",
       replace: "    if (merged.start <= this.#floor + 1) {",
     }],
-    hunters: [
+    killers: [
       WORKERS,
       { kind: "test", file: "tests/core/cluster/queues_test.ts" },
     ],
   },
   {
-    name: "hand_out_jobs_of_workers_that_come_back",
+    name: "reassign_jobs_before_workers_reconnect",
     edits: [{
       file: LEADER,
       find: "    if (waitMs > 0) return waitMs;",
       replace: "    if (waitMs === Infinity) return waitMs;",
     }],
-    hunters: [WORKERS],
+    killers: [WORKERS],
   },
   {
     name: "confirm_a_dead_letter_before_it_is_written",
@@ -40,7 +40,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
       replace:
         "        await this.#confirm(letter);\n        await this.#append(letter);\n",
     }],
-    hunters: [WORKERS],
+    killers: [WORKERS],
   },
   {
     name: "write_a_dead_letter_again",
@@ -50,16 +50,16 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
         "        producer: { id, epoch: letter.letterNumber, sequence: 1 },\n",
       replace: "        ...(id === 0n && { producer: undefined }),\n",
     }],
-    hunters: [WORKERS],
+    killers: [WORKERS],
   },
   {
-    name: "a_lease_begins_at_delivery",
+    name: "heartbeat_does_not_extend_lease",
     edits: [{
       file: LEADER,
       find: "    this.#leases.heard(name);",
       replace: "    this.#leases.leaseOf(name);",
     }],
-    hunters: [{ kind: "test", file: "tests/net/service/leader_queue_test.ts" }],
+    killers: [{ kind: "test", file: "tests/net/service/leader_queue_test.ts" }],
   },
   {
     name: "keep_jobs_that_a_worker_never_received",
@@ -68,15 +68,15 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
       find: "      .filter((offset) => !named.has(offset));",
       replace: "      .filter((offset) => named.has(-1 - offset));",
     }],
-    hunters: [WORKERS],
+    killers: [WORKERS],
   },
   {
-    name: "blame_every_job_of_a_lost_worker",
+    name: "count_every_worker_loss_as_attempt",
     edits: [{
       file: "core/cluster/job_dispatcher.ts",
       find: "countsAsAttempt: isOnlyRunningJob && job.lossCount > 1",
       replace: "countsAsAttempt: isOnlyRunningJob || job.lossCount > 0",
     }],
-    hunters: [WORKERS],
+    killers: [WORKERS],
   },
 ];

@@ -1,24 +1,24 @@
 /** Mutants of the Raft protocol. */
-import type { Mutant, SeedHunter, TestHunter } from "./mutant.ts";
+import type { Mutant, SeedKiller, TestKiller } from "./mutant.ts";
 
-const RAFT: SeedHunter = { kind: "seeds", simulator: "raft", seedsMax: 2_000 };
-const REPLICA: SeedHunter = {
+const RAFT: SeedKiller = { kind: "seeds", simulator: "raft", seedsMax: 2_000 };
+const REPLICA: SeedKiller = {
   kind: "seeds",
   simulator: "replica",
   seedsMax: 300,
 };
 
-const SCENARIOS: TestHunter = {
+const SCENARIOS: TestKiller = {
   kind: "test",
   file: "tests/core/raft/scenario_test.ts",
 };
 
-const PACE: TestHunter = {
+const CATCH_UP: TestKiller = {
   kind: "test",
   file: "tests/core/raft/catch_up_throttle_test.ts",
 };
 
-const BAD_NETWORK: TestHunter = {
+const BAD_NETWORK: TestKiller = {
   kind: "test",
   file: "tests/core/raft/bad_network_test.ts",
 };
@@ -33,10 +33,10 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
       replace:
         "  const waitMs = isFirst ? electionTimeoutMs : electionTimeoutMs;",
     }],
-    hunters: [{ kind: "test", file: "tests/core/raft/failover_time_test.ts" }],
+    killers: [{ kind: "test", file: "tests/core/raft/failover_time_test.ts" }],
   },
   {
-    name: "lead_on_behind_a_bad_network",
+    name: "step_down_without_transfer_or_backoff",
     edits: [{
       file: "core/raft/leader.ts",
       find: "  state.backoffUntilMs = state.nowMs + CAMPAIGN_BACKOFF_MS;\n" +
@@ -47,52 +47,52 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
       find: "import { transferAndStepDown }",
       replace: "import { stepDown, transferAndStepDown }",
     }],
-    hunters: [BAD_NETWORK],
+    killers: [BAD_NETWORK],
   },
   {
-    name: "stand_first_after_losing_the_majority",
+    name: "campaign_without_backoff_after_quorum_loss",
     edits: [{
       file: "core/raft/leader.ts",
       find: "const CAMPAIGN_BACKOFF_MS = 60_000;",
       replace: "const CAMPAIGN_BACKOFF_MS = 0;",
     }],
-    hunters: [SCENARIOS],
+    killers: [SCENARIOS],
   },
   {
-    name: "announce_a_reader_before_older_answers",
+    name: "send_commit_request_before_earlier_responses",
     edits: [{
       file: "core/raft/commit_notification.ts",
       find: "  sendAfterPersist(state, {\n",
       replace: "  state.output.sendNow.push({\n",
     }],
-    hunters: [SCENARIOS],
+    killers: [SCENARIOS],
   },
   {
-    name: "feed_whatever_writers_feel",
+    name: "do_not_throttle_catch_up",
     edits: [{
       file: "core/raft/replication.ts",
       find: "  const dueMs = sentMs + CATCH_UP_PAUSE_MS;\n",
       replace: "  const dueMs = sentMs;\n",
     }],
-    hunters: [PACE],
+    killers: [CATCH_UP],
   },
   {
-    name: "feed_less_than_is_written",
+    name: "throttle_catch_up_below_write_rate",
     edits: [{
       file: "core/raft/replication.ts",
       find: "const CATCH_UP_RATIO = 2;",
       replace: "const CATCH_UP_RATIO = 0;",
     }],
-    hunters: [PACE],
+    killers: [CATCH_UP],
   },
   {
-    name: "answer_one_round_only",
+    name: "acknowledge_only_first_heartbeat_round",
     edits: [{
       file: "core/raft/follower.ts",
       find: "heartbeat.round === role.acknowledgedRound",
       replace: "role.acknowledgedRound !== undefined",
     }],
-    hunters: [SCENARIOS, RAFT],
+    killers: [SCENARIOS, RAFT],
   },
   {
     name: "vote_before_persist",
@@ -105,7 +105,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     ...envelope(state, request.from),
     kind: "vote_response",`,
     }],
-    hunters: [SCENARIOS, RAFT],
+    killers: [SCENARIOS, RAFT],
   },
   {
     name: "commit_old_term",
@@ -115,7 +115,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
         "  if (reached <= state.commitIndex || reached < role.termStartIndex) return;\n",
       replace: "  if (reached <= state.commitIndex) return;\n",
     }],
-    hunters: [RAFT, { ...RAFT, directed: "figure_8", rules: "effects" }],
+    killers: [RAFT, { ...RAFT, preset: "figure_8", rules: "effects" }],
   },
   {
     name: "ack_before_sync",
@@ -128,7 +128,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     ...envelope(state, append.from),
     kind: "append_accepted",`,
     }],
-    hunters: [RAFT],
+    killers: [RAFT],
     isInGate: true,
   },
   {
@@ -138,7 +138,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
       find: "  const isGranted = request.term > state.term && isUpToDate",
       replace: "  const isGranted = isUpToDate",
     }],
-    hunters: [RAFT, { ...RAFT, rules: "effects" }],
+    killers: [RAFT, { ...RAFT, rules: "effects" }],
   },
   {
     name: "forget_to_truncate",
@@ -147,43 +147,43 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
       find: "    entries.termAt(index) !== term\n",
       replace: "    index > entries.lastIndex && term > 0\n",
     }],
-    hunters: [RAFT, REPLICA],
+    killers: [RAFT, REPLICA],
   },
   {
-    name: "wait_for_a_leader_that_ended",
+    name: "wait_for_exited_leader",
     edits: [{
       file: "core/raft/election.ts",
       find: "  if (state.leaderExitedMs !== undefined) return false;\n",
       replace: "",
     }],
-    hunters: [SCENARIOS],
+    killers: [SCENARIOS],
   },
   {
-    name: "campaign_before_reading_the_mail",
+    name: "campaign_immediately_after_pause",
     edits: [{
       file: "core/raft/election.ts",
       find: "  if (deferAfterPause(state, state.electionDeadlineMs)) return;\n",
       replace: "",
     }],
-    hunters: [SCENARIOS],
+    killers: [SCENARIOS],
   },
   {
-    name: "vote_against_a_leader_that_is_heard_again",
+    name: "keep_exit_flag_after_leader_contact",
     edits: [{
       file: "core/raft/follower.ts",
       find: "  state.leaderExitedMs = undefined;\n",
       replace: "",
     }],
-    hunters: [SCENARIOS],
+    killers: [SCENARIOS],
   },
   {
-    name: "send_the_rest_for_each_copy_of_an_answer",
+    name: "resend_snapshot_on_duplicate_response",
     edits: [{
       file: "core/raft/leader.ts",
       find: "  if (snapshot.position === message.position) return;\n",
       replace: "",
     }],
-    hunters: [SCENARIOS],
+    killers: [SCENARIOS],
   },
   {
     name: "two_changes_at_once",
@@ -193,12 +193,12 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
         `  return latest.index > state.commitIndex ? "change_pending" : undefined;`,
       replace: "  return undefined;",
     }],
-    hunters: [RAFT],
+    killers: [RAFT],
   },
   {
     // A leader lease of half the election timeout, which is safe unless a clock
     // stops.
-    name: "read_by_the_clock_of_a_machine_that_slept",
+    name: "serve_reads_from_leader_lease",
     edits: [{
       file: "core/raft/commit.ts",
       find: "  role.reads.add({ context: read.context, from: read.from });",
@@ -211,16 +211,16 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   if (isLeased) answer(state, { ...read, index: state.commitIndex });
   else role.reads.add({ context: read.context, from: read.from });`,
     }],
-    hunters: [{ ...RAFT, directed: "sleep" }],
+    killers: [{ ...RAFT, preset: "sleep" }],
   },
   {
-    name: "take_what_a_later_version_says_for_damage",
+    name: "treat_unknown_message_kind_as_corrupt",
     edits: [{
       file: "core/raft/codec.ts",
       find: "  if (number >= KINDS.length) return undefined;\n",
       replace: "",
     }],
-    hunters: [RAFT, REPLICA],
+    killers: [RAFT, REPLICA],
   },
   {
     name: "read_without_quorum",
@@ -229,6 +229,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
       find: "  role.reads.add({ context: read.context, from: read.from });",
       replace: "  answer(state, { ...read, index: state.commitIndex });",
     }],
-    hunters: [RAFT, REPLICA],
+    killers: [RAFT, REPLICA],
   },
 ];

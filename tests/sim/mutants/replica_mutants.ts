@@ -1,22 +1,22 @@
 /**
  * Mutants of the replica: its loop, checkpoints, snapshots and producer state.
  */
-import type { Mutant, SeedHunter, TestHunter } from "./mutant.ts";
+import type { Mutant, SeedKiller, TestKiller } from "./mutant.ts";
 
-const REPLICA: SeedHunter = {
+const REPLICA: SeedKiller = {
   kind: "seeds",
   simulator: "replica",
   seedsMax: 300,
 };
 
-const FORGETTING: TestHunter = {
+const DROPPED_ENTRIES: TestKiller = {
   kind: "test",
   file: "tests/core/replica/segment_drop_test.ts",
 };
 
 const CHECKPOINT = test("stored/checkpoint_test");
 
-function test(name: string): TestHunter {
+function test(name: string): TestKiller {
   return { kind: "test", file: `tests/core/replica/${name}.ts` };
 }
 
@@ -29,7 +29,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
       replace:
         "    const result = this.#sections.apply(entry);\n    this.#sections.apply(entry);\n",
     }],
-    hunters: [REPLICA],
+    killers: [REPLICA],
   },
   {
     name: "checkpoint_newer_than_its_index",
@@ -41,7 +41,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
       sections: pendingEntries.checkpoint().sections,
     });`,
     }],
-    hunters: [REPLICA],
+    killers: [REPLICA],
   },
   {
     name: "leave_a_section_out_of_the_snapshot",
@@ -50,7 +50,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
       find: "        sections: sections.encode(),",
       replace: "        sections: sections.encode().subarray(0, -13),",
     }],
-    hunters: [REPLICA],
+    killers: [REPLICA],
   },
   {
     name: "forget_appended_producers",
@@ -59,7 +59,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
       find: "    if (isNew) this.producers.appended(entry);\n",
       replace: "",
     }],
-    hunters: [REPLICA],
+    killers: [REPLICA],
   },
   {
     name: "lose_producers_on_reset",
@@ -68,7 +68,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
       find: "      sections: concatBytes(reset.state),",
       replace: "      sections: new Uint8Array(0),",
     }],
-    hunters: [REPLICA],
+    killers: [REPLICA],
   },
   {
     name: "producers_in_order_of_arrival",
@@ -77,7 +77,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
       find: "    this.#producers.delete(key);\n    this.#producers.set(",
       replace: "    this.#producers.set(",
     }],
-    hunters: [
+    killers: [
       { kind: "test", file: "tests/core/cluster/producer_table_test.ts" },
       REPLICA,
     ],
@@ -91,7 +91,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
       if (log.durableIndex < index) return;`,
       replace: "",
     }],
-    hunters: [FORGETTING],
+    killers: [DROPPED_ENTRIES],
   },
   {
     name: "truncated_members_are_kept",
@@ -101,7 +101,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
         "      if (last.configuration !== undefined) this.#configurations.pop();\n",
       replace: "",
     }],
-    hunters: [FORGETTING],
+    killers: [DROPPED_ENTRIES],
   },
   {
     name: "checkpoint_of_members_that_are_not_applied",
@@ -112,7 +112,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
       ),`,
       replace: "      configurations: this.#configurations,",
     }],
-    hunters: [CHECKPOINT],
+    killers: [CHECKPOINT],
   },
   {
     name: "checkpoint_of_what_is_not_durable",
@@ -123,7 +123,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
 `,
       replace: "",
     }],
-    hunters: [CHECKPOINT],
+    killers: [CHECKPOINT],
   },
   {
     name: "forget_the_terms_of_the_log",
@@ -132,16 +132,16 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
       find: "  if (log.lastTerm <= stored.term) return stored;",
       replace: "  if (log.lastTerm >= 0) return stored;",
     }],
-    hunters: [CHECKPOINT],
+    killers: [CHECKPOINT],
   },
   {
-    name: "send_orders_of_an_earlier_leadership",
+    name: "send_queued_appends_of_earlier_term",
     edits: [{
       file: "core/replica/loop/outbox.ts",
       find: "    if (hasPayload && message.term !== term) return;",
       replace: "    if (hasPayload && message.term > term) return;",
     }],
-    hunters: [test("loop/outbox_test")],
+    killers: [test("loop/outbox_test")],
   },
   {
     name: "let_a_new_reader_wait_for_a_heartbeat",
@@ -150,35 +150,35 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
       find: "    if (!this.#raft.areCommitsAwaited) this.wake();\n",
       replace: "",
     }],
-    hunters: [test("commit_notification_test")],
+    killers: [test("commit_notification_test")],
   },
   {
-    name: "take_a_pending_transfer_for_a_refusal",
+    name: "treat_pending_transfer_as_failed",
     edits: [{
       file: "core/replica/transfer_before_stop.ts",
       find:
         `      if (result.ok || result.reason !== "transferring") failed.add(to);`,
       replace: "      failed.add(to);",
     }],
-    hunters: [test("transfer_before_stop_test")],
+    killers: [test("transfer_before_stop_test")],
   },
   {
-    name: "keep_the_offsets_of_what_was_cut_off",
+    name: "keep_offsets_of_truncated_entries",
     edits: [{
       file: "core/replica/stored/pending_entries.ts",
       find: "      this.#nextOffsets.set(logId, baseOffset);\n",
       replace: "",
     }],
-    hunters: [test("stored/pending_entries_test")],
+    killers: [test("stored/pending_entries_test")],
   },
   {
-    name: "let_a_loud_log_have_the_whole_sync",
+    name: "let_busy_log_starve_other_logs",
     edits: [{
       file: "core/replica/loop/replica_loop.ts",
       find: "      if (isFull && proposals.isShared) return;\n",
       replace: "",
     }],
-    hunters: [test("many_logs_test")],
+    killers: [test("many_logs_test")],
   },
   {
     name: "count_records_in_another_log",
@@ -187,15 +187,15 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
       find: "pendingEntries.nextOffset(first.logId)",
       replace: "pendingEntries.nextOffset(1 as never)",
     }],
-    hunters: [{ kind: "seeds", simulator: "replica", seedsMax: 20 }],
+    killers: [{ kind: "seeds", simulator: "replica", seedsMax: 20 }],
   },
   {
-    name: "drop_segments_that_another_log_lives_in",
+    name: "drop_segments_with_live_records_of_another_log",
     edits: [{
       file: "core/replica/segment_reclaimer.ts",
       find: "Math.min(liveFrom, this.#firstUnapplied);",
       replace: "this.#firstUnapplied;",
     }],
-    hunters: [test("many_logs_test")],
+    killers: [test("many_logs_test")],
   },
 ];

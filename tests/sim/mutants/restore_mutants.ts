@@ -1,51 +1,51 @@
 /** Mutants of backup restore and of recovery from a lost majority. */
-import type { Mutant, TestHunter } from "./mutant.ts";
+import type { Mutant, TestKiller } from "./mutant.ts";
 
-const RESTORE: TestHunter = {
+const RESTORE: TestKiller = {
   kind: "test",
   file: "tests/core/replica/restore_test.ts",
 };
-const SURVIVOR: TestHunter = {
+const SURVIVOR: TestKiller = {
   kind: "test",
   file: "tests/core/node/force_new_cluster_test.ts",
 };
 
 export const RESTORE_MUTANTS: readonly Mutant[] = [
   {
-    name: "old_records_make_producers_old",
+    name: "restored_timestamps_expire_producers",
     edits: [{
       file: "core/cluster/sections.ts",
       find: "      if (isRestoring && state === this.producers) continue;\n",
       replace: "",
     }],
-    hunters: [RESTORE],
+    killers: [RESTORE],
   },
   {
-    name: "epochs_begin_anew_after_a_restore",
+    name: "reset_epochs_after_restore",
     edits: [{
       file: "core/cluster/restore_state.ts",
       find:
         "    this.#restoredEpochMax = Math.max(this.#restoredEpochMax, restoredEpochMax);\n",
       replace: "",
     }],
-    hunters: [RESTORE],
+    killers: [RESTORE],
   },
   {
-    name: "anybody_writes_while_a_backup_is_restored",
+    name: "accept_writes_during_restore",
     edits: [{
       file: "core/replica/proposals/proposals.ts",
       find: "if (isRestoring !== (appendTimeMs !== undefined)) {",
       replace: "if (!isRestoring && appendTimeMs !== undefined) {",
     }],
-    hunters: [RESTORE],
+    killers: [RESTORE],
   },
   {
-    name: "the_longest_log_is_the_furthest",
+    name: "choose_survivor_by_length_only",
     edits: [{
       file: "core/node/inspect.ts",
       find: "    survivor.last.term > best.last.term ||\n",
       replace: "",
     }],
-    hunters: [SURVIVOR],
+    killers: [SURVIVOR],
   },
 ];

@@ -7,11 +7,11 @@ import { isProglogError, type ProglogError } from "../../../core/errors.ts";
 import { ProglogClient } from "../../../net/client/client.ts";
 import { CLIENT_PUMP_LIMITS } from "../../../net/transport/socket_pump.ts";
 import { fail } from "../world/fail.ts";
-import { schedulerOf } from "../world/host.ts";
+import { createScheduler } from "../world/host.ts";
 import type { NodeWorld } from "./node_world.ts";
-import { ReachWatch } from "./reach_watch.ts";
+import { ReachabilityTracker } from "./reachability.ts";
 import { dialOver } from "./sim_rpc.ts";
-import type { Life } from "./wire.ts";
+import type { ProcessInstance } from "./wire.ts";
 
 /**
  * This timeout and the following limits match those of the CLI and
@@ -32,16 +32,16 @@ export class ClientMachine {
   readonly world: NodeWorld;
   readonly random: SeededRandom;
   readonly client: ProglogClient;
-  readonly #watch: ReachWatch;
-  readonly #life: Life;
+  readonly #reachability: ReachabilityTracker;
+  readonly #instance: ProcessInstance;
 
   constructor(world: NodeWorld, name: string, random: SeededRandom) {
     this.name = name;
     this.world = world;
     this.random = random;
-    this.#life = { machine: name, address: name, run: (work) => work() };
-    world.tcp.plugIn(this.#life);
-    this.#watch = new ReachWatch(world, name);
+    this.#instance = { machine: name, address: name, run: (work) => work() };
+    world.tcp.register(this.#instance);
+    this.#reachability = new ReachabilityTracker(world, name);
     this.client = new ProglogClient({
       ...this.#clock(),
       addresses: this.#seeds(),
@@ -63,13 +63,13 @@ export class ClientMachine {
   }
 
   /** Runs a workload and reports what it throws as a violation. */
-  run(program: () => Promise<void>): Promise<void> {
-    return program().catch((error) => this.world.broke(error));
+  run(workload: () => Promise<void>): Promise<void> {
+    return workload().catch((error) => this.world.reportViolation(error));
   }
 
   /** Adds a line with this machine's name to the trace. */
-  note(text: string): void {
-    this.world.note(`${this.name} ${text}`);
+  addTrace(text: string): void {
+    this.world.addTrace(`${this.name} ${text}`);
   }
 
   /**
@@ -77,21 +77,23 @@ export class ClientMachine {
    * violation if a majority was reachable during the whole operation and for at
    * least one timeout.
    */
-  failed(verb: string, sinceMs: number, error: unknown): void {
+  checkFailure(operation: string, sinceMs: number, error: unknown): void {
     if (!isProglogError(error)) throw error;
     const { code, message } = error;
-    this.note(`${verb} failed after ${this.nowMs - sinceMs} ms: ${message}`);
-    this.world.saw(`client_${verb}_${code}`);
+    this.addTrace(
+      `${operation} failed after ${this.nowMs - sinceMs} ms: ${message}`,
+    );
+    this.world.countEvent(`client_${operation}_${code}`);
     const fromMs = Math.min(sinceMs, this.nowMs - TIMEOUT_MS);
-    if (!this.#watch.hadMajoritySince(fromMs)) return;
+    if (!this.#reachability.hadMajoritySince(fromMs)) return;
     fail(
-      `Client: ${verb} failed on ${this.name} although a majority was reachable: ${message}`,
+      `Client: ${operation} failed on ${this.name} although a majority was reachable: ${message}`,
     );
   }
 
   /** Checks an offset that a server reported as the start of the log. */
-  sawStart(start: number): void {
-    const { deletions, knownEnd: end } = this.world.truth;
+  checkStartOffset(start: number): void {
+    const { deletions, knownEnd: end } = this.world.history;
     deletions.checkStart(start, { end, node: `the server of ${this.name}` });
   }
 
@@ -107,7 +109,7 @@ export class ClientMachine {
         `Client: a live offset was rejected for ${this.name}: ${error.message}`,
       );
     }
-    this.sawStart(start);
+    this.checkStartOffset(start);
     return true;
   }
 
@@ -116,7 +118,7 @@ export class ClientMachine {
    * `sinceMs`.
    */
   hadMajoritySince(sinceMs: number): boolean {
-    return this.#watch.hadMajoritySince(sinceMs);
+    return this.#reachability.hadMajoritySince(sinceMs);
   }
 
   #clock() {
@@ -124,7 +126,7 @@ export class ClientMachine {
     const nowMs = () => Math.floor(events.nowMs);
     return {
       clock: { wallMs: nowMs, monotonicMs: nowMs },
-      scheduler: schedulerOf(events),
+      scheduler: createScheduler(events),
     };
   }
 
@@ -142,10 +144,10 @@ export class ClientMachine {
   /** Opens a gRPC connection to "host:port". */
   dial(address: string) {
     const [host = "", port] = address.split(":");
-    this.note(`dials ${address}`);
+    this.addTrace(`dials ${address}`);
     return dialOver(this.world.tcp, {
       host: this.#clock(),
-      life: this.#life,
+      instance: this.#instance,
       address: `${this.world.resolve(host) ?? host}:${port}`,
       identity: { ok: true, subject: "root", role: "client" },
       connectTimeoutMs: CONNECT_TIMEOUT_MS,

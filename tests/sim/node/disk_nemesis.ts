@@ -10,7 +10,7 @@ import type { SimNode } from "./sim_node.ts";
 
 const SLOW_SYNC_MAX_MS = 2_500;
 const FREE_MAX_BYTES = 2_000;
-const TROUBLE_MS: readonly number[] = [500, 3_000, 10_000];
+const FAULT_DURATIONS_MS: readonly number[] = [500, 3_000, 10_000];
 
 /** Injects disk faults into a `NodeWorld`. */
 export class DiskNemesis {
@@ -28,8 +28,8 @@ export class DiskNemesis {
   start(): void {
     const world = this.#world;
     const options = this.#options;
-    world.every(options.slowDiskEveryMs, () => this.#slowDown());
-    world.every(options.fullDiskEveryMs, () => this.#fill());
+    world.every(options.slowDiskEveryMs, () => this.#slowDownDisk());
+    world.every(options.fullDiskEveryMs, () => this.#fillDisk());
     world.every(
       options.trimEveryMs,
       () => world.trim(this.#pick(), this.#random),
@@ -38,36 +38,36 @@ export class DiskNemesis {
   }
 
   /** Restores all disks to normal operation. */
-  calm(): void {
-    for (const node of this.#world.nodes.values()) this.#mend(node);
+  stopFaults(): void {
+    for (const node of this.#world.nodes.values()) this.#restore(node);
   }
 
-  #slowDown(): void {
+  #slowDownDisk(): void {
     const node = this.#pick();
-    this.#world.did("slow_disk", node.id);
-    node.trouble = "slow disk";
+    this.#world.recordEvent("slow_disk", node.id);
+    node.diskFault = "slow disk";
     node.syncMaxMs = SLOW_SYNC_MAX_MS;
-    this.#mendLater(node);
+    this.#restoreLater(node);
   }
 
-  #fill(): void {
+  #fillDisk(): void {
     const node = this.#pick();
     const { disk } = node;
-    this.#world.did("full_disk", node.id);
-    node.trouble = "full disk";
-    disk.leaveRoom(this.#random.below(FREE_MAX_BYTES));
-    this.#mendLater(node);
+    this.#world.recordEvent("full_disk", node.id);
+    node.diskFault = "full disk";
+    disk.setFreeBytes(this.#random.below(FREE_MAX_BYTES));
+    this.#restoreLater(node);
   }
 
-  #mendLater(node: SimNode): void {
-    const forMs = this.#random.pick(TROUBLE_MS);
-    this.#world.events.after(forMs, () => this.#mend(node));
+  #restoreLater(node: SimNode): void {
+    const forMs = this.#random.pick(FAULT_DURATIONS_MS);
+    this.#world.events.after(forMs, () => this.#restore(node));
   }
 
-  #mend(node: SimNode): void {
-    node.trouble = undefined;
+  #restore(node: SimNode): void {
+    node.diskFault = undefined;
     node.disk.capacityBytes = Infinity;
-    node.syncMaxMs = this.#world.isStormy ? this.#options.syncMaxMs : 2;
+    node.syncMaxMs = this.#world.isSafetyPhase ? this.#options.syncMaxMs : 2;
   }
 
   #transfer(): void {

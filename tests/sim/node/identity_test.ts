@@ -7,15 +7,15 @@ import { encodeRecords } from "../../../core/log/record.ts";
 import { Trace } from "../world/trace.ts";
 import { NodeWorld } from "./node_world.ts";
 import { simulateNodes } from "./node_simulation.ts";
-import { drawCopies, drawOptions } from "./options.ts";
+import { drawCloneOptions, drawOptions } from "./options.ts";
 import type { SimNode } from "./sim_node.ts";
-import { whyApart } from "./together.ts";
+import { findConvergenceProblem } from "./convergence.ts";
 
 /** Options without random network, disk or clock faults. */
-const QUIET = {
+const NO_FAULTS = {
   ...drawOptions(1),
   machineCount: 3,
-  founding: "first",
+  bootstrapMode: "first",
   loss: 0,
   duplication: 0,
   reordering: 0,
@@ -29,32 +29,35 @@ const QUIET = {
 const ABC = ["a", "b", "c"];
 
 /** Returns a converged cluster that node "a" has bootstrapped. */
-async function founded(machineCount = 3): Promise<NodeWorld> {
-  const options = { ...QUIET, machineCount };
+async function startCluster(machineCount = 3): Promise<NodeWorld> {
+  const options = { ...NO_FAULTS, machineCount };
   const world = new NodeWorld(options, new Trace({ mode: "off" }));
   for (const host of world.hosts.values()) host.start();
-  await until(world, 30_000);
-  assert.equal(apart(world, [...world.nodes.keys()]), undefined);
+  await runUntil(world, 30_000);
+  assert.equal(findProblem(world, [...world.nodes.keys()]), undefined);
   return world;
 }
 
-function nodeOf(world: NodeWorld, name: string): SimNode {
+function getNode(world: NodeWorld, name: string): SimNode {
   const node = world.nodes.get(name);
   assert.ok(node !== undefined);
   return node;
 }
 
-function apart(world: NodeWorld, names = ABC): string | undefined {
-  return whyApart(world, names.map((name) => nodeOf(world, name)));
+function findProblem(world: NodeWorld, names = ABC): string | undefined {
+  return findConvergenceProblem(
+    world,
+    names.map((name) => getNode(world, name)),
+  );
 }
 
-async function until(world: NodeWorld, endMs: number): Promise<void> {
+async function runUntil(world: NodeWorld, endMs: number): Promise<void> {
   while (await world.step(endMs));
   assert.equal(world.violation, undefined);
 }
 
-async function wait(world: NodeWorld, forMs: number): Promise<void> {
-  await until(world, world.events.nowMs + forMs);
+async function runFor(world: NodeWorld, forMs: number): Promise<void> {
+  await runUntil(world, world.events.nowMs + forMs);
 }
 
 /**
@@ -64,119 +67,119 @@ async function wait(world: NodeWorld, forMs: number): Promise<void> {
 async function write(world: NodeWorld, name: string): Promise<string> {
   const records = encodeRecords([{ value: new Uint8Array([1]) }]);
   let outcome = "no response";
-  nodeOf(world, name).replica?.propose({ records, count: 1 }).then(
+  getNode(world, name).replica?.propose({ records, count: 1 }).then(
     () => outcome = "acknowledged",
     (error) => outcome = `${error.code}`,
   );
-  await wait(world, 2_000);
+  await runFor(world, 2_000);
   return outcome;
 }
 
 function wipeFirst(world: NodeWorld): void {
   world.hosts.get("a")?.crash();
-  nodeOf(world, "a").wipe();
+  getNode(world, "a").wipe();
 }
 
 Deno.test("a wiped first node without seeds does not bootstrap, and rejoins the existing cluster", async () => {
-  const world = await founded();
+  const world = await startCluster();
   wipeFirst(world);
-  world.starts.set("a", { joinSeeds: [], bootstrap: false });
-  await wait(world, 5_000);
+  world.startOverrides.set("a", { joinSeeds: [], bootstrap: false });
+  await runFor(world, 5_000);
   world.hosts.get("a")?.start();
-  await wait(world, 1_000);
+  await runFor(world, 1_000);
   assert.notEqual(await write(world, "a"), "acknowledged");
-  await wait(world, 90_000);
-  assert.equal(apart(world), undefined);
-  assert.equal(world.sights.get("bootstrapped a cluster"), 1);
+  await runFor(world, 90_000);
+  assert.equal(findProblem(world), undefined);
+  assert.equal(world.coverage.get("bootstrapped a cluster"), 1);
 });
 
-for (const place of ["address", "name"] as const) {
-  Deno.test(`a wiped first node that bootstraps again stops serving if it has the ${place} of a member of the older cluster`, async () => {
-    const world = await founded();
+for (const shared of ["address", "name"] as const) {
+  Deno.test(`a wiped first node that bootstraps again stops serving if it has the ${shared} of a member of the older cluster`, async () => {
+    const world = await startCluster();
     wipeFirst(world);
-    if (place === "name") world.move(nodeOf(world, "a"));
-    world.starts.set("a", { joinSeeds: [], bootstrap: true });
-    await wait(world, 2_000);
+    if (shared === "name") world.move(getNode(world, "a"));
+    world.startOverrides.set("a", { joinSeeds: [], bootstrap: true });
+    await runFor(world, 2_000);
     world.hosts.get("a")?.start();
     // At a new address, the clusters only discover each other through gossip,
     // which is slower.
-    await wait(world, place === "name" ? 40_000 : 2_000);
-    assert.equal(world.sights.get("bootstrapped a cluster"), 2);
+    await runFor(world, shared === "name" ? 40_000 : 2_000);
+    assert.equal(world.coverage.get("bootstrapped a cluster"), 2);
     assert.equal(await write(world, "a"), "unavailable");
     assert.match(
-      nodeOf(world, "a").replica?.stats.appendBlocked ?? "",
+      getNode(world, "a").replica?.stats.appendBlocked ?? "",
       /the older cluster .* expects its member/,
     );
     const leader = ["b", "c"].find((name) =>
-      nodeOf(world, name).replica?.isLeader
+      getNode(world, name).replica?.isLeader
     );
     assert.equal(await write(world, leader ?? ""), "acknowledged");
   });
 }
 
-for (const twin of ["another name", "the same name"] as const) {
-  Deno.test(`a node and its clone with ${twin} both reject writes until the clone stops, and the cluster stays available`, async () => {
-    const world = await founded();
-    const original = ABC.find((name) => nodeOf(world, name).replica?.isLeader);
+for (const naming of ["another name", "the same name"] as const) {
+  Deno.test(`a node and its clone with ${naming} both reject writes until the clone stops, and the cluster stays available`, async () => {
+    const world = await startCluster();
+    const original = ABC.find((name) => getNode(world, name).replica?.isLeader);
     assert.ok(original !== undefined);
     const copy = world.add("k");
-    copy.disk = nodeOf(world, original).disk.clone();
-    const nodeName = twin === "the same name" ? original : "k";
+    copy.disk = getNode(world, original).disk.clone();
+    const nodeName = naming === "the same name" ? original : "k";
     const joinSeeds = ABC.map((name) => `${name}:8401`);
-    world.starts.set("k", { joinSeeds, nodeName });
+    world.startOverrides.set("k", { joinSeeds, nodeName });
     world.hosts.get("k")?.start();
-    await wait(world, 3_000);
-    assert.equal(copy.nodeId, nodeOf(world, original).nodeId);
+    await runFor(world, 3_000);
+    assert.equal(copy.nodeId, getNode(world, original).nodeId);
     assert.notEqual(await write(world, "k"), "acknowledged");
     assert.match(copy.replica?.stats.appendBlocked ?? "", /was copied/);
     const others = ABC.filter((name) => name !== original);
     assert.match(
-      nodeOf(world, original).replica?.stats.appendBlocked ?? "",
+      getNode(world, original).replica?.stats.appendBlocked ?? "",
       /was copied/,
     );
     assert.notEqual(await write(world, original), "acknowledged");
-    await wait(world, 3_000);
+    await runFor(world, 3_000);
     const leaders = [...others, original].filter((name) =>
-      nodeOf(world, name).replica?.isLeader
+      getNode(world, name).replica?.isLeader
     );
     assert.equal(leaders.length, 1);
     assert.equal(await write(world, leaders[0] ?? ""), "acknowledged");
     world.hosts.get("k")?.crash();
-    world.gone.add("k");
-    await wait(world, 120_000);
-    assert.equal(nodeOf(world, original).replica?.fenced, undefined);
-    assert.equal(apart(world), undefined);
+    world.departed.add("k");
+    await runFor(world, 120_000);
+    assert.equal(getNode(world, original).replica?.fenced, undefined);
+    assert.equal(findProblem(world), undefined);
   });
 }
 
 Deno.test("a single node and its clone detect each other through gossip and reject writes", async () => {
-  const world = await founded(1);
+  const world = await startCluster(1);
   const copy = world.add("k");
-  copy.disk = nodeOf(world, "a").disk.clone();
-  world.starts.set("k", { joinSeeds: ["a:8401"], nodeName: "k" });
+  copy.disk = getNode(world, "a").disk.clone();
+  world.startOverrides.set("k", { joinSeeds: ["a:8401"], nodeName: "k" });
   world.hosts.get("k")?.start();
-  await wait(world, 3_000);
+  await runFor(world, 3_000);
   for (const name of ["a", "k"]) {
     assert.notEqual(await write(world, name), "acknowledged");
-    const { appendBlocked } = nodeOf(world, name).replica?.stats ?? {};
+    const { appendBlocked } = getNode(world, name).replica?.stats ?? {};
     assert.match(appendBlocked ?? "", /was copied/);
   }
 });
 
 /** The number of seeds to run. Set `NODE_SIM_SEEDS=100` to run more. */
-const COPY_SEEDS = Number(Deno.env.get("NODE_SIM_SEEDS") ?? 1);
+const CLONE_SEEDS = Number(Deno.env.get("NODE_SIM_SEEDS") ?? 1);
 
-Deno.test(`simulateNodes() fences cloned nodes without a violation in ${COPY_SEEDS} seeds`, async () => {
-  for (let seed = 4; seed < 4 + COPY_SEEDS; seed++) {
-    const run = await simulateNodes(seed, undefined, drawCopies(seed));
-    const { violation, sights } = run;
+Deno.test(`simulateNodes() fences cloned nodes without a violation in ${CLONE_SEEDS} seeds`, async () => {
+  for (let seed = 4; seed < 4 + CLONE_SEEDS; seed++) {
+    const run = await simulateNodes(seed, undefined, drawCloneOptions(seed));
+    const { violation, coverage } = run;
     assert.equal(
       violation?.message,
       undefined,
       `seed ${seed} of drawCloneOptions()`,
     );
-    const saw = (sight: string) => sights.get(sight) ?? 0;
-    assert.ok(saw("copy_fenced") > 0);
-    assert.ok(saw("clone") + saw("clone_of_name") >= saw("copy_fenced"));
+    const count = (eventName: string) => coverage.get(eventName) ?? 0;
+    assert.ok(count("copy_fenced") > 0);
+    assert.ok(count("clone") + count("clone_of_name") >= count("copy_fenced"));
   }
 });

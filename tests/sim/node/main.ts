@@ -6,12 +6,12 @@ import { runCommand } from "../world/command.ts";
 import { simulateNodes } from "./node_simulation.ts";
 import { drawOptions } from "./options.ts";
 import { NODE_REGRESSIONS } from "./regressions.ts";
-import { COMMON_SIGHTS, RARE_SIGHTS } from "./sights.ts";
+import { COMMON_EVENTS, RARE_EVENTS } from "./coverage.ts";
 
 /**
  * Tracks the longest recovery time of a batch and the seed that produced it.
  */
-class Slowest {
+class SlowestSeed {
   #seed = 0;
   #ms = 0;
 
@@ -19,29 +19,29 @@ class Slowest {
     return `at most ${this.#ms} ms (seed ${this.#seed})`;
   }
 
-  look(seed: number, ms: number | undefined): void {
+  record(seed: number, ms: number | undefined): void {
     if (ms === undefined || ms <= this.#ms) return;
     this.#ms = ms;
     this.#seed = seed;
   }
 }
 
-const serving = new Slowest();
-const together = new Slowest();
+const serving = new SlowestSeed();
+const converged = new SlowestSeed();
 
 await runCommand({
   task: "sim:node",
   draw: drawOptions,
   run: async (seed, trace) => {
     const result = await simulateNodes(seed, trace);
-    serving.look(seed, result.servingAfterMs);
-    together.look(seed, result.togetherAfterMs);
+    serving.record(seed, result.servingAfterMs);
+    converged.record(seed, result.convergedAfterMs);
     return result;
   },
   regressions: NODE_REGRESSIONS,
-  wanted: [...COMMON_SIGHTS, ...RARE_SIGHTS],
+  requiredEvents: [...COMMON_EVENTS, ...RARE_EVENTS],
   summary: () => [
     `all live nodes are caught-up voters after ${serving.text}`,
-    `all departed nodes are removed after ${together.text}`,
+    `all departed nodes are removed after ${converged.text}`,
   ],
 });

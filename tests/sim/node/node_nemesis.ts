@@ -15,7 +15,7 @@ import { GOSSIP_PORT, type SimNode } from "./sim_node.ts";
  * Minimum time between permanent losses, since information about a lost node
  * may be this stale.
  */
-const LOSS_REST_MS = 12_000;
+const LOSS_INTERVAL_MIN_MS = 12_000;
 
 /**
  * Minimum duration of a reboot. A shorter outage is treated as a crash of the
@@ -43,7 +43,7 @@ export class NodeNemesis {
   /** A separate generator that assigns clients to the sides of a partition. */
   readonly #sides: SeededRandom;
   /** A separate generator for suspensions and second wipes. */
-  readonly #sleeps: SeededRandom;
+  readonly #extraRandom: SeededRandom;
   /** The last time that a node left or lost data. */
   #lastLossMs = -Infinity;
   #cloneCount = 0;
@@ -53,14 +53,14 @@ export class NodeNemesis {
     this.#options = options;
     this.#random = world.random.fork();
     this.#sides = new SeededRandom(options.seed ^ 0x51de5);
-    this.#sleeps = new SeededRandom(options.seed ^ 0x51ee9);
+    this.#extraRandom = new SeededRandom(options.seed ^ 0x51ee9);
   }
 
   /** Starts all machines and schedules faults until the safety phase ends. */
   start(): void {
     const world = this.#world;
     const options = this.#options;
-    this.#switchOnAll();
+    this.#startMachines();
     world.every(options.crashEveryMs, () => this.#crash(this.#pick()));
     world.every(options.pauseEveryMs, () => this.#pause());
     world.every(options.partitionEveryMs, () => this.#split());
@@ -73,11 +73,14 @@ export class NodeNemesis {
     if (options.fsync.kind !== "always") {
       world.every(POWER_LOSS_EVERY_MS, () => this.#losePower());
     }
-    world.onMoment = (node) => {
-      if (!world.isStormy || !this.#random.chance(options.awkwardCrash)) return;
+    world.onCriticalEvent = (node) => {
+      if (
+        !world.isSafetyPhase ||
+        !this.#random.chance(options.criticalCrashChance)
+      ) return;
       const delayMs = this.#random.pick([0, 1, 10, 100]);
       world.events.after(delayMs, () => {
-        if (world.isStormy) this.#crash(node);
+        if (world.isSafetyPhase) this.#crash(node);
       });
     };
   }
@@ -86,19 +89,19 @@ export class NodeNemesis {
    * Ends all faults and restarts all nodes that have not left permanently,
    * which begins the liveness phase.
    */
-  calm(): void {
+  stopFaults(): void {
     const world = this.#world;
-    world.note("-- liveness phase: no more faults --");
-    world.network.calm();
+    world.addTrace("-- liveness phase: no more faults --");
+    world.network.stopFaults();
     for (const node of world.nodes.values()) {
       node.syncMaxMs = 2;
       const host = world.hosts.get(node.name);
       host?.resume();
-      if (!world.gone.has(node.name)) host?.start();
+      if (!world.departed.has(node.name)) host?.start();
     }
   }
 
-  #switchOnAll(): void {
+  #startMachines(): void {
     const { events, hosts } = this.#world;
     for (const host of hosts.values()) {
       events.after(this.#random.below(3_000), () => host.start());
@@ -107,7 +110,7 @@ export class NodeNemesis {
     for (const name of names) {
       const atMs = this.#random.between({ from: 5_000, to: 45_000 });
       events.after(atMs, () => {
-        this.#world.did("new_machine", name);
+        this.#world.recordEvent("new_machine", name);
         this.#world.add(name);
         this.#world.hosts.get(name)?.start();
       });
@@ -120,22 +123,24 @@ export class NodeNemesis {
   ): void {
     const host = this.#world.hosts.get(node.name);
     if (host === undefined || !host.isUp) return;
-    this.#world.did("crash", node.id);
-    node.deathIsTold = downMs < MACHINE_DOWN_MIN_MS;
+    this.#world.recordEvent("crash", node.id);
+    node.isExitVisible = downMs < MACHINE_DOWN_MIN_MS;
     host.crash();
-    this.#comeBack(node, downMs);
+    this.#restartLater(node, downMs);
   }
 
-  #comeBack(node: SimNode, downMs: number): void {
+  #restartLater(node: SimNode, downMs: number): void {
     const world = this.#world;
     world.events.after(downMs, () => {
       const host = world.hosts.get(node.name);
-      if (host === undefined || host.isUp || world.gone.has(node.name)) return;
-      if (this.#random.chance(this.#options.moving)) {
-        world.move(node);
-        this.#world.did("readdress", `${node.id} ${node.address}`);
+      if (host === undefined || host.isUp || world.departed.has(node.name)) {
+        return;
       }
-      this.#world.did("restart", node.id);
+      if (this.#random.chance(this.#options.moveChance)) {
+        world.move(node);
+        this.#world.recordEvent("readdress", `${node.id} ${node.address}`);
+      }
+      this.#world.recordEvent("restart", node.id);
       host.start();
     });
   }
@@ -145,7 +150,7 @@ export class NodeNemesis {
    * network.
    */
   #blackout(): void {
-    this.#world.did("blackout", "");
+    this.#world.recordEvent("blackout", "");
     if (this.#random.chance(0.5)) this.#split();
     for (const node of this.#world.nodes.values()) this.#crash(node);
   }
@@ -159,10 +164,10 @@ export class NodeNemesis {
 
   /** Suspends a machine, usually the leader's. */
   #suspend(): void {
-    const node = this.#world.pickServer(this.#sleeps);
+    const node = this.#world.pickServer(this.#extraRandom);
     this.#world.suspend(
       this.#world.hosts.get(node?.name ?? ""),
-      () => this.#sleeps.pick([1_000, 10_000, 25_000]),
+      () => this.#extraRandom.pick([1_000, 10_000, 25_000]),
     );
   }
 
@@ -182,8 +187,8 @@ export class NodeNemesis {
     losePower({
       world: this.#world,
       random: this.#random,
-      isWhole: () => this.#isWhole(),
-      lost: () => {
+      isHealthy: () => this.#isHealthy(),
+      onLoss: () => {
         this.#lastLossMs = this.#world.events.nowMs;
       },
       crash: (node) => this.#crash(node, POWER_DOWN_MS),
@@ -194,28 +199,28 @@ export class NodeNemesis {
   #clone(): void {
     const world = this.#world;
     const original = this.#pick();
-    if (!this.#isWhole() || world.gone.has(original.name)) return;
+    if (!this.#isHealthy() || world.departed.has(original.name)) return;
     this.#lastLossMs = world.events.nowMs;
     const name = `copy${++this.#cloneCount}`;
     const copy = world.add(name);
     copy.disk = original.disk.clone();
-    world.gone.add(name);
-    const isAlike = this.#random.chance(0.5);
-    world.starts.set(name, {
+    world.departed.add(name);
+    const hasSameName = this.#random.chance(0.5);
+    world.startOverrides.set(name, {
       joinSeeds: [...world.nodes.keys()].map((seed) =>
         `${seed}:${GOSSIP_PORT}`
       ),
       bootstrap: false,
       bootstrapExpect: undefined,
-      ...(isAlike && { nodeName: original.name }),
+      ...(hasSameName && { nodeName: original.name }),
     });
-    const kind = isAlike ? "clone_of_name" : "clone";
-    world.did(kind, `${original.id} ${name}`);
+    const kind = hasSameName ? "clone_of_name" : "clone";
+    world.recordEvent(kind, `${original.id} ${name}`);
     const host = world.hosts.get(name);
     host?.start();
-    const livesMs = this.#random.pick([2_000, 5_000, 10_000]);
-    world.events.after(livesMs, () => {
-      if (copy.replica?.fenced !== undefined) world.saw("copy_fenced");
+    const lifetimeMs = this.#random.pick([2_000, 5_000, 10_000]);
+    world.events.after(lifetimeMs, () => {
+      if (copy.replica?.fenced !== undefined) world.countEvent("copy_fenced");
       host?.crash();
     });
   }
@@ -226,21 +231,21 @@ export class NodeNemesis {
     const world = this.#world;
     const host = world.hosts.get(node.name);
     if (!world.isReachable(node) || host === undefined) return;
-    if (!this.#isWhole()) return;
-    const isForGood = this.#random.chance(0.3);
+    if (!this.#isHealthy()) return;
+    const isPermanent = this.#random.chance(0.3);
     this.#lastLossMs = world.events.nowMs;
-    this.#world.did(isForGood ? "leave_for_good" : "leave", node.id);
-    if (node.replica?.isLeader) world.saw("leave_of_leader");
-    if (isForGood) world.gone.add(node.name);
-    const { life } = node;
+    this.#world.recordEvent(isPermanent ? "leave_for_good" : "leave", node.id);
+    if (node.replica?.isLeader) world.countEvent("leave_of_leader");
+    if (isPermanent) world.departed.add(node.name);
+    const { incarnation } = node;
     node.leave().then(() => {
-      if (life !== node.life) return;
+      if (incarnation !== node.incarnation) return;
       host.crash();
-      world.saw("left");
+      world.countEvent("left");
       const downMs = this.#random.pick([100, 2_000, 10_000, LONG_LEAVE_MS]);
-      if (downMs === LONG_LEAVE_MS) world.saw("long_leave");
-      this.#comeBack(node, world.isStormy ? downMs : 0);
-    }).catch((error) => world.broke(error));
+      if (downMs === LONG_LEAVE_MS) world.countEvent("long_leave");
+      this.#restartLater(node, world.isSafetyPhase ? downMs : 0);
+    }).catch((error) => world.reportViolation(error));
   }
 
   /**
@@ -250,14 +255,14 @@ export class NodeNemesis {
   #wipe(): void {
     const node = this.#pick();
     const world = this.#world;
-    if (!this.#isWhole()) return;
+    if (!this.#isHealthy()) return;
     this.#lastLossMs = world.events.nowMs;
     world.hosts.get(node.name)?.crash();
     node.wipe();
-    this.#world.did("wipe", node.id);
-    this.#comeBack(node, this.#random.pick([10, 1_000, 8_000]));
+    this.#world.recordEvent("wipe", node.id);
+    this.#restartLater(node, this.#random.pick([10, 1_000, 8_000]));
     if (this.#options.wipes === "one_at_a_time") return;
-    const delayMs = this.#sleeps.pick([100, 2_000, 6_000]);
+    const delayMs = this.#extraRandom.pick([100, 2_000, 6_000]);
     world.events.after(delayMs, () => this.#wipeAnother());
   }
 
@@ -268,44 +273,48 @@ export class NodeNemesis {
   #wipeAnother(): void {
     const world = this.#world;
     const status = [...world.nodes.values()]
-      .filter((it) => world.isReachable(it) && it.replica?.isLeader)
+      .filter((node) => world.isReachable(node) && node.replica?.isLeader)
       .map(({ replica }) => replica?.status())
       .sort((left, right) => (right?.term ?? 0) - (left?.term ?? 0))[0];
-    if (status === undefined || !world.isStormy) return;
+    if (status === undefined || !world.isSafetyPhase) return;
     const voters = voterIds(status.configuration);
-    const whole = [...world.nodes.values()].filter((node) =>
+    const intact = [...world.nodes.values()].filter((node) =>
       voters.includes(node.lastNodeId ?? "") && !node.hasLostLog &&
-      node.isSynced && !world.gone.has(node.name)
+      node.isSynced && !world.departed.has(node.name)
     );
     const isPending = status.configurationIndex > status.commitIndex;
-    if (isPending || 2 * (whole.length - 1) <= voters.length) return;
-    const node = this.#sleeps.pick(whole);
+    if (isPending || 2 * (intact.length - 1) <= voters.length) return;
+    const node = this.#extraRandom.pick(intact);
     world.hosts.get(node.name)?.crash();
     node.wipe();
-    world.did("second_wipe", node.id);
-    this.#comeBack(node, this.#sleeps.pick([10, 8_000]));
+    world.recordEvent("second_wipe", node.id);
+    this.#restartLater(node, this.#extraRandom.pick([10, 8_000]));
   }
 
   /** Deletes a node's log and votes but keeps its identity. */
   #loseLog(): void {
     const node = this.#pick();
     const world = this.#world;
-    if (node.clusterId === "" || !this.#isWhole()) return;
+    if (node.clusterId === "" || !this.#isHealthy()) return;
     this.#lastLossMs = world.events.nowMs;
     world.hosts.get(node.name)?.crash();
     node.loseLog();
-    world.did("log_loss", node.id);
-    this.#comeBack(node, this.#random.pick([10, 1_000]));
+    world.recordEvent("log_loss", node.id);
+    this.#restartLater(node, this.#random.pick([10, 1_000]));
   }
 
   /**
    * Reports whether the cluster can tolerate a loss: all members are running
    * voters, no membership change is in progress and there was no recent loss.
    */
-  #isWhole(): boolean {
+  #isHealthy(): boolean {
     const world = this.#world;
-    if (world.events.nowMs - this.#lastLossMs < LOSS_REST_MS) return false;
-    const up = [...world.nodes.values()].filter((it) => world.isReachable(it));
+    if (world.events.nowMs - this.#lastLossMs < LOSS_INTERVAL_MIN_MS) {
+      return false;
+    }
+    const up = [...world.nodes.values()].filter((node) =>
+      world.isReachable(node)
+    );
     const leader = up.find(({ replica }) => replica?.isLeader)?.replica;
     if (leader === undefined) return false;
     const { configuration, configurationIndex, commitIndex } = leader.status();

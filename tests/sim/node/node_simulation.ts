@@ -7,28 +7,28 @@ import { fail } from "../world/fail.ts";
 import { Clients } from "../replica/clients.ts";
 import { checkRecords, checkReplicas } from "../replica/replica_checks.ts";
 import { Trace } from "../world/trace.ts";
-import { ClientWorld } from "./client_world.ts";
+import { ClientWorkloads } from "./client_workloads.ts";
 import { DiskNemesis } from "./disk_nemesis.ts";
 import { NodeNemesis } from "./node_nemesis.ts";
 import { NAME_IN_USE, NodeWorld } from "./node_world.ts";
 import { drawOptions, type NodeSimOptions } from "./options.ts";
 import { DATA_DIRECTORY, type SimNode } from "./sim_node.ts";
-import { whyApart, whyNotServing } from "./together.ts";
+import { findConvergenceProblem, findServingProblem } from "./convergence.ts";
 
 const LOG_DIRECTORY = `${DATA_DIRECTORY}/groups/0`;
 const PRODUCER_PAUSE_MAX_MS = 1_500;
-const LOOK_EVERY_MS = 500;
+const POLL_MS = 500;
 /** Maximum time to converge again after the clients' last requests. */
-const AGAIN_MAX_MS = 5_000;
+const RECONVERGE_MAX_MS = 5_000;
 /** This many events within `LIVELOCK_WINDOW_MS` indicate a message loop. */
-const STORM_EVENT_COUNT = 20_000;
-const STORM_MS = 2_000;
+const LIVELOCK_EVENT_COUNT = 20_000;
+const LIVELOCK_WINDOW_MS = 2_000;
 
 /** The outcome and statistics of a run. */
 export interface NodeSimResult {
   readonly options: NodeSimOptions;
   readonly violation: Error | undefined;
-  readonly sights: ReadonlyMap<string, number>;
+  readonly coverage: ReadonlyMap<string, number>;
   readonly acknowledgedCount: number;
   readonly eventCount: number;
   /**
@@ -40,7 +40,7 @@ export interface NodeSimResult {
    * Time from the end of the faults until the cluster fully converged;
    * undefined if the run failed.
    */
-  readonly togetherAfterMs: number | undefined;
+  readonly convergedAfterMs: number | undefined;
 }
 
 /**
@@ -56,18 +56,18 @@ export async function simulateNodes(
   try {
     times = await run(world, options);
   } catch (error) {
-    world.broke(error);
+    world.reportViolation(error);
   }
-  const { violation, sights, truth, events } = world;
-  if (violation) world.note(`VIOLATION ${violation.message}`);
+  const { violation, coverage, history, events } = world;
+  if (violation) world.addTrace(`VIOLATION ${violation.message}`);
   return {
     options,
     violation,
-    sights,
-    acknowledgedCount: truth.acknowledgedCount,
+    coverage,
+    acknowledgedCount: history.acknowledgedCount,
     eventCount: events.ordinal,
     servingAfterMs: times?.servingAfterMs,
-    togetherAfterMs: times?.togetherAfterMs,
+    convergedAfterMs: times?.convergedAfterMs,
   };
 }
 
@@ -77,27 +77,27 @@ async function run(world: NodeWorld, options: NodeSimOptions) {
   const disks = new DiskNemesis(world, options);
   disks.start();
   new Clients(world, PRODUCER_PAUSE_MAX_MS).start(options);
-  const clients = new ClientWorld(world, options);
+  const clients = new ClientWorkloads(world, options);
   clients.start();
   await runUntil(world, options.safetyMs);
-  world.isStormy = false;
-  nemesis.calm();
-  disks.calm();
-  const servingAfterMs = await comeTogether(
+  world.isSafetyPhase = false;
+  nemesis.stopFaults();
+  disks.stopFaults();
+  const servingAfterMs = await runUntilConverged(
     world,
     servingMaxMs(world, options),
-    whyNotServing,
+    findServingProblem,
   );
-  const togetherAfterMs = servingAfterMs + await comeTogether(
+  const convergedAfterMs = servingAfterMs + await runUntilConverged(
     world,
-    world.gone.size > 0 ? options.reapedMaxMs : options.healMaxMs,
+    world.departed.size > 0 ? options.reapedMaxMs : options.healMaxMs,
   );
   await clients.finish();
-  await comeTogether(world, AGAIN_MAX_MS);
-  const nodes = living(world);
-  await world.untilStopped(nodes.map((node) => node.stopLog()));
+  await runUntilConverged(world, RECONVERGE_MAX_MS);
+  const nodes = liveNodes(world);
+  await world.runUntilStopped(nodes.map((node) => node.stopLog()));
   await checkReplicas(nodes, LOG_DIRECTORY);
-  return { servingAfterMs, togetherAfterMs };
+  return { servingAfterMs, convergedAfterMs };
 }
 
 /**
@@ -110,11 +110,13 @@ async function run(world: NodeWorld, options: NodeSimOptions) {
  * absent voters.
  */
 function servingMaxMs(world: NodeWorld, options: NodeSimOptions): number {
-  const { sights } = world;
-  const held = ["clone", "clone_of_name", NAME_IN_USE];
-  if (held.some((sight) => sights.has(sight))) return options.healMaxMs;
+  const { coverage } = world;
+  const slowEvents = ["clone", "clone_of_name", NAME_IN_USE];
+  if (slowEvents.some((eventName) => coverage.has(eventName))) {
+    return options.healMaxMs;
+  }
   // A node that lost its log may not have been replaced yet.
-  const isSlow = sights.has("wipe") || sights.has("log_loss") ||
+  const isSlow = coverage.has("wipe") || coverage.has("log_loss") ||
     options.fsync.kind !== "always";
   return isSlow ? options.replacedMaxMs : options.servingMaxMs;
 }
@@ -123,26 +125,28 @@ function servingMaxMs(world: NodeWorld, options: NodeSimOptions): number {
  * Runs until `findProblem` returns undefined, checks the records of all live
  * nodes and returns the elapsed time. Fails after `maxMs`.
  */
-async function comeTogether(
+async function runUntilConverged(
   world: NodeWorld,
   maxMs: number,
-  why = whyApart,
+  findProblem = findConvergenceProblem,
 ): Promise<number> {
   const fromMs = world.events.nowMs;
-  for (let tookMs = 0;; tookMs += LOOK_EVERY_MS) {
+  for (let tookMs = 0;; tookMs += POLL_MS) {
     await runUntil(world, fromMs + tookMs);
-    const reason = why(world, living(world));
+    const reason = findProblem(world, liveNodes(world));
     if (reason === undefined) {
-      world.note(`converged after ${tookMs} ms`);
-      for (const node of living(world)) checkRecords(world.truth, node);
+      world.addTrace(`converged after ${tookMs} ms`);
+      for (const node of liveNodes(world)) checkRecords(world.history, node);
       return tookMs;
     }
     if (tookMs >= maxMs) fail(`Convergence: ${reason}`);
   }
 }
 
-function living(world: NodeWorld): SimNode[] {
-  return [...world.nodes.values()].filter(({ name }) => !world.gone.has(name));
+function liveNodes(world: NodeWorld): SimNode[] {
+  return [...world.nodes.values()].filter(({ name }) =>
+    !world.departed.has(name)
+  );
 }
 
 /** Runs the simulation until `endMs`. Throws on a violation or a livelock. */
@@ -152,8 +156,8 @@ async function runUntil(world: NodeWorld, endMs: number) {
   let fromMs = events.nowMs;
   while (await world.step(endMs)) {
     if (world.violation !== undefined) throw world.violation;
-    if (events.ordinal - countFrom < STORM_EVENT_COUNT) continue;
-    if (events.nowMs - fromMs < STORM_MS) {
+    if (events.ordinal - countFrom < LIVELOCK_EVENT_COUNT) continue;
+    if (events.nowMs - fromMs < LIVELOCK_WINDOW_MS) {
       fail("Livelock: too many events in too little virtual time");
     }
     countFrom = events.ordinal;

@@ -4,30 +4,30 @@
  * required only of large batches (see main.ts).
  */
 import assert from "node:assert/strict";
-import { seeAll } from "../world/see_all.ts";
+import { runUntilCovered } from "../world/coverage.ts";
 import { Trace } from "../world/trace.ts";
 import { simulateNodes } from "./node_simulation.ts";
-import { COMMON_SIGHTS } from "./sights.ts";
+import { COMMON_EVENTS } from "./coverage.ts";
 
 Deno.test("simulateNodes() produces the same trace for the same seed", async () => {
-  const first = await traceOf(5);
+  const first = await recordTrace(5);
   assert.ok(first.length > 100, "the trace is too short");
-  assert.equal((await traceOf(5)).join("\n"), first.join("\n"));
+  assert.equal((await recordTrace(5)).join("\n"), first.join("\n"));
 });
 
 Deno.test("simulateNodes() covers all common events without a violation", () =>
-  seeAll({
-    wanted: COMMON_SIGHTS,
-    chosen: [6, 21, 39],
+  runUntilCovered({
+    requiredEvents: COMMON_EVENTS,
+    initialSeeds: [6, 21, 39],
     seedsMax: 30,
     run: async (seed) => {
-      const { violation, sights } = await simulateNodes(seed);
+      const { violation, coverage } = await simulateNodes(seed);
       assert.equal(violation?.message, undefined, replayHint(seed));
-      return sights.keys();
+      return coverage.keys();
     },
   }));
 
-async function traceOf(seed: number): Promise<readonly string[]> {
+async function recordTrace(seed: number): Promise<readonly string[]> {
   const trace = new Trace({ mode: "keep" });
   await simulateNodes(seed, trace);
   return trace.lines;

@@ -10,14 +10,14 @@ import { Network } from "../world/network.ts";
 import { SeededRandom } from "../world/random.ts";
 import type { Trace } from "../world/trace.ts";
 import { World } from "../world/world.ts";
-import { MemberWatch } from "./member_watch.ts";
+import { MembershipChecker } from "./membership_checker.ts";
 import type { NodeSimOptions } from "./options.ts";
 import { renderFields } from "./sim_logger.ts";
 import {
   GOSSIP_PORT,
   SimNode,
   type SimNodeWatcher,
-  type Start,
+  type StartOptions,
 } from "./sim_node.ts";
 import { Tcp } from "./tcp.ts";
 import { Wire } from "./wire.ts";
@@ -25,7 +25,7 @@ import { Wire } from "./wire.ts";
 /**
  * Probability that a machine that moves gets an address that was in use before.
  */
-const REUSE = 0.3;
+const ADDRESS_REUSE_CHANCE = 0.3;
 
 /** The delay before a supervisor restarts an agent that has exited. */
 const RESTART_MS = 1_000;
@@ -40,7 +40,7 @@ export const NAME_IN_USE =
   "another node uses this node's name: give one of them another --node-name";
 
 /** The log messages that are counted for coverage. */
-const TOLD: ReadonlySet<string> = new Set([
+const COUNTED_MESSAGES: ReadonlySet<string> = new Set([
   NAME_IN_USE,
   "changing the members",
   "bootstrapped a cluster",
@@ -56,23 +56,23 @@ const TOLD: ReadonlySet<string> = new Set([
 /** A simulated cluster of complete nodes. */
 export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
   /** The names of the machines that have left permanently. */
-  readonly gone = new Set<string>();
+  readonly departed = new Set<string>();
   /** The names of the client machines. */
   readonly clients: string[] = [];
   /** Start options that override the defaults, by machine name. */
-  readonly starts = new Map<string, Partial<Start>>();
+  readonly startOverrides = new Map<string, Partial<StartOptions>>();
   readonly tcp: Tcp;
   readonly network: Network<() => void>;
   /**
    * Called after elections, joins and membership changes, so that the nemesis
    * can inject faults at critical moments.
    */
-  onMoment: ((node: SimNode) => void) | undefined;
+  onCriticalEvent: ((node: SimNode) => void) | undefined;
   readonly #options: NodeSimOptions;
   readonly #wire: Wire;
-  readonly #members: MemberWatch;
+  readonly #members: MembershipChecker;
   /** The addresses that machines have moved away from. */
-  readonly #left = new Set<string>();
+  readonly #oldAddresses = new Set<string>();
   #addressCount = 0;
 
   constructor(options: NodeSimOptions, trace: Trace) {
@@ -81,7 +81,7 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
     this.network = new Network({
       events: this.events,
       random: this.random.fork(),
-      coverage: this,
+      counter: this,
       faults: options,
       deliver: (to, work) => this.hosts.get(to)?.deliver(work),
     });
@@ -91,9 +91,9 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
       events,
       network,
       random: new SeededRandom(options.seed ^ 0x7c9),
-      loss: () => this.isStormy ? options.loss : 0,
+      loss: () => this.isSafetyPhase ? options.loss : 0,
     });
-    this.#members = new MemberWatch(this);
+    this.#members = new MembershipChecker(this);
     for (const name of [..."abcdefgh"].slice(0, options.machineCount)) {
       this.add(name);
     }
@@ -108,11 +108,11 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
       segmentBytesMax: random.pick([864, 100_064]),
       syncMaxMs: this.#options.syncMaxMs,
       fsync: this.#options.fsync,
-      start: (): Start => this.#startOf(node),
+      start: (): StartOptions => this.#getStartOptions(node),
       version: this.#options.olderNodes === "some" &&
           name.charCodeAt(0) % 2 === 0
         ? "older"
-        : "present",
+        : "current",
       gossipKeyFile: this.#options.gossip === "encrypted"
         ? GOSSIP_KEY
         : undefined,
@@ -136,12 +136,17 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
    * machine had before.
    */
   move(node: SimNode): void {
-    const taken = new Set([...this.nodes.values()].map((it) => it.address));
-    const free = [...this.#left].filter((address) => !taken.has(address));
-    this.#left.add(node.address);
-    const isReused = free.length > 0 && this.rhythm.chance(REUSE);
-    if (isReused) this.saw("address_reused");
-    node.address = isReused ? this.rhythm.pick(free) : this.#newAddress();
+    const taken = new Set(
+      [...this.nodes.values()].map(({ address }) => address),
+    );
+    const free = [...this.#oldAddresses].filter((address) =>
+      !taken.has(address)
+    );
+    this.#oldAddresses.add(node.address);
+    const isReused = free.length > 0 &&
+      this.intervals.chance(ADDRESS_REUSE_CHANCE);
+    if (isReused) this.countEvent("address_reused");
+    node.address = isReused ? this.intervals.pick(free) : this.#newAddress();
   }
 
   /** Resolves a machine name or an IP address, like DNS. */
@@ -150,46 +155,46 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
       (/^[\d.]+$/.test(name) ? name : undefined);
   }
 
-  logged(node: SimNode, message: string, fields: LogFields): void {
-    this.note(`${node.id} ${message} ${renderFields(fields)}`);
-    if (TOLD.has(message)) this.saw(message);
-    if (fields["encrypted"] === true) this.saw("gossip_encrypted");
+  onLog(node: SimNode, message: string, fields: LogFields): void {
+    this.addTrace(`${node.id} ${message} ${renderFields(fields)}`);
+    if (COUNTED_MESSAGES.has(message)) this.countEvent(message);
+    if (fields["encrypted"] === true) this.countEvent("gossip_encrypted");
     if (message === "stepped down") {
-      this.saw(`stepped down: ${fields["reason"]}`);
+      this.countEvent(`stepped down: ${fields["reason"]}`);
     }
-    this.check(() => this.#judge(node, message, fields));
+    this.check(() => this.#checkLogMessage(node, message, fields));
   }
 
-  linkRefused(node: SimNode, reason: string): void {
-    this.note(`${node.id} rejects a link: ${reason}`);
-    this.saw("link_refused");
+  onLinkRejected(node: SimNode, reason: string): void {
+    this.addTrace(`${node.id} rejects a link: ${reason}`);
+    this.countEvent("link_refused");
   }
 
-  broken(node: SimNode, cause: unknown): void {
+  onFailure(node: SimNode, cause: unknown): void {
     // Check the capacity, because a slow disk may have overwritten
     // `node.diskFault`.
     const isFull = node.disk.capacityBytes !== Infinity;
     if (isFull && isProglogError(cause, "disk_full")) {
-      return this.#endedByFullDisk(node);
+      return this.#restartAfterFullDisk(node);
     }
     if (node.hasLostLog && isProglogError(cause, "corrupt")) {
-      return this.#replaced(node);
+      return this.#wipeAndRestart(node);
     }
-    this.note(`${node.id} FAILED ${cause}`);
-    this.broke(cause);
+    this.addTrace(`${node.id} FAILED ${cause}`);
+    this.reportViolation(cause);
   }
 
   /**
    * Wipes and restarts a node that cannot start without its log, as its error
    * message tells the operator to.
    */
-  #replaced(node: SimNode): void {
-    this.did("log_loss_refused", node.id);
+  #wipeAndRestart(node: SimNode): void {
+    this.recordEvent("log_loss_refused", node.id);
     const host = this.hosts.get(node.name);
     this.events.after(0, () => {
       host?.crash();
       node.wipe();
-      this.did("wipe", node.id);
+      this.recordEvent("wipe", node.id);
     });
     this.events.after(RESTART_MS, () => host?.start());
   }
@@ -198,67 +203,67 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
    * Restarts an agent that exited because its disk is full, as a supervisor
    * would.
    */
-  #endedByFullDisk(node: SimNode): void {
-    this.note(`${node.id} exits because its disk is full`);
-    this.saw("ended_disk_full");
+  #restartAfterFullDisk(node: SimNode): void {
+    this.addTrace(`${node.id} exits because its disk is full`);
+    this.countEvent("ended_disk_full");
     const host = this.hosts.get(node.name);
     this.events.after(0, () => host?.crash());
     this.events.after(RESTART_MS, () => {
-      if (!this.gone.has(node.name)) host?.start();
+      if (!this.departed.has(node.name)) host?.start();
     });
   }
 
   /** The quorum size of the largest configuration so far. */
-  get majorityOfLargest(): number {
+  get largestQuorum(): number {
     return Math.floor(this.#members.largestVoterCount / 2) + 1;
   }
 
-  #judge(node: SimNode, message: string, fields: LogFields): void {
+  #checkLogMessage(node: SimNode, message: string, fields: LogFields): void {
     // A node that is forced to bootstrap forms a separate cluster with its own
     // terms.
-    if (this.starts.get(node.name)?.bootstrap === true) return;
+    if (this.startOverrides.get(node.name)?.bootstrap === true) return;
     switch (message) {
       case "role changed":
         if (fields["role"] !== "leader") return;
-        this.truth.leads(node.id, Number(fields["term"]));
-        this.saw("election");
-        return this.onMoment?.(node);
+        this.history.recordLeader(node.id, Number(fields["term"]));
+        this.countEvent("election");
+        return this.onCriticalEvent?.(node);
       case "changing the members":
-        this.#sawChange(String(fields["reason"]));
-        this.#members.changing(node);
-        return this.onMoment?.(node);
+        this.#countChange(String(fields["reason"]));
+        this.#members.checkProposal(node);
+        return this.onCriticalEvent?.(node);
       case "bootstrapped a cluster":
       case "joined a cluster":
-        this.#members.joined(node, String(fields["cluster_id"]));
-        return this.onMoment?.(node);
+        this.#members.checkJoin(node, String(fields["cluster_id"]));
+        return this.onCriticalEvent?.(node);
       case "members changed":
         this.events.after(
           0,
-          () => this.check(() => this.#members.changed(node)),
+          () => this.check(() => this.#members.checkChange(node)),
         );
-        return this.onMoment?.(node);
+        return this.onCriticalEvent?.(node);
     }
   }
 
-  #sawChange(reason: string): void {
-    if (reason.includes("has joined")) this.saw("change_join");
+  #countChange(reason: string): void {
+    if (reason.includes("has joined")) this.countEvent("change_join");
     if (reason.includes("left") || reason.includes("is leaving")) {
-      this.saw("change_leave");
+      this.countEvent("change_leave");
     }
-    if (reason.includes("taken over")) this.saw("change_wipe");
-    if (reason.includes("has been gone")) this.saw("change_reap");
-    if (reason.includes("moved")) this.saw("change_readdress");
+    if (reason.includes("taken over")) this.countEvent("change_wipe");
+    if (reason.includes("has been gone")) this.countEvent("change_reap");
+    if (reason.includes("moved")) this.countEvent("change_readdress");
   }
 
   /**
    * Returns the start options of a node. Its seeds are the DNS names of all
    * other machines.
    */
-  #startOf(node: SimNode): Start {
+  #getStartOptions(node: SimNode): StartOptions {
     const joinSeeds = [...this.nodes.keys()]
-      .filter((name) => name !== node.name && !this.gone.has(name))
+      .filter((name) => name !== node.name && !this.departed.has(name))
       .map((name) => `${name}:${GOSSIP_PORT}`);
-    const { founding, machineCount, seed } = this.#options;
+    const { bootstrapMode, machineCount, seed } = this.#options;
     const expectCount = seed % 2 === 0
       ? Math.min(machineCount, 3)
       : machineCount;
@@ -266,11 +271,11 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
     const isOriginal = [...this.nodes.keys()].indexOf(node.name) < machineCount;
     return {
       joinSeeds,
-      bootstrap: founding === "first" && isFirstDisk && node.name === "a",
-      bootstrapExpect: founding === "expect" && isFirstDisk && isOriginal
+      bootstrap: bootstrapMode === "first" && isFirstDisk && node.name === "a",
+      bootstrapExpect: bootstrapMode === "expect" && isFirstDisk && isOriginal
         ? expectCount
         : undefined,
-      ...this.starts.get(node.name),
+      ...this.startOverrides.get(node.name),
     };
   }
 

@@ -20,7 +20,7 @@ export interface NodeSimOptions {
    * How the cluster is created: by `--bootstrap` on the first node, or by
    * `--bootstrap-expect`.
    */
-  readonly founding: "first" | "expect";
+  readonly bootstrapMode: "first" | "expect";
   /** Duration of the safety phase, in which faults are injected. */
   readonly safetyMs: number;
   /**
@@ -70,7 +70,7 @@ export interface NodeSimOptions {
    */
   readonly suspendEveryMs: number;
   /** Mean interval between records of several megabytes. */
-  readonly largeEveryMs: number;
+  readonly largeRecordEveryMs: number;
   /**
    * Whether every second node simulates a version whose peer links do not
    * report leaves and duplicate IDs.
@@ -95,12 +95,12 @@ export interface NodeSimOptions {
   /** Whether gossip is encrypted. */
   readonly gossip: "plain" | "encrypted";
   /** Probability that a machine restarts at a different address. */
-  readonly moving: number;
+  readonly moveChance: number;
   /**
    * Probability of a crash right after a bootstrap, an election or a membership
    * change.
    */
-  readonly awkwardCrash: number;
+  readonly criticalCrashChance: number;
   readonly readEveryMs: number;
   readonly proposeEveryMs: number;
   /** Maximum error of a clock's rate, as a fraction. */
@@ -121,7 +121,7 @@ export function drawOptions(seed: number): NodeSimOptions {
     seed,
     machineCount,
     spareCount: random.pick([0, 0, 1, 2]),
-    founding: random.pick(["first", "expect"]),
+    bootstrapMode: random.pick(["first", "expect"]),
     safetyMs: 60_000,
     servingMaxMs: 10_000,
     replacedMaxMs: 45_000,
@@ -153,8 +153,8 @@ export function drawOptions(seed: number): NodeSimOptions {
     trimEveryMs: more.pick([Infinity, 5_000]),
     transferEveryMs: more.pick([Infinity, 10_000]),
     gossip: more.pick(["plain", "plain", "encrypted"]),
-    moving: random.pick([0, 0.3, 1]),
-    awkwardCrash: random.pick([0, 0.02, 0.1]),
+    moveChance: random.pick([0, 0.3, 1]),
+    criticalCrashChance: random.pick([0, 0.02, 0.1]),
     readEveryMs: 700,
     proposeEveryMs: 400,
     clockSkew: random.pick([0, 0.01]),
@@ -174,7 +174,7 @@ function drawRare(seed: number) {
     ...(isLarge && { machineCount: 7, spareCount: 0 }),
     wipes: random.pick(["one_at_a_time", "two_at_a_time"] as const),
     suspendEveryMs: random.pick([Infinity, Infinity, Infinity, 12_000]),
-    largeEveryMs: random.chance(0.03) ? 10_000 : Infinity,
+    largeRecordEveryMs: random.chance(0.03) ? 10_000 : Infinity,
     plainStreams: random.pick(["none", "none", "some"] as const),
     olderNodes: random.pick(["none", "none", "some"] as const),
   };
@@ -193,8 +193,8 @@ const NO_OTHER_FAULTS = {
   suspendEveryMs: Infinity,
   slowDiskEveryMs: Infinity,
   fullDiskEveryMs: Infinity,
-  awkwardCrash: 0,
-  moving: 0,
+  criticalCrashChance: 0,
+  moveChance: 0,
 } as const;
 
 /**
@@ -202,7 +202,7 @@ const NO_OTHER_FAULTS = {
  * could let a clone stand in for its original, which does not know what the
  * clone acknowledged.
  */
-export function drawCopies(seed: number): NodeSimOptions {
+export function drawCloneOptions(seed: number): NodeSimOptions {
   return {
     ...drawOptions(seed),
     ...NO_OTHER_FAULTS,
@@ -216,7 +216,7 @@ export function drawCopies(seed: number): NodeSimOptions {
  * Generates options in which nodes lose unsynced writes. Other faults are
  * disabled, so that the same leader usually has to detect the loss.
  */
-export function drawUnsynced(seed: number): NodeSimOptions {
+export function drawUnsyncedOptions(seed: number): NodeSimOptions {
   return {
     ...drawOptions(seed),
     ...NO_OTHER_FAULTS,

@@ -11,44 +11,44 @@ import type { NodeWorld } from "./node_world.ts";
 import type { SimNode } from "./sim_node.ts";
 
 /** How long some followers lag before the power loss. */
-const LATE_MS = 1_000;
+const LAG_MS = 1_000;
 /** How long the leader is isolated after the power loss. */
-const CUT_MS = 5_000;
+const ISOLATION_MS = 5_000;
 
 /** The dependencies of `losePower`. */
-export interface PowerParts {
+export interface PowerLossOptions {
   readonly world: NodeWorld;
   readonly random: SeededRandom;
   /** Reports whether all members are running voters. */
-  readonly isWhole: () => boolean;
+  readonly isHealthy: () => boolean;
   /** Tells the nemesis not to lose another disk for a while. */
-  readonly lost: () => void;
+  readonly onLoss: () => void;
   readonly crash: (node: SimNode) => void;
 }
 
 /**
  * Cuts the power of one follower, provided that the cluster can tolerate it.
  */
-export function losePower(parts: PowerParts): void {
-  const { world, random, lost } = parts;
+export function losePower(options: PowerLossOptions): void {
+  const { world, random, onLoss } = options;
   const nodes = [...world.nodes.values()]
-    .filter(({ name }) => !world.gone.has(name));
+    .filter(({ name }) => !world.departed.has(name));
   const leader = nodes.find(({ replica }) => replica?.isLeader);
-  if (leader === undefined || !isRemembered(nodes, parts)) return;
+  if (leader === undefined || !canTolerateLoss(nodes, options)) return;
   const others = nodes.filter((node) => node !== leader);
-  const forgetful = random.pick(others);
-  const late = others.filter((node) => node !== forgetful)
+  const victim = random.pick(others);
+  const lagging = others.filter((node) => node !== victim)
     .slice(0, Math.floor((nodes.length - 1) / 2));
-  lost();
-  cutOff(world, leader, late);
-  world.events.after(LATE_MS, () => {
-    if (!world.isStormy) return;
-    world.did("unsynced_loss", forgetful.id);
-    forgetful.losesPower = true;
-    parts.crash(forgetful);
+  onLoss();
+  isolate(world, leader, lagging);
+  world.events.after(LAG_MS, () => {
+    if (!world.isSafetyPhase) return;
+    world.recordEvent("unsynced_loss", victim.id);
+    victim.losesPower = true;
+    options.crash(victim);
     if (random.chance(0.5)) return world.network.heal();
-    cutOff(world, leader, others);
-    world.events.after(CUT_MS, () => world.network.heal());
+    isolate(world, leader, others);
+    world.events.after(ISOLATION_MS, () => world.network.heal());
   });
 }
 
@@ -56,15 +56,15 @@ export function losePower(parts: PowerParts): void {
  * Reports whether the cluster is healthy and every node has recovered any
  * entries that it lost.
  */
-function isRemembered(
+function canTolerateLoss(
   nodes: readonly SimNode[],
-  { isWhole }: PowerParts,
+  { isHealthy }: PowerLossOptions,
 ): boolean {
-  return isWhole() &&
+  return isHealthy() &&
     nodes.every(({ replica }) => replica?.status().memory === "whole");
 }
 
-function cutOff(
+function isolate(
   { network }: NodeWorld,
   leader: SimNode,
   others: readonly SimNode[],

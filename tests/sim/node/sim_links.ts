@@ -16,15 +16,15 @@ import type { Links } from "../../../net/agent/cluster_part.ts";
 import type { PeerLinksOptions } from "../../../net/transport/peer/peer_links.ts";
 import { concatBytes } from "../../../core/bytes.ts";
 import { fail } from "../world/fail.ts";
-import type { Life, Wire } from "./wire.ts";
+import type { ProcessInstance, Wire } from "./wire.ts";
 
 /**
  * The process that last sent a message under a node ID. Its connection counts
  * as open while it is reachable.
  */
-interface Speaker {
+interface Sender {
   readonly start: string;
-  readonly life: Life;
+  readonly instance: ProcessInstance;
   /** The time at which the process announced that it is leaving. */
   readonly leftMs: number | undefined;
 }
@@ -33,7 +33,7 @@ interface Speaker {
 interface Route {
   known: readonly string[];
   /** The address that the peer advertised in its hello. */
-  own: string | undefined;
+  advertised: string | undefined;
   /** The address to which messages are sent. */
   current: string;
   isDown: boolean;
@@ -43,37 +43,37 @@ interface Route {
  * The protocol version of a node. "older" does not send or handle notices of
  * leaves and duplicate IDs.
  */
-export type Version = "older" | "present";
+export type Version = "older" | "current";
 
 /** An implementation of `Links` on a simulated `Wire`. */
 export class SimLinks implements Links {
   readonly #options: PeerLinksOptions;
   readonly #wire: Wire;
-  readonly #life: Life;
-  readonly #onRefused: (reason: string) => void;
+  readonly #instance: ProcessInstance;
+  readonly #onRejected: (reason: string) => void;
   /** The sending process of each peer, by node ID. */
-  readonly #speakers = new Map<string, Speaker>();
+  readonly #senders = new Map<string, Sender>();
   readonly #routes = new Map<string, Route>();
   /** The address in each peer's latest hello, by node ID. */
-  readonly #heardAt = new Map<string, string>();
+  readonly #lastAddresses = new Map<string, string>();
   readonly #version: Version;
   #isStopped = false;
 
   constructor(
     options: PeerLinksOptions,
-    place: {
+    environment: {
       readonly wire: Wire;
-      readonly life: Life;
+      readonly instance: ProcessInstance;
       readonly version: Version;
-      readonly onRefused: (reason: string) => void;
+      readonly onRejected: (reason: string) => void;
     },
   ) {
     this.#options = options;
-    this.#wire = place.wire;
-    this.#life = place.life;
-    this.#onRefused = place.onRefused;
-    this.#version = place.version;
-    place.wire.serveLinks(place.life, this);
+    this.#wire = environment.wire;
+    this.#instance = environment.instance;
+    this.#onRejected = environment.onRejected;
+    this.#version = environment.version;
+    environment.wire.serveLinks(environment.instance, this);
   }
 
   /** Never called, because the simulator has no peer listener. */
@@ -86,7 +86,9 @@ export class SimLinks implements Links {
   linkedAt(id: string): string | undefined {
     const route = this.#routes.get(id);
     if (route === undefined || route.isDown) return undefined;
-    return this.#heardAt.get(id) === route.current ? route.current : undefined;
+    return this.#lastAddresses.get(id) === route.current
+      ? route.current
+      : undefined;
   }
 
   /**
@@ -105,18 +107,20 @@ export class SimLinks implements Links {
       const [first = ""] = known;
       const route = this.#routes.get(id);
       if (route === undefined) {
-        const own = this.#heardAt.get(id);
-        const current = own ?? first;
-        this.#routes.set(id, { known, own, current, isDown: false });
+        const advertised = this.#lastAddresses.get(id);
+        const current = advertised ?? first;
+        this.#routes.set(id, { known, advertised, current, isDown: false });
       } else if (route.known.join() !== known.join()) {
         route.known = known;
-        if (!addressesOf(route).includes(route.current)) route.current = first;
+        if (!listAddresses(route).includes(route.current)) {
+          route.current = first;
+        }
       }
     }
   }
 
   leftMs(id: string): number | undefined {
-    return this.#speakers.get(id)?.leftMs;
+    return this.#senders.get(id)?.leftMs;
   }
 
   leave(): void {
@@ -125,9 +129,9 @@ export class SimLinks implements Links {
     for (const { current, isDown } of this.#routes.values()) {
       if (isDown) continue;
       this.#wire.message(
-        this.#life,
-        hostOf(current),
-        (links) => links.#left(id, start),
+        this.#instance,
+        parseHost(current),
+        (links) => links.#recordLeave(id, start),
       );
     }
   }
@@ -149,12 +153,12 @@ export class SimLinks implements Links {
     const bytes = concatBytes(pieces);
     const { current } = route;
     const outcome = this.#wire.message(
-      this.#life,
-      hostOf(current),
+      this.#instance,
+      parseHost(current),
       (links) => links.#accept(hello, bytes, this),
     );
     if (outcome === "sent") route.isDown = false;
-    else this.#failed(to, current);
+    else this.#failOver(to, current);
     return outcome === "sent" ? "queued" : "dropped";
   }
 
@@ -168,7 +172,7 @@ export class SimLinks implements Links {
   peerEnded(address: string): void {
     if (this.#isStopped) return;
     for (const [id, { current }] of this.#routes) {
-      if (hostOf(current) === address) this.#options.onPeerExited(id);
+      if (parseHost(current) === address) this.#options.onPeerExited(id);
     }
   }
 
@@ -176,10 +180,10 @@ export class SimLinks implements Links {
    * Marks a peer as down and switches to its next address, after a delivery to
    * `address` failed.
    */
-  #failed(to: string, address: string): void {
+  #failOver(to: string, address: string): void {
     const route = this.#routes.get(to);
     if (route === undefined || route.current !== address) return;
-    const all = addressesOf(route);
+    const all = listAddresses(route);
     route.current = all[(all.indexOf(address) + 1) % all.length] ?? address;
     if (route.isDown) return;
     route.isDown = true;
@@ -190,36 +194,37 @@ export class SimLinks implements Links {
 
   #accept(hello: Hello, bytes: Uint8Array, sender: SimLinks): void {
     if (this.#isStopped) return;
-    const { self, onForeignCluster: onStranger, onMessage } = this.#options;
-    const refusal = validateHello(hello, self);
-    if (refusal !== undefined) {
-      if (isFromForeignCluster(hello, self)) onStranger?.(hello);
+    const { self, onForeignCluster: onForeignCluster, onMessage } =
+      this.#options;
+    const rejection = validateHello(hello, self);
+    if (rejection !== undefined) {
+      if (isFromForeignCluster(hello, self)) onForeignCluster?.(hello);
       this.#wire.message(
-        this.#life,
-        sender.#life.address,
-        (links) => links.#failed(hello.to, self.address()),
+        this.#instance,
+        sender.#instance.address,
+        (links) => links.#failOver(hello.to, self.address()),
       );
-      return this.#onRefused(refusal);
+      return this.#onRejected(rejection);
     }
-    const double = this.#findDuplicate(hello);
-    if (double !== undefined) {
-      this.#onRefused(double);
-      this.#tellFirst(hello);
-      return sender.#doubled(double, this.#life);
+    const duplicate = this.#findDuplicate(hello);
+    if (duplicate !== undefined) {
+      this.#onRejected(duplicate);
+      this.#notifyOriginal(hello);
+      return sender.#notifyDuplicate(duplicate, this.#instance);
     }
     const { from, start } = hello;
-    const known = this.#speakers.get(from);
+    const known = this.#senders.get(from);
     const leftMs = known?.start === start ? known.leftMs : undefined;
-    this.#speakers.set(from, { start, life: sender.#life, leftMs });
-    this.#introduce(hello);
+    this.#senders.set(from, { start, instance: sender.#instance, leftMs });
+    this.#updateAddress(hello);
     onMessage(hello.from, bytes);
   }
 
-  #left(from: string, start: string): void {
-    const known = this.#speakers.get(from);
+  #recordLeave(from: string, start: string): void {
+    const known = this.#senders.get(from);
     if (known?.start !== start || this.#version === "older") return;
     const leftMs = this.#options.clock.monotonicMs();
-    this.#speakers.set(from, { ...known, leftMs });
+    this.#senders.set(from, { ...known, leftMs });
   }
 
   /**
@@ -227,28 +232,28 @@ export class SimLinks implements Links {
    * same node ID.
    */
   #findDuplicate(hello: Hello): string | undefined {
-    const speaker = this.#speakers.get(hello.from);
-    if (speaker === undefined) return undefined;
-    const { start, life: { address } } = speaker;
-    const isOpen = this.#wire.isOpen(speaker.life, this.#life);
+    const known = this.#senders.get(hello.from);
+    if (known === undefined) return undefined;
+    const { start, instance: { address } } = known;
+    const isOpen = this.#wire.isOpen(known.instance, this.#instance);
     const lastReceivedMs = isOpen ? 0 : -Infinity;
     return findDuplicate(hello, [{ start, address, lastReceivedMs }], 0);
   }
 
   /** Notifies the process that first used the node ID of the duplicate. */
-  #tellFirst({ from, address }: Hello): void {
-    const life = this.#speakers.get(from)?.life;
-    if (life === undefined || this.#version === "older") return;
+  #notifyOriginal({ from, address }: Hello): void {
+    const instance = this.#senders.get(from)?.instance;
+    if (instance === undefined || this.#version === "older") return;
     const reason = describeDuplicate(from, address);
-    this.#wire.message(this.#life, life.address, (links) => {
-      if (links.#life !== life || links.#version === "older") return;
+    this.#wire.message(this.#instance, instance.address, (links) => {
+      if (links.#instance !== instance || links.#version === "older") return;
       links.#options.onDuplicateId?.(reason);
     });
   }
 
   /** Notifies this process that peer `by` rejected it as a duplicate. */
-  #doubled(reason: string, by: Life): void {
-    this.#wire.message(by, this.#life.address, (links) => {
+  #notifyDuplicate(reason: string, by: ProcessInstance): void {
+    this.#wire.message(by, this.#instance.address, (links) => {
       if (links === this) this.#options.onDuplicateId?.(reason);
     });
   }
@@ -257,19 +262,21 @@ export class SimLinks implements Links {
    * Records the address in a hello. If the peer has moved, the route switches
    * immediately.
    */
-  #introduce({ from, address }: Hello): void {
-    this.#heardAt.set(from, address);
+  #updateAddress({ from, address }: Hello): void {
+    this.#lastAddresses.set(from, address);
     const route = this.#routes.get(from);
-    if (route === undefined || route.own === address) return;
-    if (route.own !== undefined || route.isDown) route.current = address;
-    route.own = address;
+    if (route === undefined || route.advertised === address) return;
+    if (route.advertised !== undefined || route.isDown) route.current = address;
+    route.advertised = address;
   }
 }
 
-function addressesOf({ own, known }: Route): string[] {
-  return [...new Set([...own === undefined ? [] : [own], ...known])];
+function listAddresses({ advertised, known }: Route): string[] {
+  return [
+    ...new Set([...advertised === undefined ? [] : [advertised], ...known]),
+  ];
 }
 
-function hostOf(address: string): string {
+function parseHost(address: string): string {
   return address.split(":")[0] ?? "";
 }

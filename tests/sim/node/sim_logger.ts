@@ -1,15 +1,18 @@
 /** A logger that passes messages to a callback, for traces and checkers. */
 import type { LogFields, Logger } from "../../../net/telemetry/logger.ts";
 
-type Take = (message: string, fields: LogFields) => void;
+type MessageHandler = (message: string, fields: LogFields) => void;
 
 /**
  * Returns a logger that calls `onMessage` for every message above debug level,
  * with `baseFields` added.
  */
-export function simLogger(take: Take, own: LogFields = {}): Logger {
+export function simLogger(
+  onMessage: MessageHandler,
+  baseFields: LogFields = {},
+): Logger {
   const line = (message: string, fields: LogFields = {}) =>
-    take(message, { ...own, ...fields });
+    onMessage(message, { ...baseFields, ...fields });
   return {
     debug: () => {},
     info: line,

@@ -9,7 +9,7 @@ import type { EventQueue } from "../world/event_queue.ts";
 import type { Network } from "../world/network.ts";
 import type { SeededRandom } from "../world/random.ts";
 import { type Segment, TcpLane } from "./tcp_lane.ts";
-import type { Life } from "./wire.ts";
+import type { ProcessInstance } from "./wire.ts";
 import { EventEmitter } from "node:events";
 import type { Socket } from "node:net";
 
@@ -20,7 +20,7 @@ export type Accept = (
 ) => void;
 
 /** The dependencies of `Tcp`. */
-export interface TcpParts {
+export interface TcpOptions {
   readonly events: EventQueue;
   readonly network: Pick<Network<() => void>, "isOpen">;
   readonly random: SeededRandom;
@@ -32,7 +32,7 @@ export interface TcpParts {
 
 /** The parameters of a connection attempt. */
 export interface TcpDial {
-  readonly life: Life;
+  readonly instance: ProcessInstance;
   /** The IP address of the server. */
   readonly address: string;
   readonly identity: Identity;
@@ -41,7 +41,7 @@ export interface TcpDial {
 
 /** One end of a connection. */
 export interface TcpEnd {
-  readonly life: Life;
+  readonly instance: ProcessInstance;
   readonly socket: SimSocket;
 }
 
@@ -51,29 +51,29 @@ const SYN_RETRY_MS = 1_000;
  * Probability that a crash takes the machine down too, so that no connection is
  * reset.
  */
-const SILENT_DEATH = 0.5;
+const SILENT_CRASH_CHANCE = 0.5;
 
 /** The listeners and connections of all simulated machines. */
 export class Tcp {
-  readonly #parts: TcpParts;
+  readonly #options: TcpOptions;
   /** The running process at each address. */
-  readonly #powered = new Map<string, Life>();
-  readonly #accepting = new Map<Life, Accept>();
-  readonly #ends = new Map<Life, Set<SimSocket>>();
+  readonly #running = new Map<string, ProcessInstance>();
+  readonly #accepting = new Map<ProcessInstance, Accept>();
+  readonly #ends = new Map<ProcessInstance, Set<SimSocket>>();
   /**
    * The addresses of machines that are on but have no process, and so refuse
    * connections.
    */
   readonly #refusing = new Set<string>();
 
-  constructor(parts: TcpParts) {
-    this.#parts = parts;
+  constructor(options: TcpOptions) {
+    this.#options = options;
   }
 
   /** Registers a process that has started. */
-  plugIn(life: Life): void {
-    this.#powered.set(life.address, life);
-    this.#refusing.delete(life.address);
+  register(instance: ProcessInstance): void {
+    this.#running.set(instance.address, instance);
+    this.#refusing.delete(instance.address);
   }
 
   /**
@@ -81,26 +81,27 @@ export class Tcp {
    * "reset", peers receive a reset; with "random", they may receive nothing.
    * Returns which of the two happened.
    */
-  unplug(address: string, how: "any" | "told"): "silent" | "told" {
-    const life = this.#powered.get(address);
-    if (life === undefined) return "silent";
-    this.#powered.delete(address);
-    this.#accepting.delete(life);
-    const isSilent = this.#parts.random.chance(SILENT_DEATH) && how === "any";
+  unregister(address: string, mode: "random" | "reset"): "silent" | "reset" {
+    const instance = this.#running.get(address);
+    if (instance === undefined) return "silent";
+    this.#running.delete(address);
+    this.#accepting.delete(instance);
+    const isSilent = this.#options.random.chance(SILENT_CRASH_CHANCE) &&
+      mode === "random";
     if (!isSilent) this.#refusing.add(address);
-    const ends = this.#ends.get(life) ?? [];
-    this.#ends.delete(life);
-    const death = isSilent ? "silent" : "told";
-    for (const socket of ends) socket.die(death);
-    return death;
+    const ends = this.#ends.get(instance) ?? [];
+    this.#ends.delete(instance);
+    const exit = isSilent ? "silent" : "reset";
+    for (const socket of ends) socket.abort(exit);
+    return exit;
   }
 
   /**
    * Accepts connections for a process. Returns a function that stops listening.
    */
-  listen(life: Life, accept: Accept): () => void {
-    this.#accepting.set(life, accept);
-    return () => this.#accepting.delete(life);
+  listen(instance: ProcessInstance, accept: Accept): () => void {
+    this.#accepting.set(instance, accept);
+    return () => this.#accepting.delete(instance);
   }
 
   /**
@@ -109,98 +110,99 @@ export class Tcp {
    */
   dial(dial: TcpDial): Promise<SimSocket> {
     const { promise, resolve, reject } = Promise.withResolvers<SimSocket>();
-    const { events } = this.#parts;
-    let isOver = false;
+    const { events } = this.#options;
+    let isFinished = false;
     const end = (settle: () => void) => {
-      if (isOver) return;
-      isOver = true;
-      dial.life.run(settle);
+      if (isFinished) return;
+      isFinished = true;
+      dial.instance.run(settle);
     };
     events.after(
       dial.timeoutMs,
-      () => end(() => reject(cannot(dial, "connection timed out"))),
+      () => end(() => reject(connectError(dial, "connection timed out"))),
     );
-    const knock = (): void => {
-      if (isOver) return;
-      const server = this.#powered.get(dial.address);
+    const attempt = (): void => {
+      if (isFinished) return;
+      const server = this.#running.get(dial.address);
       if (server === undefined && this.#refusing.has(dial.address)) {
-        return end(() => reject(cannot(dial, "connection refused")));
+        return end(() => reject(connectError(dial, "connection refused")));
       }
-      if (server === undefined || !this.#isOpen(dial.life, server)) {
-        events.after(SYN_RETRY_MS, knock);
+      if (server === undefined || !this.#isOpen(dial.instance, server)) {
+        events.after(SYN_RETRY_MS, attempt);
         return;
       }
       const accept = this.#accepting.get(server);
       if (accept === undefined) {
-        return end(() => reject(cannot(dial, "connection refused")));
+        return end(() => reject(connectError(dial, "connection refused")));
       }
-      const near = this.#join(dial, { server, accept });
+      const near = this.#connect(dial, { server, accept });
       end(() => resolve(near));
     };
-    events.after(this.#delayMs(), knock);
+    events.after(this.#delayMs(), attempt);
     return promise;
   }
 
-  #join(
+  #connect(
     dial: TcpDial,
-    { server, accept }: { server: Life; accept: Accept },
+    { server, accept }: { server: ProcessInstance; accept: Accept },
   ): SimSocket {
     const near = new SimSocket();
     const far = new SimSocket();
-    const there = this.#lane({ life: dial.life, socket: near }, {
-      life: server,
+    const outbound = this.#lane({ instance: dial.instance, socket: near }, {
+      instance: server,
       socket: far,
     });
-    const back = this.#lane({ life: server, socket: far }, {
-      life: dial.life,
+    const inbound = this.#lane({ instance: server, socket: far }, {
+      instance: dial.instance,
       socket: near,
     });
-    near.connect(there);
-    far.connect(back);
-    this.#keep(dial.life, near);
-    this.#keep(server, far);
-    const { identity, life } = dial;
-    server.run(() => accept(far, { identity, address: life.address }));
+    near.connect(outbound);
+    far.connect(inbound);
+    this.#track(dial.instance, near);
+    this.#track(server, far);
+    const { identity, instance } = dial;
+    server.run(() => accept(far, { identity, address: instance.address }));
     return near;
   }
 
   #lane(from: TcpEnd, to: TcpEnd): TcpLane {
-    const { events, random, loss } = this.#parts;
+    const { events, random, loss } = this.#options;
     return new TcpLane({
       events,
-      isOpen: () => this.#isOpen(from.life, to.life) && !random.chance(loss()),
+      isOpen: () =>
+        this.#isOpen(from.instance, to.instance) && !random.chance(loss()),
       delayMs: () => this.#delayMs(),
-      place: () => this.#placeOf(to.life),
+      findOwner: () => this.#findOwner(to.instance),
       from,
       to,
     });
   }
 
   /** Reports which process now has the address of `instance`. */
-  #placeOf(life: Life): "same" | "other" | "nobody" {
-    const now = this.#powered.get(life.address);
-    if (now === life) return "same";
-    return now === undefined ? "nobody" : "other";
+  #findOwner(instance: ProcessInstance): "same" | "other" | "none" {
+    const now = this.#running.get(instance.address);
+    if (now === instance) return "same";
+    return now === undefined ? "none" : "other";
   }
 
-  #keep(life: Life, socket: SimSocket): void {
-    const ends = this.#ends.get(life) ?? new Set();
-    this.#ends.set(life, ends.add(socket));
+  #track(instance: ProcessInstance, socket: SimSocket): void {
+    const ends = this.#ends.get(instance) ?? new Set();
+    this.#ends.set(instance, ends.add(socket));
     socket.once("close", () => ends.delete(socket));
   }
 
-  #isOpen(from: Life, to: Life): boolean {
-    const { network } = this.#parts;
+  #isOpen(from: ProcessInstance, to: ProcessInstance): boolean {
+    const { network } = this.#options;
     const link = { from: from.machine, to: to.machine };
     return network.isOpen(link);
   }
 
   #delayMs(): number {
-    return 1 + this.#parts.random.below(DELAY_MAX_MS);
+    return 1 + this.#options.random.below(DELAY_MAX_MS);
   }
 }
 
-function cannot({ address }: TcpDial, reason: string): ProglogError {
+function connectError({ address }: TcpDial, reason: string): ProglogError {
   return new ProglogError(
     "unavailable",
     `Cannot connect to ${address}: ${reason}`,
@@ -219,7 +221,7 @@ class SimSocket extends EventEmitter {
   #isBlocked = false;
   #isPaused = false;
   #isDestroyed = false;
-  #held: Segment[] = [];
+  #buffered: Segment[] = [];
 
   connect(out: TcpLane): void {
     this.#out = out;
@@ -253,7 +255,7 @@ class SimSocket extends EventEmitter {
 
   resume(): void {
     this.#isPaused = false;
-    for (const segment of this.#held.splice(0)) this.take(segment);
+    for (const segment of this.#buffered.splice(0)) this.receive(segment);
   }
 
   end(): void {
@@ -271,11 +273,11 @@ class SimSocket extends EventEmitter {
    * Ends the socket because its process has crashed. The peer receives a reset
    * unless `mode` is "silent".
    */
-  die(how: "silent" | "told"): void {
+  abort(mode: "silent" | "reset"): void {
     this.#isDestroyed = true;
     this.removeAllListeners();
-    if (how === "told") this.#out?.send("reset");
-    else this.#out?.die();
+    if (mode === "reset") this.#out?.send("reset");
+    else this.#out?.abort();
   }
 
   /** Emits "drain" if a write was blocked. */
@@ -286,9 +288,9 @@ class SimSocket extends EventEmitter {
   }
 
   /** Handles a segment from the peer. */
-  take(segment: Segment): void {
+  receive(segment: Segment): void {
     if (this.#isDestroyed) return;
-    if (this.#isPaused) return void this.#held.push(segment);
+    if (this.#isPaused) return void this.#buffered.push(segment);
     if (segment === "end") this.emit("end");
     else if (segment === "reset") {
       this.emit("error", new Error("ECONNRESET"));

@@ -8,13 +8,13 @@ import type { TcpEnd } from "./tcp.ts";
 /** Data, a FIN ("end") or an RST ("reset"). */
 export type Segment = Uint8Array | "end" | "reset";
 
-interface LaneParts {
+interface LaneOptions {
   readonly events: EventQueue;
   /** Reports whether a segment that is sent now would arrive. */
   readonly isOpen: () => boolean;
   readonly delayMs: () => number;
   /** Reports which process now has the receiver's address. */
-  readonly place: () => "same" | "other" | "nobody";
+  readonly findOwner: () => "same" | "other" | "none";
   readonly from: TcpEnd;
   readonly to: TcpEnd;
 }
@@ -24,7 +24,7 @@ const RETRY_MAX_MS = 2_000;
 
 /** The send queue of one end of a connection. */
 export class TcpLane {
-  readonly #parts: LaneParts;
+  readonly #options: LaneOptions;
   #queue: { readonly atMs: number; readonly segment: Segment }[] = [];
   #lastMs = 0;
   #retryMs = 0;
@@ -32,8 +32,8 @@ export class TcpLane {
   #isDead = false;
   #queuedBytes = 0;
 
-  constructor(parts: LaneParts) {
-    this.#parts = parts;
+  constructor(options: LaneOptions) {
+    this.#options = options;
   }
 
   /** The number of bytes that are sent but not yet delivered. */
@@ -44,7 +44,7 @@ export class TcpLane {
   /** Queues a segment for delivery after a random delay. */
   send(segment: Segment): void {
     if (this.#isDead) return;
-    const { events, delayMs } = this.#parts;
+    const { events, delayMs } = this.#options;
     this.#lastMs = Math.max(this.#lastMs, events.nowMs + delayMs());
     this.#queue.push({ atMs: this.#lastMs, segment });
     if (segment instanceof Uint8Array) this.#queuedBytes += segment.length;
@@ -52,7 +52,7 @@ export class TcpLane {
   }
 
   /** Discards all queued and future segments. */
-  die(): void {
+  abort(): void {
     this.#isDead = true;
     this.#queue = [];
   }
@@ -61,27 +61,27 @@ export class TcpLane {
   #arm(): void {
     const [first] = this.#queue;
     if (this.#isArmed || first === undefined) return;
-    const { events } = this.#parts;
+    const { events } = this.#options;
     this.#isArmed = true;
     const delayMs = Math.max(this.#retryMs, first.atMs - events.nowMs);
     events.after(delayMs, () => {
       this.#isArmed = false;
-      this.#carry();
+      this.#deliver();
     });
   }
 
-  #carry(): void {
+  #deliver(): void {
     if (this.#isDead) return;
-    const { isOpen, events, place, from } = this.#parts;
-    const at = place();
-    if (at === "nobody" && from.socket.isDestroyed) return this.die();
-    if (at === "nobody" || !isOpen()) {
+    const { isOpen, events, findOwner, from } = this.#options;
+    const owner = findOwner();
+    if (owner === "none" && from.socket.isDestroyed) return this.abort();
+    if (owner === "none" || !isOpen()) {
       this.#retryMs = this.#retryMs === 0
         ? RETRY_FIRST_MS
         : Math.min(RETRY_MAX_MS, 2 * this.#retryMs);
       return this.#arm();
     }
-    if (at === "other") return this.#refused();
+    if (owner === "other") return this.#reset();
     this.#retryMs = 0;
     while ((this.#queue[0]?.atMs ?? Infinity) <= events.nowMs) {
       const next = this.#queue.shift();
@@ -91,21 +91,23 @@ export class TcpLane {
   }
 
   #arrive(segment: Segment): void {
-    const { from, to } = this.#parts;
+    const { from, to } = this.#options;
     if (segment instanceof Uint8Array) {
       this.#queuedBytes -= segment.length;
-      if (this.#queuedBytes === 0) from.life.run(() => from.socket.drained());
+      if (this.#queuedBytes === 0) {
+        from.instance.run(() => from.socket.drained());
+      }
     }
-    to.life.run(() => to.socket.take(segment));
+    to.instance.run(() => to.socket.receive(segment));
   }
 
   /**
    * Resets the connection because a different process now has the receiver's
    * address.
    */
-  #refused(): void {
-    const { from } = this.#parts;
-    this.die();
-    from.life.run(() => from.socket.take("reset"));
+  #reset(): void {
+    const { from } = this.#options;
+    this.abort();
+    from.instance.run(() => from.socket.receive("reset"));
   }
 }

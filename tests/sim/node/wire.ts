@@ -16,7 +16,7 @@ import type { SeededRandom } from "../world/random.ts";
 import type { SimLinks } from "./sim_links.ts";
 
 /** One process on a simulated machine, from its start until it stops. */
-export interface Life {
+export interface ProcessInstance {
   readonly machine: string;
   readonly address: string;
   /**
@@ -27,13 +27,13 @@ export interface Life {
 }
 
 /** A running process and its handlers. */
-interface Served {
-  readonly life: Life;
+interface Registration {
+  readonly instance: ProcessInstance;
   gossip: TransportHandler | undefined;
   links: SimLinks | undefined;
 }
 
-interface WireParts {
+interface WireOptions {
   readonly events: EventQueue;
   readonly network: Network<() => void>;
   readonly random: SeededRandom;
@@ -43,48 +43,53 @@ const STREAM_DELAY_MAX_MS = 3;
 
 /** Routes gossip and peer traffic by address over a simulated `Network`. */
 export class Wire {
-  readonly #served = new Map<string, Served>();
-  readonly #parts: WireParts;
+  readonly #served = new Map<string, Registration>();
+  readonly #options: WireOptions;
 
-  constructor(parts: WireParts) {
-    this.#parts = parts;
+  constructor(options: WireOptions) {
+    this.#options = options;
   }
 
   /** Registers a process that has started. */
-  plugIn(life: Life): void {
-    const { address } = life;
-    this.#served.set(address, { life, gossip: undefined, links: undefined });
+  register(instance: ProcessInstance): void {
+    const { address } = instance;
+    this.#served.set(address, {
+      instance,
+      gossip: undefined,
+      links: undefined,
+    });
   }
 
   /**
    * Unregisters the process at `address`. Unless `exit` is "silent", reachable
    * peers see their links to it reset.
    */
-  unplug(address: string, death: "silent" | "told"): void {
+  unregister(address: string, exit: "silent" | "reset"): void {
     const ended = this.#served.get(address);
     this.#served.delete(address);
-    if (ended === undefined || death === "silent") return;
-    const { events, random, network } = this.#parts;
-    for (const { life, links } of this.#served.values()) {
-      const link = { from: life.machine, to: ended.life.machine };
+    if (ended === undefined || exit === "silent") return;
+    const { events, random, network } = this.#options;
+    for (const { instance, links } of this.#served.values()) {
+      const link = { from: instance.machine, to: ended.instance.machine };
       events.after(1 + random.below(STREAM_DELAY_MAX_MS), () => {
         if (this.#served.has(address) || !network.isOpen(link)) return;
-        life.run(() => links?.peerEnded(address));
+        instance.run(() => links?.peerEnded(address));
       });
     }
   }
 
   /** Registers the peer links of a process. */
-  serveLinks(life: Life, links: SimLinks): void {
-    const served = this.#served.get(life.address);
-    if (served?.life === life) served.links = links;
+  serveLinks(instance: ProcessInstance, links: SimLinks): void {
+    const served = this.#served.get(instance.address);
+    if (served?.instance === instance) served.links = links;
   }
 
   /** Reports whether both processes are running and `from` can reach `to`. */
-  isOpen(from: Life, to: Life): boolean {
-    const isUp = (life: Life) => this.#served.get(life.address)?.life === life;
+  isOpen(from: ProcessInstance, to: ProcessInstance): boolean {
+    const isUp = (instance: ProcessInstance) =>
+      this.#served.get(instance.address)?.instance === instance;
     const link = { from: from.machine, to: to.machine };
-    return isUp(from) && isUp(to) && this.#parts.network.isOpen(link);
+    return isUp(from) && isUp(to) && this.#options.network.isOpen(link);
   }
 
   /**
@@ -92,32 +97,32 @@ export class Wire {
    * "refused" if no process is there.
    */
   message(
-    life: Life,
+    instance: ProcessInstance,
     address: string,
     arrive: (links: SimLinks) => void,
   ): "sent" | "refused" {
     const served = this.#served.get(address);
     if (served === undefined) return "refused";
-    const to = served.life.machine;
-    this.#parts.network.send({ from: life.machine, to }, () => {
+    const to = served.instance.machine;
+    this.#options.network.send({ from: instance.machine, to }, () => {
       const { links } = served;
-      if (links !== undefined) served.life.run(() => arrive(links));
+      if (links !== undefined) served.instance.run(() => arrive(links));
     });
     return "sent";
   }
 
   /** Registers the gossip handler of a process and returns its transport. */
   listen(
-    life: Life,
+    instance: ProcessInstance,
     local: Endpoint,
     handler: TransportHandler,
   ): GossipTransport {
-    const served = this.#served.get(life.address);
-    if (served?.life === life) served.gossip = handler;
+    const served = this.#served.get(instance.address);
+    if (served?.instance === instance) served.gossip = handler;
     return {
       local,
-      send: (to, packet) => this.#packet(life, { from: local, to }, packet),
-      open: (to, near) => this.#open(life, { from: local, to }, near),
+      send: (to, packet) => this.#packet(instance, { from: local, to }, packet),
+      open: (to, near) => this.#open(instance, { from: local, to }, near),
       close: () => {
         if (served !== undefined) served.gossip = undefined;
         return Promise.resolve();
@@ -126,33 +131,37 @@ export class Wire {
   }
 
   #packet(
-    life: Life,
-    way: { from: Endpoint; to: Endpoint },
+    instance: ProcessInstance,
+    route: { from: Endpoint; to: Endpoint },
     packet: Uint8Array,
   ): void {
-    const served = this.#served.get(way.to.host);
+    const served = this.#served.get(route.to.host);
     if (served === undefined) return;
-    const link = { from: life.machine, to: served.life.machine };
-    this.#parts.network.send(link, () => {
-      served.life.run(() => served.gossip?.packet(way.from, packet));
+    const link = { from: instance.machine, to: served.instance.machine };
+    this.#options.network.send(link, () => {
+      served.instance.run(() => served.gossip?.packet(route.from, packet));
     });
   }
 
   #open(
-    life: Life,
-    way: { from: Endpoint; to: Endpoint },
+    instance: ProcessInstance,
+    route: { from: Endpoint; to: Endpoint },
     handler: StreamHandler,
   ): GossipStream {
-    const served = this.#served.get(way.to.host);
-    const near: End = { life, handler, lastMs: 0 };
+    const served = this.#served.get(route.to.host);
+    const near: End = { instance, handler, lastMs: 0 };
     if (served === undefined) {
       this.#later(near, () => near.handler?.closed("connection refused"));
       return SILENT;
     }
-    const far: End = { life: served.life, handler: undefined, lastMs: 0 };
-    this.#carry({ from: near, to: far }, () => {
+    const far: End = {
+      instance: served.instance,
+      handler: undefined,
+      lastMs: 0,
+    };
+    this.#deliver({ from: near, to: far }, () => {
       far.handler = served.gossip?.stream(
-        way.from,
+        route.from,
         this.#sender({ from: far, to: near }),
       );
       if (far.handler !== undefined) return;
@@ -161,10 +170,11 @@ export class Wire {
     return this.#sender({ from: near, to: far });
   }
 
-  #sender(way: { from: End; to: End }): GossipStream {
+  #sender(route: { from: End; to: End }): GossipStream {
     return {
-      write: (bytes) => this.#carry(way, () => way.to.handler?.data(bytes)),
-      end: () => this.#carry(way, () => way.to.handler?.closed("closed")),
+      write: (bytes) =>
+        this.#deliver(route, () => route.to.handler?.data(bytes)),
+      end: () => this.#deliver(route, () => route.to.handler?.closed("closed")),
     };
   }
 
@@ -172,26 +182,29 @@ export class Wire {
    * Delivers in order, like a TCP stream. A partition silently breaks the
    * stream.
    */
-  #carry(way: { from: End; to: End }, arrive: () => void): void {
-    const link = { from: way.from.life.machine, to: way.to.life.machine };
-    const { network } = this.#parts;
-    this.#later(way.to, () => {
+  #deliver(route: { from: End; to: End }, arrive: () => void): void {
+    const link = {
+      from: route.from.instance.machine,
+      to: route.to.instance.machine,
+    };
+    const { network } = this.#options;
+    this.#later(route.to, () => {
       if (network.isOpen(link)) arrive();
-      else way.to.life = GONE;
+      else route.to.instance = DISCONNECTED;
     });
   }
 
   #later(end: End, arrive: () => void): void {
-    const { events, random } = this.#parts;
+    const { events, random } = this.#options;
     const delayMs = 1 + random.below(STREAM_DELAY_MAX_MS);
     end.lastMs = Math.max(end.lastMs, events.nowMs + delayMs);
-    events.after(end.lastMs - events.nowMs, () => end.life.run(arrive));
+    events.after(end.lastMs - events.nowMs, () => end.instance.run(arrive));
   }
 }
 
 /** One end of a connection. */
 interface End {
-  life: Life;
+  instance: ProcessInstance;
   handler: StreamHandler | undefined;
   /** The arrival time of the last delivery to this end. */
   lastMs: number;
@@ -200,4 +213,4 @@ interface End {
 /** A stream that discards all writes. */
 const SILENT: GossipStream = { write() {}, end() {} };
 /** The receiver of a broken stream, which drops all deliveries. */
-const GONE: Life = { machine: "", address: "", run() {} };
+const DISCONNECTED: ProcessInstance = { machine: "", address: "", run() {} };

@@ -27,15 +27,15 @@ const KEYS = 6;
 const WORKERS = 4;
 const ATTEMPTS_MAX = 2;
 /** Duration of the safety phase, in which workers and leaders fail. */
-const TROUBLE_MS = 15_000;
+const SAFETY_MS = 15_000;
 /** Maximum duration of the liveness phase, in which all jobs must finish. */
-const PEACE_MS = 120_000;
+const LIVENESS_MS = 120_000;
 /** The number of trace lines that a failure shows. */
 const EVENTS_MAX = 40;
 
 /** The number of times that each kind of event occurred in a run. */
-export type Sights = Record<
-  "leaders" | "deaths" | "hangs" | "lostResponses" | "letters",
+export type Coverage = Record<
+  "leaders" | "crashes" | "hangs" | "lostResponses" | "letters",
   number
 >;
 
@@ -43,12 +43,12 @@ export type Sights = Record<
  * Runs the simulator with one seed and returns its coverage. Throws if an
  * invariant is violated.
  */
-export async function runQueueSeed(seed: number): Promise<Sights> {
+export async function runQueueSeed(seed: number): Promise<Coverage> {
   const { log, time } = await makeLogService();
   const sim = new QueueSim(log, time, new SeededRandom(seed));
   try {
     await sim.run();
-    return sim.sights;
+    return sim.coverage;
   } catch (error) {
     const replay = `replay with TEST_SEED=${seed}`;
     throw new Error(`Queue seed ${seed}, ${replay}: ${error}`, {
@@ -64,9 +64,9 @@ export async function runQueueSeed(seed: number): Promise<Sights> {
 export class QueueSim {
   readonly time: VirtualTime;
   readonly random: SeededRandom;
-  readonly sights: Sights = {
+  readonly coverage: Coverage = {
     leaders: 0,
-    deaths: 0,
+    crashes: 0,
     hangs: 0,
     lostResponses: 0,
     letters: 0,
@@ -89,7 +89,7 @@ export class QueueSim {
   readonly #events: string[] = [];
   queues: LeaderQueues;
   /** Whether the faults have ended. */
-  isPeace = false;
+  isLivenessPhase = false;
 
   constructor(log: Replica, time: VirtualTime, random: SeededRandom) {
     this.#log = log;
@@ -102,7 +102,7 @@ export class QueueSim {
   async run(): Promise<void> {
     await this.#addJobs();
     for (let n = 0; n < WORKERS; n++) this.#addWorker();
-    while (this.time.monotonicMs() < TROUBLE_MS) {
+    while (this.time.monotonicMs() < SAFETY_MS) {
       await this.time.run(this.random.between({ from: 50, to: 1_500 }));
       this.#checkFailure();
       const fault = this.random.below(6);
@@ -116,10 +116,10 @@ export class QueueSim {
         await this.#changeLeader();
       }
     }
-    this.isPeace = true;
+    this.isLivenessPhase = true;
     const cursor = () => this.#log.sections.cursors.get(QUEUE)?.offset;
-    const isOver = () => cursor() === JOBS || this.#failure !== undefined;
-    await this.time.until(isOver, PEACE_MS);
+    const isFinished = () => cursor() === JOBS || this.#failure !== undefined;
+    await this.time.until(isFinished, LIVENESS_MS);
     this.#checkFailure();
     this.#check();
   }
@@ -129,7 +129,7 @@ export class QueueSim {
     const records = encodeRecords(
       Array.from({ length: JOBS }, (_, n) => ({
         value,
-        key: new Uint8Array([this.keyOf(n)]),
+        key: new Uint8Array([this.getKey(n)]),
       })),
     );
     await this.time.settled(this.#log.propose({ records, count: JOBS }));
@@ -142,7 +142,7 @@ export class QueueSim {
   }
 
   /** Returns the key of the job at `offset`. */
-  keyOf(offset: number): number {
+  getKey(offset: number): number {
     return 1 + offset * 7 % KEYS;
   }
 
@@ -151,8 +151,8 @@ export class QueueSim {
   }
 
   #replace(worker: SimWorker): void {
-    worker.die();
-    this.sights.deaths += 1;
+    worker.crash();
+    this.coverage.crashes += 1;
     this.#workers = this.#workers.filter((other) => other !== worker);
     this.#addWorker();
   }
@@ -169,9 +169,9 @@ export class QueueSim {
    * key is running.
    */
   begin(worker: string, offset: number): void {
-    const key = this.keyOf(offset);
+    const key = this.getKey(offset);
     const other = this.#running.get(key);
-    this.note(`${worker} begins ${offset} of key ${key}`);
+    this.addTrace(`${worker} begins ${offset} of key ${key}`);
     if (other !== undefined) {
       this.#failure ??= `${other} and ${worker} run jobs of key ${key}`;
     }
@@ -179,7 +179,7 @@ export class QueueSim {
   }
 
   /** Adds a line to the trace, whose last lines are shown on failure. */
-  note(event: string): void {
+  addTrace(event: string): void {
     if (this.#failure !== undefined) return;
     this.#events.push(`${this.time.monotonicMs()} ms: ${event}`);
     if (this.#events.length > EVENTS_MAX) this.#events.shift();
@@ -192,12 +192,12 @@ export class QueueSim {
 
   /** Records that a worker has stopped running a job. */
   end(worker: string, offset: number): void {
-    const key = this.keyOf(offset);
+    const key = this.getKey(offset);
     if (this.#running.get(key) === worker) this.#running.delete(key);
   }
 
   /** Records the outcome of one attempt. */
-  ran(offset: number, outcome: "done" | "retry" | "dead"): void {
+  recordOutcome(offset: number, outcome: "done" | "retry" | "dead"): void {
     if (outcome === "done") return void this.#done.add(offset);
     const used = outcome === "dead" ? ATTEMPTS_MAX : 1;
     this.#failures.set(offset, (this.#failures.get(offset) ?? 0) + used);
@@ -210,8 +210,8 @@ export class QueueSim {
 
   async #changeLeader(): Promise<void> {
     this.#term += 1;
-    this.note(`leader ${this.#term}`);
-    this.sights.leaders += 1;
+    this.addTrace(`leader ${this.#term}`);
+    this.coverage.leaders += 1;
     this.queues.close();
     // A new leader has applied everything that the previous one committed.
     await this.time.until(() => this.#applying === 0);
@@ -283,7 +283,7 @@ export class QueueSim {
    */
   #check(): void {
     const letters = this.#letters();
-    this.sights.letters = letters.length;
+    this.coverage.letters = letters.length;
     assert.equal(
       new Set(letters).size,
       letters.length,
@@ -294,8 +294,8 @@ export class QueueSim {
       .filter((offset) => !ended.has(offset));
     assert.deepEqual(lost, [], "jobs are lost");
     for (const offset of letters) {
-      const blamed = Math.max(0, (this.#losses.get(offset) ?? 0) - 1);
-      const used = (this.#failures.get(offset) ?? 0) + blamed;
+      const countedLosses = Math.max(0, (this.#losses.get(offset) ?? 0) - 1);
+      const used = (this.#failures.get(offset) ?? 0) + countedLosses;
       assert.ok(
         used >= ATTEMPTS_MAX,
         `job ${offset} is dead after ${used} failures`,

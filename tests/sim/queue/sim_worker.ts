@@ -13,7 +13,7 @@ import type { QueueSim } from "./queue_sim.ts";
 
 const LEASE_MS = 1_000;
 
-interface OwnJob {
+interface HeldJob {
   readonly attempt: number;
   readonly epoch: number;
   /** The job's result; undefined while it is running. */
@@ -24,7 +24,7 @@ interface OwnJob {
 export class SimWorker {
   readonly #sim: QueueSim;
   readonly #name: string;
-  readonly #jobs = new Map<number, OwnJob>();
+  readonly #jobs = new Map<number, HeldJob>();
   #link: WorkerLink | undefined;
   #queue: LeaderQueue | undefined;
   /**
@@ -39,16 +39,16 @@ export class SimWorker {
     this.#sim = sim;
     this.#name = name;
     this.#connect();
-    this.#live();
+    this.#heartbeat();
   }
 
   /**
    * Kills the worker, like `kill -9`. Sometimes the leader does not see its
    * connection close.
    */
-  die(): void {
+  crash(): void {
     this.#isDead = true;
-    this.#sim.note(`${this.#name} crashes with ${[...this.#jobs.keys()]}`);
+    this.#sim.addTrace(`${this.#name} crashes with ${[...this.#jobs.keys()]}`);
     for (const offset of this.#jobs.keys()) {
       this.#sim.end(this.#name, offset);
       this.#sim.lost(offset);
@@ -56,17 +56,17 @@ export class SimWorker {
     const { random } = this.#sim;
     const link = this.#link;
     if (link === undefined || random.chance(0.3)) return;
-    const how = random.chance(0.8) ? "broken" : "unknown";
-    this.#queue?.left(this.#name, link, how);
+    const reason = random.chance(0.8) ? "broken" : "unknown";
+    this.#queue?.left(this.#name, link, reason);
   }
 
   /** Stops all communication for a random time. Running jobs continue. */
   hang(): void {
-    const { time, random, sights } = this.#sim;
-    sights.hangs += 1;
+    const { time, random, coverage } = this.#sim;
+    coverage.hangs += 1;
     const forMs = random.between({ from: 100, to: 3 * LEASE_MS });
     this.#hangsUntilMs = time.monotonicMs() + forMs;
-    this.#sim.note(`${this.#name} hangs for ${forMs} ms`);
+    this.#sim.addTrace(`${this.#name} hangs for ${forMs} ms`);
   }
 
   /** The remaining duration of the current hang, or 0. */
@@ -75,7 +75,7 @@ export class SimWorker {
   }
 
   /** Sends periodic heartbeats, which extend the lease. */
-  #live(): void {
+  #heartbeat(): void {
     if (this.#isDead) return;
     const { time } = this.#sim;
     const nowMs = time.monotonicMs();
@@ -84,7 +84,7 @@ export class SimWorker {
       this.#queue?.heard(this.#name);
       this.#extendLease(time.monotonicMs());
     }
-    time.after(LEASE_MS / 10, () => this.#live());
+    time.after(LEASE_MS / 10, () => this.#heartbeat());
   }
 
   #extendLease(fromMs: number): void {
@@ -121,7 +121,7 @@ export class SimWorker {
         holding,
         call: { link, capacity: 1 + random.below(3) },
       });
-      this.#sim.note(
+      this.#sim.addTrace(
         `${this.#name} joins with ${holding.map(({ offset }) => offset)}: ` +
           `lost ${lost}, settled ${settled}`,
       );
@@ -149,12 +149,14 @@ export class SimWorker {
    * response is in flight.
    */
   #receive(link: WorkerLink, jobs: readonly HandedJob[]): void {
-    const { random, time, isPeace } = this.#sim;
-    if (isPeace || this.#link !== link || !random.chance(0.05)) {
+    const { random, time, isLivenessPhase } = this.#sim;
+    if (isLivenessPhase || this.#link !== link || !random.chance(0.05)) {
       return jobs.forEach((job) => this.#begin(link, job));
     }
-    this.#sim.note(`${this.#name} misses ${jobs.map(({ offset }) => offset)}`);
-    this.#sim.sights.lostResponses += 1;
+    this.#sim.addTrace(
+      `${this.#name} misses ${jobs.map(({ offset }) => offset)}`,
+    );
+    this.#sim.coverage.lostResponses += 1;
     for (const { offset } of jobs) this.#sim.lost(offset);
     const queue = this.#queue;
     time.after(0, () => queue?.left(this.#name, link, "unknown"));
@@ -165,14 +167,14 @@ export class SimWorker {
     // A job that is sent to a dead worker or over an old connection is lost.
     if (this.#isDead || this.#link !== link) return this.#sim.lost(offset);
     const { time, random } = this.#sim;
-    const job: OwnJob = { attempt, epoch, result: undefined };
+    const job: HeldJob = { attempt, epoch, result: undefined };
     this.#sim.begin(this.#name, offset);
     this.#jobs.set(offset, job);
     time.after(random.below(400), () => {
       if (this.#isDead) return;
       const outcome = this.#outcome(offset);
       const result = { offset, attempt, epoch, outcome };
-      this.#sim.ran(offset, outcome);
+      this.#sim.recordOutcome(offset, outcome);
       if (this.#jobs.get(offset) !== job) {
         // The job was revoked. Sometimes report the late result anyway, unless
         // the job has been assigned to this worker again.
@@ -181,7 +183,7 @@ export class SimWorker {
         return;
       }
       this.#sim.end(this.#name, offset);
-      this.#sim.note(`${this.#name} ends ${offset}: ${outcome}`);
+      this.#sim.addTrace(`${this.#name} ends ${offset}: ${outcome}`);
       job.result = result;
       this.#send(result);
       if (random.chance(0.1)) this.#send(result);
@@ -189,9 +191,9 @@ export class SimWorker {
   }
 
   #outcome(offset: number): "done" | "retry" | "dead" {
-    const { random, isPeace } = this.#sim;
+    const { random, isLivenessPhase } = this.#sim;
     if (offset % 20 === 3) return "retry";
-    if (isPeace) return "done";
+    if (isLivenessPhase) return "done";
     return random.chance(0.7) ? "done" : random.chance(0.9) ? "retry" : "dead";
   }
 
@@ -220,7 +222,7 @@ export class SimWorker {
   /** Abandons all jobs because the lease has expired. */
   #loseAll(): void {
     const hadJobs = this.#jobs.size > 0;
-    if (hadJobs) this.#sim.note(`${this.#name} loses its lease`);
+    if (hadJobs) this.#sim.addTrace(`${this.#name} loses its lease`);
     for (const offset of [...this.#jobs.keys()]) {
       this.#forget(offset);
       this.#sim.lost(offset);

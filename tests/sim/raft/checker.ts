@@ -61,7 +61,11 @@ export class Checker {
    * Checks a Ready of `node`. `committedBefore` is the node's commit index at
    * its previous Ready.
    */
-  decided(node: MemoryNode, ready: NodeReady, committedBefore: number): void {
+  checkReady(
+    node: MemoryNode,
+    ready: NodeReady,
+    committedBefore: number,
+  ): void {
     this.#checkTerm(node, ready);
     this.#checkWrites(node, ready);
     if (this.#rules === "all") this.#checkPreVotes(node, ready);
@@ -69,12 +73,12 @@ export class Checker {
     this.#checkCommits(node, committedBefore);
     if (this.#rules === "all") this.#checkCommitRule(node, committedBefore);
     this.#checkChanges(node);
-    for (const read of ready.readStates) this.reads.answered(node.id, read);
+    for (const read of ready.readStates) this.reads.checkResult(node.id, read);
   }
 
   /** Checks a message that `node` is about to send. */
-  sent(node: MemoryNode, message: Message): void {
-    this.#checkPromise(node, message);
+  checkSend(node: MemoryNode, message: Message): void {
+    this.#checkDurableBeforeSend(node, message);
     this.#checkVote(message);
   }
 
@@ -82,7 +86,7 @@ export class Checker {
    * Checks that a vote or an acknowledged entry is durable before the response
    * is sent.
    */
-  #checkPromise(node: MemoryNode, message: Message): void {
+  #checkDurableBeforeSend(node: MemoryNode, message: Message): void {
     const { hardState, start, entries } = node.log.durable;
     // A later durable term supersedes the promises of earlier terms.
     if ((hardState?.term ?? 0) > message.term) return;
@@ -151,14 +155,14 @@ export class Checker {
 
   /** Checks that a pre-vote is granted only for a future term. */
   #checkPreVotes(node: MemoryNode, ready: NodeReady): void {
-    for (const order of [...ready.sendNow, ...ready.sendAfterPersist]) {
-      if (order.kind !== "pre_vote_response") continue;
+    for (const message of [...ready.sendNow, ...ready.sendAfterPersist]) {
+      if (message.kind !== "pre_vote_response") continue;
       const { term } = node.raft.status;
       // A later input in the same Ready may have raised the term after the
       // grant.
       if (ready.persist?.hardState !== undefined) continue;
-      if (order.vote === "granted" && order.term <= term) {
-        fail(`Pre-vote: ${node.id} in term ${term} granted ${order.term}`);
+      if (message.vote === "granted" && message.term <= term) {
+        fail(`Pre-vote: ${node.id} in term ${term} granted ${message.term}`);
       }
     }
   }
@@ -263,19 +267,19 @@ export class Checker {
 class ReadChecker {
   /** Highest index known to be committed anywhere. */
   committedIndex = 0;
-  answeredCount = 0;
+  completedCount = 0;
   /** The commit index when each read began, by read context. */
   readonly #floors = new Map<number, number>();
 
-  began(context: number): void {
+  recordStart(context: number): void {
     this.#floors.set(context, this.committedIndex);
   }
 
-  answered(nodeId: string, read: ReadState): void {
+  checkResult(nodeId: string, read: ReadState): void {
     const floor = this.#floors.get(read.context);
     if (floor === undefined) return;
     if (!read.ok) return;
-    this.answeredCount++;
+    this.completedCount++;
     if (read.index < floor) {
       fail(
         `Stale read: ${nodeId} returned index ${read.index} for a read that began when ${floor} was committed`,

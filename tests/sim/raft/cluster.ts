@@ -17,10 +17,10 @@ import { Checker, type Rules } from "./checker.ts";
 import type { Host, Machine } from "../world/host.ts";
 import { Machines } from "../world/machines.ts";
 import { Network } from "../world/network.ts";
-import { raftConfigOf, type SimOptions } from "../world/options.ts";
-import { versionOf } from "../world/newer.ts";
+import { getRaftConfig, type SimOptions } from "../world/options.ts";
+import { createVersionedSend } from "../world/newer_version.ts";
 import { SeededRandom } from "../world/random.ts";
-import { type Drive, type Observer, RaftProcess } from "./raft_process.ts";
+import { type NodeTiming, type Observer, RaftProcess } from "./raft_process.ts";
 import type { Trace } from "../world/trace.ts";
 import type { Workload } from "./workload.ts";
 
@@ -28,7 +28,7 @@ import type { Workload } from "./workload.ts";
 export interface SimNode {
   readonly host: Host;
   readonly node: MemoryNode;
-  readonly drive: Drive;
+  readonly timing: NodeTiming;
   process: RaftProcess | undefined;
   /** The node's commit index at its last Ready. */
   committedIndex: number;
@@ -44,7 +44,7 @@ export class Cluster extends Machines implements Observer {
    * Called after every Ready, so that the nemesis can inject faults at critical
    * moments.
    */
-  afterDecision:
+  afterReady:
     | ((node: SimNode, ready: NodeReady, committedBefore: number) => void)
     | undefined;
   readonly #options: SimOptions;
@@ -65,20 +65,23 @@ export class Cluster extends Machines implements Observer {
     this.network = new Network({
       events: this.events,
       random: this.random.fork(),
-      coverage: this,
+      counter: this,
       faults: options,
       deliver: (to, bytes) => this.nodes.get(to)?.host.receive(bytes),
     });
     const names = [..."abcdefgh"];
-    const founders = names.slice(0, options.voterCount);
-    const spares = names.slice(founders.length).slice(0, options.spareCount);
-    for (const id of founders) this.#add(id, founders);
+    const initialVoters = names.slice(0, options.voterCount);
+    const spares = names.slice(initialVoters.length).slice(
+      0,
+      options.spareCount,
+    );
+    for (const id of initialVoters) this.#add(id, initialVoters);
     for (const id of spares) this.#add(id, []);
   }
 
   /** The Raft configuration of all nodes. */
   get raftConfig() {
-    return raftConfigOf(this.#options);
+    return getRaftConfig(this.#options);
   }
 
   /**
@@ -93,40 +96,40 @@ export class Cluster extends Machines implements Observer {
     const { host, node, process } = simNode ?? {};
     if (!host?.isUp || host.isPaused || !node || !process) return false;
     work(node, host.nowMs);
-    process.workOff();
-    host.planWake();
+    process.processReady();
+    host.rescheduleWake();
     return true;
   }
 
-  decided(node: MemoryNode, ready: NodeReady): void {
+  onReady(node: MemoryNode, ready: NodeReady): void {
     const simNode = this.nodes.get(node.id);
     if (simNode === undefined) return;
     const write = ready.persist && renderPersist(ready.persist);
-    if (write) this.note(`${node.id} ${write}`);
+    if (write) this.addTrace(`${node.id} ${write}`);
     for (const event of ready.events) {
-      this.note(`${node.id} ${renderEvent(event)}`);
+      this.addTrace(`${node.id} ${renderEvent(event)}`);
     }
-    watch(this, { node, ready });
+    countReadyEvents(this, { node, ready });
     const before = simNode.committedIndex;
     simNode.committedIndex = node.committedIndex;
-    this.checker.decided(node, ready, before);
-    this.workload?.settle(node);
-    this.afterDecision?.(simNode, ready, before);
+    this.checker.checkReady(node, ready, before);
+    this.workload?.resolveProposals(node);
+    this.afterReady?.(simNode, ready, before);
   }
 
-  sent(node: MemoryNode, message: Message): void {
-    this.checker.sent(node, message);
+  onSend(node: MemoryNode, message: Message): void {
+    this.checker.checkSend(node, message);
   }
 
-  received(_node: MemoryNode, message: Message): void {
-    if (this.isTraced) this.note(renderMessage(message));
+  onReceive(_node: MemoryNode, message: Message): void {
+    if (this.isTraced) this.addTrace(renderMessage(message));
   }
 
   /**
    * Erases the disk of a node, restarts it under a new ID and returns that ID.
    */
   wipe(id: string): string {
-    this.hosts.get(id)?.scrap();
+    this.hosts.get(id)?.decommission();
     this.hosts.delete(id);
     this.nodes.delete(id);
     const newId = `${id}2`;
@@ -138,7 +141,7 @@ export class Cluster extends Machines implements Observer {
    * Adds a node. `initialVoters` is empty for a node that starts outside the
    * cluster.
    */
-  #add(id: string, founders: readonly string[]): SimNode {
+  #add(id: string, initialVoters: readonly string[]): SimNode {
     const random = this.random.fork();
     const { appendEntriesMax, syncMaxMs, batching } = this.#options;
     const node = new MemoryNode({
@@ -146,12 +149,12 @@ export class Cluster extends Machines implements Observer {
       random,
       nowMs: 0,
       config: { ...this.raftConfig, appendEntriesMax },
-    }, founders);
-    const drive = { syncMaxMs, batching };
+    }, initialVoters);
+    const timing = { syncMaxMs, batching };
     const host = this.addHost(this.#options.clockSkew, {
       name: id,
       random,
-      send: versionOf(
+      send: createVersionedSend(
         id,
         this.#options,
         (to, bytes) => this.network.send({ from: id, to }, bytes),
@@ -162,7 +165,7 @@ export class Cluster extends Machines implements Observer {
     const simNode: SimNode = {
       host,
       node,
-      drive,
+      timing,
       process: undefined,
       committedIndex: 0,
     };
@@ -171,60 +174,60 @@ export class Cluster extends Machines implements Observer {
   }
 
   #boot(simNode: SimNode, machine: Machine): RaftProcess {
-    const { node, drive } = simNode;
+    const { node, timing } = simNode;
     node.restart(machine.nowMs());
     simNode.committedIndex = node.committedIndex;
-    const process = new RaftProcess({ machine, node, observer: this, drive });
+    const process = new RaftProcess({ machine, node, observer: this, timing });
     simNode.process = process;
     return process;
   }
 
   #powerLoss(simNode: SimNode, random: SeededRandom): void {
     const { node } = simNode;
-    if (node.needsSync) this.saw("lost_unsynced");
+    if (node.needsSync) this.countEvent("lost_unsynced");
     node.log.crash((count) => random.below(count + 1));
     simNode.process = undefined;
-    this.workload?.forget(node.id);
+    this.workload?.dropProposals(node.id);
   }
 }
 
 /** Counts the events in a Ready for coverage. */
-function watch(
+function countReadyEvents(
   cluster: Cluster,
-  decision: { node: MemoryNode; ready: NodeReady },
+  output: { node: MemoryNode; ready: NodeReady },
 ): void {
-  const { ready } = decision;
+  const { ready } = output;
   const truncates = ready.persist?.truncateFrom !== undefined;
   for (const event of ready.events) {
     switch (event.kind) {
       case "role_changed":
-        if (event.role === "leader") cluster.saw("election");
+        if (event.role === "leader") cluster.countEvent("election");
         break;
       case "truncated":
-        cluster.saw("truncation");
+        cluster.countEvent("truncation");
         break;
       case "reset":
-        cluster.saw("reset");
+        cluster.countEvent("reset");
         break;
       case "configuration_changed":
-        if (truncates) cluster.saw("configuration_rollback");
-        cluster.saw("configuration_change");
+        if (truncates) cluster.countEvent("configuration_rollback");
+        cluster.countEvent("configuration_change");
         if (event.configuration.members.length > 0) {
-          watchPromotion(cluster, decision);
+          countPromotion(cluster, output);
         }
         break;
       case "stepped_down":
-        if (event.reason === "quorum_lost") cluster.saw("quorum_lost");
-        if (event.reason === "disk_stalled") cluster.saw("disk_stalled");
-        if (event.reason === "write_failed") cluster.saw("write_failed");
-        if (event.reason === "removed") cluster.saw("leader_removal");
+        if (event.reason === "quorum_lost") cluster.countEvent("quorum_lost");
+        if (event.reason === "disk_stalled") cluster.countEvent("disk_stalled");
+        if (event.reason === "write_failed") cluster.countEvent("write_failed");
+        if (event.reason === "removed") cluster.countEvent("leader_removal");
         break;
     }
   }
-  for (const order of [...ready.sendNow, ...ready.sendAfterPersist]) {
-    if (order.kind === "timeout_now") cluster.saw("transfer");
-    const isLater = order.kind === "snapshot" && order.position > 0;
-    if (isLater) cluster.saw("chunked_reset");
+  for (const message of [...ready.sendNow, ...ready.sendAfterPersist]) {
+    if (message.kind === "timeout_now") cluster.countEvent("transfer");
+    const isLater = message.kind === "snapshot" && message.position > 0;
+    if (isLater) cluster.countEvent("chunked_reset");
   }
 }
 
@@ -232,15 +235,15 @@ function watch(
  * Counts a promotion if the latest configuration has more voters than the
  * previous one.
  */
-function watchPromotion(
+function countPromotion(
   cluster: Cluster,
-  decision: { node: MemoryNode },
+  output: { node: MemoryNode },
 ): void {
-  const [last, previous] = decision.node.log.configurations().toReversed();
+  const [last, previous] = output.node.log.configurations().toReversed();
   const countVoters = (entry: typeof last): number =>
     entry?.configuration.members.filter(({ role }) => role === "voter")
       .length ?? 0;
   if (previous !== undefined && countVoters(last) > countVoters(previous)) {
-    cluster.saw("promotion");
+    cluster.countEvent("promotion");
   }
 }

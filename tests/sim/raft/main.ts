@@ -5,7 +5,7 @@
 import { runCommand } from "../world/command.ts";
 import { drawOptions } from "../world/options.ts";
 import { REGRESSIONS } from "./regressions.ts";
-import { SIGHTS } from "./sights.ts";
+import { REQUIRED_EVENTS } from "./coverage.ts";
 import { simulate } from "./simulation.ts";
 
 await runCommand({
@@ -13,5 +13,5 @@ await runCommand({
   draw: drawOptions,
   run: (seed, trace) => simulate(seed, trace && { trace }),
   regressions: REGRESSIONS,
-  wanted: SIGHTS,
+  requiredEvents: REQUIRED_EVENTS,
 });

@@ -28,36 +28,36 @@ export function startNemesis(cluster: Cluster, options: SimOptions): void {
     options.partitionEveryMs,
     () => cluster.split(random, between(50, 1_000)),
   );
-  every(options.fullDiskEveryMs, () => fill(cluster, random));
+  every(options.fullDiskEveryMs, () => fillDisk(cluster, random));
   cluster.every(
     options.suspendEveryMs,
     () => suspend(cluster),
     new SeededRandom(options.seed ^ 0x51ee),
   );
-  strikeAtDecisions(cluster, options);
+  crashAtCriticalMoments(cluster, options);
   every(options.slowDiskEveryMs, () => {
-    slowDown(cluster, { random, syncMaxMs: options.syncMaxMs });
+    slowDownDisk(cluster, { random, syncMaxMs: options.syncMaxMs });
   });
 }
 
 /** Crashes nodes right after they vote, win an election or commit. */
-function strikeAtDecisions(cluster: Cluster, options: SimOptions): void {
+function crashAtCriticalMoments(cluster: Cluster, options: SimOptions): void {
   const random = cluster.random.fork();
-  cluster.afterDecision = (simNode, ready, committedBefore) => {
+  cluster.afterReady = (simNode, ready, committedBefore) => {
     const { host } = simNode;
     if (options.figure8 > 0 && random.chance(options.figure8)) {
-      strikeAsFigure8(cluster, { simNode, ready, committedBefore });
+      crashForFigure8(cluster, { simNode, ready, committedBefore });
     }
-    const isAwkward = ready.persist?.hardState !== undefined ||
+    const isCritical = ready.persist?.hardState !== undefined ||
       ready.sendNow.length > 0 && ready.events.length > 0;
-    if (!isAwkward || !random.chance(options.awkwardCrash)) return;
+    if (!isCritical || !random.chance(options.criticalCrashChance)) return;
     const delayMs = random.pick([0, 1, options.delayMaxMs]);
     const downMs = random.pick([1, 20, 300]);
     // Sometimes the power fails before any message is sent.
     if (random.chance(0.3)) cluster.network.mute(host.name);
     cluster.events.after(delayMs, () => {
       cluster.network.unmute(host.name);
-      if (cluster.isStormy) crashHost(cluster, { host, downMs });
+      if (cluster.isSafetyPhase) crashHost(cluster, { host, downMs });
     });
   };
 }
@@ -67,7 +67,7 @@ function strikeAtDecisions(cluster: Cluster, options: SimOptions): void {
  * it has written its first entry but before it sends anything, and a leader
  * that commits an entry of an earlier term crashes immediately.
  */
-function strikeAsFigure8(
+function crashForFigure8(
   cluster: Cluster,
   { simNode, ready, committedBefore }: {
     readonly simNode: SimNode;
@@ -76,7 +76,7 @@ function strikeAsFigure8(
   },
 ): void {
   const { host, node } = simNode;
-  if (!cluster.isStormy) return;
+  if (!cluster.isSafetyPhase) return;
   const { role, term } = node.raft.status;
   const isElected = ready.events.some((event) =>
     event.kind === "role_changed" && event.role === "leader"
@@ -89,17 +89,17 @@ function strikeAsFigure8(
   cluster.events.after(isOldCommit ? 0 : WRITTEN_MS, () => {
     cluster.network.unmute(host.name);
     const downMs = isOldCommit ? 1_500 : 700;
-    if (cluster.isStormy) crashHost(cluster, { host, downMs });
+    if (cluster.isSafetyPhase) crashHost(cluster, { host, downMs });
   });
 }
 
 /** Ends all faults and restarts all nodes, which begins the liveness phase. */
-export function calm(cluster: Cluster): void {
-  cluster.note("-- liveness phase: no more faults --");
-  cluster.network.calm();
-  for (const { host, drive } of cluster.nodes.values()) {
-    drive.syncMaxMs = 2;
-    makeRoom(cluster, host.name);
+export function stopFaults(cluster: Cluster): void {
+  cluster.addTrace("-- liveness phase: no more faults --");
+  cluster.network.stopFaults();
+  for (const { host, timing } of cluster.nodes.values()) {
+    timing.syncMaxMs = 2;
+    freeDiskSpace(cluster, host.name);
     host.resume();
     host.start();
   }
@@ -117,15 +117,15 @@ function crash(cluster: Cluster, random: SeededRandom): void {
 
 function crashHost(
   cluster: Cluster,
-  fate: { host: Host; downMs: number },
+  outage: { host: Host; downMs: number },
 ): void {
-  const { host, downMs } = fate;
+  const { host, downMs } = outage;
   if (!host.isUp) return;
-  cluster.did("crash", host.name);
+  cluster.recordEvent("crash", host.name);
   host.crash();
   cluster.events.after(downMs, () => {
     if (host.isUp) return;
-    cluster.did("restart", host.name);
+    cluster.recordEvent("restart", host.name);
     host.start();
   });
 }
@@ -142,32 +142,32 @@ function suspend(cluster: Cluster): void {
   cluster.suspend(host, () => random.between({ from: 100, to: 1_500 }));
 }
 
-function slowDown(
+function slowDownDisk(
   cluster: Cluster,
   options: { random: SeededRandom; syncMaxMs: number },
 ): void {
   const { random, syncMaxMs } = options;
-  const { host, drive } = pickNode(cluster, random);
-  cluster.did("slow_disk", host.name);
-  drive.syncMaxMs = SLOW_SYNC_MAX_MS;
+  const { host, timing } = pickNode(cluster, random);
+  cluster.recordEvent("slow_disk", host.name);
+  timing.syncMaxMs = SLOW_SYNC_MAX_MS;
   cluster.events.after(random.between({ from: 100, to: 1_500 }), () => {
-    drive.syncMaxMs = Math.min(drive.syncMaxMs, syncMaxMs);
+    timing.syncMaxMs = Math.min(timing.syncMaxMs, syncMaxMs);
   });
 }
 
-function fill(cluster: Cluster, random: SeededRandom): void {
+function fillDisk(cluster: Cluster, random: SeededRandom): void {
   const { host, node } = pickNode(cluster, random);
-  cluster.did("full_disk", host.name);
+  cluster.recordEvent("full_disk", host.name);
   node.isDiskFull = true;
   cluster.events.after(random.between({ from: 50, to: 900 }), () => {
-    makeRoom(cluster, host.name);
+    freeDiskSpace(cluster, host.name);
   });
 }
 
-function makeRoom(cluster: Cluster, name: string): void {
+function freeDiskSpace(cluster: Cluster, name: string): void {
   const { node, host } = cluster.nodes.get(name) ?? {};
   if (node === undefined || host === undefined || !node.isDiskFull) return;
-  cluster.note(`the disk of ${name} has free space again`);
+  cluster.addTrace(`the disk of ${name} has free space again`);
   node.isDiskFull = false;
   node.raft.writeRecovered(host.nowMs);
 }

@@ -15,13 +15,13 @@ import type { Machine, Process } from "../world/host.ts";
 
 /** Receives the output and the messages of all nodes. */
 export interface Observer {
-  decided(node: MemoryNode, ready: NodeReady): void;
-  sent(node: MemoryNode, message: Message): void;
-  received(node: MemoryNode, message: Message): void;
+  onReady(node: MemoryNode, ready: NodeReady): void;
+  onSend(node: MemoryNode, message: Message): void;
+  onReceive(node: MemoryNode, message: Message): void;
 }
 
 /** The timing of a node's disk and event loop. */
-export interface Drive {
+export interface NodeTiming {
   syncMaxMs: number;
   /**
    * Probability that the node accepts more input before it processes its Ready.
@@ -37,19 +37,19 @@ export class RaftProcess implements Process {
   readonly #machine: Machine;
   readonly #node: MemoryNode;
   readonly #observer: Observer;
-  readonly #drive: Drive;
+  readonly #timing: NodeTiming;
   #isSyncing = false;
 
   constructor(options: {
     machine: Machine;
     node: MemoryNode;
     observer: Observer;
-    drive: Drive;
+    timing: NodeTiming;
   }) {
     this.#machine = options.machine;
     this.#node = options.node;
     this.#observer = options.observer;
-    this.#drive = options.drive;
+    this.#timing = options.timing;
   }
 
   get nextWakeMs(): number {
@@ -59,29 +59,29 @@ export class RaftProcess implements Process {
   receive(bytes: Uint8Array): void {
     const message = decodeMessage(bytes, parseEntries);
     if (message === undefined) return;
-    this.#observer.received(this.#node, message);
+    this.#observer.onReceive(this.#node, message);
     this.#node.raft.step(message, this.#machine.nowMs());
-    if (!this.#machine.random.chance(this.#drive.batching)) {
-      return this.workOff();
+    if (!this.#machine.random.chance(this.#timing.batching)) {
+      return this.processReady();
     }
-    this.#machine.after(BATCH_MS, () => this.workOff());
+    this.#machine.after(BATCH_MS, () => this.processReady());
   }
 
   wake(): void {
     this.#node.raft.tick(this.#machine.nowMs());
-    this.workOff();
+    this.processReady();
   }
 
   /**
    * Processes all pending Readies and starts a sync if needed. Call it after
    * each input.
    */
-  workOff(): void {
+  processReady(): void {
     const node = this.#node;
     for (;;) {
       const taken = node.takeReady(this.#machine.nowMs());
       if (taken === undefined) break;
-      this.#observer.decided(node, taken.ready);
+      this.#observer.onReady(node, taken.ready);
       this.#send(taken.messages);
     }
     if (node.needsSync && !this.#isSyncing) this.#sync();
@@ -91,25 +91,25 @@ export class RaftProcess implements Process {
     this.#isSyncing = true;
     const sync = this.#node.startSync();
     const { random } = this.#machine;
-    const delayMs = random.between({ from: 0, to: this.#drive.syncMaxMs });
+    const delayMs = random.between({ from: 0, to: this.#timing.syncMaxMs });
     this.#machine.after(delayMs, () => {
       this.#isSyncing = false;
       const nowMs = this.#machine.nowMs();
       this.#send(this.#node.finishSync(sync, nowMs));
-      this.workOff();
+      this.processReady();
     });
   }
 
   #send(messages: readonly Message[]): void {
     for (const message of messages) {
-      this.#observer.sent(this.#node, message);
+      this.#observer.onSend(this.#node, message);
       this.#machine.send(message.to, toBytes(message));
     }
   }
 }
 
 function toBytes(message: Message): Uint8Array {
-  return joined(encodeParts(message));
+  return concatenate(encodeParts(message));
 }
 
 function encodeParts(message: Message): Uint8Array[] {
@@ -133,7 +133,7 @@ function encodeParts(message: Message): Uint8Array[] {
   return encodeMessage(message);
 }
 
-function joined(parts: readonly Uint8Array[]): Uint8Array {
+function concatenate(parts: readonly Uint8Array[]): Uint8Array {
   const [only] = parts;
   if (only !== undefined && parts.length === 1) return only;
   const size = parts.reduce((sum, part) => sum + part.length, 0);

@@ -3,20 +3,20 @@
 // test.
 
 /** The seeds, each with a description of its bug. */
-export const REGRESSIONS: readonly { seed: number; was: string }[] = [
+export const REGRESSIONS: readonly { seed: number; bug: string }[] = [
   {
     seed: 1,
-    was:
+    bug:
       "a leader that removed itself and then lost contact could not be reelected",
   },
   {
     seed: 93,
-    was:
+    bug:
       "replication stalled when a full window of appends was lost and the log was trimmed",
   },
   {
     seed: 1873,
-    was:
+    bug:
       "the checker attributed a response to an earlier pre-vote to a later one",
   },
 ];

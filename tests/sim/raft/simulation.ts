@@ -7,10 +7,10 @@ import { renderEntry } from "../../core/raft/support/render.ts";
 import { fail, Violation } from "../world/fail.ts";
 import type { Rules } from "./checker.ts";
 import { Cluster, type SimNode } from "./cluster.ts";
-import { calm, startNemesis } from "./nemesis.ts";
+import { startNemesis, stopFaults } from "./nemesis.ts";
 import { drawOptions, type SimOptions } from "../world/options.ts";
 import { Trace } from "../world/trace.ts";
-import { isReplaced, planWipes, type Replacement } from "../world/wipes.ts";
+import { isReplaced, type Replacement, scheduleWipes } from "../world/wipes.ts";
 import { Workload } from "./workload.ts";
 
 /** The outcome and statistics of a run. */
@@ -18,7 +18,7 @@ export interface SimResult {
   readonly options: SimOptions;
   /** The first invariant violation, if any. */
   readonly violation: Error | undefined;
-  readonly sights: ReadonlyMap<string, number>;
+  readonly coverage: ReadonlyMap<string, number>;
   readonly acknowledgedCount: number;
   readonly eventCount: number;
 }
@@ -31,11 +31,11 @@ export function simulate(
   setup: {
     trace?: Trace;
     /** Options that replace those generated from the seed. */
-    directed?: Partial<SimOptions>;
+    overrides?: Partial<SimOptions>;
     rules?: Rules;
   } = {},
 ): SimResult {
-  const options = { ...drawOptions(seed), ...setup.directed };
+  const options = { ...drawOptions(seed), ...setup.overrides };
   const trace = setup.trace ?? new Trace({ mode: "off" });
   const cluster = new Cluster({
     options,
@@ -46,8 +46,8 @@ export function simulate(
   cluster.workload = workload;
   let violation: Error | undefined;
   try {
-    planWipes(cluster, options, {
-      saw: (sight) => cluster.saw(sight),
+    scheduleWipes(cluster, options, {
+      countEvent: (eventName) => cluster.countEvent(eventName),
       replace: (ids) => replace(cluster, ids),
     });
     run(cluster, workload, options);
@@ -55,12 +55,12 @@ export function simulate(
     // A failed assertion inside Raft counts as a violation too.
     if (!(error instanceof Error)) throw error;
     violation = error;
-    cluster.note(`VIOLATION ${error.message}`);
+    cluster.addTrace(`VIOLATION ${error.message}`);
   }
   return {
     options,
     violation,
-    sights: cluster.sights,
+    coverage: cluster.coverage,
     acknowledgedCount: workload.acknowledged.length,
     eventCount: cluster.events.ordinal,
   };
@@ -77,14 +77,14 @@ function run(
   workload.start(options);
   watchLiveness(cluster, options);
   while (events.step(options.safetyMs));
-  cluster.isStormy = false;
-  calm(cluster);
+  cluster.isSafetyPhase = false;
+  stopFaults(cluster);
   const endMs = options.safetyMs + options.livenessMs;
   while (events.step(endMs - options.livenessMs / 2));
   const leader = findLeader(cluster);
   cluster.call(leader, (...at) => workload.propose(...at));
   while (events.step(endMs));
-  checkTogether(cluster);
+  checkConverged(cluster);
   checkAcknowledged(cluster, workload);
 }
 
@@ -95,7 +95,7 @@ function findLeader(cluster: Cluster): string {
   );
   const [leader] = leaders;
   if (leader === undefined || leaders.length > 1) {
-    const names = leaders.map(({ node }) => node.id).join(" ") || "nobody";
+    const names = leaders.map(({ node }) => node.id).join(" ") || "none";
     throw new Violation(`Convergence: expected one leader, found ${names}`);
   }
   return leader.node.id;
@@ -105,7 +105,7 @@ function findLeader(cluster: Cluster): string {
  * Checks that all members are voters and have the leader's entire log, durable
  * and committed.
  */
-function checkTogether(cluster: Cluster): void {
+function checkConverged(cluster: Cluster): void {
   const leader = cluster.nodes.get(findLeader(cluster))?.node;
   if (leader === undefined) return;
   const { lastIndex, commitIndex, configuration } = leader.raft.status;
@@ -117,10 +117,10 @@ function checkTogether(cluster: Cluster): void {
   for (const { id, role } of configuration.members) {
     const node = cluster.nodes.get(id)?.node;
     const status = node?.raft.status;
-    const has = `${status?.commitIndex} of ${status?.durableIndex}`;
-    if (has !== `${lastIndex} of ${lastIndex}`) {
+    const progress = `${status?.commitIndex} of ${status?.durableIndex}`;
+    if (progress !== `${lastIndex} of ${lastIndex}`) {
       throw new Violation(
-        `Convergence: ${id} has committed ${has}, not ${lastIndex}`,
+        `Convergence: ${id} has committed ${progress}, not ${lastIndex}`,
       );
     }
     if (role !== "voter") {
@@ -128,10 +128,10 @@ function checkTogether(cluster: Cluster): void {
     }
     for (const entry of node?.log.entries ?? []) {
       const committed = cluster.checker.committed[entry.index - 1];
-      const wanted = committed && renderEntry(committed);
-      if (renderEntry(entry) === wanted) continue;
+      const expected = committed && renderEntry(committed);
+      if (renderEntry(entry) === expected) continue;
       throw new Violation(
-        `Replicas: ${id} has ${renderEntry(entry)}, not ${wanted}`,
+        `Replicas: ${id} has ${renderEntry(entry)}, not ${expected}`,
       );
     }
   }
@@ -163,7 +163,7 @@ function replace(cluster: Cluster, ids: Replacement): void {
       raft.configuration.members.some((member) => member.id === id)
     );
   if (leaders(cluster).some(({ raft }) => isReplaced(raft.status, ids))) {
-    return cluster.saw("replacement");
+    return cluster.countEvent("replacement");
   }
   for (const { id: leaderId } of leaders(cluster)) {
     cluster.call(leaderId, ({ raft }, nowMs) => {
@@ -184,15 +184,15 @@ function leaders(cluster: Cluster) {
     .filter(({ raft }) => raft.status.role === "leader");
 }
 
-const LOOK_MS = 20;
+const POLL_MS = 20;
 /** Maximum duration of a sync on a healthy disk. */
-const SYNC_WELL_MS = 80;
+const HEALTHY_SYNC_MAX_MS = 80;
 
 /**
  * Maximum time without a leader, in election timeouts. This is 2 s with
  * production timing.
  */
-const TIMEOUTS_MAX = 4;
+const LEADERLESS_TIMEOUTS_MAX = 4;
 
 /**
  * Checks periodically that a healthy, connected majority elects a leader in
@@ -200,32 +200,32 @@ const TIMEOUTS_MAX = 4;
  * runs with a reliable network and a fixed membership.
  */
 function watchLiveness(cluster: Cluster, options: SimOptions): void {
-  if (!canBeJudged(options)) return;
-  const boundMs = TIMEOUTS_MAX * electionTimeoutMs(cluster);
+  if (!canCheckLiveness(options)) return;
+  const boundMs = LEADERLESS_TIMEOUTS_MAX * electionTimeoutMs(cluster);
   const since = new Map<string, number>();
-  const look = (): void => {
+  const poll = (): void => {
     const nowMs = cluster.events.nowMs;
     const groups = majorities([...cluster.nodes.values()])
-      .filter((group) => areTogether(cluster, group));
-    const isLed = groups.some((group) => group.some(leads));
-    const names = new Set(groups.map(nameOf));
+      .filter((group) => isConnected(cluster, group));
+    const hasLeader = groups.some((group) => group.some(isLeader));
+    const names = new Set(groups.map(formatGroup));
     for (const name of since.keys()) if (!names.has(name)) since.delete(name);
     for (const name of names) {
       const fromMs = since.get(name) ?? nowMs;
-      since.set(name, isLed ? nowMs : fromMs);
+      since.set(name, hasLeader ? nowMs : fromMs);
       if (nowMs - fromMs <= boundMs) continue;
       fail(`Liveness: ${name} had no leader for ${nowMs - fromMs} ms`);
     }
-    cluster.events.after(LOOK_MS, look);
+    cluster.events.after(POLL_MS, poll);
   };
-  cluster.events.after(LOOK_MS, look);
+  cluster.events.after(POLL_MS, poll);
 }
 
-function canBeJudged(options: SimOptions): boolean {
+function canCheckLiveness(options: SimOptions): boolean {
   return options.loss === 0 && options.reordering === 0 &&
     options.delayMaxMs <= 20 && options.clockSkew <= 0.01 &&
     options.changeEveryMs === Infinity && options.wipeAtMs === Infinity &&
-    options.awkwardCrash === 0 && options.slowDiskEveryMs === Infinity;
+    options.criticalCrashChance === 0 && options.slowDiskEveryMs === Infinity;
 }
 
 function electionTimeoutMs(cluster: Cluster): number {
@@ -249,25 +249,25 @@ function majorities(nodes: readonly SimNode[]): SimNode[][] {
 /**
  * Reports whether all nodes of `group` are healthy and can reach each other.
  */
-function areTogether(cluster: Cluster, group: readonly SimNode[]): boolean {
-  return group.every((one) =>
-    isWell(one) &&
+function isConnected(cluster: Cluster, group: readonly SimNode[]): boolean {
+  return group.every((member) =>
+    isHealthy(member) &&
     group.every((other) =>
-      one === other ||
-      cluster.network.isOpen({ from: one.node.id, to: other.node.id })
+      member === other ||
+      cluster.network.isOpen({ from: member.node.id, to: other.node.id })
     )
   );
 }
 
-function isWell({ host, node, drive }: SimNode): boolean {
+function isHealthy({ host, node, timing }: SimNode): boolean {
   return host.isUp && !host.isPaused && !node.isDiskFull &&
-    drive.syncMaxMs <= SYNC_WELL_MS;
+    timing.syncMaxMs <= HEALTHY_SYNC_MAX_MS;
 }
 
-function leads({ node }: SimNode): boolean {
+function isLeader({ node }: SimNode): boolean {
   return node.raft.status.role === "leader";
 }
 
-function nameOf(group: readonly SimNode[]): string {
+function formatGroup(group: readonly SimNode[]): string {
   return group.map(({ node }) => node.id).join("");
 }

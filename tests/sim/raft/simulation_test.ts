@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { REGRESSIONS } from "./regressions.ts";
-import { SIGHTS } from "./sights.ts";
+import { REQUIRED_EVENTS } from "./coverage.ts";
 import { simulate } from "./simulation.ts";
 import { NO_LOSS, PRODUCTION } from "../world/options.ts";
 import { Trace } from "../world/trace.ts";
@@ -14,21 +14,21 @@ const SEEDS = [...countTo(20), 24, 32];
 
 Deno.test("simulate() produces the same trace for the same seed", () => {
   for (const seed of [9, 1001]) {
-    const first = traceOf(seed);
+    const first = recordTrace(seed);
     assert.ok(first.length > 100, `the trace of seed ${seed} is too short`);
-    assert.equal(traceOf(seed).join("\n"), first.join("\n"));
+    assert.equal(recordTrace(seed).join("\n"), first.join("\n"));
   }
 });
 
 Deno.test("simulate() produces different traces for different seeds", () => {
-  assert.notEqual(traceOf(5).join("\n"), traceOf(6).join("\n"));
+  assert.notEqual(recordTrace(5).join("\n"), recordTrace(6).join("\n"));
 });
 
 Deno.test(`simulate() covers all required events in ${SEEDS.length} seeds without a violation`, () => {
-  const missing = new Set(SIGHTS);
+  const missing = new Set(REQUIRED_EVENTS);
   for (const seed of SEEDS) {
     const result = simulate(seed);
-    for (const sight of result.sights.keys()) missing.delete(sight);
+    for (const eventName of result.coverage.keys()) missing.delete(eventName);
     assert.equal(result.violation?.message, undefined, replayHint(seed));
   }
   assert.deepEqual([...missing], []);
@@ -36,8 +36,8 @@ Deno.test(`simulate() covers all required events in ${SEEDS.length} seeds withou
 
 Deno.test("simulate() shows that a connected majority elects a leader in bounded time", () => {
   for (let seed = 1; seed <= 20; seed++) {
-    for (const directed of [NO_LOSS, { ...PRODUCTION, ...NO_LOSS }]) {
-      const { violation } = simulate(seed, { directed });
+    for (const overrides of [NO_LOSS, { ...PRODUCTION, ...NO_LOSS }]) {
+      const { violation } = simulate(seed, { overrides });
       assert.equal(violation?.message, undefined, `seed ${seed}`);
     }
   }
@@ -45,13 +45,13 @@ Deno.test("simulate() shows that a connected majority elects a leader in bounded
 
 Deno.test("simulate() finds no violation with production timeouts and TCP links", () => {
   for (let seed = 1; seed <= 20; seed++) {
-    const { violation } = simulate(seed, { directed: PRODUCTION });
+    const { violation } = simulate(seed, { overrides: PRODUCTION });
     assert.equal(violation?.message, undefined, `seed ${seed}`);
   }
 });
 
-for (const { seed, was } of REGRESSIONS) {
-  Deno.test(`simulate() passes regression seed ${seed}: ${was}`, () => {
+for (const { seed, bug } of REGRESSIONS) {
+  Deno.test(`simulate() passes regression seed ${seed}: ${bug}`, () => {
     assert.equal(simulate(seed).violation?.message, undefined);
   });
 }
@@ -60,7 +60,7 @@ function countTo(count: number): number[] {
   return Array.from({ length: count }, (_, n) => n + 1);
 }
 
-function traceOf(seed: number): readonly string[] {
+function recordTrace(seed: number): readonly string[] {
   const trace = new Trace({ mode: "keep" });
   simulate(seed, { trace });
   return trace.lines;

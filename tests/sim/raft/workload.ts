@@ -37,10 +37,14 @@ export class Workload {
   /** Schedules requests until the safety phase ends. */
   start(options: SimOptions): void {
     const repeat = (meanMs: number, action: Action) =>
-      this.#cluster.every(meanMs, () => this.#onAny(action), this.#random);
-    repeat(options.proposeEveryMs, (...at) => this.propose(...at));
-    repeat(options.readEveryMs, (...at) => this.#read(...at));
-    repeat(options.changeEveryMs, (...at) => this.#change(...at));
+      this.#cluster.every(
+        meanMs,
+        () => this.#runOnRandomNode(action),
+        this.#random,
+      );
+    repeat(options.proposeEveryMs, (...args) => this.propose(...args));
+    repeat(options.readEveryMs, (...args) => this.#read(...args));
+    repeat(options.changeEveryMs, (...args) => this.#change(...args));
     repeat(options.transferEveryMs, (node, nowMs) => {
       const to = this.#random.pick([...this.#cluster.nodes.keys()]);
       node.raft.transferLeadership(to, nowMs);
@@ -61,14 +65,14 @@ export class Workload {
    * Acknowledges the proposals that `node` has committed, and discards those
    * that were overwritten.
    */
-  settle(node: MemoryNode): void {
+  resolveProposals(node: MemoryNode): void {
     const isOpen = (pending: Pending & { nodeId: string }): boolean => {
       if (pending.nodeId !== node.id) return true;
       if (pending.index > node.committedIndex) return true;
       const entry = node.log.entryAt(pending.index);
       if (entry?.term !== pending.term) return false;
       this.acknowledged.push(pending.text);
-      this.#cluster.saw("acknowledged");
+      this.#cluster.countEvent("acknowledged");
       return false;
     };
     this.#pending = this.#pending.filter(isOpen);
@@ -78,15 +82,17 @@ export class Workload {
    * Discards the pending proposals of a crashed node, whose clients get no
    * response.
    */
-  forget(nodeId: string): void {
-    this.#pending = this.#pending.filter((it) => it.nodeId !== nodeId);
+  dropProposals(nodeId: string): void {
+    this.#pending = this.#pending.filter((pending) =>
+      pending.nodeId !== nodeId
+    );
   }
 
   /**
    * Runs `action` on a random node, usually a leader. Other nodes must reject
    * it safely.
    */
-  #onAny(action: Action): void {
+  #runOnRandomNode(action: Action): void {
     const nodes = [...this.#cluster.nodes.values()].map(({ node }) => node);
     const leaders = nodes.filter(({ raft }) => raft.status.role === "leader");
     const choices = leaders.length > 0 && this.#random.chance(0.8)
@@ -98,9 +104,9 @@ export class Workload {
   #read(node: MemoryNode, nowMs: number): void {
     const context = ++this.#readCount;
     const isLeader = node.raft.status.role === "leader";
-    this.#cluster.checker.reads.began(context);
+    this.#cluster.checker.reads.recordStart(context);
     if (!node.raft.readIndex(context, nowMs).ok) return;
-    this.#cluster.saw(isLeader ? "quorum_read" : "follower_read");
+    this.#cluster.countEvent(isLeader ? "quorum_read" : "follower_read");
   }
 
   #change(node: MemoryNode, nowMs: number): void {
@@ -108,7 +114,7 @@ export class Workload {
     const result = node.raft.proposeConfigurationChange(change, nowMs);
     const id = change.kind === "add_learner" ? change.member.id : change.id;
     if (result.ok) {
-      this.#cluster.note(`${node.id} changes ${change.kind} ${id}`);
+      this.#cluster.addTrace(`${node.id} changes ${change.kind} ${id}`);
     }
   }
 
@@ -142,6 +148,6 @@ export class Workload {
     if (last < first) return;
     const index = this.#random.between({ from: first, to: last });
     node.compact(logIndex(index));
-    this.#cluster.note(`${node.id} trims its log up to ${index}`);
+    this.#cluster.addTrace(`${node.id} trims its log up to ${index}`);
   }
 }

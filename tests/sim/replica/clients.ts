@@ -11,16 +11,16 @@ import { fail } from "../world/fail.ts";
 import type { EventQueue } from "../world/event_queue.ts";
 import type { SeededRandom } from "../world/random.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
-import type { Truth } from "../world/truth.ts";
+import type { HistoryChecker } from "../world/history_checker.ts";
 
 const PRODUCER_COUNT = 3;
-const ANSWER_MAX_MS = 700;
+const RESPONSE_TIMEOUT_MS = 700;
 const PAUSE_MAX_MS = 40;
 /**
  * A replica may evict a producer once this many others have sent a request. See
  * the producer limits in replica_node.ts.
  */
-const OTHERS_MIN = 100;
+const EVICTION_PRODUCERS_MIN = 100;
 const LARGE_BYTES = [1 << 20, 3 << 20] as const;
 
 const utf8 = new TextEncoder();
@@ -30,33 +30,33 @@ export interface ServedNode {
   readonly id: string;
   readonly replica: Replica | undefined;
   /** Changes whenever the node starts or stops. */
-  readonly life: number;
+  readonly incarnation: number;
   /**
    * Returns the committed records that earlier calls have not returned, in
    * order.
    */
-  unread(): Iterable<{ offset: number; value: string }>;
+  readNewRecords(): Iterable<{ offset: number; value: string }>;
 }
 
 /** The parts of a simulated cluster that the workload uses. */
 export interface ServedCluster {
   readonly events: EventQueue;
-  readonly truth: Truth;
+  readonly history: HistoryChecker;
   readonly random: SeededRandom;
   readonly nodes: ReadonlyMap<string, ServedNode>;
-  readonly isStormy: boolean;
+  readonly isSafetyPhase: boolean;
   pickServer(random: SeededRandom): ServedNode | undefined;
   isReachable(node: ServedNode): boolean;
   every(meanMs: number, action: () => void): void;
-  saw(sight: string): void;
-  note(text: string): void;
-  broke(error: unknown): void;
+  countEvent(eventName: string): void;
+  addTrace(text: string): void;
+  reportViolation(error: unknown): void;
 }
 
 interface Request {
   readonly values: readonly string[];
   /** Size of a padding header that is added to each record. */
-  readonly ballastBytes?: number;
+  readonly paddingBytes?: number;
   /** The end of the acknowledged records when the request was first sent. */
   readonly floor: number;
   readonly producer?: {
@@ -74,7 +74,7 @@ interface Request {
  * The result of a produce request. "evicted" means that the replica no longer
  * knows the producer.
  */
-type Outcome = "accepted" | "refused" | "unknown" | "forgotten";
+type Outcome = "accepted" | "rejected" | "unknown" | "evicted";
 
 /** Runs the producers and readers of a simulation. */
 export class Clients {
@@ -83,7 +83,7 @@ export class Clients {
   /** Maximum delay between two requests of a producer. */
   readonly #pauseMaxMs: number;
   #plainCount = 0;
-  #onceCount = 0;
+  #oneShotCount = 0;
 
   constructor(cluster: ServedCluster, pauseMaxMs = PAUSE_MAX_MS) {
     this.#pauseMaxMs = pauseMaxMs;
@@ -92,11 +92,11 @@ export class Clients {
   }
 
   /** Starts all clients. They send new requests until the safety phase ends. */
-  start(rhythm: {
+  start(intervals: {
     proposeEveryMs: number;
     readEveryMs: number;
     /** Mean interval between records of several megabytes. */
-    largeEveryMs: number;
+    largeRecordEveryMs: number;
   }): void {
     for (let n = 1; n <= PRODUCER_COUNT; n++) {
       this.#produceNext({ id: BigInt(n), sequence: 1 });
@@ -105,49 +105,51 @@ export class Clients {
       cluster: this.#cluster,
       random: this.#random,
     };
-    cluster.every(rhythm.proposeEveryMs * 3, () => this.#producePlainly());
-    cluster.every(rhythm.proposeEveryMs, () => this.#produceOnce());
-    cluster.every(rhythm.largeEveryMs, () => {
-      cluster.saw("large_record");
+    cluster.every(intervals.proposeEveryMs * 3, () => this.#produceWithoutId());
+    cluster.every(intervals.proposeEveryMs, () => this.#produceOneShot());
+    cluster.every(intervals.largeRecordEveryMs, () => {
+      cluster.countEvent("large_record");
       const [from, to] = LARGE_BYTES;
-      this.#produceOnce(random.between({ from, to }));
+      this.#produceOneShot(random.between({ from, to }));
     });
-    cluster.every(rhythm.readEveryMs, () => this.#read());
-    cluster.every(rhythm.readEveryMs, () => {
+    cluster.every(intervals.readEveryMs, () => this.#read());
+    cluster.every(intervals.readEveryMs, () => {
       this.#observe(random.pick([...cluster.nodes.values()]));
     });
   }
 
   /** Reads the new records of a node and checks them against the history. */
   #observe(node: ServedNode): void {
-    const { truth } = this.#cluster;
+    const { history } = this.#cluster;
     if (!this.#cluster.isReachable(node)) return;
     // After data loss, other nodes may hold records that the voters lost, and
     // will discard them.
-    if (truth.hasLost && !isSureVoter(node)) return;
+    if (history.hasLostData && !isIntactVoter(node)) return;
     const { lowestOffset = 0, nextOffset: end = 0 } = node.replica ?? {};
-    truth.deletions.checkStart(lowestOffset, { end, node: node.id });
-    for (const record of node.unread()) truth.saw(record, node.id);
+    history.deletions.checkStart(lowestOffset, { end, node: node.id });
+    for (const record of node.readNewRecords()) {
+      history.recordRead(record, node.id);
+    }
   }
 
   #produceNext(producer: NonNullable<Request["producer"]>): void {
     const { id, sequence } = producer;
-    const others = this.#onceCount;
+    const others = this.#oneShotCount;
     const count = this.#random.between({ from: 1, to: 3 });
     const values = Array.from(
       { length: count },
       (_, n) => `p${id}-${sequence}/${n}`,
     );
-    const floor = this.#cluster.truth.acknowledgedEnd;
-    this.#try({ values, producer, floor }, (outcome) => {
+    const floor = this.#cluster.history.acknowledgedEnd;
+    this.#sendWithRetries({ values, producer, floor }, (outcome) => {
       const delayMs = this.#random.between({ from: 0, to: this.#pauseMaxMs });
       this.#cluster.events.after(delayMs, () => {
         // An evicted producer continues under a new ID, as the production
         // client does.
-        const next = outcome === "forgotten"
+        const next = outcome === "evicted"
           ? { id: id + 100n, sequence: 1 }
           : { id, sequence: sequence + 1, others };
-        if (this.#cluster.isStormy) this.#produceNext(next);
+        if (this.#cluster.isSafetyPhase) this.#produceNext(next);
       });
     });
   }
@@ -156,46 +158,46 @@ export class Clients {
    * Retries a request until it is accepted or its producer is evicted. Some
    * attempts are sent twice concurrently.
    */
-  #try(
+  #sendWithRetries(
     request: Request,
-    onEnd: (outcome: "accepted" | "forgotten") => void,
+    onEnd: (outcome: "accepted" | "evicted") => void,
   ): void {
     let isDone = false;
-    const again = (): void => {
+    const retry = (): void => {
       const delayMs = this.#random.between({ from: 1, to: this.#pauseMaxMs });
       this.#cluster.events.after(delayMs, () => {
         if (isDone) return;
         // The acknowledged end decreases only if all disks have lost data.
-        const { acknowledgedEnd } = this.#cluster.truth;
+        const { acknowledgedEnd } = this.#cluster.history;
         const floor = Math.min(request.floor, acknowledgedEnd);
-        this.#try({ ...request, floor }, onEnd);
+        this.#sendWithRetries({ ...request, floor }, onEnd);
       });
     };
     this.#send(request, (outcome) => {
       if (isDone) return;
-      isDone = outcome === "accepted" || outcome === "forgotten";
-      if (outcome === "accepted" || outcome === "forgotten") onEnd(outcome);
-      else again();
+      isDone = outcome === "accepted" || outcome === "evicted";
+      if (outcome === "accepted" || outcome === "evicted") onEnd(outcome);
+      else retry();
     });
     if (this.#random.chance(0.1)) this.#send(request, () => {});
   }
 
   /** Sends one request from a new producer, like an invocation of the CLI. */
-  #produceOnce(ballastBytes = 0): void {
-    const id = BigInt(1_000 + ++this.#onceCount);
+  #produceOneShot(paddingBytes = 0): void {
+    const id = BigInt(1_000 + ++this.#oneShotCount);
     const values = [`once-${id}`];
-    const floor = this.#cluster.truth.acknowledgedEnd;
+    const floor = this.#cluster.history.acknowledgedEnd;
     const producer = { id, sequence: 1 };
-    this.#send({ values, floor, producer, ballastBytes }, () => {});
+    this.#send({ values, floor, producer, paddingBytes }, () => {});
   }
 
   /** Sends one request without a producer ID, and never retries it. */
-  #producePlainly(): void {
+  #produceWithoutId(): void {
     const values = [`plain-${++this.#plainCount}`];
-    const floor = this.#cluster.truth.acknowledgedEnd;
+    const floor = this.#cluster.history.acknowledgedEnd;
     this.#send({ values, floor }, (outcome) => {
-      if (outcome !== "refused") return;
-      for (const value of values) this.#cluster.truth.refused(value);
+      if (outcome !== "rejected") return;
+      for (const value of values) this.#cluster.history.recordRejection(value);
     });
   }
 
@@ -211,46 +213,53 @@ export class Clients {
     const node = this.#cluster.pickServer(this.#random);
     const replica = node?.replica;
     if (node === undefined || replica === undefined) {
-      events.after(1, () => onOutcome("refused"));
+      events.after(1, () => onOutcome("rejected"));
       return;
     }
-    const { life } = node;
-    this.#cluster.truth.deletions.sent(request.values, request.ballastBytes);
-    let isOver = false;
+    const { incarnation } = node;
+    this.#cluster.history.deletions.recordProduce(
+      request.values,
+      request.paddingBytes,
+    );
+    let isFinished = false;
     const end = (outcome: Parameters<typeof onOutcome>[0]): void => {
-      if (isOver) return;
-      isOver = true;
+      if (isFinished) return;
+      isFinished = true;
       onOutcome(outcome);
     };
-    replica.propose(proposalOf(request)).then((accepted) => {
-      if (life !== node.life) return;
+    replica.propose(toProposal(request)).then((accepted) => {
+      if (incarnation !== node.incarnation) return;
       this.#acknowledge(node, request, accepted);
       end("accepted");
     }, (error) => {
-      if (life !== node.life) return;
+      if (incarnation !== node.incarnation) return;
       const code = isProglogError(error) ? error.code : "assertion";
-      this.#cluster.note(`${node.id} rejects ${request.values[0]}: ${code}`);
-      end(this.#judge(error, request));
-    }).catch((error) => this.#cluster.broke(error));
-    events.after(ANSWER_MAX_MS, () => end("unknown"));
+      this.#cluster.addTrace(
+        `${node.id} rejects ${request.values[0]}: ${code}`,
+      );
+      end(this.#classifyError(error, request));
+    }).catch((error) => this.#cluster.reportViolation(error));
+    events.after(RESPONSE_TIMEOUT_MS, () => end("unknown"));
   }
 
   /**
    * Returns the outcome for an error. Fails if a valid sequence number was
    * rejected.
    */
-  #judge(error: unknown, { producer }: Request): Outcome {
+  #classifyError(error: unknown, { producer }: Request): Outcome {
     if (!isProglogError(error)) throw error;
-    this.#cluster.saw(`refused_${error.code}`);
-    const others = this.#onceCount - (producer?.others ?? this.#onceCount);
-    const isForgotten = others >= OTHERS_MIN || this.#cluster.truth.hasLost;
-    if (error.code === "out_of_order" && isForgotten) {
-      return "forgotten";
+    this.#cluster.countEvent(`refused_${error.code}`);
+    const others = this.#oneShotCount -
+      (producer?.others ?? this.#oneShotCount);
+    const isEvicted = others >= EVICTION_PRODUCERS_MIN ||
+      this.#cluster.history.hasLostData;
+    if (error.code === "out_of_order" && isEvicted) {
+      return "evicted";
     }
     if (error.code === "out_of_order" || error.code === "already_exists") {
       fail(`Producers: ${error.message}`);
     }
-    return error.code === "unavailable" ? "unknown" : "refused";
+    return error.code === "unavailable" ? "unknown" : "rejected";
   }
 
   #acknowledge(
@@ -259,11 +268,11 @@ export class Clients {
     accepted: Accepted,
   ): void {
     const { values, floor } = request;
-    const { truth } = this.#cluster;
-    this.#cluster.note(
+    const { history } = this.#cluster;
+    this.#cluster.addTrace(
       `${node.id} acknowledges ${values[0]} at ${accepted.offset}`,
     );
-    truth.acknowledgedAll(values, accepted, floor);
+    history.recordAcknowledgement(values, accepted, floor);
     this.#observe(node);
   }
 
@@ -275,27 +284,27 @@ export class Clients {
     const node = this.#cluster.pickServer(this.#random);
     const replica = node?.replica;
     if (node === undefined || replica === undefined) return;
-    const { life } = node;
+    const { incarnation } = node;
     const freshness = this.#random.pick(["leader", "linearizable"] as const);
-    const floor = this.#cluster.truth.knownEnd;
+    const floor = this.#cluster.history.knownEnd;
     replica.readBarrier(freshness).then(() => {
-      if (life !== node.life) return;
-      this.#cluster.saw(`read_${freshness}`);
+      if (incarnation !== node.incarnation) return;
+      this.#cluster.countEvent(`read_${freshness}`);
       this.#observe(node);
       const { nextOffset } = replica;
       if (nextOffset >= floor) return;
       fail(
         `Stale read: the log ends at ${nextOffset} on ${node.id}, expected at least ${floor}`,
       );
-    }, () => this.#cluster.saw("read_refused"))
-      .catch((error) => this.#cluster.broke(error));
+    }, () => this.#cluster.countEvent("read_refused"))
+      .catch((error) => this.#cluster.reportViolation(error));
   }
 }
 
-function proposalOf({ values, producer, ballastBytes = 0 }: Request) {
-  const headers = ballastBytes === 0
+function toProposal({ values, producer, paddingBytes = 0 }: Request) {
+  const headers = paddingBytes === 0
     ? []
-    : [{ name: "ballast", value: new Uint8Array(ballastBytes) }];
+    : [{ name: "padding", value: new Uint8Array(paddingBytes) }];
   const records = encodeRecords(
     values.map((value) => ({ value: utf8.encode(value), headers })),
   );
@@ -307,7 +316,7 @@ function proposalOf({ values, producer, ballastBytes = 0 }: Request) {
  * Reports whether a node is a voter that has lost no entries, so that its
  * committed records are final.
  */
-function isSureVoter({ id, replica }: ServedNode): boolean {
+function isIntactVoter({ id, replica }: ServedNode): boolean {
   const status = replica?.status();
   return status?.memory === "whole" &&
     voterIds(status.configuration).includes(id);

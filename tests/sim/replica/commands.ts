@@ -11,22 +11,22 @@ import type { SectionDefinition } from "../../../core/cluster/replicated_state.t
 import { isProglogError, outcomeOf } from "../../../core/errors.ts";
 import { byteWindow } from "../../../core/bytes.ts";
 import {
-  REFUSED,
   REGISTER,
   registerSection,
+  REJECTED,
 } from "../../support/register_section.ts";
 import { fail } from "../world/fail.ts";
 import type { SeededRandom } from "../world/random.ts";
 import type { ReplicaNode } from "./replica_node.ts";
 
 /** The parts of a simulated cluster that the workload uses. */
-export interface CommandedCluster {
+export interface CommandCluster {
   readonly random: SeededRandom;
-  readonly isStormy: boolean;
+  readonly isSafetyPhase: boolean;
   pickServer(random: SeededRandom): ReplicaNode | undefined;
   every(meanMs: number, action: () => void): void;
-  saw(sight: string): void;
-  broke(error: unknown): void;
+  countEvent(eventName: string): void;
+  reportViolation(error: unknown): void;
 }
 
 /** Sends commands to a test section and checks their execution order. */
@@ -34,24 +34,24 @@ export class Commands {
   /** The section that every replica must register. */
   readonly section: SectionDefinition;
   /** Command IDs by position. */
-  readonly #places = new Map<number, string>();
+  readonly #commandsByPosition = new Map<number, string>();
   /** Positions by command ID. */
-  readonly #executed = new Map<string, number>();
+  readonly #positions = new Map<string, number>();
   /**
    * Commands that were rejected with a definite error, and must never be
    * executed.
    */
-  readonly #refused = new Set<string>();
+  readonly #rejected = new Set<string>();
   #sentCount = 0;
   /** The highest position that a response has reported. */
-  #answeredEnd = 0;
+  #respondedEnd = 0;
 
-  constructor(broke: (error: unknown) => void) {
-    this.section = registerSection((command, nth) => {
+  constructor(reportViolation: (error: unknown) => void) {
+    this.section = registerSection((command, position) => {
       try {
-        this.#place(nameOf(command), nth);
+        this.#recordPosition(parseCommandId(command), position);
       } catch (error) {
-        broke(error);
+        reportViolation(error);
       }
     });
   }
@@ -59,62 +59,69 @@ export class Commands {
   /**
    * Sends commands at a mean interval of `everyMs` until the safety phase ends.
    */
-  start(cluster: CommandedCluster, everyMs: number): void {
+  start(cluster: CommandCluster, everyMs: number): void {
     const random = cluster.random.fork();
     cluster.every(everyMs, () => this.#send(cluster, random));
   }
 
-  #send(cluster: CommandedCluster, random: SeededRandom): void {
+  #send(cluster: CommandCluster, random: SeededRandom): void {
     const node = cluster.pickServer(random);
     const replica = node?.replica;
     if (node === undefined || replica === undefined) return;
-    const { life } = node;
+    const { incarnation } = node;
     const { bytes, view } = byteWindow(new Uint8Array(5));
-    bytes[0] = random.chance(0.1) ? REFUSED : 1;
+    bytes[0] = random.chance(0.1) ? REJECTED : 1;
     view.setUint32(1, ++this.#sentCount);
-    const floor = this.#answeredEnd;
+    const floor = this.#respondedEnd;
     replica.execute({ section: REGISTER, bytes }).then((result) => {
-      if (life !== node.life) return;
-      cluster.saw(result.ok ? "command_done" : "command_refused");
-      if (result.ok !== (bytes[0] !== REFUSED)) fail("Commands: wrong result");
-      if (result.ok) this.#answered(nameOf(bytes), result.response, floor);
+      if (incarnation !== node.incarnation) return;
+      cluster.countEvent(result.ok ? "command_done" : "command_refused");
+      if (result.ok !== (bytes[0] !== REJECTED)) fail("Commands: wrong result");
+      if (result.ok) {
+        this.#checkResponse(parseCommandId(bytes), result.response, floor);
+      }
     }, (error) => {
-      if (life !== node.life) return;
+      if (incarnation !== node.incarnation) return;
       if (!isProglogError(error)) throw error;
-      cluster.saw(`command_${outcomeOf(error)}`);
-      if (outcomeOf(error) === "not_done") this.#refuse(nameOf(bytes));
-    }).catch((error) => cluster.broke(error));
+      cluster.countEvent(`command_${outcomeOf(error)}`);
+      if (outcomeOf(error) === "not_done") {
+        this.#recordRejection(parseCommandId(bytes));
+      }
+    }).catch((error) => cluster.reportViolation(error));
   }
 
-  #answered(name: string, answer: Uint8Array, floor: number): void {
-    const nth = byteWindow(answer).view.getUint32(0);
-    this.#place(name, nth);
-    if (nth <= floor) {
-      fail(`Commands: ${name} is at ${nth}, not after ${floor}`);
+  #checkResponse(commandId: string, response: Uint8Array, floor: number): void {
+    const position = byteWindow(response).view.getUint32(0);
+    this.#recordPosition(commandId, position);
+    if (position <= floor) {
+      fail(`Commands: ${commandId} is at ${position}, not after ${floor}`);
     }
-    this.#answeredEnd = Math.max(this.#answeredEnd, nth);
+    this.#respondedEnd = Math.max(this.#respondedEnd, position);
   }
 
-  #refuse(name: string): void {
-    this.#refused.add(name);
-    if (this.#executed.has(name)) {
-      fail(`Commands: ${name} was rejected but executed`);
+  #recordRejection(commandId: string): void {
+    this.#rejected.add(commandId);
+    if (this.#positions.has(commandId)) {
+      fail(`Commands: ${commandId} was rejected but executed`);
     }
   }
 
-  #place(name: string, nth: number): void {
-    const known = this.#places.get(nth) ?? name;
-    const place = this.#executed.get(name) ?? nth;
-    if (known !== name || place !== nth || this.#refused.has(name)) {
+  #recordPosition(commandId: string, position: number): void {
+    const known = this.#commandsByPosition.get(position) ?? commandId;
+    const knownPosition = this.#positions.get(commandId) ?? position;
+    if (
+      known !== commandId || knownPosition !== position ||
+      this.#rejected.has(commandId)
+    ) {
       fail(
-        `Commands: ${name} is at positions ${nth} and ${place}, and ${nth} holds ${known}`,
+        `Commands: ${commandId} is at positions ${position} and ${knownPosition}, and ${position} holds ${known}`,
       );
     }
-    this.#places.set(nth, name);
-    this.#executed.set(name, nth);
+    this.#commandsByPosition.set(position, commandId);
+    this.#positions.set(commandId, position);
   }
 }
 
-function nameOf(command: Uint8Array): string {
+function parseCommandId(command: Uint8Array): string {
   return String(byteWindow(command).view.getUint32(1));
 }

@@ -4,7 +4,7 @@
  * those records, and the node must recover them.
  */
 import { deleteLocally } from "../../support/local_deletion.ts";
-import type { Wear } from "../world/wear.ts";
+import type { LocalFaults } from "../world/local_faults.ts";
 import type { ReplicaCluster } from "./replica_cluster.ts";
 import { DIRECTORY, type ReplicaNode } from "./replica_node.ts";
 
@@ -18,13 +18,16 @@ const DRAIN_MS = 2_500;
 /**
  * Schedules local deletions if the run's data loss mode is "deleted_locally".
  */
-export function planLocalDeletions(cluster: ReplicaCluster, wear: Wear): void {
-  if (wear.forgetting !== "deleted_locally") return;
+export function scheduleLocalDeletions(
+  cluster: ReplicaCluster,
+  localFaults: LocalFaults,
+): void {
+  if (localFaults.dataLoss !== "deleted_locally") return;
   const random = cluster.random.fork();
   // The node with the smallest segments is the first to seal one.
   const [node] = [...cluster.nodes.values()]
-    .filter(({ founders }) => founders.length > 0)
-    .toSorted((one, other) => one.segmentBytesMax - other.segmentBytesMax);
+    .filter(({ initialVoters }) => initialVoters.length > 0)
+    .toSorted((left, other) => left.segmentBytesMax - other.segmentBytesMax);
   if (node === undefined) return;
   const host = cluster.hosts.get(node.id);
   cluster.every(EVERY_MS, () => {
@@ -40,23 +43,23 @@ export function planLocalDeletions(cluster: ReplicaCluster, wear: Wear): void {
       pick: (lastIndexes) => random.pick(lastIndexes),
       sections: node.sectionOptions,
     });
-    cluster.hold(
+    cluster.awaitRealIo(
       deleting.then((isDeleted) => {
-        if (isDeleted) cluster.did("local_deletion", node.id);
+        if (isDeleted) cluster.recordEvent("local_deletion", node.id);
         host.start();
         if (!isDeleted || random.chance(0.3)) return;
         // It can only win an election once it has caught up.
         const delayMs = random.between({ from: 0, to: 120 });
         cluster.events.after(delayMs, () => drainOthers(cluster, node));
-      }).catch((error) => cluster.broke(error)),
+      }).catch((error) => cluster.reportViolation(error)),
     );
   });
   cluster.every(EVERY_MS / 10, () => {
     if (node.replica?.stats.gap === undefined) return;
-    cluster.saw("missing_records");
+    cluster.countEvent("missing_records");
     if (!node.replica.isLeader) return;
-    cluster.saw("leader_with_missing_records");
-    const before = random.below(Math.ceil(cluster.truth.knownEnd / 2) + 1);
+    cluster.countEvent("leader_with_missing_records");
+    const before = random.below(Math.ceil(cluster.history.knownEnd / 2) + 1);
     if (random.chance(0.2)) cluster.trimBefore(node, before);
   });
 }
@@ -66,15 +69,15 @@ export function planLocalDeletions(cluster: ReplicaCluster, wear: Wear): void {
  */
 function drainOthers(cluster: ReplicaCluster, node: ReplicaNode): void {
   const everyone = new Set(cluster.nodes.keys());
-  const ended = () => cluster.saw("drain_ended");
+  const onError = () => cluster.countEvent("drain_ended");
   for (const other of cluster.nodes.values()) {
     const { id, replica } = other;
     if (id === node.id || replica === undefined) continue;
     if (replica.isLeader) cluster.pause(cluster.hosts.get(id), () => DRAIN_MS);
-    else replica.transferBeforeStop(everyone).catch(ended);
+    else replica.transferBeforeStop(everyone).catch(onError);
     cluster.events.after(DRAIN_MS, () => {
       // A call would revive the replica of a process that has crashed.
-      if (other.replica === replica) replica.resumeCampaigning().catch(ended);
+      if (other.replica === replica) replica.resumeCampaigning().catch(onError);
     });
   }
 }

@@ -3,7 +3,7 @@
  * on faulty disks. See ../world/command.ts for the flags.
  */
 import { runCommand } from "../world/command.ts";
-import { drawRun } from "../world/wear.ts";
+import { drawRun } from "../world/local_faults.ts";
 import { REPLICA_REGRESSIONS } from "./regressions.ts";
 import { simulateReplicas } from "./replica_simulation.ts";
 

@@ -5,19 +5,19 @@
  */
 import type { MemoryDisk } from "../../support/memory_disk.ts";
 import type { SeededRandom } from "../world/random.ts";
-import type { Wear } from "../world/wear.ts";
+import type { LocalFaults } from "../world/local_faults.ts";
 import type { ReplicaCluster } from "./replica_cluster.ts";
 import type { ReplicaNode } from "./replica_node.ts";
 
 const EVERY_MS = 250;
-const LOOK_MS = 1;
+const POLL_MS = 1;
 
 /** Schedules the fault if the run's data loss mode is "older_copy". */
-export function planOlderCopies(
+export function scheduleOlderCopies(
   cluster: ReplicaCluster,
-  { forgetting }: Wear,
+  { dataLoss }: LocalFaults,
 ): void {
-  if (forgetting !== "since_a_copy") return;
+  if (dataLoss !== "older_copy") return;
   const copies = new OlderCopies(cluster);
   cluster.every(EVERY_MS, () => copies.next());
 }
@@ -41,8 +41,8 @@ class OlderCopies {
       return;
     }
     const node = nodes.get(this.#copy.id);
-    if (node === undefined || !this.#isQuiet(node)) return;
-    this.#putBack(node, this.#copy.disk);
+    if (node === undefined || !this.#canRestore(node)) return;
+    this.#restoreDisk(node, this.#copy.disk);
     this.#copy = undefined;
   }
 
@@ -52,15 +52,17 @@ class OlderCopies {
    * leader must know that `node` has every committed entry, or the loss would
    * be undetectable.
    */
-  #isQuiet(node: ReplicaNode): boolean {
+  #canRestore(node: ReplicaNode): boolean {
     const cluster = this.#cluster;
     const all = [...cluster.nodes.values()];
     const leaders = new Set(
       all.map(({ replica }) => replica?.leadership.leaderId),
     );
     const [leader] = leaders;
-    const hasRoom = all.every(({ disk }) => disk.capacityBytes === Infinity);
-    return hasRoom && all.every((it) => cluster.isReachable(it)) &&
+    const hasFreeSpace = all.every(({ disk }) =>
+      disk.capacityBytes === Infinity
+    );
+    return hasFreeSpace && all.every((other) => cluster.isReachable(other)) &&
       leaders.size === 1 && leader !== undefined && leader !== node.id &&
       this.#knowsProgress(leader, node);
   }
@@ -73,24 +75,25 @@ class OlderCopies {
       follower.matchIndex >= Math.max(1, status.commitIndex);
   }
 
-  #putBack(node: ReplicaNode, disk: MemoryDisk): void {
+  #restoreDisk(node: ReplicaNode, disk: MemoryDisk): void {
     const cluster = this.#cluster;
     const host = cluster.hosts.get(node.id);
     host?.crash();
-    node.putBack(disk);
-    cluster.did("older_copy", node.id);
+    node.restoreDisk(disk);
+    cluster.recordEvent("older_copy", node.id);
     cluster.network.heal();
-    cluster.isSpared = true;
+    cluster.areFaultsSuspended = true;
     host?.start();
-    this.#waitFor(node);
+    this.#waitForLeader(node);
   }
 
   /** Keeps other faults suspended until `node` has heard from a leader. */
-  #waitFor(node: ReplicaNode): void {
+  #waitForLeader(node: ReplicaNode): void {
     const cluster = this.#cluster;
-    cluster.isSpared = node.replica?.leadership.leaderId === undefined;
-    if (cluster.isSpared) {
-      cluster.events.after(LOOK_MS, () => this.#waitFor(node));
+    cluster.areFaultsSuspended =
+      node.replica?.leadership.leaderId === undefined;
+    if (cluster.areFaultsSuspended) {
+      cluster.events.after(POLL_MS, () => this.#waitForLeader(node));
     }
   }
 }

@@ -10,7 +10,7 @@ import type { SeededRandom } from "../world/random.ts";
 import type { ServedCluster } from "./clients.ts";
 
 const PRODUCER = 77n;
-const ANSWER_MAX_MS = 700;
+const RESPONSE_TIMEOUT_MS = 700;
 const PAUSE_MAX_MS = 40;
 
 const utf8 = new TextEncoder();
@@ -18,22 +18,22 @@ const utf8 = new TextEncoder();
 /** A producer that keeps several requests in flight. */
 export class Pipeline {
   readonly #cluster: ServedCluster;
-  readonly #width: number;
+  readonly #depth: number;
   readonly #random: SeededRandom | undefined;
   /**
    * The unacknowledged sequence numbers, in order. Each maps to the end of the
    * acknowledged records when it was first sent.
    */
-  readonly #open = new Map<number, number>();
+  readonly #inFlight = new Map<number, number>();
   #nextSequence = 1;
   /** The offset of each accepted sequence number. */
   readonly #offsets = new Map<number, number>();
 
   /** `depth` is the number of requests in flight; 0 disables the producer. */
-  constructor(cluster: ServedCluster, width: number) {
+  constructor(cluster: ServedCluster, depth: number) {
     this.#cluster = cluster;
-    this.#width = width;
-    this.#random = width > 0 ? cluster.random.fork() : undefined;
+    this.#depth = depth;
+    this.#random = depth > 0 ? cluster.random.fork() : undefined;
   }
 
   /** Starts producing. New requests are added until the safety phase ends. */
@@ -43,42 +43,49 @@ export class Pipeline {
 
   #burst(random: SeededRandom): void {
     const cluster = this.#cluster;
-    const again = () => {
+    const scheduleNext = () => {
       const delayMs = random.between({ from: 1, to: PAUSE_MAX_MS });
       cluster.events.after(delayMs, () => this.#burst(random));
     };
-    while (cluster.isStormy && this.#open.size < this.#width) {
-      this.#open.set(this.#nextSequence++, cluster.truth.acknowledgedEnd);
+    while (cluster.isSafetyPhase && this.#inFlight.size < this.#depth) {
+      this.#inFlight.set(this.#nextSequence++, cluster.history.acknowledgedEnd);
     }
-    if (this.#open.size === 0) return;
+    if (this.#inFlight.size === 0) return;
     const node = cluster.pickServer(random);
-    if (node?.replica === undefined) return again();
-    const { replica, life } = node;
-    const sent = [...this.#open];
-    cluster.truth.deletions.sent(sent.map(([sequence]) => valueOf(sequence)));
-    const answers = sent.map(([sequence, floor]) =>
-      replica.propose({ ...requestOf(sequence), count: 1 }).then(
-        (accepted) => {
-          if (life !== node.life) return;
-          cluster.truth.acknowledgedAll([valueOf(sequence)], accepted, floor);
-          this.#accepted(sequence, accepted.offset);
-        },
-        (error) => this.#refused({ error, isFirst: sequence === sent[0]?.[0] }),
-      ).catch((error) => cluster.broke(error))
+    if (node?.replica === undefined) return scheduleNext();
+    const { replica, incarnation } = node;
+    const sent = [...this.#inFlight];
+    cluster.history.deletions.recordProduce(
+      sent.map(([sequence]) => toValue(sequence)),
     );
-    let isOver = false;
+    const responses = sent.map(([sequence, floor]) =>
+      replica.propose({ ...toRequest(sequence), count: 1 }).then(
+        (accepted) => {
+          if (incarnation !== node.incarnation) return;
+          cluster.history.recordAcknowledgement(
+            [toValue(sequence)],
+            accepted,
+            floor,
+          );
+          this.#checkAccepted(sequence, accepted.offset);
+        },
+        (error) =>
+          this.#checkRejected({ error, isFirst: sequence === sent[0]?.[0] }),
+      ).catch((error) => cluster.reportViolation(error))
+    );
+    let isFinished = false;
     const end = () => {
-      if (isOver) return;
-      isOver = true;
-      again();
+      if (isFinished) return;
+      isFinished = true;
+      scheduleNext();
     };
-    Promise.all(answers).then(end);
-    cluster.events.after(ANSWER_MAX_MS, end);
+    Promise.all(responses).then(end);
+    cluster.events.after(RESPONSE_TIMEOUT_MS, end);
   }
 
-  #accepted(sequence: number, offset: number): void {
-    this.#cluster.saw("pipelined");
-    this.#open.delete(sequence);
+  #checkAccepted(sequence: number, offset: number): void {
+    this.#cluster.countEvent("pipelined");
+    this.#inFlight.delete(sequence);
     this.#offsets.set(sequence, offset);
     const before = this.#offsets.get(sequence - 1) ?? -1;
     const after = this.#offsets.get(sequence + 1) ?? Infinity;
@@ -92,7 +99,9 @@ export class Pipeline {
    * Checks a rejection. Only a request that follows another rejected one may be
    * out of order.
    */
-  #refused({ error, isFirst }: { error: unknown; isFirst: boolean }): void {
+  #checkRejected(
+    { error, isFirst }: { error: unknown; isFirst: boolean },
+  ): void {
     if (!isProglogError(error)) throw error;
     if (isFirst && error.code === "out_of_order") {
       fail(`Pipeline: ${error.message}`);
@@ -100,13 +109,13 @@ export class Pipeline {
   }
 }
 
-function valueOf(sequence: number): string {
+function toValue(sequence: number): string {
   return `pipelined-${sequence}`;
 }
 
-function requestOf(sequence: number) {
+function toRequest(sequence: number) {
   return {
-    records: encodeRecords([{ value: utf8.encode(valueOf(sequence)) }]),
+    records: encodeRecords([{ value: utf8.encode(toValue(sequence)) }]),
     producer: { id: PRODUCER, sequence },
   };
 }

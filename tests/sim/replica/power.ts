@@ -11,7 +11,7 @@ import { isProglogError } from "../../../core/errors.ts";
 import { voterIds } from "../../../core/raft/configuration.ts";
 import type { SeededRandom } from "../world/random.ts";
 import type { SimOptions } from "../world/options.ts";
-import type { Wear } from "../world/wear.ts";
+import type { LocalFaults } from "../world/local_faults.ts";
 import { replace } from "./replacement.ts";
 import type { ReplicaCluster } from "./replica_cluster.ts";
 import type { ReplicaNode } from "./replica_node.ts";
@@ -19,34 +19,34 @@ import type { ReplicaNode } from "./replica_node.ts";
 const BLACKOUT_EVERY_MS = 1_000;
 const LOSS_EVERY_MS = 400;
 /** How long followers lag before the power loss; shorter than an election. */
-const LATE_MS = 60;
+const LAG_MS = 60;
 /**
  * How long the leader is isolated after the power loss; longer than an
  * election.
  */
-const CUT_MS = 700;
+const ISOLATION_MS = 700;
 const DOWN_MAX_MS = 300;
-const LOOK_MS = 20;
+const POLL_MS = 20;
 /** Allowance for slow clocks in the bound on data loss. */
-const SLOWNESS = 1.2;
+const CLOCK_MARGIN = 1.2;
 /** Allowance for syncs that wait for earlier ones. */
 const SYNCS_IN_A_ROW = 4;
 /** With fewer voters, one node may hold the only copy of a record. */
 const SAFE_VOTERS_MIN = 3;
 
 /** Schedules power losses if the run's data loss mode calls for them. */
-export function planPower(
+export function schedulePowerLosses(
   cluster: ReplicaCluster,
   options: SimOptions,
-  wear: Wear,
+  localFaults: LocalFaults,
 ): void {
-  if (!wear.forgetting.startsWith("unsynced")) return;
-  new Power(cluster, options, wear).start();
+  if (!localFaults.dataLoss.startsWith("unsynced")) return;
+  new PowerNemesis(cluster, options, localFaults).start();
 }
 
-class Power {
+class PowerNemesis {
   readonly #cluster: ReplicaCluster;
-  readonly #wear: Wear;
+  readonly #localFaults: LocalFaults;
   readonly #random: SeededRandom;
   readonly #syncMaxMs: number;
   /** Periodic samples of the end of the acknowledged records. */
@@ -54,39 +54,43 @@ class Power {
   /**
    * Whether a power loss is scheduled. Only one node may lose power at a time.
    */
-  #isUnderWay = false;
+  #isLossPending = false;
 
-  constructor(cluster: ReplicaCluster, options: SimOptions, wear: Wear) {
+  constructor(
+    cluster: ReplicaCluster,
+    options: SimOptions,
+    localFaults: LocalFaults,
+  ) {
     this.#cluster = cluster;
-    this.#wear = wear;
+    this.#localFaults = localFaults;
     this.#random = cluster.random.fork();
     this.#syncMaxMs = options.syncMaxMs;
   }
 
   start(): void {
     const cluster = this.#cluster;
-    switch (this.#wear.forgetting) {
-      case "unsynced_of_one":
-        return cluster.every(LOSS_EVERY_MS, () => this.#loss());
-      case "unsynced_of_all":
-        this.#look();
-        cluster.onCorrupt = (node, cause) => this.#startOver(node, cause);
+    switch (this.#localFaults.dataLoss) {
+      case "unsynced_on_one":
+        return cluster.every(LOSS_EVERY_MS, () => this.#failOneVoter());
+      case "unsynced_on_all":
+        this.#sample();
+        cluster.onCorrupt = (node, cause) => this.#replaceDiverged(node, cause);
         return cluster.every(BLACKOUT_EVERY_MS, () => this.#blackout());
     }
   }
 
-  #look(): void {
-    const { events, truth, isStormy } = this.#cluster;
-    this.#ends.push({ atMs: events.nowMs, end: truth.acknowledgedEnd });
-    if (isStormy) events.after(LOOK_MS, () => this.#look());
+  #sample(): void {
+    const { events, history, isSafetyPhase } = this.#cluster;
+    this.#ends.push({ atMs: events.nowMs, end: history.acknowledgedEnd });
+    if (isSafetyPhase) events.after(POLL_MS, () => this.#sample());
   }
 
   /**
    * Cuts the power of one voter, provided that all others are up and have lost
    * no entries.
    */
-  #loss(): void {
-    if (this.#isUnderWay) return;
+  #failOneVoter(): void {
+    if (this.#isLossPending) return;
     const { nodes } = this.#cluster;
     const leader = [...nodes.values()].find(({ replica }) => replica?.isLeader);
     if (leader?.replica === undefined) return;
@@ -98,9 +102,9 @@ class Power {
       nodes.get(other)?.replica?.status().memory === "whole"
     );
     if (!isSafe) return;
-    this.#cluster.did("power_loss", id);
-    if (id === leader.id) this.#fail(id);
-    else this.#failBeside(leader.id, id, others);
+    this.#cluster.recordEvent("power_loss", id);
+    if (id === leader.id) this.#cutPower(id);
+    else this.#failFollower(leader.id, id, others);
   }
 
   /**
@@ -108,21 +112,21 @@ class Power {
    * on a minimal majority that includes it, and the leader is isolated at the
    * same moment.
    */
-  #failBeside(leader: string, id: string, others: readonly string[]): void {
+  #failFollower(leader: string, id: string, others: readonly string[]): void {
     const { events, network } = this.#cluster;
     const followers = others.filter((other) => other !== leader);
-    const late = followers.slice(0, Math.floor(others.length / 2));
-    network.split({ from: [leader], to: late, ways: "both" });
-    this.#isUnderWay = true;
-    events.after(LATE_MS, () => {
-      this.#isUnderWay = false;
-      this.#fail(id);
+    const lagging = followers.slice(0, Math.floor(others.length / 2));
+    network.split({ from: [leader], to: lagging, ways: "both" });
+    this.#isLossPending = true;
+    events.after(LAG_MS, () => {
+      this.#isLossPending = false;
+      this.#cutPower(id);
       network.split({ from: [leader], to: [id, ...followers], ways: "both" });
     });
-    events.after(LATE_MS + CUT_MS, () => network.heal());
+    events.after(LAG_MS + ISOLATION_MS, () => network.heal());
   }
 
-  #fail(id: string): void {
+  #cutPower(id: string): void {
     const host = this.#cluster.hosts.get(id);
     host?.crash();
     const downMs = this.#random.between({ from: 1, to: DOWN_MAX_MS });
@@ -131,11 +135,14 @@ class Power {
 
   /** Cuts the power of all nodes at once. */
   #blackout(): void {
-    const { events, truth, nodes } = this.#cluster;
+    const { events, history, nodes } = this.#cluster;
     const end = this.#syncedEnd();
-    this.#cluster.did("blackout", `${end} of ${truth.acknowledgedEnd} remain`);
-    for (const id of nodes.keys()) this.#fail(id);
-    truth.lostFrom(end);
+    this.#cluster.recordEvent(
+      "blackout",
+      `${end} of ${history.acknowledgedEnd} remain`,
+    );
+    for (const id of nodes.keys()) this.#cutPower(id);
+    history.recordDataLoss(end);
     this.#ends = [{ atMs: events.nowMs, end }];
   }
 
@@ -144,16 +151,16 @@ class Power {
    * learner may have kept records that all voters lost. It then stops with an
    * error that tells the operator to replace it.
    */
-  #startOver({ id }: ReplicaNode, cause: unknown): boolean {
+  #replaceDiverged({ id }: ReplicaNode, cause: unknown): boolean {
     const cluster = this.#cluster;
-    const isOtherLog = isProglogError(cause, "corrupt") &&
+    const hasDiverged = isProglogError(cause, "corrupt") &&
       cause.details["leader"] !== undefined;
     const leader = [...cluster.nodes.values()]
       .find(({ replica }) => replica?.isLeader);
-    if (!isOtherLog || leader?.replica === undefined) return false;
+    if (!hasDiverged || leader?.replica === undefined) return false;
     const { configuration } = leader.replica.status();
     if (voterIds(configuration).includes(id)) return false;
-    cluster.saw("other_log");
+    cluster.countEvent("other_log");
     cluster.events.after(1, () => {
       replace(cluster, { id, newId: cluster.wipe(id) });
     });
@@ -164,12 +171,12 @@ class Power {
    * Returns the end of the records that are documented to survive a blackout.
    */
   #syncedEnd(): number {
-    const { fsync } = this.#wear;
+    const { fsync } = this.#localFaults;
     if (fsync.kind !== "interval") return 0;
-    const ageMs = SLOWNESS *
+    const ageMs = CLOCK_MARGIN *
       (fsync.intervalMs + SYNCS_IN_A_ROW * this.#syncMaxMs);
     const atMs = this.#cluster.events.nowMs - ageMs;
-    return this.#ends.findLast((it) => it.atMs <= atMs)?.end ??
+    return this.#ends.findLast((sample) => sample.atMs <= atMs)?.end ??
       this.#ends[0]?.end ?? 0;
   }
 }

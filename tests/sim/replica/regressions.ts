@@ -5,105 +5,105 @@
 /** The seeds, each with a description of its bug. */
 export const REPLICA_REGRESSIONS: readonly {
   readonly seed: number;
-  readonly was: string;
+  readonly bug: string;
 }[] = [
   {
     seed: 751567,
-    was:
+    bug:
       "corrupt entries that all other nodes had dropped blocked a node's state forever",
   },
   {
     seed: 751813,
-    was:
+    bug:
       "corrupt entries that all other nodes had dropped kept a node's logs from advancing",
   },
   {
     seed: 700562,
-    was:
+    bug:
       "a read located records using a state that was stale because of corruption",
   },
   {
     seed: 700783,
-    was:
+    bug:
       "a node crashed when it had to truncate its log within unreadable entries",
   },
   {
     seed: 750143,
-    was:
+    bug:
       "corrupt records were reported as missing because older records followed them",
   },
   {
     seed: 750507,
-    was: "corrupt records were reported as missing if the read ended at them",
+    bug: "corrupt records were reported as missing if the read ended at them",
   },
   {
     seed: 3059,
-    was:
+    bug:
       "commands after a corrupt entry were executed although another node had it intact",
   },
   {
     seed: 20102,
-    was:
+    bug:
       "a node with a full disk dropped live records that were stored before older ones",
   },
   {
     seed: 31594,
-    was:
+    bug:
       "records stored before older ones were not found after a corrupt entry",
   },
-  { seed: 39, was: "live records after a corrupt entry were treated as dead" },
-  { seed: 93, was: "bootstrapping on a full disk crashed the node" },
-  { seed: 1474, was: "installing a snapshot on a full disk crashed the node" },
-  { seed: 3325, was: "a deposed leader rejected a valid sequence number" },
-  { seed: 10893, was: "a full disk made the reads of a single voter stale" },
+  { seed: 39, bug: "live records after a corrupt entry were treated as dead" },
+  { seed: 93, bug: "bootstrapping on a full disk crashed the node" },
+  { seed: 1474, bug: "installing a snapshot on a full disk crashed the node" },
+  { seed: 3325, bug: "a deposed leader rejected a valid sequence number" },
+  { seed: 10893, bug: "a full disk made the reads of a single voter stale" },
   {
     seed: 60558,
-    was:
+    bug:
       "a bootstrapping node waited to be the only voter after others had joined",
   },
   {
     seed: 700404,
-    was:
+    bug:
       "carry forward moved the log start past a member that was receiving a snapshot",
   },
   {
     seed: 71847,
-    was:
+    bug:
       "an append queued in an earlier term was sent with entries of the next leader",
   },
   {
     seed: 70289,
-    was: "a trim by a leader with corrupt entries marked live records as dead",
+    bug: "a trim by a leader with corrupt entries marked live records as dead",
   },
   {
     seed: 70550,
-    was:
+    bug:
       "a leader that had dropped records locally reported them as carried forward",
   },
   {
     seed: 3641,
-    was:
+    bug:
       "a node skipped commands permanently after its corrupt entry was truncated",
   },
-  { seed: 100798, was: "a vote granted during bootstrap was lost" },
+  { seed: 100798, bug: "a vote granted during bootstrap was lost" },
   {
     seed: 300379,
-    was:
+    bug:
       "a node dropped a corrupt entry that hid the membership, as if it were the only voter",
   },
   {
     seed: 401558,
-    was:
+    bug:
       "a follower waited for the repair of entries that were never committed",
   },
   {
     seed: 403472,
-    was:
+    bug:
       "a node with a corrupt entry served records that were sent to a deleted log",
   },
   {
     seed: 403732,
-    was:
+    bug:
       "a bootstrapping node that had voted acknowledged entries without a sync",
   },
 ];

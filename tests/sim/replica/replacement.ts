@@ -1,7 +1,7 @@
 /** Simulates an operator who replaces a node that lost its disk. */
 import { isReplaced, type Replacement } from "../world/wipes.ts";
 import type { ReplicaCluster } from "./replica_cluster.ts";
-import { memberOf } from "./replica_cluster.ts";
+import { toMember } from "./replica_cluster.ts";
 
 const RETRY_MS = 100;
 
@@ -18,7 +18,7 @@ export function replace(
   );
   const statuses = leaders.flatMap(({ replica }) => replica?.status() ?? []);
   if (statuses.some((status) => isReplaced(status, ids))) {
-    return cluster.saw("replacement");
+    return cluster.countEvent("replacement");
   }
   for (const { replica } of leaders) {
     const members = replica?.status().configuration.members ?? [];
@@ -27,9 +27,9 @@ export function replace(
       ? replica?.changeMembership({ kind: "remove", id: ids.id })
       : replica?.changeMembership({
         kind: "add_learner",
-        member: memberOf(ids.newId),
+        member: toMember(ids.newId),
       });
-    changing?.catch(() => cluster.saw("change_ended"));
+    changing?.catch(() => cluster.countEvent("change_ended"));
   }
   cluster.events.after(RETRY_MS, () => replace(cluster, ids));
 }

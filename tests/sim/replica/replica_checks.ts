@@ -11,7 +11,7 @@ import type { MemoryDisk } from "../../support/memory_disk.ts";
 import { fail } from "../world/fail.ts";
 import { SeededRandom } from "../world/random.ts";
 import { readValues } from "./replica_node.ts";
-import type { Truth } from "../world/truth.ts";
+import type { HistoryChecker } from "../world/history_checker.ts";
 
 /**
  * The position of the "carried forward" flag in an entry (see
@@ -24,7 +24,7 @@ const CARRIED_AT = 22;
  * record and have no gaps.
  */
 export function checkRecords(
-  truth: Truth,
+  history: HistoryChecker,
   node: {
     readonly id: string;
     readonly replica:
@@ -37,7 +37,7 @@ export function checkRecords(
   const { lowestOffset, nextOffset } = replica;
   const values = new Map<number, string>();
   for (const record of readValues(replica, lowestOffset)) {
-    truth.saw(record, node.id);
+    history.recordRead(record, node.id);
     values.set(record.offset, record.value);
   }
   if (values.size !== nextOffset - lowestOffset) {
@@ -45,7 +45,7 @@ export function checkRecords(
       `No gaps: ${node.id} has ${values.size} records between offsets ${lowestOffset} and ${nextOffset}`,
     );
   }
-  truth.checkComplete(values, { start: lowestOffset, node: node.id });
+  history.checkComplete(values, { start: lowestOffset, node: node.id });
 }
 
 /**

@@ -8,20 +8,20 @@ import type { BootstrapMember } from "../../../core/replica/types.ts";
 import { renderEvent } from "../../core/raft/support/render.ts";
 import { ElectionChecker } from "../world/election_checker.ts";
 import { Network } from "../world/network.ts";
-import { versionOf } from "../world/newer.ts";
+import { createVersionedSend } from "../world/newer_version.ts";
 import type { SimOptions } from "../world/options.ts";
 import type { Trace } from "../world/trace.ts";
 import type { ModelLimits } from "../world/deletion_model.ts";
-import { CLOCK_TURN_MAX_MS, type Wear } from "../world/wear.ts";
+import { CLOCK_JUMP_MAX_MS, type LocalFaults } from "../world/local_faults.ts";
 import type { SeededRandom } from "../world/random.ts";
 import { World } from "../world/world.ts";
 import { Commands } from "./commands.ts";
-import { type NodeWatcher, ReplicaNode } from "./replica_node.ts";
+import { type NodeObserver, ReplicaNode } from "./replica_node.ts";
 
 /** A simulated cluster of production replicas. */
-export class ReplicaCluster extends World<ReplicaNode> implements NodeWatcher {
+export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
   readonly network: Network;
-  readonly commands = new Commands((error) => this.broke(error));
+  readonly commands = new Commands((error) => this.reportViolation(error));
   /** The retention limits of all nodes. */
   readonly limits: ModelLimits;
   /**
@@ -37,7 +37,8 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeWatcher {
    */
   onCorrupt: ((node: ReplicaNode, cause: unknown) => boolean) | undefined;
   /** Predicates that recognize read errors caused by injected faults. */
-  readonly damages: ((node: ReplicaNode, cause: unknown) => boolean)[] = [];
+  readonly expectedReadErrors:
+    ((node: ReplicaNode, cause: unknown) => boolean)[] = [];
   /**
    * Handles a node failure caused by an injected disk error. Returns false if
    * the failure is unexpected.
@@ -47,44 +48,47 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeWatcher {
    * Whether crashes, pauses, partitions and transfers are suspended while a
    * restored node waits to hear from its leader.
    */
-  isSpared = false;
+  areFaultsSuspended = false;
   /**
    * Whether an old entry is corrupt on some node. Trims then stop, so that the
    * others keep their copies.
    */
-  hasRot = false;
+  hasBitRot = false;
   readonly #elections = new ElectionChecker();
   readonly #options: SimOptions;
-  readonly #wear: Wear;
+  readonly #localFaults: LocalFaults;
 
   constructor(setup: {
     readonly options: SimOptions;
     readonly trace: Trace;
-    readonly wear: Wear;
+    readonly localFaults: LocalFaults;
   }) {
     const { options } = setup;
     super(options.seed ^ 0x7e511ca, setup.trace);
     this.#options = options;
-    this.#wear = setup.wear;
+    this.#localFaults = setup.localFaults;
     this.limits = {
-      bytesMax: setup.wear.retention.bytesMax ?? Infinity,
-      ageMaxMs: setup.wear.retention.ageMaxMs ?? Infinity,
+      bytesMax: setup.localFaults.retention.bytesMax ?? Infinity,
+      ageMaxMs: setup.localFaults.retention.ageMaxMs ?? Infinity,
       nowMs: () => this.events.nowMs,
       clockErrorMs: () => this.#clockErrorMs,
     };
-    this.truth.deletions.limit(this.limits);
+    this.history.deletions.setLimits(this.limits);
     this.network = new Network({
       events: this.events,
       random: this.random.fork(),
-      coverage: this,
+      counter: this,
       faults: options,
       deliver: (to, bytes) => this.hosts.get(to)?.receive(bytes),
     });
     const names = [..."abcdefgh"];
-    const founders = names.slice(0, options.voterCount);
-    const spares = names.slice(founders.length).slice(0, options.spareCount);
-    const members = founders.map(memberOf);
-    for (const id of founders) this.#add(id, members);
+    const initialVoters = names.slice(0, options.voterCount);
+    const spares = names.slice(initialVoters.length).slice(
+      0,
+      options.spareCount,
+    );
+    const members = initialVoters.map(toMember);
+    for (const id of initialVoters) this.#add(id, members);
     for (const id of spares) this.#add(id, []);
   }
 
@@ -93,40 +97,44 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeWatcher {
    * rounding.
    */
   get #clockErrorMs(): number {
-    const isTurned = this.#wear.clockTurnEveryMs < Infinity;
+    const hasJumps = this.#localFaults.clockJumpEveryMs < Infinity;
     const driftMs = this.#options.clockSkew * this.events.nowMs;
-    return 2 * (driftMs + (isTurned ? CLOCK_TURN_MAX_MS : 0) + 1) +
+    return 2 * (driftMs + (hasJumps ? CLOCK_JUMP_MAX_MS : 0) + 1) +
       1.1 * this.suspendedMs;
   }
 
   event(node: ReplicaNode, event: RaftEvent): void {
-    this.note(`${node.id} ${renderEvent(event)}`);
-    this.saw(event.kind);
-    if (event.kind === "stepped_down") this.saw(`stepped_down_${event.reason}`);
+    this.addTrace(`${node.id} ${renderEvent(event)}`);
+    this.countEvent(event.kind);
+    if (event.kind === "stepped_down") {
+      this.countEvent(`stepped_down_${event.reason}`);
+    }
     this.check(() => this.#elections.event(node.id, event));
     this.onEvent?.(node, event);
     if (event.kind !== "role_changed" || event.role !== "leader") return;
-    this.check(() => this.truth.leads(node.id, event.term));
+    this.check(() => this.history.recordLeader(node.id, event.term));
   }
 
-  sent(node: ReplicaNode, message: Outgoing): void {
+  onSend(node: ReplicaNode, message: Outgoing): void {
     if (message.kind !== "vote_response" || message.vote !== "granted") return;
     const { to, term } = message;
     this.onVote?.(node);
-    this.check(() => this.truth.voted({ by: node.id, term, for: to }));
+    this.check(() => this.history.recordVote({ by: node.id, term, for: to }));
   }
 
-  damageRead(node: ReplicaNode, cause: unknown): void {
-    const isKnown = this.damages.some((knows) => knows(node, cause));
-    if (isKnown) this.saw("damage_read");
-    else this.broken(node, cause);
+  onCorruptRead(node: ReplicaNode, cause: unknown): void {
+    const isKnown = this.expectedReadErrors.some((isExpected) =>
+      isExpected(node, cause)
+    );
+    if (isKnown) this.countEvent("damage_read");
+    else this.onFailure(node, cause);
   }
 
-  broken(node: ReplicaNode, cause: unknown): void {
+  onFailure(node: ReplicaNode, cause: unknown): void {
     if (this.onCorrupt?.(node, cause)) return;
     if (this.onDiskFailed?.(node, cause)) return;
-    this.note(`${node.id} FAILED ${cause}`);
-    this.broke(cause);
+    this.addTrace(`${node.id} FAILED ${cause}`);
+    this.reportViolation(cause);
   }
 
   /**
@@ -134,12 +142,12 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeWatcher {
    * refused, so they assume that its process has exited. This happens after a
    * crash, or spuriously because of a firewall.
    */
-  refuses(id: string, random: SeededRandom): void {
+  refuseConnections(id: string, random: SeededRandom): void {
     for (const other of this.nodes.values()) {
       if (other.id === id || !random.chance(0.8)) continue;
       this.events.after(random.between({ from: 1, to: 8 }), () => {
         if (!this.network.isOpen({ from: other.id, to: id })) return;
-        this.saw("ended");
+        this.countEvent("ended");
         this.hosts.get(other.id)?.run(() => other.replica?.lost(id, "ended"));
       });
     }
@@ -149,7 +157,7 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeWatcher {
    * Erases the disk of a node, restarts it under a new ID and returns that ID.
    */
   wipe(id: string): string {
-    this.hosts.get(id)?.scrap();
+    this.hosts.get(id)?.decommission();
     this.hosts.delete(id);
     this.nodes.delete(id);
     const newId = `${id}2`;
@@ -158,28 +166,28 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeWatcher {
     return newId;
   }
 
-  #add(id: string, founders: readonly BootstrapMember[]): void {
+  #add(id: string, initialVoters: readonly BootstrapMember[]): void {
     const { syncMaxMs, clockSkew } = this.#options;
     const random = this.random.fork();
     const node = new ReplicaNode({
       id,
-      founders,
+      initialVoters,
       segmentBytesMax: random.pick([364, 864, 100_064]),
       checkpointBytes: random.pick([400, 4_000, 100_000]),
       syncMaxMs,
       watcher: this,
-      fsync: this.#wear.fsync,
-      retention: this.#wear.retention,
-      isBusy: this.#wear.pipelined > 0 ||
-        this.#wear.clockTurnEveryMs < Infinity,
+      fsync: this.#localFaults.fsync,
+      retention: this.#localFaults.retention,
+      hasWideProducerLimits: this.#localFaults.pipelineDepth > 0 ||
+        this.#localFaults.clockJumpEveryMs < Infinity,
       section: this.commands.section,
-      reserveBytes: this.#wear.reserveBytes,
+      reserveBytes: this.#localFaults.reserveBytes,
     });
     this.nodes.set(id, node);
     this.addHost(clockSkew, {
       name: id,
       random,
-      send: versionOf(
+      send: createVersionedSend(
         id,
         this.#options,
         (to, bytes) => this.network.send({ from: id, to }, bytes),
@@ -192,6 +200,6 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeWatcher {
 }
 
 /** Returns the Raft member for a node ID. */
-export function memberOf(id: string): BootstrapMember {
+export function toMember(id: string): BootstrapMember {
   return { id, name: id, address: `${id}:8400` };
 }

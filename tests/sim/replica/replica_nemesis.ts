@@ -4,9 +4,9 @@
  * membership, transfers leadership and trims the log past slow followers.
  */
 import type { SimOptions } from "../world/options.ts";
-import type { Wear } from "../world/wear.ts";
+import type { LocalFaults } from "../world/local_faults.ts";
 import { SeededRandom } from "../world/random.ts";
-import { memberOf, type ReplicaCluster } from "./replica_cluster.ts";
+import { type ReplicaCluster, toMember } from "./replica_cluster.ts";
 import type { ReplicaNode } from "./replica_node.ts";
 
 const SLOW_SYNC_MAX_MS = 1_200;
@@ -15,17 +15,21 @@ const SLOW_SYNC_MAX_MS = 1_200;
 export class ReplicaNemesis {
   readonly #cluster: ReplicaCluster;
   readonly #options: SimOptions;
-  readonly #wear: Wear;
+  readonly #localFaults: LocalFaults;
   readonly #random: SeededRandom;
   /** A separate generator for refused connections and suspensions. */
-  readonly #refusals: SeededRandom;
+  readonly #extraRandom: SeededRandom;
 
-  constructor(cluster: ReplicaCluster, options: SimOptions, wear: Wear) {
-    this.#wear = wear;
+  constructor(
+    cluster: ReplicaCluster,
+    options: SimOptions,
+    localFaults: LocalFaults,
+  ) {
+    this.#localFaults = localFaults;
     this.#cluster = cluster;
     this.#options = options;
     this.#random = cluster.random.fork();
-    this.#refusals = new SeededRandom(options.seed ^ 0xf19e);
+    this.#extraRandom = new SeededRandom(options.seed ^ 0xf19e);
   }
 
   /** Schedules faults until the safety phase ends. */
@@ -35,32 +39,32 @@ export class ReplicaNemesis {
     cluster.every(options.crashEveryMs, () => this.#crash());
     cluster.every(options.pauseEveryMs, () => this.#pause());
     cluster.every(options.partitionEveryMs, () => this.#split());
-    cluster.every(options.slowDiskEveryMs, () => this.#slowDown());
-    cluster.every(options.fullDiskEveryMs, () => this.#fill());
-    cluster.every(options.changeEveryMs, () => this.#change());
+    cluster.every(options.slowDiskEveryMs, () => this.#slowDownDisk());
+    cluster.every(options.fullDiskEveryMs, () => this.#fillDisks());
+    cluster.every(options.changeEveryMs, () => this.#changeMembership());
     cluster.every(options.transferEveryMs, () => this.#transfer());
     cluster.every(
       options.compactEveryMs,
       () => {
-        if (!cluster.hasRot) cluster.trim(this.#pick(), this.#random);
+        if (!cluster.hasBitRot) cluster.trim(this.#pick(), this.#random);
       },
     );
-    cluster.every(this.#wear.refuseEveryMs, () => {
-      const { id } = this.#refusals.pick([...cluster.nodes.values()]);
-      cluster.did("refusal", id);
-      cluster.refuses(id, this.#refusals);
+    cluster.every(this.#localFaults.connectionRefusalEveryMs, () => {
+      const { id } = this.#extraRandom.pick([...cluster.nodes.values()]);
+      cluster.recordEvent("refusal", id);
+      cluster.refuseConnections(id, this.#extraRandom);
     });
     cluster.every(options.suspendEveryMs, () => this.#suspend());
-    this.#strikeAtEvents();
+    this.#crashAtCriticalMoments();
   }
 
   /**
    * Ends all faults and restarts all nodes, which begins the liveness phase.
    */
-  calm(): void {
+  stopFaults(): void {
     const cluster = this.#cluster;
-    cluster.note("-- liveness phase: no more faults --");
-    cluster.network.calm();
+    cluster.addTrace("-- liveness phase: no more faults --");
+    cluster.network.stopFaults();
     for (const node of cluster.nodes.values()) {
       node.syncMaxMs = 2;
       node.disk.capacityBytes = Infinity;
@@ -83,44 +87,46 @@ export class ReplicaNemesis {
    * Crashes nodes right after they vote, change role, truncate their log or
    * install a snapshot.
    */
-  #strikeAtEvents(): void {
+  #crashAtCriticalMoments(): void {
     const cluster = this.#cluster;
-    const { awkwardCrash, delayMaxMs } = this.#options;
-    const strike = (id: string): void => {
-      if (!this.#random.chance(awkwardCrash)) return;
+    const { criticalCrashChance, delayMaxMs } = this.#options;
+    const maybeCrash = (id: string): void => {
+      if (!this.#random.chance(criticalCrashChance)) return;
       const delayMs = this.#random.pick([0, 1, delayMaxMs]);
       const downMs = this.#random.pick([1, 20, 300]);
       cluster.events.after(delayMs, () => {
-        if (cluster.isStormy) this.#crashNode(id, downMs);
+        if (cluster.isSafetyPhase) this.#crashNode(id, downMs);
       });
     };
-    cluster.onVote = ({ id }) => strike(id);
+    cluster.onVote = ({ id }) => maybeCrash(id);
     cluster.onEvent = ({ id }, { kind }) => {
-      const isAwkward = kind === "role_changed" || kind === "truncated" ||
+      const isCritical = kind === "role_changed" || kind === "truncated" ||
         kind === "reset";
-      if (isAwkward) strike(id);
+      if (isCritical) maybeCrash(id);
     };
   }
 
   #crashNode(id: string, downMs: number): void {
     const host = this.#cluster.hosts.get(id);
-    if (host === undefined || !host.isUp || this.#cluster.isSpared) return;
-    const { killShare } = this.#wear;
-    const isKilled = killShare > 0 && this.#random.chance(killShare);
-    this.#cluster.did(isKilled ? "kill" : "crash", id);
+    if (host === undefined || !host.isUp || this.#cluster.areFaultsSuspended) {
+      return;
+    }
+    const { killChance } = this.#localFaults;
+    const isKilled = killChance > 0 && this.#random.chance(killChance);
+    this.#cluster.recordEvent(isKilled ? "kill" : "crash", id);
     if (isKilled) host.kill();
     else host.crash();
-    this.#cluster.refuses(id, this.#refusals);
+    this.#cluster.refuseConnections(id, this.#extraRandom);
     this.#cluster.events.after(downMs, () => {
       if (host.isUp) return;
-      this.#cluster.did("restart", id);
+      this.#cluster.recordEvent("restart", id);
       host.start();
     });
   }
 
   #pause(): void {
     const host = this.#cluster.hosts.get(this.#pick().id);
-    if (this.#cluster.isSpared) return;
+    if (this.#cluster.areFaultsSuspended) return;
     this.#cluster.pause(
       host,
       () => this.#random.between({ from: 20, to: 700 }),
@@ -130,25 +136,25 @@ export class ReplicaNemesis {
   /** Suspends a machine, usually the leader's. */
   #suspend(): void {
     const cluster = this.#cluster;
-    const node = cluster.pickServer(this.#refusals);
-    if (cluster.isSpared) return;
+    const node = cluster.pickServer(this.#extraRandom);
+    if (cluster.areFaultsSuspended) return;
     cluster.suspend(
       cluster.hosts.get(node?.id ?? ""),
-      () => this.#refusals.between({ from: 100, to: 1_500 }),
+      () => this.#extraRandom.between({ from: 100, to: 1_500 }),
     );
   }
 
   #split(): void {
-    if (this.#cluster.isSpared) return;
+    if (this.#cluster.areFaultsSuspended) return;
     this.#cluster.split(
       this.#random,
       () => this.#random.between({ from: 50, to: 1_000 }),
     );
   }
 
-  #slowDown(): void {
+  #slowDownDisk(): void {
     const node = this.#pick();
-    this.#cluster.did("slow_disk", node.id);
+    this.#cluster.recordEvent("slow_disk", node.id);
     node.syncMaxMs = SLOW_SYNC_MAX_MS;
     const slowMs = this.#random.between({ from: 100, to: 1_500 });
     this.#cluster.events.after(slowMs, () => {
@@ -157,23 +163,23 @@ export class ReplicaNemesis {
   }
 
   /** Fills one disk, or all disks. Space may be freed in two steps. */
-  #fill(): void {
+  #fillDisks(): void {
     const cluster = this.#cluster;
     const random = this.#random;
     const isAll = random.chance(0.2);
-    if (isAll) cluster.saw("all_disks_full");
+    if (isAll) cluster.countEvent("all_disks_full");
     const nodes = isAll ? [...cluster.nodes.values()] : [this.#pick()];
     const fullMs = random.between({ from: 50, to: random.pick([900, 2_000]) });
     const moreBytes = random.pick([0, 1_000, 4_000]);
     for (const { id, disk } of nodes) {
-      cluster.did("full_disk", id);
-      disk.leaveRoom(random.below(600));
+      cluster.recordEvent("full_disk", id);
+      disk.setFreeBytes(random.below(600));
       cluster.events.after(fullMs / 2, () => disk.capacityBytes += moreBytes);
       cluster.events.after(fullMs, () => disk.capacityBytes = Infinity);
     }
   }
 
-  #change(): void {
+  #changeMembership(): void {
     const node = this.#cluster.pickServer(this.#random);
     const replica = node?.replica;
     if (node === undefined || replica === undefined) return;
@@ -184,19 +190,19 @@ export class ReplicaNemesis {
     if (!isAdd && members.length === 0) return;
     const id = this.#random.pick(isAdd ? others : members);
     const changing = isAdd
-      ? replica.changeMembership({ kind: "add_learner", member: memberOf(id) })
+      ? replica.changeMembership({ kind: "add_learner", member: toMember(id) })
       : replica.changeMembership({ kind: "remove", id: id });
     changing.then((outcome) => {
       const result = outcome.ok ? "done" : outcome.reason;
-      this.#cluster.did(
+      this.#cluster.recordEvent(
         `change_${result}`,
         `${node.id} ${isAdd ? "+" : "-"}${id}`,
       );
-    }, () => this.#cluster.saw("change_ended"));
+    }, () => this.#cluster.countEvent("change_ended"));
   }
 
   #transfer(): void {
-    if (this.#cluster.isSpared) return;
+    if (this.#cluster.areFaultsSuspended) return;
     const replica = this.#cluster.pickServer(this.#random)?.replica;
     this.#cluster.transfer(replica, this.#pick().id);
   }

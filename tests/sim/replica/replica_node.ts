@@ -30,10 +30,10 @@ import { MemoryDisk } from "../../support/memory_disk.ts";
 import { fail } from "../world/fail.ts";
 import { SIM_RAFT_CONFIG } from "../world/options.ts";
 import {
-  clockOf,
+  createClock,
+  createScheduler,
   type Machine,
   type Process,
-  schedulerOf,
 } from "../world/host.ts";
 import { SyncPolicy } from "../../../net/os/disk.ts";
 import type { Random } from "../../../core/env.ts";
@@ -43,18 +43,18 @@ import type { Random } from "../../../core/env.ts";
  * duration. If the production `SyncPolicy` would run the sync on the event
  * loop, the whole process blocks. The hook is valid until the machine stops.
  */
-function syncTime(machine: Machine, options: {
+function createSyncDelay(machine: Machine, options: {
   readonly maxMs: () => number;
-  readonly saw: (sight: string) => void;
+  readonly countEvent: (eventName: string) => void;
 }): () => Promise<void> {
-  const pace = new SyncPolicy();
+  const policy = new SyncPolicy();
   return async () => {
     const delayMs = machine.random.between({ from: 0, to: options.maxMs() });
-    const place = pace.mode;
-    options.saw(`sync_on_${place}`);
-    if (place === "loop") machine.standStill(delayMs);
+    const mode = policy.mode;
+    options.countEvent(`sync_on_${mode}`);
+    if (mode === "loop") machine.block(delayMs);
     else await new Promise<void>((resolve) => machine.after(delayMs, resolve));
-    pace.record(place, delayMs);
+    policy.record(mode, delayMs);
   };
 }
 
@@ -80,15 +80,15 @@ const READ_BYTES = 400;
 const SCRUB = { bytesPerSecond: 40_000, pauseMs: 500 };
 
 /** Receives the events, messages and failures of all nodes. */
-export interface NodeWatcher {
+export interface NodeObserver {
   event(node: ReplicaNode, event: RaftEvent): void;
-  sent(node: ReplicaNode, message: Outgoing): void;
+  onSend(node: ReplicaNode, message: Outgoing): void;
   /** Called when a replica fails or cannot be opened. */
-  broken(node: ReplicaNode, cause: unknown): void;
+  onFailure(node: ReplicaNode, cause: unknown): void;
   /** Called when a read encounters corruption. */
-  damageRead(node: ReplicaNode, cause: unknown): void;
-  note(text: string): void;
-  saw(sight: string): void;
+  onCorruptRead(node: ReplicaNode, cause: unknown): void;
+  addTrace(text: string): void;
+  countEvent(eventName: string): void;
 }
 
 /**
@@ -104,13 +104,13 @@ export class ReplicaNode {
   readonly name: string;
   disk = new MemoryDisk();
   /** The initial voters; empty for a node that joins later. */
-  readonly founders: readonly BootstrapMember[];
+  readonly initialVoters: readonly BootstrapMember[];
   readonly segmentBytesMax: number;
   readonly checkpointBytes: number;
-  readonly watcher: NodeWatcher;
+  readonly watcher: NodeObserver;
   readonly fsync: FsyncPolicy;
   readonly retention: ReplicaOptions["retention"];
-  readonly isBusy: boolean;
+  readonly hasWideProducerLimits: boolean;
   readonly section: SectionDefinition;
   readonly reserveBytes: number;
   syncMaxMs: number;
@@ -120,7 +120,7 @@ export class ReplicaNode {
    * Incremented on every start and stop, so that callbacks of an earlier
    * process can be ignored.
    */
-  life = 0;
+  incarnation = 0;
   /**
    * The highest base index that another node has advertised or sent in a
    * snapshot.
@@ -131,31 +131,31 @@ export class ReplicaNode {
 
   constructor(options: {
     readonly id: string;
-    readonly founders: readonly BootstrapMember[];
+    readonly initialVoters: readonly BootstrapMember[];
     readonly segmentBytesMax: number;
     readonly checkpointBytes: number;
     readonly syncMaxMs: number;
-    readonly watcher: NodeWatcher;
+    readonly watcher: NodeObserver;
     readonly fsync: FsyncPolicy;
     readonly retention: ReplicaOptions["retention"];
     /**
      * Whether to use the higher producer limits, as pipelining and clock jumps
      * require.
      */
-    readonly isBusy: boolean;
+    readonly hasWideProducerLimits: boolean;
     readonly section: SectionDefinition;
     readonly reserveBytes: number;
   }) {
     this.id = options.id;
     this.name = options.id;
-    this.founders = options.founders;
+    this.initialVoters = options.initialVoters;
     this.segmentBytesMax = options.segmentBytesMax;
     this.checkpointBytes = options.checkpointBytes;
     this.syncMaxMs = options.syncMaxMs;
     this.watcher = options.watcher;
     this.fsync = options.fsync;
     this.retention = options.retention;
-    this.isBusy = options.isBusy;
+    this.hasWideProducerLimits = options.hasWideProducerLimits;
     this.section = options.section;
     this.reserveBytes = options.reserveBytes;
   }
@@ -164,19 +164,21 @@ export class ReplicaNode {
   get sectionOptions(): SectionOptions {
     return {
       sections: [this.section],
-      producerLimits: this.isBusy ? WIDE_PRODUCER_LIMITS : SIM_PRODUCER_LIMITS,
+      producerLimits: this.hasWideProducerLimits
+        ? WIDE_PRODUCER_LIMITS
+        : SIM_PRODUCER_LIMITS,
     };
   }
 
   /** Starts a process that opens the replica. */
   boot(machine: Machine): Process {
-    this.life += 1;
-    const { life } = this;
-    this.disk.beforeSync = syncTime(machine, {
+    this.incarnation += 1;
+    const { incarnation } = this;
+    this.disk.beforeSync = createSyncDelay(machine, {
       maxMs: () => this.syncMaxMs,
-      saw: (sight) => this.watcher.saw(sight),
+      countEvent: (eventName) => this.watcher.countEvent(eventName),
     });
-    this.#open(machine, life);
+    this.#open(machine, incarnation);
     return {
       receive: (bytes) => this.#receive(bytes),
       wake: () => {},
@@ -190,16 +192,16 @@ export class ReplicaNode {
       const isState = message.kind === "entry_response" &&
         message.outcome === "not_here" && message.raw.length > 0;
       if (isState) {
-        this.#noteOffer(decodeState(message.raw, "state").lastIncluded.index);
+        this.#recordOffer(decodeState(message.raw, "state").lastIncluded.index);
       }
       return this.replica?.receiveRepair(message);
     }
     const message = decodeMessage(bytes, parseEntries);
-    if (message !== undefined) this.#noteOffer(baseOfferedBy(message));
+    if (message !== undefined) this.#recordOffer(baseOfferedBy(message));
     if (message !== undefined) this.replica?.receive(message);
   }
 
-  #noteOffer(baseIndex: number): void {
+  #recordOffer(baseIndex: number): void {
     this.#offeredBase = Math.max(this.#offeredBase, baseIndex);
   }
 
@@ -207,25 +209,26 @@ export class ReplicaNode {
    * Whether the node has dropped entries beyond every base index that other
    * nodes offered.
    */
-  get isBaseItsOwn(): boolean {
+  get hasDroppedOnItsOwn(): boolean {
     const { firstIndex = 0 } = this.replica?.status() ?? {};
     return firstIndex - 1 > this.#offeredBase;
   }
 
   /** Replaces the disk with an older copy. The node must be down. */
-  putBack(disk: MemoryDisk): void {
+  restoreDisk(disk: MemoryDisk): void {
     this.disk = disk;
     this.#readTo = 0;
   }
 
   /** Handles a power loss, which may lose or tear unsynced writes. */
   powerLoss(random: Machine["random"]): void {
-    this.life += 1;
+    this.incarnation += 1;
     this.replica = undefined;
     // Read all records again, to check that they survived unchanged.
     this.#readTo = 0;
-    const saw = (sight: string) => this.watcher.saw(sight);
-    crashDisk(this.disk, { random, saw });
+    const countEvent = (eventName: string) =>
+      this.watcher.countEvent(eventName);
+    crashDisk(this.disk, { random, countEvent });
   }
 
   /**
@@ -233,7 +236,7 @@ export class ReplicaNode {
    * survive.
    */
   killed(): void {
-    this.life += 1;
+    this.incarnation += 1;
     this.replica = undefined;
     this.disk.kill();
   }
@@ -242,7 +245,7 @@ export class ReplicaNode {
    * Yields the committed records that earlier calls have not returned, in
    * order.
    */
-  *unread(): Generator<{ offset: number; value: string }> {
+  *readNewRecords(): Generator<{ offset: number; value: string }> {
     const { replica } = this;
     if (replica === undefined) return;
     this.#readTo = Math.max(this.#readTo, replica.lowestOffset);
@@ -251,28 +254,34 @@ export class ReplicaNode {
     } catch (error) {
       if (isProglogError(error, "unavailable")) return;
       if (!isDamage(error)) throw error;
-      return this.watcher.damageRead(this, error);
+      return this.watcher.onCorruptRead(this, error);
     }
     this.#readTo = Math.max(this.#readTo, replica.nextOffset);
   }
 
-  #open(machine: Machine, life: number): void {
-    const opening = Replica.open(this.#options(machine, life));
+  #open(machine: Machine, incarnation: number): void {
+    const opening = Replica.open(this.#options(machine, incarnation));
     opening.then((replica) => {
-      if (life !== this.life) return;
+      if (incarnation !== this.incarnation) return;
       this.replica = replica;
-      if (replica.recovery.cutBytes > 0) this.watcher.saw("torn_tail_cut");
-      this.#found(replica, machine, life);
+      if (replica.recovery.cutBytes > 0) {
+        this.watcher.countEvent("torn_tail_cut");
+      }
+      this.#bootstrap(replica, machine, incarnation);
     }, (error) => {
-      this.#retry(error, { machine, life }, () => this.#open(machine, life));
+      this.#retry(
+        error,
+        { machine, incarnation },
+        () => this.#open(machine, incarnation),
+      );
     });
   }
 
-  #found(replica: Replica, machine: Machine, life: number): void {
-    if (this.founders.length === 0) return;
-    replica.bootstrap(this.founders).catch((error) => {
-      this.#retry(error, { machine, life }, () => {
-        this.#found(replica, machine, life);
+  #bootstrap(replica: Replica, machine: Machine, incarnation: number): void {
+    if (this.initialVoters.length === 0) return;
+    replica.bootstrap(this.initialVoters).catch((error) => {
+      this.#retry(error, { machine, incarnation }, () => {
+        this.#bootstrap(replica, machine, incarnation);
       });
     });
   }
@@ -283,22 +292,22 @@ export class ReplicaNode {
    */
   #retry(
     error: unknown,
-    { machine, life }: { machine: Machine; life: number },
-    again: () => void,
+    { machine, incarnation }: { machine: Machine; incarnation: number },
+    retry: () => void,
   ): void {
-    if (life !== this.life) return;
-    if (isProglogError(error, "disk_full")) machine.after(REOPEN_MS, again);
-    else this.watcher.broken(this, error);
+    if (incarnation !== this.incarnation) return;
+    if (isProglogError(error, "disk_full")) machine.after(REOPEN_MS, retry);
+    else this.watcher.onFailure(this, error);
   }
 
-  #options(machine: Machine, life: number): ReplicaOptions {
+  #options(machine: Machine, incarnation: number): ReplicaOptions {
     return {
       disk: this.disk,
       directory: DIRECTORY,
       group: "0",
       nodeId: this.id,
-      clock: clockOf(machine),
-      scheduler: schedulerOf(machine),
+      clock: createClock(machine),
+      scheduler: createScheduler(machine),
       random: machine.random,
       config: {
         segmentBytesMax: this.segmentBytesMax,
@@ -318,27 +327,31 @@ export class ReplicaNode {
       }),
       network: {
         send: (message, attachment) => {
-          if (life !== this.life) return;
-          this.watcher.sent(this, message);
+          if (incarnation !== this.incarnation) return;
+          this.watcher.onSend(this, message);
           const bytes = concatBytes(encodeMessage(message, attachment));
           machine.send(message.to, bytes);
         },
         sendRepair: (to, pieces) => {
-          if (life === this.life) machine.send(to, concatBytes(pieces));
+          if (incarnation === this.incarnation) {
+            machine.send(to, concatBytes(pieces));
+          }
         },
       },
       watcher: {
         event: (event) => {
-          if (life === this.life) this.watcher.event(this, event);
+          if (incarnation === this.incarnation) this.watcher.event(this, event);
         },
         failed: (cause) => {
-          if (life === this.life) this.watcher.broken(this, cause);
+          if (incarnation === this.incarnation) {
+            this.watcher.onFailure(this, cause);
+          }
         },
         warn: (text, cause, fields) => {
-          if (life !== this.life) return;
-          this.watcher.saw(text.replaceAll(" ", "_"));
+          if (incarnation !== this.incarnation) return;
+          this.watcher.countEvent(text.replaceAll(" ", "_"));
           const damage = fields?.["damage"] ?? "";
-          this.watcher.note(`${this.id} ${text} ${damage} ${cause ?? ""}`);
+          this.watcher.addTrace(`${this.id} ${text} ${damage} ${cause ?? ""}`);
         },
       },
     };
@@ -392,26 +405,29 @@ export function* readValues(
  */
 function crashDisk(
   disk: MemoryDisk,
-  { random, saw }: { random: Random; saw: (sight: string) => void },
+  { random, countEvent }: {
+    random: Random;
+    countEvent: (eventName: string) => void;
+  },
 ): void {
-  const before = contentsOf(disk);
+  const before = readAllFiles(disk);
   disk.crash(random);
-  const after = contentsOf(disk);
+  const after = readAllFiles(disk);
   for (const path of new Set([...before.keys(), ...after.keys()])) {
-    const had = before.get(path);
-    const has = after.get(path);
-    if (had === undefined || has === undefined) {
-      saw("lost_name");
-    } else if (!startsWith(had, has)) saw("torn_write");
-    else if (has.length < had.length) saw("lost_write");
+    const oldContent = before.get(path);
+    const newContent = after.get(path);
+    if (oldContent === undefined || newContent === undefined) {
+      countEvent("lost_name");
+    } else if (!startsWith(oldContent, newContent)) countEvent("torn_write");
+    else if (newContent.length < oldContent.length) countEvent("lost_write");
   }
 }
 
-function contentsOf(disk: MemoryDisk): Map<string, Uint8Array> {
+function readAllFiles(disk: MemoryDisk): Map<string, Uint8Array> {
   return new Map(disk.paths().map((path) => [path, disk.contentOf(path)]));
 }
 
-function startsWith(whole: Uint8Array, start: Uint8Array): boolean {
-  return start.length <= whole.length &&
-    start.every((byte, at) => byte === whole[at]);
+function startsWith(bytes: Uint8Array, start: Uint8Array): boolean {
+  return start.length <= bytes.length &&
+    start.every((byte, at) => byte === bytes[at]);
 }

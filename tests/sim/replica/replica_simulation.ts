@@ -7,35 +7,35 @@ import { fail } from "../world/fail.ts";
 import type { SimOptions } from "../world/options.ts";
 import { Trace } from "../world/trace.ts";
 import { Clients } from "./clients.ts";
-import { planDecay } from "./decay.ts";
-import { planWipes } from "../world/wipes.ts";
+import { scheduleBitRot } from "./bit_rot.ts";
+import { scheduleWipes } from "../world/wipes.ts";
 import { replace } from "./replacement.ts";
 import { checkRecords, checkReplicas } from "./replica_checks.ts";
 import { ReplicaCluster } from "./replica_cluster.ts";
-import { SideLogs } from "./side_logs.ts";
+import { ExtraLogs } from "./extra_logs.ts";
 import { Pipeline } from "./pipeline.ts";
-import { planLocalDeletions } from "./local_deletion.ts";
-import { planOlderCopies } from "./older_copy.ts";
-import { planPower } from "./power.ts";
+import { scheduleLocalDeletions } from "./local_deletion.ts";
+import { scheduleOlderCopies } from "./older_copy.ts";
+import { schedulePowerLosses } from "./power.ts";
 import { ReplicaNemesis } from "./replica_nemesis.ts";
 import {
-  CLOCK_TURN_MAX_MS,
+  CLOCK_JUMP_MAX_MS,
+  type DataLoss,
   drawRun,
-  type Forgetting,
-  type Wear,
-} from "../world/wear.ts";
+  type LocalFaults,
+} from "../world/local_faults.ts";
 import { DIRECTORY, type ReplicaNode } from "./replica_node.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import type { OperationKind } from "../../support/memory_disk.ts";
 
-const LOOKS_MAX = 20;
-const LOOK_MS = 37;
+const POLLS_MAX = 20;
+const POLL_MS = 37;
 
 /** The outcome and statistics of a run. */
 export interface ReplicaSimResult {
   readonly options: SimOptions;
   readonly violation: Error | undefined;
-  readonly sights: ReadonlyMap<string, number>;
+  readonly coverage: ReadonlyMap<string, number>;
   readonly acknowledgedCount: number;
   readonly eventCount: number;
 }
@@ -46,69 +46,69 @@ export interface ReplicaSimResult {
  */
 export async function simulateReplicas(
   seed: number,
-  setup: { wear?: Wear; forgetting?: Forgetting; trace?: Trace } = {},
+  setup: { localFaults?: LocalFaults; dataLoss?: DataLoss; trace?: Trace } = {},
 ): Promise<ReplicaSimResult> {
-  const { options, wear } = drawRun(seed, setup);
+  const { options, localFaults } = drawRun(seed, setup);
   const cluster = new ReplicaCluster({
     options,
     trace: setup.trace ?? new Trace({ mode: "off" }),
-    wear,
+    localFaults,
   });
   try {
-    await run(cluster, { options, wear });
+    await run(cluster, { options, localFaults });
   } catch (error) {
-    cluster.broke(error);
+    cluster.reportViolation(error);
   }
-  const { violation, sights, truth, events } = cluster;
-  if (violation) cluster.note(`VIOLATION ${violation.message}`);
+  const { violation, coverage, history, events } = cluster;
+  if (violation) cluster.addTrace(`VIOLATION ${violation.message}`);
   return {
     options,
     violation,
-    sights,
-    acknowledgedCount: truth.acknowledgedCount,
+    coverage,
+    acknowledgedCount: history.acknowledgedCount,
     eventCount: events.ordinal,
   };
 }
 
 async function run(
   cluster: ReplicaCluster,
-  { options, wear }: { options: SimOptions; wear: Wear },
+  { options, localFaults }: { options: SimOptions; localFaults: LocalFaults },
 ) {
-  const nemesis = new ReplicaNemesis(cluster, options, wear);
+  const nemesis = new ReplicaNemesis(cluster, options, localFaults);
   for (const host of cluster.hosts.values()) host.start();
   nemesis.start();
-  planPower(cluster, options, wear);
-  planOlderCopies(cluster, wear);
-  planLocalDeletions(cluster, wear);
-  planWipes(cluster, options, {
-    saw: (sight) => cluster.saw(sight),
+  schedulePowerLosses(cluster, options, localFaults);
+  scheduleOlderCopies(cluster, localFaults);
+  scheduleLocalDeletions(cluster, localFaults);
+  scheduleWipes(cluster, options, {
+    countEvent: (eventName) => cluster.countEvent(eventName),
     replace: (ids) => replace(cluster, ids),
   });
   new Clients(cluster).start(options);
-  planWear(cluster, wear);
-  const logs = new SideLogs(cluster, options);
+  scheduleLocalFaults(cluster, localFaults);
+  const logs = new ExtraLogs(cluster, options);
   // These workloads assume that acknowledged writes are never lost.
-  if (wear.forgetting !== "unsynced_of_all") {
-    new Pipeline(cluster, wear.pipelined).start();
+  if (localFaults.dataLoss !== "unsynced_on_all") {
+    new Pipeline(cluster, localFaults.pipelineDepth).start();
     cluster.commands.start(cluster, options.proposeEveryMs * 2);
     logs.start();
   }
-  planDecay(cluster, options.decayEveryMs);
+  scheduleBitRot(cluster, options.bitRotEveryMs);
   await runUntil(cluster, options.safetyMs);
-  cluster.isStormy = false;
-  nemesis.calm();
+  cluster.isSafetyPhase = false;
+  nemesis.stopFaults();
   const endMs = options.safetyMs + options.livenessMs;
   await runUntil(cluster, endMs);
-  const members = await untilTogether(cluster, endMs);
+  const members = await runUntilConverged(cluster, endMs);
   for (const member of members) {
-    checkRecords(cluster.truth, member);
+    checkRecords(cluster.history, member);
     logs.check(member);
   }
   checkStarts(members);
   const nodes = [...cluster.nodes.values()];
-  await cluster.untilStopped(nodes.map(({ replica }) => replica?.stop()));
+  await cluster.runUntilStopped(nodes.map(({ replica }) => replica?.stop()));
   const carriedCount = await checkReplicas(members, DIRECTORY);
-  if (carriedCount > 0) cluster.saw("carried_forward");
+  if (carriedCount > 0) cluster.countEvent("carried_forward");
 }
 
 async function runUntil(cluster: ReplicaCluster, endMs: number) {
@@ -122,30 +122,30 @@ async function runUntil(cluster: ReplicaCluster, endMs: number) {
  * entries of their own at any time, and returns the members. Only convergence
  * is retried, never a check of the data.
  */
-async function untilTogether(
+async function runUntilConverged(
   cluster: ReplicaCluster,
   endMs: number,
 ): Promise<ReplicaNode[]> {
-  for (let looks = 1; looks < LOOKS_MAX; looks++) {
+  for (let polls = 1; polls < POLLS_MAX; polls++) {
     try {
-      return checkTogether(cluster);
+      return checkConverged(cluster);
     } catch {
-      await runUntil(cluster, endMs + looks * LOOK_MS);
+      await runUntil(cluster, endMs + polls * POLL_MS);
     }
   }
-  return checkTogether(cluster);
+  return checkConverged(cluster);
 }
 
 /**
  * Checks that all members are voters and have caught up with the leader, and
  * returns them.
  */
-function checkTogether(cluster: ReplicaCluster): ReplicaNode[] {
+function checkConverged(cluster: ReplicaCluster): ReplicaNode[] {
   const nodes = [...cluster.nodes.values()];
   const leaders = nodes.filter(({ replica }) => replica?.isLeader);
   const [leader] = leaders;
   if (leader?.replica === undefined || leaders.length > 1) {
-    const names = leaders.map(({ id }) => id).join(" ") || "nobody";
+    const names = leaders.map(({ id }) => id).join(" ") || "none";
     return fail(`Convergence: expected one leader, found ${names}`);
   }
   const { lastIndex, configuration } = leader.replica.status();
@@ -155,9 +155,9 @@ function checkTogether(cluster: ReplicaCluster): ReplicaNode[] {
     if (node?.replica === undefined || status === undefined) {
       return fail(`Convergence: ${id} is not up`);
     }
-    const has = `${status.commitIndex} of ${status.durableIndex}`;
-    if (has !== `${lastIndex} of ${lastIndex}`) {
-      fail(`Convergence: ${id} has committed ${has}, not ${lastIndex}`);
+    const progress = `${status.commitIndex} of ${status.durableIndex}`;
+    if (progress !== `${lastIndex} of ${lastIndex}`) {
+      fail(`Convergence: ${id} has committed ${progress}, not ${lastIndex}`);
     }
     if (role !== "voter") fail(`Convergence: ${id} is still a learner`);
     return node;
@@ -180,7 +180,10 @@ function checkStarts([first, ...others]: readonly ReplicaNode[]): void {
  * Schedules failing disk operations, restarts of the processes that they stop,
  * and wall clock jumps.
  */
-function planWear(cluster: ReplicaCluster, wear: Wear): void {
+function scheduleLocalFaults(
+  cluster: ReplicaCluster,
+  localFaults: LocalFaults,
+): void {
   const random = cluster.random.fork();
   const pick = () => random.pick([...cluster.nodes.values()]);
   /** The nodes with an injected disk error that has not yet stopped them. */
@@ -190,7 +193,7 @@ function planWear(cluster: ReplicaCluster, wear: Wear): void {
    * operations may fail too.
    */
   const ending = new Map<ReplicaNode, number>();
-  cluster.every(wear.diskFailEveryMs, () => {
+  cluster.every(localFaults.diskFailEveryMs, () => {
     const node = pick();
     const { disk } = node;
     const kind = random.pick<OperationKind>(["read", "write", "sync"]);
@@ -199,18 +202,20 @@ function planWear(cluster: ReplicaCluster, wear: Wear): void {
       random.between({ from: 1, to: 20 });
     failing.add(node);
   });
-  cluster.damages.push((node, cause) =>
+  cluster.expectedReadErrors.push((node, cause) =>
     failing.has(node) && isProglogError(cause, "disk_failed")
   );
   cluster.onDiskFailed = (node, cause) => {
-    if (ending.get(node) === node.life) return true;
+    if (ending.get(node) === node.incarnation) return true;
     if (!failing.has(node) || !isProglogError(cause, "disk_failed")) {
       return false;
     }
-    cluster.did("disk_failed", `${node.id} ${cause.message}`);
-    if (node.disk.countedKinds.includes("read")) cluster.saw("ended_by_read");
+    cluster.recordEvent("disk_failed", `${node.id} ${cause.message}`);
+    if (node.disk.countedKinds.includes("read")) {
+      cluster.countEvent("ended_by_read");
+    }
     failing.delete(node);
-    ending.set(node, node.life);
+    ending.set(node, node.incarnation);
     const host = cluster.hosts.get(node.id);
     cluster.events.after(0, () => host?.kill());
     cluster.events.after(
@@ -219,11 +224,11 @@ function planWear(cluster: ReplicaCluster, wear: Wear): void {
     );
     return true;
   };
-  cluster.every(wear.clockTurnEveryMs, () => {
+  cluster.every(localFaults.clockJumpEveryMs, () => {
     const host = cluster.hosts.get(pick().id);
     if (host === undefined) return;
-    host.wallOffMs = random.between({ from: 0, to: 2 * CLOCK_TURN_MAX_MS }) -
-      CLOCK_TURN_MAX_MS;
-    cluster.did("clock_turned", `${host.name} ${host.wallOffMs}`);
+    host.wallOffsetMs = random.between({ from: 0, to: 2 * CLOCK_JUMP_MAX_MS }) -
+      CLOCK_JUMP_MAX_MS;
+    cluster.recordEvent("clock_turned", `${host.name} ${host.wallOffsetMs}`);
   });
 }

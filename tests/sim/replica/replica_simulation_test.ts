@@ -3,12 +3,12 @@
  * covers every required event without violating an invariant.
  */
 import assert from "node:assert/strict";
-import { seeAll } from "../world/see_all.ts";
+import { runUntilCovered } from "../world/coverage.ts";
 import { Trace } from "../world/trace.ts";
 import { simulateReplicas } from "./replica_simulation.ts";
 
 /** The events that the batch must cover. */
-const SIGHTS = [
+const REQUIRED_EVENTS = [
   "all_disks_full",
   "blackout",
   "carried_forward",
@@ -20,10 +20,10 @@ const SIGHTS = [
   "command_unknown",
   "configuration_changed",
   "clock_turned",
-  "decay_index",
-  "decay_refused",
-  "decay_segment",
-  "decay_state",
+  "bit_rot_index",
+  "bit_rot_refused",
+  "bit_rot_segment",
+  "bit_rot_state",
   "crash",
   "cut",
   "disk_failed",
@@ -69,25 +69,25 @@ const SIGHTS = [
 
 Deno.test("simulateReplicas() produces the same trace for the same seed", async () => {
   for (const seed of [3, 46]) {
-    const first = await traceOf(seed);
+    const first = await recordTrace(seed);
     assert.ok(first.length > 100, `the trace of seed ${seed} is too short`);
-    assert.equal((await traceOf(seed)).join("\n"), first.join("\n"));
+    assert.equal((await recordTrace(seed)).join("\n"), first.join("\n"));
   }
 });
 
 Deno.test("simulateReplicas() covers all required events without a violation", () =>
-  seeAll({
-    wanted: SIGHTS,
-    chosen: [5, 13, 26, 38, 40, 42, 47, 54, 58],
+  runUntilCovered({
+    requiredEvents: REQUIRED_EVENTS,
+    initialSeeds: [5, 13, 26, 38, 40, 42, 47, 54, 58],
     seedsMax: 60,
     run: async (seed) => {
-      const { violation, sights } = await simulateReplicas(seed);
+      const { violation, coverage } = await simulateReplicas(seed);
       assert.equal(violation?.message, undefined, replayHint(seed));
-      return sights.keys();
+      return coverage.keys();
     },
   }));
 
-async function traceOf(seed: number): Promise<readonly string[]> {
+async function recordTrace(seed: number): Promise<readonly string[]> {
   const trace = new Trace({ mode: "keep" });
   await simulateReplicas(seed, { trace });
   return trace.lines;

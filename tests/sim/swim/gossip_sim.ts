@@ -52,7 +52,7 @@ export class GossipSim {
    * A checksum of all packets, connections and events. Identical runs have the
    * same checksum.
    */
-  trace = 0;
+  checksum = 0;
   /** The nodes that are running. */
   readonly nodes: SimNode[] = [];
   /**
@@ -97,7 +97,7 @@ export class GossipSim {
       (event) => {
         if (event.kind === "notice") return;
         events.push({ atMs: this.nowMs, event });
-        this.#note(`${this.nowMs} ${name} ${event.kind}`);
+        this.#addToChecksum(`${this.nowMs} ${name} ${event.kind}`);
       },
     );
     const simNode = { name, node, events };
@@ -125,44 +125,44 @@ export class GossipSim {
    * time, or undefined on timeout.
    */
   async runUntil(
-    holds: () => boolean,
+    condition: () => boolean,
     options: { timeoutMs: number; stepMs: number },
   ): Promise<number | undefined> {
     const startMs = this.nowMs;
     while (this.nowMs - startMs < options.timeoutMs) {
-      if (holds()) return this.nowMs - startMs;
+      if (condition()) return this.nowMs - startMs;
       await this.run(options.stepMs);
     }
-    return holds() ? this.nowMs - startMs : undefined;
+    return condition() ? this.nowMs - startMs : undefined;
   }
 
   /**
    * Reports whether every node in `observers` lists all of `names` with the
    * given status.
    */
-  all(
-    watchers: readonly SimNode[],
+  allReport(
+    observers: readonly SimNode[],
     names: readonly string[],
     status: string,
   ): boolean {
     const wanted = new Set(names);
-    return watchers.every(({ node }) => {
+    return observers.every(({ node }) => {
       const members = node.members();
-      const fitting = members.filter((member) =>
+      const matching = members.filter((member) =>
         wanted.has(member.name) && member.status === status
       );
-      return fitting.length === wanted.size;
+      return matching.length === wanted.size;
     });
   }
 
   /** Returns the number of failure events that name a running node. */
   falseFailures(): number {
-    const living = new Set(this.nodes.map(({ name }) => name));
+    const running = new Set(this.nodes.map(({ name }) => name));
     let count = 0;
     for (const { events } of this.nodes) {
       for (const { event } of events) {
         if (event.kind !== "member_failed") continue;
-        if (living.has(event.member.name)) count++;
+        if (running.has(event.member.name)) count++;
       }
     }
     return count;
@@ -203,10 +203,10 @@ export class GossipSim {
 
   #sendPacket(from: Endpoint, to: Endpoint, packet: Uint8Array): void {
     this.packets++;
-    this.trace = crc32(packet, this.trace);
+    this.checksum = crc32(packet, this.checksum);
     if (this.#chance() < (this.#options.packetLoss ?? 0)) return;
     if (!this.canReach(from.host, to.host)) return;
-    this.#later(() => this.#hosts.get(to.host)?.packet(from, packet));
+    this.#afterLatency(() => this.#hosts.get(to.host)?.packet(from, packet));
   }
 
   #openStream(
@@ -214,13 +214,15 @@ export class GossipSim {
     to: Endpoint,
     handler: StreamHandler,
   ): GossipStream {
-    this.#note(`${this.nowMs} ${formatEndpoint(from)} ${formatEndpoint(to)}`);
+    this.#addToChecksum(
+      `${this.nowMs} ${formatEndpoint(from)} ${formatEndpoint(to)}`,
+    );
     const isLost = this.#chance() < (this.#options.streamLoss ?? 0);
     if (isLost || !this.canReach(from.host, to.host)) return silentStream;
-    const pair = new StreamPair((run) => this.#later(run));
+    const pair = new StreamPair((run) => this.#afterLatency(run));
     const near = pair.end("near");
     pair.near = handler;
-    this.#later(() => {
+    this.#afterLatency(() => {
       const host = this.#hosts.get(to.host);
       pair.far = host?.stream(from, pair.end("far"));
       if (pair.far === undefined) {
@@ -232,7 +234,7 @@ export class GossipSim {
   }
 
   /** Runs `run` after a random network latency. */
-  #later(run: () => void): void {
+  #afterLatency(run: () => void): void {
     const spreadMs = LATENCY_SPREAD_MS * this.#chance();
     this.#events.after(LATENCY_MIN_MS + spreadMs, run);
   }
@@ -241,8 +243,8 @@ export class GossipSim {
     return this.#random.nextU32() / 0x1_0000_0000;
   }
 
-  #note(text: string): void {
-    this.trace = crc32(new TextEncoder().encode(text), this.trace);
+  #addToChecksum(text: string): void {
+    this.checksum = crc32(new TextEncoder().encode(text), this.checksum);
   }
 }
 
@@ -254,10 +256,10 @@ class StreamPair {
   near: StreamHandler | undefined;
   far: StreamHandler | undefined;
   isRefused = false;
-  readonly #later: (run: () => void) => void;
+  readonly #afterLatency: (run: () => void) => void;
 
   constructor(later: (run: () => void) => void) {
-    this.#later = later;
+    this.#afterLatency = later;
   }
 
   end(side: "near" | "far"): GossipStream {
@@ -267,7 +269,7 @@ class StreamPair {
     // the order.
     const send = (deliver: () => void) => {
       queue.push(deliver);
-      this.#later(() => this.#afterConnect(() => queue.shift()?.()));
+      this.#afterLatency(() => this.#afterConnect(() => queue.shift()?.()));
     };
     return {
       write: (bytes) => send(() => other()?.data(bytes)),
@@ -279,6 +281,6 @@ class StreamPair {
   #afterConnect(deliver: () => void): void {
     if (this.isRefused) return;
     if (this.far !== undefined) deliver();
-    else this.#later(() => this.#afterConnect(deliver));
+    else this.#afterLatency(() => this.#afterConnect(deliver));
   }
 }

@@ -12,7 +12,7 @@ import { GossipSim, type SimNode, type SimOptions } from "./gossip_sim.ts";
 
 const isFull = Deno.env.get("SWIM_SIM") === "full";
 const LOSSY_MINUTES = isFull ? 60 : 4;
-const CROWD = isFull ? 1000 : 120;
+const LARGE_COUNT = isFull ? 1000 : 120;
 const LOSSY_COUNT = isFull ? 100 : 50;
 
 /**
@@ -28,10 +28,10 @@ function simTest(
     const startedAtMs = performance.now();
     const sim = new GossipSim({ ...options, seed: SEED });
     try {
-      const figures = await body(sim);
+      const measurements = await body(sim);
       const tookMs = Math.round(performance.now() - startedAtMs);
       print(
-        `${name}: ${figures} (seed ${SEED}, ${sim.packets} packets, ${tookMs} ms)`,
+        `${name}: ${measurements} (seed ${SEED}, ${sim.packets} packets, ${tookMs} ms)`,
       );
     } catch (cause) {
       throw new Error(REPLAY_HINT, { cause });
@@ -50,11 +50,11 @@ simTest(
     const joinedMs = await converge(sim, nodes, 60_000);
     await sim.run(LOSSY_MINUTES * 60_000);
     const falseFailures = sim.falseFailures();
-    await sim.runUntil(() => sim.all(nodes, names, "alive"), {
+    await sim.runUntil(() => sim.allReport(nodes, names, "alive"), {
       timeoutMs: 60_000,
       stepMs: 1000,
     });
-    assert.ok(sim.all(nodes, names, "alive"));
+    assert.ok(sim.allReport(nodes, names, "alive"));
     return `${LOSSY_COUNT} nodes, ${LOSSY_MINUTES} min, joined in ${joinedMs} ms, ` +
       `${falseFailures} false failures`;
   },
@@ -69,20 +69,23 @@ simTest(
     await sim.run(30_000);
     const victim = nodes[25]!;
     await sim.crash(victim);
-    const knownMs = await sim.runUntil(
-      () => sim.all(sim.nodes, [victim.name], "failed"),
+    const detectedMs = await sim.runUntil(
+      () => sim.allReport(sim.nodes, [victim.name], "failed"),
       { timeoutMs: 120_000, stepMs: 100 },
     );
-    const boundMs = knownBoundMs(50);
-    assert.ok(knownMs !== undefined && knownMs <= boundMs, `${knownMs} ms`);
-    return `50 nodes, known in ${knownMs} ms, bound ${boundMs} ms`;
+    const boundMs = detectionBoundMs(50);
+    assert.ok(
+      detectedMs !== undefined && detectedMs <= boundMs,
+      `${detectedMs} ms`,
+    );
+    return `50 nodes, known in ${detectedMs} ms, bound ${boundMs} ms`;
   },
 );
 
 simTest("a large cluster converges", {}, async (sim) => {
-  const nodes = await addNodes(sim, CROWD);
+  const nodes = await addNodes(sim, LARGE_COUNT);
   const joinedMs = await converge(sim, nodes, 300_000);
-  return `${CROWD} nodes in ${joinedMs} ms`;
+  return `${LARGE_COUNT} nodes in ${joinedMs} ms`;
 });
 
 simTest("the membership converges after a partition heals", {}, async (sim) => {
@@ -94,15 +97,15 @@ simTest("the membership converges after a partition heals", {}, async (sim) => {
   const right = nodes.slice(10);
   const cutMs = await sim.runUntil(
     () =>
-      sim.all(left, namesOf(right), "failed") &&
-      sim.all(right, namesOf(left), "failed"),
+      sim.allReport(left, toNames(right), "failed") &&
+      sim.allReport(right, toNames(left), "failed"),
     { timeoutMs: 120_000, stepMs: 500 },
   );
   assert.ok(cutMs !== undefined);
   // Wait until failed members no longer receive gossip, so that only reconnect
   // attempts can heal the partition.
   await sim.run(120_000);
-  assert.ok(sim.all(left, namesOf(left), "alive"));
+  assert.ok(sim.allReport(left, toNames(left), "alive"));
   sim.canReach = () => true;
   const healedMs = await converge(sim, nodes, 120_000);
   return `20 nodes, seen in ${cutMs} ms, healed in ${healedMs} ms`;
@@ -118,7 +121,7 @@ simTest(
     void leaver.node.leave();
     const others = nodes.filter((node) => node !== leaver);
     const leftMs = await sim.runUntil(
-      () => sim.all(others, [leaver.name], "left"),
+      () => sim.allReport(others, [leaver.name], "left"),
       { timeoutMs: 60_000, stepMs: 100 },
     );
     assert.ok(leftMs !== undefined);
@@ -133,18 +136,18 @@ simTest("a node that restarts at the same address rejoins", {}, async (sim) => {
   // the old one.
   const host = nodes[4]!.node.local.host;
   await sim.crash(nodes[4]!);
-  const again = await sim.add("n4", host);
+  const restarted = await sim.add("n4", host);
   await sim.run(2000);
-  again.node.setTags({ life: "second" });
-  const knownMs = await sim.runUntil(
+  restarted.node.setTags({ incarnation: "second" });
+  const detectedMs = await sim.runUntil(
     () =>
       sim.nodes.every((node) =>
-        memberOf(node, "n4")?.tags["life"] === "second"
+        findMember(node, "n4")?.tags["life"] === "second"
       ),
     { timeoutMs: 30_000, stepMs: 100 },
   );
-  assert.ok(knownMs !== undefined);
-  return `known in ${knownMs} ms`;
+  assert.ok(detectedMs !== undefined);
+  return `known in ${detectedMs} ms`;
 });
 
 simTest(
@@ -154,15 +157,15 @@ simTest(
     const nodes = await addNodes(sim, 10);
     await converge(sim, nodes, 60_000);
     await sim.crash(nodes[4]!);
-    const again = await sim.add("n4");
-    const { host } = again.node.local;
+    const restarted = await sim.add("n4");
+    const { host } = restarted.node.local;
     const movedMs = await sim.runUntil(
-      () => sim.nodes.every((node) => memberOf(node, "n4")?.host === host),
+      () => sim.nodes.every((node) => findMember(node, "n4")?.host === host),
       { timeoutMs: 180_000, stepMs: 500 },
     );
     assert.ok(movedMs !== undefined);
     await sim.run(10_000);
-    assert.ok(sim.all(sim.nodes, ["n4"], "alive"));
+    assert.ok(sim.allReport(sim.nodes, ["n4"], "alive"));
     assert.ok(sim.nodes.every(({ node }) => node.members().length === 10));
     return `known in ${movedMs} ms`;
   },
@@ -174,9 +177,9 @@ simTest(
   async (sim) => {
     const nodes = await addNodes(sim, 5);
     await converge(sim, nodes, 60_000);
-    const twin = await sim.add("n3");
+    const duplicate = await sim.add("n3");
     await sim.run(40_000);
-    for (const { name, events } of [nodes[3]!, twin]) {
+    for (const { name, events } of [nodes[3]!, duplicate]) {
       const conflict = events.find(({ event }) =>
         event.kind === "name_conflict"
       );
@@ -185,7 +188,7 @@ simTest(
     }
     assert.ok(
       nodes.every((node) =>
-        memberOf(node, "n3")?.host === nodes[3]!.node.local.host
+        findMember(node, "n3")?.host === nodes[3]!.node.local.host
       ),
     );
     return "5 nodes and a duplicate";
@@ -193,12 +196,12 @@ simTest(
 );
 
 Deno.test("GossipSim: the trace depends only on the seed", async () => {
-  const first = await traceOf(SEED);
-  assert.deepEqual(await traceOf(SEED), first);
-  assert.notEqual((await traceOf(SEED + 1)).trace, first.trace);
+  const first = await recordTrace(SEED);
+  assert.deepEqual(await recordTrace(SEED), first);
+  assert.notEqual((await recordTrace(SEED + 1)).checksum, first.checksum);
 });
 
-async function traceOf(seed: number) {
+async function recordTrace(seed: number) {
   const sim = new GossipSim({ seed, packetLoss: 0.1, streamLoss: 0.1 });
   const nodes = await addNodes(sim, 12);
   await sim.run(20_000);
@@ -208,7 +211,7 @@ async function traceOf(seed: number) {
     events.map(({ atMs, event }) => `${atMs} ${name} ${event.kind}`)
   );
   await sim.stop();
-  return { trace: sim.trace, packets: sim.packets, events };
+  return { checksum: sim.checksum, packets: sim.packets, events };
 }
 
 async function addNodes(sim: GossipSim, count: number): Promise<SimNode[]> {
@@ -227,9 +230,9 @@ async function converge(
   nodes: readonly SimNode[],
   timeoutMs: number,
 ): Promise<number> {
-  const names = namesOf(nodes);
+  const names = toNames(nodes);
   const tookMs = await sim.runUntil(
-    () => sim.all(nodes, names, "alive"),
+    () => sim.allReport(nodes, names, "alive"),
     { timeoutMs, stepMs: 500 },
   );
   assert.ok(
@@ -249,7 +252,7 @@ async function converge(
  * - twice the minimum suspicion timeout, since confirmations take time too
  * - all gossip rounds of one message
  */
-function knownBoundMs(members: number): number {
+function detectionBoundMs(members: number): number {
   const { probeIntervalMs, gossipIntervalMs, retransmitMultiplier } =
     TIMINGS_LAN;
   const rounds = transmissionsMax(retransmitMultiplier, members);
@@ -257,11 +260,11 @@ function knownBoundMs(members: number): number {
     rounds * gossipIntervalMs;
 }
 
-function namesOf(nodes: readonly SimNode[]): string[] {
+function toNames(nodes: readonly SimNode[]): string[] {
   return nodes.map(({ name }) => name);
 }
 
-function memberOf({ node }: SimNode, name: string) {
+function findMember({ node }: SimNode, name: string) {
   return node.members().find((member) => member.name === name);
 }
 

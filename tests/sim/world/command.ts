@@ -20,14 +20,14 @@ export interface SimulatorCommand {
   /** Seeds that found a bug in the past. */
   readonly regressions: readonly { readonly seed: number }[];
   /** Events that a batch of at least `COVERAGE_SEEDS_MIN` seeds must cover. */
-  readonly wanted?: readonly string[];
+  readonly requiredEvents?: readonly string[];
   /** Returns additional lines to print after a batch. */
   readonly summary?: () => readonly string[];
 }
 
 interface Result {
   readonly violation: Error | undefined;
-  readonly sights: ReadonlyMap<string, number>;
+  readonly coverage: ReadonlyMap<string, number>;
   readonly acknowledgedCount: number;
   readonly eventCount: number;
 }
@@ -37,7 +37,7 @@ const SEEDS_DEFAULT = "50";
  * Smaller batches are not checked for coverage, since they may miss rare
  * events.
  */
-const RARE_SEEDS_MIN = 100;
+const COVERAGE_SEEDS_MIN = 100;
 
 /**
  * Runs the command and exits. The status is 1 if a seed violated an invariant
@@ -60,12 +60,12 @@ export async function runCommand(command: SimulatorCommand): Promise<never> {
     { length: Number(values.seeds) },
     (_, n) => from + n,
   );
-  const more = values.regressions ? command.regressions : [];
-  const isWell = await runMany(command, [
+  const regressions = values.regressions ? command.regressions : [];
+  const passed = await runMany(command, [
     ...seeds,
-    ...more.map(({ seed }) => seed),
+    ...regressions.map(({ seed }) => seed),
   ]);
-  Deno.exit(isWell ? 0 : 1);
+  Deno.exit(passed ? 0 : 1);
 }
 
 /** Runs one seed, prints its trace and returns the exit status. */
@@ -86,28 +86,30 @@ async function replay(
  * batch passed.
  */
 async function runMany(
-  { task, run, wanted = [], summary = () => [] }: SimulatorCommand,
+  { task, run, requiredEvents = [], summary = () => [] }: SimulatorCommand,
   seeds: readonly number[],
 ): Promise<boolean> {
-  const sights = new Map<string, number>();
-  let brokenCount = 0;
+  const coverage = new Map<string, number>();
+  let failedCount = 0;
   for (const seed of seeds) {
     const result = await run(seed);
-    for (const [sight, times] of result.sights) {
-      sights.set(sight, (sights.get(sight) ?? 0) + times);
+    for (const [eventName, times] of result.coverage) {
+      coverage.set(eventName, (coverage.get(eventName) ?? 0) + times);
     }
     if (result.violation === undefined) continue;
-    brokenCount += 1;
+    failedCount += 1;
     console.log(`seed ${seed}: ${result.violation.message}`);
     console.log(`replay: deno task ${task} --seed ${seed}`);
   }
-  console.log(`${brokenCount} of ${seeds.length} seeds violate an invariant`);
+  console.log(`${failedCount} of ${seeds.length} seeds violate an invariant`);
   for (const line of summary()) console.log(line);
-  const lines = [...sights].map(([sight, times]) => `${sight} ${times}`);
+  const lines = [...coverage].map(([eventName, times]) =>
+    `${eventName} ${times}`
+  );
   console.log(lines.toSorted().join(", "));
-  const missing = seeds.length < RARE_SEEDS_MIN
+  const missing = seeds.length < COVERAGE_SEEDS_MIN
     ? []
-    : wanted.filter((sight) => !sights.has(sight));
+    : requiredEvents.filter((eventName) => !coverage.has(eventName));
   if (missing.length > 0) console.log(`not covered: ${missing.join(", ")}`);
-  return brokenCount === 0 && missing.length === 0;
+  return failedCount === 0 && missing.length === 0;
 }

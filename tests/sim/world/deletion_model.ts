@@ -56,7 +56,7 @@ export class DeletionModel {
   }
 
   /** Sets the limits with which the log was created. */
-  limit(limits: ModelLimits): void {
+  setLimits(limits: ModelLimits): void {
     this.#limits = limits;
   }
 
@@ -64,28 +64,28 @@ export class DeletionModel {
    * Records that the removal of all limits was acknowledged when the log ended
    * at `end`.
    */
-  limitsRemoved(end: number): void {
+  recordLimitsRemoved(end: number): void {
     this.#applyLimits(end);
     this.#limits = NO_LIMITS;
   }
 
   /** Records a produce request. A retry keeps the time of the first attempt. */
-  sent(values: readonly string[], ballastBytes = 0): void {
+  recordProduce(values: readonly string[], paddingBytes = 0): void {
     for (const value of values) {
       if (this.#sent.has(value)) continue;
-      const bytesMax = value.length + ballastBytes + RECORD_OVERHEAD_BYTES;
+      const bytesMax = value.length + paddingBytes + RECORD_OVERHEAD_BYTES;
       this.#sent.set(value, { sentMs: this.#limits.nowMs(), bytesMax });
       this.#largestRecordBytes = Math.max(this.#largestRecordBytes, bytesMax);
     }
   }
 
   /** Records a trim request, which may take effect whatever its response is. */
-  trimSent(before: number): void {
+  recordTrimRequest(before: number): void {
     this.#permittedStart = Math.max(this.#permittedStart, before);
   }
 
   /** Records a successful trim, which all nodes must eventually apply. */
-  trimAcknowledged(before: number): void {
+  recordTrimSuccess(before: number): void {
     this.#requiredStart = Math.max(this.#requiredStart, before);
   }
 
@@ -93,7 +93,7 @@ export class DeletionModel {
    * Records that all disks lost their unsynced writes, which may include
    * acknowledged trims.
    */
-  trimsLost(): void {
+  recordTrimsLost(): void {
     this.#requiredStart = 0;
   }
 

@@ -12,17 +12,17 @@ import { fail } from "./fail.ts";
 /** Detects unnecessary elections in the Raft events of all nodes. */
 export class ElectionChecker {
   /** The highest term that has had a leader. */
-  #ledTerm = 0;
+  #leaderTerm = 0;
   /**
    * The term of each node's pre-vote, and the highest term with a leader when
    * the node first requested pre-votes in it. The first request counts because
    * its responses may still be in flight when the node retries.
    */
-  readonly #asking = new Map<string, { term: number; ledTerm: number }>();
+  readonly #preVotes = new Map<string, { term: number; leaderTerm: number }>();
   readonly #roles = new Map<string, RoleName>();
-  #isFixed = true;
+  #isMembershipFixed = true;
   /** The IDs of the initial members, joined by commas. */
-  #founding: string | undefined;
+  #initialMembers: string | undefined;
 
   /**
    * Records an event of node `id`, and fails if it starts an unnecessary
@@ -30,25 +30,28 @@ export class ElectionChecker {
    */
   event(id: string, event: RaftEvent): void {
     if (event.kind === "configuration_changed") {
-      const members = event.configuration.members.map((it) => it.id).join();
-      if (members !== "") this.#founding ??= members;
-      if (members !== (this.#founding ?? "")) this.#isFixed = false;
+      const members = event.configuration.members.map((member) => member.id)
+        .join();
+      if (members !== "") this.#initialMembers ??= members;
+      if (members !== (this.#initialMembers ?? "")) {
+        this.#isMembershipFixed = false;
+      }
     }
     if (event.kind !== "role_changed") return;
     const { role, term } = event;
-    const asked = this.#asking.get(id);
+    const preVote = this.#preVotes.get(id);
     const previousRole = this.#roles.get(id);
     this.#roles.set(id, role);
-    if (role === "pre_candidate" && asked?.term !== term) {
-      this.#asking.set(id, { term, ledTerm: this.#ledTerm });
+    if (role === "pre_candidate" && preVote?.term !== term) {
+      this.#preVotes.set(id, { term, leaderTerm: this.#leaderTerm });
     }
-    if (role === "leader") this.#ledTerm = Math.max(this.#ledTerm, term);
-    if (role !== "candidate" || asked?.term !== term - 1) return;
+    if (role === "leader") this.#leaderTerm = Math.max(this.#leaderTerm, term);
+    if (role !== "candidate" || preVote?.term !== term - 1) return;
     // A leadership transfer skips the pre-vote.
     if (previousRole !== "pre_candidate") return;
-    if (!this.#isFixed || term > asked.ledTerm) return;
+    if (!this.#isMembershipFixed || term > preVote.leaderTerm) return;
     fail(
-      `Unnecessary election: ${id} campaigns in term ${term}, but term ${asked.ledTerm} already had a leader`,
+      `Unnecessary election: ${id} campaigns in term ${term}, but term ${preVote.leaderTerm} already had a leader`,
     );
   }
 }

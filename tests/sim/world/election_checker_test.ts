@@ -8,26 +8,26 @@ import type { RoleName } from "../../../core/raft/ready.ts";
 import { ElectionChecker } from "./election_checker.ts";
 
 /** Returns a function that passes the role changes to a new checker. */
-function seen(...changes: readonly [string, RoleName, number][]): () => void {
+function replay(...changes: readonly [string, RoleName, number][]): () => void {
   return () => {
     const checker = new ElectionChecker();
-    for (const [id, role, at] of changes) {
-      checker.event(id, { kind: "role_changed", role, term: term(at) });
+    for (const [id, role, termNumber] of changes) {
+      checker.event(id, { kind: "role_changed", role, term: term(termNumber) });
     }
   };
 }
 
 Deno.test("ElectionChecker rejects a campaign in a term that had a leader when the pre-vote began", () => {
-  const needless = seen(
+  const unnecessary = replay(
     ["a", "leader", 5],
     ["c", "pre_candidate", 4],
     ["c", "candidate", 5],
   );
-  assert.throws(needless, /Needless election: c in term 5/);
+  assert.throws(unnecessary, /Needless election: c in term 5/);
 });
 
 Deno.test("ElectionChecker accepts a late response to a pre-vote that began before the leader was elected", () => {
-  seen(
+  replay(
     ["c", "pre_candidate", 4],
     ["a", "leader", 5],
     ["c", "pre_candidate", 4],
@@ -36,7 +36,7 @@ Deno.test("ElectionChecker accepts a late response to a pre-vote that began befo
 });
 
 Deno.test("ElectionChecker accepts a leadership transfer from a deposed leader", () => {
-  seen(
+  replay(
     ["a", "leader", 5],
     ["c", "pre_candidate", 4],
     ["c", "follower", 4],

@@ -40,7 +40,7 @@ export class EventQueue {
     const atMs = this.#nowMs + delayMs;
     const event = { atMs, ordinal: this.#count++, run, isCancelled: false };
     this.#heap.push(event);
-    this.#rise(this.#heap.length - 1);
+    this.#siftUp(this.#heap.length - 1);
     this.#waitingCount++;
     return () => {
       if (!event.isCancelled) this.#waitingCount--;
@@ -53,12 +53,12 @@ export class EventQueue {
    * advances the clock to `endMs` and returns false.
    */
   step(endMs: number): boolean {
-    const next = this.#next();
+    const next = this.#peek();
     if (next === undefined || next.atMs > endMs) {
       this.#nowMs = Math.max(this.#nowMs, endMs);
       return false;
     }
-    this.#drop();
+    this.#pop();
     this.#waitingCount--;
     next.isCancelled = true;
     this.#nowMs = next.atMs;
@@ -67,20 +67,20 @@ export class EventQueue {
   }
 
   /** Returns the earliest event that is not cancelled. */
-  #next(): Event | undefined {
-    while (this.#heap[0]?.isCancelled) this.#drop();
+  #peek(): Event | undefined {
+    while (this.#heap[0]?.isCancelled) this.#pop();
     return this.#heap[0];
   }
 
   /** Removes the root of the heap. */
-  #drop(): void {
+  #pop(): void {
     const last = this.#heap.pop();
     if (last === undefined || this.#heap.length === 0) return;
     this.#heap[0] = last;
-    this.#sink(0);
+    this.#siftDown(0);
   }
 
-  #rise(position: number): void {
+  #siftUp(position: number): void {
     let at = position;
     while (at > 0) {
       const parent = (at - 1) >> 1;
@@ -89,7 +89,7 @@ export class EventQueue {
     }
   }
 
-  #sink(position: number): void {
+  #siftDown(position: number): void {
     let at = position;
     for (;;) {
       const left = 2 * at + 1;
@@ -113,9 +113,9 @@ export class EventQueue {
     return true;
   }
 
-  #isLater(one: number, other: number): boolean {
-    const left = this.#heap[one];
-    const right = this.#heap[other];
+  #isLater(first: number, second: number): boolean {
+    const left = this.#heap[first];
+    const right = this.#heap[second];
     if (left === undefined || right === undefined) return false;
     return left.atMs > right.atMs ||
       (left.atMs === right.atMs && left.ordinal > right.ordinal);

@@ -14,7 +14,7 @@ export interface Machine {
   /** Returns the machine's monotonic time. */
   nowMs(): number;
   /** Returns the offset of the machine's wall clock. */
-  readonly wallOffMs: () => number;
+  readonly wallOffsetMs: () => number;
   /**
    * Runs `callback` after a delay on the machine's clock, unless the machine
    * crashes first.
@@ -24,7 +24,7 @@ export interface Machine {
    * Blocks the process like a slow system call. Messages and timers are
    * deferred until it resumes.
    */
-  standStill(forMs: number): void;
+  block(forMs: number): void;
   /** Sends a message to the named machine. */
   send(to: string, bytes: Uint8Array): void;
 }
@@ -72,17 +72,17 @@ export class Host {
    * Incremented on every start and stop, which invalidates the timers of
    * earlier processes.
    */
-  #life = 0;
+  #incarnation = 0;
   #wakeAtMs = Infinity;
-  #isScrapped = false;
+  #isDecommissioned = false;
   /**
    * The offset of the wall clock. The nemesis sets it to simulate clock jumps.
    */
-  wallOffMs = 0;
+  wallOffsetMs = 0;
   /**
    * Work deferred while the process is paused; undefined if it is not paused.
    */
-  #held: (() => void)[] | undefined;
+  #deferred: (() => void)[] | undefined;
   /** Total duration of completed suspensions, in global time. */
   #sleptMs = 0;
   #asleepSinceMs: number | undefined;
@@ -97,11 +97,11 @@ export class Host {
    */
   get nowMs(): number {
     const { events, clockRate } = this.#options;
-    return Math.floor((events.nowMs - this.#allSleptMs) * clockRate);
+    return Math.floor((events.nowMs - this.#totalSleptMs) * clockRate);
   }
 
   /** Total time spent suspended, including the current suspension. */
-  get #allSleptMs(): number {
+  get #totalSleptMs(): number {
     const { nowMs } = this.#options.events;
     return this.#sleptMs + nowMs - (this.#asleepSinceMs ?? nowMs);
   }
@@ -113,55 +113,55 @@ export class Host {
 
   /** Whether the process is paused or the machine is suspended. */
   get isPaused(): boolean {
-    return this.#held !== undefined;
+    return this.#deferred !== undefined;
   }
 
   /** Starts a process, unless one is running or the host was decommissioned. */
   start(): void {
-    if (this.isUp || this.#isScrapped) return;
-    this.#wakeUp();
-    this.#life++;
-    this.#process = this.#options.boot(this.#machine());
+    if (this.isUp || this.#isDecommissioned) return;
+    this.#endSuspension();
+    this.#incarnation++;
+    this.#process = this.#options.boot(this.#createMachine());
     this.#wakeAtMs = Infinity;
-    this.#planWake();
+    this.#scheduleWake();
   }
 
   /** Simulates a power loss. */
   crash(): void {
-    if (this.#end()) this.#options.powerLoss();
+    if (this.#stopProcess()) this.#options.powerLoss();
   }
 
   /** Kills the process. The operating system keeps unsynced writes. */
   kill(): void {
-    if (this.#end()) this.#options.killed?.();
+    if (this.#stopProcess()) this.#options.killed?.();
   }
 
   /** Discards the process and reports whether there was one. */
-  #end(): boolean {
+  #stopProcess(): boolean {
     if (!this.isUp) return false;
-    this.#life++;
+    this.#incarnation++;
     this.#process = undefined;
-    this.#held = undefined;
+    this.#deferred = undefined;
     return true;
   }
 
   /** Crashes the host permanently. */
-  scrap(): void {
+  decommission(): void {
     this.crash();
-    this.#isScrapped = true;
+    this.#isDecommissioned = true;
   }
 
   /** Pauses the process, like SIGSTOP. The clock keeps running. */
   pause(): void {
-    if (this.isUp) this.#held ??= [];
+    if (this.isUp) this.#deferred ??= [];
   }
 
   /** Ends a pause or a suspension and runs the deferred work. */
   resume(): void {
-    this.#wakeUp();
-    const held = this.#held ?? [];
-    this.#held = undefined;
-    for (const work of held) this.run(work);
+    this.#endSuspension();
+    const deferred = this.#deferred ?? [];
+    this.#deferred = undefined;
+    for (const work of deferred) this.run(work);
   }
 
   /**
@@ -179,8 +179,8 @@ export class Host {
     });
   }
 
-  #wakeUp(): void {
-    this.#sleptMs = this.#allSleptMs;
+  #endSuspension(): void {
+    this.#sleptMs = this.#totalSleptMs;
     this.#asleepSinceMs = undefined;
   }
 
@@ -203,28 +203,28 @@ export class Host {
    */
   run(work: () => void): void {
     if (!this.isUp) return;
-    if (this.#held) {
-      this.#held.push(work);
+    if (this.#deferred) {
+      this.#deferred.push(work);
       return;
     }
     work();
-    this.#planWake();
+    this.#scheduleWake();
   }
 
   /**
    * Reschedules the process's timer. Call it after calling into the process
    * directly.
    */
-  planWake(): void {
-    this.#planWake();
+  rescheduleWake(): void {
+    this.#scheduleWake();
   }
 
-  #planWake(): void {
+  #scheduleWake(): void {
     if (this.#process === undefined) return;
     const { nextWakeMs } = this.#process;
     if (nextWakeMs >= this.#wakeAtMs) return;
     this.#wakeAtMs = nextWakeMs;
-    const machine = this.#machine();
+    const machine = this.#createMachine();
     const delayMs = Math.max(WAKE_MIN_MS, nextWakeMs - machine.nowMs());
     machine.after(delayMs, () => {
       this.#wakeAtMs = Infinity;
@@ -232,36 +232,36 @@ export class Host {
     });
   }
 
-  #machine(): Machine {
+  #createMachine(): Machine {
     const { name, events, random, clockRate, send } = this.#options;
-    const life = this.#life;
+    const incarnation = this.#incarnation;
     return {
       name,
       random,
       nowMs: () => this.nowMs,
-      wallOffMs: () =>
-        this.wallOffMs + Math.floor(this.#allSleptMs * clockRate),
+      wallOffsetMs: () =>
+        this.wallOffsetMs + Math.floor(this.#totalSleptMs * clockRate),
       after: (delayMs, callback) => {
-        const plan = (forMs: number): void => {
+        const schedule = (forMs: number): void => {
           const dueMs = events.nowMs + forMs;
-          const sleptMs = this.#allSleptMs;
+          const sleptMs = this.#totalSleptMs;
           const due = (): void => {
-            const leftMs = dueMs + this.#allSleptMs - sleptMs - events.nowMs;
-            const hasSlept = this.#allSleptMs > sleptMs;
-            if (hasSlept && leftMs > WAKE_MIN_MS) plan(leftMs);
+            const leftMs = dueMs + this.#totalSleptMs - sleptMs - events.nowMs;
+            const hasSlept = this.#totalSleptMs > sleptMs;
+            if (hasSlept && leftMs > WAKE_MIN_MS) schedule(leftMs);
             else callback();
           };
           events.after(forMs, () => {
-            if (life === this.#life) this.run(due);
+            if (incarnation === this.#incarnation) this.run(due);
           });
         };
-        plan(delayMs / clockRate);
+        schedule(delayMs / clockRate);
       },
-      standStill: (forMs) => {
-        if (forMs === 0 || life !== this.#life) return;
+      block: (forMs) => {
+        if (forMs === 0 || incarnation !== this.#incarnation) return;
         this.pause();
         events.after(forMs / clockRate, () => {
-          if (life === this.#life) this.resume();
+          if (incarnation === this.#incarnation) this.resume();
         });
       },
       send,
@@ -270,15 +270,15 @@ export class Host {
 }
 
 /** Returns a `Clock` that reads the machine's clocks. */
-export function clockOf(machine: Machine): Clock {
+export function createClock(machine: Machine): Clock {
   return {
-    wallMs: () => WALL_START_MS + machine.nowMs() + machine.wallOffMs(),
+    wallMs: () => WALL_START_MS + machine.nowMs() + machine.wallOffsetMs(),
     monotonicMs: () => machine.nowMs(),
   };
 }
 
 /** Returns a `Scheduler` that uses the machine's timers. */
-export function schedulerOf(machine: Pick<Machine, "after">): Scheduler {
+export function createScheduler(machine: Pick<Machine, "after">): Scheduler {
   return {
     after: (delayMs, callback) => {
       let isCancelled = false;

@@ -15,12 +15,12 @@ export abstract class Machines {
   readonly hosts = new Map<string, Host>();
   readonly random: SeededRandom;
   /** The number of times that each kind of event has occurred. */
-  readonly sights = new Map<string, number>();
+  readonly coverage = new Map<string, number>();
   /**
    * Whether faults are injected and clients send new requests. It is false in
    * the liveness phase.
    */
-  isStormy = true;
+  isSafetyPhase = true;
   /** Total time for which machines were suspended. */
   suspendedMs = 0;
   /** The simulated nodes, keyed by host name. */
@@ -41,15 +41,15 @@ export abstract class Machines {
     if (!Number.isFinite(meanMs)) return;
     const delayMs = random.between({ from: 1, to: 2 * meanMs });
     this.events.after(delayMs, () => {
-      if (!this.isStormy) return;
+      if (!this.isSafetyPhase) return;
       action();
       this.every(meanMs, action, random);
     });
   }
 
   /** Increments the coverage count of an event. */
-  saw(sight: string): void {
-    this.sights.set(sight, (this.sights.get(sight) ?? 0) + 1);
+  countEvent(eventName: string): void {
+    this.coverage.set(eventName, (this.coverage.get(eventName) ?? 0) + 1);
   }
 
   /** Whether tracing is on. */
@@ -58,15 +58,15 @@ export abstract class Machines {
   }
 
   /** Adds a line with the current time to the trace. */
-  note(text: string): void {
+  addTrace(text: string): void {
     const { nowMs, ordinal } = this.events;
     this.#trace.add(() => `${nowMs.toFixed(3)} #${ordinal} ${text}`);
   }
 
   /** Counts an event and adds it to the trace. */
-  did(sight: string, what: string): void {
-    this.saw(sight);
-    this.note(`${sight} ${what}`);
+  recordEvent(eventName: string, detail: string): void {
+    this.countEvent(eventName);
+    this.addTrace(`${eventName} ${detail}`);
   }
 
   /**
@@ -75,7 +75,7 @@ export abstract class Machines {
    */
   pause(host: Host | undefined, forMs: () => number): void {
     if (host === undefined || !host.isUp || host.isPaused) return;
-    this.did("pause", host.name);
+    this.recordEvent("pause", host.name);
     host.pause();
     this.events.after(forMs(), () => host.resume());
   }
@@ -86,7 +86,7 @@ export abstract class Machines {
    */
   suspend(host: Host | undefined, forMs: () => number): void {
     if (host === undefined || !host.isUp || host.isPaused) return;
-    this.did("suspend", host.name);
+    this.recordEvent("suspend", host.name);
     const sleepMs = forMs();
     this.suspendedMs += sleepMs;
     host.suspend(sleepMs);
@@ -100,14 +100,14 @@ export abstract class Machines {
     random: SeededRandom,
     forMs: () => number,
     /** Adds machines other than nodes, such as clients, to either side. */
-    place: (from: string[], to: string[]) => void = () => {},
+    assignOthers: (from: string[], to: string[]) => void = () => {},
   ): void {
     const names = [...this.nodes.keys()];
     const from = names.filter(() => random.chance(0.5));
     const to = names.filter((name) => !from.includes(name));
     const ways = random.chance(0.3) ? "one" : "both";
-    place(from, to);
-    this.did(`partition_${ways}`, from.join(""));
+    assignOthers(from, to);
+    this.recordEvent(`partition_${ways}`, from.join(""));
     this.network.split({ from, to, ways });
     this.events.after(forMs(), () => this.network.heal());
   }

@@ -7,9 +7,9 @@ import type { EventQueue } from "./event_queue.ts";
 import type { SeededRandom } from "./random.ts";
 
 /** Counts the faults that the network injects. */
-export interface Sights {
-  saw(
-    sight: "mute" | "cut" | "loss" | "duplication" | "reordering",
+export interface EventCounter {
+  countEvent(
+    eventName: "mute" | "cut" | "loss" | "duplication" | "reordering",
   ): void;
 }
 
@@ -46,14 +46,14 @@ const RESENDS_MAX = 6;
  */
 const REORDER_DELAY_MAX_MS = 400;
 
-type Deliver<Load> = (to: string, load: Load) => void;
+type Deliver<Payload> = (to: string, payload: Payload) => void;
 
 /** Delivers payloads between named machines and injects faults. */
-export class Network<Load = Uint8Array> {
+export class Network<Payload = Uint8Array> {
   readonly #events: EventQueue;
   readonly #random: SeededRandom;
-  readonly #coverage: Sights;
-  readonly #deliver: Deliver<Load>;
+  readonly #counter: EventCounter;
+  readonly #deliver: Deliver<Payload>;
   /** The blocked links, as "from>to". */
   readonly #cuts = new Set<string>();
   readonly #muted = new Set<string>();
@@ -67,29 +67,31 @@ export class Network<Load = Uint8Array> {
   constructor(options: {
     events: EventQueue;
     random: SeededRandom;
-    coverage: Sights;
+    counter: EventCounter;
     faults: NetworkFaults;
-    deliver: Deliver<Load>;
+    deliver: Deliver<Payload>;
   }) {
     this.#events = options.events;
     this.#random = options.random;
-    this.#coverage = options.coverage;
+    this.#counter = options.counter;
     this.#faults = options.faults;
     this.#deliver = options.deliver;
   }
 
   /** Sends a payload, subject to the current faults. */
-  send(link: { from: string; to: string }, load: Load): void {
-    if (this.#muted.has(link.from)) return this.#coverage.saw("mute");
-    if (this.#isCut(link)) return this.#coverage.saw("cut");
-    if (this.#faults.links === "streams") return this.#flow(link, load);
-    if (this.#random.chance(this.#faults.loss)) {
-      return this.#coverage.saw("loss");
+  send(link: { from: string; to: string }, payload: Payload): void {
+    if (this.#muted.has(link.from)) return this.#counter.countEvent("mute");
+    if (this.#isCut(link)) return this.#counter.countEvent("cut");
+    if (this.#faults.links === "streams") {
+      return this.#sendOnStream(link, payload);
     }
-    this.#travel(link, load);
+    if (this.#random.chance(this.#faults.loss)) {
+      return this.#counter.countEvent("loss");
+    }
+    this.#sendDatagram(link, payload);
     if (this.#random.chance(this.#faults.duplication)) {
-      this.#coverage.saw("duplication");
-      this.#travel(link, load);
+      this.#counter.countEvent("duplication");
+      this.#sendDatagram(link, payload);
     }
   }
 
@@ -133,28 +135,30 @@ export class Network<Load = Uint8Array> {
   }
 
   /** Removes all partitions and permanently disables fault injection. */
-  calm(): void {
+  stopFaults(): void {
     this.heal();
     this.#muted.clear();
     this.#faults = { loss: 0, duplication: 0, reordering: 0, delayMaxMs: 2 };
   }
 
-  #travel(link: { from: string; to: string }, load: Load): void {
-    const isHeld = this.#random.chance(this.#faults.reordering);
-    if (isHeld) this.#coverage.saw("reordering");
-    const delayMaxMs = isHeld ? REORDER_DELAY_MAX_MS : this.#faults.delayMaxMs;
+  #sendDatagram(link: { from: string; to: string }, payload: Payload): void {
+    const isReordered = this.#random.chance(this.#faults.reordering);
+    if (isReordered) this.#counter.countEvent("reordering");
+    const delayMaxMs = isReordered
+      ? REORDER_DELAY_MAX_MS
+      : this.#faults.delayMaxMs;
     const delayMs = this.#random.between({ from: 0, to: delayMaxMs });
     this.#events.after(delayMs, () => {
-      if (!this.#isCut(link)) this.#deliver(link.to, load);
+      if (!this.#isCut(link)) this.#deliver(link.to, payload);
     });
   }
 
-  #flow(link: { from: string; to: string }, load: Load): void {
+  #sendOnStream(link: { from: string; to: string }, payload: Payload): void {
     const { loss, delayMaxMs } = this.#faults;
     let delayMs = this.#random.between({ from: 0, to: delayMaxMs });
     for (let resend = 0; resend < RESENDS_MAX; resend++) {
       if (!this.#random.chance(loss)) break;
-      this.#coverage.saw("loss");
+      this.#counter.countEvent("loss");
       delayMs += RESEND_MS * 2 ** resend;
     }
     const key = `${link.from}>${link.to}`;
@@ -164,7 +168,7 @@ export class Network<Load = Uint8Array> {
     );
     this.#arrivals.set(key, atMs);
     this.#events.after(atMs - this.#events.nowMs, () => {
-      if (!this.#isCut(link)) this.#deliver(link.to, load);
+      if (!this.#isCut(link)) this.#deliver(link.to, payload);
     });
   }
 

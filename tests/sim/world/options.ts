@@ -46,7 +46,7 @@ export interface SimOptions {
   readonly batching: number;
   readonly crashEveryMs: number;
   /** Probability of a crash right after a vote, an election win or a commit. */
-  readonly awkwardCrash: number;
+  readonly criticalCrashChance: number;
   /**
    * Probability of a crash at each step that leads to figure 8 of the Raft
    * paper.
@@ -70,7 +70,7 @@ export interface SimOptions {
    * The delay until a second node loses its disk, whether or not the first was
    * replaced.
    */
-  readonly wipeAgainAfterMs: number;
+  readonly secondWipeAfterMs: number;
   /**
    * Mean interval between machine suspensions, which also stop the machine's
    * clock.
@@ -82,9 +82,9 @@ export interface SimOptions {
    * Mean interval between records of several megabytes. The Raft simulator
    * ignores it.
    */
-  readonly largeEveryMs: number;
+  readonly largeRecordEveryMs: number;
   /** Mean interval between bit flips on the disk of one node. */
-  readonly decayEveryMs: number;
+  readonly bitRotEveryMs: number;
 }
 
 /** The maximum number of voters in a cluster. */
@@ -103,7 +103,7 @@ export const NO_LOSS: Partial<SimOptions> = {
   reordering: 0,
   delayMaxMs: 5,
   syncMaxMs: 20,
-  awkwardCrash: 0,
+  criticalCrashChance: 0,
   slowDiskEveryMs: Infinity,
   changeEveryMs: Infinity,
   clockSkew: 0.01,
@@ -134,7 +134,7 @@ export function drawOptions(seed: number): SimOptions {
   // A majority must survive, so small clusters lose no disk, and a run that
   // loses one has no other membership changes.
   const isWiped = voterCount >= 3 && random.chance(0.2);
-  const drawn: Omit<SimOptions, "decayEveryMs" | RareName> = {
+  const drawn: Omit<SimOptions, "bitRotEveryMs" | RareName> = {
     seed,
     voterCount,
     wipeAtMs: isWiped ? random.between({ from: 500, to: 3_500 }) : Infinity,
@@ -152,7 +152,7 @@ export function drawOptions(seed: number): SimOptions {
     appendEntriesMax: random.pick([1, 3, 100]),
     batching: random.pick([0, 0.2, 0.7]),
     crashEveryMs: random.pick([Infinity, 1_500, 600, 250]),
-    awkwardCrash: random.pick([0, 0, 0.02, 0.1, 0.25]),
+    criticalCrashChance: random.pick([0, 0, 0.02, 0.1, 0.25]),
     pauseEveryMs: random.pick([Infinity, Infinity, 1_000, 400]),
     partitionEveryMs: random.pick([Infinity, 1_500, 700, 350]),
     slowDiskEveryMs: random.pick([Infinity, Infinity, 1_000]),
@@ -164,19 +164,23 @@ export function drawOptions(seed: number): SimOptions {
     proposeEveryMs: random.pick([10, 30, 100]),
     clockSkew: random.pick([0, 0.01, 0.1]),
   };
-  const canDecay = voterCount >= 3 && !isWiped &&
+  const canCorrupt = voterCount >= 3 && !isWiped &&
     drawn.changeEveryMs === Infinity;
-  const decayEveryMs = canDecay
+  const bitRotEveryMs = canCorrupt
     ? random.pick([Infinity, 500, 1_000])
     : Infinity;
   const isLarge = !isWiped && voterCount >= 3;
-  return { ...drawn, decayEveryMs, ...drawRare(seed, { isLarge, voterCount }) };
+  return {
+    ...drawn,
+    bitRotEveryMs,
+    ...drawRare(seed, { isLarge, voterCount }),
+  };
 }
 
 type RareName =
-  | "wipeAgainAfterMs"
+  | "secondWipeAfterMs"
   | "suspendEveryMs"
-  | "largeEveryMs"
+  | "largeRecordEveryMs"
   | "newerNodes";
 
 type Rare =
@@ -198,11 +202,11 @@ function drawRare(
       spareCount: 0,
     }),
     // Five voters keep a majority after losing two disks.
-    wipeAgainAfterMs: voterCount === 5
+    secondWipeAfterMs: voterCount === 5
       ? random.pick([20, 200, 1_000])
       : Infinity,
     suspendEveryMs: random.pick([Infinity, Infinity, Infinity, 700]),
-    largeEveryMs: random.chance(0.03) ? 1_000 : Infinity,
+    largeRecordEveryMs: random.chance(0.03) ? 1_000 : Infinity,
     newerNodes: random.pick(["none", "none", "some"]),
   };
 }
@@ -225,7 +229,7 @@ export const FIGURE_8: Partial<SimOptions> = {
   appendEntriesMax: 1,
   batching: 0,
   crashEveryMs: 600,
-  awkwardCrash: 0,
+  criticalCrashChance: 0,
   figure8: 0.5,
   pauseEveryMs: Infinity,
   partitionEveryMs: 700,
@@ -254,7 +258,7 @@ export const SLEEP: Partial<SimOptions> = {
 };
 
 /** Returns the Raft configuration for the `timing` option. */
-export function raftConfigOf({ timing }: Pick<SimOptions, "timing">) {
+export function getRaftConfig({ timing }: Pick<SimOptions, "timing">) {
   if (timing === "fast") return SIM_RAFT_CONFIG;
   const {
     electionTimeoutMs,

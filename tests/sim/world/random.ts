@@ -42,8 +42,8 @@ export class SeededRandom implements Random {
   }
 
   /** Returns an integer from 0 to `limit - 1`. */
-  below(below: number): number {
-    return this.nextU32() % below;
+  below(limit: number): number {
+    return this.nextU32() % limit;
   }
 
   /** Returns an integer from `range.from` to `range.to`, inclusive. */

@@ -21,38 +21,40 @@ export interface WipedCluster {
   readonly nodes: ReadonlyMap<string, unknown>;
   /** Erases the disk of a node, restarts its machine and returns its new ID. */
   wipe(id: string): string;
-  note(text: string): void;
+  addTrace(text: string): void;
 }
 
 /**
  * Schedules the disk losses of a run. `replace` is called after each and must
  * start the membership changes.
  */
-export function planWipes(
+export function scheduleWipes(
   cluster: WipedCluster,
-  { wipeAtMs, wipeAgainAfterMs }: Pick<
+  { wipeAtMs, secondWipeAfterMs }: Pick<
     SimOptions,
-    "wipeAtMs" | "wipeAgainAfterMs"
+    "wipeAtMs" | "secondWipeAfterMs"
   >,
-  { saw, replace }: {
-    readonly saw: (sight: "wipe" | "second_wipe") => void;
+  { countEvent, replace }: {
+    readonly countEvent: (eventName: "wipe" | "second_wipe") => void;
     readonly replace: (ids: Replacement) => void;
   },
 ): void {
   if (!Number.isFinite(wipeAtMs)) return;
   const random = cluster.random.fork();
-  const first = [...cluster.nodes.keys()];
+  const originalIds = [...cluster.nodes.keys()];
   const wipe = () => {
-    const id = random.pick(first.filter((one) => cluster.nodes.has(one)));
+    const id = random.pick(
+      originalIds.filter((candidate) => cluster.nodes.has(candidate)),
+    );
     const newId = cluster.wipe(id);
-    cluster.note(`${id} loses its disk and restarts as ${newId}`);
-    saw("wipe");
+    cluster.addTrace(`${id} loses its disk and restarts as ${newId}`);
+    countEvent("wipe");
     replace({ id, newId });
   };
   cluster.events.after(wipeAtMs, wipe);
-  if (!Number.isFinite(wipeAgainAfterMs)) return;
-  cluster.events.after(wipeAtMs + wipeAgainAfterMs, () => {
-    saw("second_wipe");
+  if (!Number.isFinite(secondWipeAfterMs)) return;
+  cluster.events.after(wipeAtMs + secondWipeAfterMs, () => {
+    countEvent("second_wipe");
     wipe();
   });
 }

@@ -9,7 +9,7 @@ import { fail } from "./fail.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
 import { Machines } from "./machines.ts";
 import { SeededRandom } from "./random.ts";
-import { Truth } from "./truth.ts";
+import { HistoryChecker } from "./history_checker.ts";
 import type { Trace } from "./trace.ts";
 
 const STOP_MAX_MS = 5_000;
@@ -25,18 +25,18 @@ export interface WorldNode {
 
 /** A simulated cluster of nodes that run production replicas. */
 export abstract class World<N extends WorldNode> extends Machines {
-  readonly truth = new Truth();
+  readonly history = new HistoryChecker();
   readonly nodes = new Map<string, N>();
   /** Real I/O in progress. Virtual time does not advance until it completes. */
   readonly #pending = new Set<Promise<unknown>>();
   /** The first invariant violation, which ends the run. */
   violation: Error | undefined;
   /** The default generator for the intervals of `every`. */
-  protected readonly rhythm: SeededRandom;
+  protected readonly intervals: SeededRandom;
 
   constructor(seed: number, trace: Trace) {
     super(new SeededRandom(seed), trace);
-    this.rhythm = this.random.fork();
+    this.intervals = this.random.fork();
   }
 
   /**
@@ -44,7 +44,9 @@ export abstract class World<N extends WorldNode> extends Machines {
    * none.
    */
   pickServer(random: SeededRandom): N | undefined {
-    const up = [...this.nodes.values()].filter((it) => this.isReachable(it));
+    const up = [...this.nodes.values()].filter((node) =>
+      this.isReachable(node)
+    );
     const leaders = up.filter(({ replica }) => replica?.isLeader);
     const choices = leaders.length > 0 && random.chance(0.8) ? leaders : up;
     return choices.length === 0 ? undefined : random.pick(choices);
@@ -62,13 +64,13 @@ export abstract class World<N extends WorldNode> extends Machines {
   override every(
     meanMs: number,
     action: () => void,
-    random: SeededRandom = this.rhythm,
+    random: SeededRandom = this.intervals,
   ): void {
     super.every(meanMs, action, random);
   }
 
   /** Stops virtual time until `work`, which does real I/O, has settled. */
-  hold(work: Promise<unknown>): void {
+  awaitRealIo(work: Promise<unknown>): void {
     const ended = work.then(() => {}, () => {});
     const held = ended.finally(() => this.#pending.delete(held));
     this.#pending.add(held);
@@ -93,13 +95,13 @@ export abstract class World<N extends WorldNode> extends Machines {
    * Runs the simulation until all of `stopping` have resolved. Fails if that
    * takes longer than `STOP_MAX_MS`.
    */
-  async untilStopped(
+  async runUntilStopped(
     stopping: readonly (Promise<unknown> | undefined)[],
   ): Promise<void> {
     let isStopped = false;
     const stopped = Promise.all(stopping).then(
       () => isStopped = true,
-      (error) => this.broke(error),
+      (error) => this.reportViolation(error),
     );
     const endMs = this.events.nowMs + STOP_MAX_MS;
     while (!isStopped && await this.step(endMs));
@@ -111,7 +113,7 @@ export abstract class World<N extends WorldNode> extends Machines {
   /**
    * Records `error` as the violation of this run, unless there already is one.
    */
-  broke(error: unknown): void {
+  reportViolation(error: unknown): void {
     this.violation ??= error instanceof Error
       ? error
       : new Error(String(error));
@@ -122,7 +124,7 @@ export abstract class World<N extends WorldNode> extends Machines {
    * it.
    */
   trim(node: N, random: SeededRandom): void {
-    const { knownEnd } = this.truth;
+    const { knownEnd } = this.history;
     const isAll = random.chance(0.5);
     this.trimBefore(node, isAll ? knownEnd : random.below(knownEnd + 1));
   }
@@ -132,39 +134,41 @@ export abstract class World<N extends WorldNode> extends Machines {
    */
   trimBefore(node: N, before: number): void {
     const { replica } = node;
-    const leader = [...this.nodes.values()].find((it) =>
-      this.isReachable(it) && it.replica?.isLeader
+    const leader = [...this.nodes.values()].find((node) =>
+      this.isReachable(node) && node.replica?.isLeader
     );
     if (leader?.replica === undefined) return;
-    const { deletions } = this.truth;
-    deletions.trimSent(before);
+    const { deletions } = this.history;
+    deletions.recordTrimRequest(before);
     const leaderReplica = leader.replica;
     leaderReplica.trim(offset(before)).then(async (leaderBytes) => {
-      if (leader.replica === leaderReplica) deletions.trimAcknowledged(before);
+      if (leader.replica === leaderReplica) deletions.recordTrimSuccess(before);
       // The node may have crashed meanwhile, and a new replica may own its
       // disk.
       const isUp = node.replica === replica && this.isReachable(node);
       const bytes = isUp ? await replica?.reclaim() ?? 0 : 0;
-      if (leaderBytes + bytes > 0) this.did("trim", `${node.id} ${before}`);
-    }).catch(() => this.saw("trim_refused"));
+      if (leaderBytes + bytes > 0) {
+        this.recordEvent("trim", `${node.id} ${before}`);
+      }
+    }).catch(() => this.countEvent("trim_refused"));
   }
 
   /** Asks `replica` to transfer leadership to node `to`. */
   transfer(replica: Replica | undefined, to: string): void {
     replica?.transferLeadership(to).then(
       ({ ok }) => {
-        if (ok) this.did("transfer", to);
+        if (ok) this.recordEvent("transfer", to);
       },
-      () => this.saw("transfer_ended"),
+      () => this.countEvent("transfer_ended"),
     );
   }
 
   /** Runs a check and records what it throws as a violation. */
-  protected check(judge: () => void): void {
+  protected check(assertion: () => void): void {
     try {
-      judge();
+      assertion();
     } catch (error) {
-      this.broke(error);
+      this.reportViolation(error);
     }
   }
 }

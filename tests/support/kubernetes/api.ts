@@ -6,11 +6,11 @@ import type { KubernetesObject } from "./chart.ts";
 export interface ApiOptions {
   readonly url: string;
   readonly token: string;
-  readonly authorityPem: string;
+  readonly caPem: string;
 }
 
 /** The HTTP status and the decoded body of a response. */
-export interface ApiAnswer {
+export interface ApiResponse {
   readonly status: number;
   readonly object: KubernetesObject;
 }
@@ -25,12 +25,12 @@ export class KubernetesApi {
 
   constructor(options: ApiOptions) {
     this.#options = options;
-    this.#client = Deno.createHttpClient({ caCerts: [options.authorityPem] });
+    this.#client = Deno.createHttpClient({ caCerts: [options.caPem] });
   }
 
   /** Returns the object at `path`. */
   async get(path: string): Promise<KubernetesObject> {
-    return await this.#must("GET", path);
+    return await this.#requestOrThrow("GET", path);
   }
 
   /** Returns the items of the collection at `path`. */
@@ -40,37 +40,37 @@ export class KubernetesApi {
 
   /** Adds an object to the collection at `path`. */
   async create(path: string, object: KubernetesObject): Promise<void> {
-    await this.#must("POST", path, object);
+    await this.#requestOrThrow("POST", path, object);
   }
 
   /** Applies `fields` to the object at `path` as a JSON merge patch. */
   async merge(path: string, fields: KubernetesObject): Promise<void> {
-    await this.#must("PATCH", path, fields);
+    await this.#requestOrThrow("PATCH", path, fields);
   }
 
   /** Deletes the object at `path`, with the given DeleteOptions. */
-  async delete(path: string, how: KubernetesObject): Promise<void> {
-    await this.#must("DELETE", path, how);
+  async delete(path: string, options: KubernetesObject): Promise<void> {
+    await this.#requestOrThrow("DELETE", path, options);
   }
 
-  async #must(
+  async #requestOrThrow(
     method: string,
     path: string,
     body?: KubernetesObject,
   ): Promise<KubernetesObject> {
-    const { status, object } = await this.ask(method, path, body);
+    const { status, object } = await this.request(method, path, body);
     assert.ok(status < 300, `${method} ${path}: ${JSON.stringify(object)}`);
     return object;
   }
 
   /** Sends a request and returns the response, whatever its status. */
-  async ask(
+  async request(
     method: string,
     path: string,
     body?: KubernetesObject,
-  ): Promise<ApiAnswer> {
+  ): Promise<ApiResponse> {
     const type = method === "PATCH" ? "merge-patch+json" : "json";
-    const answer = await fetch(`${this.#options.url}${path}`, {
+    const response = await fetch(`${this.#options.url}${path}`, {
       method,
       client: this.#client,
       headers: {
@@ -79,7 +79,7 @@ export class KubernetesApi {
       },
       body: body === undefined ? null : JSON.stringify(body),
     });
-    return { status: answer.status, object: await answer.json() };
+    return { status: response.status, object: await response.json() };
   }
 
   /** Closes the client's connections. */

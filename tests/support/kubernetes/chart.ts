@@ -23,7 +23,7 @@ export async function render(values: Values = {}): Promise<KubernetesObject[]> {
   const text = await helm(["template", RELEASE.name, CHART], { values });
   // Kubernetes parses YAML 1.1, in which 0440 is octal.
   const documents = parseAllDocuments(text, { version: "1.1" });
-  return documents.map((one) => one.toJS());
+  return documents.map((document) => document.toJS());
 }
 
 /** The options of `helm`. */
@@ -54,8 +54,8 @@ export async function helm(
     input.stream().pipeTo(child.stdin),
   ]);
   const text = new TextDecoder();
-  const said = text.decode(stderr);
-  assert.equal(said, "", `helm ${args.join(" ")}`);
+  const warnings = text.decode(stderr);
+  assert.equal(warnings, "", `helm ${args.join(" ")}`);
   assert.ok(success, text.decode(stdout));
   return text.decode(stdout);
 }

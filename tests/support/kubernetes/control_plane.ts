@@ -48,13 +48,13 @@ export class ControlPlane {
     const url = `https://${HOST}:${await freePort()}`;
     const token = crypto.randomUUID();
     const authorityPem = await writeFiles(directory, { url, token });
-    const api = new KubernetesApi({ url, token, authorityPem });
+    const api = new KubernetesApi({ url, token, caPem: authorityPem });
     const control = new ControlPlane(api, directory);
     try {
       await control.#start(new URL(url).port);
       await test(control);
     } catch (error) {
-      for (const program of control.#programs) program.tellLog();
+      for (const program of control.#programs) program.printLog();
       throw error;
     } finally {
       for (const program of control.#programs) await program.kill();
@@ -99,7 +99,7 @@ export class ControlPlane {
     await until(
       "the API server has created the default namespace",
       async () => {
-        for (const program of this.#programs) program.assertRuns();
+        for (const program of this.#programs) program.assertRunning();
         return await this.#secureNamespace();
       },
       START_TIMEOUT_MS,
@@ -122,7 +122,7 @@ export class ControlPlane {
     const path = `/api/v1/namespaces/${RELEASE.namespace}`;
     const metadata = { labels: POD_SECURITY };
     try {
-      const { status } = await this.api.ask("PATCH", path, { metadata });
+      const { status } = await this.api.request("PATCH", path, { metadata });
       return status === 200;
     } catch (error) {
       if (error instanceof TypeError) return false;
@@ -148,7 +148,7 @@ async function writeFiles(
     notAfterMs: Date.now() + DAY_MS,
     uris: [],
   };
-  const authority = createCertificate({
+  const ca = createCertificate({
     ...span,
     commonName: "authority",
     hosts: [],
@@ -159,8 +159,8 @@ async function writeFiles(
     commonName: "kube-apiserver",
     hosts: [HOST],
     use: { kind: "leaf", server: true, client: false },
-  }, authority);
-  const certificate = btoa(authority.certificatePem);
+  }, ca);
+  const certificate = btoa(ca.certificatePem);
   const kubeconfig = {
     apiVersion: "v1",
     kind: "Config",
@@ -181,7 +181,7 @@ async function writeFiles(
   for (const [name, text] of Object.entries(files)) {
     await Deno.writeTextFile(join(directory, name), text, { mode: 0o600 });
   }
-  return authority.certificatePem;
+  return ca.certificatePem;
 }
 
 /** A control plane component that runs as a child process. */
@@ -203,11 +203,11 @@ class Program {
     this.#reading = this.#read();
   }
 
-  assertRuns(): void {
+  assertRunning(): void {
     if (this.#hasEnded) throw new Error(`${this.#command} has exited`);
   }
 
-  tellLog(): void {
+  printLog(): void {
     const tail = this.#log.split("\n").slice(-LOG_LINES).join("\n");
     console.error(`--- ${this.#command}\n${tail}`);
   }

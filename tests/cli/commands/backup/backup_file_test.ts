@@ -20,7 +20,7 @@ import {
   type RunningAgent,
   withAgent,
 } from "../../../support/agent_in_process.ts";
-import { wholeRecordsOf } from "../../../support/whole_records.ts";
+import { snapshotRecords } from "../../../support/record_snapshot.ts";
 
 const utf8 = new TextEncoder();
 const disk = createDisk();
@@ -91,7 +91,7 @@ Deno.test("a restored cluster has the same records, times, logs and cursors", as
       const client = running.client();
       await fill(client);
       before = await Promise.all(
-        logs.map((log) => wholeRecordsOf(client, log)),
+        logs.map((log) => snapshotRecords(client, log)),
       );
       const summary = await take(client, path);
       assert.equal(summary.recordCount, 30 + 53);
@@ -100,7 +100,7 @@ Deno.test("a restored cluster has the same records, times, logs and cursors", as
     await onAgent(directory, "new", async (running) => {
       const client = running.client();
       assert.equal(await restore(client, path), 83);
-      const after = logs.map((log) => wholeRecordsOf(client, log));
+      const after = logs.map((log) => snapshotRecords(client, log));
       assert.deepEqual(await Promise.all(after), before);
       const log = await client.logs.describe("orders/eu");
       assert.deepEqual([log.lowestOffset, log.nextOffset], [7, 60]);
@@ -136,7 +136,7 @@ Deno.test("a backup of selected logs excludes the records and cursors of other l
     await onAgent(directory, "new", async (running) => {
       const client = running.client();
       assert.equal(await restore(client, path), 53);
-      assert.deepEqual(await wholeRecordsOf(client, "default"), []);
+      assert.deepEqual(await snapshotRecords(client, "default"), []);
       const cursors = await Array.fromAsync(client.cursors.list());
       assert.deepEqual(cursors.map(({ cursor }) => cursor), ["billing"]);
       const first = await client.produce([{ value: utf8.encode("first") }]);
@@ -152,7 +152,7 @@ Deno.test("an interrupted restore resumes, and writes are rejected until it comp
     await onAgent(directory, "old", async (running) => {
       const client = running.client();
       await fill(client);
-      before = await wholeRecordsOf(client, "orders/eu");
+      before = await snapshotRecords(client, "orders/eu");
       await take(client, path);
     });
     await onAgent(directory, "new", async (running) => {
@@ -172,8 +172,8 @@ Deno.test("an interrupted restore resumes, and writes are rejected until it comp
       );
       const client = running.client();
       assert.equal(await restore(client, path), 83);
-      assert.deepEqual(await wholeRecordsOf(client, "orders/eu"), before);
-      assert.equal((await wholeRecordsOf(client, "default")).length, 30);
+      assert.deepEqual(await snapshotRecords(client, "orders/eu"), before);
+      assert.equal((await snapshotRecords(client, "default")).length, 30);
     });
   });
 });

@@ -11,8 +11,8 @@ import {
   HOUR_MS,
   MAIL,
   produce,
+  readValues,
   TestWorker,
-  valuesOf,
   withJobsLog,
 } from "../../../support/queue_fixture.ts";
 import { proglog } from "../../support/proglog.ts";
@@ -119,7 +119,7 @@ Deno.test("work --requeue finds the dead-letter log of a log, and reports other 
     const { out, err } = await run("work jobs --requeue");
     assert.equal(out, "2 to jobs\n");
     assert.match(err, /^[^\n]*skipped 2 records[^\n]*\n$/);
-    assert.deepEqual(await valuesOf(client), ["a", "b", "c", "a", "b"]);
+    assert.deepEqual(await readValues(client), ["a", "b", "c", "a", "b"]);
   }));
 
 Deno.test("health and doctor report dead letters, and health still succeeds", () =>

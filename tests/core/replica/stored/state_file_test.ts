@@ -285,7 +285,7 @@ Deno.test("read() rejects a term above the limit and explains the remedy", async
 
 Deno.test("save() needs no free disk space", async () => {
   const { disk, file } = await newFile();
-  disk.leaveRoom(0);
+  disk.setFreeBytes(0);
   await file.save(vote(3));
   assert.deepEqual(StateFile.read(disk, DIRECTORY)?.hardState, vote(3));
 });

@@ -144,7 +144,7 @@ export class Kubernetes {
     };
     const { api } = this.#components.control;
     const path = `${PODS}/${name}/eviction`;
-    const { status, object } = await api.ask("POST", path, eviction);
+    const { status, object } = await api.request("POST", path, eviction);
     const isRejected = status === TOO_MANY_REQUESTS;
     assert.ok(isRejected || status === 201, JSON.stringify(object));
     return !isRejected;

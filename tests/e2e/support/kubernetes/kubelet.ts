@@ -88,7 +88,7 @@ export class Kubelet {
     const path = `${PODS}/${name}`;
     const target = { kind: "Node", name: MACHINE };
     const binding = { metadata: { name, uid }, target };
-    const { status } = await api.ask("POST", `${path}/binding`, binding);
+    const { status } = await api.request("POST", `${path}/binding`, binding);
     // The pod was deleted or replaced before it could be bound.
     if (status === 404 || status === 409) return;
     const pod = await this.#start(name, spec);

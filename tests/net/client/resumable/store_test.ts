@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { getEventListeners } from "node:events";
 import { createResumableStreamContext } from "npm:assistant-stream@0.3.58/resumable";
 import { createResumableStore } from "../../../../net/client/resumable.ts";
-import { blocksOf } from "../../../support/code_blocks.ts";
+import { readCodeBlocks } from "../../../support/code_blocks.ts";
 import { drain, readAnswer, reader, utf8, withStores } from "./support.ts";
 
 const MISSING = { name: "ResumableStoreError", code: "missing" };
@@ -413,7 +413,7 @@ Deno.test("the store accepts valid input and rejects invalid input", (t) =>
     );
 
     await t.step("the example in docs/answers.md runs", async () => {
-      const [{ code }] = await blocksOf("docs/answers.md");
+      const [{ code }] = await readCodeBlocks("docs/answers.md");
       const body = code.replace(/^import .*$/gm, "").replace(
         "http://127.0.0.1:8400",
         url,

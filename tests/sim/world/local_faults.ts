@@ -17,54 +17,54 @@ import { SeededRandom } from "./random.ts";
  * - "older_copy": a disk is replaced with an older copy of itself.
  * - "deleted_locally": one node drops old segments, as version 0.2.0 did.
  */
-export type Forgetting =
-  | "nothing"
-  | "unsynced_of_one"
-  | "unsynced_of_all"
-  | "since_a_copy"
+export type DataLoss =
+  | "none"
+  | "unsynced_on_one"
+  | "unsynced_on_all"
+  | "older_copy"
   | "deleted_locally";
 
 /** The storage settings and node-local faults of one run. */
-export interface Wear {
+export interface LocalFaults {
   readonly fsync: FsyncPolicy;
-  readonly forgetting: Forgetting;
+  readonly dataLoss: DataLoss;
   /**
    * Probability that a crash kills only the process instead of cutting the
    * power.
    */
-  readonly killShare: number;
+  readonly killChance: number;
   /** Mean interval between failed disk operations. */
   readonly diskFailEveryMs: number;
   readonly retention: ReplicaOptions["retention"];
   /** Mean interval between wall clock jumps. */
-  readonly clockTurnEveryMs: number;
+  readonly clockJumpEveryMs: number;
   /**
    * The number of requests that the pipelining producer keeps in flight; 0
    * disables it.
    */
-  readonly pipelined: number;
+  readonly pipelineDepth: number;
   /**
    * Mean interval between refused connections to a running node, as a firewall
    * might cause.
    */
-  readonly refuseEveryMs: number;
+  readonly connectionRefusalEveryMs: number;
   /** Size of each node's disk space reserve; 0 for none. */
   readonly reserveBytes: number;
 }
 
 /** Maximum offset of a wall clock after a jump, in either direction. */
-export const CLOCK_TURN_MAX_MS = 1_500;
+export const CLOCK_JUMP_MAX_MS = 1_500;
 
 /** Settings that disable all node-local faults. */
-export const NO_WEAR: Wear = {
+export const NO_LOCAL_FAULTS: LocalFaults = {
   fsync: { kind: "always" },
-  forgetting: "nothing",
-  killShare: 0,
+  dataLoss: "none",
+  killChance: 0,
   diskFailEveryMs: Infinity,
   retention: { bytesMax: undefined, ageMaxMs: undefined },
-  clockTurnEveryMs: Infinity,
-  pipelined: 0,
-  refuseEveryMs: Infinity,
+  clockJumpEveryMs: Infinity,
+  pipelineDepth: 0,
+  connectionRefusalEveryMs: Infinity,
   reserveBytes: 0,
 };
 
@@ -74,48 +74,54 @@ export const NO_WEAR: Wear = {
  */
 export function drawRun(
   seed: number,
-  directed: { readonly wear?: Wear; readonly forgetting?: Forgetting } = {},
-): { readonly options: SimOptions; readonly wear: Wear } {
+  overrides: {
+    readonly localFaults?: LocalFaults;
+    readonly dataLoss?: DataLoss;
+  } = {},
+): { readonly options: SimOptions; readonly localFaults: LocalFaults } {
   const drawn = drawOptions(seed);
-  const forgetting = directed.forgetting ?? drawForgetting(drawn);
-  const options = withoutExcuses(drawn, forgetting);
-  return { options, wear: directed.wear ?? drawWear(options, forgetting) };
+  const dataLoss = overrides.dataLoss ?? drawDataLoss(drawn);
+  const options = removeConflictingFaults(drawn, dataLoss);
+  return {
+    options,
+    localFaults: overrides.localFaults ?? drawLocalFaults(options, dataLoss),
+  };
 }
 
-function drawForgetting(options: SimOptions): Forgetting {
+function drawDataLoss(options: SimOptions): DataLoss {
   const random = new SeededRandom(options.seed ^ 0x33);
-  if (!isWhole(options) || random.chance(0.55)) return "nothing";
-  return random.pick<Forgetting>([
-    "unsynced_of_one",
-    "unsynced_of_all",
-    "since_a_copy",
+  if (!hasIntactDisks(options) || random.chance(0.55)) return "none";
+  return random.pick<DataLoss>([
+    "unsynced_on_one",
+    "unsynced_on_all",
+    "older_copy",
     "deleted_locally",
     "deleted_locally",
   ]);
 }
 
 /** Reports whether the run has neither wiped disks nor bit flips. */
-function isWhole(options: SimOptions): boolean {
-  return options.wipeAtMs === Infinity && options.decayEveryMs === Infinity;
+function hasIntactDisks(options: SimOptions): boolean {
+  return options.wipeAtMs === Infinity && options.bitRotEveryMs === Infinity;
 }
 
 /**
  * Disables or reduces the faults that, combined with `dataLoss`, would
  * legitimately violate an invariant.
  */
-function withoutExcuses(
+function removeConflictingFaults(
   drawn: SimOptions,
-  forgetting: Forgetting,
+  dataLoss: DataLoss,
 ): SimOptions {
-  const options = { ...drawn, wipeAtMs: Infinity, decayEveryMs: Infinity };
-  switch (forgetting) {
-    case "nothing":
+  const options = { ...drawn, wipeAtMs: Infinity, bitRotEveryMs: Infinity };
+  switch (dataLoss) {
+    case "none":
       return drawn;
-    case "unsynced_of_one":
+    case "unsynced_on_one":
       // A killed node must assume that it lost entries too, so with crashes a
       // leader would rarely be elected.
-      return { ...options, crashEveryMs: Infinity, awkwardCrash: 0 };
-    case "unsynced_of_all":
+      return { ...options, crashEveryMs: Infinity, criticalCrashChance: 0 };
+    case "unsynced_on_all":
       // The bound on data loss assumes that syncs happen on schedule in global
       // time.
       return {
@@ -124,7 +130,7 @@ function withoutExcuses(
         suspendEveryMs: Infinity,
         slowDiskEveryMs: Infinity,
       };
-    case "since_a_copy":
+    case "older_copy":
       // A restored node has also forgotten its votes, which is unsafe until it
       // hears from a leader.
       return {
@@ -135,7 +141,7 @@ function withoutExcuses(
         reordering: 0,
         changeEveryMs: Infinity,
         crashEveryMs: 1_500,
-        awkwardCrash: 0,
+        criticalCrashChance: 0,
         partitionEveryMs: 1_500,
       };
     case "deleted_locally":
@@ -147,7 +153,7 @@ function withoutExcuses(
         changeEveryMs: Infinity,
         loss: Math.min(0.01, options.loss),
         crashEveryMs: Math.max(3_000, options.crashEveryMs),
-        awkwardCrash: 0,
+        criticalCrashChance: 0,
         partitionEveryMs: Math.max(3_000, options.partitionEveryMs),
         compactEveryMs: Math.max(2_000, options.compactEveryMs),
       };
@@ -159,33 +165,36 @@ function withoutExcuses(
  * kill only the process, so that only the fault chosen by `dataLoss` can lose
  * records.
  */
-function drawWear(options: SimOptions, forgetting: Forgetting): Wear {
+function drawLocalFaults(options: SimOptions, dataLoss: DataLoss): LocalFaults {
   const random = new SeededRandom(options.seed ^ 0x3ea2);
-  const weak = random.pick<FsyncPolicy>([
+  const weakFsync = random.pick<FsyncPolicy>([
     { kind: "never" },
     { kind: "interval", intervalMs: 100 },
   ]);
-  const isUnsynced = forgetting.startsWith("unsynced");
-  const isWeak = isUnsynced ||
-    (isWhole(options) && forgetting === "nothing" && random.chance(0.2));
-  const canTrim = options.decayEveryMs === Infinity;
-  const killShare = random.pick([0, 0, 0.5, 1]);
+  const isUnsynced = dataLoss.startsWith("unsynced");
+  const isWeakFsync = isUnsynced ||
+    (hasIntactDisks(options) && dataLoss === "none" && random.chance(0.2));
+  const canTrim = options.bitRotEveryMs === Infinity;
+  const killChance = random.pick([0, 0, 0.5, 1]);
   const diskFailEveryMs = random.pick([Infinity, Infinity, 1_500, 500]);
   const bytesMax = random.pick([undefined, undefined, 1_500]);
   const ageMaxMs = random.pick([undefined, undefined, 2_000]);
-  const refuseEveryMs = random.pick([Infinity, 600, 150]);
-  const canFail = isWhole(options) && !isWeak && forgetting === "nothing";
+  const connectionRefusalEveryMs = random.pick([Infinity, 600, 150]);
+  const canFail = hasIntactDisks(options) && !isWeakFsync &&
+    dataLoss === "none";
   return {
-    fsync: isWeak ? weak : { kind: "always" },
-    forgetting,
-    killShare: isWeak ? 1 : killShare,
+    fsync: isWeakFsync ? weakFsync : { kind: "always" },
+    dataLoss,
+    killChance: isWeakFsync ? 1 : killChance,
     diskFailEveryMs: canFail ? diskFailEveryMs : Infinity,
     retention: canTrim
       ? { bytesMax, ageMaxMs }
       : { bytesMax: undefined, ageMaxMs: undefined },
-    clockTurnEveryMs: random.pick([Infinity, Infinity, 700]),
-    pipelined: random.pick([0, 0, 3, 8]),
-    refuseEveryMs: forgetting === "since_a_copy" ? Infinity : refuseEveryMs,
+    clockJumpEveryMs: random.pick([Infinity, Infinity, 700]),
+    pipelineDepth: random.pick([0, 0, 3, 8]),
+    connectionRefusalEveryMs: dataLoss === "older_copy"
+      ? Infinity
+      : connectionRefusalEveryMs,
     reserveBytes: random.pick([0, 8_000, 24_000, 24_000]),
   };
 }

@@ -10,21 +10,21 @@ import type { ClientMachine } from "./client_machine.ts";
 const CURSOR = "shared";
 const LEASE_MS = 2_000;
 const WORK_MAX_MS = 400;
-const AGAIN_MS = 100;
+const RETRY_MS = 100;
 
 /** Checks the leases of the cursor across all subscribers. */
-export class CursorTruth {
+export class CursorChecker {
   /** The offset after the last record whose commit was acknowledged. */
   committedEnd = 0;
   /** The offset after the last record that was processed or trimmed. */
-  doneEnd = 0;
+  processedEnd = 0;
   readonly #holders = new Map<number, string>();
 
   /**
    * Checks a new lease. `floor` is the value of `committedEnd` when the
    * subscriber requested it.
    */
-  began(
+  checkLease(
     lease: { readonly epoch: number; readonly nextOffset: number },
     { name, floor }: { readonly name: string; readonly floor: number },
   ): void {
@@ -42,7 +42,7 @@ export class CursorTruth {
   }
 
   /** Records an acknowledged commit. */
-  committed(end: number): void {
+  recordCommit(end: number): void {
     this.committedEnd = Math.max(this.committedEnd, end);
   }
 }
@@ -51,72 +51,73 @@ export class CursorTruth {
  * A subscriber that processes and acknowledges records, and waits while another
  * holds the lease.
  */
-export class ReadingProgram {
+export class SubscriberWorkload {
   readonly #machine: ClientMachine;
-  readonly #truth: CursorTruth;
-  readonly #end = new AbortController();
+  readonly #checker: CursorChecker;
+  readonly #abort = new AbortController();
 
-  constructor(machine: ClientMachine, truth: CursorTruth) {
+  constructor(machine: ClientMachine, checker: CursorChecker) {
     this.#machine = machine;
-    this.#truth = truth;
+    this.#checker = checker;
   }
 
   /** Makes `run` return. */
   stop(): void {
-    this.#end.abort();
+    this.#abort.abort();
   }
 
   /** Subscribes until `stop` is called, restarting after each error. */
   async run(): Promise<void> {
     const machine = this.#machine;
-    while (!this.#end.signal.aborted) {
+    while (!this.#abort.signal.aborted) {
       const sinceMs = machine.nowMs;
       try {
         await this.#read();
       } catch (error) {
-        if (this.#end.signal.aborted) return;
-        if (isProglogError(error, "fenced")) machine.world.saw("reader_fenced");
-        else if (machine.isTrimmed(error)) {
-          machine.world.saw("reader_trimmed");
-        } else machine.failed("subscribe", sinceMs, error);
+        if (this.#abort.signal.aborted) return;
+        if (isProglogError(error, "fenced")) {
+          machine.world.countEvent("reader_fenced");
+        } else if (machine.isTrimmed(error)) {
+          machine.world.countEvent("reader_trimmed");
+        } else machine.checkFailure("subscribe", sinceMs, error);
       }
-      await machine.pause(AGAIN_MS);
+      await machine.pause(RETRY_MS);
     }
   }
 
   async #read(): Promise<void> {
     const { client, name, world, random } = this.#machine;
-    const truth = this.#truth;
-    let floor = truth.committedEnd;
+    const checker = this.#checker;
+    let floor = checker.committedEnd;
     const records = client.subscribe({
       cursor: CURSOR,
       clientId: name,
       leaseMs: LEASE_MS,
-      signal: this.#end.signal,
-      onWaiting: () => world.saw("reader_waited"),
+      signal: this.#abort.signal,
+      onWaiting: () => world.countEvent("reader_waited"),
       onLease: ({ nextOffset }) => {
-        world.saw("reader_lease");
+        world.countEvent("reader_lease");
         // A cursor may skip only records that were trimmed.
-        if (nextOffset > truth.doneEnd) {
-          this.#machine.sawStart(nextOffset);
-          truth.doneEnd = nextOffset;
+        if (nextOffset > checker.processedEnd) {
+          this.#machine.checkStartOffset(nextOffset);
+          checker.processedEnd = nextOffset;
         }
         const { epoch } = records;
-        truth.began({ epoch, nextOffset }, { name, floor });
-        floor = truth.committedEnd;
+        checker.checkLease({ epoch, nextOffset }, { name, floor });
+        floor = checker.committedEnd;
       },
     });
     for await (const { offset, value, ack } of records) {
-      world.truth.saw({ offset, value: text.decode(value) }, name);
-      truth.doneEnd = Math.max(truth.doneEnd, offset + 1);
+      world.history.recordRead({ offset, value: text.decode(value) }, name);
+      checker.processedEnd = Math.max(checker.processedEnd, offset + 1);
       ack();
       // Do not pause in the liveness phase, in which all remaining records must
       // be read.
-      if (!world.isStormy || !random.chance(0.3)) continue;
+      if (!world.isSafetyPhase || !random.chance(0.3)) continue;
       await this.#machine.pause(WORK_MAX_MS);
       if (random.chance(0.5)) {
         await records.flush();
-        truth.committed(offset + 1);
+        checker.recordCommit(offset + 1);
       }
       // Release the lease, so that another subscriber takes over.
       if (random.chance(0.1)) break;

@@ -22,7 +22,7 @@ const DOWN_MS = 50;
 const SLOT_BYTES = 1024;
 
 /** A part of a file that may be corrupted. One bit is flipped in each range. */
-interface Spot {
+interface Target {
   readonly kind: "index" | "segment" | "state" | "base";
   readonly path: string;
   readonly ranges: readonly { readonly from: number; readonly to: number }[];
@@ -31,141 +31,145 @@ interface Spot {
 /**
  * Schedules corruption at a mean interval of `everyMs`. Infinity disables it.
  */
-export function planDecay(cluster: ReplicaCluster, everyMs: number): void {
+export function scheduleBitRot(cluster: ReplicaCluster, everyMs: number): void {
   if (!Number.isFinite(everyMs)) return;
-  const decay = new Decay(cluster);
-  cluster.onCorrupt = (node, error) => decay.refused(node, error);
-  cluster.damages.push((node, error) => decay.isKnown(node, error));
-  cluster.every(everyMs, () => decay.strike());
-  cluster.every(everyMs / 2, () => decay.rot());
+  const bitRot = new BitRot(cluster);
+  cluster.onCorrupt = (node, error) => bitRot.replaceIfCorrupt(node, error);
+  cluster.expectedReadErrors.push((node, error) =>
+    bitRot.isInjected(node, error)
+  );
+  cluster.every(everyMs, () => bitRot.corruptWhileDown());
+  cluster.every(everyMs / 2, () => bitRot.corruptWhileRunning());
 }
 
-class Decay {
+class BitRot {
   readonly #cluster: ReplicaCluster;
   readonly #random: SeededRandom;
   /** Decides between a flipped bit and an unreadable sector. */
-  readonly #readings: SeededRandom;
+  readonly #faultKinds: SeededRandom;
   readonly #victim: string;
   /** Corrupt files that must prevent the node from starting. */
-  readonly #damaged = new Set<string>();
+  readonly #corruptFiles = new Set<string>();
   /**
    * Corrupt segments. A recent one prevents the node from starting, and an
    * older one is repaired.
    */
-  readonly #rotten = new Set<string>();
+  readonly #corruptSegments = new Set<string>();
 
   constructor(cluster: ReplicaCluster) {
     this.#cluster = cluster;
     this.#random = cluster.random.fork();
-    this.#readings = cluster.random.fork();
-    const founders = [...cluster.nodes.values()]
-      .filter((node) => node.founders.length > 0);
-    this.#victim = this.#random.pick(founders).id;
+    this.#faultKinds = cluster.random.fork();
+    const initialVoters = [...cluster.nodes.values()]
+      .filter((node) => node.initialVoters.length > 0);
+    this.#victim = this.#random.pick(initialVoters).id;
   }
 
   /** Stops tracking the files that retention or a snapshot has removed. */
   #forgetDropped(node: ReplicaNode): void {
-    for (const file of this.#damaged) {
-      if (!node.disk.exists(file)) this.#damaged.delete(file);
+    for (const file of this.#corruptFiles) {
+      if (!node.disk.exists(file)) this.#corruptFiles.delete(file);
     }
   }
 
   /** Crashes the victim, corrupts one of its files and restarts it. */
-  strike(): void {
+  corruptWhileDown(): void {
     const cluster = this.#cluster;
     const node = cluster.nodes.get(this.#victim);
     const host = cluster.hosts.get(this.#victim);
     if (node === undefined || host === undefined || !host.isUp) return;
     this.#forgetDropped(node);
-    if (node.replica !== undefined && this.#damaged.size > 0) {
+    if (node.replica !== undefined && this.#corruptFiles.size > 0) {
       fail(
         `Bit rot: ${node.id} started despite corruption in ${[
-          ...this.#damaged,
+          ...this.#corruptFiles,
         ]}`,
       );
     }
     host.crash();
-    const spots = spotsOf(node);
-    if (spots.length > 0) {
-      const kinds = [...new Set(spots.map(({ kind }) => kind))];
+    const targets = findTargets(node);
+    if (targets.length > 0) {
+      const kinds = [...new Set(targets.map(({ kind }) => kind))];
       // The state file always exists, so prefer the other kinds when there are
       // any.
       const others = kinds.filter((kind) => kind !== "state");
       const isOther = others.length > 0 && this.#random.chance(0.85);
       const kind = this.#random.pick(isOther ? others : kinds);
-      this.#flip(
+      this.#flipBits(
         node,
-        this.#random.pick(spots.filter((it) => it.kind === kind)),
+        this.#random.pick(targets.filter((target) => target.kind === kind)),
       );
     }
     cluster.events.after(DOWN_MS, () => host.start());
   }
 
   /** Corrupts a sealed segment while the victim runs. */
-  rot(): void {
+  corruptWhileRunning(): void {
     const node = this.#cluster.nodes.get(this.#victim);
     if (node?.replica === undefined) return;
-    const spots = spotsOf(node).filter(({ kind }) => kind === "segment");
+    const targets = findTargets(node).filter(({ kind }) => kind === "segment");
     const last = node.disk.paths().findLast((path) =>
       path.endsWith(".segment")
     );
     // Choose a segment that the other nodes still have, or it could not be
     // repaired.
-    const starts = [...this.#cluster.nodes.values()].flatMap((other) =>
-      other === node ? [] : firstSegmentOf(other)
+    const firstSegments = [...this.#cluster.nodes.values()].flatMap((other) =>
+      other === node ? [] : findFirstSegment(other)
     );
-    const old = spots.filter(({ path }) =>
-      path !== last && starts.every((start) => nameOf(path) >= start)
+    const old = targets.filter(({ path }) =>
+      path !== last && firstSegments.every((start) => baseName(path) >= start)
     );
     if (old.length === 0) return;
-    this.#cluster.hasRot = true;
-    this.#cluster.saw("rot");
-    const spot = this.#random.pick(old);
-    if (this.#readings.chance(0.5)) this.#flip(node, spot);
-    else this.#breakSector(node, spot);
+    this.#cluster.hasBitRot = true;
+    this.#cluster.countEvent("rot");
+    const target = this.#random.pick(old);
+    if (this.#faultKinds.chance(0.5)) this.#flipBits(node, target);
+    else this.#breakSector(node, target);
   }
 
   /** Makes reads of a sector fail for as long as the file exists. */
-  #breakSector({ id, disk }: ReplicaNode, { path, ranges }: Spot): void {
+  #breakSector({ id, disk }: ReplicaNode, { path, ranges }: Target): void {
     disk.breakSector(path, ranges[0]?.from ?? 0);
-    this.#rotten.add(path);
-    this.#cluster.did("unreadable", `${path} on ${id}`);
+    this.#corruptSegments.add(path);
+    this.#cluster.recordEvent("unreadable", `${path} on ${id}`);
   }
 
   /** Reports whether `error` was caused by injected corruption. */
-  isKnown(node: ReplicaNode, error: unknown): boolean {
+  isInjected(node: ReplicaNode, error: unknown): boolean {
     if (!isProglogError(error, "corrupt")) return false;
     const file = String(error.details["file"]);
     return node.id === this.#victim &&
-      (this.#damaged.has(file) || this.#rotten.has(file));
+      (this.#corruptFiles.has(file) || this.#corruptSegments.has(file));
   }
 
   /**
    * Replaces `node` if injected corruption prevented it from starting. Reports
    * whether it did so.
    */
-  refused(node: ReplicaNode, error: unknown): boolean {
-    if (!this.isKnown(node, error) || node.replica !== undefined) return false;
+  replaceIfCorrupt(node: ReplicaNode, error: unknown): boolean {
+    if (!this.isInjected(node, error) || node.replica !== undefined) {
+      return false;
+    }
     const file = isProglogError(error) ? error.details["file"] : "";
     const cluster = this.#cluster;
-    cluster.saw("decay_refused");
+    cluster.countEvent("bit_rot_refused");
     const newId = cluster.wipe(node.id);
-    cluster.note(`${node.id} cannot open ${file} and restarts as ${newId}`);
+    cluster.addTrace(`${node.id} cannot open ${file} and restarts as ${newId}`);
     replace(cluster, { id: node.id, newId });
     return true;
   }
 
-  #flip({ id, disk }: ReplicaNode, { kind, path, ranges }: Spot): void {
+  #flipBits({ id, disk }: ReplicaNode, { kind, path, ranges }: Target): void {
     const content = disk.contentOf(path);
     for (const { from, to } of ranges) {
       const at = this.#random.between({ from, to: to - 1 });
       content[at] = (content[at] ?? 0) ^ (1 << this.#random.below(8));
     }
     disk.put(path, content);
-    if (kind === "segment") this.#rotten.add(path);
-    else if (kind !== "index") this.#damaged.add(path);
-    this.#cluster.saw(`decay_${kind}`);
-    this.#cluster.note(`a bit of ${path} flips on ${id}`);
+    if (kind === "segment") this.#corruptSegments.add(path);
+    else if (kind !== "index") this.#corruptFiles.add(path);
+    this.#cluster.countEvent(`bit_rot_${kind}`);
+    this.#cluster.addTrace(`a bit of ${path} flips on ${id}`);
   }
 }
 
@@ -173,45 +177,45 @@ class Decay {
  * Returns the name of a node's first segment, if it has any. Segment names sort
  * in log order.
  */
-function firstSegmentOf({ disk }: ReplicaNode): string[] {
+function findFirstSegment({ disk }: ReplicaNode): string[] {
   return disk.paths().filter((path) => path.endsWith(".segment"))
-    .slice(0, 1).map(nameOf);
+    .slice(0, 1).map(baseName);
 }
 
-function nameOf(path: string): string {
+function baseName(path: string): string {
   return path.slice(path.lastIndexOf("/") + 1);
 }
 
 /** Returns all parts of a node's disk that may be corrupted. */
-function spotsOf({ disk }: ReplicaNode): Spot[] {
+function findTargets({ disk }: ReplicaNode): Target[] {
   const segments: { path: string; content: Uint8Array }[] = [];
-  const spots: Spot[] = [];
+  const targets: Target[] = [];
   for (const path of disk.paths()) {
     const content = disk.contentOf(path);
-    const whole = [{ from: 0, to: content.length }];
+    const entireFile = [{ from: 0, to: content.length }];
     if (content.length === 0) continue;
     if (path.endsWith(".index")) {
-      spots.push({ kind: "index", path, ranges: whole });
+      targets.push({ kind: "index", path, ranges: entireFile });
     } else if (path.endsWith(".segment")) segments.push({ path, content });
     else if (path === `${DIRECTORY}/base`) {
-      spots.push({ kind: "base", path, ranges: whole });
+      targets.push({ kind: "base", path, ranges: entireFile });
     } else if (path === `${DIRECTORY}/state`) {
       const ranges = [0, 4096].map((at) => ({ from: at, to: at + SLOT_BYTES }));
-      spots.push({ kind: "state", path, ranges });
+      targets.push({ kind: "state", path, ranges });
     }
   }
-  return [...spots, ...provedEntries(segments)];
+  return [...targets, ...findDurableEntries(segments)];
 }
 
 /**
  * Returns the entries that a later intact entry proves to have been durable.
  * See core/log/entry.ts for the header layout.
  */
-function provedEntries(
+function findDurableEntries(
   segments: readonly { path: string; content: Uint8Array }[],
-): Spot[] {
-  const found: (Spot & { index: number })[] = [];
-  let proved = 0;
+): Target[] {
+  const found: (Target & { index: number })[] = [];
+  let durableIndex = 0;
   for (const { path, content } of segments) {
     const view = new DataView(content.slice().buffer);
     for (
@@ -228,7 +232,7 @@ function provedEntries(
       if (last !== undefined) {
         const before = index - 1 - view.getUint32(at + 8);
         if (found.length > 1) {
-          proved = Math.max(proved, Math.min(before, index - 2));
+          durableIndex = Math.max(durableIndex, Math.min(before, index - 2));
         }
       }
       found.push({ kind: "segment", path, ranges: [{ from: at, to }], index });
@@ -236,6 +240,6 @@ function provedEntries(
     }
   }
   // The last entries may be torn, in which case they prove nothing.
-  const sure = found.slice(0, -4);
-  return sure.filter(({ index }) => index < proved - 3);
+  const untorn = found.slice(0, -4);
+  return untorn.filter(({ index }) => index < durableIndex - 3);
 }

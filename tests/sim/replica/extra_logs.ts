@@ -18,7 +18,7 @@ import type { Replica } from "../../../core/replica/replica.ts";
 import { fail } from "../world/fail.ts";
 import type { SimOptions } from "../world/options.ts";
 import { SeededRandom } from "../world/random.ts";
-import { Truth } from "../world/truth.ts";
+import { HistoryChecker } from "../world/history_checker.ts";
 import { checkRecords } from "./replica_checks.ts";
 import type { ReplicaCluster } from "./replica_cluster.ts";
 import { readValues, type ReplicaNode } from "./replica_node.ts";
@@ -48,10 +48,10 @@ const FIRST_AGE_MAX_MS = 1_200;
 /** Mean time until the operator removes the limit of a log, or deletes one. */
 const OPERATOR_EVERY_MS = 700;
 
-interface SideLog {
+interface ExtraLog {
   readonly name: string;
   readonly policy: Policy;
-  readonly truth: Truth;
+  readonly history: HistoryChecker;
   /** Progress of the request that removes its limit or deletes it. */
   change: "none" | "sent" | "acknowledged";
   /**
@@ -64,11 +64,11 @@ interface SideLog {
 const utf8 = new TextEncoder();
 
 /** Creates, writes, trims, alters and deletes the additional logs. */
-export class SideLogs {
+export class ExtraLogs {
   readonly #cluster: ReplicaCluster;
   readonly #random: SeededRandom;
   readonly #everyMs: number;
-  readonly #logs: readonly SideLog[];
+  readonly #logs: readonly ExtraLog[];
   #sentCount = 0;
 
   constructor(cluster: ReplicaCluster, options: SimOptions) {
@@ -83,15 +83,15 @@ export class SideLogs {
     );
   }
 
-  #define(name: string, policy: Policy): SideLog {
-    const truth = new Truth();
+  #define(name: string, policy: Policy): ExtraLog {
+    const history = new HistoryChecker();
     const { limits } = this.#cluster;
-    if (policy === "trimmed") truth.deletions.limit(limits);
+    if (policy === "trimmed") history.deletions.setLimits(limits);
     if (policy === "unlimited") {
       const own = { bytesMax: Infinity, ageMaxMs: FIRST_AGE_MAX_MS };
-      truth.deletions.limit({ ...limits, ...own });
+      history.deletions.setLimits({ ...limits, ...own });
     }
-    return { name, policy, truth, change: "none", completeOn: new Map() };
+    return { name, policy, history, change: "none", completeOn: new Map() };
   }
 
   /** Schedules requests until the safety phase ends. */
@@ -99,7 +99,7 @@ export class SideLogs {
     if (this.#logs.length === 0) return;
     const every = (
       meanMs: number,
-      run: (replica: Replica, log: SideLog) => Promise<void>,
+      run: (replica: Replica, log: ExtraLog) => Promise<void>,
     ) => this.#cluster.every(meanMs, () => this.#request(run));
     every(this.#everyMs, (replica, log) => this.#produce(replica, log));
     every(this.#everyMs * 8, (replica, log) => this.#trim(replica, log));
@@ -116,34 +116,37 @@ export class SideLogs {
 
   /** Checks all logs of a member that has caught up. */
   check(node: ReplicaNode): void {
-    for (const { name, truth, policy, change } of this.#logs) {
+    for (const { name, history, policy, change } of this.#logs) {
       const log = node.replica?.logNamed(name);
       const deletion = policy === "deleted" ? change : "none";
       if (log !== undefined && deletion === "acknowledged") {
         fail(`Logs: ${node.id} has the deleted log ${name}`);
       }
-      if (log !== undefined) checkRecords(truth, { id: node.id, replica: log });
-      else if (truth.knownEnd > 0 && deletion === "none") {
+      if (log !== undefined) {
+        checkRecords(history, { id: node.id, replica: log });
+      } else if (history.knownEnd > 0 && deletion === "none") {
         fail(`Logs: ${node.id} has no log ${name}`);
       }
     }
   }
 
   /** Runs a request for a random log on a random server. */
-  #request(run: (replica: Replica, log: SideLog) => Promise<void>): void {
+  #request(run: (replica: Replica, log: ExtraLog) => Promise<void>): void {
     const node = this.#cluster.pickServer(this.#random);
     if (node?.replica === undefined) return;
-    const { life } = node;
+    const { incarnation } = node;
     run(node.replica, this.#random.pick(this.#logs)).catch((error) => {
       // No client receives the errors of a process that has crashed.
-      if (life === node.life && !isProglogError(error)) throw error;
-    }).catch((error) => this.#cluster.broke(error));
+      if (incarnation === node.incarnation && !isProglogError(error)) {
+        throw error;
+      }
+    }).catch((error) => this.#cluster.reportViolation(error));
   }
 
-  async #produce(replica: Replica, side: SideLog): Promise<void> {
-    const { name, truth } = side;
+  async #produce(replica: Replica, extra: ExtraLog): Promise<void> {
+    const { name, history } = extra;
     const log = replica.logNamed(name);
-    if (log === undefined) return await this.#create(replica, side);
+    if (log === undefined) return await this.#create(replica, extra);
     const count = this.#random.between({ from: 1, to: 3 });
     const values = Array.from(
       { length: count },
@@ -152,20 +155,20 @@ export class SideLogs {
     const records = encodeRecords(
       values.map((value) => ({ value: utf8.encode(value) })),
     );
-    const floor = truth.acknowledgedEnd;
-    truth.deletions.sent(values);
+    const floor = history.acknowledgedEnd;
+    history.deletions.recordProduce(values);
     try {
       const accepted = await log.propose({ records, count });
-      this.#cluster.saw("log_produced");
-      truth.acknowledgedAll(values, accepted, floor);
+      this.#cluster.countEvent("log_produced");
+      history.recordAcknowledgement(values, accepted, floor);
     } catch (error) {
       if (!isProglogError(error)) throw error;
       if (outcomeOf(error) !== "not_done") return;
-      for (const value of values) truth.refused(value);
+      for (const value of values) history.recordRejection(value);
     }
   }
 
-  async #create(replica: Replica, log: SideLog): Promise<void> {
+  async #create(replica: Replica, log: ExtraLog): Promise<void> {
     const { name, policy } = log;
     if (log.change !== "none") return;
     const change = policy === "trimmed"
@@ -175,57 +178,59 @@ export class SideLogs {
       : NO_LIMITS;
     const command = { kind: "create", name, createdBy: "", change } as const;
     const isCreated = await execute(replica, command);
-    this.#cluster.saw(isCreated ? "log_created" : "log_known");
+    this.#cluster.countEvent(isCreated ? "log_created" : "log_known");
   }
 
-  async #trim(replica: Replica, side: SideLog): Promise<void> {
-    const { name, policy, truth } = side;
+  async #trim(replica: Replica, extra: ExtraLog): Promise<void> {
+    const { name, policy, history } = extra;
     const log = replica.logNamed(name);
     if (policy !== "trimmed" || log === undefined) return;
-    const before = this.#random.between({ from: 0, to: truth.knownEnd });
-    truth.deletions.trimSent(before);
+    const before = this.#random.between({ from: 0, to: history.knownEnd });
+    history.deletions.recordTrimRequest(before);
     await log.trim(offset(before));
-    truth.deletions.trimAcknowledged(before);
-    this.#cluster.saw("log_trimmed");
+    history.deletions.recordTrimSuccess(before);
+    this.#cluster.countEvent("log_trimmed");
   }
 
   /** Removes the limit of a log or deletes the log, according to its policy. */
-  async #change(replica: Replica, log: SideLog): Promise<void> {
-    const { name, policy, truth } = log;
+  async #change(replica: Replica, log: ExtraLog): Promise<void> {
+    const { name, policy, history } = log;
     const id = replica.sections.logs.findId(name);
     const isChanged = policy === "unlimited" || policy === "deleted";
     if (!isChanged || id === undefined || log.change === "acknowledged") return;
     // Once a record is known, no create request can take effect any more.
-    if (truth.knownEnd === 0) return;
+    if (history.knownEnd === 0) return;
     log.change = "sent";
     const command: LogCommand = policy === "deleted"
       ? { kind: "delete", id }
       : { kind: "alter", id, change: NO_LIMITS };
     if (!await execute(replica, command)) return;
     log.change = "acknowledged";
-    truth.deletions.limitsRemoved(this.#sentCount);
-    this.#cluster.saw(`log_${policy}`);
+    history.deletions.recordLimitsRemoved(this.#sentCount);
+    this.#cluster.countEvent(`log_${policy}`);
   }
 
   /** Reads a log on `node` and checks its records against the history. */
-  #observe(node: ReplicaNode, { name, truth, completeOn }: SideLog): void {
+  #observe(node: ReplicaNode, { name, history, completeOn }: ExtraLog): void {
     const log = node.replica?.logNamed(name);
     if (log === undefined) return;
     const { lowestOffset, nextOffset: end } = log;
-    truth.deletions.checkStart(lowestOffset, { end, node: node.id });
+    history.deletions.checkStart(lowestOffset, { end, node: node.id });
     try {
       for (const record of readValues(log, lowestOffset)) {
         if (!record.value.startsWith(`${name}:`)) {
           fail(`Logs: ${node.id} has ${record.value} in ${name}`);
         }
-        truth.saw(record, node.id);
+        history.recordRead(record, node.id);
       }
-      completeOn.set(node.id, node.life);
+      completeOn.set(node.id, node.incarnation);
     } catch (error) {
-      if (isDamage(error)) return this.#cluster.damageRead(node, error);
+      if (isDamage(error)) return this.#cluster.onCorruptRead(node, error);
       if (!isProglogError(error, "unavailable")) throw error;
-      this.#cluster.saw("read_unavailable");
-      if (completeOn.get(node.id) !== node.life || !node.isBaseItsOwn) return;
+      this.#cluster.countEvent("read_unavailable");
+      if (
+        completeOn.get(node.id) !== node.incarnation || !node.hasDroppedOnItsOwn
+      ) return;
       fail(`Deletion: ${node.id} dropped records of ${name}: ${error.message}`);
     }
   }

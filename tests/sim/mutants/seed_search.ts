@@ -7,37 +7,39 @@
  */
 // deno-lint-ignore-file no-console
 import { cpuUsage } from "node:process";
-import type { SeedHunter } from "./mutant.ts";
+import type { SeedKiller } from "./mutant.ts";
 
 /**
  * The search stops after this much CPU time, which does not depend on the
  * machine's load.
  */
-const SEEK_MS_MAX = 100_000;
+const TIMEOUT_MS = 100_000;
 
 /** A simulator and the inclusive range of seeds to run. */
-export interface Task extends SeedHunter {
+export interface SeedSearch extends SeedKiller {
   readonly from: number;
   readonly to: number;
 }
 
 /** A seed that violated an invariant, and the violation's message. */
-export interface Found {
+export interface FailingSeed {
   readonly seed: number;
   readonly message: string;
 }
 
 if (import.meta.main) {
-  const task: Task = JSON.parse(Deno.args[0] ?? "{}");
-  console.log(JSON.stringify(await seek(task) ?? null));
+  const search: SeedSearch = JSON.parse(Deno.args[0] ?? "{}");
+  console.log(JSON.stringify(await searchSeeds(search) ?? null));
   Deno.exit(0);
 }
 
-async function seek(task: Task): Promise<Found | undefined> {
-  const run = await simulatorOf(task);
-  const isTimeOver = () => cpuUsage().user > SEEK_MS_MAX * 1_000;
-  for (let seed = task.from; seed <= task.to; seed++) {
-    if (isTimeOver()) return undefined;
+async function searchSeeds(
+  search: SeedSearch,
+): Promise<FailingSeed | undefined> {
+  const run = await loadSimulator(search);
+  const isTimedOut = () => cpuUsage().user > TIMEOUT_MS * 1_000;
+  for (let seed = search.from; seed <= search.to; seed++) {
+    if (isTimedOut()) return undefined;
     const { violation } = await run(seed);
     if (violation !== undefined) return { seed, message: violation.message };
   }
@@ -56,15 +58,15 @@ interface Result {
  * Imports only the requested simulator, since the node simulator takes a second
  * to load.
  */
-async function simulatorOf(task: Task): Promise<Run> {
-  switch (task.simulator) {
+async function loadSimulator(search: SeedSearch): Promise<Run> {
+  switch (search.simulator) {
     case "raft": {
       const { simulate } = await import("../raft/simulation.ts");
       const { FIGURE_8, SLEEP } = await import("../world/options.ts");
-      const directions = { figure_8: FIGURE_8, sleep: SLEEP };
+      const presets = { figure_8: FIGURE_8, sleep: SLEEP };
       const setup = {
-        ...(task.directed && { directed: directions[task.directed] }),
-        ...(task.rules && { rules: task.rules }),
+        ...(search.preset && { overrides: presets[search.preset] }),
+        ...(search.rules && { rules: search.rules }),
       };
       return (seed) => simulate(seed, setup);
     }
@@ -72,14 +74,18 @@ async function simulatorOf(task: Task): Promise<Run> {
       const { simulateReplicas } = await import(
         "../replica/replica_simulation.ts"
       );
-      const { forgetting } = task;
-      const setup = forgetting === undefined ? {} : { forgetting };
+      const { dataLoss } = search;
+      const setup = dataLoss === undefined ? {} : { dataLoss };
       return (seed) => simulateReplicas(seed, setup);
     }
     case "node": {
       const { simulateNodes } = await import("../node/node_simulation.ts");
-      const { drawOptions, drawUnsynced } = await import("../node/options.ts");
-      const draw = task.forgetting === undefined ? drawOptions : drawUnsynced;
+      const { drawOptions, drawUnsyncedOptions } = await import(
+        "../node/options.ts"
+      );
+      const draw = search.dataLoss === undefined
+        ? drawOptions
+        : drawUnsyncedOptions;
       return (seed) => simulateNodes(seed, undefined, draw(seed));
     }
   }

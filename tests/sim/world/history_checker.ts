@@ -7,7 +7,7 @@ import { DeletionModel } from "./deletion_model.ts";
 import { fail } from "./fail.ts";
 
 /** A record that may or may not have survived a power loss on all nodes. */
-interface OpenRecord {
+interface UncertainRecord {
   readonly value: string;
   readonly isAcknowledged: boolean;
 }
@@ -16,7 +16,7 @@ interface OpenRecord {
  * Records acknowledgements, rejections and reads, and throws a `Violation` as
  * soon as they contradict each other.
  */
-export class Truth {
+export class HistoryChecker {
   /** The model of which records may be deleted. */
   readonly deletions = new DeletionModel((offset) =>
     this.#values.get(offset) ?? this.#acknowledgedValues.get(offset)
@@ -33,19 +33,19 @@ export class Truth {
    * Values that were rejected with a definite error, and must never appear in
    * the log.
    */
-  readonly #refused = new Set<string>();
+  readonly #rejected = new Set<string>();
   readonly #votes = new Map<string, string>();
   readonly #leaders = new Map<number, string>();
   /**
    * Records that may have been lost, by offset. The survivors form a prefix.
    */
-  readonly #open = new Map<number, OpenRecord>();
+  readonly #uncertain = new Map<number, UncertainRecord>();
   #acknowledgedEnd = 0;
-  #seenEnd = 0;
+  #readEnd = 0;
   /**
    * Whether a fault has occurred that is allowed to lose acknowledged records.
    */
-  hasLost = false;
+  hasLostData = false;
 
   /** The number of acknowledged records. */
   get acknowledgedCount(): number {
@@ -62,31 +62,31 @@ export class Truth {
    * records are committed.
    */
   get knownEnd(): number {
-    return Math.max(this.#acknowledgedEnd, this.#seenEnd);
+    return Math.max(this.#acknowledgedEnd, this.#readEnd);
   }
 
   /**
    * Records that all disks lost their unsynced writes. The log may now end
    * anywhere at or after `offset`, and new records may reuse the lost offsets.
    */
-  lostFrom(offset: number): void {
-    this.hasLost = true;
-    this.deletions.trimsLost();
+  recordDataLoss(offset: number): void {
+    this.hasLostData = true;
+    this.deletions.recordTrimsLost();
     for (const [value, at] of this.#acknowledged) {
       if (at < offset) continue;
-      this.#open.set(at, { value, isAcknowledged: true });
+      this.#uncertain.set(at, { value, isAcknowledged: true });
       this.#acknowledged.delete(value);
       this.#acknowledgedValues.delete(at);
     }
     for (const [at, value] of this.#values) {
       if (at < offset) continue;
-      const isAcknowledged = this.#open.get(at)?.isAcknowledged ?? false;
-      this.#open.set(at, { value, isAcknowledged });
+      const isAcknowledged = this.#uncertain.get(at)?.isAcknowledged ?? false;
+      this.#uncertain.set(at, { value, isAcknowledged });
       this.#values.delete(at);
       this.#offsets.delete(value);
     }
     this.#acknowledgedEnd = Math.min(this.#acknowledgedEnd, offset);
-    this.#seenEnd = Math.min(this.#seenEnd, offset);
+    this.#readEnd = Math.min(this.#readEnd, offset);
   }
 
   /**
@@ -94,16 +94,18 @@ export class Truth {
    * survived, so did all before it. If it was replaced, all after it were lost
    * too.
    */
-  #close({ offset, value }: { offset: number; value: string }): void {
-    const isThere = this.#open.get(offset)?.value === value;
-    if (!isThere && !this.#open.has(offset)) return;
-    for (const [at, old] of [...this.#open]) {
-      if (isThere ? at > offset : at < offset) continue;
-      this.#open.delete(at);
-      if (!isThere) continue;
-      this.saw({ offset: at, value: old.value }, "a disk");
+  #resolveUncertain(
+    { offset, value }: { offset: number; value: string },
+  ): void {
+    const hasSurvived = this.#uncertain.get(offset)?.value === value;
+    if (!hasSurvived && !this.#uncertain.has(offset)) return;
+    for (const [at, old] of [...this.#uncertain]) {
+      if (hasSurvived ? at > offset : at < offset) continue;
+      this.#uncertain.delete(at);
+      if (!hasSurvived) continue;
+      this.recordRead({ offset: at, value: old.value }, "a disk");
       if (old.isAcknowledged) {
-        this.acknowledged({ offset: at, value: old.value });
+        this.#recordAcknowledged({ offset: at, value: old.value });
       }
     }
   }
@@ -112,12 +114,12 @@ export class Truth {
    * Records that a client read a record from `node`, and checks it against the
    * history.
    */
-  saw(record: { offset: number; value: string }, node: string): void {
-    this.#close(record);
+  recordRead(record: { offset: number; value: string }, node: string): void {
+    this.#resolveUncertain(record);
     const { offset, value } = record;
     const known = this.#values.get(offset) ?? value;
     this.#values.set(offset, known);
-    this.#seenEnd = Math.max(this.#seenEnd, offset + 1);
+    this.#readEnd = Math.max(this.#readEnd, offset + 1);
     if (known !== value) {
       fail(
         `Single history: offset ${offset} holds ${known}, but ${node} returned ${value}`,
@@ -130,15 +132,15 @@ export class Truth {
         `Exactly once: ${value} is at offset ${first}, and at ${offset} on ${node}`,
       );
     }
-    if (this.#refused.has(value)) {
+    if (this.#rejected.has(value)) {
       fail(
         `Definite failure: ${value} was rejected but is at offset ${offset}`,
       );
     }
-    const promised = this.#acknowledged.get(value) ?? offset;
-    if (promised !== offset) {
+    const acknowledgedOffset = this.#acknowledged.get(value) ?? offset;
+    if (acknowledgedOffset !== offset) {
       fail(
-        `Acknowledgement: ${value} was acknowledged at offset ${promised} but is at ${offset}`,
+        `Acknowledgement: ${value} was acknowledged at offset ${acknowledgedOffset} but is at ${offset}`,
       );
     }
   }
@@ -147,7 +149,7 @@ export class Truth {
    * Records the acknowledgement of a request and checks real-time order.
    * `floor` is the value of `acknowledgedEnd` when the request was sent.
    */
-  acknowledgedAll(
+  recordAcknowledgement(
     values: readonly string[],
     accepted: { readonly offset: number; readonly count: number },
     floor: number,
@@ -166,28 +168,28 @@ export class Truth {
       );
     }
     for (const [n, value] of values.entries()) {
-      this.acknowledged({ offset: offset + n, value });
+      this.#recordAcknowledged({ offset: offset + n, value });
     }
   }
 
   /** Records the acknowledgement of one record. */
-  acknowledged(record: { offset: number; value: string }): void {
-    this.#close(record);
+  #recordAcknowledged(record: { offset: number; value: string }): void {
+    this.#resolveUncertain(record);
     const { offset, value } = record;
     const known = this.#acknowledged.get(value) ?? offset;
     this.#acknowledged.set(value, known);
     this.#acknowledgedValues.set(known, value);
     this.#acknowledgedEnd = Math.max(this.#acknowledgedEnd, offset + 1);
-    const seen = this.#offsets.get(value) ?? offset;
-    if (known === offset && seen === offset) return;
+    const readOffset = this.#offsets.get(value) ?? offset;
+    if (known === offset && readOffset === offset) return;
     fail(
-      `Acknowledgement: ${value} is at offset ${offset}, but was acknowledged at ${known} and read at ${seen}`,
+      `Acknowledgement: ${value} is at offset ${offset}, but was acknowledged at ${known} and read at ${readOffset}`,
     );
   }
 
   /** Records that a write of `value` definitely failed. */
-  refused(value: string): void {
-    this.#refused.add(value);
+  recordRejection(value: string): void {
+    this.#rejected.add(value);
     const offset = this.#offsets.get(value);
     if (offset !== undefined) {
       fail(
@@ -200,7 +202,7 @@ export class Truth {
    * Records that `node` became leader, and checks that the term has no other
    * leader.
    */
-  leads(node: string, term: number): void {
+  recordLeader(node: string, term: number): void {
     const known = this.#leaders.get(term) ?? node;
     this.#leaders.set(term, known);
     if (known !== node) {
@@ -212,7 +214,7 @@ export class Truth {
    * Records a vote, and checks that the node votes only once per term, even
    * across restarts.
    */
-  voted(vote: { by: string; term: number; for: string }): void {
+  recordVote(vote: { by: string; term: number; for: string }): void {
     const key = `${vote.by} in term ${vote.term}`;
     const known = this.#votes.get(key) ?? vote.for;
     this.#votes.set(key, known);

@@ -2,7 +2,7 @@
 // an event, such as a truncation or a partition, gives no evidence about it.
 
 /** The events that a batch of seeds must cover. */
-export const SIGHTS: readonly string[] = [
+export const REQUIRED_EVENTS: readonly string[] = [
   "crash",
   "restart",
   "pause",

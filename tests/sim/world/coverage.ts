@@ -6,11 +6,11 @@
 import assert from "node:assert/strict";
 
 /** The events to cover, and the seeds to try. */
-export interface SeenBatch {
+export interface CoverageGoal {
   /** The events that must each occur in at least one run. */
-  readonly wanted: readonly string[];
+  readonly requiredEvents: readonly string[];
   /** Seeds that always run. */
-  readonly chosen: readonly number[];
+  readonly initialSeeds: readonly number[];
   /** Maximum number of additional seeds to try. */
   readonly seedsMax: number;
   /**
@@ -23,14 +23,14 @@ export interface SeenBatch {
 /**
  * Runs seeds until all required events are covered. Throws if some never occur.
  */
-export async function seeAll(batch: SeenBatch): Promise<void> {
-  const missing = new Set(batch.wanted);
-  const look = async (seed: number) => {
-    for (const sight of await batch.run(seed)) missing.delete(sight);
+export async function runUntilCovered(goal: CoverageGoal): Promise<void> {
+  const missing = new Set(goal.requiredEvents);
+  const runSeed = async (seed: number) => {
+    for (const eventName of await goal.run(seed)) missing.delete(eventName);
   };
-  for (const seed of batch.chosen) await look(seed);
-  for (let seed = 1; missing.size > 0 && seed <= batch.seedsMax; seed++) {
-    await look(seed);
+  for (const seed of goal.initialSeeds) await runSeed(seed);
+  for (let seed = 1; missing.size > 0 && seed <= goal.seedsMax; seed++) {
+    await runSeed(seed);
   }
-  assert.deepEqual([...missing], [], `not covered in ${batch.seedsMax} seeds`);
+  assert.deepEqual([...missing], [], `not covered in ${goal.seedsMax} seeds`);
 }

@@ -4,7 +4,7 @@
  */
 
 /** Events that a batch of about ten seeds covers. */
-export const COMMON_SIGHTS: readonly string[] = [
+export const COMMON_EVENTS: readonly string[] = [
   "blackout",
   "change_join",
   "change_readdress",
@@ -54,7 +54,7 @@ export const COMMON_SIGHTS: readonly string[] = [
 ];
 
 /** Events that take about a hundred seeds to cover. */
-export const RARE_SIGHTS: readonly string[] = [
+export const RARE_EVENTS: readonly string[] = [
   "another node uses this node's name: give one of them another --node-name",
   "change_leave",
   "change_reap",

@@ -7,16 +7,16 @@ import { SeededRandom } from "../world/random.ts";
 import { ClientMachine } from "./client_machine.ts";
 import type { NodeWorld } from "./node_world.ts";
 import type { NodeSimOptions } from "./options.ts";
-import { CursorTruth, ReadingProgram } from "./readers.ts";
+import { CursorChecker, SubscriberWorkload } from "./cursor_workload.ts";
 import {
-  batchOf,
-  FollowingProgram,
-  produceSingly,
-  ProducingProgram,
-  readFreshly,
+  ConsumerWorkload,
+  decodeBatch,
+  encodeBatch,
+  produceOneAtATime,
+  ProducerWorkload,
   readOnce,
-  recordsOf,
-} from "./programs.ts";
+  readRepeatedly,
+} from "./log_workloads.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { StatusError } from "../../../net/protocol/grpc/status.ts";
 import type { BidiCall } from "../../../net/protocol/grpc/grpc_client.ts";
@@ -26,7 +26,7 @@ import {
 } from "../../../net/rpc/log_messages.ts";
 
 const PRODUCER_COUNT = 2;
-const FOLLOWER_COUNT = 2;
+const CONSUMER_COUNT = 2;
 /** The number of requests that each producer sends in the liveness phase. */
 const LAST_REQUEST_COUNT = 3;
 /** Maximum time for the clients to finish after the cluster has converged. */
@@ -34,14 +34,14 @@ const FINISH_MAX_MS = 30_000;
 const CLOSE_MAX_MS = 5_000;
 
 /** The client machines of a run and their workloads. */
-export class ClientWorld {
+export class ClientWorkloads {
   readonly #world: NodeWorld;
   readonly #options: NodeSimOptions;
-  readonly #producers: ProducingProgram[] = [];
-  readonly #followers: FollowingProgram[] = [];
-  readonly #readers: ReadingProgram[] = [];
-  readonly #tails: TailingProgram[] = [];
-  readonly #cursor = new CursorTruth();
+  readonly #producers: ProducerWorkload[] = [];
+  readonly #consumers: ConsumerWorkload[] = [];
+  readonly #subscribers: SubscriberWorkload[] = [];
+  readonly #tails: TailWorkload[] = [];
+  readonly #cursor = new CursorChecker();
   readonly #machines: ClientMachine[] = [];
 
   constructor(world: NodeWorld, options: NodeSimOptions) {
@@ -49,7 +49,7 @@ export class ClientWorld {
     this.#options = options;
     const { seed } = options;
     const random = new SeededRandom(seed ^ 0xc11e27);
-    for (let n = 1; n <= Math.max(PRODUCER_COUNT, FOLLOWER_COUNT); n++) {
+    for (let n = 1; n <= Math.max(PRODUCER_COUNT, CONSUMER_COUNT); n++) {
       const name = `client${n}`;
       world.clients.push(name);
       this.#machines.push(new ClientMachine(world, name, random.fork()));
@@ -60,25 +60,25 @@ export class ClientWorld {
   start(): void {
     for (const [n, machine] of this.#machines.entries()) {
       if (n < PRODUCER_COUNT) {
-        const producer = new ProducingProgram(machine);
+        const producer = new ProducerWorkload(machine);
         this.#producers.push(producer);
         machine.run(() => producer.run());
       }
-      if (n < FOLLOWER_COUNT) {
-        const follower = new FollowingProgram(machine);
-        this.#followers.push(follower);
-        machine.run(() => follower.run());
+      if (n < CONSUMER_COUNT) {
+        const consumer = new ConsumerWorkload(machine);
+        this.#consumers.push(consumer);
+        machine.run(() => consumer.run());
       }
-      const reader = new ReadingProgram(machine, this.#cursor);
-      this.#readers.push(reader);
-      machine.run(() => reader.run());
+      const subscriber = new SubscriberWorkload(machine, this.#cursor);
+      this.#subscribers.push(subscriber);
+      machine.run(() => subscriber.run());
       if (n === 0) {
         this.#startPlainStreams(machine);
-        machine.run(() => produceSingly(machine));
+        machine.run(() => produceOneAtATime(machine));
         continue;
       }
-      machine.run(() => readFreshly(machine));
-      const tail = new TailingProgram(machine);
+      machine.run(() => readRepeatedly(machine));
+      const tail = new TailWorkload(machine);
       this.#tails.push(tail);
       machine.run(() => tail.run());
     }
@@ -87,7 +87,10 @@ export class ClientWorld {
   #startPlainStreams(machine: ClientMachine): void {
     const { seed, plainStreams } = this.#options;
     if (plainStreams === "none") return;
-    const streams = new PlainStreams(machine, new SeededRandom(seed ^ 0x57e));
+    const streams = new PlainStreamWorkload(
+      machine,
+      new SeededRandom(seed ^ 0x57e),
+    );
     machine.run(() => streams.run());
   }
 
@@ -105,14 +108,17 @@ export class ClientWorld {
     for (const machine of this.#machines) {
       machine.run(() => readOnce(machine).then(() => void (readCount += 1)));
     }
-    const isDone = () => readCount === this.#machines.length && !this.#whyNot();
+    const isDone = () =>
+      readCount === this.#machines.length && !this.#findUnfinished();
     await this.#until(isDone, fromMs + FINISH_MAX_MS);
     if (!isDone()) {
-      fail(`Clients: ${this.#whyNot() ?? "a read"} did not finish in time`);
+      fail(
+        `Clients: ${this.#findUnfinished() ?? "a read"} did not finish in time`,
+      );
     }
-    world.note(`clients are done after ${world.events.nowMs - fromMs} ms`);
-    for (const follower of this.#followers) follower.stop();
-    for (const reader of this.#readers) reader.stop();
+    world.addTrace(`clients are done after ${world.events.nowMs - fromMs} ms`);
+    for (const consumer of this.#consumers) consumer.stop();
+    for (const subscriber of this.#subscribers) subscriber.stop();
     for (const tail of this.#tails) tail.stop();
     let closedCount = 0;
     for (const machine of this.#machines) {
@@ -124,13 +130,15 @@ export class ClientWorld {
   }
 
   /** Returns the name of a workload that has not finished, if any. */
-  #whyNot(): string | undefined {
-    const open = this.#producers.findIndex(({ isQuiet }) => !isQuiet);
+  #findUnfinished(): string | undefined {
+    const open = this.#producers.findIndex(({ isIdle }) => !isIdle);
     if (open >= 0) return `producer ${open + 1}`;
-    const end = this.#world.truth.knownEnd;
-    const late = this.#followers.findIndex((it) => it.nextOffset < end);
-    if (late >= 0) return `follower ${late + 1}`;
-    return this.#cursor.doneEnd < end ? "the cursor" : undefined;
+    const end = this.#world.history.knownEnd;
+    const lagging = this.#consumers.findIndex(({ nextOffset }) =>
+      nextOffset < end
+    );
+    if (lagging >= 0) return `follower ${lagging + 1}`;
+    return this.#cursor.processedEnd < end ? "the cursor" : undefined;
   }
 
   async #until(isDone: () => boolean, endMs: number): Promise<void> {
@@ -142,62 +150,62 @@ export class ClientWorld {
 }
 
 const BATCHES_MAX = 2;
-const AGAIN_MS = 100;
+const RETRY_MS = 100;
 
 /**
  * A workload that repeatedly consumes from the end of the log. The first record
  * must have the offset that `onStart` reported, regardless of faults and
  * reconnects in between.
  */
-class TailingProgram {
+class TailWorkload {
   readonly #machine: ClientMachine;
-  readonly #end = new AbortController();
+  readonly #abort = new AbortController();
 
   constructor(machine: ClientMachine) {
     this.#machine = machine;
   }
 
   stop(): void {
-    this.#end.abort();
+    this.#abort.abort();
   }
 
   async run(): Promise<void> {
     const machine = this.#machine;
-    while (!this.#end.signal.aborted) {
+    while (!this.#abort.signal.aborted) {
       const sinceMs = machine.nowMs;
       try {
         await this.#tail();
       } catch (error) {
         // The next record was trimmed before it was read.
         if (machine.isTrimmed(error)) {
-          machine.world.saw("tail_trimmed");
-        } else machine.failed("tail", sinceMs, error);
+          machine.world.countEvent("tail_trimmed");
+        } else machine.checkFailure("tail", sinceMs, error);
       }
-      await machine.pause(AGAIN_MS);
+      await machine.pause(RETRY_MS);
     }
   }
 
   async #tail(): Promise<void> {
     const { client, name, world, random } = this.#machine;
-    const floor = world.truth.knownEnd;
+    const floor = world.history.knownEnd;
     const consistency = random.pick(["local", "linearizable"] as const);
     let next: number | undefined;
     const batches = client.consume({
       start: "latest",
       follow: true,
       consistency,
-      signal: this.#end.signal,
+      signal: this.#abort.signal,
       onStart: (offset) => {
         next = offset;
         if (consistency !== "linearizable" || offset >= floor) return;
-        world.broke(
+        world.reportViolation(
           new Error(
             `Tail: ${name} starts at offset ${offset}, expected at least ${floor}`,
           ),
         );
       },
     });
-    let left = random.between({ from: 1, to: BATCHES_MAX });
+    let remaining = random.between({ from: 1, to: BATCHES_MAX });
     for await (const batch of batches) {
       if (batch.baseOffset !== next) {
         fail(
@@ -205,10 +213,12 @@ class TailingProgram {
         );
       }
       next = batch.baseOffset + batch.count;
-      for (const record of recordsOf(batch)) world.truth.saw(record, name);
-      world.saw("client_tailed");
-      left -= 1;
-      if (left === 0) return;
+      for (const record of decodeBatch(batch)) {
+        world.history.recordRead(record, name);
+      }
+      world.countEvent("client_tailed");
+      remaining -= 1;
+      if (remaining === 0) return;
     }
   }
 }
@@ -228,7 +238,7 @@ interface Request {
  * pipelines requests without a producer ID to a random node and never retries.
  * A request without a response may be appended at most once.
  */
-class PlainStreams {
+class PlainStreamWorkload {
   readonly #machine: ClientMachine;
   readonly #random: SeededRandom;
   #count = 0;
@@ -240,7 +250,7 @@ class PlainStreams {
 
   async run(): Promise<void> {
     const { world } = this.#machine;
-    while (world.isStormy) {
+    while (world.isSafetyPhase) {
       await this.#pause(PAUSE_MAX_MS);
       try {
         await this.#stream();
@@ -248,7 +258,7 @@ class PlainStreams {
         if (!isProglogError(error) && !(error instanceof StatusError)) {
           throw error;
         }
-        world.saw("plain_stream_broke");
+        world.countEvent("plain_stream_broke");
       }
     }
   }
@@ -262,7 +272,7 @@ class PlainStreams {
       const call = link.client.bidi(PATH);
       const waiting: Request[] = [];
       const sending = this.#send(call, waiting);
-      await Promise.all([sending, this.#listen(call, waiting)]);
+      await Promise.all([sending, this.#receive(call, waiting)]);
     } finally {
       link.close();
     }
@@ -273,24 +283,28 @@ class PlainStreams {
     const count = this.#random.between({ from: 1, to: 12 });
     for (let n = 0; n < count; n++) {
       const values = [`${name}-stream-${++this.#count}`];
-      waiting.push({ values, floor: world.truth.acknowledgedEnd });
+      waiting.push({ values, floor: world.history.acknowledgedEnd });
       requests.send(encodeProduceRequest({
         log: "",
         producerId: 0n,
         sequence: 0,
-        records: batchOf(values).records,
+        records: encodeBatch(values).records,
       }));
       if (this.#random.chance(0.3)) await this.#pause(200);
     }
     requests.end();
   }
 
-  async #listen({ responses }: BidiCall, waiting: Request[]): Promise<void> {
+  async #receive({ responses }: BidiCall, waiting: Request[]): Promise<void> {
     const { world } = this.#machine;
-    for await (const answer of responses) {
+    for await (const response of responses) {
       const { values, floor } = waiting.shift() ?? { values: [], floor: 0 };
-      world.truth.acknowledgedAll(values, decodeProduceResponse(answer), floor);
-      world.saw("plain_stream_answer");
+      world.history.recordAcknowledgement(
+        values,
+        decodeProduceResponse(response),
+        floor,
+      );
+      world.countEvent("plain_stream_answer");
     }
   }
 

@@ -7,10 +7,10 @@ import { voterIds } from "../../../core/raft/configuration.ts";
 import { Trace } from "../world/trace.ts";
 import { NodeWorld } from "./node_world.ts";
 import { drawOptions } from "./options.ts";
-import { whyApart } from "./together.ts";
+import { findConvergenceProblem } from "./convergence.ts";
 
 /** Options without random network, disk or clock faults. */
-const QUIET = {
+const NO_FAULTS = {
   ...drawOptions(1),
   machineCount: 4,
   loss: 0,
@@ -24,40 +24,40 @@ const QUIET = {
 } as const;
 
 Deno.test("nodes that all restart at new addresses during a partition converge after it heals", async () => {
-  const world = new NodeWorld(QUIET, new Trace({ mode: "off" }));
+  const world = new NodeWorld(NO_FAULTS, new Trace({ mode: "off" }));
   const hosts = [...world.hosts.values()];
   for (const host of hosts) host.start();
-  await until(world, 30_000);
-  assert.equal(apart(world), undefined);
+  await runUntil(world, 30_000);
+  assert.equal(findProblem(world), undefined);
   world.network.split({ from: ["a", "b"], to: ["c", "d"], ways: "both" });
   for (const host of hosts) host.crash();
   for (const node of world.nodes.values()) world.move(node);
   for (const host of hosts) host.start();
-  await until(world, 120_000);
+  await runUntil(world, 120_000);
   world.network.heal();
-  await until(world, 210_000);
-  assert.equal(apart(world), undefined);
+  await runUntil(world, 210_000);
+  assert.equal(findProblem(world), undefined);
 });
 
 Deno.test("nodes that restart without seeds converge within ten seconds of each address change", async () => {
-  const world = new NodeWorld(QUIET, new Trace({ mode: "off" }));
+  const world = new NodeWorld(NO_FAULTS, new Trace({ mode: "off" }));
   const hosts = [...world.hosts.values()];
   for (const host of hosts) host.start();
-  await until(world, 30_000);
+  await runUntil(world, 30_000);
   for (const name of world.nodes.keys()) {
-    world.starts.set(name, { joinSeeds: [] });
+    world.startOverrides.set(name, { joinSeeds: [] });
   }
   for (const host of hosts) host.crash();
   for (const host of hosts) host.start();
-  await until(world, 40_000);
-  assert.equal(apart(world), undefined);
+  await runUntil(world, 40_000);
+  assert.equal(findProblem(world), undefined);
   for (const node of world.nodes.values()) {
     const host = world.hosts.get(node.name);
     host?.crash();
     world.move(node);
     host?.start();
-    await until(world, world.events.nowMs + 10_000);
-    assert.equal(apart(world), undefined);
+    await runUntil(world, world.events.nowMs + 10_000);
+    assert.equal(findProblem(world), undefined);
   }
 });
 
@@ -68,53 +68,60 @@ const LONG_LEAVE_MS = 45_000;
 
 Deno.test("one of three voters keeps its vote while it is stopped for longer than the grace period", async () => {
   const world = new NodeWorld(
-    { ...QUIET, machineCount: 3 },
+    { ...NO_FAULTS, machineCount: 3 },
     new Trace({ mode: "off" }),
   );
   for (const host of world.hosts.values()) host.start();
-  await until(world, 30_000);
-  const leader = [...world.nodes.values()].find((it) => it.replica?.isLeader);
-  const [stopped, lost] = [...world.nodes.values()].filter((it) =>
-    it !== leader
+  await runUntil(world, 30_000);
+  const leader = [...world.nodes.values()].find((node) =>
+    node.replica?.isLeader
+  );
+  const [stopped, lost] = [...world.nodes.values()].filter((node) =>
+    node !== leader
   );
   assert.ok(stopped && lost);
   const stoppedHost = world.hosts.get(stopped.name);
   stopped.leave().then(
     () => stoppedHost?.crash(),
-    (error) => world.broke(error),
+    (error) => world.reportViolation(error),
   );
-  await until(world, 30_000 + LONG_LEAVE_MS);
+  await runUntil(world, 30_000 + LONG_LEAVE_MS);
   world.hosts.get(lost.name)?.crash();
   stoppedHost?.start();
-  await until(world, world.events.nowMs + 10_000);
-  const leaders = [...world.nodes.values()].filter((it) =>
-    it.replica?.isLeader
+  await runUntil(world, world.events.nowMs + 10_000);
+  const leaders = [...world.nodes.values()].filter((node) =>
+    node.replica?.isLeader
   );
   assert.equal(leaders.length, 1, "two of three machines are up");
 });
 
 Deno.test("a voter is removed after its own leave, but not after a forced leave in gossip", async () => {
-  const world = new NodeWorld(QUIET, new Trace({ mode: "off" }));
+  const world = new NodeWorld(NO_FAULTS, new Trace({ mode: "off" }));
   for (const host of world.hosts.values()) host.start();
-  await until(world, 30_000);
+  await runUntil(world, 30_000);
   const nodes = [...world.nodes.values()];
-  const leader = nodes.find((it) => it.replica?.isLeader);
-  const [gone, ...others] = nodes.filter((it) => it !== leader);
-  assert.ok(gone && leader);
+  const leader = nodes.find((node) => node.replica?.isLeader);
+  const [victim, ...others] = nodes.filter((node) => node !== leader);
+  assert.ok(victim && leader);
   const voterCount = () =>
     voterIds(leader.replica!.status().configuration).length;
-  const host = world.hosts.get(gone.name);
+  const host = world.hosts.get(victim.name);
   host?.crash();
-  await until(world, 40_000);
-  for (const node of others) node.rumourLeaveOf(gone.name);
-  await until(world, 40_000 + LONG_LEAVE_MS);
-  const [word] = leader.members().filter(({ name }) => name === gone.name);
-  assert.equal(word?.status, "left", "gossip reports the node as left");
+  await runUntil(world, 40_000);
+  for (const node of others) node.forceLeave(victim.name);
+  await runUntil(world, 40_000 + LONG_LEAVE_MS);
+  const [gossipMember] = leader.members().filter(({ name }) =>
+    name === victim.name
+  );
+  assert.equal(gossipMember?.status, "left", "gossip reports the node as left");
   assert.equal(voterCount(), 4);
   host?.start();
-  await until(world, world.events.nowMs + 10_000);
-  gone.leave().then(() => host?.crash(), (error) => world.broke(error));
-  await until(world, world.events.nowMs + LONG_LEAVE_MS);
+  await runUntil(world, world.events.nowMs + 10_000);
+  victim.leave().then(
+    () => host?.crash(),
+    (error) => world.reportViolation(error),
+  );
+  await runUntil(world, world.events.nowMs + LONG_LEAVE_MS);
   assert.equal(voterCount(), 3);
 });
 
@@ -125,45 +132,49 @@ Deno.test("a voter is removed after its own leave, but not after a forced leave 
 const REPLACED_MAX_MS = 45_000;
 
 Deno.test("a wiped node that restarts at a new address replaces its old member after the grace period", async () => {
-  const world = new NodeWorld(QUIET, new Trace({ mode: "off" }));
+  const world = new NodeWorld(NO_FAULTS, new Trace({ mode: "off" }));
   for (const host of world.hosts.values()) host.start();
-  await until(world, 30_000);
-  const lost = [...world.nodes.values()].find((it) => !it.replica?.isLeader);
+  await runUntil(world, 30_000);
+  const lost = [...world.nodes.values()].find((node) =>
+    !node.replica?.isLeader
+  );
   assert.ok(lost);
   const host = world.hosts.get(lost.name);
   host?.crash();
   lost.wipe();
   world.move(lost);
-  await until(world, 40_000);
+  await runUntil(world, 40_000);
   host?.start();
-  await until(world, 30_000 + REPLACED_MAX_MS);
-  assert.equal(apart(world), undefined);
+  await runUntil(world, 30_000 + REPLACED_MAX_MS);
+  assert.equal(findProblem(world), undefined);
 });
 
 Deno.test("nodes that wait for unresponsive seeds bootstrap soon after the seeds start", async () => {
   const world = new NodeWorld(
-    { ...QUIET, machineCount: 3, founding: "expect" },
+    { ...NO_FAULTS, machineCount: 3, bootstrapMode: "expect" },
     new Trace({ mode: "off" }),
   );
-  const late = ["x", "y", "z"];
-  const joinSeeds = ["a", "b", "c", ...late].map((name) => `${name}:8401`);
-  for (const name of world.nodes.keys()) world.starts.set(name, { joinSeeds });
+  const lagging = ["x", "y", "z"];
+  const joinSeeds = ["a", "b", "c", ...lagging].map((name) => `${name}:8401`);
+  for (const name of world.nodes.keys()) {
+    world.startOverrides.set(name, { joinSeeds });
+  }
   for (const host of world.hosts.values()) host.start();
-  await until(world, 35_000);
-  assert.equal(world.sights.get("bootstrapped a cluster"), undefined);
-  for (const name of late) {
+  await runUntil(world, 35_000);
+  assert.equal(world.coverage.get("bootstrapped a cluster"), undefined);
+  for (const name of lagging) {
     world.add(name);
     world.hosts.get(name)?.start();
   }
-  await until(world, 45_000);
-  assert.equal(apart(world), undefined);
+  await runUntil(world, 45_000);
+  assert.equal(findProblem(world), undefined);
 });
 
-function apart(world: NodeWorld): string | undefined {
-  return whyApart(world, [...world.nodes.values()]);
+function findProblem(world: NodeWorld): string | undefined {
+  return findConvergenceProblem(world, [...world.nodes.values()]);
 }
 
-async function until(world: NodeWorld, endMs: number): Promise<void> {
+async function runUntil(world: NodeWorld, endMs: number): Promise<void> {
   while (await world.step(endMs));
   assert.equal(world.violation, undefined);
 }

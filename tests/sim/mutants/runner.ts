@@ -3,17 +3,17 @@
  * process, because a mutant may crash or hang.
  */
 import { join } from "node:path";
-import type { Mutant, SeedHunter, TestHunter } from "./mutant.ts";
-import { plantTree, removeTree, ROOT } from "./planted_tree.ts";
-import type { Found, Task } from "./seek.ts";
+import type { Mutant, SeedKiller, TestKiller } from "./mutant.ts";
+import { createMutatedTree, removeTree, ROOT } from "./mutated_tree.ts";
+import type { FailingSeed, SeedSearch } from "./seed_search.ts";
 
 /**
  * Timeout of a child process. It exceeds the CPU limit in `seed_search.ts`,
  * even on a busy machine.
  */
-const SEEK_MS_MAX = 600_000;
+const TIMEOUT_MS = 600_000;
 /** Maximum length of a failure message in a report. */
-const WORDS_MAX = 160;
+const MESSAGE_LENGTH_MAX = 160;
 
 /**
  * Whether each test file passes on the unmodified source. It is a cache, so
@@ -26,19 +26,19 @@ export type CleanRuns = Map<string, Promise<boolean>>;
  * without it. Returns one line per killer that describes its failure. Throws if
  * the mutant survives.
  */
-export async function huntMutant(
+export async function runMutant(
   mutant: Mutant,
   cleanRuns: CleanRuns = new Map(),
 ): Promise<readonly string[]> {
-  const tree = plantTree(mutant);
+  const tree = createMutatedTree(mutant);
   try {
     const reports: string[] = [];
-    for (const hunter of mutant.hunters) {
+    for (const killer of mutant.killers) {
       const { name } = mutant;
       reports.push(
-        hunter.kind === "seeds"
-          ? await huntBySeeds(tree, hunter, name)
-          : await huntByTest(tree, { ...hunter, cleanRuns }, name),
+        killer.kind === "seeds"
+          ? await killBySeeds(tree, killer, name)
+          : await killByTest(tree, { ...killer, cleanRuns }, name),
       );
     }
     return reports;
@@ -47,13 +47,13 @@ export async function huntMutant(
   }
 }
 
-async function huntBySeeds(
+async function killBySeeds(
   tree: string,
-  hunter: SeedHunter,
+  killer: SeedKiller,
   name: string,
 ): Promise<string> {
-  const { simulator, seedsMax } = hunter;
-  const found = await seek(tree, { ...hunter, from: 1, to: seedsMax });
+  const { simulator, seedsMax } = killer;
+  const found = await searchSeeds(tree, { ...killer, from: 1, to: seedsMax });
   if (found === null) {
     throw new Error(
       `${name} survived ${seedsMax} seeds of the ${simulator} simulator`,
@@ -61,23 +61,23 @@ async function huntBySeeds(
   }
   const { seed, message } = found;
   rejectBrokenMutant(name, message);
-  const clean = await seek(ROOT, { ...hunter, from: seed, to: seed });
+  const clean = await searchSeeds(ROOT, { ...killer, from: seed, to: seed });
   if (clean !== null) {
     throw new Error(
       `${simulator} seed ${seed} also fails without ${name}: ${clean.message}`,
     );
   }
-  return `${simulator} seed ${seed}: ${message.slice(0, WORDS_MAX)}`;
+  return `${simulator} seed ${seed}: ${message.slice(0, MESSAGE_LENGTH_MAX)}`;
 }
 
-async function huntByTest(
+async function killByTest(
   tree: string,
-  { file, cleanRuns }: TestHunter & { readonly cleanRuns: CleanRuns },
+  { file, cleanRuns }: TestKiller & { readonly cleanRuns: CleanRuns },
   name: string,
 ): Promise<string> {
   const args = ["test", "-A", "--no-check", "--reporter=dot"];
-  const planted = [...args, "--fail-fast", join(tree, file)];
-  const { success, text } = await runDeno(tree, planted);
+  const mutatedArgs = [...args, "--fail-fast", join(tree, file)];
+  const { success, text } = await runDeno(tree, mutatedArgs);
   rejectBrokenMutant(name, text);
   if (success) throw new Error(`${name} survived ${file}`);
   let clean = cleanRuns.get(file);
@@ -88,7 +88,7 @@ async function huntByTest(
   }
   const [, test = "no test finished"] =
     /^ FAILURES \n\n(.*?)(?: => |$)/m.exec(text) ?? [];
-  if (await clean) return `${file}: ${test.slice(0, WORDS_MAX)}`;
+  if (await clean) return `${file}: ${test.slice(0, MESSAGE_LENGTH_MAX)}`;
   throw new Error(`${file} also fails without ${name}`);
 }
 
@@ -109,12 +109,15 @@ function rejectBrokenMutant(name: string, output: string): void {
 /**
  * Runs `seed_search.ts` in `tree` and returns the first failing seed, or null.
  */
-async function seek(tree: string, task: Task): Promise<Found | null> {
-  const script = join(tree, "tests/sim/mutants/seek.ts");
-  const args = ["run", "-A", "--no-check", script, JSON.stringify(task)];
+async function searchSeeds(
+  tree: string,
+  search: SeedSearch,
+): Promise<FailingSeed | null> {
+  const script = join(tree, "tests/sim/mutants/seed_search.ts");
+  const args = ["run", "-A", "--no-check", script, JSON.stringify(search)];
   const { success, text } = await runDeno(tree, args);
   // A crash or a timeout also kills the mutant.
-  if (!success) return { seed: task.from, message: text };
+  if (!success) return { seed: search.from, message: text };
   return JSON.parse(text.trimEnd().split("\n").at(-1) ?? "");
 }
 
@@ -128,7 +131,7 @@ async function runDeno(
     stdin: "null",
     // Use the default seed, so that a mutant is killed on every run or on none.
     env: { NO_COLOR: "1", TEST_SEED: "" },
-    signal: AbortSignal.timeout(SEEK_MS_MAX),
+    signal: AbortSignal.timeout(TIMEOUT_MS),
   }).output();
   const decode = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
   return { success, text: decode(stdout) + (success ? "" : decode(stderr)) };

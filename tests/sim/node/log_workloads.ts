@@ -14,7 +14,7 @@ import type { ClientMachine } from "./client_machine.ts";
 const PRODUCE_PAUSE_MAX_MS = 1_200;
 const SINGLE_PAUSE_MAX_MS = 4_000;
 const READ_PAUSE_MAX_MS = 4_000;
-const AGAIN_MS = 100;
+const RETRY_MS = 100;
 const READ_LAST_COUNT = 5;
 
 const utf8 = new TextEncoder();
@@ -24,26 +24,26 @@ const text = new TextDecoder();
  * A workload that sends pipelined requests, and replaces its producer after
  * each failure.
  */
-export class ProducingProgram {
+export class ProducerWorkload {
   readonly #machine: ClientMachine;
   #count = 0;
   #producer: Producer | undefined;
   /** The requests in flight, with their start times. */
-  readonly #open = new Set<{ readonly sinceMs: number }>();
+  readonly #inFlight = new Set<{ readonly sinceMs: number }>();
 
   constructor(machine: ClientMachine) {
     this.#machine = machine;
   }
 
   /** Whether no request is in flight. */
-  get isQuiet(): boolean {
-    return this.#open.size === 0;
+  get isIdle(): boolean {
+    return this.#inFlight.size === 0;
   }
 
   /** Sends requests until the safety phase ends. */
   async run(): Promise<void> {
     const machine = this.#machine;
-    while (machine.world.isStormy) {
+    while (machine.world.isSafetyPhase) {
       this.send();
       await machine.pause(PRODUCE_PAUSE_MAX_MS);
     }
@@ -60,44 +60,46 @@ export class ProducingProgram {
       () => `${machine.name}-${++this.#count}`,
     );
     const request = { sinceMs: nowMs };
-    const floor = world.truth.acknowledgedEnd;
-    this.#open.add(request);
-    producer.send(batchOf(values)).then((accepted) => {
-      this.#open.delete(request);
-      machine.note(`got ${values[0]} acknowledged at ${accepted.offset}`);
-      world.saw("client_acknowledged");
-      world.truth.acknowledgedAll(values, accepted, floor);
+    const floor = world.history.acknowledgedEnd;
+    this.#inFlight.add(request);
+    producer.send(encodeBatch(values)).then((accepted) => {
+      this.#inFlight.delete(request);
+      machine.addTrace(`got ${values[0]} acknowledged at ${accepted.offset}`);
+      world.countEvent("client_acknowledged");
+      world.history.recordAcknowledgement(values, accepted, floor);
     }, (error) => {
-      this.#open.delete(request);
+      this.#inFlight.delete(request);
       if (this.#producer === producer) {
         this.#producer = undefined;
-        producer.close().catch(() => world.saw("client_producer_failed"));
+        producer.close().catch(() =>
+          world.countEvent("client_producer_failed")
+        );
       }
-      machine.failed("produce", request.sinceMs, error);
-    }).catch((error) => world.broke(error));
+      machine.checkFailure("produce", request.sinceMs, error);
+    }).catch((error) => world.reportViolation(error));
   }
 }
 
 /**
  * Sends one request at a time, without retrying, until the safety phase ends.
  */
-export async function produceSingly(machine: ClientMachine): Promise<void> {
+export async function produceOneAtATime(machine: ClientMachine): Promise<void> {
   const { world, client } = machine;
-  for (let n = 1; world.isStormy; n++) {
+  for (let n = 1; world.isSafetyPhase; n++) {
     const values = [`${machine.name}-single-${n}`];
     const sinceMs = machine.nowMs;
-    const floor = world.truth.acknowledgedEnd;
+    const floor = world.history.acknowledgedEnd;
     try {
-      const accepted = await client.produce(batchOf(values));
-      world.truth.acknowledgedAll(values, accepted, floor);
+      const accepted = await client.produce(encodeBatch(values));
+      world.history.recordAcknowledgement(values, accepted, floor);
     } catch (error) {
       if (!isProglogError(error)) throw error;
       // If the outcome is unknown, the record may have been appended, and the
       // client must not retry.
       if (outcomeOf(error) === "not_done") {
-        for (const value of values) world.truth.refused(value);
-        machine.failed("produce_single", sinceMs, error);
-      } else world.saw("client_outcome_unknown");
+        for (const value of values) world.history.recordRejection(value);
+        machine.checkFailure("produce_single", sinceMs, error);
+      } else world.countEvent("client_outcome_unknown");
     }
     await machine.pause(SINGLE_PAUSE_MAX_MS);
   }
@@ -107,9 +109,9 @@ export async function produceSingly(machine: ClientMachine): Promise<void> {
  * A workload that follows the log from its start and checks that offsets are
  * consecutive.
  */
-export class FollowingProgram {
+export class ConsumerWorkload {
   readonly #machine: ClientMachine;
-  readonly #end = new AbortController();
+  readonly #abort = new AbortController();
   /**
    * The next expected offset; undefined if the consumer starts at the earliest
    * record.
@@ -127,49 +129,53 @@ export class FollowingProgram {
 
   /** Makes `run` return. */
   stop(): void {
-    this.#end.abort();
+    this.#abort.abort();
   }
 
   /** Consumes until `stop` is called, restarting after each error. */
   async run(): Promise<void> {
     const machine = this.#machine;
-    while (!this.#end.signal.aborted) {
+    while (!this.#abort.signal.aborted) {
       const sinceMs = machine.nowMs;
       try {
         await this.#follow();
-        if (!this.#end.signal.aborted) {
+        if (!this.#abort.signal.aborted) {
           fail("Consumer: the stream ended unexpectedly");
         }
       } catch (error) {
-        if (machine.isTrimmed(error)) this.#trimmed(error);
-        else machine.failed("consume", sinceMs, error);
+        if (machine.isTrimmed(error)) this.#restartAfterTrim(error);
+        else machine.checkFailure("consume", sinceMs, error);
       }
-      await machine.pause(AGAIN_MS);
+      await machine.pause(RETRY_MS);
     }
   }
 
   async #follow(): Promise<void> {
     const { client, name, world, random } = this.#machine;
-    const place = this.#next === undefined
+    const position = this.#next === undefined
       ? { start: "earliest" as const }
       : { start: "offset" as const, offset: this.#next };
     const batches = client.consume({
-      ...place,
+      ...position,
       follow: true,
       consistency: random.pick(["local", "local", "linearizable"]),
       batchBytesMax: 300,
-      signal: this.#end.signal,
+      signal: this.#abort.signal,
     });
     for await (const batch of batches) {
       this.#checkNext(batch);
-      world.saw("client_consumed");
-      for (const record of recordsOf(batch)) world.truth.saw(record, name);
+      world.countEvent("client_consumed");
+      for (const record of decodeBatch(batch)) {
+        world.history.recordRead(record, name);
+      }
       this.#next = batch.baseOffset + batch.count;
     }
   }
 
   #checkNext({ baseOffset }: ConsumeBatch): void {
-    if (this.#next === undefined) return this.#machine.sawStart(baseOffset);
+    if (this.#next === undefined) {
+      return this.#machine.checkStartOffset(baseOffset);
+    }
     if (baseOffset === this.#next) return;
     fail(
       `Consumer: ${this.#machine.name} received offset ${baseOffset}, expected ${this.#next}`,
@@ -179,21 +185,23 @@ export class FollowingProgram {
   /**
    * Restarts at the earliest record after a trim has overtaken the consumer.
    */
-  #trimmed(error: Error & { details: Readonly<Record<string, unknown>> }) {
+  #restartAfterTrim(
+    error: Error & { details: Readonly<Record<string, unknown>> },
+  ) {
     const lowest = Number(error.details["lowest_offset"]);
     if (this.#next !== undefined && lowest <= this.#next) {
       fail(
         `Consumer: the next offset of ${this.#machine.name} was not trimmed: ${error.message}`,
       );
     }
-    this.#machine.world.saw("client_trimmed");
+    this.#machine.world.countEvent("client_trimmed");
     this.#next = undefined;
   }
 }
 
 /** Calls `readOnce` at random intervals until the safety phase ends. */
-export async function readFreshly(machine: ClientMachine): Promise<void> {
-  while (machine.world.isStormy) {
+export async function readRepeatedly(machine: ClientMachine): Promise<void> {
+  while (machine.world.isSafetyPhase) {
     await machine.pause(READ_PAUSE_MAX_MS);
     await readOnce(machine);
   }
@@ -207,7 +215,7 @@ export async function readOnce(machine: ClientMachine): Promise<void> {
   const { world, client, name, random } = machine;
   const consistency = random.pick(["leader", "linearizable"] as const);
   const sinceMs = machine.nowMs;
-  const floor = world.truth.knownEnd;
+  const floor = world.history.knownEnd;
   let end: number | undefined;
   try {
     const batches = client.consume({
@@ -216,14 +224,16 @@ export async function readOnce(machine: ClientMachine): Promise<void> {
       consistency,
     });
     for await (const batch of batches) {
-      for (const record of recordsOf(batch)) world.truth.saw(record, name);
+      for (const record of decodeBatch(batch)) {
+        world.history.recordRead(record, name);
+      }
       end = batch.baseOffset + batch.count;
     }
   } catch (error) {
     if (machine.isTrimmed(error)) return;
-    return machine.failed(`read_${consistency}`, sinceMs, error);
+    return machine.checkFailure(`read_${consistency}`, sinceMs, error);
   }
-  world.saw(`client_read_${consistency}`);
+  world.countEvent(`client_read_${consistency}`);
   if (end !== undefined && end < floor) {
     fail(
       `Stale read: ${name} read up to offset ${end}, expected at least ${floor}`,
@@ -232,7 +242,7 @@ export async function readOnce(machine: ClientMachine): Promise<void> {
 }
 
 /** Encodes values as a batch of records. */
-export function batchOf(values: readonly string[]) {
+export function encodeBatch(values: readonly string[]) {
   const records = encodeRecords(
     values.map((value) => ({ value: utf8.encode(value) })),
   );
@@ -240,7 +250,7 @@ export function batchOf(values: readonly string[]) {
 }
 
 /** Returns the offset and text value of each record in a batch. */
-export function recordsOf({ records, baseOffset }: ConsumeBatch) {
+export function decodeBatch({ records, baseOffset }: ConsumeBatch) {
   return decodeRecords(records).map(({ value }, n) => ({
     offset: baseOffset + n,
     value: text.decode(value),

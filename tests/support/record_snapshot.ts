@@ -6,15 +6,15 @@ import { recordEnd } from "../../core/log/record_walk.ts";
 import type { ConsumeRange, ProglogClient } from "../../net/client/mod.ts";
 
 /** The offset, append time and hex-encoded bytes of a record. */
-export type WholeRecord = readonly [offset: number, ms: number, hex: string];
+export type RecordSnapshot = readonly [offset: number, ms: number, hex: string];
 
 /** Returns all records of `log`, starting at the earliest. */
-export async function wholeRecordsOf(
+export async function snapshotRecords(
   client: ProglogClient,
   log: string,
   consistency: ConsumeRange["consistency"] = "linearizable",
-): Promise<WholeRecord[]> {
-  const found: WholeRecord[] = [];
+): Promise<RecordSnapshot[]> {
+  const found: RecordSnapshot[] = [];
   const range = { start: "earliest", consistency, appendTimes: "all" } as const;
   for await (const batch of client.consume({ ...range, log })) {
     const { baseOffset, count, appendTimeMs, records } = batch;

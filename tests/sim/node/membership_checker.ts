@@ -14,20 +14,20 @@ import type { SimNode } from "./sim_node.ts";
 /**
  * How long a leader may take to notice a failure: Raft's timeout plus a margin.
  */
-const UNKNOWN_MS = 4_000;
+const DETECTION_DELAY_MS = 4_000;
 
 /** The configuration that a leader had at its last change. */
-interface Seen {
-  readonly life: number;
+interface LeaderView {
+  readonly incarnation: number;
   readonly term: number;
   readonly configuration: Configuration;
 }
 
 /** Checks the membership changes that nodes report in their logs. */
-export class MemberWatch {
+export class MembershipChecker {
   readonly #world: NodeWorld;
   /** The last configuration of each leader, by node ID. */
-  readonly #seen = new Map<string, Seen>();
+  readonly #views = new Map<string, LeaderView>();
   readonly #lastUpMs = new Map<string, number>();
   readonly #lastPausedMs = new Map<SimNode, number>();
   #clusterId: string | undefined;
@@ -36,11 +36,11 @@ export class MemberWatch {
 
   constructor(world: NodeWorld) {
     this.#world = world;
-    world.every(500, () => this.#look());
+    world.every(500, () => this.#sample());
   }
 
   /** Checks that a node has joined the same cluster as all others. */
-  joined(node: SimNode, clusterId: string): void {
+  checkJoin(node: SimNode, clusterId: string): void {
     this.#clusterId ??= clusterId;
     if (clusterId === this.#clusterId) return;
     fail(
@@ -49,8 +49,8 @@ export class MemberWatch {
   }
 
   /** Checks that a quorum was recently up when a leader proposes a change. */
-  changing(node: SimNode): void {
-    this.#look();
+  checkProposal(node: SimNode): void {
+    this.#sample();
     const status = node.replica?.status();
     // A leader that has just resumed acts on what it knew before its pause.
     if (status === undefined || this.#wasPaused(node)) return;
@@ -63,8 +63,8 @@ export class MemberWatch {
   }
 
   /** Checks a leader's new configuration against its previous one. */
-  changed(node: SimNode): void {
-    this.#look();
+  checkChange(node: SimNode): void {
+    this.#sample();
     const status = node.replica?.status();
     if (status === undefined) return;
     const { role, term, configuration } = status;
@@ -73,9 +73,15 @@ export class MemberWatch {
       this.largestVoterCount,
       voterIds(configuration).length,
     );
-    const before = this.#seen.get(node.id);
-    this.#seen.set(node.id, { life: node.life, term, configuration });
-    if (before?.life !== node.life || before.term !== term) return;
+    const before = this.#views.get(node.id);
+    this.#views.set(node.id, {
+      incarnation: node.incarnation,
+      term,
+      configuration,
+    });
+    if (before?.incarnation !== node.incarnation || before.term !== term) {
+      return;
+    }
     const old = new Set(voterIds(before.configuration));
     const now = new Set(voterIds(configuration));
     const difference = old.symmetricDifference(now).size;
@@ -90,16 +96,16 @@ export class MemberWatch {
 
   #wasPaused(node: SimNode): boolean {
     const pausedMs = this.#lastPausedMs.get(node) ?? -Infinity;
-    return this.#world.events.nowMs - pausedMs <= UNKNOWN_MS;
+    return this.#world.events.nowMs - pausedMs <= DETECTION_DELAY_MS;
   }
 
   #wasUp(nodeId: string): boolean {
     const upMs = this.#lastUpMs.get(nodeId) ?? -Infinity;
-    return this.#world.events.nowMs - upMs <= UNKNOWN_MS;
+    return this.#world.events.nowMs - upMs <= DETECTION_DELAY_MS;
   }
 
   /** Records which nodes are currently up or paused. */
-  #look(): void {
+  #sample(): void {
     const { nowMs } = this.#world.events;
     for (const node of this.#world.nodes.values()) {
       const { nodeId } = node;

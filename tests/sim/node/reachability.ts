@@ -8,33 +8,33 @@ import { voterIds } from "../../../core/raft/configuration.ts";
 import type { NodeWorld } from "./node_world.ts";
 import type { SimNode } from "./sim_node.ts";
 
-const LOOK_MS = 100;
+const POLL_MS = 100;
 
 /** Tracks the reachability of the cluster from one client machine. */
-export class ReachWatch {
+export class ReachabilityTracker {
   readonly #world: NodeWorld;
   readonly #client: string;
   /**
    * The machines in the client's configuration. It can discover others only
    * through them.
    */
-  readonly #named: readonly string[];
+  readonly #configured: readonly string[];
   /**
    * The time since which each node has been healthy, and each pair connected,
    * without interruption.
    */
   readonly #sinceMs = new Map<string, number>();
   /** The keys of the nodes and pairs that were healthy at the last sample. */
-  #seen = new Set<string>();
+  #healthyKeys = new Set<string>();
   /** Every set of voters that has been in effect. */
-  readonly #electorates: Electorate[] = [];
+  readonly #voterSets: VoterSet[] = [];
 
   /** `client` is the name of the client's machine. */
   constructor(world: NodeWorld, client: string) {
     this.#world = world;
     this.#client = client;
-    this.#named = [...world.nodes.keys()];
-    this.#lookLater();
+    this.#configured = [...world.nodes.keys()];
+    this.#scheduleSample();
   }
 
   /**
@@ -42,25 +42,25 @@ export class ReachWatch {
    * client since `sinceMs`.
    */
   hadMajoritySince(sinceMs: number): boolean {
-    this.#look();
-    const electorates = this.#electorates
+    this.#sample();
+    const voterSets = this.#voterSets
       .filter(({ untilMs }) => untilMs >= sinceMs)
       .map(({ voters }) => voters);
     const up = [...this.#world.nodes.values()].filter((node) =>
-      this.#isSince(nodeKey(node), sinceMs)
+      this.#isHealthySince(nodeKey(node), sinceMs)
     );
-    return up.some((one) => {
+    return up.some((node) => {
       const group = up.filter((other) =>
-        one === other || this.#isSince(pairKey(one, other), sinceMs)
+        node === other || this.#isHealthySince(pairKey(node, other), sinceMs)
       );
-      const isWhole = group.every((left) =>
+      const isConnected = group.every((left) =>
         group.every((right) =>
-          left === right || this.#isSince(pairKey(left, right), sinceMs)
+          left === right || this.#isHealthySince(pairKey(left, right), sinceMs)
         )
       );
-      return isWhole && isMajorityOfAll(group, electorates) &&
-        group.some(({ name }) => this.#named.includes(name)) &&
-        !this.#isLedFromNowhere(group);
+      return isConnected && isMajorityOfAll(group, voterSets) &&
+        group.some(({ name }) => this.#configured.includes(name)) &&
+        !this.#isLeaderAddressUnknown(group);
     });
   }
 
@@ -68,77 +68,78 @@ export class ReachWatch {
    * Reports whether some node of `group` does not know the leader's current
    * address, and so cannot direct clients to it.
    */
-  #isLedFromNowhere(group: readonly SimNode[]): boolean {
+  #isLeaderAddressUnknown(group: readonly SimNode[]): boolean {
     return [...this.#world.nodes.values()].some((leader) =>
       leader.replica?.isLeader &&
-      group.some((node) => node !== leader && !knows(node, leader))
+      group.some((node) => node !== leader && !knowsAddress(node, leader))
     );
   }
 
-  #isSince(key: string, sinceMs: number): boolean {
+  #isHealthySince(key: string, sinceMs: number): boolean {
     return (this.#sinceMs.get(key) ?? Infinity) <= sinceMs;
   }
 
-  #lookLater(): void {
-    this.#world.events.after(LOOK_MS, () => {
-      this.#look();
-      this.#lookLater();
+  #scheduleSample(): void {
+    this.#world.events.after(POLL_MS, () => {
+      this.#sample();
+      this.#scheduleSample();
     });
   }
 
-  #look(): void {
-    this.#noteVoters();
+  #sample(): void {
+    this.#recordVoters();
     const { nodes, events } = this.#world;
-    const up = [...nodes.values()].filter((node) => this.#isWell(node));
-    const seen = new Set<string>();
+    const up = [...nodes.values()].filter((node) => this.#isHealthy(node));
+    const healthyKeys = new Set<string>();
     for (const node of up) {
-      seen.add(nodeKey(node));
+      healthyKeys.add(nodeKey(node));
       for (const other of up) {
-        if (node !== other && this.#areJoined(node, other)) {
-          seen.add(pairKey(node, other));
+        if (node !== other && this.#areConnected(node, other)) {
+          healthyKeys.add(pairKey(node, other));
         }
       }
     }
-    for (const key of this.#seen) {
-      if (!seen.has(key)) this.#sinceMs.delete(key);
+    for (const key of this.#healthyKeys) {
+      if (!healthyKeys.has(key)) this.#sinceMs.delete(key);
     }
-    for (const key of seen) {
+    for (const key of healthyKeys) {
       if (!this.#sinceMs.has(key)) this.#sinceMs.set(key, events.nowMs);
     }
-    this.#seen = seen;
+    this.#healthyKeys = healthyKeys;
   }
 
-  #isWell(node: SimNode): boolean {
+  #isHealthy(node: SimNode): boolean {
     // A node that may have lost entries cannot vote until it has heard from a
     // leader.
-    return this.#world.isReachable(node) && node.trouble === undefined &&
+    return this.#world.isReachable(node) && node.diskFault === undefined &&
       node.replica?.status().memory === "whole" &&
-      this.#isJoined(this.#client, node.name);
+      this.#isLinkOpen(this.#client, node.name);
   }
 
-  #areJoined(one: SimNode, other: SimNode): boolean {
-    return this.#isJoined(one.name, other.name) && knows(one, other) &&
-      knows(other, one);
+  #areConnected(node: SimNode, other: SimNode): boolean {
+    return this.#isLinkOpen(node.name, other.name) &&
+      knowsAddress(node, other) &&
+      knowsAddress(other, node);
   }
 
-  #isJoined(one: string, other: string): boolean {
+  #isLinkOpen(node: string, other: string): boolean {
     const { network } = this.#world;
-    return network.isOpen({ from: one, to: other }) &&
-      network.isOpen({ from: other, to: one });
+    return network.isOpen({ from: node, to: other }) &&
+      network.isOpen({ from: other, to: node });
   }
 
   /**
    * Records the current voter sets. A group counts as a majority only if it is
    * one in every set since the request began.
    */
-  #noteVoters(): void {
+  #recordVoters(): void {
     const { nowMs } = this.#world.events;
-    for (const voters of this.#votersInForce()) {
-      const known = this.#electorates.findLast((it) =>
-        it.voters.join() === voters.join()
+    for (const voters of this.#activeVoterSets()) {
+      const known = this.#voterSets.findLast((set) =>
+        set.voters.join() === voters.join()
       );
       if (known === undefined) {
-        this.#electorates.push({ voters, untilMs: nowMs });
+        this.#voterSets.push({ voters, untilMs: nowMs });
       } else known.untilMs = nowMs;
     }
   }
@@ -147,19 +148,19 @@ export class ReachWatch {
    * Returns the voters of the latest committed configuration and of all later
    * ones. A node uses a configuration as soon as it is in its log.
    */
-  #votersInForce(): readonly (readonly string[])[] {
+  #activeVoterSets(): readonly (readonly string[])[] {
     const all = [...this.#world.nodes.values()]
       .flatMap(({ replica }) => replica?.status() ?? []);
     const committed = all
-      .filter((it) => it.configurationIndex <= it.commitIndex)
-      .map((it) => it.configurationIndex);
+      .filter((status) => status.configurationIndex <= status.commitIndex)
+      .map((status) => status.configurationIndex);
     const newest = Math.max(-1, ...committed);
-    return all.filter((it) => it.configurationIndex >= newest)
-      .map((it) => voterIds(it.configuration));
+    return all.filter((status) => status.configurationIndex >= newest)
+      .map((status) => voterIds(status.configuration));
   }
 }
 
-interface Electorate {
+interface VoterSet {
   readonly voters: readonly string[];
   /** The last time that this set was in effect. */
   untilMs: number;
@@ -167,11 +168,11 @@ interface Electorate {
 
 function isMajorityOfAll(
   group: readonly SimNode[],
-  electorates: readonly (readonly string[])[],
+  voterSets: readonly (readonly string[])[],
 ): boolean {
-  return electorates.every((voters) => {
-    const here = group.filter(({ nodeId }) => voters.includes(nodeId ?? ""));
-    return 2 * here.length > voters.length;
+  return voterSets.every((voters) => {
+    const present = group.filter(({ nodeId }) => voters.includes(nodeId ?? ""));
+    return 2 * present.length > voters.length;
   });
 }
 
@@ -179,17 +180,17 @@ function isMajorityOfAll(
  * Reports whether gossip on `node` lists `other` as alive at its current
  * address.
  */
-function knows(one: SimNode, other: SimNode): boolean {
-  return one.members().some(({ name, host, status }) =>
+function knowsAddress(node: SimNode, other: SimNode): boolean {
+  return node.members().some(({ name, host, status }) =>
     name === other.name && host === other.address && status === "alive"
   );
 }
 
 /** Returns a key that identifies a node and changes when it restarts. */
-function nodeKey({ id, life }: SimNode): string {
-  return `${id}/${life}`;
+function nodeKey({ id, incarnation }: SimNode): string {
+  return `${id}/${incarnation}`;
 }
 
-function pairKey(one: SimNode, other: SimNode): string {
-  return `${nodeKey(one)} ${nodeKey(other)}`;
+function pairKey(node: SimNode, other: SimNode): string {
+  return `${nodeKey(node)} ${nodeKey(other)}`;
 }

@@ -10,7 +10,7 @@ import type { SimOptions } from "./options.ts";
  * The kind bytes of append and snapshot messages. They cannot be extended,
  * because their last field runs to the end of the message.
  */
-const WITHOUT_NEW_FIELDS = [5, 10];
+const FIXED_LAYOUT_KINDS = [5, 10];
 const NEW_KIND = 200;
 const NEW_KIND_EVERY = 10;
 
@@ -20,7 +20,7 @@ type Send = (to: string, bytes: Uint8Array) => void;
  * Returns the send function of node `name`. If `newerNodes` is "some", every
  * second node sends like a newer version.
  */
-export function versionOf(
+export function createVersionedSend(
   name: string,
   { newerNodes }: Pick<SimOptions, "newerNodes">,
   send: Send,
@@ -31,11 +31,11 @@ export function versionOf(
   return (to, bytes) => {
     if (isEntryMessage(bytes)) return send(to, bytes);
     if (count++ % NEW_KIND_EVERY === 0) {
-      const unheardOf = bytes.slice();
-      unheardOf[1] = NEW_KIND;
-      send(to, unheardOf);
+      const unknownKind = bytes.slice();
+      unknownKind[1] = NEW_KIND;
+      send(to, unknownKind);
     }
-    const hasRoom = !WITHOUT_NEW_FIELDS.includes(bytes[1] ?? 0);
-    send(to, hasRoom ? Uint8Array.of(...bytes, 1, 2, 3) : bytes);
+    const isExtensible = !FIXED_LAYOUT_KINDS.includes(bytes[1] ?? 0);
+    send(to, isExtensible ? Uint8Array.of(...bytes, 1, 2, 3) : bytes);
   };
 }

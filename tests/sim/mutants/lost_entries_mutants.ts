@@ -2,13 +2,13 @@
  * Mutants of how Raft handles nodes that may have lost entries, unknown peers
  * and unresponsive learners.
  */
-import type { Mutant, SeedHunter, TestHunter } from "./mutant.ts";
+import type { Mutant, SeedKiller, TestKiller } from "./mutant.ts";
 
-const FORGETFUL: TestHunter = {
+const LOST_ENTRIES: TestKiller = {
   kind: "test",
   file: "tests/core/replica/lost_entries_test.ts",
 };
-const SCENARIOS: TestHunter = {
+const SCENARIOS: TestKiller = {
   kind: "test",
   file: "tests/core/raft/scenario_test.ts",
 };
@@ -17,10 +17,10 @@ const SCENARIOS: TestHunter = {
  * Simulates power loss on one replica at a time, without a sync after every
  * write.
  */
-const POWER: SeedHunter = {
+const POWER: SeedKiller = {
   kind: "seeds",
   simulator: "replica",
-  forgetting: "unsynced_of_one",
+  dataLoss: "unsynced_on_one",
   seedsMax: 40,
 };
 
@@ -28,30 +28,30 @@ const POWER: SeedHunter = {
  * Simulates a node that loses entries while the leader to which it acknowledged
  * them stays in office.
  */
-const NODES: SeedHunter = { ...POWER, simulator: "node", seedsMax: 20 };
+const NODES: SeedKiller = { ...POWER, simulator: "node", seedsMax: 20 };
 
-export const MEMORY_MUTANTS: readonly Mutant[] = [
+export const LOST_ENTRIES_MUTANTS: readonly Mutant[] = [
   {
-    name: "leave_behind_who_forgot",
+    name: "ignore_follower_that_lost_entries",
     edits: [{
       file: "core/raft/leader.ts",
       find: "    return onEntriesLost(state, role, progress, message);\n",
       replace: "",
     }],
-    hunters: [NODES],
+    killers: [NODES],
   },
   {
-    name: "vote_in_doubt_as_any_other",
+    name: "vote_normally_after_possible_entry_loss",
     edits: [{
       file: "core/raft/lost_entries.ts",
       find:
         `  return leaderlessMs >= state.config.doubtMaxMs ? "granted" : "doubtful";`,
       replace: `  return leaderlessMs >= 0 ? "granted" : "doubtful";`,
     }],
-    hunters: [FORGETFUL, SCENARIOS, POWER],
+    killers: [LOST_ENTRIES, SCENARIOS, POWER],
   },
   {
-    name: "recall_whatever_the_leader_claims",
+    name: "accept_match_index_beyond_local_log",
     edits: [{
       file: "core/raft/lost_entries.ts",
       find: "  if (localTerm === matchTerm) return true;",
@@ -59,36 +59,36 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
         "  if (localTerm === matchTerm || localTerm === undefined) return true;",
     }],
     // About one simulator seed in ninety also kills it.
-    hunters: [FORGETFUL, SCENARIOS],
+    killers: [LOST_ENTRIES, SCENARIOS],
   },
   {
-    name: "regain_before_it_has_all",
+    name: "regain_vote_before_catching_up",
     edits: [{
       file: "core/raft/lost_entries.ts",
       find: "  if (heartbeat.matchIndex < state.catchUp.index) return;\n",
       replace: "",
     }],
-    hunters: [SCENARIOS],
+    killers: [SCENARIOS],
   },
   {
-    name: "follow_another_history",
+    name: "follow_leader_with_diverged_log",
     edits: [{
       file: "core/raft/lost_entries.ts",
       find:
         "  if (localTerm === undefined || localTerm === remote.term) return;",
       replace: "  if (localTerm === undefined || localTerm >= 0) return;",
     }],
-    hunters: [FORGETFUL, SCENARIOS],
+    killers: [LOST_ENTRIES, SCENARIOS],
   },
   {
-    name: "hear_strangers",
+    name: "accept_messages_from_non_members",
     edits: [{
       file: "core/raft/admission.ts",
       find:
         "  return silentMs >= LEADERLESS_TIMEOUTS * state.config.electionTimeoutMs;",
       replace: "  return silentMs >= 0;",
     }],
-    hunters: [SCENARIOS],
+    killers: [SCENARIOS],
   },
   {
     name: "promote_a_dead_learner",
@@ -97,7 +97,7 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
       find: "    silentMs < state.config.electionTimeoutMs &&",
       replace: "    silentMs < Infinity &&",
     }],
-    hunters: [SCENARIOS],
+    killers: [SCENARIOS],
     isInGate: true,
   },
 ];

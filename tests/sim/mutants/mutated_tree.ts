@@ -22,7 +22,7 @@ const LINKED = [
  * Creates the tree for a mutant and returns its path. Throws if an edit does
  * not apply.
  */
-export function plantTree({ name, edits }: Mutant): string {
+export function createMutatedTree({ name, edits }: Mutant): string {
   const sources = applyEdits(edits);
   const tree = join(ROOT, "dist", "mutants", name);
   removeTree(tree);

@@ -12,19 +12,19 @@ import type { SimNode } from "./sim_node.ts";
  * With fewer live voters, a departed one is not removed (see
  * core/cluster/removal.ts).
  */
-const KEPT_BELOW = 3;
+const VOTERS_MIN = 3;
 
 /**
  * Returns the reason why `nodes` have not converged, or undefined if they have.
  */
-export function whyApart(
+export function findConvergenceProblem(
   world: NodeWorld,
   nodes: readonly SimNode[],
 ): string | undefined {
-  const leader = leaderOf(nodes);
-  return whyNotServing(world, nodes) ??
-    (leader && whyNotMembers(world, leader, nodes)) ??
-    first(nodes, (node) => whyNotInGossip(node, nodes));
+  const leader = findLeader(nodes);
+  return findServingProblem(world, nodes) ??
+    (leader && findMembershipProblem(world, leader, nodes)) ??
+    findFirst(nodes, (node) => findGossipProblem(node, nodes));
 }
 
 /**
@@ -32,28 +32,28 @@ export function whyApart(
  * they are. This is weaker than convergence: a departed node may still be a
  * member during its grace period.
  */
-export function whyNotServing(
+export function findServingProblem(
   world: NodeWorld,
   nodes: readonly SimNode[],
 ): string | undefined {
   const down = nodes.find((node) => !world.isReachable(node));
   if (down !== undefined) return `${down.id} has not started`;
-  const leader = leaderOf(nodes);
+  const leader = findLeader(nodes);
   if (leader === undefined) return "there is not exactly one leader";
   const voters = voterIds(
     leader.replica?.status().configuration ?? { members: [] },
   );
   const other = nodes.find(({ nodeId }) => !voters.includes(nodeId ?? ""));
   if (other !== undefined) return `${other.id} is not a voter`;
-  return first(nodes, (node) => whyNotIn(node, leader));
+  return findFirst(nodes, (node) => findReplicationProblem(node, leader));
 }
 
-function leaderOf(nodes: readonly SimNode[]): SimNode | undefined {
+function findLeader(nodes: readonly SimNode[]): SimNode | undefined {
   const leaders = nodes.filter(({ replica }) => replica?.isLeader);
   return leaders.length === 1 ? leaders[0] : undefined;
 }
 
-function whyNotMembers(
+function findMembershipProblem(
   world: NodeWorld,
   leader: SimNode,
   nodes: readonly SimNode[],
@@ -62,52 +62,59 @@ function whyNotMembers(
   if (status === undefined) return "the leader is gone";
   const { members } = status.configuration;
   // A node that left permanently stays a voter if too few others remain.
-  const gone = new Set(
-    [...world.nodes.values()].filter(({ name }) => world.gone.has(name))
+  const departed = new Set(
+    [...world.nodes.values()].filter(({ name }) => world.departed.has(name))
       .map(({ lastNodeId }) => lastNodeId),
   );
-  const isKept = nodes.length < Math.max(KEPT_BELOW, world.majorityOfLargest);
-  const have = members
-    .filter(({ id }) => !(isKept && gone.has(id)))
+  const isKept = nodes.length < Math.max(VOTERS_MIN, world.largestQuorum);
+  const actual = members
+    .filter(({ id }) => !(isKept && departed.has(id)))
     .map(({ id, address, role }) => `${id} ${role} at ${address}`)
     .sort().join(", ");
-  const want = nodes
+  const expected = nodes
     .map(({ nodeId, address }) => `${nodeId} voter at ${address}:8400`)
     .sort().join(", ");
-  return have === want ? undefined : `members are [${have}], not [${want}]`;
+  return actual === expected
+    ? undefined
+    : `members are [${actual}], not [${expected}]`;
 }
 
-function whyNotIn(node: SimNode, leader: SimNode): string | undefined {
+function findReplicationProblem(
+  node: SimNode,
+  leader: SimNode,
+): string | undefined {
   const own = node.replica?.status();
   const last = leader.replica?.status().lastIndex;
   if (node.clusterId === "" || node.clusterId !== leader.clusterId) {
     return `${node.id} is in cluster "${node.clusterId}", not "${leader.clusterId}"`;
   }
-  const has = `${own?.commitIndex} of ${own?.durableIndex}`;
-  return has === `${last} of ${last}`
+  const progress = `${own?.commitIndex} of ${own?.durableIndex}`;
+  return progress === `${last} of ${last}`
     ? undefined
-    : `${node.id} has committed ${has}, not ${last}`;
+    : `${node.id} has committed ${progress}, not ${last}`;
 }
 
-function whyNotInGossip(
+function findGossipProblem(
   node: SimNode,
   nodes: readonly SimNode[],
 ): string | undefined {
-  const have = node.members()
+  const actual = node.members()
     .filter(({ status }) => status === "alive")
     .map(({ name, host }) => `${name} ${host}`).sort().join(", ");
-  const want = nodes.map(({ name, address }) => `${name} ${address}`)
+  const expected = nodes.map(({ name, address }) => `${name} ${address}`)
     .sort().join(", ");
-  return have === want ? undefined : `${node.id} sees [${have}], not [${want}]`;
+  return actual === expected
+    ? undefined
+    : `${node.id} sees [${actual}], not [${expected}]`;
 }
 
 /** Returns the first problem that `findProblem` reports for any of `values`. */
-function first<T>(
+function findFirst<T>(
   values: readonly T[],
-  why: (value: T) => string | undefined,
+  findProblem: (value: T) => string | undefined,
 ): string | undefined {
   for (const value of values) {
-    const reason = why(value);
+    const reason = findProblem(value);
     if (reason !== undefined) return reason;
   }
   return undefined;

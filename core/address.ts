@@ -29,15 +29,15 @@ export function parseEndpoint(text: string): Endpoint | undefined {
 }
 
 /**
- * Parses `host:port`, or a bare host if `portDefault` is given.
+ * Parses `host:port`, or a bare host if `defaultPort` is given.
  *
  * @throws ProglogError `invalid_argument` if `text` is malformed.
  */
-export function requireEndpoint(text: string, portDefault?: number): Endpoint {
+export function requireEndpoint(text: string, defaultPort?: number): Endpoint {
   const endpoint = parseEndpoint(text) ??
-    (portDefault === undefined
+    (defaultPort === undefined
       ? undefined
-      : parseEndpoint(`${text}:${portDefault}`));
+      : parseEndpoint(`${text}:${defaultPort}`));
   if (endpoint !== undefined) return endpoint;
   throw new ProglogError(
     "invalid_argument",

@@ -1,8 +1,9 @@
 /**
  * Validates the arguments of public functions at run time. JavaScript callers
- * have no type checker, and invalid values must not be stored or sent. Every
- * check throws `invalid_argument` with the argument's name and the value or
- * type received.
+ * have no type checker, and invalid values must not be stored or sent. Each
+ * check is named after the type it accepts, so that checks compose into schemas
+ * such as `optional(listOf(text))`. A failed check throws `invalid_argument`
+ * with the argument's name and the value or type received.
  */
 import { ProglogError } from "./errors.ts";
 import { quoteName } from "./names.ts";
@@ -20,7 +21,7 @@ export type WholeNumber = number | bigint | string;
 /** A string, which is encoded as UTF-8, or any buffer or buffer view. */
 export type Bytes = string | ArrayBufferLike | ArrayBufferView;
 
-const utf8 = new TextEncoder();
+const utf8Encoder = new TextEncoder();
 
 /**
  * Validates an argument and returns it in canonical form, or throws
@@ -38,7 +39,7 @@ export type Checks<T> = {
 /** The checks of a function's options, by option name. */
 export type OptionChecks = Readonly<Record<string, Check<unknown>>>;
 
-/** The values that the checks `C` return. */
+/** The validated options that result from the checks in `C`. */
 export type CheckedOptions<C> = {
   readonly [Name in keyof C]: C[Name] extends Check<infer T> ? T : never;
 };
@@ -181,15 +182,15 @@ export function listOf<T>(check: Check<T>): Check<T[]> {
  */
 export function mapOf<T>(check: Check<T>): Check<Record<string, T>> {
   return (value, name) => {
-    const entries = Object.entries(plainObject(value, name, "an object"));
+    const entries = Object.entries(requireObject(value, name, "an object"));
     return Object.fromEntries(
       entries.map(([key, item]) => [key, check(item, `${name}.${key}`)]),
     );
   };
 }
 
-/** Describes an argument that holds options. */
-export interface OptionsRule<Option extends string = string>
+/** Configures how `parseOptions` treats an options argument. */
+export interface OptionsPolicy<Option extends string = string>
   extends UnknownOptionPolicy<Option> {
   /** The argument's name in errors; default "options". */
   readonly name?: string;
@@ -202,19 +203,21 @@ export interface OptionsRule<Option extends string = string>
 export function parseOptions<C extends OptionChecks>(
   value: unknown,
   checks: C,
-  rule: OptionsRule & { readonly warn: (message: string) => void },
+  policy: OptionsPolicy & { readonly warn: (message: string) => void },
 ): CheckedOptions<C> {
-  const { name = "options", warn } = rule;
-  const known = Object.keys(checks);
-  const expected = `an object with ${known.join(", ")}`;
-  const given = plainObject(value ?? {}, name, expected);
-  for (const warning of checkUnknownOptions(given, known, rule)) warn(warning);
+  const { name = "options", warn } = policy;
+  const knownNames = Object.keys(checks);
+  const expected = `an object with ${knownNames.join(", ")}`;
+  const options = requireObject(value ?? {}, name, expected);
+  for (const warning of checkUnknownOptions(options, knownNames, policy)) {
+    warn(warning);
+  }
   return Object.fromEntries(
-    known.map((key) => [key, checks[key]?.(given[key], key)]),
+    knownNames.map((key) => [key, checks[key]?.(options[key], key)]),
   ) as CheckedOptions<C>;
 }
 
-function plainObject(
+function requireObject(
   value: unknown,
   name: string,
   expected: string,
@@ -231,7 +234,7 @@ function plainObject(
  */
 export function tryToBytes(value: unknown): Uint8Array | undefined {
   if (value instanceof Uint8Array && value.length > 0) return value;
-  if (typeof value === "string") return utf8.encode(value);
+  if (typeof value === "string") return utf8Encoder.encode(value);
   // Avoid instanceof: the buffer may come from another realm, as in some test
   // runners.
   if (ArrayBuffer.isView(value)) {
@@ -256,8 +259,8 @@ function isDetached(buffer: ArrayBufferLike): boolean {
  * instead.
  */
 export function bytes(value: unknown, name: string): Uint8Array {
-  const found = tryToBytes(value);
-  if (found !== undefined) return found;
+  const converted = tryToBytes(value);
+  if (converted !== undefined) return converted;
   throw invalidBytesError(value, name);
 }
 

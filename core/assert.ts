@@ -12,10 +12,10 @@ export function assert(
 }
 
 /**
- * Throws an `AssertionError`. Hot paths use `if (...) broken(...)` instead of
- * `assert` so that an interpolated message is built only on failure.
+ * Throws an `AssertionError`. Hot paths use `if (...) failAssertion(...)`
+ * instead of `assert` so that an interpolated message is built only on failure.
  */
-export function broken(message: string): never {
+export function failAssertion(message: string): never {
   throw new AssertionError(message);
 }
 

@@ -7,7 +7,7 @@ import type { Random } from "./env.ts";
 /** The parameters of a backoff schedule. */
 export interface Backoff {
   /** The delay before the first retry. It doubles with each attempt. */
-  readonly firstMs: number;
+  readonly initialMs: number;
   /** The maximum delay. */
   readonly maxMs: number;
   /**
@@ -21,9 +21,9 @@ export interface Backoff {
 export function backoffMs(
   attempt: number,
   random: Random,
-  { firstMs, maxMs, jitterFraction }: Backoff,
+  { initialMs, maxMs, jitterFraction }: Backoff,
 ): number {
-  const ceilingMs = Math.min(maxMs, firstMs * 2 ** attempt);
+  const ceilingMs = Math.min(maxMs, initialMs * 2 ** attempt);
   const fraction = random.nextU32() / 2 ** 32;
   return ceilingMs * (1 - jitterFraction + jitterFraction * fraction);
 }

@@ -12,7 +12,7 @@ export const POOLED_BYTES_MIN = 64 * 1024;
  * Sizes are rounded up to a multiple of this, so that one buffer fits many
  * requests.
  */
-const STEP_BYTES = 64 * 1024;
+const SIZE_CLASS_BYTES = 64 * 1024;
 /** Maximum total size of the idle buffers in the pool. */
 const FREE_BYTES_MAX = 4 * 1024 * 1024;
 
@@ -31,8 +31,10 @@ export type BufferSource = Pick<BufferPool, "take" | "giveBack">;
 export class BufferPool {
   readonly #free: ArrayBuffer[] = [];
   #freeBytes = 0;
-  /** The buffers in use, each with its lent range or `NOT_LENT`. */
-  readonly #taken = new WeakMap<ArrayBufferLike, LentRange>();
+  /**
+   * The buffers in use, each with the range lent to a socket, or `NOT_LENT`.
+   */
+  readonly #inUse = new WeakMap<ArrayBufferLike, LentRange>();
 
   /**
    * Returns a buffer of `sizeBytes` bytes. It may contain data from earlier
@@ -40,24 +42,27 @@ export class BufferPool {
    */
   take(sizeBytes: number): Uint8Array<ArrayBuffer> {
     if (sizeBytes < POOLED_BYTES_MIN) return new Uint8Array(sizeBytes);
-    const roundedBytes = Math.ceil(sizeBytes / STEP_BYTES) * STEP_BYTES;
-    const index = this.#free.findIndex((it) => it.byteLength === roundedBytes);
+    const roundedBytes = Math.ceil(sizeBytes / SIZE_CLASS_BYTES) *
+      SIZE_CLASS_BYTES;
+    const index = this.#free.findIndex((free) =>
+      free.byteLength === roundedBytes
+    );
     const [reused] = index < 0 ? [] : this.#free.splice(index, 1);
     if (reused !== undefined) this.#freeBytes -= roundedBytes;
     const buffer = reused ?? new ArrayBuffer(roundedBytes);
-    this.#taken.set(buffer, NOT_LENT);
+    this.#inUse.set(buffer, NOT_LENT);
     return new Uint8Array(buffer, 0, sizeBytes);
   }
 
   /**
    * Hands a buffer over to a socket that will write `bytes` in order. The
-   * buffer returns to the pool once `markWritten` reports the last byte. The caller
-   * must hold no other view of the buffer; the bytes before `bytes` may be
-   * overwritten.
+   * buffer returns to the pool once `markWritten` reports the last byte. The
+   * caller must hold no other view of the buffer; the bytes before `bytes` may
+   * be overwritten.
    */
   lend({ buffer, byteOffset, length }: Uint8Array): void {
-    if (!this.#taken.has(buffer)) return;
-    this.#taken.set(buffer, { start: byteOffset, end: byteOffset + length });
+    if (!this.#inUse.has(buffer)) return;
+    this.#inUse.set(buffer, { start: byteOffset, end: byteOffset + length });
   }
 
   /**
@@ -68,7 +73,7 @@ export class BufferPool {
   prepend(head: Uint8Array, bytes: Uint8Array): Uint8Array | undefined {
     const { buffer, byteOffset, length } = bytes;
     const from = byteOffset - head.length;
-    if (from < 0 || this.#taken.get(buffer)?.start !== byteOffset) return;
+    if (from < 0 || this.#inUse.get(buffer)?.start !== byteOffset) return;
     const combined = new Uint8Array(buffer, from, head.length + length);
     combined.set(head);
     return combined;
@@ -79,14 +84,17 @@ export class BufferPool {
    * it. Releases the buffer if `bytes` ends its lent range.
    */
   markWritten({ buffer, byteOffset, length }: Uint8Array): void {
-    if (this.#taken.get(buffer)?.end !== byteOffset + length) return;
+    if (this.#inUse.get(buffer)?.end !== byteOffset + length) return;
     this.giveBack(buffer);
   }
 
-  /** Returns a buffer to the pool. No view of it may be used afterwards. */
+  /**
+   * Releases a buffer to the pool. No view of it may be used afterwards. The
+   * name is part of the released API.
+   */
   giveBack(buffer: ArrayBufferLike): void {
     // Ignore a double release, which would give one buffer to two users.
-    const isPooled = this.#taken.delete(buffer) &&
+    const isPooled = this.#inUse.delete(buffer) &&
       buffer instanceof ArrayBuffer;
     if (!isPooled || this.#freeBytes + buffer.byteLength > FREE_BYTES_MAX) {
       return;

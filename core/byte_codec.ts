@@ -9,8 +9,8 @@ import { ProglogError } from "./errors.ts";
 const TEXT_SIZE_MAX_BYTES = 255;
 const VARINT_BYTES_MAX = 8;
 
-const UTF8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
-const TO_UTF8 = new TextEncoder();
+const utf8Decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+const utf8Encoder = new TextEncoder();
 
 /** Appends fields to a growing buffer. */
 export class ByteWriter {
@@ -20,34 +20,34 @@ export class ByteWriter {
 
   /** Writes an unsigned 8-bit integer. */
   u8(value: number): void {
-    this.#grow(1);
+    this.#ensureCapacity(1);
     this.#view.setUint8(this.#length++, value);
   }
 
   /** Writes an unsigned 16-bit integer. */
   u16(value: number): void {
-    this.#grow(2);
+    this.#ensureCapacity(2);
     this.#view.setUint16(this.#length, value);
     this.#length += 2;
   }
 
   /** Writes an unsigned 32-bit integer. */
   u32(value: number): void {
-    this.#grow(4);
+    this.#ensureCapacity(4);
     this.#view.setUint32(this.#length, value);
     this.#length += 4;
   }
 
   /** Writes a non-negative integer below 2^53 as 8 bytes. */
   u64(value: number): void {
-    this.#grow(8);
+    this.#ensureCapacity(8);
     writeU64(this.#view, this.#length, value);
     this.#length += 8;
   }
 
   /** Writes an opaque 64-bit ID. */
   id64(value: bigint): void {
-    this.#grow(8);
+    this.#ensureCapacity(8);
     this.#view.setBigUint64(this.#length, value);
     this.#length += 8;
   }
@@ -57,13 +57,13 @@ export class ByteWriter {
    * least significant first.
    */
   varint(value: number): void {
-    this.#grow(VARINT_BYTES_MAX);
-    let rest = value;
-    while (rest >= 0x80) {
-      this.#bytes[this.#length++] = (rest % 128) | 0x80;
-      rest = Math.floor(rest / 128);
+    this.#ensureCapacity(VARINT_BYTES_MAX);
+    let remaining = value;
+    while (remaining >= 0x80) {
+      this.#bytes[this.#length++] = (remaining % 128) | 0x80;
+      remaining = Math.floor(remaining / 128);
     }
-    this.#bytes[this.#length++] = rest;
+    this.#bytes[this.#length++] = remaining;
   }
 
   /**
@@ -71,11 +71,11 @@ export class ByteWriter {
    * it exceeds 255 bytes.
    */
   text(value: string): void {
-    this.#grow(1 + TEXT_SIZE_MAX_BYTES);
+    this.#ensureCapacity(1 + TEXT_SIZE_MAX_BYTES);
     const start = this.#length + 1;
     if (this.#tryWriteAscii(value, start)) return;
     const target = this.#bytes.subarray(start, start + TEXT_SIZE_MAX_BYTES);
-    const { read, written } = TO_UTF8.encodeInto(value, target);
+    const { read, written } = utf8Encoder.encodeInto(value, target);
     if (read < value.length) {
       throw new ProglogError(
         "too_large",
@@ -90,7 +90,7 @@ export class ByteWriter {
 
   /** Writes bytes without a length prefix. */
   raw(bytes: Uint8Array): void {
-    this.#grow(bytes.length);
+    this.#ensureCapacity(bytes.length);
     this.#bytes.set(bytes, this.#length);
     this.#length += bytes.length;
   }
@@ -123,8 +123,8 @@ export class ByteWriter {
     return this.#bytes.subarray(0, this.#length);
   }
 
-  #grow(byBytes: number): void {
-    const needed = this.#length + byBytes;
+  #ensureCapacity(additionalBytes: number): void {
+    const needed = this.#length + additionalBytes;
     if (needed <= this.#bytes.length) return;
     const larger = new Uint8Array(Math.max(needed, 2 * this.#bytes.length));
     larger.set(this.#bytes);
@@ -152,29 +152,29 @@ export class ByteReader {
 
   /** Reads an unsigned 8-bit integer. */
   u8(): number {
-    return this.#view.getUint8(this.#take(1));
+    return this.#view.getUint8(this.#advance(1));
   }
 
   /** Reads an unsigned 16-bit integer. */
   u16(): number {
-    return this.#view.getUint16(this.#take(2));
+    return this.#view.getUint16(this.#advance(2));
   }
 
   /** Reads an unsigned 32-bit integer. */
   u32(): number {
-    return this.#view.getUint32(this.#take(4));
+    return this.#view.getUint32(this.#advance(4));
   }
 
   /** Reads an 8-byte integer, which must be below 2^53. */
   u64(): number {
-    const value = readU64(this.#view, this.#take(8));
+    const value = readU64(this.#view, this.#advance(8));
     if (!Number.isSafeInteger(value)) this.fail("an integer exceeds 2^53 - 1");
     return value;
   }
 
   /** Reads an opaque 64-bit ID. */
   id64(): bigint {
-    return this.#view.getBigUint64(this.#take(8));
+    return this.#view.getBigUint64(this.#advance(8));
   }
 
   /** Reads a varint of at most 8 bytes. */
@@ -194,9 +194,9 @@ export class ByteReader {
   text(): string {
     const length = this.u8();
     if (length === 0) return "";
-    const from = this.#take(length);
+    const from = this.#advance(length);
     try {
-      return UTF8.decode(this.#bytes.subarray(from, from + length));
+      return utf8Decoder.decode(this.#bytes.subarray(from, from + length));
     } catch (cause) {
       return this.fail("a string is not valid UTF-8", cause);
     }
@@ -204,13 +204,13 @@ export class ByteReader {
 
   /** Returns a view of the next `count` bytes. */
   raw(count: number): Uint8Array {
-    const from = this.#take(count);
+    const from = this.#advance(count);
     return this.#bytes.subarray(from, from + count);
   }
 
   /** Returns a view of all remaining bytes. */
   rest(): Uint8Array {
-    return this.#bytes.subarray(this.#take(this.#remaining));
+    return this.#bytes.subarray(this.#advance(this.#remaining));
   }
 
   /** Whether all input has been consumed. */
@@ -238,7 +238,7 @@ export class ByteReader {
     return this.#bytes.length - this.#position;
   }
 
-  #take(count: number): number {
+  #advance(count: number): number {
     const from = this.#position;
     const end = from + count;
     if (end > this.#bytes.length) {

@@ -3,7 +3,7 @@
  * big-endian, and 8-byte integers must be below 2^53.
  */
 
-import { assert, broken } from "./assert.ts";
+import { assert, failAssertion } from "./assert.ts";
 
 const TWO_POW_32 = 0x1_0000_0000;
 
@@ -40,7 +40,7 @@ export function readU64(view: DataView, at: number): number {
 /** Writes a non-negative safe integer as 8 bytes. */
 export function writeU64(view: DataView, at: number, value: number): void {
   if (!Number.isSafeInteger(value) || value < 0) {
-    broken(`Cannot write ${value} as an unsigned 8-byte integer`);
+    failAssertion(`Cannot write ${value} as an unsigned 8-byte integer`);
   }
   view.setUint32(at, Math.floor(value / TWO_POW_32));
   view.setUint32(at + 4, value % TWO_POW_32);
@@ -65,7 +65,7 @@ export function writeVarint(
   value: number,
 ): number {
   if (!Number.isSafeInteger(value) || value < 0) {
-    broken(`Cannot write ${value} as a varint`);
+    failAssertion(`Cannot write ${value} as a varint`);
   }
   let at = start;
   let rest = value;

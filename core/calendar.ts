@@ -1,10 +1,14 @@
-/** Validates calendar dates. `Date.parse` silently turns February 30 into March 2. */
+/**
+ * Validates calendar dates. `Date.parse` silently turns February 30 into March
+ * 2.
+ */
 
 const DAYS_IN_MONTH = [31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
 
 /**
- * Checks the YYYY-MM-DD at the start of `text`. Returns "no such date: ..." if that
- * day does not exist, and undefined if it does or if `text` has another form.
+ * Checks the YYYY-MM-DD at the start of `text`. Returns "no such date: ..." if
+ * that day does not exist, and undefined if it does or if `text` has another
+ * form.
  */
 export function checkDate(text: string): string | undefined {
   const [date] = /^\d{4}-\d\d-\d\d/.exec(text) ?? [];

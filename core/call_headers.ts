@@ -1,10 +1,17 @@
-/** The names of proglog's own request and response headers. They are permanent. */
+/**
+ * The names of proglog's own request and response headers. They are permanent.
+ */
 
-/** The cluster that a request is meant for, or that a response comes from. */
+/**
+ * The ID of the cluster that a request is meant for, or that sent a response.
+ */
 export const CLUSTER_ID = "proglog-cluster-id";
 /** Marks a request that a node has forwarded. It is never forwarded again. */
 export const FORWARDED = "proglog-forwarded";
-/** The percent-encoded subject for which a node forwards a request. */
+/** The percent-encoded identity of the client whose request a node forwards. */
 export const ON_BEHALF_OF = "proglog-on-behalf-of";
-/** The deadline of a forwarded request, on the forwarding node's monotonic clock. */
+/**
+ * The deadline of a forwarded request, on the forwarding node's monotonic
+ * clock.
+ */
 export const CALLER_DEADLINE = "proglog-caller-deadline";

@@ -5,7 +5,9 @@
  */
 import type { Clock, Scheduler } from "./env.ts";
 
-/** A timer may fire late by this fraction of its delay, up to `SLACK_MAX_MS`. */
+/**
+ * A timer may fire late by this fraction of its delay, up to `SLACK_MAX_MS`.
+ */
 const SLACK_FRACTION = 0.1;
 const SLACK_MAX_MS = 250;
 /** Timers with a shorter delay are not coalesced. */
@@ -19,6 +21,7 @@ export function timerSlackMs(delayMs: number): number {
 
 interface Timer {
   readonly dueMs: number;
+  /** The latest time at which the timer may fire. */
   readonly latestMs: number;
   readonly callback: () => void;
 }
@@ -29,10 +32,10 @@ export class CoalescingScheduler implements Scheduler {
   readonly #scheduler: Scheduler;
   readonly #timers = new Set<Timer>();
   /** The time of the next scheduled wake-up, or Infinity if there is none. */
-  #wakeMs = Infinity;
+  #nextWakeMs = Infinity;
   #cancelWake: () => void = () => undefined;
   /** A lower bound on the due time of all timers. */
-  #dueMs = Infinity;
+  #earliestDueMs = Infinity;
 
   constructor(clock: Pick<Clock, "monotonicMs">, scheduler: Scheduler) {
     this.#clock = clock;
@@ -45,25 +48,25 @@ export class CoalescingScheduler implements Scheduler {
     const latestMs = dueMs + timerSlackMs(delayMs);
     const timer = { dueMs, latestMs, callback };
     this.#timers.add(timer);
-    if (dueMs < this.#dueMs) this.#dueMs = dueMs;
-    if (timer.latestMs < this.#wakeMs) this.#wakeAt(timer.latestMs);
-    return () => this.#remove(timer);
+    if (dueMs < this.#earliestDueMs) this.#earliestDueMs = dueMs;
+    if (timer.latestMs < this.#nextWakeMs) this.#scheduleWake(timer.latestMs);
+    return () => this.#cancelTimer(timer);
   }
 
   catchUp(): void {
-    if (this.#clock.monotonicMs() < this.#dueMs) return;
+    if (this.#clock.monotonicMs() < this.#earliestDueMs) return;
     // Run the callbacks asynchronously, so that their errors cannot reach the
     // caller.
-    this.#scheduler.after(0, () => this.#run());
+    this.#scheduler.after(0, () => this.#runDueTimers());
   }
 
-  #wakeAt(atMs: number): void {
+  #scheduleWake(atMs: number): void {
     this.#cancelWake();
-    this.#wakeMs = atMs;
+    this.#nextWakeMs = atMs;
     const delayMs = Math.max(0, atMs - this.#clock.monotonicMs());
     this.#cancelWake = this.#scheduler.after(delayMs, () => {
-      this.#wakeMs = Infinity;
-      this.#run();
+      this.#nextWakeMs = Infinity;
+      this.#runDueTimers();
     });
   }
 
@@ -71,17 +74,17 @@ export class CoalescingScheduler implements Scheduler {
    * Cancels a timer. Removing the last one cancels the wake-up, so that the
    * process can exit.
    */
-  #remove(timer: Timer): void {
+  #cancelTimer(timer: Timer): void {
     if (this.#timers.delete(timer) && this.#timers.size === 0) {
       this.#scheduleNextWake();
     }
   }
 
-  #run(): void {
+  #runDueTimers(): void {
     const nowMs = this.#clock.monotonicMs();
-    const due = [...this.#timers].filter((timer) => timer.dueMs <= nowMs);
+    const dueTimers = [...this.#timers].filter((timer) => timer.dueMs <= nowMs);
     try {
-      for (const timer of due) {
+      for (const timer of dueTimers) {
         // An earlier callback may have cancelled this timer.
         if (this.#timers.delete(timer)) timer.callback();
       }
@@ -92,14 +95,14 @@ export class CoalescingScheduler implements Scheduler {
 
   #scheduleNextWake(): void {
     let wakeMs = Infinity;
-    this.#dueMs = Infinity;
+    this.#earliestDueMs = Infinity;
     for (const { dueMs, latestMs } of this.#timers) {
       if (latestMs < wakeMs) wakeMs = latestMs;
-      if (dueMs < this.#dueMs) this.#dueMs = dueMs;
+      if (dueMs < this.#earliestDueMs) this.#earliestDueMs = dueMs;
     }
-    if (wakeMs === this.#wakeMs) return;
-    if (wakeMs < Infinity) return this.#wakeAt(wakeMs);
+    if (wakeMs === this.#nextWakeMs) return;
+    if (wakeMs < Infinity) return this.#scheduleWake(wakeMs);
     this.#cancelWake();
-    this.#wakeMs = Infinity;
+    this.#nextWakeMs = Infinity;
   }
 }

@@ -1,30 +1,30 @@
 /**
  * Crash-safe creation of directories and replacement of files. A directory
- * entry is durable only after its parent directory is synced (guarantee 2 of
- * `Disk`), and losing a directory loses everything in it.
+ * entry is durable only after its parent directory is synced, and losing a
+ * directory loses everything in it.
  */
 import type { Disk } from "./env.ts";
 import { isProglogError } from "./errors.ts";
 
 /**
- * Creates a directory and any missing parents, top down, and syncs each into
- * its parent before creating anything inside it. An interrupted call can
- * therefore leave only an empty directory unsynced, and the next call syncs it.
+ * Creates a directory and any missing parents, top down, and syncs each one's
+ * parent before creating anything inside it. An interrupted call can therefore
+ * leave only an empty directory unsynced, and the next call syncs it.
  */
 export async function makeDirectoryDurably(
   disk: Disk,
   path: string,
 ): Promise<void> {
-  const missing: string[] = [];
-  let existing = path;
-  while (!disk.exists(existing)) {
-    missing.push(existing);
-    existing = parentDirectory(existing);
+  const missingDirectories: string[] = [];
+  let existingAncestor = path;
+  while (!disk.exists(existingAncestor)) {
+    missingDirectories.push(existingAncestor);
+    existingAncestor = parentDirectory(existingAncestor);
   }
-  if (disk.list(existing).length === 0) {
-    await disk.syncDirectory(parentDirectory(existing));
+  if (disk.list(existingAncestor).length === 0) {
+    await disk.syncDirectory(parentDirectory(existingAncestor));
   }
-  for (const directory of missing.toReversed()) {
+  for (const directory of missingDirectories.toReversed()) {
     disk.makeDirectory(directory);
     await disk.syncDirectory(parentDirectory(directory));
   }
@@ -56,8 +56,8 @@ export async function replaceFileDurably(
 }
 
 /** Returns the path of the directory that contains a file or directory. */
-export function parentDirectory(directory: string): string {
-  const slash = directory.lastIndexOf("/");
-  if (slash > 0) return directory.slice(0, slash);
-  return slash === 0 ? "/" : ".";
+export function parentDirectory(path: string): string {
+  const slashIndex = path.lastIndexOf("/");
+  if (slashIndex > 0) return path.slice(0, slashIndex);
+  return slashIndex === 0 ? "/" : ".";
 }

@@ -1,7 +1,7 @@
 /**
- * The interfaces through which core uses time, randomness and files. The agent
- * passes the implementations in `net/os`; the simulators pass those in
- * `tests/sim`.
+ * The interfaces through which the core modules access time, randomness and
+ * files. The agent passes the implementations in `net/os`; the simulators pass
+ * those in `tests/sim`.
  */
 
 /** A wall clock and a monotonic clock. */

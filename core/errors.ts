@@ -46,8 +46,8 @@ export class ProglogError extends Error {
   /** Additional context, such as the file and position of corrupt data. */
   readonly details: ErrorDetails;
   /**
-   * Whether the request took effect, if the failing code knew. Prefer
-   * `outcomeOf`, which falls back on `code`.
+   * Whether the request took effect, if that was known when the error was
+   * created. Prefer `outcomeOf`, which falls back on `code`.
    */
   readonly outcome: Outcome | undefined;
 
@@ -84,9 +84,10 @@ export function isProglogError(
 }
 
 /**
- * Returns whether a write that failed with `error` may have taken effect. If
- * the error has no explicit outcome, a rejection is "not_done" and an
- * interrupted request is "unknown".
+ * Returns the outcome of a write that failed with `error`. If the error has no
+ * explicit outcome, it is derived from the code: "not_done" for a rejected
+ * request and "unknown" for an interrupted one. The name is part of the
+ * released API.
  */
 export function outcomeOf(error: ProglogError): Outcome {
   if (error.outcome !== undefined) return error.outcome;
@@ -115,7 +116,7 @@ export function withOutcome(
  * Returns an `unavailable` error with the outcome "unknown". Use it for
  * idempotent writes, which are safe to retry.
  */
-export function outcomeUnknown(
+export function unknownOutcomeError(
   reason: string,
   options: { details?: ErrorDetails; cause?: unknown } = {},
 ): ProglogError {

@@ -25,36 +25,37 @@ export function detectOtherVersion(
   magic: number,
 ): number | undefined {
   if (bytes.length < 4) return undefined;
-  const found = byteWindow(bytes).view.getUint32(0);
-  const version = found & 0xff;
-  const isOther = found >>> 8 === magic >>> 8 && found !== magic &&
+  const actualMagic = byteWindow(bytes).view.getUint32(0);
+  const version = actualMagic & 0xff;
+  const isOtherVersion = actualMagic >>> 8 === magic >>> 8 &&
+    actualMagic !== magic &&
     version > 0 && version <= VERSION_MAX;
-  return isOther ? version : undefined;
+  return isOtherVersion ? version : undefined;
 }
 
 /**
  * Returns the error for a file in an unsupported format version. Its code is
- * `corrupt`, since callers handle both alike; the message and details give the
- * version.
+ * `corrupt`, because callers treat such a file like a damaged one; the message
+ * and details give the version.
  */
 export function unsupportedVersionError(
   path: string,
-  { found, magic }: { readonly found: number; readonly magic: number },
+  { version, magic }: { readonly version: number; readonly magic: number },
 ): ProglogError {
-  const known = magic & 0xff;
+  const supportedVersion = magic & 0xff;
   const [, directory] = FORMAT_1_LOG_PATH.exec(path) ?? [];
-  const [writer, kind] = found < known
+  const [writerAge, kind] = version < supportedVersion
     ? ["an older", "older_format"]
     : ["a newer", "newer_format"];
   return new ProglogError(
     "corrupt",
-    `Cannot read ${path}: ${writer} proglog wrote it (format ${found}), and this version reads format ${known}`,
+    `Cannot read ${path}: ${writerAge} proglog wrote it (format ${version}), and this version reads format ${supportedVersion}`,
     {
       details: {
         file: path,
         position: 0,
         kind,
-        format: found,
+        format: version,
         ...(directory !== undefined && { directory }),
       },
     },

@@ -5,9 +5,9 @@
  */
 
 /** Buckets from 0.1 ms to 6.6 s, for durations in seconds. */
-const SECONDS = { unit: 0.0001, bucketCount: 17 } as const;
+const SECONDS_LAYOUT = { unit: 0.0001, bucketCount: 17 } as const;
 /** Buckets from 1 to 65,536, for counts. */
-const COUNTS = { unit: 1, bucketCount: 17 } as const;
+const COUNTS_LAYOUT = { unit: 1, bucketCount: 17 } as const;
 
 /** Counts observed values by bucket. */
 export class Histogram {
@@ -31,12 +31,12 @@ export class Histogram {
 
   /** Creates a histogram for durations in seconds. */
   static ofSeconds(): Histogram {
-    return new Histogram(SECONDS);
+    return new Histogram(SECONDS_LAYOUT);
   }
 
   /** Creates a histogram for counts. */
   static ofCounts(): Histogram {
-    return new Histogram(COUNTS);
+    return new Histogram(COUNTS_LAYOUT);
   }
 
   /** The sum of all observed values. */

@@ -13,23 +13,28 @@ export interface IsoTime {
 }
 
 /**
- * Parses a date with an optional time and zone, such as "2026-01-31T08:30:00+01:00".
- * Returns undefined for other text, and for a date or time that does not exist.
+ * Parses a date with an optional time and zone, such as
+ * "2026-01-31T08:30:00+01:00". Returns undefined for other text, and for a date
+ * or time that does not exist.
  */
 export function parseIsoTime(text: string): IsoTime | undefined {
   const match = ISO_TIME.exec(text);
   if (match === null) return undefined;
-  const field = (index: number) => Number(match[index]?.replace(",", ".") ?? 0);
-  const [year, month, day] = [field(1), field(2), field(3)];
-  const [hour, minute, second] = [field(4), field(5), field(6)];
-  const [zoneHours, zoneMinutes] = [field(9), field(10)];
+  const parseGroup = (index: number) =>
+    Number(match[index]?.replace(",", ".") ?? 0);
+  const [year, month, day] = [parseGroup(1), parseGroup(2), parseGroup(3)];
+  const [hour, minute, second] = [parseGroup(4), parseGroup(5), parseGroup(6)];
+  const [zoneHours, zoneMinutes] = [parseGroup(9), parseGroup(10)];
   const isValid = day >= 1 && day <= daysInMonth(year, month) && hour < 24 &&
     minute < 60 && second < 61 && zoneHours < 24 && zoneMinutes < 60;
   if (!isValid) return undefined;
   let days = daysBeforeYear(year) - daysBeforeYear(1970) + day - 1;
-  for (let past = 1; past < month; past++) days += daysInMonth(year, past);
-  const zone = (match[8] === "-" ? -1 : 1) * (zoneHours * 60 + zoneMinutes);
-  const minutes = (days * 24 + hour) * 60 + minute - zone;
+  for (let earlierMonth = 1; earlierMonth < month; earlierMonth++) {
+    days += daysInMonth(year, earlierMonth);
+  }
+  const zoneOffsetMinutes = (match[8] === "-" ? -1 : 1) *
+    (zoneHours * 60 + zoneMinutes);
+  const minutes = (days * 24 + hour) * 60 + minute - zoneOffsetMinutes;
   return {
     timeMs: minutes * 60_000 + Math.round(second * 1e6) / 1e3,
     hasZone: match[7] !== undefined,
@@ -37,7 +42,8 @@ export function parseIsoTime(text: string): IsoTime | undefined {
 }
 
 function daysBeforeYear(year: number): number {
-  const past = year - 1;
-  return past * 365 + Math.floor(past / 4) - Math.floor(past / 100) +
-    Math.floor(past / 400);
+  const fullYears = year - 1;
+  return fullYears * 365 + Math.floor(fullYears / 4) -
+    Math.floor(fullYears / 100) +
+    Math.floor(fullYears / 400);
 }

@@ -23,15 +23,15 @@ export const INDEX_INTERVAL_BYTES = 16 * 1024;
  */
 export const INDEX_SAMPLES_CACHED_MAX = 1_000_000;
 /**
- * Maximum number of cached sizes of one log in one sealed segment, at 100 bytes
- * each.
+ * Maximum number of cached log sizes, at 100 bytes each. There is one per log
+ * and sealed segment.
  */
 export const LOG_SIZES_CACHED_MAX = 100_000;
 /** Maximum number of sealed segment files kept open. */
 export const SEGMENT_FILES_OPEN_MAX = 64;
 /**
- * Maximum number of verified large entries whose chunk checksums are cached for
- * partial reads.
+ * Maximum number of large entries whose chunk checksums are cached for partial
+ * reads.
  */
 export const LARGE_ENTRIES_CACHED_MAX = 64;
 /**
@@ -84,7 +84,10 @@ export const MESSAGE_BYTES_MAX = 64 * 1024 * 1024;
 export const PRODUCER_RECENT_COUNT = 128;
 /** A producer that is idle for longer than this is expired. */
 export const PRODUCER_AGE_MAX_MS = 7 * DAY_MS;
-/** Maximum number of tracked producers. The longest idle is evicted first. */
+/**
+ * Maximum number of tracked producers. The one that has been idle longest is
+ * evicted first.
+ */
 export const PRODUCER_COUNT_MAX = 100_000;
 /** Maximum number of tracked requests across all producers, about 100 MB. */
 export const PRODUCER_REQUESTS_MAX = 1_280_000;
@@ -104,8 +107,8 @@ export const LABEL_CHARS_MAX = 16 * 1024 * 1024;
 /** Maximum number of cursors across all logs. */
 export const CURSOR_COUNT_MAX = 100_000;
 /**
- * Maximum number of cursors that one subject can create in one log, so that one
- * reader cannot exhaust `CURSOR_COUNT_MAX`.
+ * Maximum number of cursors that one authenticated client can create in one
+ * log, so that one reader cannot exhaust `CURSOR_COUNT_MAX`.
  */
 export const CURSORS_PER_CREATOR_MAX = 10_000;
 /** Maximum number of work queues across all logs. */
@@ -121,13 +124,17 @@ export const QUEUE_LEASE_MIN_MS = 1_000;
 /** Maximum duration of a worker's lease. */
 export const QUEUE_LEASE_MAX_MS = 12 * HOUR_MS;
 /**
- * Maximum number of jobs of one queue that the leader tracks while they are delayed,
- * wait for a retry or are blocked by their key. Later jobs wait.
+ * Maximum number of waiting jobs that the leader tracks per queue: jobs that
+ * are delayed, await a retry, or are blocked by an earlier job with the same
+ * key. At the limit, later jobs are not dispatched.
  */
 export const QUEUE_WAITING_JOBS_MAX = 250_000;
-/** Maximum size of the records that a log keeps beyond its age limit for open jobs. */
+/**
+ * Maximum size of the expired records that a log retains because their jobs are
+ * unfinished.
+ */
 export const QUEUE_EXPIRED_BYTES_MAX = 1024 * 1024 * 1024;
-/** Maximum number of failed jobs of one queue whose reason is stored. */
+/** Maximum number of job failure reasons stored per queue. */
 export const QUEUE_REASONS_MAX = 10_000;
 /**
  * Maximum size of the log, cursor and producer metadata in a backup. At the
@@ -155,7 +162,7 @@ export const STREAM_IN_FLIGHT_BYTES_MAX = 16 * 1024 * 1024;
  */
 export const STREAMS_MAX = 6_144;
 /**
- * Maximum number of open streams per subject, so that one subject cannot starve
- * the others. It equals the limit per connection.
+ * Maximum number of open streams per authenticated client, so that one client
+ * cannot starve the others. It equals the limit per connection.
  */
 export const STREAMS_PER_SUBJECT_MAX = 4_096;

@@ -63,9 +63,9 @@ export function normalizeName(name: string): string {
  * characters and adds quotes.
  */
 export function quoteName(name: string): string {
-  const start = name.slice(0, QUOTED_CHARS_MAX);
+  const prefix = name.slice(0, QUOTED_CHARS_MAX);
   const ellipsis = name.length > QUOTED_CHARS_MAX ? "…" : "";
-  return `"${escapeInvisible(start)}${ellipsis}"`;
+  return `"${escapeInvisible(prefix)}${ellipsis}"`;
 }
 
 /** Replaces each invisible character with an escape such as `\u{1b}`. */

@@ -14,8 +14,8 @@
 import {
   type ErrorCode,
   outcomeOf,
-  outcomeUnknown,
   ProglogError,
+  unknownOutcomeError,
 } from "./errors.ts";
 
 /**
@@ -33,7 +33,7 @@ const RETRIED_BY: Readonly<Partial<Record<ErrorCode, readonly Sender[]>>> = {
   unavailable: ["client", "node"],
   // The address now belongs to another cluster, so the server list is stale.
   wrong_cluster: ["client", "node"],
-  // Only the client knows how long it can wait for capacity.
+  // Only the client knows how long it is willing to wait for free capacity.
   disk_full: ["client"],
   overloaded: ["client"],
 };
@@ -44,17 +44,20 @@ const RETRIED_BY: Readonly<Partial<Record<ErrorCode, readonly Sender[]>>> = {
  */
 export function isRetriable(
   { code, details }: ProglogError,
-  by: Sender,
+  sender: Sender,
 ): boolean {
-  // A feature error lasts until an upgrade, so return it to the caller
-  // immediately.
-  if (by === "node" && `${details["kind"]}`.startsWith("feature_")) {
+  // A request that needs an unavailable feature keeps failing until the cluster
+  // is upgraded, so a node does not retry it.
+  if (sender === "node" && `${details["kind"]}`.startsWith("feature_")) {
     return false;
   }
-  return RETRIED_BY[code]?.includes(by) ?? false;
+  return RETRIED_BY[code]?.includes(sender) ?? false;
 }
 
-/** Reports whether a retry cannot apply a non-idempotent request twice. */
+/**
+ * Reports whether a failed request can be retried safely, because it is
+ * idempotent or is known not to have taken effect.
+ */
 export function isSafeToRepeat(
   error: ProglogError,
   isRepeatable: Repeatable,
@@ -66,9 +69,9 @@ export function isSafeToRepeat(
  * Returns the error for a request whose connection failed after it was sent to
  * the leader.
  */
-export function leaderConnectionLost(cause: ProglogError): ProglogError {
+export function leaderConnectionLostError(cause: ProglogError): ProglogError {
   const reason = `lost the connection to the leader: ${cause.message}`;
-  return outcomeUnknown(reason, { details: cause.details, cause });
+  return unknownOutcomeError(reason, { details: cause.details, cause });
 }
 
 /**
@@ -76,7 +79,7 @@ export function leaderConnectionLost(cause: ProglogError): ProglogError {
  * with an unknown outcome becomes `outcome_unknown`, because gRPC retry
  * policies retry UNAVAILABLE automatically.
  */
-export function errorForCaller(
+export function toCallerError(
   error: ProglogError,
   isRepeatable: Repeatable,
 ): ProglogError {

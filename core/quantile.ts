@@ -15,19 +15,20 @@ export interface BucketCounts {
  * Estimates a quantile, such as 0.99, by linear interpolation within its
  * bucket. Returns undefined if the histogram is empty.
  */
-export function quantile(
+export function estimateQuantile(
   { bounds, counts }: BucketCounts,
   fraction: number,
 ): number | undefined {
-  const total = counts.reduce((sum, value) => sum + value, 0);
+  const total = counts.reduce((sum, count) => sum + count, 0);
   if (total === 0) return undefined;
   let remaining = total * fraction;
-  for (const [at, value] of counts.entries()) {
-    if (value > 0 && remaining <= value) {
-      const low = at === 0 ? 0 : bounds[at - 1] ?? 0;
-      return low + ((bounds[at] ?? low * 2) - low) * (remaining / value);
+  for (const [bucket, count] of counts.entries()) {
+    if (count > 0 && remaining <= count) {
+      const lowerBound = bucket === 0 ? 0 : bounds[bucket - 1] ?? 0;
+      return lowerBound +
+        ((bounds[bucket] ?? lowerBound * 2) - lowerBound) * (remaining / count);
     }
-    remaining -= value;
+    remaining -= count;
   }
   return bounds.at(-1);
 }

@@ -1,13 +1,13 @@
 /**
  * A ballast file that reserves disk space for the writes that must succeed on a
- * full disk: votes, and the commands and files that free space. Its content is
+ * full disk: Raft votes, and the writes needed to delete data. Its content is
  * never read. The caller decides which writes may use the space.
  */
 import type { AllocatingDisk, DiskFile } from "./env.ts";
 import { isProglogError } from "./errors.ts";
 
 /** Maximum growth in one call, which bounds how long the call blocks. */
-const STEP_BYTES = 8 * 1024 * 1024;
+const GROWTH_STEP_BYTES = 8 * 1024 * 1024;
 
 /** The location and maximum size of a `Reserve`. */
 export interface ReserveOptions {
@@ -19,12 +19,16 @@ export interface ReserveOptions {
 
 /** Grows and shrinks the reserve file. */
 export class Reserve {
+  /** Maximum size of the file. */
   readonly bytesMax: number;
   readonly #disk: AllocatingDisk;
   readonly #path: string;
   #sizeBytes: number | undefined;
-  #borrowedBytes = 0;
-  /** Whether all of the file is known to have blocks: a copied file may be sparse. */
+  #releasedBytes = 0;
+  /**
+   * Whether all blocks of the file are known to be allocated. A copied file may
+   * be sparse.
+   */
   #isAllocated = false;
 
   constructor({ disk, path, bytesMax }: ReserveOptions) {
@@ -41,66 +45,68 @@ export class Reserve {
   }
 
   /** The space that was released and has not been reclaimed yet. */
-  get borrowedBytes(): number {
-    return this.#borrowedBytes;
+  get releasedBytes(): number {
+    return this.#releasedBytes;
   }
 
   /**
-   * Returns up to `bytes` to the file system and keeps at least `keptBytes`.
-   * Returns false if there is nothing to release.
+   * Shrinks the file by up to `bytes`, but not below `keptBytes`. Returns false
+   * if there is nothing to release.
    */
   release(
     bytes: number,
     { keptBytes = 0 }: { readonly keptBytes?: number } = {},
   ): boolean {
-    const before = this.sizeBytes;
-    if (before <= keptBytes) return false;
-    this.#shrinkTo(Math.max(keptBytes, before - bytes));
-    this.#borrowedBytes += before - this.sizeBytes;
+    const previousBytes = this.sizeBytes;
+    if (previousBytes <= keptBytes) return false;
+    this.#shrinkTo(Math.max(keptBytes, previousBytes - bytes));
+    this.#releasedBytes += previousBytes - this.sizeBytes;
     return true;
   }
 
   /**
-   * Takes one step towards a size of `wantedBytes`, and returns whether the file
-   * grew. Borrowed space is taken back even if that fills the disk. Beyond that,
-   * the file grows only while it is smaller than the free space.
+   * Resizes the file towards `targetBytes`, growing it by at most
+   * `GROWTH_STEP_BYTES`, and reports whether it grew. Released space is
+   * reclaimed even if that fills the disk. Beyond that, the file grows only
+   * while it is smaller than the free space.
    */
-  resize(wantedBytes: number, freeBytes: number): boolean {
+  resize(targetBytes: number, freeBytes: number): boolean {
     // An operator may have removed the file.
     if (!this.#disk.exists(this.#path)) this.#sizeBytes = 0;
-    const goalBytes = Math.min(wantedBytes, this.bytesMax);
-    if (this.sizeBytes > goalBytes) this.#shrinkTo(goalBytes);
-    const missingBytes = goalBytes - this.sizeBytes;
-    this.#borrowedBytes = Math.min(this.#borrowedBytes, missingBytes);
-    const allowedBytes = this.#borrowedBytes > 0
-      ? Math.min(this.#borrowedBytes, freeBytes)
+    const cappedTargetBytes = Math.min(targetBytes, this.bytesMax);
+    if (this.sizeBytes > cappedTargetBytes) this.#shrinkTo(cappedTargetBytes);
+    const missingBytes = cappedTargetBytes - this.sizeBytes;
+    this.#releasedBytes = Math.min(this.#releasedBytes, missingBytes);
+    const allowedBytes = this.#releasedBytes > 0
+      ? Math.min(this.#releasedBytes, freeBytes)
       : Math.min(missingBytes, Math.floor((freeBytes - this.sizeBytes) / 2));
     return this.#grow(Math.max(0, allowedBytes));
   }
 
   /**
-   * Reclaims as much borrowed space as the disk has, before appends can use it.
-   * This takes more than one step only if `release` had to remove the file.
+   * Reclaims as much of the released space as possible, before other writes can
+   * use it. This takes more than one step only if `release` had to remove the
+   * file.
    */
-  repay(): void {
-    while (this.#grow(this.#borrowedBytes));
+  reclaim(): void {
+    while (this.#grow(this.#releasedBytes));
   }
 
-  #grow(wantedBytes: number): boolean {
-    const before = this.sizeBytes;
-    const bytes = Math.min(wantedBytes, STEP_BYTES);
-    if (bytes === 0 && (this.#isAllocated || before === 0)) return false;
+  #grow(additionalBytes: number): boolean {
+    const previousBytes = this.sizeBytes;
+    const bytes = Math.min(additionalBytes, GROWTH_STEP_BYTES);
+    if (bytes === 0 && (this.#isAllocated || previousBytes === 0)) return false;
     try {
-      this.#disk.allocate(this.#path, before + bytes);
+      this.#disk.allocate(this.#path, previousBytes + bytes);
       this.#isAllocated = true;
     } catch (error) {
       if (!isProglogError(error, "disk_full")) throw error;
     } finally {
-      // A failed allocation may have extended the file in part.
+      // A failed allocation may have partly extended the file.
       this.#sizeBytes = undefined;
     }
-    const grownBytes = this.sizeBytes - before;
-    this.#borrowedBytes = Math.max(0, this.#borrowedBytes - grownBytes);
+    const grownBytes = this.sizeBytes - previousBytes;
+    this.#releasedBytes = Math.max(0, this.#releasedBytes - grownBytes);
     return grownBytes > 0;
   }
 

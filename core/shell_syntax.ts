@@ -26,8 +26,10 @@ export interface ShellSyntaxOptions {
   readonly comments: "possible" | "impossible";
 }
 
+/** A character class of ASCII and typographic quotes. */
 const QUOTE = `["'\`\u2018-\u201f]`;
-const QUOTED = new RegExp(`^${QUOTE}+|${QUOTE}+$`, "g");
+const SURROUNDING_QUOTES = new RegExp(`^${QUOTE}+|${QUOTE}+$`, "g");
+/** Matches `${NAME}`, `$(NAME)` or a leading `$NAME`. */
 const VARIABLE = /\$\{(\w+)\}|\$\((\w+)\)|^\$(\w+)/;
 
 /**
@@ -38,13 +40,13 @@ export function findShellSyntax(
   value: string,
   options: ShellSyntaxOptions,
 ): ShellSyntax | undefined {
-  const found = findFirstProblem(value, options);
-  if (found?.intended === undefined) return found;
+  const firstProblem = findFirstProblem(value, options);
+  if (firstProblem?.intended === undefined) return firstProblem;
   // A value may have several problems, as in `"~/data" # the big disk`.
-  const further = findShellSyntax(found.intended, options);
-  return further === undefined
-    ? found
-    : { problem: found.problem, intended: further.intended };
+  const nextProblem = findShellSyntax(firstProblem.intended, options);
+  return nextProblem === undefined
+    ? firstProblem
+    : { problem: firstProblem.problem, intended: nextProblem.intended };
 }
 
 function findFirstProblem(
@@ -57,8 +59,8 @@ function findFirstProblem(
       : "leading or trailing whitespace";
     return { problem: `has ${description}`, intended: value.trim() };
   }
-  const [firstLine = "", ...lines] = value.split(/[\r\n]+/);
-  if (lines.length > 0) {
+  const [firstLine = "", ...otherLines] = value.split(/[\r\n]+/);
+  if (otherLines.length > 0) {
     return { problem: "has several lines", intended: firstLine };
   }
   const commentAt = comments === "possible" ? value.search(/\s+#/) : -1;
@@ -66,8 +68,8 @@ function findFirstProblem(
     const intended = value.slice(0, commentAt);
     return { problem: "has a trailing comment", intended };
   }
-  if (value.search(QUOTED) === 0) {
-    const intended = value.replace(QUOTED, "");
+  if (value.search(SURROUNDING_QUOTES) === 0) {
+    const intended = value.replace(SURROUNDING_QUOTES, "");
     return { problem: "has quotes around it", intended };
   }
   if (/^~(\/|$)/.test(value)) {
@@ -77,10 +79,11 @@ function findFirstProblem(
   }
   const [reference, ...names] = VARIABLE.exec(value) ?? [];
   if (reference === undefined) return undefined;
-  const content = env(names.find((name) => name !== undefined) ?? "") ?? "";
-  const isKnown = content !== "" && !VARIABLE.test(content);
-  const intended = isKnown
-    ? value.replace(reference, () => content)
+  const variableValue = env(names.find((name) => name !== undefined) ?? "") ??
+    "";
+  const canExpand = variableValue !== "" && !VARIABLE.test(variableValue);
+  const intended = canExpand
+    ? value.replace(reference, () => variableValue)
     : undefined;
   return { problem: `has ${reference}, which only a shell expands`, intended };
 }

@@ -16,59 +16,72 @@ export interface FileFormat {
 }
 
 /**
- * The known formats. `start` is the signature, in which undefined matches any
- * byte.
+ * The known formats, each with the signature that its files start with. In a
+ * signature, undefined matches any byte.
  */
 const FORMATS: readonly (FileFormat & {
-  readonly start: readonly (number | undefined)[];
+  readonly signature: readonly (number | undefined)[];
 })[] = [
-  { name: "gzip", start: [0x1f, 0x8b], convert: (file) => `zcat ${file}` },
+  { name: "gzip", signature: [0x1f, 0x8b], convert: (file) => `zcat ${file}` },
   {
     name: "zstd",
-    start: [0x28, 0xb5, 0x2f, 0xfd],
+    signature: [0x28, 0xb5, 0x2f, 0xfd],
     convert: (file) => `zstdcat ${file}`,
   },
   {
     name: "xz",
-    start: [0xfd, 0x37, 0x7a, 0x58, 0x5a],
+    signature: [0xfd, 0x37, 0x7a, 0x58, 0x5a],
     convert: (file) => `xzcat ${file}`,
   },
   {
     name: "bzip2",
     // "BZh" alone could be the start of a text file.
-    start: [0x42, 0x5a, 0x68, undefined, 0x31, 0x41, 0x59, 0x26, 0x53, 0x59],
+    signature: [
+      0x42,
+      0x5a,
+      0x68,
+      undefined,
+      0x31,
+      0x41,
+      0x59,
+      0x26,
+      0x53,
+      0x59,
+    ],
     convert: (file) => `bzcat ${file}`,
   },
   {
     name: "zip",
-    start: [0x50, 0x4b, 3, 4],
+    signature: [0x50, 0x4b, 3, 4],
     convert: (file) => `unzip -p ${file}`,
   },
   {
     name: "UTF-16",
-    start: [0xff, 0xfe],
+    signature: [0xff, 0xfe],
     convert: (file) => `iconv -f UTF-16 -t UTF-8 ${file}`,
   },
   {
     name: "UTF-16",
-    start: [0xfe, 0xff],
+    signature: [0xfe, 0xff],
     convert: (file) => `iconv -f UTF-16 -t UTF-8 ${file}`,
   },
 ];
 
 /** The length of the longest signature. */
 export const SIGNATURE_BYTES_MAX = Math.max(
-  ...FORMATS.map(({ start }) => start.length),
+  ...FORMATS.map(({ signature }) => signature.length),
 );
 
 /**
  * Identifies a format from the first bytes of a file. Returns undefined if the
  * file may be UTF-8 text.
  */
-export function detectFileFormat(start: Uint8Array): FileFormat | undefined {
+export function detectFileFormat(prefix: Uint8Array): FileFormat | undefined {
   return FORMATS.find((format) =>
-    start.length >= format.start.length &&
-    format.start.every((byte, at) => byte === undefined || start[at] === byte)
+    prefix.length >= format.signature.length &&
+    format.signature.every((byte, at) =>
+      byte === undefined || prefix[at] === byte
+    )
   );
 }
 
@@ -83,21 +96,21 @@ const NEWLINE = 10;
  * byte inside a line. NUL bytes before a line are allowed: they appear when a
  * log file is truncated while a program is writing to it.
  */
-export function isBinary(start: Uint8Array): boolean {
-  let before = NEWLINE;
-  for (const byte of start.subarray(0, BINARY_CHECK_BYTES)) {
-    if (byte !== 0) before = byte;
-    else if (before !== NEWLINE) return true;
+export function isBinary(prefix: Uint8Array): boolean {
+  let lastNonZeroByte = NEWLINE;
+  for (const byte of prefix.subarray(0, BINARY_CHECK_BYTES)) {
+    if (byte !== 0) lastNonZeroByte = byte;
+    else if (lastNonZeroByte !== NEWLINE) return true;
   }
   return false;
 }
 
 /**
- * Returns the length of the UTF-8 byte order mark in `start`, or 0 if there is
+ * Returns the length of the UTF-8 byte order mark in `prefix`, or 0 if there is
  * none.
  */
-export function byteOrderMarkLength(start: Uint8Array): 0 | 3 {
-  return UTF8_BOM.every((byte, at) => start[at] === byte) ? 3 : 0;
+export function byteOrderMarkLength(prefix: Uint8Array): 0 | 3 {
+  return UTF8_BOM.every((byte, at) => prefix[at] === byte) ? 3 : 0;
 }
 
 /** The result of `readUtf8`. */
@@ -140,10 +153,14 @@ export function readUtf8(bytes: Uint8Array): Utf8Result {
  */
 function detectUtf16WithoutBom(bytes: Uint8Array): FileFormat | undefined {
   const [first, second, third, fourth] = bytes;
-  const isLittle = first !== 0 && second === 0 && third !== 0 && fourth === 0;
-  const isBig = first === 0 && second !== 0 && third === 0 && fourth !== 0;
-  if (bytes.length % 2 !== 0 || !(isLittle || isBig)) return undefined;
-  const name = isLittle ? "UTF-16LE" : "UTF-16BE";
+  const isLittleEndian = first !== 0 && second === 0 && third !== 0 &&
+    fourth === 0;
+  const isBigEndian = first === 0 && second !== 0 && third === 0 &&
+    fourth !== 0;
+  if (bytes.length % 2 !== 0 || !(isLittleEndian || isBigEndian)) {
+    return undefined;
+  }
+  const name = isLittleEndian ? "UTF-16LE" : "UTF-16BE";
   return { name, convert: (file) => `iconv -f ${name} -t UTF-8 ${file}` };
 }
 
@@ -153,11 +170,11 @@ function detectUtf16WithoutBom(bytes: Uint8Array): FileFormat | undefined {
  */
 function describeInvalidUtf8(bytes: Uint8Array): Utf8Result {
   const lines = splitLines(bytes);
-  const at = lines.findIndex((line) => !isUtf8(line));
-  const line = lines[at] ?? bytes;
-  const highCount = line.filter((byte) => byte >= 0x80).length;
-  const problem = `line ${at + 1} is not UTF-8`;
-  if (highCount * 3 > line.length) {
+  const lineIndex = lines.findIndex((line) => !isUtf8(line));
+  const line = lines[lineIndex] ?? bytes;
+  const nonAsciiCount = line.filter((byte) => byte >= 0x80).length;
+  const problem = `line ${lineIndex + 1} is not UTF-8`;
+  if (nonAsciiCount * 3 > line.length) {
     return { ok: false, problem, remedy: () => "save it as UTF-8" };
   }
   return {

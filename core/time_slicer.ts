@@ -7,6 +7,7 @@ import type { Clock, Scheduler } from "./env.ts";
 import { sleep } from "./time.ts";
 
 const PERIOD_MS = 10;
+/** The part of each period during which scans may run. */
 const WORK_MS = 5;
 
 /** Tells long-running scans when to yield. */
@@ -30,8 +31,8 @@ export class TimeSlicer {
    * must be checked again.
    */
   yieldIfDue(): Promise<void> | undefined {
-    const spentMs = this.#clock.monotonicMs() % PERIOD_MS;
-    if (spentMs < WORK_MS) return undefined;
-    return sleep(this.#scheduler, PERIOD_MS - spentMs);
+    const elapsedInPeriodMs = this.#clock.monotonicMs() % PERIOD_MS;
+    if (elapsedInPeriodMs < WORK_MS) return undefined;
+    return sleep(this.#scheduler, PERIOD_MS - elapsedInPeriodMs);
   }
 }

@@ -31,7 +31,7 @@ export interface Trace {
   /** Starts a child span. */
   begin(name: string, options?: TraceOptions): Trace;
   /** Adds attributes or links. It must not be called after `end`. */
-  annotate(more: Pick<TraceOptions, "fields" | "links">): void;
+  annotate(annotations: Pick<TraceOptions, "fields" | "links">): void;
   /**
    * Ends the span, as an error if `failure` is given. Later calls have no
    * effect.
@@ -54,7 +54,7 @@ export interface TraceContext {
  */
 const TRACEPARENT =
   /^(?!ff)([\da-f]{2})-(?!0{32})([\da-f]{32})-(?!0{16})([\da-f]{16})-([\da-f]{2})(-.*)?$/;
-const SAMPLED = 1;
+const SAMPLED_FLAG = 1;
 /**
  * Printable ASCII, up to the 512 characters that vendors are expected to
  * propagate.
@@ -71,15 +71,15 @@ export function readTraceContext(
 ): TraceContext | undefined {
   if (traceparent === undefined) return undefined;
   const match = TRACEPARENT.exec(traceparent);
-  const [, version, traceId, spanId, flags = "", more] = match ?? [];
+  const [, version, traceId, spanId, flags = "", extraFields] = match ?? [];
   if (traceId === undefined || spanId === undefined) return undefined;
-  if (version === "00" && more !== undefined) return undefined;
+  if (version === "00" && extraFields !== undefined) return undefined;
   return {
     traceparent,
     tracestate: TRACESTATE.test(tracestate) ? tracestate.trim() : "",
     traceId,
     spanId,
-    isSampled: (parseInt(flags, 16) & SAMPLED) === SAMPLED,
+    isSampled: (parseInt(flags, 16) & SAMPLED_FLAG) === SAMPLED_FLAG,
   };
 }
 
@@ -96,22 +96,22 @@ export function serverFields(address: string): TraceFields {
 }
 
 /**
- * Runs `run` in a child span of `trace` and passes that span to it. If `trace`
- * is undefined, no span is created.
+ * Calls `run` with a new child span of `trace`, and ends the span afterwards.
+ * If `trace` is undefined, no span is created.
  */
-export async function tracedStep<T>(
+export async function withChildSpan<T>(
   trace: Trace | undefined,
   name: string,
-  run: (step?: Trace) => Promise<T>,
+  run: (span?: Trace) => Promise<T>,
 ): Promise<T> {
-  const step = trace?.begin(name);
-  if (step === undefined) return await run();
+  const span = trace?.begin(name);
+  if (span === undefined) return await run();
   try {
-    return await run(step);
+    return await run(span);
   } catch (error) {
-    step.end(error instanceof Error ? error.message : String(error));
+    span.end(error instanceof Error ? error.message : String(error));
     throw error;
   } finally {
-    step.end();
+    span.end();
   }
 }

@@ -1,14 +1,14 @@
 /**
- * Decides what to do with a property that a public function does not know.
+ * Handles unknown properties in the options passed to public functions.
  * TypeScript allows extra properties, so most are ignored with a warning. A
  * property is rejected only if ignoring it could destroy data or remove a
  * protection that the caller asked for.
  */
 import { ProglogError } from "./errors.ts";
 import { quoteName } from "./names.ts";
-import { nearest } from "./nearest.ts";
+import { findClosestMatch } from "./closest_match.ts";
 
-/** How one function treats the unknown properties of one argument. */
+/** The policy for unknown properties in one argument of a function. */
 export interface UnknownOptionPolicy<Option extends string = string> {
   /** The function's name in messages, such as "logs.create()". */
   readonly call: string;
@@ -27,35 +27,37 @@ export interface UnknownOptionPolicy<Option extends string = string> {
 }
 
 /**
- * Checks the properties of `given` that are not in `known` and returns the
- * warnings for them. Throws `invalid_argument` for one that is unsafe to ignore.
+ * Checks the properties of `options` that are not in `knownNames` and returns
+ * the warnings for them. Throws `invalid_argument` for one that is unsafe to
+ * ignore.
  */
 export function checkUnknownOptions(
-  given: Readonly<Record<string, unknown>>,
-  known: readonly string[],
+  options: Readonly<Record<string, unknown>>,
+  knownNames: readonly string[],
   policy: UnknownOptionPolicy,
 ): string[] {
   const { call, extras = [], critical = [], isDestructive } = policy;
-  const isAbsent = (option: string) => (given[option] ?? null) === null;
+  const isAbsent = (option: string) => (options[option] ?? null) === null;
   const warnings: string[] = [];
-  for (const name of Object.keys(given)) {
-    if (known.includes(name) || isAbsent(name)) continue;
+  for (const name of Object.keys(options)) {
+    if (knownNames.includes(name) || isAbsent(name)) continue;
     if (extras !== "all" && extras.includes(name)) continue;
-    if (isDestructive && requestsDryRun(name, given[name])) {
+    if (isDestructive && requestsDryRun(name, options[name])) {
       throw unknownOptionError(
         name,
         call,
         "it does not make the call a dry run",
       );
     }
-    const intended = known.find((option) =>
+    const intended = knownNames.find((option) =>
       isAbsent(option) && isTypo(name, option)
     );
     if (intended !== undefined && critical.includes(intended)) {
       throw unknownOptionError(name, call, `did you mean "${intended}"?`);
     }
     if (extras === "all" && intended === undefined) continue;
-    const similar = intended ?? nearest(name, known.filter(isAbsent));
+    const similar = intended ??
+      findClosestMatch(name, knownNames.filter(isAbsent));
     const hint = similar === undefined ? "" : `; did you mean "${similar}"?`;
     warnings.push(
       `${call} ignores the unknown option ${quoteName(name)}${hint}`,
@@ -80,13 +82,17 @@ function unknownOptionError(
 const DRY_RUN_FLAG =
   /dryrun|^(is)?(dry|preview|simulate|pretend|whatif|noop|(plan|check|test|validate)(only)?)$/;
 
-/** Recognizes `dryRun: true` and its synonyms, and a misplaced `"dry_run"` mode. */
+/**
+ * Reports whether an option requests a dry run: `dryRun: true` or a synonym, or
+ * any option with the value "dry_run".
+ */
 function requestsDryRun(name: string, value: unknown): boolean {
   if (typeof value === "string" && normalize(value) === "dryrun") return true;
-  const isOn = ["true", "1", "yes", "on"].includes(
+  const isEnabled = ["true", "1", "yes", "on"].includes(
     typeof value === "object" ? "" : String(value).toLowerCase(),
   );
-  return isOn && (DRY_RUN_FLAG.test(normalize(name)) || isTypo(name, "dryRun"));
+  return isEnabled &&
+    (DRY_RUN_FLAG.test(normalize(name)) || isTypo(name, "dryRun"));
 }
 
 /**
@@ -98,11 +104,12 @@ function isTypo(name: string, option: string): boolean {
   if (a === b) return true;
   let at = 0;
   while (a[at] === b[at]) at += 1;
-  const hasSameRest = (skipA: number, skipB: number) =>
+  const matchesAfterSkipping = (skipA: number, skipB: number) =>
     a.slice(at + skipA) === b.slice(at + skipB);
   const isTransposed = a[at] === b[at + 1] && a[at + 1] === b[at];
-  return hasSameRest(1, 0) || hasSameRest(0, 1) || hasSameRest(1, 1) ||
-    (isTransposed && hasSameRest(2, 2));
+  return matchesAfterSkipping(1, 0) || matchesAfterSkipping(0, 1) ||
+    matchesAfterSkipping(1, 1) ||
+    (isTransposed && matchesAfterSkipping(2, 2));
 }
 
 function normalize(name: string): string {

@@ -6,7 +6,7 @@
 import type { Clock, Scheduler } from "./env.ts";
 
 /** Adjusts `delayMs` so that it ends on the nearest whole second. */
-export function toWholeSecond(nowMs: number, delayMs: number): number {
+export function alignDelayToSecond(nowMs: number, delayMs: number): number {
   return Math.round((nowMs + delayMs) / 1_000) * 1_000 - nowMs;
 }
 
@@ -14,12 +14,12 @@ export function toWholeSecond(nowMs: number, delayMs: number): number {
  * Returns a scheduler whose timers fire on whole seconds. Use it for delays of
  * a second or more.
  */
-export function atWholeSeconds({ clock, scheduler }: {
+export function createSecondAlignedScheduler({ clock, scheduler }: {
   readonly clock: Pick<Clock, "wallMs">;
   readonly scheduler: Scheduler;
 }): Scheduler {
   return {
     after: (delayMs, callback) =>
-      scheduler.after(toWholeSecond(clock.wallMs(), delayMs), callback),
+      scheduler.after(alignDelayToSecond(clock.wallMs(), delayMs), callback),
   };
 }

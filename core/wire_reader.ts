@@ -1,11 +1,14 @@
 /**
- * Reads the primitives of the protobuf encoding (protobuf.dev/programming-guides/encoding)
- * from untrusted bytes. Every function throws `invalid_argument` for malformed input.
- * Numbers above 2^53 - 1 are rejected, since no offset, count or time reaches them.
+ * Reads the primitives of the protobuf encoding
+ * (protobuf.dev/programming-guides/encoding) from untrusted bytes. Every
+ * function throws `invalid_argument` for malformed input. Numbers above 2^53 -
+ * 1 are rejected, since no offset, count or time reaches them.
  */
 import { ProglogError } from "./errors.ts";
 
-/** The wire type of a varint. A field's tag is its number * 8 + its wire type. */
+/**
+ * The wire type of a varint. A field's tag is its number * 8 + its wire type.
+ */
 export const WIRE_VARINT = 0;
 /** The wire type of a 64-bit value. */
 export const WIRE_FIXED64 = 1;

@@ -4,7 +4,7 @@
  * Kubernetes, and misspellings.
  */
 import type { Option } from "./commander.ts";
-import { nearest } from "../../core/nearest.ts";
+import { findClosestMatch } from "../../core/closest_match.ts";
 import {
   toVariableName,
   VARIABLE_PREFIX as PREFIX,
@@ -86,7 +86,7 @@ export function findMisspelledVariables(
     if (!name.startsWith(PREFIX) || known.has(name)) return [];
     if (isKubernetesServiceVariable(name, value)) return [];
     const intended = byNormalizedName.get(
-      nearest(normalize(name), byNormalizedName.keys()) ?? "",
+      findClosestMatch(normalize(name), byNormalizedName.keys()) ?? "",
     );
     return intended === undefined ? [] : [{ name, intended }];
   });

@@ -26,7 +26,7 @@ import {
   parseSwitch,
   selectContext,
 } from "../../net/settings/sources.ts";
-import { nearest } from "../../core/nearest.ts";
+import { findClosestMatch } from "../../core/closest_match.ts";
 import { findShellSyntax, type ShellSyntax } from "../../core/shell_syntax.ts";
 import {
   type ClientValues,
@@ -402,7 +402,7 @@ function formatUnknownKey(
   path: string,
   known: ReadonlySet<string>,
 ): string {
-  const guess = nearest(key, known);
+  const guess = findClosestMatch(key, known);
   const hint = guess === undefined ? "" : ` Did you mean ${guess}?`;
   return `unknown key ${key} in ${path}.${hint}`;
 }

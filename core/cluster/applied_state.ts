@@ -112,7 +112,10 @@ export function decodeState(file: Uint8Array, path: string): AppliedState {
     view.getUint32(4) === crc32(bytes.subarray(8));
   const otherVersion = isIntact ? detectOtherVersion(bytes, MAGIC) : undefined;
   if (otherVersion !== undefined) {
-    throw unsupportedVersionError(path, { found: otherVersion, magic: MAGIC });
+    throw unsupportedVersionError(path, {
+      version: otherVersion,
+      magic: MAGIC,
+    });
   }
   const reason = isIntact && view.getUint32(0) === MAGIC
     ? SNAPSHOT_REASONS[view.getUint8(8)]

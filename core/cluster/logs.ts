@@ -7,7 +7,7 @@
  * 1. Log IDs are never reused. The log `default` has ID 1 and always exists.
  * 2. A log's offsets have no gaps, and its start offset never decreases.
  */
-import { broken } from "../assert.ts";
+import { failAssertion } from "../assert.ts";
 import { ByteReader, ByteWriter } from "../byte_codec.ts";
 import { isProglogError } from "../errors.ts";
 import { DEFAULT_LOG_ID, type LogId } from "../ids.ts";
@@ -354,7 +354,7 @@ export class Logs implements ReplicatedState {
     // The base offset may exceed `next` if earlier entries are damaged on this
     // node.
     if (baseOffset < next && !entry.isCarried) {
-      broken(
+      failAssertion(
         `Entry ${entry.index} of log ${logId} begins at ${baseOffset}, before ${next}`,
       );
     }

@@ -26,7 +26,7 @@
  * random number in the header of its segment file. `stampLocation` writes them.
  * All other bytes are replicated unchanged.
  */
-import { assert, broken } from "../assert.ts";
+import { assert, failAssertion } from "../assert.ts";
 import {
   type ByteWindow,
   byteWindow,
@@ -194,13 +194,17 @@ function assertEncodable(
   const { index, term, kind, logId = NO_LOG, baseOffset } = entry;
   const hasRecords = recordCount > 0;
   if (!(index >= 1 && term >= 1)) {
-    broken(`Cannot encode an entry with index ${index} and term ${term}`);
+    failAssertion(
+      `Cannot encode an entry with index ${index} and term ${term}`,
+    );
   }
   if ((kind === "data") !== hasRecords) {
-    broken(`Cannot encode ${recordCount} records in an entry of kind ${kind}`);
+    failAssertion(
+      `Cannot encode ${recordCount} records in an entry of kind ${kind}`,
+    );
   }
   if ((logId !== NO_LOG) !== hasRecords || (!hasRecords && baseOffset)) {
-    broken(`Cannot encode an entry of kind ${kind} for log ${logId}`);
+    failAssertion(`Cannot encode an entry of kind ${kind} for log ${logId}`);
   }
   const { meta = EMPTY_BYTES, records = EMPTY_BYTES } = entry;
   // JavaScript callers can pass any type, which would silently be written as
@@ -214,7 +218,7 @@ function assertEncodable(
     "Cannot encode an entry whose logId is not an integer",
   );
   if (length > ENTRY_BYTES_MAX) {
-    broken(
+    failAssertion(
       `Cannot encode an entry of ${length} bytes: ${ENTRY_BYTES_MAX} is the limit`,
     );
   }

@@ -206,7 +206,7 @@ function throwIfOtherVersion(
   // If the header is valid with the current version, only the version byte is
   // damaged.
   if (matchesLocation(window, 0, { salt, position })) return;
-  throw unsupportedVersionError(path, { found: version, magic: ENTRY_MAGIC });
+  throw unsupportedVersionError(path, { version: version, magic: ENTRY_MAGIC });
 }
 
 function isSamePoint(a: LogPoint, b: LogPoint): boolean {

@@ -79,7 +79,7 @@ export function throwIfOtherVersion(disk: Disk, path: string): void {
     const version = detectOtherSegmentVersion(bytes.subarray(0, count));
     if (version === undefined) return;
     throw unsupportedVersionError(path, {
-      found: version,
+      version: version,
       magic: SEGMENT_MAGIC,
     });
   } finally {

@@ -32,12 +32,12 @@ const METADATA_FILES = [
 /** The identity of the node in its new cluster. */
 export interface ForceNewClusterResult extends NodeIdentity {
   /** The directory with the backups of the metadata files. */
-  readonly copies: string;
+  readonly backupDirectory: string;
 }
 
 /**
- * Makes `survivor` the only voter of a new cluster. Throws `locked` if an agent
- * is running.
+ * Makes the surviving node the only voter of a new cluster. Throws `locked` if
+ * an agent is running.
  */
 export async function forceNewCluster(
   env: ReplicaEnvironment,
@@ -45,21 +45,21 @@ export async function forceNewCluster(
 ): Promise<ForceNewClusterResult> {
   const { disk, random, clock } = env;
   const { directory } = survivor;
-  const file = await NodeFile.open({ disk, directory, random });
+  const nodeFile = await NodeFile.open({ disk, directory, random });
   try {
     const nowMs = clock.wallMs();
-    const copies = `${directory}/before-recover-${Math.floor(nowMs)}`;
-    await copyFiles(env, { from: directory, to: copies });
+    const backupDirectory = `${directory}/before-recover-${Math.floor(nowMs)}`;
+    await backUpMetadataFiles(env, { from: directory, to: backupDirectory });
     await becomeOnlyMember(env, survivor);
     const clusterId = generateClusterId(random, nowMs);
-    await file.replaceClusterId(clusterId);
-    return { nodeId: file.nodeId, clusterId, copies };
+    await nodeFile.replaceClusterId(clusterId);
+    return { nodeId: nodeFile.nodeId, clusterId, backupDirectory };
   } finally {
-    file.close();
+    nodeFile.close();
   }
 }
 
-async function copyFiles(
+async function backUpMetadataFiles(
   { disk }: ReplicaEnvironment,
   { from, to }: { readonly from: string; readonly to: string },
 ): Promise<void> {

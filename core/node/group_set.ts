@@ -26,9 +26,9 @@ export interface GroupSetOptions {
   readonly open: (group: string) => Promise<Replica>;
   /**
    * Called when a message is dropped because its group is not on this node or
-   * its type is from a newer version.
+   * its message type was added in a newer version of proglog.
    */
-  readonly onUnknown: (
+  readonly onUndeliverable: (
     from: NodeId,
     reason: "other_group" | "later_version",
   ) => void;
@@ -49,7 +49,7 @@ export class GroupSet {
   }
 
   /** All open replicas. */
-  get all(): Iterable<Replica> {
+  get replicas(): Iterable<Replica> {
     return this.#replicas.values();
   }
 
@@ -72,23 +72,23 @@ export class GroupSet {
     } else {
       const message = decodeMessage(bytes, parseEntries);
       if (message === undefined) {
-        return this.#options.onUnknown(from, "later_version");
+        return this.#options.onUndeliverable(from, "later_version");
       }
       this.#findRecipient(message, from)?.receive(message);
     }
   }
 
   /**
-   * Notifies every replica that the connection to a peer failed or dropped
-   * messages.
+   * Notifies every replica that a peer is unreachable, or that its process has
+   * ended.
    */
-  lost(id: NodeId, reason: "unreachable" | "ended"): void {
-    for (const replica of this.all) replica.lost(id, reason);
+  reportPeerLost(id: NodeId, reason: "unreachable" | "ended"): void {
+    for (const replica of this.replicas) replica.lost(id, reason);
   }
 
   /** Stops all replicas. */
   async stop(): Promise<void> {
-    for (const replica of this.all) await replica.stop();
+    for (const replica of this.replicas) await replica.stop();
   }
 
   #findRecipient(
@@ -102,7 +102,9 @@ export class GroupSet {
       );
     }
     const replica = this.get(message.group);
-    if (replica === undefined) this.#options.onUnknown(from, "other_group");
+    if (replica === undefined) {
+      this.#options.onUndeliverable(from, "other_group");
+    }
     return replica;
   }
 }

@@ -23,13 +23,16 @@ import {
 import { toPendingEntry } from "../replica/stored/entries.ts";
 import { StateFile } from "../replica/stored/state_file.ts";
 
-/** The state found in one node's data directory. */
+/**
+ * The state found in the data directory of a node that survived the loss of its
+ * cluster.
+ */
 export interface Survivor extends NodeIdentity {
   readonly directory: string;
   /** The highest term that the node has seen. */
   readonly term: number;
   /** The index and term of the last readable entry. */
-  readonly last: LogPoint;
+  readonly lastEntry: LogPoint;
   /** An index known to be committed. The real commit index may be higher. */
   readonly committedIndex: LogIndex;
   /** The latest membership in the log, committed or not. */
@@ -73,7 +76,7 @@ function lockIfPresent(disk: Disk, directory: string): () => void {
   return () => lock.release();
 }
 
-/** Returns the directory of group 0 within a data directory. */
+/** Returns the directory of the cluster's main Raft group, group 0. */
 export function groupZeroDirectory(directory: string): string {
   return `${directory}/groups/${GROUP_ZERO}`;
 }
@@ -82,42 +85,46 @@ function inspectGroup(
   disk: Disk,
   directory: string,
 ): Omit<Survivor, "directory" | keyof NodeIdentity> {
-  const group = groupZeroDirectory(directory);
-  const stored = StateFile.read(disk, group);
-  if (stored === undefined) {
+  const groupDirectory = groupZeroDirectory(directory);
+  const raftState = StateFile.read(disk, groupDirectory);
+  if (raftState === undefined) {
     throw new ProglogError(
       "not_found",
       `Cannot use ${directory}: its node never belonged to a cluster`,
     );
   }
-  const from = loadNewestState(disk, group);
+  const startState = loadNewestState(disk, groupDirectory);
   const sections = new Sections({});
-  sections.reset(from.sections);
-  let configuration = from.configurations.at(-1)?.configuration;
-  let last = from.lastIncluded;
+  sections.reset(startState.sections);
+  let configuration = startState.configurations.at(-1)?.configuration;
+  let lastEntry = startState.lastIncluded;
   let damage: string | undefined;
   for (
-    const finding of walkLog(disk, `${group}/log`, from.lastIncluded.index)
+    const finding of walkLog(
+      disk,
+      `${groupDirectory}/log`,
+      startState.lastIncluded.index,
+    )
   ) {
     if (finding.kind === "segment") continue;
     if (finding.kind === "damage") {
       damage = `${finding.file} at byte ${finding.position}: ${finding.reason}`;
-      // Damage before the stored state does not affect the result.
-      if (last.index > from.lastIncluded.index) break;
+      // Damage in entries that the stored state already includes is harmless.
+      if (lastEntry.index > startState.lastIncluded.index) break;
       continue;
     }
     const { entry } = finding;
-    if (entry.index <= last.index) continue;
-    if (entry.index !== last.index + 1) break;
+    if (entry.index <= lastEntry.index) continue;
+    if (entry.index !== lastEntry.index + 1) break;
     configuration = readConfiguration(entry) ?? configuration;
     sections.apply(toPendingEntry(entry));
-    last = { index: entry.index, term: entry.term };
+    lastEntry = { index: entry.index, term: entry.term };
   }
   return {
-    term: Math.max(stored.hardState.term, last.term),
-    last,
+    term: Math.max(raftState.hardState.term, lastEntry.term),
+    lastEntry,
     committedIndex: logIndex(
-      Math.max(stored.commitHint, from.lastIncluded.index),
+      Math.max(raftState.commitHint, startState.lastIncluded.index),
     ),
     configuration: configuration ?? { members: [] },
     sections,
@@ -138,8 +145,8 @@ function loadNewestState(disk: Disk, directory: string): AppliedState {
       (checkpoint?.lastIncluded.index ?? 0) > base.lastIncluded.index;
     return checkpoint !== undefined && isNewer ? checkpoint : base;
   } catch (error) {
-    // The checkpoint is only a cache; replaying from the base gives the same
-    // state.
+    // The checkpoint only shortens the replay. Replaying from the base, the
+    // state at the start of the log, gives the same result.
     if (isProglogError(error, "corrupt")) return base;
     throw error;
   }
@@ -151,9 +158,9 @@ function loadNewestState(disk: Disk, directory: string): AppliedState {
  */
 export function findMostUpToDate(survivors: readonly Survivor[]): Survivor {
   return survivors.reduce((best, survivor) =>
-    survivor.last.term > best.last.term ||
-      (survivor.last.term === best.last.term &&
-        survivor.last.index > best.last.index)
+    survivor.lastEntry.term > best.lastEntry.term ||
+      (survivor.lastEntry.term === best.lastEntry.term &&
+        survivor.lastEntry.index > best.lastEntry.index)
       ? survivor
       : best
   );
@@ -163,9 +170,9 @@ export function findMostUpToDate(survivors: readonly Survivor[]): Survivor {
  * Reports whether the survivors are a majority of the latest configuration, in
  * which case no recovery is needed.
  */
-export function areMajority(survivors: readonly Survivor[]): boolean {
+export function hasQuorum(survivors: readonly Survivor[]): boolean {
   const voters = voterIds(findMostUpToDate(survivors).configuration);
   const ids = new Set(survivors.map(({ nodeId }) => nodeId));
-  const present = voters.filter((id) => ids.has(id));
-  return 2 * present.length > voters.length;
+  const presentVoters = voters.filter((id) => ids.has(id));
+  return 2 * presentVoters.length > voters.length;
 }

@@ -27,12 +27,12 @@ import {
 export const NODE_FILE_NAME = "node";
 const LOCK_NAME = "lock";
 /**
- * Names that show that a directory has been used, even if it has no identity
- * file.
+ * Directory entries whose presence shows that a data directory has been used,
+ * even if it has no identity file.
  */
 const USAGE_INDICATORS = ["cluster_id", "logs", "groups"] as const;
-/** The directory of the only log in a format 1 data directory. */
-export const FORMAT_1_LOG = "logs/default";
+/** The directory of the only log in format 1, the oldest on-disk format. */
+export const FORMAT_1_LOG_DIRECTORY = "logs/default";
 
 /** Options for `NodeFile.open`. */
 export interface NodeFileOptions {
@@ -51,7 +51,7 @@ export class NodeFile {
   /** Whether the file existed before it was opened. */
   readonly existed: boolean;
   #identity: NodeIdentity;
-  #adopting: Promise<void> | undefined;
+  #pendingAdoption: Promise<void> | undefined;
 
   /**
    * Locks the directory and reads the file, creating it with a new node ID if
@@ -63,14 +63,14 @@ export class NodeFile {
     await makeDirectoryDurably(disk, directory);
     const lock = disk.lock(`${directory}/${LOCK_NAME}`);
     try {
-      const found = readIdentity(options);
-      const identity = found ??
+      const storedIdentity = readIdentity(options);
+      const identity = storedIdentity ??
         { nodeId: generateNodeId(random), clusterId: "" };
-      if (found === undefined) await writeIdentity(options, identity);
+      if (storedIdentity === undefined) await writeIdentity(options, identity);
       return new NodeFile(options, {
         lock,
         identity,
-        existed: found !== undefined,
+        existed: storedIdentity !== undefined,
       });
     } catch (error) {
       lock.release();
@@ -110,8 +110,8 @@ export class NodeFile {
     if (this.clusterId !== "" || !isClusterId(clusterId)) {
       return Promise.resolve();
     }
-    this.#adopting ??= this.#write(clusterId);
-    return this.#adopting;
+    this.#pendingAdoption ??= this.#write(clusterId);
+    return this.#pendingAdoption;
   }
 
   /**
@@ -139,10 +139,11 @@ export class NodeFile {
  * data.
  */
 function throwIfFormat1({ disk, directory }: DataDirectory): void {
-  const log = `${directory}/${FORMAT_1_LOG}/log`;
-  const isOld = disk.exists(log) &&
+  const logDirectory = `${directory}/${FORMAT_1_LOG_DIRECTORY}/log`;
+  const isFormat1 = disk.exists(logDirectory) &&
     !disk.exists(`${directory}/${NODE_FILE_NAME}`);
-  if (isOld) findSegments(disk, log);
+  // Listing the segments throws the version error.
+  if (isFormat1) findSegments(disk, logDirectory);
 }
 
 /**
@@ -167,9 +168,9 @@ export function readIdentity(
     );
   }
   const content = readContent(disk, path);
-  const found = detectOtherVersion(content.bytes, IDENTITY_MAGIC);
-  if (found !== undefined) {
-    throw unsupportedVersionError(path, { found, magic: IDENTITY_MAGIC });
+  const version = detectOtherVersion(content.bytes, IDENTITY_MAGIC);
+  if (version !== undefined) {
+    throw unsupportedVersionError(path, { version, magic: IDENTITY_MAGIC });
   }
   const decoded = decodeNodeIdentity(content);
   if (decoded.ok) return decoded.identity;

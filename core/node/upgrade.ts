@@ -1,8 +1,8 @@
 /**
- * Converts a format 1 data directory to the current format, in place or into
- * another directory, for `proglog log upgrade`. Entries keep their indexes and
- * terms, so the nodes of a cluster can be upgraded independently. The old files
- * are never modified.
+ * Converts a data directory in format 1, the oldest on-disk format, to the
+ * current format, in place or into another directory, for `proglog log
+ * upgrade`. Entries keep their indexes and terms, so the nodes of a cluster can
+ * be upgraded independently. The old files are never modified.
  *
  * Writing the file `node`, which happens last, commits the upgrade. Until then,
  * a marker file identifies the new files as incomplete, and the next attempt
@@ -33,7 +33,7 @@ import { verifyLogFiles } from "../log/verify.ts";
 import { formatMiB } from "../units.ts";
 import { GROUP_ZERO } from "./group_set.ts";
 import {
-  FORMAT_1_LOG,
+  FORMAT_1_LOG_DIRECTORY,
   NODE_FILE_NAME,
   readIdentity,
   writeIdentity,
@@ -41,11 +41,12 @@ import {
 import { BASE_NAME, saveState } from "../replica/stored/applied_state_file.ts";
 import { StateFile, type StoredState } from "../replica/stored/state_file.ts";
 
-const MARKER = "upgrade_unfinished";
+/** The name of the file that marks an upgrade as unfinished. */
+const UNFINISHED_MARKER_NAME = "upgrade_unfinished";
 /** The approximate size of the entries that are written per sync. */
 const BATCH_BYTES = 1024 * 1024;
 /** Files whose format is unchanged and that are copied as they are. */
-const KEPT_FILES = ["gossip_keyring.json"];
+const UNCHANGED_FILES = ["gossip_keyring.json"];
 
 /** Options for `upgradeData`. */
 export interface UpgradeOptions {
@@ -58,12 +59,16 @@ export interface UpgradeOptions {
   /** Called once with the total size of the old segments. */
   readonly onBegin: (sizeBytes: number) => void;
   /** Called after each batch is copied, to report progress. */
-  readonly onRead: (read: { sizeBytes: number; recordCount: number }) => void;
+  readonly onProgress: (
+    progress: { sizeBytes: number; recordCount: number },
+  ) => void;
 }
 
 /** The outcome of an upgrade and the amount of data copied. */
 export interface UpgradeResult {
-  /** "done_before" if the directory had already been upgraded. */
+  /**
+   * The outcome is "done_before" if the directory had already been upgraded.
+   */
   readonly outcome: "upgraded" | "done_before";
   readonly entryCount: number;
   readonly recordCount: number;
@@ -84,19 +89,22 @@ export async function upgradeData(
     await removeMarker(disk, to);
     return { outcome: "done_before", entryCount: 0, recordCount: 0 };
   }
-  const old = `${from}/${FORMAT_1_LOG}`;
-  if (!disk.exists(`${old}/log`)) {
+  const oldDirectory = `${from}/${FORMAT_1_LOG_DIRECTORY}`;
+  if (!disk.exists(`${oldDirectory}/log`)) {
     throw new ProglogError(
       "not_found",
-      `Cannot find data of an older proglog in ${from}: ${FORMAT_1_LOG} does not exist`,
+      `Cannot find data of an older proglog in ${from}: ${FORMAT_1_LOG_DIRECTORY} does not exist`,
     );
   }
   await makeDirectoryDurably(disk, to);
-  const locks = [`${to}/${LOCK_FILE_NAME}`, `${old}/log/${LOCK_FILE_NAME}`]
+  const locks = [
+    `${to}/${LOCK_FILE_NAME}`,
+    `${oldDirectory}/log/${LOCK_FILE_NAME}`,
+  ]
     .filter((path, n) => n === 0 || disk.exists(path))
     .map((path) => disk.lock(path));
   try {
-    return await upgradeLocked(options, old);
+    return await upgradeLocked(options, oldDirectory);
   } finally {
     for (const lock of locks) lock.release();
   }
@@ -111,11 +119,11 @@ function isUpgraded({ disk, from, to }: UpgradeOptions): boolean {
     ? readIdentity({ disk, directory: to })
     : undefined;
   if (identity !== undefined) {
-    const old = StateFile.read(disk, `${from}/${FORMAT_1_LOG}`);
-    if (from === to || old?.nodeId === identity.nodeId) return true;
+    const oldState = StateFile.read(disk, `${from}/${FORMAT_1_LOG_DIRECTORY}`);
+    if (from === to || oldState?.nodeId === identity.nodeId) return true;
   }
   const canOverwrite = !disk.exists(`${to}/groups`) ||
-    disk.exists(`${to}/${MARKER}`);
+    disk.exists(`${to}/${UNFINISHED_MARKER_NAME}`);
   if (identity === undefined && canOverwrite) return false;
   throw new ProglogError(
     "already_exists",
@@ -126,21 +134,25 @@ function isUpgraded({ disk, from, to }: UpgradeOptions): boolean {
 
 async function upgradeLocked(
   options: UpgradeOptions,
-  old: string,
+  oldDirectory: string,
 ): Promise<UpgradeResult> {
   const { disk, from, to } = options;
-  await replaceFileDurably(disk, `${to}/${MARKER}`, new Uint8Array(0));
+  await replaceFileDurably(
+    disk,
+    `${to}/${UNFINISHED_MARKER_NAME}`,
+    new Uint8Array(0),
+  );
   removeNewFiles(disk, to);
   try {
-    const stored = readOldState(disk, old);
-    const counts = await writeGroup(options, { old, stored });
-    for (const name of KEPT_FILES) {
+    const raftState = readOldState(disk, oldDirectory);
+    const counts = await writeGroup(options, { oldDirectory, raftState });
+    for (const name of UNCHANGED_FILES) {
       if (from === to || !disk.exists(`${from}/${name}`)) continue;
       const bytes = readFile(disk, `${from}/${name}`);
       await replaceFileDurably(disk, `${to}/${name}`, bytes);
     }
     const clusterId = readOldClusterId(disk, from);
-    const identity = { nodeId: stored.nodeId, clusterId };
+    const identity = { nodeId: raftState.nodeId, clusterId };
     await writeIdentity({ disk, directory: to }, identity);
     await removeMarker(disk, to);
     return { outcome: "upgraded", ...counts };
@@ -153,7 +165,9 @@ async function upgradeLocked(
 }
 
 async function removeMarker(disk: Disk, to: string): Promise<void> {
-  if (disk.exists(`${to}/${MARKER}`)) disk.remove(`${to}/${MARKER}`);
+  if (disk.exists(`${to}/${UNFINISHED_MARKER_NAME}`)) {
+    disk.remove(`${to}/${UNFINISHED_MARKER_NAME}`);
+  }
   await disk.syncDirectory(to);
 }
 
@@ -171,27 +185,35 @@ function groupDirectory(directory: string): string {
   return `${directory}/groups/${GROUP_ZERO}`;
 }
 
-function readOldState(disk: Disk, old: string): StoredState {
-  const stored = StateFile.read(disk, old);
-  if (stored !== undefined) return stored;
+function readOldState(disk: Disk, oldDirectory: string): StoredState {
+  const raftState = StateFile.read(disk, oldDirectory);
+  if (raftState !== undefined) return raftState;
   throw corruptError(
-    `${old}/state`,
+    `${oldDirectory}/state`,
     0,
     "the file with its term and vote is missing",
   );
 }
 
+/** Writes the converted log, snapshot and Raft state, and verifies the log. */
 async function writeGroup(
   options: UpgradeOptions,
-  { old, stored }: { readonly old: string; readonly stored: StoredState },
+  { oldDirectory, raftState }: {
+    readonly oldDirectory: string;
+    readonly raftState: StoredState;
+  },
 ): Promise<Pick<UpgradeResult, "entryCount" | "recordCount">> {
   const { disk, random, to } = options;
   const group = groupDirectory(to);
-  const basePath = `${old}/${BASE_NAME}`;
+  const basePath = `${oldDirectory}/${BASE_NAME}`;
   const base = disk.exists(basePath)
     ? decodeStateV1(readFile(disk, basePath), basePath)
     : undefined;
-  const source = new OldLog(disk, `${old}/log`, stored.commitHint);
+  const source = new Format1Log(
+    disk,
+    `${oldDirectory}/log`,
+    raftState.commitHint,
+  );
   checkFreeSpace(options, source.sizeBytes);
   options.onBegin(source.sizeBytes);
   const directory = `${group}/log`;
@@ -216,7 +238,7 @@ async function writeGroup(
   if (base !== undefined) {
     await saveState(disk, { directory: group, name: BASE_NAME }, base);
   }
-  await writeState(disk, group, stored);
+  await writeState(disk, group, raftState);
   return counts;
 }
 
@@ -236,28 +258,28 @@ function checkFreeSpace(
 }
 
 async function copyEntries(
-  { onRead }: Pick<UpgradeOptions, "onRead">,
+  { onProgress }: Pick<UpgradeOptions, "onProgress">,
   log: Log,
   entries: Iterable<NewEntry>,
 ): Promise<Pick<UpgradeResult, "entryCount" | "recordCount">> {
   const counts = { entryCount: 0, recordCount: 0 };
   let batch: NewEntry[] = [];
   let [sizeBytes, recordCount] = [0, 0];
-  const write = async () => {
+  const flushBatch = async () => {
     log.append(...batch);
     await log.sync();
     counts.entryCount += batch.length;
     counts.recordCount += recordCount;
-    onRead({ sizeBytes, recordCount });
+    onProgress({ sizeBytes, recordCount });
     [batch, sizeBytes, recordCount] = [[], 0, 0];
   };
   for (const entry of entries) {
     batch.push(entry);
     sizeBytes += entryLengthBytes(entry);
     recordCount += entry.recordCount ?? 0;
-    if (sizeBytes >= BATCH_BYTES) await write();
+    if (sizeBytes >= BATCH_BYTES) await flushBatch();
   }
-  if (batch.length > 0) await write();
+  if (batch.length > 0) await flushBatch();
   return counts;
 }
 
@@ -278,13 +300,14 @@ async function writeState(
 }
 
 /**
- * Reads a format 1 log with that version's recovery rules, without modifying
- * it.
+ * A read-only view of a format 1 log that applies that version's crash recovery
+ * rules.
  */
-class OldLog {
+class Format1Log {
   readonly #disk: Disk;
   readonly #directory: string;
   readonly #paths: readonly string[];
+  /** The total size of the segment files. */
   readonly sizeBytes: number;
   /** The highest index known to be durable. The log must reach it. */
   #durableIndex: number;
@@ -293,7 +316,7 @@ class OldLog {
     this.#disk = disk;
     this.#directory = directory;
     this.#paths = listLogFiles(disk, directory).segments
-      .map((first) => logFilePath(directory, "segment", first));
+      .map((firstIndex) => logFilePath(directory, "segment", firstIndex));
     this.sizeBytes = this.#paths
       .reduce((sum, path) => sum + fileSize(disk, path), 0);
     this.#durableIndex = Math.max(
@@ -303,15 +326,15 @@ class OldLog {
   }
 
   /**
-   * Yields the entries after `start`, ignoring a torn tail. `isReset` means
-   * that the log was being reset to `start`; if a crash interrupted that, the
-   * old entries are skipped.
+   * Yields the entries after `start`, ignoring an incomplete last write.
+   * `isReset` means that the log was being replaced by an empty one that begins
+   * after `start`. If a crash interrupted that, the old entries are skipped.
    */
   *entriesAfter(
     start: LogPoint,
     { isReset }: { readonly isReset: boolean },
   ): Generator<NewEntry> {
-    let last: LogPoint | undefined;
+    let lastEntry: LogPoint | undefined;
     for (const [n, path] of this.#paths.entries()) {
       const bytes = readFile(this.#disk, path);
       const isLast = n === this.#paths.length - 1;
@@ -323,7 +346,7 @@ class OldLog {
       }
       const { index } = segment.start;
       if (isReset && n === 0 && index < start.index) return;
-      if (index !== (last?.index ?? Math.min(index, start.index))) {
+      if (index !== (lastEntry?.index ?? Math.min(index, start.index))) {
         throw corruptError(
           path,
           0,
@@ -331,34 +354,34 @@ class OldLog {
         );
       }
       this.#durableIndex = Math.max(this.#durableIndex, segment.durableIndex);
-      last = segment.start;
+      lastEntry = segment.start;
       let step = segment.entries.next();
       for (; !step.done; step = segment.entries.next()) {
-        last = step.value;
-        if (last.index > start.index) yield step.value;
+        lastEntry = step.value;
+        if (lastEntry.index > start.index) yield step.value;
       }
       const position = step.value;
       if (position === undefined) continue;
       if (isLast && !hasEntryAfter(bytes, position)) break;
       throw corruptError(path, position, "an entry is damaged");
     }
-    const end = last?.index ?? 0;
-    if (end >= Math.max(start.index, this.#durableIndex)) return;
+    const lastIndex = lastEntry?.index ?? 0;
+    if (lastIndex >= Math.max(start.index, this.#durableIndex)) return;
     throw corruptError(
       this.#directory,
       0,
-      `the log ends at index ${end}, but index ${this.#durableIndex} had been durable`,
+      `the log ends at index ${lastIndex}, but index ${this.#durableIndex} had been durable`,
     );
   }
 }
 
 /** Throws `invalid_argument` if a segment has a format version other than 1. */
 function throwIfOtherVersion(bytes: Uint8Array, path: string): void {
-  const found = detectOtherVersion(bytes, FORMAT_1_SEGMENT_MAGIC);
-  if (found === undefined) return;
+  const version = detectOtherVersion(bytes, FORMAT_1_SEGMENT_MAGIC);
+  if (version === undefined) return;
   throw new ProglogError(
     "invalid_argument",
-    `Cannot upgrade ${path}: it has the unreleased format ${found}; only format 1 can be upgraded`,
+    `Cannot upgrade ${path}: it has the unreleased format ${version}; only format 1 can be upgraded`,
     { details: { kind: "upgrade" } },
   );
 }
@@ -390,10 +413,10 @@ function readOldClusterId(disk: Disk, from: string): string {
   const path = `${from}/cluster_id`;
   if (!disk.exists(path)) return "";
   const text = new TextDecoder().decode(readFile(disk, path));
-  const [, checked = "", id = text.trim(), sum] =
+  const [, checksummedText = "", id = text.trim(), checksum] =
     /^(proglog-cluster-id 2 (\S+) )([0-9a-f]{8})\n$/.exec(text) ?? [];
-  const isIntact = sum === undefined ||
-    crc32(new TextEncoder().encode(checked)) === parseInt(sum, 16);
+  const isIntact = checksum === undefined ||
+    crc32(new TextEncoder().encode(checksummedText)) === parseInt(checksum, 16);
   if (isIntact && isClusterId(id)) return id;
   throw corruptError(path, 0, "it is damaged");
 }

@@ -6,7 +6,7 @@
  * leader after the read began. All waiting reads share one round, and no clock
  * is trusted. A follower forwards its reads to the leader.
  */
-import { broken } from "../assert.ts";
+import { failAssertion } from "../assert.ts";
 import type { LogIndex } from "../ids.ts";
 import { reachedByMajority } from "./quorum.ts";
 import type { NodeId } from "./configuration.ts";
@@ -29,7 +29,7 @@ export function commitTo(state: RaftState, index: LogIndex): void {
   if (index <= state.commitIndex) return;
   const { lastIndex } = state.entries;
   if (index > lastIndex) {
-    broken(`Cannot commit ${index}: the log ends at ${lastIndex}`);
+    failAssertion(`Cannot commit ${index}: the log ends at ${lastIndex}`);
   }
   const before = state.commitIndex;
   state.commitIndex = index;

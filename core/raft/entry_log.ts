@@ -14,7 +14,7 @@ import {
   type Term,
   term,
 } from "../ids.ts";
-import { assert, broken } from "../assert.ts";
+import { assert, failAssertion } from "../assert.ts";
 import type { LogView } from "./log_view.ts";
 import type { HardState, Persist, PersistEntry, Reset } from "./ready.ts";
 
@@ -129,7 +129,7 @@ export class EntryLog {
     const { index, term } = entry;
     const lastTerm = this.#terms.at(-1)?.term ?? this.lastTerm;
     if (index !== this.#lastIndex + 1 || term < lastTerm) {
-      broken(
+      failAssertion(
         `Cannot append entry ${index} of term ${term} after ${this.#lastIndex} of term ${lastTerm}`,
       );
     }
@@ -220,7 +220,9 @@ export class EntryLog {
     }
     while (last < to) {
       const next = this.#tail[last - written];
-      if (next === undefined) broken(`Entry ${last + 1} is not in the log`);
+      if (next === undefined) {
+        failAssertion(`Entry ${last + 1} is not in the log`);
+      }
       const nextSizeBytes = entrySize(next);
       if (sizeBytes > 0 && sizeBytes + nextSizeBytes > range.bytesMax) break;
       sizeBytes += nextSizeBytes;

@@ -40,14 +40,14 @@ const RESUME_BYTES_MAX = MIB;
  * The backoff for resuming writes that fail although the file system reports
  * free space.
  */
-const BACKOFF: Backoff = { firstMs: 250, maxMs: 16_000, jitterFraction: 0 };
+const BACKOFF: Backoff = { initialMs: 250, maxMs: 16_000, jitterFraction: 0 };
 /** The backoff restarts unless the disk fills up again within this time. */
 const BACKOFF_RESET_MS = 60_000;
 
-const NO_RESERVE: Omit<Reserve, "repay"> = {
+const NO_RESERVE: Omit<Reserve, "reclaim"> = {
   bytesMax: 0,
   sizeBytes: 0,
-  borrowedBytes: 0,
+  releasedBytes: 0,
   release: () => false,
   resize: () => false,
 };
@@ -81,7 +81,7 @@ export interface DiskSpaceParts {
 /** Manages the disk-full state and the reserve of one replica. */
 export class DiskSpace {
   readonly #parts: DiskSpaceParts;
-  readonly #reserve: Omit<Reserve, "repay">;
+  readonly #reserve: Omit<Reserve, "reclaim">;
   #fullError: ProglogError | undefined;
   #cancelCheck: (() => void) | undefined;
   #isStopped = false;
@@ -205,7 +205,7 @@ export class DiskSpace {
   }
 
   #mayResume(): boolean {
-    const { bytesMax, borrowedBytes } = this.#reserve;
+    const { bytesMax, releasedBytes } = this.#reserve;
     const resumeBytes = bytesMax === 0
       ? RESUME_BYTES_MAX
       : Math.min(RESUME_BYTES_MAX, bytesMax / 4);
@@ -214,7 +214,7 @@ export class DiskSpace {
       return false;
     }
     const nowMs = this.#parts.options.clock.monotonicMs();
-    return borrowedBytes === 0 &&
+    return releasedBytes === 0 &&
       (this.#isConfirmed || nowMs >= this.#resumeAtMs);
   }
 
@@ -245,8 +245,8 @@ export class DiskSpace {
   }
 
   get #shareBytes(): number {
-    const { sizeBytes, borrowedBytes } = this.#reserve;
-    return Math.floor((sizeBytes + borrowedBytes) / SHARE_COUNT);
+    const { sizeBytes, releasedBytes } = this.#reserve;
+    return Math.floor((sizeBytes + releasedBytes) / SHARE_COUNT);
   }
 
   get #freeBytes(): number {

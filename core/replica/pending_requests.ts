@@ -2,7 +2,7 @@
  * Groups the requests that are pending on a replica: queued proposals,
  * uncommitted entries and consistent reads.
  */
-import { outcomeUnknown, type ProglogError } from "../errors.ts";
+import { type ProglogError, unknownOutcomeError } from "../errors.ts";
 import { getElectionTimeoutMs } from "./election_timeout.ts";
 import { ReadBarriers } from "./loop/read_barriers.ts";
 import type { NodeMemory } from "./node_memory.ts";
@@ -45,7 +45,7 @@ export class PendingRequests {
    */
   rejectAll(reason: ProglogError, explanation: string): void {
     this.proposals.rejectAll(reason);
-    this.#parts.pendingEntries.failWaiters(outcomeUnknown(explanation));
+    this.#parts.pendingEntries.failWaiters(unknownOutcomeError(explanation));
     this.barriers.rejectAll(reason);
   }
 

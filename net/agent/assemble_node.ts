@@ -66,7 +66,7 @@ export function assembleNode<Rpc extends RpcServerPart>(
     network: createRaftNetwork({
       ...host,
       links: () => cluster.links,
-      onDropped: (to) => groups.set.lost(to, "unreachable"),
+      onDropped: (to) => groups.set.reportPeerLost(to, "unreachable"),
       onLost: () => host.events.countLostHeartbeat(),
     }),
     members: () => gossip.members(),
@@ -97,7 +97,7 @@ export function assembleNode<Rpc extends RpcServerPart>(
   const rpc = environment.openRpc({ identity, groups, cluster, gossip });
   const leadership = leadershipTransferPart({
     host,
-    replicas: () => groups.set.all,
+    replicas: () => groups.set.replicas,
     members: () => gossip.members(),
   });
   const all = [

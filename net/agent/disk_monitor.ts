@@ -17,7 +17,7 @@ import type { Histogram } from "../../core/histogram.ts";
 import type { MemberView } from "../../core/swim/serf/events.ts";
 import type { Tags } from "../../core/swim/wire/tags.ts";
 import { formatMiB } from "../../core/units.ts";
-import { toWholeSecond } from "../../core/whole_second.ts";
+import { alignDelayToSecond } from "../../core/whole_second.ts";
 import { tryGetStorage } from "../os/storage.ts";
 import type { Replica } from "../../core/replica/replica.ts";
 import { LOG_MESSAGES } from "../telemetry/log_messages.ts";
@@ -143,7 +143,7 @@ export class DiskMonitor implements Part {
   #check(): void {
     const { host, replica } = this.#options;
     this.#cancel = host.scheduler.after(
-      toWholeSecond(host.clock.wallMs(), INTERVAL_MS),
+      alignDelayToSecond(host.clock.wallMs(), INTERVAL_MS),
       () => this.#check(),
     );
     const current = replica();

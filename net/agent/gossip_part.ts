@@ -18,7 +18,7 @@ import type {
   KeyReport,
 } from "../../core/swim/wire/serf_keys.ts";
 import type { Tags } from "../../core/swim/wire/tags.ts";
-import { toWholeSecond } from "../../core/whole_second.ts";
+import { alignDelayToSecond } from "../../core/whole_second.ts";
 import { type GossipEnvironment, GossipNode } from "../gossip/node.ts";
 import type { SeedRound } from "../gossip/join.ts";
 import { type Keyring, openKeyring } from "../gossip/keyring.ts";
@@ -257,7 +257,7 @@ export class GossipPart implements Part {
   #scheduleRejoin(node: GossipNode, round: number): void {
     const { clock, scheduler } = this.#options.host;
     this.#cancelRejoin = scheduler.after(
-      toWholeSecond(clock.wallMs(), REJOIN_INTERVAL_MS),
+      alignDelayToSecond(clock.wallMs(), REJOIN_INTERVAL_MS),
       () => this.#rejoin(node, round),
     );
   }

@@ -42,7 +42,7 @@ export function nodeStatus(sources: StatusSources): NodeStatus {
       problem === undefined ? [] : [{ name, problem }]
     ),
     certificateEndsMs: sources.certificateExpiryMs ?? 0,
-    logs: [...groups.set.all].map((replica) => ({
+    logs: [...groups.set.replicas].map((replica) => ({
       name: DEFAULT_LOG,
       ...replica.stats,
       oldestRecordMs: oldestRecordMs(replica),

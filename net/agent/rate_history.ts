@@ -4,7 +4,7 @@
  */
 import type { Clock, Scheduler } from "../../core/env.ts";
 import type { Histogram } from "../../core/histogram.ts";
-import { quantile } from "../../core/quantile.ts";
+import { estimateQuantile } from "../../core/quantile.ts";
 import type {
   LogMeasures,
   RateSample,
@@ -132,6 +132,6 @@ function latencyBetween(
     count - (before.counts[index] ?? 0)
   );
   const quantileMs = (fraction: number) =>
-    (quantile({ bounds, counts: deltas }, fraction) ?? 0) * 1_000;
+    (estimateQuantile({ bounds, counts: deltas }, fraction) ?? 0) * 1_000;
   return { p50Ms: quantileMs(0.5), p99Ms: quantileMs(0.99) };
 }

@@ -12,7 +12,7 @@ import { TAG_NODE_ID } from "../../core/cluster/node_view.ts";
 import { isProglogError } from "../../core/errors.ts";
 import type { MemberView } from "../../core/swim/serf/events.ts";
 import type { Tags } from "../../core/swim/wire/tags.ts";
-import { toWholeSecond } from "../../core/whole_second.ts";
+import { alignDelayToSecond } from "../../core/whole_second.ts";
 import type { RecordGap } from "../../core/replica/missing_records.ts";
 import type { Replica } from "../../core/replica/replica.ts";
 import { LOG_MESSAGES } from "../telemetry/log_messages.ts";
@@ -143,7 +143,7 @@ export class Readiness implements Part {
     this.#cancelTimer();
     const { clock, scheduler } = this.#options.host;
     this.#cancelTimer = scheduler.after(
-      toWholeSecond(clock.wallMs(), INTERVAL_MS),
+      alignDelayToSecond(clock.wallMs(), INTERVAL_MS),
       () => this.update(),
     );
     this.#publish();

@@ -26,7 +26,7 @@ import {
 } from "../transport/connector.ts";
 import { TrustedConnections } from "../transport/trusted_connections.ts";
 import { formatEndpoint } from "../../core/address.ts";
-import { atWholeSeconds } from "../../core/whole_second.ts";
+import { createSecondAlignedScheduler } from "../../core/whole_second.ts";
 import type { AgentOptions } from "./agent_config.ts";
 import { AclGuard, type Guard, openGuard } from "../service/guard.ts";
 import type { Host } from "./host.ts";
@@ -140,7 +140,7 @@ export class SecurityPart implements Part {
     this.#tokens = tokens;
     this.#watches.push(tokens.watch({
       path,
-      scheduler: atWholeSeconds(this.#host),
+      scheduler: createSecondAlignedScheduler(this.#host),
       report: (change) => this.#logTokenChange(path, change),
     }));
   }
@@ -243,7 +243,7 @@ export class SecurityPart implements Part {
       files,
       use,
       clock,
-      scheduler: atWholeSeconds(this.#host),
+      scheduler: createSecondAlignedScheduler(this.#host),
       onChange: (material) => {
         listener(material);
         this.#recordExpiry(files, { use, material });
@@ -272,7 +272,7 @@ export class SecurityPart implements Part {
     this.#watches.push(watchAcl({
       files: security.acl,
       authorizer,
-      scheduler: atWholeSeconds(this.#host),
+      scheduler: createSecondAlignedScheduler(this.#host),
       report: (result) => {
         if (!result.ok) {
           logger.error("kept the old policy because the new one is invalid", {

@@ -6,7 +6,7 @@
 import type { Scheduler } from "../../core/env.ts";
 import { timerSlackMs } from "../../core/coalescing_scheduler.ts";
 import { Histogram } from "../../core/histogram.ts";
-import { toWholeSecond } from "../../core/whole_second.ts";
+import { alignDelayToSecond } from "../../core/whole_second.ts";
 import type { Replica } from "../../core/replica/replica.ts";
 import { LOG_MESSAGES } from "../telemetry/log_messages.ts";
 import type { Host } from "./host.ts";
@@ -59,7 +59,7 @@ export class StallMonitor implements Part {
 
   #measure(): void {
     const { clock, scheduler, logger } = this.#host;
-    const delayMs = toWholeSecond(clock.wallMs(), INTERVAL_MS);
+    const delayMs = alignDelayToSecond(clock.wallMs(), INTERVAL_MS);
     const dueMs = clock.monotonicMs() + delayMs + timerSlackMs(delayMs);
     this.#cancel = scheduler.after(delayMs, () => {
       const nowMs = clock.monotonicMs();

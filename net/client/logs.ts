@@ -8,7 +8,7 @@ import {
   limit,
   mapOf,
   optional,
-  type OptionsRule,
+  type OptionsPolicy,
   text,
 } from "../../core/arguments.ts";
 import { isProglogError } from "../../core/errors.ts";
@@ -239,7 +239,7 @@ export class Logs {
   }
 }
 
-function checkChanges(changes: LogChanges, rule: OptionsRule) {
+function checkChanges(changes: LogChanges, rule: OptionsPolicy) {
   return readOptions(changes, CHANGES_CHECKS, {
     ...rule,
     name: "changes",

@@ -14,7 +14,7 @@ import type { Random, Scheduler } from "../../core/env.ts";
 import type { Resolver } from "./types.ts";
 
 const BACKOFF: Backoff = {
-  firstMs: 1_000,
+  initialMs: 1_000,
   maxMs: 30_000,
   jitterFraction: 0.25,
 };

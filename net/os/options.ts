@@ -6,7 +6,7 @@
 import {
   type CheckedOptions,
   type OptionChecks,
-  type OptionsRule,
+  type OptionsPolicy,
   parseOptions,
 } from "../../core/arguments.ts";
 
@@ -24,7 +24,7 @@ let warningHandler: ((message: string) => void) | undefined;
 export function readOptions<C extends OptionChecks>(
   value: unknown,
   checks: C,
-  rule: OptionsRule<keyof C & string>,
+  rule: OptionsPolicy<keyof C & string>,
 ): CheckedOptions<C> {
   return parseOptions(value, checks, { ...rule, warn: warnOnce });
 }

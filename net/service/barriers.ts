@@ -10,7 +10,7 @@ import {
   withOutcome,
 } from "../../core/errors.ts";
 import { DEFAULT_LOG } from "../../core/names.ts";
-import { nearest } from "../../core/nearest.ts";
+import { findClosestMatch } from "../../core/closest_match.ts";
 import type { Call, Caller, Consistency } from "./types.ts";
 import type { Guard } from "./guard.ts";
 import type { ServedLog } from "./replica.ts";
@@ -127,7 +127,7 @@ export function noSuchLogError(
     if (known.length <= COMPARED_CHARS_MAX) compared.push(known);
     if (++seen === COMPARED_NAMES_MAX) break;
   }
-  const near = nearest(name, compared);
+  const near = findClosestMatch(name, compared);
   const hint = near !== undefined && isVisible(guard, near, caller)
     ? `: did you mean "${near}"?`
     : "";

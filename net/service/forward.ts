@@ -7,7 +7,7 @@
  */
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import type { Repeatable } from "../../core/outcomes.ts";
-import { type Trace, tracedStep } from "../../core/trace.ts";
+import { type Trace, withChildSpan } from "../../core/trace.ts";
 import type { ApiMethod } from "../rpc/types.ts";
 import type {
   ForwardedCall,
@@ -99,7 +99,7 @@ export class Forwarder {
       try {
         if (leader?.kind === "local") {
           if (call.trace === undefined) return await task.execute();
-          return await tracedStep(call.trace, "execute", task.execute);
+          return await withChildSpan(call.trace, "execute", task.execute);
         }
         retries ??= this.startRetries(call);
         if (leader !== undefined) {

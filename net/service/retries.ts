@@ -7,18 +7,18 @@ import {
   withOutcome,
 } from "../../core/errors.ts";
 import {
-  errorForCaller,
   isRetriable,
   isSafeToRepeat,
-  leaderConnectionLost,
+  leaderConnectionLostError,
   type Repeatable,
+  toCallerError,
 } from "../../core/outcomes.ts";
 import type { Call } from "./types.ts";
 
 /** The timeout for callers without a deadline. It starts after a first local attempt. */
 const TIMEOUT_DEFAULT_MS = 10_000;
 /** An election takes a few hundred milliseconds, and checking for its result is cheap. */
-const BACKOFF: Backoff = { firstMs: 5, maxMs: 50, jitterFraction: 0.5 };
+const BACKOFF: Backoff = { initialMs: 5, maxMs: 50, jitterFraction: 0.5 };
 /**
  * How long a request waits for a leader: two election timeouts. After that, other
  * nodes may know a leader that this one cannot reach, and the caller can try them.
@@ -71,7 +71,7 @@ export class Retries {
       throw this.#mayBeApplied ? withOutcome(error, "unknown") : error;
     }
     if (!isSafeToRepeat(error, isRepeatable)) {
-      throw errorForCaller(leaderConnectionLost(error), isRepeatable);
+      throw toCallerError(leaderConnectionLostError(error), isRepeatable);
     }
     await this.#backOff(error);
   }
@@ -102,6 +102,6 @@ export class Retries {
   }
 
   #finalError(error: ProglogError): ProglogError {
-    return this.#mayBeApplied ? leaderConnectionLost(error) : error;
+    return this.#mayBeApplied ? leaderConnectionLostError(error) : error;
   }
 }

@@ -67,7 +67,7 @@ Deno.test("milliseconds() rejects negative, non-finite, unsafe and non-numeric v
 
 const CHECKS = { log: optional(text), start: optional(oneOf(["a", "b"])) };
 
-Deno.test("optionsOf() rejects a wrong value and an argument that is not an object", () => {
+Deno.test("parseOptions() rejects a wrong value and an argument that is not an object", () => {
   const rule = { call: "read()", warn: assert.fail };
   assertInvalid(
     (value) => parseOptions(value, CHECKS, rule),
@@ -80,7 +80,7 @@ Deno.test("optionsOf() rejects a wrong value and an argument that is not an obje
   );
 });
 
-Deno.test("optionsOf() treats null and undefined as absent", () => {
+Deno.test("parseOptions() treats null and undefined as absent", () => {
   const rule = { call: "read()", warn: assert.fail };
   for (const value of [null, undefined, { log: null, more: undefined }]) {
     assert.deepEqual(parseOptions(value, CHECKS, rule), {
@@ -90,7 +90,7 @@ Deno.test("optionsOf() treats null and undefined as absent", () => {
   }
 });
 
-Deno.test("optionsOf() warns about unknown options, and about typos in data objects", () => {
+Deno.test("parseOptions() warns about unknown options, and about typos in data objects", () => {
   const warningsFor = (value: object, rule = {}) => {
     const warnings: string[] = [];
     const warn = (message: string) => warnings.push(message);
@@ -105,7 +105,7 @@ Deno.test("optionsOf() warns about unknown options, and about typos in data obje
   ]);
 });
 
-Deno.test("optionsOf() rejects a typo of a critical option unless that option is set", () => {
+Deno.test("parseOptions() rejects a typo of a critical option unless that option is set", () => {
   const rule = { call: "read()", critical: ["log"], warn: () => undefined };
   for (const name of ["lgo", "olg", "Log", "logs", "lg", "lof", "_log"]) {
     assert.throws(() => parseOptions({ [name]: "a" }, CHECKS, rule), {
@@ -122,7 +122,7 @@ Deno.test("optionsOf() rejects a typo of a critical option unless that option is
   }
 });
 
-Deno.test("bytesOf() converts strings, buffers and views, and nothing else", () => {
+Deno.test("tryToBytes() converts strings, buffers and views, and nothing else", () => {
   const data = Uint8Array.of(9, 1, 2, 9);
   const shared = new SharedArrayBuffer(2);
   new Uint8Array(shared).set([1, 2]);

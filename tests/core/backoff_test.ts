@@ -7,7 +7,7 @@ const RANDOM_MIN = { nextU32: () => 0 };
 const RANDOM_MAX = { nextU32: () => 2 ** 32 - 1 };
 
 Deno.test("backoffMs() doubles up to its limit", () => {
-  const backoff = { firstMs: 20, maxMs: 100, jitterFraction: 0 };
+  const backoff = { initialMs: 20, maxMs: 100, jitterFraction: 0 };
   const waits = [0, 1, 2, 3, 2_000].map((n) =>
     backoffMs(n, RANDOM_MIN, backoff)
   );
@@ -16,7 +16,7 @@ Deno.test("backoffMs() doubles up to its limit", () => {
 
 for (const jitterFraction of [0.25, 0.5, 1]) {
   Deno.test(`backoffMs() randomizes ${jitterFraction} of the delay`, () => {
-    const backoff = { firstMs: 100, maxMs: 100, jitterFraction };
+    const backoff = { initialMs: 100, maxMs: 100, jitterFraction };
     assert.equal(backoffMs(0, RANDOM_MIN, backoff), 100 * (1 - jitterFraction));
     assert.equal(Math.round(backoffMs(0, RANDOM_MAX, backoff)), 100);
   });

@@ -1,4 +1,6 @@
-/** Tests how the reserve file grows and shrinks on a disk of limited capacity. */
+/**
+ * Tests how the reserve file grows and shrinks on a disk of limited capacity.
+ */
 
 import assert from "node:assert/strict";
 import { Reserve } from "../../core/reserve.ts";
@@ -12,7 +14,7 @@ function setUp(capacityBytes: number) {
   return { disk, reserve, resize };
 }
 
-Deno.test("Reserve.resize() follows the wanted size, up to the maximum", () => {
+Deno.test("Reserve.resize() follows the target size, up to the maximum", () => {
   const { disk, resize } = setUp(10_000);
   for (const [wanted, size] of [[400, 400], [5_000, 1_000], [300, 300]]) {
     resize(wanted);
@@ -32,16 +34,16 @@ Deno.test("Reserve.release() keeps at least keptBytes", () => {
   disk.setFreeBytes(0);
   assert.equal(reserve.release(900, { keptBytes: 400 }), true);
   assert.equal(reserve.release(1, { keptBytes: 400 }), false);
-  assert.deepEqual([reserve.borrowedBytes, disk.freeBytes("/")], [600, 600]);
+  assert.deepEqual([reserve.releasedBytes, disk.freeBytes("/")], [600, 600]);
 });
 
-Deno.test("Reserve.resize() reclaims borrowed space even if that fills the disk", () => {
+Deno.test("Reserve.resize() reclaims released space even if that fills the disk", () => {
   const { disk, reserve, resize } = setUp(10_000);
   resize(1_000);
   reserve.release(600);
   disk.setFreeBytes(250);
   resize(1_000);
-  assert.deepEqual([reserve.borrowedBytes, disk.freeBytes("/")], [350, 0]);
+  assert.deepEqual([reserve.releasedBytes, disk.freeBytes("/")], [350, 0]);
 });
 
 Deno.test("Reserve.release() removes the file if a full disk cannot truncate it", () => {
@@ -51,11 +53,11 @@ Deno.test("Reserve.release() removes the file if a full disk cannot truncate it"
   disk.setFreeBytes(0);
   assert.equal(reserve.release(100), true);
   assert.equal(disk.freeBytes("/"), 1_000);
-  reserve.repay();
-  assert.deepEqual([reserve.sizeBytes, reserve.borrowedBytes], [1_000, 0]);
+  reserve.reclaim();
+  assert.deepEqual([reserve.sizeBytes, reserve.releasedBytes], [1_000, 0]);
 });
 
-Deno.test("Reserve.repay() restores a removed file that is larger than one step", () => {
+Deno.test("Reserve.reclaim() restores a removed file that is larger than one step", () => {
   const bytesMax = 20 * 1024 * 1024;
   const disk = new MemoryDisk();
   disk.capacityBytes = 4 * bytesMax;
@@ -64,8 +66,8 @@ Deno.test("Reserve.repay() restores a removed file that is larger than one step"
   disk.copiesOnWrite = true;
   disk.setFreeBytes(0);
   reserve.release(100);
-  reserve.repay();
-  assert.deepEqual([reserve.borrowedBytes, disk.freeBytes("/")], [0, 0]);
+  reserve.reclaim();
+  assert.deepEqual([reserve.releasedBytes, disk.freeBytes("/")], [0, 0]);
 });
 
 Deno.test("Reserve.resize() recreates a file that was removed", () => {

@@ -20,7 +20,7 @@ Deno.test("formatMiB() uses binary units", () => {
   assert.equal(formatMiB(1_572_864), "1.5 MiB");
 });
 
-Deno.test("formatDuration() switches to a unit once there are two of it", () => {
+Deno.test("formatDuration() uses the largest unit whose value is at least 2", () => {
   const rows: [ms: number, text: string][] = [
     [119_999, "119 s"],
     [120_000, "2 min"],

@@ -1,13 +1,13 @@
 /** Tests the alignment of periodic work to whole seconds. */
 import assert from "node:assert/strict";
-import { toWholeSecond } from "../../core/whole_second.ts";
+import { alignDelayToSecond } from "../../core/whole_second.ts";
 
-Deno.test("toWholeSecond() aligns periodic timers that started at different times", () => {
+Deno.test("alignDelayToSecond() aligns periodic timers that started at different times", () => {
   const momentsFrom = (startMs: number): number[] => {
     const moments: number[] = [];
     let nowMs = startMs;
     for (let n = 0; n < 4; n++) {
-      nowMs += toWholeSecond(nowMs, 1_000);
+      nowMs += alignDelayToSecond(nowMs, 1_000);
       moments.push(nowMs);
       nowMs += 3; // Timers fire slightly late.
     }

@@ -26,7 +26,7 @@ export type ExpectedRecord = readonly [
 ];
 
 /** The logs and cursors of a cluster. */
-export interface Contents {
+export interface ClusterContents {
   readonly logs: Readonly<
     Record<string, { readonly records: readonly ExpectedRecord[] }>
   >;
@@ -35,15 +35,16 @@ export interface Contents {
 }
 
 /** One test case of an archive. */
-export interface Expected extends Contents {
+export interface ArchiveCase extends ClusterContents {
   /** The node names, which are also the names of their data directories. */
   readonly nodes: readonly string[];
   /** A backup file to restore instead of opening data directories. */
   readonly backup?: string;
+  /** Producer requests to resend. The name is a key in `expected.json`. */
   readonly repeated: readonly ProducerRequest[];
   /**
    * Whether to delete the checkpoints first, so that the nodes replay their
-   * logs from the base.
+   * logs from the beginning.
    */
   readonly withoutCheckpoint?: boolean;
   /**
@@ -51,7 +52,10 @@ export interface Expected extends Contents {
    * streams.ts.
    */
   readonly hasQueuesAndStreams?: boolean;
-  /** The cluster that the position files in `follow/` belong to; see followed_files.ts. */
+  /**
+   * The cluster ID recorded in the position files of `produce --follow`, if the
+   * archive has any.
+   */
   readonly followedClusterId?: string;
 }
 
@@ -69,7 +73,9 @@ export interface ProducerRequest {
   readonly offset: number;
 }
 
-/** The files of an archive in a temporary directory. */
+/**
+ * An archive's files, extracted to or being written in a temporary directory.
+ */
 export class Archive {
   readonly #workspace: Workspace;
   /** The temporary directory, which is removed with the workspace. */
@@ -84,33 +90,40 @@ export class Archive {
   }
 
   /** Returns the path of a version's archive file. */
-  static fileOf(version: string): string {
+  static tarballPath(version: string): string {
     return `${import.meta.dirname}/${version}.tar.gz`;
   }
 
   /** Extracts a fresh copy of an archive. */
   static open(workspace: Workspace, version: string): Archive {
     const archive = new Archive(workspace, version);
-    const args = ["-xzf", Archive.fileOf(version), "-C", archive.directory];
+    const args = [
+      "-xzf",
+      Archive.tarballPath(version),
+      "-C",
+      archive.directory,
+    ];
     assert.ok(new Deno.Command("tar", { args }).outputSync().success);
     return archive;
   }
 
+  /** Returns the path of a file in the archive's directory. */
   path(name: string): string {
     return `${this.directory}/${name}`;
   }
 
-  get expected(): Readonly<Record<string, Expected>> {
+  /** The test cases in `expected.json`, by name. */
+  get expected(): Readonly<Record<string, ArchiveCase>> {
     return JSON.parse(Deno.readTextFileSync(this.path("expected.json")));
   }
 
   /** Starts one agent per data directory and joins them into a cluster. */
   async start(
     nodes: readonly string[],
-    more: readonly string[] = [],
+    extraArgs: readonly string[] = [],
   ): Promise<AgentProcess[]> {
     const ports = await Promise.all(nodes.map(freePort));
-    const join = nodes.length === 1
+    const joinArgs = nodes.length === 1
       ? []
       : ["--join", ports.map((port) => `127.0.0.1:${port}`).join()];
     return await Promise.all(nodes.map((name, n) =>
@@ -122,8 +135,8 @@ export class Archive {
           ...["--acl-model-file", this.path("policy/model.conf")],
           ...["--acl-policy-file", this.path("policy/policy.csv")],
           ...["--segment-bytes-max", "64KiB"],
-          ...join,
-          ...more,
+          ...joinArgs,
+          ...extraArgs,
         ],
       })
     ));
@@ -131,13 +144,13 @@ export class Archive {
 
   /** Returns a client of the agents, once one of them responds. */
   async client(agents: readonly AgentProcess[]): Promise<ProglogClient> {
-    const file = (name: string) => this.#workspace.path(`config/${name}`);
+    const configPath = (name: string) => this.#workspace.path(`config/${name}`);
     const client = createClient({
       addrs: agents.map(({ rpcPort }) => `127.0.0.1:${rpcPort}`),
       tls: {
-        certFile: file("root-client.pem"),
-        keyFile: file("root-client-key.pem"),
-        caFile: file("ca.pem"),
+        certFile: configPath("root-client.pem"),
+        keyFile: configPath("root-client-key.pem"),
+        caFile: configPath("ca.pem"),
       },
       timeoutMs: TIMEOUT_MS,
     });
@@ -150,8 +163,10 @@ export class Archive {
 }
 
 /** Reads all logs, records and cursors of a cluster. */
-export async function readContents(client: ProglogClient): Promise<Contents> {
-  const logs: Record<string, Contents["logs"][string]> = {};
+export async function readContents(
+  client: ProglogClient,
+): Promise<ClusterContents> {
+  const logs: Record<string, ClusterContents["logs"][string]> = {};
   for await (const log of client.logs.list()) {
     const { name, lowestOffset, nextOffset, createdBy, labels } = log;
     const { retentionBytes, retentionMs } = log;
@@ -183,12 +198,12 @@ async function* readRecords(
   });
   for await (const record of records) {
     const { offset, appendTimeMs, timestampMs, key, headers, value } = record;
-    const named = headers.map((item) =>
+    const encodedHeaders = headers.map((item) =>
       [item.name, item.value.toBase64()] as const
     );
     yield [
       ...[offset, appendTimeMs, timestampMs] as const,
-      ...[key.toBase64(), named, value.toBase64()] as const,
+      ...[key.toBase64(), encodedHeaders, value.toBase64()] as const,
     ];
   }
 }

@@ -1,6 +1,8 @@
 /**
- * The position files of `produce --follow` in an archive. `follow/NAME.log` has the
- * lines "NAME 1" to "NAME 12", which go to the log `ship/NAME`:
+ * Checks that `produce --follow` resumes from the position files of an earlier
+ * version. In the archive, `follow/NAME.log` has the lines "NAME 1" to "NAME
+ * 12", which are sent to the log `ship/NAME`. NAME describes how the earlier
+ * run ended:
  *
  *   rotated     stopped cleanly after line 5; the file was rotated after line 8
  *   unanswered  killed with a batch in flight that reached the log
@@ -27,24 +29,28 @@ interface Setup {
   readonly clusterId: string;
 }
 
-/** Resumes each file from its position file. Every line must be in the log once. */
+/**
+ * Resumes each file from its position file. Every line must end up in the log
+ * exactly once.
+ */
 export async function checkFollowedFiles(setup: Setup): Promise<void> {
   for (const name of NAMES) {
     const lines = Array.from(
       { length: LINE_COUNT },
       (_, n) => `${name} ${n + 1}`,
     );
-    assert.deepEqual(await resume(name, setup), lines);
+    assert.deepEqual(await resumeFollowing(name, setup), lines);
   }
 }
 
-async function resume(
+async function resumeFollowing(
   name: string,
   { workspace, archive, agent, client, clusterId }: Setup,
 ) {
   const file = archive.path(`follow/${name}.log`);
   const log = `ship/${name}`;
-  // This is how 0.2.0 names a position file. Do not adapt it to a later version.
+  // This is how 0.2.0 names a position file. Do not adapt it to a later
+  // version.
   const hash = createHash("sha256").update(
     JSON.stringify([file, log, clusterId]),
   ).digest("hex");
@@ -55,7 +61,7 @@ async function resume(
     `${directory}/${name}.log-${hash.slice(0, 16)}.json`,
   );
 
-  const read = () =>
+  const readLines = () =>
     Array.fromAsync(
       client.records({ log }),
       ({ value }) => new TextDecoder().decode(value),
@@ -69,7 +75,8 @@ async function resume(
   try {
     await until(
       `${log} has the last line`,
-      async () => hasExited || (await read()).includes(`${name} ${LINE_COUNT}`),
+      async () =>
+        hasExited || (await readLines()).includes(`${name} ${LINE_COUNT}`),
     );
   } finally {
     if (!hasExited) follower.kill("SIGTERM");
@@ -77,5 +84,5 @@ async function resume(
   }
   const { code, stderr } = await output;
   assert.equal(code, 0, new TextDecoder().decode(stderr));
-  return await read();
+  return await readLines();
 }

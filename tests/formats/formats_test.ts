@@ -1,10 +1,10 @@
 /**
- * Opens the data of earlier versions with today's agents. Records, logs, cursors,
- * producer state, queues, streams and position files must be as they were. Each
- * archive is named after the version or commit that wrote it, and make.ts writes
- * one for the next release.
+ * Tests that the current agent opens data written by earlier versions. Records,
+ * logs, cursors, producer state, queues, streams and position files must be
+ * preserved. Each archive is named after the version or commit that wrote it,
+ * and make.ts writes one for the next release.
  *
- *   0d6d43b  version 0.2.0: a single node with 14 logs and a base, its backup, and
+ *   0d6d43b  version 0.2.0: a single node with 14 logs and a snapshot, its backup, and
  *            a cluster whose leader was killed while a worker held jobs
  *   57cd8a5  version 0.1.0: a single node with 305 logs, deleted segments and
  *            relocated records, its backup, and a cluster of which n2 was killed
@@ -14,7 +14,7 @@
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { type AgentProcess, Workspace } from "../e2e/support/process.ts";
-import { Archive, type Expected, produce, readContents } from "./archive.ts";
+import { Archive, type ArchiveCase, produce, readContents } from "./archive.ts";
 import { checkFollowedFiles } from "./followed_files.ts";
 import { HttpApi } from "./http_api.ts";
 import { checkQueues } from "./queues.ts";
@@ -32,10 +32,10 @@ for (const version of ARCHIVES) {
         await test.step(name, async () => {
           const archive = Archive.open(workspace, version);
           const agents = expected.backup === undefined
-            ? await open(workspace, archive, expected)
-            : await restore(workspace, archive, expected.backup);
+            ? await startAgents(workspace, archive, expected)
+            : await restoreBackup(workspace, archive, expected.backup);
           try {
-            await check({ workspace, archive, agents }, expected);
+            await checkContents({ workspace, archive, agents }, expected);
           } finally {
             await Promise.all(agents.map((agent) => agent.stop("SIGTERM")));
           }
@@ -44,11 +44,14 @@ for (const version of ARCHIVES) {
     }));
 }
 
-/** Starts agents on the data. The first format must be rejected, then converted. */
-async function open(
+/**
+ * Starts agents on the archived data. Data in format 1 must first be rejected,
+ * and is then upgraded.
+ */
+async function startAgents(
   workspace: Workspace,
   archive: Archive,
-  { nodes, withoutCheckpoint }: Expected,
+  { nodes, withoutCheckpoint }: ArchiveCase,
 ): Promise<AgentProcess[]> {
   const paths = nodes.map((node) => archive.path(node));
   if (withoutCheckpoint) {
@@ -56,24 +59,24 @@ async function open(
       rmSync(`${path}/groups/0/checkpoint`, { force: true });
     }
   }
-  const [first = ""] = paths;
-  const agent = await workspace.run(["log", "verify", first]);
-  if (agent.code === 0) return await archive.start(nodes);
+  const [firstPath = ""] = paths;
+  const verification = await workspace.run(["log", "verify", firstPath]);
+  if (verification.code === 0) return await archive.start(nodes);
   for (const command of ["agent --data-dir", "log dump", "recover"]) {
     const { code, stderr } = await workspace.run([
       ...command.split(" "),
-      first,
+      firstPath,
     ]);
     assert.equal(code, 1);
     assert.match(stderr, /an older proglog wrote it \(format 1\)/);
-    assert.ok(stderr.includes(`\`proglog log upgrade ${first}\``), stderr);
+    assert.ok(stderr.includes(`\`proglog log upgrade ${firstPath}\``), stderr);
   }
   const upgraded = await workspace.run(["log", "upgrade", ...paths]);
   assert.equal(upgraded.code, 0, upgraded.stderr);
   return await archive.start(nodes);
 }
 
-async function restore(
+async function restoreBackup(
   workspace: Workspace,
   archive: Archive,
   file: string,
@@ -85,13 +88,14 @@ async function restore(
   return agents;
 }
 
-async function check(
+async function checkContents(
   { workspace, archive, agents }: {
     workspace: Workspace;
     archive: Archive;
     agents: readonly AgentProcess[];
   },
-  { logs, cursors, repeated, hasQueuesAndStreams, followedClusterId }: Expected,
+  { logs, cursors, repeated, hasQueuesAndStreams, followedClusterId }:
+    ArchiveCase,
 ): Promise<void> {
   const [agent = assert.fail()] = agents;
   await using client = await archive.client(agents);

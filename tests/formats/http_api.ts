@@ -2,24 +2,25 @@
 import assert from "node:assert/strict";
 import type { AgentProcess, Workspace } from "../e2e/support/process.ts";
 
+/** Sends requests to one agent over mutual TLS. */
 export class HttpApi implements Disposable {
-  readonly #base: string;
+  readonly #baseUrl: string;
   readonly #client: Deno.HttpClient;
 
   constructor(workspace: Workspace, agent: AgentProcess) {
-    const read = (file: string) =>
+    const readConfig = (file: string) =>
       Deno.readTextFileSync(workspace.path(`config/${file}`));
-    this.#base = `https://127.0.0.1:${agent.rpcPort}`;
+    this.#baseUrl = `https://127.0.0.1:${agent.rpcPort}`;
     this.#client = Deno.createHttpClient({
-      caCerts: [read("ca.pem")],
-      cert: read("root-client.pem"),
-      key: read("root-client-key.pem"),
+      caCerts: [readConfig("ca.pem")],
+      cert: readConfig("root-client.pem"),
+      key: readConfig("root-client-key.pem"),
     });
   }
 
   /** Sends a request and reads the whole response. */
   async request(path: string, init: RequestInit = {}) {
-    const response = await fetch(`${this.#base}/${path}`, {
+    const response = await fetch(`${this.#baseUrl}/${path}`, {
       ...init,
       client: this.#client,
     });

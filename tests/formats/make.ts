@@ -1,8 +1,12 @@
 /**
- * Writes an archive for formats_test.ts with the agents of this checkout. Run it
- * before a release, after that version has passed its tests, because the expected
- * records are those that its agents return: `deno run -A tests/formats/make.ts 0.3.0`.
- * It writes no position files; those of 0.2.0 cover their only format.
+ * Writes an archive for formats_test.ts with the agents of this checkout:
+ *
+ *   deno run -A tests/formats/make.ts 0.3.0
+ *
+ * Run it before a release, after that version has passed its tests, because the
+ * records that its agents return become the expected ones. It writes no
+ * position files for `produce --follow`, because the 0.2.0 archive already
+ * covers their only format.
  */
 import assert from "node:assert/strict";
 import type { ProglogClient } from "../../net/client/mod.ts";
@@ -18,7 +22,7 @@ import { HttpApi } from "./http_api.ts";
 import { writeQueues } from "./queues.ts";
 import { writeStreams } from "./streams.ts";
 
-const GROUPS = { one: ["one"], three: ["n1", "n2", "n3"] };
+const CLUSTERS = { one: ["one"], three: ["n1", "n2", "n3"] };
 const BACKUP = "cluster.backup";
 const utf8 = new TextEncoder();
 
@@ -29,15 +33,15 @@ await Workspace.use(async (workspace) => {
   const archive = new Archive(workspace, version);
   Deno.mkdirSync(archive.path("policy"));
   for (const name of ["model.conf", "policy.csv"]) {
-    const own = workspace.path(`config/${name}`);
-    Deno.copyFileSync(own, archive.path(`policy/${name}`));
+    const source = workspace.path(`config/${name}`);
+    Deno.copyFileSync(source, archive.path(`policy/${name}`));
   }
   const expected: Record<string, unknown> = {};
-  for (const [group, nodes] of Object.entries(GROUPS)) {
+  for (const [cluster, nodes] of Object.entries(CLUSTERS)) {
     const count = `${nodes.length}`;
     const agents = await archive.start(nodes, ["--bootstrap-expect", count]);
     await using client = await archive.client(agents);
-    const repeated = await fill(client);
+    const repeated = await writeSampleData(client);
     using api = new HttpApi(workspace, agents[0]!);
     await writeStreams(api);
     await writeQueues(api, client);
@@ -46,13 +50,13 @@ await Workspace.use(async (workspace) => {
       repeated,
       hasQueuesAndStreams: true,
     };
-    expected[group] = { nodes, ...contents };
-    expected[`${group}_without_checkpoint`] = {
+    expected[cluster] = { nodes, ...contents };
+    expected[`${cluster}_without_checkpoint`] = {
       nodes,
       withoutCheckpoint: true,
       ...contents,
     };
-    if (group === "one") {
+    if (cluster === "one") {
       const args = ["backup", archive.path(BACKUP), ...agents[0]!.address];
       const { code, stderr } = await workspace.run(args);
       assert.equal(code, 0, stderr);
@@ -69,15 +73,17 @@ await Workspace.use(async (workspace) => {
     name
   );
   const bytes = await createTarball(archive.directory, names.sort());
-  Deno.writeFileSync(Archive.fileOf(version), bytes);
-  console.log(`${Archive.fileOf(version)}: ${bytes.length} bytes`);
+  Deno.writeFileSync(Archive.tarballPath(version), bytes);
+  console.log(`${Archive.tarballPath(version)}: ${bytes.length} bytes`);
 });
 
 /**
  * Writes a sample of logs, records, producers and cursors. Returns the producer
  * requests to resend.
  */
-async function fill(client: ProglogClient): Promise<ProducerRequest[]> {
+async function writeSampleData(
+  client: ProglogClient,
+): Promise<ProducerRequest[]> {
   const { logs, cursors } = client;
   const labels = { team: "shop", tier: "gold" };
   await logs.create("orders/eu", { labels, retentionMs: 1e12 });

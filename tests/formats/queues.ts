@@ -1,14 +1,16 @@
 /**
  * Writes the work queues of an archive, and checks that they resume correctly.
  *
- * jobs/mail, with 3 attempts per job:
+ * The state of each job of queue "mail" in log "jobs", by offset. A job has 3
+ * attempts:
  *
  *   0 1 3 4 9 11  done                7     failed twice, due
  *   2             failed, not due     8 10  released
  *   5             dead immediately    12    delayed until 2100
  *   6             dead after 3 tries  13    delayed, due
  *
- * keyed/ordered, with the keys a b a b a: job 1 is done.
+ * Queue "ordered" in log "keyed" has five jobs with the keys a, b, a, b, a.
+ * Only job 1 is done.
  */
 import assert from "node:assert/strict";
 import type { ProglogClient } from "../../net/client/mod.ts";
@@ -31,22 +33,25 @@ export async function writeQueues(
   await client.produce(Array.from({ length: 12 }, (_, n) => `job ${n}`), {
     log: "jobs",
   });
-  const mail = new Queue(api, { log: "jobs", queue: "mail" }, {
+  const mail = new QueueWorker(api, { log: "jobs", queue: "mail" }, {
     attempts_max: 3,
     retry_ms: 2500,
   });
-  const first = await mail.take([0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11]);
-  const pick = (...offsets: number[]) =>
-    first.filter(({ offset }) => offsets.includes(offset));
-  await mail.settle(pick(0, 1, 3, 4, 9, 11), "DONE");
-  await mail.settle(pick(2), "RETRY", { retry_after_ms: THIRTY_YEARS_MS });
-  await mail.settle(pick(5), "DEAD");
-  await mail.settle(pick(6, 7), "RETRY");
-  const second = await mail.take([6, 7]);
-  await mail.settle(second.slice(0, 1), "RETRY");
-  await mail.settle([...await mail.take([6]), ...second.slice(1)], "RETRY");
-  await mail.settle(pick(8, 10), "RELEASED");
-  await deadLetters(client, 2);
+  const firstAttempts = await mail.take([0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11]);
+  const pickJobs = (...offsets: number[]) =>
+    firstAttempts.filter(({ offset }) => offsets.includes(offset));
+  await mail.settle(pickJobs(0, 1, 3, 4, 9, 11), "DONE");
+  await mail.settle(pickJobs(2), "RETRY", { retry_after_ms: THIRTY_YEARS_MS });
+  await mail.settle(pickJobs(5), "DEAD");
+  await mail.settle(pickJobs(6, 7), "RETRY");
+  const secondAttempts = await mail.take([6, 7]);
+  await mail.settle(secondAttempts.slice(0, 1), "RETRY");
+  await mail.settle(
+    [...await mail.take([6]), ...secondAttempts.slice(1)],
+    "RETRY",
+  );
+  await mail.settle(pickJobs(8, 10), "RELEASED");
+  await waitForDeadLetters(client, 2);
   for (const value of ["4102444800000", "1700000000000"]) {
     const headers = [{ name: "proglog-not-before", value }];
     await client.produce({ value: "later", headers }, { log: "jobs" });
@@ -56,7 +61,7 @@ export async function writeQueues(
   await client.produce([..."ababa"].map((key) => ({ key, value: key })), {
     log: "keyed",
   });
-  const ordered = new Queue(api, { log: "keyed", queue: "ordered" }, {
+  const ordered = new QueueWorker(api, { log: "keyed", queue: "ordered" }, {
     by_key: true,
   });
   const jobs = await ordered.take([0, 1]);
@@ -64,12 +69,15 @@ export async function writeQueues(
   await ordered.settle(jobs.slice(0, 1), "RELEASED");
 }
 
-/** Drains both queues. Each must hand out exactly its open jobs, when they are due. */
+/**
+ * Drains both queues. Each must deliver exactly its unfinished jobs, once they
+ * are due.
+ */
 export async function checkQueues(
   api: HttpApi,
   client: ProglogClient,
 ): Promise<void> {
-  const mail = new Queue(api, { log: "jobs", queue: "mail" });
+  const mail = new QueueWorker(api, { log: "jobs", queue: "mail" });
   assert.partialDeepStrictEqual(await mail.state(), {
     ...{ attemptsMax: 3, retryMs: 2500, byKey: false },
     ...{
@@ -80,24 +88,24 @@ export async function checkQueues(
       oldestAttempts: 1,
     },
   });
-  const due = await mail.take([7, 8, 10, 13]);
-  assert.deepEqual(due.map(({ attempt }) => attempt), [3, 1, 1, 1]);
-  await mail.settle(due.slice(0, 1), "RETRY");
-  await mail.settle(due.slice(1), "DONE");
+  const dueJobs = await mail.take([7, 8, 10, 13]);
+  assert.deepEqual(dueJobs.map(({ attempt }) => attempt), [3, 1, 1, 1]);
+  await mail.settle(dueJobs.slice(0, 1), "RETRY");
+  await mail.settle(dueJobs.slice(1), "DONE");
   for (const offset of [2, 12]) {
     await client.queues.retry({ log: "jobs", queue: "mail", offset });
   }
-  const woken = await mail.take([2, 12]);
-  assert.deepEqual(woken.map(({ attempt }) => attempt), [2, 1]);
-  await mail.settle(woken, "DONE");
-  assert.deepEqual(await deadLetters(client, 3), [
+  const retriedJobs = await mail.take([2, 12]);
+  assert.deepEqual(retriedJobs.map(({ attempt }) => attempt), [2, 1]);
+  await mail.settle(retriedJobs, "DONE");
+  assert.deepEqual(await waitForDeadLetters(client, 3), [
     ["5", "1", "job 5 failed ✗"],
     ["6", "3", "job 6 failed ✗"],
     ["7", "3", "job 7 failed ✗"],
   ]);
   assert.partialDeepStrictEqual(await mail.state(), { open: "0", dead: "3" });
 
-  const ordered = new Queue(api, { log: "keyed", queue: "ordered" });
+  const ordered = new QueueWorker(api, { log: "keyed", queue: "ordered" });
   assert.partialDeepStrictEqual(await ordered.state(), {
     attemptsMax: 5,
     retryMs: 1000,
@@ -114,12 +122,15 @@ export async function checkQueues(
   });
 }
 
-/** Waits for `count` dead letters and returns offset, attempts and reason of each. */
-async function deadLetters(client: ProglogClient, count: number) {
+/**
+ * Waits for `count` dead letters and returns the offset, attempt count and
+ * failure reason of each.
+ */
+async function waitForDeadLetters(client: ProglogClient, count: number) {
   const log = "jobs.dead";
   await until(`${log} has ${count} records`, async () => {
-    const [found] = await Array.fromAsync(client.logs.list({ prefix: log }));
-    return found !== undefined && found.nextOffset >= count;
+    const [deadLog] = await Array.fromAsync(client.logs.list({ prefix: log }));
+    return deadLog !== undefined && deadLog.nextOffset >= count;
   });
   const records = client.records({ log, consistency: "linearizable" });
   return await Array.fromAsync(
@@ -134,8 +145,8 @@ async function deadLetters(client: ProglogClient, count: number) {
   );
 }
 
-/** One worker of a queue. It uses the unary calls, which take and settle jobs on demand. */
-class Queue {
+/** A queue worker that takes and settles jobs through the unary RPCs. */
+class QueueWorker {
   readonly #api: HttpApi;
   readonly #name: { readonly log: string; readonly queue: string };
   readonly #settings: object | undefined;
@@ -150,7 +161,8 @@ class Queue {
     this.#api = api;
     this.#name = name;
     this.#settings = settings;
-    // After a restart the queue waits for the lease of the worker that wrote it.
+    // Use a short lease while writing the archive, because after a restart the
+    // queue waits for that lease to expire.
     this.#leaseMs = settings === undefined ? 120_000 : 5_000;
   }
 
@@ -163,7 +175,7 @@ class Queue {
   /** Takes all jobs that are due and checks that they are exactly `offsets`. */
   async take(offsets: readonly number[]): Promise<Job[]> {
     const jobs: Job[] = [];
-    const takeMore = async () => {
+    const takeBatch = async () => {
       const response = await this.#call("TakeJobs", {
         options: { ...this.#name, ...this.#settings },
         ...{
@@ -178,10 +190,11 @@ class Queue {
       }
       return jobs.length >= offsets.length;
     };
-    // A worker that was killed with the cluster keeps its jobs for a lease of 10 s.
-    await until(`the queue hands out ${offsets}`, takeMore, 60_000);
-    // One more call finds jobs that must not be handed out.
-    await takeMore();
+    // A worker that was killed with the cluster holds its jobs until its 10 s
+    // lease expires.
+    await until(`the queue hands out ${offsets}`, takeBatch, 60_000);
+    // Take once more, to detect jobs that should not have been delivered.
+    await takeBatch();
     jobs.sort((a, b) => a.offset - b.offset);
     assert.deepEqual(jobs.map(({ offset }) => offset), offsets);
     return jobs;
@@ -190,11 +203,11 @@ class Queue {
   async settle(
     jobs: readonly Job[],
     outcome: "DONE" | "RETRY" | "DEAD" | "RELEASED",
-    more = {},
+    extraFields = {},
   ): Promise<void> {
     const results = jobs.map((job) => ({
       ...job,
-      ...more,
+      ...extraFields,
       outcome: `OUTCOME_${outcome}`,
       reason: `job ${job.offset} failed ✗`,
     }));

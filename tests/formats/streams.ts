@@ -1,28 +1,37 @@
 /**
- * Writes the Durable Streams of an archive, and checks that they resume
- * correctly.
+ * Writes sample streams for an archive through the Durable Streams HTTP API,
+ * and checks that a later version can read and continue them.
  */
 import assert from "node:assert/strict";
 import type { HttpApi } from "./http_api.ts";
 
-const ROOM = "v1/stream/chat/room-1";
-const ANSWER = "v1/stream/answers/1";
+const JSON_STREAM = "v1/stream/chat/room-1";
+const TEXT_STREAM = "v1/stream/answers/1";
 const EXPIRY = "2100-01-01T00:00:00Z";
 const JSON_TYPE = { "content-type": "application/json" };
 const TEXT_TYPE = { "content-type": "text/plain" };
 
-/** Writes a JSON stream with a producer, a Stream-Seq and an expiry, and a closed text stream. */
+/**
+ * Writes two streams: a JSON stream that uses an idempotent producer, a
+ * Stream-Seq header and an expiry time, and a closed text stream.
+ */
 export async function writeStreams(api: HttpApi): Promise<void> {
   const requests: [path: string, RequestInit][] = [
-    [ROOM, {
+    [JSON_STREAM, {
       method: "PUT",
       headers: { ...JSON_TYPE, "stream-expires-at": EXPIRY },
     }],
-    [ROOM, post(producer(2, 0), '[{"n":1},{"n":2}]')],
-    [ROOM, post(producer(2, 1), '{"n":3}')],
-    [ROOM, post({ ...JSON_TYPE, "stream-seq": "005" }, '{"n":4}')],
-    [ANSWER, { method: "PUT", headers: TEXT_TYPE, body: "Grüße, " }],
-    [ANSWER, post({ ...TEXT_TYPE, "stream-closed": "true" }, "the end")],
+    [JSON_STREAM, postRequest(producerHeaders(2, 0), '[{"n":1},{"n":2}]')],
+    [JSON_STREAM, postRequest(producerHeaders(2, 1), '{"n":3}')],
+    [
+      JSON_STREAM,
+      postRequest({ ...JSON_TYPE, "stream-seq": "005" }, '{"n":4}'),
+    ],
+    [TEXT_STREAM, { method: "PUT", headers: TEXT_TYPE, body: "Grüße, " }],
+    [
+      TEXT_STREAM,
+      postRequest({ ...TEXT_TYPE, "stream-closed": "true" }, "the end"),
+    ],
   ];
   for (const [path, request] of requests) {
     const { status, text } = await api.request(path, request);
@@ -30,33 +39,50 @@ export async function writeStreams(api: HttpApi): Promise<void> {
   }
 }
 
-/** Checks the contents of the streams, and that their writers' state survived. */
+/**
+ * Checks the contents of the streams, and that their writers' state survived.
+ */
 export async function checkStreams(api: HttpApi): Promise<void> {
-  const numbersFrom = async (offset: string) => {
-    const { pages, headers } = await readToEnd(api, ROOM, offset);
+  const readNumbers = async (offset: string) => {
+    const { pages, headers } = await readToEnd(api, JSON_STREAM, offset);
     assert.equal(headers["content-type"], "application/json");
     return pages.flatMap((page) => JSON.parse(page)).map(({ n }) => n);
   };
-  const statusOf = async (path: string, request: RequestInit) =>
+  const requestStatus = async (path: string, request: RequestInit) =>
     (await api.request(path, request)).status;
 
-  assert.deepEqual(await numbersFrom("-1"), [1, 2, 3, 4]);
-  assert.partialDeepStrictEqual(await api.request(ROOM, { method: "HEAD" }), {
-    status: 200,
-    headers: {
-      "stream-next-offset": "0000000000000004",
-      "stream-expires-at": EXPIRY,
+  assert.deepEqual(await readNumbers("-1"), [1, 2, 3, 4]);
+  assert.partialDeepStrictEqual(
+    await api.request(JSON_STREAM, { method: "HEAD" }),
+    {
+      status: 200,
+      headers: {
+        "stream-next-offset": "0000000000000004",
+        "stream-expires-at": EXPIRY,
+      },
     },
-  });
+  );
   assert.deepEqual({
-    duplicate: await statusOf(ROOM, post(producer(2, 1), '{"n":3}')),
-    staleEpoch: await statusOf(ROOM, post(producer(1, 0), '{"n":0}')),
-    staleSeq: await statusOf(
-      ROOM,
-      post({ ...JSON_TYPE, "stream-seq": "004" }, '{"n":0}'),
+    duplicate: await requestStatus(
+      JSON_STREAM,
+      postRequest(producerHeaders(2, 1), '{"n":3}'),
     ),
-    next: await statusOf(ROOM, post(producer(2, 2), '{"n":5}')),
-    afterClose: await statusOf(ANSWER, post(TEXT_TYPE, "more")),
+    staleEpoch: await requestStatus(
+      JSON_STREAM,
+      postRequest(producerHeaders(1, 0), '{"n":0}'),
+    ),
+    staleSeq: await requestStatus(
+      JSON_STREAM,
+      postRequest({ ...JSON_TYPE, "stream-seq": "004" }, '{"n":0}'),
+    ),
+    next: await requestStatus(
+      JSON_STREAM,
+      postRequest(producerHeaders(2, 2), '{"n":5}'),
+    ),
+    afterClose: await requestStatus(
+      TEXT_STREAM,
+      postRequest(TEXT_TYPE, "more"),
+    ),
   }, {
     duplicate: 204,
     staleEpoch: 403,
@@ -64,9 +90,9 @@ export async function checkStreams(api: HttpApi): Promise<void> {
     next: 200,
     afterClose: 409,
   });
-  assert.deepEqual(await numbersFrom("0000000000000002"), [3, 4, 5]);
+  assert.deepEqual(await readNumbers("0000000000000002"), [3, 4, 5]);
 
-  const { pages, headers } = await readToEnd(api, ANSWER, "-1");
+  const { pages, headers } = await readToEnd(api, TEXT_STREAM, "-1");
   assert.equal(pages.join(""), "Grüße, the end");
   assert.equal(headers["stream-closed"], "true");
 }
@@ -89,11 +115,14 @@ async function readToEnd(api: HttpApi, path: string, from: string) {
   }
 }
 
-function post(headers: Record<string, string>, body: string): RequestInit {
+function postRequest(
+  headers: Record<string, string>,
+  body: string,
+): RequestInit {
   return { method: "POST", headers, body };
 }
 
-function producer(epoch: number, sequence: number) {
+function producerHeaders(epoch: number, sequence: number) {
   return {
     ...JSON_TYPE,
     "producer-id": "tab-1",

@@ -127,7 +127,10 @@ export async function* readBlocks(
     file.readAt(head, position);
     const found = detectOtherVersion(head, BACKUP_MAGIC);
     if (found !== undefined && number === 0) {
-      throw unsupportedVersionError(path, { found, magic: BACKUP_MAGIC });
+      throw unsupportedVersionError(path, {
+        version: found,
+        magic: BACKUP_MAGIC,
+      });
     }
     const header = decodeBlockHeader(head);
     if (typeof header === "string") throw fail(header);

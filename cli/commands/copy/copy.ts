@@ -13,7 +13,7 @@ import {
 } from "../../options/commander.ts";
 import { formatEndpoint } from "../../../core/address.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import { nearest } from "../../../core/nearest.ts";
+import { findClosestMatch } from "../../../core/closest_match.ts";
 import { copyLog, type CopyOptions } from "./copy_log.ts";
 import { copyMatching } from "./copy_matching.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
@@ -222,7 +222,9 @@ function readStart(command: CopyCommand): CopyOptions["start"] {
 function warnOfSimilarContext(command: CopyCommand, log: string): void {
   const [first = "", ...rest] = log.split("/");
   const contexts = loadConfigFile(command, environment)?.contexts.keys() ?? [];
-  const similar = rest.length > 0 ? nearest(first, contexts) : undefined;
+  const similar = rest.length > 0
+    ? findClosestMatch(first, contexts)
+    : undefined;
   if (similar === undefined) return;
   const addrs = command.opts().addr.map(formatEndpoint).join(", ");
   printNotice(

@@ -16,7 +16,7 @@ import {
 import { withClient } from "../../shared/connection.ts";
 import type { ClientOptions } from "../../options/options.ts";
 import { listQueues } from "../../shared/queue_table.ts";
-import { quantile } from "../../../core/quantile.ts";
+import { estimateQuantile } from "../../../core/quantile.ts";
 
 /** The state of the cluster at one point in time. */
 export interface Sample {
@@ -99,7 +99,10 @@ function latencyBetween(
   // A restart of the node resets its counters.
   const isReset = delta.some((count) => count < 0);
   const buckets = { bounds: boundsMs, counts: isReset ? [] : delta };
-  return { p50Ms: quantile(buckets, 0.5), p99Ms: quantile(buckets, 0.99) };
+  return {
+    p50Ms: estimateQuantile(buckets, 0.5),
+    p99Ms: estimateQuantile(buckets, 0.99),
+  };
 }
 
 /**

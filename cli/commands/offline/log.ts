@@ -7,7 +7,7 @@ import { listNames } from "../../../net/os/files.ts";
 import type { AnyCommand, OptionsOf } from "../../options/commander.ts";
 import { basename, dirname, join, resolve } from "node:path";
 import { ProglogError } from "../../../core/errors.ts";
-import { FORMAT_1_LOG } from "../../../core/node/node_file.ts";
+import { FORMAT_1_LOG_DIRECTORY } from "../../../core/node/node_file.ts";
 import { defineCommand } from "../../options/options.ts";
 import {
   printEscaped,
@@ -142,7 +142,7 @@ function findLogDirectories(directory: string): string[] {
   }
   // Include the format 1 location: reading it fails with a hint to run `log
   // upgrade`.
-  const legacy = join(directory, FORMAT_1_LOG, "log");
+  const legacy = join(directory, FORMAT_1_LOG_DIRECTORY, "log");
   const current = join(directory, "log");
   return [
     [legacy, current].find((path) => listNames(path) !== undefined) ??
@@ -270,7 +270,7 @@ async function upgradeDirectory(
       onBegin: (inputBytes) => {
         progress = new Progress("records", { inputBytes });
       },
-      onRead: ({ sizeBytes, recordCount }) => {
+      onProgress: ({ sizeBytes, recordCount }) => {
         progress?.add(recordCount, sizeBytes);
         progress?.addInputBytes(sizeBytes);
       },

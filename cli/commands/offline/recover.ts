@@ -15,8 +15,8 @@ import {
   type ForceNewClusterResult,
 } from "../../../core/node/force_new_cluster.ts";
 import {
-  areMajority,
   findMostUpToDate,
+  hasQuorum,
   inspectNode,
   type Survivor,
 } from "../../../core/node/inspect.ts";
@@ -56,7 +56,7 @@ async function recover(
   );
   checkOneCluster(survivors);
   const furthest = findMostUpToDate(survivors);
-  const isMajority = areMajority(survivors);
+  const isMajority = hasQuorum(survivors);
   if (json) printJson(survivorsJson(survivors, furthest, isMajority));
   else {for (const line of formatSurvivors(survivors, furthest)) {
       printEscaped(line);
@@ -115,7 +115,7 @@ function* formatSurvivors(survivors: readonly Survivor[], furthest: Survivor) {
     ...survivors.map((survivor) => [
       nodeName(survivor),
       `${survivor.term}`,
-      `${survivor.last.index} of term ${survivor.last.term}`,
+      `${survivor.lastEntry.index} of term ${survivor.lastEntry.term}`,
       `${survivor.committedIndex} at least`,
       survivor.directory,
     ]),
@@ -138,7 +138,7 @@ function* formatSurvivors(survivors: readonly Survivor[], furthest: Survivor) {
       ],
     ),
   ]);
-  yield `records that other nodes acknowledged after entry ${furthest.last.index} are missing`;
+  yield `records that other nodes acknowledged after entry ${furthest.lastEntry.index} are missing`;
 }
 
 function listLogs({ sections: { logs } }: Survivor) {
@@ -147,7 +147,7 @@ function listLogs({ sections: { logs } }: Survivor) {
 
 function* formatResult(
   { directory }: Survivor,
-  { clusterId, copies }: ForceNewClusterResult,
+  { clusterId, backupDirectory: copies }: ForceNewClusterResult,
 ) {
   yield `${directory} is now the single-node cluster ${clusterId}`;
   yield `copies of the changed files: ${copies}`;
@@ -169,8 +169,8 @@ function survivorsJson(
       node_id: survivor.nodeId,
       directory: survivor.directory,
       term: survivor.term,
-      last_index: survivor.last.index,
-      last_term: survivor.last.term,
+      last_index: survivor.lastEntry.index,
+      last_term: survivor.lastEntry.term,
       committed_index: survivor.committedIndex,
       damage: survivor.damage ?? "",
       logs: listLogs(survivor).map(({ name, startOffset, nextOffset }) => ({
@@ -184,7 +184,7 @@ function survivorsJson(
 
 function resultJson(
   { directory }: Survivor,
-  { nodeId, clusterId, copies }: ForceNewClusterResult,
+  { nodeId, clusterId, backupDirectory: copies }: ForceNewClusterResult,
 ) {
   return { directory, node_id: nodeId, cluster_id: clusterId, copies };
 }

@@ -3,7 +3,7 @@
  * the nodes' counters or from the samples that each node keeps for the past
  * hour.
  */
-import { type BucketCounts, quantile } from "../../../core/quantile.ts";
+import { type BucketCounts, estimateQuantile } from "../../../core/quantile.ts";
 import type {
   Durations,
   LogMeasures,
@@ -54,17 +54,19 @@ export function sampleBetween(
   const leader = changes.find(({ node }) => isLeader(node));
   const commits = mergeCounts(changes.map(({ commits }) => commits));
   const syncs = changes.map(({ syncs }) => syncs)
-    .sort((a, b) => (quantile(b, 0.99) ?? 0) - (quantile(a, 0.99) ?? 0))[0] ??
+    .sort((a, b) =>
+      (estimateQuantile(b, 0.99) ?? 0) - (estimateQuantile(a, 0.99) ?? 0)
+    )[0] ??
     NONE;
   return {
     atMs: now.atMs,
     recordsPerS: sum("records"),
     writtenPerS: (leader?.written ?? 0) / seconds,
     readPerS: sum("read"),
-    commitP50Ms: quantile(commits, 0.5),
-    commitP99Ms: quantile(commits, 0.99),
-    syncP50Ms: quantile(syncs, 0.5),
-    syncP99Ms: quantile(syncs, 0.99),
+    commitP50Ms: estimateQuantile(commits, 0.5),
+    commitP99Ms: estimateQuantile(commits, 0.99),
+    syncP50Ms: estimateQuantile(syncs, 0.5),
+    syncP99Ms: estimateQuantile(syncs, 0.99),
   };
 }
 

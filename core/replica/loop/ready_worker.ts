@@ -2,9 +2,13 @@
  * Processes Raft's `Ready` batches in the order that core/raft/ready.ts
  * requires: write, send, apply. syncer.ts makes the writes durable.
  */
-import { assert, broken } from "../../assert.ts";
+import { assert, failAssertion } from "../../assert.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
-import { isProglogError, outcomeUnknown, ProglogError } from "../../errors.ts";
+import {
+  isProglogError,
+  ProglogError,
+  unknownOutcomeError,
+} from "../../errors.ts";
 import { type LogIndex, logIndex } from "../../ids.ts";
 import type { Raft } from "../../raft/raft.ts";
 import type {
@@ -141,7 +145,7 @@ export class ReadyWorker {
     await installer.install(reset);
     this.#parts.missing.check();
     raft.applied(index);
-    const why = outcomeUnknown("the log was reset");
+    const why = unknownOutcomeError("the log was reset");
     pendingEntries.failWaiters(why, (entry) => entry.index <= index);
     reader.wake();
   }
@@ -200,7 +204,7 @@ export class ReadyWorker {
     const { lastIndex, durableIndex } = log;
     const appliedIndex = pendingEntries.applied.index;
     if (appliedIndex > committedIndex || committedIndex > lastIndex) {
-      broken(
+      failAssertion(
         `Expected applied ${appliedIndex} <= committed ${committedIndex} <= last ${lastIndex}`,
       );
     }
@@ -391,7 +395,9 @@ export class ReadyWorker {
     const waitMs = 2 * getElectionTimeoutMs(options);
     this.#cancelOutcomeTimer = options.scheduler.after(waitMs, () => {
       if (leadership.role === "leader") return;
-      pendingEntries.failWaiters(outcomeUnknown("its leader was replaced"));
+      pendingEntries.failWaiters(
+        unknownOutcomeError("its leader was replaced"),
+      );
     });
   }
 

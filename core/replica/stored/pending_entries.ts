@@ -9,7 +9,7 @@
  *    leader adds its own entries before they are written.
  * 2. The replicated state depends only on the entries up to `applied.index`.
  */
-import { assert, broken } from "../../assert.ts";
+import { assert, failAssertion } from "../../assert.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
 import type { CommandResult } from "../../cluster/replicated_state.ts";
 import { findDeletedOrRenamedLog, LOGS } from "../../cluster/logs.ts";
@@ -129,7 +129,7 @@ export class PendingEntries {
   append(entry: PendingEntry): void {
     const { index, logId, recordCount, sizeBytes } = entry;
     if (index !== this.#lastIndex + 1) {
-      broken(`Entry ${index} does not follow ${this.#lastIndex}`);
+      failAssertion(`Entry ${index} does not follow ${this.#lastIndex}`);
     }
     this.#tail.push(entry);
     this.#lastIndex = index;
@@ -203,7 +203,7 @@ export class PendingEntries {
     while (this.#applied.index < index) {
       const entry = this.#tail[this.#head];
       if (entry === undefined) {
-        return broken(`Entry ${index} is committed but not in the log`);
+        return failAssertion(`Entry ${index} is committed but not in the log`);
       }
       assert(
         entry.index === this.#applied.index + 1,
@@ -307,7 +307,7 @@ export class PendingEntries {
     range: { from: LogIndex; to: LogIndex; bytesMax: number },
   ): { to: LogIndex; sizeBytes: number } {
     if (range.to > this.#lastIndex) {
-      broken(`Entry ${range.to} is not in the log`);
+      failAssertion(`Entry ${range.to} is not in the log`);
     }
     let sizeBytes = 0;
     let last: number = range.from - 1;

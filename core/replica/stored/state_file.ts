@@ -232,7 +232,10 @@ function readSlots(
     for (const { window } of windows) {
       const found = detectOtherSlotVersion(window);
       if (found === undefined) continue;
-      throw unsupportedVersionError(path, { found, magic: SLOT_MAGIC });
+      throw unsupportedVersionError(path, {
+        version: found,
+        magic: SLOT_MAGIC,
+      });
     }
     throw new ProglogError(
       "corrupt",

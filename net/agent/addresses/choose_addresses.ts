@@ -24,7 +24,7 @@ import {
 } from "./seed_routes.ts";
 
 const BACKOFF: Backoff = {
-  firstMs: 1_000,
+  initialMs: 1_000,
   maxMs: 10_000,
   jitterFraction: 0.25,
 };

@@ -24,7 +24,7 @@ import {
 } from "../../../core/raft/configuration.ts";
 import { toNodeViews } from "../../../core/cluster/node_view.ts";
 import type { MemberView } from "../../../core/swim/serf/events.ts";
-import { toWholeSecond } from "../../../core/whole_second.ts";
+import { alignDelayToSecond } from "../../../core/whole_second.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
 import type { Host } from "../host.ts";
 
@@ -98,7 +98,7 @@ export class ReconcileLoop {
 
   #schedule(): void {
     const { clock, scheduler } = this.#options.host;
-    const delayMs = toWholeSecond(clock.wallMs(), INTERVAL_MS);
+    const delayMs = alignDelayToSecond(clock.wallMs(), INTERVAL_MS);
     this.#cancel = scheduler.after(delayMs, () => {
       this.#tryRun();
       if (!this.#isStopped) this.#schedule();

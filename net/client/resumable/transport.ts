@@ -40,7 +40,7 @@ export interface AnswerResponse {
 /** Sends requests about answers. Tests substitute their own implementation. */
 export type Sender = Pick<Transport, "send">;
 
-const BACKOFF: Backoff = { firstMs: 50, maxMs: 1_000, jitterFraction: 0.5 };
+const BACKOFF: Backoff = { initialMs: 50, maxMs: 1_000, jitterFraction: 0.5 };
 /** Time limit of one attempt, after which the next agent is tried. */
 const ATTEMPT_TIMEOUT_MS = 10_000;
 /** Additional time for a GET, which the agent may hold open as a long poll. */

@@ -6,7 +6,7 @@ import type { Proposal } from "../../../core/cluster/proposal.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { checkRecords } from "../../../core/log/record_walk.ts";
 import { stripServerFields } from "../../../core/log/server_fields.ts";
-import { errorForCaller, type Repeatable } from "../../../core/outcomes.ts";
+import { type Repeatable, toCallerError } from "../../../core/outcomes.ts";
 import type { Trace } from "../../../core/trace.ts";
 import {
   findLogAfterBarrier,
@@ -101,7 +101,7 @@ export async function append(
     });
     return accepted;
   } catch (error) {
-    throw isProglogError(error) ? errorForCaller(error, isRepeatable) : error;
+    throw isProglogError(error) ? toCallerError(error, isRepeatable) : error;
   }
 }
 

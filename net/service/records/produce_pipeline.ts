@@ -13,8 +13,8 @@ import {
 } from "../../../core/errors.ts";
 import { REQUEST_OVERHEAD_BYTES } from "../../../core/limits.ts";
 import {
-  errorForCaller,
-  leaderConnectionLost,
+  leaderConnectionLostError,
+  toCallerError,
 } from "../../../core/outcomes.ts";
 import { Log } from "../../rpc/gen/log/v1/log_pb.ts";
 import type { Forwarder, LeaderTask } from "../forward.ts";
@@ -373,7 +373,7 @@ function finalError(
   if (mayBeApplied || outcome === "unknown") {
     const cause = rejection ?? error;
     if (cause.outcome === "unknown") return cause;
-    return errorForCaller(leaderConnectionLost(cause), isRepeatable);
+    return toCallerError(leaderConnectionLostError(cause), isRepeatable);
   }
   return rejection ?? withOutcome(error, "not_done");
 }

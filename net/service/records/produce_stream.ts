@@ -4,7 +4,7 @@
  */
 import { isProglogError } from "../../../core/errors.ts";
 import { STREAM_IN_FLIGHT_BYTES_MAX } from "../../../core/limits.ts";
-import { tracedStep } from "../../../core/trace.ts";
+import { withChildSpan } from "../../../core/trace.ts";
 import { ANY_LOG, type Node } from "../node.ts";
 import type {
   Call,
@@ -87,7 +87,7 @@ class RequestReader {
     const records = trace === undefined ? batchableRecords(task) : undefined;
     if (records === undefined) {
       this.#flush();
-      const execute = () => tracedStep(trace, "execute", task.execute);
+      const execute = () => withChildSpan(trace, "execute", task.execute);
       const { length } = request.encoded ?? request.records;
       this.#pipeline.add(trace ? { ...task, execute } : task, length);
       return "alone";

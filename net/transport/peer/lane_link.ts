@@ -327,7 +327,7 @@ export class LaneLink {
       this.#consecutiveFailures / this.#addresses.length,
     );
     return backoffMs(rounds, this.#env.random, {
-      firstMs: backoffFirstMs,
+      initialMs: backoffFirstMs,
       maxMs: backoffMaxMs,
       jitterFraction: 0.5,
     });

@@ -1,6 +1,6 @@
 /** Tests the computation of cluster-wide rates and latencies. */
 import assert from "node:assert/strict";
-import { quantile } from "../../../core/quantile.ts";
+import { estimateQuantile } from "../../../core/quantile.ts";
 import type {
   NodeStatus,
   RateSample,
@@ -38,8 +38,8 @@ Deno.test("sampleBetween() computes rates between two snapshots, also across a r
 
 Deno.test("quantile() stays within the histogram's bounds", () => {
   const histogram = { bounds: [1, 2], counts: [1, 0, 1] };
-  assert.equal(quantile(histogram, 0.5), 1);
-  assert.equal(quantile(histogram, 0.99)! <= 4, true);
+  assert.equal(estimateQuantile(histogram, 0.5), 1);
+  assert.equal(estimateQuantile(histogram, 0.99)! <= 4, true);
 });
 
 Deno.test("mergeSamples() sums the samples that nodes took at the same time", () => {

@@ -8,7 +8,7 @@ import {
   JUMP_ACCEPTED_AFTER_MS,
 } from "../../../core/log/age_clock.ts";
 import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
-import { entryFor, newLog } from "./support/log_fixture.ts";
+import { createNextEntry, newLog } from "./support/log_fixture.ts";
 
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;
@@ -19,7 +19,7 @@ const WRONG = Date.UTC(2099, 0, 1);
 async function logWith(times: readonly number[]) {
   const { log } = await newLog({ segmentBytesMax: 364 });
   for (const appendTimeMs of times) {
-    log.append(entryFor(log, ["x".repeat(150)], { appendTimeMs }));
+    log.append(createNextEntry(log, ["x".repeat(150)], { appendTimeMs }));
   }
   await log.sync();
   return log;
@@ -112,7 +112,7 @@ Deno.test("AgeClock reports a forward jump once and accepts it after a day", () 
   assert.deepEqual(read(after), [undefined, START + jumpedMs + after]);
 });
 
-Deno.test("AgeClock forgets a jump that was corrected", () => {
+Deno.test("AgeClock discards a jump that was corrected", () => {
   const clock = clockAt(START, START);
   clock.recordReading({ wallMs: START + 30 * DAY, monotonicMs: HOUR });
   const right = { wallMs: START + 2 * HOUR, monotonicMs: 2 * HOUR };

@@ -11,7 +11,11 @@ import { logIndex, term } from "../../../core/ids.ts";
 import type { Log } from "../../../core/log/log.ts";
 import { MemoryDisk } from "../../support/memory_disk.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
-import { describeEntries, entryFor, openLog } from "./support/log_fixture.ts";
+import {
+  createNextEntry,
+  describeEntries,
+  openLog,
+} from "./support/log_fixture.ts";
 
 const HISTORIES = 400;
 const STEPS_MAX = 60;
@@ -159,7 +163,7 @@ function append(log: Log, model: Model, random: Random): void {
     () => "x".repeat(random.nextU32() % 40) + random.nextU32() % 1000,
   );
   const isNoop = random.nextU32() % 5 === 0;
-  const entry = entryFor(log, isNoop ? [] : values, {
+  const entry = createNextEntry(log, isNoop ? [] : values, {
     term: term(
       Math.max(1, log.lastTerm) + (random.nextU32() % 8 === 0 ? 1 : 0),
     ),

@@ -10,11 +10,11 @@ import { DEFAULT_LOG_ID, logIndex, offset } from "../../../core/ids.ts";
 import { SEGMENT_HEADER_BYTES } from "../../../core/log/segment_header.ts";
 import type { MemoryDisk } from "../../support/memory_disk.ts";
 import {
-  appendCount,
   appendEntries,
+  appendNumberedEntries,
+  createNextEntry,
   describeEntries,
   DIRECTORY,
-  entryFor,
   newLog,
   openLog,
   readValues,
@@ -29,7 +29,7 @@ const CONFIG = { segmentBytesMax: 464 };
 async function smallLog(end: "closed" | "killed") {
   const { disk, log } = await newLog(CONFIG);
   for (let i = 0; i < 10; i++) {
-    appendCount(log, 1);
+    appendNumberedEntries(log, 1);
     await log.sync();
   }
   const values = readValues(log);
@@ -157,16 +157,18 @@ const THIRD = { logId: DEFAULT_LOG_ID, offset: offset(2), bytesMax: 1 };
 const LONG_VALUE = "x".repeat(70_000);
 
 /**
- * Creates a log in which a carried record follows the third record, whose entry
- * is at `position`.
+ * Creates a log in which a carried record (a copy of an older one) follows the
+ * third record, whose entry is at `position`.
  */
 async function logWithCarriedRecord() {
   const { disk, log } = await newLog();
-  appendCount(log, 2);
+  appendNumberedEntries(log, 2);
   const position = log.sizeBytes;
-  appendCount(log, 1);
-  log.append(entryFor(log, ["v1"], { baseOffset: offset(0), isCarried: true }));
-  log.append(entryFor(log, [LONG_VALUE], { baseOffset: offset(3) }));
+  appendNumberedEntries(log, 1);
+  log.append(
+    createNextEntry(log, ["v1"], { baseOffset: offset(0), isCarried: true }),
+  );
+  log.append(createNextEntry(log, [LONG_VALUE], { baseOffset: offset(3) }));
   await log.sync();
   return { disk, log, position };
 }
@@ -188,9 +190,9 @@ Deno.test("records.read() reports known damage that precedes a carried record af
 
 Deno.test("records.read() detects damage in the last entry below limitIndex", async () => {
   const { disk, log } = await newLog();
-  appendCount(log, 2);
+  appendNumberedEntries(log, 2);
   const position = log.sizeBytes;
-  appendCount(log, 1);
+  appendNumberedEntries(log, 1);
   appendEntries(log, [[LONG_VALUE]]);
   const damage = damageEntry(disk, position);
   const read = () => log.records.read({ ...THIRD, limitIndex: logIndex(4) });
@@ -199,12 +201,12 @@ Deno.test("records.read() detects damage in the last entry below limitIndex", as
 
 Deno.test("Log.open() rejects damage in a synced entry and reports its file and position", async () => {
   const { disk, log } = await newLog();
-  appendCount(log, 1);
+  appendNumberedEntries(log, 1);
   const position = log.sizeBytes;
   await log.sync();
-  appendCount(log, 1);
+  appendNumberedEntries(log, 1);
   await log.sync();
-  appendCount(log, 1);
+  appendNumberedEntries(log, 1);
   disk.kill();
   const file = disk.paths().find((path) => path.endsWith(".segment")) ?? "";
   await assert.rejects(openLog(withDamage(disk, file, position + 68)), {
@@ -215,10 +217,10 @@ Deno.test("Log.open() rejects damage in a synced entry and reports its file and 
 
 Deno.test("Log.open() truncates unsynced entries from the damage on, including intact ones", async () => {
   const { disk, log } = await newLog();
-  appendCount(log, 2);
+  appendNumberedEntries(log, 2);
   await log.sync();
   const position = log.sizeBytes;
-  appendCount(log, 5);
+  appendNumberedEntries(log, 5);
   disk.kill();
   const file = disk.paths().find((path) => path.endsWith(".segment")) ?? "";
   const damaged = withDamage(disk, file, position + 30);
@@ -226,25 +228,25 @@ Deno.test("Log.open() truncates unsynced entries from the damage on, including i
   assert.equal(reopened.lastIndex, 2);
   assert.equal(recovery.cut?.position, position);
   assert.equal(recovery.cutBytes, log.sizeBytes - position);
-  appendCount(reopened, 1);
+  appendNumberedEntries(reopened, 1);
   assert.deepEqual(readValues(reopened), ["v1", "v2", "v3"]);
 });
 
 Deno.test("Log.open() does not mistake an entry embedded in a payload for proof of durability", async () => {
   const { disk, log } = await newLog();
-  appendCount(log, 1);
+  appendNumberedEntries(log, 1);
   await log.sync();
   const other = await newLog();
-  appendCount(other.log, 9);
+  appendNumberedEntries(other.log, 9);
   await other.log.sync();
-  appendCount(other.log, 1);
+  appendNumberedEntries(other.log, 1);
   const fake = other.log.entriesFrom({
     from: other.log.lastIndex,
     bytesMax: 1,
     countMax: 1,
   });
   const position = log.sizeBytes;
-  log.append(entryFor(log, [], {
+  log.append(createNextEntry(log, [], {
     kind: "noop",
     records: fake?.bytes ?? new Uint8Array(),
   }));
@@ -256,7 +258,7 @@ Deno.test("Log.open() does not mistake an entry embedded in a payload for proof 
 
 Deno.test("Log.open() rejects a log that ends before durableIndexMin", async () => {
   const { disk, log } = await newLog();
-  appendCount(log, 3);
+  appendNumberedEntries(log, 3);
   await log.sync();
   disk.kill();
   const file = disk.paths().find((path) => path.endsWith(".segment")) ?? "";
@@ -349,7 +351,7 @@ Deno.test("records.read() reports a damaged first entry after the index is rebui
 
 Deno.test("records.read() stops before an entry whose length exceeds its segment", async () => {
   const { disk, log } = await newLog(CONFIG);
-  appendCount(log, 10);
+  appendNumberedEntries(log, 10);
   const values = readValues(log);
   await log.close();
   const path = disk.paths().find((path) => path.endsWith(".segment")) ?? "";

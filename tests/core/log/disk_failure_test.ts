@@ -12,9 +12,9 @@ import { SEGMENT_HEADER_BYTES } from "../../../core/log/segment_header.ts";
 import { MemoryDisk } from "../../support/memory_disk.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import {
-  appendCount,
+  appendNumberedEntries,
+  createNextEntry,
   encodeValues,
-  entryFor,
   newLog,
   openLog,
   readValues,
@@ -31,7 +31,7 @@ interface Operation {
 }
 
 const other = await newLog();
-appendCount(other.log, 14);
+appendNumberedEntries(other.log, 14);
 const raw = other.log.entriesFrom({
   from: logIndex(11),
   bytesMax: 10_000,
@@ -39,11 +39,15 @@ const raw = other.log.entriesFrom({
 });
 
 const OPERATIONS: Operation[] = [
-  { name: "append", lastIndexMin: 10, run: (log) => appendCount(log, 1) },
+  {
+    name: "append",
+    lastIndexMin: 10,
+    run: (log) => appendNumberedEntries(log, 1),
+  },
   {
     name: "append across a roll",
     lastIndexMin: 10,
-    run: (log) => appendCount(log, 9),
+    run: (log) => appendNumberedEntries(log, 9),
   },
   {
     name: "appendRaw",
@@ -54,7 +58,7 @@ const OPERATIONS: Operation[] = [
     name: "sync",
     lastIndexMin: 10,
     run: (log) => {
-      appendCount(log, 7);
+      appendNumberedEntries(log, 7);
       return log.sync();
     },
   },
@@ -95,7 +99,7 @@ const OPERATIONS: Operation[] = [
 async function tenEntries(): Promise<MemoryDisk> {
   const { disk, log } = await newLog(CONFIG);
   for (let i = 0; i < 10; i++) {
-    appendCount(log, 1);
+    appendNumberedEntries(log, 1);
     await log.sync();
   }
   disk.crash(new SeededRandom(1));
@@ -157,7 +161,7 @@ async function checkSurvivors(
     (_, i) => `v${log.firstIndex + i}`,
   );
   assert.deepEqual(readValues(log), expected);
-  appendCount(log, 1);
+  appendNumberedEntries(log, 1);
   await log.sync();
 }
 
@@ -184,18 +188,18 @@ Deno.test("Log.open() survives a failure of any of its disk operations", async (
 
 Deno.test("append() after disk_full continues where the log ended", async () => {
   const { disk, log } = await newLog();
-  appendCount(log, 2);
+  appendNumberedEntries(log, 2);
   await log.sync();
   const sizeBytes = log.sizeBytes;
   disk.capacityBytes = sizeBytes + 30;
-  assert.throws(() => appendCount(log, 1), { code: "disk_full" });
+  assert.throws(() => appendNumberedEntries(log, 1), { code: "disk_full" });
   assert.equal(log.isPoisoned, false);
   assert.equal(log.lastIndex, 2);
   assert.equal(log.sizeBytes, sizeBytes);
   assert.deepEqual(readValues(log), ["v1", "v2"]);
   assert.equal(disk.contentOf(disk.paths().at(0) ?? "").length, sizeBytes);
   disk.capacityBytes = Infinity;
-  appendCount(log, 1);
+  appendNumberedEntries(log, 1);
   await log.sync();
   disk.crash(new SeededRandom(3));
   const { log: reopened, recovery } = await openLog(disk);
@@ -205,12 +209,12 @@ Deno.test("append() after disk_full continues where the log ended", async () => 
 
 Deno.test("append() poisons the log if a partial write cannot be truncated", async () => {
   const { disk, log } = await newLog();
-  appendCount(log, 2);
+  appendNumberedEntries(log, 2);
   await log.sync();
   disk.capacityBytes = log.sizeBytes + 30;
   disk.countedKinds = ["write"];
   disk.failOperation = disk.operationCount + 2;
-  assert.throws(() => appendCount(log, 1), { code: "disk_full" });
+  assert.throws(() => appendNumberedEntries(log, 1), { code: "disk_full" });
   assert.equal(log.isPoisoned, true);
   assert.deepEqual(readValues(log), ["v1", "v2"]);
   await assert.rejects(log.sync(), { code: "disk_failed" });
@@ -223,20 +227,20 @@ Deno.test("append() poisons the log if a partial write cannot be truncated", asy
 
 Deno.test("append() keeps complete entries if the disk is too full to truncate, and resumes later", async () => {
   const { disk, log } = await newLog();
-  appendCount(log, 2);
+  appendNumberedEntries(log, 2);
   await log.sync();
   const lengthBytes = (log.sizeBytes - SEGMENT_HEADER_BYTES) / 2;
   disk.copiesOnWrite = true;
   disk.setFreeBytes(1.5 * lengthBytes);
-  const first = entryFor(log, ["v3"]);
-  const second = entryFor(log, ["v4"], {
+  const first = createNextEntry(log, ["v3"]);
+  const second = createNextEntry(log, ["v4"], {
     index: logIndex(4),
     baseOffset: offset(3),
   });
   assert.throws(() => log.append(first, second), { code: "disk_full" });
   assert.equal(log.isPoisoned, false);
   assert.deepEqual(readValues(log), ["v1", "v2", "v3"]);
-  assert.throws(() => appendCount(log, 1), { code: "disk_full" });
+  assert.throws(() => appendNumberedEntries(log, 1), { code: "disk_full" });
   await log.sync();
 
   // A restart at this point must find every entry that the log has accepted.
@@ -245,7 +249,7 @@ Deno.test("append() keeps complete entries if the disk is too full to truncate, 
   assert.deepEqual(readValues(reopened), ["v1", "v2", "v3"]);
 
   disk.capacityBytes = Infinity;
-  appendCount(log, 2);
+  appendNumberedEntries(log, 2);
   await log.close();
   const { log: again, recovery } = await openLog(disk);
   assert.equal(recovery.cutBytes, 0);
@@ -254,15 +258,15 @@ Deno.test("append() keeps complete entries if the disk is too full to truncate, 
 
 Deno.test("append() does not seal a segment that ends in a partial write", async () => {
   const { disk, log } = await newLog({ segmentBytesMax: 300 });
-  appendCount(log, 1);
+  appendNumberedEntries(log, 1);
   disk.copiesOnWrite = true;
   disk.setFreeBytes(20);
-  assert.throws(() => appendCount(log, 1), { code: "disk_full" });
-  assert.throws(() => log.append(entryFor(log, ["x".repeat(200)])), {
+  assert.throws(() => appendNumberedEntries(log, 1), { code: "disk_full" });
+  assert.throws(() => log.append(createNextEntry(log, ["x".repeat(200)])), {
     code: "disk_full",
   });
   disk.capacityBytes = Infinity;
-  log.append(entryFor(log, ["x".repeat(200)]));
+  log.append(createNextEntry(log, ["x".repeat(200)]));
   await log.close();
   const { log: reopened } = await openLog(disk);
   assert.deepEqual(readValues(reopened), ["v1", "x".repeat(200)]);
@@ -270,14 +274,14 @@ Deno.test("append() does not seal a segment that ends in a partial write", async
 
 Deno.test("a failed sync() poisons the log, and reopening makes the visible entries durable", async () => {
   const { disk, log } = await newLog();
-  appendCount(log, 2);
+  appendNumberedEntries(log, 2);
   await log.sync();
-  appendCount(log, 2);
+  appendNumberedEntries(log, 2);
   disk.countedKinds = ["sync"];
   disk.failOperation = disk.operationCount + 1;
   await assert.rejects(log.sync(), { code: "disk_failed" });
   assert.equal(log.durableIndex, 2);
-  assert.throws(() => appendCount(log, 1), { code: "disk_failed" });
+  assert.throws(() => appendNumberedEntries(log, 1), { code: "disk_failed" });
   await assert.rejects(log.sync(), { code: "disk_failed" });
   await assert.rejects(log.close(), { code: "disk_failed" });
   const { log: reopened, recovery } = await openLog(disk);
@@ -292,9 +296,9 @@ Deno.test("sync() covers only the entries appended before the call", async () =>
   const { disk, log } = await newLog();
   let finishSync = () => {};
   disk.beforeSync = () => new Promise((resolve) => finishSync = resolve);
-  appendCount(log, 1);
+  appendNumberedEntries(log, 1);
   const first = log.sync();
-  appendCount(log, 1);
+  appendNumberedEntries(log, 1);
   const second = log.sync();
   finishSync();
   await first;
@@ -307,12 +311,14 @@ Deno.test("sync() covers only the entries appended before the call", async () =>
 
 Deno.test("append() leaves no partial segment if the disk fills during a roll", async () => {
   const { disk, log } = await newLog({ segmentBytesMax: 164 });
-  appendCount(log, 1);
+  appendNumberedEntries(log, 1);
   await log.sync();
   disk.capacityBytes = log.sizeBytes + 10;
-  assert.throws(() => log.append(entryFor(log, ["x"])), { code: "disk_full" });
+  assert.throws(() => log.append(createNextEntry(log, ["x"])), {
+    code: "disk_full",
+  });
   disk.capacityBytes = Infinity;
-  log.append(entryFor(log, ["x"], { records: encodeValues(["x"]) }));
+  log.append(createNextEntry(log, ["x"], { records: encodeValues(["x"]) }));
   await log.sync();
   await log.close();
   const { log: reopened } = await openLog(disk);

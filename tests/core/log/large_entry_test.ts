@@ -9,10 +9,10 @@ import { encodeRecords } from "../../../core/log/record.ts";
 import { decodeRecords } from "../../../core/log/record_walk.ts";
 import { fc } from "../../support/property.ts";
 import {
-  appendCount,
-  entryFor,
+  appendNumberedEntries,
+  createNextEntry,
+  getNextOffset,
   newLog,
-  nextOffsetOf,
 } from "./support/log_fixture.ts";
 
 const HEADROOM = 41;
@@ -44,14 +44,14 @@ Deno.test("read() returns any part of a large entry, in any order", async () => 
       ),
       async (lengths, reads) => {
         const { log } = await newLog();
-        appendCount(log, 3);
+        appendNumberedEntries(log, 3);
         const records = recordsWithLengths([...lengths, 150_000]);
         const count = records.length;
-        log.append(entryFor(log, [], {
+        log.append(createNextEntry(log, [], {
           recordCount: count,
           records: encodeRecords(records),
         }));
-        appendCount(log, 2);
+        appendNumberedEntries(log, 2);
         for (const { at, bytesMax, limit } of reads) {
           const number = at % count;
           const limitOffset = offset(3 + number + 1 + limit % count);
@@ -88,14 +88,14 @@ for (const bytesMax of [64 * 1024, 16 * 1024]) {
     const { log, disk } = await newLog();
     const count = 8_000;
     for (let n = 0; n < 2; n++) {
-      log.append(entryFor(log, [], {
+      log.append(createNextEntry(log, [], {
         recordCount: count,
         records: encodeRecords(
           recordsWithLengths(new Array(count).fill(1_000)),
         ),
       }));
     }
-    const end = nextOffsetOf(log);
+    const end = getNextOffset(log);
     const before = disk.bytesRead;
     let next = offset(0);
     while (next < end) {
@@ -115,7 +115,7 @@ for (const bytesMax of [64 * 1024, 16 * 1024]) {
 
 Deno.test("read() detects corruption in a large entry that was verified earlier", async () => {
   const { log, disk } = await newLog();
-  log.append(entryFor(log, [], {
+  log.append(createNextEntry(log, [], {
     recordCount: 500,
     records: encodeRecords(recordsWithLengths(new Array(500).fill(1_000))),
   }));

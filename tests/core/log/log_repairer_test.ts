@@ -10,11 +10,11 @@ import type { Log } from "../../../core/log/log.ts";
 import type { MemoryDisk } from "../../support/memory_disk.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import {
-  appendCount,
+  appendNumberedEntries,
+  createNextEntry,
   describeEntries,
-  entryFor,
+  getNextOffset,
   newLog,
-  nextOffsetOf,
   openLog,
   readValues,
 } from "./support/log_fixture.ts";
@@ -30,7 +30,7 @@ const pause = () => Promise.resolve();
 async function smallLog() {
   const { disk, log } = await newLog(CONFIG);
   for (let i = 0; i < 15; i++) {
-    appendCount(log, 1);
+    appendNumberedEntries(log, 1);
     await log.sync();
   }
   return { disk: disk.clone(), log };
@@ -53,7 +53,7 @@ function flip(disk: MemoryDisk, path: string, position: number): void {
 function readEachOffset(log: Log): { values: string[]; lost: number[] } {
   const values: string[] = [];
   const lost: number[] = [];
-  for (let next = 0; next < nextOffsetOf(log); next++) {
+  for (let next = 0; next < getNextOffset(log); next++) {
     try {
       const run = log.records.read({
         logId: DEFAULT_LOG_ID,
@@ -161,11 +161,11 @@ Deno.test("repair() rejects anything but the original entry", async () => {
   const [range] = log.damage.ranges;
   assert.ok(range !== undefined);
   const { log: foreign } = await newLog();
-  appendCount(foreign, 4);
-  foreign.append(entryFor(foreign, ["v5"], { appendTimeMs: 77 }));
+  appendNumberedEntries(foreign, 4);
+  foreign.append(createNextEntry(foreign, ["v5"], { appendTimeMs: 77 }));
   const { log: newer } = await newLog();
-  appendCount(newer, 4);
-  newer.append(entryFor(newer, ["v5"], { term: term(2) }));
+  appendNumberedEntries(newer, 4);
+  newer.append(createNextEntry(newer, ["v5"], { term: term(2) }));
   const before = disk.contentOf(second);
   const cases: [string, Uint8Array][] = [
     ["a different append time", rawFrom(foreign, 5)],
@@ -207,7 +207,7 @@ Deno.test("repair() leaves the old file or the new one after any failure and cra
       .catch(() => undefined);
     copy.failOperation = Infinity;
     assert.equal(log.isPoisoned, false);
-    appendCount(log, 1);
+    appendNumberedEntries(log, 1);
     await log.sync();
     copy.crash(new SeededRandom(failAt));
     const { log: reopened } = await openLog(copy, CONFIG);
@@ -249,7 +249,7 @@ Deno.test("repair() aborts if the segment is dropped, truncated or reset meanwhi
     assert.equal(outcome.ok, false, operation);
     assert.deepEqual(log.damage.ranges, []);
     assert.deepEqual(disk.paths().filter((it) => it.endsWith(".repair")), []);
-    appendCount(log, 1);
+    appendNumberedEntries(log, 1);
     await log.close();
     await openLog(disk, CONFIG);
   }

@@ -10,15 +10,15 @@ import { decodeRecords } from "../../../core/log/record_walk.ts";
 import { verifyLogFiles } from "../../../core/log/verify.ts";
 import { dumpLogFiles } from "../../../core/log/dump.ts";
 import {
-  appendCount,
   appendEntries,
+  appendNumberedEntries,
+  createNextEntry,
   describeEntries,
   DIRECTORY,
   encodeValues,
-  entryFor,
-  lowestOffsetOf,
+  getLowestOffset,
+  getNextOffset,
   newLog,
-  nextOffsetOf,
   openLog,
   readValues,
 } from "./support/log_fixture.ts";
@@ -28,12 +28,12 @@ const SMALL = { segmentBytesMax: 464 };
 Deno.test("Log reports its bounds when empty and after the first record", async () => {
   const { log } = await newLog();
   assert.deepEqual(
-    [log.firstIndex, log.lastIndex, lowestOffsetOf(log), nextOffsetOf(log)],
+    [log.firstIndex, log.lastIndex, getLowestOffset(log), getNextOffset(log)],
     [1, 0, 0, 0],
   );
-  appendCount(log, 1);
+  appendNumberedEntries(log, 1);
   assert.deepEqual(
-    [log.firstIndex, log.lastIndex, lowestOffsetOf(log), nextOffsetOf(log)],
+    [log.firstIndex, log.lastIndex, getLowestOffset(log), getNextOffset(log)],
     [1, 1, 0, 1],
   );
 });
@@ -41,8 +41,8 @@ Deno.test("Log reports its bounds when empty and after the first record", async 
 Deno.test("append() stores non-data entries between data entries", async () => {
   const { log } = await newLog();
   appendEntries(log, [["a", "b"]]);
-  log.append(entryFor(log, [], { kind: "noop" }));
-  log.append(entryFor(log, [], {
+  log.append(createNextEntry(log, [], { kind: "noop" }));
+  log.append(createNextEntry(log, [], {
     kind: "configuration",
     meta: new Uint8Array([1, 2]),
   }));
@@ -58,9 +58,13 @@ Deno.test("append() stores non-data entries between data entries", async () => {
 
 Deno.test("append() rejects an index gap and a decreasing term", async () => {
   const { log } = await newLog();
-  log.append(entryFor(log, ["a"], { term: term(3) }));
-  assert.throws(() => log.append(entryFor(log, ["b"], { index: logIndex(3) })));
-  assert.throws(() => log.append(entryFor(log, ["b"], { term: term(2) })));
+  log.append(createNextEntry(log, ["a"], { term: term(3) }));
+  assert.throws(() =>
+    log.append(createNextEntry(log, ["b"], { index: logIndex(3) }))
+  );
+  assert.throws(() =>
+    log.append(createNextEntry(log, ["b"], { term: term(2) }))
+  );
   assert.equal(log.lastIndex, 1);
 });
 
@@ -193,8 +197,8 @@ Deno.test("read() returns an oversized entry in full, or splits it between recor
 
 Deno.test("read() stops at a term change", async () => {
   const { log } = await newLog();
-  log.append(entryFor(log, ["a"], { term: term(1) }));
-  log.append(entryFor(log, ["b"], { term: term(2) }));
+  log.append(createNextEntry(log, ["a"], { term: term(1) }));
+  log.append(createNextEntry(log, ["b"], { term: term(2) }));
   const first = log.records.read({
     logId: DEFAULT_LOG_ID,
     offset: offset(0),
@@ -214,7 +218,7 @@ Deno.test("read() returns a compressed entry on its own", async () => {
   const { log } = await newLog();
   appendEntries(log, [["a"]]);
   const records = new Uint8Array([0x28, 0xb5, 0x2f, 0xfd]);
-  log.append(entryFor(log, ["b", "c"], { codec: "zstd", records }));
+  log.append(createNextEntry(log, ["b", "c"], { codec: "zstd", records }));
   appendEntries(log, [["d"]]);
   const runs = [0, 2, 3].map((at) =>
     log.records.read({
@@ -233,9 +237,9 @@ Deno.test("read() returns a compressed entry on its own", async () => {
 
 Deno.test("read() crosses segment boundaries and resumes after a roll", async () => {
   const { log } = await newLog(SMALL);
-  appendCount(log, 4);
+  appendNumberedEntries(log, 4);
   assert.deepEqual(readValues(log), ["v1", "v2", "v3", "v4"]);
-  appendCount(log, 9);
+  appendNumberedEntries(log, 9);
   assert.equal(log.segmentStats().length, 4);
   const run = log.records.read({
     logId: DEFAULT_LOG_ID,
@@ -273,7 +277,7 @@ Deno.test("offsetAtTime() finds the first entry at or after a time, even with un
   const { log } = await newLog(SMALL);
   const times = [10, 20, 20, 15, 40, 30, 50, 45, 60, 70, 70, 80];
   times.forEach((appendTimeMs) =>
-    log.append(entryFor(log, ["x"], { appendTimeMs }))
+    log.append(createNextEntry(log, ["x"], { appendTimeMs }))
   );
   assert.ok(log.segmentStats().length > 2);
   for (let timeMs = 0; timeMs <= 90; timeMs++) {
@@ -292,8 +296,8 @@ Deno.test("offsetAtTime() finds the first entry at or after a time, even with un
 
 Deno.test("entriesFrom() and appendRaw() replicate a log", async () => {
   const { log } = await newLog(SMALL);
-  appendCount(log, 12);
-  log.append(entryFor(log, [], { kind: "noop", term: term(4) }));
+  appendNumberedEntries(log, 12);
+  log.append(createNextEntry(log, [], { kind: "noop", term: term(4) }));
   const follower = await newLog({ segmentBytesMax: 364 });
   while (follower.log.lastIndex < log.lastIndex) {
     const range = log.entriesFrom({
@@ -318,7 +322,7 @@ Deno.test("entriesFrom() and appendRaw() replicate a log", async () => {
 
 Deno.test("appendRaw() appends nothing if any entry is invalid", async () => {
   const { log } = await newLog();
-  appendCount(log, 3);
+  appendNumberedEntries(log, 3);
   const range = log.entriesFrom({
     from: logIndex(1),
     bytesMax: 1_000,
@@ -343,7 +347,7 @@ Deno.test("appendRaw() appends nothing if any entry is invalid", async () => {
 
 Deno.test("entriesFrom() respects its size, count and index limits", async () => {
   const { log } = await newLog();
-  appendCount(log, 5);
+  appendNumberedEntries(log, 5);
   const count = (bytesMax: number, countMax: number, limit = 99) =>
     log.entriesFrom({
       from: logIndex(2),
@@ -363,7 +367,7 @@ Deno.test("termAt() returns the term of every entry and of the one before the fi
   const { disk, log } = await newLog(SMALL);
   const terms = [1, 1, 2, 2, 2, 5, 5, 6, 6, 6, 6, 9];
   terms.forEach((value) =>
-    log.append(entryFor(log, ["x"], { term: term(value) }))
+    log.append(createNextEntry(log, ["x"], { term: term(value) }))
   );
   await log.sync();
   await log.dropBefore(logIndex(6));
@@ -381,10 +385,10 @@ Deno.test("termAt() returns the term of every entry and of the one before the fi
 Deno.test("truncateFrom() keeps entries below the index", async () => {
   for (let index = 1; index <= 13; index++) {
     const { disk, log } = await newLog(SMALL);
-    appendCount(log, 12);
+    appendNumberedEntries(log, 12);
     await log.truncateFrom(logIndex(index));
     assert.equal(log.lastIndex, Math.min(12, index - 1));
-    appendCount(log, 2);
+    appendNumberedEntries(log, 2);
     await log.sync();
     const expected = readValues(log);
     assert.equal(expected.length, Math.min(12, index - 1) + 2);
@@ -396,19 +400,19 @@ Deno.test("truncateFrom() keeps entries below the index", async () => {
 
 Deno.test("truncateFrom() blocks appends until it is durable", async () => {
   const { log } = await newLog();
-  appendCount(log, 3);
+  appendNumberedEntries(log, 3);
   const truncated = log.truncateFrom(logIndex(2));
-  assert.throws(() => appendCount(log, 1));
+  assert.throws(() => appendNumberedEntries(log, 1));
   await truncated;
-  appendCount(log, 1);
+  appendNumberedEntries(log, 1);
 });
 
 Deno.test("dropBefore() drops whole segments and keeps the rest readable", async () => {
   const { disk, log } = await newLog(SMALL);
-  appendCount(log, 13);
+  appendNumberedEntries(log, 13);
   await log.sync();
   assert.equal(await log.dropBefore(logIndex(8)), 1);
-  assert.deepEqual([log.firstIndex, lowestOffsetOf(log)], [5, 4]);
+  assert.deepEqual([log.firstIndex, getLowestOffset(log)], [5, 4]);
   assert.deepEqual(
     log.records.read({
       logId: DEFAULT_LOG_ID,
@@ -430,13 +434,13 @@ Deno.test("dropBefore() drops whole segments and keeps the rest readable", async
 
 Deno.test("resetTo() leaves an empty log that starts at the given point", async () => {
   const { disk, log } = await newLog(SMALL);
-  appendCount(log, 13);
+  appendNumberedEntries(log, 13);
   const point = { index: logIndex(6), term: term(3) };
   await log.resetTo(point);
   assert.deepEqual(log.startPoint, point);
   assert.deepEqual(log.endPoint, point);
   assert.equal(log.termAt(logIndex(6)), 3);
-  log.append(entryFor(log, ["new"], { baseOffset: offset(100) }));
+  log.append(createNextEntry(log, ["new"], { baseOffset: offset(100) }));
   await log.sync();
   await log.close();
   const { log: reopened } = await openLog(disk, SMALL);
@@ -446,7 +450,7 @@ Deno.test("resetTo() leaves an empty log that starts at the given point", async 
 Deno.test("append() rolls segments by the append times of their entries", async () => {
   const { log } = await newLog({ segmentAgeMaxMs: 100 });
   for (const appendTimeMs of [0, 50, 99, 100, 150, 200]) {
-    log.append(entryFor(log, ["x"], { appendTimeMs }));
+    log.append(createNextEntry(log, ["x"], { appendTimeMs }));
   }
   assert.deepEqual(log.segmentStats().map((stats) => stats.lastIndex), [
     3,
@@ -457,7 +461,7 @@ Deno.test("append() rolls segments by the append times of their entries", async 
 
 Deno.test("Log keeps a bounded number of files open", async () => {
   const { disk, log } = await newLog({ segmentBytesMax: 164 });
-  appendCount(log, 200);
+  appendNumberedEntries(log, 200);
   await log.sync();
   assert.equal(readValues(log).length, 200);
   assert.ok(disk.openFiles < 70, `${disk.openFiles} open`);
@@ -473,7 +477,7 @@ Deno.test("Log.open() rejects a directory that is already open", async () => {
 Deno.test("Log.open() scans no more than the last two segments", async () => {
   const { disk, log } = await newLog({ segmentBytesMax: 10_064 });
   for (let i = 0; i < 100; i++) {
-    appendCount(log, 10);
+    appendNumberedEntries(log, 10);
     await log.sync();
   }
   const entriesPerSegment = 10_000 / 74;
@@ -485,7 +489,7 @@ Deno.test("Log.open() scans no more than the last two segments", async () => {
 
 Deno.test("verifyLogFiles() summarizes an intact log and locates damage in a sealed segment", async () => {
   const { disk, log } = await newLog(SMALL);
-  appendCount(log, 13);
+  appendNumberedEntries(log, 13);
   await log.close();
   const full = verifyLogFiles(disk, DIRECTORY);
   assert.deepEqual(

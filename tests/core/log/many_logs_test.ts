@@ -11,7 +11,7 @@ import type { RecordSpan } from "../../../core/log/size_search.ts";
 import { MemoryDisk } from "../../support/memory_disk.ts";
 import { fc } from "../../support/property.ts";
 import {
-  entryFor,
+  createNextEntry,
   newLog,
   openLog,
   readValues,
@@ -22,8 +22,8 @@ const text = new TextDecoder();
 const id = (number: number) => number as LogId;
 
 /**
- * Generates runs of entries of one log, with 1 to 3 records per entry. Log 0
- * stands for noop entries.
+ * Generates runs of entries of one log, with 1 to 3 records per entry. Log ID 0
+ * represents noop entries.
  */
 const anyRuns = fc.array(
   fc.record({
@@ -47,7 +47,7 @@ function append(log: Log, runs: readonly Run[], model: Model) {
   for (const { logId, entries, sizeBytes } of runs) {
     for (let n = 0; n < entries; n++) {
       if (logId === 0) {
-        log.append(entryFor(log, [], { kind: "noop" }));
+        log.append(createNextEntry(log, [], { kind: "noop" }));
         continue;
       }
       const known = model.get(id(logId)) ?? [];
@@ -56,7 +56,9 @@ function append(log: Log, runs: readonly Run[], model: Model) {
         (_, at) => `${logId}:${known.length + at}`.padEnd(sizeBytes, "."),
       );
       const baseOffset = offset(known.length);
-      log.append(entryFor(log, values, { logId: id(logId), baseOffset }));
+      log.append(
+        createNextEntry(log, values, { logId: id(logId), baseOffset }),
+      );
       model.set(id(logId), [...known, ...values]);
     }
   }
@@ -206,7 +208,9 @@ async function interleaved(disk = new MemoryDisk()) {
     for (let logId = 1; logId <= 20; logId++) {
       const values = [`${logId}:${n}`.padEnd(100)];
       const baseOffset = offset(n);
-      log.append(entryFor(log, values, { logId: id(logId), baseOffset }));
+      log.append(
+        createNextEntry(log, values, { logId: id(logId), baseOffset }),
+      );
     }
   }
   await log.sync();
@@ -309,7 +313,7 @@ Deno.test("truncateFrom() keeps each log's earlier records", async () => {
     readValues(from, 500, id(logId)).length;
   assert.deepEqual([countRecords(log, 10), countRecords(log, 11)], [51, 50]);
   const again = { logId: id(11), baseOffset: offset(50), term: term(2) };
-  log.append(entryFor(log, ["again"], again));
+  log.append(createNextEntry(log, ["again"], again));
   assert.equal(readValues(log, 500, id(11)).at(-1), "again");
   await log.close();
   const { log: reopened } = await openLog(disk, { segmentBytesMax: 60_000 });

@@ -10,7 +10,7 @@ import { SEGMENT_HEADER_BYTES } from "../../../core/log/segment_header.ts";
 import { verifyLogFiles } from "../../../core/log/verify.ts";
 import type { MemoryDisk } from "../../support/memory_disk.ts";
 import {
-  appendCount,
+  appendNumberedEntries,
   DIRECTORY,
   newLog,
   openLog,
@@ -19,9 +19,9 @@ import {
 /** Creates a log whose process was killed before its last entry was synced. */
 async function killedLog(): Promise<{ disk: MemoryDisk; path: string }> {
   const { disk, log } = await newLog();
-  appendCount(log, 1);
+  appendNumberedEntries(log, 1);
   await log.sync();
-  appendCount(log, 1);
+  appendNumberedEntries(log, 1);
   disk.kill();
   const path =
     disk.paths().find((candidate) => candidate.endsWith(".segment")) ?? "";

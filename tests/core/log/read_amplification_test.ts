@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { DEFAULT_LOG_ID, offset } from "../../../core/ids.ts";
 import type { Log } from "../../../core/log/log.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
-import { entryFor, newLog } from "./support/log_fixture.ts";
+import { createNextEntry, newLog } from "./support/log_fixture.ts";
 
 const KIB = 1024;
 
@@ -45,7 +45,7 @@ for (
     const records = Array.from({ length: entryKib }, () => ({ value }));
     const encoded = encodeRecords(records);
     for (let bytes = 0; bytes < 12_000 * KIB; bytes += encoded.length) {
-      log.append(entryFor(log, [], {
+      log.append(createNextEntry(log, [], {
         recordCount: entryKib,
         records: encoded,
       }));
@@ -64,7 +64,7 @@ Deno.test("read() of one record at a time does not reread the full entry", async
     Array.from({ length: 800 }, () => ({ value: new Uint8Array(120) })),
   );
   for (let n = 0; n < 4; n++) {
-    log.append(entryFor(log, [], { recordCount: 800, records }));
+    log.append(createNextEntry(log, [], { recordCount: 800, records }));
   }
   const before = disk.bytesRead;
   scan(log, 1);

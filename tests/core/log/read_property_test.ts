@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import { DEFAULT_LOG_ID, logIndex, offset, term } from "../../../core/ids.ts";
 import { decodeRecords } from "../../../core/log/record_walk.ts";
 import { fc } from "../../support/property.ts";
-import { entryFor, newLog } from "./support/log_fixture.ts";
+import { createNextEntry, newLog } from "./support/log_fixture.ts";
 
 const text = new TextDecoder();
 
@@ -34,7 +34,7 @@ Deno.test("read() returns the appended records for any request", async () => {
         const { log } = await newLog({ segmentBytesMax });
         const model: { value: string; term: number; index: number }[] = [];
         for (const { values, newTerm } of entries) {
-          const entry = entryFor(log, values, {
+          const entry = createNextEntry(log, values, {
             kind: values.length === 0 ? "noop" : "data",
             term: term(Math.max(1, log.lastTerm) + (newTerm ? 1 : 0)),
           });

@@ -11,11 +11,11 @@ import { decodeEntries } from "../../../core/log/entry.ts";
 import { decodeRecords } from "../../../core/log/record_walk.ts";
 import {
   appendEntries,
+  createNextEntry,
   DIRECTORY,
-  entryFor,
-  lowestOffsetOf,
+  getLowestOffset,
+  getNextOffset,
   newLog,
-  nextOffsetOf,
   openLog,
   readValues,
 } from "./support/log_fixture.ts";
@@ -86,14 +86,14 @@ Deno.test("TestSegment", async () => {
   const { disk, log } = await newLog(config);
   await log.resetTo({ index: logIndex(16), term: 1 as never });
   for (let i = 0; i < 3; i++) {
-    log.append(entryFor(log, [HELLO], { baseOffset: offset(16 + i) }));
+    log.append(createNextEntry(log, [HELLO], { baseOffset: offset(16 + i) }));
     assert.equal(log.segmentStats().length, 1);
   }
   assert.deepEqual(readValues(log), [HELLO, HELLO, HELLO]);
   await log.close();
   const { log: reopened } = await openLog(disk, config);
   appendEntries(reopened, [[HELLO]]);
-  assert.equal(nextOffsetOf(reopened), 20);
+  assert.equal(getNextOffset(reopened), 20);
   assert.equal(reopened.segmentStats().length, 2);
 });
 
@@ -121,12 +121,15 @@ Deno.test("TestLog/offset out of range", async () => {
 Deno.test("TestLog/init with existing segments", async () => {
   const { disk, log } = await newLog({ segmentBytesMax: 150 });
   appendEntries(log, [[HELLO], [HELLO], [HELLO]]);
-  assert.deepEqual([lowestOffsetOf(log), nextOffsetOf(log)], [0, 3]);
+  assert.deepEqual([getLowestOffset(log), getNextOffset(log)], [0, 3]);
   await log.close();
   const { log: reopened } = await openLog(disk);
-  assert.deepEqual([lowestOffsetOf(reopened), nextOffsetOf(reopened)], [0, 3]);
+  assert.deepEqual([getLowestOffset(reopened), getNextOffset(reopened)], [
+    0,
+    3,
+  ]);
   appendEntries(reopened, [[HELLO]]);
-  assert.equal(nextOffsetOf(reopened), 4);
+  assert.equal(getNextOffset(reopened), 4);
 });
 
 Deno.test("TestLog/reader", async () => {

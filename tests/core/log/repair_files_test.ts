@@ -9,9 +9,9 @@ import { verifyLogFiles } from "../../../core/log/verify.ts";
 import type { MemoryDisk } from "../../support/memory_disk.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import {
-  appendCount,
+  appendNumberedEntries,
+  createNextEntry,
   DIRECTORY,
-  entryFor,
   newLog,
   openLog,
   readValues,
@@ -29,7 +29,9 @@ const HEADER_BYTES = 120;
 async function logAndCopy(appendTimeMs = 1): Promise<MemoryDisk> {
   const { disk, log } = await newLog(CONFIG);
   for (let i = 0; i < 15; i++) {
-    log.append(entryFor(log, [`v${log.lastIndex + 1}`], { appendTimeMs }));
+    log.append(
+      createNextEntry(log, [`v${log.lastIndex + 1}`], { appendTimeMs }),
+    );
     await log.sync();
   }
   await log.close();
@@ -125,17 +127,17 @@ Deno.test("repairLogFiles() rejects entries from a different log", async () => {
 Deno.test("repairLogFiles() rejects a log that is open", async () => {
   const disk = await logAndCopy();
   const { log } = await openLog(disk, CONFIG);
-  appendCount(log, 1);
+  appendNumberedEntries(log, 1);
   await assert.rejects(repair(disk), { code: "locked" });
 });
 
 Deno.test("repairLogFiles() does not mark entries lost by a failed sync as durable", async () => {
   const disk = await logAndCopy();
   const { log } = await openLog(disk, CONFIG);
-  appendCount(log, 1);
+  appendNumberedEntries(log, 1);
   await log.sync();
   // Fill two new segments. The sync of the first one fails.
-  appendCount(log, 8);
+  appendNumberedEntries(log, 8);
   disk.countedKinds = ["sync"];
   disk.failOperation = disk.operationCount + 2;
   await assert.rejects(log.sync(), { code: "disk_failed" });

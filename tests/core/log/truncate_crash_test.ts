@@ -1,6 +1,6 @@
 /**
- * Tests that truncation survives a power loss, and that recovery finds the
- * later entries that prove a damaged entry durable.
+ * Tests that truncation survives a power loss, and that recovery finds later
+ * entries whose headers show that a damaged entry had been synced.
  */
 import assert from "node:assert/strict";
 import { byteWindow } from "../../../core/bytes.ts";
@@ -12,9 +12,9 @@ import { findIntactEntries } from "../../../core/log/intact_entries.ts";
 import { MemoryDisk } from "../../support/memory_disk.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import {
+  createNextEntry,
   describeEntries,
   encodeSingleEntry,
-  entryFor,
   openLog,
 } from "./support/log_fixture.ts";
 
@@ -23,11 +23,11 @@ Deno.test("truncateFrom() is durable: after a crash the log opens without the re
     const disk = new MemoryDisk();
     const { log } = await openLog(disk);
     for (let n = 1; n <= 6; n++) {
-      log.append(entryFor(log, [`old-${n}`.padEnd(100)]));
+      log.append(createNextEntry(log, [`old-${n}`.padEnd(100)]));
       await log.sync();
     }
     await log.truncateFrom(logIndex(3));
-    log.append(entryFor(log, ["new-3".padEnd(100)], { term: term(2) }));
+    log.append(createNextEntry(log, ["new-3".padEnd(100)], { term: term(2) }));
     disk.crash(new SeededRandom(seed));
     const { log: after } = await openLog(disk);
     assert.ok(after.lastIndex <= 3, `seed ${seed}: ends at ${after.lastIndex}`);
@@ -40,7 +40,7 @@ Deno.test("Log.open() searches later segments for proof that a damaged entry was
   const disk = new MemoryDisk();
   const config = { segmentBytesMax: 484 };
   const { log } = await openLog(disk, config);
-  const append = () => log.append(entryFor(log, ["x".repeat(100)]));
+  const append = () => log.append(createNextEntry(log, ["x".repeat(100)]));
   // The third entry starts the second segment before anything is durable.
   for (let n = 0; n < 3; n++) append();
   await log.sync();

@@ -8,9 +8,9 @@ import { isProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID, logIndex, term } from "../../../core/ids.ts";
 import { readIdentity } from "../../../core/node/node_file.ts";
 import {
-  areMajority,
   findMostUpToDate,
   groupZeroDirectory,
+  hasQuorum,
   inspectNode,
 } from "../../../core/node/inspect.ts";
 import { forceNewCluster } from "../../../core/node/force_new_cluster.ts";
@@ -76,10 +76,10 @@ Deno.test("inspectNode() reports each node's progress without writing to its dis
     sections.logs.nextOffset(DEFAULT_LOG_ID)
   );
   assert.deepEqual(ends, [4, 4, 3]);
-  assert.ok(c.committedIndex <= c.last.index);
-  assert.equal(areMajority([a, b]), true);
-  assert.equal(areMajority([c]), false);
-  assert.equal(areMajority([c, c]), false);
+  assert.ok(c.committedIndex <= c.lastEntry.index);
+  assert.equal(hasQuorum([a, b]), true);
+  assert.equal(hasQuorum([c]), false);
+  assert.equal(hasQuorum([c, c]), false);
   assert.throws(
     () => inspectNode(world.node("a").disk, "/elsewhere"),
     (error) => isProglogError(error, "not_found"),
@@ -89,8 +89,14 @@ Deno.test("inspectNode() reports each node's progress without writing to its dis
 Deno.test("findMostUpToDate() prefers a higher last term to a longer log", async () => {
   const world = await lostCluster();
   const survivor = inspectNode(world.node("a").disk, DATA);
-  const long = { ...survivor, last: { term: term(2), index: logIndex(90) } };
-  const newer = { ...survivor, last: { term: term(3), index: logIndex(50) } };
+  const long = {
+    ...survivor,
+    lastEntry: { term: term(2), index: logIndex(90) },
+  };
+  const newer = {
+    ...survivor,
+    lastEntry: { term: term(3), index: logIndex(50) },
+  };
   assert.equal(findMostUpToDate([long, newer]), newer);
   assert.equal(findMostUpToDate([newer, long]), newer);
 });
@@ -102,7 +108,7 @@ Deno.test("forceNewCluster() creates a single-node cluster that keeps all data a
   assert.notEqual(result.clusterId, CLUSTER);
   const identity = readIdentity({ disk: env.disk, directory: DATA });
   assert.deepEqual(identity, { nodeId: "b", clusterId: result.clusterId });
-  assert.ok(env.disk.exists(`${result.copies}/groups-0-state`));
+  assert.ok(env.disk.exists(`${result.backupDirectory}/groups-0-state`));
   world.heal();
   const up = await world.open("b", { ...OPTIONS, history: "kept" });
   assert.equal(up.isLeader, true);

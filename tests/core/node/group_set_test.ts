@@ -39,7 +39,7 @@ function createNode() {
         },
         watcher: { event: () => undefined, failed: () => undefined },
       }),
-    onUnknown: (from) => unknown.push(from),
+    onUndeliverable: (from) => unknown.push(from),
   });
   return { groups, time, memory, responses, unknown };
 }
@@ -83,7 +83,7 @@ Deno.test("two groups share one proposal memory budget and release it on commit"
     await untilLeader({ log, time });
   }
   const records = new Uint8Array(1_000);
-  const proposed = [...groups.all].map((log) =>
+  const proposed = [...groups.replicas].map((log) =>
     log.propose({ records, count: 1 })
   );
   const each = records.length + REQUEST_OVERHEAD_BYTES;

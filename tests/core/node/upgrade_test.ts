@@ -51,7 +51,7 @@ function upgrade(disk: MemoryDisk, to = DIRECTORY) {
     from: DIRECTORY,
     to,
     onBegin: () => undefined,
-    onRead: () => undefined,
+    onProgress: () => undefined,
   });
 }
 
@@ -93,7 +93,7 @@ Deno.test("upgradeData() preserves the cluster ID, membership and log position",
   const disk = diskWith("n1");
   await upgrade(disk, "/new");
   checkOldFiles(disk, "n1");
-  const { clusterId, configuration, last, sections } = inspectNode(
+  const { clusterId, configuration, lastEntry: last, sections } = inspectNode(
     disk,
     "/new",
   );
@@ -133,8 +133,8 @@ Deno.test("upgradeData() rejects damage to durable entries and drops a torn tail
   const closed = damaged(last, sizeBytes - 60);
   await assert.rejects(upgrade(closed), { message: /had been durable/ });
   closed.remove(`${DIRECTORY}/logs/default/log/closed`);
-  // Without the clean-shutdown marker, the state file still proves the entry
-  // committed.
+  // Without the clean-shutdown marker, the state file still shows that the
+  // entry was committed.
   await assert.rejects(upgrade(closed), { message: /had been durable/ });
 });
 

@@ -1,7 +1,7 @@
 /** Tests how often periodic work wakes an idle agent. */
 import assert from "node:assert/strict";
 import { CoalescingScheduler } from "../../../core/coalescing_scheduler.ts";
-import { atWholeSeconds } from "../../../core/whole_second.ts";
+import { createSecondAlignedScheduler } from "../../../core/whole_second.ts";
 import { StallMonitor } from "../../../net/agent/stall_monitor.ts";
 import { watchFiles } from "../../../net/auth/file_watch.ts";
 import { createLogger } from "../../../net/telemetry/logger.ts";
@@ -29,7 +29,7 @@ Deno.test("the periodic checks of an idle agent share one wake-up per second", a
     time.advance(130);
     watches.push(watchFiles({
       paths: [],
-      scheduler: atWholeSeconds(host),
+      scheduler: createSecondAlignedScheduler(host),
       onSettled: () => Promise.resolve("done"),
     }));
   }

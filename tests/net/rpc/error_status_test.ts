@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { outcomeUnknown, ProglogError } from "../../../core/errors.ts";
+import { ProglogError, unknownOutcomeError } from "../../../core/errors.ts";
 import { STATUS, StatusError } from "../../../net/protocol/grpc/status.ts";
-import { errorForCaller, isRetriable } from "../../../core/outcomes.ts";
+import { isRetriable, toCallerError } from "../../../core/outcomes.ts";
 import { StatusSchema } from "../../../net/rpc/gen/google/rpc/status_pb.ts";
 import { decodeResponse } from "../../../net/rpc/protobuf.ts";
 import {
@@ -62,14 +62,14 @@ Deno.test("fromStatusError() takes the outcome for what it was", () => {
   assert.equal(fromStatusError(broken).outcome, "unknown");
 });
 
-Deno.test("errorForCaller() keeps an unknown outcome without a key from retry policies", () => {
-  const error = outcomeUnknown("the leader is gone");
+Deno.test("toCallerError() keeps an unknown outcome without a key from retry policies", () => {
+  const error = unknownOutcomeError("the leader is gone");
   const codeFor = (isRepeatable: "yes" | "no") =>
-    toStatusError(errorForCaller(error, isRepeatable)).code;
+    toStatusError(toCallerError(error, isRepeatable)).code;
   assert.equal(codeFor("yes"), STATUS.UNAVAILABLE);
   assert.equal(codeFor("no"), STATUS.UNKNOWN);
   const refusal = new ProglogError("unavailable", "stopping", {
     outcome: "not_done",
   });
-  assert.equal(errorForCaller(refusal, "no"), refusal);
+  assert.equal(toCallerError(refusal, "no"), refusal);
 });

@@ -1,6 +1,6 @@
 /** Writes that reach a follower, in a cluster of two nodes in memory. */
 import assert from "node:assert/strict";
-import { outcomeUnknown, ProglogError } from "../../../core/errors.ts";
+import { ProglogError, unknownOutcomeError } from "../../../core/errors.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
 import type { GrpcClient } from "../../../net/protocol/grpc/grpc_client.ts";
 import { Metadata } from "../../../net/protocol/grpc/metadata.ts";
@@ -472,7 +472,7 @@ Deno.test("a keyless write is not sent again when the leader refuses one behind 
     // The first is in the log and never acknowledged; the second is refused.
     a.beforeAppend = () => {
       cluster.leader = "b";
-      inLog.reject(outcomeUnknown("a leads no more"));
+      inLog.reject(unknownOutcomeError("a leads no more"));
       throw new ProglogError("not_leader", "lost it", { outcome: "not_done" });
     };
     return inLog.promise;

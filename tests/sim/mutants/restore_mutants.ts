@@ -43,7 +43,7 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
     name: "choose_survivor_by_length_only",
     edits: [{
       file: "core/node/inspect.ts",
-      find: "    survivor.last.term > best.last.term ||\n",
+      find: "    survivor.lastEntry.term > best.lastEntry.term ||\n",
       replace: "",
     }],
     killers: [SURVIVOR],

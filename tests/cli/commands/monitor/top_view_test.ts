@@ -11,7 +11,7 @@ import type { LogInfo } from "../../../../net/client/mod.ts";
 import { create } from "../../../../net/rpc/protobuf.ts";
 import { GetStatusResponseSchema } from "../../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { computeActivity } from "../../../../cli/commands/monitor/top_sample.ts";
-import { quantile } from "../../../../core/quantile.ts";
+import { estimateQuantile } from "../../../../core/quantile.ts";
 
 const SECOND_MS = 1_000;
 
@@ -138,7 +138,7 @@ Deno.test("computeActivity() interpolates percentiles within a bucket, as the co
   )!;
   const buckets = { bounds: [0.1, 0.2], counts: [0, 100, 0] };
   assert.equal(syncs.p50Ms?.toFixed(3), "0.150");
-  assert.equal(syncs.p99Ms, quantile(buckets, 0.99));
+  assert.equal(syncs.p99Ms, estimateQuantile(buckets, 0.99));
 });
 
 Deno.test("computeActivity() reports no latency across a restart of the node", () => {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { Log } from "../../../../core/log/log.ts";
 import { createDisk } from "../../../../net/os/disk.ts";
-import { appendCount } from "../../../core/log/support/log_fixture.ts";
+import { appendNumberedEntries } from "../../../core/log/support/log_fixture.ts";
 import { SeededRandom } from "../../../sim/world/random.ts";
 import { proglog } from "../../support/proglog.ts";
 
@@ -20,7 +20,7 @@ async function withData(run: (data: string) => Promise<void>): Promise<void> {
       directory,
       random: new SeededRandom(7),
     });
-    appendCount(log, 3);
+    appendNumberedEntries(log, 3);
     await log.sync();
     await log.close();
     Deno.writeTextFileSync(join(data, "groups/.DS_Store"), "left behind");

@@ -24,8 +24,8 @@ import { SeededRandom } from "../../../sim/world/random.ts";
 /** The directory of the test log. */
 export const DIRECTORY = "/data/log";
 
-const utf8 = new TextEncoder();
-const text = new TextDecoder();
+const utf8Encoder = new TextEncoder();
+const utf8Decoder = new TextDecoder();
 
 /** The segment limits of a test log. */
 export type TestConfig = NonNullable<LogOptions["config"]>;
@@ -56,7 +56,9 @@ export async function newLog(config: TestConfig = {}) {
 export function encodeValues(
   values: readonly string[],
 ): Uint8Array<ArrayBuffer> {
-  return encodeRecords(values.map((value) => ({ value: utf8.encode(value) })));
+  return encodeRecords(
+    values.map((value) => ({ value: utf8Encoder.encode(value) })),
+  );
 }
 
 /** Encodes one entry into a buffer of its own. */
@@ -67,12 +69,12 @@ export function encodeSingleEntry(entry: NewEntry): Uint8Array<ArrayBuffer> {
 }
 
 /** Returns the offset that a log's next record will get. */
-export function nextOffsetOf(log: Log, logId: LogId = DEFAULT_LOG_ID): Offset {
+export function getNextOffset(log: Log, logId: LogId = DEFAULT_LOG_ID): Offset {
   return log.records.boundsOf(logId).next;
 }
 
 /** Returns the offset of a log's first retained record. */
-export function lowestOffsetOf(
+export function getLowestOffset(
   log: Log,
   logId: LogId = DEFAULT_LOG_ID,
 ): Offset {
@@ -80,17 +82,17 @@ export function lowestOffsetOf(
 }
 
 /**
- * Returns an entry that can be appended to `log` next. `more` overrides its
- * fields.
+ * Returns an entry that can be appended to `log` next. `overrides` replaces any
+ * of its fields.
  */
-export function entryFor(
+export function createNextEntry(
   log: Log,
   values: readonly string[],
-  more: Partial<NewEntry> = {},
+  overrides: Partial<NewEntry> = {},
 ): NewEntry {
-  const logId = more.logId ?? DEFAULT_LOG_ID;
-  const logFields = (more.kind ?? "data") === "data" &&
-    { logId, baseOffset: more.baseOffset ?? nextOffsetOf(log, logId) };
+  const logId = overrides.logId ?? DEFAULT_LOG_ID;
+  const logFields = (overrides.kind ?? "data") === "data" &&
+    { logId, baseOffset: overrides.baseOffset ?? getNextOffset(log, logId) };
   return {
     index: logIndex(log.lastIndex + 1),
     term: term(Math.max(1, log.lastTerm)),
@@ -99,19 +101,19 @@ export function entryFor(
     recordCount: values.length,
     appendTimeMs: 1_000 + log.lastIndex,
     records: encodeValues(values),
-    ...more,
+    ...overrides,
   };
 }
 
 /** Appends one entry per list of values, without syncing. */
 export function appendEntries(log: Log, entries: readonly string[][]): void {
-  for (const values of entries) log.append(entryFor(log, values));
+  for (const values of entries) log.append(createNextEntry(log, values));
 }
 
 /** Appends `count` entries, each with the single record "v<index>". */
-export function appendCount(log: Log, count: number): void {
+export function appendNumberedEntries(log: Log, count: number): void {
   for (let i = 0; i < count; i++) {
-    log.append(entryFor(log, [`v${log.lastIndex + 1}`]));
+    log.append(createNextEntry(log, [`v${log.lastIndex + 1}`]));
   }
 }
 
@@ -125,22 +127,22 @@ export function readValues(
   logId: LogId = DEFAULT_LOG_ID,
 ): string[] {
   const values: string[] = [];
-  let next = lowestOffsetOf(log, logId);
+  let nextOffset = getLowestOffset(log, logId);
   while (true) {
-    const run = log.records.read({
+    const result = log.records.read({
       logId,
-      offset: next,
+      offset: nextOffset,
       bytesMax,
       oversized: "split",
     });
-    if (!run.ok) return values;
-    if (run.baseOffset !== next) {
-      throw new Error(`Got offset ${run.baseOffset}`);
+    if (!result.ok) return values;
+    if (result.baseOffset !== nextOffset) {
+      throw new Error(`Got offset ${result.baseOffset}`);
     }
-    const records = decodeRecords(run.records);
-    if (records.length !== run.count) throw new Error("Wrong record count");
-    values.push(...records.map(({ value }) => text.decode(value)));
-    next = offset(next + run.count);
+    const records = decodeRecords(result.records);
+    if (records.length !== result.count) throw new Error("Wrong record count");
+    values.push(...records.map(({ value }) => utf8Decoder.decode(value)));
+    nextOffset = offset(nextOffset + result.count);
   }
 }
 
@@ -157,7 +159,9 @@ export function describeEntries(log: Log): string[] {
     const decoded = decodeEntries(range.bytes);
     if (!decoded.ok) throw new Error(`Raw entries: ${decoded.reason}`);
     for (const { index, term, kind, baseOffset, records } of decoded.entries) {
-      const values = decodeRecords(records).map((r) => text.decode(r.value));
+      const values = decodeRecords(records).map((r) =>
+        utf8Decoder.decode(r.value)
+      );
       lines.push(`${index} ${term} ${kind} ${baseOffset} ${values.join(",")}`);
     }
     from = logIndex(range.lastIndex + 1);

@@ -13,7 +13,10 @@ import {
   isEntryMessage,
 } from "../../../../core/replica/repair/entry_messages.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
-import { appendCount, newLog } from "../../log/support/log_fixture.ts";
+import {
+  appendNumberedEntries,
+  newLog,
+} from "../../log/support/log_fixture.ts";
 
 const REQUEST: EntryRequest = {
   kind: "entry_request",
@@ -49,7 +52,7 @@ Deno.test("decodeEntryMessage() round-trips encodeEntryMessage()", () => {
 
 Deno.test("RepairResponder returns entries only to a peer whose log matches", async () => {
   const { log } = await newLog();
-  appendCount(log, 6);
+  appendNumberedEntries(log, 6);
   const time = new VirtualTime();
   const responder = new RepairResponder({
     log,
@@ -71,7 +74,7 @@ Deno.test("RepairResponder returns entries only to a peer whose log matches", as
 
 Deno.test("RepairResponder limits the number of responses per second", async () => {
   const { log } = await newLog();
-  appendCount(log, 6);
+  appendNumberedEntries(log, 6);
   const time = new VirtualTime();
   const responder = new RepairResponder({
     log,

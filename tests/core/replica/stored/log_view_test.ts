@@ -6,14 +6,18 @@ import { logIndex, term } from "../../../../core/ids.ts";
 import { SEGMENT_HEADER_BYTES } from "../../../../core/log/segment_header.ts";
 import { PendingEntries } from "../../../../core/replica/stored/pending_entries.ts";
 import { ReplicaLogView } from "../../../../core/replica/stored/log_view.ts";
-import { entryFor, newLog, openLog } from "../../log/support/log_fixture.ts";
+import {
+  createNextEntry,
+  newLog,
+  openLog,
+} from "../../log/support/log_fixture.ts";
 
 const CONFIG = { segmentBytesMax: 464 };
 
 Deno.test("termAt() returns undefined if an unreadable sector hides a change of term", async () => {
   const { disk, log } = await newLog(CONFIG);
   for (let n = 1; n <= 10; n++) {
-    log.append(entryFor(log, [`v${n}`], { term: term(n) }));
+    log.append(createNextEntry(log, [`v${n}`], { term: term(n) }));
   }
   await log.close();
   const [first = ""] = disk.paths().filter((it) => it.endsWith(".segment"));

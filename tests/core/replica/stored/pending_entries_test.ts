@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { emptyState } from "../../../../core/cluster/applied_state.ts";
 import { Sections } from "../../../../core/cluster/sections.ts";
-import { outcomeUnknown } from "../../../../core/errors.ts";
+import { unknownOutcomeError } from "../../../../core/errors.ts";
 import {
   DEFAULT_LOG_ID,
   logIndex,
@@ -66,7 +66,7 @@ Deno.test("truncateFrom() leaves waiters pending until an entry is committed at 
   pendingEntries.append(entryAt(2, { term: term(2) }));
   pendingEntries.commitTo(logIndex(2));
   assert.deepEqual(outcomes, ["1 is committed", "2: not_leader"]);
-  pendingEntries.failWaiters(outcomeUnknown("this is a test"));
+  pendingEntries.failWaiters(unknownOutcomeError("this is a test"));
   assert.deepEqual(outcomes.slice(2), ["3: unavailable"]);
   assert.equal(pendingEntries.hasWaiters, false);
 });

@@ -4,16 +4,16 @@
 const DISTANCE_FRACTION_MAX = 0.4;
 
 /**
- * Returns the word in `known` that is closest to `word`, or undefined if none
- * is close enough.
+ * Returns the word in `candidates` that is closest to `word`, or undefined if
+ * none is close enough.
  */
-export function nearest(
+export function findClosestMatch(
   word: string,
-  known: Iterable<string>,
+  candidates: Iterable<string>,
 ): string | undefined {
   let best: string | undefined;
   let bestDistance = Math.floor(word.length * DISTANCE_FRACTION_MAX) + 1;
-  for (const candidate of known) {
+  for (const candidate of candidates) {
     const distance = editDistance(word, candidate);
     if (distance < bestDistance) [best, bestDistance] = [candidate, distance];
   }
@@ -24,14 +24,14 @@ export function nearest(
 function editDistance(a: string, b: string): number {
   let row = Array.from({ length: b.length + 1 }, (_, index) => index);
   for (let i = 1; i <= a.length; i++) {
-    const next = [i];
+    const nextRow = [i];
     for (let j = 1; j <= b.length; j++) {
       const substitution = (row[j - 1] ?? 0) + (a[i - 1] === b[j - 1] ? 0 : 1);
-      next.push(
-        Math.min((row[j] ?? 0) + 1, (next[j - 1] ?? 0) + 1, substitution),
+      nextRow.push(
+        Math.min((row[j] ?? 0) + 1, (nextRow[j - 1] ?? 0) + 1, substitution),
       );
     }
-    row = next;
+    row = nextRow;
   }
   return row[b.length] ?? 0;
 }

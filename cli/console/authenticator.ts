@@ -30,13 +30,13 @@ export interface AuthenticatorOptions {
 export class Authenticator {
   /** The token in the login link. */
   readonly token = createToken();
-  readonly #session = createToken();
+  readonly #sessionToken = createToken();
   readonly #isReadOnly: boolean;
   /**
-   * The accepted Host values. It is undefined on a non-loopback address, where
-   * clients may use any name for this machine.
+   * The accepted values of the Host header, or undefined on a non-loopback
+   * address, where clients may use any name for this machine.
    */
-  readonly #hosts: readonly string[] | undefined;
+  readonly #allowedHosts: readonly string[] | undefined;
   /**
    * The cookie name. It includes the port, because browsers share cookies
    * between the ports of a host.
@@ -48,7 +48,7 @@ export class Authenticator {
     this.#isReadOnly = isReadOnly;
     this.#cookieName = `proglog-console-${port}`;
     if (isLoopback(host)) {
-      this.#hosts = ["127.0.0.1", "localhost", host]
+      this.#allowedHosts = ["127.0.0.1", "localhost", host]
         .map((host) => formatEndpoint({ host, port }));
     }
   }
@@ -61,30 +61,34 @@ export class Authenticator {
     const host = getHeader(head, ":authority") ?? "";
     // Prevent DNS rebinding, in which an attacker's domain resolves to this
     // machine.
-    if (this.#hosts !== undefined && !this.#hosts.includes(host)) {
-      return rejected("the Host header is not allowed");
+    if (
+      this.#allowedHosts !== undefined && !this.#allowedHosts.includes(host)
+    ) {
+      return rejectedResult("the Host header is not allowed");
     }
     const origin = getHeader(head, "origin");
     if (origin !== undefined && !isSameOrigin(origin, host)) {
-      return rejected("cross-origin requests are not allowed");
+      return rejectedResult("cross-origin requests are not allowed");
     }
-    const link = new URLSearchParams(head.query).get("token");
-    if (link !== null) return this.#logIn(link);
+    const loginToken = new URLSearchParams(head.query).get("token");
+    if (loginToken !== null) return this.#logIn(loginToken);
     const session = findCookie(
       getHeader(head, "cookie") ?? "",
       this.#cookieName,
     );
-    return isSameToken(session, this.#session)
+    return isSameToken(session, this.#sessionToken)
       ? { kind: "authenticated" }
-      : rejected("open the link that `proglog console` printed last");
+      : rejectedResult("open the link that `proglog console` printed last");
   }
 
-  #logIn(link: string): AuthResult {
-    if (!isSameToken(link, this.token)) {
-      return rejected("the link is incomplete or belongs to another console");
+  #logIn(loginToken: string): AuthResult {
+    if (!isSameToken(loginToken, this.token)) {
+      return rejectedResult(
+        "the link is incomplete or belongs to another console",
+      );
     }
     if (this.#isLinkUsed && !this.#isReadOnly) {
-      return rejected(
+      return rejectedResult(
         "the link has already been used: start `proglog console` again",
       );
     }
@@ -92,7 +96,7 @@ export class Authenticator {
     return {
       kind: "login",
       cookie:
-        `${this.#cookieName}=${this.#session}; HttpOnly; SameSite=Strict; Path=/`,
+        `${this.#cookieName}=${this.#sessionToken}; HttpOnly; SameSite=Strict; Path=/`,
     };
   }
 }
@@ -105,11 +109,11 @@ function isSameOrigin(origin: string, host: string): boolean {
   return origin === `http://${host}` || origin === `https://${host}`;
 }
 
-function findCookie(header: string, cookie: string): string {
+function findCookie(header: string, cookieName: string): string {
   const pairs = header.split(";").map((pair) => pair.trim().split("="));
-  return pairs.find(([name]) => name === cookie)?.[1] ?? "";
+  return pairs.find(([name]) => name === cookieName)?.[1] ?? "";
 }
 
-function rejected(reason: string): AuthResult {
+function rejectedResult(reason: string): AuthResult {
   return { kind: "rejected", reason };
 }

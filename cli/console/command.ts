@@ -47,17 +47,17 @@ export function consoleCommand(): AnyCommand {
       const options = readClientOptions(self);
       const { addrs, tls, timeoutMs, clusterId } = options;
       const { listen: host, port, readOnly: isReadOnly } = self.opts();
-      const console = await startConsole({
+      const server = await startConsole({
         connect: { addrs, tls, timeoutMs, clusterId },
         host,
         port,
         isReadOnly,
         explain: () => explainAsJson(options),
       });
-      printLine(`Open ${console.url}`);
+      printLine(`Open ${server.url}`);
       await new Promise<void>((resolve) => {
         onSignal(["SIGINT", "SIGTERM"], () => resolve());
       });
-      await console.close();
+      await server.close();
     });
 }

@@ -27,7 +27,7 @@ import { listen, listenerLimits } from "../../net/transport/listener.ts";
 import { PROTOCOL_HTTP1 } from "../../net/transport/types.ts";
 import { Authenticator } from "./authenticator.ts";
 import { PAGE_GZIP_BASE64 } from "./gen/page.ts";
-import { proxyMethods, readOnlyMethods } from "./proxy_methods.ts";
+import { createProxyMethods, createReadOnlyMethods } from "./proxy_methods.ts";
 
 const CONNECTIONS_MAX = 1_000;
 /**
@@ -38,7 +38,7 @@ const CONTENT_SECURITY_POLICY =
   "default-src 'none'; script-src 'unsafe-inline' 'unsafe-eval'; style-src 'unsafe-inline'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 /** A running console server. */
-export interface Console {
+export interface ConsoleServer {
   /** The login link. It works only once, unless the console is read-only. */
   readonly url: string;
   close(): Promise<void>;
@@ -64,7 +64,9 @@ export interface ConsoleOptions {
  * @throws ProglogError `invalid_argument` if the host is not loopback and the
  *   console is not read-only.
  */
-export async function startConsole(options: ConsoleOptions): Promise<Console> {
+export async function startConsole(
+  options: ConsoleOptions,
+): Promise<ConsoleServer> {
   const { host, isReadOnly } = options;
   if (!isReadOnly && !isLoopback(host)) {
     throw new ProglogError(
@@ -79,12 +81,14 @@ export async function startConsole(options: ConsoleOptions): Promise<Console> {
   const date = httpDate(clock);
   let route: (head: HttpHead) => HttpRoute = () => textRoute(503, "Starting");
   const server: GrpcServer = new GrpcServer({
-    methods: isReadOnly ? readOnlyMethods(clients) : proxyMethods(clients),
+    methods: isReadOnly
+      ? createReadOnlyMethods(clients)
+      : createProxyMethods(clients),
     clock,
     scheduler,
     openHttp: httpStreams({ router: (head) => route(head), date, onError }),
   });
-  const machine = () => new Http1Connection({ scheme: "http", date });
+  const createSession = () => new Http1Connection({ scheme: "http", date });
   const listener = await listen({
     host,
     port: options.port,
@@ -92,14 +96,14 @@ export async function startConsole(options: ConsoleOptions): Promise<Console> {
     protocols: new Map([
       [
         PROTOCOL_HTTP1,
-        grpcHandler({ server, clock, scheduler, session: machine }),
+        grpcHandler({ server, clock, scheduler, session: createSession }),
       ],
     ]),
     clock,
     scheduler,
     limits: listenerLimits(CONNECTIONS_MAX),
   });
-  const calls = connectRouter({
+  const routeCall = connectRouter({
     methods: () => server.methods,
     clock,
     scheduler,
@@ -109,13 +113,14 @@ export async function startConsole(options: ConsoleOptions): Promise<Console> {
   const { port } = listener;
   const authenticator = new Authenticator({ host, port, isReadOnly });
   const pages = new Map([
-    ["/", pageRoute(pageBytes(isReadOnly))],
-    ["/explain", explainRoute(options.explain)],
+    ["/", createPageRoute(loadCompressedPage(isReadOnly))],
+    ["/explain", createExplainRoute(options.explain)],
   ]);
-  route = (head) => routeRequest(head, { authenticator, pages }) ?? calls(head);
+  route = (head) =>
+    routeRequest(head, { authenticator, pages }) ?? routeCall(head);
   return {
     url: `http://${
-      browserAddress({ host, port })
+      formatBrowserAddress({ host, port })
     }/?token=${authenticator.token}`,
     close: async () => {
       await listener.close({ drainMs: 0 });
@@ -152,7 +157,7 @@ function routeRequest(
   return head.method === "GET" ? pages.get(head.path) : undefined;
 }
 
-function explainRoute(explain: () => Promise<string>): HttpRoute {
+function createExplainRoute(explain: () => Promise<string>): HttpRoute {
   return {
     bodyBytesMax: 0,
     handle: async (_, response) => {
@@ -173,23 +178,23 @@ function explainRoute(explain: () => Promise<string>): HttpRoute {
  * Returns the address for the login link. A wildcard address is replaced by the
  * host name, to which a browser can connect.
  */
-function browserAddress({ host, port }: Endpoint): string {
-  const isAny = host === "0.0.0.0" || host === "::";
-  return formatEndpoint({ host: isAny ? hostName() : host, port });
+function formatBrowserAddress({ host, port }: Endpoint): string {
+  const isWildcard = host === "0.0.0.0" || host === "::";
+  return formatEndpoint({ host: isWildcard ? hostName() : host, port });
 }
 
 /**
  * Returns the gzip-compressed page. A read-only page is marked so that it hides
  * the controls that make changes.
  */
-function pageBytes(isReadOnly: boolean): Uint8Array {
+function loadCompressedPage(isReadOnly: boolean): Uint8Array {
   const bytes = Buffer.from(PAGE_GZIP_BASE64, "base64");
   if (!isReadOnly) return bytes;
   const text = gunzipSync(bytes).toString();
   return gzipSync(text.replace("<html ", "<html data-read-only "));
 }
 
-function pageRoute(body: Uint8Array): HttpRoute {
+function createPageRoute(body: Uint8Array): HttpRoute {
   return {
     bodyBytesMax: 0,
     handle: (_, response) => {
@@ -212,16 +217,16 @@ function pageRoute(body: Uint8Array): HttpRoute {
 /** A client for the whole cluster, and cached clients for individual nodes. */
 class ClientPool {
   readonly client: ProglogClient;
-  readonly #connect: ConnectOptions;
-  readonly #byAddress = new Map<string, ProglogClient>();
+  readonly #connectOptions: ConnectOptions;
+  readonly #clientsByAddress = new Map<string, ProglogClient>();
 
   constructor(connect: ConnectOptions) {
-    this.#connect = connect;
+    this.#connectOptions = connect;
     this.client = createClient(connect);
   }
 
-  async clientFor(address: string): Promise<ProglogClient> {
-    const cached = this.#byAddress.get(address);
+  async getNodeClient(address: string): Promise<ProglogClient> {
+    const cached = this.#clientsByAddress.get(address);
     if (cached !== undefined) return cached;
     const servers = await this.client.servers();
     if (!servers.some(({ rpcAddr }) => rpcAddr === address)) {
@@ -231,16 +236,16 @@ class ClientPool {
       );
     }
     const client = createClient({
-      ...this.#connect,
+      ...this.#connectOptions,
       addrs: [address],
       timeoutMs: 2_000,
     });
-    this.#byAddress.set(address, client);
+    this.#clientsByAddress.set(address, client);
     return client;
   }
 
   async close(): Promise<void> {
-    for (const client of this.#byAddress.values()) await client.close();
+    for (const client of this.#clientsByAddress.values()) await client.close();
     await this.client.close();
   }
 }

@@ -24,8 +24,8 @@ import {
 /** The header with which the page directs a call to a specific node. */
 const NODE_HEADER = "proglog-node";
 /** Matches the methods that only read, and are therefore safe to retry. */
-const READ_METHOD = /\/(Get|List|Describe|Members|Consume)\w*$/;
-const DESCRIBE = methodPath(Logs.method.describe);
+const READ_METHOD_PATTERN = /\/(Get|List|Describe|Members|Consume)\w*$/;
+const DESCRIBE_PATH = methodPath(Logs.method.describe);
 /** The methods that a read-only console allows. */
 const READ_ONLY_METHODS: ReadonlySet<string> = new Set([
   methodPath(Log.method.getServers),
@@ -33,7 +33,7 @@ const READ_ONLY_METHODS: ReadonlySet<string> = new Set([
   methodPath(Admin.method.getStatus),
   methodPath(Admin.method.getRates),
   methodPath(Logs.method.list),
-  DESCRIBE,
+  DESCRIBE_PATH,
   methodPath(Consumers.method.listCursors),
   methodPath(Queues.method.listQueues),
   methodPath(Queues.method.listJobs),
@@ -41,23 +41,25 @@ const READ_ONLY_METHODS: ReadonlySet<string> = new Set([
 ]);
 
 /** The clients through which calls are proxied. */
-export interface Cluster {
+export interface ClusterClients {
   readonly client: ProglogClient;
   /** Returns a client for one node. Throws if no node has this address. */
-  clientFor(address: string): Promise<ProglogClient>;
+  getNodeClient(address: string): Promise<ProglogClient>;
 }
 
 /**
- * Returns the proxy methods of a read-only console, which reject all other
- * calls.
+ * Returns the handlers of a read-only console. They proxy the methods in
+ * `READ_ONLY_METHODS` and reject all others.
  */
-export function readOnlyMethods(cluster: Cluster): Methods {
-  const methods = proxyMethods(cluster);
+export function createReadOnlyMethods(cluster: ClusterClients): Methods {
+  const methods = createProxyMethods(cluster);
   return new Map([...methods].map(([path, method]) => {
     if (!READ_ONLY_METHODS.has(path)) return [path, REJECTING_HANDLER];
-    if (path !== DESCRIBE || method.kind !== "unary") return [path, method];
+    if (path !== DESCRIBE_PATH || method.kind !== "unary") {
+      return [path, method];
+    }
     const handle: typeof method.handle = (message, call) =>
-      method.handle(withoutUse(message), call);
+      method.handle(clearUseFlag(message), call);
     return [path, { ...method, handle }];
   }));
 }
@@ -73,20 +75,20 @@ const REJECTING_HANDLER: MethodHandler = {
 };
 
 /**
- * Clears the `use` flag of a Describe request, which would extend the lifetime
- * of the log.
+ * Re-encodes a Describe request with only the log name. This drops its `use`
+ * field, which would reset the timer of a log that expires when idle.
  */
-function withoutUse(message: Uint8Array): Uint8Array {
+function clearUseFlag(message: Uint8Array): Uint8Array {
   const { name } = fromBinary(DescribeLogRequestSchema, message);
   const request = create(DescribeLogRequestSchema, { name });
   return toBinary(DescribeLogRequestSchema, request);
 }
 
 /** Returns a proxy for every unary and server-streaming method. */
-export function proxyMethods(cluster: Cluster): Methods {
+export function createProxyMethods(cluster: ClusterClients): Methods {
   const methods = new Map<string, MethodHandler>();
   for (const { path, kind } of new JsonCodec().methods()) {
-    const isRepeatable = READ_METHOD.test(path) ? "yes" : "no";
+    const isRepeatable = READ_METHOD_PATTERN.test(path) ? "yes" : "no";
     if (kind === "unary") {
       methods.set(path, {
         kind,
@@ -94,7 +96,7 @@ export function proxyMethods(cluster: Cluster): Methods {
           const address = call.metadata.get(NODE_HEADER);
           const client = address === undefined
             ? cluster.client
-            : await cluster.clientFor(address);
+            : await cluster.getNodeClient(address);
           return await client.proxyUnary(path, message, { isRepeatable });
         },
       });

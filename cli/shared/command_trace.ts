@@ -29,14 +29,14 @@ export class CommandTrace {
       scheduler: createScheduler(),
       timeoutMs: TIMEOUT_MS,
       resource: { "service.name": "proglog-cli", "service.version": VERSION },
-      onTrouble: (reason) =>
+      onError: (reason) =>
         printNotice(`cannot send the trace to ${endpoint}: ${reason}`),
     });
     const tracer = new Tracer({
       clock: createClock(),
       random: createRandom(),
       ratio: 1,
-      take: this.#exporter.take,
+      onSpanEnd: this.#exporter.enqueue,
     });
     // Continue the trace of the parent process, passed in W3C Trace Context
     // variables.

@@ -37,13 +37,14 @@ export type AgentSecurity =
 /** The address of the health and metrics server. */
 export interface HttpAddress extends Endpoint {
   /**
-   * Whether the agent fails or starts without the server if the port is in use.
+   * The action to take if the port is in use: fail to start, or start without
+   * the HTTP server.
    */
-  readonly ifTaken: "fail" | "go_without";
+  readonly ifPortInUse: "fail" | "skip";
 }
 
 /** The options that can be changed while the agent runs. */
-export type LiveOptions = Pick<
+export type ReloadableOptions = Pick<
   AgentOptions,
   "logLevel" | "limits" | "diskFreeMinBytes"
 >;
@@ -86,8 +87,8 @@ export interface AgentOptions {
    */
   readonly bootstrap: boolean;
   /**
-   * Bootstraps a cluster once this many nodes with the same setting have
-   * discovered each other.
+   * The number of nodes with the same setting that must discover each other
+   * before they bootstrap a cluster.
    */
   readonly bootstrapExpect: number | undefined;
   /**
@@ -109,8 +110,8 @@ export interface AgentOptions {
   readonly fsync: FsyncPolicy;
   readonly segmentBytesMax: number;
   /**
-   * The age of a segment's first entry at which the segment is rolled. If
-   * undefined, segments are rolled by size only.
+   * Maximum age of the active segment. It is rolled once its first entry is
+   * this old. If undefined, segments are rolled by size only.
    */
   readonly segmentAgeMaxMs: number | undefined;
   /**
@@ -119,8 +120,8 @@ export interface AgentOptions {
    */
   readonly retentionBytes: number | undefined;
   /**
-   * The age of its last entry at which a sealed segment is deleted. Undefined
-   * means no limit.
+   * The retention period. A sealed segment is deleted once its last entry is
+   * this old. Undefined means no limit.
    */
   readonly retentionAgeMs: number | undefined;
   /**

@@ -98,7 +98,7 @@ export class AgentNode implements Node, LeaderFinder {
   constructor(options: AgentNodeOptions) {
     const { host, guard, groups } = options;
     this.#options = options;
-    const { zero } = groups;
+    const { groupZero: zero } = groups;
     assert(zero !== undefined, "The node is served before its groups are open");
     this.#replica = zero;
     this.guard = guard;

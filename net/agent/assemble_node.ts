@@ -1,6 +1,7 @@
 /**
- * Wires together the parts that make up a cluster node. The environment is
- * injected, so that the agent and the simulator run the same code.
+ * Wires together the parts (subsystems with a start and stop method) that make
+ * up a cluster node. The environment is injected, so that the agent and the
+ * simulator run the same code.
  */
 import type { Clock } from "../../core/env.ts";
 import { encodeMessage } from "../../core/raft/codec.ts";
@@ -9,7 +10,7 @@ import type { GossipEnvironment } from "../gossip/options.ts";
 import type { ReplicaNetwork } from "../../core/replica/types.ts";
 import type { Lane } from "../transport/peer/link_limits.ts";
 import type { PeerLinks } from "../transport/peer/peer_links.ts";
-import { leadershipTransferPart } from "./cluster/leadership_transfer.ts";
+import { createLeadershipTransferPart } from "./cluster/leadership_transfer.ts";
 import { ClusterPart, type ClusterPartOptions } from "./cluster_part.ts";
 import type { AgentOptions } from "./agent_config.ts";
 import { GossipPart } from "./gossip_part.ts";
@@ -47,7 +48,7 @@ export interface NodeEnvironment<Rpc extends RpcServerPart>
 export interface Node<Rpc extends RpcServerPart> extends NodeParts {
   readonly rpc: Rpc;
   /** All parts, in start order. */
-  readonly all: readonly Part[];
+  readonly parts: readonly Part[];
 }
 
 /** Creates the parts of a node and connects them, without starting them. */
@@ -66,8 +67,8 @@ export function assembleNode<Rpc extends RpcServerPart>(
     network: createRaftNetwork({
       ...host,
       links: () => cluster.links,
-      onDropped: (to) => groups.set.reportPeerLost(to, "unreachable"),
-      onLost: () => host.events.countLostHeartbeat(),
+      onEntriesDropped: (to) => groups.set.reportPeerLost(to, "unreachable"),
+      onControlMessageDropped: () => host.events.countDroppedControlMessage(),
     }),
     members: () => gossip.members(),
     onChange: () => {
@@ -95,12 +96,12 @@ export function assembleNode<Rpc extends RpcServerPart>(
     onEvent: (event) => cluster.onGossip(event),
   });
   const rpc = environment.openRpc({ identity, groups, cluster, gossip });
-  const leadership = leadershipTransferPart({
+  const leadership = createLeadershipTransferPart({
     host,
     replicas: () => groups.set.replicas,
     members: () => gossip.members(),
   });
-  const all = [
+  const parts = [
     identity,
     groups,
     cluster.peers,
@@ -109,7 +110,7 @@ export function assembleNode<Rpc extends RpcServerPart>(
     cluster,
     leadership,
   ];
-  return { identity, groups, cluster, gossip, rpc, all };
+  return { identity, groups, cluster, gossip, rpc, parts };
 }
 
 /**
@@ -118,14 +119,15 @@ export function assembleNode<Rpc extends RpcServerPart>(
  */
 const DUPLICATE_INTERVAL_MS = 100;
 /** Maximum number of send times that `DuplicateThrottle` remembers. */
-const KEYS_MAX = 1_024;
+const THROTTLE_KEYS_MAX = 1_024;
 
 /**
  * Returns a transport that sends Raft messages over the peer links.
  *
- * Urgent messages use the control lane; entries and snapshots use the bulk
- * lane. A lost packet can block either lane, so messages that maintain
- * leadership are duplicated on the spare lane.
+ * Each link has several lanes, which are separate connections. Urgent messages
+ * use the control lane; entries and snapshots use the bulk lane. A lost packet
+ * can block either lane, so messages that maintain leadership are duplicated on
+ * the spare lane.
  */
 function createRaftNetwork(options: {
   readonly links: () => Pick<PeerLinks, "send"> | undefined;
@@ -134,14 +136,14 @@ function createRaftNetwork(options: {
    * Called when entries for a peer were dropped because its queue was full.
    * They must be sent again.
    */
-  readonly onDropped: (to: string) => void;
+  readonly onEntriesDropped: (to: string) => void;
   /**
    * Called when a heartbeat, vote or response was dropped because there is no
    * link to the peer.
    */
-  readonly onLost: () => void;
+  readonly onControlMessageDropped: () => void;
 }): ReplicaNetwork {
-  const duplicates = new DuplicateThrottle(options.clock);
+  const duplicateThrottle = new DuplicateThrottle(options.clock);
   return {
     send(message, attachment) {
       const chunks = encodeMessage(message, attachment);
@@ -149,9 +151,9 @@ function createRaftNetwork(options: {
       const links = options.links();
       const outcome = links?.send(message.to, chunks, lane);
       if (outcome === "dropped") {
-        if (lane === "bulk") options.onDropped(message.to);
-        else if (lane === "control") options.onLost();
-      } else if (duplicates.isDue(message)) {
+        if (lane === "bulk") options.onEntriesDropped(message.to);
+        else if (lane === "control") options.onControlMessageDropped();
+      } else if (duplicateThrottle.shouldDuplicate(message)) {
         links?.send(message.to, chunks, "spare");
       }
     },
@@ -176,13 +178,13 @@ function chooseLane(message: Outgoing): Lane {
 class DuplicateThrottle {
   readonly #clock: Clock;
   /** The time of the last duplicate, keyed by message kind, peer and group. */
-  readonly #lastMs = new Map<string, number>();
+  readonly #lastDuplicateMs = new Map<string, number>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  isDue({ kind, group, to }: Outgoing): boolean {
+  shouldDuplicate({ kind, group, to }: Outgoing): boolean {
     switch (kind) {
       case "append":
       case "snapshot":
@@ -194,12 +196,15 @@ class DuplicateThrottle {
         const key = `${kind} ${to} ${group}`;
         const nowMs = this.#clock.monotonicMs();
         if (
-          nowMs - (this.#lastMs.get(key) ?? -Infinity) < DUPLICATE_INTERVAL_MS
+          nowMs - (this.#lastDuplicateMs.get(key) ?? -Infinity) <
+            DUPLICATE_INTERVAL_MS
         ) {
           return false;
         }
-        if (this.#lastMs.size >= KEYS_MAX) this.#lastMs.clear();
-        this.#lastMs.set(key, nowMs);
+        if (this.#lastDuplicateMs.size >= THROTTLE_KEYS_MAX) {
+          this.#lastDuplicateMs.clear();
+        }
+        this.#lastDuplicateMs.set(key, nowMs);
         return true;
       }
     }

@@ -60,7 +60,7 @@ export class CallTraces {
         "service.version": VERSION,
         "service.instance.id": options.nodeName,
       },
-      onTrouble: (reason) =>
+      onError: (reason) =>
         host.logger.warn("cannot send traces", {
           endpoint: options.endpoint,
           reason,
@@ -70,7 +70,7 @@ export class CallTraces {
     this.#tracer = new Tracer({
       ...host,
       ratio: options.ratio,
-      take: this.#exporter.take,
+      onSpanEnd: this.#exporter.enqueue,
     });
   }
 

@@ -31,6 +31,7 @@ const INTERVAL_MS = 1_000;
  * writes, so it must not be repeated often.
  */
 const TRANSFER_BACKOFF_MS = 60_000;
+/** The gossip tag that holds a node's disk problem, if it has one. */
 const TAG_DISK = "disk";
 /**
  * The default minimum of free space: enough for one more segment, but at most
@@ -41,7 +42,7 @@ const FREE_FRACTION_MIN_DEFAULT = 1 / 20;
 /** Minimum number of bytes written between two early checks. */
 const UNCHECKED_BYTES_MIN = 256 * 1024;
 /** Disk problems in order of increasing severity. */
-const PROBLEMS: readonly DiskProblem[] = ["slow", "low"];
+const PROBLEMS_BY_SEVERITY: readonly DiskProblem[] = ["slow", "low"];
 
 /** The subset of `Replica` that the monitor uses. */
 export type MonitoredReplica =
@@ -61,8 +62,8 @@ export interface DiskMonitorOptions {
   readonly host: Pick<Host, "clock" | "scheduler" | "logger" | "fail">;
   readonly directory: string;
   /**
-   * Shared with the replica. The monitor stores here the error with which
-   * appends are rejected.
+   * The object through which the monitor blocks appends. The replica rejects
+   * appends with `error` while it is set.
    */
   readonly appendGate: { error: ProglogError | undefined };
   /**
@@ -91,7 +92,7 @@ export class DiskMonitor implements Part {
   #nextTransferMs = -Infinity;
   /** Bytes that may be written before the free space is checked again. */
   #uncheckedBytesLeft = Infinity;
-  #cancel: () => void = () => undefined;
+  #cancelTimer: () => void = () => undefined;
 
   constructor(options: DiskMonitorOptions) {
     this.#options = options;
@@ -110,7 +111,7 @@ export class DiskMonitor implements Part {
         "1 while the disk has too little free space (low) or slow syncs (slow), else 0.",
       type: "gauge",
       read: () =>
-        PROBLEMS.map((kind) => ({
+        PROBLEMS_BY_SEVERITY.map((kind) => ({
           labels: { kind },
           value: this.#problem === kind ? 1 : 0,
         })),
@@ -123,34 +124,38 @@ export class DiskMonitor implements Part {
   }
 
   stop(): Promise<void> {
-    this.#cancel();
+    this.#cancelTimer();
     this.#uncheckedBytesLeft = Infinity;
     return Promise.resolve();
   }
 
   /**
-   * Counts bytes that the replica writes, and checks the disk early after many:
-   * a fast writer can take all the space that is kept free within one interval.
+   * Records bytes written by the replica, and triggers an early check once
+   * enough have accumulated. Otherwise a fast writer could use up the remaining
+   * free space between two periodic checks.
    */
   recordWrite(bytes: number): void {
     this.#uncheckedBytesLeft -= bytes;
     if (this.#uncheckedBytesLeft > 0) return;
     this.#uncheckedBytesLeft = Infinity;
-    this.#cancel();
-    this.#cancel = this.#options.host.scheduler.after(0, () => this.#check());
+    this.#cancelTimer();
+    this.#cancelTimer = this.#options.host.scheduler.after(
+      0,
+      () => this.#check(),
+    );
   }
 
   #check(): void {
     const { host, replica } = this.#options;
-    this.#cancel = host.scheduler.after(
+    this.#cancelTimer = host.scheduler.after(
       alignDelayToSecond(host.clock.wallMs(), INTERVAL_MS),
       () => this.#check(),
     );
-    const current = replica();
-    if (current === undefined) return;
-    this.#setProblem(this.#detectProblem(current));
-    if (this.#problem === undefined || !current.isLeader) return;
-    this.#transferLeadership(current, this.#problem).catch((cause) =>
+    const currentReplica = replica();
+    if (currentReplica === undefined) return;
+    this.#setProblem(this.#detectProblem(currentReplica));
+    if (this.#problem === undefined || !currentReplica.isLeader) return;
+    this.#transferLeadership(currentReplica, this.#problem).catch((cause) =>
       host.fail(cause)
     );
   }
@@ -160,23 +165,24 @@ export class DiskMonitor implements Part {
     const storage = tryGetStorage(directory);
     if (storage === undefined) return this.#problem;
     const { freeBytes, totalBytes } = storage;
-    const keptBytes = this.#freeBytesMin ??
+    const requiredFreeBytes = this.#freeBytesMin ??
       Math.min(FREE_BYTES_MIN_DEFAULT, totalBytes * FREE_FRACTION_MIN_DEFAULT);
-    // Half, because the reserve grows with the log.
+    // Allow only half of the headroom, because the disk reserve (a file that
+    // holds space for emergencies) grows along with the log.
     this.#uncheckedBytesLeft = Math.max(
-      (freeBytes - keptBytes) / 2,
+      (freeBytes - requiredFreeBytes) / 2,
       UNCHECKED_BYTES_MIN,
     );
     const { counts } = replica.stats.measures.syncSeconds;
     const problem = this.#health.update({
       nowMs: host.clock.monotonicMs(),
       freeBytes,
-      freeBytesMin: keptBytes,
+      freeBytesMin: requiredFreeBytes,
       syncCount: counts.reduce((sum, count) => sum + count, 0),
       lastSyncMs: replica.status().lastSyncMs,
     });
     this.#options.appendGate.error = problem === "low"
-      ? lowSpaceError({ freeBytes, keptBytes })
+      ? lowSpaceError({ freeBytes, requiredFreeBytes })
       : undefined;
     return problem;
   }
@@ -202,14 +208,14 @@ export class DiskMonitor implements Part {
     const { host: { clock, logger }, members, isDraining } = this.#options;
     if (this.#isTransferring || isDraining()) return;
     if (clock.monotonicMs() < this.#nextTransferMs) return;
-    const avoid = findUnsuitableNodes(members(), problem);
+    const excludedIds = findUnsuitableNodes(members(), problem);
     const isCandidate = ({ id, role }: { id: string; role: string }) =>
-      role === "voter" && id !== replica.nodeId && !avoid.has(id);
+      role === "voter" && id !== replica.nodeId && !excludedIds.has(id);
     const { configuration } = replica.status();
     if (!configuration.members.some(isCandidate)) return;
     this.#isTransferring = true;
     try {
-      const outcome = await replica.transferBeforeStop(avoid);
+      const outcome = await replica.transferBeforeStop(excludedIds);
       if (outcome === "transferred") {
         logger.info(LOG_MESSAGES.transferredForDisk, { disk: problem });
       } else if (outcome === "timed_out") {
@@ -217,7 +223,8 @@ export class DiskMonitor implements Part {
       }
       if (!isDraining()) await replica.resumeCampaigning();
     } catch (error) {
-      // The replica is stopping or fenced, so there is nothing to transfer.
+      // The replica is stopping or has stopped serving, so there is nothing to
+      // transfer.
       if (!isProglogError(error)) throw error;
     } finally {
       this.#isTransferring = false;
@@ -233,25 +240,26 @@ function findUnsuitableNodes(
   members: readonly MemberView[],
   problem: DiskProblem,
 ): ReadonlySet<string> {
-  const severity = PROBLEMS.indexOf(problem);
+  const severity = PROBLEMS_BY_SEVERITY.indexOf(problem);
   const isUnsuitable = ({ status, tags }: MemberView) =>
     status !== "alive" ||
-    PROBLEMS.findIndex((kind) => kind === tags[TAG_DISK]) >= severity;
+    PROBLEMS_BY_SEVERITY.findIndex((kind) => kind === tags[TAG_DISK]) >=
+      severity;
   return new Set(
     members.filter(isUnsuitable).map(({ tags }) => tags[TAG_NODE_ID] ?? ""),
   );
 }
 
 function lowSpaceError(
-  { freeBytes, keptBytes }: {
+  { freeBytes, requiredFreeBytes }: {
     readonly freeBytes: number;
-    readonly keptBytes: number;
+    readonly requiredFreeBytes: number;
   },
 ): ProglogError {
   return new ProglogError(
     "disk_full",
     `Cannot append: the disk is full but for ${formatMiB(freeBytes)}, and ${
-      formatMiB(keptBytes)
+      formatMiB(requiredFreeBytes)
     } of space are kept free`,
     { outcome: "not_done" },
   );

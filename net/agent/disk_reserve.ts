@@ -1,6 +1,7 @@
 /**
  * Creates the disk reserve of a data directory, sized according to its file
- * system.
+ * system. The reserve is a preallocated file whose space is released when the
+ * disk is full, so that essential writes still succeed.
  */
 import { existsSync } from "node:fs";
 import { parentDirectory } from "../../core/directories.ts";
@@ -9,19 +10,22 @@ import { createDisk } from "../os/disk.ts";
 import { tryGetStorage } from "../os/storage.ts";
 
 /** Maximum size of the reserve, as a fraction of the file system. */
-const DISK_SHARE_MAX = 1 / 20;
+const DISK_FRACTION_MAX = 1 / 20;
 
 /** Returns the reserve of a data directory, which need not exist yet. */
 export function openReserve(directory: string): Reserve {
-  let existing = directory;
-  while (!existsSync(existing) && parentDirectory(existing) !== existing) {
-    existing = parentDirectory(existing);
+  let existingAncestor = directory;
+  while (
+    !existsSync(existingAncestor) &&
+    parentDirectory(existingAncestor) !== existingAncestor
+  ) {
+    existingAncestor = parentDirectory(existingAncestor);
   }
   // Some network file systems report a size of 0.
-  const totalBytes = tryGetStorage(existing)?.totalBytes || Infinity;
+  const totalBytes = tryGetStorage(existingAncestor)?.totalBytes || Infinity;
   return new Reserve({
     disk: createDisk(),
     path: `${directory}/reserve`,
-    bytesMax: Math.floor(totalBytes * DISK_SHARE_MAX),
+    bytesMax: Math.floor(totalBytes * DISK_FRACTION_MAX),
   });
 }

@@ -1,6 +1,7 @@
 /**
- * Runs gossip for an agent. It binds the gossip port, joins the seeds in the
- * background, reports membership changes, and leaves gracefully on shutdown.
+ * Runs gossip for an agent. It binds the gossip port, joins the seeds (the
+ * configured nodes) in the background, reports membership changes, and leaves
+ * gracefully on shutdown.
  */
 import {
   TAG_NODE_ID,
@@ -43,7 +44,10 @@ const REJOIN_INTERVAL_MS = 2_000;
  * is missing.
  */
 const SEED_ROUND_INTERVALS = 15;
-/** The same for a node that is not in a cluster yet, which retries sooner. */
+/**
+ * The number of rejoin intervals between contacts with the seeds while the node
+ * is not in a cluster yet.
+ */
 const SEED_ROUND_INTERVALS_WAITING = 2;
 
 /** The dependencies of a `GossipPart`. */
@@ -92,7 +96,10 @@ export class GossipPart implements Part {
     this.joinProgress = new JoinProgress(options.host);
   }
 
-  /** Returns each node under its current name. Works after `stop` too. */
+  /**
+   * Returns the gossip members, omitting the former names of renamed nodes.
+   * After `stop`, it returns the last known members.
+   */
   members(): MemberView[] {
     return this.#lastMembers ?? withoutFormerNames(this.#node?.members() ?? []);
   }
@@ -198,29 +205,32 @@ export class GossipPart implements Part {
     const { joinSeeds, joinTimeoutMs } = options;
     if (joinSeeds.length === 0) return this.#rejoin(node, 1);
     this.#scheduleRejoin(node, 1);
-    const limit = joinTimeoutMs === undefined
+    const timeoutOption = joinTimeoutMs === undefined
       ? {}
       : { timeoutMs: joinTimeoutMs };
     const onRound = (round: SeedRound) => {
       this.joinProgress.recordSeedRound(round);
       this.#recordSeedRound(round);
     };
-    node.join(this.#seeds(), { ...limit, onRound }).then((outcome) => {
-      if (!outcome.ok && outcome.reason === "timed_out") {
-        const { advice } = this.joinProgress;
-        host.fail(
-          new ProglogError(
-            "unavailable",
-            `Cannot join: none of ${
-              joinSeeds.join(", ")
-            } answered in ${joinTimeoutMs} ms${
-              advice === undefined ? "" : `: ${advice}`
-            }`,
-            { details: { kind: "join" } },
-          ),
-        );
-      }
-    }, (cause) => host.fail(cause));
+    node.join(this.#listSeeds(), { ...timeoutOption, onRound }).then(
+      (outcome) => {
+        if (!outcome.ok && outcome.reason === "timed_out") {
+          const { advice } = this.joinProgress;
+          host.fail(
+            new ProglogError(
+              "unavailable",
+              `Cannot join: none of ${
+                joinSeeds.join(", ")
+              } answered in ${joinTimeoutMs} ms${
+                advice === undefined ? "" : `: ${advice}`
+              }`,
+              { details: { kind: "join" } },
+            ),
+          );
+        }
+      },
+      (cause) => host.fail(cause),
+    );
   }
 
   /**
@@ -233,21 +243,21 @@ export class GossipPart implements Part {
   #rejoin(node: GossipNode, round: number): void {
     if (this.#isStopping) return;
     const { options, missingAddresses, isWaiting } = this.#options;
-    const missing = missingAddresses();
+    const missingRpcAddresses = missingAddresses();
     const seedInterval = isWaiting()
       ? SEED_ROUND_INTERVALS_WAITING
       : SEED_ROUND_INTERVALS;
-    const isAlone = node.members().every(({ name, status }) =>
+    const hasNoLivePeers = node.members().every(({ name, status }) =>
       name === options.nodeName || status !== "alive"
     );
-    if (!isAlone) {
+    if (!hasNoLivePeers) {
       this.joinProgress.checkReachable(
         this.#options.tags()[TAG_RPC_ADDRESS] ?? "",
       );
     }
-    if (missing.length > 0 || isAlone) {
-      const guesses = this.#guessGossipAddresses(missing);
-      this.#contactSeeds(node, [...this.#seeds(), ...guesses]);
+    if (missingRpcAddresses.length > 0 || hasNoLivePeers) {
+      const guessedAddresses = this.#guessGossipAddresses(missingRpcAddresses);
+      this.#contactSeeds(node, [...this.#listSeeds(), ...guessedAddresses]);
     } else if (round % seedInterval === 0) {
       this.#contactSeeds(node, options.joinSeeds);
     }
@@ -264,8 +274,8 @@ export class GossipPart implements Part {
 
   #contactSeeds(node: GossipNode, seeds: readonly string[]): void {
     const { host } = this.#options;
-    const record = (round: SeedRound) => this.#recordSeedRound(round);
-    node.rejoin([...new Set(seeds)]).then(record).catch((cause) => {
+    const onRound = (round: SeedRound) => this.#recordSeedRound(round);
+    node.rejoin([...new Set(seeds)]).then(onRound).catch((cause) => {
       if (!this.#isStopping) host.fail(cause);
     });
   }
@@ -276,7 +286,7 @@ export class GossipPart implements Part {
   }
 
   /** Returns the configured seeds and the stored addresses of known peers. */
-  #seeds(): string[] {
+  #listSeeds(): string[] {
     const { joinSeeds } = this.#options.options;
     return [...new Set([...joinSeeds, ...this.#knownPeers?.addresses ?? []])];
   }
@@ -285,16 +295,16 @@ export class GossipPart implements Part {
    * Guesses the gossip addresses of missing members by combining their hosts
    * with this node's gossip port.
    */
-  #guessGossipAddresses(missing: readonly string[]): string[] {
+  #guessGossipAddresses(missingRpcAddresses: readonly string[]): string[] {
     const { port } = this.#options.options.bindAddress;
     if (port === 0) return [];
-    return missing.map((address) =>
+    return missingRpcAddresses.map((address) =>
       formatEndpoint({ host: requireEndpoint(address).host, port })
     );
   }
 
   /** Stores the gossip addresses of the other nodes, live nodes first. */
-  #rememberPeers(): void {
+  #updateKnownPeers(): void {
     const node = this.#node;
     if (node === undefined || this.#isStopping) return;
     const { options, missingAddresses } = this.#options;
@@ -302,12 +312,12 @@ export class GossipPart implements Part {
     const peerNames = new Set(toNodeViews(members).map(({ name }) => name));
     peerNames.delete(options.nodeName);
     const rank = ({ status }: MemberView) => status === "alive" ? 0 : 1;
-    const seen = members.filter(({ name }) => peerNames.has(name))
+    const peerAddresses = members.filter(({ name }) => peerNames.has(name))
       .sort((left, right) => rank(left) - rank(right))
       .map(formatEndpoint);
-    if (seen.length === 0) return;
+    if (peerAddresses.length === 0) return;
     this.#knownPeers?.update(
-      seen,
+      peerAddresses,
       missingAddresses().length > 0 ? "keep" : "forget",
     );
   }
@@ -337,7 +347,7 @@ export class GossipPart implements Part {
     if (event.kind === "notice") this.#logNotice(event.text);
     else if (event.kind === "name_conflict") this.#logNameConflict(event);
     else logEvent(event, this.#options);
-    if (event.kind.startsWith("member_")) this.#rememberPeers();
+    if (event.kind.startsWith("member_")) this.#updateKnownPeers();
     this.#options.onEvent?.(event);
   }
 }

@@ -17,7 +17,7 @@ export interface HomePageOptions {
  * Returns the route for the home page, or undefined if the request has another
  * path or method.
  */
-export function homePage(
+export function routeHomePage(
   { method, path, headers }: HttpHead,
   options: HomePageOptions,
 ): HttpRoute | undefined {
@@ -42,27 +42,29 @@ export function homePage(
   };
 }
 
-const ABOUT =
+const DESCRIPTION =
   "This is proglog, a distributed commit log. Programs use this port over HTTP and gRPC.";
 
-interface Task {
+interface Example {
   readonly title: string;
   readonly commands: readonly string[];
 }
 
-function exampleTasks({ address, security }: HomePageOptions): readonly Task[] {
+function listExamples(
+  { address, security }: HomePageOptions,
+): readonly Example[] {
   const connectionFlags = security === "tls"
     ? `--addr ${address}`
     : `--insecure --addr ${address}`;
-  const stream = `http://${address}/v1/stream/hello`;
-  const firstCommands = security === "tls"
+  const streamUrl = `http://${address}/v1/stream/hello`;
+  const produceConsumeCommands = security === "tls"
     ? [
       `proglog produce ${connectionFlags} Hello`,
       `proglog consume ${connectionFlags}`,
     ]
-    : [`curl -X PUT ${stream} -d 'Hello'`, `curl ${stream}`];
+    : [`curl -X PUT ${streamUrl} -d 'Hello'`, `curl ${streamUrl}`];
   return [
-    { title: "Write a record and read it:", commands: firstCommands },
+    { title: "Write a record and read it:", commands: produceConsumeCommands },
     {
       title: "Browse the cluster and its records:",
       commands: [`proglog console ${connectionFlags}`],
@@ -72,14 +74,14 @@ function exampleTasks({ address, security }: HomePageOptions): readonly Task[] {
 }
 
 function renderText(options: HomePageOptions): string {
-  const parts = exampleTasks(options).map(({ title, commands }) =>
+  const sections = listExamples(options).map(({ title, commands }) =>
     `${title}\n\n${commands.map((command) => `  ${command}\n`).join("")}`
   );
-  return [`${ABOUT}\n`, ...parts].join("\n");
+  return [`${DESCRIPTION}\n`, ...sections].join("\n");
 }
 
 function renderHtml(options: HomePageOptions): string {
-  const parts = exampleTasks(options).map(({ title, commands }) =>
+  const sections = listExamples(options).map(({ title, commands }) =>
     `<p>${title}</p>\n<pre>${commands.join("\n")}</pre>\n`
   );
   return `<!doctype html>
@@ -93,7 +95,7 @@ body { font: 16px/1.5 system-ui, sans-serif; max-width: 46rem; margin: 3rem auto
 pre { overflow-x: auto; padding: .75rem 1rem; border: 1px solid #8886; border-radius: .4rem }
 </style>
 <h1>proglog</h1>
-<p>${ABOUT}</p>
-${parts.join("")}</html>
+<p>${DESCRIPTION}</p>
+${sections.join("")}</html>
 `;
 }

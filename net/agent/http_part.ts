@@ -56,7 +56,7 @@ export class HttpPart implements Part {
           }),
       });
     } catch (error) {
-      const isOptional = httpAddress.ifTaken === "go_without";
+      const isOptional = httpAddress.ifPortInUse === "skip";
       if (!isOptional || !isProglogError(error, "unavailable")) throw error;
       host.logger.warn(
         "no health and metrics over HTTP: give this agent an --http-addr of its own",

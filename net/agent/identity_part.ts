@@ -48,8 +48,8 @@ export class IdentityPart implements Part {
     const directory = this.#options.dataDirectory;
     this.#file = await NodeFile.open({ disk, directory, random });
     this.#clusterId = this.#file.clusterId;
-    // A mistyped path looks like a new node. This line lets an operator tell
-    // the two apart.
+    // With a mistyped path, the agent would silently start as a new node, so
+    // log whether the directory already existed.
     logger.info("opened data directory", {
       path: directory,
       state: this.#file.existed ? "existing" : "new",

@@ -13,11 +13,11 @@ import type { ProcessMemory } from "../os/memory.ts";
 import type { Part } from "./parts.ts";
 
 /** The amount of socket traffic that triggers a young-generation collection. */
-export const COLLECT_BYTES = 8 * 1024 * 1024;
-/** The amount of socket traffic from which the agent counts as active. */
-const ACTIVITY_BYTES = 64 * 1024;
-/** The agent is idle if it transfers less than `ACTIVITY_BYTES` in this period. */
-const IDLE_MS = 2_000;
+export const COLLECTION_THRESHOLD_BYTES = 8 * 1024 * 1024;
+/** Minimum amount of socket traffic that counts as activity. */
+const ACTIVITY_THRESHOLD_BYTES = 64 * 1024;
+/** The agent is idle if it transfers less than `ACTIVITY_THRESHOLD_BYTES` in this period. */
+const IDLE_PERIOD_MS = 2_000;
 /**
  * How long to wait after a collection for V8 to free buffers in the background.
  */
@@ -31,7 +31,7 @@ export class MemoryManager implements Part {
   readonly name = "memory";
   readonly #memory: ProcessMemory;
   readonly #scheduler: Scheduler;
-  readonly #growth: GrowthMonitor;
+  readonly #growthMonitor: GrowthMonitor;
   #bytesSinceCollection = 0;
   #bytesSinceWake = 0;
   #bytesSinceIdleCheck = 0;
@@ -39,12 +39,12 @@ export class MemoryManager implements Part {
    * Cancels the idle timer. It is set only while the agent is busy, so that an
    * idle agent is not woken.
    */
-  #cancel: (() => void) | undefined;
+  #cancelTimer: (() => void) | undefined;
 
   constructor(memory: ProcessMemory, scheduler: Scheduler) {
     this.#memory = memory;
     this.#scheduler = scheduler;
-    this.#growth = new GrowthMonitor(memory, scheduler);
+    this.#growthMonitor = new GrowthMonitor(memory, scheduler);
   }
 
   start(): Promise<void> {
@@ -52,24 +52,24 @@ export class MemoryManager implements Part {
   }
 
   stop(): Promise<void> {
-    this.#cancel?.();
-    this.#growth.stop();
+    this.#cancelTimer?.();
+    this.#growthMonitor.stop();
     return Promise.resolve();
   }
 
   /** Records bytes sent or received on a socket. */
   readonly recordTraffic = (bytes: number): void => {
     this.#bytesSinceWake += bytes;
-    if (this.#bytesSinceWake >= ACTIVITY_BYTES) {
+    if (this.#bytesSinceWake >= ACTIVITY_THRESHOLD_BYTES) {
       this.#bytesSinceWake = 0;
-      this.#growth.wake();
+      this.#growthMonitor.wake();
     }
     this.#bytesSinceIdleCheck += bytes;
     this.#bytesSinceCollection += bytes;
-    if (this.#bytesSinceCollection < COLLECT_BYTES) return;
+    if (this.#bytesSinceCollection < COLLECTION_THRESHOLD_BYTES) return;
     this.#bytesSinceCollection = 0;
     this.#memory.collectYoung();
-    if (this.#cancel === undefined) this.#waitForIdle();
+    if (this.#cancelTimer === undefined) this.#waitForIdle();
   };
 
   /**
@@ -77,13 +77,13 @@ export class MemoryManager implements Part {
    */
   #waitForIdle(): void {
     this.#bytesSinceIdleCheck = 0;
-    this.#cancel = this.#scheduler.after(IDLE_MS, () => {
-      if (this.#bytesSinceIdleCheck >= ACTIVITY_BYTES) {
+    this.#cancelTimer = this.#scheduler.after(IDLE_PERIOD_MS, () => {
+      if (this.#bytesSinceIdleCheck >= ACTIVITY_THRESHOLD_BYTES) {
         return this.#waitForIdle();
       }
       this.#memory.collectYoung();
-      this.#cancel = this.#scheduler.after(FREE_DELAY_MS, () => {
-        this.#cancel = undefined;
+      this.#cancelTimer = this.#scheduler.after(FREE_DELAY_MS, () => {
+        this.#cancelTimer = undefined;
         this.#memory.releaseFreePages();
       });
     });
@@ -91,19 +91,22 @@ export class MemoryManager implements Part {
 }
 
 /**
- * The resident size from which growth triggers collections. Normal workloads
+ * The resident size above which growth triggers collections. Normal workloads
  * stay below it.
  */
-export const LARGE_BYTES = 168e6;
+export const RESIDENT_THRESHOLD_BYTES = 168e6;
 /** The growth in resident size that triggers the next collection. */
-export const GROWTH_BYTES = 12e6;
+export const GROWTH_THRESHOLD_BYTES = 12e6;
 const CHECK_INTERVAL_MS = 100;
 /** The time allowed for an incremental collection to finish. */
-export const COLLECT_MS = 200;
+export const COLLECTION_DURATION_MS = 200;
 /** The number of checks that follow the most recent activity. */
-const CHECK_COUNT = 20;
+const CHECKS_AFTER_ACTIVITY = 20;
 
-type Memory = Pick<ProcessMemory, "residentBytes" | "collectIncrementally">;
+type MonitoredMemory = Pick<
+  ProcessMemory,
+  "residentBytes" | "collectIncrementally"
+>;
 
 /**
  * Starts incremental collections while a large process keeps growing.
@@ -113,7 +116,7 @@ type Memory = Pick<ProcessMemory, "residentBytes" | "collectIncrementally">;
  * growth, so a process of stable size triggers none.
  */
 export class GrowthMonitor {
-  readonly #memory: Memory;
+  readonly #memory: MonitoredMemory;
   readonly #scheduler: Scheduler;
   /** The lowest resident size since the last collection. */
   #baselineBytes = 0;
@@ -122,9 +125,9 @@ export class GrowthMonitor {
    * Cancels the next check. It is set only while the agent is active, so that
    * an idle agent is not woken.
    */
-  #cancel: (() => void) | undefined;
+  #cancelTimer: (() => void) | undefined;
 
-  constructor(memory: Memory, scheduler: Scheduler) {
+  constructor(memory: MonitoredMemory, scheduler: Scheduler) {
     this.#memory = memory;
     this.#scheduler = scheduler;
   }
@@ -133,31 +136,33 @@ export class GrowthMonitor {
    * Starts or extends periodic checks after activity that may allocate memory.
    */
   wake(): void {
-    this.#checksLeft = CHECK_COUNT;
-    if (this.#cancel === undefined) this.#scheduleCheck();
+    this.#checksLeft = CHECKS_AFTER_ACTIVITY;
+    if (this.#cancelTimer === undefined) this.#scheduleCheck();
   }
 
   stop(): void {
-    this.#cancel?.();
+    this.#cancelTimer?.();
   }
 
   #scheduleCheck(delayMs = CHECK_INTERVAL_MS): void {
-    this.#cancel = this.#scheduler.after(delayMs, () => {
-      this.#cancel = undefined;
-      const hasGrown = this.#hasGrown();
+    this.#cancelTimer = this.#scheduler.after(delayMs, () => {
+      this.#cancelTimer = undefined;
+      const hasGrown = this.#detectGrowth();
       if (hasGrown) this.#memory.collectIncrementally();
       this.#checksLeft -= 1;
       if (this.#checksLeft <= 0) return;
-      this.#scheduleCheck(hasGrown ? COLLECT_MS : CHECK_INTERVAL_MS);
+      this.#scheduleCheck(
+        hasGrown ? COLLECTION_DURATION_MS : CHECK_INTERVAL_MS,
+      );
     });
   }
 
-  #hasGrown(): boolean {
+  #detectGrowth(): boolean {
     const bytes = this.#memory.residentBytes();
     this.#baselineBytes = Math.min(this.#baselineBytes, bytes);
     const thresholdBytes = Math.max(
-      LARGE_BYTES,
-      this.#baselineBytes + GROWTH_BYTES,
+      RESIDENT_THRESHOLD_BYTES,
+      this.#baselineBytes + GROWTH_THRESHOLD_BYTES,
     );
     if (bytes < thresholdBytes) return false;
     this.#baselineBytes = bytes;

@@ -26,7 +26,7 @@ export interface StatusSources {
 }
 
 /** Returns the current status of this node and its replicas. */
-export function nodeStatus(sources: StatusSources): NodeStatus {
+export function getNodeStatus(sources: StatusSources): NodeStatus {
   const { options, host, groups } = sources;
   const freeBytes = host.disk.freeBytes(options.dataDirectory);
   return {
@@ -45,8 +45,8 @@ export function nodeStatus(sources: StatusSources): NodeStatus {
     logs: [...groups.set.replicas].map((replica) => ({
       name: DEFAULT_LOG,
       ...replica.stats,
-      oldestRecordMs: oldestRecordMs(replica),
-      ledForMs: groups.ledForMs,
+      oldestRecordMs: readOldestAppendTimeMs(replica),
+      ledForMs: groups.leaderTenureMs,
     })),
   };
 }
@@ -55,7 +55,7 @@ export function nodeStatus(sources: StatusSources): NodeStatus {
  * Returns the append time of the oldest record. Returns 0 if there is none or
  * it is corrupt, so that a status request still succeeds.
  */
-function oldestRecordMs(replica: Replica): number {
+function readOldestAppendTimeMs(replica: Replica): number {
   try {
     return readSingleRecord(replica, replica.lowestOffset)?.appendTimeMs ?? 0;
   } catch (error) {

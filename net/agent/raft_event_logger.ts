@@ -8,10 +8,10 @@ import type { Logger } from "../telemetry/logger.ts";
 import { LOG_MESSAGES } from "../telemetry/log_messages.ts";
 
 /**
- * Maximum number of sender and reason pairs for which ignored messages are
+ * Maximum number of (sender, reason) pairs for which ignored messages are
  * counted.
  */
-const SENDERS_MAX = 64;
+const IGNORED_KEYS_MAX = 64;
 
 /** The Raft state that log lines refer to. */
 export interface RaftView {
@@ -25,15 +25,15 @@ export class RaftEventLogger {
   /**
    * Returns the current Raft state, or undefined while the replica is opening.
    */
-  readonly #view: () => RaftView | undefined;
-  #leaderId: NodeId | undefined;
+  readonly #getView: () => RaftView | undefined;
+  #lastLeaderId: NodeId | undefined;
   #isCampaigning = false;
   /** The number of ignored messages, keyed by reason and sender. */
-  readonly #ignored = new Map<string, number>();
+  readonly #ignoredCounts = new Map<string, number>();
 
   constructor(logger: Logger, view: () => RaftView | undefined) {
     this.#logger = logger;
-    this.#view = view;
+    this.#getView = view;
   }
 
   /** Logs an event at the level that suits its kind. */
@@ -47,7 +47,7 @@ export class RaftEventLogger {
       case "stepped_down":
         return logger.warn(LOG_MESSAGES.steppedDown, {
           reason: stepDownReason(event),
-          term: this.#view()?.term,
+          term: this.#getView()?.term,
         });
       case "configuration_changed":
         return logger.info(LOG_MESSAGES.membersChanged, {
@@ -77,9 +77,9 @@ export class RaftEventLogger {
       this.#isCampaigning = true;
       this.#logger.info(LOG_MESSAGES.campaigning, {
         term,
-        reason: this.#leaderId === undefined
+        reason: this.#lastLeaderId === undefined
           ? "no leader"
-          : `no contact with ${this.#memberName(this.#leaderId)}`,
+          : `no contact with ${this.#getMemberName(this.#lastLeaderId)}`,
       });
     }
     const level = role === "leader" ? "info" : "debug";
@@ -87,19 +87,19 @@ export class RaftEventLogger {
   }
 
   #logLeaderChange(leaderId: NodeId | undefined): void {
-    const term = this.#view()?.term;
+    const term = this.#getView()?.term;
     if (leaderId === undefined) {
       return this.#logger.debug("no leader is known", { term });
     }
-    this.#leaderId = leaderId;
+    this.#lastLeaderId = leaderId;
     this.#isCampaigning = false;
-    const leader = this.#memberName(leaderId);
+    const leader = this.#getMemberName(leaderId);
     const fields = { leader, leader_id: leaderId, term };
     this.#logger.info(LOG_MESSAGES.leaderChanged, fields);
   }
 
-  #memberName(id: NodeId): string {
-    const members = this.#view()?.configuration.members ?? [];
+  #getMemberName(id: NodeId): string {
+    const members = this.#getView()?.configuration.members ?? [];
     return members.find((member) => member.id === id)?.name ?? id;
   }
 
@@ -133,11 +133,14 @@ export class RaftEventLogger {
    */
   #logIgnoredMessage(from: NodeId, reason: string): void {
     const key = `${reason} ${from}`;
-    if (!this.#ignored.has(key) && this.#ignored.size >= SENDERS_MAX) {
-      this.#ignored.clear();
+    if (
+      !this.#ignoredCounts.has(key) &&
+      this.#ignoredCounts.size >= IGNORED_KEYS_MAX
+    ) {
+      this.#ignoredCounts.clear();
     }
-    const count = (this.#ignored.get(key) ?? 0) + 1;
-    this.#ignored.set(key, count);
+    const count = (this.#ignoredCounts.get(key) ?? 0) + 1;
+    this.#ignoredCounts.set(key, count);
     if (!Number.isInteger(Math.log10(count))) return;
     // A joining node receives messages from peers before it learns that they
     // are members.

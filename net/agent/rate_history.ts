@@ -29,8 +29,8 @@ export class RateHistory implements Part {
   readonly name = "rate history";
   readonly #options: RateHistoryOptions;
   readonly #samples: RateSample[] = [];
-  #previous: Counters | undefined;
-  #cancel: () => void = () => undefined;
+  #previousCounters: Counters | undefined;
+  #cancelTimer: () => void = () => undefined;
 
   constructor(options: RateHistoryOptions) {
     this.#options = options;
@@ -47,7 +47,7 @@ export class RateHistory implements Part {
   }
 
   stop(): Promise<void> {
-    this.#cancel();
+    this.#cancelTimer();
     return Promise.resolve();
   }
 
@@ -59,21 +59,21 @@ export class RateHistory implements Part {
   #scheduleSample(): void {
     const { clock, scheduler } = this.#options;
     const delayMs = SAMPLE_INTERVAL_MS - clock.wallMs() % SAMPLE_INTERVAL_MS;
-    this.#cancel = scheduler.after(delayMs, () => {
-      this.#sample();
+    this.#cancelTimer = scheduler.after(delayMs, () => {
+      this.#takeSample();
       this.#scheduleSample();
     });
   }
 
-  #sample(): void {
+  #takeSample(): void {
     const measures = this.#options.measures();
     if (measures === undefined) return;
-    const now = snapshotCounters(measures, this.#options.clock.wallMs());
-    if (this.#previous !== undefined) {
-      this.#samples.push(sampleBetween(this.#previous, now));
+    const current = snapshotCounters(measures, this.#options.clock.wallMs());
+    if (this.#previousCounters !== undefined) {
+      this.#samples.push(computeSample(this.#previousCounters, current));
       if (this.#samples.length > SAMPLES_MAX) this.#samples.shift();
     }
-    this.#previous = now;
+    this.#previousCounters = current;
   }
 }
 
@@ -90,7 +90,7 @@ interface Counters {
 type HistogramSnapshot = Pick<Histogram, "bounds" | "counts">;
 
 function snapshotCounters(measures: LogMeasures, timeMs: number): Counters {
-  const snapshot = ({ bounds, counts }: Histogram) => ({
+  const copyHistogram = ({ bounds, counts }: Histogram) => ({
     bounds,
     counts: [...counts],
   });
@@ -99,20 +99,20 @@ function snapshotCounters(measures: LogMeasures, timeMs: number): Counters {
     records: measures.batchRecords.sum,
     writtenBytes: measures.writtenBytes,
     readBytes: measures.readBytes,
-    commits: snapshot(measures.commitSeconds),
-    syncs: snapshot(measures.syncSeconds),
+    commits: copyHistogram(measures.commitSeconds),
+    syncs: copyHistogram(measures.syncSeconds),
   };
 }
 
-function sampleBetween(before: Counters, now: Counters): RateSample {
-  const commits = latencyBetween(before.commits, now.commits);
-  const syncs = latencyBetween(before.syncs, now.syncs);
+function computeSample(previous: Counters, current: Counters): RateSample {
+  const commits = computeLatency(previous.commits, current.commits);
+  const syncs = computeLatency(previous.syncs, current.syncs);
   return {
-    timeMs: now.timeMs,
-    intervalMs: Math.max(1, now.timeMs - before.timeMs),
-    proposedRecords: now.records - before.records,
-    writtenBytes: now.writtenBytes - before.writtenBytes,
-    readBytes: now.readBytes - before.readBytes,
+    timeMs: current.timeMs,
+    intervalMs: Math.max(1, current.timeMs - previous.timeMs),
+    proposedRecords: current.records - previous.records,
+    writtenBytes: current.writtenBytes - previous.writtenBytes,
+    readBytes: current.readBytes - previous.readBytes,
     commitP50Ms: commits.p50Ms,
     commitP99Ms: commits.p99Ms,
     syncP50Ms: syncs.p50Ms,
@@ -124,12 +124,12 @@ function sampleBetween(before: Counters, now: Counters): RateSample {
  * Returns the latency percentiles of the observations made between two
  * snapshots of a histogram.
  */
-function latencyBetween(
-  before: HistogramSnapshot,
+function computeLatency(
+  previous: HistogramSnapshot,
   { bounds, counts }: HistogramSnapshot,
 ) {
   const deltas = counts.map((count, index) =>
-    count - (before.counts[index] ?? 0)
+    count - (previous.counts[index] ?? 0)
   );
   const quantileMs = (fraction: number) =>
     (estimateQuantile({ bounds, counts: deltas }, fraction) ?? 0) * 1_000;

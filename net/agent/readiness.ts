@@ -20,16 +20,17 @@ import type { Host } from "./host.ts";
 import type { Part } from "./parts.ts";
 
 /** Interval between runs of the checks. */
-const INTERVAL_MS = 1_000;
+const CHECK_INTERVAL_MS = 1_000;
 /**
- * Minimum time between probe reads. A probe contacts a majority, so every
- * second run skips it.
+ * Minimum time between probes. A probe is a linearizable read, which contacts a
+ * majority of the nodes, so only every other run makes one.
  */
 const PROBE_INTERVAL_MS = 1_500;
 /** The node is stale if no probe read has succeeded for this long. */
-const STALE_MS = 3_000;
+const STALE_THRESHOLD_MS = 3_000;
 /** The time that gossip can take to detect failed nodes. */
-const GOSSIP_SETTLED_MS = 20_000;
+const FAILURE_DETECTION_MS = 20_000;
+/** The gossip tag that a node sets while it is stale. */
 const TAG_STALE = "stale";
 
 /** The result of one health check. */
@@ -76,8 +77,9 @@ export class Readiness implements Part {
   readonly name = "readiness";
   readonly #options: ReadinessOptions;
   #phase: "starting" | "running" | "stopping" = "starting";
+  /** The time of the last successful probe. */
   #lastProbeMs = -Infinity;
-  #isReady = false;
+  #publishedIsReady = false;
   /** The most recently logged summary of failing checks. */
   #loggedSummary = "";
   #isStaleAdvertised = false;
@@ -125,7 +127,7 @@ export class Readiness implements Part {
       ),
       {
         name: "caught_up",
-        problem: this.#staleness(),
+        problem: this.#describeStaleness(),
         affectsReadiness: this.#isBehindPeers,
       },
       requiredCheck("certificate_valid", this.#certificateProblem()),
@@ -143,7 +145,7 @@ export class Readiness implements Part {
     this.#cancelTimer();
     const { clock, scheduler } = this.#options.host;
     this.#cancelTimer = scheduler.after(
-      alignDelayToSecond(clock.wallMs(), INTERVAL_MS),
+      alignDelayToSecond(clock.wallMs(), CHECK_INTERVAL_MS),
       () => this.update(),
     );
     this.#publish();
@@ -151,27 +153,29 @@ export class Readiness implements Part {
   }
 
   #publish(): void {
-    this.#log();
+    this.#logChanges();
     this.#advertiseStaleness();
-    if (this.isReady === this.#isReady) return;
-    this.#isReady = !this.#isReady;
-    this.#options.onChange(this.#isReady);
+    if (this.isReady === this.#publishedIsReady) return;
+    this.#publishedIsReady = !this.#publishedIsReady;
+    this.#options.onChange(this.#publishedIsReady);
   }
 
   /** Logs a line when the set of failing checks or the readiness changes. */
-  #log(): void {
+  #logChanges(): void {
     const { checks } = this;
-    const failed = checks.filter(({ problem }) => problem !== undefined);
+    const failedChecks = checks.filter(({ problem }) => problem !== undefined);
     const message = isReady(checks)
       ? LOG_MESSAGES.checksFailing
       : LOG_MESSAGES.notReady;
-    const names = failed.map(({ name }) => name).join(", ");
-    const summary = failed.length === 0 ? "" : `${message}: ${names}`;
+    const names = failedChecks.map(({ name }) => name).join(", ");
+    const summary = failedChecks.length === 0 ? "" : `${message}: ${names}`;
     if (summary === this.#loggedSummary) return;
     this.#loggedSummary = summary;
     const { logger } = this.#options.host;
-    if (failed.length === 0) return logger.info(LOG_MESSAGES.ready);
-    const problem = failed.map(({ name, problem }) => `${name}: ${problem}`);
+    if (failedChecks.length === 0) return logger.info(LOG_MESSAGES.ready);
+    const problem = failedChecks.map(({ name, problem }) =>
+      `${name}: ${problem}`
+    );
     logger.info(message, { problem: problem.join("; ") });
   }
 
@@ -180,7 +184,7 @@ export class Readiness implements Part {
    * themselves with it.
    */
   #advertiseStaleness(): void {
-    const isStale = this.#staleness() !== undefined;
+    const isStale = this.#describeStaleness() !== undefined;
     if (isStale === this.#isStaleAdvertised) return;
     this.#isStaleAdvertised = isStale;
     this.#options.advertise(isStale ? { [TAG_STALE]: "1" } : {});
@@ -229,19 +233,22 @@ export class Readiness implements Part {
     if (this.#lastProbeMs === -Infinity) return true;
     const staleForMs = this.#options.host.clock.monotonicMs() -
       this.#lastProbeMs;
-    return staleForMs > GOSSIP_SETTLED_MS &&
+    return staleForMs > FAILURE_DETECTION_MS &&
       this.#options.members().some(({ name, status, tags }) =>
         name !== this.#options.nodeName && status === "alive" &&
         tags[TAG_NODE_ID] !== undefined && tags[TAG_STALE] === undefined
       );
   }
 
-  #staleness(): string | undefined {
-    const forMs = this.#options.host.clock.monotonicMs() - this.#lastProbeMs;
-    if (forMs <= STALE_MS) return undefined;
+  #describeStaleness(): string | undefined {
+    const sinceProbeMs = this.#options.host.clock.monotonicMs() -
+      this.#lastProbeMs;
+    if (sinceProbeMs <= STALE_THRESHOLD_MS) return undefined;
     return this.#lastProbeMs === -Infinity
       ? "no linearizable read has succeeded yet"
-      : `no linearizable read has succeeded for ${Math.round(forMs / 1_000)} s`;
+      : `no linearizable read has succeeded for ${
+        Math.round(sinceProbeMs / 1_000)
+      } s`;
   }
 
   #certificateProblem(): string | undefined {

@@ -118,23 +118,23 @@ export class SecurityPart implements Part {
     this.#tls = this.#readCertificate(security.server, "server");
     checkAdvertisedHost(this.#options, this.#tls, this.#host.logger);
     const peer = this.#readCertificate(security.peer, "peer");
-    const trusted = this.#trustedConnections(peer.ca);
-    this.#peerTls = { ...peer, trusted };
+    const trustedConnections = this.#createTrustedConnections(peer.ca);
+    this.#peerTls = { ...peer, trusted: trustedConnections };
     this.#watchCertificate(security.server, "server", (material) => {
       this.#tls = material;
       for (const listener of this.#rotationListeners) listener(material);
     });
     this.#watchCertificate(security.peer, "peer", (material) => {
-      this.#peerTls = { ...material, trusted };
-      trusted.setCa(material.ca);
+      this.#peerTls = { ...material, trusted: trustedConnections };
+      trustedConnections.setCa(material.ca);
     });
     if (security.tokensFile !== undefined) {
-      this.#readTokens(security.tokensFile);
+      this.#loadAndWatchTokens(security.tokensFile);
     }
     await this.#startAcl(security);
   }
 
-  #readTokens(path: string): void {
+  #loadAndWatchTokens(path: string): void {
     const { clock } = this.#host;
     const tokens = new TokenStore(path, clock);
     this.#tokens = tokens;
@@ -172,7 +172,7 @@ export class SecurityPart implements Part {
    * Returns a tracker that closes outgoing connections when their certificate
    * is no longer trusted.
    */
-  #trustedConnections(ca: string): TrustedConnections {
+  #createTrustedConnections(ca: string): TrustedConnections {
     const { clock, scheduler, logger } = this.#host;
     return new TrustedConnections({
       ca,
@@ -327,7 +327,7 @@ export function checkAdvertisedHost(
   const problem =
     `the certificate ${path} does not name ${host}, where other agents connect to this one, only ${names}`;
   const remedy = GENERATED_CA_NAME.test(issuer)
-    ? renewalAdvice(dirname(path), host)
+    ? formatRenewalAdvice(dirname(path), host)
     : `have its CA issue one with the subject alternative name ${host}`;
   const { joinSeeds, bootstrapExpect = 1 } = options;
   if (joinSeeds.length === 0 && bootstrapExpect === 1) {
@@ -347,9 +347,10 @@ export function checkAdvertisedHost(
  * Returns instructions for adding a host to the certificate. They depend on
  * whether the CA key is on this machine.
  */
-function renewalAdvice(directory: string, host: string): string {
-  const isDefault = directory === join(environment("HOME") || "/", ".proglog");
-  const envPrefix = isDefault ? "" : `CONFIG_DIR=${directory} `;
+function formatRenewalAdvice(directory: string, host: string): string {
+  const isDefaultDirectory =
+    directory === join(environment("HOME") || "/", ".proglog");
+  const envPrefix = isDefaultDirectory ? "" : `CONFIG_DIR=${directory} `;
   if (pathExists(join(directory, SECURITY_FILES.ca.key))) {
     return `run \`${envPrefix}proglog certs renew --host ${host}\``;
   }

@@ -16,13 +16,14 @@ import type { Part } from "./parts.ts";
  * Interval between checks. They run on whole seconds with the other periodic
  * work, so that an idle node sleeps in between.
  */
-const INTERVAL_MS = 1_000;
+const CHECK_INTERVAL_MS = 1_000;
 /**
- * The timer delay from which a stall is logged. It exceeds the election
+ * The timer delay above which a stall is logged. It exceeds the election
  * timeout.
  */
 const STALL_THRESHOLD_MS = 1_000;
-const SLOW_SYNC_S = 0.2;
+/** The duration in seconds above which a sync counts as slow. */
+const SLOW_SYNC_THRESHOLD_S = 0.2;
 /** Minimum interval between warnings about slow syncs. */
 const WARNING_INTERVAL_MS = 10_000;
 
@@ -35,8 +36,8 @@ export class StallMonitor implements Part {
   readonly lagSeconds = Histogram.ofSeconds();
   readonly #host: Pick<Host, "clock" | "scheduler" | "logger">;
   readonly #replicas: () => Iterable<Replica>;
-  #cancel: ReturnType<Scheduler["after"]> = () => undefined;
-  #slowSyncs = 0;
+  #cancelTimer: ReturnType<Scheduler["after"]> = () => undefined;
+  #reportedSlowSyncCount = 0;
   #lastWarningMs = -Infinity;
 
   constructor(
@@ -48,49 +49,52 @@ export class StallMonitor implements Part {
   }
 
   start(): Promise<void> {
-    this.#measure();
+    this.#scheduleCheck();
     return Promise.resolve();
   }
 
   stop(): Promise<void> {
-    this.#cancel();
+    this.#cancelTimer();
     return Promise.resolve();
   }
 
-  #measure(): void {
+  #scheduleCheck(): void {
     const { clock, scheduler, logger } = this.#host;
-    const delayMs = alignDelayToSecond(clock.wallMs(), INTERVAL_MS);
+    const delayMs = alignDelayToSecond(clock.wallMs(), CHECK_INTERVAL_MS);
     const dueMs = clock.monotonicMs() + delayMs + timerSlackMs(delayMs);
-    this.#cancel = scheduler.after(delayMs, () => {
+    this.#cancelTimer = scheduler.after(delayMs, () => {
       const nowMs = clock.monotonicMs();
-      const lateMs = Math.max(0, nowMs - dueMs);
-      this.lagSeconds.observe(lateMs / 1_000);
-      if (lateMs > STALL_THRESHOLD_MS) {
+      const lagMs = Math.max(0, nowMs - dueMs);
+      this.lagSeconds.observe(lagMs / 1_000);
+      if (lagMs > STALL_THRESHOLD_MS) {
         logger.warn(LOG_MESSAGES.processStalled, {
-          took_ms: Math.round(lateMs),
+          took_ms: Math.round(lagMs),
         });
       }
       this.#checkSyncs(nowMs);
-      this.#measure();
+      this.#scheduleCheck();
     });
   }
 
   #checkSyncs(nowMs: number): void {
     let count = 0;
-    let lastMs = 0;
+    let lastSyncMs = 0;
     for (const replica of this.#replicas()) {
-      count += countAbove(replica.stats.measures.syncSeconds, SLOW_SYNC_S);
-      lastMs = Math.max(lastMs, replica.status().lastSyncMs);
+      count += countAbove(
+        replica.stats.measures.syncSeconds,
+        SLOW_SYNC_THRESHOLD_S,
+      );
+      lastSyncMs = Math.max(lastSyncMs, replica.status().lastSyncMs);
     }
-    const newCount = count - this.#slowSyncs;
+    const newCount = count - this.#reportedSlowSyncCount;
     if (newCount <= 0 || nowMs - this.#lastWarningMs < WARNING_INTERVAL_MS) {
       return;
     }
-    this.#slowSyncs = count;
+    this.#reportedSlowSyncCount = count;
     this.#lastWarningMs = nowMs;
     this.#host.logger.warn(LOG_MESSAGES.slowSyncs, {
       count: newCount,
-      last_ms: Math.round(lastMs),
+      last_ms: Math.round(lastSyncMs),
     });
   }
 }
@@ -101,7 +105,8 @@ export class StallMonitor implements Part {
  */
 function countAbove({ bounds, counts }: Histogram, threshold: number): number {
   return counts.reduce(
-    (sum, count, n) => (bounds[n - 1] ?? 0) >= threshold ? sum + count : sum,
+    (sum, count, index) =>
+      (bounds[index - 1] ?? 0) >= threshold ? sum + count : sum,
     0,
   );
 }

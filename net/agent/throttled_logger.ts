@@ -11,10 +11,10 @@ import { MINUTE_MS } from "../../core/time.ts";
 import type { LogFields, Logger } from "../telemetry/logger.ts";
 
 /**
- * Maximum number of message and source pairs that are throttled separately. All
+ * Maximum number of (message, source) pairs that are throttled separately. All
  * further pairs share one line per minute.
  */
-const SOURCES_MAX = 30;
+const WINDOWS_MAX = 30;
 const OVERFLOW_KEY = "others";
 
 /** A log line and the remote party that caused it. */
@@ -31,7 +31,7 @@ export interface ThrottledLine {
 /** The throttling state of one message and source in the current minute. */
 interface ThrottleWindow {
   suppressedCount: number;
-  last: ThrottledLine;
+  lastLine: ThrottledLine;
 }
 
 /** A logger that limits how often each source can trigger a message. */
@@ -39,7 +39,7 @@ export class ThrottledLogger {
   readonly #logger: Pick<Logger, "debug" | "warn" | "error">;
   readonly #scheduler: Scheduler;
   readonly #windows = new Map<string, ThrottleWindow>();
-  #cancel: (() => void) | undefined;
+  #cancelTimer: (() => void) | undefined;
 
   constructor(host: {
     readonly logger: Pick<Logger, "debug" | "warn" | "error">;
@@ -55,24 +55,24 @@ export class ThrottledLogger {
    */
   log(line: ThrottledLine): void {
     const { level, message, fields } = line;
-    const sourceKey = `${message} ${withoutPort(line.source)}`;
+    const sourceKey = `${message} ${stripPort(line.source)}`;
     const hasOwnWindow = this.#windows.has(sourceKey) ||
-      this.#windows.size < SOURCES_MAX;
+      this.#windows.size < WINDOWS_MAX;
     const key = hasOwnWindow ? sourceKey : OVERFLOW_KEY;
     const window = this.#windows.get(key);
     if (window !== undefined) {
       window.suppressedCount += 1;
-      window.last = line;
+      window.lastLine = line;
       return this.#logger.debug(message, fields);
     }
-    this.#windows.set(key, { suppressedCount: 0, last: line });
+    this.#windows.set(key, { suppressedCount: 0, lastLine: line });
     this.#logger[level](message, fields);
-    this.#cancel ??= this.#scheduleRotation();
+    this.#cancelTimer ??= this.#scheduleRotation();
   }
 
   /** Logs the pending counts of suppressed lines and stops the timer. */
   stop(): void {
-    this.#cancel?.();
+    this.#cancelTimer?.();
     this.#rotateWindows();
     this.#windows.clear();
   }
@@ -80,29 +80,29 @@ export class ThrottledLogger {
   #scheduleRotation(): () => void {
     return this.#scheduler.after(MINUTE_MS, () => {
       this.#rotateWindows();
-      this.#cancel = this.#windows.size > 0
+      this.#cancelTimer = this.#windows.size > 0
         ? this.#scheduleRotation()
         : undefined;
     });
   }
 
   #rotateWindows(): void {
-    for (const [key, { suppressedCount, last }] of this.#windows) {
+    for (const [key, { suppressedCount, lastLine }] of this.#windows) {
       if (suppressedCount === 0) {
         this.#windows.delete(key);
         continue;
       }
-      const { level, message, fields } = last;
-      const count = suppressedCount > 1
+      const { level, message, fields } = lastLine;
+      const countField = suppressedCount > 1
         ? { left_out: suppressedCount - 1 }
         : {};
-      this.#logger[level](message, { ...fields, ...count });
-      this.#windows.set(key, { suppressedCount: 0, last });
+      this.#logger[level](message, { ...fields, ...countField });
+      this.#windows.set(key, { suppressedCount: 0, lastLine });
     }
   }
 }
 
 /** Removes the port from an address: "10.0.0.1:50412" becomes "10.0.0.1". */
-function withoutPort(source: string): string {
+function stripPort(source: string): string {
   return source.replace(/:\d+$/, "");
 }

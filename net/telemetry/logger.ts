@@ -12,10 +12,12 @@ import { escapeInvisible } from "../../core/names.ts";
 
 /** The log levels in order of increasing severity. "silent" disables output. */
 export const LOG_LEVELS = ["debug", "info", "warn", "error", "silent"] as const;
+/** The minimum severity of the lines that a logger writes. */
 export type LogLevel = typeof LOG_LEVELS[number];
 
 /** The output formats: text for people, JSON for log collectors. */
 export const LOG_FORMATS = ["text", "json"] as const;
+/** The output format of a logger. */
 export type LogFormat = typeof LOG_FORMATS[number];
 
 /**
@@ -58,7 +60,7 @@ export interface LoggerOptions {
 export function createLogger(options: LoggerOptions): RootLogger {
   const write = options.write ?? tryWriteStderr;
   const wallMs = options.wallMs ?? Date.now;
-  const text = options.format === "text";
+  const isText = options.format === "text";
   const root = pino({
     // PinoLogger filters by level itself, because it also keeps recent lines.
     level: "debug",
@@ -66,8 +68,8 @@ export function createLogger(options: LoggerOptions): RootLogger {
     messageKey: "message",
     timestamp: () => `,"time":"${new Date(wallMs()).toISOString()}"`,
     formatters: { level: (label) => ({ level: label }) },
-    serializers: { error: (error) => errorFields(error) },
-  }, { write: text ? (line) => write(formatTextLine(line)) : write });
+    serializers: { error: (error) => toErrorFields(error) },
+  }, { write: isText ? (line) => write(formatTextLine(line)) : write });
   const recent = new RecentLines(wallMs);
   return new PinoLogger(root, options.level, recent);
 }
@@ -92,17 +94,17 @@ class PinoLogger implements RootLogger {
   }
 
   info(message: string, fields: LogFields = {}): void {
-    this.#remember(message, fields);
+    this.#addRecentLine(message, fields);
     if (this.isEnabled("info")) this.#pino.info(fields, message);
   }
 
   warn(message: string, fields: LogFields = {}): void {
-    this.#remember(message, fields);
+    this.#addRecentLine(message, fields);
     if (this.isEnabled("warn")) this.#pino.warn(fields, message);
   }
 
   error(message: string, fields: LogFields = {}): void {
-    this.#remember(message, fields);
+    this.#addRecentLine(message, fields);
     if (this.isEnabled("error")) this.#pino.error(fields, message);
   }
 
@@ -110,12 +112,12 @@ class PinoLogger implements RootLogger {
     return LOG_LEVELS.indexOf(level) >= LOG_LEVELS.indexOf(this.settings.level);
   }
 
-  #remember(message: string, fields: LogFields): void {
-    const { error, ...plain } = fields;
-    const all = error === undefined
-      ? plain
-      : { ...plain, error: errorFields(error) };
-    this.#recent.add(message, all);
+  #addRecentLine(message: string, fields: LogFields): void {
+    const { error, ...otherFields } = fields;
+    const allFields = error === undefined
+      ? otherFields
+      : { ...otherFields, error: toErrorFields(error) };
+    this.#recent.add(message, allFields);
   }
 }
 
@@ -123,12 +125,12 @@ class PinoLogger implements RootLogger {
  * Converts an error and its causes to log fields. Only unexpected errors
  * include a stack trace.
  */
-function errorFields(error: unknown, isExpected = false): unknown {
+function toErrorFields(error: unknown, isExpected = false): unknown {
   if (!(error instanceof Error)) return error;
   const isProglogError = error instanceof ProglogError;
   const cause = error.cause === undefined
     ? {}
-    : { cause: errorFields(error.cause, isExpected || isProglogError) };
+    : { cause: toErrorFields(error.cause, isExpected || isProglogError) };
   const { name, message, stack } = error;
   if (isProglogError) {
     return { code: error.code, message, ...error.details, ...cause };
@@ -146,15 +148,15 @@ const LEVEL_WIDTH = 5;
  */
 function formatTextLine(jsonLine: string): string {
   const { time, level, message, part, ...fields } = JSON.parse(jsonLine);
-  const head = [
+  const prefix = [
     String(time).replace("T", " ").replace("Z", ""),
     String(level).padEnd(LEVEL_WIDTH),
     escapeMessage(part === undefined ? message : `${part}: ${message}`),
   ];
-  const tail = Object.entries(fields).map(([name, value]) =>
+  const fieldTexts = Object.entries(fields).map(([name, value]) =>
     `${name}=${formatValue(summarizeError(value))}`
   );
-  return [...head, ...tail].join(" ") + "\n";
+  return [...prefix, ...fieldTexts].join(" ") + "\n";
 }
 
 /**
@@ -191,7 +193,7 @@ function formatValue(value: unknown): string {
   return escapeInvisible(JSON.stringify(value));
 }
 
-const LINES_MAX = 2_000;
+const RECENT_LINES_MAX = 2_000;
 const FIELDS_CHARS_MAX = 2_000;
 
 interface RecentLine {
@@ -205,10 +207,11 @@ interface RecentLine {
 class RecentLines {
   readonly #wallMs: () => number;
   /**
-   * The stored lines. Once the buffer is full, the oldest is at index `#next`.
+   * The stored lines. Once the buffer is full, the oldest is at index
+   * `#oldestIndex`.
    */
   readonly #lines: RecentLine[] = [];
-  #next = 0;
+  #oldestIndex = 0;
 
   constructor(wallMs: () => number) {
     this.#wallMs = wallMs;
@@ -217,8 +220,8 @@ class RecentLines {
   /** The stored lines, oldest first. */
   get all(): readonly RecentLine[] {
     return [
-      ...this.#lines.slice(this.#next),
-      ...this.#lines.slice(0, this.#next),
+      ...this.#lines.slice(this.#oldestIndex),
+      ...this.#lines.slice(0, this.#oldestIndex),
     ];
   }
 
@@ -229,11 +232,11 @@ class RecentLines {
       message,
       fields: text.length <= FIELDS_CHARS_MAX ? text : "{}",
     };
-    if (this.#lines.length < LINES_MAX) {
+    if (this.#lines.length < RECENT_LINES_MAX) {
       this.#lines.push(line);
       return;
     }
-    this.#lines[this.#next] = line;
-    this.#next = (this.#next + 1) % LINES_MAX;
+    this.#lines[this.#oldestIndex] = line;
+    this.#oldestIndex = (this.#oldestIndex + 1) % RECENT_LINES_MAX;
   }
 }

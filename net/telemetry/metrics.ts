@@ -60,26 +60,26 @@ function formatMetric(metric: Metric, format: MetricsFormat): string {
   for (const { value, labels = {} } of metric.read()) {
     if (typeof value === "number") {
       lines.push(formatSample(name, labels, value));
-    } else lines.push(...histogramLines(name, labels, value));
+    } else lines.push(...formatHistogram(name, labels, value));
   }
   return `${lines.join("\n")}\n`;
 }
 
-function histogramLines(
+function formatHistogram(
   name: string,
   labels: Labels,
   { bounds, counts, sum }: Histogram,
 ): string[] {
-  let count = 0;
-  const buckets = counts.map((inBucket, n) => {
-    count += inBucket;
-    const le = formatNumber(bounds[n] ?? Infinity);
-    return formatSample(`${name}_bucket`, { ...labels, le }, count);
+  let cumulativeCount = 0;
+  const buckets = counts.map((bucketCount, index) => {
+    cumulativeCount += bucketCount;
+    const le = formatNumber(bounds[index] ?? Infinity);
+    return formatSample(`${name}_bucket`, { ...labels, le }, cumulativeCount);
   });
   return [
     ...buckets,
     formatSample(`${name}_sum`, labels, sum),
-    formatSample(`${name}_count`, labels, count),
+    formatSample(`${name}_count`, labels, cumulativeCount),
   ];
 }
 

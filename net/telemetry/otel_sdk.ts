@@ -1,7 +1,8 @@
 /**
- * Adapts our spans to the OpenTelemetry SDK, which batches them and exports them
- * as OTLP/HTTP with JSON encoding. This is the only file that imports the SDK.
- * Load it with `import()`, so that it costs nothing when tracing is off.
+ * Adapts the spans of tracer.ts to the OpenTelemetry SDK, which batches them
+ * and exports them as OTLP/HTTP with JSON encoding. This is the only file that
+ * imports the SDK. Load it with `import()`, so that it costs nothing when
+ * tracing is off.
  */
 import {
   createTraceState,
@@ -63,7 +64,10 @@ export class SpanPipeline {
         export: (spans, done) =>
           exporter.export(spans, ({ code, error }) => {
             const isSuccess = code === ExportResultCode.SUCCESS;
-            onExported(spans.length, isSuccess ? undefined : describe(error));
+            onExported(
+              spans.length,
+              isSuccess ? undefined : describeExportError(error),
+            );
             // The failure has been handled. Passing it on would make
             // shutdown() reject before the other batches have been sent.
             done({ code: ExportResultCode.SUCCESS });
@@ -85,7 +89,7 @@ export class SpanPipeline {
 }
 
 /** Returns a description of an export error, with its HTTP status if it has one. */
-function describe(error: Error | undefined): string {
+function describeExportError(error: Error | undefined): string {
   if (error === undefined) return "unknown error";
   const code = "code" in error ? error.code : undefined;
   if (typeof code === "number") return `status ${code}`;

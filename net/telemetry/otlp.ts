@@ -25,7 +25,7 @@ export interface OtlpOptions {
   /** The time limit for one batch, including retries. Defaults to 10 seconds. */
   readonly timeoutMs?: number;
   /** Called when an export fails, but not again until one has succeeded. */
-  readonly onTrouble: (reason: string) => void;
+  readonly onError: (reason: string) => void;
   /** Called with the number of spans that were dropped. */
   readonly onDropped?: (count: number) => void;
 }
@@ -36,7 +36,7 @@ export class OtlpExporter {
   /** Resolves when the SDK has loaded, or to undefined if it failed to start. */
   readonly #pipeline: Promise<SpanPipeline | undefined>;
   #pendingCount = 0;
-  #isFailing = false;
+  #isExportFailing = false;
   #isStopping = false;
 
   constructor(options: OtlpOptions) {
@@ -48,7 +48,7 @@ export class OtlpExporter {
   }
 
   /** Queues a span, or drops it if the queue is full or `stop` has been called. */
-  readonly take = (span: EndedSpan): void => {
+  readonly enqueue = (span: EndedSpan): void => {
     if (this.#isStopping || this.#pendingCount >= PENDING_SPANS_MAX) {
       return this.#options.onDropped?.(1);
     }
@@ -96,7 +96,7 @@ export class OtlpExporter {
   #recordExport(count: number, failure: string | undefined): void {
     this.#pendingCount -= count;
     if (failure === undefined) {
-      this.#isFailing = false;
+      this.#isExportFailing = false;
       return;
     }
     this.#reportFailure(failure);
@@ -104,7 +104,7 @@ export class OtlpExporter {
   }
 
   #reportFailure(reason: string): void {
-    if (!this.#isFailing) this.#options.onTrouble(reason);
-    this.#isFailing = true;
+    if (!this.#isExportFailing) this.#options.onError(reason);
+    this.#isExportFailing = true;
   }
 }

@@ -1,7 +1,8 @@
 /**
  * Records the spans of sampled calls. A call is sampled if its W3C
- * `traceparent` header says so or, without that header, at a configured ratio.
- * Other calls allocate nothing. Finished spans go to the exporter in otlp.ts.
+ * `traceparent` header has the sampled flag or, without that header, at a
+ * configured ratio. Other calls allocate nothing. Finished spans go to the
+ * exporter in otlp.ts.
  *
  * This file does not use the OpenTelemetry SDK, so spans can start before the
  * SDK has loaded.
@@ -54,10 +55,10 @@ export interface TracerOptions {
    */
   readonly ratio: number;
   /** Receives each span when it ends. */
-  readonly take: (span: EndedSpan) => void;
+  readonly onSpanEnd: (span: EndedSpan) => void;
 }
 
-const U32 = 2 ** 32;
+const U32_RANGE = 2 ** 32;
 
 /** Makes sampling decisions and starts spans. */
 export class Tracer {
@@ -66,12 +67,12 @@ export class Tracer {
    * The offset from the monotonic clock to Unix time. It is fixed at start-up,
    * so that wall clock steps do not distort spans.
    */
-  readonly #epochMs: number;
+  readonly #unixOffsetMs: number;
 
   constructor(options: TracerOptions) {
     this.#options = options;
     const { clock } = options;
-    this.#epochMs = clock.wallMs() - clock.monotonicMs();
+    this.#unixOffsetMs = clock.wallMs() - clock.monotonicMs();
   }
 
   /**
@@ -88,12 +89,12 @@ export class Tracer {
   ): Span | undefined {
     const { random, ratio } = this.#options;
     const isSampled = parent?.isSampled ??
-      (ratio > 0 && random.nextU32() / U32 < ratio);
+      (ratio > 0 && random.nextU32() / U32_RANGE < ratio);
     if (!isSampled) return undefined;
     return new Span(this, {
       kind: "server",
       ...span,
-      traceId: parent?.traceId ?? this.randomId(4),
+      traceId: parent?.traceId ?? this.generateId(4),
       parentId: parent?.spanId ?? "",
       tracestate: parent?.tracestate ?? "",
     });
@@ -104,19 +105,19 @@ export class Tracer {
    * milliseconds.
    */
   toUnixMs(monotonicMs = this.#options.clock.monotonicMs()): number {
-    return this.#epochMs + monotonicMs;
+    return this.#unixOffsetMs + monotonicMs;
   }
 
   /** Passes a span that has ended to the exporter. */
   finish(span: EndedSpan): void {
-    this.#options.take(span);
+    this.#options.onSpanEnd(span);
   }
 
   /** Returns a random hex ID made of the given number of 32-bit words. */
-  randomId(words: number): string {
+  generateId(wordCount: number): string {
     const { random } = this.#options;
     return Array.from(
-      { length: words },
+      { length: wordCount },
       () => random.nextU32().toString(16).padStart(8, "0"),
     ).join("");
   }
@@ -143,7 +144,7 @@ class Span implements Trace {
   ) {
     this.#tracer = tracer;
     this.#info = info;
-    this.#id = tracer.randomId(2);
+    this.#id = tracer.generateId(2);
     this.#startMs = tracer.toUnixMs(startMs);
     this.#attributes = info.attributes;
     this.#links = parseLinks(links);

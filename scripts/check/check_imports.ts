@@ -10,20 +10,28 @@ import { checkCode } from "./source_rules.ts";
 import { checkImports } from "./import_rules.ts";
 import type { SourceFile, Violation } from "./source_text.ts";
 
-const PRODUCT: readonly string[] = ["certs", "cli", "core", "net", "scripts"];
+const SOURCE_DIRECTORIES: readonly string[] = [
+  "certs",
+  "cli",
+  "core",
+  "net",
+  "scripts",
+];
 /** Generated code, to which the rules do not apply. */
-const EXCLUDED = "net/rpc/gen";
+const GENERATED_DIRECTORY = "net/rpc/gen";
 
 /** Returns all violations in the tree at `root`. */
 export function checkTree(root: string): Violation[] {
-  const files = PRODUCT.flatMap((directory) => readSources(root, directory));
+  const files = SOURCE_DIRECTORIES.flatMap((directory) =>
+    readSources(root, directory)
+  );
   return [...checkImports(files), ...checkCode(files)];
 }
 
 function readSources(root: string, directory: string): SourceFile[] {
   return listEntries(join(root, directory)).flatMap((entry) => {
     const path = `${directory}/${entry.name}`;
-    if (path === EXCLUDED) return [];
+    if (path === GENERATED_DIRECTORY) return [];
     if (entry.isDirectory) return readSources(root, path);
     if (!entry.name.endsWith(".ts")) return [];
     return [{ path, text: Deno.readTextFileSync(join(root, path)) }];

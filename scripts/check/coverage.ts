@@ -1,33 +1,37 @@
 /**
- * `deno task coverage`: measures how much of the source the unit tests execute. It
- * prints a table and writes dist/coverage/html and dist/coverage/lcov.info.
+ * Implements `deno task coverage`, which measures how much of the source the
+ * unit tests execute. It prints a table and writes dist/coverage/html and
+ * dist/coverage/lcov.info.
  */
 import { rmSync } from "node:fs";
 import { pathToFileURL } from "node:url";
 import { runUnitTests } from "./ok.ts";
-import { finish, runSteps } from "./steps.ts";
-import { seedOfRun } from "./test_plan.ts";
+import { exitWithSummary, runSteps } from "./steps.ts";
+import { getTestSeed } from "./test_plan.ts";
 
-const DIRECTORY = "dist/coverage";
-const root = RegExp.escape(pathToFileURL(Deno.cwd()).href);
-const report = [
+const OUTPUT_DIRECTORY = "dist/coverage";
+const rootPattern = RegExp.escape(pathToFileURL(Deno.cwd()).href);
+const reportArgs = [
   "coverage",
-  `--include=^${root}/(cli|core|net|certs)/`,
+  `--include=^${rootPattern}/(cli|core|net|certs)/`,
   "--exclude=/net/rpc/gen/",
-  DIRECTORY,
+  OUTPUT_DIRECTORY,
 ];
 
-rmSync(DIRECTORY, { recursive: true, force: true });
-const tests = await runUnitTests(
-  `--coverage=${DIRECTORY}`,
+rmSync(OUTPUT_DIRECTORY, { recursive: true, force: true });
+const testResult = await runUnitTests(
+  `--coverage=${OUTPUT_DIRECTORY}`,
   "--coverage-raw-data-only",
 );
-const reports = await runSteps([
-  { name: "HTML report", args: [...report, "--html"] },
+const reportResults = await runSteps([
+  { name: "HTML report", args: [...reportArgs, "--html"] },
   {
     name: "LCOV report",
-    args: [...report, "--lcov", `--output=${DIRECTORY}/lcov.info`],
+    args: [...reportArgs, "--lcov", `--output=${OUTPUT_DIRECTORY}/lcov.info`],
   },
-  { name: "coverage", args: report },
+  { name: "coverage", args: reportArgs },
 ]);
-finish([tests, ...reports], `TEST_SEED=${seedOfRun()} deno task coverage`);
+exitWithSummary(
+  [testResult, ...reportResults],
+  `TEST_SEED=${getTestSeed()} deno task coverage`,
+);

@@ -32,29 +32,29 @@ function buildGraph(files: readonly SourceFile[]): Graph {
  * Tarjan, "Depth-First Search and Linear Graph Algorithms" (1972).
  */
 function findCycles(graph: Graph): string[][] {
-  const order = new Map<string, number>();
+  const visitIndexes = new Map<string, number>();
   const stack: string[] = [];
   const onStack = new Set<string>();
   const cycles: string[][] = [];
   const visit = (path: string): number => {
-    const index = order.size;
-    order.set(path, index);
-    let low = index;
+    const index = visitIndexes.size;
+    visitIndexes.set(path, index);
+    let lowLink = index;
     stack.push(path);
     onStack.add(path);
     for (const target of graph.get(path) ?? []) {
-      if (!order.has(target)) low = Math.min(low, visit(target));
+      if (!visitIndexes.has(target)) lowLink = Math.min(lowLink, visit(target));
       else if (onStack.has(target)) {
-        low = Math.min(low, order.get(target) ?? low);
+        lowLink = Math.min(lowLink, visitIndexes.get(target) ?? lowLink);
       }
     }
-    if (low === index) {
+    if (lowLink === index) {
       const component = stack.splice(stack.indexOf(path));
       for (const member of component) onStack.delete(member);
       if (component.length > 1) cycles.push(component);
     }
-    return low;
+    return lowLink;
   };
-  for (const path of graph.keys()) if (!order.has(path)) visit(path);
+  for (const path of graph.keys()) if (!visitIndexes.has(path)) visit(path);
   return cycles;
 }

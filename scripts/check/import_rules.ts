@@ -1,6 +1,7 @@
 /**
  * Defines and checks the allowed imports: between layers (cli -> net -> certs
- * -> core), between the parts of a layer, and of third-party packages.
+ * -> core), between the parts (subfolders) of a layer, and of third-party
+ * packages.
  */
 import { posix } from "node:path";
 import { checkCycles } from "./cycle_rules.ts";
@@ -12,7 +13,7 @@ import {
 } from "./source_text.ts";
 
 /** The layers that each layer may import. */
-const LAYERS: Readonly<Record<string, readonly string[]>> = {
+const ALLOWED_LAYER_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   core: ["core"],
   certs: ["certs", "core"],
   net: ["net", "certs", "core"],
@@ -21,7 +22,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** The other parts of the same layer that each part may import. */
-const PARTS: Readonly<Record<string, readonly string[]>> = {
+const ALLOWED_PART_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "core/log": [],
   "core/raft": [],
   "core/swim": [],
@@ -63,10 +64,10 @@ const PARTS: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** Folders that only group parts. Each of their subfolders is a part. */
-const GROUPS: readonly string[] = ["net/gateway", "net/protocol"];
+const GROUPING_FOLDERS: readonly string[] = ["net/gateway", "net/protocol"];
 
 /** Composition roots, which may import every part of their layer. */
-const ROOTS: readonly string[] = ["net/agent"];
+const COMPOSITION_ROOTS: readonly string[] = ["net/agent"];
 
 /**
  * The only external import allowed in core: a fast CRC-32, which performs no
@@ -100,16 +101,16 @@ const ALLOWED_IMPORTERS: Readonly<Record<string, string>> = {
 
 /** Returns all forbidden imports and import cycles. */
 export function checkImports(files: readonly SourceFile[]): Violation[] {
-  return [...checkEach(files), ...checkCycles(files)];
+  return [...findForbiddenImports(files), ...checkCycles(files)];
 }
 
-function checkEach(files: readonly SourceFile[]): Violation[] {
+function findForbiddenImports(files: readonly SourceFile[]): Violation[] {
   const importers = new Map<string, string>();
   return files.flatMap((file) =>
     findImports(file.text).flatMap((imported) => {
       const reason = imported.specifier.startsWith(".")
-        ? internalReason(file.path, imported)
-        : externalReason(file.path, imported, importers);
+        ? checkRelativeImport(file.path, imported)
+        : checkExternalImport(file.path, imported, importers);
       if (reason === undefined) return [];
       const text = `imports ${imported.specifier}, ${reason}`;
       return [{ path: file.path, line: imported.line, text }];
@@ -117,10 +118,13 @@ function checkEach(files: readonly SourceFile[]): Violation[] {
   );
 }
 
-function internalReason(path: string, imported: Import): string | undefined {
+function checkRelativeImport(
+  path: string,
+  imported: Import,
+): string | undefined {
   const target = posix.join(posix.dirname(path), imported.specifier);
   const [layer, targetLayer] = [getLayer(path), getLayer(target)];
-  if (!(LAYERS[layer] ?? []).includes(targetLayer)) {
+  if (!(ALLOWED_LAYER_IMPORTS[layer] ?? []).includes(targetLayer)) {
     // Top-level data files, such as deno.json, belong to no layer.
     return targetLayer.includes(".") ? undefined : `which ${layer} may not`;
   }
@@ -136,8 +140,10 @@ function internalReason(path: string, imported: Import): string | undefined {
   if (part === "net/service" && target.startsWith("net/rpc/gen/")) {
     return undefined;
   }
-  if (ROOTS.includes(part) || isContract(target, imported)) return undefined;
-  return (PARTS[part] ?? []).includes(targetPart)
+  if (COMPOSITION_ROOTS.includes(part) || isInterfaceImport(target, imported)) {
+    return undefined;
+  }
+  return (ALLOWED_PART_IMPORTS[part] ?? []).includes(targetPart)
     ? undefined
     : `which ${part} may not`;
 }
@@ -146,21 +152,21 @@ function internalReason(path: string, imported: Import): string | undefined {
  * Reports whether an import is a type-only import from a `types.ts` in net.
  * Those files declare the interfaces between parts.
  */
-function isContract(target: string, imported: Import): boolean {
+function isInterfaceImport(target: string, imported: Import): boolean {
   return imported.typeOnly && getLayer(target) === "net" &&
     posix.basename(target) === "types.ts";
 }
 
-function externalReason(
+function checkExternalImport(
   path: string,
   imported: Import,
   importers: Map<string, string>,
 ): string | undefined {
   const { specifier } = imported;
   if (getLayer(path) === "core") {
-    const excepted = path === CORE_EXCEPTION.path &&
+    const isException = path === CORE_EXCEPTION.path &&
       specifier === CORE_EXCEPTION.specifier;
-    return excepted ? undefined : "which core may not";
+    return isException ? undefined : "which core may not";
   }
   if (specifier.startsWith("node:")) return undefined;
   const name = getPackageName(specifier);
@@ -170,10 +176,10 @@ function externalReason(
       : importers.get(name)) ??
       path;
   importers.set(name, importer);
-  const inside = importer.endsWith("/")
+  const isAllowed = importer.endsWith("/")
     ? path.startsWith(importer)
     : path === importer;
-  return inside ? undefined : `which only ${importer} may`;
+  return isAllowed ? undefined : `which only ${importer} may`;
 }
 
 function getLayer(path: string): string {
@@ -188,13 +194,13 @@ function getPart(path: string): string | undefined {
   const [layer, part, ...rest] = path.split("/");
   if (rest.length === 0) return undefined;
   const name = `${layer}/${part}`;
-  return GROUPS.includes(name) ? `${name}/${rest[0]}` : name;
+  return GROUPING_FOLDERS.includes(name) ? `${name}/${rest[0]}` : name;
 }
 
 function getPackageName(specifier: string): string {
-  const bare = specifier.replace(/^(npm|jsr):\/?/, "");
-  const parts = bare.split("/");
-  const name = bare.startsWith("@")
+  const bareSpecifier = specifier.replace(/^(npm|jsr):\/?/, "");
+  const parts = bareSpecifier.split("/");
+  const name = bareSpecifier.startsWith("@")
     ? parts.slice(0, 2).join("/")
     : parts[0] ?? "";
   return name.replace(/(?<=.)@.*$/, "");

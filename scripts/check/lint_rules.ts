@@ -18,7 +18,7 @@ const FORBIDDEN_TEST_OPTIONS = new Map([
   ["sanitizeResources", "fix the leak"],
 ]);
 /** Matches the functions that accept test options. */
-const DECLARES_TEST = /^Deno\.test$|\.step$/;
+const TEST_FUNCTION_PATTERN = /^Deno\.test$|\.step$/;
 
 /** Methods of a command that accept any option name, and their typed replacements. */
 const UNTYPED_OPTION_METHODS = new Map([
@@ -37,7 +37,7 @@ const plugin: Deno.lint.Plugin = {
           context.sourceCode.getText(node);
         return {
           CallExpression({ callee, arguments: args }) {
-            if (!DECLARES_TEST.test(getText(callee))) return;
+            if (!TEST_FUNCTION_PATTERN.test(getText(callee))) return;
             const options = args.flatMap((arg) =>
               arg.type === "ObjectExpression" ? arg.properties : []
             );
@@ -85,12 +85,12 @@ const plugin: Deno.lint.Plugin = {
             if (callee.type !== "MemberExpression") return;
             if (name?.type !== "Literal") return;
             const method = context.sourceCode.getText(callee.property);
-            const typed = UNTYPED_OPTION_METHODS.get(method);
-            if (typed === undefined) return;
+            const replacement = UNTYPED_OPTION_METHODS.get(method);
+            if (replacement === undefined) return;
             context.report({
               node: name,
               message:
-                `${method}() does not check the option name: use ${typed}`,
+                `${method}() does not check the option name: use ${replacement}`,
             });
           },
         };
@@ -99,7 +99,7 @@ const plugin: Deno.lint.Plugin = {
     "function-length": {
       create(context) {
         if (context.filename.includes("/tests/")) return {};
-        const check = (node: Deno.lint.Node): void => {
+        const checkLength = (node: Deno.lint.Node): void => {
           const text = context.sourceCode.text.slice(...node.range);
           const lines = text.split("\n").length;
           if (lines <= FUNCTION_LINES_MAX) return;
@@ -110,9 +110,9 @@ const plugin: Deno.lint.Plugin = {
           });
         };
         return {
-          FunctionDeclaration: check,
-          FunctionExpression: check,
-          ArrowFunctionExpression: check,
+          FunctionDeclaration: checkLength,
+          FunctionExpression: checkLength,
+          ArrowFunctionExpression: checkLength,
         };
       },
     },

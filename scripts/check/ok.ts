@@ -1,18 +1,19 @@
 /**
- * `deno task ok`: the gate before a commit. It runs the static checks and the unit
- * tests, which need no executable and no cluster of processes.
+ * Implements `deno task ok`, the check to run before a commit. It runs the
+ * static checks and the unit tests, which need no executable and no cluster of
+ * processes.
  */
 import { join, resolve } from "node:path";
 import {
-  finish,
+  exitWithSummary,
   runStep,
   runSteps,
   type Step,
   type StepResult,
 } from "./steps.ts";
-import { listTests, seedOfRun, takeShard } from "./test_plan.ts";
+import { getTestSeed, listTests, takeShard } from "./test_plan.ts";
 
-const CHECKS: readonly Step[] = [
+const STATIC_CHECKS: readonly Step[] = [
   { name: "format", args: ["fmt", "--check", "--quiet"] },
   { name: "lint", args: ["lint", "--quiet"] },
   { name: "types", args: ["task", "--quiet", "check"] },
@@ -27,22 +28,28 @@ const CHECKS: readonly Step[] = [
   },
 ];
 
-/** Tests that run whole agents or simulators. They take longest, so they start first. */
-const SLOW = /^tests\/(cli|sim|net\/agent)\//;
-const SLOW_MODULES = 3;
-const OTHER_MODULES = 9;
+/**
+ * Matches the tests that run complete agents or simulators. They take longest,
+ * so they start first.
+ */
+const SLOW_TEST_PATTERN = /^tests\/(cli|sim|net\/agent)\//;
+const SLOW_MODULE_COUNT = 3;
+const OTHER_MODULE_COUNT = 9;
 
 if (import.meta.main) {
-  finish(await runGate(), `TEST_SEED=${seedOfRun()} deno task ok`);
+  exitWithSummary(
+    await runPreCommitChecks(),
+    `TEST_SEED=${getTestSeed()} deno task ok`,
+  );
 }
 
 /** Runs the static checks and, concurrently, the unit tests. */
-export async function runGate(): Promise<StepResult[]> {
-  const [checks, tests] = await Promise.all([
-    runSteps(CHECKS.map((step) => ({ ...step, mode: "concurrent" }))),
+export async function runPreCommitChecks(): Promise<StepResult[]> {
+  const [checkResults, testResult] = await Promise.all([
+    runSteps(STATIC_CHECKS.map((step) => ({ ...step, mode: "concurrent" }))),
     runUnitTests(),
   ]);
-  return [...checks, tests];
+  return [...checkResults, testResult];
 }
 
 /** Runs the unit tests, with additional flags for `deno test`. */
@@ -63,20 +70,21 @@ export async function runUnitTests(...flags: string[]): Promise<StepResult> {
 }
 
 /**
- * Writes a few modules that import the test files. Deno loads the product again for
- * each test module, which takes longer than running most test files.
+ * Writes a few modules that import the test files. Deno reloads all imported
+ * sources for each test module, which takes longer than running most test
+ * files.
  */
 function writeTestModules(directory: string, files: readonly string[]): void {
   const { slow = [], other = [] } = Object.groupBy(
     files,
-    (file) => SLOW.test(file) ? "slow" : "other",
+    (file) => SLOW_TEST_PATTERN.test(file) ? "slow" : "other",
   );
   const modules = [
-    ...partition(slow, SLOW_MODULES),
-    ...partition(other, OTHER_MODULES),
+    ...partition(slow, SLOW_MODULE_COUNT),
+    ...partition(other, OTHER_MODULE_COUNT),
   ];
-  for (const [index, part] of modules.entries()) {
-    const imports = part.map((file) =>
+  for (const [index, moduleFiles] of modules.entries()) {
+    const imports = moduleFiles.map((file) =>
       `import ${JSON.stringify(resolve(file))};\n`
     );
     const name = `${String(index).padStart(2, "0")}_test.ts`;

@@ -16,8 +16,11 @@ export const RELEASES = [
 /** A released version and the commit that it was built from. */
 export type Release = typeof RELEASES[number];
 
-/** Explains why a check that needs the sources of `release` cannot run. */
-export function missingHistory({ version, commit }: Release): string {
+/**
+ * Returns the message for a check that is skipped because the git history lacks
+ * a release.
+ */
+export function formatMissingHistory({ version, commit }: Release): string {
   return `the git history lacks version ${version}, commit ${commit}; run \`git fetch --unshallow\``;
 }
 
@@ -25,29 +28,32 @@ export function missingHistory({ version, commit }: Release): string {
  * Extracts the sources of a release below `dist` and returns their directory.
  * Returns undefined if the history lacks the commit, as in a shallow clone.
  */
-export async function releasedSources(
+export async function extractReleaseSources(
   { version, commit }: Release,
 ): Promise<string | undefined> {
-  const released = join(ROOT, "dist", "released");
-  const target = join(released, `${version}-${commit.slice(0, 7)}`);
+  const releasesDirectory = join(ROOT, "dist", "released");
+  const target = join(releasesDirectory, `${version}-${commit.slice(0, 7)}`);
   if (await isDirectory(target)) return target;
-  if (!await run("git", ["cat-file", "-e", `${commit}^{tree}`])) return;
-  await Deno.mkdir(released, { recursive: true });
-  const work = await Deno.makeTempDir({ dir: released });
+  if (!await tryRun("git", ["cat-file", "-e", `${commit}^{tree}`])) return;
+  await Deno.mkdir(releasesDirectory, { recursive: true });
+  const tempDirectory = await Deno.makeTempDir({ dir: releasesDirectory });
   try {
-    const archive = join(work, "sources.tar");
-    const sources = join(work, "sources");
+    const archive = join(tempDirectory, "sources.tar");
+    const sources = join(tempDirectory, "sources");
     await Deno.mkdir(sources);
     await runOrThrow("git", ["archive", "--output", archive, commit]);
     await runOrThrow("tar", ["-xf", archive, "-C", sources]);
     await renameUnlessExists(sources, target);
   } finally {
-    await Deno.remove(work, { recursive: true });
+    await Deno.remove(tempDirectory, { recursive: true });
   }
   return target;
 }
 
-/** Tolerates a concurrent process that extracted the same sources first. */
+/**
+ * Renames a directory. It succeeds if the target already exists, because a
+ * concurrent process may have extracted the same sources first.
+ */
 async function renameUnlessExists(from: string, to: string): Promise<void> {
   try {
     await Deno.rename(from, to);
@@ -69,12 +75,15 @@ async function runOrThrow(
   program: string,
   args: readonly string[],
 ): Promise<void> {
-  if (await run(program, args)) return;
+  if (await tryRun(program, args)) return;
   throw new Error(`Cannot run ${program} ${args.join(" ")}`);
 }
 
-/** Reports whether a program exists and succeeds. */
-async function run(program: string, args: readonly string[]): Promise<boolean> {
+/** Runs a program, and returns false if it does not exist or fails. */
+async function tryRun(
+  program: string,
+  args: readonly string[],
+): Promise<boolean> {
   try {
     const { success } = await new Deno.Command(program, {
       args: [...args],

@@ -3,13 +3,13 @@
  * net/os, empty catch blocks, to-do markers and excessive length.
  */
 import {
-  blank,
-  lineAt,
+  blankOutComments,
+  getLineNumber,
   type SourceFile,
   type Violation,
 } from "./source_text.ts";
 
-const LINES_MAX = 800;
+const FILE_LINES_MAX = 800;
 
 /**
  * Globals that core must not use. It receives time, randomness and I/O as
@@ -19,8 +19,8 @@ const IMPURE_GLOBALS =
   /\b(Deno|Date|Math\s*\.\s*random|performance|crypto|console|process|setTimeout|setInterval|setImmediate|queueMicrotask|fetch)\b(?!\s*[?]?:)/g;
 
 /** Matches uses of the `Deno` global, which only net/os and scripts may use. */
-const RUNTIME = /\bDeno\b(?!\s*[?]?:)/g;
-const RUNTIME_FOLDER = "net/os/";
+const DENO_GLOBAL = /\bDeno\b(?!\s*[?]?:)/g;
+const OS_FOLDER = "net/os/";
 
 const EMPTY_CATCH =
   /\bcatch\s*(\([^)]*\)\s*)?\{\s*\}|\.catch\(\s*\(?\w*\)?\s*=>\s*\{\s*\}\s*\)/g;
@@ -37,30 +37,30 @@ const PENDING_WORK_MARKER = new RegExp(
 /** Returns the violations of these rules in the given files. */
 export function checkCode(files: readonly SourceFile[]): Violation[] {
   return files.flatMap((file) => {
-    const code = blank(file.text, { strings: "blank" });
-    const inCore = file.path.startsWith("core/");
+    const code = blankOutComments(file.text, { strings: "blank" });
+    const isInCore = file.path.startsWith("core/");
     return [
-      ...(inCore
+      ...(isInCore
         ? findMatches(file, {
-          in: code,
+          source: code,
           pattern: IMPURE_GLOBALS,
-          text: "uses $, which core may not",
+          message: "uses $, which core may not",
         })
         : []),
-      ...(mayNameRuntime(file.path) ? [] : findMatches(file, {
-        in: code,
-        pattern: RUNTIME,
-        text: `uses $, which only ${RUNTIME_FOLDER} may`,
+      ...(isExemptFromDenoRule(file.path) ? [] : findMatches(file, {
+        source: code,
+        pattern: DENO_GLOBAL,
+        message: `uses $, which only ${OS_FOLDER} may`,
       })),
       ...findMatches(file, {
-        in: code,
+        source: code,
         pattern: EMPTY_CATCH,
-        text: "has an empty catch",
+        message: "has an empty catch",
       }),
       ...findMatches(file, {
-        in: file.text,
+        source: file.text,
         pattern: PENDING_WORK_MARKER,
-        text: "has a $",
+        message: "has a $",
       }),
       ...checkLength(file),
     ];
@@ -71,22 +71,22 @@ export function checkCode(files: readonly SourceFile[]): Violation[] {
  * Reports whether a file is exempt from the `Deno` rule. Core is exempt because
  * its own, stricter rule already reports such uses.
  */
-function mayNameRuntime(path: string): boolean {
-  return path.startsWith(RUNTIME_FOLDER) || path.startsWith("scripts/") ||
+function isExemptFromDenoRule(path: string): boolean {
+  return path.startsWith(OS_FOLDER) || path.startsWith("scripts/") ||
     path.startsWith("core/");
 }
 
 function findMatches(
   file: SourceFile,
-  search: { in: string; pattern: RegExp; text: string },
+  search: { source: string; pattern: RegExp; message: string },
 ): Violation[] {
-  return [...search.in.matchAll(search.pattern)].filter((match) =>
-    !isMember(search.in, match.index)
+  return [...search.source.matchAll(search.pattern)].filter((match) =>
+    !isPropertyAccess(search.source, match.index)
   )
     .map((match) => ({
       path: file.path,
-      line: lineAt(search.in, match.index),
-      text: search.text.replace("$", match[0]),
+      line: getLineNumber(search.source, match.index),
+      text: search.message.replace("$", match[0]),
     }));
 }
 
@@ -94,7 +94,7 @@ function findMatches(
  * Reports whether a match is a property, as in `message.process`, and not a
  * global.
  */
-function isMember(code: string, position: number): boolean {
+function isPropertyAccess(code: string, position: number): boolean {
   return /[\w)\]?]\s*\.\s*$/.test(
     code.slice(Math.max(0, position - 8), position),
   ) ||
@@ -102,8 +102,8 @@ function isMember(code: string, position: number): boolean {
 }
 
 function checkLength(file: SourceFile): Violation[] {
-  const lines = file.text.trimEnd().split("\n").length;
-  if (lines <= LINES_MAX) return [];
-  const text = `has ${lines} lines; the limit is ${LINES_MAX}`;
-  return [{ path: file.path, line: LINES_MAX + 1, text }];
+  const lineCount = file.text.trimEnd().split("\n").length;
+  if (lineCount <= FILE_LINES_MAX) return [];
+  const text = `has ${lineCount} lines; the limit is ${FILE_LINES_MAX}`;
+  return [{ path: file.path, line: FILE_LINES_MAX + 1, text }];
 }

@@ -38,18 +38,18 @@ export interface Import {
  * literals.
  */
 export function findImports(source: string): Import[] {
-  const text = blank(source, { strings: "keep" });
+  const text = blankOutComments(source, { strings: "keep" });
   const pattern =
     /(?:^|[\n;}])\s*(?:import|export)\b[^;"'`()]*?\bfrom\s*["']([^"']+)["']|(?:^|[\n;}])\s*import\s*["']([^"']+)["']|\bimport\s*\(\s*["']([^"']+)["']/g;
   return [...text.matchAll(pattern)].map((match) => ({
     specifier: match[1] ?? match[2] ?? match[3] ?? "",
     typeOnly: /^[\s;}]*(import|export)\s+type\b/.test(match[0]),
-    line: lineAt(text, match.index + match[0].length),
+    line: getLineNumber(text, match.index + match[0].length),
   }));
 }
 
 /** Returns the line number of a position in the text, starting at 1. */
-export function lineAt(text: string, position: number): number {
+export function getLineNumber(text: string, position: number): number {
   return text.slice(0, position).split("\n").length;
 }
 
@@ -57,15 +57,16 @@ export function lineAt(text: string, position: number): number {
  * Replaces comments, and optionally string and regular expression literals,
  * with spaces.
  */
-export function blank(
+export function blankOutComments(
   source: string,
   options: { strings: "keep" | "blank" },
 ): string {
-  const token =
+  const tokenPattern =
     /\/\/[^\n]*|\/\*[\s\S]*?\*\/|"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'|`(?:\\[\s\S]|[^`\\])*`|(?<=[(,=:[!&|?{;\n]\s*)\/(?![/*])(?:\\.|\[(?:\\.|[^\]\\\n])*\]|[^/\\\n[])+\/[a-z]*/g;
-  return source.replace(token, (found) => {
-    const comment = found.startsWith("//") || found.startsWith("/*");
-    if (!comment && options.strings === "keep") return found;
-    return found.replace(/[^\n]/g, " ");
+  return source.replace(tokenPattern, (matchedText) => {
+    const isComment = matchedText.startsWith("//") ||
+      matchedText.startsWith("/*");
+    if (!isComment && options.strings === "keep") return matchedText;
+    return matchedText.replace(/[^\n]/g, " ");
   });
 }

@@ -11,15 +11,16 @@ export interface Step {
   readonly args: readonly string[];
   readonly env?: Record<string, string>;
   /**
-   * Set if the step runs at the same time as others; its output is then printed when
-   * it ends. A "background" step also runs at the lowest priority. A "silent" step
+   * The output mode. By default, output is streamed. The output of a
+   * "concurrent" or "background" step is buffered and printed when the step
+   * ends. A "background" step also runs at the lowest priority. A "silent" step
    * prints nothing.
    */
   readonly mode?: "concurrent" | "background" | "silent";
 }
 
 /** The tests of a step, by outcome. */
-interface Outcomes {
+interface TestOutcomes {
   readonly passedCount: number;
   /** The names of the failed tests. */
   readonly failed: readonly string[];
@@ -28,7 +29,7 @@ interface Outcomes {
 }
 
 /** The result of a step. */
-export interface StepResult extends Outcomes {
+export interface StepResult extends TestOutcomes {
   readonly step: Step;
   /** Whether the step exited with status 0. */
   readonly ok: boolean;
@@ -51,26 +52,29 @@ export async function runSteps(
 ): Promise<StepResult[]> {
   const results: StepResult[] = [];
   const queue = steps.entries();
-  const work = async () => {
+  const runWorker = async () => {
     for (const [index, step] of queue) results[index] = await runStep(step);
   };
-  await Promise.all(Array.from({ length: jobs }, work));
+  await Promise.all(Array.from({ length: jobs }, runWorker));
   return results;
 }
 
-async function runTests(step: Step): Promise<Outcomes & { ok: boolean }> {
-  const report = await Deno.makeTempFile({ suffix: ".xml" });
+async function runTests(step: Step): Promise<TestOutcomes & { ok: boolean }> {
+  const reportPath = await Deno.makeTempFile({ suffix: ".xml" });
   try {
-    const args = [...step.args, `--junit-path=${report}`];
+    const args = [...step.args, `--junit-path=${reportPath}`];
     const { ok } = await spawn({ ...step, args });
-    return { ok, ...parseJUnit(await Deno.readTextFile(report)) };
+    return { ok, ...parseJUnit(await Deno.readTextFile(reportPath)) };
   } finally {
-    await Deno.remove(report);
+    await Deno.remove(reportPath);
   }
 }
 
-/** A script reports a check that it left out with a line "SKIPPED: reason". */
-async function runScript(step: Step): Promise<Outcomes & { ok: boolean }> {
+/**
+ * Runs a step that is not a test run. The script reports each skipped check by
+ * printing a line "SKIPPED: reason".
+ */
+async function runScript(step: Step): Promise<TestOutcomes & { ok: boolean }> {
   const { ok, output } = await spawn(step);
   const skipped = [...output.matchAll(/^SKIPPED: (.*)$/gm)]
     .map(([, reason]) => `${step.name}: ${reason}`);
@@ -81,11 +85,11 @@ async function spawn(
   { name, args, env, mode }: Step,
 ): Promise<{ ok: boolean; output: string }> {
   if (mode === undefined) console.log(`\n== ${name}`);
-  const [program = "", ...prefix] = mode === "background"
+  const [program = "", ...prefixArgs] = mode === "background"
     ? ["nice", "-n", "19", Deno.execPath()]
     : [Deno.execPath()];
   const child = new Deno.Command(program, {
-    args: [...prefix, ...args],
+    args: [...prefixArgs, ...args],
     env: { NO_COLOR: "1", ...env },
     stdin: "null",
     stdout: "piped",
@@ -102,19 +106,19 @@ async function spawn(
   return { ok: (await child.status).success, output };
 }
 
-const TEST_CASE =
+const TEST_CASE_PATTERN =
   /<testcase name="([^"]*)"[^>]*>\s*(?:<(skipped|failure|error)\b)?/g;
 
 /** Reads the JUnit report of `deno test`, which lists tests and their steps. */
-function parseJUnit(xml: string): Outcomes {
-  const cases = [...xml.matchAll(TEST_CASE)];
-  const namesWith = (...kinds: (string | undefined)[]) =>
+function parseJUnit(xml: string): TestOutcomes {
+  const cases = [...xml.matchAll(TEST_CASE_PATTERN)];
+  const listNames = (...kinds: (string | undefined)[]) =>
     cases.filter(([, , kind]) => kinds.includes(kind))
       .map(([, name = ""]) => unescapeXml(name));
   return {
-    passedCount: namesWith(undefined).length,
-    failed: namesWith("failure", "error"),
-    skipped: namesWith("skipped"),
+    passedCount: listNames(undefined).length,
+    failed: listNames("failure", "error"),
+    skipped: listNames("skipped"),
   };
 }
 
@@ -161,7 +165,7 @@ export function summarize(
  *
  * @param replayCommand The command that repeats this run with the same inputs.
  */
-export function finish(
+export function exitWithSummary(
   results: readonly StepResult[],
   replayCommand: string,
 ): never {

@@ -1,6 +1,7 @@
 /**
- * Decides which tests a run includes. Every test file belongs to one suite. The slow
- * suite and the mutants are sampled, and the sample rotates with each commit.
+ * Decides which tests a run includes. Every test file belongs to one suite. The
+ * slow suite and the mutants (deliberate bugs that the tests must detect) are
+ * sampled, and the sample rotates with each commit.
  */
 import { spawnSync } from "node:child_process";
 import { globSync } from "node:fs";
@@ -28,9 +29,9 @@ export type Suite = keyof typeof SUITES;
 export function listTests(suite: Suite): string[] {
   const patterns: string[] = Object.values(SUITES);
   const glob = (pattern: string) => globSync(pattern, { cwd: ROOT });
-  const earlier = patterns.slice(0, patterns.indexOf(SUITES[suite]));
-  const taken = new Set(earlier.flatMap(glob));
-  return glob(SUITES[suite]).filter((file) => !taken.has(file)).sort();
+  const earlierPatterns = patterns.slice(0, patterns.indexOf(SUITES[suite]));
+  const assignedFiles = new Set(earlierPatterns.flatMap(glob));
+  return glob(SUITES[suite]).filter((file) => !assignedFiles.has(file)).sort();
 }
 
 /** One of `count` disjoint parts of a list. `index` starts at 0. */
@@ -48,11 +49,11 @@ export function takeShard<T>(
 }
 
 /**
- * Returns the number that selects this run's samples: `TEST_ROTATION` if it is set,
- * else the number of commits, so that consecutive commits take turns. It is 0
- * outside a git repository.
+ * Returns the number that selects this run's samples: `TEST_ROTATION` if it is
+ * set, else the number of commits, so that consecutive commits run different
+ * samples. It is 0 outside a git repository.
  */
-export function rotationOfRun(): number {
+export function getTestRotation(): number {
   const text = Deno.env.get("TEST_ROTATION");
   if (text) {
     if (/^\d+$/.test(text)) return Number(text);
@@ -60,11 +61,11 @@ export function rotationOfRun(): number {
       `Invalid TEST_ROTATION "${text}": expected an integer of 0 or more`,
     );
   }
-  const git = spawnSync("git", ["rev-list", "--count", "HEAD"], {
+  const gitResult = spawnSync("git", ["rev-list", "--count", "HEAD"], {
     cwd: ROOT,
     encoding: "utf8",
   });
-  return git.status === 0 ? Number(git.stdout) : 0;
+  return gitResult.status === 0 ? Number(gitResult.stdout) : 0;
 }
 
 /** One more than the largest seed. */
@@ -72,7 +73,7 @@ export const SEED_LIMIT = 2 ** 31;
 const DEFAULT_SEED = 1;
 
 /** Returns the seed of all randomized tests: `TEST_SEED` if it is set, else a constant. */
-export function seedOfRun(): number {
+export function getTestSeed(): number {
   const text = Deno.env.get("TEST_SEED");
   if (!text) return DEFAULT_SEED;
   if (/^\d+$/.test(text) && Number(text) < SEED_LIMIT) return Number(text);

@@ -34,9 +34,9 @@ interface Member {
   readonly comment: string;
 }
 
-const BLOCK = /^(service|message|enum) (\w+) \{(\})?$/;
-const CALL = /^rpc (\w+)\((.+?)\) returns \((.+?)\);$/;
-const FIELD = /^(?:(.+) )?(\w+) = \d+;$/;
+const BLOCK_PATTERN = /^(service|message|enum) (\w+) \{(\})?$/;
+const RPC_PATTERN = /^rpc (\w+)\((.+?)\) returns \((.+?)\);$/;
+const FIELD_PATTERN = /^(?:(.+) )?(\w+) = \d+;$/;
 
 type OpenDeclaration = Declaration & {
   members: Member[];
@@ -48,10 +48,10 @@ type OpenDeclaration = Declaration & {
  * this repository: one declaration per line, with its comment above it.
  */
 export function parseProto(text: string): ProtoFile {
-  const [head = "", body = ""] = text.split(/^syntax = .*$/m);
+  const [header = "", body = ""] = text.split(/^syntax = .*$/m);
   const packageName = /^package (.+);$/m.exec(body)?.[1] ?? "";
   const declarations: Declaration[] = [];
-  const open: (OpenDeclaration | "oneof")[] = [];
+  const openBlocks: (OpenDeclaration | "oneof")[] = [];
   let comment: string[] = [];
   for (const line of body.split("\n").map((line) => line.trim())) {
     if (line.startsWith("//")) {
@@ -60,8 +60,8 @@ export function parseProto(text: string): ProtoFile {
     }
     const commentText = commentToMarkdown(comment);
     comment = [];
-    const outer = open.findLast((declaration) => declaration !== "oneof");
-    const [, kind, name = "", isEmpty] = BLOCK.exec(line) ?? [];
+    const outer = openBlocks.findLast((declaration) => declaration !== "oneof");
+    const [, kind, name = "", closingBrace] = BLOCK_PATTERN.exec(line) ?? [];
     if (kind !== undefined) {
       const declaration = {
         kind,
@@ -71,19 +71,19 @@ export function parseProto(text: string): ProtoFile {
         inner: [],
       } as OpenDeclaration;
       (outer?.inner ?? declarations).push(declaration);
-      if (isEmpty === undefined) open.push(declaration);
+      if (closingBrace === undefined) openBlocks.push(declaration);
     } else if (line.startsWith("oneof ")) {
-      open.push("oneof");
+      openBlocks.push("oneof");
       // The comment of a oneof applies to its first field.
       comment = commentText.split("\n");
-    } else if (line === "}") open.pop();
+    } else if (line === "}") openBlocks.pop();
     else if (outer !== undefined && line !== "") {
       outer.members.push({ ...parseMember(line), comment: commentText });
     }
   }
   return {
     comment: commentToMarkdown(
-      head.split("\n").map((line) => line.replace(/^\/\//, "")),
+      header.split("\n").map((line) => line.replace(/^\/\//, "")),
     ),
     packageName,
     declarations,
@@ -91,11 +91,11 @@ export function parseProto(text: string): ProtoFile {
 }
 
 function parseMember(line: string): { name: string; type: string } {
-  const [, call, request = "", response = ""] = CALL.exec(line) ?? [];
+  const [, call, request = "", response = ""] = RPC_PATTERN.exec(line) ?? [];
   if (call !== undefined) {
     return { name: call, type: `${request} → ${response}` };
   }
-  const [, type = "", name] = FIELD.exec(line) ?? [];
+  const [, type = "", name] = FIELD_PATTERN.exec(line) ?? [];
   if (name === undefined) {
     throw new Error(`Cannot parse this line of a proto file: ${line}`);
   }
@@ -114,10 +114,10 @@ function commentToMarkdown(lines: readonly string[]): string {
 }
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
-const PAGE = join(ROOT, "docs/calls.md");
-const PROTOS = "net/rpc/proto";
+const PAGE_PATH = join(ROOT, "docs/calls.md");
+const PROTO_DIRECTORY = "net/rpc/proto";
 /** The proto files in page order, most commonly used first. */
-const FILES = [
+const PROTO_FILES = [
   "log/v1/log",
   "logs",
   "consumers",
@@ -127,9 +127,9 @@ const FILES = [
   "backups",
 ];
 
-const HEAD = `# Calls and errors
+const PAGE_HEADER = `# Calls and errors
 
-All calls of an agent, on port 8400: over gRPC with the [protos](../${PROTOS}), or
+All calls of an agent, on port 8400: over gRPC with the [protos](../${PROTO_DIRECTORY}), or
 as a POST of JSON to \`https://HOST:8400/SERVICE/CALL\` ([examples](clients.md)). JSON
 fields have the names below or lowerCamelCase; \`bytes\` are base64, and 64-bit numbers
 are text. Any agent accepts any call, and forwards it to the leader if necessary.
@@ -139,23 +139,27 @@ are text. Any agent accepts any call, and forwards it to the leader if necessary
 
 /** Returns the current content of docs/calls.md. */
 export function readCallsPage(): string {
-  return Deno.readTextFileSync(PAGE);
+  return Deno.readTextFileSync(PAGE_PATH);
 }
 
 /** Returns the content that docs/calls.md should have. */
-export async function callsPage(): Promise<string> {
-  const files = FILES.map((name) => {
+export async function generateCallsPage(): Promise<string> {
+  const files = PROTO_FILES.map((name) => {
     const path = name.includes("/") ? name : `proglog/v1/${name}`;
-    return parseProto(Deno.readTextFileSync(`${ROOT}/${PROTOS}/${path}.proto`));
+    return parseProto(
+      Deno.readTextFileSync(`${ROOT}/${PROTO_DIRECTORY}/${path}.proto`),
+    );
   });
   return await formatMarkdown(
-    [HEAD, renderErrors(), ...files.map(renderSection)].join("\n"),
+    [PAGE_HEADER, renderErrors(), ...files.map(renderSection)].join("\n"),
   );
 }
 
 function renderErrors(): string {
   const source = Deno.readTextFileSync(join(ROOT, "core/errors.ts"));
-  const names = new Map(Object.entries(STATUS).map(([name, n]) => [n, name]));
+  const statusNames = new Map(
+    Object.entries(STATUS).map(([name, number]) => [number, name]),
+  );
   const rows = ERROR_CODES.map((code) => {
     const error = new ProglogError(code, "");
     const status = toStatusError(error);
@@ -164,19 +168,19 @@ function renderErrors(): string {
     return [
       `\`${code}\``,
       meaning?.[1] ?? meaning?.[2] ?? "",
-      names.get(status.code) ?? "",
+      statusNames.get(status.code) ?? "",
       `${httpStatusOf(status)}`,
       outcomeOf(error) === "not_done" ? "no" : "maybe",
     ];
   });
-  const head = ["code", "meaning", "gRPC status", "HTTP", "was it done?"];
+  const header = ["code", "meaning", "gRPC status", "HTTP", "was it done?"];
   return `## Errors
 
 The code is the \`code\` of a \`ProglogError\` in JavaScript, and in capitals the
 \`reason\` of an \`ErrorInfo\` in gRPC. The last column applies to writes without
 \`metadata["outcome"]\` ([rules for retries](#logv1log)).
 
-${renderTable([head, ...rows])}`;
+${renderTable([header, ...rows])}`;
 }
 
 /** Renders the section of one file: its calls, then its messages. */
@@ -195,8 +199,8 @@ function renderSection(
 }
 
 /** Renders a message or enum, followed by its nested types as "Outer.Inner". */
-function renderMessage(declaration: Declaration, outer: string): string[] {
-  const name = `${outer}${declaration.name}`;
+function renderMessage(declaration: Declaration, namePrefix: string): string[] {
+  const name = `${namePrefix}${declaration.name}`;
   return [
     `### ${name}`,
     declaration.comment,
@@ -214,10 +218,10 @@ function renderMembers(members: readonly Member[]): string {
 }
 
 function renderTable(
-  [head = [], ...rows]: readonly (readonly string[])[],
+  [header = [], ...rows]: readonly (readonly string[])[],
 ): string {
-  const line = (cells: readonly string[]) => `| ${cells.join(" | ")} |`;
-  return [head, head.map(() => "---"), ...rows].map(line).join("\n");
+  const renderRow = (cells: readonly string[]) => `| ${cells.join(" | ")} |`;
+  return [header, header.map(() => "---"), ...rows].map(renderRow).join("\n");
 }
 
 async function formatMarkdown(markdown: string): Promise<string> {
@@ -232,4 +236,6 @@ async function formatMarkdown(markdown: string): Promise<string> {
   return new TextDecoder().decode((await fmt.output()).stdout);
 }
 
-if (import.meta.main) Deno.writeTextFileSync(PAGE, await callsPage());
+if (import.meta.main) {
+  Deno.writeTextFileSync(PAGE_PATH, await generateCallsPage());
+}

@@ -6,14 +6,15 @@ import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
-const SOURCES = join(ROOT, "cli/console/ui");
-const TARGET = join(ROOT, "cli/console/gen/page.ts");
+const SOURCE_DIRECTORY = join(ROOT, "cli/console/ui");
+const OUTPUT_PATH = join(ROOT, "cli/console/gen/page.ts");
 
 /** Returns the uncompressed HTML page, with its styles and script inlined. */
 export async function buildPage(): Promise<string> {
-  const read = (name: string) => Deno.readTextFile(join(SOURCES, name));
-  const page = await read("page.html");
-  const style = `${CHART_STYLE}${await read("style.css")}`.replace(
+  const readSource = (name: string) =>
+    Deno.readTextFile(join(SOURCE_DIRECTORY, name));
+  const page = await readSource("page.html");
+  const style = `${CHART_STYLE}${await readSource("style.css")}`.replace(
     /\s*\n\s*/g,
     "",
   );
@@ -34,13 +35,13 @@ async function bundle(): Promise<string> {
       "--platform",
       "browser",
       "--minify",
-      join(SOURCES, "main.ts"),
+      join(SOURCE_DIRECTORY, "main.ts"),
     ],
     cwd: ROOT,
   }).output();
-  const text = new TextDecoder();
-  if (!success) throw new Error(text.decode(stderr));
-  return text.decode(stdout).trim();
+  const decoder = new TextDecoder();
+  if (!success) throw new Error(decoder.decode(stderr));
+  return decoder.decode(stdout).trim();
 }
 
 function renderModule(page: string): string {
@@ -56,6 +57,6 @@ ${literal};
 }
 
 if (import.meta.main) {
-  await Deno.mkdir(join(TARGET, ".."), { recursive: true });
-  await Deno.writeTextFile(TARGET, renderModule(await buildPage()));
+  await Deno.mkdir(join(OUTPUT_PATH, ".."), { recursive: true });
+  await Deno.writeTextFile(OUTPUT_PATH, renderModule(await buildPage()));
 }

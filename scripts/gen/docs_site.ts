@@ -43,10 +43,10 @@ th { background: var(--raised) }
 }`;
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
-const SITE = join(ROOT, "dist/site");
-const INDEX = "docs/README.md";
+const SITE_DIRECTORY = join(ROOT, "dist/site");
+const INDEX_PAGE = "docs/README.md";
 /** The directories that contain pages, in addition to the root. */
-const DIRECTORIES = ["docs", "net/client"];
+const PAGE_DIRECTORIES = ["docs", "net/client"];
 
 /** A rendered page. */
 export interface SitePage {
@@ -56,14 +56,14 @@ export interface SitePage {
 }
 
 /** Renders all pages of the site. */
-export function sitePages(): SitePage[] {
-  const sources = ["", ...DIRECTORIES].flatMap((directory) =>
+export function renderSitePages(): SitePage[] {
+  const sources = ["", ...PAGE_DIRECTORIES].flatMap((directory) =>
     [...Deno.readDirSync(join(ROOT, directory))]
       .filter(({ name }) => name.endsWith(".md"))
       .map(({ name }) => join(directory, name))
   ).sort();
   const pages = new Set(sources);
-  const index = indexLinks();
+  const index = readIndexLinks();
   return sources.map((source) => ({
     path: toHtmlPath(source),
     html: renderPage(source, { pages, index }),
@@ -86,26 +86,29 @@ interface Link {
  * Returns the sidebar entries: the headings of the index and the pages listed
  * under them.
  */
-function indexLinks(): Link[] {
-  const text = Deno.readTextFileSync(join(ROOT, INDEX));
+function readIndexLinks(): Link[] {
+  const text = Deno.readTextFileSync(join(ROOT, INDEX_PAGE));
   const lines = text.matchAll(/^## (.*)$|^\| \[(.+?)\]\((.+?\.md)\)/gm);
   const links = [...lines].map(([, heading, name = "", target = ""]) =>
     heading === undefined
       ? { text: name, target: join("docs", target) }
       : { text: heading }
   );
-  const hasPages = (n: number) => links[n + 1]?.target !== undefined;
-  return links.filter(({ target }, n) => target !== undefined || hasPages(n));
+  const hasPages = (position: number) =>
+    links[position + 1]?.target !== undefined;
+  return links.filter(({ target }, position) =>
+    target !== undefined || hasPages(position)
+  );
 }
 
 function renderPage(source: string, site: Site): string {
   const text = Deno.readTextFileSync(join(ROOT, source));
   const title = /^# (.*)$/m.exec(text)?.[1] ?? source;
-  const to = (target: string) => hrefFrom(source, target, site);
+  const toHref = (target: string) => getRelativeHref(source, target, site);
   const items = site.index.map(({ text, target }) =>
     target === undefined
       ? `<h2>${text}</h2>`
-      : `<a href="${to(target)}"${
+      : `<a href="${toHref(target)}"${
         target === source ? ' aria-current="page"' : ""
       }>${text}</a>`
   );
@@ -116,15 +119,15 @@ function renderPage(source: string, site: Site): string {
 <title>${title} - proglog</title>
 <style>${STYLE}</style>
 <nav aria-label="Pages">
-<a class="home" href="${to("README.md")}">proglog</a>
-<a href="${to(INDEX)}">all pages</a>
-<a href="${to("docs/tutorial.md")}">tutorial</a>
+<a class="home" href="${toHref("README.md")}">proglog</a>
+<a href="${toHref(INDEX_PAGE)}">all pages</a>
+<a href="${toHref("docs/tutorial.md")}">tutorial</a>
 ${items.join("\n")}
 </nav>
 <main>
 ${
     renderBody(text, (href) =>
-      /^(\w+:|#)/.test(href) ? href : to(join(dirname(source), href)))
+      /^(\w+:|#)/.test(href) ? href : toHref(join(dirname(source), href)))
   }</main>
 </html>
 `;
@@ -134,32 +137,40 @@ ${
  * Returns the relative URL from one page to `target`, which is relative to the
  * repository and may end in a "#" fragment.
  */
-function hrefFrom(source: string, target: string, { pages }: Site): string {
+function getRelativeHref(
+  source: string,
+  target: string,
+  { pages }: Site,
+): string {
   const [path = "", heading] = normalize(target).split("#");
-  const here = dirname(join(SITE, source));
+  const pageDirectory = dirname(join(SITE_DIRECTORY, source));
   const file = pages.has(path)
-    ? join(SITE, toHtmlPath(path))
+    ? join(SITE_DIRECTORY, toHtmlPath(path))
     : path.startsWith("docs/images/")
-    ? join(SITE, path)
+    ? join(SITE_DIRECTORY, path)
     : join(ROOT, path);
-  return relative(here, file) + (heading === undefined ? "" : `#${heading}`);
+  return relative(pageDirectory, file) +
+    (heading === undefined ? "" : `#${heading}`);
 }
 
-function renderBody(text: string, href: (from: string) => string): string {
+function renderBody(
+  text: string,
+  rewriteHref: (href: string) => string,
+): string {
   const marked = new Marked({
     walkTokens(token: Token) {
       if (token.type === "link" || token.type === "image") {
-        token["href"] = href(token["href"]);
+        token["href"] = rewriteHref(token["href"]);
       }
     },
   });
-  const seen = new Map<string, number>();
+  const anchorCounts = new Map<string, number>();
   marked.use({
     renderer: {
       heading({ tokens, depth, text }: Tokens.Heading) {
-        const id = toAnchor(text, seen);
-        const inside = this.parser.parseInline(tokens);
-        return `<h${depth} id="${id}">${inside}</h${depth}>\n`;
+        const id = toAnchor(text, anchorCounts);
+        const innerHtml = this.parser.parseInline(tokens);
+        return `<h${depth} id="${id}">${innerHtml}</h${depth}>\n`;
       },
     },
   });
@@ -169,14 +180,17 @@ function renderBody(text: string, href: (from: string) => string): string {
 }
 
 /**
- * Returns the anchor of a heading, following GitHub's rules. `seen` counts the
- * anchors of the page, so that duplicates get a numeric suffix.
+ * Returns the anchor of a heading, following GitHub's rules. `anchorCounts`
+ * counts the anchors of the page, so that duplicates get a numeric suffix.
  */
-export function toAnchor(heading: string, seen: Map<string, number>): string {
+export function toAnchor(
+  heading: string,
+  anchorCounts: Map<string, number>,
+): string {
   const name = heading.toLowerCase().replace(/[^\p{L}\p{N}\s_-]/gu, "")
     .replaceAll(" ", "-");
-  const count = seen.get(name) ?? 0;
-  seen.set(name, count + 1);
+  const count = anchorCounts.get(name) ?? 0;
+  anchorCounts.set(name, count + 1);
   return count === 0 ? name : `${name}-${count}`;
 }
 
@@ -185,15 +199,15 @@ function toHtmlPath(source: string): string {
 }
 
 if (import.meta.main) {
-  for (const { path, html } of sitePages()) {
-    Deno.mkdirSync(dirname(join(SITE, path)), { recursive: true });
-    Deno.writeTextFileSync(join(SITE, path), html);
+  for (const { path, html } of renderSitePages()) {
+    Deno.mkdirSync(dirname(join(SITE_DIRECTORY, path)), { recursive: true });
+    Deno.writeTextFileSync(join(SITE_DIRECTORY, path), html);
   }
-  const images = join(SITE, "docs/images");
+  const images = join(SITE_DIRECTORY, "docs/images");
   Deno.mkdirSync(images, { recursive: true });
   for (const { name } of Deno.readDirSync(join(ROOT, "docs/images"))) {
     Deno.copyFileSync(join(ROOT, "docs/images", name), join(images, name));
   }
-  const line = `${relative(Deno.cwd(), join(SITE, "README.html"))}\n`;
+  const line = `${relative(Deno.cwd(), join(SITE_DIRECTORY, "README.html"))}\n`;
   Deno.stdout.writeSync(new TextEncoder().encode(line));
 }

@@ -11,15 +11,22 @@ import { environmentVariableName } from "../../cli/options/environment.ts";
 import { configDirectory } from "../../net/auth/security_files.ts";
 import { environment } from "../../net/os/process.ts";
 
-const PAGE = join(import.meta.dirname ?? ".", "..", "..", "docs", "options.md");
-const BEGIN = "<!-- begin of generated tables: scripts/gen/flags_table.ts -->";
-const END = "<!-- end of generated tables -->";
+const PAGE_PATH = join(
+  import.meta.dirname ?? ".",
+  "..",
+  "..",
+  "docs",
+  "options.md",
+);
+const BEGIN_MARKER =
+  "<!-- begin of generated tables: scripts/gen/flags_table.ts -->";
+const END_MARKER = "<!-- end of generated tables -->";
 
 type Command = Awaited<ReturnType<typeof buildProgram>>;
 type Option = Command["options"][number];
 type Row = readonly string[];
 
-const STATE = ".local/state";
+const STATE_DIRECTORY = ".local/state";
 
 /** A command's options and its full name, such as "certs init". */
 interface CommandInfo {
@@ -31,41 +38,43 @@ interface CommandInfo {
  * Returns the page with regenerated tables. Throws if the begin or end marker
  * is missing.
  */
-export async function withFlagsTables(page: string): Promise<string> {
-  const begin = page.indexOf(BEGIN);
-  const end = page.indexOf(END);
+export async function replaceFlagsTables(page: string): Promise<string> {
+  const begin = page.indexOf(BEGIN_MARKER);
+  const end = page.indexOf(END_MARKER);
   if (begin < 0 || end < begin) {
-    throw new Error(`${PAGE} lacks the lines ${BEGIN} and ${END}`);
+    throw new Error(
+      `${PAGE_PATH} lacks the lines ${BEGIN_MARKER} and ${END_MARKER}`,
+    );
   }
-  return `${page.slice(0, begin)}${BEGIN}\n\n${await flagsTables()}\n${
-    page.slice(end)
-  }`;
+  return `${
+    page.slice(0, begin)
+  }${BEGIN_MARKER}\n\n${await renderFlagsTables()}\n${page.slice(end)}`;
 }
 
 /** Returns the current content of docs/options.md. */
 export function readOptionsPage(): string {
-  return Deno.readTextFileSync(PAGE);
+  return Deno.readTextFileSync(PAGE_PATH);
 }
 
-async function flagsTables(): Promise<string> {
+async function renderFlagsTables(): Promise<string> {
   const commands = listCommands(await buildProgram());
-  const shared = sharedOptions(commands);
-  const isShared = (option: Option) => shared.has(option.flags);
-  const clients = commands.filter(isClient);
+  const sharedFlags = findSharedFlags(commands);
+  const isShared = (option: Option) => sharedFlags.has(option.flags);
+  const clients = commands.filter(isClientCommand);
   const [first] = clients;
-  const parts = commands.map((command) =>
-    section(
+  const commandSections = commands.map((command) =>
+    renderSection(
       `\`proglog ${command.name}\``,
       command.options.filter((option) =>
-        !isClient(command) || !isShared(option)
+        !isClientCommand(command) || !isShared(option)
       ),
     )
   );
-  const common = section(
+  const common = renderSection(
     "Commands that talk to an agent",
     first?.options.filter(isShared) ?? [],
   );
-  return [common, ...parts].filter((part) => part !== "").join("\n");
+  return [common, ...commandSections].filter((part) => part !== "").join("\n");
 }
 
 function listCommands(
@@ -80,23 +89,25 @@ function listCommands(
 }
 
 /** Returns the flags that all client commands share. */
-function sharedOptions(commands: readonly CommandInfo[]): ReadonlySet<string> {
-  const [first, ...others] = commands.filter(isClient).map(flagSet);
+function findSharedFlags(
+  commands: readonly CommandInfo[],
+): ReadonlySet<string> {
+  const [first, ...others] = commands.filter(isClientCommand).map(toFlagSet);
   return others.reduce<ReadonlySet<string>>(
     (common, flags) => common.intersection(flags),
     first ?? new Set(),
   );
 }
 
-function isClient({ options }: CommandInfo): boolean {
+function isClientCommand({ options }: CommandInfo): boolean {
   return options.some((option) => option.name() === "addr");
 }
 
-function flagSet({ options }: CommandInfo): Set<string> {
+function toFlagSet({ options }: CommandInfo): Set<string> {
   return new Set(options.map(({ flags }) => flags));
 }
 
-function section(title: string, options: readonly Option[]): string {
+function renderSection(title: string, options: readonly Option[]): string {
   if (options.length === 0) return "";
   const rows = options.map((option) => [
     `\`${option.flags}\``,
@@ -104,7 +115,7 @@ function section(title: string, options: readonly Option[]): string {
     formatDefault(option),
     isCommandLineOnly(option) ? "" : `\`${environmentVariableName(option)}\``,
   ]);
-  const table = alignedTable([
+  const table = renderAlignedTable([
     ["flag", "meaning", "default", "environment"],
     ...rows,
   ]);
@@ -120,7 +131,7 @@ export function formatDefault(option: Option): string {
   const value = defaultValueDescription ??
     (defaultValue === undefined || defaultValue === false
       ? ""
-      : portable(String(defaultValue)));
+      : replaceHomePaths(String(defaultValue)));
   const choices = argChoices === undefined ? "" : `; ${argChoices.join(", ")}`;
   return value === "" ? "" : `${value}${choices}`;
 }
@@ -129,29 +140,29 @@ export function formatDefault(option: Option): string {
  * Replaces the current user's directories with "~" paths, so that the output is
  * the same for everyone.
  */
-function portable(text: string): string {
-  const state = environment("XDG_STATE_HOME") ||
-    join(environment("HOME") || "/", STATE);
+function replaceHomePaths(text: string): string {
+  const stateHome = environment("XDG_STATE_HOME") ||
+    join(environment("HOME") || "/", STATE_DIRECTORY);
   return text.replace(configDirectory(environment), "~/.proglog")
-    .replace(join(state, "proglog"), `~/${STATE}/proglog`);
+    .replace(join(stateHome, "proglog"), `~/${STATE_DIRECTORY}/proglog`);
 }
 
 /** Renders a Markdown table with padded columns, as `deno fmt` would. */
-function alignedTable([head = [], ...rows]: readonly Row[]): string {
-  const widths = head.map((_, column) =>
-    Math.max(...[head, ...rows].map((row) => row[column]?.length ?? 0))
+function renderAlignedTable([header = [], ...rows]: readonly Row[]): string {
+  const widths = header.map((_, column) =>
+    Math.max(...[header, ...rows].map((row) => row[column]?.length ?? 0))
   );
-  const line = (cells: Row) =>
+  const renderRow = (cells: Row) =>
     `| ${
       cells.map((cell, column) => cell.padEnd(widths[column] ?? 0)).join(" | ")
     } |\n`;
-  const rule = widths.map((width) => "-".repeat(width));
-  return [head, rule, ...rows].map(line).join("");
+  const separator = widths.map((width) => "-".repeat(width));
+  return [header, separator, ...rows].map(renderRow).join("");
 }
 
 if (import.meta.main) {
   const page = readOptionsPage();
-  const updated = await withFlagsTables(page);
+  const updated = await replaceFlagsTables(page);
   if (Deno.args.includes("--check")) Deno.exit(page === updated ? 0 : 1);
-  Deno.writeTextFileSync(PAGE, updated);
+  Deno.writeTextFileSync(PAGE_PATH, updated);
 }

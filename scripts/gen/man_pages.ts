@@ -18,12 +18,15 @@ export interface ManPage {
 }
 
 /** Returns all man pages. */
-export async function manPages(): Promise<ManPage[]> {
-  return [...commandPages(await buildProgram(), []), ...topicPages()];
+export async function renderManPages(): Promise<ManPage[]> {
+  return [
+    ...renderCommandPages(await buildProgram(), []),
+    ...renderTopicPages(),
+  ];
 }
 
 /** Returns a section 7 page for each help topic, such as proglog-offsets(7). */
-function topicPages(): ManPage[] {
+function renderTopicPages(): ManPage[] {
   return [...TOPICS].map(([topic, { summary, text }]) => {
     const name = `proglog-${topic}`;
     const lines = text.replace(/^\n/, "").split("\n").map(escapeRoff);
@@ -38,20 +41,20 @@ function topicPages(): ManPage[] {
         ...lines,
         ".fi",
         ".SH SEE ALSO",
-        link("proglog"),
+        renderLink("proglog"),
         "",
       ].join("\n"),
     };
   });
 }
 
-function commandPages(
+function renderCommandPages(
   command: Command,
   parentPath: readonly string[],
 ): ManPage[] {
   const path = [...parentPath, command.name()];
   const descendants = command.commands.flatMap((child) =>
-    commandPages(child, path)
+    renderCommandPages(child, path)
   );
   return [
     { file: `${path.join("-")}.1`, text: renderPage(command, path) },
@@ -78,20 +81,22 @@ function renderPage(command: Command, path: readonly string[]): string {
     ".SH SYNOPSIS",
     `.B ${escapeRoff(usage)}`,
     ...command.options.length > 0 ? [".SH OPTIONS"] : [],
-    ...command.options.flatMap(option),
+    ...command.options.flatMap(renderOption),
     ...renderExamples(command),
     ".SH EXIT STATUS",
     "0: success. 1: failure. 2: usage error. 3: working, but needs attention.",
-    ...related.length > 0 ? [".SH SEE ALSO", related.map(link).join(", ")] : [],
+    ...related.length > 0
+      ? [".SH SEE ALSO", related.map(renderLink).join(", ")]
+      : [],
     "",
   ].join("\n");
 }
 
-function option(option: Command["options"][number]): string[] {
-  const value = formatDefault(option);
+function renderOption(option: Command["options"][number]): string[] {
+  const defaultValue = formatDefault(option);
   const sentences = [
     option.description,
-    value === "" ? "" : `Default: ${value}`,
+    defaultValue === "" ? "" : `Default: ${defaultValue}`,
   ];
   const text = sentences.filter((sentence) => sentence !== "").join(". ");
   return [
@@ -115,7 +120,7 @@ function renderExamples(command: Command): string[] {
   return [".SH EXAMPLES", ".nf", ...lines.map(escapeRoff), ".fi"];
 }
 
-function link(name: string): string {
+function renderLink(name: string): string {
   return `\\fB${escapeRoff(name)}\\fR(1)`;
 }
 

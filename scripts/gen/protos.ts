@@ -8,19 +8,19 @@
  */
 import { join, relative } from "node:path";
 import {
-  missingHistory,
-  releasedSources,
+  extractReleaseSources,
+  formatMissingHistory,
   RELEASES,
 } from "../check/released.ts";
 
 const ROOT = new URL("../..", import.meta.url).pathname;
-const PROTOS = "net/rpc/proto";
-const PROTO_DIRECTORY = join(ROOT, PROTOS);
+const PROTO_RELATIVE_PATH = "net/rpc/proto";
+const PROTO_DIRECTORY = join(ROOT, PROTO_RELATIVE_PATH);
 const GEN_DIRECTORY = join(ROOT, "net/rpc/gen");
 
 /**
- * Full specifiers, because the names in deno.json resolve to the libraries and
- * not to the executables.
+ * The npm specifiers of the code generators. They are written in full, because
+ * the names in deno.json resolve to the libraries and not to the executables.
  */
 const BUF = "npm:@bufbuild/buf@1.74.0";
 const PROTOC_GEN_ES = "npm:@bufbuild/protoc-gen-es@2.17.0";
@@ -29,64 +29,77 @@ const print = (line: string) => Deno.stdout.writeSync(encode(`${line}\n`));
 const encode = (text: string) => new TextEncoder().encode(text);
 
 async function main(): Promise<void> {
-  const into = await Deno.makeTempDir({ prefix: "proglog_gen_" });
+  const outputDirectory = await Deno.makeTempDir({ prefix: "proglog_gen_" });
   try {
-    await buf(["lint", "."]);
+    await runBuf(["lint", "."]);
     await compareWithReleased();
-    await generate(into);
-    const isCheck = Deno.args.includes("--check");
-    const drift = await compareTrees({ fresh: into, current: GEN_DIRECTORY });
-    if (isCheck) return reportDrift(drift);
-    await replaceTree({ from: into, to: GEN_DIRECTORY });
-    print(`Wrote net/rpc/gen (${drift.length} files changed)`);
+    await generate(outputDirectory);
+    const isCheckOnly = Deno.args.includes("--check");
+    const changedPaths = await compareTrees({
+      fresh: outputDirectory,
+      current: GEN_DIRECTORY,
+    });
+    if (isCheckOnly) return reportOutdatedFiles(changedPaths);
+    await replaceTree({ from: outputDirectory, to: GEN_DIRECTORY });
+    print(`Wrote net/rpc/gen (${changedPaths.length} files changed)`);
   } finally {
-    await Deno.remove(into, { recursive: true });
+    await Deno.remove(outputDirectory, { recursive: true });
   }
 }
 
 async function compareWithReleased(): Promise<void> {
   for (const release of RELEASES) {
-    const sources = await releasedSources(release);
+    const sources = await extractReleaseSources(release);
     if (sources === undefined) {
-      const reason = missingHistory(release);
+      const reason = formatMissingHistory(release);
       print(`SKIPPED: the comparison with the released protos: ${reason}`);
       continue;
     }
-    await buf(["breaking", ".", "--against", join(sources, PROTOS)]);
+    await runBuf([
+      "breaking",
+      ".",
+      "--against",
+      join(sources, PROTO_RELATIVE_PATH),
+    ]);
   }
 }
 
-async function generate(into: string): Promise<void> {
+async function generate(outputDirectory: string): Promise<void> {
   const plugin = [Deno.execPath(), "run", "-A", PROTOC_GEN_ES];
   const template = {
     version: "v2",
     plugins: [{
       local: plugin,
-      out: into,
+      out: outputDirectory,
       opt: ["target=ts", "import_extension=ts"],
     }],
   };
-  await buf(["generate", ".", "--template", JSON.stringify(template)]);
+  await runBuf(["generate", ".", "--template", JSON.stringify(template)]);
   // The v1alpha reflection service reuses the messages of v1.
-  await Deno.remove(join(into, "grpc/reflection/v1alpha"), { recursive: true });
-  for (const path of await listFiles(into)) {
-    const text = await Deno.readTextFile(join(into, path));
-    await Deno.writeTextFile(join(into, path), stripBoilerplate(path, text));
+  await Deno.remove(join(outputDirectory, "grpc/reflection/v1alpha"), {
+    recursive: true,
+  });
+  for (const path of await listFiles(outputDirectory)) {
+    const text = await Deno.readTextFile(join(outputDirectory, path));
+    await Deno.writeTextFile(
+      join(outputDirectory, path),
+      stripBoilerplate(path, text),
+    );
   }
-  const setPath = join(into, "descriptor_set.binpb");
-  await buf([
+  const descriptorSetPath = join(outputDirectory, "descriptor_set.binpb");
+  await runBuf([
     "build",
     ".",
     "--as-file-descriptor-set",
     "--exclude-source-info",
     "-o",
-    setPath,
+    descriptorSetPath,
   ]);
-  const set = await Deno.readFile(setPath);
-  await Deno.remove(setPath);
+  const descriptorSet = await Deno.readFile(descriptorSetPath);
+  await Deno.remove(descriptorSetPath);
   await Deno.writeTextFile(
-    join(into, "descriptor_set.ts"),
-    renderDescriptorModule(set),
+    join(outputDirectory, "descriptor_set.ts"),
+    renderDescriptorModule(descriptorSet),
   );
 }
 
@@ -103,9 +116,9 @@ const CLIENT_EXPORTED_FILES = [
 
 /** Removes boilerplate comments and blank lines from a generated file. */
 function stripBoilerplate(path: string, code: string): string {
-  const comment = /^( *)\/\*\*\n(.*?) *\*\/\n/gms;
+  const commentPattern = /^( *)\/\*\*\n(.*?) *\*\/\n/gms;
   return code.slice(code.indexOf("// @generated"))
-    .replaceAll(comment, (_, indent: string, body: string) => {
+    .replaceAll(commentPattern, (_, indent: string, body: string) => {
       const text = body.replaceAll(/^ *\* ?/gm, "")
         .replaceAll(/^@generated.*\n/gm, "")
         .replaceAll(/^(Describes the \w+ \S+$|Use `create\(.*$)\n/gm, "")
@@ -121,25 +134,25 @@ function stripBoilerplate(path: string, code: string): string {
     .replaceAll(/(?<=[{;,]\n)\n(?= )/g, "");
 }
 
-async function buf(args: string[]): Promise<void> {
-  const run = await new Deno.Command(Deno.execPath(), {
+async function runBuf(args: string[]): Promise<void> {
+  const result = await new Deno.Command(Deno.execPath(), {
     args: ["run", "-A", BUF, ...args],
     cwd: PROTO_DIRECTORY,
     stdout: "piped",
     stderr: "piped",
   }).output();
-  if (run.success) return;
-  const text = new TextDecoder();
+  if (result.success) return;
+  const decoder = new TextDecoder();
   throw new Error(
-    `Cannot run buf ${args[0]}: ${text.decode(run.stderr)}${
-      text.decode(run.stdout)
+    `Cannot run buf ${args[0]}: ${decoder.decode(result.stderr)}${
+      decoder.decode(result.stdout)
     }`,
   );
 }
 
 /** Returns a TypeScript module that exports the descriptor set as base64. */
-function renderDescriptorModule(set: Uint8Array): string {
-  const lines = set.toBase64().match(/.{1,100}/g) ?? [];
+function renderDescriptorModule(descriptorSet: Uint8Array): string {
+  const lines = descriptorSet.toBase64().match(/.{1,100}/g) ?? [];
   const literal = lines.map((line) => `  "${line}"`).join(" +\n");
   return `// Written by scripts/gen/protos.ts; do not edit.
 
@@ -160,34 +173,34 @@ async function compareTrees({ fresh, current }: Trees): Promise<string[]> {
     ...await listFiles(fresh),
     ...await listFiles(current),
   ]);
-  const different: string[] = [];
+  const differingPaths: string[] = [];
   for (const path of [...paths].sort()) {
-    const a = await readIfExists(join(fresh, path));
-    const b = await readIfExists(join(current, path));
-    if (a !== b) different.push(path);
+    const freshText = await readIfExists(join(fresh, path));
+    const currentText = await readIfExists(join(current, path));
+    if (freshText !== currentText) differingPaths.push(path);
   }
-  return different;
+  return differingPaths;
 }
 
 async function listFiles(
   directory: string,
   base = directory,
 ): Promise<string[]> {
-  const found: string[] = [];
-  if (!await exists(directory)) return found;
+  const paths: string[] = [];
+  if (!await exists(directory)) return paths;
   for await (const entry of Deno.readDir(directory)) {
     const path = join(directory, entry.name);
-    if (entry.isDirectory) found.push(...await listFiles(path, base));
-    else found.push(relative(base, path));
+    if (entry.isDirectory) paths.push(...await listFiles(path, base));
+    else paths.push(relative(base, path));
   }
-  return found;
+  return paths;
 }
 
 async function exists(path: string): Promise<boolean> {
-  return await readInfo(path) !== undefined;
+  return await statIfExists(path) !== undefined;
 }
 
-async function readInfo(path: string): Promise<Deno.FileInfo | undefined> {
+async function statIfExists(path: string): Promise<Deno.FileInfo | undefined> {
   try {
     return await Deno.stat(path);
   } catch (error) {
@@ -200,9 +213,11 @@ async function readIfExists(path: string): Promise<string | undefined> {
   return await exists(path) ? await Deno.readTextFile(path) : undefined;
 }
 
-function reportDrift(drift: readonly string[]): void {
-  if (drift.length === 0) return void print("net/rpc/gen is up to date");
-  for (const path of drift) print(`net/rpc/gen/${path} differs from its proto`);
+function reportOutdatedFiles(changedPaths: readonly string[]): void {
+  if (changedPaths.length === 0) return void print("net/rpc/gen is up to date");
+  for (const path of changedPaths) {
+    print(`net/rpc/gen/${path} differs from its proto`);
+  }
   print("Run: deno run -A scripts/gen/protos.ts");
   Deno.exitCode = 1;
 }
@@ -210,11 +225,11 @@ function reportDrift(drift: readonly string[]): void {
 async function replaceTree(
   { from, to }: { from: string; to: string },
 ): Promise<void> {
-  const keep = new Set(await listFiles(from));
+  const sourcePaths = new Set(await listFiles(from));
   for (const path of await listFiles(to)) {
-    if (!keep.has(path)) await Deno.remove(join(to, path));
+    if (!sourcePaths.has(path)) await Deno.remove(join(to, path));
   }
-  for (const path of keep) {
+  for (const path of sourcePaths) {
     const target = join(to, path);
     await Deno.mkdir(join(target, ".."), { recursive: true });
     await Deno.copyFile(join(from, path), target);

@@ -10,52 +10,52 @@ import { dirname, join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { V8_FLAGS } from "../../cli/shared/v8_flags.ts";
 import { VERSION } from "../../net/version.ts";
-import { selfExtracting } from "./self_extracting.ts";
+import { buildSelfExtracting } from "./self_extracting.ts";
 import {
   type DeferredPackage,
   embedDeferredPackage,
 } from "./deferred_import.ts";
 
 const ROOT = new URL("../..", import.meta.url).pathname;
-const MAIN = new URL("../../cli/main.ts", import.meta.url).pathname;
-const CONFIG = new URL("../../deno.json", import.meta.url).pathname;
+const MAIN_PATH = new URL("../../cli/main.ts", import.meta.url).pathname;
+const CONFIG_PATH = new URL("../../deno.json", import.meta.url).pathname;
 
-type Kind = "native" | "self-extracting";
+type ExecutableKind = "native" | "self-extracting";
 
 /**
  * Builds the executable at `output` and returns its kind. Throws if the build
  * fails.
  */
 export async function compile(
-  options: { output: string; kind?: Kind },
-): Promise<Kind> {
+  options: { output: string; kind?: ExecutableKind },
+): Promise<ExecutableKind> {
   const output = resolve(options.output);
   Deno.mkdirSync(dirname(output), { recursive: true });
   if (options.kind !== "self-extracting") {
-    const native = await compileNative(output);
-    if (native.ok) return "native";
-    if (options.kind === "native") throw new Error(native.message);
+    const nativeResult = await compileNative(output);
+    if (nativeResult.ok) return "native";
+    if (options.kind === "native") throw new Error(nativeResult.message);
   }
   await compileSelfExtracting(output);
   return "self-extracting";
 }
 
 async function compileNative(output: string) {
-  const temporary = `${output}.native`;
-  const result = await deno(
+  const tempPath = `${output}.native`;
+  const result = await runDeno(
     [
       "compile",
       "--allow-all",
       V8_FLAGS,
       "--no-check",
       "--config",
-      CONFIG,
+      CONFIG_PATH,
       "--output",
-      temporary,
-      MAIN,
+      tempPath,
+      MAIN_PATH,
     ],
   );
-  if (result.ok) Deno.renameSync(temporary, output);
+  if (result.ok) Deno.renameSync(tempPath, output);
   return result;
 }
 
@@ -64,23 +64,26 @@ async function compileSelfExtracting(output: string): Promise<void> {
   try {
     const program = join(directory, "proglog.js");
     await bundle(program);
-    const bytes = selfExtracting({
+    const bytes = buildSelfExtracting({
       runtime: Deno.readFileSync(Deno.execPath()),
       program: Deno.readFileSync(program),
       version: VERSION,
     });
-    const temporary = `${output}.new`;
-    Deno.writeFileSync(temporary, bytes, { mode: 0o755 });
-    Deno.renameSync(temporary, output);
+    const tempPath = `${output}.new`;
+    Deno.writeFileSync(tempPath, bytes, { mode: 0o755 });
+    Deno.renameSync(tempPath, output);
   } finally {
     Deno.removeSync(directory, { recursive: true });
   }
 }
 
 /** Matches the machine-specific prefix of package paths in a bundle. */
-const PACKAGE_PATH = /^(\/\/ | {2}")\S*?\/npm\/[^/\s]+\//gm;
+const PACKAGE_PATH_PREFIX = /^(\/\/ | {2}")\S*?\/npm\/[^/\s]+\//gm;
 
-/** The package that only `doctor` uses. See deferred_import.ts. */
+/**
+ * The package that is loaded on demand, because only `proglog doctor` uses it.
+ * See deferred_import.ts.
+ */
 const DEFERRED_PACKAGE = "@grpc/grpc-js";
 
 /**
@@ -88,7 +91,10 @@ const DEFERRED_PACKAGE = "@grpc/grpc-js";
  * the location of the sources or packages.
  */
 export async function bundle(output: string): Promise<void> {
-  const program = await bundleModule(MAIN, ["--external", DEFERRED_PACKAGE]);
+  const program = await bundleModule(MAIN_PATH, [
+    "--external",
+    DEFERRED_PACKAGE,
+  ]);
   const deferred = await bundlePackage(DEFERRED_PACKAGE);
   Deno.writeTextFileSync(output, embedDeferredPackage(program, deferred));
 }
@@ -98,11 +104,11 @@ async function bundlePackage(specifier: string): Promise<DeferredPackage> {
   const entry = Deno.makeTempFileSync({ suffix: ".js" });
   try {
     Deno.writeTextFileSync(entry, `export { default } from "${specifier}";`);
-    const [code, annotated] = await Promise.all([
+    const [code, unminifiedCode] = await Promise.all([
       bundleModule(entry, ["--minify"]),
       bundleModule(entry, []),
     ]);
-    const pathComments = annotated.match(/^\/\/ npm\/.*/gm) ?? [];
+    const pathComments = unminifiedCode.match(/^\/\/ npm\/.*/gm) ?? [];
     return { specifier, code, pathComments };
   } finally {
     Deno.removeSync(entry);
@@ -116,25 +122,30 @@ async function bundleModule(
 ): Promise<string> {
   const output = Deno.makeTempFileSync({ suffix: ".js" });
   try {
-    const files = ["--config", CONFIG, "--output", output, entry];
-    const result = await deno([
+    const fileArgs = ["--config", CONFIG_PATH, "--output", output, entry];
+    const result = await runDeno([
       "bundle",
       ...flags,
       "--platform",
       "deno",
       "--keep-names",
-      ...files,
+      ...fileArgs,
     ]);
     if (!result.ok) {
       throw new Error(`Cannot bundle ${entry}: ${result.message}`);
     }
-    return Deno.readTextFileSync(output).replaceAll(PACKAGE_PATH, "$1npm/");
+    return Deno.readTextFileSync(output).replaceAll(
+      PACKAGE_PATH_PREFIX,
+      "$1npm/",
+    );
   } finally {
     Deno.removeSync(output);
   }
 }
 
-async function deno(args: string[]): Promise<{ ok: boolean; message: string }> {
+async function runDeno(
+  args: string[],
+): Promise<{ ok: boolean; message: string }> {
   const { success, stderr } = await new Deno.Command(Deno.execPath(), {
     args,
     cwd: ROOT,

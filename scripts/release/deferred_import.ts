@@ -38,10 +38,12 @@ export function embedDeferredPackage(
 ): string {
   const parts = program.split(`import("${specifier}")`);
   assert.equal(parts.length, 2, `Expected exactly one import("${specifier}")`);
-  const packed = brotliCompressSync(PRELUDE + code).toString("base64");
-  const load = `import("node:zlib").then(({ brotliDecompressSync }) => {
-    const source = brotliDecompressSync(Uint8Array.fromBase64("${packed}"));
+  const compressedBase64 = brotliCompressSync(PRELUDE + code).toString(
+    "base64",
+  );
+  const loaderCode = `import("node:zlib").then(({ brotliDecompressSync }) => {
+    const source = brotliDecompressSync(Uint8Array.fromBase64("${compressedBase64}"));
     return import("data:text/javascript;base64," + source.toString("base64"));
   })`;
-  return [parts.join(load), ...pathComments, ""].join("\n");
+  return [parts.join(loaderCode), ...pathComments, ""].join("\n");
 }

@@ -6,7 +6,7 @@
 import { existsSync, lstatSync, realpathSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { writeClient } from "./pack.ts";
-import { runtimePathIn, writeProgram } from "./pack_program.ts";
+import { getRuntimePath, writeProgram } from "./pack_program.ts";
 
 const ROOT = realpathSync(join(import.meta.dirname ?? ".", "..", ".."));
 const OUTPUT = join(ROOT, "dist", "npm");
@@ -33,7 +33,7 @@ async function repairGlobalInstall(): Promise<void> {
     lstatSync(target).isSymbolicLink() && realpathSync(target) === ROOT;
   if (!isLinkToClone) return;
   await Deno.remove(target);
-  const runtime = runtimePathIn(target);
+  const runtime = getRuntimePath(target);
   await Deno.mkdir(dirname(runtime), { recursive: true });
   await Deno.copyFile(Deno.execPath(), runtime);
 }

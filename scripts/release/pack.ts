@@ -11,16 +11,19 @@ import { runProgram } from "./run_program.ts";
 import { createTarball, extractTarball } from "./tarball.ts";
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
-const NODE_MIN = "20.15";
+const NODE_VERSION_MIN = "20.15";
 
 /** Writes the client package to the tarball `target`. */
 export async function packClient(target: string): Promise<void> {
-  const work = await Deno.makeTempDir({ prefix: "proglog_pack_" });
+  const tempDirectory = await Deno.makeTempDir({ prefix: "proglog_pack_" });
   try {
-    await writeClient(join(work, "package"));
-    await Deno.writeFile(target, await createTarball(work, ["package"]));
+    await writeClient(join(tempDirectory, "package"));
+    await Deno.writeFile(
+      target,
+      await createTarball(tempDirectory, ["package"]),
+    );
   } finally {
-    await Deno.remove(work, { recursive: true });
+    await Deno.remove(tempDirectory, { recursive: true });
   }
 }
 
@@ -41,25 +44,25 @@ export async function writeClient(directory: string): Promise<void> {
       "The package has no types: run `deno pack --allow-dirty` to see why",
     );
   }
-  await completeManifest(join(directory, "package.json"));
+  await addPackageMetadata(join(directory, "package.json"));
   await Deno.rename(
     join(directory, "net/client/README.md"),
     join(directory, "README.md"),
   );
 }
 
-async function completeManifest(path: string): Promise<void> {
+async function addPackageMetadata(path: string): Promise<void> {
   const manifest = JSON.parse(await Deno.readTextFile(path));
-  const complete = {
+  const fullManifest = {
     ...manifest,
     description:
       "Client of proglog, a distributed commit log; and its parts: " +
       "log engine, Raft, and a port of HashiCorp's memberlist",
     keywords: ["commit-log", "grpc", "memberlist", "raft", "serf", "streams"],
-    engines: { node: `>=${NODE_MIN}` },
+    engines: { node: `>=${NODE_VERSION_MIN}` },
     sideEffects: false,
   };
-  await Deno.writeTextFile(path, JSON.stringify(complete, undefined, 2));
+  await Deno.writeTextFile(path, JSON.stringify(fullManifest, undefined, 2));
 }
 
 async function main(): Promise<void> {

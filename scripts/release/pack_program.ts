@@ -22,12 +22,15 @@ const LICENSE = new URL("../../LICENSE", import.meta.url);
 
 /** Writes the package to the tarball `target`. */
 export async function packProgram(target: string): Promise<void> {
-  const work = await Deno.makeTempDir({ prefix: "proglog_pack_" });
+  const tempDirectory = await Deno.makeTempDir({ prefix: "proglog_pack_" });
   try {
-    await writeProgram(join(work, "package"));
-    await Deno.writeFile(target, await createTarball(work, ["package"]));
+    await writeProgram(join(tempDirectory, "package"));
+    await Deno.writeFile(
+      target,
+      await createTarball(tempDirectory, ["package"]),
+    );
   } finally {
-    await Deno.remove(work, { recursive: true });
+    await Deno.remove(tempDirectory, { recursive: true });
   }
 }
 
@@ -37,21 +40,24 @@ export async function writeProgram(directory: string): Promise<void> {
   await bundle(join(directory, "proglog.mjs"));
   const write = (name: string, text: string, mode = 0o644) =>
     Deno.writeTextFile(join(directory, name), text, { mode });
-  await write("bin/proglog", launcher(), 0o755);
-  await write("package.json", JSON.stringify(manifest(), undefined, 2));
+  await write("bin/proglog", renderLauncher(), 0o755);
+  await write("package.json", JSON.stringify(createManifest(), undefined, 2));
   await write("README.md", await Deno.readTextFile(README));
   await write("LICENSE", await Deno.readTextFile(LICENSE));
 }
 
-/** Returns where the launcher of an installed package finds this machine's runtime. */
-export function runtimePathIn(directory: string): string {
+/**
+ * Returns the path of this platform's Deno executable inside a package that is
+ * installed in `directory`.
+ */
+export function getRuntimePath(directory: string): string {
   const { os, arch } = Deno.build;
   const cpu = arch === "aarch64" ? "arm64" : "x64";
   const platform = os === "linux" ? `linux-${cpu}-glibc` : `${os}-${cpu}`;
   return join(directory, "node_modules", "@deno", platform, "deno");
 }
 
-function manifest() {
+function createManifest() {
   const runtimes = Object.values(PLATFORMS)
     .map((platform) => [`@deno/${platform}`, Deno.version.deno]);
   return {
@@ -71,7 +77,7 @@ function manifest() {
  * Returns the launcher script. Like Node, it searches for the runtime in the
  * node_modules directories above its own location.
  */
-function launcher(): string {
+function renderLauncher(): string {
   const cases = Object.entries(PLATFORMS)
     .map(([system, platform]) =>
       `  "${system}") _proglog_platform=${platform} ;;\n`

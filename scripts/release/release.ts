@@ -12,34 +12,35 @@ import { completionScript } from "../../cli/commands/help/completion.ts";
 import { buildProgram } from "../../cli/main.ts";
 import { VERSION } from "../../net/version.ts";
 import { bundle } from "./compile.ts";
-import { manPages } from "../gen/man_pages.ts";
+import { renderManPages } from "../gen/man_pages.ts";
 import { packClient } from "./pack.ts";
 import { packProgram } from "./pack_program.ts";
-import { billOfMaterials } from "./sbom.ts";
-import { selfExtracting } from "./self_extracting.ts";
+import { createSbom } from "./sbom.ts";
+import { buildSelfExtracting } from "./self_extracting.ts";
 import { runProgram } from "./run_program.ts";
 import { createTarball, extractTarball } from "./tarball.ts";
 
-const LOCK = new URL("../../deno.lock", import.meta.url);
-const PAGE = new URL("../../cli/console/ui/", import.meta.url);
-const LICENSE = new URL("../../LICENSE", import.meta.url);
-const DEPLOY = new URL("../../deploy", import.meta.url).pathname;
+const LOCK_URL = new URL("../../deno.lock", import.meta.url);
+const CONSOLE_UI_URL = new URL("../../cli/console/ui/", import.meta.url);
+const LICENSE_URL = new URL("../../LICENSE", import.meta.url);
+const DEPLOY_DIRECTORY = new URL("../../deploy", import.meta.url).pathname;
 /** The folders in the deploy archive. The Helm chart has its own archive. */
 const DEPLOY_FOLDERS = ["grafana", "haproxy", "nginx", "prometheus", "systemd"];
-const PROTOS = new URL("../../net/rpc/proto", import.meta.url).pathname;
+const PROTO_DIRECTORY =
+  new URL("../../net/rpc/proto", import.meta.url).pathname;
 /**
  * The folders of proglog's own protos. The standard gRPC protos are left out.
  */
-const OWN_PROTOS = ["log", "proglog"];
+const PROTO_FOLDERS = ["log", "proglog"];
 
 /** The npm package of each runtime, keyed by container platform name. */
-const RUNTIMES = {
+const RUNTIME_PACKAGES = {
   "linux-amd64": "@deno/linux-x64-glibc",
   "linux-arm64": "@deno/linux-arm64-glibc",
 } as const;
 
 /** A platform for which an executable is built. */
-export type Target = keyof typeof RUNTIMES;
+export type Target = keyof typeof RUNTIME_PACKAGES;
 
 /** The output directory and the inputs of a release. */
 export interface ReleaseOptions {
@@ -51,7 +52,7 @@ export interface ReleaseOptions {
 /**
  * Writes the release artifacts and returns their names, excluding SHA256SUMS.
  */
-export async function release(
+export async function buildRelease(
   { directory, runtimes }: ReleaseOptions,
 ): Promise<string[]> {
   const checksums: [name: string, sum: string][] = [];
@@ -67,7 +68,7 @@ export async function release(
   };
   const program = await bundleToBytes();
   for (const [target, runtime] of runtimes) {
-    const bytes = selfExtracting({ runtime, program, version: VERSION });
+    const bytes = buildSelfExtracting({ runtime, program, version: VERSION });
     write(`proglog-${VERSION}-${target}`, bytes, 0o755);
   }
   write(
@@ -79,17 +80,21 @@ export async function release(
     "completions/proglog.fish",
     completionScript(await buildProgram(), "fish"),
   );
-  for (const { file, text } of await manPages()) write(`man/${file}`, text);
-  const protos = await createTarball(PROTOS, OWN_PROTOS);
+  for (const { file, text } of await renderManPages()) {
+    write(`man/${file}`, text);
+  }
+  const protos = await createTarball(PROTO_DIRECTORY, PROTO_FOLDERS);
   write(`proglog-${VERSION}-protos.tar.gz`, protos);
-  const chart = await createTarball(join(DEPLOY, "helm"), ["proglog"]);
+  const chart = await createTarball(join(DEPLOY_DIRECTORY, "helm"), [
+    "proglog",
+  ]);
   write(`proglog-${VERSION}-chart.tgz`, chart);
-  const files = await createTarball(DEPLOY, DEPLOY_FOLDERS);
-  write(`proglog-${VERSION}-deploy.tar.gz`, files);
+  const deployArchive = await createTarball(DEPLOY_DIRECTORY, DEPLOY_FOLDERS);
+  write(`proglog-${VERSION}-deploy.tar.gz`, deployArchive);
   write(`proglog-${VERSION}-npm.tgz`, await packToBytes(packProgram));
   write(`proglog-client-${VERSION}-npm.tgz`, await packToBytes(packClient));
-  write(`proglog-${VERSION}.cdx.json`, sbom(program));
-  write("LICENSE", Deno.readTextFileSync(LICENSE));
+  write(`proglog-${VERSION}.cdx.json`, renderSbom(program));
+  write("LICENSE", Deno.readTextFileSync(LICENSE_URL));
   const lines = checksums.map(([name, sum]) => `${sum}  ${name}\n`);
   Deno.writeTextFileSync(join(directory, "SHA256SUMS"), lines.join(""));
   return checksums.map(([name]) => name);
@@ -117,25 +122,25 @@ async function bundleToBytes(): Promise<Uint8Array> {
   }
 }
 
-function sbom(program: Uint8Array): string {
-  const sources = [...Deno.readDirSync(PAGE)]
+function renderSbom(program: Uint8Array): string {
+  const sources = [...Deno.readDirSync(CONSOLE_UI_URL)]
     .filter(({ name }) => name.endsWith(".ts"))
-    .map(({ name }) => Deno.readTextFileSync(new URL(name, PAGE)));
-  const bill = billOfMaterials({
+    .map(({ name }) => Deno.readTextFileSync(new URL(name, CONSOLE_UI_URL)));
+  const document = createSbom({
     version: VERSION,
     runtimeVersion: Deno.version.deno,
     program: new TextDecoder().decode(program),
-    page: sources,
-    lock: JSON.parse(Deno.readTextFileSync(LOCK)),
+    consoleSources: sources,
+    lock: JSON.parse(Deno.readTextFileSync(LOCK_URL)),
   });
-  return `${JSON.stringify(bill, undefined, 2)}\n`;
+  return `${JSON.stringify(document, undefined, 2)}\n`;
 }
 
 /** Downloads the running version of Deno for the given platform. */
 async function fetchRuntime(target: Target): Promise<Uint8Array> {
   const directory = Deno.makeTempDirSync();
   try {
-    const name = `${RUNTIMES[target]}@${Deno.version.deno}`;
+    const name = `${RUNTIME_PACKAGES[target]}@${Deno.version.deno}`;
     await runProgram("npm", [
       "pack",
       "--silent",
@@ -155,16 +160,19 @@ async function fetchRuntime(target: Target): Promise<Uint8Array> {
 async function main(): Promise<void> {
   const directory = Deno.args[0] ?? "dist/release";
   const runtimes = new Map<Target, Uint8Array>();
-  for (const target of Object.keys(RUNTIMES) as Target[]) {
+  for (const target of Object.keys(RUNTIME_PACKAGES) as Target[]) {
     runtimes.set(target, await fetchRuntime(target));
   }
-  const names = await release({ directory, runtimes });
+  const names = await buildRelease({ directory, runtimes });
   const lines = names.filter((name) => !name.startsWith("man/")).map((name) => {
     const { size } = Deno.statSync(join(directory, name));
     return `${(size / 1e6).toFixed(2).padStart(8)} MB  ${name}\n`;
   });
-  const pages = names.length - lines.length;
-  lines.push(`             man/*.1, ${pages} pages\n`, `in ${directory}\n`);
+  const manPageCount = names.length - lines.length;
+  lines.push(
+    `             man/*.1, ${manPageCount} pages\n`,
+    `in ${directory}\n`,
+  );
   Deno.stdout.writeSync(new TextEncoder().encode(lines.join("")));
 }
 

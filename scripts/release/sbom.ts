@@ -7,7 +7,7 @@ import { Buffer } from "node:buffer";
 import { findImports } from "../check/source_text.ts";
 
 /** The parts of deno.lock that the SBOM needs. */
-export interface Lock {
+export interface LockFile {
   /**
    * The packages, keyed by "name@version" with an optional "_" suffix for peer
    * dependencies.
@@ -18,7 +18,7 @@ export interface Lock {
 }
 
 /** The contents of the executable that the SBOM describes. */
-export interface Contents {
+export interface SbomInput {
   readonly version: string;
   readonly runtimeVersion: string;
   /** The bundled program, in which a comment gives the path of each module. */
@@ -27,8 +27,8 @@ export interface Contents {
    * The sources of the console page. The bundle contains the page only in
    * compressed form.
    */
-  readonly page: readonly string[];
-  readonly lock: Lock;
+  readonly consoleSources: readonly string[];
+  readonly lock: LockFile;
 }
 
 interface Package {
@@ -40,15 +40,17 @@ interface Package {
  * Returns the CycloneDX document. Throws if a package is missing from the lock
  * file.
  */
-export function billOfMaterials(contents: Contents): Record<string, unknown> {
-  const { version, runtimeVersion, lock } = contents;
-  const found = [
-    ...findBundledPackages(contents.program),
-    ...findConsolePackages(contents),
+export function createSbom(input: SbomInput): Record<string, unknown> {
+  const { version, runtimeVersion, lock } = input;
+  const packages = [
+    ...findBundledPackages(input.program),
+    ...findConsolePackages(input),
   ];
-  const ids = new Map(found.map((pkg) => [`${pkg.name}@${pkg.version}`, pkg]));
-  const libraries = [...ids].sort(([a], [b]) => a < b ? -1 : 1)
-    .map(([id, pkg]) => component(pkg, findIntegrity(id, lock)));
+  const packagesById = new Map(
+    packages.map((pkg) => [`${pkg.name}@${pkg.version}`, pkg]),
+  );
+  const libraries = [...packagesById].sort(([a], [b]) => a < b ? -1 : 1)
+    .map(([id, pkg]) => toComponent(pkg, findIntegrity(id, lock)));
   const runtime = { name: "deno", version: runtimeVersion };
   return {
     bomFormat: "CycloneDX",
@@ -58,21 +60,21 @@ export function billOfMaterials(contents: Contents): Record<string, unknown> {
       component: { "type": "application", name: "proglog", version },
     },
     components: [
-      { ...component(runtime, undefined), "type": "platform" },
+      { ...toComponent(runtime, undefined), "type": "platform" },
       ...libraries,
     ],
   };
 }
 
 function findBundledPackages(program: string): Package[] {
-  const path = /^\/\/ npm\/((?:@[^/\s]+\/)?[^/\s]+)\/([^/\s]+)\//gm;
-  return [...program.matchAll(path)]
+  const pathPattern = /^\/\/ npm\/((?:@[^/\s]+\/)?[^/\s]+)\/([^/\s]+)\//gm;
+  return [...program.matchAll(pathPattern)]
     .map(([, name = "", version = ""]) => ({ name, version }));
 }
 
-function findConsolePackages({ page, lock }: Contents): Package[] {
+function findConsolePackages({ consoleSources, lock }: SbomInput): Package[] {
   const names = new Set(
-    page.flatMap((source) =>
+    consoleSources.flatMap((source) =>
       findImports(source).map(({ specifier }) => specifier.split("/")[0] ?? "")
     ),
   );
@@ -83,14 +85,14 @@ function findConsolePackages({ page, lock }: Contents): Package[] {
   });
 }
 
-function findIntegrity(id: string, { npm }: Lock): string {
+function findIntegrity(id: string, { npm }: LockFile): string {
   const key = Object.keys(npm).find((key) => key.split("_")[0] === id);
   const integrity = key === undefined ? undefined : npm[key]?.integrity;
   if (integrity === undefined) throw new Error(`deno.lock has no ${id}`);
   return integrity;
 }
 
-function component(
+function toComponent(
   { name, version }: Package,
   integrity: string | undefined,
 ): Record<string, unknown> {

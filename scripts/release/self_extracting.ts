@@ -23,7 +23,7 @@ export const RUN_ARGUMENTS =
   `run ${V8_FLAGS} --allow-all --no-prompt --no-config --no-lock --no-remote --no-npm --no-check`;
 
 /** The payload of a self-extracting executable. */
-export interface Contents {
+export interface Payload {
   /** The Deno executable for the target platform. */
   readonly runtime: Uint8Array;
   /** The program, bundled into one JavaScript module. */
@@ -36,45 +36,47 @@ const GZIP_LEVEL = 6;
 /**
  * The number of hex digits of the content hash in the cache directory's name.
  */
-const KEY_LENGTH = 16;
+const CACHE_KEY_LENGTH = 16;
 
 /**
  * Returns the bytes of the executable: the script, then the runtime, then the
  * program.
  */
-export function selfExtracting(contents: Contents): Uint8Array {
-  const runtime = gzipSync(contents.runtime, { level: GZIP_LEVEL });
-  const program = gzipSync(contents.program, { level: GZIP_LEVEL });
-  const key = createHash("sha256").update(contents.runtime)
-    .update(contents.program).digest("hex").slice(0, KEY_LENGTH);
-  const scriptWith = (scriptBytes: number) =>
-    new TextEncoder().encode(script({
-      version: contents.version,
+export function buildSelfExtracting(payload: Payload): Uint8Array {
+  const runtime = gzipSync(payload.runtime, { level: GZIP_LEVEL });
+  const program = gzipSync(payload.program, { level: GZIP_LEVEL });
+  const key = createHash("sha256").update(payload.runtime)
+    .update(payload.program).digest("hex").slice(0, CACHE_KEY_LENGTH);
+  const encodeScript = (scriptBytes: number) =>
+    new TextEncoder().encode(renderScript({
+      version: payload.version,
       key,
       scriptBytes,
-      runtimeBytes: runtime.length,
-      programBytes: program.length,
-      runtimeSize: contents.runtime.length,
-      programSize: contents.program.length,
+      compressedRuntimeBytes: runtime.length,
+      compressedProgramBytes: program.length,
+      unpackedRuntimeBytes: payload.runtime.length,
+      unpackedProgramBytes: payload.program.length,
     }));
   // The script contains its own length. Fixed-width numbers keep that length
   // stable.
-  const head = scriptWith(scriptWith(0).length);
-  return Buffer.concat([head, runtime, program]);
+  const scriptHeader = encodeScript(encodeScript(0).length);
+  return Buffer.concat([scriptHeader, runtime, program]);
 }
 
+/** The values that are embedded in the script. */
 interface Layout {
   readonly version: string;
   readonly key: string;
   readonly scriptBytes: number;
-  readonly runtimeBytes: number;
-  readonly programBytes: number;
+  readonly compressedRuntimeBytes: number;
+  readonly compressedProgramBytes: number;
   /** Sizes after unpacking, in bytes. */
-  readonly runtimeSize: number;
-  readonly programSize: number;
+  readonly unpackedRuntimeBytes: number;
+  readonly unpackedProgramBytes: number;
 }
 
-const WIDTH = 10;
+/** The width to which offsets and lengths in the script are padded. */
+const NUMBER_WIDTH = 10;
 
 /**
  * The script's shell functions. On failure, a function stores the cause in
@@ -158,23 +160,25 @@ install_into() {
 `;
 
 /**
- * Returns the script. It works in a subshell, because assigning to a variable that the
- * caller has exported would pass the new value on to the commands that proglog runs.
- * `tail` counts bytes from 1.
+ * Returns the shell script. It does its work in a subshell, because assigning
+ * to a variable that the caller has exported would pass the new value on to the
+ * commands that proglog runs. `tail` counts bytes from 1.
  */
-function script(layout: Layout): string {
-  const fixed = (value: number) => String(value).padEnd(WIDTH);
+function renderScript(layout: Layout): string {
+  const padNumber = (value: number) => String(value).padEnd(NUMBER_WIDTH);
   return `#!/bin/sh
 # proglog ${layout.version}: unpacks itself once into a cache directory.
 
 # Prints the real path of a directory that has the runtime and the program.
 proglog_cache() (
-runtime_from=${fixed(layout.scriptBytes + 1)}
-runtime_bytes=${fixed(layout.runtimeBytes)}
-runtime_size=${layout.runtimeSize}
-program_from=${fixed(layout.scriptBytes + layout.runtimeBytes + 1)}
-program_bytes=${fixed(layout.programBytes)}
-program_size=${layout.programSize}
+runtime_from=${padNumber(layout.scriptBytes + 1)}
+runtime_bytes=${padNumber(layout.compressedRuntimeBytes)}
+runtime_size=${layout.unpackedRuntimeBytes}
+program_from=${
+    padNumber(layout.scriptBytes + layout.compressedRuntimeBytes + 1)
+  }
+program_bytes=${padNumber(layout.compressedProgramBytes)}
+program_size=${layout.unpackedProgramBytes}
 key=${layout.version}-${layout.key}
 CDPATH= temporary= failures=
 
@@ -202,7 +206,7 @@ echo "proglog: cannot unpack itself into $failures. Set PROGLOG_CACHE_DIR to a d
 exit 1
 )
 
-${saveVariables()}
+${renderSavedVariables()}
 DENO_DIR=$(proglog_cache)/deno_dir || exit 1
 export DENO_DIR DENO_NO_UPDATE_CHECK=1
 exec "\${DENO_DIR%/*}/deno" ${RUN_ARGUMENTS} "\${DENO_DIR%/*}/proglog.js" "$@"
@@ -211,9 +215,10 @@ exit 1
 }
 
 /** Returns the lines that save the caller's values of the variables that the script sets. */
-function saveVariables(): string {
+function renderSavedVariables(): string {
   return Object.entries(SAVED_VARIABLES)
-    .map(([name, saved]) => `export ${saved}="\${${name}+=$${name}}"`).join(
+    .map(([name, savedName]) => `export ${savedName}="\${${name}+=$${name}}"`)
+    .join(
       "\n",
     );
 }

@@ -5,7 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { selfExtracting } from "../../scripts/release/self_extracting.ts";
+import { buildSelfExtracting } from "../../scripts/release/self_extracting.ts";
 import { allOf, LINUX, ROOT_USER, testWith } from "../support/requirements.ts";
 
 const ATTACKER = 4242;
@@ -40,7 +40,9 @@ function withInstallation(run: (installation: Installation) => void): void {
   const executable = join(root, "proglog");
   const program = text("// nothing");
   const contents = { runtime: GENUINE, program, version: "test" };
-  Deno.writeFileSync(executable, selfExtracting(contents), { mode: 0o755 });
+  Deno.writeFileSync(executable, buildSelfExtracting(contents), {
+    mode: 0o755,
+  });
   try {
     run({ root, executable });
   } finally {

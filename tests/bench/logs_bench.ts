@@ -34,7 +34,7 @@ import { benchAgents } from "./agent_logs.ts";
 import { benchFairness } from "./fairness.ts";
 import { encodeCursorCommand } from "../../core/cluster/cursor_commands.ts";
 import { CURSORS } from "../../core/cluster/cursors.ts";
-import { toGroup } from "../../net/agent/group_part.ts";
+import { toGroupReplica } from "../../net/agent/group_part.ts";
 import { CommitQueue } from "../../net/service/consumers/commit_queue.ts";
 
 const CURSOR_COUNT = 1_000;
@@ -52,7 +52,7 @@ async function benchCommits(
   replica: Replica,
   { seconds }: { readonly seconds: number },
 ): Promise<void> {
-  const group = toGroup(replica, {
+  const group = toGroupReplica(replica, {
     bytesMax: undefined,
     ageMaxMs: undefined,
   });

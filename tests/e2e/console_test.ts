@@ -161,7 +161,7 @@ async function checkExactValues(
     .allTextContents();
   assert.deepEqual(shown.reverse(), seconds);
   await page.getByRole("listitem").last().getByRole("button").click();
-  const expanded = await page.locator(".whole pre").textContent();
+  const expanded = await page.locator(".record-details pre").textContent();
   assert.equal(expanded, '{\n  "id": 9007199254740993,\n  "price": 1.10\n}');
   await page.getByRole("link", { name: "Logs" }).first().click();
   await page.getByRole("link", { name: "default" }).click();

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { compile } from "../../scripts/release/compile.ts";
-import { selfExtracting } from "../../scripts/release/self_extracting.ts";
+import { buildSelfExtracting } from "../../scripts/release/self_extracting.ts";
 import { VERSION } from "../../net/version.ts";
 
 /**
@@ -85,7 +85,7 @@ let echo: Uint8Array | undefined;
  * Writes a self-extracting executable that contains `ECHO` instead of proglog.
  */
 function writeEcho(path: string): void {
-  echo ??= selfExtracting({
+  echo ??= buildSelfExtracting({
     runtime: Deno.readFileSync(Deno.execPath()),
     program: new TextEncoder().encode(ECHO),
     version: "0.0.0",
@@ -117,7 +117,7 @@ Deno.test("the executable unpacks once, passes on exit codes, and creates certif
     },
   ));
 
-Deno.test("selfExtracting() unpacks once when several processes start at the same time", () =>
+Deno.test("buildSelfExtracting() unpacks once when several processes start at the same time", () =>
   withExecutable(writeEcho, async (installation) => {
     const starts = [1, 2, 3].map((n) => start(installation, String(n)));
     const results = await Promise.all(starts);
@@ -137,7 +137,7 @@ Deno.test("selfExtracting() unpacks once when several processes start at the sam
     ]);
   }));
 
-Deno.test("selfExtracting() passes arguments, input, exit code and signals", () =>
+Deno.test("buildSelfExtracting() passes arguments, input, exit code and signals", () =>
   withExecutable(
     writeEcho,
     async (installation) => {
@@ -174,7 +174,7 @@ Deno.test("selfExtracting() passes arguments, input, exit code and signals", () 
     },
   ));
 
-Deno.test("selfExtracting() works without HOME, and reports an unwritable cache directory", () =>
+Deno.test("buildSelfExtracting() works without HOME, and reports an unwritable cache directory", () =>
   withExecutable(writeEcho, async (installation) => {
     const { HOME: _, ...envWithoutHome } = installation.env;
     const temporary = join(installation.root, "tmp");
@@ -199,7 +199,7 @@ Deno.test("selfExtracting() works without HOME, and reports an unwritable cache 
     );
   }));
 
-Deno.test("selfExtracting() rejects a damaged file and leaves no partial files", () =>
+Deno.test("buildSelfExtracting() rejects a damaged file and leaves no partial files", () =>
   withExecutable(writeEcho, async (installation) => {
     const { size } = Deno.statSync(installation.executable);
     Deno.truncateSync(installation.executable, Math.floor(size / 2));

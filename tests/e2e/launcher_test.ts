@@ -4,7 +4,7 @@
  * script replaces the runtime to keep the tests fast.
  */
 import assert from "node:assert/strict";
-import { selfExtracting } from "../../scripts/release/self_extracting.ts";
+import { buildSelfExtracting } from "../../scripts/release/self_extracting.ts";
 import {
   allOf,
   LINUX,
@@ -32,7 +32,7 @@ function run(script, { runtime = RUNTIME, program = "//", prefix = [] } = {}) {
     Deno.chmodSync(root, 0o755);
     for (const name of ["home", "tmp"]) Deno.mkdirSync(`${root}/${name}`);
     const encode = (text) => new TextEncoder().encode(text);
-    const bytes = selfExtracting({
+    const bytes = buildSelfExtracting({
       runtime: encode(runtime),
       program: encode(program),
       version: "test",

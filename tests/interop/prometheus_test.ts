@@ -18,7 +18,7 @@ import { testWith } from "../support/requirements.ts";
 import { prometheus, promtool } from "./programs.ts";
 import { freePort } from "../support/free_port.ts";
 
-const HTTP = { host: "127.0.0.1", port: 0, ifTaken: "fail" } as const;
+const HTTP = { host: "127.0.0.1", port: 0, ifPortInUse: "fail" } as const;
 const RULES = join(import.meta.dirname ?? ".", "../../deploy/prometheus");
 
 async function withLoadedAgent(

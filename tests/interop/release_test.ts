@@ -4,8 +4,8 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { manPages } from "../../scripts/gen/man_pages.ts";
-import { release, type Target } from "../../scripts/release/release.ts";
+import { renderManPages } from "../../scripts/gen/man_pages.ts";
+import { buildRelease, type Target } from "../../scripts/release/release.ts";
 import { runProgram } from "../../scripts/release/run_program.ts";
 import { testWith } from "../support/requirements.ts";
 import { groff } from "./programs.ts";
@@ -30,7 +30,7 @@ Deno.test("release() is reproducible, lists every artifact in SHA256SUMS, and in
   try {
     const [first, second] = ["first", "second"].map((name) => join(root, name));
     assert.ok(first && second);
-    await release({ directory: first, runtimes: RUNTIMES });
+    await buildRelease({ directory: first, runtimes: RUNTIMES });
     // Build again from another working directory, which must not affect the
     // output.
     const program = join(root, "release.js");
@@ -91,7 +91,7 @@ testWith(
   async () => {
     const directory = Deno.makeTempDirSync({ prefix: "proglog_man_" });
     try {
-      const files = (await manPages()).map(({ file, text }) => {
+      const files = (await renderManPages()).map(({ file, text }) => {
         const path = join(directory, file);
         Deno.writeTextFileSync(path, text);
         return path;
@@ -107,9 +107,9 @@ testWith(
   },
 );
 
-Deno.test("manPages() returns a page for each command, with its options and examples", async () => {
+Deno.test("renderManPages() returns a page for each command, with its options and examples", async () => {
   const pages = new Map(
-    (await manPages()).map(({ file, text }) => [file, text]),
+    (await renderManPages()).map(({ file, text }) => [file, text]),
   );
   const agent = pages.get("proglog-agent.1") ?? assert.fail();
   assert.match(agent, /\.B \\-\\-bootstrap\\-expect <n>/);

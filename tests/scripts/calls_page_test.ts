@@ -2,13 +2,13 @@
 import assert from "node:assert/strict";
 import { JsonCodec } from "../../net/rpc/json_codec.ts";
 import {
-  callsPage,
+  generateCallsPage,
   parseProto,
   readCallsPage,
 } from "../../scripts/gen/calls_page.ts";
 
 Deno.test("docs/calls.md matches the protos (to update: deno task gen)", async () => {
-  assert.equal(readCallsPage(), await callsPage());
+  assert.equal(readCallsPage(), await generateCallsPage());
 });
 
 Deno.test("docs/calls.md has every service and call that an agent serves", () => {

@@ -2,13 +2,15 @@
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { sitePages, toAnchor } from "../../scripts/gen/docs_site.ts";
+import { renderSitePages, toAnchor } from "../../scripts/gen/docs_site.ts";
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
 const SITE = join(ROOT, "dist/site");
 
 Deno.test("the site has no broken links to pages, headings or files", () => {
-  const pages = new Map(sitePages().map(({ path, html }) => [path, html]));
+  const pages = new Map(
+    renderSitePages().map(({ path, html }) => [path, html]),
+  );
   const broken: string[] = [];
   for (const [path, html] of pages) {
     for (const [, href = ""] of html.matchAll(/(?:href|src)="([^"]*)"/g)) {

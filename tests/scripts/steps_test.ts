@@ -79,7 +79,7 @@ Deno.test("TEST_NO_SKIP fails a test whose requirement is not met", async () => 
   assert.deepEqual({ ok, failed }, { ok: false, failed: ["uses x"] });
 });
 
-Deno.test("a check that a script leaves out counts as a skipped test", async () => {
+Deno.test("a check that a script skips counts as a skipped test", async () => {
   const { skipped } = await run("run", 'console.log("SKIPPED: no history");');
   assert.deepEqual(skipped, ["example: no history"]);
 });

@@ -5,7 +5,7 @@
 import { ProglogError } from "../../core/errors.ts";
 import type { Action } from "../../core/actions.ts";
 import type { Node } from "../../net/service/node.ts";
-import { toGroup } from "../../net/agent/group_part.ts";
+import { toGroupReplica } from "../../net/agent/group_part.ts";
 import { statusOf } from "../../net/rpc/error_status.ts";
 import { Replica } from "../../core/replica/replica.ts";
 import { type GrpcPair, makeGrpcPair } from "./grpc_pair.ts";
@@ -67,7 +67,10 @@ export async function makeLogService(
   const node: Node = {
     ...createTestNode("one", {
       ...timers,
-      replica: toGroup(log, { bytesMax: undefined, ageMaxMs: undefined }),
+      replica: toGroupReplica(log, {
+        bytesMax: undefined,
+        ageMaxMs: undefined,
+      }),
       log: (name) => name === "default" ? log : undefined,
       guard: policy,
     }),

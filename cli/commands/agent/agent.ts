@@ -15,7 +15,7 @@ import { requireEndpoint } from "../../../core/address.ts";
 import { Agent } from "../../../net/agent/agent.ts";
 import type {
   AgentOptions,
-  LiveOptions,
+  ReloadableOptions,
 } from "../../../net/agent/agent_config.ts";
 import {
   createLogger,
@@ -97,10 +97,10 @@ async function runAgent(
   reload = () => reloadSettings(command, { agent, logger });
   const unregister = registerLocalAgent(options, agent, logger);
   try {
-    const { failure, resigned } = agent;
+    const { failure, leftCluster } = agent;
     // A failure rejects here and skips the graceful stop, which could
     // acknowledge and then lose more writes.
-    const cause = await Promise.race([stopSignal, failure, resigned]);
+    const cause = await Promise.race([stopSignal, failure, leftCluster]);
     logger.info(LOG_MESSAGES.stopping, { cause });
   } finally {
     unregister();
@@ -153,7 +153,7 @@ function listenForSignals(
  * The options that can change without a restart, mapped to their fields in
  * LiveOptions.
  */
-const RELOADABLE_OPTIONS: Readonly<Record<string, keyof LiveOptions>> = {
+const RELOADABLE_OPTIONS: Readonly<Record<string, keyof ReloadableOptions>> = {
   "log-level": "logLevel",
   "limit": "limits",
   "disk-free-min": "diskFreeMinBytes",

@@ -450,7 +450,7 @@ function readHttpAddress(command: AgentCommand): HttpAddress | undefined {
   const address = command.opts().httpAddr;
   if (address === NONE) return undefined;
   const isDefault = optionSource(command, "httpAddr") === "default";
-  return { ...address, ifTaken: isDefault ? "go_without" : "fail" };
+  return { ...address, ifPortInUse: isDefault ? "skip" : "fail" };
 }
 
 function readSecurity(values: AgentValues): AgentSecurity {

@@ -34,7 +34,8 @@ export function resolveAgentAddresses(
     network: {
       resolver: dnsResolver,
       sourceAddress,
-      accepts: async (endpoint) => await probeAddress(endpoint) === undefined,
+      acceptsConnection: async (endpoint) =>
+        await probeAddress(endpoint) === undefined,
     },
     isDefault: {
       bind: optionSource(command, "bindAddr") === "default",

@@ -16,8 +16,8 @@ export class CallError extends Error {
 
 interface CallOptions {
   /**
-   * The address of the node that must handle the call. By default, any node
-   * does.
+   * The address of the node that must handle the call. By default, any node may
+   * handle it.
    */
   readonly node?: string;
   readonly signal?: AbortSignal;
@@ -66,11 +66,11 @@ async function* streamBatches(
 ): AsyncGenerator<Batch, void, undefined> {
   const response = await post("log.v1.Log/ConsumeStream", request, { signal });
   if (!response.ok || response.body === null) throw await readError(response);
-  let rest = "";
-  const text = response.body.pipeThrough(new TextDecoderStream());
-  for await (const part of text) {
-    const lines = (rest + part).split("\n");
-    rest = lines.pop() ?? "";
+  let partialLine = "";
+  const chunks = response.body.pipeThrough(new TextDecoderStream());
+  for await (const chunk of chunks) {
+    const lines = (partialLine + chunk).split("\n");
+    partialLine = lines.pop() ?? "";
     for (const line of lines) {
       const message = JSON.parse(line);
       if ("error" in message) {
@@ -95,13 +95,13 @@ export async function* streamWithResume(
     readonly onReconnect: () => void;
   },
 ): AsyncGenerator<Batch, void, undefined> {
-  const exact = { ...request, allAppendTimes: true };
-  let from: object = exact;
+  const baseRequest = { ...request, allAppendTimes: true };
+  let nextRequest: object = baseRequest;
   for (;;) {
     try {
-      for await (const batch of streamBatches(from, signal)) {
+      for await (const batch of streamBatches(nextRequest, signal)) {
         const offset = Number(batch.baseOffset) + batch.records.length;
-        from = { ...exact, start: "START_OFFSET", offset };
+        nextRequest = { ...baseRequest, start: "START_OFFSET", offset };
         yield batch;
       }
       return;

@@ -23,15 +23,15 @@ const DEBOUNCE_MS = 200;
 export interface Change {
   readonly title: string;
   /** A short explanation of the change. */
-  readonly about: string;
+  readonly description: string;
   /** The label of the confirm button. */
   readonly confirmLabel: string;
   readonly method: string;
   /** The request, or undefined while the input is incomplete or invalid. */
   readonly request: object | undefined;
   /**
-   * The address of the node that must handle the call. By default, any node
-   * does.
+   * The address of the node that must handle the call. By default, any node may
+   * handle it.
    */
   readonly node?: string;
 }
@@ -50,8 +50,15 @@ type Preview =
 
 /** Previews a change and applies it when the user confirms. */
 export function ChangeDialog(props: Props) {
-  const { title, about, confirmLabel, method, request, onClose, children } =
-    props;
+  const {
+    title,
+    description,
+    confirmLabel,
+    method,
+    request,
+    onClose,
+    children,
+  } = props;
   const dialog = useRef<HTMLDialogElement>(null);
   const [preview, setPreview] = useState<Preview>({ kind: "loading" });
   const [isApplying, setApplying] = useState(false);
@@ -78,7 +85,7 @@ export function ChangeDialog(props: Props) {
       clearTimeout(timer);
     };
   }, [requestKey]);
-  const confirm = async (event: Event) => {
+  const handleSubmit = async (event: Event) => {
     event.preventDefault();
     setApplying(true);
     try {
@@ -96,13 +103,13 @@ export function ChangeDialog(props: Props) {
   };
   const plan = preview.kind === "plan" ? preview.plan : undefined;
   const isRejected = plan?.refusal !== "";
-  const isPossible = request !== undefined &&
+  const canConfirm = request !== undefined &&
     (!isRejected || isForced && plan?.canBeForced);
   return html`
     <dialog ref=${dialog} onClose=${onClose} aria-labelledby="change-title">
-      <form onSubmit=${confirm}>
+      <form onSubmit=${handleSubmit}>
         <h2 id="change-title">${title}</h2>
-        <p class="quiet">${about}</p>
+        <p class="quiet">${description}</p>
         ${children}
         <div class="plan" role="status">${renderPreview(preview)}</div>
         ${isRejected && plan?.canBeForced && html`
@@ -112,7 +119,7 @@ export function ChangeDialog(props: Props) {
         <p class="actions">
           <button type="button" onClick=${() => dialog.current?.close()}>
             Cancel</button>
-          <button class="danger" disabled=${!isPossible || isApplying}>
+          <button class="danger" disabled=${!canConfirm || isApplying}>
             ${confirmLabel}</button>
         </p>
       </form>
@@ -153,22 +160,30 @@ const CURSORS_SHOWN_MAX = 10;
 
 /** Shows the effect of a change on voters, records and cursors. */
 function PlanView({ plan }: { readonly plan: Plan }) {
-  const { records, cursors, cursorCount, remarks, refusal, wayOut } = plan;
+  const {
+    records,
+    cursors,
+    cursorCount,
+    remarks,
+    refusal: rejectionReason,
+    wayOut: remedy,
+  } = plan;
   const deletedCount = Number(records);
   const isHarmless = deletedCount === 0 && cursors.length === 0 &&
-    plan.before === undefined && refusal === "";
-  const hidden = cursorCount - Math.min(cursors.length, CURSORS_SHOWN_MAX);
+    plan.before === undefined && rejectionReason === "";
+  const hiddenCursorCount = cursorCount -
+    Math.min(cursors.length, CURSORS_SHOWN_MAX);
   return html`
-    ${refusal !== "" &&
-      html`<p class="bad">Cannot ${plan.change}: ${refusal}</p>
-      ${wayOut !== "" && html`<p>${capitalize(wayOut)}</p>`}`}
+    ${rejectionReason !== "" &&
+      html`<p class="bad">Cannot ${plan.change}: ${rejectionReason}</p>
+      ${remedy !== "" && html`<p>${capitalize(remedy)}</p>`}`}
     ${isHarmless && remarks.length === 0 && html`<p>Nothing is lost.</p>`}
     ${deletedCount > 0 &&
       html`<p><strong>${pluralize(deletedCount, "record")}</strong>, about ${
         formatBytes(Number(plan.bytes))
       }, will be deleted.</p>`}
     ${plan.before !== undefined && plan.after !== undefined && html`
-      <dl class="facts">
+      <dl class="properties">
         <dt>Voters before</dt>
         <dd>${describeVoters(plan.before)}</dd>
         <dt>Voters after</dt>
@@ -181,9 +196,10 @@ function PlanView({ plan }: { readonly plan: Plan }) {
           html`<li>${describeCursor(cursor)}</li>`
         )
       }${
-        hidden > 0 && html`<li>and ${pluralize(hidden, "more cursor")}</li>`
+        hiddenCursorCount > 0 &&
+        html`<li>and ${pluralize(hiddenCursorCount, "more cursor")}</li>`
       }</ul>`}
-    ${remarks.filter((remark) => !repeatsReason(remark, refusal)).map((
+    ${remarks.filter((remark) => !repeatsReason(remark, rejectionReason)).map((
       remark,
     ) => html`<p class=${isHarmless ? "" : "warn"}>${capitalize(remark)}</p>`)}
   `;
@@ -193,16 +209,20 @@ function PlanView({ plan }: { readonly plan: Plan }) {
  * Reports whether a remark repeats the rejection reason, as "node-1 is alive"
  * repeats "it is alive".
  */
-function repeatsReason(remark: string, refusal: string): boolean {
-  return refusal !== "" && remark.endsWith(refusal.replace(/^it /, ""));
+function repeatsReason(remark: string, rejectionReason: string): boolean {
+  return rejectionReason !== "" &&
+    remark.endsWith(rejectionReason.replace(/^it /, ""));
 }
 
-function describeVoters(set: VoterSet): string {
-  const { voters, reachable, quorum, faultToleranceLeft: left } = set;
-  const rest = left < 0 ? "writes stop" : formatTolerance(left);
+function describeVoters(voterSet: VoterSet): string {
+  const { voters, reachable, quorum, faultToleranceLeft: toleratedFailures } =
+    voterSet;
+  const tolerance = toleratedFailures < 0
+    ? "writes stop"
+    : formatTolerance(toleratedFailures);
   return `${
     voters.join(", ")
-  }: ${reachable} of ${voters.length} reachable, ${quorum} needed, ${rest}`;
+  }: ${reachable} of ${voters.length} reachable, ${quorum} needed, ${tolerance}`;
 }
 
 function describeCursor(cursor: AffectedCursor) {
@@ -214,12 +234,12 @@ function describeCursor(cursor: AffectedCursor) {
     : repeated > 0
     ? `reads ${pluralize(repeated, "record")} again`
     : "misses nothing";
-  const fenced = holder === ""
+  const consumerNote = holder === ""
     ? ""
     : `; the current consumer ${holder} is stopped`;
   return html`<strong>${name}</strong> of ${log || "default"}: offset ${
     formatCount(Number(fromOffset))
-  } → ${formatCount(Number(toOffset))}, ${effect}${fenced}`;
+  } → ${formatCount(Number(toOffset))}, ${effect}${consumerNote}`;
 }
 
 function capitalize(text: string): string {

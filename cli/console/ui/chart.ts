@@ -4,7 +4,7 @@
  */
 import { useEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
-import { axisMax, findClippedPeak } from "./chart_scale.ts";
+import { computeAxisMax, findClippedPeak } from "./chart_scale.ts";
 import { html } from "./view.ts";
 
 const HEIGHT = 108;
@@ -15,7 +15,8 @@ const SPAN_S = { min: 60, max: 3_600 };
  * fit.
  */
 const TIME_STEPS_S = [10, 30, 60, 120, 300, 600, 1_200];
-const TIME_WIDTH = 52;
+/** Minimum width of an x axis label, in pixels. */
+const TIME_LABEL_WIDTH = 52;
 
 /** The data and formatting of a chart. */
 export interface ChartProps {
@@ -23,7 +24,7 @@ export interface ChartProps {
   /** The sample times, in seconds since the Unix epoch. */
   readonly times: readonly number[];
   readonly lines: readonly Line[];
-  readonly show: (value: number) => string;
+  readonly formatValue: (value: number) => string;
 }
 
 /** One series of a chart. */
@@ -33,10 +34,11 @@ export interface Line {
   readonly values: readonly (number | undefined)[];
 }
 
-const COLOURS = ["--accent", "--second"];
+/** The CSS variables that hold the color of each line. */
+const LINE_COLORS = ["--accent", "--second"];
 
 /** Renders a chart that adapts to its width and to the color scheme. */
-export function Chart({ title, times, lines, show }: ChartProps) {
+export function Chart({ title, times, lines, formatValue }: ChartProps) {
   const container = useRef<HTMLDivElement>(null);
   const data = useRef<uPlot.AlignedData>([[]]);
   data.current = [
@@ -49,63 +51,71 @@ export function Chart({ title, times, lines, show }: ChartProps) {
     const element = container.current!;
     const draw = () => {
       plot.current?.destroy();
-      plot.current = createPlot(element, { lines, show, setHoveredIndex });
+      plot.current = createPlot(element, {
+        lines,
+        formatValue,
+        setHoveredIndex,
+      });
       plot.current.setData(data.current);
     };
     draw();
-    const resize = new ResizeObserver(() =>
+    const resizeObserver = new ResizeObserver(() =>
       plot.current?.setSize({ width: element.clientWidth, height: HEIGHT })
     );
-    resize.observe(element);
-    const scheme = matchMedia("(prefers-color-scheme: dark)");
-    scheme.addEventListener("change", draw);
+    resizeObserver.observe(element);
+    const darkModeQuery = matchMedia("(prefers-color-scheme: dark)");
+    darkModeQuery.addEventListener("change", draw);
     return () => {
-      scheme.removeEventListener("change", draw);
-      resize.disconnect();
+      darkModeQuery.removeEventListener("change", draw);
+      resizeObserver.disconnect();
       plot.current?.destroy();
     };
   }, []);
   useEffect(() => plot.current?.setData(data.current));
   const index = hoveredIndex ?? times.length - 1;
-  const text = ({ values }: Line) =>
-    values[index] === undefined ? "–" : show(values[index]);
+  const formatCurrentValue = ({ values }: Line) =>
+    values[index] === undefined ? "–" : formatValue(values[index]);
   const peak = findClippedPeak(data.current);
-  const since = times[0] === undefined ? "" : ` since ${clockTime(times[0])}`;
+  const sinceLabel = times[0] === undefined
+    ? ""
+    : ` since ${formatClockTime(times[0])}`;
   return html`
     <figure class="card">
       <figcaption>
         <span class="title">${title} <small>${hoveredIndex !== null
-          ? `at ${clockTime(times[hoveredIndex] ?? 0)}`
+          ? `at ${formatClockTime(times[hoveredIndex] ?? 0)}`
           : peak !== undefined &&
             html`
               <span
-                title="The highest value is clipped">↑ ${show(
+                title="The highest value is clipped">↑ ${formatValue(
                   peak.value,
-                )}, ${clockTime(peak.time).slice(0, 5)}</span>
+                )}, ${formatClockTime(peak.time).slice(0, 5)}</span>
             `}</small></span>
-        <span class="values">${lines.map((line, n) =>
-          html`<span class="value"><strong>${text(line)}</strong>
-        <small class="line-${n}">${line.name}</small></span>`
+        <span class="values">${lines.map((line, lineIndex) =>
+          html`<span class="value"><strong>${formatCurrentValue(line)}</strong>
+        <small class="line-${lineIndex}">${line.name}</small></span>`
         )}</span>
       </figcaption>
       <div class="plot" ref=${container} role="img"
-        aria-label="${title}${since}: ${lines.map((
+        aria-label="${title}${sinceLabel}: ${lines.map((
           line,
-        ) => `${line.name} ${text(line)}`).join(", ")}"></div>
+        ) => `${line.name} ${formatCurrentValue(line)}`).join(", ")}"></div>
     </figure>
   `;
 }
 
 function createPlot(
   element: HTMLElement,
-  { lines, show, setHoveredIndex }: Pick<ChartProps, "lines" | "show"> & {
-    readonly setHoveredIndex: (index: number | null) => void;
-  },
+  { lines, formatValue, setHoveredIndex }:
+    & Pick<ChartProps, "lines" | "formatValue">
+    & {
+      readonly setHoveredIndex: (index: number | null) => void;
+    },
 ): uPlot {
-  const colour = (name: string) => resolveColour(element, name);
+  const getColor = (name: string) => resolveColor(element, name);
   const axis = {
-    stroke: colour("--quiet"),
-    grid: { stroke: colour("--line"), width: 1 },
+    stroke: getColor("--quiet"),
+    grid: { stroke: getColor("--line"), width: 1 },
     ticks: { show: false },
     font: "11px system-ui, sans-serif",
   };
@@ -124,27 +134,36 @@ function createPlot(
         setCursor: [({ cursor }) => setHoveredIndex(cursor.idx ?? null)],
       },
       scales: {
-        x: { range: ({ data: [times] }) => timeRange(times) },
-        y: { range: ({ data }) => [0, Math.max(4, axisMax(data) * 1.15)] },
+        x: { range: ({ data: [times] }) => computeTimeRange(times) },
+        y: {
+          range: ({ data }) => [0, Math.max(4, computeAxisMax(data) * 1.15)],
+        },
       },
       axes: [
         {
           ...axis,
           size: 22,
-          space: TIME_WIDTH,
+          space: TIME_LABEL_WIDTH,
           incrs: TIME_STEPS_S,
-          values: (_, index, __, ___, step) =>
-            index.map((time) => clockTime(time).slice(0, step < 60 ? 8 : 5)),
+          values: (_, ticks, __, ___, step) =>
+            ticks.map((time) =>
+              formatClockTime(time).slice(0, step < 60 ? 8 : 5)
+            ),
         },
-        { ...axis, size: 58, space: 34, values: (_, index) => index.map(show) },
+        {
+          ...axis,
+          size: 58,
+          space: 34,
+          values: (_, ticks) => ticks.map(formatValue),
+        },
       ],
       series: [
         {},
-        ...lines.map((_, n) => ({
-          stroke: colour(COLOURS[n] ?? "--quiet"),
+        ...lines.map((_, lineIndex) => ({
+          stroke: getColor(LINE_COLORS[lineIndex] ?? "--quiet"),
           width: 1.5,
           points: { show: false },
-          ...(n === 0 && { fill: colour("--area") }),
+          ...(lineIndex === 0 && { fill: getColor("--area") }),
         })),
       ],
     },
@@ -157,14 +176,17 @@ function createPlot(
  * Returns the range of the x axis, which ends at the latest sample. For a
  * single sample, uPlot's default would span a day.
  */
-function timeRange(times: ArrayLike<number>): [number, number] {
-  const last = times[times.length - 1] ?? Date.now() / 1_000;
-  const known = last - (times[0] ?? last);
-  return [last - Math.min(SPAN_S.max, Math.max(SPAN_S.min, known)), last];
+function computeTimeRange(times: ArrayLike<number>): [number, number] {
+  const lastTime = times[times.length - 1] ?? Date.now() / 1_000;
+  const dataSpanS = lastTime - (times[0] ?? lastTime);
+  return [
+    lastTime - Math.min(SPAN_S.max, Math.max(SPAN_S.min, dataSpanS)),
+    lastTime,
+  ];
 }
 
 /** Resolves a CSS variable to a color that a canvas accepts. */
-function resolveColour(element: HTMLElement, name: string): string {
+function resolveColor(element: HTMLElement, name: string): string {
   element.style.color = `var(${name})`;
   const { color } = getComputedStyle(element);
   element.style.color = "";
@@ -172,6 +194,6 @@ function resolveColour(element: HTMLElement, name: string): string {
 }
 
 /** Formats a Unix time in seconds as local time, such as "14:05:30". */
-function clockTime(seconds: number): string {
+function formatClockTime(seconds: number): string {
   return new Date(seconds * 1_000).toTimeString().slice(0, 8);
 }

@@ -12,10 +12,10 @@ import type {
   Server,
 } from "./messages.ts";
 import {
+  computeSample,
   isLeader,
   mergeSamples,
   type Sample,
-  sampleBetween,
   type StatusSnapshot,
 } from "./rates.ts";
 import { errorMessage } from "./format.ts";
@@ -25,10 +25,10 @@ const POLL_INTERVAL_MS = 2_000;
 const NODE_TIMEOUT_MS = 1_500;
 const HISTORY_MS = 3_600_000;
 /**
- * After a longer gap between polls, the missing samples are fetched from the
- * nodes.
+ * Maximum time between two polls. After a longer gap, the missing samples are
+ * fetched from the nodes.
  */
-const GAP_MS = 20_000;
+const POLL_GAP_MAX_MS = 20_000;
 
 /** The state of one node. */
 export interface Node {
@@ -40,7 +40,7 @@ export interface Node {
   /**
    * Whether both the console and the leader have lost contact with the node.
    */
-  readonly isSilent: boolean;
+  readonly isUnreachable: boolean;
 }
 
 /** The latest known state of the cluster. */
@@ -50,11 +50,11 @@ export interface Cluster {
   readonly logs: readonly LogStatus[];
   readonly snapshot: StatusSnapshot | undefined;
   readonly history: readonly Sample[];
-  /** The error of the last poll, or an empty string if it succeeded. */
+  /** The error message of the last poll, or an empty string if it succeeded. */
   readonly failure: string;
 }
 
-const EMPTY: Cluster = {
+const EMPTY_CLUSTER: Cluster = {
   nodes: [],
   leader: undefined,
   logs: [],
@@ -67,17 +67,17 @@ const EMPTY: Cluster = {
  * Returns the state of the cluster. Polling pauses while the page is hidden.
  */
 export function useCluster(): Cluster {
-  const [cluster, setCluster] = useState(EMPTY);
+  const [cluster, setCluster] = useState(EMPTY_CLUSTER);
   useEffect(() => {
     let timer = 0;
     let isUnmounted = false;
-    let last = EMPTY;
+    let latest = EMPTY_CLUSTER;
     const poll = async () => {
-      last = document.hidden && last !== EMPTY
-        ? last
-        : await fetchCluster(last);
+      latest = document.hidden && latest !== EMPTY_CLUSTER
+        ? latest
+        : await fetchCluster(latest);
       if (isUnmounted) return;
-      setCluster(last);
+      setCluster(latest);
       timer = setTimeout(poll, POLL_INTERVAL_MS);
     };
     poll();
@@ -89,7 +89,7 @@ export function useCluster(): Cluster {
   return cluster;
 }
 
-async function fetchCluster(before: Cluster): Promise<Cluster> {
+async function fetchCluster(previous: Cluster): Promise<Cluster> {
   try {
     const { servers } = await call<{ servers: Server[] }>(
       "log.v1.Log/GetServers",
@@ -101,28 +101,29 @@ async function fetchCluster(before: Cluster): Promise<Cluster> {
     const nodes = servers.map((server, index) => {
       const status = statuses[index];
       const replica = replicas.find(({ name }) => name === server.id);
-      const isSilent = status === undefined && !hasLeaderContact(replica);
-      return { server, status, replica, isSilent };
+      const isUnreachable = status === undefined && !hasLeaderContact(replica);
+      return { server, status, replica, isUnreachable };
     }).sort((a, b) => a.server.id < b.server.id ? -1 : 1);
     const snapshot = { atMs: Date.now(), nodes: responding };
-    const history = await extendHistory(before, snapshot, servers);
+    const history = await extendHistory(previous, snapshot, servers);
     const logs = (leader ?? responding[0])?.logs ?? [];
     return { nodes, leader, logs, snapshot, history, failure: "" };
   } catch (error) {
-    return { ...before, leader: undefined, failure: errorMessage(error) };
+    return { ...previous, leader: undefined, failure: errorMessage(error) };
   }
 }
 
 async function extendHistory(
-  { snapshot: since, history }: Cluster,
+  { snapshot: previousSnapshot, history }: Cluster,
   snapshot: StatusSnapshot,
   servers: readonly Server[],
 ): Promise<readonly Sample[]> {
-  const knownMs = history.at(-1)?.atMs ?? 0;
-  const added = since === undefined || snapshot.atMs - since.atMs > GAP_MS
-    ? (await fetchHistory(servers)).filter(({ atMs }) => atMs > knownMs)
-    : [sampleBetween(since, snapshot)];
-  return [...history, ...added]
+  const lastSampleMs = history.at(-1)?.atMs ?? 0;
+  const newSamples = previousSnapshot === undefined ||
+      snapshot.atMs - previousSnapshot.atMs > POLL_GAP_MAX_MS
+    ? (await fetchHistory(servers)).filter(({ atMs }) => atMs > lastSampleMs)
+    : [computeSample(previousSnapshot, snapshot)];
+  return [...history, ...newSamples]
     .filter(({ atMs }) => atMs > snapshot.atMs - HISTORY_MS);
 }
 
@@ -146,13 +147,14 @@ function callNode<Result>({ rpcAddr }: Server, method: string) {
 }
 
 /**
- * The silence after which a follower counts as unreachable, as in the agent.
+ * The time without a message after which a follower counts as unreachable. The
+ * server uses the same threshold.
  */
-const SILENT_MAX_MS = 1_500;
+const UNREACHABLE_AFTER_MS = 1_500;
 
 function hasLeaderContact(replica: Replica | undefined): boolean {
   return replica !== undefined && replica.isHeard &&
-    Number(replica.silentMs) <= SILENT_MAX_MS;
+    Number(replica.silentMs) <= UNREACHABLE_AFTER_MS;
 }
 
 async function fetchStatus(server: Server): Promise<NodeStatus | undefined> {

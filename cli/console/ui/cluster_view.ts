@@ -9,7 +9,7 @@ import { useQueues } from "./queue_list.ts";
 import { QueueNotices, QueueTable } from "./queues_view.ts";
 import type { Sample } from "./rates.ts";
 import { type Finding, useReport } from "./report.ts";
-import { html, renderRecordCount, withCode } from "./view.ts";
+import { html, renderInlineCode, renderRecordCount } from "./view.ts";
 import {
   errorMessage,
   formatBytes,
@@ -20,7 +20,7 @@ import type { ComponentChild } from "preact";
 import { type Change, ChangeDialog } from "./change_dialog.ts";
 import { Menu } from "./menu.ts";
 
-const QUEUES_MAX = 6;
+const QUEUES_SHOWN_MAX = 6;
 
 /** Renders the Cluster page. */
 export function ClusterView({ cluster }: { readonly cluster: Cluster }) {
@@ -34,36 +34,42 @@ export function ClusterView({ cluster }: { readonly cluster: Cluster }) {
   };
   const { history } = cluster;
   const times = history.map(({ atMs }) => atMs / 1_000);
-  const line = (name: string, field: keyof Sample) => ({
+  const toLine = (name: string, field: keyof Sample) => ({
     name,
     values: history.map((sample) => sample[field]),
   });
   return html`
-    <h2 class="unseen">Cluster</h2>
+    <h2 class="visually-hidden">Cluster</h2>
     ${failure !== "" && html`<p class="notice bad" role="alert">${failure}</p>`}
     <div class="notices">
-      <${QueueNotices} queues=${queues} except="deleted" />
+      <${QueueNotices} queues=${queues} excludedKind="deleted" />
     </div>
     <section class="charts" aria-label="Past hour">
-      <${Chart} title="Appended" times=${times} show=${formatShortCount}
-        lines=${[line("records/s", "recordsPerS")]} />
-      <${Chart} title="Traffic" times=${times} show=${formatBytes}
-        lines=${[line("in/s", "writtenPerS"), line("out/s", "readPerS")]} />
+      <${Chart} title="Appended" times=${times} formatValue=${formatShortCount}
+        lines=${[toLine("records/s", "recordsPerS")]} />
+      <${Chart} title="Traffic" times=${times} formatValue=${formatBytes}
+        lines=${[
+          toLine("in/s", "writtenBytesPerS"),
+          toLine("out/s", "readBytesPerS"),
+        ]} />
       <${Chart} title="Commit latency" times=${times}
-        show=${formatDuration}
-        lines=${[line("median", "commitP50Ms"), line("p99", "commitP99Ms")]} />
+        formatValue=${formatDuration}
+        lines=${[
+          toLine("median", "commitP50Ms"),
+          toLine("p99", "commitP99Ms"),
+        ]} />
       <${Chart} title="Sync latency, slowest disk" times=${times}
-        show=${formatDuration}
-        lines=${[line("median", "syncP50Ms"), line("p99", "syncP99Ms")]} />
+        formatValue=${formatDuration}
+        lines=${[toLine("median", "syncP50Ms"), toLine("p99", "syncP99Ms")]} />
     </section>
-    <${Nodes} nodes=${cluster.nodes} onAction=${runAction} />
+    <${NodeTable} nodes=${cluster.nodes} onAction=${runAction} />
     <${ClusterSummary} cluster=${cluster} />
     <div class="pair">
       <${BusyLogs} cluster=${cluster} />
       <${LaggingCursors} queues=${queues} />
     </div>
     ${queues.length > 0 &&
-      html`<${QueueTable} queues=${queues.slice(0, QUEUES_MAX)} />`}
+      html`<${QueueTable} queues=${queues.slice(0, QUEUES_SHOWN_MAX)} />`}
     ${report?.findings.map(renderFinding)}
     ${report !== undefined && report.explanations.length > 0 && html`
       <section class="card lately" aria-label="Recent incidents">
@@ -80,13 +86,13 @@ export function ClusterView({ cluster }: { readonly cluster: Cluster }) {
 function renderFinding({ severity, node, problem, remedy }: Finding) {
   return html`
     <div class="notice ${severity === "down" ? "bad" : "warn"}">
-      <p><strong>${node}</strong> ${withCode(problem)}</p>
-      <p class="quiet">${withCode(remedy)}</p>
+      <p><strong>${node}</strong> ${renderInlineCode(problem)}</p>
+      <p class="quiet">${renderInlineCode(remedy)}</p>
     </div>
   `;
 }
 
-interface Props {
+interface NodeTableProps {
   readonly nodes: readonly Node[];
   /** Runs a non-destructive action, which needs no confirmation. */
   readonly onAction: (action: Action) => void;
@@ -94,8 +100,8 @@ interface Props {
 
 type Action = Pick<Change, "method" | "request" | "node">;
 
-const DRAIN = "proglog.v1.Admin/Drain";
-const TRANSFER_LEADER = "proglog.v1.Admin/TransferLeader";
+const DRAIN_METHOD = "proglog.v1.Admin/Drain";
+const TRANSFER_LEADER_METHOD = "proglog.v1.Admin/TransferLeader";
 
 type PendingChange = {
   readonly action: "drain" | "remove";
@@ -103,7 +109,7 @@ type PendingChange = {
 };
 
 /** Renders the table of nodes, each with its actions menu. */
-function Nodes({ nodes, onAction }: Props) {
+function NodeTable({ nodes, onAction }: NodeTableProps) {
   const [pending, setPending] = useState<PendingChange>();
   return html`
     <section class="card" aria-label="Nodes">
@@ -116,7 +122,7 @@ function Nodes({ nodes, onAction }: Props) {
             <th class="number wide">Uptime</th>
             <th class="number wide">Memory</th>
             <th class="number wide">Disk free</th>
-            <th class="narrow"><span class="unseen">Actions</span></th>
+            <th class="narrow"><span class="visually-hidden">Actions</span></th>
           </tr>
         </thead>
         <tbody>${nodes.map((node) =>
@@ -139,34 +145,34 @@ function toChange({ action, node }: PendingChange): Change {
   return action === "drain"
     ? {
       title: `Drain ${id}`,
-      about:
+      description:
         "The node gives up leadership and reports that it is not ready. It remains a member, and can then be stopped safely.",
       confirmLabel: "Drain",
-      method: DRAIN,
+      method: DRAIN_METHOD,
       request: {},
       node: rpcAddr,
     }
     : {
       title: `Remove ${id}`,
-      about: "The node is removed from the cluster and loses its vote.",
+      description: "The node is removed from the cluster and loses its vote.",
       confirmLabel: "Remove",
       method: "proglog.v1.Admin/RemoveNode",
       request: { node: id },
     };
 }
 
-interface RowProps extends Pick<Props, "onAction"> {
+interface RowProps extends Pick<NodeTableProps, "onAction"> {
   readonly node: Node;
   readonly onConfirm: (pending: PendingChange) => void;
 }
 
 function NodeRow({ node, onAction, onConfirm }: RowProps) {
-  const { server, status, replica, isSilent } = node;
+  const { server, status, replica, isUnreachable } = node;
   const { id } = server;
   const isDrained = status?.failedChecks.some(({ name }) =>
     name === "not_draining"
   );
-  const role = isSilent
+  const role = isUnreachable
     ? "silent"
     : isDrained
     ? "drained"
@@ -177,19 +183,24 @@ function NodeRow({ node, onAction, onConfirm }: RowProps) {
     ["Remove…", () => onConfirm({ action: "remove", node })],
   ];
   if (isDrained) {
-    const back = {
-      method: DRAIN,
+    const endDrainAction = {
+      method: DRAIN_METHOD,
       request: { end: true },
       node: server.rpcAddr,
     };
-    items.unshift(["Return to service", () => onAction(back)]);
+    items.unshift(["Return to service", () => onAction(endDrainAction)]);
   } else if (status !== undefined) {
     items.unshift(["Drain…", () => onConfirm({ action: "drain", node })]);
-    const lead = { method: TRANSFER_LEADER, request: { to: id } };
-    if (!server.isLeader) items.unshift(["Make leader", () => onAction(lead)]);
+    const transferAction = {
+      method: TRANSFER_LEADER_METHOD,
+      request: { to: id },
+    };
+    if (!server.isLeader) {
+      items.unshift(["Make leader", () => onAction(transferAction)]);
+    }
   }
   return html`
-    <tr class=${isSilent ? "away" : ""}>
+    <tr class=${isUnreachable ? "unreachable" : ""}>
       <td><strong>${id}</strong> <small>${server.rpcAddr}</small></td>
       <td><span class="role ${role}">${role}</span></td>
       <td class="number">${renderLag(node)}</td>
@@ -206,11 +217,13 @@ function NodeRow({ node, onAction, onConfirm }: RowProps) {
   `;
 }
 
-function renderLag({ server, replica, isSilent }: Node): ComponentChild {
+function renderLag(
+  { server, replica, isUnreachable }: Node,
+): ComponentChild {
   if (server.isLeader) return "–";
-  if (replica === undefined) return isSilent ? "unknown" : "";
+  if (replica === undefined) return isUnreachable ? "unknown" : "";
   const lag = Number(replica.lagRecords);
   if (!replica.isHeard) return "no contact yet";
-  if (isSilent) return `for ${formatDuration(Number(replica.silentMs))}`;
+  if (isUnreachable) return `for ${formatDuration(Number(replica.silentMs))}`;
   return lag === 0 ? "none" : renderRecordCount(lag);
 }

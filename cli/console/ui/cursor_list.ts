@@ -1,38 +1,44 @@
-/** Polls the cursors of all logs and sorts them by urgency. */
+/**
+ * Polls the cursors (stored consumer positions) of all logs, and sorts them by
+ * how soon they will lose records to retention.
+ */
 import { HOUR_MS } from "../../../core/time.ts";
 import { call } from "./api.ts";
 import type { Cursor } from "./messages.ts";
-import { type Polled, usePolled } from "./polling.ts";
+import { type PollState, usePolling } from "./polling.ts";
 import { formatCount, formatDuration } from "./format.ts";
 
 const POLL_INTERVAL_MS = 3_000;
 
 /**
- * Returns all cursors, the most urgent first. It polls immediately when
- * `change` changes.
+ * Returns all cursors, the most urgent first. A new value of `reloadKey`
+ * triggers an immediate poll.
  */
-export function useCursors(change?: unknown): Polled<readonly Cursor[]> {
-  const load = async () => (await listCursors()).sort(byUrgency);
-  return usePolled(load, POLL_INTERVAL_MS, [change]);
+export function useCursors(reloadKey?: unknown): PollState<readonly Cursor[]> {
+  const load = async () => (await listCursors()).sort(compareByUrgency);
+  return usePolling(load, POLL_INTERVAL_MS, [reloadKey]);
 }
 
 async function listCursors(): Promise<Cursor[]> {
-  const all: Cursor[] = [];
+  const allCursors: Cursor[] = [];
   for (let page = "";;) {
     const { cursors, nextPage } = await call<
       { cursors: Cursor[]; nextPage: string }
     >("proglog.v1.Consumers/ListCursors", { page });
-    for (const cursor of cursors) all.push(cursor);
+    for (const cursor of cursors) allCursors.push(cursor);
     page = nextPage;
-    if (page === "") return all;
+    if (page === "") return allCursors;
   }
 }
 
 /** Orders cursors by lost records, then by time until loss, then by lag. */
-function byUrgency(a: Cursor, b: Cursor): number {
-  const loss = ({ timeToLossMs }: Cursor) => Number(timeToLossMs ?? Infinity);
+function compareByUrgency(a: Cursor, b: Cursor): number {
+  const getTimeToLossMs = ({ timeToLossMs }: Cursor) =>
+    Number(timeToLossMs ?? Infinity);
   return Number(b.lostRecords) - Number(a.lostRecords) ||
-    (loss(a) === loss(b) ? 0 : loss(a) - loss(b)) ||
+    (getTimeToLossMs(a) === getTimeToLossMs(b)
+      ? 0
+      : getTimeToLossMs(a) - getTimeToLossMs(b)) ||
     Number(b.lagRecords) - Number(a.lagRecords) || (a.name < b.name ? -1 : 1);
 }
 
@@ -43,9 +49,12 @@ function byUrgency(a: Cursor, b: Cursor): number {
 export function describeLoss(
   { lostRecords, timeToLossMs }: Cursor,
 ): [string, string] {
-  const lost = Number(lostRecords);
-  if (lost > 0) return ["bad", `${formatCount(lost)} lost`];
+  const lostCount = Number(lostRecords);
+  if (lostCount > 0) return ["bad", `${formatCount(lostCount)} lost`];
   if (timeToLossMs === undefined) return ["quiet", "never"];
-  const ms = Number(timeToLossMs);
-  return [ms < HOUR_MS ? "bad" : "warn", `in ${formatDuration(ms)}`];
+  const remainingMs = Number(timeToLossMs);
+  return [
+    remainingMs < HOUR_MS ? "bad" : "warn",
+    `in ${formatDuration(remainingMs)}`,
+  ];
 }

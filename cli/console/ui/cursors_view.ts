@@ -6,12 +6,12 @@ import { ChangeDialog } from "./change_dialog.ts";
 import { describeLoss, useCursors } from "./cursor_list.ts";
 import { Menu } from "./menu.ts";
 import type { Cursor } from "./messages.ts";
-import { isQueueCursor, useQueues } from "./queue_list.ts";
+import { createQueueCursorMatcher, useQueues } from "./queue_list.ts";
 import { ResetDialog } from "./reset_dialog.ts";
-import { html, inputValue, renderRecordCount } from "./view.ts";
+import { getInputValue, html, renderRecordCount } from "./view.ts";
 import { formatBytes, formatCount, formatDuration } from "./format.ts";
 
-const SHOWN_MAX = 200;
+const ROWS_MAX = 200;
 
 interface OpenDialog {
   readonly action: "reset" | "delete";
@@ -21,11 +21,11 @@ interface OpenDialog {
 /** Renders the Cursors page. The cursors of work queues are left out. */
 export function CursorsView() {
   const [search, setSearch] = useState("");
-  const [open, setOpen] = useState<OpenDialog>();
-  const { data: all, failure } = useCursors(open);
+  const [openDialog, setOpenDialog] = useState<OpenDialog>();
+  const { data: allCursors, failure } = useCursors(openDialog);
   const { data: queues } = useQueues();
-  const isQueue = isQueueCursor(queues);
-  const cursors = all?.filter((cursor) => !isQueue(cursor));
+  const belongsToQueue = createQueueCursorMatcher(queues);
+  const cursors = allCursors?.filter((cursor) => !belongsToQueue(cursor));
   const matching =
     cursors?.filter(({ name, log }) => `${name} ${log}`.includes(search)) ?? [];
   return html`
@@ -33,20 +33,23 @@ export function CursorsView() {
       <h2>Cursors</h2>
       <input type="search" placeholder="Cursor or log…" value=${search} data-find
         aria-label="Cursor or log"
-        onInput=${(event: Event) => setSearch(inputValue(event))} />
+        onInput=${(event: Event) => setSearch(getInputValue(event))} />
     </div>
     ${failure !== "" && html`<p class="notice bad" role="alert">${failure}</p>`}
-    ${cursors?.length === 0 ? EMPTY_STATE : renderTable(matching, setOpen)}
-    ${matching.length > SHOWN_MAX &&
+    ${cursors?.length === 0
+      ? EMPTY_STATE
+      : renderTable(matching, setOpenDialog)}
+    ${matching.length > ROWS_MAX &&
       html`
         <p
-          class="after">${formatCount(SHOWN_MAX)} of ${formatCount(
+          class="after">${formatCount(ROWS_MAX)} of ${formatCount(
             matching.length,
           )}: those closest to data loss are shown.</p>
       `}
     ${queues !== undefined && queues.length > 0 &&
       html`<p class="after">Work queues are on the <a href="#queues">Queues</a> page.</p>`}
-    ${open !== undefined && renderDialog(open, () => setOpen(undefined))}
+    ${openDialog !== undefined &&
+      renderDialog(openDialog, () => setOpenDialog(undefined))}
   `;
 }
 
@@ -62,7 +65,7 @@ function renderDialog({ action, cursor }: OpenDialog, onClose: () => void) {
     ? html`<${ResetDialog} cursor=${cursor} onClose=${onClose} />`
     : html`
       <${ChangeDialog} title="Delete the cursor ${name}" confirmLabel="Delete"
-        about="Its position is deleted. A consumer that uses this name starts over."
+        description="Its position is deleted. A consumer that uses this name starts over."
         method="proglog.v1.Consumers/DeleteCursor" request=${{ log, name }}
         onClose=${onClose} />
     `;
@@ -70,7 +73,7 @@ function renderDialog({ action, cursor }: OpenDialog, onClose: () => void) {
 
 function renderTable(
   cursors: readonly Cursor[],
-  onOpen: (open: OpenDialog) => void,
+  onOpen: (dialog: OpenDialog) => void,
 ) {
   return html`
     <section class="card" aria-label="Cursors">
@@ -84,10 +87,10 @@ function renderTable(
             <th class="number wide">Time lag</th>
             <th class="wide">Consumer</th>
             <th>Data loss</th>
-            <th class="narrow"><span class="unseen">Actions</span></th>
+            <th class="narrow"><span class="visually-hidden">Actions</span></th>
           </tr>
         </thead>
-        <tbody>${cursors.slice(0, SHOWN_MAX).map((cursor) =>
+        <tbody>${cursors.slice(0, ROWS_MAX).map((cursor) =>
           html`
             <${CursorRow} key=${`${cursor.log} ${cursor.name}`}
               cursor=${cursor} onOpen=${onOpen} />
@@ -100,14 +103,14 @@ function renderTable(
 
 interface RowProps {
   readonly cursor: Cursor;
-  readonly onOpen: (open: OpenDialog) => void;
+  readonly onOpen: (dialog: OpenDialog) => void;
 }
 
 function CursorRow({ cursor, onOpen }: RowProps) {
   const { log, name, holder } = cursor;
   const lag = Number(cursor.lagRecords);
   const isBehind = lag > 0;
-  const [kind, loss] = describeLoss(cursor);
+  const [lossClass, lossText] = describeLoss(cursor);
   return html`
     <tr>
       <td class="name"><strong>${name}</strong>
@@ -121,7 +124,7 @@ function CursorRow({ cursor, onOpen }: RowProps) {
         ? formatDuration(Number(cursor.lagMs))
         : "–"}</td>
       <td class="wide">${holder || "–"}</td>
-      <td class="wrap ${kind}">${loss}</td>
+      <td class="wrap ${lossClass}">${lossText}</td>
       <td class="narrow">
         <${Menu} label="Actions for ${name}" items=${[
           ["Reset…", () => onOpen({ action: "reset", cursor })],

@@ -29,20 +29,21 @@ export interface EventLine {
  */
 export function toEventLines(events: readonly LogEvent[]): EventLine[] {
   const lines: EventLine[] = [];
-  const latest = new Map<string, { line: EventLine; index: number }>();
+  const latestByText = new Map<string, { line: EventLine; index: number }>();
   for (const event of events) {
     const { node, time, message } = event;
     if (HIDDEN_MESSAGES.has(message)) continue;
     const text = describeEvent(event);
-    const same = latest.get(text);
-    const isSame = same !== undefined && !same.line.nodes.includes(node) &&
-      Date.parse(time) - Date.parse(same.line.time) < MERGE_WINDOW_MS;
-    const line = isSame
-      ? { ...same.line, nodes: [...same.line.nodes, node] }
-      : { time, text, nodes: [node], raw: rawText(event) };
-    const index = isSame ? same.index : lines.length;
+    const previous = latestByText.get(text);
+    const isDuplicate = previous !== undefined &&
+      !previous.line.nodes.includes(node) &&
+      Date.parse(time) - Date.parse(previous.line.time) < MERGE_WINDOW_MS;
+    const line = isDuplicate
+      ? { ...previous.line, nodes: [...previous.line.nodes, node] }
+      : { time, text, nodes: [node], raw: formatRawLine(event) };
+    const index = isDuplicate ? previous.index : lines.length;
     lines[index] = line;
-    latest.set(text, { line, index });
+    latestByText.set(text, { line, index });
   }
   return lines;
 }
@@ -57,12 +58,15 @@ export function describeEvent({ message, fields, node }: LogEvent): string {
   if (message === LOG_MESSAGES.adminCall) {
     return describeAdminCall(fields, node);
   }
-  const format = Object.hasOwn(EVENTS, message) ? EVENTS[message] : undefined;
+  const format = Object.hasOwn(EVENT_FORMATTERS, message)
+    ? EVENT_FORMATTERS[message]
+    : undefined;
   return format?.(fields, node) ??
     `${node}: ${message}${formatDetails(fields)}`;
 }
 
-const EVENTS: Readonly<Record<string, Formatter>> = {
+/** The formatter of each known log message. */
+const EVENT_FORMATTERS: Readonly<Record<string, Formatter>> = {
   [LOG_MESSAGES.started]: ({ rpc_addr }, node) =>
     `${node} started and is serving at ${rpc_addr}`,
   [LOG_MESSAGES.stopping]: (_, node) => `${node} is stopping`,
@@ -71,7 +75,9 @@ const EVENTS: Readonly<Record<string, Formatter>> = {
   [LOG_MESSAGES.campaigning]: ({ reason }, node) =>
     `${node} started an election: ${reason}`,
   [LOG_MESSAGES.steppedDown]: ({ reason }, node) =>
-    `${node} stepped down: ${REASONS[`${reason}`] ?? spaced(reason)}`,
+    `${node} stepped down: ${
+      STEP_DOWN_REASONS[`${reason}`] ?? replaceUnderscores(reason)
+    }`,
   [LOG_MESSAGES.openedLog]: ({ last_index }, node) =>
     `${node} opened its log, up to entry ${last_index}`,
   [LOG_MESSAGES.membersChanged]: ({ members }) => `The members are ${members}`,
@@ -103,7 +109,7 @@ const EVENTS: Readonly<Record<string, Formatter>> = {
     `${node} became ${role} (term ${term})`,
 };
 
-const REASONS: Readonly<Record<string, string>> = {
+const STEP_DOWN_REASONS: Readonly<Record<string, string>> = {
   quorum_lost: "it lost its quorum",
   higher_term: "another node was elected",
   removed: "it was removed from the cluster",
@@ -158,8 +164,8 @@ const ADMIN_CALLS: Readonly<Record<string, CallDescription>> = {
   "Consumers.Reset": ["reset", "reset", describeCursor],
   "Consumers.DeleteCursor": ["delete", "deleted", describeCursor],
 };
-const DRAIN: CallDescription = ["drain", "drained", (_, node) => node];
-const DRAIN_END: CallDescription = [
+const DRAIN_CALL: CallDescription = ["drain", "drained", (_, node) => node];
+const END_DRAIN_CALL: CallDescription = [
   "take",
   "took",
   (_, node) => `${node} back into service`,
@@ -176,27 +182,27 @@ function describeCursor({ name, log }: Fields): string {
 function describeAdminCall(fields: Fields, node: string): string {
   const { act, subject, outcome } = fields;
   const name = `${act}`;
-  const known = name === "Drain"
-    ? fields["end"] ? DRAIN_END : DRAIN
+  const description = name === "Drain"
+    ? fields["end"] ? END_DRAIN_CALL : DRAIN_CALL
     : Object.hasOwn(ADMIN_CALLS, name)
     ? ADMIN_CALLS[name]
     : undefined;
-  if (known === undefined) return `${subject} called ${name}: ${outcome}`;
-  const [verb, past, formatObject] = known;
+  if (description === undefined) return `${subject} called ${name}: ${outcome}`;
+  const [verb, pastTense, formatObject] = description;
   const object = formatObject(fields, node);
   return outcome === "done"
-    ? `${subject} ${past} ${object}`
+    ? `${subject} ${pastTense} ${object}`
     : `${subject} tried to ${verb} ${object}: ${outcome}`;
 }
 
 function formatDetails(fields: Fields): string {
   const details = Object.entries(fields).map(([name, value]) =>
-    `${spaced(name)} ${formatValue(value)}`
+    `${replaceUnderscores(name)} ${formatValue(value)}`
   );
   return details.length === 0 ? "" : ` (${details.join(", ")})`;
 }
 
-function rawText({ message, fields }: LogEvent): string {
+function formatRawLine({ message, fields }: LogEvent): string {
   const pairs = Object.entries(fields)
     .map(([name, value]) => `${name}=${formatValue(value)}`);
   return [message, ...pairs].join(" ");
@@ -206,6 +212,6 @@ function formatValue(value: unknown): string {
   return typeof value === "string" ? value : JSON.stringify(value);
 }
 
-function spaced(name: unknown): string {
+function replaceUnderscores(name: unknown): string {
   return `${name}`.replaceAll("_", " ");
 }

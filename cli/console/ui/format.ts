@@ -15,8 +15,10 @@ export function pluralize(value: number, noun: string): string {
 }
 
 /** Describes how many more voters can fail before writes stop. */
-export function formatTolerance(left: number): string {
-  return `tolerates ${pluralize(Math.max(0, left), "more failure")}`;
+export function formatTolerance(toleratedFailures: number): string {
+  return `tolerates ${
+    pluralize(Math.max(0, toleratedFailures), "more failure")
+  }`;
 }
 
 /** Formats a number and abbreviates large ones, such as "12.5 k". */

@@ -9,7 +9,7 @@ interface NodeState {
   /**
    * Whether both the console and the leader have lost contact with the node.
    */
-  readonly isSilent: boolean;
+  readonly isUnreachable: boolean;
 }
 
 interface ClusterState {
@@ -19,7 +19,7 @@ interface ClusterState {
     LogStatus,
     "appendBlocked" | "atRisk" | "raft"
   >[];
-  /** The error of the last poll, or an empty string if it succeeded. */
+  /** The error message of the last poll, or an empty string if it succeeded. */
   readonly failure: string;
 }
 
@@ -34,30 +34,39 @@ export function summarizeHealth(
   if (nodes.length === 0) {
     return { kind: "", text: "Connecting to the cluster…" };
   }
-  const silent = joinNames(nodes.filter(({ isSilent }) => isSilent));
+  const unreachableNames = joinNames(
+    nodes.filter(({ isUnreachable }) => isUnreachable),
+  );
   if (leader === undefined) {
-    const suffix = silent === "" ? "" : `; unreachable: ${silent}`;
+    const suffix = unreachableNames === ""
+      ? ""
+      : `; unreachable: ${unreachableNames}`;
     return { kind: "bad", text: `No leader: writes are blocked${suffix}` };
   }
-  const blocked = logs.find((log) => log.appendBlocked || log.atRisk);
-  if (blocked !== undefined) {
-    return { kind: "bad", text: blocked.appendBlocked || blocked.atRisk };
+  const blockedLog = logs.find((log) => log.appendBlocked || log.atRisk);
+  if (blockedLog !== undefined) {
+    return { kind: "bad", text: blockedLog.appendBlocked || blockedLog.atRisk };
   }
-  const left = logs[0]?.raft?.faultToleranceLeft ?? 0;
-  const tolerance = formatTolerance(left);
-  if (silent !== "") {
-    return { kind: "warn", text: `${silent} unreachable; ${tolerance}` };
+  const toleratedFailures = logs[0]?.raft?.faultToleranceLeft ?? 0;
+  const tolerance = formatTolerance(toleratedFailures);
+  if (unreachableNames !== "") {
+    return {
+      kind: "warn",
+      text: `${unreachableNames} unreachable; ${tolerance}`,
+    };
   }
   // A node that has just started connects to the leader before the console can
   // reach it.
-  const late = joinNames(nodes.filter(({ status }) => status === undefined));
-  if (late !== "") {
-    return { kind: "", text: `Waiting for ${late}; ${tolerance}` };
+  const pendingNames = joinNames(
+    nodes.filter(({ status }) => status === undefined),
+  );
+  if (pendingNames !== "") {
+    return { kind: "", text: `Waiting for ${pendingNames}; ${tolerance}` };
   }
-  const all = nodes.length === 1
+  const upText = nodes.length === 1
     ? "The node is up"
     : `All ${nodes.length} nodes are up`;
-  return { kind: "good", text: `${all}; ${tolerance}` };
+  return { kind: "good", text: `${upText}; ${tolerance}` };
 }
 
 function joinNames(nodes: readonly NodeState[]): string {

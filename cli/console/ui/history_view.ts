@@ -4,9 +4,9 @@
  */
 import { useMemo, useState } from "preact/hooks";
 import { toEventLines } from "./event_text.ts";
-import { eventTime, Incident } from "./incident.ts";
+import { formatEventTime, Incident } from "./incident.ts";
 import { useReport } from "./report.ts";
-import { html, inputValue } from "./view.ts";
+import { getInputValue, html } from "./view.ts";
 import { formatCount } from "./format.ts";
 
 const EVENTS_MAX = 300;
@@ -15,11 +15,11 @@ const EVENTS_MAX = 300;
 export function HistoryView() {
   const { data: report, failure } = useReport();
   const [search, setSearch] = useState("");
-  const all = useMemo(() => toEventLines(report?.events ?? []).reverse(), [
+  const allLines = useMemo(() => toEventLines(report?.events ?? []).reverse(), [
     report,
   ]);
   const needle = search.toLowerCase();
-  const lines = all.filter(({ text, raw }) =>
+  const matchingLines = allLines.filter(({ text, raw }) =>
     `${text}\n${raw}`.toLowerCase().includes(needle)
   );
   return html`
@@ -48,17 +48,18 @@ export function HistoryView() {
         <div class="head second"><h3>Events</h3>
           <input type="search" placeholder="Search text…" value=${search}
             aria-label="Search events" data-find
-            onInput=${(event: Event) => setSearch(inputValue(event))} /></div>
+            onInput=${(event: Event) =>
+              setSearch(getInputValue(event))} /></div>
         <ol class="card events" tabindex="0"
-          aria-label="Events">${lines.slice(0, EVENTS_MAX).map((line) =>
-            html`<li title=${line.raw}><time>${eventTime(line)}</time>
+          aria-label="Events">${matchingLines.slice(0, EVENTS_MAX).map((line) =>
+            html`<li title=${line.raw}><time>${formatEventTime(line)}</time>
               <span>${line.text}</span>
               <small>${line.nodes.join(", ")}</small></li>`
-          )}${lines.length === 0 &&
+          )}${matchingLines.length === 0 &&
             html`<li class="quiet">No events match.</li>`}</ol>
-        ${lines.length > EVENTS_MAX &&
+        ${matchingLines.length > EVENTS_MAX &&
           html`<p class="after">The last ${formatCount(EVENTS_MAX)} of ${
-            formatCount(lines.length)
+            formatCount(matchingLines.length)
           }</p>`}
       `}
   `;

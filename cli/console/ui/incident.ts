@@ -6,18 +6,18 @@ import { formatTime } from "./format.ts";
 
 /** Renders an incident with its cause and the log lines that support it. */
 export function Incident({ incident }: { readonly incident: Explanation }) {
-  const { what, why, evidence } = incident;
+  const { what: summary, why: cause, evidence } = incident;
   return html`
     <li>
-      <time>${eventTime(incident)}</time>
+      <time>${formatEventTime(incident)}</time>
       <div>
-          <p><strong>${what}</strong></p>
-          <p>because ${why}</p>
+          <p><strong>${summary}</strong></p>
+          <p>because ${cause}</p>
           ${evidence.length > 0 && html`
             <details>
               <summary>Evidence</summary>
               <ol>${evidence.map((event) =>
-                html`<li><time>${eventTime(event)}</time> ${
+                html`<li><time>${formatEventTime(event)}</time> ${
                   describeEvent(event)
                 }</li>`
               )}</ol>
@@ -29,6 +29,6 @@ export function Incident({ incident }: { readonly incident: Explanation }) {
 }
 
 /** Formats the time of an event as local time, to the second. */
-export function eventTime({ time }: { readonly time: string }): string {
+export function formatEventTime({ time }: { readonly time: string }): string {
   return formatTime(Date.parse(time)).slice(0, 19);
 }

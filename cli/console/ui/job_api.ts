@@ -7,12 +7,15 @@ import type { Tab } from "./queue_list.ts";
 export type QueueName = Pick<Queue, "log" | "name">;
 
 /** The number of jobs on one page. */
-export const PAGE_JOBS = 50;
-/** Bounds the search for the jobs of one page, since a response may be empty. */
+export const JOBS_PER_PAGE = 50;
+/**
+ * Maximum number of requests made to fill one page. A response may contain no
+ * jobs even though more follow.
+ */
 const REQUESTS_PER_PAGE_MAX = 8;
 const JOBS_PER_REQUEST = 500;
 
-const STATES: Readonly<Record<Tab, string>> = {
+const JOB_STATE_BY_TAB: Readonly<Record<Tab, string>> = {
   open: "JOB_STATE_UNSPECIFIED",
   running: "JOB_STATE_RUNNING",
   delayed: "JOB_STATE_DELAYED",
@@ -27,33 +30,37 @@ export interface JobPage {
 }
 
 /** A set of jobs in the same state, to be retried or discarded. */
-export interface Selection {
+export interface JobSelection {
   readonly offsets: readonly string[];
+  /**
+   * Whether the offsets refer to the dead-letter log, which holds permanently
+   * failed jobs. The name is that of the request field.
+   */
   readonly isLetter: boolean;
   /**
-   * The expected state. The leader skips jobs that have left it since they were
-   * listed.
+   * The state that the jobs are expected to be in. The server skips jobs whose
+   * state has changed since they were listed.
    */
   readonly state: string;
 }
 
 /** An operation on selected jobs. */
-export type Action = "retry" | "discard";
+export type JobAction = "retry" | "discard";
 
 /** Reports whether a string names a tab of the queue page. */
 export function isTab(text: string): text is Tab {
-  return Object.hasOwn(STATES, text);
+  return Object.hasOwn(JOB_STATE_BY_TAB, text);
 }
 
 /** Returns a job's state as a lower-case word. */
-export function stateName({ state }: Job): string {
+export function formatJobState({ state }: Job): string {
   return state.replace("JOB_STATE_", "").toLowerCase();
 }
 
 /** Fetches one page of the jobs in a tab. */
 export async function listJobs(
   { log, name: queue }: QueueName,
-  { tab, page, limit = PAGE_JOBS }: {
+  { tab, page, limit = JOBS_PER_PAGE }: {
     readonly tab: Tab;
     readonly page: string;
     readonly limit?: number;
@@ -61,11 +68,15 @@ export async function listJobs(
 ): Promise<JobPage> {
   const jobs: Job[] = [];
   let nextPage = page;
-  for (let left = REQUESTS_PER_PAGE_MAX; left > 0; left--) {
+  for (
+    let requestsLeft = REQUESTS_PER_PAGE_MAX;
+    requestsLeft > 0;
+    requestsLeft--
+  ) {
     const response = await call<JobPage>("proglog.v1.Queues/ListJobs", {
       log,
       queue,
-      state: STATES[tab],
+      state: JOB_STATE_BY_TAB[tab],
       page: nextPage,
       limit: limit - jobs.length,
     });
@@ -90,23 +101,27 @@ export function getJob(
 }
 
 /** Returns a selection that contains a single job. */
-export function selectOne({ offset, letter, state }: Job): Selection {
+export function selectJob({ offset, letter, state }: Job): JobSelection {
   return { offsets: [letter ?? offset], isLetter: letter !== undefined, state };
 }
 
 /** Selects all jobs of a tab. */
-export async function selectAll(
+export async function selectAllJobs(
   queue: QueueName,
   tab: Tab,
-): Promise<Selection> {
+): Promise<JobSelection> {
   const offsets: string[] = [];
   let page = "";
   do {
-    const found = await listJobs(queue, { tab, page, limit: JOBS_PER_REQUEST });
-    offsets.push(...found.jobs.map(({ letter, offset }) => letter ?? offset));
-    page = found.nextPage;
+    const jobPage = await listJobs(queue, {
+      tab,
+      page,
+      limit: JOBS_PER_REQUEST,
+    });
+    offsets.push(...jobPage.jobs.map(({ letter, offset }) => letter ?? offset));
+    page = jobPage.nextPage;
   } while (page !== "");
-  return { offsets, isLetter: tab === "dead", state: STATES[tab] };
+  return { offsets, isLetter: tab === "dead", state: JOB_STATE_BY_TAB[tab] };
 }
 
 /**
@@ -116,8 +131,8 @@ export async function selectAll(
 export async function changeJobs(
   { log, name: queue }: QueueName,
   { action, selection, drop }: {
-    readonly action: Action;
-    readonly selection: Selection;
+    readonly action: JobAction;
+    readonly selection: JobSelection;
     readonly drop: boolean;
   },
 ): Promise<{ changed: number; skipped: string[] }> {

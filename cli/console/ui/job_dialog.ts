@@ -1,13 +1,13 @@
 /** Asks for confirmation before jobs are retried or discarded. */
 import { useEffect, useRef, useState } from "preact/hooks";
 import {
-  type Action,
   changeJobs,
+  formatJobState,
+  type JobAction,
+  type JobSelection,
   type QueueName,
-  selectAll,
-  type Selection,
-  selectOne,
-  stateName,
+  selectAllJobs,
+  selectJob,
 } from "./job_api.ts";
 import type { Job } from "./messages.ts";
 import type { Tab } from "./queue_list.ts";
@@ -16,12 +16,12 @@ import { errorMessage, pluralize } from "./format.ts";
 
 /** An action on one job, or on all jobs of a tab. */
 export interface JobRequest {
-  readonly action: Action;
+  readonly action: JobAction;
   readonly target: Job | Tab;
 }
 
 /** The message that the page shows after an action. */
-export interface Result {
+export interface ActionResult {
   readonly kind: "good" | "bad";
   readonly text: string;
 }
@@ -30,7 +30,7 @@ interface Props extends JobRequest {
   readonly queue: QueueName;
   /** The other queues of the same log. */
   readonly siblings: readonly string[];
-  readonly onClose: (result: Result | undefined) => void;
+  readonly onClose: (result: ActionResult | undefined) => void;
 }
 
 /**
@@ -39,34 +39,34 @@ interface Props extends JobRequest {
 export function JobDialog(props: Props) {
   const { action, target, queue, siblings, onClose } = props;
   const dialog = useRef<HTMLDialogElement>(null);
-  const result = useRef<Result | undefined>(undefined);
-  const isAll = typeof target === "string";
-  const state = isAll ? target : stateName(target);
-  const [selection, setSelection] = useState<Selection | undefined>(
-    isAll ? undefined : selectOne(target),
+  const result = useRef<ActionResult | undefined>(undefined);
+  const isWholeTab = typeof target === "string";
+  const state = isWholeTab ? target : formatJobState(target);
+  const [selection, setSelection] = useState<JobSelection | undefined>(
+    isWholeTab ? undefined : selectJob(target),
   );
   const [drop, setDrop] = useState(false);
   const [failure, setFailure] = useState("");
   const [isBusy, setBusy] = useState(false);
   useEffect(() => {
     dialog.current?.showModal();
-    if (!isAll) return;
-    selectAll(queue, target)
+    if (!isWholeTab) return;
+    selectAllJobs(queue, target)
       .then(setSelection, (error) => setFailure(errorMessage(error)));
   }, []);
-  const subject = !isAll
+  const subject = !isWholeTab
     ? `job ${target.offset}`
     : selection === undefined
     ? `all ${state} jobs`
     : pluralize(selection.offsets.length, `${state} job`);
   const label = action === "retry" ? "Retry" : "Discard";
-  const confirm = async (event: Event) => {
+  const handleSubmit = async (event: Event) => {
     event.preventDefault();
     if (selection === undefined) return;
     setBusy(true);
     try {
       const counts = await changeJobs(queue, { action, selection, drop });
-      result.current = summarize(props, counts);
+      result.current = summarizeResult(props, counts);
       dialog.current?.close();
     } catch (error) {
       setFailure(errorMessage(error));
@@ -76,7 +76,7 @@ export function JobDialog(props: Props) {
   return html`
     <dialog ref=${dialog} aria-labelledby="job-title"
       onClose=${() => onClose(result.current)}>
-      <form onSubmit=${confirm}>
+      <form onSubmit=${handleSubmit}>
         <h2 id="job-title">${label} ${subject}</h2>
         <p>${describeEffect({ action, state, drop, log: queue.log })}</p>
         ${action === "retry" && state === "dead" && siblings.length > 0 &&
@@ -103,7 +103,7 @@ export function JobDialog(props: Props) {
 }
 
 function describeEffect({ action, state, drop, log }: {
-  readonly action: Action;
+  readonly action: JobAction;
   readonly state: string;
   readonly drop: boolean;
   readonly log: string;
@@ -113,35 +113,35 @@ function describeEffect({ action, state, drop, log }: {
       ? `A dead job is appended to ${log} at a new offset, and starts with no failed attempts.`
       : "A discarded letter leaves this list, and no retry returns it. It stays readable in the dead-letter log.";
   }
-  const abort = state === "running" ? "The worker aborts the job. " : "";
+  const abortNote = state === "running" ? "The worker aborts the job. " : "";
   if (action === "retry") {
-    return `${abort}A retried job is due at once, and keeps its remaining attempts.`;
+    return `${abortNote}A retried job is due at once, and keeps its remaining attempts.`;
   }
   return drop
-    ? `${abort}A dropped job counts as done and cannot be retried.`
-    : `${abort}A discarded job becomes a dead letter, which you can still retry.`;
+    ? `${abortNote}A dropped job counts as done and cannot be retried.`
+    : `${abortNote}A discarded job becomes a dead letter, which you can still retry.`;
 }
 
-function summarize(
+function summarizeResult(
   { action, target }: JobRequest,
   { changed, skipped }: { changed: number; skipped: readonly string[] },
-): Result {
-  const past = action === "retry" ? "Retried" : "Discarded";
+): ActionResult {
+  const pastTense = action === "retry" ? "Retried" : "Discarded";
   if (typeof target !== "string") {
     return changed > 0
-      ? { kind: "good", text: `${past} job ${target.offset}.` }
+      ? { kind: "good", text: `${pastTense} job ${target.offset}.` }
       : {
         kind: "bad",
         text: `Cannot ${action} job ${target.offset}: ${skipped[0]}.`,
       };
   }
-  const rest = skipped.length === 0
+  const skippedNote = skipped.length === 0
     ? ""
     : ` Skipped ${pluralize(skipped.length, "job")}; the first because ${
       skipped[0]
     }.`;
   return {
     kind: skipped.length === 0 ? "good" : "bad",
-    text: `${past} ${pluralize(changed, "job")}.${rest}`,
+    text: `${pastTense} ${pluralize(changed, "job")}.${skippedNote}`,
   };
 }

@@ -3,7 +3,7 @@
  * expands to show its record.
  */
 import { useEffect, useState } from "preact/hooks";
-import { getJob, type QueueName, stateName } from "./job_api.ts";
+import { formatJobState, getJob, type QueueName } from "./job_api.ts";
 import type { JobRequest } from "./job_dialog.ts";
 import type { Job } from "./messages.ts";
 import { RecordDetails } from "./record_list.ts";
@@ -43,10 +43,10 @@ function JobItem(
   },
 ) {
   const [isOpen, setOpen] = useState(isExpanded);
-  const state = stateName(job);
+  const state = formatJobState(job);
   const row = toRow(job);
   const isFinished = state === "done" || state === "resolved";
-  const button = (action: JobRequest["action"], label: string) =>
+  const renderActionButton = (action: JobRequest["action"], label: string) =>
     html`
       <button aria-label="${label} job ${job.offset}"
         onClick=${() => onRequest({ action, target: job })}>${label}</button>
@@ -56,19 +56,21 @@ function JobItem(
       <div class="job">
         <p class="job-state"><strong>#${job.offset}</strong>
           <span class="role ${STATE_CLASSES[state] ?? ""}">${state}</span>
-          <span class="quiet">${describe(job, Date.now())}</span></p>
+          <span class="quiet">${describeJob(job, Date.now())}</span></p>
         ${job.reason !== "" && html`<p class="job-reason">${job.reason}</p>`}
         ${row === undefined
           ? html`<p class="job-value quiet">The record was deleted.</p>`
           : html`
             <button class="job-value text" aria-expanded=${isOpen}
               onClick=${() => setOpen(!isOpen)}>${row.hasKey &&
-                html`<span class="key">${row.key} </span>`}${row.line("auto") ||
+                html`<span class="key">${row.key} </span>`}${row.preview(
+                  "auto",
+                ) ||
                 "(empty)"}</button>
           `}
         ${!isFinished && !isReadOnly() &&
-          html`<p class="job-actions">${button("retry", "Retry")}${
-            button("discard", "Discard")
+          html`<p class="job-actions">${renderActionButton("retry", "Retry")}${
+            renderActionButton("discard", "Discard")
           }</p>`}
       </div>
       ${isOpen && row !== undefined &&
@@ -89,13 +91,13 @@ function JobRecord(
   const [row, setRow] = useState<Row>();
   const [message, setMessage] = useState("Loading…");
   useEffect(() => {
-    getJob(queue, job).then((complete) => {
-      setRow(toRow(complete));
+    getJob(queue, job).then((fullJob) => {
+      setRow(toRow(fullJob));
       setMessage("The record was deleted.");
     }, (error) => setMessage(errorMessage(error)));
   }, []);
   return row === undefined
-    ? html`<p class="whole quiet">${message}</p>`
+    ? html`<p class="record-details quiet">${message}</p>`
     : html`<${RecordDetails} row=${row} format="auto" />`;
 }
 
@@ -107,16 +109,16 @@ function toRow({ record, offset, appendTimeMs }: Job): Row | undefined {
   return record && new Row(record, position);
 }
 
-function describe(job: Job, nowMs: number): string {
+function describeJob(job: Job, nowMs: number): string {
   const { attempts, worker, letter } = job;
   const dueMs = Number(job.dueMs);
   const sinceMs = Math.max(dueMs, Number(job.appendTimeMs));
   const age = formatDuration(Math.max(0, nowMs - sinceMs));
-  let time = `${letter === undefined ? "added" : "died"} ${age} ago`;
-  if (dueMs > nowMs) time = `due in ${formatDuration(dueMs - nowMs)}`;
-  else if (dueMs > 0) time = `due for ${age}`;
+  let timeText = `${letter === undefined ? "added" : "died"} ${age} ago`;
+  if (dueMs > nowMs) timeText = `due in ${formatDuration(dueMs - nowMs)}`;
+  else if (dueMs > 0) timeText = `due for ${age}`;
   return [
-    time,
+    timeText,
     attempts > 0 && `failed ${pluralize(attempts, "time")}`,
     worker !== "" && `at ${worker}`,
   ].filter(Boolean).join(", ");

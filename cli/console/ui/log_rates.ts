@@ -3,15 +3,16 @@
  */
 import type { LogInfo } from "./messages.ts";
 
+/** Maximum number of rates kept for each log. */
 const RATES_MAX = 30;
 /**
  * The number of recent rates that are averaged for sorting, so that rows do not
  * jump around.
  */
-const AVERAGED_RATES = 5;
+const AVERAGE_WINDOW_SIZE = 5;
 
 /** A sort order of the log table. */
-export type Order = "name" | "rate" | "size" | "appended";
+export type LogOrder = "name" | "rate" | "size" | "appended";
 
 /** The result of one poll of the logs, with their recent rates. */
 export interface LogsSnapshot {
@@ -27,19 +28,19 @@ export interface LogsSnapshot {
  * Returns a snapshot of the logs, with rates computed against the previous
  * snapshot.
  */
-export function nextSnapshot(
-  before: LogsSnapshot | undefined,
+export function createSnapshot(
+  previous: LogsSnapshot | undefined,
   { logs, atMs }: Pick<LogsSnapshot, "logs" | "atMs">,
 ): LogsSnapshot {
-  const known = new Map(before?.logs.map((log) => [log.name, log]));
+  const previousLogs = new Map(previous?.logs.map((log) => [log.name, log]));
   const rates = new Map<string, readonly number[]>();
   for (const { name, nextOffset } of logs) {
-    const old = known.get(name);
-    if (before === undefined || old === undefined) continue;
-    const grown = Number(nextOffset) - Number(old.nextOffset);
-    const rate = Math.max(0, grown / ((atMs - before.atMs) / 1_000));
-    const earlier = before.rates.get(name) ?? [];
-    rates.set(name, [...earlier, rate].slice(-RATES_MAX));
+    const previousLog = previousLogs.get(name);
+    if (previous === undefined || previousLog === undefined) continue;
+    const appendedCount = Number(nextOffset) - Number(previousLog.nextOffset);
+    const rate = Math.max(0, appendedCount / ((atMs - previous.atMs) / 1_000));
+    const previousRates = previous.rates.get(name) ?? [];
+    rates.set(name, [...previousRates, rate].slice(-RATES_MAX));
   }
   return { atMs, logs, rates };
 }
@@ -47,27 +48,27 @@ export function nextSnapshot(
 /** Returns the logs sorted by name, or in descending order of another key. */
 export function sortLogs(
   { logs, rates }: LogsSnapshot,
-  order: Order,
+  order: LogOrder,
 ): LogInfo[] {
-  const sortKey = ({ name, sizeBytes, appendedMs }: LogInfo): number => {
+  const getSortKey = ({ name, sizeBytes, appendedMs }: LogInfo): number => {
     switch (order) {
       case "name":
         return 0;
       case "rate":
-        return recentMean(rates.get(name) ?? []);
+        return averageRecentRates(rates.get(name) ?? []);
       case "size":
         return Number(sizeBytes);
       case "appended":
         return Number(appendedMs);
     }
   };
-  const rows = logs.map((log) => ({ log, value: sortKey(log) }));
+  const rows = logs.map((log) => ({ log, value: getSortKey(log) }));
   rows.sort((a, b) => b.value - a.value || (a.log.name < b.log.name ? -1 : 1));
   return rows.map(({ log }) => log);
 }
 
-function recentMean(rates: readonly number[]): number {
-  const compared = rates.slice(-AVERAGED_RATES);
-  const sum = compared.reduce((total, rate) => total + rate, 0);
-  return sum / Math.max(1, compared.length);
+function averageRecentRates(rates: readonly number[]): number {
+  const recentRates = rates.slice(-AVERAGE_WINDOW_SIZE);
+  const sum = recentRates.reduce((total, rate) => total + rate, 0);
+  return sum / Math.max(1, recentRates.length);
 }

@@ -2,14 +2,14 @@
 import { useMemo, useRef } from "preact/hooks";
 import { call } from "./api.ts";
 import {
+  createSnapshot,
+  type LogOrder,
   type LogsSnapshot,
-  nextSnapshot,
-  type Order,
   sortLogs,
 } from "./log_rates.ts";
 import type { LogInfo } from "./messages.ts";
-import { type Defaults, formatRetention } from "./summary.ts";
-import { type Polled, usePolled } from "./polling.ts";
+import { formatRetention, type RetentionDefaults } from "./summary.ts";
+import { type PollState, usePolling } from "./polling.ts";
 import { html } from "./view.ts";
 import {
   formatBytes,
@@ -19,13 +19,14 @@ import {
 } from "./format.ts";
 
 const POLL_INTERVAL_MS = 2_000;
-const NOW_MS = 5_000;
+/** An append that is more recent than this is shown as "now". */
+const JUST_NOW_THRESHOLD_MS = 5_000;
 
 /**
- * The server-side order for each table order. The server has no rates, so the
- * most recently appended logs stand in for the busiest.
+ * The server-side order for each table order. The server cannot sort by rate,
+ * so the time of the last append is used as an approximation.
  */
-const ORDERS: Readonly<Record<Order, string>> = {
+const SERVER_ORDERS: Readonly<Record<LogOrder, string>> = {
   name: "LOG_ORDER_NAME",
   rate: "LOG_ORDER_APPENDED",
   size: "LOG_ORDER_SIZE",
@@ -36,10 +37,10 @@ const ORDERS: Readonly<Record<Order, string>> = {
 export interface LogQuery {
   readonly prefix: string;
   readonly limit: number;
-  readonly order: Order;
+  readonly order: LogOrder;
 }
 
-/** A list of logs, and whether the limit cut it short. */
+/** A list of logs, and whether more logs exist beyond the limit. */
 export interface LogListing extends LogsSnapshot {
   readonly hasMore: boolean;
 }
@@ -47,9 +48,9 @@ export interface LogListing extends LogsSnapshot {
 /** Polls the logs that match a query. */
 export function useLogs(
   { prefix, limit, order }: LogQuery,
-): Polled<LogListing> {
+): PollState<LogListing> {
   const snapshot = useRef<LogsSnapshot>(undefined);
-  const serverOrder = ORDERS[order];
+  const serverOrder = SERVER_ORDERS[order];
   const load = async () => {
     const { logs, nextPage } = await call<
       { logs: LogInfo[]; nextPage: string }
@@ -57,29 +58,29 @@ export function useLogs(
       "proglog.v1.Logs/List",
       { prefix, limit: limit + 1, order: serverOrder },
     );
-    const found = { logs: logs.slice(0, limit), atMs: Date.now() };
-    snapshot.current = nextSnapshot(snapshot.current, found);
+    const pollResult = { logs: logs.slice(0, limit), atMs: Date.now() };
+    snapshot.current = createSnapshot(snapshot.current, pollResult);
     const hasMore = logs.length > limit || nextPage !== "";
     return { ...snapshot.current, hasMore };
   };
-  return usePolled(load, POLL_INTERVAL_MS, [prefix, limit, serverOrder]);
+  return usePolling(load, POLL_INTERVAL_MS, [prefix, limit, serverOrder]);
 }
 
 interface Props {
   readonly snapshot: LogsSnapshot;
-  readonly order: Order;
-  readonly onOrder: (order: Order) => void;
+  readonly order: LogOrder;
+  readonly onOrder: (order: LogOrder) => void;
   readonly rowsMax: number;
-  readonly defaults: Defaults | undefined;
+  readonly defaults: RetentionDefaults | undefined;
 }
 
 /** Renders the table of logs. Clicking a column header sorts by that column. */
 export function LogTable(
   { snapshot, order, onOrder, rowsMax, defaults }: Props,
 ) {
-  const head = (column: Order, name: string, kind = "number") =>
+  const renderHeader = (column: LogOrder, name: string, className = "number") =>
     html`
-      <th class=${kind}
+      <th class=${className}
         aria-sort=${column !== order
           ? "none"
           : column === "name"
@@ -104,12 +105,12 @@ export function LogTable(
       <table>
         <thead>
           <tr>
-            ${head("name", "Log", "")}
+            ${renderHeader("name", "Log", "")}
             <th class="number wide">Records</th>
-            ${head("rate", "Records/s")}
-            <th class="wide"><span class="unseen">Recent rate</span></th>
-            ${head("size", "Size")}
-            ${head("appended", "Last record", "number wide")}
+            ${renderHeader("rate", "Records/s")}
+            <th class="wide"><span class="visually-hidden">Recent rate</span></th>
+            ${renderHeader("size", "Size")}
+            ${renderHeader("appended", "Last record", "number wide")}
             <th class="wide">Retention</th>
           </tr>
         </thead>
@@ -122,7 +123,7 @@ export function LogTable(
 interface RowProps {
   readonly log: LogInfo;
   readonly rates: readonly number[];
-  readonly defaults: Defaults | undefined;
+  readonly defaults: RetentionDefaults | undefined;
 }
 
 function LogRow({ log, rates, defaults }: RowProps) {
@@ -144,7 +145,7 @@ function LogRow({ log, rates, defaults }: RowProps) {
       <td class="number">${formatBytes(Number(log.sizeBytes))}</td>
       <td class="number wide">${log.appendedMs === "0"
         ? "never"
-        : ageMs < NOW_MS
+        : ageMs < JUST_NOW_THRESHOLD_MS
         ? "now"
         : `${formatDuration(ageMs)} ago`}</td>
       <td class="wide">${formatRetention(log, defaults)}</td>
@@ -152,20 +153,22 @@ function LogRow({ log, rates, defaults }: RowProps) {
   `;
 }
 
-const [WIDTH, HEIGHT] = [90, 20];
-const POINTS = 30;
+const SPARKLINE_WIDTH = 90;
+const SPARKLINE_HEIGHT = 20;
+const SPARKLINE_POINTS = 30;
 
 /** Renders a sparkline. */
 function Sparkline({ values }: { readonly values: readonly number[] }) {
   const max = Math.max(1, ...values);
   const points = values.map((value, index) => {
-    const x = WIDTH - (values.length - 1 - index) * (WIDTH / (POINTS - 1));
+    const x = SPARKLINE_WIDTH -
+      (values.length - 1 - index) * (SPARKLINE_WIDTH / (SPARKLINE_POINTS - 1));
     return `${x.toFixed(1)},${
-      (HEIGHT - 1 - value / max * (HEIGHT - 2)).toFixed(1)
+      (SPARKLINE_HEIGHT - 1 - value / max * (SPARKLINE_HEIGHT - 2)).toFixed(1)
     }`;
   });
   return html`
-    <svg class="spark" width=${WIDTH} height=${HEIGHT}
+    <svg class="spark" width=${SPARKLINE_WIDTH} height=${SPARKLINE_HEIGHT}
       aria-hidden="true">
       <polyline points=${points.join(" ")} />
     </svg>

@@ -2,14 +2,14 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import { call } from "./api.ts";
 import { type Change, ChangeDialog } from "./change_dialog.ts";
-import { type Defaults, formatRetention } from "./summary.ts";
+import { formatRetention, type RetentionDefaults } from "./summary.ts";
 import { Menu } from "./menu.ts";
 import type { LogInfo } from "./messages.ts";
-import { usePolled } from "./polling.ts";
-import { deadCount, queueLink, useQueues } from "./queue_list.ts";
+import { usePolling } from "./polling.ts";
+import { countDeadLetters, formatQueueLink, useQueues } from "./queue_list.ts";
 import { Records } from "./records.ts";
 import { RetentionDialog } from "./retention.ts";
-import { html, inputValue, isReadOnly } from "./view.ts";
+import { getInputValue, html, isReadOnly } from "./view.ts";
 import { errorMessage, formatBytes, formatCount, pluralize } from "./format.ts";
 
 const POLL_INTERVAL_MS = 3_000;
@@ -18,54 +18,62 @@ type DialogKind = "produce" | "retention" | "trim" | "delete";
 
 interface ViewProps {
   readonly name: string;
-  readonly defaults: Defaults | undefined;
+  readonly defaults: RetentionDefaults | undefined;
 }
 
 /** Renders the page of a log. */
 export function LogView({ name, defaults }: ViewProps) {
-  const [open, setOpen] = useState<DialogKind>();
-  const { data: log, failure } = usePolled(
+  const [dialogKind, setDialogKind] = useState<DialogKind>();
+  const { data: log, failure } = usePolling(
     () => call<LogInfo>("proglog.v1.Logs/Describe", { name }),
     POLL_INTERVAL_MS,
-    [name, open],
+    [name, dialogKind],
   );
   return html`
     <div class="head">
       <div>
         <h2><a href="#logs">Logs</a> <span aria-hidden="true">/</span> ${name}</h2>
-        <p class="quiet facts-line">${log === undefined
+        <p class="quiet subtitle">${log === undefined
           ? " "
           : describeLog(log, defaults)}</p>
       </div>
       ${!isReadOnly() && html`
-        <button class="main" onClick=${() => setOpen("produce")}>
+        <button class="main" onClick=${() => setDialogKind("produce")}>
           New record</button>
       `}
       <${Menu} label="Actions for ${name}" items=${[
-        ["Change retention…", () => setOpen("retention")],
-        ["Trim…", () => setOpen("trim")],
-        ["Delete…", () => setOpen("delete")],
+        ["Change retention…", () => setDialogKind("retention")],
+        ["Trim…", () => setDialogKind("trim")],
+        ["Delete…", () => setDialogKind("delete")],
       ]} />
     </div>
     ${failure !== "" && html`<p class="notice bad" role="alert">${failure}</p>`}
     ${name.endsWith(".dead") && html`<${DeadLetterLinks} log=${name} />`}
     <${Records} key=${name} log=${name} />
-    ${open !== undefined && log !== undefined && html`
-      <${LogDialog} open=${open} log=${log} onClose=${() =>
-        setOpen(undefined)} />
+    ${dialogKind !== undefined && log !== undefined && html`
+      <${LogDialog} kind=${dialogKind} log=${log} onClose=${() =>
+        setDialogKind(undefined)} />
     `}
   `;
 }
 
-/** Links a dead-letter log to the queues whose letters can be retried. */
+/**
+ * Renders links to the work queues that have dead letters (permanently failed
+ * jobs) in this log.
+ */
 function DeadLetterLinks({ log }: { readonly log: string }) {
   const { data: queues = [] } = useQueues();
-  return queues.filter((queue) => queue.deadLog === log && deadCount(queue) > 0)
+  return queues.filter((queue) =>
+    queue.deadLog === log && countDeadLetters(queue) > 0
+  )
     .map((queue) =>
       html`
-        <p class="notice"><a href=${queueLink(queue, "dead")}>Retry or discard
+        <p class="notice"><a href=${formatQueueLink(
+          queue,
+          "dead",
+        )}>Retry or discard
           ${" "}${pluralize(
-            deadCount(queue),
+            countDeadLetters(queue),
             "dead letter",
           )}</a> of queue ${queue
             .name}.</p>
@@ -73,62 +81,70 @@ function DeadLetterLinks({ log }: { readonly log: string }) {
     );
 }
 
-function describeLog(log: LogInfo, defaults: Defaults | undefined): string {
-  const [low, next] = [Number(log.lowestOffset), Number(log.nextOffset)];
-  const range = next === low
+function describeLog(
+  log: LogInfo,
+  defaults: RetentionDefaults | undefined,
+): string {
+  const [lowestOffset, nextOffset] = [
+    Number(log.lowestOffset),
+    Number(log.nextOffset),
+  ];
+  const range = nextOffset === lowestOffset
     ? ""
-    : `, offsets ${formatCount(low)} to ${formatCount(next - 1)}`;
-  return `${pluralize(next - low, "record")}${range}, ${
+    : `, offsets ${formatCount(lowestOffset)} to ${
+      formatCount(nextOffset - 1)
+    }`;
+  return `${pluralize(nextOffset - lowestOffset, "record")}${range}, ${
     formatBytes(Number(log.sizeBytes))
   }; keeps ${formatRetention(log, defaults)}`;
 }
 
 interface DialogProps {
-  readonly open: DialogKind;
+  readonly kind: DialogKind;
   readonly log: LogInfo;
   readonly onClose: () => void;
 }
 
-function LogDialog({ open, log, onClose }: DialogProps) {
-  const [before, setBefore] = useState(log.lowestOffset);
+function LogDialog({ kind, log, onClose }: DialogProps) {
+  const [beforeOffset, setBeforeOffset] = useState(log.lowestOffset);
   const { name } = log;
-  if (open === "produce") {
+  if (kind === "produce") {
     return html`<${ProduceDialog} log=${name} onClose=${onClose} />`;
   }
-  if (open === "retention") {
+  if (kind === "retention") {
     return html`<${RetentionDialog} log=${log} onClose=${onClose} />`;
   }
-  const change: Change = open === "trim"
+  const change: Change = kind === "trim"
     ? {
       title: `Trim the log ${name}`,
-      about:
+      description:
         "Deletes the oldest records for all consumers. The remaining offsets do not change.",
       confirmLabel: "Trim",
       method: "proglog.v1.Admin/Trim",
-      request: { log: name, beforeOffset: before || "0" },
+      request: { log: name, beforeOffset: beforeOffset || "0" },
     }
     : {
       title: `Delete the log ${name}`,
-      about:
+      description:
         "Permanently deletes the log with its records, settings and cursors.",
       confirmLabel: "Delete",
       method: "proglog.v1.Logs/Delete",
       request: { name },
     };
-  const leave = () => {
-    if (open === "delete") location.hash = "#logs";
+  const handleDone = () => {
+    if (kind === "delete") location.hash = "#logs";
   };
-  return html`<${ChangeDialog} ...${change} onClose=${onClose} onDone=${leave}>
+  return html`<${ChangeDialog} ...${change} onClose=${onClose} onDone=${handleDone}>
     ${
-    open === "trim" && html`<p class="bar"><label>Records below offset
-      <input type="number" min="0" value=${before}
+    kind === "trim" && html`<p class="bar"><label>Records below offset
+      <input type="number" min="0" value=${beforeOffset}
         onInput=${(event: Event) =>
-      setBefore(inputValue(event))} /></label></p>`
+      setBeforeOffset(getInputValue(event))} /></label></p>`
   }
   </${ChangeDialog}>`;
 }
 
-interface Props {
+interface ProduceDialogProps {
   readonly log: string;
   readonly onClose: () => void;
 }
@@ -136,15 +152,15 @@ interface Props {
 /**
  * Renders a form that appends one record. It stays open for the next record.
  */
-function ProduceDialog({ log, onClose }: Props) {
+function ProduceDialog({ log, onClose }: ProduceDialogProps) {
   const dialog = useRef<HTMLDialogElement>(null);
   const [value, setValue] = useState("");
   const [key, setKey] = useState("");
   const [status, setStatus] = useState({ kind: "good", text: "" });
   useEffect(() => dialog.current?.showModal(), []);
-  const produce = async (event: Event) => {
+  const handleSubmit = async (event: Event) => {
     event.preventDefault();
-    const record = { value: base64(value), key: base64(key) };
+    const record = { value: encodeBase64(value), key: encodeBase64(key) };
     try {
       const { offset } = await call<{ offset: string }>("log.v1.Log/Produce", {
         log,
@@ -159,19 +175,20 @@ function ProduceDialog({ log, onClose }: Props) {
   };
   const submitOnCtrlEnter = (event: KeyboardEvent) => {
     if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) {
-      produce(event);
+      handleSubmit(event);
     }
   };
   return html`
     <dialog ref=${dialog} onClose=${onClose} aria-labelledby="produce-title">
-      <form onSubmit=${produce} onKeyDown=${submitOnCtrlEnter}>
+      <form onSubmit=${handleSubmit} onKeyDown=${submitOnCtrlEnter}>
         <h2 id="produce-title">New record in ${log}</h2>
         <label class="field">Value
           <textarea rows="7" autofocus spellcheck="false" value=${value}
-            onInput=${(event: Event) => setValue(inputValue(event))} /></label>
+            onInput=${(event: Event) =>
+              setValue(getInputValue(event))} /></label>
         <label class="field">Key (optional)
           <input value=${key} spellcheck="false"
-            onInput=${(event: Event) => setKey(inputValue(event))} /></label>
+            onInput=${(event: Event) => setKey(getInputValue(event))} /></label>
         <p class=${status.kind} role="status">${status.text || " "}</p>
         <p class="actions">
           <span class="quiet">Ctrl+Enter appends</span>
@@ -184,7 +201,7 @@ function ProduceDialog({ log, onClose }: Props) {
   `;
 }
 
-function base64(text: string): string {
+function encodeBase64(text: string): string {
   const bytes = new TextEncoder().encode(text);
   return btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""));
 }

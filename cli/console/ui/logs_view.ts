@@ -2,19 +2,23 @@
  * The Logs page. It searches by name prefix, because there can be 100,000 logs.
  */
 import { useEffect, useRef, useState } from "preact/hooks";
-import type { Order } from "./log_rates.ts";
+import type { LogOrder } from "./log_rates.ts";
 import { LogTable, useLogs } from "./log_table.ts";
-import type { Defaults } from "./summary.ts";
-import { html, inputValue, isReadOnly } from "./view.ts";
+import type { RetentionDefaults } from "./summary.ts";
+import { getInputValue, html, isReadOnly } from "./view.ts";
 import { errorMessage, formatCount } from "./format.ts";
 import { call } from "./api.ts";
-import { NO_LIMITS, parseRetention, RetentionFields } from "./retention.ts";
+import {
+  EMPTY_RETENTION,
+  parseRetention,
+  RetentionFields,
+} from "./retention.ts";
 
-const PAGE = 100;
+const INITIAL_ROWS = 100;
 /** Maximum number of rows. A larger table is slow to render. */
-const SHOWN_MAX = 300;
+const ROWS_MAX = 300;
 
-const ORDERS: Readonly<Record<Order, string>> = {
+const ORDER_LABELS: Readonly<Record<LogOrder, string>> = {
   name: "by name",
   rate: "with the latest records",
   size: "by size",
@@ -23,11 +27,11 @@ const ORDERS: Readonly<Record<Order, string>> = {
 
 /** Renders the Logs page. */
 export function LogsView(
-  { defaults }: { readonly defaults: Defaults | undefined },
+  { defaults }: { readonly defaults: RetentionDefaults | undefined },
 ) {
   const [prefix, setPrefix] = useState("");
-  const [limit, setLimit] = useState(PAGE);
-  const [order, setOrder] = useState<Order>("name");
+  const [limit, setLimit] = useState(INITIAL_ROWS);
+  const [order, setOrder] = useState<LogOrder>("name");
   const [isCreating, setCreating] = useState(false);
   const { data: snapshot, failure } = useLogs({ prefix, limit, order });
   return html`
@@ -35,7 +39,7 @@ export function LogsView(
       <h2>Logs</h2>
       <input type="search" placeholder="Name prefix…" value=${prefix}
         aria-label="Name prefix" data-find
-        onInput=${(event: Event) => setPrefix(inputValue(event))} />
+        onInput=${(event: Event) => setPrefix(getInputValue(event))} />
       ${!isReadOnly() && html`
         <button class="main" onClick=${() => setCreating(true)}>New log</button>
       `}
@@ -52,10 +56,12 @@ export function LogsView(
           rowsMax=${limit} defaults=${defaults} />
       `}
     ${snapshot?.hasMore &&
-      html`<p class="after">The first ${formatCount(limit)} ${ORDERS[order]}. ${
-        limit < SHOWN_MAX
-          ? html`<button onClick=${() => setLimit(SHOWN_MAX)}>Show ${
-            formatCount(SHOWN_MAX)
+      html`<p class="after">The first ${formatCount(limit)} ${
+        ORDER_LABELS[order]
+      }. ${
+        limit < ROWS_MAX
+          ? html`<button onClick=${() => setLimit(ROWS_MAX)}>Show ${
+            formatCount(ROWS_MAX)
           }</button>`
           : "Enter a name prefix to see others."
       }</p>`}
@@ -65,21 +71,21 @@ export function LogsView(
   `;
 }
 
-interface Props {
+interface CreateLogDialogProps {
   /** The initial name, taken from the search field. */
   readonly name: string;
   readonly onClose: () => void;
 }
 
 /** Renders a form that creates a log and then opens its page. */
-function CreateLogDialog({ name: proposed, onClose }: Props) {
+function CreateLogDialog({ name: initialName, onClose }: CreateLogDialogProps) {
   const dialog = useRef<HTMLDialogElement>(null);
-  const [name, setName] = useState(proposed);
-  const [limits, setLimits] = useState(NO_LIMITS);
+  const [name, setName] = useState(initialName);
+  const [limits, setLimits] = useState(EMPTY_RETENTION);
   const [failure, setFailure] = useState("");
   useEffect(() => dialog.current?.showModal(), []);
   const retention = parseRetention(limits);
-  const create = async (event: Event) => {
+  const handleSubmit = async (event: Event) => {
     event.preventDefault();
     try {
       const settings = retention?.settings;
@@ -92,11 +98,12 @@ function CreateLogDialog({ name: proposed, onClose }: Props) {
   };
   return html`
     <dialog ref=${dialog} onClose=${onClose} aria-labelledby="create-title">
-      <form onSubmit=${create}>
+      <form onSubmit=${handleSubmit}>
         <h2 id="create-title">New log</h2>
         <label class="field">Name
           <input autofocus spellcheck="false" value=${name}
-            onInput=${(event: Event) => setName(inputValue(event))} /></label>
+            onInput=${(event: Event) =>
+              setName(getInputValue(event))} /></label>
         <p class="quiet">Use letters, digits and ._-, with / as a separator, as in
           orders/eu. The oldest records are deleted beyond a limit, such as 10GB or 7d:</p>
         <${RetentionFields} text=${limits} onChange=${setLimits} />

@@ -9,7 +9,7 @@ import { ClusterView } from "./cluster_view.ts";
 import { CursorsView } from "./cursors_view.ts";
 import { summarizeHealth } from "./health.ts";
 import { HistoryView } from "./history_view.ts";
-import { KeysDialog, useKeys } from "./keys.ts";
+import { ShortcutsDialog, useShortcuts } from "./shortcuts.ts";
 import { LogView } from "./log_view.ts";
 import { LogsView } from "./logs_view.ts";
 import { QueueView } from "./queue_view.ts";
@@ -27,15 +27,15 @@ const VIEWS = [
 function App() {
   const cluster = useCluster();
   const [route, setRoute] = useState(parseRoute(location.hash));
-  const [isHelp, setHelp] = useState(false);
-  useKeys(VIEWS.map(([view]) => view), () => setHelp(true));
+  const [isHelpOpen, setHelpOpen] = useState(false);
+  useShortcuts(VIEWS.map(([view]) => view), () => setHelpOpen(true));
   useEffect(() => {
-    const change = () => {
+    const handleHashChange = () => {
       setRoute(parseRoute(location.hash));
       scrollTo(0, 0);
     };
-    addEventListener("hashchange", change);
-    return () => removeEventListener("hashchange", change);
+    addEventListener("hashchange", handleHashChange);
+    return () => removeEventListener("hashchange", handleHashChange);
   }, []);
   const { kind, text } = summarizeHealth(cluster);
   return html`
@@ -50,16 +50,17 @@ function App() {
       )}</nav>
       <p class="health ${kind}" role="status">${text}</p>
       <button class="quiet-button help" aria-label="Keyboard shortcuts"
-        onClick=${() => setHelp(true)}>?</button>
+        onClick=${() => setHelpOpen(true)}>?</button>
     </header>
     <main>${renderView(route, cluster)}</main>
-    ${isHelp && html`<${KeysDialog} onClose=${() => setHelp(false)} />`}
+    ${isHelpOpen &&
+      html`<${ShortcutsDialog} onClose=${() => setHelpOpen(false)} />`}
   `;
 }
 
 interface Route {
   readonly view: string;
-  readonly log: string;
+  readonly path: string;
 }
 
 /**
@@ -67,23 +68,23 @@ interface Route {
  * that it shows.
  */
 function parseRoute(hash: string): Route {
-  const [view = "", ...log] = decodeURIComponent(hash).split("/");
-  return { view: view || "#cluster", log: log.join("/") };
+  const [view = "", ...segments] = decodeURIComponent(hash).split("/");
+  return { view: view || "#cluster", path: segments.join("/") };
 }
 
-function renderView({ view, log }: Route, cluster: Cluster) {
+function renderView({ view, path }: Route, cluster: Cluster) {
   const defaults = cluster.leader ?? cluster.snapshot?.nodes[0];
   switch (view) {
     case "#logs":
-      return log === ""
+      return path === ""
         ? html`<${LogsView} defaults=${defaults} />`
-        : html`<${LogView} key=${log} name=${log} defaults=${defaults} />`;
+        : html`<${LogView} key=${path} name=${path} defaults=${defaults} />`;
     case "#cursors":
       return html`<${CursorsView} />`;
     case "#queues":
-      return log === ""
+      return path === ""
         ? html`<${QueuesView} />`
-        : html`<${QueueView} path=${log} />`;
+        : html`<${QueueView} path=${path} />`;
     case "#history":
       return html`<${HistoryView} />`;
     default:

@@ -39,7 +39,7 @@ type Json<T> = T extends bigint | Uint8Array ? string
   : T;
 type FieldName<Name> = Name extends `$${string}` ? never : Name;
 
-// The JSON forms of the messages with the same names.
+// The JSON forms of the messages that the page uses.
 export type Server = Json<ServerMessage>;
 export type NodeStatus = Json<GetStatusResponse>;
 export type LogStatus = Json<LogStatusMessage>;

@@ -6,19 +6,19 @@ import { useState } from "preact/hooks";
 import type { Cluster } from "./cluster_state.ts";
 import { describeLoss, useCursors } from "./cursor_list.ts";
 import { summarizeCluster } from "./summary.ts";
-import type { Order } from "./log_rates.ts";
+import type { LogOrder } from "./log_rates.ts";
 import { LogTable, useLogs } from "./log_table.ts";
 import type { Cursor, Queue } from "./messages.ts";
-import { isQueueCursor } from "./queue_list.ts";
+import { createQueueCursorMatcher } from "./queue_list.ts";
 import { html, renderRecordCount } from "./view.ts";
 import { formatDuration, pluralize } from "./format.ts";
 
 const ROWS_MAX = 6;
 /**
- * The number of logs to fetch. Their rates, and thus the busiest, are known
- * after two polls.
+ * The number of logs to fetch. The busiest of them are identified by their
+ * append rates, which are known after two polls.
  */
-const FETCHED_LOGS = 100;
+const LOG_FETCH_LIMIT = 100;
 
 interface Props {
   readonly cluster: Cluster;
@@ -45,10 +45,10 @@ export function ClusterSummary({ cluster }: Props) {
  * Renders a short table of logs, by default those with the highest append rate.
  */
 export function BusyLogs({ cluster }: Props) {
-  const [order, setOrder] = useState<Order>("rate");
+  const [order, setOrder] = useState<LogOrder>("rate");
   const { data: snapshot, failure } = useLogs({
     prefix: "",
-    limit: FETCHED_LOGS,
+    limit: LOG_FETCH_LIMIT,
     order,
   });
   if (snapshot === undefined) return html`<p class="card empty">${failure}</p>`;
@@ -58,16 +58,21 @@ export function BusyLogs({ cluster }: Props) {
   `;
 }
 
-/** Shows the cursors that are behind, except those of `queues`. */
+/**
+ * Shows the cursors that are behind, except those that belong to the given work
+ * queues.
+ */
 export function LaggingCursors(
   { queues }: { readonly queues: readonly Queue[] },
 ) {
-  const { data: all, failure } = useCursors();
-  if (all === undefined) return html`<p class="card empty">${failure}</p>`;
-  const isQueue = isQueueCursor(queues);
-  const cursors = all.filter((cursor) => !isQueue(cursor));
-  const behind = cursors.filter(({ lagRecords }) => lagRecords !== "0");
-  if (behind.length === 0) {
+  const { data: allCursors, failure } = useCursors();
+  if (allCursors === undefined) {
+    return html`<p class="card empty">${failure}</p>`;
+  }
+  const belongsToQueue = createQueueCursorMatcher(queues);
+  const cursors = allCursors.filter((cursor) => !belongsToQueue(cursor));
+  const laggingCursors = cursors.filter(({ lagRecords }) => lagRecords !== "0");
+  if (laggingCursors.length === 0) {
     return html`
       <p class="card empty quiet">${cursors.length === 0
         ? "There are no cursors yet."
@@ -87,7 +92,7 @@ export function LaggingCursors(
             <th>Data loss</th>
           </tr>
         </thead>
-        <tbody>${behind.slice(0, ROWS_MAX).map((cursor) =>
+        <tbody>${laggingCursors.slice(0, ROWS_MAX).map((cursor) =>
           html`
             <${CursorRow} key=${`${cursor.log} ${cursor.name}`}
               cursor=${cursor} />
@@ -100,14 +105,14 @@ export function LaggingCursors(
 
 function CursorRow({ cursor }: { readonly cursor: Cursor }) {
   const { name, log, lagRecords, lagMs } = cursor;
-  const [kind, loss] = describeLoss(cursor);
+  const [lossClass, lossText] = describeLoss(cursor);
   return html`
     <tr>
       <td class="name"><strong>${name}</strong>
-        <small class="place"> <a href="#logs/${log}">${log}</a></small></td>
+        <small class="log-name"> <a href="#logs/${log}">${log}</a></small></td>
       <td class="number">${renderRecordCount(Number(lagRecords))}</td>
       <td class="number">${formatDuration(Number(lagMs))}</td>
-      <td class="${kind}">${kind === "quiet" ? "–" : loss}</td>
+      <td class="${lossClass}">${lossClass === "quiet" ? "–" : lossText}</td>
     </tr>
   `;
 }

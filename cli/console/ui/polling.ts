@@ -6,13 +6,16 @@ import { errorMessage } from "./format.ts";
  * Backoff for slow requests: the pause is at least `factor` times the request's
  * duration, up to `maxMs`.
  */
-const PAUSE = { factor: 5, maxMs: 30_000 };
+const BACKOFF = { factor: 5, maxMs: 30_000 };
 
 /** The state of a polled request. */
-export interface Polled<Data> {
+export interface PollState<Data> {
   /** The latest successful response, or undefined until there is one. */
   readonly data: Data | undefined;
-  /** The error of the latest request, or an empty string if it succeeded. */
+  /**
+   * The error message of the latest request, or an empty string if it
+   * succeeded.
+   */
   readonly failure: string;
 }
 
@@ -20,12 +23,12 @@ export interface Polled<Data> {
  * Loads data periodically, and immediately when one of `inputs` changes.
  * Polling pauses while the page is hidden.
  */
-export function usePolled<Data>(
+export function usePolling<Data>(
   load: () => Promise<Data>,
   intervalMs: number,
   inputs: readonly unknown[] = [],
-): Polled<Data> {
-  const [polled, setPolled] = useState<Polled<Data>>({
+): PollState<Data> {
+  const [state, setState] = useState<PollState<Data>>({
     data: undefined,
     failure: "",
   });
@@ -33,30 +36,33 @@ export function usePolled<Data>(
     let isCancelled = false;
     let hasData = false;
     let timer = 0;
-    const step = async () => {
+    const poll = async () => {
       let pauseMs = intervalMs;
       try {
         if (!document.hidden || !hasData) {
-          const sinceMs = Date.now();
+          const startedMs = Date.now();
           const data = await load();
           if (isCancelled) return;
           hasData = true;
-          pauseMs = Math.max(intervalMs, (Date.now() - sinceMs) * PAUSE.factor);
-          setPolled({ data, failure: "" });
+          pauseMs = Math.max(
+            intervalMs,
+            (Date.now() - startedMs) * BACKOFF.factor,
+          );
+          setState({ data, failure: "" });
         }
       } catch (error) {
         const failure = errorMessage(error);
-        if (!isCancelled) setPolled(({ data }) => ({ data, failure }));
+        if (!isCancelled) setState(({ data }) => ({ data, failure }));
       }
       if (!isCancelled) {
-        timer = setTimeout(step, Math.min(pauseMs, PAUSE.maxMs));
+        timer = setTimeout(poll, Math.min(pauseMs, BACKOFF.maxMs));
       }
     };
-    step();
+    poll();
     return () => {
       isCancelled = true;
       clearTimeout(timer);
     };
   }, [...inputs]);
-  return polled;
+  return state;
 }

@@ -3,20 +3,26 @@
  */
 import { call, CallError } from "./api.ts";
 import type { Queue } from "./messages.ts";
-import { type Polled, usePolled } from "./polling.ts";
-import { html, withCode } from "./view.ts";
+import { type PollState, usePolling } from "./polling.ts";
+import { html, renderInlineCode } from "./view.ts";
 import { formatDuration, pluralize } from "./format.ts";
 
 const POLL_INTERVAL_MS = 3_000;
-/** The age at which a due job is reported, as in the alert ProglogQueueBehind. */
+/**
+ * Maximum time that a job may be overdue before it is reported as a problem.
+ * The Prometheus alert ProglogQueueBehind uses the same threshold.
+ */
 const JOB_AGE_MAX_MS = 15 * 60_000;
 
 /** The tabs of a queue's page. */
 export type Tab = "open" | "running" | "delayed" | "failed" | "dead";
 
-/** Returns all queues, the most urgent first. It polls at once when `change` changes. */
-export function useQueues(change?: unknown): Polled<readonly Queue[]> {
-  return usePolled(listQueues, POLL_INTERVAL_MS, [change]);
+/**
+ * Returns all queues, the most urgent first. A new value of `reloadKey`
+ * triggers an immediate poll.
+ */
+export function useQueues(reloadKey?: unknown): PollState<readonly Queue[]> {
+  return usePolling(listQueues, POLL_INTERVAL_MS, [reloadKey]);
 }
 
 async function listQueues(): Promise<Queue[]> {
@@ -24,14 +30,14 @@ async function listQueues(): Promise<Queue[]> {
     const { queues } = await call<{ queues: Queue[] }>(
       "proglog.v1.Queues/ListQueues",
     );
-    return queues.sort(byUrgency);
+    return queues.sort(compareByUrgency);
   } catch (error) {
-    if (isOlderAgent(error)) return [];
+    if (isUnsupportedCallError(error)) return [];
     throw error;
   }
 }
 
-function isOlderAgent(error: unknown): boolean {
+function isUnsupportedCallError(error: unknown): boolean {
   return error instanceof CallError &&
     ["not_found", "unimplemented"].includes(error.code);
 }
@@ -40,27 +46,36 @@ function isOlderAgent(error: unknown): boolean {
  * Sorts queues with problems first, then by name, so that rows do not move when
  * counts change.
  */
-function byUrgency(a: Queue, b: Queue): number {
+function compareByUrgency(a: Queue, b: Queue): number {
   const hasProblem = (queue: Queue) => Number(findProblems(queue).length > 0);
   return hasProblem(b) - hasProblem(a) ||
     (`${a.log} ${a.name}` < `${b.log} ${b.name}` ? -1 : 1);
 }
 
-/** Returns the address of a queue's page. Names cannot contain a colon. */
-export function queueLink({ log, name }: Queue, tab?: Tab | number): string {
-  return `#queues/${log}:${name}${tab === undefined ? "" : `:${tab}`}`;
+/**
+ * Returns the URL fragment of a queue's page, optionally with a tab or a job
+ * offset. The colon is a safe separator, because names cannot contain one.
+ */
+export function formatQueueLink(
+  { log, name }: Queue,
+  target?: Tab | number,
+): string {
+  return `#queues/${log}:${name}${target === undefined ? "" : `:${target}`}`;
 }
 
 /**
- * Returns the number of unresolved dead letters. An older agent reports only
- * the total.
+ * Returns the number of dead letters (permanently failed jobs) that have been
+ * neither retried nor discarded. An older server reports only the total.
  */
-export function deadCount({ deadLetters, dead }: Queue): number {
+export function countDeadLetters({ deadLetters, dead }: Queue): number {
   return Number(deadLetters ?? dead);
 }
 
-/** Returns a predicate that reports whether a cursor is that of a queue. */
-export function isQueueCursor(queues: readonly Queue[] = []) {
+/**
+ * Returns a predicate that reports whether a cursor belongs to one of the given
+ * queues.
+ */
+export function createQueueCursorMatcher(queues: readonly Queue[] = []) {
   const names = new Set(queues.map(({ log, name }) => `${log} ${name}`));
   return ({ log, name }: Pick<Queue, "log" | "name">): boolean =>
     names.has(`${log} ${name}`);
@@ -69,18 +84,20 @@ export function isQueueCursor(queues: readonly Queue[] = []) {
 /** A problem with a queue that needs an operator's attention. */
 export interface Problem {
   readonly kind: "dead" | "old" | "limit" | "retention" | "deleted";
-  /** Completes a sentence whose subject is the queue. */
+  /**
+   * A description that follows the queue's name, such as "has 2 dead letters".
+   */
   readonly text: string;
   readonly remedy: string;
-  /** The tab or the job that shows it. */
+  /** The tab, or the offset of the job, to which the notice links. */
   readonly target: Tab | number;
 }
 
 /** Returns the current problems of a queue. */
 export function findProblems(queue: Queue): Problem[] {
   const { workers, oldestOffset } = queue;
-  const dead = deadCount(queue);
-  const deleted = Number(queue.deleted);
+  const deadLetterCount = countDeadLetters(queue);
+  const deletedCount = Number(queue.deleted);
   const heldMs = Number(queue.retentionHeldMs);
   const ageMs = Number(queue.oldestMs);
   const problems: (Problem | false)[] = [
@@ -106,15 +123,17 @@ export function findProblems(queue: Queue): Problem[] {
       remedy: "Start a worker, or delete the queue.",
       target: "open",
     },
-    dead > 0 && {
+    deadLetterCount > 0 && {
       kind: "dead",
-      text: `has ${pluralize(dead, "dead letter")}`,
+      text: `has ${pluralize(deadLetterCount, "dead letter")}`,
       remedy: "Read the reasons, then retry or discard the jobs.",
       target: "dead",
     },
-    deleted > 0 && {
+    deletedCount > 0 && {
       kind: "deleted",
-      text: `lost ${pluralize(deleted, "open job")} to a trim or retention`,
+      text: `lost ${
+        pluralize(deletedCount, "open job")
+      } to a trim or retention`,
       remedy: "Produce them again, and check the retention of the log.",
       target: "open",
     },
@@ -123,13 +142,13 @@ export function findProblems(queue: Queue): Problem[] {
 }
 
 /** Renders a problem as a notice that links to its details. */
-export function problemNotice(queue: Queue, problem: Problem) {
+export function renderProblemNotice(queue: Queue, problem: Problem) {
   const { text, remedy, target } = problem;
   return html`
     <div class="notice warn">
       <p>Queue <strong>${queue.name}</strong> of ${queue.log}${" "}
-        <a href=${queueLink(queue, target)}>${text}</a></p>
-      <p class="quiet">${withCode(remedy)}</p>
+        <a href=${formatQueueLink(queue, target)}>${text}</a></p>
+      <p class="quiet">${renderInlineCode(remedy)}</p>
     </div>
   `;
 }

@@ -2,13 +2,18 @@
 import { useState } from "preact/hooks";
 import { ChangeDialog } from "./change_dialog.ts";
 import { getJob, isTab, type JobPage, listJobs } from "./job_api.ts";
-import { JobDialog, type JobRequest, type Result } from "./job_dialog.ts";
+import { type ActionResult, JobDialog, type JobRequest } from "./job_dialog.ts";
 import { JobList } from "./job_list.ts";
 import { Menu } from "./menu.ts";
 import type { Queue } from "./messages.ts";
-import { usePolled } from "./polling.ts";
-import { deadCount, queueLink, type Tab, useQueues } from "./queue_list.ts";
-import { oldestDue, QueueNotices } from "./queues_view.ts";
+import { usePolling } from "./polling.ts";
+import {
+  countDeadLetters,
+  formatQueueLink,
+  type Tab,
+  useQueues,
+} from "./queue_list.ts";
+import { QueueNotices, renderOldestDueJob } from "./queues_view.ts";
 import { ResetDialog } from "./reset_dialog.ts";
 import { html, isReadOnly } from "./view.ts";
 import { formatCount, formatDuration, pluralize } from "./format.ts";
@@ -21,7 +26,7 @@ const POLL_INTERVAL_MS = 3_000;
  */
 export function QueueView({ path }: { readonly path: string }) {
   const [log = "", name = "", target = ""] = path.split(":");
-  const [result, setResult] = useState<Result & { path: string }>();
+  const [result, setResult] = useState<ActionResult & { path: string }>();
   const [request, setRequest] = useState<JobRequest>();
   const [dialog, setDialog] = useState<"reset" | "delete">();
   const { data: queues, failure } = useQueues(result);
@@ -32,7 +37,7 @@ export function QueueView({ path }: { readonly path: string }) {
     : /^\d+$/.test(target)
     ? undefined
     : "open";
-  const closeRequest = (result: Result | undefined) => {
+  const handleJobDialogClose = (result: ActionResult | undefined) => {
     setRequest(undefined);
     if (result !== undefined) setResult({ ...result, path });
   };
@@ -40,9 +45,9 @@ export function QueueView({ path }: { readonly path: string }) {
     <div class="head">
       <div>
         <h2><a href="#queues">Queues</a> <span aria-hidden="true">/</span> ${name}</h2>
-        <p class="quiet facts-line">${queue === undefined
+        <p class="quiet subtitle">${queue === undefined
           ? " "
-          : describe(queue)}</p>
+          : describeQueue(queue)}</p>
       </div>
       ${queue !== undefined && html`
         <${Menu} label="Actions for ${name}" items=${[
@@ -55,28 +60,28 @@ export function QueueView({ path }: { readonly path: string }) {
     ${queues !== undefined && queue === undefined &&
       html`<p class="card empty">There is no queue ${name} on log ${log}.</p>`}
     ${queue !== undefined && html`
-      <${QueueNotices} queues=${[queue]} except="dead" />
+      <${QueueNotices} queues=${[queue]} excludedKind="dead" />
       <${Toolbar} queue=${queue} tab=${tab} onRequest=${setRequest} />
       ${result?.path === path &&
         html`<p class=${result.kind} role="status">${result.text}</p>`}
       <${Jobs} key=${path} queue=${queue} tab=${tab}
         offset=${target}
-        change=${result} onRequest=${setRequest} />
+        reloadKey=${result} onRequest=${setRequest} />
       ${request !== undefined && html`
-        <${JobDialog} ...${request} queue=${queue} onClose=${closeRequest}
+        <${JobDialog} ...${request} queue=${queue} onClose=${handleJobDialogClose}
           siblings=${logQueues.filter((other) => other !== queue).map((
             { name },
           ) => name)} />
       `}
       ${dialog !== undefined &&
-        queueDialog(dialog, queue, () => setDialog(undefined))}
+        renderQueueDialog(dialog, queue, () => setDialog(undefined))}
     `}
   `;
 }
 
-function describe(queue: Queue) {
+function describeQueue(queue: Queue) {
   const { log, workers, attemptsMax, retryMs, byKey } = queue;
-  const oldest = oldestDue(queue);
+  const oldestJob = renderOldestDueJob(queue);
   const settings = [
     workers === 0 ? "no workers" : pluralize(workers, "worker"),
     `up to ${pluralize(attemptsMax, "attempt")}`,
@@ -84,11 +89,11 @@ function describe(queue: Queue) {
     byKey && "ordered by key",
   ].filter(Boolean).join(", ");
   return html`Log <a href="#logs/${log}">${log}</a>; ${settings}${
-    oldest && html`. Oldest due job: ${oldest}`
+    oldestJob && html`. Oldest due job: ${oldestJob}`
   }`;
 }
 
-function queueDialog(
+function renderQueueDialog(
   kind: "reset" | "delete",
   { log, name, oldestOffset = "0" }: Queue,
   onClose: () => void,
@@ -98,7 +103,7 @@ function queueDialog(
     ? html`<${ResetDialog} cursor=${cursor} onClose=${onClose} />`
     : html`
       <${ChangeDialog} title="Delete the queue ${name}" confirmLabel="Delete"
-        about="Its settings and progress are deleted. The log and its dead letters stay."
+        description="Its settings and progress are deleted. The log and its dead letters stay."
         method="proglog.v1.Consumers/DeleteCursor" request=${{ log, name }}
         onClose=${onClose} onDone=${() => location.hash = "#queues"} />
     `;
@@ -117,30 +122,30 @@ function Toolbar({ queue, tab, onRequest }: Props) {
     ["running", "Running", queue.running],
     ["delayed", "Delayed", queue.delayed],
     ["failed", "Failed", queue.failed],
-    ["dead", "Dead", deadCount(queue)],
+    ["dead", "Dead", countDeadLetters(queue)],
   ];
-  const hasJobs = tabs.some(([id, , jobs]) => id === tab && jobs > 0);
-  const find = (event: SubmitEvent) => {
+  const hasJobs = tabs.some(([id, , jobCount]) => id === tab && jobCount > 0);
+  const handleSearch = (event: SubmitEvent) => {
     event.preventDefault();
     const offset = new FormData(event.target as HTMLFormElement).get("offset");
-    location.hash = queueLink(queue, Number(offset));
+    location.hash = formatQueueLink(queue, Number(offset));
   };
   return html`
     <nav class="card tabs" aria-label="Job states">${tabs.map((
-      [id, label, jobs],
+      [id, label, jobCount],
     ) =>
       html`
-        <a href=${queueLink(queue, id)} aria-current=${id === tab
+        <a href=${formatQueueLink(queue, id)} aria-current=${id === tab
           ? "page"
           : undefined}>
-          <strong class=${jobs > 0
+          <strong class=${jobCount > 0
             ? { failed: "warn", dead: "bad" }[id as string]
-            : ""}>${formatCount(jobs)}</strong>
+            : ""}>${formatCount(jobCount)}</strong>
           ${" "}${label}</a>
       `
     )}</nav>
     <div class="bar">
-      <form class="grow" role="search" onSubmit=${find}>
+      <form class="grow" role="search" onSubmit=${handleSearch}>
         <input type="number" name="offset" min="0" required data-find
           placeholder="Job offset…" aria-label="Show the job at this offset" />
       </form>
@@ -158,26 +163,26 @@ function Toolbar({ queue, tab, onRequest }: Props) {
 
 /**
  * Renders the jobs of a tab or, if there is no tab, the job at `offset`. A new
- * value of `change` reloads them.
+ * value of `reloadKey` reloads them.
  */
 function Jobs(
-  { queue, tab, offset, change, onRequest }: Props & {
+  { queue, tab, offset, reloadKey, onRequest }: Props & {
     readonly offset: string;
-    readonly change: unknown;
+    readonly reloadKey: unknown;
   },
 ) {
-  const [pages, setPages] = useState<readonly string[]>([]);
-  const page = pages.at(-1) ?? "";
+  const [pageTokens, setPageTokens] = useState<readonly string[]>([]);
+  const page = pageTokens.at(-1) ?? "";
   const load = async (): Promise<JobPage> =>
     tab === undefined
       ? { jobs: [await getJob(queue, { offset })], nextPage: "" }
       : await listJobs(queue, { tab, page });
-  const { data, failure } = usePolled(load, POLL_INTERVAL_MS, [
+  const { data, failure } = usePolling(load, POLL_INTERVAL_MS, [
     page,
-    change,
+    reloadKey,
   ]);
   const { jobs = [], nextPage = "" } = data ?? {};
-  const isComplete = page === "" && nextPage === "";
+  const isOnlyPage = page === "" && nextPage === "";
   return html`
     ${failure !== "" && html`<p class="notice bad" role="alert">${failure}</p>`}
     ${jobs.length > 0
@@ -187,15 +192,16 @@ function Jobs(
       `
       : data !== undefined &&
         html`<p class="card empty quiet">No ${tab} jobs${
-          isComplete ? "" : " on this page"
+          isOnlyPage ? "" : " on this page"
         }.</p>`}
-    ${!isComplete && html`
+    ${!isOnlyPage && html`
       <p class="actions">
         <button disabled=${page === ""} onClick=${() =>
-          setPages(pages.slice(0, -1))}>
+          setPageTokens(pageTokens.slice(0, -1))}>
           Previous</button>
         <button disabled=${nextPage === "" || nextPage === page}
-          onClick=${() => setPages([...pages, nextPage])}>Next</button>
+          onClick=${() =>
+            setPageTokens([...pageTokens, nextPage])}>Next</button>
       </p>
     `}
   `;

@@ -1,21 +1,21 @@
 /**
- * The Queues page, and the queue table and notices that the Cluster page
- * shares.
+ * The Queues page, and the queue table and notices, which also appear on the
+ * Cluster page.
  */
 import { useState } from "preact/hooks";
 import type { Queue } from "./messages.ts";
 import {
-  deadCount,
+  countDeadLetters,
   findProblems,
-  problemNotice,
-  queueLink,
+  formatQueueLink,
+  renderProblemNotice,
   type Tab,
   useQueues,
 } from "./queue_list.ts";
-import { html, inputValue } from "./view.ts";
+import { getInputValue, html } from "./view.ts";
 import { formatCount, formatDuration, pluralize } from "./format.ts";
 
-const SHOWN_MAX = 200;
+const ROWS_MAX = 200;
 const NOTICES_MAX = 3;
 
 /** Renders the Queues page. */
@@ -29,17 +29,17 @@ export function QueuesView() {
       <h2>Queues</h2>
       <input type="search" placeholder="Queue or log…" value=${filter} data-find
         aria-label="Queue or log"
-        onInput=${(event: Event) => setFilter(inputValue(event))} />
+        onInput=${(event: Event) => setFilter(getInputValue(event))} />
     </div>
     ${failure !== "" && html`<p class="notice bad" role="alert">${failure}</p>`}
-    <${QueueNotices} queues=${matching} except="dead" />
+    <${QueueNotices} queues=${matching} excludedKind="dead" />
     ${queues?.length === 0
       ? EMPTY_STATE
-      : html`<${QueueTable} queues=${matching.slice(0, SHOWN_MAX)} />`}
-    ${matching.length > SHOWN_MAX &&
+      : html`<${QueueTable} queues=${matching.slice(0, ROWS_MAX)} />`}
+    ${matching.length > ROWS_MAX &&
       html`
         <p
-          class="after">Showing ${formatCount(SHOWN_MAX)} of ${formatCount(
+          class="after">Showing ${formatCount(ROWS_MAX)} of ${formatCount(
             matching.length,
           )} queues, those with problems first.</p>
       `}
@@ -56,20 +56,23 @@ interface Props {
   readonly queues: readonly Queue[];
 }
 
-/** Shows the first few problems of queues, except those of one kind. */
+/**
+ * Renders up to `NOTICES_MAX` problems of the queues, omitting those of
+ * `excludedKind`.
+ */
 export function QueueNotices(
-  { queues, except }: Props & { readonly except: string },
+  { queues, excludedKind }: Props & { readonly excludedKind: string },
 ) {
   const notices = queues.flatMap((queue) =>
-    findProblems(queue).filter(({ kind }) => kind !== except)
-      .map((problem) => problemNotice(queue, problem))
+    findProblems(queue).filter(({ kind }) => kind !== excludedKind)
+      .map((problem) => renderProblemNotice(queue, problem))
   );
-  const hidden = notices.length - NOTICES_MAX;
+  const hiddenCount = notices.length - NOTICES_MAX;
   return html`
     ${notices.slice(0, NOTICES_MAX)}
-    ${hidden > 0 &&
+    ${hiddenCount > 0 &&
       html`<p class="after"><code>proglog doctor</code> lists ${
-        pluralize(hidden, "more problem")
+        pluralize(hiddenCount, "more problem")
       }.</p>`}
   `;
 }
@@ -100,37 +103,43 @@ export function QueueTable({ queues }: Props) {
 
 function renderRow(queue: Queue) {
   const { log, name, workers, open, running, delayed, failed } = queue;
-  const link = (value: number, tab: Tab, kind = "") =>
+  const renderCountLink = (value: number, tab: Tab, className = "") =>
     value === 0
       ? html`<span class="quiet">0</span>`
-      : html`<a class=${kind} href=${queueLink(queue, tab)}>${
+      : html`<a class=${className} href=${formatQueueLink(queue, tab)}>${
         formatCount(value)
       }</a>`;
-  const isStarved = workers === 0 && Number(open) > delayed;
+  const needsWorkers = workers === 0 && Number(open) > delayed;
   return html`
     <tr key=${`${log} ${name}`}>
-      <td class="name"><a href=${queueLink(queue)}><strong>${name}</strong></a>
+      <td class="name"><a href=${formatQueueLink(
+        queue,
+      )}><strong>${name}</strong></a>
         <small class="phone">${log}</small>
-        <small class="phone ${isStarved ? "warn" : ""}">${workers === 0
+        <small class="phone ${needsWorkers ? "warn" : ""}">${workers === 0
           ? "no workers"
           : pluralize(workers, "worker")}</small></td>
       <td class="wide name"><a href="#logs/${log}">${log}</a></td>
-      <td class="number wide ${isStarved ? "warn" : ""}">${formatCount(
+      <td class="number wide ${needsWorkers ? "warn" : ""}">${formatCount(
         workers,
       )}</td>
-      <td class="number">${link(Number(open), "open")}</td>
-      <td class="number wide">${link(running, "running")}</td>
-      <td class="number wide">${link(delayed, "delayed")}</td>
-      <td class="number">${link(failed, "failed", "warn")}</td>
-      <td class="number">${link(deadCount(queue), "dead", "bad")}</td>
-      <td class="wide name">${oldestDue(queue) ??
+      <td class="number">${renderCountLink(Number(open), "open")}</td>
+      <td class="number wide">${renderCountLink(running, "running")}</td>
+      <td class="number wide">${renderCountLink(delayed, "delayed")}</td>
+      <td class="number">${renderCountLink(failed, "failed", "warn")}</td>
+      <td class="number">${renderCountLink(
+        countDeadLetters(queue),
+        "dead",
+        "bad",
+      )}</td>
+      <td class="wide name">${renderOldestDueJob(queue) ??
         html`<span class="quiet">none</span>`}</td>
     </tr>
   `;
 }
 
 /** Describes the oldest job that is due, if there is one. */
-export function oldestDue(queue: Queue) {
+export function renderOldestDueJob(queue: Queue) {
   const { oldestOffset, oldestMs, oldestAttempts, oldestWorker } = queue;
   const areAllDelayed = Number(queue.open) === queue.delayed &&
     oldestAttempts === 0;
@@ -140,6 +149,6 @@ export function oldestDue(queue: Queue) {
     oldestAttempts > 0 && `failed ${pluralize(oldestAttempts, "time")}`,
     oldestWorker !== "" && `at ${oldestWorker}`,
   ].filter(Boolean).join(", ");
-  const link = queueLink(queue, Number(oldestOffset));
+  const link = formatQueueLink(queue, Number(oldestOffset));
   return html`<a href=${link}>#${oldestOffset}</a>, ${details}`;
 }

@@ -18,8 +18,8 @@ import type {
 export interface Sample {
   readonly atMs: number;
   readonly recordsPerS: number;
-  readonly writtenPerS: number;
-  readonly readPerS: number;
+  readonly writtenBytesPerS: number;
+  readonly readBytesPerS: number;
   /** The median commit latency, or undefined if nothing was committed. */
   readonly commitP50Ms: number | undefined;
   readonly commitP99Ms: number | undefined;
@@ -35,34 +35,38 @@ export interface StatusSnapshot {
 }
 
 /** Returns the sample for the interval between two snapshots. */
-export function sampleBetween(
-  before: StatusSnapshot,
-  now: StatusSnapshot,
+export function computeSample(
+  previous: StatusSnapshot,
+  current: StatusSnapshot,
 ): Sample {
-  const seconds = (now.atMs - before.atMs) / 1_000;
-  const changes = now.nodes.flatMap((node) => {
-    const old = before.nodes.find(({ nodeId }) => nodeId === node.nodeId);
-    const since = old === undefined ? undefined : getMeasures(old);
+  const seconds = (current.atMs - previous.atMs) / 1_000;
+  const nodeDeltas = current.nodes.flatMap((node) => {
+    const previousNode = previous.nodes.find(({ nodeId }) =>
+      nodeId === node.nodeId
+    );
+    const previousMeasures = previousNode === undefined
+      ? undefined
+      : getMeasures(previousNode);
     const measures = getMeasures(node);
-    return since === undefined || measures === undefined
+    return previousMeasures === undefined || measures === undefined
       ? []
-      : [{ node, ...counterDeltas(since, measures) }];
+      : [{ node, ...computeCounterDeltas(previousMeasures, measures) }];
   });
   const sum = (field: "records" | "read") =>
-    changes.reduce((total, change) => total + change[field], 0) / seconds;
+    nodeDeltas.reduce((total, delta) => total + delta[field], 0) / seconds;
   // Every node writes every entry, so count only the leader's bytes.
-  const leader = changes.find(({ node }) => isLeader(node));
-  const commits = mergeCounts(changes.map(({ commits }) => commits));
-  const syncs = changes.map(({ syncs }) => syncs)
+  const leader = nodeDeltas.find(({ node }) => isLeader(node));
+  const commits = mergeCounts(nodeDeltas.map(({ commits }) => commits));
+  const syncs = nodeDeltas.map(({ syncs }) => syncs)
     .sort((a, b) =>
       (estimateQuantile(b, 0.99) ?? 0) - (estimateQuantile(a, 0.99) ?? 0)
     )[0] ??
-    NONE;
+    EMPTY_BUCKETS;
   return {
-    atMs: now.atMs,
+    atMs: current.atMs,
     recordsPerS: sum("records"),
-    writtenPerS: (leader?.written ?? 0) / seconds,
-    readPerS: sum("read"),
+    writtenBytesPerS: (leader?.written ?? 0) / seconds,
+    readBytesPerS: sum("read"),
     commitP50Ms: estimateQuantile(commits, 0.5),
     commitP99Ms: estimateQuantile(commits, 0.99),
     syncP50Ms: estimateQuantile(syncs, 0.5),
@@ -71,7 +75,7 @@ export function sampleBetween(
 }
 
 /** The nodes' sampling interval. They all sample at multiples of it. */
-const INTERVAL_MS = 10_000;
+const SAMPLE_INTERVAL_MS = 10_000;
 
 /** Merges the samples of all nodes into cluster-wide samples, oldest first. */
 export function mergeSamples(
@@ -79,26 +83,30 @@ export function mergeSamples(
 ): Sample[] {
   const byTime = Map.groupBy(
     perNode.flat(),
-    ({ timeMs }) => Math.round(Number(timeMs) / INTERVAL_MS) * INTERVAL_MS,
+    ({ timeMs }) =>
+      Math.round(Number(timeMs) / SAMPLE_INTERVAL_MS) * SAMPLE_INTERVAL_MS,
   );
   return [...byTime].sort(([a], [b]) => a - b)
-    .map(([atMs, samples]) => mergeAt(atMs, samples));
+    .map(([atMs, samples]) => mergeConcurrentSamples(atMs, samples));
 }
 
-function mergeAt(atMs: number, samples: readonly RateSample[]): Sample {
-  const perS = (field: Counter) => (sample: RateSample) =>
+function mergeConcurrentSamples(
+  atMs: number,
+  samples: readonly RateSample[],
+): Sample {
+  const toRateGetter = (field: Counter) => (sample: RateSample) =>
     Number(sample[field]) * 1_000 / sample.intervalMs;
   const sum = (field: Counter) =>
-    samples.map(perS(field)).reduce((total, value) => total + value, 0);
-  const largest = (valueOf: (sample: RateSample) => number) =>
-    samples.reduce((a, b) => valueOf(b) > valueOf(a) ? b : a);
-  const leader = largest(perS("proposedRecords"));
-  const slowest = largest(({ syncP99Ms }) => syncP99Ms);
+    samples.map(toRateGetter(field)).reduce((total, value) => total + value, 0);
+  const findMaxSample = (getValue: (sample: RateSample) => number) =>
+    samples.reduce((a, b) => getValue(b) > getValue(a) ? b : a);
+  const leader = findMaxSample(toRateGetter("proposedRecords"));
+  const slowest = findMaxSample(({ syncP99Ms }) => syncP99Ms);
   return {
     atMs,
     recordsPerS: sum("proposedRecords"),
-    writtenPerS: perS("writtenBytes")(leader),
-    readPerS: sum("readBytes"),
+    writtenBytesPerS: toRateGetter("writtenBytes")(leader),
+    readBytesPerS: sum("readBytes"),
     commitP50Ms: leader.commitP50Ms || undefined,
     commitP99Ms: leader.commitP99Ms || undefined,
     syncP50Ms: slowest.syncP50Ms || undefined,
@@ -121,39 +129,47 @@ function getMeasures({ logs }: NodeStatus): LogMeasures | undefined {
  * Returns the increase of a node's counters. A counter that has decreased was
  * reset by a restart.
  */
-function counterDeltas(before: LogMeasures, now: LogMeasures) {
-  const increase = (
+function computeCounterDeltas(previous: LogMeasures, current: LogMeasures) {
+  const getIncrease = (
     field: "proposedRecords" | "writtenBytes" | "readBytes",
   ) => {
-    const [old, value] = [Number(before[field]), Number(now[field])];
-    return value < old ? value : value - old;
+    const [previousNode, value] = [
+      Number(previous[field]),
+      Number(current[field]),
+    ];
+    return value < previousNode ? value : value - previousNode;
   };
   return {
-    records: increase("proposedRecords"),
-    written: increase("writtenBytes"),
-    read: increase("readBytes"),
-    commits: countsSince(before.commits, now.commits),
-    syncs: countsSince(before.syncs, now.syncs),
+    records: getIncrease("proposedRecords"),
+    written: getIncrease("writtenBytes"),
+    read: getIncrease("readBytes"),
+    commits: subtractHistograms(previous.commits, current.commits),
+    syncs: subtractHistograms(previous.syncs, current.syncs),
   };
 }
 
 const NO_DURATIONS: Durations = { boundsMs: [], counts: [] };
 
-function countsSince(before = NO_DURATIONS, now = NO_DURATIONS): BucketCounts {
-  const counts = now.counts.map((value, index) =>
-    Number(value) - Number(before.counts[index] ?? 0)
+function subtractHistograms(
+  previous = NO_DURATIONS,
+  current = NO_DURATIONS,
+): BucketCounts {
+  const counts = current.counts.map((value, index) =>
+    Number(value) - Number(previous.counts[index] ?? 0)
   );
   return {
-    bounds: now.boundsMs,
-    counts: counts.some((value) => value < 0) ? now.counts.map(Number) : counts,
+    bounds: current.boundsMs,
+    counts: counts.some((value) => value < 0)
+      ? current.counts.map(Number)
+      : counts,
   };
 }
 
-const NONE: BucketCounts = { bounds: [], counts: [] };
+const EMPTY_BUCKETS: BucketCounts = { bounds: [], counts: [] };
 
-function mergeCounts(all: readonly BucketCounts[]): BucketCounts {
-  const [first, ...others] = all;
-  if (first === undefined) return NONE;
+function mergeCounts(histograms: readonly BucketCounts[]): BucketCounts {
+  const [first, ...others] = histograms;
+  if (first === undefined) return EMPTY_BUCKETS;
   const counts = first.counts.map((value, index) =>
     others.reduce((sum, other) => sum + (other.counts[index] ?? 0), value)
   );

@@ -11,7 +11,8 @@ interface Props {
   readonly onOpen: () => void;
 }
 
-const STEPS: Readonly<
+/** The functions that find the list item to focus, keyed by the pressed key. */
+const FOCUS_TARGETS: Readonly<
   Record<string, (list: Element, item: Element) => unknown>
 > = {
   ArrowDown: (_, item) => item.nextElementSibling,
@@ -24,38 +25,43 @@ const STEPS: Readonly<
  * Renders the list. The arrow keys move the focus, and Enter expands a record.
  */
 export function RecordList({ rows, format, onOpen }: Props) {
-  const [opened, setOpened] = useState<ReadonlySet<number>>(new Set());
-  const [focused, setFocused] = useState<number>();
-  const step = (event: KeyboardEvent) => {
+  const [expandedOffsets, setExpandedOffsets] = useState<ReadonlySet<number>>(
+    new Set(),
+  );
+  const [focusedOffset, setFocusedOffset] = useState<number>();
+  const handleKeyDown = (event: KeyboardEvent) => {
     const item = (event.target as Element).closest("li");
-    const next = item && STEPS[event.key]?.(item.parentElement!, item);
+    const next = item && FOCUS_TARGETS[event.key]?.(item.parentElement!, item);
     if (!(next instanceof Element)) return;
     event.preventDefault();
     next.querySelector("button")?.focus();
   };
   const toggle = (offset: number) => {
     onOpen();
-    setOpened((before) => {
-      const next = new Set(before);
+    setExpandedOffsets((previous) => {
+      const next = new Set(previous);
       if (!next.delete(offset)) next.add(offset);
       return next;
     });
   };
   // Roving tabindex: only one row is a tab stop, and the arrow keys reach the
   // others.
-  const tabStop = rows.some(({ offset }) => offset === focused)
-    ? focused
+  const tabStopOffset = rows.some(({ offset }) => offset === focusedOffset)
+    ? focusedOffset
     : rows[0]?.offset;
   const hasKeys = rows.some(({ hasKey }) => hasKey);
   return html`
-    <ol class="card records ${hasKeys && "keyed"}" onKeyDown=${step}>${rows.map(
-      (row) =>
-        html`
-          <${RecordRow} key=${row.offset} row=${row} format=${format}
-            isOpen=${opened.has(row.offset)} isTabStop=${row.offset === tabStop}
-            onToggle=${toggle} onFocus=${setFocused} />
-        `,
-    )}</ol>
+    <ol class="card records ${hasKeys &&
+      "keyed"}" onKeyDown=${handleKeyDown}>${rows.map(
+        (row) =>
+          html`
+            <${RecordRow} key=${row.offset} row=${row} format=${format}
+              isOpen=${expandedOffsets.has(
+                row.offset,
+              )} isTabStop=${row.offset === tabStopOffset}
+              onToggle=${toggle} onFocus=${setFocusedOffset} />
+          `,
+      )}</ol>
   `;
 }
 
@@ -80,7 +86,7 @@ function RecordRow(props: RowProps) {
       <span class="offset">${row.offset}</span>
       <time>${formatTime(row.appendTimeMs).slice(11)}</time>
       <span class="key">${row.key}</span>
-      <span class="text">${row.line(format)}</span>
+      <span class="text">${row.preview(format)}</span>
     </button>
     ${isOpen && html`<${RecordDetails} row=${row} format=${format} />`}
   </li>`,
@@ -101,8 +107,8 @@ export function RecordDetails(
     ...row.headers,
   ];
   return html`
-    <div class="whole">
-      <dl class="facts">${fields.filter(([, value]) => value !== "").map((
+    <div class="record-details">
+      <dl class="properties">${fields.filter(([, value]) => value !== "").map((
         [name, value],
       ) =>
         html`
@@ -110,7 +116,7 @@ export function RecordDetails(
           <dd>${value}</dd>
         `
       )}</dl>
-      <pre tabindex="0">${colouredJson(value)}</pre>
+      <pre tabindex="0">${highlightJson(value)}</pre>
       ${isSecureContext && html`
         <button onClick=${() => navigator.clipboard.writeText(value)}>
           Copy</button>
@@ -119,27 +125,27 @@ export function RecordDetails(
   `;
 }
 
-const CHARS_MAX = 20_000;
-const TOKEN =
+const HIGHLIGHT_CHARS_MAX = 20_000;
+const JSON_TOKEN =
   /("(?:[^"\\]|\\.)*")(\s*:)?|\b(?:true|false|null|-?\d[\d.eE+-]*)\b/g;
 
 /**
  * Adds syntax highlighting to JSON. Other text, and very long JSON, is returned
  * unchanged.
  */
-function colouredJson(text: string): ComponentChild {
-  if (text.length > CHARS_MAX || !/^[[{]/.test(text)) return text;
+function highlightJson(text: string): ComponentChild {
+  if (text.length > HIGHLIGHT_CHARS_MAX || !/^[[{]/.test(text)) return text;
   const parts: ComponentChild[] = [];
   let end = 0;
-  for (const match of text.matchAll(TOKEN)) {
+  for (const match of text.matchAll(JSON_TOKEN)) {
     const [token, quoted, colon] = match;
-    const kind = colon !== undefined
+    const className = colon !== undefined
       ? "json-name"
       : quoted !== undefined
       ? "json-text"
       : "json-other";
     parts.push(text.slice(end, match.index));
-    parts.push(html`<span class=${kind}>${token}</span>`);
+    parts.push(html`<span class=${className}>${token}</span>`);
     end = match.index + token.length;
   }
   return [...parts, text.slice(end)];

@@ -5,13 +5,13 @@ import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { HOUR_MS } from "../../../core/time.ts";
 import {
   type Query,
-  type Reading,
+  type ReadProgress,
   type StartPosition,
-  useReading,
-} from "./reading.ts";
+  useRecords,
+} from "./record_reader.ts";
 import { RecordList } from "./record_list.ts";
-import { type Filter, makeFilter, type ValueFormat } from "./rows.ts";
-import { html, inputValue } from "./view.ts";
+import { createFilter, type Filter, type ValueFormat } from "./rows.ts";
+import { getInputValue, html } from "./view.ts";
 import { formatCount, formatTimeForInput, pluralize } from "./format.ts";
 
 /** The debounce delay between the last input and the query. */
@@ -36,26 +36,30 @@ export function Records({ log }: { readonly log: string }) {
   }));
   const [format, setFormat] = useState<ValueFormat>("auto");
   const [query, setQuery] = useState<Query>(() => toQuery(form).query);
-  const problem = useMemo(() => toQuery(form).problem, [form.code]);
+  const filterError = useMemo(() => toQuery(form).filterError, [form.code]);
   // The input is empty while its date is incomplete or does not exist.
   const isTimeInvalid = form.from === "time" && form.time === "";
-  const submitted = useRef(form);
+  const submittedForm = useRef(form);
   useEffect(() => {
     const next = toQuery(form);
-    if (form === submitted.current || next.problem !== "" || isTimeInvalid) {
+    if (
+      form === submittedForm.current || next.filterError !== "" || isTimeInvalid
+    ) {
       return;
     }
     const timer = setTimeout(() => {
-      submitted.current = form;
+      submittedForm.current = form;
       setQuery(next.query);
     }, DEBOUNCE_MS);
     return () => clearTimeout(timer);
   }, [form]);
-  const change = (field: keyof Form) => (event: Event) =>
-    setForm({ ...form, [field]: inputValue(event) });
+  const createChangeHandler = (field: keyof Form) => (event: Event) =>
+    setForm({ ...form, [field]: getInputValue(event) });
   return html`
     <div class="bar tools" role="search" aria-label="Records">
-      <label>From <select value=${form.from} onChange=${change("from")}>
+      <label>From <select value=${form.from} onChange=${createChangeHandler(
+        "from",
+      )}>
         <option value="newest">the newest, live</option>
         <option value="beginning">the beginning</option>
         <option value="offset">an offset</option>
@@ -63,32 +67,35 @@ export function Records({ log }: { readonly log: string }) {
       </select></label>
       ${form.from === "offset" && html`
         <input type="number" min="0"
-          aria-label="Offset" value=${form.offset} onInput=${change(
-            "offset",
-          )} />
+          aria-label="Offset" value=${form
+            .offset} onInput=${createChangeHandler(
+              "offset",
+            )} />
       `}
       ${form.from === "time" && html`
         <input type="datetime-local" step="1"
-          aria-label="Time" value=${form.time} onInput=${change("time")} />
+          aria-label="Time" value=${form.time} onInput=${createChangeHandler(
+            "time",
+          )} />
       `}
       <input class="grow" type="search" aria-label="Search text" data-find
         placeholder="Search text…" value=${form.search}
-        onInput=${change("search")} />
+        onInput=${createChangeHandler("search")} />
       <input class="grow code" aria-label="JavaScript filter"
         placeholder="json.level === 'error'" spellcheck="false"
-        aria-invalid=${problem !== ""} value=${form.code}
-        onInput=${change("code")} />
+        aria-invalid=${filterError !== ""} value=${form.code}
+        onInput=${createChangeHandler("code")} />
       <label>As <select value=${format} onChange=${(event: Event) =>
-        setFormat(inputValue(event) as ValueFormat)}>
+        setFormat(getInputValue(event) as ValueFormat)}>
         <option value="auto">JSON or text</option>
         <option value="json">JSON</option>
         <option value="text">text</option>
         <option value="hex">bytes</option>
       </select></label>
     </div>
-    ${problem !== "" &&
+    ${filterError !== "" &&
       html`<p class="bad" role="alert">Invalid JavaScript
-      filter: ${problem}. Available variables: json, text, key and record.</p>`}
+      filter: ${filterError}. Available variables: json, text, key and record.</p>`}
     ${isTimeInvalid &&
       html`<p class="bad" role="alert">Enter a valid date and time.</p>`}
     <${Results} log=${log} query=${query} format=${format} />
@@ -106,41 +113,44 @@ interface ResultsProps {
  * does not move.
  */
 function Results({ log, query, format }: ResultsProps) {
-  const reading = useReading(log, query);
-  const [paused, setPaused] = useState<Reading>();
-  useEffect(() => setPaused(undefined), [log, query]);
-  const { rows, state } = paused ?? reading;
-  const latest = useRef(reading);
-  latest.current = reading;
+  const progress = useRecords(log, query);
+  const [pausedProgress, setPausedProgress] = useState<ReadProgress>();
+  useEffect(() => setPausedProgress(undefined), [log, query]);
+  const { rows, state } = pausedProgress ?? progress;
+  const latestProgress = useRef(progress);
+  latestProgress.current = progress;
   const pause = () =>
-    setPaused((paused) => {
-      const now = latest.current;
-      return paused ?? (now.state.kind === "live" ? now : undefined);
+    setPausedProgress((pausedProgress) => {
+      const current = latestProgress.current;
+      return pausedProgress ??
+        (current.state.kind === "live" ? current : undefined);
     });
   return html`
     <div class="state">
-      <p class="quiet" role="status">${paused === undefined
-        ? describeProgress(reading, query.filter)
+      <p class="quiet" role="status">${pausedProgress === undefined
+        ? describeProgress(progress, query.filter)
         : "Paused"}</p>
-      ${paused !== undefined &&
-        html`<button onClick=${() => setPaused(undefined)}>
-        Resume${newer(reading.scannedCount - paused.scannedCount)}</button>`}
+      ${pausedProgress !== undefined &&
+        html`<button onClick=${() => setPausedProgress(undefined)}>
+        Resume${
+          formatNewerCount(progress.scannedCount - pausedProgress.scannedCount)
+        }</button>`}
     </div>
     ${rows.length === 0 && state.kind !== "reading"
-      ? html`<div class="card empty">${renderEmptyState(reading, log)}</div>`
+      ? html`<div class="card empty">${renderEmptyState(progress, log)}</div>`
       : html`<${RecordList} rows=${rows} format=${format} onOpen=${pause} />`}
     ${state.kind === "full" &&
-      html`<p class="after"><button onClick=${state.more}>
+      html`<p class="after"><button onClick=${state.loadMore}>
       Show more</button></p>`}
   `;
 }
 
-function newer(records: number): string {
-  return records === 0 ? "" : `: ${formatCount(records)} newer`;
+function formatNewerCount(count: number): string {
+  return count === 0 ? "" : `: ${formatCount(count)} newer`;
 }
 
 function describeProgress(
-  { rows, scannedCount, state }: Reading,
+  { rows, scannedCount, state }: ReadProgress,
   filter: unknown,
 ): string {
   const counts = filter === undefined
@@ -164,7 +174,7 @@ function describeProgress(
   }
 }
 
-function renderEmptyState({ scannedCount, state }: Reading, log: string) {
+function renderEmptyState({ scannedCount, state }: ReadProgress, log: string) {
   if (state.kind === "failed") {
     return html`<p class="bad">${state.message}</p>`;
   }
@@ -185,18 +195,18 @@ function renderEmptyState({ scannedCount, state }: Reading, log: string) {
     `;
 }
 
-function toQuery(form: Form): { query: Query; problem: string } {
+function toQuery(form: Form): { query: Query; filterError: string } {
   const { search, code } = form;
   const start = toStartPosition(form);
   if (search === "" && code.trim() === "") {
-    return { query: { start, filter: undefined }, problem: "" };
+    return { query: { start, filter: undefined }, filterError: "" };
   }
   try {
-    const filter: Filter = makeFilter({ search, code });
-    return { query: { start, filter }, problem: "" };
+    const filter: Filter = createFilter({ search, code });
+    return { query: { start, filter }, filterError: "" };
   } catch (error) {
-    const problem = error instanceof Error ? error.message : String(error);
-    return { query: { start, filter: undefined }, problem };
+    const filterError = error instanceof Error ? error.message : String(error);
+    return { query: { start, filter: undefined }, filterError };
   }
 }
 

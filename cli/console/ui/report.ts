@@ -1,20 +1,26 @@
 /** Polls the report of `proglog explain` for the past day. */
 import { fetchReport } from "./api.ts";
 import type { LogEvent } from "./messages.ts";
-import { type Polled, usePolled } from "./polling.ts";
+import { type PollState, usePolling } from "./polling.ts";
 
 const POLL_INTERVAL_MS = 10_000;
 
 /** An incident, its probable cause and the log lines that support it. */
 export interface Explanation {
   readonly time: string;
+  /** A description of the incident. The name is fixed by the JSON report. */
   readonly what: string;
+  /** The probable cause. The name is fixed by the JSON report. */
   readonly why: string;
   readonly evidence: readonly LogEvent[];
 }
 
 /** A current problem and its remedy. */
 export interface Finding {
+  /**
+   * "down" if writes fail, or "care" if they succeed but an operator should
+   * act. The values are fixed by the JSON report.
+   */
   readonly severity: "down" | "care";
   readonly node: string;
   readonly problem: string;
@@ -29,6 +35,6 @@ export interface Report {
 }
 
 /** Returns the latest report. */
-export function useReport(): Polled<Report> {
-  return usePolled(fetchReport<Report>, POLL_INTERVAL_MS);
+export function useReport(): PollState<Report> {
+  return usePolling(fetchReport<Report>, POLL_INTERVAL_MS);
 }

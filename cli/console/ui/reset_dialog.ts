@@ -2,7 +2,7 @@
 import { useState } from "preact/hooks";
 import { ChangeDialog } from "./change_dialog.ts";
 import type { Cursor } from "./messages.ts";
-import { html, inputValue } from "./view.ts";
+import { getInputValue, html } from "./view.ts";
 import { formatTimeForInput } from "./format.ts";
 
 interface Props {
@@ -30,13 +30,13 @@ export function ResetDialog({ cursor, onClose }: Props) {
   const isTimeInvalid = Number.isNaN(position.offset);
   return html`
     <${ChangeDialog} title="Reset the cursor ${name}" confirmLabel="Reset"
-      about="Its consumer continues from the new position."
+      description="Its consumer continues from the new position."
       method="proglog.v1.Consumers/Reset"
       request=${isTimeInvalid ? undefined : { log, name, start, ...position }}
       onClose=${onClose}>
       <p class="bar">
         <label>To <select value=${start}
-          onChange=${(event: Event) => setStart(inputValue(event))}>
+          onChange=${(event: Event) => setStart(getInputValue(event))}>
           <option value="START_LATEST">the end</option>
           <option value="START_EARLIEST">the beginning</option>
           <option value="START_OFFSET">an offset</option>
@@ -45,12 +45,12 @@ export function ResetDialog({ cursor, onClose }: Props) {
         ${start === "START_OFFSET" && html`
           <input type="number" min="0"
             aria-label="Offset" value=${offset}
-            onInput=${(event: Event) => setOffset(inputValue(event))} />
+            onInput=${(event: Event) => setOffset(getInputValue(event))} />
         `}
         ${start === "START_TIME" && html`
           <input type="datetime-local" step="1"
             aria-label="Time" value=${time}
-            onInput=${(event: Event) => setTime(inputValue(event))} />
+            onInput=${(event: Event) => setTime(getInputValue(event))} />
         `}
       </p>
       ${isTimeInvalid &&

@@ -11,7 +11,7 @@ export type ValueFormat = "auto" | "json" | "text" | "hex";
 export type Filter = (row: Row) => boolean;
 
 const LINE_CHARS_MAX = 400;
-const utf8 = new TextDecoder();
+const utf8Decoder = new TextDecoder();
 
 /**
  * A record for display. It decodes lazily, because most records of a busy log
@@ -38,7 +38,7 @@ export class Row {
   }
 
   get key(): string {
-    return utf8.decode(decodeBase64(this.#record.key));
+    return utf8Decoder.decode(decodeBase64(this.#record.key));
   }
 
   get timestampMs(): number {
@@ -48,7 +48,7 @@ export class Row {
   get headers(): [string, string][] {
     return this.#record.headers.map((
       { name, value },
-    ) => [name, utf8.decode(decodeBase64(value))]);
+    ) => [name, utf8Decoder.decode(decodeBase64(value))]);
   }
 
   get sizeBytes(): number {
@@ -56,24 +56,24 @@ export class Row {
   }
 
   get text(): string {
-    return this.#text ??= utf8.decode(this.#value);
+    return this.#text ??= utf8Decoder.decode(this.#value);
   }
 
   /** Returns a one-line preview of the value. */
-  line(format: ValueFormat): string {
-    const part = this.#value.subarray(0, LINE_CHARS_MAX);
-    return this.#isBytes(format)
-      ? hexLine(part.subarray(0, 64))
-      : utf8.decode(part);
+  preview(format: ValueFormat): string {
+    const chunk = this.#value.subarray(0, LINE_CHARS_MAX);
+    return this.#usesHex(format)
+      ? formatHexLine(chunk.subarray(0, 64))
+      : utf8Decoder.decode(chunk);
   }
 
   /** Returns the value for the expanded view. JSON is indented. */
   fullText(format: ValueFormat): string {
-    if (this.#isBytes(format)) return hexDump(this.#value);
+    if (this.#usesHex(format)) return formatHexDump(this.#value);
     return format === "text" ? this.text : prettyPrint(this.text);
   }
 
-  #isBytes(format: ValueFormat): boolean {
+  #usesHex(format: ValueFormat): boolean {
     return format === "hex" || format === "auto" && !isText(this.#value);
   }
 
@@ -96,11 +96,11 @@ export function toRows(batch: Batch): Row[] {
  * `code` is a JavaScript expression or function. Throws a `SyntaxError` if it
  * is invalid.
  */
-export function makeFilter(
+export function createFilter(
   { search, code }: { readonly search: string; readonly code: string },
 ): Filter {
   const needle = search.toLowerCase();
-  const test = code.trim() === "" ? undefined : new Function(
+  const predicate = code.trim() === "" ? undefined : new Function(
     "record",
     "json",
     "text",
@@ -111,11 +111,11 @@ export function makeFilter(
   return (row) => {
     const { text, key } = row;
     if (!`${key}\n${text}`.toLowerCase().includes(needle)) return false;
-    if (test === undefined) return true;
+    if (predicate === undefined) return true;
     // An expression that throws, for example on a missing field, does not
     // match.
     try {
-      return Boolean(test(row, tryParseJson(text) ?? {}, text, key));
+      return Boolean(predicate(row, tryParseJson(text) ?? {}, text, key));
     } catch (_) {
       return false;
     }
@@ -131,7 +131,9 @@ const DEPTH_MAX = 100;
 
 function prettyPrint(text: string): string {
   const json = text.length > PRETTY_CHARS_MAX ? undefined : tryParseJson(text);
-  return json === undefined || isDeep(json, DEPTH_MAX) ? text : indented(text);
+  return json === undefined || exceedsDepth(json, DEPTH_MAX)
+    ? text
+    : indentJson(text);
 }
 
 /**
@@ -143,27 +145,29 @@ const JSON_TOKEN = /"(?:[^"\\]+|\\.)*"|[[\]{},:]|[^\s[\]{},:"]+/g;
  * Indents valid JSON without parsing its values, which would alter numbers such
  * as 9007199254740993 and 1.10.
  */
-function indented(text: string): string {
+function indentJson(text: string): string {
   let depth = 0;
-  let before = "";
+  let previousToken = "";
   let result = "";
   const newLine = () => `\n${"  ".repeat(depth)}`;
   for (const [token] of text.matchAll(JSON_TOKEN)) {
-    const isEnd = token === "}" || token === "]";
-    const isFirst = before === "{" || before === "[";
-    if (isEnd) depth -= 1;
-    if (isFirst !== isEnd || before === ",") result += newLine();
+    const isClosing = token === "}" || token === "]";
+    const followsOpening = previousToken === "{" || previousToken === "[";
+    if (isClosing) depth -= 1;
+    if (followsOpening !== isClosing || previousToken === ",") {
+      result += newLine();
+    }
     result += token === ":" ? ": " : token;
     if (token === "{" || token === "[") depth += 1;
-    before = token;
+    previousToken = token;
   }
   return result;
 }
 
-function isDeep(json: unknown, left: number): boolean {
+function exceedsDepth(json: unknown, depthLimit: number): boolean {
   if (typeof json !== "object" || json === null) return false;
-  return left === 0 ||
-    Object.values(json).some((inner) => isDeep(inner, left - 1));
+  return depthLimit === 0 ||
+    Object.values(json).some((child) => exceedsDepth(child, depthLimit - 1));
 }
 
 function tryParseJson(text: string): unknown {
@@ -180,11 +184,11 @@ function tryParseJson(text: string): unknown {
  * characters.
  */
 function isText(bytes: Uint8Array): boolean {
-  const part = bytes.subarray(0, LINE_CHARS_MAX);
-  if (part.some((byte) => byte < 9 || byte > 13 && byte < 32)) return false;
+  const chunk = bytes.subarray(0, LINE_CHARS_MAX);
+  if (chunk.some((byte) => byte < 9 || byte > 13 && byte < 32)) return false;
   try {
     // Streaming mode tolerates a character that is cut off at the end.
-    new TextDecoder("utf-8", { fatal: true }).decode(part, { stream: true });
+    new TextDecoder("utf-8", { fatal: true }).decode(chunk, { stream: true });
     return true;
   } catch (_) {
     return false;
@@ -202,25 +206,27 @@ function decodeBase64(base64: string): Uint8Array {
 
 const HEX_BYTES_MAX = 4_096;
 
-function hexLine(bytes: Uint8Array): string {
+function formatHexLine(bytes: Uint8Array): string {
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0"))
     .join(" ");
 }
 
-function hexDump(bytes: Uint8Array): string {
+function formatHexDump(bytes: Uint8Array): string {
   const lines: string[] = [];
   for (
     let index = 0;
     index < Math.min(bytes.length, HEX_BYTES_MAX);
     index += 16
   ) {
-    const part = bytes.subarray(index, index + 16);
+    const chunk = bytes.subarray(index, index + 16);
     const text = Array.from(
-      part,
+      chunk,
       (byte) => byte >= 32 && byte < 127 ? String.fromCharCode(byte) : ".",
     );
     const position = index.toString(16).padStart(4, "0");
-    lines.push(`${position}  ${hexLine(part).padEnd(48)} ${text.join("")}`);
+    lines.push(
+      `${position}  ${formatHexLine(chunk).padEnd(48)} ${text.join("")}`,
+    );
   }
   if (bytes.length > HEX_BYTES_MAX) lines.push(`… ${bytes.length} bytes`);
   return lines.join("\n");

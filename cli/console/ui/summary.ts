@@ -6,10 +6,8 @@ import { DAY_MS } from "../../../core/time.ts";
 import type { LogInfo, NodeStatus } from "./messages.ts";
 import { formatBytes, formatDuration, pluralize } from "./format.ts";
 
-/**
- * The number of days before certificate expiry from which a warning is shown.
- */
-const CERTIFICATE_DAYS_MIN = 30;
+/** A certificate is highlighted if it expires in fewer than this many days. */
+const EXPIRY_WARNING_DAYS = 30;
 
 /** A labelled value in the cluster summary. */
 export interface SummaryItem {
@@ -23,59 +21,67 @@ export function summarizeCluster(
   nodes: readonly NodeStatus[],
   nowMs: number,
 ): SummaryItem[] {
-  const [first] = nodes;
-  if (first === undefined) return [];
+  const [firstNode] = nodes;
+  if (firstNode === undefined) return [];
   const versions = [...new Set(nodes.map(({ version }) => version))].sort();
   const expiries = nodes.map((node) => Number(node.certificateEndsMs))
     .filter((expiryMs) => expiryMs > 0);
-  const days = Math.floor((Math.min(...expiries) - nowMs) / DAY_MS);
+  const daysLeft = Math.floor((Math.min(...expiries) - nowMs) / DAY_MS);
   return [
     {
       name: "Version",
       text: versions.join(" and "),
       isUrgent: versions.length > 1,
     },
-    ...featureLevelItem(nodes),
+    ...summarizeFeatureLevel(nodes),
     expiries.length === 0
       ? { name: "Certificates", text: "none: no TLS", isUrgent: true }
       : {
         name: "Certificates",
-        text: days < 0 ? "have expired" : `expire in ${pluralize(days, "day")}`,
-        isUrgent: days < CERTIFICATE_DAYS_MIN,
+        text: daysLeft < 0
+          ? "have expired"
+          : `expire in ${pluralize(daysLeft, "day")}`,
+        isUrgent: daysLeft < EXPIRY_WARNING_DAYS,
       },
     {
       name: "Default retention",
-      text: formatRetention({}, first),
+      text: formatRetention({}, firstNode),
       isUrgent: false,
     },
   ];
 }
 
 /**
- * Returns the feature level, or nothing for agents before 0.3.0, which do not
- * report one.
+ * Returns the summary item for the feature level, which determines the features
+ * that are enabled in the cluster. Returns an empty list for servers before
+ * 0.3.0, which do not report a level.
  */
-function featureLevelItem(nodes: readonly NodeStatus[]): SummaryItem[] {
-  const [found] = nodes.flatMap(({ featureLevel }) => featureLevel ?? []);
-  if (found === undefined) return [];
-  const { level, pinnedLevel } = found;
+function summarizeFeatureLevel(nodes: readonly NodeStatus[]): SummaryItem[] {
+  const [reportedLevel] = nodes.flatMap(({ featureLevel }) =>
+    featureLevel ?? []
+  );
+  if (reportedLevel === undefined) return [];
+  const { level, pinnedLevel } = reportedLevel;
   const text = pinnedLevel ? `${level}, pinned at ${pinnedLevel}` : `${level}`;
   return [{ name: "Feature level", text, isUrgent: false }];
 }
 
 /** The agents' retention limits, which apply to logs without their own. */
-export type Defaults = Pick<NodeStatus, "retentionBytes" | "retentionMs">;
+export type RetentionDefaults = Pick<
+  NodeStatus,
+  "retentionBytes" | "retentionMs"
+>;
 
 /**
  * Formats the effective retention limits of a log, such as "7 days, 1.0 GB". A
  * limit of "0" means unlimited.
  */
 export function formatRetention(
-  { settings: own = { labels: {} } }: Pick<LogInfo, "settings">,
-  defaults: Defaults = {},
+  { settings: logSettings = { labels: {} } }: Pick<LogInfo, "settings">,
+  defaults: RetentionDefaults = {},
 ): string {
-  const size = own.retentionBytes ?? defaults.retentionBytes;
-  const age = own.retentionMs ?? defaults.retentionMs;
+  const size = logSettings.retentionBytes ?? defaults.retentionBytes;
+  const age = logSettings.retentionMs ?? defaults.retentionMs;
   if (size === undefined && age === undefined) return "the agents' default";
   const limits = [
     age === undefined || age === "0" ? "" : formatDuration(Number(age)),

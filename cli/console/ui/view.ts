@@ -17,14 +17,14 @@ export const html: Template = (htm as unknown as {
 }).bind(h);
 
 /** Renders text, with the parts between backticks as code. */
-export function withCode(text: string): ComponentChild[] {
+export function renderInlineCode(text: string): ComponentChild[] {
   return text.split("`").map((part, index) =>
     index % 2 === 1 ? html`<code>${part}</code>` : part
   );
 }
 
 /** Returns the value of the form field that fired an event. */
-export function inputValue(event: Event): string {
+export function getInputValue(event: Event): string {
   return (event.target as HTMLInputElement).value;
 }
 

@@ -1,7 +1,8 @@
 /**
- * Chooses the addresses of an agent before it starts. The default is loopback, which
- * other machines cannot reach. An agent with TLS whose seeds or former peers are on
- * the network therefore binds the local address that routes to them.
+ * Chooses the addresses of an agent before it starts. The default is loopback,
+ * which other machines cannot reach. If TLS is enabled and the seeds (the nodes
+ * to join) or former peers are on other machines, the agent instead binds the
+ * local address that routes to them.
  */
 import { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
@@ -16,7 +17,7 @@ import type { AgentOptions } from "../agent_config.ts";
 import { KnownPeers } from "../cluster/known_peers.ts";
 import type { Host } from "../host.ts";
 import {
-  bestRoute,
+  chooseBestRoute,
   findRoutes,
   isRemote,
   type Network,
@@ -33,7 +34,7 @@ const BACKOFF: Backoff = {
 export interface AddressContext {
   readonly host: Host;
   readonly network: Network;
-  /** Whether the user left the host of each address to its default. */
+  /** Whether the gossip (`bind`) and RPC addresses use their default host. */
   readonly isDefault: { readonly bind: boolean; readonly rpc: boolean };
 }
 
@@ -46,11 +47,11 @@ export async function chooseAddresses(
   context: AddressContext,
 ): Promise<AgentOptions> {
   const isAutomatic = context.isDefault.bind && options.security.kind === "tls";
-  const bound = isAutomatic
+  const routedOptions = isAutomatic
     ? await withRoutedAddress(options, context)
     : options;
-  await rejectLoopbackForRemoteSeeds(bound, context.network);
-  return await withCertifiedName(bound, context);
+  await rejectLoopbackForRemoteSeeds(routedOptions, context.network);
+  return await withCertificateHostName(routedOptions, context);
 }
 
 async function withRoutedAddress(
@@ -95,13 +96,13 @@ async function waitForRoute(
       network,
       defaultPort: bindAddress.port,
     });
-    const route = await bestRoute(routes, network);
+    const route = await chooseBestRoute(routes, network);
     if (route !== undefined || failures.length === 0 || isLocalCluster) {
       return route;
     }
     const reason = failures.join("; ");
-    const leftMs = deadlineMs - host.clock.monotonicMs();
-    if (leftMs <= 0) {
+    const remainingMs = deadlineMs - host.clock.monotonicMs();
+    if (remainingMs <= 0) {
       throw new ProglogError(
         "unavailable",
         `Cannot join: no seed had a route in ${joinTimeoutMs} ms (${reason})`,
@@ -112,7 +113,10 @@ async function waitForRoute(
       "waiting for a route to a seed; --bind-addr starts the agent without one",
       { reason },
     );
-    const delayMs = Math.min(leftMs, backoffMs(attempt, host.random, BACKOFF));
+    const delayMs = Math.min(
+      remainingMs,
+      backoffMs(attempt, host.random, BACKOFF),
+    );
     await sleep(host.scheduler, delayMs);
   }
 }
@@ -129,26 +133,28 @@ async function rejectLoopbackForRemoteSeeds(
     options.advertiseRpcAddress ?? rpcAddress,
   ];
   const addresses = await Promise.all(
-    advertised.map(({ host }) => lookUp(host, network)),
+    advertised.map(({ host }) => tryResolve(host, network)),
   );
-  const index = addresses.findIndex(([first = ""]) => isLoopback(first));
-  if (index < 0) return;
+  const loopbackIndex = addresses.findIndex(([first = ""]) =>
+    isLoopback(first)
+  );
+  if (loopbackIndex < 0) return;
   const { routes } = await findRoutes(joinSeeds, {
     network,
     defaultPort: bindAddress.port,
   });
   const [route] = routes;
   if (route === undefined || !routes.every(isRemote)) return;
-  const { seed, to, source } = route;
+  const { seed, destination, source } = route;
   const prefix = `Cannot join ${seed}, which is on another machine`;
   if (security.kind === "insecure") {
     throw new ProglogError(
       "invalid_argument",
-      `${prefix}: --insecure is for one machine only. Run \`proglog certs init --host ${to.host} --host ${source}\` there, and copy its ~/.proglog to this machine`,
+      `${prefix}: --insecure is for one machine only. Run \`proglog certs init --host ${destination.host} --host ${source}\` there, and copy its ~/.proglog to this machine`,
       { details: { kind: "join_insecure" } },
     );
   }
-  const flags = index === 0
+  const flags = loopbackIndex === 0
     ? [options.advertiseAddress, "--advertise-addr", "--bind-addr"] as const
     : [
       options.advertiseRpcAddress,
@@ -156,7 +162,7 @@ async function rejectLoopbackForRemoteSeeds(
       "--rpc-addr",
     ] as const;
   const flag = flags[0] === undefined ? flags[2] : flags[1];
-  const { host, port } = advertised[index]!;
+  const { host, port } = advertised[loopbackIndex]!;
   throw new ProglogError(
     "invalid_argument",
     `${prefix}: ${host} is a loopback address, which that machine cannot reach. Use ${flag} ${
@@ -169,7 +175,7 @@ async function rejectLoopbackForRemoteSeeds(
  * If the server certificate lacks the agent's IP address but has a name that resolves
  * to it, advertises that name: peers verify the certificate against the advertised host.
  */
-async function withCertifiedName(
+async function withCertificateHostName(
   options: AgentOptions,
   { host, network }: AddressContext,
 ): Promise<AgentOptions> {
@@ -189,15 +195,18 @@ async function withCertifiedName(
     isIP(name) === 0 && !name.startsWith("*")
   );
   const resolved = await Promise.all(
-    names.map((name) => lookUp(name, network)),
+    names.map((name) => tryResolve(name, network)),
   );
-  // A name of several machines, such as a load balancer's, does not identify this one.
-  const isOnlyHere = (addresses: readonly string[]) =>
+  // A name that resolves to several machines, such as that of a load balancer,
+  // does not identify this machine.
+  const resolvesOnlyToThisHost = (addresses: readonly string[]) =>
     addresses.includes(address) &&
     addresses.every((other) =>
       other === address || isIP(other) !== isIP(address)
     );
-  const name = names.find((_, index) => isOnlyHere(resolved[index]!));
+  const name = names.find((_, loopbackIndex) =>
+    resolvesOnlyToThisHost(resolved[loopbackIndex]!)
+  );
   if (name === undefined) return options;
   host.logger.info("advertising a name from the certificate", {
     name,
@@ -207,6 +216,9 @@ async function withCertifiedName(
 }
 
 /** Resolves a name. Returns an empty list if the lookup fails. */
-function lookUp(name: string, network: Network): Promise<readonly string[]> {
+function tryResolve(
+  name: string,
+  network: Network,
+): Promise<readonly string[]> {
   return network.resolver.addresses(name).catch(() => []);
 }

@@ -1,7 +1,8 @@
 /**
- * Logs the progress of joining a cluster, with advice if it is stuck. A seed's
- * response shows only that this node can reach the seed. The node has joined
- * once a peer has also connected to its advertised address.
+ * Logs the progress of joining a cluster, with advice if it is stuck. A
+ * response from a seed (a node that this one was configured to join) shows only
+ * that this node can reach the seed. The node has joined once a peer has also
+ * connected to its advertised address.
  */
 import { formatEndpoint } from "../../../core/address.ts";
 import type { SeedRound } from "../../gossip/join.ts";
@@ -19,9 +20,9 @@ const CONNECT_GRACE_MS = 10_000;
  */
 export class JoinProgress {
   readonly #host: Pick<Host, "clock" | "logger">;
-  readonly #warned = new Set<string>();
-  #response: { readonly seeds: string; readonly atMs: number } | undefined;
-  #isReached = false;
+  readonly #loggedWarnings = new Set<string>();
+  #firstResponse: { readonly seeds: string; readonly atMs: number } | undefined;
+  #hasIncomingConnection = false;
   #hasJoined = false;
   #advice: string | undefined;
 
@@ -40,27 +41,29 @@ export class JoinProgress {
   recordSeedRound({ answered, failures }: SeedRound): void {
     if (answered.length > 0) {
       const seeds = answered.map(formatEndpoint).join(" ");
-      this.#response ??= { seeds, atMs: this.#host.clock.monotonicMs() };
+      this.#firstResponse ??= { seeds, atMs: this.#host.clock.monotonicMs() };
       this.#logIfJoined();
     }
     // The seed that responded may be this node itself, so the other failures count too.
     if (this.#hasJoined) return;
-    this.#advice = failures.map(adviceFor).find((advice) =>
+    this.#advice = failures.map(getFailureAdvice).find((advice) =>
       advice !== undefined
     );
     if (this.#advice !== undefined) this.#warnOnce(this.#advice, {});
   }
 
   /** Records that a peer has connected to this node. */
-  peerConnected(): void {
-    this.#isReached = true;
+  recordPeerConnection(): void {
+    this.#hasIncomingConnection = true;
     this.#logIfJoined();
   }
 
   /** Warns if gossip has found other nodes, and none of them has connected in time. */
   checkReachable(rpcAddress: string): void {
-    if (this.#isReached || this.#response === undefined) return;
-    const waitedMs = this.#host.clock.monotonicMs() - this.#response.atMs;
+    if (this.#hasIncomingConnection || this.#firstResponse === undefined) {
+      return;
+    }
+    const waitedMs = this.#host.clock.monotonicMs() - this.#firstResponse.atMs;
     if (waitedMs < CONNECT_GRACE_MS) return;
     this.#warnOnce(
       "no other node has connected to this one: open its port in the firewall, set --advertise-addr behind NAT, and use certificates of one CA",
@@ -69,22 +72,25 @@ export class JoinProgress {
   }
 
   #logIfJoined(): void {
-    if (this.#hasJoined || !this.#isReached || this.#response === undefined) {
+    if (
+      this.#hasJoined || !this.#hasIncomingConnection ||
+      this.#firstResponse === undefined
+    ) {
       return;
     }
     this.#hasJoined = true;
-    this.#host.logger.info("joined", { seeds: this.#response.seeds });
+    this.#host.logger.info("joined", { seeds: this.#firstResponse.seeds });
   }
 
   #warnOnce(message: string, fields: Record<string, string>): void {
-    if (this.#warned.has(message)) return;
-    this.#warned.add(message);
+    if (this.#loggedWarnings.has(message)) return;
+    this.#loggedWarnings.add(message);
     this.#host.logger.warn(message, fields);
   }
 }
 
 /** Returns advice for a failure of the form "host:port: reason". */
-function adviceFor(failure: string): string | undefined {
+function getFailureAdvice(failure: string): string | undefined {
   const [, seed = "", reason = ""] = /^(\S+): (.*)$/s.exec(failure) ?? [];
   if (reason.includes("ECONNREFUSED")) {
     if (/^(127\.|\[::1\])/.test(seed)) return undefined;

@@ -1,4 +1,7 @@
-/** Resolves seeds, and finds the local address from which each one is reached. */
+/**
+ * Resolves seeds (the addresses of the nodes to join), and finds the local
+ * address from which each one is reached.
+ */
 import type { Endpoint } from "../../../core/address.ts";
 import { isLoopback } from "../../auth/loopback.ts";
 import { resolveSeed } from "../../gossip/join.ts";
@@ -10,14 +13,14 @@ export interface Network {
   /** Returns the source address of the route to an IP address, if there is a route. */
   sourceAddress(destination: string): string | undefined;
   /** Reports whether an endpoint accepts a TCP connection. */
-  accepts(endpoint: Endpoint): Promise<boolean>;
+  acceptsConnection(endpoint: Endpoint): Promise<boolean>;
 }
 
 /** The route to one address of a seed. */
 export interface SeedRoute {
   /** The seed as the user configured it. */
   readonly seed: string;
-  readonly to: Endpoint;
+  readonly destination: Endpoint;
   readonly source: string;
 }
 
@@ -47,15 +50,15 @@ export async function findRoutes(
   const routes = await Promise.all(seeds.map(async (seed) => {
     try {
       const endpoints = await resolveSeed(seed, { ...network, defaultPort });
-      const found = endpoints.flatMap((to) => {
-        const source = isLoopback(to.host)
-          ? to.host
-          : network.sourceAddress(to.host);
+      const usableRoutes = endpoints.flatMap((destination) => {
+        const source = isLoopback(destination.host)
+          ? destination.host
+          : network.sourceAddress(destination.host);
         const isUsable = source !== undefined && !LINK_LOCAL_IPV6.test(source);
-        return isUsable ? [{ seed, to, source }] : [];
+        return isUsable ? [{ seed, destination, source }] : [];
       });
-      if (found.length === 0) failures.push(`${seed}: no usable route`);
-      return found;
+      if (usableRoutes.length === 0) failures.push(`${seed}: no usable route`);
+      return usableRoutes;
     } catch (error) {
       failures.push(
         `${seed}: ${error instanceof Error ? error.message : error}`,
@@ -67,23 +70,25 @@ export async function findRoutes(
 }
 
 /** Reports whether a route leads to another machine. */
-export function isRemote({ to, source }: SeedRoute): boolean {
-  return to.host !== source;
+export function isRemote({ destination, source }: SeedRoute): boolean {
+  return destination.host !== source;
 }
 
 /**
- * Chooses among routes that do not use loopback. If they leave from different
+ * Chooses among routes that do not use loopback. If they have different source
  * addresses, it prefers a seed that is up, then another machine, then IPv4.
  */
-export async function bestRoute(
-  all: readonly SeedRoute[],
+export async function chooseBestRoute(
+  candidates: readonly SeedRoute[],
   network: Network,
 ): Promise<SeedRoute | undefined> {
   const rank = (route: SeedRoute) =>
     (isRemote(route) ? 0 : 2) + (route.source.includes(":") ? 1 : 0);
-  const routes = all.filter(({ source }) => !isLoopback(source))
+  const routes = candidates.filter(({ source }) => !isLoopback(source))
     .toSorted((left, right) => rank(left) - rank(right));
   if (new Set(routes.map(({ source }) => source)).size <= 1) return routes[0];
-  const isUp = await Promise.all(routes.map(({ to }) => network.accepts(to)));
+  const isUp = await Promise.all(
+    routes.map(({ destination }) => network.acceptsConnection(destination)),
+  );
   return routes.find((_, index) => isUp[index]) ?? routes[0];
 }

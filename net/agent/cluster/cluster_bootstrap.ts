@@ -12,9 +12,9 @@ import type { AgentOptions } from "../agent_config.ts";
 import type { GossipPart } from "../gossip_part.ts";
 import type { Host } from "../host.ts";
 import {
-  type BootstrapRules,
+  type BootstrapConfig,
   type BootstrapView,
-  currentAgreement,
+  computeVoterChecksum,
   decideBootstrap,
   TAG_EXPECT,
   TAG_FIRST_VOTERS,
@@ -23,8 +23,8 @@ import {
 /** Interval at which an unchanged reason for waiting is logged again. */
 const LOG_INTERVAL_MS = 60_000;
 
-/** The dependencies of `Bootstrap`. */
-export interface BootstrapOptions {
+/** The dependencies of a `ClusterBootstrap`. */
+export interface ClusterBootstrapOptions {
   readonly options: AgentOptions;
   readonly host: Host;
   readonly gossip: () => GossipPart;
@@ -34,18 +34,25 @@ export interface BootstrapOptions {
   readonly rpcAddress: () => string;
   readonly peers: PeerConnections;
   /** Called when the tags have changed and must be advertised again. */
-  readonly announce: () => void;
+  readonly onTagsChanged: () => void;
 }
 
-/** The bootstrap state of a node. */
-export class Bootstrap {
-  readonly #options: BootstrapOptions;
+/**
+ * Tracks whether this node is waiting for a cluster, and bootstraps one when
+ * the rules allow it.
+ */
+export class ClusterBootstrap {
+  readonly #options: ClusterBootstrapOptions;
   #state: "waiting" | "in_progress" | "done" = "waiting";
-  #agreement = "";
-  #reason: string | undefined;
-  #loggedMs = -Infinity;
+  /**
+   * The advertised checksum of the initial voters, or an empty string if there
+   * is none.
+   */
+  #voterChecksum = "";
+  #waitReason: string | undefined;
+  #lastLoggedMs = -Infinity;
 
-  constructor(options: BootstrapOptions) {
+  constructor(options: ClusterBootstrapOptions) {
     this.#options = options;
   }
 
@@ -54,7 +61,7 @@ export class Bootstrap {
    * Raft entries.
    */
   get reason(): string | undefined {
-    return this.#reason;
+    return this.#waitReason;
   }
 
   /**
@@ -73,7 +80,7 @@ export class Bootstrap {
     if (bootstrapExpect === undefined) return {};
     return {
       [TAG_EXPECT]: String(bootstrapExpect),
-      [TAG_FIRST_VOTERS]: this.#agreement,
+      [TAG_FIRST_VOTERS]: this.#voterChecksum,
     };
   }
 
@@ -84,28 +91,30 @@ export class Bootstrap {
   async tryBootstrap(replica: Replica): Promise<boolean> {
     if (this.hasStarted) return false;
     if (replica.status().lastIndex > 0) {
-      this.#reason = undefined;
-      this.#setAgreement("");
+      this.#waitReason = undefined;
+      this.#setVoterChecksum("");
       return false;
     }
-    const view = this.#view(replica);
-    const decision = decideBootstrap(this.#rules(), view);
+    const view = this.#buildView(replica);
+    const decision = decideBootstrap(this.#buildConfig(), view);
     if (decision.kind === "wait") {
       this.#logWaiting(decision.reason);
       const { bootstrapExpect } = this.#options.options;
       if (bootstrapExpect !== undefined) {
-        this.#setAgreement(currentAgreement(bootstrapExpect, view));
+        this.#setVoterChecksum(computeVoterChecksum(bootstrapExpect, view));
       }
       return false;
     }
     this.#state = "in_progress";
-    const outcome = await replica.bootstrap(this.#members(decision.voters));
+    const outcome = await replica.bootstrap(
+      this.#toRaftMembers(decision.voters),
+    );
     this.#state = outcome.ok ? "done" : "waiting";
-    if (outcome.ok) this.#reason = undefined;
+    if (outcome.ok) this.#waitReason = undefined;
     return outcome.ok;
   }
 
-  #view({ nodeId }: Replica): BootstrapView {
+  #buildView({ nodeId }: Replica): BootstrapView {
     const { gossip, host, peers } = this.#options;
     const members = gossip().members();
     const names = new Set(toNodeViews(members).map(({ name }) => name));
@@ -117,20 +126,24 @@ export class Bootstrap {
     };
   }
 
-  #rules(): BootstrapRules {
+  #buildConfig(): BootstrapConfig {
     const { options, gossip } = this.#options;
     const { bindAddress, rpcAddress, advertiseAddress, joinSeeds } = options;
-    const hosts = [bindAddress, rpcAddress, advertiseAddress ?? bindAddress];
-    const isLoopbackOnly = hosts.every(({ host }) => isLoopback(host));
+    const endpoints = [
+      bindAddress,
+      rpcAddress,
+      advertiseAddress ?? bindAddress,
+    ];
+    const isLoopbackOnly = endpoints.every(({ host }) => isLoopback(host));
     return {
       ...options,
       joinSeedCount: joinSeeds.length,
       unresponsiveSeedCount: gossip().unresponsiveSeedCount,
-      reach: isLoopbackOnly ? "machine" : "network",
+      reachability: isLoopbackOnly ? "machine" : "network",
     };
   }
 
-  #members(ids: readonly string[]) {
+  #toRaftMembers(ids: readonly string[]) {
     const { options, gossip, rpcAddress } = this.#options;
     const { nodeName } = options;
     return toNodeViews(gossip().members())
@@ -142,19 +155,19 @@ export class Bootstrap {
       );
   }
 
-  #setAgreement(agreement: string): void {
-    if (this.#agreement === agreement) return;
-    this.#agreement = agreement;
-    this.#options.announce();
+  #setVoterChecksum(checksum: string): void {
+    if (this.#voterChecksum === checksum) return;
+    this.#voterChecksum = checksum;
+    this.#options.onTagsChanged();
   }
 
   #logWaiting(reason: string): void {
     const { clock, logger } = this.#options.host;
     const nowMs = clock.monotonicMs();
-    const isDue = nowMs - this.#loggedMs >= LOG_INTERVAL_MS;
-    if (reason === this.#reason && !isDue) return;
-    this.#reason = reason;
-    this.#loggedMs = nowMs;
+    const isDue = nowMs - this.#lastLoggedMs >= LOG_INTERVAL_MS;
+    if (reason === this.#waitReason && !isDue) return;
+    this.#waitReason = reason;
+    this.#lastLoggedMs = nowMs;
     logger.info("waiting for a cluster", { reason });
   }
 }

@@ -13,9 +13,9 @@ export interface FenceManagerOptions {
   readonly replicas: () => Iterable<Pick<Replica, "fence">>;
 }
 
-interface Hold {
+interface FenceHold {
   readonly reason: FenceReason;
-  readonly untilMs: number;
+  readonly expiresAtMs: number;
 }
 
 /**
@@ -28,10 +28,10 @@ export class FenceManager {
    * The active reasons, keyed by source, in the order in which they were first
    * reported.
    */
-  readonly #holds = new Map<string, Hold>();
+  readonly #holds = new Map<string, FenceHold>();
   #appliedText = "";
   #loggedKind: FenceReason["kind"] | undefined;
-  #cancel: () => void = () => undefined;
+  #cancelTimer: () => void = () => undefined;
 
   constructor(options: FenceManagerOptions) {
     this.#options = options;
@@ -39,17 +39,20 @@ export class FenceManager {
 
   /** The oldest active reason, or undefined if the node is not fenced. */
   get reason(): FenceReason | undefined {
-    const [first] = this.#holds.values();
-    return first?.reason;
+    const [oldestHold] = this.#holds.values();
+    return oldestHold?.reason;
   }
 
   /**
-   * Fences the node on behalf of a source, for `forMs` or until `release` is
-   * called.
+   * Fences the node on behalf of a source, for `durationMs` or until `release`
+   * is called.
    */
-  hold(source: string, reason: FenceReason, forMs = Infinity): void {
+  hold(source: string, reason: FenceReason, durationMs = Infinity): void {
     const { clock } = this.#options.host;
-    this.#holds.set(source, { reason, untilMs: clock.monotonicMs() + forMs });
+    this.#holds.set(source, {
+      reason,
+      expiresAtMs: clock.monotonicMs() + durationMs,
+    });
     this.#apply();
   }
 
@@ -63,7 +66,7 @@ export class FenceManager {
 
   /** Cancels the expiry timer. */
   stop(): void {
-    this.#cancel();
+    this.#cancelTimer();
   }
 
   #apply(): void {
@@ -90,20 +93,20 @@ export class FenceManager {
 
   /** Sets a timer for the earliest expiry among the active reasons. */
   #scheduleExpiry(): void {
-    this.#cancel();
+    this.#cancelTimer();
     const { clock, scheduler } = this.#options.host;
-    const untilMs = Math.min(
-      ...[...this.#holds.values()].map((hold) => hold.untilMs),
+    const expiresAtMs = Math.min(
+      ...[...this.#holds.values()].map((hold) => hold.expiresAtMs),
     );
-    if (untilMs === Infinity) return;
-    const delayMs = Math.max(1, untilMs - clock.monotonicMs());
-    this.#cancel = scheduler.after(delayMs, () => this.#expire());
+    if (expiresAtMs === Infinity) return;
+    const delayMs = Math.max(1, expiresAtMs - clock.monotonicMs());
+    this.#cancelTimer = scheduler.after(delayMs, () => this.#expire());
   }
 
   #expire(): void {
     const nowMs = this.#options.host.clock.monotonicMs();
-    for (const [source, { untilMs }] of this.#holds) {
-      if (untilMs <= nowMs) this.#holds.delete(source);
+    for (const [source, { expiresAtMs }] of this.#holds) {
+      if (expiresAtMs <= nowMs) this.#holds.delete(source);
     }
     this.#apply();
   }

@@ -18,8 +18,8 @@ import { isProglogError } from "../../../core/errors.ts";
 import type { Host } from "../host.ts";
 
 const FILE_NAME = "gossip_peers";
-const HEADER = /^proglog-gossip-peers 1 ([0-9a-f]{8})\n/;
-const COUNT_MAX = 64;
+const HEADER_PATTERN = /^proglog-gossip-peers 1 ([0-9a-f]{8})\n/;
+const ADDRESSES_MAX = 64;
 const FILE_BYTES_MAX = 64 * 300;
 const WRITE_DELAY_MS = 1_000;
 
@@ -37,9 +37,9 @@ export class KnownPeers {
   readonly #host: KnownPeersHost;
   readonly #directory: string;
   #addresses: readonly string[];
-  #cancel: (() => void) | undefined;
-  #writing: Promise<void> = Promise.resolve();
-  #isFailing = false;
+  #cancelWriteTimer: (() => void) | undefined;
+  #pendingWrite: Promise<void> = Promise.resolve();
+  #hasWriteFailed = false;
 
   constructor(
     host: KnownPeersHost,
@@ -59,19 +59,25 @@ export class KnownPeers {
    * Records the addresses that gossip currently reports, and schedules a write
    * if the set has changed.
    *
-   * @param others Whether to keep cached addresses that are not in `seen`. Keep
-   *   them while a member is missing, because it may be at one of them.
+   * @param stalePolicy Whether to keep cached addresses that are not in
+   * `currentAddresses`. Keep them while a member is missing, because it may be
+   * at one of them.
    */
-  update(seen: readonly string[], others: "keep" | "forget"): void {
-    const kept = others === "keep" ? this.#addresses : [];
-    const updated = [...new Set([...seen.filter(isDialable), ...kept])]
-      .slice(0, COUNT_MAX);
-    const isSame = new Set(updated).symmetricDifference(
+  update(
+    currentAddresses: readonly string[],
+    stalePolicy: "keep" | "forget",
+  ): void {
+    const keptAddresses = stalePolicy === "keep" ? this.#addresses : [];
+    const updated = [
+      ...new Set([...currentAddresses.filter(isDialable), ...keptAddresses]),
+    ]
+      .slice(0, ADDRESSES_MAX);
+    const isUnchanged = new Set(updated).symmetricDifference(
       new Set(this.#addresses),
     ).size === 0;
-    if (isSame) return;
+    if (isUnchanged) return;
     this.#addresses = updated;
-    this.#cancel ??= this.#host.scheduler.after(
+    this.#cancelWriteTimer ??= this.#host.scheduler.after(
       WRITE_DELAY_MS,
       () => void this.flush(),
     );
@@ -79,25 +85,25 @@ export class KnownPeers {
 
   /** Writes pending changes now. It never rejects. */
   flush(): Promise<void> {
-    if (this.#cancel === undefined) return this.#writing;
-    this.#cancel();
-    this.#cancel = undefined;
-    this.#writing = this.#writing.then(() => this.#tryWrite());
-    return this.#writing;
+    if (this.#cancelWriteTimer === undefined) return this.#pendingWrite;
+    this.#cancelWriteTimer();
+    this.#cancelWriteTimer = undefined;
+    this.#pendingWrite = this.#pendingWrite.then(() => this.#tryWrite());
+    return this.#pendingWrite;
   }
 
   async #tryWrite(): Promise<void> {
     try {
       await this.#write();
-      this.#isFailing = false;
+      this.#hasWriteFailed = false;
     } catch (error) {
       if (!isProglogError(error)) return this.#host.fail(error);
-      if (!this.#isFailing) {
+      if (!this.#hasWriteFailed) {
         this.#host.logger.warn("cannot save the gossip peer addresses", {
           error,
         });
       }
-      this.#isFailing = true;
+      this.#hasWriteFailed = true;
     }
   }
 
@@ -127,11 +133,11 @@ function encode(addresses: readonly string[]): string {
 }
 
 function decode(text: string): string[] | undefined {
-  const [header, checksum] = HEADER.exec(text) ?? [];
+  const [header, checksum] = HEADER_PATTERN.exec(text) ?? [];
   if (header === undefined) return undefined;
   const body = text.slice(header.length);
   if (checksum !== computeChecksum(body)) return undefined;
-  return body.split("\n").filter(isDialable).slice(0, COUNT_MAX);
+  return body.split("\n").filter(isDialable).slice(0, ADDRESSES_MAX);
 }
 
 function computeChecksum(text: string): string {

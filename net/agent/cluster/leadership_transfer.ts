@@ -17,9 +17,10 @@ export interface LeadershipTransferOptions {
 }
 
 /**
- * Returns a part that transfers leadership of every group when it is stopped.
+ * Returns an agent subsystem that transfers leadership of every Raft group when
+ * it is stopped.
  */
-export function leadershipTransferPart(
+export function createLeadershipTransferPart(
   options: LeadershipTransferOptions,
 ): Part {
   return {
@@ -27,7 +28,9 @@ export function leadershipTransferPart(
     start: () => Promise.resolve(),
     stop: async () => {
       const replicas = [...options.replicas()];
-      await Promise.all(replicas.map((replica) => transfer(replica, options)));
+      await Promise.all(
+        replicas.map((replica) => transferLeadership(replica, options)),
+      );
     },
   };
 }
@@ -36,7 +39,7 @@ export function leadershipTransferPart(
  * Transfers leadership of one group and logs the outcome. A failed replica is
  * ignored, because it cannot be the leader.
  */
-async function transfer(
+async function transferLeadership(
   replica: Replica,
   { host, members }: LeadershipTransferOptions,
 ): Promise<void> {
@@ -44,12 +47,12 @@ async function transfer(
   const startedMs = clock.monotonicMs();
   // Avoid nodes that are down or also shutting down, which would have to
   // transfer leadership again.
-  const avoid = new Set(
+  const excludedIds = new Set(
     toNodeViews(members()).filter(({ status }) => status !== "alive")
       .map(({ id }) => id),
   );
   try {
-    const outcome = await replica.transferBeforeStop(avoid);
+    const outcome = await replica.transferBeforeStop(excludedIds);
     if (outcome === "not_leader" || outcome === "nobody") return;
     const fields = {
       leader_id: replica.leadership.leaderId ?? "none",

@@ -1,8 +1,8 @@
 /**
- * Keeps Raft membership in line with gossip. The loop calls `reconcile` once a
- * second and after each event, and applies the change that it returns. Every
- * node runs the loop to track how long members have been absent, but only the
- * leader makes changes.
+ * Keeps the Raft membership consistent with the nodes that gossip reports. The
+ * loop calls `reconcile` once a second and after each event, and applies the
+ * change that it returns. Every node runs the loop to track how long members
+ * have been absent, but only the leader makes changes.
  */
 import { reconcile } from "../../../core/cluster/reconcile.ts";
 import {
@@ -35,7 +35,7 @@ import type { Host } from "../host.ts";
 const STARTUP_GRACE_MS = 10_000;
 const INTERVAL_MS = 1_000;
 /** How long a name conflict lasts after it was last reported. */
-const CONFLICT_MS = 30_000;
+const CONFLICT_TTL_MS = 30_000;
 
 /** The dependencies and settings of a `ReconcileLoop`. */
 export interface ReconcileLoopOptions {
@@ -53,17 +53,21 @@ export interface ReconcileLoopOptions {
 /** Adds, promotes and removes Raft members, one change at a time. */
 export class ReconcileLoop {
   readonly #options: ReconcileLoopOptions;
+  /**
+   * The time at which each name conflict was last reported, keyed by node name.
+   */
   readonly #conflicts = new Map<string, number>();
   #reconcileState: ReconcileState = INITIAL_RECONCILE_STATE;
   /**
-   * The current findings, keyed by text, with their start time and whether they
-   * have been logged.
+   * The membership problems that `reconcile` currently reports, keyed by
+   * message, with the time at which each first appeared and whether it has been
+   * logged.
    */
   #findings = new Map<string, { sinceMs: number; isLogged: boolean }>();
-  #cancel: () => void = () => undefined;
-  #isChanging = false;
+  #cancelTimer: () => void = () => undefined;
+  #isChangeInFlight = false;
   #isStopped = false;
-  #isFailing = false;
+  #hasLastRunFailed = false;
 
   constructor(options: ReconcileLoopOptions) {
     this.#options = options;
@@ -75,7 +79,7 @@ export class ReconcileLoop {
 
   stop(): void {
     this.#isStopped = true;
-    this.#cancel();
+    this.#cancelTimer();
   }
 
   /** Records that two live nodes use this name. */
@@ -99,7 +103,7 @@ export class ReconcileLoop {
   #schedule(): void {
     const { clock, scheduler } = this.#options.host;
     const delayMs = alignDelayToSecond(clock.wallMs(), INTERVAL_MS);
-    this.#cancel = scheduler.after(delayMs, () => {
+    this.#cancelTimer = scheduler.after(delayMs, () => {
       this.#tryRun();
       if (!this.#isStopped) this.#schedule();
     });
@@ -113,15 +117,15 @@ export class ReconcileLoop {
     const { host } = this.#options;
     try {
       this.#run();
-      this.#isFailing = false;
+      this.#hasLastRunFailed = false;
     } catch (error) {
       if (!isProglogError(error)) return host.fail(error);
-      if (!this.#isFailing) {
+      if (!this.#hasLastRunFailed) {
         host.logger.warn("cannot reconcile membership, will retry", {
           error,
         });
       }
-      this.#isFailing = true;
+      this.#hasLastRunFailed = true;
     }
   }
 
@@ -132,7 +136,7 @@ export class ReconcileLoop {
     const nowMs = host.clock.monotonicMs();
     const result = reconcile({
       nodes: toNodeViews(members()),
-      conflictedNames: this.#activeConflicts(nowMs),
+      conflictedNames: this.#pruneConflicts(nowMs),
       clusterId: clusterId(),
       featureLevel: replica.sections.features.current,
       peers,
@@ -151,12 +155,12 @@ export class ReconcileLoop {
     });
     this.#reconcileState = result.state;
     this.#logFindings(result.findings, nowMs);
-    this.#options.setRejected(rejections(result.findings));
-    if (result.change === undefined || this.#isChanging) return;
+    this.#options.setRejected(collectRejections(result.findings));
+    if (result.change === undefined || this.#isChangeInFlight) return;
     // Wait for the cluster ID, without which a new member could not tell which
     // cluster it has joined.
     if (clusterId() === "") return;
-    this.#isChanging = true;
+    this.#isChangeInFlight = true;
     host.logger.info("changing the members", { reason: result.reason });
     const { change } = result;
     replica.changeMembership(change).then((outcome) => {
@@ -175,33 +179,36 @@ export class ReconcileLoop {
         });
       }
     }, (error) => host.logger.warn("membership change failed", { error }))
-      .finally(() => this.#isChanging = false);
+      .finally(() => this.#isChangeInFlight = false);
   }
 
-  #activeConflicts(nowMs: number): Set<string> {
+  #pruneConflicts(nowMs: number): Set<string> {
     for (const [name, atMs] of this.#conflicts) {
-      if (nowMs - atMs > CONFLICT_MS) this.#conflicts.delete(name);
+      if (nowMs - atMs > CONFLICT_TTL_MS) this.#conflicts.delete(name);
     }
     return new Set(this.#conflicts.keys());
   }
 
   /** Logs each finding once for as long as it persists. */
   #logFindings(findings: readonly Finding[], nowMs: number): void {
-    const before = this.#findings;
+    const previousFindings = this.#findings;
     this.#findings = new Map();
     for (const { text, kind, node } of findings) {
-      const known = before.get(text) ?? { sinceMs: nowMs, isLogged: false };
-      this.#findings.set(text, known);
+      const findingState = previousFindings.get(text) ??
+        { sinceMs: nowMs, isLogged: false };
+      this.#findings.set(text, findingState);
       // Gossip discovers a starting node before that node has connected.
       const graceMs = kind === "not_authenticated" ? STARTUP_GRACE_MS : 0;
-      if (known.isLogged || nowMs - known.sinceMs < graceMs) continue;
-      known.isLogged = true;
+      if (findingState.isLogged || nowMs - findingState.sinceMs < graceMs) {
+        continue;
+      }
+      findingState.isLogged = true;
       this.#options.host.logger.warn(text, { finding: kind, member: node });
     }
   }
 }
 
-function rejections(findings: readonly Finding[]): Map<NodeId, string> {
+function collectRejections(findings: readonly Finding[]): Map<NodeId, string> {
   return new Map(
     findings.flatMap(({ rejectedId, text }) =>
       rejectedId === undefined ? [] : [[rejectedId, text]]

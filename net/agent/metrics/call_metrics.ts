@@ -15,8 +15,8 @@ import type { Labels, Metric, Sample } from "../../telemetry/metrics.ts";
  * The label for all unknown methods, which prevents callers from creating new
  * series.
  */
-const OTHER = "_other";
-const TYPES = {
+const UNKNOWN_METHOD_LABEL = "_other";
+const GRPC_TYPE_LABELS = {
   unary: "unary",
   server_stream: "server_stream",
   bidi: "bidi_stream",
@@ -27,12 +27,12 @@ const CODE_NAMES = Object.keys(STATUS).map(formatStatusName);
  * Returns the metrics of the RPC server. They are empty or zero until the
  * server has started.
  */
-export function callMetrics(
+export function createCallMetrics(
   server: () => GrpcServer | undefined,
 ): readonly Metric[] {
-  const perMethod = (read: (counts: CallCounts) => Sample["value"]) => () =>
+  const readPerMethod = (read: (counts: CallCounts) => Sample["value"]) => () =>
     (server()?.counts ?? []).map(({ counts, ...method }) => ({
-      labels: methodLabels(method),
+      labels: toMethodLabels(method),
       value: read(counts),
     }));
   return [
@@ -40,31 +40,31 @@ export function callMetrics(
       name: "grpc_server_started_total",
       help: "Calls started.",
       type: "counter",
-      read: perMethod(({ started }) => started),
+      read: readPerMethod(({ started }) => started),
     },
     {
       name: "grpc_server_handled_total",
       help: "Calls completed, by status.",
       type: "counter",
-      read: () => handledSamples(server()),
+      read: () => collectHandledSamples(server()),
     },
     {
       name: "grpc_server_msg_received_total",
       help: "Messages received from clients.",
       type: "counter",
-      read: perMethod(({ messagesReceived }) => messagesReceived),
+      read: readPerMethod(({ messagesReceived }) => messagesReceived),
     },
     {
       name: "grpc_server_msg_sent_total",
       help: "Messages sent to clients.",
       type: "counter",
-      read: perMethod(({ messagesSent }) => messagesSent),
+      read: readPerMethod(({ messagesSent }) => messagesSent),
     },
     {
       name: "grpc_server_handling_seconds",
       help: "Time from the first byte of a call to its status.",
       type: "histogram",
-      read: perMethod(({ seconds }) => seconds),
+      read: readPerMethod(({ seconds }) => seconds),
     },
     {
       name: "proglog_server_calls_open",
@@ -81,11 +81,13 @@ export function callMetrics(
   ];
 }
 
-function* handledSamples(server: GrpcServer | undefined): Iterable<Sample> {
+function* collectHandledSamples(
+  server: GrpcServer | undefined,
+): Iterable<Sample> {
   for (const { counts, ...method } of server?.counts ?? []) {
     for (const [code, value] of counts.ended.entries()) {
       const grpc_code = CODE_NAMES[code] ?? "Unknown";
-      yield { labels: { ...methodLabels(method), grpc_code }, value };
+      yield { labels: { ...toMethodLabels(method), grpc_code }, value };
     }
   }
 }
@@ -94,11 +96,16 @@ function* handledSamples(server: GrpcServer | undefined): Iterable<Sample> {
  * Returns the labels of a method. `path` is like "/log.v1.Log/Produce", or
  * empty for unknown methods.
  */
-function methodLabels(
-  { path, kind }: { path: string; kind: keyof typeof TYPES },
+function toMethodLabels(
+  { path, kind }: { path: string; kind: keyof typeof GRPC_TYPE_LABELS },
 ): Labels {
-  const [, service = OTHER, name = OTHER] = path.split("/");
-  return { grpc_type: TYPES[kind], grpc_service: service, grpc_method: name };
+  const [, service = UNKNOWN_METHOD_LABEL, name = UNKNOWN_METHOD_LABEL] = path
+    .split("/");
+  return {
+    grpc_type: GRPC_TYPE_LABELS[kind],
+    grpc_service: service,
+    grpc_method: name,
+  };
 }
 
 /**
@@ -109,12 +116,12 @@ function formatStatusName(name: string): string {
   if (name === "OK") return name;
   return name.toLowerCase().replace(
     /(?:^|_)([a-z])/g,
-    (_, first: string) => first.toUpperCase(),
+    (_, letter: string) => letter.toUpperCase(),
   ).replace("Cancelled", "Canceled");
 }
 
 /** Returns the metrics of calls that per-subject limits rejected or delayed. */
-export function limitMetrics(
+export function createLimitMetrics(
   limits: Pick<SubjectLimits, "counts">,
 ): readonly Metric[] {
   const read = (value: (counts: LimitCounts) => number) => () =>

@@ -1,7 +1,7 @@
 /**
- * Metrics of cursors and work queues: their lag, and how soon retention will
- * delete unprocessed records. Only the leader exports them, so that sums across
- * nodes are correct.
+ * Metrics of cursors (stored consumer positions) and work queues: their lag,
+ * and how soon retention will delete unprocessed records. Only the leader
+ * exports them, so that sums across nodes are correct.
  */
 import type { QueueStats } from "../../../core/cluster/queue_stats.ts";
 import { isInternal } from "../../../core/cluster/dead_letter_log.ts";
@@ -28,13 +28,15 @@ interface CursorLag extends LagFacts {
 /** The state from which cursor metrics are read. */
 export interface ConsumerSources {
   readonly clock: Clock;
-  readonly groups: Pick<GroupPart, "group" | "zero">;
+  readonly groups: Pick<GroupPart, "group" | "groupZero">;
 }
 
 /** Returns the lag metrics of cursors. */
-export function consumerMetrics(sources: ConsumerSources): readonly Metric[] {
+export function createConsumerMetrics(
+  sources: ConsumerSources,
+): readonly Metric[] {
   let cached: readonly CursorLag[] | undefined;
-  const lags = () => {
+  const getLags = () => {
     // A scrape reads all metrics synchronously, so cache the result until the
     // next microtask.
     if (cached === undefined) queueMicrotask(() => cached = undefined);
@@ -44,7 +46,7 @@ export function consumerMetrics(sources: ConsumerSources): readonly Metric[] {
   return CURSOR_METRICS.map((metric) => ({
     ...metric,
     read: () =>
-      lags().flatMap((lag) => {
+      getLags().flatMap((lag) => {
         const value = metric.read(lag);
         const { log, cursor } = lag;
         return value === undefined ? [] : [{ labels: { log, cursor }, value }];
@@ -96,19 +98,19 @@ const CURSOR_METRICS: readonly (Omit<Metric, "read"> & {
 ];
 
 function collectCursorLags({ clock, groups }: ConsumerSources): CursorLag[] {
-  const { zero } = groups;
-  if (!zero?.isLeader) return [];
+  const { groupZero } = groups;
+  if (!groupZero?.isLeader) return [];
   const { cursors, queues, logs, retention } = groups.group;
   const nowMs = clock.wallMs();
   return [...cursors.values()].slice(0, CURSORS_MAX).flatMap((cursor) => {
     const state = logs.get(cursor.logId);
     if (state === undefined || isInternal(cursor)) return [];
     try {
-      const log = zero.log(cursor.logId);
+      const log = groupZero.log(cursor.logId);
       const queue = queues.get(cursor);
       const lag = lagOf({ cursor, queue, state, log, retention, nowMs });
-      const names = { log: state.name, cursor: cursor.name };
-      return [{ ...lag, ...names, nextOffset: cursor.offset }];
+      const labels = { log: state.name, cursor: cursor.name };
+      return [{ ...lag, ...labels, nextOffset: cursor.offset }];
     } catch (error) {
       // The record at the cursor is corrupt, which `proglog status` reports.
       if (!isProglogError(error)) throw error;
@@ -132,12 +134,12 @@ interface NamedQueueStats extends QueueStats {
 /** The state from which queue metrics are read. */
 export interface QueueSources {
   readonly clock: Clock;
-  readonly groups: Pick<GroupPart, "group" | "zero">;
+  readonly groups: Pick<GroupPart, "group" | "groupZero">;
   readonly queues: () => LeaderQueues | undefined;
 }
 
 /** Returns the backlog and failure metrics of work queues. */
-export function queueMetrics(sources: QueueSources): readonly Metric[] {
+export function createQueueMetrics(sources: QueueSources): readonly Metric[] {
   let cached: readonly NamedQueueStats[] | undefined;
   const stats = () => {
     // A scrape reads all metrics synchronously, so cache the result until the
@@ -225,19 +227,19 @@ const QUEUE_METRICS: readonly (Omit<Metric, "read"> & {
 function collectQueueStats(
   { clock, groups, queues }: QueueSources,
 ): NamedQueueStats[] {
-  const { zero } = groups;
-  if (!zero?.isLeader) return [];
+  const { groupZero } = groups;
+  if (!groupZero?.isLeader) return [];
   const { group } = groups;
   const nowMs = clock.wallMs();
   // Start scanning queues without workers, so that the next scrape has their
   // complete statistics.
   queues()?.scanAll();
-  const exported = [...group.queues.values()].slice(0, QUEUES_MAX);
-  return exported.flatMap((state) => {
+  const exportedQueues = [...group.queues.values()].slice(0, QUEUES_MAX);
+  return exportedQueues.flatMap((state) => {
     const name = group.logs.get(state.logId)?.name;
     if (name === undefined || isInternal(state)) return [];
     try {
-      const log = zero.log(state.logId);
+      const log = groupZero.log(state.logId);
       const queue = queues()?.get(state);
       const stats = queueFactsOf({ state, log, queue, nowMs });
       const heldMs = retentionHeldMs(group, { state, log, nowMs });

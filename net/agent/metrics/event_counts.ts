@@ -27,7 +27,7 @@ export class EventCounts {
   #leaderChanges = 0;
   #elections = 0;
   #rejectedConnections = 0;
-  #lostHeartbeats = 0;
+  #droppedControlMessages = 0;
   #removedMembers = 0;
   #droppedSpans = 0;
 
@@ -59,8 +59,8 @@ export class EventCounts {
   /**
    * Counts a Raft control message that was dropped because there was no link.
    */
-  countLostHeartbeat(): void {
-    this.#lostHeartbeats += 1;
+  countDroppedControlMessage(): void {
+    this.#droppedControlMessages += 1;
   }
 
   /**
@@ -109,7 +109,7 @@ export class EventCounts {
         help:
           "Heartbeats, votes and responses dropped because the peer was not connected.",
         type: "counter",
-        read: () => [{ value: this.#lostHeartbeats }],
+        read: () => [{ value: this.#droppedControlMessages }],
       },
       {
         name: "proglog_server_refused_calls_total",

@@ -1,6 +1,7 @@
 /**
  * Per-log metrics of offsets, size and traffic. To bound the number of series,
- * only 100 logs have their own; the others are summed under the label `_other`.
+ * only the first 100 logs are exported individually; the others are summed
+ * under the label `_other`.
  */
 import type { LogId } from "../../../core/ids.ts";
 import type { Logs, LogState } from "../../../core/cluster/logs.ts";
@@ -9,7 +10,7 @@ import type { Replica } from "../../../core/replica/replica.ts";
 import type { Metric, Sample } from "../../telemetry/metrics.ts";
 
 const LOGS_MAX = 100;
-const OTHER = "_other";
+const OTHER_LOGS_LABEL = "_other";
 
 const PER_LOG_METRICS: readonly (Omit<Metric, "read"> & {
   readonly read: (log: LogState) => number;
@@ -34,11 +35,11 @@ const PER_LOG_METRICS: readonly (Omit<Metric, "read"> & {
   },
 ];
 
-/** Returns the metrics of the logs in group 0. */
-export function logMetrics(
-  zero: () => Replica | undefined,
+/** Returns the metrics of the logs that a replica stores. */
+export function createLogMetrics(
+  getReplica: () => Replica | undefined,
 ): readonly Metric[] {
-  const logs = () => zero()?.sections.logs;
+  const logs = () => getReplica()?.sections.logs;
   return [
     {
       name: "proglog_logs",
@@ -49,7 +50,7 @@ export function logMetrics(
     ...PER_LOG_METRICS.map((metric): Metric => ({
       ...metric,
       read: () =>
-        exportedLogs(logs()).map((log) => ({
+        listExportedLogs(logs()).map((log) => ({
           labels: { log: log.name },
           value: metric.read(log),
         })),
@@ -58,20 +59,20 @@ export function logMetrics(
       name: "proglog_log_size_bytes",
       help: "Approximate size of the records of a log.",
       type: "gauge",
-      read: () => sizeSamples(logs()),
+      read: () => collectSizeSamples(logs()),
     },
     {
       name: "proglog_log_bytes_total",
       help: "Bytes of records appended by this leader, or read from this node.",
       type: "counter",
       read: () => {
-        const replica = zero();
+        const replica = getReplica();
         if (replica === undefined) return [];
         const { takenOfLogs, readOfLogs } = replica.stats.measures;
         const { logs } = replica.sections;
         return [
-          ...trafficSamples(logs, takenOfLogs, "in"),
-          ...trafficSamples(logs, readOfLogs, "out"),
+          ...collectTrafficSamples(logs, takenOfLogs, "in"),
+          ...collectTrafficSamples(logs, readOfLogs, "out"),
         ];
       },
     },
@@ -79,41 +80,44 @@ export function logMetrics(
 }
 
 /**
- * Returns the first `LOGS_MAX` logs in order of creation, starting with
- * `default`.
+ * Returns the first `LOGS_MAX` logs in order of creation, starting with the
+ * default log.
  */
-function exportedLogs(logs: Logs | undefined): LogState[] {
-  const found: LogState[] = [];
+function listExportedLogs(logs: Logs | undefined): LogState[] {
+  const exported: LogState[] = [];
   for (const id of logs?.ids() ?? []) {
     const log = logs?.get(id);
-    if (log !== undefined) found.push(log);
-    if (found.length === LOGS_MAX) break;
+    if (log !== undefined) exported.push(log);
+    if (exported.length === LOGS_MAX) break;
   }
-  return found;
+  return exported;
 }
 
-function sizeSamples(logs: Logs | undefined): Sample[] {
-  const exported = exportedLogs(logs);
+function collectSizeSamples(logs: Logs | undefined): Sample[] {
+  const exported = listExportedLogs(logs);
   const perLog = exported.map(({ name, sizeBytes }) => ({
     labels: { log: name },
     value: sizeBytes,
   }));
   const sum = exported.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
   const value = Math.max(0, (logs?.sizeBytes ?? 0) - sum);
-  return [...perLog, { labels: { log: OTHER }, value }];
+  return [...perLog, { labels: { log: OTHER_LOGS_LABEL }, value }];
 }
 
 /**
- * Returns the byte counts of each log in one direction. The `default` log has a
+ * Returns the byte counts of each log in one direction. The default log has a
  * series even before it has any traffic.
  */
-function trafficSamples(
+function collectTrafficSamples(
   logs: Logs,
   bytes: BytesByLog,
   direction: "in" | "out",
 ): Sample[] {
-  const [first] = logs.ids();
-  const ids = new Set<LogId>([...(first ? [first] : []), ...bytes.logs]);
+  const [defaultLogId] = logs.ids();
+  const ids = new Set<LogId>([
+    ...(defaultLogId ? [defaultLogId] : []),
+    ...bytes.logs,
+  ]);
   const perLog = [...ids].flatMap((id) => {
     const log = logs.get(id)?.name;
     if (log !== undefined) {
@@ -122,6 +126,6 @@ function trafficSamples(
     bytes.remove(id);
     return [];
   });
-  const labels = { log: OTHER, direction };
+  const labels = { log: OTHER_LOGS_LABEL, direction };
   return [...perLog, { labels, value: bytes.others }];
 }

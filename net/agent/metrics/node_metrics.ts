@@ -8,18 +8,18 @@ import type { Metric } from "../../telemetry/metrics.ts";
 import type { SubjectLimits } from "../../service/limits/subject_limits.ts";
 import { GROUP_ZERO } from "../../../core/node/group_set.ts";
 import type { DiskMonitor } from "../disk_monitor.ts";
-import { callMetrics, limitMetrics } from "./call_metrics.ts";
+import { createCallMetrics, createLimitMetrics } from "./call_metrics.ts";
 import {
-  consumerMetrics,
   type ConsumerSources,
-  queueMetrics,
+  createConsumerMetrics,
+  createQueueMetrics,
   type QueueSources,
 } from "./consumer_metrics.ts";
 import type { EventCounts } from "./event_counts.ts";
-import { logMetrics } from "./log_metrics.ts";
+import { createLogMetrics } from "./log_metrics.ts";
 import type { StallMonitor } from "../stall_monitor.ts";
-import { processMetrics } from "./process_metrics.ts";
-import { raftMetrics } from "./raft_metrics.ts";
+import { createProcessMetrics } from "./process_metrics.ts";
+import { createRaftMetrics } from "./raft_metrics.ts";
 
 /** The subsystems from which the metrics are read. */
 export interface MetricSources extends ConsumerSources, QueueSources {
@@ -37,19 +37,19 @@ export interface MetricSources extends ConsumerSources, QueueSources {
 const MEMBER_STATUSES = ["alive", "leaving", "left", "failed"] as const;
 
 /** Returns all metrics of a node. */
-export function nodeMetrics(sources: MetricSources): readonly Metric[] {
-  const zero = () => sources.groups.zero;
+export function createNodeMetrics(sources: MetricSources): readonly Metric[] {
+  const getReplica = () => sources.groups.groupZero;
   return [
-    ...callMetrics(sources.server),
-    ...raftMetrics(() => {
-      const replica = zero();
+    ...createCallMetrics(sources.server),
+    ...createRaftMetrics(() => {
+      const replica = getReplica();
       return replica === undefined ? [] : [[GROUP_ZERO, replica]];
     }),
-    ...logMetrics(zero),
-    ...consumerMetrics(sources),
-    ...queueMetrics(sources),
+    ...createLogMetrics(getReplica),
+    ...createConsumerMetrics(sources),
+    ...createQueueMetrics(sources),
     ...sources.events.metrics,
-    ...limitMetrics(sources.limits),
+    ...createLimitMetrics(sources.limits),
     ...sources.disk.metrics,
     {
       name: "proglog_members",
@@ -73,6 +73,6 @@ export function nodeMetrics(sources: MetricSources): readonly Metric[] {
           value: expiryMs / 1_000,
         })),
     },
-    ...processMetrics(sources),
+    ...createProcessMetrics(sources),
   ];
 }

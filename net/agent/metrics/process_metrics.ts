@@ -12,7 +12,7 @@ import { VERSION } from "../../version.ts";
 import type { StallMonitor } from "../stall_monitor.ts";
 
 /** Returns the process metrics, and starts counting garbage collections. */
-export function processMetrics(
+export function createProcessMetrics(
   { dataDirectory, stalls }: {
     readonly dataDirectory: string;
     readonly stalls: StallMonitor;
@@ -20,8 +20,12 @@ export function processMetrics(
 ): readonly Metric[] {
   const collections = countCollections();
   const filesMax = openFilesMax();
-  const startedS = Date.now() / 1_000 - process.uptime();
-  const gauge = (name: string, help: string, value: () => number): Metric => ({
+  const startTimeSeconds = Date.now() / 1_000 - process.uptime();
+  const createGauge = (
+    name: string,
+    help: string,
+    value: () => number,
+  ): Metric => ({
     name,
     help,
     type: "gauge",
@@ -34,7 +38,7 @@ export function processMetrics(
       type: "gauge",
       read: () => [{
         value: 1,
-        labels: { version: VERSION, runtime: runtimeName() },
+        labels: { version: VERSION, runtime: getRuntimeName() },
       }],
     },
     {
@@ -46,27 +50,27 @@ export function processMetrics(
         return [{ value: (user + system) / 1e6 }];
       },
     },
-    gauge(
+    createGauge(
       "process_resident_memory_bytes",
       "Resident memory of the process.",
       () => process.memoryUsage.rss(),
     ),
-    gauge(
+    createGauge(
       "process_open_fds",
       "Open files and connections.",
       () => listNames("/proc/self/fd")?.length ?? 0,
     ),
-    gauge(
+    createGauge(
       "process_max_fds",
       "Maximum number of open files and connections.",
       () => filesMax,
     ),
-    gauge(
+    createGauge(
       "process_start_time_seconds",
       "Start time of the process, in Unix time.",
-      () => startedS,
+      () => startTimeSeconds,
     ),
-    gauge(
+    createGauge(
       "proglog_heap_used_bytes",
       "Memory used by JavaScript objects.",
       () => v8.getHeapStatistics().used_heap_size,
@@ -84,12 +88,12 @@ export function processMetrics(
       type: "histogram",
       read: () => [{ value: stalls.lagSeconds }],
     },
-    gauge(
+    createGauge(
       "proglog_storage_free_bytes",
       "Free space on the disk of the data directory.",
       () => getStorage(dataDirectory).freeBytes,
     ),
-    gauge(
+    createGauge(
       "proglog_storage_total_bytes",
       "Size of the disk of the data directory.",
       () => getStorage(dataDirectory).totalBytes,
@@ -102,16 +106,16 @@ export function processMetrics(
  * registering a new one each time it is finalized.
  */
 function countCollections(): { readonly count: number } {
-  const seen = { count: 0 };
+  const counter = { count: 0 };
   const registry = new FinalizationRegistry(() => {
-    seen.count += 1;
+    counter.count += 1;
     registry.register({}, undefined);
   });
   registry.register({}, undefined);
-  return seen;
+  return counter;
 }
 
-function runtimeName(): string {
+function getRuntimeName(): string {
   const { deno, node } = process.versions as Record<string, string | undefined>;
   return deno === undefined ? `node ${node}` : `deno ${deno}`;
 }

@@ -18,13 +18,13 @@ const GROUP_METRICS: readonly MetricDefinition<Replica>[] = [
     name: "proglog_server_has_leader",
     help: "1 if a leader is known, else 0.",
     type: "gauge",
-    read: ({ leadership }) => flag(leadership.leaderId !== undefined),
+    read: ({ leadership }) => toGaugeValue(leadership.leaderId !== undefined),
   },
   {
     name: "proglog_server_is_leader",
     help: "1 if this node is the leader, else 0.",
     type: "gauge",
-    read: ({ isLeader }) => flag(isLeader),
+    read: ({ isLeader }) => toGaugeValue(isLeader),
   },
   {
     name: "proglog_server_is_learner",
@@ -33,7 +33,7 @@ const GROUP_METRICS: readonly MetricDefinition<Replica>[] = [
     read: (replica) => {
       const { id, configuration } = replica.status();
       const self = configuration.members.find((member) => member.id === id);
-      return flag(self?.role === "learner");
+      return toGaugeValue(self?.role === "learner");
     },
   },
   {
@@ -70,80 +70,80 @@ const GROUP_METRICS: readonly MetricDefinition<Replica>[] = [
     name: "proglog_server_proposals_pending",
     help: "Writes that wait for a majority.",
     type: "gauge",
-    read: ({ stats: facts }) => facts.measures.pendingCount,
+    read: ({ stats }) => stats.measures.pendingCount,
   },
   {
     name: "proglog_server_proposals_pending_bytes",
     help: "Bytes of the writes that wait for a majority.",
     type: "gauge",
-    read: ({ stats: facts }) => facts.measures.pendingBytes,
+    read: ({ stats }) => stats.measures.pendingBytes,
   },
   {
     name: "proglog_server_proposals_failed_total",
     help:
       "Writes proposed on this node that failed, or whose outcome is unknown.",
     type: "counter",
-    read: ({ stats: facts }) => facts.measures.failedCount,
+    read: ({ stats }) => stats.measures.failedCount,
   },
   {
     name: "proglog_server_read_indexes_failed_total",
     help: "Read barriers that no leader confirmed.",
     type: "counter",
-    read: ({ stats: facts }) => facts.measures.failedReads,
+    read: ({ stats }) => stats.measures.failedReads,
   },
   {
     name: "proglog_disk_fsync_duration_seconds",
     help: "Duration of syncs of the log and of votes.",
     type: "histogram",
-    read: ({ stats: facts }) => facts.measures.syncSeconds,
+    read: ({ stats }) => stats.measures.syncSeconds,
   },
   {
     name: "proglog_disk_write_bytes_total",
     help: "Bytes of entries written to disk.",
     type: "counter",
-    read: ({ stats: facts }) => facts.measures.writtenBytes,
+    read: ({ stats }) => stats.measures.writtenBytes,
   },
   {
     name: "proglog_disk_log_bytes",
     help: "Size of the entries on disk.",
     type: "gauge",
-    read: ({ stats: facts }) => facts.sizeBytes,
+    read: ({ stats }) => stats.sizeBytes,
   },
   {
     name: "proglog_disk_segments",
     help: "Number of segment files.",
     type: "gauge",
-    read: ({ stats: facts }) => facts.segmentCount,
+    read: ({ stats }) => stats.segmentCount,
   },
   {
     name: "proglog_disk_damaged_ranges",
     help: "Damaged ranges that are not repaired.",
     type: "gauge",
-    read: ({ stats: facts }) => facts.damage.length,
+    read: ({ stats }) => stats.damage.length,
   },
   {
     name: "proglog_disk_records_missing",
     help: "1 if this node lacks live records, else 0.",
     type: "gauge",
-    read: ({ stats: facts }) => facts.gap === undefined ? 0 : 1,
+    read: ({ stats }) => stats.gap === undefined ? 0 : 1,
   },
   {
     name: "proglog_server_appends_blocked",
     help: "1 if this node rejects appends, else 0.",
     type: "gauge",
-    read: ({ stats: facts }) => flag(facts.appendBlocked !== ""),
+    read: ({ stats }) => toGaugeValue(stats.appendBlocked !== ""),
   },
   {
     name: "proglog_log_batch_records",
     help: "Records in each entry proposed on this node.",
     type: "histogram",
-    read: ({ stats: facts }) => facts.measures.batchRecords,
+    read: ({ stats }) => stats.measures.batchRecords,
   },
   {
     name: "proglog_log_commit_duration_seconds",
     help: "Time from the proposal of an entry on this node to its commit.",
     type: "histogram",
-    read: ({ stats: facts }) => facts.measures.commitSeconds,
+    read: ({ stats }) => stats.measures.commitSeconds,
   },
 ];
 
@@ -176,7 +176,7 @@ const PEER_METRICS: readonly MetricDefinition<FollowerStatus>[] = [
 ];
 
 /** Returns the metrics of the given groups, labelled by group and peer. */
-export function raftMetrics(
+export function createRaftMetrics(
   groups: () => Iterable<readonly [group: string, replica: Replica]>,
 ): readonly Metric[] {
   return [
@@ -192,7 +192,7 @@ export function raftMetrics(
       ...metric,
       read: () =>
         [...groups()].flatMap(([group, replica]) =>
-          namedFollowers(replica).map(({ peer, follower }) => ({
+          listNamedFollowers(replica).map(({ peer, follower }) => ({
             labels: { group, peer },
             value: metric.read(follower),
           }))
@@ -201,7 +201,7 @@ export function raftMetrics(
   ];
 }
 
-function namedFollowers(replica: Replica) {
+function listNamedFollowers(replica: Replica) {
   const { followers, configuration } = replica.status();
   return followers.slice(0, PEERS_MAX).map((follower) => {
     const member = configuration.members.find(({ id }) => id === follower.id);
@@ -209,6 +209,6 @@ function namedFollowers(replica: Replica) {
   });
 }
 
-function flag(condition: boolean): number {
+function toGaugeValue(condition: boolean): number {
   return condition ? 1 : 0;
 }

@@ -39,7 +39,7 @@ function logIn(authenticator: Authenticator, host: string): string {
   return result.cookie.split(";")[0]!;
 }
 
-Deno.test("Entrance on loopback accepts the link once and rejects other hosts and origins", () => {
+Deno.test("Authenticator on loopback accepts the link once and rejects other hosts and origins", () => {
   const authenticator = new Authenticator(LOCAL);
   assert.equal(authenticate(authenticator, {}).kind, "rejected");
   assert.equal(
@@ -56,7 +56,7 @@ Deno.test("Entrance on loopback accepts the link once and rejects other hosts an
   assert.equal(authenticate(authenticator, crossOrigin).kind, "rejected");
 });
 
-Deno.test("Entrance on a network address accepts the link repeatedly, under any host name", () => {
+Deno.test("Authenticator on a network address accepts the link repeatedly, under any host name", () => {
   const authenticator = new Authenticator(REMOTE);
   const host = "console.example:8500";
   assert.equal(authenticate(authenticator, { host }).kind, "rejected");

@@ -6,7 +6,7 @@ import {
 } from "../../../cli/console/console.ts";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import type { ProglogClient } from "../../../net/client/mod.ts";
-import { readOnlyMethods } from "../../../cli/console/proxy_methods.ts";
+import { createReadOnlyMethods } from "../../../cli/console/proxy_methods.ts";
 import type { ServerCall } from "../../../net/protocol/grpc/types.ts";
 import { DescribeLogRequestSchema } from "../../../net/rpc/gen/proglog/v1/logs_pb.ts";
 import { agentOptions, withAgent } from "../../support/agent_in_process.ts";
@@ -104,7 +104,7 @@ Deno.test("startConsole() rejects a non-loopback address unless it is read-only"
   }
 });
 
-Deno.test("readOnlyMethods() clears the use flag, which would extend a log's lifetime", async () => {
+Deno.test("createReadOnlyMethods() clears the use flag, which would extend a log's lifetime", async () => {
   const passed: Uint8Array[] = [];
   const client = {
     proxyUnary(_: string, message: Uint8Array) {
@@ -113,7 +113,7 @@ Deno.test("readOnlyMethods() clears the use flag, which would extend a log's lif
     },
   } as unknown as ProglogClient;
   const clientFor = () => Promise.resolve(client);
-  const method = readOnlyMethods({ client, clientFor })
+  const method = createReadOnlyMethods({ client, getNodeClient: clientFor })
     .get("/proglog.v1.Logs/Describe");
   assert.ok(method?.kind === "unary");
   const request = create(DescribeLogRequestSchema, { name: "a", use: true });

@@ -12,7 +12,7 @@ function healthText(
   const node = (id: string, state: string) => ({
     server: { id },
     status: state === "up" ? {} : undefined,
-    isSilent: state === "silent",
+    isUnreachable: state === "silent",
   });
   const silent =
     Object.values(others).filter((state) => state === "silent").length;

@@ -5,7 +5,7 @@ import type {
   NodeStatus,
   RateSample,
 } from "../../../cli/console/ui/messages.ts";
-import { mergeSamples, sampleBetween } from "../../../cli/console/ui/rates.ts";
+import { computeSample, mergeSamples } from "../../../cli/console/ui/rates.ts";
 
 /**
  * Returns the status of a node that has proposed `records` records, each with a
@@ -23,15 +23,15 @@ function node(nodeId: string, records: number, isLeader = true): NodeStatus {
   return { nodeId, logs: [{ measures, raft: { isLeader } }] } as never;
 }
 
-Deno.test("sampleBetween() computes rates between two snapshots, also across a restart", () => {
+Deno.test("computeSample() computes rates between two snapshots, also across a restart", () => {
   const before = { atMs: 0, nodes: [node("a", 1_000), node("b", 70, false)] };
   const now = { atMs: 2_000, nodes: [node("a", 1_500), node("b", 20, false)] };
-  const sample = sampleBetween(before, now);
+  const sample = computeSample(before, now);
   assert.equal(sample.recordsPerS, 260);
-  assert.equal(sample.writtenPerS, 25_000);
+  assert.equal(sample.writtenBytesPerS, 25_000);
   assert.equal(sample.commitP50Ms, 1.5);
   assert.equal(
-    sampleBetween(now, { ...now, atMs: 4_000 }).commitP50Ms,
+    computeSample(now, { ...now, atMs: 4_000 }).commitP50Ms,
     undefined,
   );
 });
@@ -59,9 +59,12 @@ Deno.test("mergeSamples() sums the samples that nodes took at the same time", ()
   const [first, second, ...more] = mergeSamples([leader, follower]);
   assert.deepEqual(more, []);
   assert.deepEqual([first?.atMs, second?.atMs], [10_000, 20_000]);
-  assert.deepEqual([first?.recordsPerS, first?.writtenPerS], [100, 10_000]);
+  assert.deepEqual([first?.recordsPerS, first?.writtenBytesPerS], [
+    100,
+    10_000,
+  ]);
   assert.equal(first?.commitP99Ms, 10);
-  assert.equal(second?.readPerS, 10);
+  assert.equal(second?.readBytesPerS, 10);
   assert.equal(second?.syncP99Ms, 7);
   assert.equal(second?.commitP99Ms, undefined);
 });

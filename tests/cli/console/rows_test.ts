@@ -1,6 +1,6 @@
 /** Tests the formatting and filtering of records in the console. */
 import assert from "node:assert/strict";
-import { makeFilter, toRows } from "../../../cli/console/ui/rows.ts";
+import { createFilter, toRows } from "../../../cli/console/ui/rows.ts";
 import { fc } from "../../support/property.ts";
 
 function formatValue(text: string): string {
@@ -40,7 +40,7 @@ Deno.test("JSON is indented in the same way as by JSON.stringify()", () => {
   }));
 });
 
-Deno.test("makeFilter() accepts an expression, a function or case-insensitive text", () => {
+Deno.test("createFilter() accepts an expression, a function or case-insensitive text", () => {
   const batch = {
     baseOffset: "0",
     nextOffset: "2",
@@ -53,11 +53,11 @@ Deno.test("makeFilter() accepts an expression, a function or case-insensitive te
     })),
   };
   const found = (search: string, code: string) =>
-    toRows(batch as never).filter(makeFilter({ search, code })).map((
+    toRows(batch as never).filter(createFilter({ search, code })).map((
       { offset },
     ) => offset);
   assert.deepEqual(found("", "json.level === 'error'"), [0]);
   assert.deepEqual(found("", "({ text }) => text.length > 10"), [0]);
   assert.deepEqual(found("tExT", ""), [1]);
-  assert.throws(() => makeFilter({ search: "", code: "json." }), SyntaxError);
+  assert.throws(() => createFilter({ search: "", code: "json." }), SyntaxError);
 });

@@ -5,7 +5,7 @@ import {
   formatRetention,
   summarizeCluster,
 } from "../../../cli/console/ui/summary.ts";
-import { nextSnapshot, sortLogs } from "../../../cli/console/ui/log_rates.ts";
+import { createSnapshot, sortLogs } from "../../../cli/console/ui/log_rates.ts";
 import type { LogInfo, NodeStatus } from "../../../cli/console/ui/messages.ts";
 
 function node(version: string, certificateDays: number): NodeStatus {
@@ -43,7 +43,7 @@ Deno.test("formatRetention() combines a log's own limits with the defaults", () 
   assert.equal(formatRetention(own({}), {}), "the agents' default");
 });
 
-Deno.test("inOrder() sorts logs by name, size, rate and last record", () => {
+Deno.test("sortLogs() sorts logs by name, size, rate and last record", () => {
   const log = (name: string, nextOffset: number, sizeBytes: number) =>
     ({
       name,
@@ -51,11 +51,11 @@ Deno.test("inOrder() sorts logs by name, size, rate and last record", () => {
       sizeBytes: `${sizeBytes}`,
       appendedMs: `${1_000 - sizeBytes}`,
     }) as LogInfo;
-  const first = nextSnapshot(undefined, {
+  const first = createSnapshot(undefined, {
     atMs: 0,
     logs: [log("b", 0, 100), log("a", 0, 50), log("c", 0, 900)],
   });
-  const second = nextSnapshot(first, {
+  const second = createSnapshot(first, {
     atMs: 2_000,
     logs: [log("b", 20, 100), log("a", 10, 50), log("c", 0, 900)],
   });

@@ -14,9 +14,9 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import {
-  missingHistory,
+  extractReleaseSources,
+  formatMissingHistory,
   type Release,
-  releasedSources,
   RELEASES,
 } from "../../../scripts/check/released.ts";
 import { programFromSource } from "../../e2e/support/process.ts";
@@ -39,7 +39,7 @@ type ReleaseTest = (release: Released, test: Deno.TestContext) => Promise<void>;
 
 const available = new Map<Release, Released>();
 for (const release of RELEASES) {
-  const sources = await releasedSources(release);
+  const sources = await extractReleaseSources(release);
   if (sources === undefined) continue;
   available.set(release, {
     version: release.version,
@@ -52,7 +52,7 @@ for (const release of RELEASES) {
 /** Returns a release. Throws if the git history lacks it. */
 export function getRelease(version: string): Released {
   const release = findRelease(version);
-  return available.get(release) ?? assert.fail(missingHistory(release));
+  return available.get(release) ?? assert.fail(formatMissingHistory(release));
 }
 
 /** Returns the test requirement that the git history contains a release. */

@@ -66,7 +66,7 @@ async function choose(
     network: {
       resolver: { addresses },
       sourceAddress,
-      accepts: ({ host }) => Promise.resolve(up.includes(host)),
+      acceptsConnection: ({ host }) => Promise.resolve(up.includes(host)),
     },
     isDefault: { bind: isBindDefault, rpc: true },
   });
@@ -166,7 +166,7 @@ Deno.test("JoinProgress logs joined once, after a seed has responded and a peer 
   assert.deepEqual(lines, []);
   time.advance(10_000);
   for (let i = 0; i < 2; i++) progress.checkReachable("10.0.0.2:8400");
-  for (let i = 0; i < 2; i++) progress.peerConnected();
+  for (let i = 0; i < 2; i++) progress.recordPeerConnection();
   assert.equal(lines.length, 2);
   assert.match(
     lines[0],

@@ -1,16 +1,16 @@
 /** Tests garbage collection triggered by growth in resident memory. */
 import assert from "node:assert/strict";
 import {
-  COLLECT_MS,
-  GROWTH_BYTES,
+  COLLECTION_DURATION_MS,
+  GROWTH_THRESHOLD_BYTES,
   GrowthMonitor,
-  LARGE_BYTES,
+  RESIDENT_THRESHOLD_BYTES,
 } from "../../../net/agent/memory_manager.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
 
 function createMonitor() {
   const time = new VirtualTime();
-  const process = { bytes: LARGE_BYTES - 1, collections: 0 };
+  const process = { bytes: RESIDENT_THRESHOLD_BYTES - 1, collections: 0 };
   const monitor = new GrowthMonitor({
     residentBytes: () => process.bytes,
     collectIncrementally: () => void (process.collections += 1),
@@ -23,7 +23,7 @@ function createMonitor() {
     const before = process.collections;
     process.bytes = bytes;
     monitor.wake();
-    time.advance(COLLECT_MS);
+    time.advance(COLLECTION_DURATION_MS);
     return process.collections - before;
   };
   return { time, monitor, collectionsAt };
@@ -31,22 +31,31 @@ function createMonitor() {
 
 Deno.test("GrowthMonitor collects once per growth step above the size threshold", () => {
   const { collectionsAt } = createMonitor();
-  assert.equal(collectionsAt(LARGE_BYTES - 1), 0);
-  assert.equal(collectionsAt(LARGE_BYTES), 1);
+  assert.equal(collectionsAt(RESIDENT_THRESHOLD_BYTES - 1), 0);
+  assert.equal(collectionsAt(RESIDENT_THRESHOLD_BYTES), 1);
   assert.equal(
-    collectionsAt(LARGE_BYTES + GROWTH_BYTES - 1),
+    collectionsAt(RESIDENT_THRESHOLD_BYTES + GROWTH_THRESHOLD_BYTES - 1),
     0,
     "the growth is below one step",
   );
-  assert.equal(collectionsAt(LARGE_BYTES + GROWTH_BYTES), 1);
-  assert.equal(collectionsAt(LARGE_BYTES + GROWTH_BYTES), 0);
+  assert.equal(
+    collectionsAt(RESIDENT_THRESHOLD_BYTES + GROWTH_THRESHOLD_BYTES),
+    1,
+  );
+  assert.equal(
+    collectionsAt(RESIDENT_THRESHOLD_BYTES + GROWTH_THRESHOLD_BYTES),
+    0,
+  );
 });
 
 Deno.test("GrowthMonitor lowers its baseline when memory is released", () => {
   const { collectionsAt } = createMonitor();
-  collectionsAt(2 * LARGE_BYTES);
-  assert.equal(collectionsAt(LARGE_BYTES), 0);
-  assert.equal(collectionsAt(LARGE_BYTES + GROWTH_BYTES), 1);
+  collectionsAt(2 * RESIDENT_THRESHOLD_BYTES);
+  assert.equal(collectionsAt(RESIDENT_THRESHOLD_BYTES), 0);
+  assert.equal(
+    collectionsAt(RESIDENT_THRESHOLD_BYTES + GROWTH_THRESHOLD_BYTES),
+    1,
+  );
 });
 
 Deno.test("GrowthMonitor leaves no timer when idle or stopped", () => {

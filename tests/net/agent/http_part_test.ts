@@ -15,7 +15,7 @@ import { until } from "../../support/serf_agent.ts";
 const ANY_PORT = {
   host: "127.0.0.1",
   port: 0,
-  ifTaken: "fail",
+  ifPortInUse: "fail",
 } as const;
 
 async function inDirectory(
@@ -149,7 +149,7 @@ Deno.test("an agent whose HTTP port is taken goes on without, or ends if it was 
       const httpAddress = { ...ANY_PORT, port };
       await withAgent({
         ...options,
-        httpAddress: { ...httpAddress, ifTaken: "go_without" },
+        httpAddress: { ...httpAddress, ifPortInUse: "skip" },
       }, ({ agent, lines }) => {
         assert.equal(agent.httpPort, undefined);
         assert.ok(lines.some((line) => /warn.*--http-addr/.test(line)));

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import {
-  COLLECT_BYTES,
+  COLLECTION_THRESHOLD_BYTES,
   MemoryManager,
 } from "../../../net/agent/memory_manager.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
@@ -22,9 +22,9 @@ function createManager() {
   return { time, calls, manager: new MemoryManager(memory, time) };
 }
 
-Deno.test("MemoryManager collects when traffic reaches COLLECT_BYTES", () => {
+Deno.test("MemoryManager collects when traffic reaches COLLECTION_THRESHOLD_BYTES", () => {
   const { time, calls, manager } = createManager();
-  manager.recordTraffic(COLLECT_BYTES - 1);
+  manager.recordTraffic(COLLECTION_THRESHOLD_BYTES - 1);
   time.advance(60_000);
   assert.deepEqual(calls, []);
   manager.recordTraffic(1);
@@ -34,7 +34,7 @@ Deno.test("MemoryManager collects when traffic reaches COLLECT_BYTES", () => {
 Deno.test("MemoryManager releases pages once when the agent becomes idle", () => {
   const { time, calls, manager } = createManager();
   for (let n = 0; n < 5; n++) {
-    manager.recordTraffic(COLLECT_BYTES);
+    manager.recordTraffic(COLLECTION_THRESHOLD_BYTES);
     time.advance(1_000);
   }
   assert.deepEqual(
@@ -48,10 +48,10 @@ Deno.test("MemoryManager releases pages once when the agent becomes idle", () =>
 
 Deno.test("MemoryManager does not treat light traffic as idle", () => {
   const { time, calls, manager } = createManager();
-  manager.recordTraffic(COLLECT_BYTES);
+  manager.recordTraffic(COLLECTION_THRESHOLD_BYTES);
   for (let n = 0; n < 60; n++) {
     time.advance(100);
-    manager.recordTraffic(COLLECT_BYTES / 100);
+    manager.recordTraffic(COLLECTION_THRESHOLD_BYTES / 100);
   }
   assert.deepEqual(calls, ["young"]);
   time.advance(60_000);
@@ -60,7 +60,7 @@ Deno.test("MemoryManager does not treat light traffic as idle", () => {
 
 Deno.test("MemoryManager.stop() cancels the idle timer", async () => {
   const { time, calls, manager } = createManager();
-  manager.recordTraffic(COLLECT_BYTES);
+  manager.recordTraffic(COLLECTION_THRESHOLD_BYTES);
   await manager.stop();
   time.advance(60_000);
   assert.deepEqual(calls, ["young"]);

@@ -4,7 +4,7 @@ import { deadLetterLogName } from "../../../core/cluster/dead_letter_log.ts";
 import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
 import { LOGS } from "../../../core/cluster/logs.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
-import { toGroup } from "../../../net/agent/group_part.ts";
+import { toGroupReplica } from "../../../net/agent/group_part.ts";
 import { Logs } from "../../../net/client/mod.ts";
 import { callUnary } from "../../../net/rpc/protobuf.ts";
 import { until } from "../../e2e/support/process.ts";
@@ -98,7 +98,7 @@ Deno.test("a log with the longest name has a queue and dead letters", () =>
 
 Deno.test("an overlong dead-letter log of version 0.2.0 can be listed and renamed, but not created", async () => {
   const { log: replica, time } = await makeLogService();
-  const group = toGroup(replica, {});
+  const group = toGroupReplica(replica, {});
   const name = `${"x".repeat(199)}.dead`;
   const create = { kind: "create", name, createdBy: "", change: {} } as const;
   await time.settled(

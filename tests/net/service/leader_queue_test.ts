@@ -6,7 +6,7 @@ import { ProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID, offset as offsetOf } from "../../../core/ids.ts";
 import { QUEUE_WAITING_JOBS_MAX } from "../../../core/limits.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
-import { toGroup } from "../../../net/agent/group_part.ts";
+import { toGroupReplica } from "../../../net/agent/group_part.ts";
 import { LeaderQueues } from "../../../net/service/queues/leader_queues.ts";
 import { queueFactsOf } from "../../../net/service/queues/queue_facts.ts";
 import { makeLogService } from "../../support/log_service.ts";
@@ -25,7 +25,7 @@ class Rig {
   constructor({ log, time }) {
     this.log = log;
     this.time = time;
-    this.group = toGroup(log, LIMITS);
+    this.group = toGroupReplica(log, LIMITS);
   }
 
   get state() {

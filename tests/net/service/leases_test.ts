@@ -4,7 +4,7 @@ import { encodeCursorCommand } from "../../../core/cluster/cursor_commands.ts";
 import { CURSORS } from "../../../core/cluster/cursors.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
-import { toGroup } from "../../../net/agent/group_part.ts";
+import { toGroupReplica } from "../../../net/agent/group_part.ts";
 import { ConsumerState } from "../../../net/service/consumers/consumer_state.ts";
 import { makeLogService } from "../../support/log_service.ts";
 
@@ -22,7 +22,7 @@ function patientReader(clientId: string) {
 
 async function makeConsumers() {
   const { log, time } = await makeLogService();
-  const group = toGroup(log, {
+  const group = toGroupReplica(log, {
     bytesMax: undefined,
     ageMaxMs: undefined,
   });

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
-import { toGroup } from "../../../net/agent/group_part.ts";
+import { toGroupReplica } from "../../../net/agent/group_part.ts";
 import type {
   BatchSink,
   Methods,
@@ -43,7 +43,7 @@ class Served {
 
   constructor({ time }: ReplicaWorld, { replica: up }: WorldNode) {
     const parts = { clock: time, scheduler: time };
-    const group = toGroup(up, {
+    const group = toGroupReplica(up, {
       bytesMax: undefined,
       ageMaxMs: undefined,
     });

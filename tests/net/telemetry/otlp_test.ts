@@ -48,7 +48,7 @@ async function withCollector(
     endpoint: `http://127.0.0.1:${server.addr.port}/`,
     resource: { "service.name": "test" },
     scheduler: time,
-    onTrouble: (reason) => losses.reasons.push(reason),
+    onError: (reason) => losses.reasons.push(reason),
     onDropped: (count) => losses.droppedCount += count,
   });
   try {
@@ -62,7 +62,7 @@ async function withCollector(
 Deno.test("OtlpExporter.stop() flushes spans with all their fields", () =>
   withCollector([], async ({ exporter, requests, losses }) => {
     const link = { traceId: "1".repeat(32), spanId: "2".repeat(16) };
-    exporter.take({
+    exporter.enqueue({
       ...SPAN,
       parentId: "3".repeat(16),
       tracestate: "vendor=1,other=2",
@@ -103,8 +103,8 @@ Deno.test("OtlpExporter sends a batch in the background and retries if the colle
   const headers = { "retry-after": "1" };
   const busy = new Response("", { status: 503, headers });
   return withCollector([busy], async ({ exporter, requests, losses }) => {
-    exporter.take(SPAN);
-    exporter.take({ ...SPAN, name: "b" });
+    exporter.enqueue(SPAN);
+    exporter.enqueue({ ...SPAN, name: "b" });
     await until("the batch is sent again", () => requests.length === 2);
     await exporter.stop();
     const names = requests.map(({ spans }) => spans.map(({ name }) => name));
@@ -117,7 +117,7 @@ Deno.test("OtlpExporter drops rejected batches without retrying, and reports the
   const rejections = [1, 2].map(() => new Response("", { status: 400 }));
   return withCollector(rejections, async ({ exporter, requests, losses }) => {
     // The SDK sends at most 512 spans per batch.
-    for (let n = 0; n < 600; n++) exporter.take(SPAN);
+    for (let n = 0; n < 600; n++) exporter.enqueue(SPAN);
     await exporter.stop();
     assert.equal(requests.length, 2);
     assert.deepEqual(losses, { reasons: ["status 400"], droppedCount: 600 });
@@ -126,7 +126,7 @@ Deno.test("OtlpExporter drops rejected batches without retrying, and reports the
 
 Deno.test("OtlpExporter drops and counts the spans that exceed its queue limit", () =>
   withCollector([], async ({ exporter, requests, losses }) => {
-    for (let n = 0; n < PENDING_SPANS_MAX + 5; n++) exporter.take(SPAN);
+    for (let n = 0; n < PENDING_SPANS_MAX + 5; n++) exporter.enqueue(SPAN);
     await exporter.stop();
     const received = requests.flatMap(({ spans }) => spans);
     assert.equal(received.length, PENDING_SPANS_MAX);
@@ -137,7 +137,7 @@ Deno.test("OtlpExporter.stop() gives up on a collector that does not respond", (
   const response = Promise.withResolvers<Response>();
   return withCollector([response.promise], async (context) => {
     const { exporter, time, requests, losses } = context;
-    exporter.take(SPAN);
+    exporter.enqueue(SPAN);
     const stopped = exporter.stop();
     await until("the batch is in flight", () => requests.length === 1);
     time.advance(FLUSH_TIMEOUT_MS);

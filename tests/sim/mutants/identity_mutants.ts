@@ -18,7 +18,7 @@ export const IDENTITY_MUTANTS: readonly Mutant[] = [
     name: "bootstrap_despite_unresponsive_seeds",
     edits: [{
       file: "net/agent/cluster/bootstrap_rules.ts",
-      find: "unresponsiveSeedCount >= count",
+      find: "unresponsiveSeedCount >= expectedCount",
       replace: "unresponsiveSeedCount < 0",
     }],
     killers: [test("tests/net/agent/cluster/bootstrap_rules_test.ts")],
@@ -27,8 +27,8 @@ export const IDENTITY_MUTANTS: readonly Mutant[] = [
     name: "bootstrap_before_voters_agree",
     edits: [{
       file: "net/agent/cluster/bootstrap_rules.ts",
-      find: "tags[TAG_FIRST_VOTERS] !== agreement",
-      replace: "tags[TAG_FIRST_VOTERS] === agreement + agreement",
+      find: "tags[TAG_FIRST_VOTERS] !== voterChecksum",
+      replace: "tags[TAG_FIRST_VOTERS] === voterChecksum + voterChecksum",
     }],
     killers: [test("tests/net/agent/cluster/bootstrap_rules_test.ts")],
   },
@@ -45,8 +45,8 @@ export const IDENTITY_MUTANTS: readonly Mutant[] = [
     name: "bootstrap_implicitly_on_any_address",
     edits: [{
       file: "net/agent/cluster/bootstrap_rules.ts",
-      find: `  const isAlone = reach === "machine" &&`,
-      replace: "  const isAlone =",
+      find: `  const isStandalone = reachability === "machine" &&`,
+      replace: "  const isStandalone =",
     }],
     killers: [NODES],
   },

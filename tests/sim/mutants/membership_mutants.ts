@@ -88,8 +88,8 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
       replace: "",
     }, {
       file: "net/agent/gossip_part.ts",
-      find: "[...this.#seeds(), ...guesses]",
-      replace: "this.#seeds()",
+      find: "[...this.#listSeeds(), ...guessedAddresses]",
+      replace: "this.#listSeeds()",
     }],
     killers: [test("tests/sim/node/membership_test.ts")],
   },

@@ -11,7 +11,7 @@ import { DEFAULT_LOG_ID, offset as offsetOf } from "../../../core/ids.ts";
 import { DEAD_HEADERS } from "../../../core/log/job_headers.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
 import { decodeRecords } from "../../../core/log/record_walk.ts";
-import { toGroup } from "../../../net/agent/group_part.ts";
+import { toGroupReplica } from "../../../net/agent/group_part.ts";
 import type { GroupReplica, ServedLog } from "../../../net/service/replica.ts";
 import type { LeaderQueue } from "../../../net/service/queues/leader_queue.ts";
 import { LeaderQueues } from "../../../net/service/queues/leader_queues.ts";
@@ -245,7 +245,7 @@ export class QueueSim {
 
   #group(term: number): GroupReplica {
     const limits = { bytesMax: undefined, ageMaxMs: undefined };
-    const group = toGroup(this.#log, limits);
+    const group = toGroupReplica(this.#log, limits);
     return {
       ...group,
       isLeader: true,

@@ -5,12 +5,12 @@ import type { Host } from "../../../../net/agent/host.ts";
 import type { Replica } from "../../../../core/replica/replica.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
 
-Deno.test("transferLeader() waits to hear from a restarted node before it blocks writes", async () => {
+Deno.test("transferLeader() waits for a response from a restarted node before it blocks writes", async () => {
   const time = new VirtualTime();
   const startedMs: number[] = [];
   const leadership = { leaderId: "a" };
-  // The follower was last heard before its restart, and responds again at 300
-  // ms.
+  // The last contact with the follower was before its restart, and responds
+  // again at 300 ms.
   const silentMs = () => {
     const nowMs = time.monotonicMs();
     return nowMs < 300 ? nowMs + 100 : nowMs - 300;

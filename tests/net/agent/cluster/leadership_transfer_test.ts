@@ -6,7 +6,7 @@ import type {
   MemberStatus,
   MemberView,
 } from "../../../../core/swim/serf/events.ts";
-import { leadershipTransferPart } from "../../../../net/agent/cluster/leadership_transfer.ts";
+import { createLeadershipTransferPart } from "../../../../net/agent/cluster/leadership_transfer.ts";
 import type { Replica } from "../../../../core/replica/replica.ts";
 import type { TransferBeforeStopOutcome } from "../../../../core/replica/types.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
@@ -31,7 +31,7 @@ async function stopWith(
     transferBeforeStop,
     leadership: { leaderId: "id-b" },
   } as unknown as Replica;
-  const part = leadershipTransferPart({
+  const part = createLeadershipTransferPart({
     host: {
       clock: new VirtualTime(),
       logger: simLogger((message) => logged.push(message)),
@@ -44,7 +44,7 @@ async function stopWith(
   return logged;
 }
 
-Deno.test("leadershipTransferPart() avoids nodes that are also shutting down", async () => {
+Deno.test("createLeadershipTransferPart() avoids nodes that are also shutting down", async () => {
   const avoided: string[] = [];
   const logged = await stopWith((avoid) => {
     avoided.push(...avoid);
@@ -54,14 +54,14 @@ Deno.test("leadershipTransferPart() avoids nodes that are also shutting down", a
   assert.deepEqual(logged, ["transferred leadership"]);
 });
 
-Deno.test("leadershipTransferPart() warns on a timeout, but not if there is no candidate", async () => {
+Deno.test("createLeadershipTransferPart() warns on a timeout, but not if there is no candidate", async () => {
   assert.deepEqual(await stopWith(() => Promise.resolve("timed_out")), [
     "leadership transfer timed out",
   ]);
   assert.deepEqual(await stopWith(() => Promise.resolve("nobody")), []);
 });
 
-Deno.test("leadershipTransferPart() ignores a replica that has failed", async () => {
+Deno.test("createLeadershipTransferPart() ignores a replica that has failed", async () => {
   const failed = () =>
     Promise.reject(new ProglogError("unavailable", "The log has failed"));
   assert.deepEqual(await stopWith(failed), []);

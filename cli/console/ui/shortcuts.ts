@@ -5,9 +5,10 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import { html } from "./view.ts";
 
-const SETTING = "proglog-keys";
+/** The localStorage key that records whether shortcuts are enabled. */
+const STORAGE_KEY = "proglog-keys";
 
-const KEYS = [
+const SHORTCUTS = [
   ["1 to 5", "switch pages"],
   ["/", "focus the search field"],
   ["↑ ↓", "move between records"],
@@ -20,9 +21,12 @@ const KEYS = [
  * Installs the shortcuts. Key N opens the Nth entry of `views`. Keys typed into
  * a form field are ignored.
  */
-export function useKeys(views: readonly string[], onHelp: () => void): void {
+export function useShortcuts(
+  views: readonly string[],
+  onHelp: () => void,
+): void {
   useEffect(() => {
-    const press = (event: KeyboardEvent) => {
+    const handleKeyDown = (event: KeyboardEvent) => {
       const { target, key, ctrlKey, metaKey, altKey } = event;
       const isTyping = (target as Element).matches("input, select, textarea");
       if (isTyping || ctrlKey || metaKey || altKey || !areShortcutsEnabled()) {
@@ -37,35 +41,35 @@ export function useKeys(views: readonly string[], onHelp: () => void): void {
         document.querySelector<HTMLElement>("[data-find]")?.focus();
       }
     };
-    addEventListener("keydown", press);
-    return () => removeEventListener("keydown", press);
+    addEventListener("keydown", handleKeyDown);
+    return () => removeEventListener("keydown", handleKeyDown);
   }, []);
 }
 
 function areShortcutsEnabled(): boolean {
-  return localStorage.getItem(SETTING) !== "off";
+  return localStorage.getItem(STORAGE_KEY) !== "off";
 }
 
 /** Renders the list of keyboard shortcuts. */
-export function KeysDialog({ onClose }: { readonly onClose: () => void }) {
+export function ShortcutsDialog({ onClose }: { readonly onClose: () => void }) {
   const dialog = useRef<HTMLDialogElement>(null);
-  const [isOn, setOn] = useState(areShortcutsEnabled());
+  const [isEnabled, setEnabled] = useState(areShortcutsEnabled());
   useEffect(() => dialog.current?.showModal(), []);
-  const change = () => {
-    localStorage.setItem(SETTING, isOn ? "off" : "on");
-    setOn(!isOn);
+  const toggleShortcuts = () => {
+    localStorage.setItem(STORAGE_KEY, isEnabled ? "off" : "on");
+    setEnabled(!isEnabled);
   };
   return html`
     <dialog ref=${dialog} onClose=${onClose} aria-labelledby="keys-title">
       <h2 id="keys-title">Keyboard shortcuts</h2>
-      <dl class="facts keys">${KEYS.map(([key, description]) =>
+      <dl class="properties keys">${SHORTCUTS.map(([key, description]) =>
         html`
           <dt><kbd>${key}</kbd></dt>
           <dd>${description}</dd>
         `
       )}</dl>
-      <label class="choice"><input type="checkbox" checked=${isOn}
-        onChange=${change} /> Enable single-key shortcuts</label>
+      <label class="choice"><input type="checkbox" checked=${isEnabled}
+        onChange=${toggleShortcuts} /> Enable single-key shortcuts</label>
       <p class="actions"><button onClick=${() => dialog.current?.close()}>
         Close</button></p>
     </dialog>

@@ -13,10 +13,10 @@ const PAGE_ROWS = 200;
 /**
  * The number of recent records that are searched when following with a filter.
  */
-const FILTERED_TAIL = 5_000;
-const READ_BYTES = 256 * 1024;
+const FILTERED_TAIL_RECORDS = 5_000;
+const BATCH_BYTES_MAX = 256 * 1024;
 /** Minimum interval between renders. */
-const DRAW_MS = 250;
+const RENDER_INTERVAL_MS = 250;
 
 /** The position from which to read. */
 export type StartPosition =
@@ -33,109 +33,123 @@ export interface Query {
 }
 
 /** The results and the progress of a read. */
-export interface Reading {
+export interface ReadProgress {
   readonly rows: readonly Row[];
   /** The number of records read, including those that the filter excluded. */
   readonly scannedCount: number;
   readonly state:
     | { readonly kind: "reading" | "live" | "end" | "reconnecting" }
-    /** The page is full. Calling `more` continues the read. */
-    | { readonly kind: "full"; readonly more: () => void }
+    /** The page is full. Calling `loadMore` continues the read. */
+    | { readonly kind: "full"; readonly loadMore: () => void }
     | { readonly kind: "failed"; readonly message: string };
 }
 
-const START: Reading = {
+const INITIAL_PROGRESS: ReadProgress = {
   rows: [],
   scannedCount: 0,
   state: { kind: "reading" },
 };
 
 /** Reads a log, and restarts whenever the log or the query changes. */
-export function useReading(log: string, query: Query): Reading {
-  const [reading, setReading] = useState(START);
+export function useRecords(log: string, query: Query): ReadProgress {
+  const [progress, setProgress] = useState(INITIAL_PROGRESS);
   useEffect(() => {
     const controller = new AbortController();
     const { signal } = controller;
-    const show = (next: Reading) => signal.aborted || setReading(next);
+    const onProgress = (next: ReadProgress) =>
+      signal.aborted || setProgress(next);
     const read = query.start.kind === "newest" ? readNewest : readForward;
-    read({ log, query, signal, show }).catch((error) => {
+    read({ log, query, signal, onProgress }).catch((error) => {
       const state = { kind: "failed", message: errorMessage(error) } as const;
-      if (!signal.aborted) setReading((before) => ({ ...before, state }));
+      if (!signal.aborted) setProgress((previous) => ({ ...previous, state }));
     });
     return () => controller.abort();
   }, [log, query]);
-  return reading;
+  return progress;
 }
 
 interface ReadContext {
   readonly log: string;
   readonly query: Query;
   readonly signal: AbortSignal;
-  readonly show: (next: Reading) => void;
+  readonly onProgress: (next: ReadProgress) => void;
 }
 
 async function readNewest(
-  { log, query, signal, show }: ReadContext,
+  { log, query, signal, onProgress }: ReadContext,
 ): Promise<void> {
   const { filter } = query;
   let rows: readonly Row[] = [];
   let scannedCount = 0;
   let timer = 0;
-  const draw = (kind: "live" | "reconnecting") => {
+  const publish = (kind: "live" | "reconnecting") => {
     clearTimeout(timer);
     timer = 0;
-    show({ rows, scannedCount, state: { kind } });
+    onProgress({ rows, scannedCount, state: { kind } });
   };
   // An empty log sends no batch, so leave the loading state on a timer.
-  timer = setTimeout(() => draw("live"), DRAW_MS);
-  const tail = filter === undefined ? LIVE_ROWS_MAX : FILTERED_TAIL;
+  timer = setTimeout(() => publish("live"), RENDER_INTERVAL_MS);
+  const tailCount = filter === undefined
+    ? LIVE_ROWS_MAX
+    : FILTERED_TAIL_RECORDS;
   const batches = streamWithResume(
-    { log, start: "START_TAIL", offset: tail, batchBytesMax: READ_BYTES },
-    { signal, onReconnect: () => draw("reconnecting") },
+    {
+      log,
+      start: "START_TAIL",
+      offset: tailCount,
+      batchBytesMax: BATCH_BYTES_MAX,
+    },
+    { signal, onReconnect: () => publish("reconnecting") },
   );
   for await (const batch of batches) {
     scannedCount += batch.records.length;
-    const all = toRows(batch);
-    const found = filter === undefined ? all : all.filter(filter);
-    rows = [...found.slice(-LIVE_ROWS_MAX).reverse(), ...rows]
+    const batchRows = toRows(batch);
+    const matchingRows = filter === undefined
+      ? batchRows
+      : batchRows.filter(filter);
+    rows = [...matchingRows.slice(-LIVE_ROWS_MAX).reverse(), ...rows]
       .slice(0, LIVE_ROWS_MAX);
-    timer ||= setTimeout(() => draw("live"), DRAW_MS);
+    timer ||= setTimeout(() => publish("live"), RENDER_INTERVAL_MS);
   }
 }
 
 async function readForward(
-  { log, query, signal, show }: ReadContext,
+  { log, query, signal, onProgress }: ReadContext,
 ): Promise<void> {
   const { filter, start } = query;
   const rows: Row[] = [];
   let scannedCount = 0;
-  let shownMax = PAGE_ROWS;
-  let drawnMs = 0;
-  const draw = (state: Reading["state"]) => {
-    drawnMs = performance.now();
-    show({ rows: rows.slice(0, shownMax), scannedCount, state });
+  let rowLimit = PAGE_ROWS;
+  let lastPublishMs = 0;
+  const publish = (state: ReadProgress["state"]) => {
+    lastPublishMs = performance.now();
+    onProgress({ rows: rows.slice(0, rowLimit), scannedCount, state });
   };
   const waitForMore = () =>
-    new Promise<void>((more) => draw({ kind: "full", more }));
+    new Promise<void>((loadMore) => publish({ kind: "full", loadMore }));
   const batches = streamWithResume({
     log,
     ...toStartFields(start),
-    batchBytesMax: READ_BYTES,
+    batchBytesMax: BATCH_BYTES_MAX,
     atEnd: "AT_END_STOP",
-  }, { signal, onReconnect: () => draw({ kind: "reconnecting" }) });
+  }, { signal, onReconnect: () => publish({ kind: "reconnecting" }) });
   for await (const batch of batches) {
     scannedCount += batch.records.length;
-    const all = toRows(batch);
-    for (const row of filter === undefined ? all : all.filter(filter)) {
+    const batchRows = toRows(batch);
+    for (
+      const row of filter === undefined ? batchRows : batchRows.filter(filter)
+    ) {
       rows.push(row);
     }
-    while (rows.length > shownMax) {
+    while (rows.length > rowLimit) {
       await waitForMore();
-      shownMax += PAGE_ROWS;
+      rowLimit += PAGE_ROWS;
     }
-    if (performance.now() - drawnMs > DRAW_MS) draw({ kind: "reading" });
+    if (performance.now() - lastPublishMs > RENDER_INTERVAL_MS) {
+      publish({ kind: "reading" });
+    }
   }
-  draw({ kind: "end" });
+  publish({ kind: "end" });
 }
 
 function toStartFields(start: StartPosition): object {

@@ -9,9 +9,9 @@ import { decodeMessage } from "../raft/codec.ts";
 import type { NodeId } from "../raft/configuration.ts";
 import { parseEntries } from "../replica/stored/entries.ts";
 import {
-  decodeEntryMessage,
-  isEntryMessage,
-} from "../replica/repair/entry_messages.ts";
+  decodeRepairMessage,
+  isRepairMessage,
+} from "../replica/repair/messages.ts";
 import type { Replica } from "../replica/replica.ts";
 
 /**
@@ -66,8 +66,8 @@ export class GroupSet {
    * it is malformed or names a sender other than `from`.
    */
   receive(from: NodeId, bytes: Uint8Array): void {
-    if (isEntryMessage(bytes)) {
-      const message = decodeEntryMessage(bytes);
+    if (isRepairMessage(bytes)) {
+      const message = decodeRepairMessage(bytes);
       this.#findRecipient(message, from)?.receiveRepair(message);
     } else {
       const message = decodeMessage(bytes, parseEntries);
@@ -83,7 +83,7 @@ export class GroupSet {
    * ended.
    */
   reportPeerLost(id: NodeId, reason: "unreachable" | "ended"): void {
-    for (const replica of this.replicas) replica.lost(id, reason);
+    for (const replica of this.replicas) replica.reportPeerLost(id, reason);
   }
 
   /** Stops all replicas. */

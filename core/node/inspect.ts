@@ -16,8 +16,8 @@ import { decodeConfiguration } from "../raft/configuration_codec.ts";
 import { GROUP_ZERO } from "./group_set.ts";
 import { readIdentity } from "./node_file.ts";
 import {
-  BASE_NAME,
-  CHECKPOINT_NAME,
+  BASE_FILE_NAME,
+  CHECKPOINT_FILE_NAME,
   loadState,
 } from "../replica/stored/applied_state_file.ts";
 import { toPendingEntry } from "../replica/stored/entries.ts";
@@ -138,9 +138,13 @@ function readConfiguration({ kind, meta }: Entry): Configuration | undefined {
 
 /** Returns the newest stored state, from which the log is replayed. */
 function loadNewestState(disk: Disk, directory: string): AppliedState {
-  const base = loadState(disk, { directory, name: BASE_NAME }) ?? emptyState();
+  const base = loadState(disk, { directory, name: BASE_FILE_NAME }) ??
+    emptyState();
   try {
-    const checkpoint = loadState(disk, { directory, name: CHECKPOINT_NAME });
+    const checkpoint = loadState(disk, {
+      directory,
+      name: CHECKPOINT_FILE_NAME,
+    });
     const isNewer =
       (checkpoint?.lastIncluded.index ?? 0) > base.lastIncluded.index;
     return checkpoint !== undefined && isNewer ? checkpoint : base;

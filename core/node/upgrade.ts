@@ -38,7 +38,10 @@ import {
   readIdentity,
   writeIdentity,
 } from "./node_file.ts";
-import { BASE_NAME, saveState } from "../replica/stored/applied_state_file.ts";
+import {
+  BASE_FILE_NAME,
+  saveState,
+} from "../replica/stored/applied_state_file.ts";
 import { StateFile, type StoredState } from "../replica/stored/state_file.ts";
 
 /** The name of the file that marks an upgrade as unfinished. */
@@ -205,7 +208,7 @@ async function writeGroup(
 ): Promise<Pick<UpgradeResult, "entryCount" | "recordCount">> {
   const { disk, random, to } = options;
   const group = groupDirectory(to);
-  const basePath = `${oldDirectory}/${BASE_NAME}`;
+  const basePath = `${oldDirectory}/${BASE_FILE_NAME}`;
   const base = disk.exists(basePath)
     ? decodeStateV1(readFile(disk, basePath), basePath)
     : undefined;
@@ -236,7 +239,7 @@ async function writeGroup(
     throw corruptError(directory, 0, "the new log failed verification");
   }
   if (base !== undefined) {
-    await saveState(disk, { directory: group, name: BASE_NAME }, base);
+    await saveState(disk, { directory: group, name: BASE_FILE_NAME }, base);
   }
   await writeState(disk, group, raftState);
   return counts;
@@ -292,7 +295,7 @@ async function writeState(
   const fsync = { kind: "always" } as const;
   const file = await StateFile.open(disk, { directory, fsync });
   try {
-    file.hint(commitHint);
+    file.writeCommitHint(commitHint);
     await file.save(hardState);
   } finally {
     file.close();

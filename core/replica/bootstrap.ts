@@ -19,7 +19,7 @@ import type {
  * The append time of the first entry. It is fixed because the entry must be
  * identical on all members.
  */
-const FIRST_TIME_MS = 0;
+const FIRST_ENTRY_APPEND_TIME_MS = 0;
 
 /**
  * Writes and syncs the first entry, then restarts Raft from it. Changes nothing
@@ -30,11 +30,11 @@ export async function bootstrap(
   parts: {
     readonly recovered: Recovered;
     readonly loop: ReplicaLoop;
-    readonly founders: readonly BootstrapMember[];
+    readonly initialMembers: readonly BootstrapMember[];
   },
 ): Promise<BootstrapResult> {
   const { recovered, loop } = parts;
-  const { hardState, entry } = makeBootstrap(parts.founders);
+  const { hardState, entry } = makeBootstrap(parts.initialMembers);
   const currentTerm = await loop.call((raft) => {
     if (recovered.log.lastIndex > 0) return undefined;
     writeFirstEntry(recovered, entry);
@@ -48,8 +48,8 @@ export async function bootstrap(
     // entry, so it continues in a new term in which it has not voted. After a
     // power loss, the term reverts to that of the entry or the vote.
     const nextHardState = { ...hardState, term: term(currentTerm + 1) };
-    // The loop tracks durability by `Ready` number, so the numbering must
-    // continue.
+    // The loop tracks durability by the sequence number of Raft's `Ready`
+    // batches, so the new Raft node must continue the numbering.
     const raft = createRaft(
       options,
       { ...recovered, hardState: nextHardState },
@@ -66,7 +66,10 @@ function writeFirstEntry(
   { log, pendingEntries }: Recovered,
   entry: Bootstrap["entry"],
 ): void {
-  const first = createInternalEntry({ ...entry, appendTimeMs: FIRST_TIME_MS });
-  log.append(first);
-  pendingEntries.append(first);
+  const pendingEntry = createInternalEntry({
+    ...entry,
+    appendTimeMs: FIRST_ENTRY_APPEND_TIME_MS,
+  });
+  log.append(pendingEntry);
+  pendingEntries.append(pendingEntry);
 }

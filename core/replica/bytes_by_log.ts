@@ -2,24 +2,26 @@
 import type { LogId } from "../ids.ts";
 
 /** Maximum number of logs that are counted individually. */
-const LOGS_MAX = 100;
+const TRACKED_LOGS_MAX = 100;
 
-/** Counts bytes per log. Logs beyond `LOGS_MAX` share one counter. */
+/** Counts bytes per log. Logs beyond `TRACKED_LOGS_MAX` share one counter. */
 export class BytesByLog {
   readonly #byLog = new Map<LogId, number>();
-  #others = 0;
+  #otherBytes = 0;
 
-  /** The bytes of the logs that are not counted individually. */
-  get others(): number {
-    return this.#others;
+  /** The combined byte count of the logs that are not counted individually. */
+  get otherBytes(): number {
+    return this.#otherBytes;
   }
 
   /** Adds `bytes` to the counter of a log. */
   add(logId: LogId, bytes: number): void {
-    const known = this.#byLog.get(logId);
-    if (known !== undefined) this.#byLog.set(logId, known + bytes);
-    else if (this.#byLog.size < LOGS_MAX) this.#byLog.set(logId, bytes);
-    else this.#others += bytes;
+    const currentBytes = this.#byLog.get(logId);
+    if (currentBytes !== undefined) {
+      this.#byLog.set(logId, currentBytes + bytes);
+    } else if (this.#byLog.size < TRACKED_LOGS_MAX) {
+      this.#byLog.set(logId, bytes);
+    } else this.#otherBytes += bytes;
   }
 
   /** Returns the count of a log, or 0 if it is not counted individually. */
@@ -27,8 +29,8 @@ export class BytesByLog {
     return this.#byLog.get(logId) ?? 0;
   }
 
-  /** The logs that are counted individually. */
-  get logs(): Iterable<LogId> {
+  /** The IDs of the logs that are counted individually. */
+  get logIds(): Iterable<LogId> {
     return this.#byLog.keys();
   }
 
@@ -36,13 +38,13 @@ export class BytesByLog {
   get total(): number {
     return this.#byLog.values().reduce(
       (sum, bytes) => sum + bytes,
-      this.#others,
+      this.#otherBytes,
     );
   }
 
-  /** Frees the counter of a deleted log and adds its count to `others`. */
+  /** Frees the counter of a deleted log and adds its count to `otherBytes`. */
   remove(logId: LogId): void {
-    this.#others += this.get(logId);
+    this.#otherBytes += this.get(logId);
     this.#byLog.delete(logId);
   }
 }

@@ -8,7 +8,10 @@
  *
  * Invariants:
  * 1. At most one batch is in flight.
- * 2. Each entry before `#from` is dead or has a committed copy.
+ * 2. Each entry before `#nextIndex` is dead or has a committed copy.
+ *
+ * A record is live until it is trimmed or its log is deleted. An entry or
+ * segment is dead if it holds no live records.
  */
 import { assert } from "../assert.ts";
 import { encodeLogCommand } from "../cluster/log_commands.ts";
@@ -27,7 +30,7 @@ import type { PendingEntries } from "./stored/pending_entries.ts";
 import type { ReplicaOptions } from "./types.ts";
 
 /** Maximum size of a batch while relocation is throttled. */
-const BATCH_BYTES = 512 * 1024;
+const THROTTLED_BATCH_BYTES = 512 * 1024;
 /** Maximum size of a batch while relocation is not throttled. */
 const UNTHROTTLED_BATCH_BYTES = 4 * 1024 * 1024;
 /**
@@ -35,22 +38,22 @@ const UNTHROTTLED_BATCH_BYTES = 4 * 1024 * 1024;
  */
 const PAUSE_FACTOR_MAX = 3;
 /**
- * The pause shrinks to zero as dead bytes exceed their allowance by this
- * fraction.
+ * The value of `#excessDeadRatio` at which relocation runs without pauses.
+ * Below it, the pause shrinks linearly as the ratio grows.
  */
-const EXCESS_MAX = 0.2;
+const UNTHROTTLED_EXCESS_RATIO = 0.2;
 /**
- * The allowance of dead bytes: a fraction of the live bytes or a number of
- * segments, whichever is larger.
+ * The number of dead bytes that is tolerated before relocation starts: a
+ * fraction of the live bytes or a number of segments, whichever is larger.
  */
-const DEAD_ALLOWANCE = { share: 0.4, segments: 2 };
+const DEAD_ALLOWANCE = { liveFraction: 0.4, segments: 2 };
 /** The allowance while writes have stopped for lack of space. */
-const SHORT_DEAD_ALLOWANCE = { share: 0.02, segments: 0 };
+const LOW_SPACE_DEAD_ALLOWANCE = { liveFraction: 0.02, segments: 0 };
 /**
- * Minimum allowance of dead bytes, capped at a quarter of a segment. Less is
- * not worth a rewrite.
+ * Minimum allowance of dead bytes, capped at a quarter of a segment. Freeing
+ * less would not justify rewriting records.
  */
-const DEAD_BYTES_MIN = 1024 * 1024;
+const DEAD_ALLOWANCE_BYTES_MIN = 1024 * 1024;
 /** Upper bound on the size of the entry that marks a segment as dead. */
 const COMMAND_ENTRY_BYTES = ENTRY_HEADER_BYTES + 16;
 
@@ -61,19 +64,19 @@ export interface CarryForwardParts {
   readonly pendingEntries: PendingEntries;
   readonly sections: Sections;
   readonly proposals: Pick<Proposals, "execute" | "carry">;
-  readonly space: Pick<DiskSpace, "canCarry">;
+  readonly space: Pick<DiskSpace, "canCarryForward">;
   /**
    * Reports whether this node is the leader, knows which records are live, and
-   * has them all.
+   * stores all of them.
    */
   readonly mayRun: () => boolean;
   /** Reports whether writes have stopped for lack of space. */
-  readonly isSpaceShort: () => boolean;
+  readonly isLowOnSpace: () => boolean;
   /**
    * Returns the index up to which a follower lacks live records, or 0 if none
    * does.
    */
-  readonly requestedIndex: () => number;
+  readonly followerMissingIndex: () => number;
   /** Starts a new segment. */
   readonly seal: () => Promise<unknown>;
   /** Drops the dead segments at the start of the log. */
@@ -93,8 +96,10 @@ interface Pass {
 export class CarryForward {
   readonly #parts: CarryForwardParts;
   #running: Promise<void> | undefined;
+  /** The pause after each batch, as a multiple of the batch's duration. */
   #pauseFactor = PAUSE_FACTOR_MAX;
-  #from: LogIndex = logIndex(0);
+  /** The index of the next entry to examine. */
+  #nextIndex: LogIndex = logIndex(0);
   #pass: Pass | undefined;
   #lastPass: Pass | undefined;
 
@@ -116,36 +121,41 @@ export class CarryForward {
 
   async #run(): Promise<void> {
     const { mayRun, drop } = this.#parts;
-    if (!mayRun() || !this.#isDue) return;
+    if (!mayRun() || !this.#isRelocationDue) return;
     await drop();
-    while (mayRun() && this.#isDue) {
-      const pressure = this.#excess / EXCESS_MAX;
+    while (mayRun() && this.#isRelocationDue) {
+      const pressure = this.#excessDeadRatio / UNTHROTTLED_EXCESS_RATIO;
       this.#pauseFactor = PAUSE_FACTOR_MAX * Math.max(0, 1 - pressure);
       if (!await this.#emptyFirstSegment()) return;
       await drop();
     }
   }
 
-  get #isDue(): boolean {
-    const { sections, requestedIndex } = this.#parts;
-    return this.#excess > 0 ||
-      sections.logs.firstLiveIndex() <= requestedIndex();
+  get #isRelocationDue(): boolean {
+    const { sections, followerMissingIndex } = this.#parts;
+    return this.#excessDeadRatio > 0 ||
+      sections.logs.firstLiveIndex() <= followerMissingIndex();
   }
 
-  /** How far dead bytes exceed their allowance, as a fraction of it; 0 if within it. */
-  get #excess(): number {
-    const { log, sections, options: { config }, isSpaceShort } = this.#parts;
+  /**
+   * The amount by which dead bytes exceed their allowance, as a fraction of the
+   * allowance, or 0 if they do not exceed it.
+   */
+  get #excessDeadRatio(): number {
+    const { log, sections, options: { config }, isLowOnSpace } = this.#parts;
     const { segmentBytesMax } = config;
     const liveBytes = sections.logs.sizeBytes;
-    const allowance = isSpaceShort() ? SHORT_DEAD_ALLOWANCE : DEAD_ALLOWANCE;
+    const allowance = isLowOnSpace()
+      ? LOW_SPACE_DEAD_ALLOWANCE
+      : DEAD_ALLOWANCE;
     const allowedBytes = Math.max(
-      allowance.share * liveBytes,
+      allowance.liveFraction * liveBytes,
       allowance.segments * segmentBytesMax,
-      Math.min(DEAD_BYTES_MIN, segmentBytesMax / 4),
+      Math.min(DEAD_ALLOWANCE_BYTES_MIN, segmentBytesMax / 4),
     );
     const headerBytes = log.segmentStats().length * SEGMENT_HEADER_BYTES;
     const deadBytes = log.sizeBytes - headerBytes - liveBytes -
-      this.#overheadBytes(liveBytes);
+      this.#estimateOverheadBytes(liveBytes);
     return Math.max(0, deadBytes / allowedBytes - 1);
   }
 
@@ -154,11 +164,14 @@ export class CarryForward {
    * the trimmed part of a live entry. It is estimated from how much the last
    * pass wrote beyond the live size.
    */
-  #overheadBytes(liveBytes: number): number {
+  #estimateOverheadBytes(liveBytes: number): number {
     const pass = this.#lastPass;
     if (pass === undefined || pass.writtenBytes <= pass.liveBytes) return 0;
-    const leftShare = Math.min(1, liveBytes / Math.max(1, pass.liveBytes));
-    return (pass.writtenBytes - pass.liveBytes) * leftShare;
+    const remainingFraction = Math.min(
+      1,
+      liveBytes / Math.max(1, pass.liveBytes),
+    );
+    return (pass.writtenBytes - pass.liveBytes) * remainingFraction;
   }
 
   /**
@@ -168,29 +181,31 @@ export class CarryForward {
   async #emptyFirstSegment(): Promise<boolean> {
     const { log, proposals, pendingEntries, sections: { logs } } = this.#parts;
     if (log.segmentStats().length === 1) await this.#parts.seal();
-    const [first, next] = log.segmentStats();
-    if (first === undefined || next === undefined) return false;
+    const [oldestSegment, nextSegment] = log.segmentStats();
+    if (oldestSegment === undefined || nextSegment === undefined) return false;
     // The segment is already dead, and its removal is waiting for disk space or
     // a repair.
-    if (logs.firstLiveIndex() > first.lastIndex) return false;
-    if (first.lastIndex > pendingEntries.applied.index) return false;
-    const pass = this.#currentPass();
-    this.#from = logIndex(Math.max(this.#from, first.firstIndex));
-    while (this.#from <= first.lastIndex) {
+    if (logs.firstLiveIndex() > oldestSegment.lastIndex) return false;
+    if (oldestSegment.lastIndex > pendingEntries.applied.index) return false;
+    const pass = this.#getOrStartPass();
+    this.#nextIndex = logIndex(
+      Math.max(this.#nextIndex, oldestSegment.firstIndex),
+    );
+    while (this.#nextIndex <= oldestSegment.lastIndex) {
       // A concurrent trim may have made the segment dead, and it may have been
       // dropped.
-      if (logs.firstLiveIndex() > first.lastIndex) return true;
-      if (!await this.#carryBatch(next.firstIndex, pass)) return false;
+      if (logs.firstLiveIndex() > oldestSegment.lastIndex) return true;
+      if (!await this.#carryBatch(nextSegment.firstIndex, pass)) return false;
     }
-    const beforeIndex = next.firstIndex;
+    const beforeIndex = nextSegment.firstIndex;
     const bytes = encodeLogCommand({ kind: "carried", beforeIndex });
     await proposals.execute({ section: LOGS, bytes });
     pass.writtenBytes += COMMAND_ENTRY_BYTES;
-    if (first.lastIndex >= pass.lastIndex) this.#endPass();
-    return logs.firstLiveIndex() > first.lastIndex;
+    if (oldestSegment.lastIndex >= pass.lastIndex) this.#endPass();
+    return logs.firstLiveIndex() > oldestSegment.lastIndex;
   }
 
-  #currentPass(): Pass {
+  #getOrStartPass(): Pass {
     const { log, sections } = this.#parts;
     if (log.firstIndex > (this.#pass?.lastIndex ?? Infinity)) this.#endPass();
     return this.#pass ??= {
@@ -205,28 +220,37 @@ export class CarryForward {
     this.#pass = undefined;
   }
 
-  /** Copies the next live entries before `limitIndex`. Resolves to false if it cannot. */
+  /**
+   * Copies the next live entries before `limitIndex`. Resolves to false if
+   * relocation must stop.
+   */
   async #carryBatch(limitIndex: LogIndex, pass: Pass): Promise<boolean> {
     const { log, proposals, sections, space, options } = this.#parts;
     if (!this.#parts.mayRun()) return false;
     const startedMs = options.clock.monotonicMs();
-    const read = log.entriesFrom({
-      from: this.#from,
-      bytesMax: this.#pauseFactor > 0 ? BATCH_BYTES : UNTHROTTLED_BATCH_BYTES,
+    const rawEntries = log.entriesFrom({
+      from: this.#nextIndex,
+      bytesMax: this.#pauseFactor > 0
+        ? THROTTLED_BATCH_BYTES
+        : UNTHROTTLED_BATCH_BYTES,
       countMax: Infinity,
       limitIndex,
     });
-    if (read === undefined) return false;
-    const decoded = decodeEntries(read.bytes);
+    if (rawEntries === undefined) return false;
+    const decoded = decodeEntries(rawEntries.bytes);
     assert(decoded.ok, "The log returned entries that it did not validate");
-    const live = decoded.entries.filter((entry) => sections.logs.isLive(entry));
-    if (!space.canCarry(totalCopySize(live))) return false;
-    const copies = live.map((entry) => proposals.carry(toRecordCopy(entry)));
+    const liveEntries = decoded.entries.filter((entry) =>
+      sections.logs.isLive(entry)
+    );
+    if (!space.canCarryForward(totalCopySize(liveEntries))) return false;
+    const copies = liveEntries.map((entry) =>
+      proposals.carry(toRecordCopy(entry))
+    );
     const workMs = options.clock.monotonicMs() - startedMs;
     await Promise.all(copies);
-    this.#from = logIndex(read.lastIndex + 1);
+    this.#nextIndex = logIndex(rawEntries.lastIndex + 1);
     pass.writtenBytes += totalCopySize(
-      live.filter(({ index }) => index <= pass.lastIndex),
+      liveEntries.filter(({ index }) => index <= pass.lastIndex),
     );
     await sleep(options.scheduler, this.#pauseFactor * workMs);
     return true;

@@ -7,7 +7,8 @@
  * is divided into shares so that one kind of write cannot starve a more
  * important one:
  *
- * 1. Records that are carried forward must leave two shares.
+ * 1. Live records that are copied out of an old segment ("carried forward")
+ *    must leave two shares.
  * 2. Other entries, such as trims, must leave one share.
  * 3. The metadata needed to drop segments may use all of it.
  */
@@ -21,7 +22,7 @@ import type { ReplicaOptions } from "./types.ts";
 const MIB = 1024 * 1024;
 /**
  * The size of the reserve for an empty log. It covers uncommitted entries,
- * commands and the base snapshot.
+ * commands and the snapshot of the replicated state.
  */
 const RESERVE_BASE_BYTES = 32 * MIB;
 /** The number of shares into which the reserve is divided. */
@@ -35,15 +36,23 @@ const SLACK_BYTES_MAX = MIB;
  * Maximum free space required, in addition to the reserve, before writes
  * resume.
  */
-const RESUME_BYTES_MAX = MIB;
+const RESUME_FREE_BYTES_MAX = MIB;
 /**
  * The backoff for resuming writes that fail although the file system reports
  * free space.
  */
-const BACKOFF: Backoff = { initialMs: 250, maxMs: 16_000, jitterFraction: 0 };
-/** The backoff restarts unless the disk fills up again within this time. */
+const RESUME_BACKOFF: Backoff = {
+  initialMs: 250,
+  maxMs: 16_000,
+  jitterFraction: 0,
+};
+/**
+ * The backoff is reset if the disk does not fill up again within this time
+ * after writes resume.
+ */
 const BACKOFF_RESET_MS = 60_000;
 
+/** An empty reserve, used if none is configured. */
 const NO_RESERVE: Omit<Reserve, "reclaim"> = {
   bytesMax: 0,
   sizeBytes: 0,
@@ -56,14 +65,14 @@ const NO_RESERVE: Omit<Reserve, "reclaim"> = {
  * Returns the limits under which a reserve of `bytesMax` suffices to recover
  * from a full disk.
  */
-export function boundsForReserve(bytesMax: number): {
+export function computeReserveLimits(bytesMax: number): {
   readonly segmentBytesMax: number;
   readonly uncommittedBytesMax: number;
 } {
-  const quarter = Math.ceil(bytesMax / 4);
+  const quarterBytes = Math.ceil(bytesMax / 4);
   return {
-    segmentBytesMax: quarter,
-    uncommittedBytesMax: Math.min(quarter, RESERVE_BASE_BYTES / 2),
+    segmentBytesMax: quarterBytes,
+    uncommittedBytesMax: Math.min(quarterBytes, RESERVE_BASE_BYTES / 2),
   };
 }
 
@@ -87,13 +96,16 @@ export class DiskSpace {
   #isStopped = false;
   #isFailureLogged = false;
   /**
-   * Whether the file system has confirmed the lack of space. Under a quota it
-   * does not.
+   * Whether the file system has confirmed the lack of space. If a quota caused
+   * the failure, it still reports free space.
    */
-  #isConfirmed = false;
+  #isFullConfirmed = false;
+  /** The number of consecutive times that writes failed soon after resuming. */
   #attemptCount = 0;
-  #resumedMs = -Infinity;
-  #resumeAtMs = 0;
+  /** The monotonic time at which writes last resumed. */
+  #lastResumedAtMs = -Infinity;
+  /** The monotonic time at which the backoff expires. */
+  #backoffDeadlineMs = 0;
 
   constructor(parts: DiskSpaceParts) {
     this.#parts = parts;
@@ -115,7 +127,7 @@ export class DiskSpace {
   }
 
   /** Reports whether there is space to carry forward `bytes` of records. */
-  canCarry(bytes: number): boolean {
+  canCarryForward(bytes: number): boolean {
     return this.#fullError === undefined ||
       this.#reserve.sizeBytes - bytes >= 2 * this.#shareBytes;
   }
@@ -125,14 +137,15 @@ export class DiskSpace {
     if (this.#fullError !== undefined) return;
     const { clock, random } = this.#parts.options;
     const nowMs = clock.monotonicMs();
-    const isAgain = nowMs - this.#resumedMs < BACKOFF_RESET_MS;
-    this.#attemptCount = isAgain && !this.#isConfirmed
+    const hasResumedRecently = nowMs - this.#lastResumedAtMs < BACKOFF_RESET_MS;
+    this.#attemptCount = hasResumedRecently && !this.#isFullConfirmed
       ? this.#attemptCount + 1
       : 0;
-    this.#isConfirmed = false;
-    this.#resumeAtMs = nowMs + backoffMs(this.#attemptCount, random, BACKOFF);
+    this.#isFullConfirmed = false;
+    this.#backoffDeadlineMs = nowMs +
+      backoffMs(this.#attemptCount, random, RESUME_BACKOFF);
     this.#fullError = error;
-    this.#checkAfter(this.#pollMs);
+    this.#scheduleCheck(this.#pollIntervalMs);
     this.#parts.onChange();
   }
 
@@ -177,8 +190,8 @@ export class DiskSpace {
   }
 
   /**
-   * Resizes the reserve to suit the log, and leaves the disk-full state if
-   * space is available.
+   * Resizes the reserve to match the size of the log, and leaves the disk-full
+   * state if space is available.
    */
   check(): void {
     if (this.#isStopped) return;
@@ -186,15 +199,20 @@ export class DiskSpace {
     let hasGrown = false;
     try {
       if (this.#reserve.bytesMax > 0) {
-        hasGrown = this.#reserve.resize(this.#wantedBytes, this.#freeBytes);
+        hasGrown = this.#reserve.resize(
+          this.#reserveTargetBytes,
+          this.#freeBytes,
+        );
       }
       if (wasFull && this.#mayResume()) this.#resume();
     } catch (error) {
       if (!isProglogError(error)) throw error;
       this.#logFailure(error);
     }
-    if (hasGrown) this.#checkAfter(0);
-    else if (this.#fullError !== undefined) this.#checkAfter(this.#pollMs);
+    if (hasGrown) this.#scheduleCheck(0);
+    else if (this.#fullError !== undefined) {
+      this.#scheduleCheck(this.#pollIntervalMs);
+    }
     if (wasFull) this.#parts.onChange();
   }
 
@@ -207,21 +225,21 @@ export class DiskSpace {
   #mayResume(): boolean {
     const { bytesMax, releasedBytes } = this.#reserve;
     const resumeBytes = bytesMax === 0
-      ? RESUME_BYTES_MAX
-      : Math.min(RESUME_BYTES_MAX, bytesMax / 4);
+      ? RESUME_FREE_BYTES_MAX
+      : Math.min(RESUME_FREE_BYTES_MAX, bytesMax / 4);
     if (this.#freeBytes < resumeBytes) {
-      this.#isConfirmed = true;
+      this.#isFullConfirmed = true;
       return false;
     }
     const nowMs = this.#parts.options.clock.monotonicMs();
     return releasedBytes === 0 &&
-      (this.#isConfirmed || nowMs >= this.#resumeAtMs);
+      (this.#isFullConfirmed || nowMs >= this.#backoffDeadlineMs);
   }
 
   #resume(): void {
     this.#fullError = undefined;
     this.#isFailureLogged = false;
-    this.#resumedMs = this.#parts.options.clock.monotonicMs();
+    this.#lastResumedAtMs = this.#parts.options.clock.monotonicMs();
   }
 
   #logFailure(error: ProglogError): void {
@@ -238,7 +256,7 @@ export class DiskSpace {
    * records. A follower needs twice that, because its segment boundaries may
    * differ from the leader's.
    */
-  get #wantedBytes(): number {
+  get #reserveTargetBytes(): number {
     const { log, options: { config } } = this.#parts;
     const carryBytes = Math.min(log.sizeBytes, 2 * config.segmentBytesMax);
     return Math.min(this.#reserve.bytesMax, RESERVE_BASE_BYTES + carryBytes);
@@ -254,11 +272,11 @@ export class DiskSpace {
     return disk.freeBytes(directory);
   }
 
-  get #pollMs(): number {
+  get #pollIntervalMs(): number {
     return getElectionTimeoutMs(this.#parts.options) / 2;
   }
 
-  #checkAfter(delayMs: number): void {
+  #scheduleCheck(delayMs: number): void {
     if (this.#isStopped) return;
     this.#cancelCheck?.();
     const { scheduler } = this.#parts.options;

@@ -25,7 +25,7 @@ export function notLeaderError(
 }
 
 /** Reports whether `error` means that stored data is corrupt or unreadable. */
-export function isDamage(error: unknown): error is ProglogError {
+export function isDamageError(error: unknown): error is ProglogError {
   return isProglogError(error, "corrupt") ||
     isProglogError(error, "disk_failed");
 }

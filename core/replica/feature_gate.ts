@@ -1,6 +1,8 @@
 /**
- * Enforces the feature level at the leader. Released versions apply whatever is
- * committed, so the leader must decide before it proposes.
+ * Enforces the cluster's feature level on the leader. The level determines
+ * which commands may be used, and an operator can pin it to keep a downgrade
+ * possible. Released versions apply every committed command, so the leader must
+ * check the level before it proposes one.
  *
  * Three operations depend on each other: raising the level, changing the pin, and
  * adding an older node. The gate runs them one at a time, each after all earlier
@@ -46,12 +48,12 @@ export interface FeatureGateParts
 export class FeatureGate {
   readonly #parts: FeatureGateParts;
   /** Resolves when the last queued operation has ended. */
-  #last: Promise<unknown> = Promise.resolve();
+  #lastOperation: Promise<unknown> = Promise.resolve();
   /**
-   * The term in which the level 2 label was proposed, while it is in flight or
-   * after it was rejected.
+   * The term in which `#proposeMissingLevelLabel` proposed its command. It is
+   * set while the command is in flight and after it was rejected.
    */
-  #labelTerm: Term | undefined;
+  #levelLabelTerm: Term | undefined;
 
   constructor(parts: FeatureGateParts) {
     this.#parts = parts;
@@ -63,33 +65,33 @@ export class FeatureGate {
    */
   execute(command: Command): Promise<CommandResult> {
     const { sections: { features }, proposals } = this.#parts;
-    this.#addLevelLabel();
+    this.#proposeMissingLevelLabel();
     if (command.section === RESTORE) {
-      return this.#inOrder(() => this.#restore(command));
+      return this.#runSerialized(() => this.#restore(command));
     }
     const feature = features.findFeature(command.section);
     if (feature !== undefined && feature.level > features.level) {
-      return this.#inOrder(() => this.#executeAt(feature, command));
+      return this.#runSerialized(() => this.#raiseAndExecute(feature, command));
     }
     return proposals.execute(command);
   }
 
   /**
-   * Raises the cluster to the level of `feature`, if necessary. Rejects with
-   * the error from `checkLevelIncrease`, or like `Replica.execute`.
+   * Raises the cluster to the level of `feature`, if necessary. Rejects if the
+   * pin or a member forbids the level, or if the command cannot be committed.
    */
   async require(feature: Feature): Promise<void> {
     if (feature.level <= this.#parts.sections.features.level) return;
-    await this.#inOrder(() => this.#raise(feature));
+    await this.#runSerialized(() => this.#raiseLevel(feature));
   }
 
   /**
-   * Pins the feature level, by default at its current value. Rejects with the
-   * error from `checkPin`.
+   * Pins the feature level, by default at its current value. Rejects if the
+   * cluster cannot be pinned at that level.
    */
   pin(level?: number): Promise<void> {
     const { sections: { features }, proposals } = this.#parts;
-    return this.#inOrder(async () => {
+    return this.#runSerialized(async () => {
       const pin = level ?? features.level;
       const error = checkPin(pin, features);
       if (error !== undefined) throw error;
@@ -104,19 +106,28 @@ export class FeatureGate {
   /** Removes the pin, if there is one. */
   async unpin(): Promise<void> {
     const { proposals } = this.#parts;
-    await this.#inOrder(() => proposals.execute(createPinCommand(undefined)));
+    await this.#runSerialized(() =>
+      proposals.execute(createPinCommand(undefined))
+    );
   }
 
   /**
-   * Calls `add` to add a member, unless the node is too old for the current
+   * Calls `addMember` to add a member, unless the node is too old for the current
    * feature level.
    */
-  admit(id: NodeId, add: () => Promise<ChangeOutcome>): Promise<ChangeOutcome> {
+  admit(
+    id: NodeId,
+    addMember: () => Promise<ChangeOutcome>,
+  ): Promise<ChangeOutcome> {
     const { options, sections: { features } } = this.#parts;
-    const level = options.featureGate?.announced(id)?.supportedLevel;
-    if (level === undefined || level >= features.supportedLevel) return add();
-    return this.#inOrder(async () =>
-      level < features.level ? { ok: false, reason: "too_old" } : await add()
+    const level = options.featureGate?.getMemberSupport(id)?.supportedLevel;
+    if (level === undefined || level >= features.supportedLevel) {
+      return addMember();
+    }
+    return this.#runSerialized(async () =>
+      level < features.level
+        ? { ok: false, reason: "too_old" }
+        : await addMember()
     );
   }
 
@@ -135,24 +146,33 @@ export class FeatureGate {
     if (pin !== undefined && backup.features.pin !== pin) {
       throw pinLossError(pin);
     }
-    return await this.#executeAt(backup.features.restoreRequirement, command);
+    return await this.#raiseAndExecute(
+      backup.features.restoreRequirement,
+      command,
+    );
   }
 
-  async #executeAt(feature: Feature, command: Command): Promise<CommandResult> {
-    await this.#raise(feature);
+  async #raiseAndExecute(
+    feature: Feature,
+    command: Command,
+  ): Promise<CommandResult> {
+    await this.#raiseLevel(feature);
     return await this.#parts.proposals.execute(command);
   }
 
-  async #raise(feature: Feature): Promise<void> {
+  async #raiseLevel(feature: Feature): Promise<void> {
     const { sections: { features }, proposals, options } = this.#parts;
     if (feature.level <= features.level) return;
     this.#checkRaise(feature);
     await proposals.execute(createRaiseLevelCommand(feature));
     options.featureGate?.onRaised(feature);
-    this.#addLevelLabel();
+    this.#proposeMissingLevelLabel();
   }
 
-  /** Throws if the pin or a member, voter or learner, forbids the feature's level. */
+  /**
+   * Throws if the pin or any member (including learners) prevents raising the
+   * level for `feature`.
+   */
   #checkRaise(feature: Feature): void {
     const { sections: { features }, options, loop } = this.#parts;
     const { status } = loop.raft;
@@ -160,7 +180,7 @@ export class FeatureGate {
     const members = status.configuration.members.map(({ id, name }) => {
       const { supportedLevel, isUp = false } = id === status.id
         ? { supportedLevel: features.supportedLevel, isUp: true }
-        : options.featureGate?.announced(id) ?? {};
+        : options.featureGate?.getMemberSupport(id) ?? {};
       return { name, supportedLevel, isUp: isUp && isResponsive(id) };
     });
     const error = checkLevelIncrease(feature, { pin: features.pin, members });
@@ -168,33 +188,36 @@ export class FeatureGate {
   }
 
   /**
-   * Proposes the label that records level 2 if it is missing, as in data
-   * written by version 0.2.0. It must precede the next command, which might
-   * delete the last queue.
+   * Proposes the log label that records feature level 2, if it is missing.
+   * Version 0.2.0 wrote no such label, and the level is then inferred from the
+   * existence of queues. The label must therefore precede the next command,
+   * which might delete the last queue.
    */
-  #addLevelLabel(): void {
+  #proposeMissingLevelLabel(): void {
     const { sections, proposals, leadership: { term }, loop } = this.#parts;
-    if (!sections.features.lacksLevelLabel || this.#labelTerm === term) return;
+    if (!sections.features.lacksLevelLabel || this.#levelLabelTerm === term) {
+      return;
+    }
     if (!loop.isCurrentLeader) return;
-    this.#labelTerm = term;
+    this.#levelLabelTerm = term;
     // If the label fails to commit, the next command retries.
-    const allowRetry = () => this.#labelTerm = undefined;
+    const allowRetry = () => this.#levelLabelTerm = undefined;
     proposals.execute(createLevelLabelCommand())
       .then(({ ok }) => ok && allowRetry(), allowRetry);
   }
 
   /** Runs an operation after all earlier ones, on a state that includes their effects. */
-  #inOrder<T>(operation: () => Promise<T>): Promise<T> {
-    const result = this.#last.then(async () => {
+  #runSerialized<T>(operation: () => Promise<T>): Promise<T> {
+    const result = this.#lastOperation.then(async () => {
       const { term } = this.#checkLeader();
-      await this.#applyTail();
+      await this.#waitUntilLogApplied();
       const { loop, leadership } = this.#parts;
       if (this.#checkLeader().term !== term || !loop.isCurrentLeader) {
         throw notLeaderError(leadership.leaderId);
       }
       return await operation();
     });
-    this.#last = result.catch(() => undefined);
+    this.#lastOperation = result.catch(() => undefined);
     return result;
   }
 
@@ -213,7 +236,7 @@ export class FeatureGate {
    * level change from an earlier leader, or one whose outcome was reported as
    * unknown.
    */
-  async #applyTail(): Promise<void> {
+  async #waitUntilLogApplied(): Promise<void> {
     const { pendingEntries, leadership: { term } } = this.#parts;
     const index = pendingEntries.lastIndex;
     if (index <= pendingEntries.applied.index) return;

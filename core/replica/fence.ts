@@ -49,7 +49,7 @@ export class Fence {
     return this.#fencedError !== undefined;
   }
 
-  /** Rejects requests permanently. Returns the first error that was given. */
+  /** Rejects requests permanently. Returns the error from the first call. */
   fail(error: ProglogError): ProglogError {
     return this.#failure ??= error;
   }

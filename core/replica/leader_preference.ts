@@ -1,9 +1,9 @@
 /**
- * Keeps leadership on the node with the healthiest storage. A node that lacks
- * live records or has a full disk campaigns only as a last resort, and
- * transfers leadership as soon as a healthier voter can take it. If all nodes
- * have the same problem, one of them still leads, so that a trim can be
- * committed.
+ * Keeps leadership on the node with the healthiest storage. A node that is
+ * missing records that the group still retains, or that has a full disk
+ * campaigns only as a last resort, and transfers leadership as soon as a
+ * healthier voter can take it. If all nodes have the same problem, one of them
+ * still leads, so that a trim can be committed.
  */
 import { type NodeId, voterIds } from "../raft/configuration.ts";
 import type { StorageReport } from "../raft/messages.ts";
@@ -13,47 +13,54 @@ import type { StorageReports } from "./storage_reports.ts";
 import type { ReplicaOptions } from "./types.ts";
 
 /**
- * Minimum number of election timeouts between transfers, each of which blocks
- * proposals.
+ * Minimum number of election timeouts between leadership transfers. Each
+ * transfer blocks proposals while it runs.
  */
-const TRANSFER_PAUSE_TIMEOUTS = 10;
+const TRANSFER_COOLDOWN_TIMEOUTS = 10;
 
 /** Steers leadership away from nodes with storage problems. */
 export class LeaderPreference {
   readonly #reports: StorageReports;
-  readonly #pauseMs: number;
-  #nextTransferMs = -Infinity;
+  readonly #cooldownMs: number;
+  /** The earliest monotonic time of the next transfer. */
+  #nextTransferAtMs = -Infinity;
 
   constructor(parts: {
     readonly options: ReplicaOptions;
     readonly reports: StorageReports;
   }) {
     this.#reports = parts.reports;
-    this.#pauseMs = TRANSFER_PAUSE_TIMEOUTS *
+    this.#cooldownMs = TRANSFER_COOLDOWN_TIMEOUTS *
       getElectionTimeoutMs(parts.options);
   }
 
   /**
    * Returns the followers whose storage is in a worse state than this node's.
    */
-  worseFollowers(): Map<NodeId, StorageReport> {
-    const { own } = this.#reports;
+  getLessHealthyFollowers(): Map<NodeId, StorageReport> {
+    const { local } = this.#reports;
     return new Map(
-      this.#reports.followers().filter(([, report]) => isBetter(own, report)),
+      this.#reports.followers().filter(([, report]) =>
+        isHealthier(local, report)
+      ),
     );
   }
 
-  /** Applies the current reports to Raft. Must be called in a turn of the loop. */
+  /**
+   * Lowers this node's election priority and transfers leadership if the
+   * current storage reports call for it. Must be called from the replica's
+   * event loop.
+   */
   apply(raft: ReplicaRaft, nowMs: number): void {
-    const { own, leader } = this.#reports;
-    const isImpaired = own.hasMissingRecords || own.space === "full";
-    const isOutranked = leader === undefined || isBetter(leader, own);
+    const { local, leader } = this.#reports;
+    const isImpaired = local.hasMissingRecords || local.space === "full";
+    const isOutranked = leader === undefined || isHealthier(leader, local);
     raft.setLastResort(isImpaired && isOutranked);
-    if (!isImpaired || nowMs < this.#nextTransferMs) return;
-    const successor = this.#successor(raft, own);
+    if (!isImpaired || nowMs < this.#nextTransferAtMs) return;
+    const successor = this.#findSuccessor(raft, local);
     if (successor === undefined) return;
     if (raft.transferLeadership(successor, nowMs).ok) {
-      this.#nextTransferMs = nowMs + this.#pauseMs;
+      this.#nextTransferAtMs = nowMs + this.#cooldownMs;
     }
   }
 
@@ -61,17 +68,17 @@ export class LeaderPreference {
    * Returns a voter with healthier storage that has all committed entries, if
    * there is one.
    */
-  #successor(raft: ReplicaRaft, own: StorageReport): NodeId | undefined {
-    const better = new Set(
+  #findSuccessor(raft: ReplicaRaft, local: StorageReport): NodeId | undefined {
+    const healthierIds = new Set(
       this.#reports.followers()
-        .filter(([, report]) => isBetter(report, own))
+        .filter(([, report]) => isHealthier(report, local))
         .map(([id]) => id),
     );
-    if (better.size === 0) return undefined;
+    if (healthierIds.size === 0) return undefined;
     const { configuration, peers, commitIndex } = raft.status;
     const voters = voterIds(configuration);
     return peers.find(({ id, matchIndex }) =>
-      better.has(id) && voters.includes(id) && matchIndex >= commitIndex
+      healthierIds.has(id) && voters.includes(id) && matchIndex >= commitIndex
     )?.id;
   }
 }
@@ -80,11 +87,11 @@ export class LeaderPreference {
  * Reports whether `report` describes healthier storage than `other`. Fewer
  * missing records rank first, then a disk that is not full.
  */
-function isBetter(report: StorageReport, other: StorageReport): boolean {
-  const missingTo = ({ hasMissingRecords, baseIndex }: StorageReport) =>
+function isHealthier(report: StorageReport, other: StorageReport): boolean {
+  const lastMissingIndex = ({ hasMissingRecords, baseIndex }: StorageReport) =>
     hasMissingRecords ? baseIndex : 0;
-  if (missingTo(report) !== missingTo(other)) {
-    return missingTo(report) < missingTo(other);
+  if (lastMissingIndex(report) !== lastMissingIndex(other)) {
+    return lastMissingIndex(report) < lastMissingIndex(other);
   }
   return report.space !== "full" && other.space === "full";
 }

@@ -1,11 +1,13 @@
 /**
- * Detects live records that this node lacks: the replicated state locates them
- * in entries at or before the base snapshot, which the log no longer holds.
+ * Detects live (not deleted) records that this node is missing. A record is
+ * missing if the replicated state places it in an entry that the local log no
+ * longer holds, that is, at or before the base snapshot from which the log
+ * starts.
  *
  * The condition is transient on a node that has received a snapshot but not yet
  * applied the entries that deleted or moved the records. On a node where
  * version 0.1.0 or 0.2.0 dropped segments on its own, it persists until the
- * leader has carried the records forward.
+ * leader has copied the records to the end of the log.
  */
 import type { Logs } from "../cluster/logs.ts";
 import type { Sections } from "../cluster/sections.ts";
@@ -13,7 +15,7 @@ import { type LogId, logIndex, offset } from "../ids.ts";
 import type { Log } from "../log/log.ts";
 import { TimeSlicer } from "../time_slicer.ts";
 import { getElectionTimeoutMs } from "./election_timeout.ts";
-import { isDamage } from "./errors.ts";
+import { isDamageError } from "./errors.ts";
 import type { SnapshotInstaller } from "./loop/snapshot_installer.ts";
 import type { ReplicaLogView } from "./stored/log_view.ts";
 import type { ReplicaOptions } from "./types.ts";
@@ -33,7 +35,7 @@ export interface MissingRecordsParts {
   readonly view: ReplicaLogView;
   readonly sections: Sections;
   readonly installer: SnapshotInstaller;
-  /** Called when `exist` changes. */
+  /** Called when `mayExist` changes. */
   readonly onChange: () => void;
   readonly onFailure: (cause: unknown) => void;
 }
@@ -42,7 +44,7 @@ export interface MissingRecordsParts {
 export class MissingRecords {
   readonly #parts: MissingRecordsParts;
   readonly #slicer: TimeSlicer;
-  #exist = false;
+  #mayExist = false;
   #gap: RecordGap | undefined;
   /**
    * The number of the current search. A search with an older number is
@@ -60,8 +62,8 @@ export class MissingRecords {
    * Whether records may be missing. It stays true until a search proves
    * otherwise.
    */
-  get exist(): boolean {
-    return this.#exist;
+  get mayExist(): boolean {
+    return this.#mayExist;
   }
 
   /** The first gap that the last search found. */
@@ -74,40 +76,40 @@ export class MissingRecords {
    * snapshot changes.
    */
   check(): void {
-    this.#cancel();
+    this.#abandonSearch();
     this.#gap = undefined;
     const mayBeMissing = this.#logs.firstLiveIndex() <= this.#baseIndex;
-    if (mayBeMissing) this.#searchAfter(0);
-    this.#set(mayBeMissing);
+    if (mayBeMissing) this.#scheduleSearch(0);
+    this.#setMayExist(mayBeMissing);
   }
 
   /** Cancels the search. */
   stop(): void {
-    this.#cancel();
+    this.#abandonSearch();
   }
 
-  /** Reports whether the live record at offset `at` is missing. */
-  includes(logId: LogId, at: number): boolean {
-    const range = this.#logs.locate(logId, at);
+  /** Reports whether the live record at `recordOffset` is missing. */
+  includes(logId: LogId, recordOffset: number): boolean {
+    const range = this.#logs.locate(logId, recordOffset);
     if (range === undefined || range.firstIndex > this.#baseIndex) return false;
     if (range.lastIndex <= this.#baseIndex) return true;
-    // The index range may start before its first live entry, so only a read can
-    // tell.
+    // The index range may start before its first live entry, so the record must
+    // be read to find out.
     try {
       return !this.#parts.log.records.read({
         logId,
-        offset: offset(at),
+        offset: offset(recordOffset),
         fromIndex: logIndex(this.#baseIndex + 1),
         limitIndex: logIndex(range.lastIndex + 1),
         bytesMax: 1,
       }).ok;
     } catch (error) {
-      if (!isDamage(error)) throw error;
+      if (!isDamageError(error)) throw error;
       return true;
     }
   }
 
-  #searchAfter(delayMs: number): void {
+  #scheduleSearch(delayMs: number): void {
     const { options: { scheduler }, onFailure } = this.#parts;
     this.#cancelSearch = scheduler.after(delayMs, () => {
       this.#search().catch(onFailure);
@@ -120,7 +122,7 @@ export class MissingRecords {
    */
   async #search(): Promise<void> {
     const { options, installer } = this.#parts;
-    const number = this.#searchNumber;
+    const searchNumber = this.#searchNumber;
     const nameChangeCount = this.#logs.nameChangeCount;
     const candidates = this.#logs.scanNonEmptyLogs(({ firstIndex }) =>
       firstIndex <= this.#baseIndex
@@ -129,7 +131,7 @@ export class MissingRecords {
     for (const id of candidates) {
       await this.#slicer.yieldIfDue();
       // A snapshot installation starts a new search when it completes.
-      if (number !== this.#searchNumber || installer.isResetting) return;
+      if (searchNumber !== this.#searchNumber || installer.isResetting) return;
       gap = id === undefined ? undefined : this.#findFirstGap(id);
       if (gap !== undefined) break;
     }
@@ -137,8 +139,8 @@ export class MissingRecords {
     // The iteration may skip logs if others are deleted concurrently.
     const isComplete = gap === undefined &&
       nameChangeCount === this.#logs.nameChangeCount;
-    if (isComplete) this.#set(false);
-    else this.#searchAfter(getElectionTimeoutMs(options) / 2);
+    if (isComplete) this.#setMayExist(false);
+    else this.#scheduleSearch(getElectionTimeoutMs(options) / 2);
   }
 
   #findFirstGap(logId: LogId): RecordGap | undefined {
@@ -161,13 +163,13 @@ export class MissingRecords {
     return undefined;
   }
 
-  #set(exist: boolean): void {
-    if (exist === this.#exist) return;
-    this.#exist = exist;
+  #setMayExist(mayExist: boolean): void {
+    if (mayExist === this.#mayExist) return;
+    this.#mayExist = mayExist;
     this.#parts.onChange();
   }
 
-  #cancel(): void {
+  #abandonSearch(): void {
     this.#searchNumber += 1;
     this.#cancelSearch?.();
   }

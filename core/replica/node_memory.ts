@@ -5,14 +5,14 @@
 import { Batch } from "./proposals/local_entry.ts";
 
 /** Maximum buffer size of a batch in the small pool. */
-const SMALL_BATCH_BYTES = 4 * 1024;
+const SMALL_BATCH_BYTES_MAX = 4 * 1024;
 /** Maximum number of batches in the small pool. */
-const SMALL_BATCHES_MAX = 1_024;
+const SMALL_POOL_SIZE_MAX = 1_024;
 /**
- * Maximum total buffer size of the large pool. One stream can have this much in
- * flight.
+ * Maximum total buffer size of the large pool. It equals the amount that one
+ * client stream can have in flight.
  */
-const LARGE_BYTES_MAX = 8 * 1024 * 1024;
+const LARGE_POOL_BYTES_MAX = 8 * 1024 * 1024;
 
 /** The memory accounting and batch pools of a node. */
 export class NodeMemory {
@@ -23,29 +23,31 @@ export class NodeMemory {
    */
   readonly messages = { usedBytes: 0 };
   /**
-   * Pools of unused batches. Many quiet logs need one small batch each, while a
-   * busy log needs large ones.
+   * Pools of unused batches. Mostly idle logs need one small batch each, while
+   * a busy log needs large ones.
    */
-  readonly #small: Batch[] = [];
-  readonly #large: Batch[] = [];
-  #largeBytes = 0;
+  readonly #smallPool: Batch[] = [];
+  readonly #largePool: Batch[] = [];
+  #largePoolBytes = 0;
 
   /** Returns an empty batch, from a pool if possible. */
   acquireBatch(): Batch {
-    const large = this.#large.pop();
-    this.#largeBytes -= large?.capacityBytes ?? 0;
-    return large ?? this.#small.pop() ?? new Batch();
+    const largeBatch = this.#largePool.pop();
+    this.#largePoolBytes -= largeBatch?.capacityBytes ?? 0;
+    return largeBatch ?? this.#smallPool.pop() ?? new Batch();
   }
 
   /** Clears a batch and returns it to its pool, unless the pool is full. */
   releaseBatch(batch: Batch): void {
     batch.clear();
     const { capacityBytes } = batch;
-    if (capacityBytes <= SMALL_BATCH_BYTES) {
-      if (this.#small.length < SMALL_BATCHES_MAX) this.#small.push(batch);
-    } else if (this.#largeBytes + capacityBytes <= LARGE_BYTES_MAX) {
-      this.#large.push(batch);
-      this.#largeBytes += capacityBytes;
+    if (capacityBytes <= SMALL_BATCH_BYTES_MAX) {
+      if (this.#smallPool.length < SMALL_POOL_SIZE_MAX) {
+        this.#smallPool.push(batch);
+      }
+    } else if (this.#largePoolBytes + capacityBytes <= LARGE_POOL_BYTES_MAX) {
+      this.#largePool.push(batch);
+      this.#largePoolBytes += capacityBytes;
     }
   }
 }

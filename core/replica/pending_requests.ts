@@ -10,7 +10,7 @@ import { Proposals, type ProposalsParts } from "./proposals/proposals.ts";
 import type { ReplicaOptions } from "./types.ts";
 
 /** Maximum time that a stopping leader waits for its last entries to commit. */
-const DRAIN_MAX_MS = 1_000;
+const DRAIN_TIMEOUT_MS = 1_000;
 
 /** The dependencies of `PendingRequests`. */
 export interface PendingRequestsParts extends Omit<ProposalsParts, "barriers"> {
@@ -24,7 +24,8 @@ export class PendingRequests {
   readonly proposals: Proposals;
   readonly barriers: ReadBarriers;
   readonly #parts: PendingRequestsParts;
-  #drained: (() => void) | undefined;
+  /** Resolves the promise returned by `drain`. */
+  #resolveDrain: (() => void) | undefined;
 
   constructor(parts: PendingRequestsParts) {
     const { options, loop } = parts;
@@ -41,7 +42,8 @@ export class PendingRequests {
 
   /**
    * Rejects all pending requests. Those not yet in the log fail with `reason`.
-   * Those in the log fail with an unknown outcome, which `why` explains.
+   * Those in the log fail with an unknown outcome, and `explanation` is added
+   * to their error message.
    */
   rejectAll(reason: ProglogError, explanation: string): void {
     this.proposals.rejectAll(reason);
@@ -50,17 +52,20 @@ export class PendingRequests {
   }
 
   /** Rejects all pending requests and all future reads. */
-  end(reason: ProglogError, explanation: string): void {
+  close(reason: ProglogError, explanation: string): void {
     this.rejectAll(reason, explanation);
     this.barriers.stop(reason);
   }
 
-  /** Resolves when all proposals have completed, or after `DRAIN_MAX_MS`. */
+  /** Resolves when all proposals have completed, or after `DRAIN_TIMEOUT_MS`. */
   drain(loop: { addTurnListener(listener: () => void): void }): Promise<void> {
     if (this.#isDrained) return Promise.resolve();
     return new Promise((resolve) => {
-      const cancel = this.#parts.options.scheduler.after(DRAIN_MAX_MS, resolve);
-      this.#drained = () => {
+      const cancel = this.#parts.options.scheduler.after(
+        DRAIN_TIMEOUT_MS,
+        resolve,
+      );
+      this.#resolveDrain = () => {
         cancel();
         resolve();
       };
@@ -72,7 +77,7 @@ export class PendingRequests {
 
   /** Ends a drain early, because no more proposals can complete. */
   endDrain(): void {
-    this.#drained?.();
+    this.#resolveDrain?.();
   }
 
   get #isDrained(): boolean {

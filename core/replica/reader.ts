@@ -2,6 +2,8 @@
  * Reads committed records and waits for new ones. The replicated state defines
  * the bounds of each log. A record within those bounds that this node lacks is
  * reported as `unavailable`, never as deleted.
+ *
+ * A record is live from its commit until it is trimmed or its log is deleted.
  */
 import type { Sections } from "../cluster/sections.ts";
 import type { Logs } from "../cluster/logs.ts";
@@ -45,7 +47,7 @@ export class ReplicaReader {
   /** The readers that are waiting for new records, by log. */
   readonly #waiting = new Map<LogId, Waiters>();
   readonly #slicer: TimeSlicer;
-  #ended: Error | undefined;
+  #closeError: Error | undefined;
 
   constructor(parts: ReaderParts) {
     this.#parts = parts;
@@ -93,7 +95,7 @@ export class ReplicaReader {
       return undefined;
     }
     if (this.isResetting) throw this.#unavailableError(logId, request.offset);
-    const wanted = {
+    const query = {
       logId,
       offset: request.offset,
       bytesMax: request.bytesMax,
@@ -103,24 +105,24 @@ export class ReplicaReader {
       appendTimes: request.appendTimes ?? "first",
       oversized: "split",
     } as const;
-    const inRange = {
-      ...wanted,
+    const boundedQuery = {
+      ...query,
       fromIndex: logIndex(location.firstIndex),
       limitIndex: logIndex(location.lastIndex + 1),
     };
     const { isSuspended } = sections;
-    let result = log.records.read(isSuspended ? wanted : inRange);
-    // After damaged entries, the state may not locate every record, so all
-    // entries are searched first. That search misses records stored out of
-    // order, hence the fallback.
-    if (!result.ok && isSuspended) result = log.records.read(inRange);
+    let result = log.records.read(isSuspended ? query : boundedQuery);
+    // If damaged entries were skipped, the replicated state may hold wrong
+    // locations, so the entire log is searched first. That search misses
+    // records stored out of order, so fall back to the recorded location.
+    if (!result.ok && isSuspended) result = log.records.read(boundedQuery);
     if (!result.ok) throw this.#notFoundError(logId, request.offset);
     const { records, baseOffset, count, term, ...times } = result;
     const { appendTimeMs, laterTimes = [] } = times;
     const recordsStart = records.byteOffset;
-    const end = recordsStart + records.length;
+    const close = recordsStart + records.length;
     this.readBytes.add(logId, records.length);
-    const buffer = new Uint8Array(records.buffer, 0, end);
+    const buffer = new Uint8Array(records.buffer, 0, close);
     const range = { buffer, recordsStart };
     return { baseOffset, count, appendTimeMs, laterTimes, term, ...range };
   }
@@ -129,26 +131,26 @@ export class ReplicaReader {
    * Returns the error for a live record that is not in the entries that should
    * hold it.
    */
-  #notFoundError(logId: LogId, at: Offset): ProglogError {
+  #notFoundError(logId: LogId, recordOffset: Offset): ProglogError {
     const { sections, missing } = this.#parts;
     // After damage, the state may point to the wrong entries.
-    if (sections.isSuspended || missing.includes(logId, at)) {
-      return this.#unavailableError(logId, at);
+    if (sections.isSuspended || missing.includes(logId, recordOffset)) {
+      return this.#unavailableError(logId, recordOffset);
     }
     return new ProglogError(
       "corrupt",
-      `Cannot read offset ${at} of log "${
+      `Cannot read offset ${recordOffset} of log "${
         this.#logName(logId)
       }": no entry holds it`,
     );
   }
 
-  #unavailableError(logId: LogId, at: number): ProglogError {
+  #unavailableError(logId: LogId, recordOffset: number): ProglogError {
     const log = this.#logName(logId);
     return new ProglogError(
       "unavailable",
-      `Cannot read offset ${at} of log "${log}": this node does not have the record now; another node may have it`,
-      { outcome: "not_done", details: { log, offset: at } },
+      `Cannot read offset ${recordOffset} of log "${log}": this node does not have the record now; another node may have it`,
+      { outcome: "not_done", details: { log, offset: recordOffset } },
     );
   }
 
@@ -162,17 +164,28 @@ export class ReplicaReader {
    */
   offsetAtTime(logId: LogId, timeMs: number): Offset {
     const { log, clock, sections, missing } = this.#parts;
-    const [start, end] = [this.lowestOffset(logId), this.nextOffset(logId)];
-    if (start === end) return end;
-    if (this.isResetting) throw this.#unavailableError(logId, start);
-    const places = recordSpans(sections.logs, logId);
-    const span = { logId, fromMs: timeMs, nowMs: clock.wallMs(), places };
-    const found = Math.min(log.records.offsetAtTime(span) ?? end, end);
-    if (found <= start) return start;
-    if (missing.includes(logId, found - 1)) {
-      throw this.#unavailableError(logId, found - 1);
+    const [startOffset, close] = [
+      this.lowestOffset(logId),
+      this.nextOffset(logId),
+    ];
+    if (startOffset === close) return close;
+    if (this.isResetting) throw this.#unavailableError(logId, startOffset);
+    const spans = iterateRecordSpans(sections.logs, logId);
+    const timeQuery = {
+      logId,
+      fromMs: timeMs,
+      nowMs: clock.wallMs(),
+      places: spans,
+    };
+    const foundOffset = Math.min(
+      log.records.offsetAtTime(timeQuery) ?? close,
+      close,
+    );
+    if (foundOffset <= startOffset) return startOffset;
+    if (missing.includes(logId, foundOffset - 1)) {
+      throw this.#unavailableError(logId, foundOffset - 1);
     }
-    return offset(found);
+    return offset(foundOffset);
   }
 
   /**
@@ -183,14 +196,14 @@ export class ReplicaReader {
    */
   async newest(logId: LogId, bytesMin: number): Promise<NewestRecords> {
     const { log, sections } = this.#parts;
-    const places = this.isResetting
+    const spans = this.isResetting
       ? []
-      : [...recordSpans(sections.logs, logId)];
+      : [...iterateRecordSpans(sections.logs, logId)];
     let bytes = 0;
-    for (const location of places.reverse()) {
+    for (const location of spans.reverse()) {
       for (const part of log.records.partsNewestFirst(location)) {
         // The files may have been closed while this function yielded.
-        if (this.#ended !== undefined) throw this.#ended;
+        if (this.#closeError !== undefined) throw this.#closeError;
         if (bytes + part.bytes >= bytesMin) {
           return { offset: part.newest(bytesMin - bytes), bytes: bytesMin };
         }
@@ -201,7 +214,10 @@ export class ReplicaReader {
     return { offset: this.lowestOffset(logId), bytes };
   }
 
-  /** Implements `Replica.whenReadable` for any log. */
+  /**
+   * Resolves when the record at `from` is readable or `signal` aborts. Rejects
+   * if the reader is closed.
+   */
   async whenReadable(
     logId: LogId,
     from: Offset,
@@ -209,7 +225,7 @@ export class ReplicaReader {
   ): Promise<void> {
     if (signal.aborted) return;
     if (from < this.nextOffset(logId)) return;
-    if (this.#ended !== undefined) throw this.#ended;
+    if (this.#closeError !== undefined) throw this.#closeError;
     const waiters = this.#waiting.get(logId) ?? new Waiters();
     this.#waiting.set(logId, waiters);
     this.#parts.loop.awaitCommits();
@@ -231,16 +247,16 @@ export class ReplicaReader {
   }
 
   /** Rejects all current and future waits with `reason`. */
-  end(reason: Error): void {
-    this.#ended ??= reason;
-    for (const waiters of [...this.#waiting.values()]) waiters.end(reason);
+  close(reason: Error): void {
+    this.#closeError ??= reason;
+    for (const waiters of [...this.#waiting.values()]) waiters.close(reason);
   }
 }
 
 /**
  * Yields the offset and index ranges of a log's live records, in offset order.
  */
-function* recordSpans(logs: Logs, logId: LogId): Generator<RecordSpan> {
+function* iterateRecordSpans(logs: Logs, logId: LogId): Generator<RecordSpan> {
   for (const location of logs.locations(logId)) {
     yield {
       logId,
@@ -258,7 +274,7 @@ function* recordSpans(logs: Logs, logId: LogId): Generator<RecordSpan> {
  */
 export class Waiters {
   readonly #waiting = new Set<(reason?: Error) => void>();
-  #ended: Error | undefined;
+  #closeError: Error | undefined;
 
   /** Whether no reader is waiting. */
   get isEmpty(): boolean {
@@ -267,32 +283,32 @@ export class Waiters {
 
   /**
    * Resolves at the next `wake` or when `signal` aborts. Rejects with the
-   * reason passed to `end`.
+   * reason passed to `close`.
    */
   wait(signal: AbortSignal): Promise<void> {
-    if (this.#ended !== undefined) return Promise.reject(this.#ended);
+    if (this.#closeError !== undefined) return Promise.reject(this.#closeError);
     return new Promise((resolve, reject) => {
-      const done = (reason?: Error) => {
-        this.#waiting.delete(done);
-        signal.removeEventListener("abort", aborted);
+      const settle = (reason?: Error) => {
+        this.#waiting.delete(settle);
+        signal.removeEventListener("abort", onAbort);
         if (reason === undefined) resolve();
         else reject(reason);
       };
-      const aborted = () => done();
-      signal.addEventListener("abort", aborted, { once: true });
-      this.#waiting.add(done);
+      const onAbort = () => settle();
+      signal.addEventListener("abort", onAbort, { once: true });
+      this.#waiting.add(settle);
     });
   }
 
   /** Resolves all current waits. */
   wake(): void {
     if (this.#waiting.size === 0) return;
-    for (const done of [...this.#waiting]) done();
+    for (const settle of [...this.#waiting]) settle();
   }
 
   /** Rejects all current and future waits with `reason`. */
-  end(reason: Error): void {
-    this.#ended ??= reason;
-    for (const done of [...this.#waiting]) done(reason);
+  close(reason: Error): void {
+    this.#closeError ??= reason;
+    for (const settle of [...this.#waiting]) settle(reason);
   }
 }

@@ -14,7 +14,7 @@ import type { CommittedReadRequest } from "../log/record_run.ts";
 import type { RecoveryReport } from "../log/recovery.ts";
 import type { ConfigurationChange, NodeId } from "../raft/configuration.ts";
 import type { Message, StorageReport } from "../raft/messages.ts";
-import type { EntryMessage } from "./repair/entry_messages.ts";
+import type { RepairMessage } from "./repair/messages.ts";
 import { notLeaderError, replicaFailedError, stoppingError } from "./errors.ts";
 import { bootstrap } from "./bootstrap.ts";
 import { FeatureGate } from "./feature_gate.ts";
@@ -41,8 +41,8 @@ import type {
   BootstrapMember,
   BootstrapResult,
   ChangeOutcome,
-  FreshRead,
   Leadership,
+  ReadConsistency,
   ReplicaOptions,
   TransferBeforeStopOutcome,
   TransferOutcome,
@@ -68,7 +68,7 @@ export class Replica {
    * Runs a repair round. Resolves once every known damaged range has been
    * attempted.
    */
-  readonly repaired = () => this.#repair.run();
+  readonly repairDamage = () => this.#repair.run();
   /** Raises and pins the feature level on the leader. */
   readonly featureGate: FeatureGate;
   readonly #options: ReplicaOptions;
@@ -78,9 +78,9 @@ export class Replica {
   readonly leadership: Readonly<Leadership>;
   readonly #requests: PendingRequests;
   readonly #space: DiskSpace;
-  readonly #missing: MissingRecords;
+  readonly #missingRecords: MissingRecords;
   readonly #reports: StorageReports;
-  readonly #preference: LeaderPreference;
+  readonly #leaderPreference: LeaderPreference;
   readonly #reclaimer: SegmentReclaimer;
   readonly #installer: SnapshotInstaller;
   readonly #worker: ReadyWorker;
@@ -91,10 +91,10 @@ export class Replica {
   readonly #checkpoints: Checkpoints;
   readonly #transferBeforeStop: TransferBeforeStop;
   readonly #readiness: SoleVoterReadiness;
-  /** Whether the last call of `#storageChanged` found no space for client records. */
+  /** Whether the last call of `#handleStorageChange` found no space for client records. */
   #wasFull = false;
   /**
-   * Whether the last call of `#storageChanged` found no space or missing
+   * Whether the last call of `#handleStorageChange` found no space or missing
    * records.
    */
   #wasImpaired = false;
@@ -118,13 +118,13 @@ export class Replica {
     }
   }
 
-  private constructor(args: ReplicaOptions, recovered: Recovered) {
-    const onFailure = (cause: unknown) => this.#fail(asError(cause));
+  private constructor(baseOptions: ReplicaOptions, recovered: Recovered) {
+    const onFailure = (cause: unknown) => this.#fail(toError(cause));
     const options = {
-      ...args,
-      network: this.#fence.wrap(args.network),
-      scheduler: guardScheduler(args.scheduler, onFailure),
-      memory: args.memory ?? new NodeMemory(),
+      ...baseOptions,
+      network: this.#fence.wrap(baseOptions.network),
+      scheduler: guardScheduler(baseOptions.scheduler, onFailure),
+      memory: baseOptions.memory ?? new NodeMemory(),
     };
     const leadership: Leadership = {
       role: "follower",
@@ -134,18 +134,22 @@ export class Replica {
     this.leadership = leadership;
     const loop = new ReplicaLoop({ options, leadership, onFailure });
     this.#loop = loop;
-    const onChange = () => this.#storageChanged();
-    const shared = { ...recovered, options, loop, onChange, onFailure };
-    const space = this.#space = new DiskSpace(shared);
-    const installer = new SnapshotInstaller({ ...options, ...shared, space });
+    const onChange = () => this.#handleStorageChange();
+    const commonParts = { ...recovered, options, loop, onChange, onFailure };
+    const space = this.#space = new DiskSpace(commonParts);
+    const installer = new SnapshotInstaller({
+      ...options,
+      ...commonParts,
+      space,
+    });
     this.#installer = installer;
-    const missing = new MissingRecords({ ...shared, installer });
-    this.#missing = missing;
-    const reports = new StorageReports({ ...shared, space, missing });
+    const missing = new MissingRecords({ ...commonParts, installer });
+    this.#missingRecords = missing;
+    const reports = new StorageReports({ ...commonParts, space, missing });
     this.#reports = reports;
-    this.#preference = new LeaderPreference({ options, reports });
+    this.#leaderPreference = new LeaderPreference({ options, reports });
     const storage = { space, installer, missing, reports };
-    const parts = { ...shared, ...storage, recovered, leadership };
+    const parts = { ...commonParts, ...storage, recovered, leadership };
     const fence = this.#fence;
     this.nodeId = recovered.nodeId;
     this.recovery = recovered.report;
@@ -157,21 +161,21 @@ export class Replica {
     const repair = this.#repair = new Repair(parts);
     const checkpoints = new Checkpoints({ ...parts, repair });
     this.#checkpoints = checkpoints;
-    const work = {
+    const taskParts = {
       ...parts,
       repair,
       checkpoints,
       proposals: requests.proposals,
     };
-    this.featureGate = new FeatureGate({ ...work, fence });
-    const reclaimer = this.#reclaimer = new SegmentReclaimer(work);
-    const retention = new Retention({ ...work, reader, reclaimer });
+    this.featureGate = new FeatureGate({ ...taskParts, fence });
+    const reclaimer = this.#reclaimer = new SegmentReclaimer(taskParts);
+    const retention = new Retention({ ...taskParts, reader, reclaimer });
     this.#retention = retention;
     const worker = new ReadyWorker({ ...parts, requests, reader, retention });
     this.#worker = worker;
     this.#transferBeforeStop = new TransferBeforeStop({ ...options, loop });
     const isClosed = () => this.#fence.failure !== undefined;
-    this.#readiness = new SoleVoterReadiness({ ...work, isClosed });
+    this.#readiness = new SoleVoterReadiness({ ...taskParts, isClosed });
     const raft = createRaft(options, recovered, {
       abstention: repair.abstention,
     });
@@ -192,7 +196,7 @@ export class Replica {
     repair.start();
   }
 
-  /** The offset of the first live record. */
+  /** The offset of the first record that has not been deleted. */
   get lowestOffset(): Offset {
     return this.#reader.lowestOffset(DEFAULT_LOG_ID);
   }
@@ -203,17 +207,17 @@ export class Replica {
   }
 
   /**
-   * Returns a handle to the log with the args ID, whether or not it exists.
+   * Returns a handle to the log with the given ID, whether or not it exists.
    */
   log(logId: LogId): ReplicaLog {
     return new ReplicaLog(this, this.#reader, logId);
   }
 
   /**
-   * Returns the log with the args name, or undefined if there is none. The
+   * Returns the log with the given name, or undefined if there is none. The
    * replica itself serves as the default log.
    */
-  readonly logNamed = (name: string): Replica | ReplicaLog | undefined => {
+  readonly findLog = (name: string): Replica | ReplicaLog | undefined => {
     if (name === DEFAULT_LOG) return this;
     const id = this.sections.logs.findId(name);
     return id === undefined ? undefined : this.log(id);
@@ -226,7 +230,7 @@ export class Replica {
         reader: this.#reader,
         worker: this.#worker,
         repair: this.#repair,
-        missing: this.#missing,
+        missing: this.#missingRecords,
         ...this.#requests,
       },
       this.#recovered,
@@ -245,7 +249,7 @@ export class Replica {
     const parts = {
       loop: this.#loop,
       worker: this.#worker,
-      missing: this.#missing,
+      missing: this.#missingRecords,
     };
     return getReplicaStatus(parts, this.#recovered, this.#options.clock);
   }
@@ -267,11 +271,11 @@ export class Replica {
   }
 
   /**
-   * Proposes a command for a section of the replicated state, and resolves to
-   * its result once it is applied on this node. Rejects like `propose`, and
-   * with `invalid_argument` if the section is unknown or needs a feature level
-   * that the cluster cannot reach. Commands are not deduplicated; a section
-   * that needs idempotence must implement it.
+   * Proposes a command for one section (component) of the replicated state, and
+   * resolves to its result once it is applied on this node. Rejects like
+   * `propose`, and with `invalid_argument` if the section is unknown or needs a
+   * feature level that the cluster cannot reach. Commands are not deduplicated;
+   * a section that needs idempotence must implement it.
    */
   execute(command: Command): Promise<CommandResult> {
     return this.featureGate.execute(command);
@@ -317,12 +321,12 @@ export class Replica {
    * `freshness` is "leader" and this node is not the leader, with `unavailable`
    * after 5 s without confirmation, and with `cancelled` if `signal` aborts.
    */
-  readBarrier(freshness: FreshRead, signal?: AbortSignal): Promise<void> {
+  readBarrier(freshness: ReadConsistency, signal?: AbortSignal): Promise<void> {
     const error = this.#fence.error;
     if (error !== undefined) return Promise.reject(error);
     // This node is the sole voter and has applied its entire log, so it is up
     // to date.
-    if (this.#readiness.isBlockedAlone) return Promise.resolve();
+    if (this.#readiness.isSoleVoterWithFullDisk) return Promise.resolve();
     if (freshness === "leader" && !this.isLeader) {
       return Promise.reject(notLeaderError(this.leadership.leaderId, "read"));
     }
@@ -338,32 +342,32 @@ export class Replica {
     this.#loop.receive(message);
     if (message.kind === "heartbeat" || message.kind === "heartbeat_response") {
       this.#reports.receive(message);
-      this.#storageChanged();
+      this.#handleStorageChange();
     }
   }
 
   /**
    * Reacts to a change in this node's storage or to a peer's storage report.
    */
-  #storageChanged(): void {
+  #handleStorageChange(): void {
     const { fullError } = this.#reports;
     const isFull = fullError !== undefined;
-    const isImpaired = isFull || this.#reports.own.hasMissingRecords;
+    const isImpaired = isFull || this.#reports.local.hasMissingRecords;
     const hasBecomeFull = isFull && !this.#wasFull;
     this.#wasFull = isFull;
     this.#reclaimer.pollIfUrgent();
     if (!isImpaired && !this.#wasImpaired) return;
     this.#wasImpaired = isImpaired;
     this.#loop.call((raft, nowMs) => {
-      // Records that are already queued would exhaust the reserve.
+      // Records that are already queued would exhaust the reserved disk space.
       if (hasBecomeFull) this.#requests.proposals.rejectAll(fullError);
       if (this.#space.canWriteEntries) raft.writeRecovered(nowMs);
-      this.#preference.apply(raft, nowMs);
+      this.#leaderPreference.apply(raft, nowMs);
     }).catch(() => undefined);
   }
 
   /** Handles a repair message from a peer. */
-  receiveRepair(message: EntryMessage): void {
+  receiveRepair(message: RepairMessage): void {
     if (this.#fence.failure === undefined) this.#repair.receive(message);
   }
 
@@ -371,8 +375,8 @@ export class Replica {
    * Reports that the connection to a peer was lost. "ended" means that the peer
    * also refuses new connections.
    */
-  lost(id: NodeId, how: "unreachable" | "ended"): void {
-    this.#call((raft, nowMs) => raft[how](id, nowMs)).catch(() => undefined);
+  reportPeerLost(id: NodeId, cause: "unreachable" | "ended"): void {
+    this.#call((raft, nowMs) => raft[cause](id, nowMs)).catch(() => undefined);
   }
 
   /**
@@ -382,10 +386,14 @@ export class Replica {
    * first.
    */
   async bootstrap(
-    founders: readonly BootstrapMember[],
+    initialMembers: readonly BootstrapMember[],
   ): Promise<BootstrapResult> {
     if (this.#fence.failure !== undefined) throw this.#fence.failure;
-    const parts = { recovered: this.#recovered, loop: this.#loop, founders };
+    const parts = {
+      recovered: this.#recovered,
+      loop: this.#loop,
+      initialMembers,
+    };
     const result = await bootstrap(this.#options, parts);
     await this.#whenReady();
     return result;
@@ -398,18 +406,21 @@ export class Replica {
    */
   changeMembership(change: ConfigurationChange): Promise<ChangeOutcome> {
     const { pendingEntries } = this.#recovered;
-    const propose = () => this.#call(proposeChange({ pendingEntries, change }));
+    const propose = () =>
+      this.#call((raft, nowMs) =>
+        proposeChange(raft, { pendingEntries, change, nowMs })
+      );
     return change.kind === "add_learner"
       ? this.featureGate.admit(change.member.id, propose)
       : propose();
   }
 
   /**
-   * Returns the followers that, unlike this leader, lack live records or disk
-   * space.
+   * Returns the followers that, unlike this leader, are missing records or have
+   * a full disk.
    */
-  worseFollowers(): ReadonlyMap<NodeId, StorageReport> {
-    return this.#preference.worseFollowers();
+  getLessHealthyFollowers(): ReadonlyMap<NodeId, StorageReport> {
+    return this.#leaderPreference.getLessHealthyFollowers();
   }
 
   /**
@@ -428,8 +439,10 @@ export class Replica {
     avoid: ReadonlySet<NodeId> = new Set(),
   ): Promise<TransferBeforeStopOutcome> {
     await this.#call((raft, nowMs) => raft.retire(nowMs));
-    const worse = this.worseFollowers().keys();
-    return await this.#transferBeforeStop.run(new Set([...avoid, ...worse]));
+    const lessHealthyIds = this.getLessHealthyFollowers().keys();
+    return await this.#transferBeforeStop.run(
+      new Set([...avoid, ...lessHealthyIds]),
+    );
   }
 
   /**
@@ -444,7 +457,7 @@ export class Replica {
    * The error for requests while the replica is fenced, or undefined if it is
    * not.
    */
-  get fenced(): ProglogError | undefined {
+  get fencedError(): ProglogError | undefined {
     return this.#fence.fencedError;
   }
 
@@ -458,8 +471,8 @@ export class Replica {
   }
 
   /**
-   * Runs `call` in the next turn of the loop. Rejects if the replica has
-   * failed, is stopping or is fenced.
+   * Runs `call` in the next iteration of the event loop. Rejects if the replica
+   * has failed, is stopping or is fenced.
    */
   #call<T>(call: RaftCall<T>): Promise<T> {
     const error = this.#fence.error;
@@ -485,8 +498,8 @@ export class Replica {
    */
   async reclaim(): Promise<number> {
     if (this.#fence.failure !== undefined) throw this.#fence.failure;
-    // A follower with a full disk may be unable to catch up, so it frees what
-    // it already knows to be dead.
+    // A follower with a full disk may be unable to catch up, so it frees only
+    // the records that it already knows to be deleted.
     if (this.#space.fullError === undefined) {
       await this.#requests.barriers.wait().catch(ignoreUnavailable);
     }
@@ -513,21 +526,21 @@ export class Replica {
     await this.#reclaimer.stop();
     this.#loop.stop();
     this.#rejectAll(error, "the agent is stopping");
-    await this.#loop.idle();
+    await this.#loop.waitUntilIdle();
     await this.#worker.syncer.stop();
     this.#space.stop();
-    this.#missing.stop();
+    this.#missingRecords.stop();
     await closeFiles(this.#recovered, this.#checkpoints, { hasFailed });
     if (this.#shutdownError !== undefined) throw this.#shutdownError;
   }
 
   /**
-   * Rejects all requests and readers. `why` explains the unknown outcome of
-   * entries already in the log.
+   * Rejects all requests and readers. Requests already in the log fail with an
+   * unknown outcome, and `explanation` is added to their error message.
    */
   #rejectAll(reason: ProglogError, explanation: string): void {
-    this.#requests.end(reason, explanation);
-    this.#reader.end(reason);
+    this.#requests.close(reason, explanation);
+    this.#reader.close(reason);
     this.#readiness.check();
   }
 
@@ -584,23 +597,16 @@ function ignoreUnavailable(error: unknown): void {
   if (!isProglogError(error, "unavailable")) throw error;
 }
 
-function asError(cause: unknown): Error {
+function toError(cause: unknown): Error {
   return cause instanceof Error ? cause : new Error(String(cause));
 }
 
-/**
- * Returns a call that proposes a membership change and waits for its outcome.
- */
-function proposeChange(args: {
-  readonly pendingEntries: PendingEntries;
-  readonly change: ConfigurationChange;
-}): RaftCall<ChangeOutcome> {
-  return (raft, nowMs) => propose(raft, { ...args, nowMs });
-}
-
-function propose(
+/** Proposes a membership change and waits for its outcome. */
+function proposeChange(
   raft: ReplicaRaft,
-  { pendingEntries, change, nowMs }: Parameters<typeof proposeChange>[0] & {
+  { pendingEntries, change, nowMs }: {
+    readonly pendingEntries: PendingEntries;
+    readonly change: ConfigurationChange;
     readonly nowMs: number;
   },
 ): ChangeOutcome | Promise<ChangeOutcome> {

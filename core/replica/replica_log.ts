@@ -3,15 +3,15 @@ import type { Accepted, Proposal } from "../cluster/proposal.ts";
 import type { LogId, Offset } from "../ids.ts";
 import type { CommittedReadRequest } from "../log/record_run.ts";
 import type { NewestRecords, ReplicaReader } from "./reader.ts";
-import type { FreshRead } from "./types.ts";
+import type { ReadConsistency } from "./types.ts";
 
 /** The operations that a `ReplicaLog` delegates to its replica. */
 export interface LogOwner {
-  readonly repaired: () => Promise<void>;
+  readonly repairDamage: () => Promise<void>;
   propose(proposal: Proposal, logId: LogId): Promise<Accepted>;
   trim(before: Offset, logId: LogId): Promise<number>;
   reclaim(): Promise<number>;
-  readBarrier(freshness: FreshRead, signal?: AbortSignal): Promise<void>;
+  readBarrier(freshness: ReadConsistency, signal?: AbortSignal): Promise<void>;
 }
 
 /**
@@ -29,11 +29,12 @@ export class ReplicaLog {
     this.#id = id;
   }
 
+  /** The ID of the log. */
   get id(): LogId {
     return this.#id;
   }
 
-  /** The offset of the first live record. */
+  /** The offset of the first record that has not been deleted. */
   get lowestOffset(): Offset {
     return this.#reader.lowestOffset(this.#id);
   }
@@ -69,7 +70,7 @@ export class ReplicaLog {
   }
 
   /** Waits until local reads are up to date. See `Replica.readBarrier`. */
-  readBarrier(freshness: FreshRead, signal?: AbortSignal): Promise<void> {
+  readBarrier(freshness: ReadConsistency, signal?: AbortSignal): Promise<void> {
     return this.#replica.readBarrier(freshness, signal);
   }
 
@@ -83,8 +84,8 @@ export class ReplicaLog {
     return this.#replica.reclaim();
   }
 
-  /** Runs a repair round. See `Replica.repaired`. */
-  repaired(): Promise<void> {
-    return this.#replica.repaired();
+  /** Tries to repair every known damaged entry with a copy from a peer. */
+  repairDamage(): Promise<void> {
+    return this.#replica.repairDamage();
   }
 }

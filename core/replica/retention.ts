@@ -23,7 +23,7 @@ import { AgeClock, type ClockReading } from "../log/age_clock.ts";
 import type { Log } from "../log/log.ts";
 import type { ReadRequest } from "../log/record_run.ts";
 import { TimeSlicer } from "../time_slicer.ts";
-import { isDamage, notLeaderError, stoppingError } from "./errors.ts";
+import { isDamageError, notLeaderError, stoppingError } from "./errors.ts";
 import type { ReplicaLoop } from "./loop/replica_loop.ts";
 import type { MissingRecords } from "./missing_records.ts";
 import type { Proposals } from "./proposals/proposals.ts";
@@ -33,15 +33,15 @@ import type { PendingEntries } from "./stored/pending_entries.ts";
 import type { ExpiredRecords, ReplicaOptions } from "./types.ts";
 
 /** The default interval between retention checks. */
-const INTERVAL_DEFAULT_MS = 5_000;
+const CHECK_INTERVAL_DEFAULT_MS = 5_000;
 /** Maximum number of trim commands in flight. */
 const TRIMS_IN_FLIGHT_MAX = 256;
 /**
  * The interval between age checks of a log, as a fraction of its maximum age.
  */
-const AGE_SHARE = 0.001;
+const AGE_CHECK_INTERVAL_FRACTION = 0.001;
 /** Maximum relative error of a log's estimated size before it is corrected. */
-const SIZE_ERROR_MAX = 0.01;
+const SIZE_ESTIMATE_TOLERANCE = 0.01;
 
 /** The dependencies of `Retention`. */
 export interface RetentionParts {
@@ -70,12 +70,14 @@ export class Retention {
   readonly #limits: RetentionLimits;
   #cancelCheck: (() => void) | undefined;
   /**
-   * The clock for record ages, created when this node became leader or at its
-   * first check.
+   * The clock used to compute record ages, which ignores sudden jumps of the
+   * system clock. It is created when this node becomes leader, or at the first
+   * check.
    */
   #ageClock: AgeClock | undefined;
   /** The monotonic time of the last age check of each log. */
-  readonly #ageCheckedMs = new Map<LogId, number>();
+  readonly #lastAgeCheckMs = new Map<LogId, number>();
+  /** The monotonic time at which the current check started. */
   #checkStartedMs = 0;
   #isStopped = false;
 
@@ -91,15 +93,19 @@ export class Retention {
   start(): void {
     if (this.#isStopped) return;
     const { options, onFailure } = this.#parts;
-    const intervalMs = options.retentionEveryMs ?? INTERVAL_DEFAULT_MS;
+    const intervalMs = options.retentionIntervalMs ?? CHECK_INTERVAL_DEFAULT_MS;
     this.#cancelCheck = options.scheduler.after(intervalMs, () => {
       this.#check().then(() => this.start(), onFailure);
     });
   }
 
-  /** Resets the age clock before this node's own records can confirm a wrong time. */
+  /**
+   * Recreates the age clock when this node becomes leader. This must happen
+   * before the node appends records, whose timestamps would make a wrong system
+   * time look correct.
+   */
   becameLeader(): void {
-    this.#ageClock = this.#newAgeClock();
+    this.#ageClock = this.#createAgeClock();
   }
 
   /** Cancels the periodic checks. */
@@ -108,7 +114,10 @@ export class Retention {
     this.#cancelCheck?.();
   }
 
-  /** Implements `Replica.trim`. */
+  /**
+   * Deletes the records before offset `before` on all nodes, and resolves to
+   * the number of bytes freed on this node.
+   */
   async trim(logId: LogId, before: Offset): Promise<number> {
     const { sections, loop: { leadership }, reclaimer } = this.#parts;
     if (this.#isStopped) throw stoppingError();
@@ -118,7 +127,7 @@ export class Retention {
     if (leadership.role === "leader" && log !== undefined) {
       checkTrim(log, before);
     }
-    await this.#moveStart({ id: logId, startOffset: before });
+    await this.#proposeTrim({ id: logId, startOffset: before });
     const bytes = await reclaimer.reclaimAfterTrim();
     await this.#correctSize(logId).catch(ignoreRejection);
     return bytes;
@@ -136,7 +145,7 @@ export class Retention {
   }
 
   async #check(): Promise<void> {
-    this.#readClock();
+    this.#updateAgeClock();
     if (this.#knowsLimits) await this.#applyLimits().catch(ignoreRejection);
     await this.#parts.reclaimer.maintain();
   }
@@ -144,23 +153,23 @@ export class Retention {
   async #applyLimits(): Promise<void> {
     const { proposals, sections, loop: { leadership } } = this.#parts;
     const { term } = leadership;
-    const changes = proposals.limitChanges.watch();
+    const changedLogs = proposals.limitChanges.watch();
     // Limits may change, on this or another leader, while the start offsets are
     // computed.
     const isCurrent = (id: LogId) =>
-      this.#knowsLimits && leadership.term === term && !changes.has(id);
+      this.#knowsLimits && leadership.term === term && !changedLogs.has(id);
     if (!sections.isSuspended) await this.#deleteExpiredLogs(isCurrent);
-    await this.#expire(await this.#findExpiries(), isCurrent);
+    await this.#trimExpired(await this.#findExpiries(), isCurrent);
   }
 
   /** Deletes the logs whose lifetime has expired. */
   async #deleteExpiredLogs(isCurrent: (id: LogId) => boolean): Promise<void> {
     const { logs } = this.#parts.sections;
-    const nowMs = this.#nowFor(Infinity);
-    const ended = [...logs.labeledLogs()].filter((log) =>
+    const nowMs = this.#getRetentionTimeMs(Infinity);
+    const expiredLogs = [...logs.labeledLogs()].filter((log) =>
       isExpired(log, nowMs)
     );
-    for (const { id } of ended) {
+    for (const { id } of expiredLogs) {
       if (!isCurrent(id)) continue;
       await this.#execute({ kind: "delete", id }).catch(ignoreDeleted);
     }
@@ -169,8 +178,8 @@ export class Retention {
   async #findExpiries(): Promise<Expiry[]> {
     const { logs, cursors } = this.#parts.sections;
     const expiries: Expiry[] = [];
-    if (this.#ageCheckedMs.size > 2 * logs.size) this.#ageCheckedMs.clear();
-    const holds = Map.groupBy(
+    if (this.#lastAgeCheckMs.size > 2 * logs.size) this.#lastAgeCheckMs.clear();
+    const holdingCursorsByLog = Map.groupBy(
       [...cursors.values()].filter(({ holdBytesMax }) => holdBytesMax > 0),
       ({ logId }) => logId,
     );
@@ -183,7 +192,7 @@ export class Retention {
       if (log === undefined) continue;
       const startOffset = await this.#computeStartOffset(
         log,
-        holds.get(log.id) ?? [],
+        holdingCursorsByLog.get(log.id) ?? [],
       );
       if (startOffset > log.startOffset) {
         expiries.push({ id: log.id, startOffset });
@@ -202,13 +211,14 @@ export class Retention {
     const { bytesMax, ageMaxMs } = effectiveLimits(settings, this.#limits);
     if (sizeBytes > bytesMax) return true;
     if (ageMaxMs === Infinity) return false;
-    const checkedMs = this.#ageCheckedMs.get(id) ?? -Infinity;
-    return this.#checkStartedMs - checkedMs >= AGE_SHARE * ageMaxMs;
+    const checkedMs = this.#lastAgeCheckMs.get(id) ?? -Infinity;
+    return this.#checkStartedMs - checkedMs >=
+      AGE_CHECK_INTERVAL_FRACTION * ageMaxMs;
   }
 
   /**
-   * Returns the start offset that a log's limits and the holds of its cursors
-   * allow.
+   * Returns the start offset that a log's limits require, taking into account
+   * the cursors that hold records back from deletion.
    */
   async #computeStartOffset(
     log: LogState,
@@ -217,7 +227,7 @@ export class Retention {
     const { reader, sections } = this.#parts;
     const { id, startOffset } = log;
     const limits = effectiveLimits(log, this.#limits);
-    this.#ageCheckedMs.set(id, this.#checkStartedMs);
+    this.#lastAgeCheckMs.set(id, this.#checkStartedMs);
     const offsetAtTime = (timeMs: number): number => {
       try {
         return reader.offsetAtTime(id, timeMs);
@@ -230,7 +240,7 @@ export class Retention {
     return offset(
       await computeStartOffset(log, {
         limits,
-        nowMs: this.#nowFor(limits.ageMaxMs),
+        nowMs: this.#getRetentionTimeMs(limits.ageMaxMs),
         cursors,
         queues: sections.queues.listByLog(id),
         records: { offsetAtTime, newest: (bytes) => reader.newest(id, bytes) },
@@ -238,18 +248,21 @@ export class Retention {
     );
   }
 
-  async #expire(
+  /**
+   * Trims each log to its new start offset, and reports the deleted records.
+   */
+  async #trimExpired(
     expiries: Expiry[],
     isCurrent: (id: LogId) => boolean,
   ): Promise<void> {
     const { sections: { logs }, options } = this.#parts;
     const deleted: ExpiredRecords[] = [];
-    const expire = async (expiry: Expiry): Promise<void> => {
+    const trimLog = async (expiry: Expiry): Promise<void> => {
       const { id, startOffset: toOffset } = expiry;
       const log = logs.get(id);
       if (log === undefined || toOffset <= log.startOffset) return;
       if (!isCurrent(id)) return;
-      await this.#moveStart(expiry);
+      await this.#proposeTrim(expiry);
       const { name, startOffset: fromOffset, nextOffset } = log;
       const hasOwnLimit = log.retentionBytes !== undefined ||
         log.retentionMs !== undefined;
@@ -261,7 +274,7 @@ export class Retention {
       while (expiries.length > 0) {
         const batch = expiries.splice(0, TRIMS_IN_FLIGHT_MAX);
         await Promise.all(
-          batch.map((expiry) => expire(expiry).catch(ignoreDeleted)),
+          batch.map((expiry) => trimLog(expiry).catch(ignoreDeleted)),
         );
       }
     } finally {
@@ -270,11 +283,11 @@ export class Retention {
   }
 
   /**
-   * Proposes a trim synchronously, and resolves when it is applied on this
+   * Proposes a trim before returning, and resolves when it is applied on this
    * node.
    */
-  #moveStart({ id, startOffset }: Expiry): Promise<void> {
-    const firstIndex = this.#firstLiveIndex(id, startOffset);
+  #proposeTrim({ id, startOffset }: Expiry): Promise<void> {
+    const firstIndex = this.#findFirstLiveIndex(id, startOffset);
     return this.#execute({ kind: "trim", id, startOffset, firstIndex });
   }
 
@@ -283,33 +296,36 @@ export class Retention {
    * `start`, or 0 if this node cannot tell. All nodes use it to decide which
    * segments to drop.
    */
-  #firstLiveIndex(logId: LogId, start: Offset): number {
+  #findFirstLiveIndex(logId: LogId, start: Offset): number {
     const { log, sections, missing, reader } = this.#parts;
     const range = sections.logs.locate(logId, start);
     if (range === undefined || start >= range.endOffset) return 0;
     if (reader.isResetting || missing.includes(logId, start)) return 0;
-    const wanted = {
+    const query = {
       logId,
       offset: start,
       fromIndex: logIndex(range.firstIndex),
       limitIndex: logIndex(range.lastIndex + 1),
     };
-    const found = log.records.findSegmentFirstIndex(wanted);
-    const damaged = log.damage.firstFrom(
+    const segmentStartIndex = log.records.findSegmentFirstIndex(query);
+    const firstDamagedIndex = log.damage.firstFrom(
       sections.isSuspended ? 0 : range.firstIndex,
     );
-    const mayBeDamaged = damaged < (found ?? range.lastIndex + 1);
-    return mayBeDamaged && !isReadable(log, wanted) ? damaged : found ?? 0;
+    const mayBeDamaged =
+      firstDamagedIndex < (segmentStartIndex ?? range.lastIndex + 1);
+    return mayBeDamaged && !isReadable(log, query)
+      ? firstDamagedIndex
+      : segmentStartIndex ?? 0;
   }
 
   /** Corrects the estimated size of a log in the replicated state. */
   async #correctSize(id: LogId): Promise<void> {
     const { sections: { logs, isSuspended }, reader, missing } = this.#parts;
-    if (missing.exist || isSuspended) return;
+    if (missing.mayExist || isSuspended) return;
     const { sizeBytes = 0 } = logs.get(id) ?? {};
     const { bytes } = await reader.newest(id, Infinity);
     const deltaBytes = bytes - sizeBytes;
-    if (Math.abs(deltaBytes) <= SIZE_ERROR_MAX * bytes) return;
+    if (Math.abs(deltaBytes) <= SIZE_ESTIMATE_TOLERANCE * bytes) return;
     await this.#execute({ kind: "adjust_size", id, deltaBytes });
   }
 
@@ -326,7 +342,7 @@ export class Retention {
    * Creates an age clock anchored at the latest append time, because the system
    * clock may already be wrong.
    */
-  #newAgeClock(): AgeClock {
+  #createAgeClock(): AgeClock {
     const { logs } = this.#parts.sections;
     return new AgeClock({
       ageMaxMs: this.#limits.ageMaxMs,
@@ -335,20 +351,28 @@ export class Retention {
     });
   }
 
-  #readClock(): void {
+  /**
+   * Feeds the current time to the age clock, and warns if the system clock has
+   * jumped.
+   */
+  #updateAgeClock(): void {
     const reading = readClock(this.#parts.options.clock);
     this.#checkStartedMs = reading.monotonicMs;
-    this.#ageClock ??= this.#newAgeClock();
-    const jumpedMs = this.#ageClock.recordReading(reading);
-    if (jumpedMs === undefined) return;
+    this.#ageClock ??= this.#createAgeClock();
+    const jumpMs = this.#ageClock.recordReading(reading);
+    if (jumpMs === undefined) return;
     this.#parts.options.watcher.warn?.(
       "the clock jumped ahead: retention by age ignores the jump for a day",
-      new Error(`The clock is ${jumpedMs} ms ahead of the expected time`),
+      new Error(`The clock is ${jumpMs} ms ahead of the expected time`),
     );
   }
 
-  #nowFor(ageMaxMs: number): number {
-    this.#ageClock ??= this.#newAgeClock();
+  /**
+   * Returns the wall-clock time against which an age limit of `ageMaxMs` is
+   * evaluated.
+   */
+  #getRetentionTimeMs(ageMaxMs: number): number {
+    this.#ageClock ??= this.#createAgeClock();
     return this.#ageClock.retentionTimeMs(ageMaxMs);
   }
 }
@@ -370,12 +394,12 @@ function readClock(clock: Clock): ClockReading {
 /** Reports whether the log holds an undamaged copy of the record. */
 function isReadable(
   log: Log,
-  wanted: Pick<ReadRequest, "logId" | "offset" | "fromIndex" | "limitIndex">,
+  query: Pick<ReadRequest, "logId" | "offset" | "fromIndex" | "limitIndex">,
 ): boolean {
   try {
-    return log.records.read({ ...wanted, bytesMax: 1 }).ok;
+    return log.records.read({ ...query, bytesMax: 1 }).ok;
   } catch (error) {
-    if (!isDamage(error)) throw error;
+    if (!isDamageError(error)) throw error;
     return false;
   }
 }

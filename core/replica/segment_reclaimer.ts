@@ -1,9 +1,12 @@
 /**
  * Frees disk space by dropping the oldest segments once committed entries show
- * that they hold no live records. The base snapshot is advanced and synced
- * first, and then the files are removed. carry_forward.ts relocates live
- * records that pin a segment. This file never changes the start offset of a
- * log.
+ * that they hold no live records. The base snapshot (the replicated state at
+ * the start of the log) is advanced and synced first, and then the files are
+ * removed. `CarryForward` copies live records out of a segment that is
+ * otherwise dead. This file never changes the start offset of a log.
+ *
+ * A record is live until it is deleted. An entry or segment is dead if it holds
+ * no live records.
  */
 import { assert } from "../assert.ts";
 import type { AppliedState } from "../cluster/applied_state.ts";
@@ -31,12 +34,16 @@ import type { ReplicaOptions } from "./types.ts";
  * Time without contact after which a follower no longer delays carrying
  * forward.
  */
-const SILENT_MAX_MS = 2_000;
+const FOLLOWER_CONTACT_TIMEOUT_MS = 2_000;
 /**
  * Minimum size of the active segment, as a fraction of the log, for it to be
  * sealed when space is short.
  */
-const SEAL_SHARE_MIN = 1 / 16;
+const SEAL_FRACTION_MIN = 1 / 16;
+/**
+ * Minimum size of the active segment for it to be sealed when space is short,
+ * capped at a quarter of the segment size.
+ */
 const SEAL_BYTES_MIN = 1024 * 1024;
 
 /** The dependencies of `SegmentReclaimer`. */
@@ -61,41 +68,41 @@ export interface SegmentReclaimerParts {
 /** Drops the segments that hold no live records. */
 export class SegmentReclaimer {
   readonly #parts: SegmentReclaimerParts;
-  readonly #carrying: CarryForward;
-  /**
-   * The count of written bytes at which another segment may have been started.
-   */
-  #nextSegmentAtBytes = 0;
+  readonly #carryForward: CarryForward;
+  /** The total of written bytes at which disk space is checked next. */
+  #nextCheckAtBytes = 0;
   #cancelPoll: (() => void) | undefined;
   #isStopped = false;
   /** The last queued segment operation. Operations run one at a time. */
-  #running: Promise<unknown> = Promise.resolve();
+  #lastOperation: Promise<unknown> = Promise.resolve();
 
   constructor(parts: SegmentReclaimerParts) {
     this.#parts = parts;
-    this.#carrying = new CarryForward({
+    this.#carryForward = new CarryForward({
       ...parts,
-      mayRun: () => this.#mayCarry,
-      isSpaceShort: () => this.#isSpaceShort,
-      requestedIndex: () => this.#requestedIndex,
+      mayRun: () => this.#mayCarryForward,
+      isLowOnSpace: () => this.#isLowOnSpace,
+      followerMissingIndex: () => this.#followerMissingIndex,
       seal: () => this.#serialize(() => this.#seal()),
-      drop: () => this.#dropBefore(() => this.#deadBefore),
+      drop: () => this.#dropBefore(() => this.#firstIndexToKeep),
     });
     parts.repair.onPeerBase = (base) => {
-      this.#serialize(() => this.#adopt(base)).catch(ignoreReported);
+      this.#serialize(() => this.#adoptPeerBase(base)).catch(
+        ignoreReportedError,
+      );
     };
   }
 
   /**
-   * Checks space after each segment's worth of writes. Called after each turn
-   * with the total number of bytes written.
+   * Checks space after each segment's worth of writes. Called after each
+   * iteration of the event loop with the total number of bytes written.
    */
   written(bytes: number): void {
-    if (bytes < this.#nextSegmentAtBytes) return;
+    if (bytes < this.#nextCheckAtBytes) return;
     const { options: { config }, space } = this.#parts;
-    this.#nextSegmentAtBytes = bytes + config.segmentBytesMax;
+    this.#nextCheckAtBytes = bytes + config.segmentBytesMax;
     space.check();
-    this.#carrying.start();
+    this.#carryForward.start();
   }
 
   /**
@@ -103,12 +110,14 @@ export class SegmentReclaimer {
    * rejects.
    */
   async maintain(): Promise<void> {
-    if (this.#isSpaceShort && this.#isActiveSegmentLarge) {
-      await this.#serialize(() => this.#seal()).catch(ignoreReported);
+    if (this.#isLowOnSpace && this.#isActiveSegmentLarge) {
+      await this.#serialize(() => this.#seal()).catch(ignoreReportedError);
     }
-    await this.#dropBefore(() => this.#deadBefore).catch(ignoreReported);
+    await this.#dropBefore(() => this.#firstIndexToKeep).catch(
+      ignoreReportedError,
+    );
     this.#parts.space.check();
-    this.#carrying.start();
+    this.#carryForward.start();
   }
 
   /**
@@ -116,7 +125,7 @@ export class SegmentReclaimer {
    */
   pollIfUrgent(): void {
     if (this.#isStopped || this.#cancelPoll !== undefined) return;
-    if (!this.#isSpaceShort && this.#requestedIndex === 0) return;
+    if (!this.#isLowOnSpace && this.#followerMissingIndex === 0) return;
     const { options, onFailure } = this.#parts;
     const delayMs = getElectionTimeoutMs(options) / 2;
     this.#cancelPoll = options.scheduler.after(delayMs, () => {
@@ -137,9 +146,11 @@ export class SegmentReclaimer {
     const { sections, repair } = this.#parts;
     if (sections.isSuspended) await repair.run();
     const bytes = await this.#dropBefore(() =>
-      sections.isSuspended ? this.#deadBeforeDespiteDamage : this.#deadBefore
+      sections.isSuspended
+        ? this.#firstIndexToKeepWithDamage
+        : this.#firstIndexToKeep
     );
-    this.#carrying.start();
+    this.#carryForward.start();
     return bytes;
   }
 
@@ -147,11 +158,11 @@ export class SegmentReclaimer {
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#cancelPoll?.();
-    await this.#running;
+    await this.#lastOperation;
   }
 
   /** Whether this disk is full, or the leader rejects records for lack of space. */
-  get #isSpaceShort(): boolean {
+  get #isLowOnSpace(): boolean {
     const { loop, reports, space } = this.#parts;
     const isLeader = loop.leadership.role === "leader";
     const leader = isLeader ? reports.outgoing : reports.leader;
@@ -162,7 +173,7 @@ export class SegmentReclaimer {
    * The highest base index among followers that lack live records, or 0 if
    * there are none.
    */
-  get #requestedIndex(): number {
+  get #followerMissingIndex(): number {
     let index = 0;
     for (const [, report] of this.#parts.reports.followers()) {
       if (report.hasMissingRecords) index = Math.max(index, report.baseIndex);
@@ -175,12 +186,12 @@ export class SegmentReclaimer {
    * is receiving a snapshot, because advancing the base would restart the
    * transfer.
    */
-  get #mayCarry(): boolean {
+  get #mayCarryForward(): boolean {
     const { loop, sections, missing } = this.#parts;
     return loop.isCurrentLeader && !this.#isStopped && !sections.isSuspended &&
-      !missing.exist &&
+      !missing.mayExist &&
       !loop.raft.status.peers.some(({ state, silentMs }) =>
-        state === "snapshot" && silentMs < SILENT_MAX_MS
+        state === "snapshot" && silentMs < FOLLOWER_CONTACT_TIMEOUT_MS
       );
   }
 
@@ -188,20 +199,23 @@ export class SegmentReclaimer {
    * The index of the first entry to keep: the start of the first segment that
    * may be live.
    */
-  get #deadBefore(): LogIndex {
+  get #firstIndexToKeep(): LogIndex {
     const { sections, log } = this.#parts;
     if (sections.isSuspended) {
-      return this.#isDamageDead
-        ? this.#deadBeforeDespiteDamage
+      return this.#isDamageObsolete
+        ? this.#firstIndexToKeepWithDamage
         : log.firstIndex;
     }
-    const liveFrom = Math.max(
+    const firstLiveIndex = Math.max(
       sections.logs.firstLiveIndex(),
-      this.#leaderLiveFrom,
+      this.#leaderFirstLiveIndex,
     );
-    const keepFrom = Math.min(liveFrom, this.#firstUnapplied);
+    const firstNeededIndex = Math.min(
+      firstLiveIndex,
+      this.#firstUnappliedIndex,
+    );
     return log.segmentStats().findLast(({ firstIndex }) =>
-      firstIndex <= keepFrom
+      firstIndex <= firstNeededIndex
     )?.firstIndex ?? log.firstIndex;
   }
 
@@ -210,18 +224,18 @@ export class SegmentReclaimer {
    * disk may be unable to write the entries that announce a trim, so it trusts
    * the leader's base as it would a snapshot.
    */
-  get #leaderLiveFrom(): number {
+  get #leaderFirstLiveIndex(): number {
     const { space, reports: { leader } } = this.#parts;
     if (space.fullError === undefined || leader === undefined) return 0;
     return leader.hasMissingRecords ? 0 : leader.baseIndex + 1;
   }
 
   /**
-   * The index of the first entry to keep while damage hides commands. It need
-   * not be a segment boundary: any base after the damage allows commands to
-   * execute again.
+   * The index of the first entry to keep while command execution is suspended
+   * because of damaged entries. It need not be a segment boundary: any base
+   * after the damage allows commands to execute again.
    */
-  get #deadBeforeDespiteDamage(): LogIndex {
+  get #firstIndexToKeepWithDamage(): LogIndex {
     const { sections: { logs }, repair, log } = this.#parts;
     const isLost = repair.unreplayed.ranges.every((range) =>
       repair.isLost(range)
@@ -231,13 +245,13 @@ export class SegmentReclaimer {
       Math.min(
         logs.firstLiveIndex(),
         logs.firstUnknownLogIndex,
-        this.#firstUnapplied,
+        this.#firstUnappliedIndex,
       ),
     );
   }
 
   /** Whether the damaged entries are known to hold only deleted records. */
-  get #isDamageDead(): boolean {
+  get #isDamageObsolete(): boolean {
     const { sections: { logs }, repair } = this.#parts;
     return repair.unreplayed.ranges.every((
       { mayHoldCommand = true, ends = [] },
@@ -247,7 +261,7 @@ export class SegmentReclaimer {
     );
   }
 
-  get #firstUnapplied(): number {
+  get #firstUnappliedIndex(): number {
     return this.#parts.pendingEntries.applied.index + 1;
   }
 
@@ -255,7 +269,7 @@ export class SegmentReclaimer {
     const { log, options: { config } } = this.#parts;
     const { sizeBytes = 0 } = log.segmentStats().at(-1) ?? {};
     const bytesMin = Math.min(SEAL_BYTES_MIN, config.segmentBytesMax / 4);
-    return sizeBytes >= Math.max(bytesMin, SEAL_SHARE_MIN * log.sizeBytes);
+    return sizeBytes >= Math.max(bytesMin, SEAL_FRACTION_MIN * log.sizeBytes);
   }
 
   /** Starts a new segment, because the active one cannot be dropped. */
@@ -265,13 +279,13 @@ export class SegmentReclaimer {
   }
 
   /**
-   * Queues a drop of the entries before the index returned by `plan`, which is
+   * Queues a drop of the entries before the index returned by `getFirstIndexToKeep`, which is
    * evaluated when the drop runs.
    */
-  #dropBefore(plan: () => LogIndex): Promise<number> {
+  #dropBefore(getFirstIndexToKeep: () => LogIndex): Promise<number> {
     const { snapshots, pendingEntries, repair, log, space } = this.#parts;
     return this.#serialize(async () => {
-      const index = logIndex(plan() - 1);
+      const index = logIndex(getFirstIndexToKeep() - 1);
       if (index <= snapshots.current.lastIncluded.index) return;
       assert(
         index <= pendingEntries.applied.index,
@@ -281,15 +295,15 @@ export class SegmentReclaimer {
       // loss here, whatever the fsync policy.
       if (log.durableIndex < pendingEntries.applied.index) await log.sync();
       if (log.durableIndex < index) return;
-      // A restart must apply them immediately, or the dropped records would
-      // appear to be missing.
+      // A restart must apply those trims and copies immediately, or the dropped
+      // records would appear to be missing.
       await this.#parts.checkpoints.syncHint();
       const state = await snapshots.moveTo(index, {
         configurations: () => pendingEntries.configurations,
         repair,
         space,
       });
-      if (state !== undefined) await this.#startWith(state);
+      if (state !== undefined) await this.#switchToBase(state);
     });
   }
 
@@ -297,15 +311,15 @@ export class SegmentReclaimer {
    * Adopts the base snapshot of a peer that has dropped entries that are
    * damaged on this node.
    */
-  async #adopt(base: AppliedState): Promise<void> {
+  async #adoptPeerBase(base: AppliedState): Promise<void> {
     const { snapshots, options, log, space } = this.#parts;
     // Two logs are identical up to an entry that both nodes know to be
     // committed.
     const { index } = base.lastIncluded;
-    if (index >= this.#firstUnapplied || index > log.durableIndex) return;
+    if (index >= this.#firstUnappliedIndex || index > log.durableIndex) return;
     const state = await snapshots.adopt(base, space);
     if (state === undefined) return;
-    await this.#startWith(state);
+    await this.#switchToBase(state);
     options.watcher.warn?.(
       "dropped damaged entries that hold no live records, as other nodes have",
     );
@@ -315,13 +329,13 @@ export class SegmentReclaimer {
    * Switches the log to a durable base snapshot and removes the segments before
    * it.
    */
-  async #startWith(state: AppliedState): Promise<void> {
+  async #switchToBase(state: AppliedState): Promise<void> {
     const { snapshots, pendingEntries, view, loop, log, missing } = this.#parts;
     const { index } = state.lastIncluded;
     await loop.call(() => {
       if (snapshots.current !== state) return;
-      view.startWith(state);
-      pendingEntries.startAfter(index);
+      view.setBase(state);
+      pendingEntries.pruneConfigurations(index);
       missing.check();
     });
     assert(
@@ -337,17 +351,17 @@ export class SegmentReclaimer {
    * Runs an operation after all earlier ones, and resolves to the number of
    * bytes that it freed.
    */
-  #serialize(change: () => Promise<void>): Promise<number> {
+  #serialize(operation: () => Promise<void>): Promise<number> {
     const { log, installer, onFailure } = this.#parts;
     const run = async (): Promise<number> => {
       if (this.#isStopped) throw stoppingError();
       if (installer.isResetting) return 0;
       const { sizeBytes } = log;
-      await change();
+      await operation();
       return Math.max(0, sizeBytes - log.sizeBytes);
     };
-    const running = this.#running.then(run);
-    this.#running = running.catch((error) => {
+    const running = this.#lastOperation.then(run);
+    this.#lastOperation = running.catch((error) => {
       // After any other failure the log accepts no more writes.
       const isTransient = isProglogError(error, "disk_full") ||
         isProglogError(error, "unavailable");
@@ -360,4 +374,4 @@ export class SegmentReclaimer {
 /**
  * Ignores an error from `#serialize`, which has already reported fatal errors.
  */
-function ignoreReported(): void {}
+function ignoreReportedError(): void {}

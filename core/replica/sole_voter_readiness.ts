@@ -10,7 +10,7 @@ import type { DiskSpace } from "./disk_space.ts";
 import type { Repair } from "./repair/repair.ts";
 import type { PendingEntries } from "./stored/pending_entries.ts";
 
-/** The dependencies of `Settling`. */
+/** The dependencies of `SoleVoterReadiness`. */
 export interface SoleVoterReadinessParts {
   readonly log: Log;
   readonly pendingEntries: PendingEntries;
@@ -26,7 +26,7 @@ export interface SoleVoterReadinessParts {
  */
 export class SoleVoterReadiness {
   readonly #parts: SoleVoterReadinessParts;
-  #waiting: (() => void)[] = [];
+  #waiters: (() => void)[] = [];
   /**
    * The last index when this node became leader. The replica is ready once it
    * is committed.
@@ -42,10 +42,10 @@ export class SoleVoterReadiness {
    * and has applied its entire log. The last condition may not hold after a
    * power loss.
    */
-  get isBlockedAlone(): boolean {
+  get isSoleVoterWithFullDisk(): boolean {
     const { log, pendingEntries, space } = this.#parts;
     return space.fullError !== undefined &&
-      pendingEntries.applied.index >= log.lastIndex && this.#isOnlyVoter;
+      pendingEntries.applied.index >= log.lastIndex && this.#isSoleVoter;
   }
 
   /**
@@ -53,20 +53,20 @@ export class SoleVoterReadiness {
    * immediately if this node is not the sole voter.
    */
   async wait(): Promise<void> {
-    if (!this.#isOnlyVoter) return;
+    if (!this.#isSoleVoter) return;
     await new Promise<void>((resolve) => {
-      this.#waiting.push(resolve);
+      this.#waiters.push(resolve);
       this.#parts.loop.addTurnListener(this.check);
       this.#parts.loop.wake();
     });
   }
 
   /**
-   * Resolves the waits if the replica is ready, is stuck, or is no longer the
-   * sole voter.
+   * Resolves the pending calls of `wait` if the replica is ready, is stuck, or
+   * is no longer the sole voter.
    */
   readonly check = (): void => {
-    if (this.#waiting.length === 0) return;
+    if (this.#waiters.length === 0) return;
     const { loop, space, repair, isClosed } = this.#parts;
     const { commitIndex, lastIndex } = loop.raft.status;
     if (loop.leadership.role === "leader") this.#readyIndex ??= lastIndex;
@@ -74,13 +74,13 @@ export class SoleVoterReadiness {
     const isCommitted = commitIndex >= (this.#readyIndex ?? Infinity);
     const isStuck = isClosed() || space.fullError !== undefined ||
       repair.abstention === "always";
-    if (!isCommitted && !isStuck && this.#isOnlyVoter) return;
-    for (const resolve of this.#waiting.splice(0)) resolve();
+    if (!isCommitted && !isStuck && this.#isSoleVoter) return;
+    for (const resolve of this.#waiters.splice(0)) resolve();
     this.#readyIndex = undefined;
     loop.removeTurnListener(this.check);
   };
 
-  get #isOnlyVoter(): boolean {
+  get #isSoleVoter(): boolean {
     const { configuration, id } = this.#parts.loop.raft.status;
     const [voter, ...others] = voterIds(configuration);
     return voter === id && others.length === 0;

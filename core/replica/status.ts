@@ -19,6 +19,9 @@ import type { ReplicaReader } from "./reader.ts";
 import type { Repair } from "./repair/repair.ts";
 import type { Recovered } from "./stored/recover.ts";
 
+/** Bounds the search for a lagging follower's first missing record. */
+const LAG_SCAN_ENTRIES_MAX = 8;
+
 /** Returns the Raft status of a replica, including the lag of each follower. */
 export function getReplicaStatus(
   { loop, worker, missing }: {
@@ -39,7 +42,7 @@ export function getReplicaStatus(
         matchIndex: peer.matchIndex,
         nowMs,
       }),
-      blockedBy: missing.exist && peer.state === "snapshot"
+      blockedBy: missing.mayExist && peer.state === "snapshot"
         ? "a snapshot, because the leader lacks live records"
         : describeBlockingDamage(log, peer),
     })),
@@ -82,24 +85,28 @@ export function getReplicaStats(
     lastTerm: log.lastTerm,
     segmentCount: log.segmentStats().length,
     sizeBytes: log.sizeBytes,
+    /** The reason why appends are rejected, or "" if they are accepted. */
     appendBlocked: appendError?.message ?? "",
     damage: log.damage.ranges,
-    atRisk: repair.unreplayed.atRisk,
-    /** The first range of live records that this node lacks. */
+    /** The consequences of unrepaired damage, or "" if there are none. */
+    atRisk: repair.unreplayed.riskDescription,
+    /** The first range of retained records that is missing on this node. */
     gap: missing.gap,
     /** Metrics, accumulated since the replica was opened. */
     measures: {
-      syncSeconds: worker.syncer.seconds,
-      batchRecords: proposals.batchRecords,
+      syncSeconds: worker.syncer.durationSeconds,
+      batchRecords: proposals.recordsPerBatch,
       commitSeconds: proposals.commitSeconds,
       pendingBytes: proposals.pendingBytes,
       pendingCount: proposals.pendingCount,
       failedCount: proposals.failedCount,
       failedReads: barriers.failedCount,
-      takenOfLogs: proposals.proposedBytes,
+      /** The bytes of records proposed on this node, per log. */
+      proposedBytesByLog: proposals.proposedBytes,
       writtenBytes: worker.writtenBytes,
       readBytes: reader.readBytes.total,
-      readOfLogs: reader.readBytes,
+      /** The bytes of records read on this node, per log. */
+      readBytesByLog: reader.readBytes,
     },
   };
 }
@@ -109,26 +116,26 @@ export function getReplicaStats(
  */
 function estimateLag(
   { log, pendingEntries }: Pick<Recovered, "log" | "pendingEntries">,
-  at: { readonly matchIndex: LogIndex; readonly nowMs: number },
+  follower: { readonly matchIndex: LogIndex; readonly nowMs: number },
 ): Pick<FollowerStatus, "lagRecords" | "lagBytes" | "lagMs"> {
-  if (at.matchIndex >= log.lastIndex) {
+  if (follower.matchIndex >= log.lastIndex) {
     return { lagRecords: 0, lagBytes: 0, lagMs: 0 };
   }
-  const from = logIndex(Math.max(at.matchIndex + 1, log.firstIndex));
-  const lagBytes = bytesFrom(log, from);
-  const missing = entryAt(log, from);
+  const from = logIndex(Math.max(follower.matchIndex + 1, log.firstIndex));
+  const lagBytes = estimateBytesFrom(log, from);
+  const missing = tryReadEntry(log, from);
   if (missing === undefined) {
     // The entry is unreadable, so count entries instead of records. Its age is
     // unknown.
     return { lagRecords: log.lastIndex - from + 1, lagBytes, lagMs: 0 };
   }
   return {
-    lagRecords: recordsFrom({ log, pendingEntries }, missing),
+    lagRecords: countRecordsFrom({ log, pendingEntries }, missing),
     lagBytes,
     // The bootstrap entry has no append time.
     lagMs: missing.appendTimeMs === 0
       ? 0
-      : Math.max(0, at.nowMs - missing.appendTimeMs),
+      : Math.max(0, follower.nowMs - missing.appendTimeMs),
   };
 }
 
@@ -136,7 +143,7 @@ function estimateLag(
  * Estimates the size of the log from `from` on, assuming equally sized entries
  * within a segment.
  */
-function bytesFrom(log: Log, from: LogIndex): number {
+function estimateBytesFrom(log: Log, from: LogIndex): number {
   return log.segmentStats().reduce((sum, segment) => {
     const { firstIndex, lastIndex, sizeBytes } = segment;
     const count = lastIndex - firstIndex + 1;
@@ -151,17 +158,21 @@ function bytesFrom(log: Log, from: LogIndex): number {
  * Returns the number of records from the entry `missing` to the end of its log.
  * Skips a few entries that hold no new records to find the first one that does.
  */
-function recordsFrom(
+function countRecordsFrom(
   { log, pendingEntries }: Pick<Recovered, "log" | "pendingEntries">,
   missing: Entry,
 ): number {
   let entry: Entry | undefined = missing;
-  for (let n = 1; n < 8 && entry !== undefined; n++) {
+  for (
+    let distance = 1;
+    distance < LAG_SCAN_ENTRIES_MAX && entry !== undefined;
+    distance++
+  ) {
     const { logId, baseOffset, isCarried } = entry;
     if (logId !== NO_LOG && !isCarried) {
       return pendingEntries.nextOffset(logId) - baseOffset;
     }
-    entry = entryAt(log, logIndex(missing.index + n));
+    entry = tryReadEntry(log, logIndex(missing.index + distance));
   }
   return 0;
 }
@@ -170,10 +181,16 @@ function recordsFrom(
  * Returns the entry at `index`, or undefined if it is unreadable. Damage must
  * not make a status request fail.
  */
-function entryAt(log: Log, index: LogIndex): Entry | undefined {
+function tryReadEntry(log: Log, index: LogIndex): Entry | undefined {
   try {
-    const read = log.entriesFrom({ from: index, bytesMax: 1, countMax: 1 });
-    const decoded = read === undefined ? undefined : decodeEntries(read.bytes);
+    const rawEntries = log.entriesFrom({
+      from: index,
+      bytesMax: 1,
+      countMax: 1,
+    });
+    const decoded = rawEntries === undefined
+      ? undefined
+      : decodeEntries(rawEntries.bytes);
     return decoded?.ok ? decoded.entries[0] : undefined;
   } catch (error) {
     if (!isProglogError(error)) throw error;

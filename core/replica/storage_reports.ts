@@ -21,12 +21,13 @@ import type { ReplicaLogView } from "./stored/log_view.ts";
 import type { Leadership, ReplicaOptions } from "./types.ts";
 
 /** The number of election timeouts for which a report is valid. */
-const VALID_TIMEOUTS = 2;
+const REPORT_TTL_ELECTION_TIMEOUTS = 2;
 
-interface Received {
+/** A follower's last report and the monotonic time at which it arrived. */
+interface ReceivedReport {
   /** The report, or undefined if the sender's version sends none. */
   readonly report: StorageReport | undefined;
-  readonly atMs: number;
+  readonly receivedAtMs: number;
 }
 
 /** The dependencies of `StorageReports`. */
@@ -45,7 +46,7 @@ export interface StorageReportsParts {
 /** The latest storage reports of this node, its leader and its followers. */
 export class StorageReports {
   readonly #parts: StorageReportsParts;
-  readonly #followers = new Map<NodeId, Received>();
+  readonly #followers = new Map<NodeId, ReceivedReport>();
   #leader: StorageReport | undefined;
   #majorityFullError: ProglogError | undefined;
 
@@ -54,47 +55,52 @@ export class StorageReports {
   }
 
   /** The state of this node's own storage. */
-  get own(): StorageReport {
+  get local(): StorageReport {
     const { options, view, space, missing } = this.#parts;
-    const isLow = options.appendGate?.error !== undefined;
+    const isLowOnSpace = options.appendGate?.error !== undefined;
     const unrepairableIndex = this.#unrepairableIndex;
     return {
-      space: space.fullError !== undefined ? "full" : isLow ? "low" : "ok",
+      space: space.fullError !== undefined
+        ? "full"
+        : isLowOnSpace
+        ? "low"
+        : "ok",
       baseIndex: unrepairableIndex ?? view.start.index,
-      hasMissingRecords: missing.exist || unrepairableIndex !== undefined,
+      hasMissingRecords: missing.mayExist || unrepairableIndex !== undefined,
     };
   }
 
   /**
-   * The last index of a damaged range that starts before the peers' logs and
-   * ends within them. A range can be repaired only from its start, so its live
-   * records must be recovered like missing ones.
+   * The last index of a damaged range whose first entries the peers have
+   * already dropped, if there is one. A range can be repaired only from its
+   * start, so this node reports its records as missing instead.
    */
   get #unrepairableIndex(): LogIndex | undefined {
     const { log: { damage }, view } = this.#parts;
     if (damage.ranges.length === 0) return undefined;
-    const peers = this.#leader === undefined
+    const peerReports = this.#leader === undefined
       ? Array.from(this.followers(), ([, report]) => report)
       : [this.#leader];
-    const peerBase = Math.min(
-      ...peers.filter((peer) => !peer.hasMissingRecords)
+    const peerBaseIndex = Math.min(
+      ...peerReports.filter((peer) => !peer.hasMissingRecords)
         .map((peer) => peer.baseIndex),
     );
-    const ownBase = view.start.index;
+    const localBaseIndex = view.start.index;
     return damage.ranges.find(({ firstIndex, lastIndex }) =>
-      firstIndex <= peerBase && Math.max(peerBase, ownBase) < lastIndex
+      firstIndex <= peerBaseIndex &&
+      Math.max(peerBaseIndex, localBaseIndex) < lastIndex
     )?.lastIndex;
   }
 
   /**
-   * The report to send. A leader also reports "full" if it has no writable
-   * majority.
+   * The report to send. A leader also reports "full" if full disks prevent a
+   * majority from writing.
    */
   get outgoing(): StorageReport {
-    const { own } = this;
+    const { local } = this;
     return this.#majorityFullError === undefined
-      ? own
-      : { ...own, space: "full" };
+      ? local
+      : { ...local, space: "full" };
   }
 
   /**
@@ -120,7 +126,7 @@ export class StorageReports {
   *followers(): Generator<[NodeId, StorageReport]> {
     for (const [id, received] of this.#followers) {
       const { report } = received;
-      if (report !== undefined && this.#isValid(received)) yield [id, report];
+      if (report !== undefined && this.#isFresh(received)) yield [id, report];
     }
   }
 
@@ -136,7 +142,7 @@ export class StorageReports {
     const isFollower = leadership.role === "leader" &&
       findMember(raft.configuration, from) !== undefined;
     if (!isFollower) return;
-    this.#followers.set(from, { report, atMs: clock.monotonicMs() });
+    this.#followers.set(from, { report, receivedAtMs: clock.monotonicMs() });
     if (report?.space === "full" || this.#majorityFullError !== undefined) {
       this.#majorityFullError = this.#checkMajority();
     }
@@ -159,30 +165,32 @@ export class StorageReports {
   #checkMajority(): ProglogError | undefined {
     const { options, loop: { raft: { configuration } } } = this.#parts;
     const voters = voterIds(configuration);
-    const full: string[] = [];
+    const fullNodeNames: string[] = [];
     let writableCount = 0;
     for (const id of voters) {
       const received = this.#followers.get(id);
       if (id === options.nodeId) writableCount += 1;
-      else if (received === undefined || !this.#isValid(received)) continue;
+      else if (received === undefined || !this.#isFresh(received)) continue;
       else if (received.report?.space !== "full") writableCount += 1;
-      else full.push(findMember(configuration, id)?.name ?? id);
+      else fullNodeNames.push(findMember(configuration, id)?.name ?? id);
     }
-    if (full.length === 0 || writableCount >= majority(voters.length)) {
+    if (
+      fullNodeNames.length === 0 || writableCount >= majority(voters.length)
+    ) {
       return undefined;
     }
     return new ProglogError(
       "disk_full",
       `Cannot append: no majority has space; the disk is full on ${
-        full.join(", ")
+        fullNodeNames.join(", ")
       }`,
       { outcome: "not_done" },
     );
   }
 
-  #isValid({ atMs }: Received): boolean {
+  #isFresh({ receivedAtMs }: ReceivedReport): boolean {
     const { options } = this.#parts;
-    const ageMs = options.clock.monotonicMs() - atMs;
-    return ageMs < VALID_TIMEOUTS * getElectionTimeoutMs(options);
+    const ageMs = options.clock.monotonicMs() - receivedAtMs;
+    return ageMs < REPORT_TTL_ELECTION_TIMEOUTS * getElectionTimeoutMs(options);
   }
 }

@@ -24,7 +24,7 @@ export interface TransferBeforeStopOptions {
 }
 
 /** Time limit for all attempts together, in election timeouts. */
-const TIMEOUTS_MAX = 2;
+const DEADLINE_ELECTION_TIMEOUTS = 2;
 
 /** Transfers leadership away from a node that is about to stop. */
 export class TransferBeforeStop {
@@ -48,22 +48,30 @@ export class TransferBeforeStop {
   async run(avoid: ReadonlySet<NodeId>): Promise<TransferBeforeStopOutcome> {
     const { clock, loop } = this.#options;
     if (loop.leadership.role !== "leader") return "not_leader";
-    const endMs = clock.monotonicMs() + TIMEOUTS_MAX * this.#electionTimeoutMs;
-    const failed = new Set(avoid);
+    const deadlineMs = clock.monotonicMs() +
+      DEADLINE_ELECTION_TIMEOUTS * this.#electionTimeoutMs;
+    const excluded = new Set(avoid);
     while (loop.leadership.role === "leader") {
-      const to = this.#successor(failed);
-      if (to === undefined) {
-        return failed.size > avoid.size ? "timed_out" : "nobody";
+      const successor = this.#findSuccessor(excluded);
+      if (successor === undefined) {
+        return excluded.size > avoid.size ? "timed_out" : "nobody";
       }
       const result = await loop.call((raft, nowMs) =>
-        raft.transferLeadership(to, nowMs)
+        raft.transferLeadership(successor, nowMs)
       );
       // If an operator's transfer is in progress, wait for it: it may succeed.
-      if (result.ok || result.reason !== "transferring") failed.add(to);
-      if (!await this.#until(() => !this.#isTransferring, endMs)) break;
+      if (result.ok || result.reason !== "transferring") {
+        excluded.add(successor);
+      }
+      if (!await this.#waitUntil(() => !this.#isTransferring, deadlineMs)) {
+        break;
+      }
     }
-    const isDone = await this.#until(() => this.#isReplaced, endMs);
-    return isDone ? "transferred" : "timed_out";
+    const isReplaced = await this.#waitUntil(
+      () => this.#isReplaced,
+      deadlineMs,
+    );
+    return isReplaced ? "transferred" : "timed_out";
   }
 
   get #isTransferring(): boolean {
@@ -79,15 +87,15 @@ export class TransferBeforeStop {
 
   /**
    * Returns the responsive voter with the highest match index that is not in
-   * `failed`.
+   * `excluded`.
    */
-  #successor(failed: ReadonlySet<NodeId>): NodeId | undefined {
+  #findSuccessor(excluded: ReadonlySet<NodeId>): NodeId | undefined {
     const { loop } = this.#options;
     const { configuration, peers }: RaftStatus = loop.raft.status;
     const voters = new Set(voterIds(configuration));
     return peers
       .filter(({ id, state, silentMs }) =>
-        voters.has(id) && !failed.has(id) && state === "replicate" &&
+        voters.has(id) && !excluded.has(id) && state === "replicate" &&
         silentMs < this.#electionTimeoutMs
       )
       .toSorted((left, right) =>
@@ -97,22 +105,22 @@ export class TransferBeforeStop {
 
   /**
    * Waits until `condition` holds. Resolves to false if it does not hold by
-   * `endMs`.
+   * `deadlineMs`.
    */
-  #until(condition: () => boolean, endMs: number): Promise<boolean> {
+  #waitUntil(condition: () => boolean, deadlineMs: number): Promise<boolean> {
     const { clock, scheduler, loop } = this.#options;
     if (condition()) return Promise.resolve(true);
     return new Promise((resolve) => {
       const check = () => {
-        if (condition()) end();
+        if (condition()) finish();
       };
-      const end = () => {
+      const finish = () => {
         cancel();
         loop.removeTurnListener(check);
         resolve(condition());
       };
-      const delayMs = Math.max(0, endMs - clock.monotonicMs());
-      const cancel = scheduler.after(delayMs, end);
+      const delayMs = Math.max(0, deadlineMs - clock.monotonicMs());
+      const cancel = scheduler.after(delayMs, finish);
       loop.addTurnListener(check);
     });
   }

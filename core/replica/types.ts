@@ -25,7 +25,7 @@ export interface ReplicaNetwork {
    */
   send(message: Outgoing, attachment: Attachment | undefined): void;
   /**
-   * Sends an encoded repair message (see repair/entry_messages.ts), with the
+   * Sends an encoded repair message (see repair/messages.ts), with the
    * same rules as `send`.
    */
   sendRepair(to: NodeId, pieces: readonly Uint8Array[]): void;
@@ -67,13 +67,16 @@ export interface ExpiredRecords {
   readonly by: "log" | "agent";
 }
 
-/** Connects the feature gate to the rest of the node. */
+/**
+ * The callbacks that the leader uses to enforce the cluster's feature level,
+ * which determines the commands that may be used.
+ */
 export interface FeatureGateOptions {
   /**
    * Returns what gossip reports about a node, or undefined if the node is
    * unknown.
    */
-  announced(id: NodeId): Omit<MemberSupport, "name"> | undefined;
+  getMemberSupport(id: NodeId): Omit<MemberSupport, "name"> | undefined;
   /** Called after this leader has raised the level. */
   onRaised(feature: Feature): void;
 }
@@ -153,10 +156,10 @@ export interface ReplicaOptions extends ReplicaEnvironment, SectionOptions {
   /** The number of entry bytes between checkpoints. Defaults to 64 MiB. */
   readonly checkpointBytes?: number;
   /** The interval between retention checks. Defaults to 5 s. */
-  readonly retentionEveryMs?: number;
+  readonly retentionIntervalMs?: number;
 }
 
-/** The leadership state of the group, as of the last `Ready`. */
+/** The leadership state of the group, as last reported by Raft. */
 export interface Leadership {
   /** The role of this node. */
   role: RoleName;
@@ -209,4 +212,4 @@ export type TransferBeforeStopOutcome =
 /**
  * The read consistency levels that require a barrier. Local reads need none.
  */
-export type FreshRead = "leader" | "linearizable";
+export type ReadConsistency = "leader" | "linearizable";

@@ -110,7 +110,7 @@ export class AgentNode implements Node, LeaderFinder {
     this.#group = new Group({
       ...host,
       replica: groups.group,
-      log: zero.logNamed,
+      log: zero.findLog,
       guard,
       leaders: this,
       transport: new GrpcTransport(dial),
@@ -126,7 +126,7 @@ export class AgentNode implements Node, LeaderFinder {
 
   /** Why this node must not act; undefined while it serves. */
   get fenced(): ProglogError | undefined {
-    return this.#replica.fenced;
+    return this.#replica.fencedError;
   }
 
   /** The group has another leader, or none. */
@@ -275,7 +275,7 @@ export async function transferLeader(
   host: Host,
 ): Promise<{ id: string; name: string }> {
   const { configuration, followers } = leaderStatus(replica);
-  const worse = replica.worseFollowers();
+  const worse = replica.getLessHealthyFollowers();
   const target = to === undefined
     ? furthest(followers.filter(({ id }) => !worse.has(id)), configuration)
     : findMember(configuration, to).id;
@@ -283,7 +283,7 @@ export async function transferLeader(
     throw refusal("Cannot transfer leadership: no other voter responds");
   }
   await untilHeard(replica, target, host);
-  const report = replica.worseFollowers().get(target);
+  const report = replica.getLessHealthyFollowers().get(target);
   const cannot = `Cannot transfer leadership to node ${to ?? target}`;
   if (report?.hasMissingRecords) {
     throw new ProglogError(

@@ -45,7 +45,7 @@ export interface Check {
 
 /** The subset of `Replica` that the checks use. */
 export type CheckedReplica =
-  & Pick<Replica, "fenced" | "readBarrier">
+  & Pick<Replica, "fencedError" | "readBarrier">
   & {
     readonly leadership: Pick<Replica["leadership"], "leaderId">;
     readonly stats: Pick<Replica["stats"], "appendBlocked" | "gap">;
@@ -116,7 +116,7 @@ export class Readiness implements Part {
         this.#phase === "starting" ? "not yet" : undefined,
       ),
       requiredCheck("not_draining", this.#drainReason()),
-      requiredCheck("not_fenced", replica.fenced?.message),
+      requiredCheck("not_fenced", replica.fencedError?.message),
       advisoryCheck("disk_writable", appendBlocked || undefined),
       advisoryCheck("records_complete", gap && describeGap(gap)),
       advisoryCheck(

@@ -48,7 +48,7 @@ export interface ServedLog {
   /** Resolves when `offset` can be read or `signal` aborts. */
   whenReadable(offset: Offset, signal: AbortSignal): Promise<void>;
   /** Resolves when all damage was tried to be repaired from other nodes. */
-  repaired(): Promise<void>;
+  repairDamage(): Promise<void>;
   /** At the leader: deletes the records before an offset. Resolves to the bytes freed here. */
   trim(before: Offset): Promise<number>;
   /** Frees the space of a trim that the leader has committed. Resolves to the bytes. */

@@ -8,7 +8,7 @@ import { type SectionOptions, Sections } from "../../core/cluster/sections.ts";
 import type { LogIndex } from "../../core/ids.ts";
 import { Log } from "../../core/log/log.ts";
 import {
-  BASE_NAME,
+  BASE_FILE_NAME,
   loadState,
 } from "../../core/replica/stored/applied_state_file.ts";
 import { Replay } from "../../core/replica/stored/replay.ts";
@@ -29,7 +29,8 @@ export async function deleteLocally(
   },
 ): Promise<boolean> {
   const copy = disk.clone();
-  const base = loadState(copy, { directory, name: BASE_NAME }) ?? emptyState();
+  const base = loadState(copy, { directory, name: BASE_FILE_NAME }) ??
+    emptyState();
   const { log } = await Log.open({
     disk: copy,
     directory: `${directory}/log`,
@@ -47,6 +48,6 @@ export async function deleteLocally(
     configurations: replay.configurations.slice(-1),
     sections: replay.sections.encode(),
   });
-  disk.put(`${directory}/${BASE_NAME}`, state);
+  disk.put(`${directory}/${BASE_FILE_NAME}`, state);
   return true;
 }

@@ -279,7 +279,7 @@ export class MemoryNode {
         return end();
       },
       readBarrier: this.readBarrier,
-      repaired: () => Promise.resolve(),
+      repairDamage: () => Promise.resolve(),
       propose: (proposal) => this.#propose(proposal),
       read: (request) => this.#read(request),
       offsetAtTime: () => offset(0),

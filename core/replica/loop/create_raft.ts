@@ -6,16 +6,17 @@ import type { Recovered } from "../stored/recover.ts";
 import type { ReplicaOptions } from "../types.ts";
 
 /**
- * How long a follower keeps requesting immediate commit notifications after a
- * wait ends. This covers a reader that processes a record and then waits again.
+ * How long a follower keeps asking the leader for immediate commit
+ * notifications after its last reader stopped waiting. This bridges the gap
+ * while a reader processes one record before it waits for the next.
  */
-export const COMMITS_AWAITED_FOR_MS = 100;
+export const COMMIT_NOTIFICATION_LINGER_MS = 100;
 
 /** Returns a Raft node that resumes from the recovered hard state and log. */
 export function createRaft(
   options: ReplicaOptions,
   recovered: Recovered,
-  start: Pick<RaftOptions, "abstention" | "readyNumber">,
+  startOptions: Pick<RaftOptions, "abstention" | "readyNumber">,
 ): ReplicaRaft {
   const { nodeId, hardState, pendingEntries, sections, view } = recovered;
   return Raft.create({
@@ -27,8 +28,11 @@ export function createRaft(
     hardState,
     appliedIndex: pendingEntries.applied.index,
     configurations: pendingEntries.configurations,
-    ...start,
+    ...startOptions,
     isStateValid: (state) => sections.isReadable(concatBytes(state)),
-    config: { commitsAwaitedForMs: COMMITS_AWAITED_FOR_MS, ...options.raft },
+    config: {
+      commitsAwaitedForMs: COMMIT_NOTIFICATION_LINGER_MS,
+      ...options.raft,
+    },
   });
 }

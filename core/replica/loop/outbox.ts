@@ -1,6 +1,9 @@
 /**
  * Sends Raft's outgoing messages. Attaches the entries or snapshot data that
  * they refer to, and holds back messages that must wait for a sync.
+ *
+ * Raft emits its work in numbered `Ready` batches. A held message is released
+ * once the writes of its batch are durable.
  */
 import { assert } from "../../assert.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
@@ -8,7 +11,7 @@ import { crc32 } from "../../crc32.ts";
 import type { LogIndex } from "../../ids.ts";
 import type { Attachment } from "../../raft/codec.ts";
 import type { Outgoing, StorageReport } from "../../raft/messages.ts";
-import { isDamage } from "../errors.ts";
+import { isDamageError } from "../errors.ts";
 import type { ReplicaLogView } from "../stored/log_view.ts";
 import type { ReplicaNetwork } from "../types.ts";
 
@@ -16,7 +19,7 @@ import type { ReplicaNetwork } from "../types.ts";
  * Messages that are waiting for the `Ready` with this number to become durable.
  */
 interface HeldMessages {
-  readonly number: number;
+  readonly readyNumber: number;
   readonly messages: readonly Outgoing[];
 }
 
@@ -29,6 +32,7 @@ export interface OutboxParts {
    * sent.
    */
   readonly snapshot: () => AppliedState | undefined;
+  /** Returns the storage report to attach to heartbeats and their responses. */
   readonly storage: () => StorageReport;
 }
 
@@ -36,7 +40,7 @@ export interface OutboxParts {
 export class Outbox {
   readonly #parts: OutboxParts;
   /** The held messages, in order of `Ready` number. */
-  #held: readonly HeldMessages[] = [];
+  #heldMessages: readonly HeldMessages[] = [];
   #cachedChecksum:
     | { readonly state: Uint8Array; readonly checksum: number }
     | undefined;
@@ -46,12 +50,12 @@ export class Outbox {
   }
 
   /** Holds `messages` until the `Ready` with this number is durable. */
-  hold(number: number, messages: readonly Outgoing[]): void {
+  hold(readyNumber: number, messages: readonly Outgoing[]): void {
     assert(
-      number >= (this.#held.at(-1)?.number ?? 0),
+      readyNumber >= (this.#heldMessages.at(-1)?.readyNumber ?? 0),
       "Messages must be held in order of their Ready numbers",
     );
-    this.#held = [...this.#held, { number, messages }];
+    this.#heldMessages = [...this.#heldMessages, { readyNumber, messages }];
   }
 
   /**
@@ -59,10 +63,14 @@ export class Outbox {
    * the current term.
    */
   release(durableNumber: number, term: number): void {
-    if (this.#held.length === 0) return;
-    const due = this.#held.filter(({ number }) => number <= durableNumber);
-    this.#held = this.#held.filter(({ number }) => number > durableNumber);
-    for (const { messages } of due) {
+    if (this.#heldMessages.length === 0) return;
+    const releasable = this.#heldMessages.filter(({ readyNumber }) =>
+      readyNumber <= durableNumber
+    );
+    this.#heldMessages = this.#heldMessages.filter(({ readyNumber }) =>
+      readyNumber > durableNumber
+    );
+    for (const { messages } of releasable) {
       for (const message of messages) this.send(message, term);
     }
   }
@@ -70,7 +78,8 @@ export class Outbox {
   /**
    * Sends a message. An append or snapshot from before the current `term` is
    * dropped, because the log may have been truncated since, even in the same
-   * turn, and may hold different entries at those indexes.
+   * iteration of the event loop, and may hold different entries at those
+   * indexes.
    */
   send(message: Outgoing, term: number): void {
     const { network, storage } = this.#parts;
@@ -79,30 +88,36 @@ export class Outbox {
     }
     const hasPayload = message.kind === "append" || message.kind === "snapshot";
     if (hasPayload && message.term !== term) return;
-    const attachment = this.#attach(message);
-    if (attachment === "gone") return;
+    const attachment = this.#loadAttachment(message);
+    if (attachment === "unavailable") return;
     network.send(message, attachment);
   }
 
-  #attach(message: Outgoing): Attachment | undefined | "gone" {
+  /**
+   * Returns the entries or snapshot chunk that a message refers to, undefined
+   * if it has no payload, or "unavailable" if the payload cannot be read.
+   */
+  #loadAttachment(message: Outgoing): Attachment | undefined | "unavailable" {
     if (message.kind === "append") {
       const { range } = message;
       if (range === undefined) return undefined;
       const isInLog = range.from > this.#parts.view.start.index &&
         range.to <= this.#parts.view.lastIndex;
-      if (!isInLog) return "gone";
-      return this.#entries(range);
+      if (!isInLog) return "unavailable";
+      return this.#readEntries(range);
     }
     if (message.kind !== "snapshot") return undefined;
     const snapshot = this.#parts.snapshot();
-    if (message.start.index !== snapshot?.lastIncluded.index) return "gone";
+    if (message.start.index !== snapshot?.lastIncluded.index) {
+      return "unavailable";
+    }
     const { sections } = snapshot;
-    const end = message.position + message.chunkBytesMax;
+    const chunkEnd = message.position + message.chunkBytesMax;
     return {
       kind: "state",
       stateSizeBytes: sections.length,
-      stateChecksum: this.#checksum(sections),
-      chunk: sections.subarray(message.position, end),
+      stateChecksum: this.#getChecksum(sections),
+      chunk: sections.subarray(message.position, chunkEnd),
     };
   }
 
@@ -110,12 +125,14 @@ export class Outbox {
    * Reads the entries to attach. If they are damaged, the message is dropped as
    * if the network had lost it.
    */
-  #entries(range: { from: LogIndex; to: LogIndex }): Attachment | "gone" {
+  #readEntries(
+    range: { from: LogIndex; to: LogIndex },
+  ): Attachment | "unavailable" {
     try {
-      return { kind: "entries", raw: this.#parts.view.raw(range) };
+      return { kind: "entries", raw: this.#parts.view.readRaw(range) };
     } catch (error) {
-      if (!isDamage(error)) throw error;
-      return "gone";
+      if (!isDamageError(error)) throw error;
+      return "unavailable";
     }
   }
 
@@ -123,7 +140,7 @@ export class Outbox {
    * Returns the checksum of the snapshot data. It is cached because every chunk
    * carries it.
    */
-  #checksum(state: Uint8Array): number {
+  #getChecksum(state: Uint8Array): number {
     if (this.#cachedChecksum?.state !== state) {
       this.#cachedChecksum = { state, checksum: crc32(state) };
     }

@@ -1,15 +1,16 @@
 /**
  * Read barriers for consistent reads. A barrier waits until this node has
- * applied every write acknowledged before it was created. All barriers of one
- * turn share a ReadIndex request, which is retried under a new context if it
- * times out.
+ * applied every write acknowledged before it was created. All barriers created
+ * during one turn (iteration) of the replica's event loop share a Raft
+ * ReadIndex request. The request is retried with a new context (request ID) if
+ * it times out.
  */
 import type { Clock, Random, Scheduler } from "../../env.ts";
 import { ProglogError } from "../../errors.ts";
 import type { Raft } from "../../raft/raft.ts";
 import type { ReadState } from "../../raft/ready.ts";
 import { notLeaderError } from "../errors.ts";
-import type { FreshRead } from "../types.ts";
+import type { ReadConsistency } from "../types.ts";
 
 /** Maximum time that a barrier waits for confirmation from a leader. */
 const READ_BARRIER_TIMEOUT_MS = 5_000;
@@ -18,10 +19,11 @@ const READ_BARRIER_TIMEOUT_MS = 5_000;
  * The multiplier that shifts a random 32-bit prefix into the high bits of a
  * context.
  */
-const CONTEXT_BITS_LOW = 2 ** 21;
+const CONTEXT_PREFIX_MULTIPLIER = 2 ** 21;
 
+/** A consistent read that is waiting for confirmation. */
 interface Barrier {
-  readonly freshness: FreshRead;
+  readonly freshness: ReadConsistency;
   readonly deadlineMs: number;
   readonly resolve: () => void;
   readonly reject: (reason: ProglogError) => void;
@@ -31,7 +33,7 @@ interface Barrier {
 /** A ReadIndex request in flight, and the barriers that share it. */
 interface ReadIndexRequest {
   readonly barriers: readonly Barrier[];
-  readonly sentMs: number;
+  readonly sentAtMs: number;
 }
 
 /** The dependencies of `ReadBarriers`. */
@@ -53,19 +55,19 @@ export class ReadBarriers {
   #failedCount = 0;
   readonly #options: ReadBarriersOptions;
   /** The barriers that have not been submitted to Raft yet. */
-  #waiting: Barrier[] = [];
+  #queuedBarriers: Barrier[] = [];
   #requests = new Map<number, ReadIndexRequest>();
   /**
    * The next request context. Its high bits are random so that contexts do not
    * repeat after a restart.
    */
-  #context: number;
+  #nextContext: number;
   #cancelTimer: (() => void) | undefined;
-  #stopped: ProglogError | undefined;
+  #stopError: ProglogError | undefined;
 
   constructor(options: ReadBarriersOptions) {
     this.#options = options;
-    this.#context = options.random.nextU32() * CONTEXT_BITS_LOW;
+    this.#nextContext = options.random.nextU32() * CONTEXT_PREFIX_MULTIPLIER;
   }
 
   /** The number of barriers that have failed. */
@@ -80,37 +82,37 @@ export class ReadBarriers {
    */
   wait(
     signal?: AbortSignal,
-    freshness: FreshRead = "linearizable",
+    freshness: ReadConsistency = "linearizable",
   ): Promise<void> {
     const { clock, loop } = this.#options;
     const deadlineMs = clock.monotonicMs() + READ_BARRIER_TIMEOUT_MS;
-    if (this.#stopped !== undefined) return Promise.reject(this.#stopped);
+    if (this.#stopError !== undefined) return Promise.reject(this.#stopError);
     return new Promise((resolve, reject) => {
-      const abort = () => {
+      const onAbort = () => {
         barrier.isSettled = true;
         reject(new ProglogError("cancelled", "The read was cancelled"));
       };
-      const end = () => {
+      const markSettled = () => {
         barrier.isSettled = true;
-        signal?.removeEventListener("abort", abort);
+        signal?.removeEventListener("abort", onAbort);
       };
       const barrier: Barrier = {
         freshness,
         deadlineMs,
         isSettled: false,
         resolve: () => {
-          end();
+          markSettled();
           resolve();
         },
         reject: (reason) => {
           this.#failedCount += 1;
-          end();
+          markSettled();
           reject(reason);
         },
       };
-      if (signal?.aborted) return abort();
-      signal?.addEventListener("abort", abort, { once: true });
-      this.#waiting.push(barrier);
+      if (signal?.aborted) return onAbort();
+      signal?.addEventListener("abort", onAbort, { once: true });
+      this.#queuedBarriers.push(barrier);
       loop.wake();
     });
   }
@@ -121,19 +123,21 @@ export class ReadBarriers {
   }
 
   /**
-   * Submits the queued barriers to Raft as one ReadIndex request. Called in a
-   * turn.
+   * Submits the queued barriers to Raft as one ReadIndex request. Must be
+   * called from the event loop.
    */
   submit(raft: Pick<Raft, "readIndex">, nowMs: number): void {
-    if (this.#waiting.length === 0) return;
-    const barriers = this.#waiting.filter((barrier) => !barrier.isSettled);
-    this.#waiting = [];
+    if (this.#queuedBarriers.length === 0) return;
+    const barriers = this.#queuedBarriers.filter((barrier) =>
+      !barrier.isSettled
+    );
+    this.#queuedBarriers = [];
     if (barriers.length === 0) return;
-    const context = this.#context++;
+    const context = this.#nextContext++;
     const result = raft.readIndex(context, nowMs);
-    if (result.ok) this.#requests.set(context, { barriers, sentMs: nowMs });
-    else if (result.reason === "no_leader") this.#leaderLost(barriers);
-    else this.#waiting.push(...barriers);
+    if (result.ok) this.#requests.set(context, { barriers, sentAtMs: nowMs });
+    else if (result.reason === "no_leader") this.#handleLeaderLoss(barriers);
+    else this.#queuedBarriers.push(...barriers);
     this.#scheduleRetry();
   }
 
@@ -143,36 +147,39 @@ export class ReadBarriers {
     if (request === undefined) return;
     this.#requests.delete(state.context);
     if (state.ok) { for (const barrier of request.barriers) barrier.resolve(); }
-    else this.#leaderLost(request.barriers);
+    else this.#handleLeaderLoss(request.barriers);
   }
 
   /**
    * Requeues linearizable barriers for the next leader, and rejects those that
    * require this node to lead.
    */
-  #leaderLost(barriers: readonly Barrier[]): void {
+  #handleLeaderLoss(barriers: readonly Barrier[]): void {
     for (const barrier of barriers) {
       if (barrier.isSettled) continue;
-      if (barrier.freshness === "linearizable") this.#waiting.push(barrier);
-      else barrier.reject(notLeaderError(undefined, "read"));
+      if (barrier.freshness === "linearizable") {
+        this.#queuedBarriers.push(barrier);
+      } else barrier.reject(notLeaderError(undefined, "read"));
     }
   }
 
   /** Rejects all current and future barriers with `reason`. */
   stop(reason: ProglogError): void {
-    this.#stopped ??= reason;
+    this.#stopError ??= reason;
     this.#cancelTimer?.();
     this.rejectAll(reason);
   }
 
   /** Rejects all current barriers with `reason`. */
   rejectAll(reason: ProglogError): void {
-    const all = [...this.#requests.values()].flatMap((it) => it.barriers);
-    for (const barrier of [...all, ...this.#waiting]) {
+    const submitted = [...this.#requests.values()].flatMap((request) =>
+      request.barriers
+    );
+    for (const barrier of [...submitted, ...this.#queuedBarriers]) {
       if (!barrier.isSettled) barrier.reject(reason);
     }
     this.#requests.clear();
-    this.#waiting = [];
+    this.#queuedBarriers = [];
   }
 
   /** Schedules a check for requests to retry and barriers that have expired. */
@@ -186,19 +193,21 @@ export class ReadBarriers {
 
   #retry(): void {
     const nowMs = this.#options.clock.monotonicMs();
-    for (const [context, { sentMs: askedMs, barriers }] of this.#requests) {
-      if (nowMs - askedMs < this.#options.retryMs) continue;
+    for (const [context, { sentAtMs, barriers }] of this.#requests) {
+      if (nowMs - sentAtMs < this.#options.retryMs) continue;
       this.#requests.delete(context);
-      this.#waiting.push(...barriers);
+      this.#queuedBarriers.push(...barriers);
     }
-    for (const barrier of this.#waiting) {
+    for (const barrier of this.#queuedBarriers) {
       if (!barrier.isSettled && nowMs >= barrier.deadlineMs) {
         barrier.reject(timeoutError());
       }
     }
-    this.#waiting = this.#waiting.filter((barrier) => !barrier.isSettled);
+    this.#queuedBarriers = this.#queuedBarriers.filter((barrier) =>
+      !barrier.isSettled
+    );
     if (this.#requests.size > 0) this.#scheduleRetry();
-    if (this.#waiting.length > 0) this.#options.loop.wake();
+    if (this.#queuedBarriers.length > 0) this.#options.loop.wake();
   }
 }
 

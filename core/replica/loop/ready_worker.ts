@@ -1,6 +1,7 @@
 /**
- * Processes Raft's `Ready` batches in the order that core/raft/ready.ts
- * requires: write, send, apply. syncer.ts makes the writes durable.
+ * Processes the batches of work (`Ready`) that Raft emits. For each batch it
+ * writes entries to the log, sends messages and applies committed entries, in
+ * that order. `Syncer` makes the writes durable in the background.
  */
 import { assert, failAssertion } from "../../assert.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
@@ -47,10 +48,13 @@ export type EntryProposal = LocalEntry & RaftProposal;
 /** The Raft node of a replica. */
 export type ReplicaRaft = Raft<EntryProposal>;
 
-/** A function that runs with access to Raft during a turn of the loop. */
+/**
+ * A function that runs with access to Raft during an iteration of the replica's
+ * event loop.
+ */
 export type RaftCall<T> = (raft: ReplicaRaft, nowMs: number) => T | Promise<T>;
 
-type Entries = readonly PersistEntry<EntryProposal>[];
+type PersistEntries = readonly PersistEntry<EntryProposal>[];
 
 /** The size at which a write is split, to keep buffers small. */
 const WRITE_BYTES_TARGET = 512 * 1024;
@@ -78,7 +82,7 @@ export class ReadyWorker {
   #writtenBytes = 0;
   readonly #parts: ReadyWorkerParts;
   /** The number of the last `Ready` reported to Raft as durable. */
-  #reportedNumber = 0;
+  #reportedReadyNumber = 0;
   #cancelOutcomeTimer: (() => void) | undefined;
 
   constructor(parts: ReadyWorkerParts) {
@@ -88,7 +92,7 @@ export class ReadyWorker {
     this.#outbox = new Outbox({
       ...options,
       ...recovered,
-      snapshot: () => this.#snapshot,
+      snapshot: () => this.#sendableSnapshot,
       storage: () => parts.reports.outgoing,
     });
   }
@@ -99,15 +103,15 @@ export class ReadyWorker {
   }
 
   /**
-   * The snapshot to send to followers, or undefined if this node certainly
-   * lacks live records. A follower discards its log for a snapshot, and it may
-   * hold the last copy of those records.
+   * The snapshot to send to followers, or undefined if this node is known to be
+   * missing records that the group still retains. A follower discards its log
+   * for a snapshot, and it may hold the last copy of those records.
    */
-  get #snapshot(): AppliedState | undefined {
+  get #sendableSnapshot(): AppliedState | undefined {
     const { recovered: { snapshots, pendingEntries }, missing } = this.#parts;
     const isCaughtUp =
       pendingEntries.applied.term === this.#parts.leadership.term;
-    const isIncomplete = missing.exist &&
+    const isIncomplete = missing.mayExist &&
       (isCaughtUp || !pendingEntries.mayDeleteOrMove);
     return isIncomplete ? undefined : snapshots.current;
   }
@@ -123,8 +127,8 @@ export class ReadyWorker {
    */
   reportDurable(raft: ReplicaRaft, nowMs: number): void {
     const { durableNumber } = this.syncer;
-    if (durableNumber <= this.#reportedNumber) return;
-    this.#reportedNumber = durableNumber;
+    if (durableNumber <= this.#reportedReadyNumber) return;
+    this.#reportedReadyNumber = durableNumber;
     raft.persisted(durableNumber, nowMs);
     this.#outbox.release(durableNumber, this.#parts.leadership.term);
   }
@@ -145,8 +149,8 @@ export class ReadyWorker {
     await installer.install(reset);
     this.#parts.missing.check();
     raft.applied(index);
-    const why = unknownOutcomeError("the log was reset");
-    pendingEntries.failWaiters(why, (entry) => entry.index <= index);
+    const error = unknownOutcomeError("the log was reset");
+    pendingEntries.failWaiters(error, (entry) => entry.index <= index);
     reader.wake();
   }
 
@@ -178,9 +182,9 @@ export class ReadyWorker {
       this.#checkInvariants(committedIndex);
       const { term } = this.#parts.leadership;
       for (const message of sendNow) this.#outbox.send(message, term);
-      if (sendAfterPersist.length > 0) this.#sendDurable(sendAfterPersist);
+      if (sendAfterPersist.length > 0) this.#sendWhenDurable(sendAfterPersist);
     }
-    for (const event of ready.events) this.#handle(event);
+    for (const event of ready.events) this.#handleEvent(event);
     // After a failed write, Raft reports the commit index again once the
     // entries are written.
     if (isWritten && committedIndex > pendingEntries.applied.index) {
@@ -219,7 +223,8 @@ export class ReadyWorker {
     );
   }
 
-  #sendDurable(messages: Ready["sendAfterPersist"]): void {
+  /** Sends messages as soon as all earlier writes are durable. */
+  #sendWhenDurable(messages: Ready["sendAfterPersist"]): void {
     const { durableNumber, writtenNumber } = this.syncer;
     if (durableNumber < writtenNumber) {
       return this.#outbox.hold(writtenNumber, messages);
@@ -241,18 +246,18 @@ export class ReadyWorker {
     this.syncer.recordWrite(number, hardState);
     if (hardState !== undefined) leadership.term = hardState.term;
     try {
-      for (let at = 0; at < entries.length;) {
-        const written = entries[at]?.kind === "raw"
-          ? this.#appendReceived(entries, at)
-          : this.#appendLocal(entries, at);
-        if (typeof written !== "number") {
-          return this.#writeFailed(raft, written);
+      for (let position = 0; position < entries.length;) {
+        const countOrError = entries[position]?.kind === "raw"
+          ? this.#appendReceived(entries, position)
+          : this.#appendLocal(entries, position);
+        if (typeof countOrError !== "number") {
+          return this.#handleWriteFailure(raft, countOrError);
         }
-        at += written;
+        position += countOrError;
       }
     } catch (error) {
       if (!isProglogError(error, "disk_full")) throw error;
-      return this.#writeFailed(raft, error);
+      return this.#handleWriteFailure(raft, error);
     }
     return true;
   }
@@ -260,7 +265,7 @@ export class ReadyWorker {
   /**
    * Handles a write that failed, possibly after appending some of its entries.
    */
-  #writeFailed(raft: ReplicaRaft, failure: ProglogError): false {
+  #handleWriteFailure(raft: ReplicaRaft, failure: ProglogError): false {
     const { options: { clock, watcher }, recovered, space } = this.#parts;
     recovered.pendingEntries.truncateFrom(
       logIndex(recovered.log.lastIndex + 1),
@@ -282,13 +287,14 @@ export class ReadyWorker {
    * Writes consecutive entries received from the leader, starting at position
    * `from`. Returns their number, or an error if one is invalid.
    */
-  #appendReceived(all: Entries, from: number): number | ProglogError {
+  #appendReceived(batch: PersistEntries, from: number): number | ProglogError {
     const { recovered: { log, pendingEntries }, reports, space } = this.#parts;
-    const entries = collectReceived(all, from);
+    const entries = collectReceived(batch, from);
     const write = () => this.#writeReceived(entries) ?? entries.length;
     try {
-      // Use the reserve only if the leader is out of space too. Otherwise it
-      // keeps committing without this node and would exhaust the reserve.
+      // Use the reserved disk space only if the leader is out of space too.
+      // Otherwise the leader keeps committing without this node, and its
+      // entries would exhaust the reserve.
       if (reports.leader?.space !== "full") return write();
       const bytes = entries.reduce((sum, { raw }) => sum + raw.length, 0);
       return space.writeEntries(bytes, write);
@@ -321,37 +327,37 @@ export class ReadyWorker {
    * Writes entries created on this node, starting at position `from`, up to
    * `WRITE_BYTES_TARGET`. Returns their number.
    */
-  #appendLocal(entries: Entries, from: number): number {
+  #appendLocal(entries: PersistEntries, from: number): number {
     const { recovered: { log, pendingEntries }, options: { clock } } =
       this.#parts;
-    const local: PendingEntry[] = [];
+    const localEntries: PendingEntry[] = [];
     let sizeBytes = 0;
-    for (let at = from; at < entries.length; at++) {
-      const entry = entries[at]!;
+    for (let position = from; position < entries.length; position++) {
+      const entry = entries[position]!;
       if (entry.kind === "raw" || sizeBytes >= WRITE_BYTES_TARGET) break;
       const pending = entry.kind === "data"
         ? entry.proposal
         : createInternalEntry({ ...entry, appendTimeMs: clock.wallMs() });
       // Proposals were already added when Raft accepted them.
       if (entry.kind !== "data") pendingEntries.append(pending);
-      local.push(pending);
+      localEntries.push(pending);
       sizeBytes += pending.sizeBytes;
     }
     try {
-      log.append(...local);
+      log.append(...localEntries);
     } catch (error) {
       if (!isProglogError(error, "disk_full")) throw error;
-      // Raft has accepted these, so they may use the reserve. Later proposals are
-      // rejected unless they free space.
+      // Raft has accepted these entries, so they may use the reserved disk
+      // space. Later proposals are rejected unless they free space.
       const { space } = this.#parts;
-      for (const entry of local) {
+      for (const entry of localEntries) {
         space.writeEntries(entry.sizeBytes, () => {
           if (entry.index > log.lastIndex) log.append(entry);
         });
       }
     }
     this.#countWritten(sizeBytes);
-    return local.length;
+    return localEntries.length;
   }
 
   #countWritten(bytes: number): void {
@@ -359,6 +365,7 @@ export class ReadyWorker {
     this.#parts.options.appendGate?.onWritten?.(bytes);
   }
 
+  /** Rejects the proposals that have not been written to the log. */
   #rejectUnwritten(reason: ProglogError): void {
     const { recovered: { log, pendingEntries }, requests, leadership } =
       this.#parts;
@@ -370,7 +377,7 @@ export class ReadyWorker {
     requests.proposals.rejectAll(reason);
   }
 
-  #handle(event: RaftEvent): void {
+  #handleEvent(event: RaftEvent): void {
     const { leadership, options } = this.#parts;
     if (event.kind === "leader_changed") leadership.leaderId = event.leaderId;
     if (event.kind === "role_changed") {
@@ -378,7 +385,7 @@ export class ReadyWorker {
       leadership.role = event.role;
       if (wasLeader || event.role === "leader") this.#parts.reports.clear();
       if (event.role === "leader") this.#parts.retention.becameLeader();
-      else if (wasLeader) this.#leadershipLost();
+      else if (wasLeader) this.#handleLeadershipLoss();
     }
     options.watcher.event(event);
   }
@@ -388,7 +395,7 @@ export class ReadyWorker {
    * node's entries, so their callers wait two election timeouts for the
    * outcome.
    */
-  #leadershipLost(): void {
+  #handleLeadershipLoss(): void {
     const { options, leadership, recovered: { pendingEntries } } = this.#parts;
     this.rejectQueued();
     this.#cancelOutcomeTimer?.();
@@ -404,7 +411,7 @@ export class ReadyWorker {
   #apply(raft: ReplicaRaft, committedIndex: LogIndex): void {
     const { recovered: { pendingEntries }, reader, requests } = this.#parts;
     const { traces } = requests.proposals;
-    const changedLogs = traces.applying(
+    const changedLogs = traces.traceApply(
       committedIndex,
       () => pendingEntries.commitTo(committedIndex),
     );
@@ -417,10 +424,10 @@ export class ReadyWorker {
  * Returns the consecutive received entries starting at position `from`. All of
  * them come from `parseEntries`.
  */
-function collectReceived(entries: Entries, from: number): ParsedEntry[] {
+function collectReceived(entries: PersistEntries, from: number): ParsedEntry[] {
   const parsed: ParsedEntry[] = [];
-  for (let at = from; at < entries.length; at++) {
-    const entry = entries[at]!;
+  for (let position = from; position < entries.length; position++) {
+    const entry = entries[position]!;
     if (entry.kind !== "raw") break;
     parsed.push(entry.received as ParsedEntry);
   }

@@ -1,12 +1,12 @@
 /**
  * The event loop that drives Raft for one group. Each iteration, called a turn,
- * passes the queued inputs to Raft and processes the resulting `Ready` batches.
+ * passes the queued inputs to Raft and processes the resulting batches of work
+ * (`Ready`).
  *
- * 1. Turns never overlap. A turn's inputs reach Raft before its batches are
- *    taken.
- * 2. A turn ends only when Raft has no `Ready`. It blocks, and Raft with it,
- *    only for a truncation or a snapshot installation, which may wait for disk
- *    space.
+ * 1. Turns never overlap. All inputs of a turn are passed to Raft before any
+ *    `Ready` is processed.
+ * 2. A turn ends only when Raft has no `Ready`. Only a truncation or a snapshot
+ *    installation blocks a turn, and either may wait for disk space.
  * 3. Syncs run concurrently with turns, and their completion triggers a new
  *    turn.
  */
@@ -23,25 +23,27 @@ import type { PendingEntries } from "../stored/pending_entries.ts";
 import type { Checkpoints } from "../stored/checkpoints.ts";
 import type { Leadership, ReplicaEnvironment } from "../types.ts";
 
-const TICK_MIN_MS = 1;
+/** Minimum delay of the timer that ticks Raft. */
+const TICK_DELAY_MIN_MS = 1;
 /**
  * Maximum bytes proposed per sync while several logs are being written. A
- * request to a quiet log waits for at most two syncs, and a busy log must not
- * make them slow.
+ * request to a mostly idle log waits for up to two syncs, and this limit keeps
+ * a busy log from slowing those syncs down.
  */
 const SHARED_SYNC_BYTES_MAX = 1024 * 1024;
 
-interface Call {
+/** A function queued by `ReplicaLoop.call`. */
+interface QueuedCall {
   readonly run: (raft: ReplicaRaft, nowMs: number) => void;
   readonly reject: (reason: Error) => void;
 }
 
 /**
  * The commit latency below which only one batch is kept in flight. Requests
- * that arrive meanwhile share the next batch, which costs every node less. With
- * a higher latency, batches are pipelined.
+ * that arrive meanwhile share the next batch, which reduces the work on every
+ * node. With a higher latency, batches are pipelined.
  */
-const FAST_COMMIT_MS = 10;
+const PIPELINING_THRESHOLD_MS = 10;
 
 /** The options for constructing a `ReplicaLoop`. */
 export interface LoopOptions {
@@ -74,16 +76,17 @@ export class ReplicaLoop {
   readonly #messages: MessageQueue;
   #parts!: LoopParts;
   #raft!: ReplicaRaft;
-  #calls: Call[] = [];
+  #calls: QueuedCall[] = [];
   #isRunning = false;
   /** Whether another turn has been requested. */
-  #isWoken = false;
+  #isTurnRequested = false;
   #running: Promise<void> = Promise.resolve();
   #isStopped = false;
   #isPaused = false;
   /** The number of bytes proposed since the last sync started. */
   #proposedBytes = 0;
-  #syncCount = 0;
+  /** The syncer's count when `#proposedBytes` was last reset. */
+  #lastSyncCount = 0;
   #timer: { readonly atMs: number; readonly cancel: () => void } | undefined;
 
   /** Creates the loop. No turn runs until it is started. */
@@ -152,8 +155,8 @@ export class ReplicaLoop {
   }
 
   /**
-   * Withholds messages and ticks from Raft until `replaceRaft`, because the
-   * replacement would not know of any promise made meanwhile.
+   * Withholds messages and ticks from Raft until `replaceRaft`, because the new
+   * Raft node would not know of votes or acknowledgements sent in the meantime.
    */
   pauseRaft(): void {
     this.#isPaused = true;
@@ -171,7 +174,7 @@ export class ReplicaLoop {
 
   /** Requests a turn. */
   wake(): void {
-    this.#isWoken = true;
+    this.#isTurnRequested = true;
     if (this.#isStopped || this.#isRunning) return;
     this.#isRunning = true;
     this.#running = this.#run().catch((error) => {
@@ -181,8 +184,8 @@ export class ReplicaLoop {
   }
 
   /**
-   * Reports that a caller has started waiting for a commit, so that the leader
-   * can be told.
+   * Reports that a caller has started waiting for a commit, so that this node
+   * asks the leader for immediate commit notifications.
    */
   awaitCommits(): void {
     if (!this.#raft.areCommitsAwaited) this.wake();
@@ -199,7 +202,7 @@ export class ReplicaLoop {
   }
 
   /** Resolves when no turn is running. */
-  async idle(): Promise<void> {
+  async waitUntilIdle(): Promise<void> {
     await this.#running;
   }
 
@@ -208,8 +211,8 @@ export class ReplicaLoop {
     // Yield, so that inputs from the same macrotask join this turn.
     await Promise.resolve();
     while (!this.#isStopped) {
-      this.#isWoken = false;
-      this.#takeInputs();
+      this.#isTurnRequested = false;
+      this.#processInputs();
       await this.#processReadies({ hasMoreToCome: true });
       // Yield, so that callers that just got a response can add to the next
       // entry.
@@ -219,8 +222,8 @@ export class ReplicaLoop {
       await this.#processReadies();
       if (this.#isStopped) return;
       worker.syncer.start();
-      this.#notify();
-      if (!this.#isWoken) break;
+      this.#notifyTurnEnded();
+      if (!this.#isTurnRequested) break;
     }
     // Clear the flag synchronously, so that the very next input starts a new
     // run.
@@ -229,7 +232,7 @@ export class ReplicaLoop {
   }
 
   /** Notifies the components and listeners that a turn has ended. */
-  #notify(): void {
+  #notifyTurnEnded(): void {
     const { worker, reclaimer, checkpoints, requests } = this.#parts;
     reclaimer.written(worker.writtenBytes);
     checkpoints.pollIfMembershipChanged();
@@ -237,7 +240,10 @@ export class ReplicaLoop {
     for (const listener of this.#turnListeners) listener();
   }
 
-  #takeInputs(): void {
+  /**
+   * Passes completed syncs, queued messages, calls, ticks and reads to Raft.
+   */
+  #processInputs(): void {
     const { requests, worker, reader } = this.#parts;
     const { options } = this.#deps;
     const nowMs = options.clock.monotonicMs();
@@ -251,7 +257,7 @@ export class ReplicaLoop {
       for (const message of received) this.#raft.step(message, nowMs);
     }
     worker.reportDurable(this.#raft, nowMs);
-    for (let left = this.#calls.length; left > 0; left--) {
+    for (let remaining = this.#calls.length; remaining > 0; remaining--) {
       this.#calls.shift()?.run(this.#raft, nowMs);
     }
     if (this.#isPaused) return;
@@ -279,24 +285,24 @@ export class ReplicaLoop {
    */
   #propose(): void {
     const { requests: { proposals }, worker, pendingEntries } = this.#parts;
-    if (proposals.next === undefined) return;
+    if (proposals.nextEntry === undefined) return;
     const nowMs = this.#deps.options.clock.monotonicMs();
-    if (worker.syncer.count !== this.#syncCount) {
-      this.#syncCount = worker.syncer.count;
+    if (worker.syncer.startedCount !== this.#lastSyncCount) {
+      this.#lastSyncCount = worker.syncer.startedCount;
       this.#proposedBytes = 0;
     }
     const isInFlight = worker.syncer.isRunning ||
-      (proposals.lastCommitMs < FAST_COMMIT_MS &&
+      (proposals.lastCommitMs < PIPELINING_THRESHOLD_MS &&
         pendingEntries.lastIndex > pendingEntries.applied.index);
     while (true) {
-      const next = proposals.next;
-      if (next === undefined || (isInFlight && !proposals.isFull)) return;
-      const isFull = this.#proposedBytes >= SHARED_SYNC_BYTES_MAX;
-      if (isFull && proposals.isShared) return;
+      const next = proposals.nextEntry;
+      if (next === undefined || (isInFlight && !proposals.hasFullBatch)) return;
+      const isSyncBudgetSpent = this.#proposedBytes >= SHARED_SYNC_BYTES_MAX;
+      if (isSyncBudgetSpent && proposals.hasMultipleActiveLogs) return;
       const { sizeBytes } = next;
       const result = this.#raft.propose(next, nowMs);
       if (result.ok) this.#proposedBytes += sizeBytes;
-      if (result.ok) proposals.proposed(result, nowMs);
+      if (result.ok) proposals.markProposed(result, nowMs);
       else if (result.reason === "not_leader") return worker.rejectQueued();
       else return;
     }
@@ -309,7 +315,7 @@ export class ReplicaLoop {
     this.#timer?.cancel();
     this.#timer = undefined;
     if (atMs === Infinity) return;
-    const delayMs = Math.max(TICK_MIN_MS, atMs - clock.monotonicMs());
+    const delayMs = Math.max(TICK_DELAY_MIN_MS, atMs - clock.monotonicMs());
     const cancel = scheduler.after(delayMs, () => {
       this.#timer = undefined;
       this.wake();

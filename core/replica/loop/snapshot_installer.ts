@@ -19,7 +19,7 @@ import { stoppingError } from "../errors.ts";
 import type { ReplicaLogView } from "../stored/log_view.ts";
 
 /** The interval between attempts while the disk is full. */
-const RETRY_MS = 1_000;
+const RETRY_INTERVAL_MS = 1_000;
 
 /** The dependencies of `SnapshotInstaller`. */
 export interface SnapshotInstallerParts {
@@ -36,7 +36,8 @@ export class SnapshotInstaller {
   readonly #parts: SnapshotInstallerParts;
   #isResetting = false;
   #isStopped = false;
-  #endPause: (() => void) | undefined;
+  /** Ends the current retry delay early. */
+  #cancelRetryDelay: (() => void) | undefined;
 
   constructor(parts: SnapshotInstallerParts) {
     this.#parts = parts;
@@ -56,7 +57,7 @@ export class SnapshotInstaller {
    */
   stop(): void {
     this.#isStopped = true;
-    this.#endPause?.();
+    this.#cancelRetryDelay?.();
   }
 
   /**
@@ -82,28 +83,28 @@ export class SnapshotInstaller {
     await this.#retryWhileFull(() =>
       space.writeMetadata(SEGMENT_HEADER_BYTES, () => log.resetTo(reset.start))
     );
-    view.startWith(state);
+    view.setBase(state);
     view.clearCache();
     pendingEntries.reset(state);
     this.#isResetting = false;
   }
 
-  async #retryWhileFull(run: () => Promise<void>): Promise<void> {
+  async #retryWhileFull(operation: () => Promise<void>): Promise<void> {
     while (true) {
       try {
-        return await run();
+        return await operation();
       } catch (error) {
         if (!isProglogError(error, "disk_full")) throw error;
       }
-      if (!this.#isStopped) await this.#pause();
+      if (!this.#isStopped) await this.#waitBeforeRetry();
       if (this.#isStopped) throw stoppingError();
     }
   }
 
-  #pause(): Promise<void> {
+  #waitBeforeRetry(): Promise<void> {
     return new Promise((resolve) => {
-      const cancel = this.#parts.scheduler.after(RETRY_MS, resolve);
-      this.#endPause = () => {
+      const cancel = this.#parts.scheduler.after(RETRY_INTERVAL_MS, resolve);
+      this.#cancelRetryDelay = () => {
         cancel();
         resolve();
       };

@@ -1,7 +1,7 @@
 /**
- * Makes a replica's writes durable. Syncs run concurrently with the loop, one at
- * a time, and each covers everything written during the previous one (group
- * commit).
+ * Makes a replica's writes durable. Syncs run concurrently with the replica's
+ * event loop, one at a time, and each covers everything written during the
+ * previous one (group commit).
  */
 import { assert } from "../../assert.ts";
 import type { Clock, Scheduler } from "../../env.ts";
@@ -25,7 +25,8 @@ export interface SyncerOptions {
 }
 
 /**
- * Syncs the hard state and the log, and tracks durability by `Ready` number.
+ * Syncs the hard state and the log, and tracks durability by the sequence
+ * number of Raft's `Ready` batches.
  *
  * With `--fsync interval` or `never`, the log counts as durable as soon as it
  * is written. A power loss can then lose acknowledged records if it affects all
@@ -34,8 +35,8 @@ export interface SyncerOptions {
  */
 export class Syncer {
   /** The distribution of sync durations. */
-  readonly seconds = Histogram.ofSeconds();
-  #count = 0;
+  readonly durationSeconds = Histogram.ofSeconds();
+  #startedCount = 0;
   #writtenNumber = 0;
   #durableNumber = 0;
   #lastSyncMs = 0;
@@ -52,8 +53,8 @@ export class Syncer {
   }
 
   /** The number of syncs started. */
-  get count(): number {
-    return this.#count;
+  get startedCount(): number {
+    return this.#startedCount;
   }
 
   /** The number of the last `Ready` that wrote anything. */
@@ -85,9 +86,9 @@ export class Syncer {
    * Records that the `Ready` with this number has writes. Its hard state, if
    * any, is saved by the next sync.
    */
-  recordWrite(number: number, hardState: HardState | undefined): void {
-    assert(number > this.#writtenNumber, "A Ready number was reused");
-    this.#writtenNumber = number;
+  recordWrite(readyNumber: number, hardState: HardState | undefined): void {
+    assert(readyNumber > this.#writtenNumber, "A Ready number was reused");
+    this.#writtenNumber = readyNumber;
     if (hardState !== undefined) this.#hardState = hardState;
   }
 
@@ -95,28 +96,28 @@ export class Syncer {
   start(): void {
     if (this.#durableNumber >= this.#writtenNumber) return;
     const { log, clock, fsync, loop, onFailure } = this.#options;
-    if (fsync.kind === "interval") this.#syncLogLater(fsync.intervalMs);
+    if (fsync.kind === "interval") this.#scheduleLogSync(fsync.intervalMs);
     if (this.#isRunning) return;
-    this.#count += 1;
+    this.#startedCount += 1;
     const hardState = this.#hardState;
     if (fsync.kind !== "always" && hardState === undefined) {
       this.#durableNumber = this.#writtenNumber;
       return loop.wake();
     }
     const startedMs = clock.monotonicMs();
-    const number = this.#writtenNumber;
+    const readyNumber = this.#writtenNumber;
     this.#isRunning = true;
     this.#hardState = undefined;
     const synced = hardState === undefined
       ? log.sync()
-      : this.#syncWith(hardState);
+      : this.#syncWithHardState(hardState);
     this.#running = synced.then(() => {
       this.#isRunning = false;
-      assert(number > this.#durableNumber, "Syncs completed out of order");
-      this.#durableNumber = number;
+      assert(readyNumber > this.#durableNumber, "Syncs completed out of order");
+      this.#durableNumber = readyNumber;
       this.#lastSyncMs = clock.monotonicMs() - startedMs;
       this.#lastStartedMs = startedMs;
-      this.seconds.observe(this.#lastSyncMs / 1_000);
+      this.durationSeconds.observe(this.#lastSyncMs / 1_000);
       loop.wake();
     }, (cause) => {
       this.#isRunning = false;
@@ -130,7 +131,7 @@ export class Syncer {
     this.#cancelTimer?.();
   }
 
-  async #syncWith(hardState: HardState): Promise<void> {
+  async #syncWithHardState(hardState: HardState): Promise<void> {
     const { log, stateFile, fsync } = this.#options;
     const results = await Promise.allSettled([
       stateFile.save(hardState),
@@ -144,7 +145,7 @@ export class Syncer {
   /**
    * Schedules a background sync of the log, unless one is already scheduled.
    */
-  #syncLogLater(intervalMs: number): void {
+  #scheduleLogSync(intervalMs: number): void {
     this.#cancelTimer ??= this.#options.scheduler.after(intervalMs, () => {
       this.#cancelTimer = undefined;
       this.#options.log.sync().catch(this.#options.onFailure);

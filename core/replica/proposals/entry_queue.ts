@@ -1,4 +1,7 @@
-/** The queue in which entries proposed on this node wait for Raft. */
+/**
+ * The queue in which entries proposed on this node wait to be submitted to
+ * Raft.
+ */
 import type { LogId } from "../../ids.ts";
 import type { LocalEntry } from "./local_entry.ts";
 
@@ -18,16 +21,16 @@ export class EntryQueue {
   }
 
   /** Returns the queued entries of a log, in order. */
-  forLog(logId: LogId): readonly LocalEntry[] {
+  listByLog(logId: LogId): readonly LocalEntry[] {
     return this.#queues.get(logId) ?? [];
   }
 
   /** Adds an entry to the end of its queue. */
   add(entry: LocalEntry): void {
-    const queue = this.#queues.get(entry.queue);
+    const queue = this.#queues.get(entry.queueKey);
     // With many logs, most queues hold one entry. An array literal allocates no
     // spare capacity.
-    if (queue === undefined) this.#queues.set(entry.queue, [entry]);
+    if (queue === undefined) this.#queues.set(entry.queueKey, [entry]);
     else queue.push(entry);
     this.#first ??= entry;
   }
@@ -36,18 +39,20 @@ export class EntryQueue {
   shift(): LocalEntry | undefined {
     const first = this.#first;
     if (first === undefined) return undefined;
-    const queue = this.#queues.get(first.queue)!;
+    const queue = this.#queues.get(first.queueKey)!;
     queue.shift();
-    this.#queues.delete(first.queue);
-    if (queue.length > 0) this.#queues.set(first.queue, queue);
+    this.#queues.delete(first.queueKey);
+    if (queue.length > 0) this.#queues.set(first.queueKey, queue);
     this.#first = this.#queues.values().next().value?.[0];
     return first;
   }
 
   /** Removes and returns all entries. */
   takeAll(): LocalEntry[] {
-    const all: LocalEntry[] = [];
-    for (let entry = this.shift(); entry; entry = this.shift()) all.push(entry);
-    return all;
+    const entries: LocalEntry[] = [];
+    for (let entry = this.shift(); entry; entry = this.shift()) {
+      entries.push(entry);
+    }
+    return entries;
   }
 }

@@ -2,7 +2,8 @@
  * Traces the entries that contain records of traced requests. The `entry` span
  * is a child of the first such request and links to the others. Its children
  * are `fsync`, one `replicate` per follower, and `apply`. Raft's status is
- * polled after each turn, but only while a traced entry is in flight.
+ * polled after each iteration of the replica's event loop, but only while a
+ * traced entry is in flight.
  */
 import type { Clock } from "../../env.ts";
 import type { LogIndex } from "../../ids.ts";
@@ -28,7 +29,7 @@ interface TracedEntry {
   readonly index: LogIndex;
   readonly span: Trace;
   /** The monotonic time at which the entry was written. */
-  readonly writtenMs: number;
+  readonly writtenAtMs: number;
   isDurable: boolean;
   isApplied: boolean;
   /**
@@ -54,7 +55,7 @@ export class EntryTraces {
   }
 
   /** Starts tracing an entry that Raft has just accepted. */
-  proposed({ index, proposedMs: nowMs, traced, recordCount }: {
+  startTracing({ index, proposedMs, traced, recordCount }: {
     readonly index: LogIndex;
     readonly proposedMs: number;
     readonly traced: readonly TracedRequest[];
@@ -66,7 +67,7 @@ export class EntryTraces {
       return;
     }
     const span = first.request.begin("entry", {
-      startMs: nowMs,
+      startMs: proposedMs,
       links: others.map(({ request }) => request.traceparent),
       fields: { "proglog.index": index, "proglog.records": recordCount },
     });
@@ -74,7 +75,12 @@ export class EntryTraces {
       queue.annotate({ links: [span.traceparent] });
       queue.end();
     }
-    const entry = { index, span, writtenMs: nowMs, replicateSpans: undefined };
+    const entry = {
+      index,
+      span,
+      writtenAtMs: proposedMs,
+      replicateSpans: undefined,
+    };
     this.#entries = [...this.#entries, {
       ...entry,
       isDurable: false,
@@ -86,7 +92,7 @@ export class EntryTraces {
    * Runs `apply`, which applies the entries up to `index`, inside their `apply`
    * spans.
    */
-  applying<T>(index: LogIndex, apply: () => T): T {
+  traceApply<T>(index: LogIndex, apply: () => T): T {
     if (!this.isTracing) return apply();
     const spans = this.#entries.filter((traced) =>
       traced.index <= index && !traced.isApplied
@@ -95,15 +101,15 @@ export class EntryTraces {
       return [traced.span.begin("apply"), traced.span] as const;
     });
     const result = apply();
-    for (const [step, entry] of spans) {
-      step.end();
+    for (const [childSpan, entry] of spans) {
+      childSpan.end();
       entry.end();
     }
     return result;
   }
 
   /**
-   * Ends the spans that completed in the last turn. `lastStartedMs` is the
+   * Ends the spans that completed since the last call. `lastStartedMs` is the
    * start time of the last completed sync.
    */
   update(
@@ -117,7 +123,7 @@ export class EntryTraces {
       if (!entry.isDurable && status.durableIndex >= entry.index) {
         entry.isDurable = true;
         // There is no `fsync` span if the fsync policy skipped the sync.
-        if (lastStartedMs >= entry.writtenMs) {
+        if (lastStartedMs >= entry.writtenAtMs) {
           entry.span.begin("fsync", { startMs: lastStartedMs }).end();
         }
       }
@@ -125,10 +131,10 @@ export class EntryTraces {
     }
     const cutoffMs = this.#clock.monotonicMs() - TRACE_TIMEOUT_MS;
     this.#entries = this.#entries.filter((entry) => {
-      const { isDurable, isApplied, replicateSpans, writtenMs } = entry;
+      const { isDurable, isApplied, replicateSpans, writtenAtMs } = entry;
       if (isDurable && isApplied && replicateSpans?.size === 0) return false;
-      if (writtenMs > cutoffMs) return true;
-      end(entry, `not completed within ${TRACE_TIMEOUT_MS} ms`);
+      if (writtenAtMs > cutoffMs) return true;
+      abortSpans(entry, `not completed within ${TRACE_TIMEOUT_MS} ms`);
       return false;
     });
   }
@@ -139,33 +145,40 @@ export class EntryTraces {
    */
   #abortAll(): void {
     const reason = "this node is no longer the leader";
-    for (const entry of this.#entries) end(entry, reason);
+    for (const entry of this.#entries) abortSpans(entry, reason);
     this.#entries = [];
   }
 }
 
-function end(
+/** Ends all open spans of an entry with the error `reason`. */
+function abortSpans(
   { span, replicateSpans }: TracedEntry,
   reason: string,
 ): void {
-  for (const step of replicateSpans?.values() ?? []) step.end(reason);
+  for (const childSpan of replicateSpans?.values() ?? []) childSpan.end(reason);
   span.end(reason);
 }
 
+/**
+ * Starts a `replicate` span per follower, and ends those of followers that have
+ * the entry.
+ */
 function updateReplicateSpans(entry: TracedEntry, status: RaftStatus): void {
   const { configuration: { members }, peers } = status;
   entry.replicateSpans ??= new Map(peers.map(({ id }) => {
     const name = members.find((member) => member.id === id)?.name ?? id;
     const options = {
-      startMs: entry.writtenMs,
+      startMs: entry.writtenAtMs,
       fields: { "proglog.peer": name },
     };
     return [id, entry.span.begin("replicate", options)];
   }));
-  for (const [id, step] of entry.replicateSpans) {
+  for (const [id, childSpan] of entry.replicateSpans) {
     const peer = peers.find((other) => other.id === id);
     if (peer !== undefined && peer.matchIndex < entry.index) continue;
-    step.end(peer === undefined ? "the peer is no longer a member" : undefined);
+    childSpan.end(
+      peer === undefined ? "the peer is no longer a member" : undefined,
+    );
     entry.replicateSpans.delete(id);
   }
 }

@@ -1,7 +1,6 @@
 /**
- * Tracks proposed commands that may extend a log's retention. Retention must
- * not propose a deletion after such a command if it computed the deletion
- * before it.
+ * Tracks proposed commands that may extend a log's retention. A deletion that
+ * was computed from the old limits must not be proposed after such a command.
  */
 import type { Command } from "../../cluster/replicated_state.ts";
 import { findLogWithChangedLimits } from "../../cluster/retention.ts";
@@ -10,21 +9,22 @@ import type { LogId } from "../../ids.ts";
 /** The set of logs whose retention limits are being changed. */
 export class LimitChanges {
   /** The number of in-flight commands per log. */
-  readonly #inFlight = new Map<LogId, number>();
-  #watched = new Set<LogId>();
+  readonly #inFlightCounts = new Map<LogId, number>();
+  /** The set that the last call of `watch` returned. */
+  #changedLogs = new Set<LogId>();
 
   /** Tracks a command that this leader has accepted, until `result` settles. */
   track(command: Command, result: Promise<unknown>): void {
     const id = findLogWithChangedLimits(command);
     if (id === undefined) return;
-    this.#watched.add(id);
-    this.#inFlight.set(id, (this.#inFlight.get(id) ?? 0) + 1);
-    const settled = (): void => {
-      const count = (this.#inFlight.get(id) ?? 0) - 1;
-      if (count > 0) this.#inFlight.set(id, count);
-      else this.#inFlight.delete(id);
+    this.#changedLogs.add(id);
+    this.#inFlightCounts.set(id, (this.#inFlightCounts.get(id) ?? 0) + 1);
+    const onSettled = (): void => {
+      const count = (this.#inFlightCounts.get(id) ?? 0) - 1;
+      if (count > 0) this.#inFlightCounts.set(id, count);
+      else this.#inFlightCounts.delete(id);
     };
-    result.then(settled, settled);
+    result.then(onSettled, onSettled);
   }
 
   /**
@@ -32,7 +32,7 @@ export class LimitChanges {
    * added to the set, until the next call.
    */
   watch(): ReadonlySet<LogId> {
-    this.#watched = new Set(this.#inFlight.keys());
-    return this.#watched;
+    this.#changedLogs = new Set(this.#inFlightCounts.keys());
+    return this.#changedLogs;
   }
 }

@@ -1,7 +1,8 @@
 /**
  * The kinds of entry that this node proposes: batches of client records,
- * commands, and copies of records that are carried forward. Each entry also
- * holds the requests that wait for its outcome.
+ * commands, and copies of records that are moved out of an old segment
+ * ("carried forward"). Each entry also holds the requests that wait for its
+ * outcome.
  */
 import { assert } from "../../assert.ts";
 import { EMPTY_BYTES } from "../../bytes.ts";
@@ -38,22 +39,25 @@ import type { TracedRequest } from "./entry_traces.ts";
 /** The object that accounts for an entry's memory and requests. */
 export interface EntryOwner {
   /** Called when all requests of the entry have completed. */
-  settled(entry: LocalEntry, outcome: "committed" | "failed"): void;
+  onSettled(entry: LocalEntry, outcome: "committed" | "failed"): void;
 }
 
 const NO_MARKS: readonly ProducerMark[] = [];
-const NOT_TRACED: readonly TracedRequest[] = [];
+const NO_TRACED_REQUESTS: readonly TracedRequest[] = [];
 /**
  * The initial buffer size of a batch. It is small because many logs may have
  * one each.
  */
-const CAPACITY_MIN = 512;
+const INITIAL_CAPACITY_BYTES = 512;
 /**
  * The size beyond which a buffer grows only as needed: the batch target plus
  * one typical request.
  */
-const CAPACITY_TARGET = BATCH_BYTES_TARGET + 64 * 1024;
-/** The approximate encoded size of one producer mark. */
+const TARGET_CAPACITY_BYTES = BATCH_BYTES_TARGET + 64 * 1024;
+/**
+ * The approximate encoded size of one producer mark, which records the producer
+ * ID and sequence number of a request.
+ */
 const MARK_BYTES = 16;
 
 /**
@@ -63,26 +67,32 @@ const MARK_BYTES = 16;
 export abstract class LocalEntry implements PendingEntry, EntryWaiter {
   abstract readonly kind: "data" | "control";
   /** The key of the entry's queue: its log ID, or a value that no log has. */
-  abstract readonly queue: LogId;
+  abstract readonly queueKey: LogId;
   /** The size in bytes of the entry's records or command. */
-  abstract readonly size: number;
+  abstract readonly payloadBytes: number;
   /** The number of requests that wait for the entry. */
   abstract readonly requestCount: number;
   abstract readonly logId: LogId;
   abstract readonly baseOffset: Offset;
   abstract readonly recordCount: number;
+  /** Whether the entry holds copies of records that were appended earlier. */
   abstract readonly isCarried: boolean;
   abstract readonly codec: Codec;
   /** The size of the entry in the log. It is an estimate until `seal`. */
   abstract readonly sizeBytes: number;
+  /** The producer IDs and sequence numbers of the entry's requests. */
   abstract readonly marks: readonly ProducerMark[];
   abstract readonly command: Command | undefined;
+  /** The encoded producer marks or command. */
   abstract readonly meta: Uint8Array;
   abstract readonly records: Uint8Array;
   /** The append time to keep, if the records were first appended earlier. */
   protected abstract readonly originalTimeMs: number | undefined;
   readonly configuration = undefined;
-  /** The entry itself, until `PendingEntries` detaches its requests from it. */
+  /**
+   * The entry itself, or undefined once its requests are tracked by log index
+   * instead, as after a truncation.
+   */
   waiter: EntryWaiter | undefined = this;
   #point: LogPoint = LOG_START;
   #proposedMs = 0;
@@ -125,12 +135,14 @@ export abstract class LocalEntry implements PendingEntry, EntryWaiter {
     this.waiter = this;
   }
 
+  /** Completes the requests after the entry was committed and applied. */
   abstract committed(result: CommandResult | undefined): void;
+  /** Rejects the requests with `reason`. */
   abstract failed(reason: ProglogError): void;
 }
 
 /** One request in a batch. */
-interface Request {
+interface BatchedRequest {
   readonly relativeOffset: number;
   readonly count: number;
   readonly resolve: (accepted: Accepted) => void;
@@ -150,19 +162,19 @@ export class Batch extends LocalEntry {
   #logId = NO_LOG;
   #originalTimeMs: number | undefined;
   #baseOffset = offset(0);
-  /** The reusable buffer. Its first `#size` bytes are the records. */
-  #buffer = new Uint8Array(CAPACITY_MIN);
-  #size = 0;
+  /** The reusable buffer. Its first `#payloadBytes` bytes are the records. */
+  #buffer = new Uint8Array(INITIAL_CAPACITY_BYTES);
+  #payloadBytes = 0;
   #recordCount = 0;
   /** The requests, in the order of their records. */
-  #requests: Request[] = [];
+  #requests: BatchedRequest[] = [];
   #marks: ProducerMark[] = [];
-  #traced = NOT_TRACED;
+  #traced = NO_TRACED_REQUESTS;
   /** The encoded marks, or undefined until `seal`. */
   #meta: Uint8Array | undefined;
   #records: Uint8Array = EMPTY_BYTES;
 
-  get queue(): LogId {
+  get queueKey(): LogId {
     return this.#logId;
   }
 
@@ -170,8 +182,8 @@ export class Batch extends LocalEntry {
     return this.#logId;
   }
 
-  get size(): number {
-    return this.#size;
+  get payloadBytes(): number {
+    return this.#payloadBytes;
   }
 
   get requestCount(): number {
@@ -187,7 +199,7 @@ export class Batch extends LocalEntry {
   }
 
   get sizeBytes(): number {
-    return ENTRY_HEADER_BYTES + this.#size +
+    return ENTRY_HEADER_BYTES + this.#payloadBytes +
       (this.#meta?.length ?? this.#marks.length * MARK_BYTES);
   }
 
@@ -234,7 +246,7 @@ export class Batch extends LocalEntry {
   /** Reports whether a proposal fits in the batch and shares its append time. */
   canAdd({ appendTimeMs, records }: Proposal): boolean {
     return appendTimeMs === this.#originalTimeMs &&
-      this.#size + records.length <= BATCH_BYTES_TARGET;
+      this.#payloadBytes + records.length <= BATCH_BYTES_TARGET;
   }
 
   /**
@@ -249,10 +261,10 @@ export class Batch extends LocalEntry {
       const queue = trace.begin("queue");
       this.#traced = [...this.#traced, { request: trace, queue }];
     }
-    const end = this.#size + records.length;
-    if (end > this.#buffer.length) this.#growTo(end);
-    this.#buffer.set(records, this.#size);
-    this.#size = end;
+    const newSize = this.#payloadBytes + records.length;
+    if (newSize > this.#buffer.length) this.#growTo(newSize);
+    this.#buffer.set(records, this.#payloadBytes);
+    this.#payloadBytes = newSize;
     this.#recordCount += count;
     if (producer !== undefined) {
       const { id: producerId, epoch = 0, sequence } = producer;
@@ -268,15 +280,18 @@ export class Batch extends LocalEntry {
   }
 
   #growTo(size: number): void {
-    const grown = Math.min(this.#buffer.length * 4, CAPACITY_TARGET);
-    const larger = new Uint8Array(Math.max(size, grown));
-    larger.set(this.#buffer.subarray(0, this.#size));
-    this.#buffer = larger;
+    const grownCapacity = Math.min(
+      this.#buffer.length * 4,
+      TARGET_CAPACITY_BYTES,
+    );
+    const newBuffer = new Uint8Array(Math.max(size, grownCapacity));
+    newBuffer.set(this.#buffer.subarray(0, this.#payloadBytes));
+    this.#buffer = newBuffer;
   }
 
   override seal(point: LogPoint, monotonicMs: number, wallMs: number): void {
     super.seal(point, monotonicMs, wallMs);
-    this.#records = this.#buffer.subarray(0, this.#size);
+    this.#records = this.#buffer.subarray(0, this.#payloadBytes);
     this.#meta = this.#marks.length === 0
       ? EMPTY_BYTES
       : encodeMarks(this.#marks);
@@ -299,13 +314,13 @@ export class Batch extends LocalEntry {
         resolve({ offset: this.#baseOffset + relativeOffset, count });
       }
     }
-    this.#owner?.settled(this, "committed");
+    this.#owner?.onSettled(this, "committed");
   }
 
   /** Rejects all requests. */
   failed(reason: ProglogError): void {
     this.#reject(reason);
-    this.#owner?.settled(this, "failed");
+    this.#owner?.onSettled(this, "failed");
   }
 
   #reject(reason: ProglogError): void {
@@ -316,17 +331,17 @@ export class Batch extends LocalEntry {
   /** Resets an applied batch for reuse, keeping its buffer. */
   clear(): void {
     this.unseal();
-    this.#size = 0;
+    this.#payloadBytes = 0;
     this.#meta = undefined;
     this.#recordCount = 0;
     this.#requests = [];
     this.#marks = [];
-    this.#traced = NOT_TRACED;
+    this.#traced = NO_TRACED_REQUESTS;
   }
 }
 
 /** An entry that holds exactly one request. */
-abstract class SingleEntry<T> extends LocalEntry {
+abstract class SingleRequestEntry<T> extends LocalEntry {
   readonly requestCount = 1;
   readonly marks = NO_MARKS;
   /** The outcome of the request. */
@@ -351,19 +366,19 @@ abstract class SingleEntry<T> extends LocalEntry {
   /** Resolves the request. */
   protected settle(result: T): void {
     this.#resolve(result);
-    this.#owner.settled(this, "committed");
+    this.#owner.onSettled(this, "committed");
   }
 
   failed(reason: ProglogError): void {
     this.#reject(reason);
-    this.#owner.settled(this, "failed");
+    this.#owner.onSettled(this, "failed");
   }
 }
 
-/** An entry that holds a command for a section of the replicated state. */
-export class CommandEntry extends SingleEntry<CommandResult> {
+/** An entry that holds a command for the replicated state machine. */
+export class CommandEntry extends SingleRequestEntry<CommandResult> {
   readonly kind = "control";
-  readonly queue = NO_LOG;
+  readonly queueKey = NO_LOG;
   readonly logId = NO_LOG;
   readonly baseOffset = offset(0);
   readonly recordCount = 0;
@@ -381,7 +396,7 @@ export class CommandEntry extends SingleEntry<CommandResult> {
     this.meta = encodeCommand(this.command);
   }
 
-  get size(): number {
+  get payloadBytes(): number {
     return this.command.bytes.length;
   }
 
@@ -405,15 +420,15 @@ export type RecordCopy = Required<
 >;
 
 /** The queue key for entries that are carried forward. */
-const COPIES = -1 as LogId;
+const COPY_QUEUE_KEY = -1 as LogId;
 
 /**
  * An entry that carries old records forward, preserving their offsets and
  * append time.
  */
-export class CopiedEntry extends SingleEntry<void> {
+export class CopiedEntry extends SingleRequestEntry<void> {
   readonly kind = "data";
-  readonly queue = COPIES;
+  readonly queueKey = COPY_QUEUE_KEY;
   readonly isCarried = true;
   readonly command = undefined;
   readonly meta = EMPTY_BYTES;
@@ -434,7 +449,7 @@ export class CopiedEntry extends SingleEntry<void> {
     this.originalTimeMs = copy.appendTimeMs;
   }
 
-  get size(): number {
+  get payloadBytes(): number {
     return this.records.length;
   }
 

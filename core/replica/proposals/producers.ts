@@ -47,7 +47,7 @@ interface AppendedRequest extends Accepted {
  * The result of a sequence check: the request is new, duplicates a queued,
  * appended or committed request, or is rejected.
  */
-export type ProducerCheck =
+export type ProducerCheckResult =
   | { readonly kind: "new" }
   | { readonly kind: "queued"; readonly result: Promise<Accepted> }
   | { readonly kind: "appended"; readonly request: AppendedRequest }
@@ -55,7 +55,7 @@ export type ProducerCheck =
   | { readonly kind: "rejected"; readonly reason: ProglogError };
 
 /** The check result for a request that has not been seen before. */
-export const NEW: ProducerCheck = { kind: "new" };
+export const NEW_REQUEST: ProducerCheckResult = { kind: "new" };
 
 /**
  * Checks producer sequence numbers against committed and uncommitted requests.
@@ -71,32 +71,36 @@ export class Producers {
   }
 
   /** Classifies a request by its producer's epoch and sequence number. */
-  check(producer: ProducerRequest, logId: LogId): ProducerCheck {
+  check(producer: ProducerRequest, logId: LogId): ProducerCheckResult {
     const { id, epoch = 0, sequence } = producer;
     const key = producerKey(logId, id);
     const pending = this.#pending.get(key);
-    const last = pending?.at(-1)?.mark;
-    if (last !== undefined && epoch < last.epoch) {
-      return fenced(producer, last.epoch);
+    const lastMark = pending?.at(-1)?.mark;
+    if (lastMark !== undefined && epoch < lastMark.epoch) {
+      return rejectFenced(producer, lastMark.epoch);
     }
-    if (last !== undefined && epoch === last.epoch) {
-      const next = last.sequence + 1;
-      if (sequence === next) return NEW;
-      if (sequence > next) return outOfOrder(producer, next);
-      const same = pending?.find(({ mark }) =>
+    if (lastMark !== undefined && epoch === lastMark.epoch) {
+      const nextSequence = lastMark.sequence + 1;
+      if (sequence === nextSequence) return NEW_REQUEST;
+      if (sequence > nextSequence) {
+        return rejectOutOfOrder(producer, nextSequence);
+      }
+      const original = pending?.find(({ mark }) =>
         mark.sequence === sequence && mark.epoch === epoch
       );
-      if (same !== undefined) return toDuplicateResult(same);
+      if (original !== undefined) return toDuplicateResult(original);
     }
-    const known = this.#table.check({ key, epoch, sequence });
-    return known.kind === "new" ? NEW : fromTableCheck(known, producer);
+    const tableCheck = this.#table.check({ key, epoch, sequence });
+    return tableCheck.kind === "new"
+      ? NEW_REQUEST
+      : fromTableCheck(tableCheck, producer);
   }
 
   /**
    * Registers the requests of an entry that was received from a leader or
    * recovered from disk.
    */
-  appended(entry: MarkedEntry): void {
+  addEntry(entry: MarkedEntry): void {
     for (const mark of entry.marks) this.add({ entry, mark });
   }
 
@@ -113,13 +117,13 @@ export class Producers {
    * Removes the requests of an entry that was rejected while queued or
    * truncated from the log.
    */
-  dropped(entry: MarkedEntry): void {
+  removeDropped(entry: MarkedEntry): void {
     for (const { producerId } of entry.marks) {
       const key = producerKey(entry.logId, producerId);
       const pending = this.#pending.get(key) ?? [];
-      const left = pending.filter((request) => request.entry !== entry);
-      if (left.length === 0) this.#pending.delete(key);
-      else this.#pending.set(key, left);
+      const remaining = pending.filter((request) => request.entry !== entry);
+      if (remaining.length === 0) this.#pending.delete(key);
+      else this.#pending.set(key, remaining);
     }
   }
 
@@ -127,7 +131,7 @@ export class Producers {
    * Removes the requests of the oldest uncommitted entry, which are now in the
    * producer table.
    */
-  committed(entry: MarkedEntry): void {
+  removeCommitted(entry: MarkedEntry): void {
     for (const { producerId } of entry.marks) {
       const key = producerKey(entry.logId, producerId);
       const pending = this.#pending.get(key) ?? [];
@@ -144,7 +148,7 @@ export class Producers {
 
 function toDuplicateResult(
   { entry, mark, result }: PendingRequest,
-): ProducerCheck {
+): ProducerCheckResult {
   const { index, term, baseOffset } = entry;
   if (index === 0 && result !== undefined) return { kind: "queued", result };
   const offset = baseOffset + mark.relativeOffset;
@@ -153,12 +157,12 @@ function toDuplicateResult(
 }
 
 function fromTableCheck(
-  known: Exclude<SequenceCheck, { kind: "new" }>,
+  tableCheck: Exclude<SequenceCheck, { kind: "new" }>,
   producer: ProducerRequest,
-): ProducerCheck {
-  switch (known.kind) {
+): ProducerCheckResult {
+  switch (tableCheck.kind) {
     case "duplicate": {
-      const { offset, count } = known;
+      const { offset, count } = tableCheck;
       return { kind: "committed", accepted: { offset, count } };
     }
     case "forgotten":
@@ -170,16 +174,16 @@ function fromTableCheck(
         ),
       };
     case "gap":
-      return outOfOrder(producer, known.expectedSequence);
+      return rejectOutOfOrder(producer, tableCheck.expectedSequence);
     case "fenced":
-      return fenced(producer, known.epoch);
+      return rejectFenced(producer, tableCheck.epoch);
   }
 }
 
-function outOfOrder(
+function rejectOutOfOrder(
   { id, sequence }: ProducerRequest,
   expectedSequence: number,
-): ProducerCheck {
+): ProducerCheckResult {
   return {
     kind: "rejected",
     reason: new ProglogError(
@@ -190,16 +194,16 @@ function outOfOrder(
   };
 }
 
-function fenced(
+function rejectFenced(
   { id, epoch = 0 }: ProducerRequest,
-  latest: number,
-): ProducerCheck {
+  latestEpoch: number,
+): ProducerCheckResult {
   return {
     kind: "rejected",
     reason: new ProglogError(
       "fenced",
-      `Cannot append for producer ${id} in epoch ${epoch}: it was fenced by epoch ${latest}`,
-      { details: { epoch: latest } },
+      `Cannot append for producer ${id} in epoch ${epoch}: it was fenced by epoch ${latestEpoch}`,
+      { details: { epoch: latestEpoch } },
     ),
   };
 }

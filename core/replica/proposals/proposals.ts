@@ -35,7 +35,7 @@ import type { PendingEntries } from "../stored/pending_entries.ts";
 import type { Leadership, ReplicaOptions } from "../types.ts";
 import { EntryTraces } from "./entry_traces.ts";
 import { LimitChanges } from "./limit_changes.ts";
-import { NEW, type ProducerCheck } from "./producers.ts";
+import { NEW_REQUEST, type ProducerCheckResult } from "./producers.ts";
 import { EntryQueue } from "./entry_queue.ts";
 import {
   Batch,
@@ -46,10 +46,10 @@ import {
 } from "./local_entry.ts";
 
 /**
- * The number of consecutive bytes after which a log counts as the only one
- * being written.
+ * The number of bytes that must be proposed consecutively for one log before it
+ * counts as the only log being written.
  */
-const EXCLUSIVE_BYTES = 16 * 1024 * 1024;
+const SINGLE_LOG_THRESHOLD_BYTES = 16 * 1024 * 1024;
 /**
  * The error codes that depend on the leader's state being current. A deposed
  * leader could return them wrongly, so leadership is confirmed first.
@@ -59,9 +59,9 @@ const LEADER_DEPENDENT_CODES: ReadonlySet<string> = new Set([
   "out_of_order",
 ]);
 
-/** A loop that can be woken. */
+/** A handle for waking the replica's event loop. */
 export interface Waker {
-  /** Requests a turn. */
+  /** Schedules an iteration of the loop. */
   wake(): void;
 }
 
@@ -89,7 +89,7 @@ export class Proposals {
   /**
    * The distribution of the number of records per entry proposed on this node.
    */
-  readonly batchRecords = Histogram.ofCounts();
+  readonly recordsPerBatch = Histogram.ofCounts();
   readonly traces: EntryTraces;
   readonly limitChanges = new LimitChanges();
   /** The distribution of the time from proposing a batch to committing it. */
@@ -107,7 +107,7 @@ export class Proposals {
    * The log of the last proposed batch, and the bytes proposed for it
    * consecutively.
    */
-  #lastLog: LogId = NO_LOG;
+  #lastLogId: LogId = NO_LOG;
   #lastLogBytes = 0;
   readonly #parts: ProposalsParts;
 
@@ -137,35 +137,42 @@ export class Proposals {
   }
 
   /** The queued entry to submit to Raft next, if any. */
-  get next(): LocalEntry | undefined {
+  get nextEntry(): LocalEntry | undefined {
     return this.#queue.first;
   }
 
   /** Whether enough records are queued to fill an entry. */
-  get isFull(): boolean {
+  get hasFullBatch(): boolean {
     return this.#queuedBytes >= BATCH_BYTES_TARGET;
   }
 
   /** Whether several logs have been written recently. */
-  get isShared(): boolean {
-    return this.#lastLogBytes < EXCLUSIVE_BYTES;
+  get hasMultipleActiveLogs(): boolean {
+    return this.#lastLogBytes < SINGLE_LOG_THRESHOLD_BYTES;
   }
 
-  /** Implements `Replica.propose`. */
+  /**
+   * Queues records for a log and resolves when they are committed. A duplicate
+   * of an earlier request resolves to the result of that request.
+   */
   propose(proposal: Proposal, logId: LogId): Promise<Accepted> {
     const error = this.#checkAdmission(proposal, logId);
     if (error !== undefined) return Promise.reject(error);
     const { producer, expectedOffset } = proposal;
-    const isPlain = producer === undefined && expectedOffset === undefined;
-    const known = isPlain ? NEW : this.#check(proposal, logId);
-    if (known.kind === "new") return this.#enqueue(proposal, logId);
-    const needsConfirmation = known.kind === "rejected" &&
-      LEADER_DEPENDENT_CODES.has(known.reason.code);
+    const isUnconditional = producer === undefined &&
+      expectedOffset === undefined;
+    const checkResult = isUnconditional
+      ? NEW_REQUEST
+      : this.#checkSequenceAndOffset(proposal, logId);
+    if (checkResult.kind === "new") return this.#enqueue(proposal, logId);
+    const needsConfirmation = checkResult.kind === "rejected" &&
+      LEADER_DEPENDENT_CODES.has(checkResult.reason.code);
     return needsConfirmation
       ? this.#confirmAndPropose(proposal, logId)
-      : this.#toResult(known);
+      : this.#toResult(checkResult);
   }
 
+  /** Returns the error with which a proposal must be rejected, if any. */
   #checkAdmission(proposal: Proposal, logId: LogId): ProglogError | undefined {
     const { options, fence, reports, leadership, pendingEntries } = this.#parts;
     const { logs, restored } = this.#parts.sections;
@@ -209,8 +216,8 @@ export class Proposals {
     }
     if (pendingBytes < PENDING_BYTES_MAX / 2) return undefined;
     // Apply back-pressure to a log that takes an unfair share of the memory.
-    const bytes = this.#queue.forLog(logId).reduce(
-      (sum, entry) => sum + entry.size,
+    const bytes = this.#queue.listByLog(logId).reduce(
+      (sum, entry) => sum + entry.payloadBytes,
       0,
     );
     if (bytes < LOG_PENDING_BYTES_MAX) return undefined;
@@ -224,18 +231,23 @@ export class Proposals {
    * Checks a proposal for duplicates. Rejects it if it skips a sequence number
    * or its expected offset is not the end of the log.
    */
-  #check(proposal: Proposal, logId: LogId): ProducerCheck {
+  #checkSequenceAndOffset(
+    proposal: Proposal,
+    logId: LogId,
+  ): ProducerCheckResult {
     const { producer, expectedOffset } = proposal;
     const { pendingEntries } = this.#parts;
-    const known = producer === undefined
-      ? NEW
+    const checkResult = producer === undefined
+      ? NEW_REQUEST
       : pendingEntries.producers.check(producer, logId);
-    if (expectedOffset === undefined || known.kind !== "new") return known;
-    const nextOffset = this.#queue.forLog(logId).reduce(
-      (next, { recordCount }) => next + recordCount,
+    if (expectedOffset === undefined || checkResult.kind !== "new") {
+      return checkResult;
+    }
+    const nextOffset = this.#queue.listByLog(logId).reduce(
+      (nextEntry, { recordCount }) => nextEntry + recordCount,
       pendingEntries.nextOffset(logId) as number,
     );
-    if (expectedOffset === nextOffset) return known;
+    if (expectedOffset === nextOffset) return checkResult;
     const reason = new ProglogError(
       "conflict",
       `Cannot append at offset ${expectedOffset}: the next offset is ${nextOffset}`,
@@ -244,18 +256,19 @@ export class Proposals {
     return { kind: "rejected", reason };
   }
 
+  /** Returns the result for a duplicate or rejected proposal. */
   #toResult(
-    known: Exclude<ProducerCheck, { kind: "new" }>,
+    checkResult: Exclude<ProducerCheckResult, { kind: "new" }>,
   ): Promise<Accepted> {
-    switch (known.kind) {
+    switch (checkResult.kind) {
       case "queued":
-        return known.result;
+        return checkResult.result;
       case "committed":
-        return Promise.resolve(known.accepted);
+        return Promise.resolve(checkResult.accepted);
       case "rejected":
-        return Promise.reject(known.reason);
+        return Promise.reject(checkResult.reason);
       case "appended": {
-        const { index, term, offset, count } = known.request;
+        const { index, term, offset, count } = checkResult.request;
         return new Promise((resolve, reject) => {
           const committed = (result: CommandResult | undefined) =>
             result?.ok === false
@@ -268,6 +281,7 @@ export class Proposals {
     }
   }
 
+  /** Confirms leadership with a quorum, then checks the proposal again. */
   async #confirmAndPropose(
     proposal: Proposal,
     logId: LogId,
@@ -278,18 +292,18 @@ export class Proposals {
     });
     const error = this.#checkAdmission(proposal, logId);
     if (error !== undefined) throw error;
-    const known = this.#check(proposal, logId);
-    return await (known.kind === "new"
+    const checkResult = this.#checkSequenceAndOffset(proposal, logId);
+    return await (checkResult.kind === "new"
       ? this.#enqueue(proposal, logId)
-      : this.#toResult(known));
+      : this.#toResult(checkResult));
   }
 
   #enqueue(proposal: Proposal, logId: LogId): Promise<Accepted> {
     const { appendTimeMs, producer, records } = proposal;
     const { options: { memory }, pendingEntries, loop } = this.#parts;
-    const last = this.#queue.forLog(logId).at(-1);
-    const fits = last instanceof Batch && last.canAdd(proposal);
-    const batch = fits ? last : memory.acquireBatch();
+    const lastEntry = this.#queue.listByLog(logId).at(-1);
+    const fits = lastEntry instanceof Batch && lastEntry.canAdd(proposal);
+    const batch = fits ? lastEntry : memory.acquireBatch();
     if (!fits) {
       batch.open({ owner: this, logId, originalTimeMs: appendTimeMs });
       this.#queue.add(batch);
@@ -323,7 +337,7 @@ export class Proposals {
 
   /**
    * Returns an error if the disk is full, unless the command frees space and
-   * can use the reserve.
+   * can use the reserved disk space.
    */
   #checkSpace(command: Command): ProglogError | undefined {
     const { reports: { fullError }, space } = this.#parts;
@@ -349,9 +363,9 @@ export class Proposals {
     entry: LocalEntry & { readonly result: Promise<T> },
   ): Promise<T> {
     const { options: { memory }, loop } = this.#parts;
-    memory.proposals.usedBytes += entry.size + REQUEST_OVERHEAD_BYTES;
+    memory.proposals.usedBytes += entry.payloadBytes + REQUEST_OVERHEAD_BYTES;
     this.#pendingCount += 1;
-    this.#queuedBytes += entry.size;
+    this.#queuedBytes += entry.payloadBytes;
     this.#queue.add(entry);
     loop.wake();
     return entry.result;
@@ -361,21 +375,21 @@ export class Proposals {
    * Dequeues the next entry, which Raft has accepted at `point`, and assigns
    * offsets to its records.
    */
-  proposed(point: LogPoint, nowMs: number): void {
+  markProposed(point: LogPoint, nowMs: number): void {
     const { pendingEntries, options: { clock } } = this.#parts;
-    const first = this.#queue.shift();
-    assert(first !== undefined, "An entry was proposed that was not queued");
-    this.#queuedBytes -= first.size;
-    first.seal(point, nowMs, clock.wallMs());
-    if (!(first instanceof Batch)) return pendingEntries.append(first);
-    first.assignOffsets(pendingEntries.nextOffset(first.logId));
-    pendingEntries.append(first);
-    this.batchRecords.observe(first.recordCount);
-    this.proposedBytes.add(first.logId, first.size);
-    this.traces.proposed(first);
-    if (first.logId !== this.#lastLog) this.#lastLogBytes = 0;
-    this.#lastLog = first.logId;
-    this.#lastLogBytes += first.size;
+    const entry = this.#queue.shift();
+    assert(entry !== undefined, "An entry was proposed that was not queued");
+    this.#queuedBytes -= entry.payloadBytes;
+    entry.seal(point, nowMs, clock.wallMs());
+    if (!(entry instanceof Batch)) return pendingEntries.append(entry);
+    entry.assignOffsets(pendingEntries.nextOffset(entry.logId));
+    pendingEntries.append(entry);
+    this.recordsPerBatch.observe(entry.recordCount);
+    this.proposedBytes.add(entry.logId, entry.payloadBytes);
+    this.traces.startTracing(entry);
+    if (entry.logId !== this.#lastLogId) this.#lastLogBytes = 0;
+    this.#lastLogId = entry.logId;
+    this.#lastLogBytes += entry.payloadBytes;
   }
 
   /**
@@ -386,7 +400,7 @@ export class Proposals {
     const rejected = this.#queue.takeAll();
     this.#queuedBytes = 0;
     for (const entry of rejected) {
-      this.#parts.pendingEntries.producers.dropped(entry);
+      this.#parts.pendingEntries.producers.removeDropped(entry);
       entry.failed(reason);
     }
   }
@@ -395,13 +409,13 @@ export class Proposals {
    * Releases the memory of an entry whose requests have all completed. A failed
    * batch may still be in the log, so its buffer is not reused.
    */
-  settled(entry: LocalEntry, outcome: "committed" | "failed"): void {
+  onSettled(entry: LocalEntry, outcome: "committed" | "failed"): void {
     const { options: { clock, memory } } = this.#parts;
-    const { requestCount, size } = entry;
+    const { requestCount, payloadBytes } = entry;
     if (outcome === "failed") this.#failedCount += requestCount;
     this.#pendingCount -= requestCount;
     const { proposals } = memory;
-    proposals.usedBytes -= size + requestCount * REQUEST_OVERHEAD_BYTES;
+    proposals.usedBytes -= payloadBytes + requestCount * REQUEST_OVERHEAD_BYTES;
     assert(proposals.usedBytes >= 0, "More bytes left the queue than entered");
     assert(this.#pendingCount >= 0, "A request was completed twice");
     if (outcome === "failed" || !(entry instanceof Batch)) return;

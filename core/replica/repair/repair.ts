@@ -2,6 +2,9 @@
  * Coordinates a replica's handling of damaged entries: scrubbing for them,
  * fetching intact copies from peers, serving peers' requests, and tracking the
  * entries that could not be replayed.
+ *
+ * The base snapshot is the replicated state at the start of the log. A live
+ * record is one that has not been deleted.
  */
 import { EMPTY_BYTES } from "../../bytes.ts";
 import { type AppliedState, encodeState } from "../../cluster/applied_state.ts";
@@ -14,16 +17,16 @@ import type { Recovered } from "../stored/recover.ts";
 import type { ReplicaLoop } from "../loop/replica_loop.ts";
 import type { ReplicaOptions } from "../types.ts";
 import {
-  encodeEntryMessage,
-  type EntryMessage,
-  type EntryRequest,
-  type EntryResponse,
-} from "./entry_messages.ts";
+  encodeRepairMessage,
+  type RepairMessage,
+  type RepairRequest,
+  type RepairResponse,
+} from "./messages.ts";
 import { Repairer } from "./repairer.ts";
 import { Scrubber } from "./scrubber.ts";
 import { UnreplayedRanges } from "./unreplayed_ranges.ts";
 import type { Clock } from "../../env.ts";
-import { isDamage } from "../errors.ts";
+import { isDamageError } from "../errors.ts";
 
 /** The dependencies of `Repair`. */
 export interface RepairParts {
@@ -38,6 +41,9 @@ export interface RepairParts {
 /** The repair subsystem of a replica. */
 export class Repair implements DamageRepair {
   readonly unreplayed: UnreplayedRanges;
+  /**
+   * Called with a peer's base snapshot if it makes damaged entries obsolete.
+   */
   onPeerBase: (base: AppliedState) => void = () => {};
   readonly #log: Log;
   readonly #parts: RepairParts;
@@ -62,11 +68,11 @@ export class Repair implements DamageRepair {
         const members = configuration.members.map((member) => member.id);
         // Include the leader, because damage may hide the configuration that
         // lists it.
-        const all = new Set(
+        const peerIds = new Set(
           leaderId === undefined ? members : [leaderId, ...members],
         );
-        all.delete(id);
-        return [...all];
+        peerIds.delete(id);
+        return [...peerIds];
       },
       onRound: () => {
         this.unreplayed.check();
@@ -88,7 +94,7 @@ export class Repair implements DamageRepair {
     this.#responder = new RepairResponder({
       ...options,
       log: recovered.log,
-      deadBase: () => this.#deadBase,
+      deadBase: () => this.#shareableBase,
     });
     const { scheduler, scrub } = options;
     this.#scrubber = new Scrubber({
@@ -107,7 +113,8 @@ export class Repair implements DamageRepair {
 
   /**
    * Reports whether a range is permanently lost: no other voter has an intact
-   * copy or better knowledge of where the logs end.
+   * copy, and the end offset of every log is known, or this node is the only
+   * voter.
    */
   isLost(range: DamagedRange): boolean {
     const { loop, recovered } = this.#parts;
@@ -124,20 +131,20 @@ export class Repair implements DamageRepair {
    * Records that the base snapshot has moved past these ranges without their
    * effects.
    */
-  dropped(ranges: readonly DamagedRange[]): void {
+  recordDropped(ranges: readonly DamagedRange[]): void {
     this.unreplayed.add(ranges);
   }
 
-  /** Whether damage prevents this node from campaigning. */
+  /** The restriction that damage places on this node's campaigning. */
   get abstention(): Abstention {
-    return this.unreplayed.abstention();
+    return this.unreplayed.computeAbstention();
   }
 
   /** Starts scrubbing, and starts repairing known damage. */
   start(): void {
     const { damage } = this.#log;
-    damage.onFound = (range) => this.#repairer.found(range);
-    for (const range of damage.ranges) this.#repairer.found(range);
+    damage.onFound = (range) => this.#repairer.handleDamage(range);
+    for (const range of damage.ranges) this.#repairer.handleDamage(range);
     this.#scrubber.start();
     this.unreplayed.start();
   }
@@ -157,19 +164,20 @@ export class Repair implements DamageRepair {
   }
 
   /**
-   * The base snapshot, if no live record precedes it. That may not hold on a
-   * node where an older version dropped segments on its own.
+   * The base snapshot, or undefined if it may cover live records. That is
+   * possible on a node where an older version dropped segments without
+   * consulting the leader.
    */
-  get #deadBase(): AppliedState | undefined {
+  get #shareableBase(): AppliedState | undefined {
     const { sections, snapshots } = this.#parts.recovered;
     const { current } = snapshots;
-    const isDead = !sections.isSuspended &&
+    const coversOnlyDeletedRecords = !sections.isSuspended &&
       sections.logs.firstLiveIndex() > current.lastIncluded.index;
-    return isDead ? current : undefined;
+    return coversOnlyDeletedRecords ? current : undefined;
   }
 
   /** Handles a repair request or response from a peer. */
-  receive(message: EntryMessage): void {
+  receive(message: RepairMessage): void {
     if (this.#parts.installer.isResetting) return;
     if (message.kind === "entry_response") {
       return this.#repairer.receive(message);
@@ -177,19 +185,20 @@ export class Repair implements DamageRepair {
     const response = this.#responder.respond(message);
     if (response === undefined) return;
     const { network } = this.#parts.options;
-    network.sendRepair(response.to, encodeEntryMessage(response));
+    network.sendRepair(response.to, encodeRepairMessage(response));
   }
 }
 
 /** Maximum size of the entries in a response. A larger entry is sent alone. */
 const RESPONSE_BYTES_MAX = 4 * 1024 * 1024;
 /** Maximum size of a base snapshot in a response. */
-const STATE_BYTES_MAX = 32 * 1024 * 1024;
+const SNAPSHOT_BYTES_MAX = 32 * 1024 * 1024;
 /** Maximum number of responses per window, across all peers. */
-const RESPONSES_MAX = 16;
-const WINDOW_MS = 1_000;
+const RESPONSES_PER_WINDOW_MAX = 16;
+/** The length of the rate limit window. */
+const RATE_LIMIT_WINDOW_MS = 1_000;
 
-type Content = Pick<EntryResponse, "outcome" | "raw">;
+type ResponseContent = Pick<RepairResponse, "outcome" | "raw">;
 
 interface RepairResponderParts {
   readonly log: Log;
@@ -206,75 +215,75 @@ interface RepairResponderParts {
 export class RepairResponder {
   readonly #log: Log;
   readonly #clock: Clock;
-  readonly #deadBase: RepairResponderParts["deadBase"];
+  readonly #shareableBase: RepairResponderParts["deadBase"];
   #windowEndMs = 0;
   #responsesInWindow = 0;
 
   constructor({ log, clock, deadBase }: RepairResponderParts) {
     this.#log = log;
     this.#clock = clock;
-    this.#deadBase = deadBase;
+    this.#shareableBase = deadBase;
   }
 
   /**
    * Returns the response to a request, or undefined if the rate limit is
    * exceeded.
    */
-  respond(request: EntryRequest): EntryResponse | undefined {
+  respond(request: RepairRequest): RepairResponse | undefined {
     if (!this.#tryAcquire()) return undefined;
     const { group, from, to, id } = request;
     const envelope = { group, from: to, to: from, id };
     return {
       ...envelope,
       kind: "entry_response",
-      ...this.#contentFor(request),
+      ...this.#buildContent(request),
     };
   }
 
-  #contentFor(request: EntryRequest): Content {
+  #buildContent(request: RepairRequest): ResponseContent {
     try {
       return this.#read(request);
     } catch (error) {
-      if (!isDamage(error)) throw error;
+      if (!isDamageError(error)) throw error;
       return { outcome: "damaged", raw: EMPTY_BYTES };
     }
   }
 
-  #read({ first, last, anchor }: EntryRequest): Content {
+  #read({ first, last, anchor }: RepairRequest): ResponseContent {
     const log = this.#log;
-    const base = this.#deadBase();
+    const base = this.#shareableBase();
     if (base !== undefined && last <= base.lastIncluded.index) {
-      return { outcome: "not_here", raw: encodeBase(base) };
+      return { outcome: "not_available", raw: encodeBase(base) };
     }
     if (first < log.firstIndex || last < first || last > log.lastIndex) {
-      return { outcome: "not_here", raw: EMPTY_BYTES };
+      return { outcome: "not_available", raw: EMPTY_BYTES };
     }
     // Logs that share an entry are identical up to it (Log Matching property).
     if (anchor.index < last || log.termAt(anchor.index) !== anchor.term) {
-      return { outcome: "another_history", raw: EMPTY_BYTES };
+      return { outcome: "diverged", raw: EMPTY_BYTES };
     }
-    const read = log.entriesFrom({
+    const rawEntries = log.entriesFrom({
       from: first,
       bytesMax: RESPONSE_BYTES_MAX,
       countMax: last - first + 1,
     });
-    return read === undefined
-      ? { outcome: "not_here", raw: EMPTY_BYTES }
-      : { outcome: "entries", raw: read.bytes };
+    return rawEntries === undefined
+      ? { outcome: "not_available", raw: EMPTY_BYTES }
+      : { outcome: "entries", raw: rawEntries.bytes };
   }
 
   #tryAcquire(): boolean {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs >= this.#windowEndMs) {
-      this.#windowEndMs = nowMs + WINDOW_MS;
+      this.#windowEndMs = nowMs + RATE_LIMIT_WINDOW_MS;
       this.#responsesInWindow = 0;
     }
     this.#responsesInWindow += 1;
-    return this.#responsesInWindow <= RESPONSES_MAX;
+    return this.#responsesInWindow <= RESPONSES_PER_WINDOW_MAX;
   }
 }
 
 function encodeBase(base: AppliedState): Uint8Array {
   const bytes = encodeState(base);
-  return bytes.length > STATE_BYTES_MAX ? EMPTY_BYTES : bytes;
+  return bytes.length > SNAPSHOT_BYTES_MAX ? EMPTY_BYTES : bytes;
 }

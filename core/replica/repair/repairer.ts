@@ -4,6 +4,9 @@
  * entries. It retries with exponential backoff if no member has them, and drops
  * damaged entries that hold no live records. Raft keeps running and is not
  * involved.
+ *
+ * A live record is one that has not been deleted. A node's base snapshot is the
+ * replicated state at the start of its log.
  */
 import { type AppliedState, decodeState } from "../../cluster/applied_state.ts";
 import type { Scheduler } from "../../env.ts";
@@ -15,12 +18,12 @@ import type { Log } from "../../log/log.ts";
 import type { NodeId } from "../../raft/configuration.ts";
 import { sleep } from "../../time.ts";
 import type { ReplicaNetwork, ReplicaWatcher } from "../types.ts";
-import { encodeEntryMessage, type EntryResponse } from "./entry_messages.ts";
+import { encodeRepairMessage, type RepairResponse } from "./messages.ts";
 
 const RESPONSE_TIMEOUT_MS = 1_000;
-/** The initial delay between rounds. It doubles up to `RETRY_MAX_MS`. */
-const RETRY_FIRST_MS = 2_000;
-const RETRY_MAX_MS = 60_000;
+/** The initial delay between rounds. It doubles up to `RETRY_DELAY_MAX_MS`. */
+const RETRY_DELAY_INITIAL_MS = 2_000;
+const RETRY_DELAY_MAX_MS = 60_000;
 
 /** The dependencies of `Repairer`. */
 export interface RepairerParts {
@@ -56,7 +59,7 @@ export interface RepairerParts {
 interface InflightRequest {
   readonly id: number;
   readonly peer: NodeId;
-  readonly settle: (response: EntryResponse | undefined) => void;
+  readonly settle: (response: RepairResponse | undefined) => void;
 }
 
 /** Fetches intact copies of damaged entries from peers. */
@@ -65,16 +68,13 @@ export class Repairer {
   #running: Promise<void> | undefined;
   #inflight: InflightRequest | undefined;
   #requestCount = 0;
-  #retryMs = RETRY_FIRST_MS;
+  #retryDelayMs = RETRY_DELAY_INITIAL_MS;
   #cancelRetry: (() => void) | undefined;
   #isStopped = false;
   /** The peers that have timed out in this round. */
-  readonly #unresponsive = new Set<NodeId>();
-  /**
-   * The index up to which entries are known, in this round, to hold no live
-   * records.
-   */
-  #deadTo = 0;
+  readonly #unresponsivePeers = new Set<NodeId>();
+  /** The highest index known in this round to precede all live records. */
+  #lastObsoleteIndex = 0;
   /**
    * The first indexes of the ranges that every peer also reported as damaged.
    */
@@ -85,12 +85,12 @@ export class Repairer {
   }
 
   /** Logs a newly found damaged range and starts a repair round. */
-  found(range: DamagedRange): void {
+  handleDamage(range: DamagedRange): void {
     const { watcher } = this.#parts;
     watcher.warn?.("found damaged entries", damagedRangeError(range), {
       damage: describeDamage(range),
     });
-    this.#retryMs = RETRY_FIRST_MS;
+    this.#retryDelayMs = RETRY_DELAY_INITIAL_MS;
     this.run();
   }
 
@@ -105,17 +105,19 @@ export class Repairer {
   run(): Promise<void> {
     if (this.#isStopped) return Promise.resolve();
     this.#cancelRetry?.();
-    this.#running ??= this.#round().catch(this.#parts.onFailure).finally(() => {
-      this.#running = undefined;
-      this.#scheduleRetry();
-    });
+    this.#running ??= this.#runRound().catch(this.#parts.onFailure).finally(
+      () => {
+        this.#running = undefined;
+        this.#scheduleRetry();
+      },
+    );
     return this.#running;
   }
 
   /**
    * Handles a response. It is ignored unless it matches the request in flight.
    */
-  receive(response: EntryResponse): void {
+  receive(response: RepairResponse): void {
     const inflight = this.#inflight;
     if (inflight?.id !== response.id || inflight.peer !== response.from) return;
     inflight.settle(response);
@@ -129,16 +131,18 @@ export class Repairer {
     await this.#running;
   }
 
-  async #round(): Promise<void> {
+  /** Attempts to repair each damaged range. */
+  async #runRound(): Promise<void> {
     // Damage is found during a read. Let that read finish first.
     await Promise.resolve();
     const { log } = this.#parts;
-    this.#unresponsive.clear();
+    this.#unresponsivePeers.clear();
     this.#damagedEverywhere = new Set();
-    this.#deadTo = this.#parts.startIndex();
+    this.#lastObsoleteIndex = this.#parts.startIndex();
     for (let from = 0; !this.#isStopped && !this.#parts.isResetting();) {
-      const range = log.damage.ranges.find((it) =>
-        it.firstIndex >= from && it.lastIndex > this.#deadTo
+      const range = log.damage.ranges.find((candidate) =>
+        candidate.firstIndex >= from &&
+        candidate.lastIndex > this.#lastObsoleteIndex
       );
       if (range === undefined) break;
       const isRepaired = await this.#repair(range);
@@ -155,19 +159,19 @@ export class Repairer {
     const { log, peers } = this.#parts;
     if (!log.repairer.isRepairable(range)) await this.#seal();
     if (!log.repairer.isRepairable(range)) return false;
-    const others = peers();
+    const peerIds = peers();
     let damagedCount = 0;
-    for (const peer of others) {
+    for (const peer of peerIds) {
       if (this.#isStopped) return false;
-      if (this.#unresponsive.has(peer)) continue;
+      if (this.#unresponsivePeers.has(peer)) continue;
       const response = await this.#request(peer, range);
-      if (response === undefined) this.#unresponsive.add(peer);
+      if (response === undefined) this.#unresponsivePeers.add(peer);
       else if (response.outcome === "damaged") damagedCount += 1;
       else if (response.outcome === "entries") {
         if (await this.#writeRepair(range, response)) return true;
-      } else if (this.#isDead(range, response)) return true;
+      } else if (this.#acceptPeerBase(range, response)) return true;
     }
-    if (others.length > 0 && damagedCount === others.length) {
+    if (peerIds.length > 0 && damagedCount === peerIds.length) {
       this.#damagedEverywhere.add(range.firstIndex);
     }
     return false;
@@ -177,17 +181,17 @@ export class Repairer {
    * Reports whether the response carries a base snapshot that makes the range
    * obsolete, and if so, passes it on.
    */
-  #isDead(range: DamagedRange, response: EntryResponse): boolean {
+  #acceptPeerBase(range: DamagedRange, response: RepairResponse): boolean {
     const base = this.#decodeBase(response);
     if (base === undefined || base.lastIncluded.index < range.lastIndex) {
       return false;
     }
-    this.#deadTo = base.lastIncluded.index;
+    this.#lastObsoleteIndex = base.lastIncluded.index;
     this.#parts.onPeerBase(base);
     return true;
   }
 
-  #decodeBase({ from, raw }: EntryResponse): AppliedState | undefined {
+  #decodeBase({ from, raw }: RepairResponse): AppliedState | undefined {
     if (raw.length === 0) return undefined;
     try {
       return decodeState(raw, `the state of node ${from}`);
@@ -212,7 +216,7 @@ export class Repairer {
 
   async #writeRepair(
     range: DamagedRange,
-    response: EntryResponse,
+    response: RepairResponse,
   ): Promise<boolean> {
     const { log, watcher, onUnwritable } = this.#parts;
     const fields = { damage: describeDamage(range), from: response.from };
@@ -239,10 +243,11 @@ export class Repairer {
     return false;
   }
 
+  /** Requests a range from a peer. Resolves to undefined on timeout. */
   #request(
     peer: NodeId,
     range: DamagedRange,
-  ): Promise<EntryResponse | undefined> {
+  ): Promise<RepairResponse | undefined> {
     const { network, nodeId, group, scheduler } = this.#parts;
     const id = ++this.#requestCount;
     return new Promise((resolve) => {
@@ -250,7 +255,7 @@ export class Repairer {
         RESPONSE_TIMEOUT_MS,
         () => settle(undefined),
       );
-      const settle = (response: EntryResponse | undefined) => {
+      const settle = (response: RepairResponse | undefined) => {
         cancel();
         this.#inflight = undefined;
         resolve(response);
@@ -258,7 +263,7 @@ export class Repairer {
       this.#inflight = { id, peer, settle };
       network.sendRepair(
         peer,
-        encodeEntryMessage({
+        encodeRepairMessage({
           kind: "entry_request",
           group,
           from: nodeId,
@@ -275,7 +280,7 @@ export class Repairer {
   #scheduleRetry(): void {
     const { log, scheduler } = this.#parts;
     if (this.#isStopped || log.damage.ranges.length === 0) return;
-    this.#cancelRetry = scheduler.after(this.#retryMs, () => this.run());
-    this.#retryMs = Math.min(RETRY_MAX_MS, this.#retryMs * 2);
+    this.#cancelRetry = scheduler.after(this.#retryDelayMs, () => this.run());
+    this.#retryDelayMs = Math.min(RETRY_DELAY_MAX_MS, this.#retryDelayMs * 2);
   }
 }

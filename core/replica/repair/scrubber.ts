@@ -6,10 +6,15 @@
 import type { Scheduler } from "../../env.ts";
 import { type LogIndex, logIndex } from "../../ids.ts";
 import type { Log } from "../../log/log.ts";
-import { isDamage } from "../errors.ts";
+import { isDamageError } from "../errors.ts";
 
+/**
+ * The number of scrub steps per second. Each step reads an equal share of the
+ * rate.
+ */
 const STEPS_PER_SECOND = 4;
-const READS_PER_STEP = 64;
+/** Maximum number of reads in one step. */
+const READS_PER_STEP_MAX = 64;
 
 /** The rate and frequency of scrubbing. */
 export interface ScrubOptions {
@@ -33,14 +38,19 @@ export interface ScrubberParts {
   readonly scheduler: Scheduler;
   /** The scrub options, or undefined to disable scrubbing. */
   readonly scrub: ScrubOptions | undefined;
+  /**
+   * Reports whether a snapshot is being installed, during which the log must
+   * not be read.
+   */
   readonly isResetting: () => boolean;
 }
 
 /** Scans the log for damage in the background. */
 export class Scrubber {
   readonly #parts: ScrubberParts;
-  #next: LogIndex = logIndex(0);
-  #cancel: (() => void) | undefined;
+  /** The index of the next entry to read. */
+  #nextIndex: LogIndex = logIndex(0);
+  #cancelTimer: (() => void) | undefined;
   #isStopped = false;
 
   constructor(parts: ScrubberParts) {
@@ -55,15 +65,15 @@ export class Scrubber {
   /** Stops scrubbing. */
   stop(): void {
     this.#isStopped = true;
-    this.#cancel?.();
+    this.#cancelTimer?.();
   }
 
   #schedule(delayMs: number): void {
     const { scrub, scheduler } = this.#parts;
     if (this.#isStopped || scrub === undefined) return;
-    this.#cancel = scheduler.after(delayMs, () => {
-      const isAtEnd = this.#step(scrub);
-      this.#schedule(isAtEnd ? scrub.pauseMs : 1_000 / STEPS_PER_SECOND);
+    this.#cancelTimer = scheduler.after(delayMs, () => {
+      const isPassComplete = this.#step(scrub);
+      this.#schedule(isPassComplete ? scrub.pauseMs : 1_000 / STEPS_PER_SECOND);
     });
   }
 
@@ -75,21 +85,25 @@ export class Scrubber {
     const { log, isResetting } = this.#parts;
     if (isResetting()) return false;
     try {
-      let leftBytes = Math.ceil(bytesPerSecond / STEPS_PER_SECOND);
+      let remainingBytes = Math.ceil(bytesPerSecond / STEPS_PER_SECOND);
       // Segments may be small, so one step can span several.
-      for (let n = 0; n < READS_PER_STEP && leftBytes > 0; n++) {
-        const read = log.repairer.scrub({
-          from: this.#next,
-          bytesMax: leftBytes,
+      for (
+        let readCount = 0;
+        readCount < READS_PER_STEP_MAX && remainingBytes > 0;
+        readCount++
+      ) {
+        const result = log.repairer.scrub({
+          from: this.#nextIndex,
+          bytesMax: remainingBytes,
         });
-        this.#next = read.next ?? logIndex(0);
-        if (read.next === undefined) return true;
-        leftBytes -= read.sizeBytes;
+        this.#nextIndex = result.next ?? logIndex(0);
+        if (result.next === undefined) return true;
+        remainingBytes -= result.sizeBytes;
       }
       return false;
     } catch (error) {
-      if (!isDamage(error)) throw error;
-      this.#next = logIndex(0);
+      if (!isDamageError(error)) throw error;
+      this.#nextIndex = logIndex(0);
       return true;
     }
   }

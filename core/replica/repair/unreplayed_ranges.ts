@@ -11,8 +11,9 @@
  *    node.
  * 2. A longer range may hide several changes, so the node may not lead unless a
  *    later entry holds a configuration.
- * 3. If every other member has the same damage, no node knows more. This node
- *    may then lead, but cannot deduplicate the requests in that range.
+ * 3. If every other member has the same damage, no node has a more complete
+ *    state. This node may then lead, but cannot deduplicate the requests in
+ *    that range.
  */
 import type { Sections } from "../../cluster/sections.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
@@ -28,16 +29,17 @@ import { Replay } from "../stored/replay.ts";
 import type { ReplicaLoop } from "../loop/replica_loop.ts";
 
 /** The number of entries replayed before yielding to other work. */
-const SLICE_ENTRIES = 256;
+const ENTRIES_PER_YIELD = 256;
 
-/** The dependencies of `Unread`. */
+/** The dependencies of `UnreplayedRanges`. */
 export interface UnreplayedRangesParts {
   readonly log: Log;
   readonly pendingEntries: PendingEntries;
   readonly sections: Sections;
   readonly scheduler: Scheduler;
+  /** The state from which the log was replayed at startup. */
   readonly replayedFrom: AppliedState;
-  /** Returns the current base snapshot. */
+  /** Returns the base snapshot, which is the state at the start of the log. */
   readonly base: () => AppliedState;
   readonly loop: ReplicaLoop;
   readonly isDamagedEverywhere: (range: DamagedRange) => boolean;
@@ -48,14 +50,14 @@ export interface UnreplayedRangesParts {
 export class UnreplayedRanges {
   readonly #parts: UnreplayedRangesParts;
   #ranges: readonly DamagedRange[];
-  #isRestoring = false;
+  #isRebuilding = false;
   /** The abstention last reported to Raft. */
-  #reported: Abstention;
+  #reportedAbstention: Abstention;
 
   constructor(parts: UnreplayedRangesParts, ranges: readonly DamagedRange[]) {
     this.#parts = parts;
     this.#ranges = ranges;
-    this.#reported = this.abstention();
+    this.#reportedAbstention = this.computeAbstention();
   }
 
   /** Whether the applied state is complete. */
@@ -72,43 +74,50 @@ export class UnreplayedRanges {
    * A description of the consequences for operators, or "" if the state is
    * complete.
    */
-  get atRisk(): string {
+  get riskDescription(): string {
     if (this.isEmpty) return "";
     const { configuration, id } = this.#parts.loop.raft.status;
     const isAlone = voterIds(configuration).every((voter) => voter === id);
-    const abstention = this.abstention();
-    const where = this.#ranges.map(({ firstIndex, lastIndex }) =>
+    const computeAbstention = this.computeAbstention();
+    const rangeList = this.#ranges.map(({ firstIndex, lastIndex }) =>
       `${firstIndex} to ${lastIndex}`
     ).join(", ");
-    if (abstention === "none" || (abstention === "unless_alone" && isAlone)) {
+    if (
+      computeAbstention === "none" ||
+      (computeAbstention === "unless_alone" && isAlone)
+    ) {
       const { sections, pendingEntries } = this.#parts;
-      const retention = pendingEntries.mayHaveMissedLimits
+      const retentionNote = pendingEntries.mayHaveMissedLimits
         ? "; retention has stopped"
         : "";
-      const held = sections.isSuspended
-        ? `${retention}, and no command is executed until they are repaired or trimmed`
+      const suspensionNote = sections.isSuspended
+        ? `${retentionNote}, and no command is executed until they are repaired or trimmed`
         : "";
-      return `repeated requests of producers in the damaged entries ${where} can no longer be recognized${held}`;
+      return `repeated requests of producers in the damaged entries ${rangeList} can no longer be recognized${suspensionNote}`;
     }
-    const why = abstention === "always" ? ", which may hold members," : "";
-    return `this node may not lead until the damaged entries ${where}${why} are repaired`;
+    const membershipNote = computeAbstention === "always"
+      ? ", which may hold members,"
+      : "";
+    return `this node may not lead until the damaged entries ${rangeList}${membershipNote} are repaired`;
   }
 
   /**
-   * Returns whether this node must refrain from campaigning, by the rules
-   * above.
+   * Returns the restriction on this node's campaigning, according to the rules
+   * in the file header.
    */
-  abstention(): Abstention {
+  computeAbstention(): Abstention {
     const { pendingEntries, isDamagedEverywhere } = this.#parts;
-    const known = this.#ranges.filter((range) => !isDamagedEverywhere(range));
-    const hidesMembers = this.#ranges.some((range) =>
+    const repairableRanges = this.#ranges.filter((range) =>
+      !isDamagedEverywhere(range)
+    );
+    const mayHideMembershipChanges = this.#ranges.some((range) =>
       range.lastIndex > range.firstIndex &&
       !pendingEntries.configurations.some(({ index }) =>
         index > range.lastIndex
       )
     );
-    if (hidesMembers) return "always";
-    return known.length === 0 ? "none" : "unless_alone";
+    if (mayHideMembershipChanges) return "always";
+    return repairableRanges.length === 0 ? "none" : "unless_alone";
   }
 
   /**
@@ -120,7 +129,10 @@ export class UnreplayedRanges {
     this.start();
   }
 
-  /** Starts checking after each turn, until the state is complete. */
+  /**
+   * Starts checking after each iteration of the event loop, until the state is
+   * complete.
+   */
   start(): void {
     this.#parts.loop.addTurnListener(this.check);
   }
@@ -131,55 +143,59 @@ export class UnreplayedRanges {
    */
   readonly check = (): void => {
     if (this.isEmpty) this.#parts.loop.removeTurnListener(this.check);
-    if (this.isEmpty || this.#isRestoring) return;
+    if (this.isEmpty || this.#isRebuilding) return;
     const { log, base, onFailure } = this.#parts;
-    const left = this.#ranges.filter(({ lastIndex }) =>
+    const remaining = this.#ranges.filter(({ lastIndex }) =>
       lastIndex > base().lastIncluded.index
     );
-    if (left.some((range) => isDamaged(log, range))) {
-      this.#ranges = left;
+    if (remaining.some((range) => isDamaged(log, range))) {
+      this.#ranges = remaining;
       return this.#reportAbstention();
     }
-    this.#isRestoring = true;
-    this.#restore().catch(onFailure).finally(() => {
-      this.#isRestoring = false;
+    this.#isRebuilding = true;
+    this.#rebuildState().catch(onFailure).finally(() => {
+      this.#isRebuilding = false;
     });
   };
 
   #reportAbstention(): void {
-    const abstention = this.abstention();
-    if (abstention === this.#reported) return;
-    this.#reported = abstention;
-    this.#parts.loop.call((raft) => raft.abstain(abstention))
+    const computeAbstention = this.computeAbstention();
+    if (computeAbstention === this.#reportedAbstention) return;
+    this.#reportedAbstention = computeAbstention;
+    this.#parts.loop.call((raft) => raft.abstain(computeAbstention))
       .catch(() => undefined);
   }
 
-  async #restore(): Promise<void> {
+  /**
+   * Rebuilds the replicated state by replaying the log, yielding periodically.
+   */
+  async #rebuildState(): Promise<void> {
     const { pendingEntries, loop } = this.#parts;
-    let replay = this.#begin();
-    // Newly found damage ends the replay early, which `#finish` detects.
+    let replay = this.#createReplay();
+    // Newly found damage ends the replay early, which `#finishReplay` detects.
     while (
-      !replay.hasEnded &&
-      pendingEntries.applied.index - replay.at.index > SLICE_ENTRIES
+      !replay.hasStoppedAtDamage &&
+      pendingEntries.applied.index - replay.at.index > ENTRIES_PER_YIELD
     ) {
-      if (!this.#canContinue(replay)) replay = this.#begin();
-      const to = logIndex(replay.at.index + SLICE_ENTRIES);
+      if (!this.#canContinue(replay)) replay = this.#createReplay();
+      const to = logIndex(replay.at.index + ENTRIES_PER_YIELD);
       replay.readTo(this.#parts.log, to);
       await sleep(this.#parts.scheduler, 0);
     }
     await loop.call((raft) => {
-      if (!this.#finish(replay)) return;
+      if (!this.#finishReplay(replay)) return;
       raft.restoreConfigurations(replay.configurations, replay.at.index);
-      this.#reported = "none";
+      this.#reportedAbstention = "none";
       raft.abstain("none");
     }).catch(() => undefined);
   }
 
   /**
    * Completes the replay and installs its state, and reports whether it
-   * succeeded. Must run in a turn so that no entry is applied concurrently.
+   * succeeded. Must run in the event loop so that no entry is applied
+   * concurrently.
    */
-  #finish(replay: Replay): boolean {
+  #finishReplay(replay: Replay): boolean {
     const { pendingEntries, log } = this.#parts;
     const { index } = pendingEntries.applied;
     // A truncation may have removed the end of a range.
@@ -189,17 +205,20 @@ export class UnreplayedRanges {
     if (!isApplied || !this.#canContinue(replay)) return false;
     replay.readTo(log, logIndex(index));
     // The replay found new damage, so its state is incomplete too.
-    if (replay.missing.length > 0) this.#ranges = replay.missing;
-    if (replay.missing.length > 0 || replay.at.index !== index) return false;
-    pendingEntries.restored(replay);
+    if (replay.damagedRanges.length > 0) this.#ranges = replay.damagedRanges;
+    if (replay.damagedRanges.length > 0 || replay.at.index !== index) {
+      return false;
+    }
+    pendingEntries.replaceState(replay);
     this.#ranges = [];
     return true;
   }
 
-  #begin(): Replay {
+  #createReplay(): Replay {
     const { replayedFrom, base, sections } = this.#parts;
-    const isOlder = replayedFrom.lastIncluded.index < base().lastIncluded.index;
-    const from = isOlder ? base() : replayedFrom;
+    const isBaseNewer =
+      replayedFrom.lastIncluded.index < base().lastIncluded.index;
+    const from = isBaseNewer ? base() : replayedFrom;
     return new Replay(from, sections.createEmpty());
   }
 

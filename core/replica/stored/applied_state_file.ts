@@ -15,14 +15,15 @@ import type { Disk } from "../../env.ts";
  * The file name of the base snapshot, which holds the state at the start of the
  * log.
  */
-export const BASE_NAME = "base";
+export const BASE_FILE_NAME = "base";
 /**
  * The file name of the checkpoint, a later state that shortens replay at
  * startup.
  */
-export const CHECKPOINT_NAME = "checkpoint";
+export const CHECKPOINT_FILE_NAME = "checkpoint";
 
-interface StateFileName {
+/** The location of a state file. */
+interface StateFileLocation {
   readonly directory: string;
   readonly name: string;
 }
@@ -30,7 +31,7 @@ interface StateFileName {
 /** Atomically and durably replaces a state file. */
 export function saveState(
   disk: Disk,
-  { directory, name }: StateFileName,
+  { directory, name }: StateFileLocation,
   state: AppliedState,
 ): Promise<void> {
   return replaceFileDurably(disk, `${directory}/${name}`, encodeState(state));
@@ -42,7 +43,7 @@ export function saveState(
  */
 export function loadState(
   disk: Disk,
-  file: StateFileName,
+  file: StateFileLocation,
 ): AppliedState | undefined {
   const path = `${file.directory}/${file.name}`;
   if (!disk.exists(path)) return undefined;

@@ -7,7 +7,7 @@ import type { AppliedState } from "../../cluster/applied_state.ts";
 import { type LogIndex, logIndex } from "../../ids.ts";
 import { isProglogError } from "../../errors.ts";
 import type { Log } from "../../log/log.ts";
-import { CHECKPOINT_NAME, saveState } from "./applied_state_file.ts";
+import { CHECKPOINT_FILE_NAME, saveState } from "./applied_state_file.ts";
 import type { PendingEntries } from "./pending_entries.ts";
 import type { StateFile } from "./state_file.ts";
 import type { ReplicaOptions } from "../types.ts";
@@ -26,7 +26,7 @@ export interface CheckpointsParts {
   readonly pendingEntries: PendingEntries;
   readonly stateFile: StateFile;
   readonly replayedFrom: AppliedState;
-  /** Tells whether the applied state lacks the effects of damaged entries. */
+  /** Reports whether the applied state lacks the effects of damaged entries. */
   readonly repair: { readonly isIncomplete: boolean };
   readonly onFailure: (cause: unknown) => void;
 }
@@ -34,32 +34,36 @@ export interface CheckpointsParts {
 /** Writes the checkpoints and commit hints of a replica. */
 export class Checkpoints {
   readonly #parts: CheckpointsParts;
-  #writtenAtBytes = 0;
+  /** The total size of the applied entries at the last checkpoint. */
+  #appliedBytesAtCheckpoint = 0;
   /**
    * The index of the latest configuration in the last checkpoint, or -1 if
    * there is no checkpoint.
    */
   #configurationIndex: number;
-  #writing: Promise<void> | undefined;
-  #hinted: LogIndex = logIndex(0);
+  #pendingWrite: Promise<void> | undefined;
+  /** The commit index that was last written as the hint. */
+  #hintedIndex: LogIndex = logIndex(0);
   #cancelPoll: (() => void) | undefined;
 
   constructor(parts: CheckpointsParts) {
     this.#parts = parts;
-    this.#configurationIndex = checkpointedConfigurationIndex(
+    this.#configurationIndex = getCheckpointedConfigurationIndex(
       parts.replayedFrom,
     );
-    this.#hinted = parts.pendingEntries.applied.index;
+    this.#hintedIndex = parts.pendingEntries.applied.index;
   }
 
   /**
-   * Writes the hint and any checkpoint that is due, now and then every second
-   * until `stop`.
+   * Writes the commit hint, and a checkpoint if one is due. Repeats every
+   * second until `stop` is called.
    */
   poll(): void {
     const { options: { scheduler } } = this.#parts;
-    this.#tryHint();
-    if (this.#isDue) this.#writing ??= this.#tryWrite();
+    this.#tryWriteHint();
+    if (this.#isCheckpointDue) {
+      this.#pendingWrite ??= this.#tryWriteCheckpoint();
+    }
     this.#cancelPoll?.();
     this.#cancelPoll = scheduler.after(POLL_INTERVAL_MS, () => this.poll());
   }
@@ -71,14 +75,15 @@ export class Checkpoints {
 
   /** Updates the commit hint and syncs it. */
   async syncHint(): Promise<void> {
-    this.#tryHint();
+    this.#tryWriteHint();
     await this.#parts.stateFile.sync();
   }
 
-  get #isDue(): boolean {
+  get #isCheckpointDue(): boolean {
     const { pendingEntries, options } = this.#parts;
-    const dueBytes = options.checkpointBytes ?? CHECKPOINT_BYTES_DEFAULT;
-    return pendingEntries.appliedBytes - this.#writtenAtBytes >= dueBytes ||
+    const intervalBytes = options.checkpointBytes ?? CHECKPOINT_BYTES_DEFAULT;
+    return pendingEntries.appliedBytes - this.#appliedBytesAtCheckpoint >=
+        intervalBytes ||
       this.#hasMembershipChanged;
   }
 
@@ -91,29 +96,29 @@ export class Checkpoints {
    * Writes a checkpoint. A full disk only makes the next startup slower. Any
    * other error may be a failed sync of the log, which is fatal.
    */
-  async #tryWrite(): Promise<void> {
+  async #tryWriteCheckpoint(): Promise<void> {
     try {
-      await this.#write();
+      await this.#writeCheckpoint();
     } catch (error) {
       if (!isProglogError(error, "disk_full")) this.#parts.onFailure(error);
     }
-    this.#writing = undefined;
+    this.#pendingWrite = undefined;
   }
 
   /** Stops the timer and waits for the checkpoint being written. */
   async stop(): Promise<void> {
     this.#cancelPoll?.();
-    await this.#writing;
+    await this.#pendingWrite;
   }
 
   /**
    * Writes a final checkpoint and hint during a clean shutdown. Ignores a full
    * disk.
    */
-  async writeLast(): Promise<void> {
+  async writeFinal(): Promise<void> {
     try {
-      await this.#write();
-      this.#hint();
+      await this.#writeCheckpoint();
+      this.#writeHint();
     } catch (error) {
       if (!isProglogError(error, "disk_full")) throw error;
     }
@@ -123,40 +128,40 @@ export class Checkpoints {
    * Syncs the log and saves a checkpoint. A checkpoint must not cover entries
    * that are not durable, or it could outlive them.
    */
-  async #write(): Promise<void> {
+  async #writeCheckpoint(): Promise<void> {
     const { options, log, pendingEntries, repair } = this.#parts;
     const { disk, directory } = options;
     if (repair.isIncomplete) return;
     const state = pendingEntries.checkpoint();
-    this.#writtenAtBytes = pendingEntries.appliedBytes;
+    this.#appliedBytesAtCheckpoint = pendingEntries.appliedBytes;
     this.#configurationIndex = pendingEntries.configurationIndex;
     await log.sync();
     if (log.durableIndex < state.lastIncluded.index) return;
-    await saveState(disk, { directory, name: CHECKPOINT_NAME }, state);
+    await saveState(disk, { directory, name: CHECKPOINT_FILE_NAME }, state);
   }
 
   /**
    * Updates the hint. On a full copy-on-write file system even this in-place
    * write fails, and the old hint remains.
    */
-  #tryHint(): void {
+  #tryWriteHint(): void {
     try {
-      this.#hint();
+      this.#writeHint();
     } catch (error) {
       if (!isProglogError(error, "disk_full")) this.#parts.onFailure(error);
     }
   }
 
-  #hint(): void {
+  #writeHint(): void {
     const { log, pendingEntries, stateFile } = this.#parts;
     const index = Math.min(pendingEntries.applied.index, log.durableIndex);
-    if (index <= this.#hinted) return;
-    stateFile.hint(logIndex(index));
-    this.#hinted = logIndex(index);
+    if (index <= this.#hintedIndex) return;
+    stateFile.writeCommitHint(logIndex(index));
+    this.#hintedIndex = logIndex(index);
   }
 }
 
-function checkpointedConfigurationIndex(
+function getCheckpointedConfigurationIndex(
   { reason, configurations }: AppliedState,
 ): number {
   return reason === "checkpoint" ? configurations.at(-1)?.index ?? 0 : -1;

@@ -1,7 +1,8 @@
 /**
  * The replica's in-memory representation of an entry, and its conversions from
  * log entries and Raft messages. An entry's `meta` field holds a configuration,
- * producer marks or a command, depending on its kind.
+ * producer marks (the sequence numbers of idempotent requests) or a command,
+ * depending on its kind.
  */
 import { assert } from "../../assert.ts";
 import { decodeCommand } from "../../cluster/command_codec.ts";
@@ -53,10 +54,10 @@ export function parseEntries(raw: Uint8Array): ParsedEntry[] {
       `Cannot decode entries: byte ${decoded.position} is damaged (${decoded.reason})`,
     );
   }
-  let at = 0;
+  let position = 0;
   return decoded.entries.map((entry) => {
-    const bytes = raw.subarray(at, at + entry.lengthBytes);
-    at += entry.lengthBytes;
+    const bytes = raw.subarray(position, position + entry.lengthBytes);
+    position += entry.lengthBytes;
     return parseEntry(entry, bytes);
   });
 }

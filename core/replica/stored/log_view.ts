@@ -1,7 +1,8 @@
 /**
  * Adapts the storage engine to Raft's `LogView`, and reads raw entries for
- * outgoing messages. For Raft the log starts at the base snapshot, although the
- * engine may still hold earlier entries that are about to be dropped.
+ * outgoing messages. For Raft the log starts at the base snapshot (the saved
+ * state that replaces dropped entries), although the engine may still hold
+ * earlier entries that are about to be dropped.
  */
 import { assert } from "../../assert.ts";
 import {
@@ -12,7 +13,7 @@ import {
 } from "../../ids.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
 import type { Log } from "../../log/log.ts";
-import { isDamage } from "../errors.ts";
+import { isDamageError } from "../errors.ts";
 import type { LogView } from "../../raft/log_view.ts";
 import type { PendingEntries } from "./pending_entries.ts";
 
@@ -22,6 +23,7 @@ import type { PendingEntries } from "./pending_entries.ts";
  */
 const CACHED_READS_MAX = 4;
 
+/** The encoded entries of an inclusive index range. */
 interface RawRange {
   readonly from: LogIndex;
   readonly to: LogIndex;
@@ -34,7 +36,7 @@ export class ReplicaLogView implements LogView {
   readonly #log: Log;
   readonly #entries: PendingEntries;
   #start: LogPoint;
-  #reads: RawRange[] = [];
+  #cachedReads: RawRange[] = [];
 
   constructor(log: Log, base: AppliedState, entries: PendingEntries) {
     this.#log = log;
@@ -67,16 +69,18 @@ export class ReplicaLogView implements LogView {
     range: { from: LogIndex; to: LogIndex; bytesMax: number },
   ): { to: LogIndex; sizeBytes: number } {
     const { from } = range;
-    const nothing = { to: logIndex(from - 1), sizeBytes: 0 };
+    const emptyResult = { to: logIndex(from - 1), sizeBytes: 0 };
     const to = logIndex(
       Math.min(range.to, this.#log.damage.firstFrom(from) - 1),
     );
-    if (to < from) return nothing;
-    const intact = { ...range, to };
-    if (this.#entries.hasSize(from)) return this.#entries.measure(intact);
-    const run = tryRead(() => this.#readRun(intact));
-    if (run === undefined) return nothing;
-    this.#cache(run);
+    if (to < from) return emptyResult;
+    const intactRange = { ...range, to };
+    if (this.#entries.hasCachedSize(from)) {
+      return this.#entries.measure(intactRange);
+    }
+    const run = tryRead(() => this.#readRange(intactRange));
+    if (run === undefined) return emptyResult;
+    this.#addToCache(run);
     return { to: run.to, sizeBytes: run.sizeBytes };
   }
 
@@ -84,33 +88,35 @@ export class ReplicaLogView implements LogView {
    * Returns the raw bytes of the entries in an inclusive range. Throws
    * `corrupt` if one is damaged.
    */
-  raw(range: { from: LogIndex; to: LogIndex }): readonly Uint8Array[] {
+  readRaw(range: { from: LogIndex; to: LogIndex }): readonly Uint8Array[] {
     const { from, to } = range;
-    const known = this.#reads.find((it) => it.from === from && it.to === to);
-    if (known !== undefined) return known.parts;
-    const written = this.#justWritten(from, to);
-    if (written !== undefined) return this.#cache(written).parts;
+    const cached = this.#cachedReads.find((candidate) =>
+      candidate.from === from && candidate.to === to
+    );
+    if (cached !== undefined) return cached.parts;
+    const written = this.#readFromWriteBuffer(from, to);
+    if (written !== undefined) return this.#addToCache(written).parts;
     const parts: Uint8Array[] = [];
     let sizeBytes = 0;
     for (let next = from; next <= to;) {
-      const bytesMax = this.#entries.hasSize(next)
+      const bytesMax = this.#entries.hasCachedSize(next)
         ? this.#entries.measure({ from: next, to, bytesMax: Infinity })
           .sizeBytes
         : Number.MAX_SAFE_INTEGER;
-      const run = this.#readRun({ from: next, to, bytesMax });
+      const run = this.#readRange({ from: next, to, bytesMax });
       parts.push(...run.parts);
       sizeBytes += run.sizeBytes;
       next = logIndex(run.to + 1);
     }
-    return this.#cache({ from, to, parts, sizeBytes }).parts;
+    return this.#addToCache({ from, to, parts, sizeBytes }).parts;
   }
 
   /**
    * Returns the range from the write buffer if it was just written, which is
    * the common case on a leader.
    */
-  #justWritten(from: LogIndex, to: LogIndex): RawRange | undefined {
-    if (to !== this.#log.lastIndex || !this.#entries.hasSize(from)) {
+  #readFromWriteBuffer(from: LogIndex, to: LogIndex): RawRange | undefined {
+    if (to !== this.#log.lastIndex || !this.#entries.hasCachedSize(from)) {
       return undefined;
     }
     const run = this.#entries.measure({ from, to, bytesMax: Infinity });
@@ -120,11 +126,11 @@ export class ReplicaLogView implements LogView {
 
   /** Clears the read cache. Must be called after a truncation or reset. */
   clearCache(): void {
-    this.#reads = [];
+    this.#cachedReads = [];
   }
 
   /** Moves the start of the log to a new base snapshot. */
-  startWith(base: AppliedState): void {
+  setBase(base: AppliedState): void {
     assert(
       base.lastIncluded.index >= this.#start.index,
       "The start of the log must not move backward",
@@ -133,13 +139,13 @@ export class ReplicaLogView implements LogView {
   }
 
   /** Performs one read from the engine, which stops at the end of a segment. */
-  #readRun(
+  #readRange(
     range: { from: LogIndex; to: LogIndex; bytesMax: number },
   ): RawRange {
     const { from, to, bytesMax } = range;
     const read = this.#log.entriesFrom({
       from,
-      bytesMax: Math.min(bytesMax, RUN_BYTES_MAX),
+      bytesMax: Math.min(bytesMax, READ_BYTES_MAX),
       countMax: to - from + 1,
     });
     assert(read !== undefined, `Entries from ${from} on are not in the log`);
@@ -152,15 +158,15 @@ export class ReplicaLogView implements LogView {
     };
   }
 
-  #cache(read: RawRange): RawRange {
-    this.#reads.push(read);
-    if (this.#reads.length > CACHED_READS_MAX) this.#reads.shift();
+  #addToCache(read: RawRange): RawRange {
+    this.#cachedReads.push(read);
+    if (this.#cachedReads.length > CACHED_READS_MAX) this.#cachedReads.shift();
     return read;
   }
 }
 
 /** Maximum size of one read from the engine. */
-const RUN_BYTES_MAX = 8 * 1024 * 1024;
+const READ_BYTES_MAX = 8 * 1024 * 1024;
 
 /**
  * Returns the result of `read`, or undefined if the data is corrupt or
@@ -170,7 +176,7 @@ function tryRead<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch (error) {
-    if (!isDamage(error)) throw error;
+    if (!isDamageError(error)) throw error;
     return undefined;
   }
 }

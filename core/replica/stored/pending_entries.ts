@@ -32,16 +32,18 @@ import {
   type EntryWaiter,
   type PendingEntry,
 } from "./entries.ts";
-import { type KnownEnds, LogEnds } from "./log_ends.ts";
+import { type EndOffsets, EndOffsetTracker } from "./end_offsets.ts";
 
 /** The number of recent entry sizes that are cached for replication. */
-const SIZES_MAX = 16_384;
+const SIZE_CACHE_CAPACITY = 16_384;
 
 /** The unapplied suffix of a replica's log. */
 export class PendingEntries {
+  /** The uncommitted requests of idempotent producers. */
   readonly producers: Producers;
   readonly #sections: Sections;
-  readonly ends: LogEnds;
+  /** The end offsets of logs whose last records may be in damaged entries. */
+  readonly ends: EndOffsetTracker;
   #applied: LogPoint;
   #configurationIndex: LogIndex;
   #lastIndex: LogIndex;
@@ -56,27 +58,28 @@ export class PendingEntries {
    * another node.
    */
   readonly #waiters = new Map<LogIndex, EntryWaiter[]>();
-  /** A ring buffer of the sizes of the entries from `#sizedFrom` on. */
-  readonly #sizes = new Float64Array(SIZES_MAX);
-  #sizedFrom: number;
+  /** A ring buffer of the sizes of the entries from `#firstCachedSizeIndex` on. */
+  readonly #sizes = new Float64Array(SIZE_CACHE_CAPACITY);
+  #firstCachedSizeIndex: number;
   #configurations: ConfigurationEntry[];
   /** The index of the first damaged entry that could not be applied. */
-  #missingFrom = Infinity;
+  #firstDamagedIndex = Infinity;
   #mayHaveMissedLimits = false;
 
   /**
-   * Resets `sections` to `state`. Committed entries are then applied to them.
+   * Resets `sections`, the replicated state machine, to `state`. Committed
+   * entries are then applied to it.
    */
   constructor(state: AppliedState, sections: Sections) {
     this.#sections = sections;
     sections.reset(state.sections);
     this.#applied = state.lastIncluded;
     this.#lastIndex = state.lastIncluded.index;
-    this.#sizedFrom = state.lastIncluded.index + 1;
+    this.#firstCachedSizeIndex = state.lastIncluded.index + 1;
     this.#configurations = [...state.configurations];
-    this.#configurationIndex = lastIndexOf(state.configurations);
+    this.#configurationIndex = getLastConfigurationIndex(state.configurations);
     this.producers = new Producers(sections.producers);
-    this.ends = new LogEnds(sections.logs);
+    this.ends = new EndOffsetTracker(sections.logs);
   }
 
   /** The index and term of the last applied entry. */
@@ -118,9 +121,10 @@ export class PendingEntries {
 
   /** Returns the offset to assign to the next record of a log. */
   nextOffset(logId: LogId): Offset {
-    const pending = this.#nextOffsets.get(logId) ?? this.ends.hiddenEnd(logId);
-    // A truncation leaves its offset behind, and a restore may since have moved
-    // the end of the log past it.
+    const pending = this.#nextOffsets.get(logId) ??
+      this.ends.getEndOffsetInDamage(logId);
+    // After a truncation, `#nextOffsets` keeps the truncated entry's offset. A
+    // restore from a backup may since have advanced the log beyond it.
     const applied = this.#sections.logs.nextOffset(logId) ?? 0;
     return Math.max(pending, applied) as Offset;
   }
@@ -133,21 +137,26 @@ export class PendingEntries {
     }
     this.#tail.push(entry);
     this.#lastIndex = index;
-    this.#sizes[index % SIZES_MAX] = sizeBytes;
-    this.#sizedFrom = Math.max(this.#sizedFrom, index - SIZES_MAX + 1);
+    this.#sizes[index % SIZE_CACHE_CAPACITY] = sizeBytes;
+    this.#firstCachedSizeIndex = Math.max(
+      this.#firstCachedSizeIndex,
+      index - SIZE_CACHE_CAPACITY + 1,
+    );
     // The requests of local entries were already registered when they were
     // queued.
-    const isNew = entry.marks.length > 0 && entry.waiter === undefined;
-    if (isNew) this.producers.appended(entry);
+    const hasUnregisteredRequests = entry.marks.length > 0 &&
+      entry.waiter === undefined;
+    if (hasUnregisteredRequests) this.producers.addEntry(entry);
     if (recordCount > 0 && !entry.isCarried) {
-      // Only local entries are asserted: a peer's bytes are not trusted.
+      // Assert only for local entries, because invalid data from a peer must
+      // not crash this node.
       assert(
         entry.waiter === undefined ||
           entry.baseOffset >= (this.#nextOffsets.get(logId) ?? 0),
         "An offset was assigned twice",
       );
       this.#nextOffsets.set(logId, entry.baseOffset + recordCount as Offset);
-      this.ends.recordsAppended(logId);
+      this.ends.handleAppend(logId);
     }
     if (entry.configuration !== undefined) {
       const { configuration } = entry;
@@ -159,16 +168,19 @@ export class PendingEntries {
    * Appends no-op placeholders for a damaged range, skipping indexes that are
    * already present. `ends` holds the end offsets in its segment, if known.
    */
-  appendDamaged(range: DamagedRange, ends: KnownEnds | undefined): void {
+  appendDamaged(range: DamagedRange, ends: EndOffsets | undefined): void {
     const { lastIndex, termMin } = range;
-    this.ends.missed(range, ends);
+    this.ends.addDamagedRange(range, ends);
     this.#mayHaveMissedLimits ||= range.mayHoldCommand ?? true;
-    this.#missingFrom = Math.min(this.#missingFrom, this.#lastIndex + 1);
+    this.#firstDamagedIndex = Math.min(
+      this.#firstDamagedIndex,
+      this.#lastIndex + 1,
+    );
     while (this.#lastIndex < lastIndex) {
       const index = logIndex(this.#lastIndex + 1);
       this.append(createNoopEntry({ index, term: termMin }));
     }
-    this.#sizedFrom = lastIndex + 1;
+    this.#firstCachedSizeIndex = lastIndex + 1;
   }
 
   /**
@@ -184,14 +196,14 @@ export class PendingEntries {
       const last = this.#tail.pop()!;
       const { logId, baseOffset, recordCount, isCarried } = last;
       this.#lastIndex = logIndex(last.index - 1);
-      this.#waitByIndex(last);
-      if (last.marks.length > 0) this.producers.dropped(last);
+      this.#detachWaiter(last);
+      if (last.marks.length > 0) this.producers.removeDropped(last);
       if (last.configuration !== undefined) this.#configurations.pop();
       if (recordCount === 0 || isCarried) continue;
       this.#nextOffsets.set(logId, baseOffset);
-      this.ends.recordsTruncated(logId);
+      this.ends.handleTruncation(logId);
     }
-    this.#sizedFrom = Math.min(this.#sizedFrom, index);
+    this.#firstCachedSizeIndex = Math.min(this.#firstCachedSizeIndex, index);
   }
 
   /**
@@ -199,7 +211,7 @@ export class PendingEntries {
    * requests. Returns the logs whose readers must be woken.
    */
   commitTo(index: LogIndex): ReadonlySet<LogId> {
-    const changed = new Set<LogId>();
+    const changedLogs = new Set<LogId>();
     while (this.#applied.index < index) {
       const entry = this.#tail[this.#head];
       if (entry === undefined) {
@@ -211,10 +223,14 @@ export class PendingEntries {
       );
       this.#tail[this.#head] = undefined;
       this.#head += 1;
-      if (entry.recordCount > 0 && !entry.isCarried) changed.add(entry.logId);
-      const unnamedLog = entry.command &&
+      if (entry.recordCount > 0 && !entry.isCarried) {
+        changedLogs.add(entry.logId);
+      }
+      const deletedOrRenamedLog = entry.command &&
         findDeletedOrRenamedLog(entry.command);
-      if (unnamedLog !== undefined) changed.add(unnamedLog);
+      if (deletedOrRenamedLog !== undefined) {
+        changedLogs.add(deletedOrRenamedLog);
+      }
       const result = this.#apply(entry);
       // The callback may recycle a batch, so `entry` must not be used
       // afterwards.
@@ -225,20 +241,21 @@ export class PendingEntries {
       this.#tail = this.#tail.slice(this.#head);
       this.#head = 0;
     }
-    return changed;
+    return changedLogs;
   }
 
   #apply(entry: PendingEntry): CommandResult | undefined {
     const { index, term, logId, baseOffset, recordCount } = entry;
-    if (index >= this.#missingFrom) this.#sections.suspend();
+    if (index >= this.#firstDamagedIndex) this.#sections.suspend();
     if (entry.command !== undefined && this.#sections.isSuspended) {
       this.#mayHaveMissedLimits ||=
         findLogWithChangedLimits(entry.command) !== undefined;
     }
     const result = this.#sections.apply(entry);
-    if (entry.marks.length > 0) this.producers.committed(entry);
-    const isLast = this.#nextOffsets.get(logId) === baseOffset + recordCount;
-    if (isLast && !entry.isCarried) this.#nextOffsets.delete(logId);
+    if (entry.marks.length > 0) this.producers.removeCommitted(entry);
+    const isLastPendingEntry =
+      this.#nextOffsets.get(logId) === baseOffset + recordCount;
+    if (isLastPendingEntry && !entry.isCarried) this.#nextOffsets.delete(logId);
     if (entry.configuration !== undefined) this.#configurationIndex = index;
     this.#applied = { index, term };
     this.#appliedBytes += entry.sizeBytes;
@@ -265,7 +282,7 @@ export class PendingEntries {
     matches: (entry: Pick<EntryWaiter, "index" | "term">) => boolean = () =>
       true,
   ): void {
-    this.#tail.forEach((entry) => this.#waitByIndex(entry));
+    this.#tail.forEach((entry) => this.#detachWaiter(entry));
     for (const [index, waiters] of [...this.#waiters]) {
       const matching = waiters.filter(matches);
       const kept = waiters.filter((waiter) => !matching.includes(waiter));
@@ -275,7 +292,8 @@ export class PendingEntries {
     }
   }
 
-  #waitByIndex(entry: PendingEntry | undefined): void {
+  /** Moves an entry's waiter to `#waiters`, so that it outlives the entry. */
+  #detachWaiter(entry: PendingEntry | undefined): void {
     if (entry?.waiter === undefined) return;
     this.wait(entry.waiter);
     entry.waiter = undefined;
@@ -298,11 +316,14 @@ export class PendingEntries {
   }
 
   /** Reports whether the sizes of the entries from `index` on are cached. */
-  hasSize(index: LogIndex): boolean {
-    return index >= this.#sizedFrom;
+  hasCachedSize(index: LogIndex): boolean {
+    return index >= this.#firstCachedSizeIndex;
   }
 
-  /** Implements `LogView.measure` for a range whose sizes are cached. */
+  /**
+   * Returns the last index and the size of the longest prefix of a range that
+   * fits in `bytesMax`, with at least one entry. The sizes must be cached.
+   */
   measure(
     range: { from: LogIndex; to: LogIndex; bytesMax: number },
   ): { to: LogIndex; sizeBytes: number } {
@@ -312,7 +333,7 @@ export class PendingEntries {
     let sizeBytes = 0;
     let last: number = range.from - 1;
     while (last < range.to) {
-      const nextSizeBytes = this.#sizes[(last + 1) % SIZES_MAX] ?? 0;
+      const nextSizeBytes = this.#sizes[(last + 1) % SIZE_CACHE_CAPACITY] ?? 0;
       if (sizeBytes > 0 && sizeBytes + nextSizeBytes > range.bytesMax) break;
       sizeBytes += nextSizeBytes;
       last += 1;
@@ -322,48 +343,50 @@ export class PendingEntries {
 
   /** Discards all entries and resets the replicated state to a snapshot. */
   reset(state: AppliedState): void {
-    this.#tail.forEach((entry) => this.#waitByIndex(entry));
+    this.#tail.forEach((entry) => this.#detachWaiter(entry));
     this.#applied = state.lastIncluded;
     this.#lastIndex = state.lastIncluded.index;
-    this.#sizedFrom = state.lastIncluded.index + 1;
+    this.#firstCachedSizeIndex = state.lastIncluded.index + 1;
     this.#tail = [];
     this.#head = 0;
     this.#nextOffsets.clear();
     this.#configurations = [...state.configurations];
-    this.#configurationIndex = lastIndexOf(state.configurations);
-    this.#missingFrom = Infinity;
+    this.#configurationIndex = getLastConfigurationIndex(state.configurations);
+    this.#firstDamagedIndex = Infinity;
     this.#mayHaveMissedLimits = false;
     this.#sections.reset(state.sections);
     this.producers.reset();
-    this.ends.restored();
+    this.ends.clear();
   }
 
   /**
    * Replaces the replicated state with one that was rebuilt up to the last
    * applied entry.
    */
-  restored({ sections, configurations }: {
+  replaceState({ sections, configurations }: {
     readonly sections: Sections;
     readonly configurations: readonly ConfigurationEntry[];
   }): void {
-    const newer = this.#configurations.filter(({ index }) =>
+    const unappliedConfigurations = this.#configurations.filter(({ index }) =>
       index > this.#applied.index
     );
-    this.#configurations = [...configurations, ...newer];
-    this.#configurationIndex = lastIndexOf(configurations);
-    this.#missingFrom = Infinity;
+    this.#configurations = [...configurations, ...unappliedConfigurations];
+    this.#configurationIndex = getLastConfigurationIndex(configurations);
+    this.#firstDamagedIndex = Infinity;
     this.#mayHaveMissedLimits = false;
     this.#sections.reset(sections.encode());
-    this.ends.restored();
+    this.ends.clear();
   }
 
   /**
    * Discards the configurations that were superseded at or before `index`, the
    * new start of the log.
    */
-  startAfter(index: LogIndex): void {
-    const keep = this.#configurations.findLastIndex((it) => it.index <= index);
-    if (keep > 0) this.#configurations.splice(0, keep);
+  pruneConfigurations(index: LogIndex): void {
+    const firstKept = this.#configurations.findLastIndex((entry) =>
+      entry.index <= index
+    );
+    if (firstKept > 0) this.#configurations.splice(0, firstKept);
   }
 
   /**
@@ -382,6 +405,8 @@ export class PendingEntries {
   }
 }
 
-function lastIndexOf(configurations: readonly ConfigurationEntry[]): LogIndex {
+function getLastConfigurationIndex(
+  configurations: readonly ConfigurationEntry[],
+): LogIndex {
   return configurations.at(-1)?.index ?? logIndex(0);
 }

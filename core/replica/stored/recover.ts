@@ -1,8 +1,9 @@
 /**
  * Opens and closes a replica's files. Opening completes any operation that a
  * crash interrupted, and replays the log from the last checkpoint. Afterwards
- * the log starts at or before the base snapshot and includes every entry that
- * this node knew to be committed.
+ * the log starts at or before the base snapshot (the saved state that replaces
+ * dropped entries) and includes every entry that this node knew to be
+ * committed.
  */
 import { type AppliedState, emptyState } from "../../cluster/applied_state.ts";
 import { Sections } from "../../cluster/sections.ts";
@@ -15,7 +16,11 @@ import type { RecoveryReport } from "../../log/recovery.ts";
 import type { NodeId } from "../../raft/configuration.ts";
 import type { HardState } from "../../raft/ready.ts";
 import type { ReplicaOptions } from "../types.ts";
-import { BASE_NAME, CHECKPOINT_NAME, loadState } from "./applied_state_file.ts";
+import {
+  BASE_FILE_NAME,
+  CHECKPOINT_FILE_NAME,
+  loadState,
+} from "./applied_state_file.ts";
 import { PendingEntries } from "./pending_entries.ts";
 import type { Checkpoints } from "./checkpoints.ts";
 import { toPendingEntry } from "./entries.ts";
@@ -57,7 +62,7 @@ export async function recover(options: ReplicaOptions): Promise<Recovered> {
   const { disk, directory, fsync } = options;
   await makeDirectoryDurably(disk, directory);
   const found = StateFile.read(disk, directory);
-  if (found === undefined) checkNotLost(options);
+  if (found === undefined) checkLogMayBeMissing(options);
   const { log, recovery } = await Log.open({
     disk,
     directory: `${directory}/log`,
@@ -69,25 +74,25 @@ export async function recover(options: ReplicaOptions): Promise<Recovered> {
     const stored = found ?? await createState(options, log);
     checkIdentity(options, stored);
     const base = await openBase(options, log);
-    if (log.lastIndex === 0) checkNotLost(options);
-    const opened = replayLog(options, { log, base, stored });
+    if (log.lastIndex === 0) checkLogMayBeMissing(options);
+    const replayed = replayLog(options, { log, base, stored });
     const stateFile = await StateFile.open(disk, { directory, fsync });
     const { nodeId } = stored;
-    const hardState = hardStateFor(stored.hardState, log);
+    const hardState = reconcileHardState(stored.hardState, log);
     return {
       nodeId,
       hardState,
       log,
       stateFile,
-      view: new ReplicaLogView(log, base, opened.pendingEntries),
+      view: new ReplicaLogView(log, base, replayed.pendingEntries),
       snapshots: new SnapshotStore({
         ...options,
         log,
         base,
-        ends: opened.pendingEntries.ends,
-        newSections: () => opened.sections.createEmpty(),
+        ends: replayed.pendingEntries.ends,
+        newSections: () => replayed.sections.createEmpty(),
       }),
-      ...opened,
+      ...replayed,
       report: recovery,
     };
   } catch (error) {
@@ -125,7 +130,9 @@ async function createState(
  * Throws if the node belongs to a cluster and its log should therefore exist. A
  * node that lost its vote could vote twice in a term.
  */
-function checkNotLost({ directory, nodeId, history }: ReplicaOptions): void {
+function checkLogMayBeMissing(
+  { directory, nodeId, history }: ReplicaOptions,
+): void {
   if (history !== "kept") return;
   throw new ProglogError(
     "corrupt",
@@ -151,7 +158,8 @@ async function openBase(
   { disk, directory }: ReplicaOptions,
   log: Log,
 ): Promise<AppliedState> {
-  const base = loadState(disk, { directory, name: BASE_NAME }) ?? emptyState();
+  const base = loadState(disk, { directory, name: BASE_FILE_NAME }) ??
+    emptyState();
   const { index } = base.lastIncluded;
   if (base.reason === "reset" && log.startPoint.index < index) {
     await log.resetTo(base.lastIncluded);
@@ -163,7 +171,7 @@ async function openBase(
   throw new ProglogError(
     "corrupt",
     `Cannot open ${directory}: its base is at entry ${index} and its log has ${log.firstIndex} to ${log.lastIndex}`,
-    { details: { file: `${directory}/${BASE_NAME}` } },
+    { details: { file: `${directory}/${BASE_FILE_NAME}` } },
   );
 }
 
@@ -215,7 +223,7 @@ function loadCheckpoint(
   log: Log,
   base: AppliedState,
 ): AppliedState | undefined {
-  const file = { directory, name: CHECKPOINT_NAME };
+  const file = { directory, name: CHECKPOINT_FILE_NAME };
   try {
     const state = loadState(disk, file);
     if (state === undefined) return undefined;
@@ -226,9 +234,9 @@ function loadCheckpoint(
   } catch (error) {
     if (!isProglogError(error, "corrupt")) throw error;
   }
-  // Otherwise it could appear valid once the log grows past it with different
-  // entries.
-  disk.remove(`${directory}/${CHECKPOINT_NAME}`);
+  // Delete the checkpoint, or it could appear valid once the log grows past it
+  // with different entries.
+  disk.remove(`${directory}/${CHECKPOINT_FILE_NAME}`);
   return undefined;
 }
 
@@ -236,7 +244,7 @@ function loadCheckpoint(
  * Returns the hard state, advanced to the log's last term if necessary. Entries
  * can become durable before their term does.
  */
-function hardStateFor(stored: HardState, log: Log): HardState {
+function reconcileHardState(stored: HardState, log: Log): HardState {
   if (log.lastTerm <= stored.term) return stored;
   return { ...stored, term: log.lastTerm, votedFor: undefined };
 }
@@ -253,13 +261,13 @@ export async function closeFiles(
 ): Promise<void> {
   try {
     await checkpoints.stop();
-    if (!hasFailed) await checkpoints.writeLast();
+    if (!hasFailed) await checkpoints.writeFinal();
   } finally {
-    await close({ log, stateFile }, hasFailed);
+    await syncAndClose({ log, stateFile }, hasFailed);
   }
 }
 
-async function close(
+async function syncAndClose(
   { log, stateFile }: Pick<Recovered, "log" | "stateFile">,
   hasFailed: boolean,
 ): Promise<void> {

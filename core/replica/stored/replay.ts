@@ -12,9 +12,10 @@ import type { EntryRange } from "../../log/log_reader.ts";
 import type { Log } from "../../log/log.ts";
 import type { ConfigurationEntry } from "../../raft/configuration.ts";
 import { toPendingEntry } from "./entries.ts";
-import { isDamage } from "../errors.ts";
+import { isDamageError } from "../errors.ts";
 
-const READ_BYTES = 4 * 1024 * 1024;
+/** Maximum size of one read from the log. */
+const READ_BYTES_MAX = 4 * 1024 * 1024;
 
 /** The callbacks of `readEntries`. */
 export interface EntryVisitor {
@@ -32,31 +33,38 @@ export interface EntryVisitor {
 export function readEntries(
   log: Log,
   range: { readonly from: LogIndex; readonly to?: LogIndex },
-  visit: EntryVisitor,
+  visitor: EntryVisitor,
 ): void {
-  const end = Math.min(range.to ?? Infinity, log.lastIndex);
-  for (let next = range.from; next <= end;) {
-    const read = readRun(log, { from: next, countMax: end - next + 1 });
-    if ("firstIndex" in read && "bytes" in read) {
-      const decoded = decodeEntries(read.bytes);
+  const endIndex = Math.min(range.to ?? Infinity, log.lastIndex);
+  for (let next = range.from; next <= endIndex;) {
+    const result = readEntriesOrDamage(log, {
+      from: next,
+      countMax: endIndex - next + 1,
+    });
+    if ("firstIndex" in result && "bytes" in result) {
+      const decoded = decodeEntries(result.bytes);
       assert(decoded.ok, "The log returned entries that it did not validate");
-      for (const entry of decoded.entries) visit.entry(entry);
-    } else visit.damaged(read);
-    next = logIndex(read.lastIndex + 1);
+      for (const entry of decoded.entries) visitor.entry(entry);
+    } else visitor.damaged(result);
+    next = logIndex(result.lastIndex + 1);
   }
 }
 
-function readRun(
+/**
+ * Reads consecutive intact entries, or returns the damaged range at the start
+ * index.
+ */
+function readEntriesOrDamage(
   log: Log,
-  run: { readonly from: LogIndex; readonly countMax: number },
+  request: { readonly from: LogIndex; readonly countMax: number },
 ): EntryRange | DamagedRange {
   try {
-    const read = log.entriesFrom({ ...run, bytesMax: READ_BYTES });
-    assert(read !== undefined, `Entry ${run.from} is not in the log`);
-    return read;
+    const result = log.entriesFrom({ ...request, bytesMax: READ_BYTES_MAX });
+    assert(result !== undefined, `Entry ${request.from} is not in the log`);
+    return result;
   } catch (error) {
-    const range = log.damage.find(run.from);
-    if (!isDamage(error) || range === undefined) throw error;
+    const range = log.damage.find(request.from);
+    if (!isDamageError(error) || range === undefined) throw error;
     return range;
   }
 }
@@ -68,14 +76,14 @@ export class Replay {
   /**
    * The damaged ranges encountered, whose effects are missing from the state.
    */
-  readonly missing: DamagedRange[] = [];
-  #hasEnded = false;
+  readonly damagedRanges: DamagedRange[] = [];
+  #hasStoppedAtDamage = false;
   readonly #canSkip: (range: DamagedRange) => boolean;
   #at: LogPoint;
 
   /**
-   * Resets `sections` to `from` and takes ownership of them. By default no
-   * damaged range may be skipped.
+   * Resets `sections`, the replicated state machine, to `from` and takes
+   * ownership of it. By default no damaged range may be skipped.
    */
   constructor(
     from: AppliedState,
@@ -93,8 +101,8 @@ export class Replay {
    * Whether the replay has stopped at damage that it may not skip. Continuing
    * would produce a wrong state.
    */
-  get hasEnded(): boolean {
-    return this.#hasEnded;
+  get hasStoppedAtDamage(): boolean {
+    return this.#hasStoppedAtDamage;
   }
 
   /** The index and term of the last entry replayed. */
@@ -114,20 +122,20 @@ export class Replay {
   }
 
   #applyEntry(entry: Entry): void {
-    if (this.#hasEnded) return;
-    const open = toPendingEntry(entry);
-    const { index, term, configuration } = open;
+    if (this.#hasStoppedAtDamage) return;
+    const pendingEntry = toPendingEntry(entry);
+    const { index, term, configuration } = pendingEntry;
     if (configuration !== undefined) {
       this.configurations.push({ index, configuration });
     }
-    this.sections.apply(open);
+    this.sections.apply(pendingEntry);
     this.#at = { index, term };
   }
 
   #handleDamage(range: DamagedRange): void {
     const { lastIndex, termMax } = range;
-    this.#hasEnded ||= !this.#canSkip(range);
-    this.missing.push(range);
+    this.#hasStoppedAtDamage ||= !this.#canSkip(range);
+    this.damagedRanges.push(range);
     this.#at = { index: lastIndex, term: termMax };
   }
 }

@@ -15,14 +15,14 @@ import { damagedRangeError } from "../../log/log_errors.ts";
 import type { Log } from "../../log/log.ts";
 import type { ConfigurationEntry } from "../../raft/configuration.ts";
 import { sleep } from "../../time.ts";
-import { BASE_NAME, saveState } from "./applied_state_file.ts";
-import type { LogEnds } from "./log_ends.ts";
+import { BASE_FILE_NAME, saveState } from "./applied_state_file.ts";
+import type { EndOffsetTracker } from "./end_offsets.ts";
 import { Replay } from "./replay.ts";
 import type { DiskSpace } from "../disk_space.ts";
 import type { ReplicaWatcher } from "../types.ts";
 
 /** The number of entries replayed before yielding to other work. */
-const SLICE_ENTRIES = 256;
+const ENTRIES_PER_YIELD = 256;
 
 /** The repair operations needed before damaged entries are dropped. */
 export interface DamageRepair {
@@ -37,8 +37,11 @@ export interface DamageRepair {
    * Records that the base snapshot has moved past these ranges without their
    * effects.
    */
-  dropped(ranges: readonly DamagedRange[]): void;
-  /** Called with a peer's base snapshot if no live record precedes it. */
+  recordDropped(ranges: readonly DamagedRange[]): void;
+  /**
+   * Called with a peer's base snapshot if all records before it have been
+   * deleted.
+   */
   onPeerBase: (base: AppliedState) => void;
 }
 
@@ -50,7 +53,7 @@ export interface SnapshotStoreOptions {
   readonly log: Log;
   readonly base: AppliedState;
   readonly watcher: Pick<ReplicaWatcher, "warn">;
-  readonly ends: LogEnds;
+  readonly ends: EndOffsetTracker;
   /** Returns an empty replicated state. */
   readonly newSections: () => Sections;
 }
@@ -59,7 +62,7 @@ export interface SnapshotStoreOptions {
 export class SnapshotStore {
   readonly #options: SnapshotStoreOptions;
   #base: AppliedState;
-  #changing: Promise<unknown> = Promise.resolve();
+  #lastChange: Promise<unknown> = Promise.resolve();
 
   constructor(options: SnapshotStoreOptions) {
     this.#options = options;
@@ -73,18 +76,19 @@ export class SnapshotStore {
 
   /** Saves a snapshot from the leader. The caller must reset the log next. */
   reset(state: AppliedState, space: DiskSpace): Promise<void> {
-    return this.#change(() => this.#save(state, space));
+    return this.#serialize(() => this.#save(state, space));
   }
 
   /**
    * Saves a peer's base snapshot, whose last entry must be committed on this
-   * node. Resolves like `moveTo`.
+   * node. Resolves to the new base, or to undefined if the current base is at
+   * least as new.
    */
   adopt(
     base: AppliedState,
     space: DiskSpace,
   ): Promise<AppliedState | undefined> {
-    return this.#change(async () => {
+    return this.#serialize(async () => {
       if (base.lastIncluded.index <= this.#base.lastIncluded.index) {
         return undefined;
       }
@@ -108,17 +112,18 @@ export class SnapshotStore {
       readonly space: DiskSpace;
     },
   ): Promise<AppliedState | undefined> {
-    return this.#change(async () => {
+    return this.#serialize(async () => {
       if (index <= this.#base.lastIncluded.index) return undefined;
-      const { at, sections, missing } = await this.#replayWithRepair(
-        index,
-        repair,
-      );
+      const { at, sections, damagedRanges } = await this
+        .#replayWithRepair(
+          index,
+          repair,
+        );
       const { ends, log } = this.#options;
       ends.preserveEnds(sections.logs, {
         at,
-        missing,
-        endsOf: (range) => log.findEndOffsets(range),
+        missing: damagedRanges,
+        getEndOffsets: (range) => log.findEndOffsets(range),
       });
       const configuration = configurations()
         .findLast((entry) => entry.index <= index);
@@ -129,8 +134,8 @@ export class SnapshotStore {
         sections: sections.encode(),
       };
       await this.#save(state, space);
-      if (missing.length > 0) repair.dropped(missing);
-      for (const range of missing) {
+      if (damagedRanges.length > 0) repair.recordDropped(damagedRanges);
+      for (const range of damagedRanges) {
         this.#options.watcher.warn?.(
           "dropped damaged entries: what they changed is lost, and repeated requests of producers in them can no longer be recognized",
           damagedRangeError(range),
@@ -149,15 +154,17 @@ export class SnapshotStore {
     index: LogIndex,
     repair: DamageRepair,
   ): Promise<Replay> {
-    const first = await this.#replayTo(index);
-    if (!first.hasEnded) return first;
+    const firstAttempt = await this.#replayTo(index);
+    if (!firstAttempt.hasStoppedAtDamage) return firstAttempt;
     await repair.run();
     const replay = await this.#replayTo(index, (range) => repair.isLost(range));
-    const missing = replay.missing.find((range) => !repair.isLost(range));
-    if (missing === undefined) return replay;
+    const repairable = replay.damagedRanges.find((range) =>
+      !repair.isLost(range)
+    );
+    if (repairable === undefined) return replay;
     throw new ProglogError(
       "unavailable",
-      `Cannot drop the damaged entries ${missing.firstIndex} to ${missing.lastIndex}: another node may have an intact copy`,
+      `Cannot drop the damaged entries ${repairable.firstIndex} to ${repairable.lastIndex}: another node may have an intact copy`,
       { outcome: "not_done" },
     );
   }
@@ -172,8 +179,8 @@ export class SnapshotStore {
   ): Promise<Replay> {
     const { newSections } = this.#options;
     const replay = new Replay(this.#base, newSections(), canSkip);
-    while (replay.at.index < index && !replay.hasEnded) {
-      const to = Math.min(index, replay.at.index + SLICE_ENTRIES);
+    while (replay.at.index < index && !replay.hasStoppedAtDamage) {
+      const to = Math.min(index, replay.at.index + ENTRIES_PER_YIELD);
       replay.readTo(this.#options.log, logIndex(to));
       await sleep(this.#options.scheduler, 0);
     }
@@ -188,14 +195,15 @@ export class SnapshotStore {
     );
     await space.writeMetadata(
       state.sections.length,
-      () => saveState(disk, { directory, name: BASE_NAME }, state),
+      () => saveState(disk, { directory, name: BASE_FILE_NAME }, state),
     );
     this.#base = state;
   }
 
-  #change<T>(run: () => Promise<T>): Promise<T> {
-    const change = this.#changing.then(run, run);
-    this.#changing = change.catch(() => undefined);
+  /** Runs a change of the base after all earlier ones. */
+  #serialize<T>(run: () => Promise<T>): Promise<T> {
+    const change = this.#lastChange.then(run, run);
+    this.#lastChange = change.catch(() => undefined);
     return change;
   }
 }

@@ -1,8 +1,8 @@
 /**
  * Stores a replica's identity, term and vote. The file has a fixed size and is
  * written in place, so voting needs no free disk space. It holds two copies
- * (slots) of the state, and a commit hint that is synced only before segments
- * are dropped.
+ * (slots) of the state, and a commit hint: a lower bound on the commit index,
+ * which is synced only before segments are dropped.
  *
  *        0   slot      4096   second copy of the slot      8192   hint
  *
@@ -60,7 +60,9 @@ export class StateFile {
   readonly sync: () => Promise<void> = coalesceCalls(() => this.#file.sync());
   readonly #file: DiskFile;
   readonly #nodeId: NodeId;
+  /** Whether entries may have been acknowledged without being synced. */
   #isUnsynced: boolean;
+  /** The write counter that identifies the newer slot. */
   #generation: number;
   #hardState: HardState;
 
@@ -81,11 +83,11 @@ export class StateFile {
     if (!disk.exists(path)) return undefined;
     const file = disk.open(path, "existing");
     try {
-      const { slot } = readSlots(file, path);
-      const commitHint = logIndex(readHint(file));
+      const { slot } = readNewestSlot(file, path);
+      const commitHint = logIndex(readCommitHint(file));
       const { nodeId, term, votedFor } = slot;
       checkTerm(path, term);
-      const memory = slotIntegrity(slot);
+      const memory = getLogIntegrity(slot);
       return { nodeId, hardState: { term, votedFor, memory }, commitHint };
     } finally {
       file.close();
@@ -122,13 +124,15 @@ export class StateFile {
     const path = `${options.directory}/${FILE_NAME}`;
     const file = disk.open(path, "existing");
     try {
-      const { slot, position } = readSlots(file, path);
-      const memory = slotIntegrity(slot);
+      const { slot, position } = readNewestSlot(file, path);
+      const memory = getLogIntegrity(slot);
       const isUnsynced = options.fsync.kind !== "always";
       const state = new StateFile(file, { ...slot, isUnsynced });
       // Overwrite the slot that was read only after the other one is intact.
-      const others = SLOT_POSITIONS.filter((other) => other !== position);
-      await state.#write({ ...slot, memory }, [...others, position]);
+      const otherPositions = SLOT_POSITIONS.filter((other) =>
+        other !== position
+      );
+      await state.#write({ ...slot, memory }, [...otherPositions, position]);
       return state;
     } catch (error) {
       file.close();
@@ -186,7 +190,7 @@ export class StateFile {
    * Writes the commit hint without syncing. The entry must be committed and
    * durable on this node.
    */
-  hint(commitIndex: LogIndex): void {
+  writeCommitHint(commitIndex: LogIndex): void {
     this.#file.writeAt(encodeHint(commitIndex), HINT_POSITION);
   }
 
@@ -197,10 +201,13 @@ export class StateFile {
 }
 
 /**
- * Returns "doubtful" if the last run acknowledged unsynced entries and did not
- * shut down cleanly.
+ * Returns whether the log may have lost acknowledged entries. The result is
+ * "doubtful" (it may have) if the last run acknowledged unsynced entries and
+ * did not shut down cleanly. Otherwise it is the stored value, where "whole"
+ * means that none were lost. The field name `memory` and its values are part of
+ * the released API.
  */
-function slotIntegrity({ memory, isUnsynced }: Slot): HardState["memory"] {
+function getLogIntegrity({ memory, isUnsynced }: Slot): HardState["memory"] {
   return isUnsynced ? "doubtful" : memory;
 }
 
@@ -215,7 +222,7 @@ function checkTerm(path: string, term: Term): void {
 }
 
 /** Returns the newest intact slot, preferring the first on a tie. */
-function readSlots(
+function readNewestSlot(
   file: DiskFile,
   path: string,
 ): { readonly slot: Slot; readonly position: number } {
@@ -248,7 +255,7 @@ function readSlots(
     : first;
 }
 
-function readHint(file: DiskFile): number {
+function readCommitHint(file: DiskFile): number {
   const window = allocateWindow(HINT_BYTES);
   file.readAt(window.bytes, HINT_POSITION);
   return decodeHint(window);

@@ -68,11 +68,11 @@ export function createLogMetrics(
       read: () => {
         const replica = getReplica();
         if (replica === undefined) return [];
-        const { takenOfLogs, readOfLogs } = replica.stats.measures;
+        const { proposedBytesByLog, readBytesByLog } = replica.stats.measures;
         const { logs } = replica.sections;
         return [
-          ...collectTrafficSamples(logs, takenOfLogs, "in"),
-          ...collectTrafficSamples(logs, readOfLogs, "out"),
+          ...collectTrafficSamples(logs, proposedBytesByLog, "in"),
+          ...collectTrafficSamples(logs, readBytesByLog, "out"),
         ];
       },
     },
@@ -116,7 +116,7 @@ function collectTrafficSamples(
   const [defaultLogId] = logs.ids();
   const ids = new Set<LogId>([
     ...(defaultLogId ? [defaultLogId] : []),
-    ...bytes.logs,
+    ...bytes.logIds,
   ]);
   const perLog = [...ids].flatMap((id) => {
     const log = logs.get(id)?.name;
@@ -127,5 +127,5 @@ function collectTrafficSamples(
     return [];
   });
   const labels = { log: OTHER_LOGS_LABEL, direction };
-  return [...perLog, { labels, value: bytes.others }];
+  return [...perLog, { labels, value: bytes.otherBytes }];
 }

@@ -122,7 +122,7 @@ export async function readWithReservation<T>(
     return read(reservation?.bytes ?? bytes);
   } catch (error) {
     if (!isProglogError(error, "corrupt")) throw error;
-    await log.repaired();
+    await log.repairDamage();
     return read(reservation?.bytes ?? bytes);
   } finally {
     reservation?.release();

@@ -1,6 +1,7 @@
 /**
- * Tests that live records are copied out of mostly dead segments so that the
- * log shrinks, without any effect on producers or consumers.
+ * Tests that live records are copied ("carried forward") out of segments that
+ * hold mostly deleted records, so that the log shrinks, without any effect on
+ * producers or consumers.
  */
 import assert from "node:assert/strict";
 import { type LogId, offset } from "../../../core/ids.ts";
@@ -130,7 +131,7 @@ Deno.test("carried records keep their append time and can be found by it", async
   await world.stopAll();
 });
 
-Deno.test("a concurrent trim stops the carrying of the trimmed segment", async () => {
+Deno.test("a concurrent trim stops records of the trimmed segment from being carried forward", async () => {
   const world = await ReplicaWorld.create(["a"], {
     segmentBytesMax: 2_000_000,
   });
@@ -179,7 +180,7 @@ Deno.test("dead bytes stay below 40% of the live bytes plus two segments", async
   await world.stopAll();
 });
 
-Deno.test("carrying stops when the dead bytes are trimmed parts of live entries", async () => {
+Deno.test("carrying forward stops when the dead bytes are trimmed parts of live entries", async () => {
   const world = await ReplicaWorld.create(["a"], { segmentBytesMax: 10_000 });
   const { replica } = await world.leader();
   const records = encodeValues(Array(50).fill("x".repeat(100)));

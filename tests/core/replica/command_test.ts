@@ -1,5 +1,6 @@
 /**
- * Tests commands, the entries that a section of the replicated state executes.
+ * Tests commands, the entries that are executed by a section (component) of the
+ * replicated state.
  */
 import assert from "node:assert/strict";
 import { isProglogError, outcomeOf } from "../../../core/errors.ts";
@@ -110,7 +111,7 @@ Deno.test("a section is included in the snapshot sent to a follower", async () =
     raft: { snapshotChunkBytesMax: 16, appendBytesMax: 400 },
   });
   const leader = await world.leader();
-  const [behind] = world.followersOf(leader);
+  const [behind] = world.getFollowers(leader);
   assert(behind);
   world.isolate(behind.id);
   for (let n = 1; n <= 20; n++) {
@@ -137,7 +138,7 @@ Deno.test("a section is included in the snapshot sent to a follower", async () =
 Deno.test("execute() rejects invalid commands and reports unknown outcomes", async () => {
   const world = await ReplicaWorld.create(["a", "b", "c"], SECTIONS);
   const leader = await world.leader();
-  const [follower] = world.followersOf(leader);
+  const [follower] = world.getFollowers(leader);
   assert(follower);
   const isRejected = (code: string) => (error: unknown) =>
     isProglogError(error) && error.code === code &&
@@ -180,13 +181,14 @@ Deno.test("open() rejects stored state of an unknown section", async () => {
   await world.stopAll();
 });
 
-Deno.test("execute() called during a turn does not wait for the next tick", async () => {
+Deno.test("execute() called from within the event loop does not wait for the next tick", async () => {
   const world = await ReplicaWorld.create(["a"], SECTIONS);
   const a = await world.leader();
   await execute(world, a, 1);
   const startMs = world.time.monotonicMs();
-  // Mimic the request handlers: the read barrier resolves in the middle of a
-  // turn, and the command follows a few microtasks later.
+  // Mimic the request handlers: the read barrier resolves in the middle of an
+  // iteration (turn) of the event loop, and the command follows a few
+  // microtasks later.
   for (let steps = 0; steps < 12; steps++) {
     const result = a.replica.readBarrier("leader").then(async () => {
       for (let step = 0; step < steps; step++) await undefined;

@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { offset } from "../../../core/ids.ts";
 import { RAFT_CONFIG_DEFAULT } from "../../../core/raft/config.ts";
-import { COMMITS_AWAITED_FOR_MS } from "../../../core/replica/loop/create_raft.ts";
+import { COMMIT_NOTIFICATION_LINGER_MS } from "../../../core/replica/loop/create_raft.ts";
 import {
   NEVER_ABORTED,
   ReplicaWorld,
@@ -91,7 +91,7 @@ async function createIdleCluster(): Promise<
 > {
   const world = await ReplicaWorld.create(["a", "b", "c"]);
   const leader = await world.leader();
-  await world.time.run(COMMITS_AWAITED_FOR_MS + 3 * heartbeatIntervalMs);
+  await world.time.run(COMMIT_NOTIFICATION_LINGER_MS + 3 * heartbeatIntervalMs);
   let isRound = false;
   world.filter = ({ kind }) => {
     isRound ||= kind === "heartbeat_response";
@@ -99,7 +99,7 @@ async function createIdleCluster(): Promise<
   };
   await world.time.until(() => isRound);
   await world.time.run(NOTIFY_MS);
-  const [follower] = world.followersOf(leader);
+  const [follower] = world.getFollowers(leader);
   assert(follower);
   return { world, leader, follower };
 }

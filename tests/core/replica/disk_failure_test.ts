@@ -64,7 +64,7 @@ Deno.test("if only the first of two entries fits on the disk, it is acknowledged
   await world.stopAll();
 });
 
-Deno.test("readBarrier() on a full sole voter succeeds only if its entire log is applied", async () => {
+Deno.test("readBarrier() on a sole voter with a full disk succeeds only if its entire log is applied", async () => {
   const world = await ReplicaWorld.create(["a"]);
   const a = await world.leader();
   await world.produce(a, ["x"]);
@@ -92,7 +92,7 @@ Deno.test("a leader with a full disk steps down, and catches up once space is fr
   await world.produce(leader, ["before"]);
   fill(leader.disk);
   await assert.rejects(world.produce(leader, [BIG]), { code: "disk_full" });
-  const others = world.followersOf(leader).map(({ id }) => id);
+  const others = world.getFollowers(leader).map(({ id }) => id);
   const next = await world.leader(others);
   await world.produce(next, [BIG]);
   await world.produce(next, ["after"]);
@@ -109,7 +109,7 @@ Deno.test("a leader with a full disk steps down, and catches up once space is fr
 Deno.test("a follower with a full disk does not acknowledge, and catches up once space is freed", async () => {
   const world = await ReplicaWorld.create(IDS);
   const leader = await world.leader();
-  const [full] = world.followersOf(leader);
+  const [full] = world.getFollowers(leader);
   assert(full);
   fill(full.disk);
   for (let n = 0; n < 5; n++) await world.produce(leader, [BIG]);
@@ -148,7 +148,7 @@ Deno.test("a failed sync fails the replica, and nothing more is acknowledged", a
   await assert.rejects(world.produce(leader, ["x"]), { code: "unavailable" });
   assert.equal((leader.failure as { code?: string })?.code, "disk_failed");
   await assert.rejects(world.produce(leader, ["y"]), { code: "unavailable" });
-  const others = world.followersOf(leader).map(({ id }) => id);
+  const others = world.getFollowers(leader).map(({ id }) => id);
   const next = await world.leader(others);
   await world.produce(next, ["after"]);
   await world.restart(leader.id);
@@ -172,7 +172,7 @@ Deno.test("a leader with a stalled disk transfers leadership", async () => {
       };
     });
   await world.produce(leader, ["on the others"]);
-  const others = world.followersOf(leader).map(({ id }) => id);
+  const others = world.getFollowers(leader).map(({ id }) => id);
   const next = await world.leader(others);
   assert.notEqual(next, leader);
   leader.disk.beforeSync = () => Promise.resolve();

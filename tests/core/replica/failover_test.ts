@@ -27,7 +27,7 @@ Deno.test("propose() on a new leader deduplicates against an uncommitted entry",
   await world.time.run(20);
   world.crash(leader.id);
   world.filter = () => true;
-  const others = world.followersOf(leader).map(({ id }) => id);
+  const others = world.getFollowers(leader).map(({ id }) => id);
   await world.time.until(() =>
     others.some((id) => world.node(id).instance?.isLeader)
   );
@@ -59,8 +59,8 @@ Deno.test("a leader whose process has exited is replaced well before the electio
   await world.converge();
   await world.time.run(100);
   world.crash(leader.id);
-  const others = world.followersOf(leader);
-  for (const { replica } of others) replica.lost(leader.id, "ended");
+  const others = world.getFollowers(leader);
+  for (const { replica } of others) replica.reportPeerLost(leader.id, "ended");
   await world.time.run(200);
   const next = others.find(({ replica }) => replica.isLeader);
   assert(next, "no leader after 200 ms");
@@ -80,7 +80,7 @@ Deno.test("propose() fails as not done if another leader's entry replaces it", a
     count: 1,
   });
   const outcome = lost.then(() => "accepted", (error) => error);
-  const others = world.followersOf(leader).map(({ id }) => id);
+  const others = world.getFollowers(leader).map(({ id }) => id);
   const next = await world.leader(others);
   await world.produce(next, ["kept"]);
   world.heal();
@@ -100,7 +100,7 @@ Deno.test("propose() succeeds on a deposed leader that learns of the commit in t
   const world = await ReplicaWorld.create(IDS);
   const leader = await world.leader();
   await world.converge();
-  const [successor] = world.followersOf(leader);
+  const [successor] = world.getFollowers(leader);
   assert(successor);
   // The followers have the entry, but the leader is deposed before it finds
   // out.
@@ -171,7 +171,7 @@ Deno.test("propose() with a producer ID never duplicates a record when the leade
 Deno.test("propose() on a stale leader fails with not_leader instead of out_of_order", async () => {
   const world = await ReplicaWorld.create(IDS);
   const leader = await world.leader();
-  const others = world.followersOf(leader).map(({ id }) => id);
+  const others = world.getFollowers(leader).map(({ id }) => id);
   const one = { id: PRODUCER, sequence: 1 };
   await world.produce(leader, ["v1"], one);
   await world.converge();

@@ -1,6 +1,7 @@
 /**
- * Tests the feature level of a group. No released feature has level 3, so these
- * tests define a fictional one.
+ * Tests the feature level of a group, which determines the commands that it may
+ * use. An operator can pin the level to prevent it from being raised. No
+ * released feature has level 3, so these tests define a fictional one.
  */
 import assert from "node:assert/strict";
 import { FEATURES } from "../../../core/cluster/feature_levels.ts";
@@ -35,8 +36,8 @@ const TOO_OLD =
   /it has feature level 3, and this version supports levels up to 2; run version 9\.0\.0 or later/;
 
 /**
- * A test cluster whose nodes have versions, with simulated gossip that
- * announces them.
+ * A test cluster whose nodes support different feature levels, which simulated
+ * gossip announces.
  */
 class Group {
   readonly world = new ReplicaWorld({ segmentBytesMax: 400 });
@@ -72,7 +73,7 @@ class Group {
     return this.world.open(id, {
       ...(supportedLevel === 3 ? future : { features }),
       featureGate: {
-        announced: (id) => this.announced.get(id),
+        getMemberSupport: (id) => this.announced.get(id),
         onRaised: ({ level }) => this.raised.push(level),
       },
     });
@@ -274,7 +275,7 @@ for (const [level, use] of [[2, openQueue], [3, useFuture]] as const) {
 Deno.test("a new leader obeys an acknowledged pin that it has not applied yet", async () => {
   const { group, world, a } = await Group.start(2);
   await group.settled(a.replica.featureGate.pin());
-  const next = await world.successorOf(a);
+  const next = await world.electSuccessor(a);
   assert.equal(next.replica.sections.features.pin, undefined);
   const rejected = assert.rejects(openQueue(next), /pinned at level 1/);
   await world.time.run(50);
@@ -390,7 +391,7 @@ for (const source of ["entry", "snapshot"]) {
 }
 
 for (const [level, use] of [[2, openQueue], [3, useFuture]] as const) {
-  Deno.test(`a restore of a backup at level ${level} passes the gate`, async () => {
+  Deno.test(`a restore of a backup at level ${level} is subject to the feature level check`, async () => {
     const state = await backupAfter(use);
     const { group, world, a } = await Group.start(3);
     group.announced.set("b", { supportedLevel: level - 1, isUp: true });

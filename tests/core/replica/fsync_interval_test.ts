@@ -46,7 +46,7 @@ Deno.test("the interval sync covers the entry written by an election", async () 
   const lastIndex = lastIndexOf(leader);
   // One follower learns of the new term from its first entry, so both are in
   // one write.
-  const [bystander] = world.followersOf(leader);
+  const [bystander] = world.getFollowers(leader);
   const avoid = new Set([bystander?.id ?? ""]);
   let hasReceivedAppend = false;
   world.filter = ({ kind, to }) => {

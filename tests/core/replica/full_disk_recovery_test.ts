@@ -150,9 +150,9 @@ Deno.test("nodes that restart on full disks elect a leader and commit a trim", a
   await world.stopAll();
 });
 
-Deno.test("a leader with space rejects records when its majority is full, and commits a trim", async () => {
+Deno.test("a leader with space rejects records when a majority has full disks, and commits a trim", async () => {
   const { world, leader, kept, busy } = await twoLogs(THREE);
-  const followers = world.followersOf(leader);
+  const followers = world.getFollowers(leader);
   for (const { disk } of followers) disk.setFreeBytes(0);
   const burst = Promise.allSettled(
     Array.from({ length: 200 }, async (_, n) => {
@@ -173,9 +173,9 @@ Deno.test("a leader with space rejects records when its majority is full, and co
   await world.stopAll();
 });
 
-Deno.test("a full follower keeps its reserve while the others commit without it", async () => {
+Deno.test("a follower with a full disk keeps its reserved space while the others commit without it", async () => {
   const { world, leader, busy } = await twoLogs(THREE);
-  const [full] = world.followersOf(leader);
+  const [full] = world.getFollowers(leader);
   full!.disk.setFreeBytes(0);
   for (const value of VALUES.slice(0, 20)) await append(world, busy, value);
   await world.time.run(10_000);
@@ -185,7 +185,7 @@ Deno.test("a full follower keeps its reserve while the others commit without it"
   await world.stopAll();
 });
 
-Deno.test("a full follower frees the space of a trim that it cannot receive", async () => {
+Deno.test("a follower with a full disk frees the space of a trim that it cannot receive", async () => {
   const world = await ReplicaWorld.create(THREE, {
     segmentBytesMax: SEGMENT_BYTES,
     reserveBytes: RESERVE_BYTES,
@@ -193,7 +193,7 @@ Deno.test("a full follower frees the space of a trim that it cannot receive", as
   const leader = await world.leader();
   for (const value of VALUES) await world.produce(leader, [value]);
   await world.converge();
-  const [full] = world.followersOf(leader);
+  const [full] = world.getFollowers(leader);
   full!.disk.setFreeBytes(0);
   for (const value of VALUES.slice(0, 50)) await world.produce(leader, [value]);
   await world.time.settled(leader.replica.trim(offset(80)));
@@ -245,7 +245,7 @@ Deno.test("writes continue while a retained log occupies 80% of the disk", async
   await world.stopAll();
 });
 
-Deno.test("a full follower does not apply a limit that the others have removed", async () => {
+Deno.test("a follower with a full disk does not apply a limit that the others have removed", async () => {
   const { world, leader, busy: id } = await twoLogs(THREE);
   const limit = (retentionMs: number) =>
     world.time.settled(
@@ -257,7 +257,7 @@ Deno.test("a full follower does not apply a limit that the others have removed",
     );
   await limit(30_000);
   await world.converge();
-  const [full] = world.followersOf(leader);
+  const [full] = world.getFollowers(leader);
   full!.disk.setFreeBytes(0);
   await limit(Infinity);
   await world.time.run(60_000);

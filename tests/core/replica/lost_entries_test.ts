@@ -142,7 +142,7 @@ Deno.test("a node whose committed entry differs from the leader's fails and repo
 async function threeNodes(world: ReplicaWorld) {
   const leader = await world.leader();
   await world.produce(leader, ["one"]);
-  const [b, c] = world.followersOf(leader);
+  const [b, c] = world.getFollowers(leader);
   assert(b && c);
   for (const { id } of [b, c]) {
     await world.stop(id);

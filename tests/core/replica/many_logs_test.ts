@@ -176,7 +176,7 @@ Deno.test("EntryQueue serves logs round-robin", () => {
   const waiting = new EntryQueue();
   const add = (logId: number) => {
     const batch = new Batch();
-    batch.open({ owner: { settled() {} }, logId: logId as LogId });
+    batch.open({ owner: { onSettled() {} }, logId: logId as LogId });
     const records = new Uint8Array(BATCH_BYTES_TARGET);
     batch.add({ records, count: 1 }).catch(() => undefined);
     waiting.add(batch);
@@ -184,7 +184,7 @@ Deno.test("EntryQueue serves logs round-robin", () => {
   for (const logId of [1, 1, 1, 1, 2, 3, 3]) add(logId);
   const order: number[] = [];
   for (let next = waiting.shift(); next; next = waiting.shift()) {
-    order.push(next.queue);
+    order.push(next.queueKey);
   }
   assert.deepEqual(order, [1, 2, 3, 1, 3, 1, 1]);
 });
@@ -218,7 +218,7 @@ Deno.test("a new leader rejects writes to named logs until it has applied earlie
   const first = await world.leader();
   const id = await world.time.settled(createLog(first.replica, "x"));
   await world.converge();
-  const others = world.followersOf(first);
+  const others = world.getFollowers(first);
   world.kill(first.id);
   await world.time.until(() => others.some(({ replica }) => replica.isLeader));
   const next = others.find(({ replica }) => replica.isLeader)!;

@@ -38,7 +38,7 @@ Deno.test("changeMembership() adds a learner, which is promoted once it has caug
 Deno.test("changeMembership() removes members, but not an unknown one or the last voter", async () => {
   const world = await ReplicaWorld.create(["a", "b", "c"]);
   const leader = await world.leader();
-  const [gone, kept] = world.followersOf(leader);
+  const [gone, kept] = world.getFollowers(leader);
   assert(gone && kept);
   assert.deepEqual(
     await world.time.settled(
@@ -70,7 +70,7 @@ Deno.test("changeMembership() removes members, but not an unknown one or the las
 Deno.test("changeMembership() is rejected on a follower", async () => {
   const world = await ReplicaWorld.create(["a", "b", "c"]);
   const leader = await world.leader();
-  const [follower] = world.followersOf(leader);
+  const [follower] = world.getFollowers(leader);
   assert(follower);
   assert.deepEqual(
     await world.time.settled(
@@ -101,7 +101,7 @@ Deno.test("status() on the leader reports each follower's lag and contact", asyn
   const world = await ReplicaWorld.create(["a", "b", "c"]);
   const leader = await world.leader();
   await world.converge();
-  const [down] = world.followersOf(leader);
+  const [down] = world.getFollowers(leader);
   assert(down);
   world.isolate(down.id);
   await world.produce(leader, ["x", "y"]);
@@ -126,7 +126,7 @@ Deno.test("status() succeeds if an entry that a follower lacks is damaged", asyn
   });
   const leader = await world.leader();
   await world.converge();
-  const [down] = world.followersOf(leader);
+  const [down] = world.getFollowers(leader);
   assert(down);
   world.crash(down.id);
   for (let n = 0; n < 12; n++) await world.produce(leader, [`v${n}`]);

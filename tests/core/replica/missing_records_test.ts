@@ -1,6 +1,6 @@
 /**
- * Tests nodes that lack live records, after a snapshot or after version 0.2.0
- * dropped them.
+ * Tests nodes that lack live (not deleted) records, after a snapshot or after
+ * version 0.2.0 dropped them.
  */
 import assert from "node:assert/strict";
 import { offset } from "../../../core/ids.ts";
@@ -29,7 +29,7 @@ async function createFilledCluster(
   const leader = await world.leader();
   for (const value of VALUES) await world.produce(leader, [value]);
   await world.converge();
-  const [follower, other] = world.followersOf(leader);
+  const [follower, other] = world.getFollowers(leader);
   return { world, leader, follower: follower!, other: other! };
 }
 
@@ -124,7 +124,7 @@ Deno.test("a trim by a leader that lacks records deletes only the requested reco
   await untilComplete(world, VALUES.slice(3));
 });
 
-Deno.test("a full follower does not adopt the base of a leader that lacks records", async () => {
+Deno.test("a follower with a full disk does not adopt the base snapshot of a leader that lacks records", async () => {
   const { world, incomplete, other, recover } = await electIncompleteLeader();
   other.disk.setFreeBytes(0);
   const records = encodeValues(["x".repeat(20_000)]);
@@ -171,7 +171,7 @@ for (const ids of [["a"], THREE]) {
   });
 }
 
-Deno.test("retention ends a gap once the limits cover the missing records", async () => {
+Deno.test("records are no longer reported as missing once retention has deleted them", async () => {
   const retention = { bytesMax: undefined, ageMaxMs: 60_000 };
   const { world } = await createFilledCluster(["a"], { retention });
   await world.dropOldSegments("a");
@@ -213,7 +213,7 @@ Deno.test("a follower that catches up from a snapshot never reports a kept recor
   await untilComplete(world);
 });
 
-Deno.test("a record that damage has misplaced in the state is not reported as corrupt", async () => {
+Deno.test("a record whose recorded location is wrong because of damage is not reported as corrupt", async () => {
   const world = await ReplicaWorld.create(THREE, { segmentBytesMax: 2_000 });
   const leader = await world.leader();
   const { replica } = leader;
@@ -246,7 +246,7 @@ Deno.test("a record that damage has misplaced in the state is not reported as co
     replica.sections.logs.locate(id, at)!.firstIndex;
   assert.ok(firstIndexAt(0) > lostIndex && firstIndexAt(2) <= repairedIndex);
 
-  const [node] = world.followersOf(leader);
+  const [node] = world.getFollowers(leader);
   for (const { disk } of world.nodes.values()) flipEntry(disk, lostIndex);
   world.kill(node!.id);
   flipEntry(node!.disk, repairedIndex);

@@ -12,7 +12,7 @@ Deno.test("readBarrier(linearizable) on a follower waits for acknowledged writes
   const world = await ReplicaWorld.create(IDS);
   const leader = await world.leader();
   await world.converge();
-  const [follower] = world.followersOf(leader);
+  const [follower] = world.getFollowers(leader);
   assert(follower);
   // Withhold the entry from this follower. The other two nodes commit it.
   world.filter = ({ kind, to }) => kind !== "append" || to !== follower.id;
@@ -33,7 +33,7 @@ Deno.test("readBarrier() retries if the response is lost", async () => {
   const world = await ReplicaWorld.create(IDS);
   const leader = await world.leader();
   await world.converge();
-  const [follower] = world.followersOf(leader);
+  const [follower] = world.getFollowers(leader);
   assert(follower);
   let lostCount = 0;
   world.filter = ({ kind }) => {
@@ -65,7 +65,7 @@ Deno.test("readBarrier(leader) is rejected on a follower", async () => {
   const leader = await world.leader();
   await world.time.run(300);
   await world.time.settled(leader.replica.readBarrier("leader"));
-  const [follower] = world.followersOf(leader);
+  const [follower] = world.getFollowers(leader);
   assert(follower);
   await assert.rejects(
     world.time.settled(follower.replica.readBarrier("leader")),
@@ -112,7 +112,7 @@ Deno.test("readBarrier(leader) on a partitioned idle leader never allows a stale
     await world.time.run(1_000 + (seed * 37) % 200);
     await world.time.settled(old.replica.readBarrier("leader"));
     world.isolate(old.id);
-    const others = world.followersOf(old).map(({ id }) => id);
+    const others = world.getFollowers(old).map(({ id }) => id);
     let isAcknowledged = false;
     const next = await world.leader(others);
     next.replica.propose({ records: encodeValues(["new"]), count: 1 })

@@ -39,7 +39,7 @@ Deno.test("propose() on a follower is rejected with the leader's ID", async () =
   const world = await ReplicaWorld.create(["a", "b", "c"]);
   const leader = await world.leader();
   await world.converge();
-  const [follower] = world.followersOf(leader);
+  const [follower] = world.getFollowers(leader);
   assert(follower);
   await assert.rejects(world.produce(follower, ["x"]), {
     code: "not_leader",
@@ -85,7 +85,7 @@ Deno.test("acknowledged records survive a power loss on all nodes", async () => 
 Deno.test("whenReadable() resolves when a record is committed, not before", async () => {
   const world = await ReplicaWorld.create(["a", "b", "c"]);
   const leader = await world.leader();
-  const [follower, other] = world.followersOf(leader);
+  const [follower, other] = world.getFollowers(leader);
   assert(follower && other);
   let isReadable = false;
   follower.replica.whenReadable(offset(0), NEVER_ABORTED).then(() =>

@@ -63,8 +63,8 @@ async function createBackup() {
     await world.produce(await world.leader(), [`v${n}`], producer);
   }
   const put = { ...CURSOR, offset: 4, holdBytesMax: undefined };
-  // An epoch is a log index. Make the old cluster's higher than any in the new
-  // one.
+  // An epoch is a log index. Make the old cluster's epoch higher than any index
+  // in the new cluster.
   for (let n = 0; n < 40; n++) {
     await execute(CURSORS, encodeCursorCommand({ kind: "put", ...put }));
   }
@@ -241,7 +241,7 @@ Deno.test("a restore sets the next offset of a log whose only entry was truncate
   world.isolate(old.id);
   old.replica.propose({ records: encodeValues(["lost"]), count: 1 })
     .catch(() => undefined);
-  const next = await world.leader(world.followersOf(old).map(({ id }) => id));
+  const next = await world.leader(world.getFollowers(old).map(({ id }) => id));
   world.heal();
   await beginRestore(world, next.replica);
   assert.ok((await restore(world, next.replica, { kind: "end", backup })).ok);

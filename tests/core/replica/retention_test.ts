@@ -279,7 +279,7 @@ Deno.test("a new leader does not expire a log whose last use it has not applied 
   await world.time.settled(
     first.replica.execute({ section: LOGS, bytes: use }),
   );
-  const { replica } = await world.successorOf(first);
+  const { replica } = await world.electSuccessor(first);
   await world.time.run(61_000);
   assert.ok(replica.isLeader);
   world.filter = () => true;

@@ -13,7 +13,7 @@ Deno.test("a node drops no segment while a sync of its log is pending", async ()
   const leader = await world.leader();
   await world.produce(leader, ["one"]);
   await world.converge();
-  const [follower] = world.followersOf(leader);
+  const [follower] = world.getFollowers(leader);
   assert.ok(follower);
   // Syncs of the log hang, but later syncs of the base snapshot do not.
   follower.disk.beforeSync = () => new Promise(() => {});
@@ -47,7 +47,7 @@ Deno.test("trim() does not save a truncated configuration in the base snapshot",
   const members = () =>
     old.replica.status().configuration.members.map(({ id }) => id);
   assert.ok(members().includes("ghost"));
-  const next = await world.leader(world.followersOf(old).map(({ id }) => id));
+  const next = await world.leader(world.getFollowers(old).map(({ id }) => id));
   for (let n = 0; n < 10; n++) await world.produce(next, ["y".repeat(100)]);
   world.heal();
   await world.converge();

@@ -22,7 +22,7 @@ async function createLaggingFollower(
 ) {
   const world = await ReplicaWorld.create(IDS, SMALL);
   const leader = await world.leader();
-  const [behind] = world.followersOf(leader);
+  const [behind] = world.getFollowers(leader);
   assert(behind);
   if (options.firstValues !== undefined) {
     await world.produce(leader, options.firstValues);

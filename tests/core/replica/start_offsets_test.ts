@@ -53,7 +53,7 @@ Deno.test("a follower rejects a trim, but reclaims the space of the leader's tri
   const world = await ReplicaWorld.create(IDS, { segmentBytesMax: 400 });
   const leader = await world.leader();
   for (let n = 0; n < 20; n++) await world.produce(leader, [`v${n}`]);
-  const [follower] = world.followersOf(leader);
+  const [follower] = world.getFollowers(leader);
   assert.ok(follower);
   await assert.rejects(follower.replica.trim(offset(13)), {
     code: "not_leader",
@@ -83,7 +83,7 @@ Deno.test("retention by size advances the start offset on every node", async () 
 Deno.test("a follower learns the start offsets from a snapshot", async () => {
   const world = await ReplicaWorld.create(IDS, { segmentBytesMax: 400 });
   const leader = await world.leader();
-  const [behind] = world.followersOf(leader);
+  const [behind] = world.getFollowers(leader);
   assert.ok(behind);
   world.isolate(behind.id);
   for (let n = 0; n < 5; n++) await world.produce(leader, [`v${n}`]);

@@ -123,7 +123,7 @@ Deno.test("stop() rejects concurrent and later requests", async () => {
 Deno.test("stop() interrupts a reclaim that is blocked by a snapshot waiting for space", async () => {
   const world = await ReplicaWorld.create(IDS, { segmentBytesMax: 364 });
   const leader = await world.leader();
-  const [behind] = world.followersOf(leader);
+  const [behind] = world.getFollowers(leader);
   assert(behind);
   await world.converge();
   world.isolate(behind.id);

@@ -96,7 +96,7 @@ Deno.test("transferBeforeStop() prefers the voter with the longest log, unless t
   for (const isAvoided of [false, true]) {
     const world = await ReplicaWorld.create(IDS);
     const leader = await settledLeader(world);
-    const [behind, ahead] = world.followersOf(leader);
+    const [behind, ahead] = world.getFollowers(leader);
     assert(behind && ahead);
     world.filter = ({ kind, to }) => kind !== "append" || to !== behind.id;
     await world.produce(leader, ["x"]);
@@ -160,9 +160,9 @@ Deno.test("transferBeforeStop() returns immediately if no voter can take over", 
 
   const world = await ReplicaWorld.create(IDS);
   const leader = await settledLeader(world);
-  for (const { id } of world.followersOf(leader)) {
+  for (const { id } of world.getFollowers(leader)) {
     world.crash(id);
-    leader.replica.lost(id, "unreachable");
+    leader.replica.reportPeerLost(id, "unreachable");
   }
   await world.time.run(0);
   const beforeMs = world.time.monotonicMs();
@@ -180,7 +180,7 @@ Deno.test("transferBeforeStop() returns immediately if no voter can take over", 
 Deno.test("transferBeforeStop() stops a follower from campaigning", async () => {
   const world = await ReplicaWorld.create(IDS);
   const leader = await settledLeader(world);
-  const [retired, kept] = world.followersOf(leader);
+  const [retired, kept] = world.getFollowers(leader);
   assert(retired && kept);
   assert.equal(
     await world.time.settled(retired.replica.transferBeforeStop()),
@@ -199,7 +199,7 @@ Deno.test("transferBeforeStop() stops a follower from campaigning", async () => 
 Deno.test("transferBeforeStop() waits for an operator's transfer, and tries another voter if it fails", async () => {
   const world = await ReplicaWorld.create(IDS);
   const leader = await settledLeader(world);
-  const [first, second] = world.followersOf(leader);
+  const [first, second] = world.getFollowers(leader);
   assert(first && second);
   // The operator's target never receives the request.
   world.filter = ({ to, kind }) => to !== second.id || kind !== "timeout_now";

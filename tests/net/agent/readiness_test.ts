@@ -24,7 +24,7 @@ function newNode() {
     hasQuorum: true,
     replica: {
       leadership: { leaderId: "a" as string | undefined },
-      fenced: undefined as ProglogError | undefined,
+      fencedError: undefined as ProglogError | undefined,
       stats: { appendBlocked: "", gap: undefined },
       readBarrier: () =>
         node.hasQuorum
@@ -154,7 +154,7 @@ Deno.test("Readiness marks a fenced node unready immediately", async () => {
   await withNode(async (node) => {
     await node.readiness.start();
     await node.time.run(2_000);
-    node.replica.fenced = new ProglogError(
+    node.replica.fencedError = new ProglogError(
       "unavailable",
       "It was copied",
     );

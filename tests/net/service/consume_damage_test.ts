@@ -14,7 +14,7 @@ function damaged(): never {
 Deno.test("readWithReservation() reads damage once more when it was tried to be repaired", async () => {
   let isWhole = false;
   const log = {
-    repaired: () => {
+    repairDamage: () => {
       isWhole = true;
       return Promise.resolve();
     },
@@ -28,7 +28,7 @@ Deno.test("readWithReservation() reads damage once more when it was tried to be 
 
 Deno.test("readWithReservation() gives a reader the error where nobody could repair it", async () => {
   const log = {
-    repaired: () => Promise.resolve(),
+    repairDamage: () => Promise.resolve(),
   } as Partial<ServedLog> as ServedLog;
   const reading = readWithReservation({ log, bytesMax: 1, call }, damaged);
   await assert.rejects(reading, { code: "corrupt" });

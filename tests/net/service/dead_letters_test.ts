@@ -108,7 +108,7 @@ Deno.test("an overlong dead-letter log of version 0.2.0 can be listed and rename
   const node = createTestNode("a", {
     ...timers,
     replica: group,
-    log: replica.logNamed,
+    log: replica.findLog,
   });
   const methods = apiMethods(createTestService(node, timers));
   const call = createTestCall();

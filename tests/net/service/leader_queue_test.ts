@@ -44,7 +44,7 @@ class Rig {
       replica: group,
       clock: time,
       scheduler: time,
-      log: (name) => log.logNamed(name),
+      log: (name) => log.findLog(name),
     });
     this.queue = this.queues.open(this.state);
   }

@@ -164,7 +164,7 @@ Deno.test("a full follower does not answer from its old state when it knows no l
   const { send } = new Served(world, leader);
   await world.time.settled(callUnary(send, Consumers.method.putCursor, CURSOR));
   await world.converge();
-  const [full] = world.followersOf(leader);
+  const [full] = world.getFollowers(leader);
   full!.disk.setFreeBytes(0);
   await world.produce(leader, ["x"]);
   const commit = { ...CURSOR, nextOffset: 1n, durable: true };
@@ -188,5 +188,5 @@ async function newLeader() {
     callUnary(send, Logs.method.create, { name: LOG }),
     callUnary(send, Consumers.method.putCursor, CURSOR),
   ]));
-  return { world, leader: await world.successorOf(first) };
+  return { world, leader: await world.electSuccessor(first) };
 }

@@ -42,10 +42,10 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
     name: "trim_extends_to_the_first_record_on_disk",
     edits: [{
       file: RETENTION,
-      find: "    await this.#moveStart({ id: logId, startOffset: before });",
+      find: "    await this.#proposeTrim({ id: logId, startOffset: before });",
       replace: `    while (before < (log?.nextOffset ?? 0) &&
       this.#parts.missing.includes(logId, before)) before = offset(before + 1);
-    await this.#moveStart({ id: logId, startOffset: before });`,
+    await this.#proposeTrim({ id: logId, startOffset: before });`,
     }],
     killers: [LOCAL_DELETIONS, test("missing_records")],
   },
@@ -82,8 +82,8 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
     name: "retention_trims_after_its_limit_was_removed",
     edits: [{
       file: RETENTION,
-      find: "leadership.term === term && !changes.has(id);",
-      replace: "leadership.term === term && changes.size >= 0;",
+      find: "leadership.term === term && !changedLogs.has(id);",
+      replace: "leadership.term === term && changedLogs.size >= 0;",
     }],
     killers: [test("retention")],
   },

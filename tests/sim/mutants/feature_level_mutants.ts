@@ -12,7 +12,7 @@ export const FEATURE_LEVEL_MUTANTS: readonly Mutant[] = [
     name: "raise_the_level_while_a_pin_is_in_flight",
     edits: [{
       file: GATE,
-      find: "    this.#last = result.catch(() => undefined);\n",
+      find: "    this.#lastOperation = result.catch(() => undefined);\n",
       replace: "",
     }],
     killers: [GATE_TEST],

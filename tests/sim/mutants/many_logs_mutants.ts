@@ -45,8 +45,8 @@ export const MANY_LOGS_MUTANTS: readonly Mutant[] = [
     name: "carry_forward_skips_one",
     edits: [{
       file: "core/replica/carry_forward.ts",
-      find: "sections.logs.isLive(entry));",
-      replace: "sections.logs.isLive(entry)).slice(1);",
+      find: "sections.logs.isLive(entry)\n    );",
+      replace: "sections.logs.isLive(entry)\n    ).slice(1);",
     }],
     killers: [CARRY_FORWARD, REPLICA],
   },
@@ -55,11 +55,11 @@ export const MANY_LOGS_MUTANTS: readonly Mutant[] = [
     edits: [{
       file: "core/replica/proposals/proposals.ts",
       find:
-        `if (!(first instanceof Batch)) return pendingEntries.append(first);`,
-      replace: `if (!(first instanceof Batch)) {
-      const baseOffset = pendingEntries.nextOffset(first.logId);
-      if (first.isCarried) Object.assign(first, { baseOffset, isCarried: false });
-      return pendingEntries.append(first);
+        `if (!(entry instanceof Batch)) return pendingEntries.append(entry);`,
+      replace: `if (!(entry instanceof Batch)) {
+      const baseOffset = pendingEntries.nextOffset(entry.logId);
+      if (entry.isCarried) Object.assign(entry, { baseOffset, isCarried: false });
+      return pendingEntries.append(entry);
     }`,
     }],
     killers: [CARRY_FORWARD, REPLICA],

@@ -12,7 +12,7 @@ const LOG_REPAIRER: Killer = {
 };
 const LOST_ENDS: Killer = {
   kind: "test",
-  file: "tests/core/replica/repair/lost_ends_test.ts",
+  file: "tests/core/replica/repair/end_offsets_test.ts",
 };
 const DEAD: Killer = {
   kind: "test",
@@ -62,10 +62,10 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
     name: "treat_locally_dropped_entries_as_dead",
     edits: [{
       file: "core/replica/repair/repair.ts",
-      find: `    const isDead = !sections.isSuspended &&
+      find: `    const coversOnlyDeletedRecords = !sections.isSuspended &&
       sections.logs.firstLiveIndex() > current.lastIncluded.index;
 `,
-      replace: "    const isDead = !sections.isSuspended;\n",
+      replace: "    const coversOnlyDeletedRecords = !sections.isSuspended;\n",
     }],
     killers: [DEAD],
   },
@@ -73,7 +73,8 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
     name: "execute_commands_after_corrupt_entry",
     edits: [{
       file: "core/replica/stored/pending_entries.ts",
-      find: "    if (index >= this.#missingFrom) this.#sections.suspend();\n",
+      find:
+        "    if (index >= this.#firstDamagedIndex) this.#sections.suspend();\n",
       replace: "",
     }],
     killers: [{
@@ -85,7 +86,7 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
     name: "reuse_offsets_of_corrupt_records",
     edits: [{
       file: "core/replica/stored/pending_entries.ts",
-      find: "    this.ends.missed(range, ends);\n",
+      find: "    this.ends.addDamagedRange(range, ends);\n",
       replace: "",
     }],
     killers: [LOST_ENDS],
@@ -93,9 +94,8 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
   {
     name: "lose_log_ends_when_dropping_corrupt_entries",
     edits: [{
-      file: "core/replica/stored/log_ends.ts",
-      find:
-        "      for (const [logId, end] of ends ?? []) logs.raiseNextOffset(logId, end);\n",
+      file: "core/replica/stored/end_offsets.ts",
+      find: "logs.raiseNextOffset(logId, endOffset);",
       replace: "",
     }],
     killers: [LOST_ENDS],
@@ -149,8 +149,8 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
     name: "scrub_never_advances",
     edits: [{
       file: "core/replica/repair/scrubber.ts",
-      find: "        this.#next = read.next ?? logIndex(0);\n",
-      replace: "        this.#next = logIndex(0);\n",
+      find: "        this.#nextIndex = result.next ?? logIndex(0);\n",
+      replace: "        this.#nextIndex = logIndex(0);\n",
     }],
     killers: [{
       kind: "test",

@@ -35,8 +35,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "checkpoint_newer_than_its_index",
     edits: [{
       file: "core/replica/stored/checkpoints.ts",
-      find: "{ directory, name: CHECKPOINT_NAME }, state);",
-      replace: `{ directory, name: CHECKPOINT_NAME }, {
+      find: "{ directory, name: CHECKPOINT_FILE_NAME }, state);",
+      replace: `{ directory, name: CHECKPOINT_FILE_NAME }, {
       ...state,
       sections: pendingEntries.checkpoint().sections,
     });`,
@@ -56,7 +56,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "forget_appended_producers",
     edits: [{
       file: "core/replica/stored/pending_entries.ts",
-      find: "    if (isNew) this.producers.appended(entry);\n",
+      find:
+        "    if (hasUnregisteredRequests) this.producers.addEntry(entry);\n",
       replace: "",
     }],
     killers: [REPLICA],
@@ -157,8 +158,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     edits: [{
       file: "core/replica/transfer_before_stop.ts",
       find:
-        `      if (result.ok || result.reason !== "transferring") failed.add(to);`,
-      replace: "      failed.add(to);",
+        `      if (result.ok || result.reason !== "transferring") {\n        excluded.add(successor);\n      }`,
+      replace: "      excluded.add(successor);",
     }],
     killers: [test("transfer_before_stop_test")],
   },
@@ -175,7 +176,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "let_busy_log_starve_other_logs",
     edits: [{
       file: "core/replica/loop/replica_loop.ts",
-      find: "      if (isFull && proposals.isShared) return;\n",
+      find:
+        "      if (isSyncBudgetSpent && proposals.hasMultipleActiveLogs) return;\n",
       replace: "",
     }],
     killers: [test("many_logs_test")],
@@ -184,7 +186,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "count_records_in_another_log",
     edits: [{
       file: "core/replica/proposals/proposals.ts",
-      find: "pendingEntries.nextOffset(first.logId)",
+      find: "pendingEntries.nextOffset(entry.logId)",
       replace: "pendingEntries.nextOffset(1 as never)",
     }],
     killers: [{ kind: "seeds", simulator: "replica", seedsMax: 20 }],
@@ -193,8 +195,9 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "drop_segments_with_live_records_of_another_log",
     edits: [{
       file: "core/replica/segment_reclaimer.ts",
-      find: "Math.min(liveFrom, this.#firstUnapplied);",
-      replace: "this.#firstUnapplied;",
+      find:
+        "Math.min(\n      firstLiveIndex,\n      this.#firstUnappliedIndex,\n    );",
+      replace: "this.#firstUnappliedIndex;",
     }],
     killers: [test("many_logs_test")],
   },

@@ -147,7 +147,7 @@ for (const naming of ["another name", "the same name"] as const) {
     world.hosts.get("k")?.crash();
     world.departed.add("k");
     await runFor(world, 120_000);
-    assert.equal(getNode(world, original).replica?.fenced, undefined);
+    assert.equal(getNode(world, original).replica?.fencedError, undefined);
     assert.equal(findProblem(world), undefined);
   });
 }

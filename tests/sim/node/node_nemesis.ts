@@ -220,7 +220,9 @@ export class NodeNemesis {
     host?.start();
     const lifetimeMs = this.#random.pick([2_000, 5_000, 10_000]);
     world.events.after(lifetimeMs, () => {
-      if (copy.replica?.fenced !== undefined) world.countEvent("copy_fenced");
+      if (copy.replica?.fencedError !== undefined) {
+        world.countEvent("copy_fenced");
+      }
       host?.crash();
     });
   }

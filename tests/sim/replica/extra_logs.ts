@@ -13,7 +13,7 @@ import { LOGS } from "../../../core/cluster/logs.ts";
 import { isProglogError, outcomeOf } from "../../../core/errors.ts";
 import { offset } from "../../../core/ids.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
-import { isDamage } from "../../../core/replica/errors.ts";
+import { isDamageError } from "../../../core/replica/errors.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
 import { fail } from "../world/fail.ts";
 import type { SimOptions } from "../world/options.ts";
@@ -117,7 +117,7 @@ export class ExtraLogs {
   /** Checks all logs of a member that has caught up. */
   check(node: ReplicaNode): void {
     for (const { name, history, policy, change } of this.#logs) {
-      const log = node.replica?.logNamed(name);
+      const log = node.replica?.findLog(name);
       const deletion = policy === "deleted" ? change : "none";
       if (log !== undefined && deletion === "acknowledged") {
         fail(`Logs: ${node.id} has the deleted log ${name}`);
@@ -145,7 +145,7 @@ export class ExtraLogs {
 
   async #produce(replica: Replica, extra: ExtraLog): Promise<void> {
     const { name, history } = extra;
-    const log = replica.logNamed(name);
+    const log = replica.findLog(name);
     if (log === undefined) return await this.#create(replica, extra);
     const count = this.#random.between({ from: 1, to: 3 });
     const values = Array.from(
@@ -183,7 +183,7 @@ export class ExtraLogs {
 
   async #trim(replica: Replica, extra: ExtraLog): Promise<void> {
     const { name, policy, history } = extra;
-    const log = replica.logNamed(name);
+    const log = replica.findLog(name);
     if (policy !== "trimmed" || log === undefined) return;
     const before = this.#random.between({ from: 0, to: history.knownEnd });
     history.deletions.recordTrimRequest(before);
@@ -212,7 +212,7 @@ export class ExtraLogs {
 
   /** Reads a log on `node` and checks its records against the history. */
   #observe(node: ReplicaNode, { name, history, completeOn }: ExtraLog): void {
-    const log = node.replica?.logNamed(name);
+    const log = node.replica?.findLog(name);
     if (log === undefined) return;
     const { lowestOffset, nextOffset: end } = log;
     history.deletions.checkStart(lowestOffset, { end, node: node.id });
@@ -225,7 +225,7 @@ export class ExtraLogs {
       }
       completeOn.set(node.id, node.incarnation);
     } catch (error) {
-      if (isDamage(error)) return this.#cluster.onCorruptRead(node, error);
+      if (isDamageError(error)) return this.#cluster.onCorruptRead(node, error);
       if (!isProglogError(error, "unavailable")) throw error;
       this.#cluster.countEvent("read_unavailable");
       if (

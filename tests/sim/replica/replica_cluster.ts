@@ -148,7 +148,9 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
       this.events.after(random.between({ from: 1, to: 8 }), () => {
         if (!this.network.isOpen({ from: other.id, to: id })) return;
         this.countEvent("ended");
-        this.hosts.get(other.id)?.run(() => other.replica?.lost(id, "ended"));
+        this.hosts.get(other.id)?.run(() =>
+          other.replica?.reportPeerLost(id, "ended")
+        );
       });
     }
   }

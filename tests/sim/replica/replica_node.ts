@@ -16,11 +16,11 @@ import type { Message, Outgoing } from "../../../core/raft/messages.ts";
 import type { RaftEvent } from "../../../core/raft/ready.ts";
 import { parseEntries } from "../../../core/replica/stored/entries.ts";
 import {
-  decodeEntryMessage,
-  isEntryMessage,
-} from "../../../core/replica/repair/entry_messages.ts";
+  decodeRepairMessage,
+  isRepairMessage,
+} from "../../../core/replica/repair/messages.ts";
 import type { FsyncPolicy } from "../../../core/replica/fsync.ts";
-import { isDamage } from "../../../core/replica/errors.ts";
+import { isDamageError } from "../../../core/replica/errors.ts";
 import { Replica } from "../../../core/replica/replica.ts";
 import type {
   BootstrapMember,
@@ -187,10 +187,10 @@ export class ReplicaNode {
   }
 
   #receive(bytes: Uint8Array): void {
-    if (isEntryMessage(bytes)) {
-      const message = decodeEntryMessage(bytes);
+    if (isRepairMessage(bytes)) {
+      const message = decodeRepairMessage(bytes);
       const isState = message.kind === "entry_response" &&
-        message.outcome === "not_here" && message.raw.length > 0;
+        message.outcome === "not_available" && message.raw.length > 0;
       if (isState) {
         this.#recordOffer(decodeState(message.raw, "state").lastIncluded.index);
       }
@@ -253,7 +253,7 @@ export class ReplicaNode {
       yield* readValues(replica, this.#readTo);
     } catch (error) {
       if (isProglogError(error, "unavailable")) return;
-      if (!isDamage(error)) throw error;
+      if (!isDamageError(error)) throw error;
       return this.watcher.onCorruptRead(this, error);
     }
     this.#readTo = Math.max(this.#readTo, replica.nextOffset);
@@ -317,7 +317,7 @@ export class ReplicaNode {
       fsync: this.fsync,
       raft: SIM_RAFT_CONFIG,
       checkpointBytes: this.checkpointBytes,
-      retentionEveryMs: RETENTION_EVERY_MS,
+      retentionIntervalMs: RETENTION_EVERY_MS,
       scrub: SCRUB,
       ...this.sectionOptions,
       reserve: new Reserve({

@@ -3,7 +3,7 @@
  * messages have additional fields, and some have a kind that this version does
  * not know.
  */
-import { isEntryMessage } from "../../../core/replica/repair/entry_messages.ts";
+import { isRepairMessage } from "../../../core/replica/repair/messages.ts";
 import type { SimOptions } from "./options.ts";
 
 /**
@@ -29,7 +29,7 @@ export function createVersionedSend(
   if (!isNewer) return send;
   let count = 0;
   return (to, bytes) => {
-    if (isEntryMessage(bytes)) return send(to, bytes);
+    if (isRepairMessage(bytes)) return send(to, bytes);
     if (count++ % NEW_KIND_EVERY === 0) {
       const unknownKind = bytes.slice();
       unknownKind[1] = NEW_KIND;

@@ -57,7 +57,7 @@ export abstract class World<N extends WorldNode> extends Machines {
    * fenced.
    */
   isReachable({ name, replica }: N): boolean {
-    return replica !== undefined && replica.fenced === undefined &&
+    return replica !== undefined && replica.fencedError === undefined &&
       this.hosts.get(name)?.isPaused === false;
   }
 

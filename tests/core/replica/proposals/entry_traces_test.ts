@@ -29,7 +29,7 @@ function withEntry() {
   const request = tracer(ended);
   const traced = [{ request, queue: request.begin("queue") }];
   const index = logIndex(7);
-  traces.proposed({ index, proposedMs: 100, traced, recordCount: 1 });
+  traces.startTracing({ index, proposedMs: 100, traced, recordCount: 1 });
   /** Reports the status of a leader whose follower lacks the entry. */
   const poll = (change: Partial<RaftStatus> = {}) =>
     traces.update({
@@ -47,7 +47,7 @@ function withEntry() {
 Deno.test("EntryTraces stops tracing an entry after a timeout if a follower is down", () => {
   const { clock, ended, traces, index, poll } = withEntry();
   poll();
-  assert.equal(traces.applying(index, () => 5), 5);
+  assert.equal(traces.traceApply(index, () => 5), 5);
   poll();
   assert.deepEqual(ended, [
     "queue: done",

@@ -96,16 +96,16 @@ class World {
     const entry = this.entries[this.committed];
     if (entry === undefined) return;
     this.table.apply({ ...entry, appendTimeMs: 1_000 });
-    this.producers.committed(entry);
+    this.producers.removeCommitted(entry);
     this.committed += 1;
   }
 
   truncate(): void {
     const last = this.entries.at(-1);
     if (last === undefined || this.entries.length <= this.committed) return;
-    this.producers.dropped(this.waiting);
+    this.producers.removeDropped(this.waiting);
     this.waiting = newEntry();
-    this.producers.dropped(last);
+    this.producers.removeDropped(last);
     this.entries.pop();
   }
 
@@ -118,7 +118,7 @@ class World {
     this.producers = new Producers(this.table);
     this.waiting = newEntry();
     for (const entry of this.entries.slice(this.committed)) {
-      this.producers.appended(entry);
+      this.producers.addEntry(entry);
     }
   }
 

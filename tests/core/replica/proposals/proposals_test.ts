@@ -86,8 +86,8 @@ Deno.test("a batch is reused after it is applied, but not after its requests fai
   };
   const propose = (index: number) => {
     const result = proposals.propose(proposal, DEFAULT_LOG_ID);
-    const batch = proposals.next;
-    proposals.proposed({ index: logIndex(index), term: term(1) }, 0);
+    const batch = proposals.nextEntry;
+    proposals.markProposed({ index: logIndex(index), term: term(1) }, 0);
     return { result, batch };
   };
   const first = propose(1);

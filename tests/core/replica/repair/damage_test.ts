@@ -8,7 +8,7 @@ import { verifyLogFiles } from "../../../../core/log/verify.ts";
 import {
   flipEntry,
   locateEntries,
-  LOG,
+  LOG_DIRECTORY,
   readableOffsets,
 } from "../support/damage.ts";
 import {
@@ -48,7 +48,7 @@ function killDamaged(world: ReplicaWorld, node: WorldNode, index: number) {
 }
 
 function isIntact({ disk }: WorldNode): boolean {
-  return verifyLogFiles(disk, LOG).damage.length === 0;
+  return verifyLogFiles(disk, LOG_DIRECTORY).damage.length === 0;
 }
 
 Deno.test("a single node with a damaged entry starts and leads", async () => {
@@ -158,7 +158,7 @@ Deno.test("a sole voter keeps serving and reports the damage that blocks a new l
 Deno.test("a leader repairs an entry from one follower when another needs it", async () => {
   const world = await createCluster(["a", "b", "c"]);
   const leader = await world.leader();
-  const [wiped] = world.followersOf(leader);
+  const [wiped] = world.getFollowers(leader);
   assert.ok(wiped);
   flipEntry(leader.disk, 6);
   await world.open("d");
@@ -180,7 +180,7 @@ Deno.test("a leader repairs an entry from one follower when another needs it", a
 Deno.test("a follower repairs the entries that it cannot replay before it may lead", async () => {
   const world = await createCluster(["a", "b", "c"]);
   const leader = await world.leader();
-  const [follower] = world.followersOf(leader);
+  const [follower] = world.getFollowers(leader);
   assert.ok(follower);
   killDamaged(world, follower, 6);
   world.isolate(follower.id);
@@ -305,7 +305,7 @@ Deno.test("the scrubber finds and repairs corrupt entries and unreadable sectors
     scrub: { bytesPerSecond: 4_000, pauseMs: 1_000 },
   });
   const leader = await world.leader();
-  const [follower] = world.followersOf(leader);
+  const [follower] = world.getFollowers(leader);
   assert.ok(follower);
   flipEntry(follower.disk, 6);
   await world.time.until(() => isIntact(follower));

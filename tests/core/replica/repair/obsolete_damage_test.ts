@@ -10,7 +10,11 @@ import {
   Register,
   registerSection,
 } from "../../../support/register_section.ts";
-import { flipEntry, LOG, readableOffsets } from "../support/damage.ts";
+import {
+  flipEntry,
+  LOG_DIRECTORY,
+  readableOffsets,
+} from "../support/damage.ts";
 import { ReplicaWorld, type WorldNode } from "../support/replica_world.ts";
 
 const OPTIONS = { segmentBytesMax: 400, sections: [registerSection()] };
@@ -38,7 +42,7 @@ function commandCount({ replica }: WorldNode): number {
 Deno.test("a node adopts a peer's base snapshot if its damaged entries are obsolete", async () => {
   const world = await createCluster();
   const leader = await world.leader();
-  const [follower, other] = world.followersOf(leader);
+  const [follower, other] = world.getFollowers(leader);
   assert(follower && other);
   world.kill(follower.id);
   world.isolate(follower.id);
@@ -60,7 +64,7 @@ Deno.test("a node adopts a peer's base snapshot if its damaged entries are obsol
   assert.equal(commandCount(follower), 12);
   assert.equal(follower.replica.lowestOffset, leader.replica.lowestOffset);
   await world.time.until(() => follower.replica.stats.damage.length === 0);
-  assert.deepEqual(verifyLogFiles(follower.disk, LOG).damage, []);
+  assert.deepEqual(verifyLogFiles(follower.disk, LOG_DIRECTORY).damage, []);
   await world.restart(follower.id);
   assert.equal(commandCount(follower), 12);
   await world.time.settled(leader.replica.transferLeadership(follower.id));
@@ -71,7 +75,7 @@ Deno.test("a node adopts a peer's base snapshot if its damaged entries are obsol
 Deno.test("a node keeps damaged live entries even if an older version dropped them on a peer", async () => {
   const world = await createCluster();
   const leader = await world.leader();
-  const [trimmed, other] = world.followersOf(leader);
+  const [trimmed, other] = world.getFollowers(leader);
   assert(trimmed && other);
   world.isolate(other.id);
   flipEntry(leader.disk, 8);
@@ -94,7 +98,7 @@ for (const role of ["follower", "leader"]) {
       segmentBytesMax: 400,
     });
     const first = await world.leader();
-    const [node] = world.followersOf(first);
+    const [node] = world.getFollowers(first);
     // Give this node different segment boundaries from the others.
     await world.stop(node.id);
     const config = { segmentBytesMax: 2_000, segmentAgeMaxMs: Infinity };

@@ -6,19 +6,19 @@ import { concatBytes } from "../../../../core/bytes.ts";
 import { logIndex, term } from "../../../../core/ids.ts";
 import { RepairResponder } from "../../../../core/replica/repair/repair.ts";
 import {
-  decodeEntryMessage,
-  encodeEntryMessage,
-  type EntryMessage,
-  type EntryRequest,
-  isEntryMessage,
-} from "../../../../core/replica/repair/entry_messages.ts";
+  decodeRepairMessage,
+  encodeRepairMessage,
+  isRepairMessage,
+  type RepairMessage,
+  type RepairRequest,
+} from "../../../../core/replica/repair/messages.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
 import {
   appendNumberedEntries,
   newLog,
 } from "../../log/support/log_fixture.ts";
 
-const REQUEST: EntryRequest = {
+const REQUEST: RepairRequest = {
   kind: "entry_request",
   group: "0",
   from: "a",
@@ -29,8 +29,8 @@ const REQUEST: EntryRequest = {
   anchor: { index: logIndex(5), term: term(1) },
 };
 
-Deno.test("decodeEntryMessage() round-trips encodeEntryMessage()", () => {
-  const messages: EntryMessage[] = [REQUEST, {
+Deno.test("decodeRepairMessage() round-trips encodeRepairMessage()", () => {
+  const messages: RepairMessage[] = [REQUEST, {
     kind: "entry_response",
     group: "0",
     from: "b",
@@ -40,12 +40,12 @@ Deno.test("decodeEntryMessage() round-trips encodeEntryMessage()", () => {
     raw: Uint8Array.of(1, 2, 3),
   }];
   for (const message of messages) {
-    const bytes = concatBytes(encodeEntryMessage(message));
-    assert.equal(isEntryMessage(bytes), true);
-    assert.deepEqual(decodeEntryMessage(bytes), message);
+    const bytes = concatBytes(encodeRepairMessage(message));
+    assert.equal(isRepairMessage(bytes), true);
+    assert.deepEqual(decodeRepairMessage(bytes), message);
     for (let end = 0; end < 17; end++) {
       const cut = bytes.subarray(0, end);
-      assert.throws(() => decodeEntryMessage(cut), { code: "corrupt" });
+      assert.throws(() => decodeRepairMessage(cut), { code: "corrupt" });
     }
   }
 });
@@ -59,17 +59,17 @@ Deno.test("RepairResponder returns entries only to a peer whose log matches", as
     clock: time,
     deadBase: () => undefined,
   });
-  const outcomeOf = (change: Partial<EntryRequest>) =>
+  const outcomeOf = (change: Partial<RepairRequest>) =>
     responder.respond({ ...REQUEST, ...change })?.outcome;
   const anchor = (index: number, inTerm: number) => ({
     anchor: { index: logIndex(index), term: term(inTerm) },
   });
   assert.equal(outcomeOf({}), "entries");
-  assert.equal(outcomeOf(anchor(5, 2)), "another_history");
-  assert.equal(outcomeOf(anchor(9, 1)), "another_history");
-  assert.equal(outcomeOf(anchor(3, 1)), "another_history");
-  assert.equal(outcomeOf({ last: logIndex(9) }), "not_here");
-  assert.equal(outcomeOf({ first: logIndex(5) }), "not_here");
+  assert.equal(outcomeOf(anchor(5, 2)), "diverged");
+  assert.equal(outcomeOf(anchor(9, 1)), "diverged");
+  assert.equal(outcomeOf(anchor(3, 1)), "diverged");
+  assert.equal(outcomeOf({ last: logIndex(9) }), "not_available");
+  assert.equal(outcomeOf({ first: logIndex(5) }), "not_available");
 });
 
 Deno.test("RepairResponder limits the number of responses per second", async () => {

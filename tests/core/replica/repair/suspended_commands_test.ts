@@ -89,7 +89,7 @@ Deno.test("a sole voter executes no command after a damaged entry until it is tr
 Deno.test("a follower applies all commands once the damaged one is repaired", async () => {
   const world = await createCluster(["a", "b", "c"]);
   const leader = await world.leader();
-  const [follower] = world.followersOf(leader);
+  const [follower] = world.getFollowers(leader);
   assert(follower);
   world.isolate(follower.id);
   await startDamaged(world, follower);
@@ -114,12 +114,12 @@ Deno.test("a follower with a damaged entry stops serving a deleted log", async (
   );
   await world.converge();
   await world.time.run(1_500);
-  const [follower] = world.followersOf(leader);
+  const [follower] = world.getFollowers(leader);
   assert(follower);
   world.isolate(follower.id);
   await startDamaged(world, follower);
   assert.equal(follower.replica.sections.isSuspended, true);
-  assert.equal(follower.replica.logNamed("doomed"), undefined);
+  assert.equal(follower.replica.findLog("doomed"), undefined);
   await world.stopAll();
 });
 
@@ -129,7 +129,7 @@ Deno.test("a follower applies all commands even if it finds more damage during t
   for (let n = 0; n < 300; n++) await world.produce(leader, ["later"]);
   await world.converge();
   await world.time.run(1_500);
-  const [follower] = world.followersOf(leader);
+  const [follower] = world.getFollowers(leader);
   assert(follower);
   world.isolate(follower.id);
   await startDamaged(world, follower);

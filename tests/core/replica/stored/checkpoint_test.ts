@@ -34,7 +34,7 @@ Deno.test("a checkpoint never covers entries whose sync is pending", async () =>
   const leader = await world.leader();
   await world.produce(leader, ["one"]);
   await world.converge();
-  const [follower] = world.followersOf(leader);
+  const [follower] = world.getFollowers(leader);
   assert.ok(follower);
   // Only the next sync, which is of the log, hangs.
   let count = 0;

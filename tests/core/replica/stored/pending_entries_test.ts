@@ -84,8 +84,8 @@ Deno.test("measure() uses the cached sizes of recent entries, even after a trunc
   for (let index = 1; index <= 20_000; index++) sized(index, 10);
   pendingEntries.truncateFrom(logIndex(19_000));
   sized(19_000, 25);
-  assert.equal(pendingEntries.hasSize(logIndex(3_616)), false);
-  assert.equal(pendingEntries.hasSize(logIndex(3_617)), true);
+  assert.equal(pendingEntries.hasCachedSize(logIndex(3_616)), false);
+  assert.equal(pendingEntries.hasCachedSize(logIndex(3_617)), true);
   assert.deepEqual(measure(18_998, 19_000, 1_000), {
     to: 19_000,
     sizeBytes: 45,

@@ -193,7 +193,7 @@ Deno.test("a replica does not vote twice in a term if one slot is corrupted righ
     const world = await ReplicaWorld.create(["a", "b", "c"]);
     const leader = await world.leader();
     await world.converge();
-    const [voter, other] = world.followersOf(leader);
+    const [voter, other] = world.getFollowers(leader);
     assert.ok(voter && other);
     const { term, lastIndex } = voter.replica.status();
     const responses: string[] = [];
@@ -292,7 +292,7 @@ Deno.test("save() needs no free disk space", async () => {
 
 Deno.test("read() ignores a damaged commit hint", async () => {
   const { disk, file } = await newFile();
-  file.hint(logIndex(77));
+  file.writeCommitHint(logIndex(77));
   assert.equal(StateFile.read(disk, DIRECTORY)?.commitHint, 77);
   const bytes = disk.contentOf(PATH);
   bytes[8_192 + 15] = 0;

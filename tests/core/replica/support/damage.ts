@@ -10,7 +10,7 @@ import type { Replica } from "../../../../core/replica/replica.ts";
 import type { MemoryDisk } from "../../../support/memory_disk.ts";
 
 /** The log directory of a test replica. */
-export const LOG = "/data/default/log";
+export const LOG_DIRECTORY = "/data/default/log";
 
 /** The position of the last byte of the log ID in an entry header. */
 const LOG_ID_POSITION = 43;
@@ -30,13 +30,13 @@ export function locateEntries(disk: MemoryDisk): EntryLocation[] {
     if (!path.endsWith(".segment")) continue;
     const view = new DataView(disk.contentOf(path).buffer);
     for (
-      let at = SEGMENT_HEADER_BYTES;
-      at + ENTRY_HEADER_BYTES <= view.byteLength;
+      let position = SEGMENT_HEADER_BYTES;
+      position + ENTRY_HEADER_BYTES <= view.byteLength;
     ) {
-      const lengthBytes = view.getUint32(at + 16);
-      const index = Number(view.getBigUint64(at + 24));
-      locations.push({ path, position: at, lengthBytes, index });
-      at += lengthBytes;
+      const lengthBytes = view.getUint32(position + 16);
+      const index = Number(view.getBigUint64(position + 24));
+      locations.push({ path, position: position, lengthBytes, index });
+      position += lengthBytes;
     }
   }
   return locations;
@@ -48,14 +48,16 @@ export function flipEntry(
   index: number,
   part: "records" | "header" = "records",
 ): void {
-  const location = locateEntries(disk).find((it) => it.index === index);
+  const location = locateEntries(disk).find((candidate) =>
+    candidate.index === index
+  );
   if (location === undefined) throw new Error(`Entry ${index} was not found`);
   const content = disk.contentOf(location.path);
-  const inEntry = part === "header"
+  const positionInEntry = part === "header"
     ? LOG_ID_POSITION
     : location.lengthBytes - 1;
-  const at = location.position + inEntry;
-  content[at] = (content[at] ?? 0) ^ 1;
+  const position = location.position + positionInEntry;
+  content[position] = (content[position] ?? 0) ^ 1;
   disk.put(location.path, content);
 }
 
@@ -68,18 +70,22 @@ export function readableOffsets(
 ): { read: number[]; lost: number[] } {
   const read: number[] = [];
   const lost: number[] = [];
-  for (let at = replica.lowestOffset; at < replica.nextOffset; at++) {
+  for (
+    let position = replica.lowestOffset;
+    position < replica.nextOffset;
+    position++
+  ) {
     try {
       replica.read({
-        offset: offset(at),
+        offset: offset(position),
         bytesMax: 1,
-        endOffset: offset(at + 1),
+        endOffset: offset(position + 1),
         headroomBytes: 0,
       });
-      read.push(at);
+      read.push(position);
     } catch (error) {
       if (!isProglogError(error, "corrupt")) throw error;
-      lost.push(at);
+      lost.push(position);
     }
   }
   return { read, lost };

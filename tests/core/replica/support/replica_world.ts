@@ -23,7 +23,7 @@ import type { Message, Outgoing } from "../../../../core/raft/messages.ts";
 import type { RaftEvent } from "../../../../core/raft/ready.ts";
 import type { FsyncPolicy } from "../../../../core/replica/fsync.ts";
 import { parseEntries } from "../../../../core/replica/stored/entries.ts";
-import { decodeEntryMessage } from "../../../../core/replica/repair/entry_messages.ts";
+import { decodeRepairMessage } from "../../../../core/replica/repair/messages.ts";
 import { Replica } from "../../../../core/replica/replica.ts";
 import type {
   BootstrapMember,
@@ -35,10 +35,9 @@ import { MemoryDisk } from "../../../support/memory_disk.ts";
 import { SeededRandom } from "../../../sim/world/random.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
 
-const utf8 = new TextEncoder();
-const text = new TextDecoder();
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
 const DELIVERY_MS = 1;
-const FOREVER = new AbortController().signal;
 
 /** The options shared by all nodes of a test cluster. */
 export interface WorldOptions {
@@ -86,7 +85,7 @@ export class ReplicaWorld {
   readonly nodes = new Map<string, WorldNode>();
   readonly #options: WorldOptions;
   readonly #random;
-  readonly #cuts = new Set<string>();
+  readonly #blockedLinks = new Set<string>();
   /** Inspects each Raft message, and drops it by returning false. */
   filter: (message: Message) => boolean = () => true;
   sentCount = 0;
@@ -108,9 +107,9 @@ export class ReplicaWorld {
   }
 
   node(id: string): WorldNode {
-    const known = this.nodes.get(id) ?? new WorldNode(id);
-    this.nodes.set(id, known);
-    return known;
+    const node = this.nodes.get(id) ?? new WorldNode(id);
+    this.nodes.set(id, node);
+    return node;
   }
 
   async open(
@@ -121,7 +120,7 @@ export class ReplicaWorld {
     node.failure = undefined;
     node.incarnation += 1;
     node.instance = await this.time.settled(
-      Replica.open({ ...this.#optionsFor(node), ...overrides }),
+      Replica.open({ ...this.#buildOptions(node), ...overrides }),
     );
     return node.instance;
   }
@@ -185,13 +184,13 @@ export class ReplicaWorld {
   /** Partitions a node from all others until `heal`. */
   isolate(id: string): void {
     for (const other of this.nodes.keys()) {
-      this.#cuts.add(`${id}>${other}`);
-      this.#cuts.add(`${other}>${id}`);
+      this.#blockedLinks.add(`${id}>${other}`);
+      this.#blockedLinks.add(`${other}>${id}`);
     }
   }
 
   heal(): void {
-    this.#cuts.clear();
+    this.#blockedLinks.clear();
   }
 
   /**
@@ -215,11 +214,11 @@ export class ReplicaWorld {
    * Crashes `leader` and returns its successor, which cannot commit anything
    * until `filter` is reset.
    */
-  async successorOf(leader: WorldNode): Promise<WorldNode> {
+  async electSuccessor(leader: WorldNode): Promise<WorldNode> {
     this.crash(leader.id);
     this.filter = ({ from, kind }) =>
       from !== leader.id && kind !== "append_accepted";
-    const others = this.followersOf(leader);
+    const others = this.getFollowers(leader);
     const find = () =>
       others.find(({ instance: replica }) => replica?.isLeader);
     await this.time.until(() => find() !== undefined);
@@ -228,7 +227,7 @@ export class ReplicaWorld {
     return next;
   }
 
-  followersOf(leader: WorldNode): WorldNode[] {
+  getFollowers(leader: WorldNode): WorldNode[] {
     return [...this.nodes.values()].filter((node) => node !== leader);
   }
 
@@ -250,20 +249,20 @@ export class ReplicaWorld {
 
   /** Runs until all running nodes have the same committed records. */
   async converge(): Promise<void> {
-    const isSame = () => {
-      const running = [...this.nodes.values()].flatMap((it) =>
-        it.instance ?? []
+    const hasConverged = () => {
+      const running = [...this.nodes.values()].flatMap((node) =>
+        node.instance ?? []
       );
-      const ends = running.map((replica) => {
+      const logPositions = running.map((replica) => {
         const { commitIndex, lastIndex } = replica.status();
         return `${commitIndex} ${lastIndex} ${replica.nextOffset}`;
       });
-      return new Set(ends).size === 1;
+      return new Set(logPositions).size === 1;
     };
-    await this.time.until(isSame);
+    await this.time.until(hasConverged);
   }
 
-  #optionsFor(node: WorldNode): ReplicaOptions {
+  #buildOptions(node: WorldNode): ReplicaOptions {
     const { disk, incarnation } = node;
     return {
       disk,
@@ -321,9 +320,9 @@ export class ReplicaWorld {
     to: string,
     pieces: readonly Uint8Array[],
   ): void {
-    const message = decodeEntryMessage(concatBytes(pieces));
+    const message = decodeRepairMessage(concatBytes(pieces));
     this.time.after(DELIVERY_MS, () => {
-      if (this.#cuts.has(`${from}>${to}`)) return;
+      if (this.#blockedLinks.has(`${from}>${to}`)) return;
       this.nodes.get(to)?.instance?.receiveRepair(message);
     });
   }
@@ -333,7 +332,7 @@ export class ReplicaWorld {
     const { from, to } = message;
     this.sentCount += 1;
     this.time.after(DELIVERY_MS, () => {
-      if (this.#cuts.has(`${from}>${to}`)) return;
+      if (this.#blockedLinks.has(`${from}>${to}`)) return;
       const received = decodeMessage(bytes, parseEntries);
       if (received === undefined || !this.filter(received)) return;
       this.nodes.get(to)?.instance?.receive(received);
@@ -367,7 +366,9 @@ export async function executeOnLogs(
 
 /** Encodes strings as records. */
 export function encodeValues(values: readonly string[]): Uint8Array {
-  return encodeRecords(values.map((value) => ({ value: utf8.encode(value) })));
+  return encodeRecords(
+    values.map((value) => ({ value: encoder.encode(value) })),
+  );
 }
 
 /** Returns the values of all committed records in a log. */
@@ -385,11 +386,11 @@ export function readValues(
     if (batch === undefined) throw new Error(`Nothing at offset ${next}`);
     if (batch.baseOffset !== next) throw new Error(`Got ${batch.baseOffset}`);
     const records = decodeRecords(batch.buffer.subarray(batch.recordsStart));
-    values.push(...records.map(({ value }) => text.decode(value)));
+    values.push(...records.map(({ value }) => decoder.decode(value)));
     next = offset(next + batch.count);
   }
   return values;
 }
 
 /** A signal that never aborts. */
-export const NEVER_ABORTED = FOREVER;
+export const NEVER_ABORTED = new AbortController().signal;

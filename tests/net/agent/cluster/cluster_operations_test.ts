@@ -18,7 +18,7 @@ Deno.test("transferLeader() waits for a response from a restarted node before it
   const replica = {
     nodeId: "a",
     leadership,
-    worseFollowers: () => new Map(),
+    getLessHealthyFollowers: () => new Map(),
     status: () => ({
       role: "leader",
       configuration: {

@@ -16,7 +16,8 @@
  *   outcome  0 entries, 1 also damaged, 2 logs diverge, 3 not available
  *
  * If the entries were dropped because they hold no live records, the response
- * carries the peer's base snapshot instead (core/cluster/applied_state.ts).
+ * carries the snapshot from which the peer's log starts (its base snapshot)
+ * instead (core/cluster/applied_state.ts).
  */
 import { logIndex, term } from "../../ids.ts";
 import type { LogIndex } from "../../ids.ts";
@@ -25,9 +26,12 @@ import { ByteReader, ByteWriter } from "../../byte_codec.ts";
 import type { NodeId } from "../../raft/configuration.ts";
 
 const VERSION_BYTE = 0xe1;
+/** The message kinds, indexed by their wire value. */
 const KINDS = [undefined, "entry_request", "entry_response"] as const;
-const OUTCOMES = ["entries", "damaged", "another_history", "not_here"] as const;
+/** The response outcomes, indexed by their wire value. */
+const OUTCOMES = ["entries", "damaged", "diverged", "not_available"] as const;
 
+/** The fields common to requests and responses. */
 interface Envelope {
   readonly group: string;
   readonly from: NodeId;
@@ -37,7 +41,7 @@ interface Envelope {
 }
 
 /** A request for the entries from `first` to `last`, inclusive. */
-export interface EntryRequest extends Envelope {
+export interface RepairRequest extends Envelope {
   readonly kind: "entry_request";
   readonly first: LogIndex;
   readonly last: LogIndex;
@@ -48,27 +52,27 @@ export interface EntryRequest extends Envelope {
   readonly anchor: Pick<DamageAnchor, "index" | "term">;
 }
 
-/** The response to an `EntryRequest`. */
-export interface EntryResponse extends Envelope {
+/** The response to an `RepairRequest`. */
+export interface RepairResponse extends Envelope {
   readonly kind: "entry_response";
   readonly outcome: typeof OUTCOMES[number];
   /**
-   * The unvalidated entries. With "not_here", an encoded base snapshot or
+   * The unvalidated entries. With "not_available", an encoded base snapshot or
    * empty.
    */
   readonly raw: Uint8Array;
 }
 
 /** A repair request or response. */
-export type EntryMessage = EntryRequest | EntryResponse;
+export type RepairMessage = RepairRequest | RepairResponse;
 
 /** Reports whether `bytes` is a repair message rather than a Raft message. */
-export function isEntryMessage(bytes: Uint8Array): boolean {
+export function isRepairMessage(bytes: Uint8Array): boolean {
   return bytes[0] === VERSION_BYTE;
 }
 
 /** Encodes a message as a list of buffers to be sent in order. */
-export function encodeEntryMessage(message: EntryMessage): Uint8Array[] {
+export function encodeRepairMessage(message: RepairMessage): Uint8Array[] {
   const writer = new ByteWriter();
   writer.u8(VERSION_BYTE);
   writer.u8(KINDS.indexOf(message.kind));
@@ -88,7 +92,7 @@ export function encodeEntryMessage(message: EntryMessage): Uint8Array[] {
 }
 
 /** Decodes a repair message. Throws `corrupt` if it is malformed. */
-export function decodeEntryMessage(bytes: Uint8Array): EntryMessage {
+export function decodeRepairMessage(bytes: Uint8Array): RepairMessage {
   const reader = new ByteReader(bytes, "a repair message");
   const version = reader.u8();
   if (version !== VERSION_BYTE) reader.fail(`version ${version} is unknown`);

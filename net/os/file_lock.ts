@@ -21,9 +21,22 @@ export function tryLock(path: string, mode: number): FileLock | undefined {
 
 function lock(path: string, mode: number): FileLock | undefined {
   const file = openForLock(path, mode);
-  if (file.tryLockSync(true)) return { release: () => file.close() };
+  if (file.tryLockSync(true)) return { release: () => unlockAndClose(file) };
   file.close();
   return undefined;
+}
+
+/**
+ * Releases a lock. Closing the file is not enough: flock(2) keeps the lock until
+ * every copy of the descriptor is closed, and a child process that another
+ * thread is starting has a copy between fork and exec.
+ */
+function unlockAndClose(file: Deno.FsFile): void {
+  try {
+    file.unlockSync();
+  } finally {
+    file.close();
+  }
 }
 
 /**

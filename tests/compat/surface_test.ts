@@ -46,3 +46,16 @@ Deno.test("findBreakingChanges() reports removals and changes, but not additions
     'proglog status --json: key term was "number" and is "string"',
   ]);
 });
+
+Deno.test("a default that was recorded as help text is compared by its value", () => {
+  const released = parseSurface(
+    "flag --port = has a value; default any that is free | proglog console\n",
+  );
+  const withDefault = (port: number): SurfaceEntry[] => [
+    ["proglog console", "flag --port", `has a value; default ${port}`],
+  ];
+  assert.deepEqual(findBreakingChanges(released, withDefault(0)), []);
+  assert.deepEqual(findBreakingChanges(released, withDefault(8080)), [
+    'proglog console: flag --port was "has a value; default 0" and is "has a value; default 8080"',
+  ]);
+});

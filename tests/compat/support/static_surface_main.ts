@@ -3,7 +3,9 @@
  * and package exports. The only argument is the path of that version's source
  * tree.
  */
+import { hostname } from "node:os";
 import { join } from "node:path";
+import { isDeepStrictEqual } from "node:util";
 import type { buildProgram } from "../../../cli/main.ts";
 import type { SurfaceEntry } from "./surface.ts";
 
@@ -63,9 +65,31 @@ function collectOption(option: Option, name: string): SurfaceEntry[] {
   ];
 }
 
-function formatDefault(
-  { defaultValue, defaultValueDescription }: Option,
-): string {
-  const value = defaultValueDescription ?? defaultValue;
-  return value === undefined || value === false ? "off" : `default ${value}`;
+/**
+ * Formats the default value of an option. The description in the help is used
+ * only if it parses to that value, as "10s" does. Any other description is help
+ * text, which may be reworded, so the value itself is returned.
+ */
+function formatDefault(option: Option): string {
+  const { defaultValue: value, defaultValueDescription: description } = option;
+  if (value === undefined || value === false) return "off";
+  if (description !== undefined && parsesToDefault(option, description)) {
+    return `default ${description}`;
+  }
+  if (option.long === "--node-name" && value === hostname()) {
+    return "default $HOSTNAME";
+  }
+  return `default ${typeof value === "object" ? JSON.stringify(value) : value}`;
+}
+
+/** Reports whether passing `text` to an option results in its default value. */
+function parsesToDefault(option: Option, text: string): boolean {
+  try {
+    const value = option.parseArg ? option.parseArg(text, undefined) : text;
+    return isDeepStrictEqual(value, option.defaultValue);
+  } catch (error) {
+    const { code } = error as { code?: string };
+    if (code === "commander.invalidArgument") return false;
+    throw error;
+  }
 }

@@ -54,7 +54,26 @@ export function formatSurface(entries: readonly SurfaceEntry[]): string {
   }).sort().join("");
 }
 
-/** Parses a surface file. */
+/**
+ * The defaults that the files of 0.1.0 and 0.2.0 record as help text, mapped to
+ * the values that they have in those releases.
+ */
+const DESCRIBED_DEFAULTS: ReadonlyMap<string, string> = new Map([
+  ["any that is free", "0"],
+  ["host name", "$HOSTNAME"],
+  ["none", "[]"],
+  ["4MiB - 1KiB", `${4 * 1024 * 1024 - 1024}`],
+]);
+
+/** Replaces the help text of a default with the value that it describes. */
+function resolveDefault(description: string): string {
+  return description.replace(
+    /(?<=; default ).*/,
+    (text) => DESCRIBED_DEFAULTS.get(text) ?? text,
+  );
+}
+
+/** Parses a surface file. Defaults recorded as help text become values. */
 export function parseSurface(text: string): SurfaceEntry[] {
   return text.trimEnd().split("\n").flatMap((line) => {
     const [, item = "", description = "", owner = ""] =
@@ -62,7 +81,7 @@ export function parseSurface(text: string): SurfaceEntry[] {
         [];
     return owner.split(", ").map((
       name,
-    ): SurfaceEntry => [name, item, description]);
+    ): SurfaceEntry => [name, item, resolveDefault(description)]);
   });
 }
 

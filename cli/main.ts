@@ -57,7 +57,7 @@ const COPY_COMMAND = "copy";
  * Builds the command tree. If `only` is given, the tree contains just that
  * command, or no command if the name is unknown.
  */
-export async function buildProgram(only?: string): Promise<AnyCommand> {
+export async function buildProgram(commandName?: string): Promise<AnyCommand> {
   const program = new Command("proglog")
     .description("a distributed commit log in one executable")
     .version(VERSION, "-v, --version", "print the version")
@@ -70,7 +70,7 @@ Run \`proglog help COMMAND\` for a command, or \`proglog help TOPIC\` for a topi
 To get started, run \`proglog dev\`, which starts a local three-node cluster.
 `,
     );
-  for (const command of await loadCommands(only)) {
+  for (const command of await loadCommands(commandName)) {
     program.addCommand(command.helpGroup(findHelpGroup(command.name())));
   }
   program.hook("preAction", (_, command) =>
@@ -126,7 +126,7 @@ async function startTrace(
  */
 async function runCommand(
   args: readonly string[],
-  before: (command: AnyCommand) => Promise<void>,
+  beforeAction: (command: AnyCommand) => Promise<void>,
 ): Promise<number> {
   try {
     const argv = expandShorthand(args);
@@ -137,7 +137,7 @@ async function runCommand(
       }
       await useLocalAgent(command, environment);
     });
-    program.hook("preAction", (_, command) => before(command));
+    program.hook("preAction", (_, command) => beforeAction(command));
     program.hook(
       "preAction",
       (_, command) => warnOfMisspelledVariables(program, command),
@@ -171,11 +171,11 @@ async function warnOfMisspelledVariables(
 
 async function findVariableWarnings(program: AnyCommand): Promise<string[]> {
   const variables = allVariables();
-  const find = (from: AnyCommand) =>
-    findMisspelledVariables(variables, collectOptionNames(from));
-  if (find(program).length === 0) return [];
+  const findMisspelled = (commandTree: AnyCommand) =>
+    findMisspelledVariables(variables, collectOptionNames(commandTree));
+  if (findMisspelled(program).length === 0) return [];
   // A variable that this command does not know may belong to another command.
-  return find(await buildProgram()).map(({ name, intended }) =>
+  return findMisspelled(await buildProgram()).map(({ name, intended }) =>
     `the environment variable ${name} has no effect: did you mean ${intended}?`
   );
 }
@@ -187,14 +187,16 @@ async function findVariableWarnings(program: AnyCommand): Promise<string[]> {
  * options of any command.
  */
 function selectCommandToLoad(argv: readonly string[]): string | undefined {
-  const [first] = argv;
-  if (first === "--version" || first === "-v") return first;
-  if (!isCommandName(first) || NEEDS_ALL_COMMANDS.includes(first)) {
+  const [firstArg] = argv;
+  if (firstArg === "--version" || firstArg === "-v") return firstArg;
+  if (!isCommandName(firstArg) || NEEDS_ALL_COMMANDS.includes(firstArg)) {
     return undefined;
   }
   const hasConfigFlag = argv.some((word) => word.startsWith("--config-file")) ||
     (environment("PROGLOG_CONFIG_FILE") ?? "") !== "";
-  return hasConfigFlag || hasDefaultConfigFile(environment) ? undefined : first;
+  return hasConfigFlag || hasDefaultConfigFile(environment)
+    ? undefined
+    : firstArg;
 }
 
 /**
@@ -202,13 +204,13 @@ function selectCommandToLoad(argv: readonly string[]): string | undefined {
  * becomes `--version`, and a leading `--config-file` starts an agent.
  */
 function expandShorthand(args: readonly string[]): readonly string[] {
-  const [first, ...rest] = args;
-  if (first === "help") {
+  const [firstArg, ...rest] = args;
+  if (firstArg === "help") {
     const isCommandHelp = rest[0] === undefined || isCommandName(rest[0]);
     return isCommandHelp ? [...rest, "--help"] : args;
   }
-  if (first?.startsWith("--config-file")) return ["agent", ...args];
-  return first === "version" ? ["--version", ...rest] : args;
+  if (firstArg?.startsWith("--config-file")) return ["agent", ...args];
+  return firstArg === "version" ? ["--version", ...rest] : args;
 }
 
 /**
@@ -222,8 +224,10 @@ function formatUsageError(command: AnyCommand, text: string): string {
       /^command-argument value ('.*?') is invalid for argument '(.*?)'/,
       "$1 is not a valid $2",
     );
-  const end = message.endsWith("?") ? "" : ".";
-  return `proglog: ${message}${end} See \`${fullName(command)} --help\`\n`;
+  const punctuation = message.endsWith("?") ? "" : ".";
+  return `proglog: ${message}${punctuation} See \`${
+    fullName(command)
+  } --help\`\n`;
 }
 
 function fullName(command: AnyCommand): string {

@@ -40,16 +40,16 @@ export interface DataDirectoryChoice {
  */
 export function chooseDataDirectory(env: Environment): DataDirectoryChoice {
   const directory = defaultDataDirectory(env);
-  const legacy = join(env("HOME") || "/", ".proglog", "data");
-  if (!hasData(legacy)) return { directory, warnings: [] };
+  const legacyDirectory = join(env("HOME") || "/", ".proglog", "data");
+  if (!hasData(legacyDirectory)) return { directory, warnings: [] };
   if (hasData(directory)) {
     const warning =
-      `ignoring the data of an earlier version in ${legacy}, because ${directory} also contains data`;
+      `ignoring the data of an earlier version in ${legacyDirectory}, because ${directory} also contains data`;
     return { directory, warnings: [warning] };
   }
   const warning =
-    `the data is in ${legacy}, the default of earlier versions: move it to ${directory} while the agent is stopped, or set --data-dir`;
-  return { directory: legacy, warnings: [warning] };
+    `the data is in ${legacyDirectory}, the default of earlier versions: move it to ${directory} while the agent is stopped, or set --data-dir`;
+  return { directory: legacyDirectory, warnings: [warning] };
 }
 
 /**

@@ -28,8 +28,8 @@ const HEADING_ORDER = [...GROUPS.map(([heading]) => heading), DEFAULT_HEADING];
 
 /** Returns the heading under which the help lists a command. */
 export function findHelpGroup(name: string): string {
-  const found = GROUPS.find(([, names]) => names.split(" ").includes(name));
-  return found?.[0] ?? DEFAULT_HEADING;
+  const group = GROUPS.find(([, names]) => names.split(" ").includes(name));
+  return group?.[0] ?? DEFAULT_HEADING;
 }
 
 /** Commander's help configuration for all commands. */

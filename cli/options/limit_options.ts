@@ -37,25 +37,29 @@ export function limitOptions() {
 }
 
 function parseLimitRule(text: string): Parsed<LimitRule> {
-  const [, subject = "", name, count = ""] = /^(.+):(\w+)=(.+)$/.exec(text) ??
+  const [, subject = "", name, amount = ""] = /^(.+):(\w+)=(.+)$/.exec(text) ??
     [];
-  const what = LIMITED.find((candidate): candidate is Limited =>
+  const resource = LIMITED.find((candidate): candidate is Limited =>
     candidate === name
   );
-  if (what === undefined) {
+  if (resource === undefined) {
     const message =
       `Invalid limit "${text}": use a form such as *:requests=1000, alice:bytes=10MB or alice:connections=20`;
     return { ok: false, message };
   }
   const range = { min: 1, max: Number.MAX_SAFE_INTEGER };
-  const max = what === "bytes"
-    ? parseSizeBytes(count)
-    : parseWholeNumber(count, range);
+  const max = resource === "bytes"
+    ? parseSizeBytes(amount)
+    : parseWholeNumber(amount, range);
   if (!max.ok) return max;
   return max.value > 0
     ? {
       ok: true,
-      value: { subject: normalizeName(subject), what, max: max.value },
+      value: {
+        subject: normalizeName(subject),
+        what: resource,
+        max: max.value,
+      },
     }
     : {
       ok: false,
@@ -112,7 +116,10 @@ function parseLimit(
   return text === "none" ? { ok: true, value: Infinity } : parse(text);
 }
 
-/** Parses the limit of one log. 0 is rejected: it could mean nothing or everything. */
+/**
+ * Parses the retention limit of one log. 0 is rejected as ambiguous: it could
+ * mean "keep nothing" or "no limit".
+ */
 function parseLogLimit(
   text: string,
   parse: (text: string) => Parsed<number>,
@@ -125,7 +132,10 @@ function parseLogLimit(
   return { ok: false, message };
 }
 
-/** Returns an agent's retention limit. Version 0.1.0 accepted 0, so it means no limit. */
+/**
+ * Returns an agent's retention limit. For compatibility with version 0.1.0, 0
+ * means no limit.
+ */
 export function agentRetentionLimit(
   value: number | undefined,
 ): number | undefined {

@@ -69,7 +69,7 @@ export interface Setting {
 }
 
 /** Options that cannot be set in the environment or a config file. */
-const NOT_SETTINGS = ["help", "version"];
+const NON_CONFIGURABLE_OPTIONS = ["help", "version"];
 
 /**
  * Sets the options that the command line left unset. Exits with a usage error
@@ -102,7 +102,8 @@ export function applySettings(
  */
 export function configurableOptions(command: AnyCommand): Option[] {
   return command.options.filter((option) =>
-    !NOT_SETTINGS.includes(option.name()) && !isCommandLineOnly(option)
+    !NON_CONFIGURABLE_OPTIONS.includes(option.name()) &&
+    !isCommandLineOnly(option)
   );
 }
 
@@ -152,11 +153,13 @@ function readContext(
 
 /** Returns the names of all options in a tree of commands that a file may set. */
 export function collectOptionNames(command: AnyCommand): Set<string> {
-  const own = configurableOptions(command).map((option) => option.name());
+  const directNames = configurableOptions(command).map((option) =>
+    option.name()
+  );
   const nested = command.commands.flatMap((
     child,
   ) => [...collectOptionNames(child)]);
-  return new Set([...own, ...nested]);
+  return new Set([...directNames, ...nested]);
 }
 
 /**
@@ -176,15 +179,15 @@ function readFromEnvironment(
     return undefined;
   }
   const origin = `environment variable ${name}`;
-  const found = isFreeText(option)
+  const shellSyntax = isFreeText(option)
     ? undefined
     : findShellSyntax(text, { env, comments: "possible" });
-  // A parser may accept spaces and "#", so it gets to decide. Leading quotes
-  // are always a mistake.
+  // If the option has a parser, let it decide whether spaces and "#" are valid.
+  // Leading quotes are always a mistake.
   const isAlwaysInvalid = option.parseArg === undefined ||
     /^\s*["']/.test(text);
-  const problem = found && !isExistingPath(option, text, found)
-    ? formatShellProblem(text, found, `${name}=`)
+  const problem = shellSyntax && !isExistingPath(option, text, shellSyntax)
+    ? formatShellProblem(text, shellSyntax, `${name}=`)
     : undefined;
   if (problem !== undefined && isAlwaysInvalid) {
     command.error(`the ${origin} ${problem}`);
@@ -199,13 +202,13 @@ function readFromEnvironment(
 function formatShellProblem(
   value: string,
   { problem, intended }: ShellSyntax,
-  before = "",
+  assignmentPrefix = "",
 ): string {
   if (intended === undefined) return problem;
-  const both = pathExists(value) && pathExists(intended)
+  const ambiguityNote = pathExists(value) && pathExists(intended)
     ? "; both paths exist, so check which one has your data"
     : "";
-  return `${problem}: use ${before}${intended}${both}`;
+  return `${problem}: use ${assignmentPrefix}${intended}${ambiguityNote}`;
 }
 
 /**
@@ -234,9 +237,9 @@ export function literalPathWarnings(
   return configurableOptions(command).filter(isPathOption).flatMap((option) => {
     const value = command.getOptionValue(option.attributeName());
     if (typeof value !== "string") return [];
-    const found = findShellSyntax(value, { env, comments: "impossible" });
-    return found === undefined ? [] : [
-      `--${option.name()} ${found.problem}; using the existing directory or file ${
+    const shellSyntax = findShellSyntax(value, { env, comments: "impossible" });
+    return shellSyntax === undefined ? [] : [
+      `--${option.name()} ${shellSyntax.problem}; using the existing directory or file ${
         resolve(value)
       }`,
     ];
@@ -276,11 +279,11 @@ function checkPathOrName(
   const isPathOrName = isPathOption(option) || option.name() === "node-name";
   if (!isPathOrName || typeof value !== "string") return undefined;
   if (value === "") return "is empty";
-  const found = findShellSyntax(value, { env, comments: "impossible" });
-  if (found === undefined || isExistingPath(option, value, found)) {
+  const shellSyntax = findShellSyntax(value, { env, comments: "impossible" });
+  if (shellSyntax === undefined || isExistingPath(option, value, shellSyntax)) {
     return undefined;
   }
-  return formatShellProblem(value, found);
+  return formatShellProblem(value, shellSyntax);
 }
 
 function readFromFile(
@@ -310,8 +313,10 @@ function applySetting(
   { option, setting, env }: SettingInput,
 ): void {
   const key = option.attributeName();
-  const before = command.getOptionValueSource(key);
-  if (setting === undefined || before === "cli" || before === "env") return;
+  const currentSource = command.getOptionValueSource(key);
+  if (
+    setting === undefined || currentSource === "cli" || currentSource === "env"
+  ) return;
   const result = parseSetting(option, setting.texts, env);
   if (result.ok) {
     command.setOptionValueWithSource(key, result.value, setting.source);
@@ -381,11 +386,11 @@ function parseText(
 
 function rejectUnknownKeys(
   command: AnyCommand,
-  from: { file: ConfigFile; knownKeys: ReadonlySet<string> },
+  config: { file: ConfigFile; knownKeys: ReadonlySet<string> },
 ): void {
-  for (const [key] of configEntries(from.file)) {
-    if (!from.knownKeys.has(key)) {
-      command.error(formatUnknownKey(key, from.file.path, from.knownKeys));
+  for (const [key] of configEntries(config.file)) {
+    if (!config.knownKeys.has(key)) {
+      command.error(formatUnknownKey(key, config.file.path, config.knownKeys));
     }
   }
 }
@@ -402,8 +407,8 @@ function formatUnknownKey(
   path: string,
   known: ReadonlySet<string>,
 ): string {
-  const guess = findClosestMatch(key, known);
-  const hint = guess === undefined ? "" : ` Did you mean ${guess}?`;
+  const suggestion = findClosestMatch(key, known);
+  const hint = suggestion === undefined ? "" : ` Did you mean ${suggestion}?`;
   return `unknown key ${key} in ${path}.${hint}`;
 }
 
@@ -428,11 +433,11 @@ export function validateConfigFile(
 }
 
 function findOption(command: AnyCommand, name: string): Option | undefined {
-  const own = command.options.find((option) => option.name() === name);
-  if (own !== undefined) return own;
+  const directMatch = command.options.find((option) => option.name() === name);
+  if (directMatch !== undefined) return directMatch;
   for (const child of command.commands) {
-    const found = findOption(child, name);
-    if (found !== undefined) return found;
+    const nestedMatch = findOption(child, name);
+    if (nestedMatch !== undefined) return nestedMatch;
   }
   return undefined;
 }

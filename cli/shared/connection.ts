@@ -10,7 +10,10 @@ import { printNotice } from "../terminal/output.ts";
 
 /** How long a command waits before it prints a warning. */
 const WARNING_DELAY_MS = 1_000;
-/** A failure after this long without one begins a new outage, which is reported again. */
+/**
+ * The minimum time between two errors for the second to be reported as a new
+ * outage.
+ */
 const NEW_OUTAGE_AFTER_MS = 60_000;
 
 /** Calls `use` with a new client, and closes the client afterwards. */
@@ -51,17 +54,17 @@ export async function withClient<T>(
  * after errors have persisted for `delayMs`.
  */
 function createOutageReporter(delayMs: number): (error: ProglogError) => void {
-  let sinceMs = -Infinity;
-  let lastMs = -Infinity;
+  let firstErrorMs = -Infinity;
+  let lastErrorMs = -Infinity;
   let isReported = false;
   return ({ message }) => {
     const nowMs = performance.now();
     // Retries back off, so only a long gap between errors means that the outage
     // has ended.
-    if (nowMs - lastMs > 5 * delayMs) sinceMs = nowMs;
-    if (nowMs - lastMs > NEW_OUTAGE_AFTER_MS) isReported = false;
-    lastMs = nowMs;
-    if (isReported || nowMs - sinceMs < delayMs) return;
+    if (nowMs - lastErrorMs > 5 * delayMs) firstErrorMs = nowMs;
+    if (nowMs - lastErrorMs > NEW_OUTAGE_AFTER_MS) isReported = false;
+    lastErrorMs = nowMs;
+    if (isReported || nowMs - firstErrorMs < delayMs) return;
     isReported = true;
     printNotice(`${message}. Retrying`);
   };

@@ -1,4 +1,7 @@
-/** Formats the feature level for `status` and `feature-level`. */
+/**
+ * Formats the feature level of a cluster, which determines the oldest version
+ * that can run it. A pin is a maximum level set by an operator.
+ */
 import type { FeatureLevel } from "../../net/client/mod.ts";
 
 /** Returns text such as "2 (needs 0.2.0 or later), pinned at 2". */
@@ -10,7 +13,7 @@ export function formatFeatureLevel(
 }
 
 /** Returns the fields for `--json`. */
-export function featureLevelJson(
+export function featureLevelToJson(
   { level, minVersion, pinnedLevel }: FeatureLevel,
 ): { level: number; min_version: string; pinned_level: number | null } {
   return { level, min_version: minVersion, pinned_level: pinnedLevel || null };

@@ -37,8 +37,8 @@ function isLauncher(
   child: ProcessInfo,
   args: readonly string[],
 ): boolean {
-  // A program that opens a terminal for its child stands for a person. The
-  // exception is sudo, which opens one in scripts too.
+  // A parent that allocates a new terminal for its child is treated as a user.
+  // The exception is sudo, which also does so in scripts.
   if (parent.terminal !== child.terminal && programName(parent) !== "sudo") {
     return false;
   }
@@ -47,7 +47,10 @@ function isLauncher(
     withoutQuoting(parent.commandLine).endsWith(withoutQuoting(args.join("")));
 }
 
-/** Launchers that use `sh -c` quote the arguments. */
+/**
+ * Removes quotes, backslashes and white space, which launchers that use `sh -c`
+ * add to the arguments.
+ */
 function withoutQuoting(text: string): string {
   return text.replaceAll(/[\s'"\\]/g, "");
 }

@@ -13,8 +13,9 @@ import type { ClientCommand } from "../options/options.ts";
 import { printNotice } from "../terminal/output.ts";
 
 /**
- * Sets the address and the certificates of the local agent. Ends with a usage error
- * if several agents run and none has the default address.
+ * Sets the command's address and certificates to those of the local agent.
+ * Exits with a usage error if several agents are running and none has the
+ * default address.
  */
 export async function useLocalAgent(
   command: ClientCommand,
@@ -22,20 +23,23 @@ export async function useLocalAgent(
 ): Promise<void> {
   const [defaultAddress] = command.opts().addr;
   if (optionSource(command, "addr") !== "default" || !defaultAddress) return;
-  const found = await findLocalAgent(defaultAddress, env, "--addr").catch(
+  const localAgent = await findLocalAgent(defaultAddress, env, "--addr").catch(
     (error) => {
       if (!isProglogError(error, "invalid_argument")) throw error;
       return command.error(error.message);
     },
   );
-  if (found === undefined) return;
-  const { agent, address } = found;
+  if (localAgent === undefined) return;
+  const { agent, address } = localAgent;
   if (address !== defaultAddress) {
     setOption(command, "addr", { value: [address], source: "agent" });
   }
   useCertificates(command, agent, env);
 }
 
+/**
+ * Uses the agent's client certificate files, unless the user has chosen any.
+ */
 function useCertificates(
   command: ClientCommand,
   agent: LocalAgent,
@@ -43,10 +47,11 @@ function useCertificates(
 ): void {
   const keys = ["tlsCertFile", "tlsKeyFile", "tlsCaFile"] as const;
   if (keys.some((key) => optionSource(command, key) !== "default")) return;
-  const found = agentCertificates(agent, command.opts().as, env);
-  if (found === undefined) return;
-  const { files, isComplete, overridesOwn } = found;
-  // readClientOptions reports what is missing from a directory of default files.
+  const certificates = agentCertificates(agent, command.opts().as, env);
+  if (certificates === undefined) return;
+  const { files, isComplete, overridesOwn } = certificates;
+  // If files are missing, mark the paths as defaults, so that the usual error
+  // about missing certificates is reported later.
   const source = isComplete ? "agent" : "default";
   setOption(command, "tlsCertFile", { value: files.certFile, source });
   setOption(command, "tlsKeyFile", { value: files.keyFile, source });

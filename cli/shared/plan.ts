@@ -38,7 +38,10 @@ export function addPlanOptions<
 }
 
 /** Adds --dry-run. */
-export function addDryRun<Args extends unknown[], Values extends OptionValues>(
+export function addDryRunOption<
+  Args extends unknown[],
+  Values extends OptionValues,
+>(
   command: Command<Args, Values>,
 ): Command<Args, Values & DryRunValues> {
   return addOptions(command, dryRunOptions());
@@ -134,23 +137,26 @@ function needsConfirmation(
  */
 export function printPlan(
   plan: Plan,
-  { json, more = {} }: {
+  { json, extraFields = {} }: {
     readonly json: boolean;
     /** Additional fields for the JSON output. */
-    readonly more?: Readonly<Record<string, unknown>>;
+    readonly extraFields?: Readonly<Record<string, unknown>>;
   },
 ): void {
-  if (json) printJson({ ...planJson(plan), ...more });
+  if (json) printJson({ ...planToJson(plan), ...extraFields });
   else for (const line of formatPlan(plan)) printEscaped(line);
   const { refusal, change } = plan;
   if (refusal === undefined) return;
   const { why, wayOut, canBeForced } = refusal;
-  const force = canBeForced ? ", or add --force" : "";
-  const rest = wayOut === "" ? "" : `; ${wayOut}${force}`;
-  throw new ProglogError("invalid_argument", `Cannot ${change}: ${why}${rest}`);
+  const forceHint = canBeForced ? ", or add --force" : "";
+  const advice = wayOut === "" ? "" : `; ${wayOut}${forceHint}`;
+  throw new ProglogError(
+    "invalid_argument",
+    `Cannot ${change}: ${why}${advice}`,
+  );
 }
 
-function planJson(plan: Plan) {
+function planToJson(plan: Plan) {
   const { refusal = null, voters, ...rest } = plan;
   const { before = null, after = null } = voters ?? {};
   const cursors = plan.cursors.map((change) => ({
@@ -210,9 +216,11 @@ function formatCursorChanges({ cursors, cursorCount }: Plan): string[] {
     String(change.repeated),
     change.holder ?? "-",
   ]);
-  const more = cursorCount - cursors.length;
-  const rest = more > 0 ? [`and ${more} more cursors`] : [];
-  return [...formatTable([headings, ...rows]), ...rest];
+  const omittedCount = cursorCount - cursors.length;
+  const omittedLines = omittedCount > 0
+    ? [`and ${omittedCount} more cursors`]
+    : [];
+  return [...formatTable([headings, ...rows]), ...omittedLines];
 }
 
 function formatVoters(set: VoterSet): string {

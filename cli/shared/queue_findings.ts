@@ -8,7 +8,10 @@ import { withClient } from "./connection.ts";
 import type { ClientOptions } from "../options/options.ts";
 import { formatCount, listQueues } from "./queue_table.ts";
 
-/** The age at which a due job is reported, as in the alert ProglogQueueBehind. */
+/**
+ * The age at which a due job is reported. It matches the threshold of the
+ * Prometheus alert ProglogQueueBehind.
+ */
 const JOB_AGE_MAX_MS = 15 * 60_000;
 /** How long a check waits for the list, so that a slow leader does not stall it. */
 const LIST_TIMEOUT_MS = 5_000;
@@ -53,47 +56,50 @@ export async function checkQueues(
 export function findQueueProblems(info: QueueInfo): QueueFinding[] {
   const { log, queue, oldest, workers, deleted, deadLetters = 0 } = info;
   const subject = `queue ${queue} of log ${log}`;
-  const target = `${log} --queue ${queue}`;
+  const queueArguments = `${log} --queue ${queue}`;
   const findings: QueueFinding[] = [];
-  const add = (kind: QueueFinding["kind"], problem: string, remedy: string) =>
-    findings.push({ kind, subject, problem, remedy });
+  const addFinding = (
+    kind: QueueFinding["kind"],
+    problem: string,
+    remedy: string,
+  ) => findings.push({ kind, subject, problem, remedy });
   if (info.isAtLimit) {
     const limit = formatCount(QUEUE_WAITING_JOBS_MAX, "job");
-    add(
+    addFinding(
       "at_limit",
       `at its limit of ${limit} that are delayed, failed or blocked, so later jobs wait`,
-      `Move jobs with long delays to a separate log, or discard jobs: \`proglog queues jobs ${target}\` lists them`,
+      `Move jobs with long delays to a separate log, or discard jobs: \`proglog queues jobs ${queueArguments}\` lists them`,
     );
   }
   if (deleted > 0) {
-    add(
+    addFinding(
       "deleted_jobs",
       `a trim or retention has deleted ${formatCount(deleted, "open job")}`,
       `Produce them again, and check the limits with \`proglog logs describe ${log}\``,
     );
   }
   if (workers === 0 && info.retentionHeldMs > 0) {
-    const held = formatDuration(info.retentionHeldMs);
-    add(
+    const heldDuration = formatDuration(info.retentionHeldMs);
+    addFinding(
       "holds_retention",
-      `has no workers, and its open jobs keep records ${held} beyond the log's age limit`,
+      `has no workers, and its open jobs keep records ${heldDuration} beyond the log's age limit`,
       `Start a worker, or delete the queue with \`proglog cursors delete ${queue} --log ${log}\``,
     );
   }
   if (deadLetters > 0) {
-    add(
+    addFinding(
       "dead_letters",
       formatCount(deadLetters, "dead letter"),
-      `See the reasons with \`proglog queues failures ${target}\`, then retry or discard the jobs`,
+      `See the reasons with \`proglog queues failures ${queueArguments}\`, then retry or discard the jobs`,
     );
   }
   if (oldest !== undefined && oldest.ageMs > JOB_AGE_MAX_MS) {
     const age = formatDuration(oldest.ageMs);
     const showCommand =
       `\`proglog queues show ${log} ${oldest.offset} --queue ${queue}\``;
-    add(
+    addFinding(
       "old_job",
-      `job ${oldest.offset} has been due for ${age}${describeHolder(info)}`,
+      `job ${oldest.offset} has been due for ${age}${describeOldestJob(info)}`,
       workers === 0
         ? "Start a worker"
         : `Inspect it with ${showCommand}; add workers if there is a backlog`,
@@ -102,7 +108,7 @@ export function findQueueProblems(info: QueueInfo): QueueFinding[] {
   return findings;
 }
 
-function describeHolder({ oldest, workers }: QueueInfo): string {
+function describeOldestJob({ oldest, workers }: QueueInfo): string {
   if (oldest?.worker !== undefined) {
     return ` and is running on ${oldest.worker}`;
   }

@@ -67,8 +67,8 @@ function formatOldestJob({ oldest, open, delayed }: QueueInfo): string {
   const failures = attempts === 0
     ? ""
     : `, failed ${formatCount(attempts, "time")}`;
-  const where = worker === undefined ? "" : `, at ${worker}`;
-  return `#${offset}, ${formatDuration(ageMs)} old${failures}${where}`;
+  const workerNote = worker === undefined ? "" : `, at ${worker}`;
+  return `#${offset}, ${formatDuration(ageMs)} old${failures}${workerNote}`;
 }
 
 /** Formats a count with its noun: "1 job", "3,000 jobs". */
@@ -84,15 +84,15 @@ export function formatWorkerCount(
   queues: readonly QueueInfo[],
   { log, cursor }: { readonly log: string; readonly cursor: string },
 ): string | undefined {
-  const found = queues.find((info) =>
+  const queueInfo = queues.find((info) =>
     info.log === log && info.queue === cursor
   );
-  if (found === undefined) return undefined;
-  return found.workers === 1 ? "1 worker" : `${found.workers} workers`;
+  if (queueInfo === undefined) return undefined;
+  return queueInfo.workers === 1 ? "1 worker" : `${queueInfo.workers} workers`;
 }
 
 /** Returns the fields of a queue for `--json`. */
-export function queueJson({ oldest, ...info }: QueueInfo) {
+export function queueToJson({ oldest, ...info }: QueueInfo) {
   return {
     log: info.log,
     queue: info.queue,

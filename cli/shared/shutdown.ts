@@ -1,4 +1,7 @@
-/** The stages in which signals stop `work --exec` and `consume --exec`. */
+/**
+ * Staged shutdown for `work --exec` and `consume --exec`: successive signals
+ * stop new commands, terminate running ones, and finally kill them.
+ */
 import { formatDuration } from "../../core/units.ts";
 import { onSignal, type Signal } from "../../net/os/process.ts";
 import { KILL_GRACE_MS } from "../../net/os/termination.ts";
@@ -8,15 +11,20 @@ import { printNotice } from "../terminal/output.ts";
  * Signals closer together than this count as one. Wrappers such as timeout(1) and npx
  * forward a signal that the process group has already received.
  */
-const DUPLICATE_WITHIN_MS = 250;
+const DUPLICATE_SIGNAL_WINDOW_MS = 250;
 
-/** One signal for each stage of a shutdown. Each stage implies the earlier ones. */
+/**
+ * The stages of a shutdown, as abort signals. Each stage implies the earlier
+ * ones.
+ */
 export interface Shutdown {
-  /** Start no more commands. */
+  /** Aborted when no more commands may start. */
   readonly stop: AbortSignal;
-  /** Send SIGTERM to the running commands. */
+  /** Aborted when running commands must be sent SIGTERM. */
   readonly terminate: AbortSignal;
-  /** Send SIGKILL to them without waiting for the grace period. */
+  /**
+   * Aborted when running commands must be sent SIGKILL, without a grace period.
+   */
   readonly kill: AbortSignal;
 }
 
@@ -27,7 +35,10 @@ export interface ShutdownOptions {
   readonly runsCommands: boolean;
 }
 
-/** Advances a shutdown by one stage for each signal. SIGHUP only starts it. */
+/**
+ * Listens for process signals, each of which advances the shutdown by one
+ * stage. SIGHUP can trigger only the first stage.
+ */
 export function listenForShutdown(
   { signals, runsCommands }: ShutdownOptions,
 ): Shutdown & Disposable {
@@ -43,11 +54,11 @@ export function listenForShutdown(
     ],
     [kill, "killing running commands"],
   ];
-  let lastMs = -Infinity;
+  let lastSignalMs = -Infinity;
   const unlisten = onSignal(signals, (signal) => {
     if (signal === "SIGHUP" && stop.signal.aborted) return;
-    if (performance.now() - lastMs < DUPLICATE_WITHIN_MS) return;
-    lastMs = performance.now();
+    if (performance.now() - lastSignalMs < DUPLICATE_SIGNAL_WINDOW_MS) return;
+    lastSignalMs = performance.now();
     const stage = stages.shift();
     if (stage === undefined) return;
     const [controller, message] = stage;

@@ -1,5 +1,5 @@
-// The V8 flags that proglog runs with. The tasks in deno.json repeat them,
-// because JSON cannot import.
+// The V8 flags that proglog runs with. The tasks in deno.json duplicate them,
+// because a JSON file cannot import this constant.
 
 /**
  * The `--v8-flags` argument for Deno:

@@ -51,7 +51,7 @@ export class FullScreen {
   static async show(options: FullScreenOptions): Promise<void> {
     const screen = new FullScreen(options);
     const ended = Promise.withResolvers<void>();
-    const unlisten = [
+    const stopListeners = [
       onSignal(["SIGHUP", "SIGINT", "SIGTERM"], () => ended.resolve()),
       onSignal(["SIGWINCH"], () => screen.#redraw()),
       listenToKeys((key) => {
@@ -65,17 +65,17 @@ export class FullScreen {
       await screen.#run(ended.promise);
     } finally {
       writeOut(LEAVE_SCREEN);
-      for (const stop of unlisten) stop();
+      for (const stop of stopListeners) stop();
     }
   }
 
   async #run(ended: Promise<void>): Promise<void> {
     let isClosed = false;
-    const end = ended.then(() => isClosed = true);
+    const closed = ended.then(() => isClosed = true);
     while (!isClosed) {
       this.#redraw();
-      await Promise.race([end, pause(this.#options.intervalMs)]);
-      if (!isClosed) await Promise.race([end, this.#refresh()]);
+      await Promise.race([closed, pause(this.#options.intervalMs)]);
+      if (!isClosed) await Promise.race([closed, this.#refresh()]);
     }
   }
 

@@ -12,16 +12,16 @@ import {
 export function listenToKeys(onKey: (key: string) => void): () => void {
   if (!isTerminal("stdin")) return () => undefined;
   setInputMode("keys");
-  const keys = standardInput().getReader();
+  const reader = standardInput().getReader();
   const decoder = new TextDecoder();
-  const read = async () => {
+  const readKeys = async () => {
     for (;;) {
-      const { done, value } = await keys.read();
+      const { done, value } = await reader.read();
       if (done) return;
       onKey(decoder.decode(value));
     }
   };
   // A read fails if the terminal is closed. SIGHUP then ends the command.
-  read().catch(() => undefined);
+  readKeys().catch(() => undefined);
   return () => setInputMode("lines");
 }

@@ -78,11 +78,11 @@ export function toPlainJson(message: unknown): unknown {
   if (typeof message !== "object" || message === null) return message;
   return Object.fromEntries(
     Object.entries(message).filter(([name]) => !name.startsWith("$"))
-      .map(([name, value]) => [snakeCase(name), toPlainJson(value)]),
+      .map(([name, value]) => [toSnakeCase(name), toPlainJson(value)]),
   );
 }
 
-function snakeCase(name: string): string {
+function toSnakeCase(name: string): string {
   return name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
 }
 
@@ -135,8 +135,8 @@ export function describeFailure(error: unknown, commandName = ""): Failure {
 }
 
 function formatError(summary: string, hint: string): string {
-  const end = summary.endsWith("?") ? "" : ".";
+  const punctuation = summary.endsWith("?") ? "" : ".";
   return `proglog: ${
     escapeInvisible(summary.replace(/\.$/, ""))
-  }${end} ${hint}`;
+  }${punctuation} ${hint}`;
 }

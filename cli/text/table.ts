@@ -31,13 +31,13 @@ export function formatTable(
   }
   const [headings = []] = rows;
   const optionalColumns = optional.map((heading) => headings.indexOf(heading));
-  const shown = selectColumns(widths, { width, optionalColumns });
-  const excess = lineWidth(widths, shown) - width;
-  const nameWidth = Math.max((widths[0] ?? 0) - excess, NAME_WIDTH_MIN);
-  if (excess > 0) widths[0] = Math.min(widths[0] ?? 0, nameWidth);
+  const shownColumns = selectColumns(widths, { width, optionalColumns });
+  const excessWidth = lineWidth(widths, shownColumns) - width;
+  const nameWidth = Math.max((widths[0] ?? 0) - excessWidth, NAME_WIDTH_MIN);
+  if (excessWidth > 0) widths[0] = Math.min(widths[0] ?? 0, nameWidth);
   return rows.map((row) =>
     row.flatMap((cell, column) => {
-      if (!shown.has(column)) return [];
+      if (!shownColumns.has(column)) return [];
       const width = widths[column] ?? 0;
       // Related names often share a prefix or a suffix, so keep both ends.
       const text = column === 0 ? elideMiddle(cell, width) : cell;
@@ -54,13 +54,13 @@ const NAME_WIDTH_MIN = 8;
 
 function lineWidth(
   widths: readonly number[],
-  shown: ReadonlySet<number>,
+  shownColumns: ReadonlySet<number>,
 ): number {
-  const columns = [...shown].reduce(
+  const contentWidth = [...shownColumns].reduce(
     (sum, column) => sum + (widths[column] ?? 0),
     0,
   );
-  return columns + (shown.size - 1) * COLUMN_GAP.length;
+  return contentWidth + (shownColumns.size - 1) * COLUMN_GAP.length;
 }
 
 function selectColumns(
@@ -70,12 +70,12 @@ function selectColumns(
     readonly optionalColumns: readonly number[];
   },
 ): ReadonlySet<number> {
-  const shown = new Set(widths.keys());
+  const shownColumns = new Set(widths.keys());
   for (const column of optionalColumns) {
-    if (lineWidth(widths, shown) <= width) break;
-    shown.delete(column);
+    if (lineWidth(widths, shownColumns) <= width) break;
+    shownColumns.delete(column);
   }
-  return shown;
+  return shownColumns;
 }
 
 /** Wraps text at spaces. A word longer than `width` is not split. */

@@ -39,30 +39,32 @@ export function formatUtcSeconds(ms: number): string {
 export function parseTime(
   text: string,
   nowMs: number,
-  formatError =
+  invalidFormatMessage =
     `Invalid time "${text}": use a form such as 1h (ago), 08:30, 2026-01-31 or 2026-01-31T08:30:00Z`,
 ): Parsed<number> {
   const ago = parseDurationMs(text);
   if (ago.ok) return { ok: true, value: Math.max(nowMs - ago.value, 0) };
   const normalized = toIso8601(text);
   const today = formatLocalTime(nowMs).slice(0, 10);
-  const full = /^\d\d:\d\d(:\d\d(\.\d+)?)?$/.test(normalized)
+  const dateTime = /^\d\d:\d\d(:\d\d(\.\d+)?)?$/.test(normalized)
     ? `${today}T${normalized}`
     : /^\d{4}-\d\d-\d\d$/.test(normalized)
     ? `${normalized}T00:00`
     : normalized;
-  const ms = /^\d{4}-\d\d-\d\dT\d\d:\d\d/.test(full) ? Date.parse(full) : NaN;
-  if (!(ms >= 0)) return { ok: false, message: formatError };
+  const ms = /^\d{4}-\d\d-\d\dT\d\d:\d\d/.test(dateTime)
+    ? Date.parse(dateTime)
+    : NaN;
+  if (!(ms >= 0)) return { ok: false, message: invalidFormatMessage };
   // A date alone means the start of that day, even if the day has no midnight.
-  const problem = checkDate(full) ??
-    (normalized.includes(":") ? skippedTimeProblem(full, ms) : undefined);
+  const problem = checkDate(dateTime) ??
+    (normalized.includes(":") ? checkSkippedTime(dateTime, ms) : undefined);
   return problem === undefined
     ? { ok: true, value: ms }
     : { ok: false, message: problem };
 }
 
 /** Detects a local time that a change to daylight saving time skips. */
-function skippedTimeProblem(text: string, ms: number): string | undefined {
+function checkSkippedTime(text: string, ms: number): string | undefined {
   const isLocal = /T[\d:.]+$/.test(text);
   const wallClockMs = ms - new Date(ms).getTimezoneOffset() * 60_000;
   return isLocal && Date.parse(`${text}Z`) !== wallClockMs

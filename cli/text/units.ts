@@ -41,11 +41,11 @@ const BYTES_PER_UNIT: Readonly<Record<string, number>> = {
  * returns milliseconds.
  */
 export function parseDurationMs(text: string): Parsed<number> {
-  const invalid = parseError(
+  const failure = parseError(
     `Invalid duration "${text}": use a unit, as in 250ms, 5s, 1h30m or 7d`,
   );
   if (text === "0") return { ok: true, value: 0 };
-  if (!/^(\d+(\.\d+)?(ms|s|m|h|d|w))+$/.test(text)) return invalid;
+  if (!/^(\d+(\.\d+)?(ms|s|m|h|d|w))+$/.test(text)) return failure;
   let totalMs = 0;
   for (
     const [, count, unit] of text.matchAll(/(\d+(?:\.\d+)?)(ms|s|m|h|d|w)/g)
@@ -53,7 +53,7 @@ export function parseDurationMs(text: string): Parsed<number> {
     totalMs += Number(count) * (MS_PER_UNIT[unit ?? ""] ?? NaN);
   }
   const value = Math.round(totalMs);
-  return Number.isSafeInteger(value) ? { ok: true, value } : invalid;
+  return Number.isSafeInteger(value) ? { ok: true, value } : failure;
 }
 
 /**
@@ -61,14 +61,14 @@ export function parseDurationMs(text: string): Parsed<number> {
  * case-insensitive.
  */
 export function parseSizeBytes(text: string): Parsed<number> {
-  const invalid = parseError(
+  const failure = parseError(
     `Invalid size "${text}": use a form such as 65536, 64KiB, 256MiB or 10GB`,
   );
   const match = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/i.exec(text);
   const unit = (match?.[2] ?? "").toLowerCase();
-  if (match === null || !Object.hasOwn(BYTES_PER_UNIT, unit)) return invalid;
+  if (match === null || !Object.hasOwn(BYTES_PER_UNIT, unit)) return failure;
   const value = Math.round(Number(match[1]) * (BYTES_PER_UNIT[unit] ?? NaN));
-  return Number.isSafeInteger(value) ? { ok: true, value } : invalid;
+  return Number.isSafeInteger(value) ? { ok: true, value } : failure;
 }
 
 /**
@@ -76,11 +76,11 @@ export function parseSizeBytes(text: string): Parsed<number> {
  * host, as in ":8400", means 127.0.0.1.
  */
 export function parseHostPort(text: string): Parsed<Endpoint> {
-  const invalid = parseError(
+  const failure = parseError(
     `Invalid address "${text}": use host:port, as in 127.0.0.1:8400 or [::1]:8400`,
   );
   const value = parseEndpoint(text.startsWith(":") ? `127.0.0.1${text}` : text);
-  return value === undefined ? invalid : { ok: true, value };
+  return value === undefined ? failure : { ok: true, value };
 }
 
 /**

@@ -61,10 +61,10 @@ function padding(text: string, width: number): string {
 /** Returns the leading characters that together fit in `width` columns. */
 function takeColumns(characters: Iterable<string>, width: number): string[] {
   const taken: string[] = [];
-  let used = 0;
+  let usedWidth = 0;
   for (const character of characters) {
-    used += displayWidth(character);
-    if (used > width) break;
+    usedWidth += displayWidth(character);
+    if (usedWidth > width) break;
     taken.push(character);
   }
   return taken;

@@ -57,17 +57,20 @@ export function agentCommand(): AnyCommand {
   return addAgentOptions(command).action((_, cmd) => runAgent(cmd));
 }
 
+/**
+ * Starts an agent, and stops it after a signal or when it leaves the cluster.
+ */
 async function runAgent(
   command: CommandWith<AgentValues & StartupWarnings>,
 ): Promise<void> {
-  const requested = readAgentOptions(command);
+  const requestedOptions = readAgentOptions(command);
   const logger = createLogger({
-    level: requested.logLevel,
-    format: requested.logFormat,
+    level: requestedOptions.logLevel,
+    format: requestedOptions.logFormat,
   });
   const isDataDirSet = optionSource(command, "dataDir") !== "default";
   const { directory: dataDirectory, warnings: dataWarnings } = isDataDirSet
-    ? { directory: requested.dataDirectory, warnings: [] }
+    ? { directory: requestedOptions.dataDirectory, warnings: [] }
     : chooseDataDirectory(environment);
   const warnings = [
     ...command.opts().startupWarnings ?? [],
@@ -81,7 +84,7 @@ async function runAgent(
   using signals = listenForSignals(() => reload());
   const { stopSignal } = signals;
   const addressSelection = resolveAgentAddresses({
-    ...requested,
+    ...requestedOptions,
     dataDirectory,
   }, {
     command,
@@ -98,8 +101,8 @@ async function runAgent(
   const unregister = registerLocalAgent(options, agent, logger);
   try {
     const { failure, leftCluster } = agent;
-    // A failure rejects here and skips the graceful stop, which could
-    // acknowledge and then lose more writes.
+    // A failure rejects here and skips the graceful stop, during which the
+    // agent could acknowledge further writes and then lose them.
     const cause = await Promise.race([stopSignal, failure, leftCluster]);
     logger.info(LOG_MESSAGES.stopping, { cause });
   } finally {
@@ -173,19 +176,20 @@ function reloadSettings(
   },
 ): void {
   try {
-    const fresh = readAgain(command);
-    agent.reload(readAgentOptions(fresh));
-    const changed = configurableOptions(fresh)
+    const reloadedCommand = rereadCommand(command);
+    agent.reload(readAgentOptions(reloadedCommand));
+    const changed = configurableOptions(reloadedCommand)
       .filter((option) => {
         const key = option.attributeName();
-        return serializeOption(command, key) !== serializeOption(fresh, key);
+        return serializeOption(command, key) !==
+          serializeOption(reloadedCommand, key);
       }).map((option) => option.name());
-    const needRestart = changed.filter((name) =>
+    const restartRequiredNames = changed.filter((name) =>
       !Object.hasOwn(RELOADABLE_OPTIONS, name)
     );
-    if (needRestart.length > 0) {
+    if (restartRequiredNames.length > 0) {
       logger.warn("some changed settings need a restart", {
-        settings: needRestart.join(", "),
+        settings: restartRequiredNames.join(", "),
       });
     }
     logger.info("reloaded the settings", {
@@ -205,18 +209,22 @@ function reloadSettings(
  * Returns a new command with the original flags and freshly read values for all
  * other options.
  */
-function readAgain(command: AnyCommand): AgentCommand {
-  const fresh = addAgentOptions(new Command("agent"))
+function rereadCommand(command: AnyCommand): AgentCommand {
+  const reloadedCommand = addAgentOptions(new Command("agent"))
     .exitOverride()
     .configureOutput({ writeErr: () => undefined });
   for (const option of configurableOptions(command)) {
     const key = option.attributeName();
     if (command.getOptionValueSource(key) !== "cli") continue;
-    fresh.setOptionValueWithSource(key, command.getOptionValue(key), "cli");
+    reloadedCommand.setOptionValueWithSource(
+      key,
+      command.getOptionValue(key),
+      "cli",
+    );
   }
   const knownKeys = collectOptionNames(rootCommand(command));
-  applySettings(fresh, { env: environment, knownKeys });
-  return fresh;
+  applySettings(reloadedCommand, { env: environment, knownKeys });
+  return reloadedCommand;
 }
 
 function serializeOption(command: AnyCommand, key: string): string {

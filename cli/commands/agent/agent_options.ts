@@ -194,67 +194,66 @@ function membershipOptions() {
 
 function securityOptions(env: Environment) {
   const directory = configDirectory(env);
-  const path = (name: string) => join(directory, name);
-  const { ca: authority, server, peer, aclModel, aclPolicy, gossipKey } =
-    SECURITY_FILES;
+  const configPath = (name: string) => join(directory, name);
+  const { ca, server, peer, aclModel, aclPolicy, gossipKey } = SECURITY_FILES;
   return new Command()
     .addOption(
       new Option("--acl-model-file <path>", "Casbin model").default(
-        path(aclModel),
+        configPath(aclModel),
       ),
     )
     .addOption(
       new Option(
         "--acl-policy-file <path>",
         "Casbin policy; changes apply without a restart",
-      ).default(path(aclPolicy)),
+      ).default(configPath(aclPolicy)),
     )
     .addOption(
       new Option(
         "--server-tls-cert-file <path>",
         "server certificate presented to clients",
       )
-        .default(path(server.certificate)),
+        .default(configPath(server.certificate)),
     )
     .addOption(
       new Option(
         "--server-tls-key-file <path>",
         "private key of the server certificate",
       ).default(
-        path(server.key),
+        configPath(server.key),
       ),
     )
     .addOption(
       new Option(
         "--server-tls-ca-file <path>",
         "CA certificate for verifying clients",
-      ).default(path(authority.certificate)),
+      ).default(configPath(ca.certificate)),
     )
     .addOption(
       new Option(
         "--peer-tls-cert-file <path>",
         "certificate for connections to other agents",
-      ).default(path(peer.certificate)),
+      ).default(configPath(peer.certificate)),
     )
     .addOption(
       new Option(
         "--peer-tls-key-file <path>",
         "private key of the peer certificate",
       ).default(
-        path(peer.key),
+        configPath(peer.key),
       ),
     )
     .addOption(
       new Option(
         "--peer-tls-ca-file <path>",
         "CA certificate for verifying other agents",
-      ).default(path(authority.certificate)),
+      ).default(configPath(ca.certificate)),
     )
     .addOption(
       new Option(
         "--gossip-key-file <path>",
         "file with the gossip encryption key (32 bytes in base64); none disables encryption",
-      ).default(path(gossipKey)),
+      ).default(configPath(gossipKey)),
     )
     .addOption(
       new Option(

@@ -26,11 +26,11 @@ export function resolveAgentAddresses(
     readonly logger: Logger;
   },
 ): Promise<AgentOptions> {
-  const fail = (cause: unknown) => {
+  const rethrow = (cause: unknown) => {
     throw cause;
   };
   return chooseAddresses(options, {
-    host: createHost(logger, fail),
+    host: createHost(logger, rethrow),
     network: {
       resolver: dnsResolver,
       sourceAddress,
@@ -46,11 +46,14 @@ export function resolveAgentAddresses(
   });
 }
 
-/** Returns the error of a failed start, with the details that select its hint. */
+/**
+ * Adds the `kind` detail to a start-up error, which selects the hint that is
+ * printed after its message. Other errors are returned unchanged.
+ */
 export function withStartHint(error: unknown, options: AgentOptions): unknown {
   if (!isProglogError(error)) return error;
   const { code, message, details, cause } = error;
-  const retag = (extraDetails: Record<string, string>) =>
+  const withDetails = (extraDetails: Record<string, string>) =>
     new ProglogError(code, message, {
       details: { ...details, ...extraDetails },
       cause,
@@ -60,7 +63,7 @@ export function withStartHint(error: unknown, options: AgentOptions): unknown {
     : "";
   // The runtime reports EINVAL for an address that this machine does not have.
   if (/^(EADDRNOTAVAIL|EINVAL)$/.test(systemCode)) {
-    return retag({ kind: "foreign_address" });
+    return withDetails({ kind: "foreign_address" });
   }
   if (options.joinSeeds.length === 0) return error;
   // New certificates from `certs init` would have a different CA than the cluster.
@@ -68,17 +71,20 @@ export function withStartHint(error: unknown, options: AgentOptions): unknown {
     code === "not_found" &&
     /^(certificate|gossip_key)$/.test(`${details["kind"]}`)
   ) {
-    return retag({ kind: "join_certificate" });
+    return withDetails({ kind: "join_certificate" });
   }
   if (code !== "locked" && systemCode !== "EADDRINUSE") return error;
   const { bindAddress: { host, port }, rpcAddress } = options;
-  const gossip = formatEndpoint({ host, port: port + PORT_STEP });
-  const flags = `--bind-addr ${gossip} --rpc-port ${
+  const gossipAddress = formatEndpoint({ host, port: port + PORT_STEP });
+  const flags = `--bind-addr ${gossipAddress} --rpc-port ${
     rpcAddress.port + PORT_STEP
   }`;
-  return retag({ kind: "second_agent", flags });
+  return withDetails({ kind: "second_agent", flags });
 }
 
+/**
+ * Returns the system error code, such as "EADDRINUSE", of the innermost cause.
+ */
 function findRootCauseCode(error: Error): string {
   return error.cause instanceof Error
     ? findRootCauseCode(error.cause)

@@ -49,13 +49,13 @@ function showCommand(): AnyCommand {
     .option("--json", "print JSON", false)
     .action((names: string[], { json }, cmd) => {
       const root = rootCommand(cmd);
-      const found = findCommand(root, names);
-      applySettings(found, {
+      const targetCommand = findCommand(root, names);
+      applySettings(targetCommand, {
         env: environment,
         knownKeys: collectOptionNames(root),
       });
-      const rows = configurableOptions(found).map((option) =>
-        toRow(found, option)
+      const rows = configurableOptions(targetCommand).map((option) =>
+        toRow(targetCommand, option)
       );
       if (json) return printJson(rows);
       const lines = rows.map(({ name, value, from }) => [name, value, from]);
@@ -64,13 +64,15 @@ function showCommand(): AnyCommand {
     });
 }
 
-interface Row {
+/** One row of `config show`. The field names are keys of the JSON output. */
+interface SettingRow {
   readonly name: string;
   readonly value: string;
+  /** The source of the value: a variable name, "config file" or "default". */
   readonly from: string;
 }
 
-function toRow(command: AnyCommand, option: Option): Row {
+function toRow(command: AnyCommand, option: Option): SettingRow {
   const key = option.attributeName();
   const source = command.getOptionValueSource(key);
   const value = command.getOptionValue(key);
@@ -130,9 +132,9 @@ export function buildConfigSchema(program: AnyCommand): unknown {
   );
   const properties = Object.fromEntries(
     [...options].sort(([a], [b]) => a < b ? -1 : 1)
-      .map(([name, namesakes]) => [name, {
-        ...namesakes.map(toSchemaProperty).at(-1),
-        ...commonDefault(namesakes),
+      .map(([name, sameNameOptions]) => [name, {
+        ...sameNameOptions.map(toSchemaProperty).at(-1),
+        ...findCommonDefault(sameNameOptions),
       }]),
   );
   const settings = { type: "object", properties, additionalProperties: false };
@@ -156,8 +158,10 @@ export function buildConfigSchema(program: AnyCommand): unknown {
  * Returns the schema's `default` for options with the same name, if they all
  * have the same default.
  */
-function commonDefault(namesakes: readonly Option[]): { default?: unknown } {
-  const [value, ...others] = new Set(namesakes.map(schemaDefault));
+function findCommonDefault(
+  sameNameOptions: readonly Option[],
+): { default?: unknown } {
+  const [value, ...others] = new Set(sameNameOptions.map(toSchemaDefault));
   return value === undefined || others.length > 0 ? {} : { default: value };
 }
 
@@ -166,7 +170,7 @@ function commonDefault(namesakes: readonly Option[]): { default?: unknown } {
  * undefined if there is none, or if only a description such as "host name" is
  * available.
  */
-function schemaDefault(
+function toSchemaDefault(
   { defaultValue, defaultValueDescription: description }: Option,
 ) {
   if (description === undefined) {
@@ -199,16 +203,16 @@ function collectOptions(command: AnyCommand): Option[] {
  * is none.
  */
 function findCommand(root: AnyCommand, names: readonly string[]): AnyCommand {
-  let found = root;
+  let current = root;
   for (const name of names) {
-    const next = found.commands.find((child) => child.name() === name);
-    if (next === undefined) {
+    const subcommand = current.commands.find((child) => child.name() === name);
+    if (subcommand === undefined) {
       throw new ProglogError(
         "invalid_argument",
         `Unknown command "${names.join(" ")}"`,
       );
     }
-    found = next;
+    current = subcommand;
   }
-  return found;
+  return current;
 }

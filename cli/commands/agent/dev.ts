@@ -18,7 +18,7 @@ import { ProglogError } from "../../../core/errors.ts";
 import { initSecurityFiles } from "../../../net/auth/pki.ts";
 import { SECURITY_FILES } from "../../../net/auth/security_files.ts";
 import { createClient, type ProglogClient } from "../../../net/client/mod.ts";
-import { type AgentCommand, DevNode, superviseNodes } from "./dev_nodes.ts";
+import { type AgentProcessSpec, DevNode, superviseNodes } from "./dev_nodes.ts";
 import { V8_FLAGS } from "../../shared/v8_flags.ts";
 import { defineCommand, valueOption } from "../../options/options.ts";
 import { printLine } from "../../terminal/output.ts";
@@ -28,9 +28,9 @@ import { blankSettings } from "../../options/environment.ts";
 
 const NODE_COUNT = 3;
 const READY_TIMEOUT_MS = 30_000;
-const POLL_MS = 100;
+const POLL_INTERVAL_MS = 100;
 /** The file mode bit that makes a directory world-writable. */
-const OTHERS_WRITE = 0o002;
+const WORLD_WRITABLE_BIT = 0o002;
 
 interface DevOptions {
   readonly directory: string;
@@ -75,9 +75,9 @@ export function devCommand(): AnyCommand {
 
 async function runDev(options: DevOptions): Promise<void> {
   checkDirectoryOwnership(options.directory);
-  const config = join(options.directory, "config");
-  if (!existsSync(join(config, SECURITY_FILES.ca.certificate))) {
-    initSecurityFiles({ directory: config });
+  const configDirectory = join(options.directory, "config");
+  if (!existsSync(join(configDirectory, SECURITY_FILES.ca.certificate))) {
+    initSecurityFiles({ directory: configDirectory });
   }
   const interrupted = waitForInterrupt();
   const startedMs = performance.now();
@@ -88,13 +88,15 @@ async function runDev(options: DevOptions): Promise<void> {
   );
   const client = createDevClient(options);
   try {
-    const started = await Promise.race([
+    const startResult = await Promise.race([
       waitUntilReady(client, startedMs),
       ...nodes.map(({ number, ended }) => ended.then(() => number)),
       interrupted,
     ]);
-    if (started === "interrupted") return;
-    if (started !== "ready") throw startError(started, { ...options, nodes });
+    if (startResult === "interrupted") return;
+    if (startResult !== "ready") {
+      throw startError(startResult, { ...options, nodes });
+    }
     printInstructions(options);
     await superviseNodes(nodes, { client, interrupted });
   } finally {
@@ -110,13 +112,13 @@ async function runDev(options: DevOptions): Promise<void> {
 function checkDirectoryOwnership(directory: string): void {
   if (!existsSync(directory)) return;
   const { uid, mode } = statSync(directory);
-  const isOurs = uid === process.getuid?.();
-  const isWorldWritable = (mode & OTHERS_WRITE) !== 0;
-  if (isOurs && !isWorldWritable) return;
+  const isOwnedByUser = uid === process.getuid?.();
+  const isWorldWritable = (mode & WORLD_WRITABLE_BIT) !== 0;
+  if (isOwnedByUser && !isWorldWritable) return;
   throw new ProglogError(
     "invalid_argument",
     `Cannot use ${directory}: ${
-      isOurs ? "others can write to it" : "it belongs to another user"
+      isOwnedByUser ? "others can write to it" : "it belongs to another user"
     }`,
     { details: { path: directory } },
   );
@@ -127,26 +129,26 @@ function checkDirectoryOwnership(directory: string): void {
  */
 function buildAgentCommand(
   { directory, basePort, logLevel }: DevOptions,
-  n: number,
-): AgentCommand {
-  const port = basePort + 2 * (n - 1);
+  nodeNumber: number,
+): AgentProcessSpec {
+  const port = basePort + 2 * (nodeNumber - 1);
   return {
     command: [
       ...programCommand([V8_FLAGS, "--quiet"]),
       "agent",
       "--node-name",
-      `node-${n}`,
+      `node-${nodeNumber}`,
       "--data-dir",
-      join(directory, `node-${n}`),
+      join(directory, `node-${nodeNumber}`),
       "--rpc-port",
       `${port}`,
       "--bind-addr",
       `127.0.0.1:${port + 1}`,
       "--http-addr",
-      `127.0.0.1:${httpPort(basePort, n)}`,
+      `127.0.0.1:${httpPort(basePort, nodeNumber)}`,
       "--bootstrap-expect",
       `${NODE_COUNT}`,
-      ...joinArguments(basePort, n),
+      ...joinArguments(basePort, nodeNumber),
       "--log-level",
       logLevel ?? "warn",
     ],
@@ -162,34 +164,34 @@ function buildAgentCommand(
  * Returns the HTTP port of agent `n`. HTTP ports follow the RPC and gossip
  * ports of all nodes.
  */
-function httpPort(basePort: number, n: number): number {
-  return basePort + 2 * NODE_COUNT + n - 1;
+function httpPort(basePort: number, nodeNumber: number): number {
+  return basePort + 2 * NODE_COUNT + nodeNumber - 1;
 }
 
 /**
  * Returns the --join arguments for agent `n`: the gossip addresses of the other
  * agents.
  */
-function joinArguments(basePort: number, n: number): string[] {
+function joinArguments(basePort: number, nodeNumber: number): string[] {
   return Array.from({ length: NODE_COUNT }, (_, index) => index + 1)
-    .filter((other) => other !== n)
+    .filter((other) => other !== nodeNumber)
     .flatMap((other) => ["--join", `127.0.0.1:${basePort + 2 * other - 1}`]);
 }
 
 /**
- * Prints the relevant logs and returns the error for a failed start. `which` is
- * the number of the agent that exited, or "late" after a timeout.
+ * Prints the relevant logs and returns the error for a failed start. `failure`
+ * is the number of the agent that exited, or "timeout".
  */
 function startError(
-  which: number | "late",
+  failure: number | "timeout",
   options: DevOptions & { readonly nodes: readonly DevNode[] },
 ): ProglogError {
   for (const node of options.nodes) {
-    if (which === "late" || node.number === which) node.flushLog();
+    if (failure === "timeout" || node.number === failure) node.flushLog();
   }
-  const reason = which === "late"
+  const reason = failure === "timeout"
     ? `no leader in ${READY_TIMEOUT_MS} ms`
-    : `node-${which} exited, see its log above`;
+    : `node-${failure} exited, see its log above`;
   return new ProglogError(
     "unavailable",
     `Cannot run three agents in ${options.directory}: ${reason}`,
@@ -198,13 +200,12 @@ function startError(
 }
 
 /**
- * Waits until the cluster has three servers and a leader. Returns "late" on
- * timeout.
+ * Waits until the cluster has three servers and a leader, or until the timeout.
  */
 async function waitUntilReady(
   client: ProglogClient,
   startedMs: number,
-): Promise<"ready" | "late"> {
+): Promise<"ready" | "timeout"> {
   while (performance.now() < startedMs + READY_TIMEOUT_MS) {
     const servers = await client.servers().catch(() => []);
     const hasLeader = servers.some(({ isLeader }) => isLeader);
@@ -214,9 +215,9 @@ async function waitUntilReady(
       // same ports, and ours are about to exit.
       if (Number(uptimeMs) <= performance.now() - startedMs) return "ready";
     }
-    await pause(POLL_MS);
+    await pause(POLL_INTERVAL_MS);
   }
-  return "late";
+  return "timeout";
 }
 
 function createDevClient(options: DevOptions): ProglogClient {
@@ -230,17 +231,17 @@ function createDevClient(options: DevOptions): ProglogClient {
 
 function clientFiles({ directory }: DevOptions) {
   const path = (name: string) => join(directory, "config", name);
-  const { rootClient, ca: authority } = SECURITY_FILES;
+  const { rootClient, ca } = SECURITY_FILES;
   return {
     certFile: path(rootClient.certificate),
     keyFile: path(rootClient.key),
-    caFile: path(authority.certificate),
+    caFile: path(ca.certificate),
   };
 }
 
 function printInstructions({ directory, basePort }: DevOptions): void {
-  const addr = basePort === 8400 ? "" : ` --addr 127.0.0.1:${basePort}`;
-  const keys = isTerminal("stdin")
+  const addrFlag = basePort === 8400 ? "" : ` --addr 127.0.0.1:${basePort}`;
+  const keyHelp = isTerminal("stdin")
     ? `
 Keys: 1 2 3 kill or restart a node   l kill the leader   q quit
 `
@@ -253,12 +254,12 @@ Kill one of them, and the others continue; Ctrl-C stops all.`;
   printLine(`Three agents are running. In another terminal:
 
   export ${variable}=${resolve(directory, "config")}
-  proglog produce hello world${addr}
-  proglog consume --follow${addr}
-  proglog top${addr}
-  proglog console${addr}
+  proglog produce hello world${addrFlag}
+  proglog consume --follow${addrFlag}
+  proglog top${addrFlag}
+  proglog console${addrFlag}
   curl http://127.0.0.1:${httpPort(basePort, 1)}/metrics
-${keys}
+${keyHelp}
 Data is kept in ${directory}.`);
 }
 

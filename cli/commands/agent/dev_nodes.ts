@@ -11,7 +11,7 @@ import { printError, printNotice } from "../../terminal/output.ts";
 import { pause } from "../../terminal/lines.ts";
 
 /** Describes how to start an agent process. */
-export interface AgentCommand {
+export interface AgentProcessSpec {
   readonly command: readonly string[];
   readonly env: Readonly<Record<string, string>>;
   /** Whether to print the agent's log as it is written. */
@@ -24,13 +24,16 @@ const POLL_INTERVAL_MS = 100;
 
 /** An agent process that can be killed and restarted. */
 export class DevNode {
+  /**
+   * The number of the node, counted from 1. It is also the key that toggles it.
+   */
   readonly number: number;
-  readonly #buildCommand: () => AgentCommand;
+  readonly #buildCommand: () => AgentProcessSpec;
   #process: ChildProcess;
-  #lines: string[] = [];
-  #state: "runs" | "killed" | "ended" = "runs";
+  #logLines: string[] = [];
+  #state: "running" | "killed" | "exited" = "running";
 
-  constructor(number: number, buildCommand: () => AgentCommand) {
+  constructor(number: number, buildCommand: () => AgentProcessSpec) {
     this.number = number;
     this.#buildCommand = buildCommand;
     this.#process = this.#start();
@@ -46,36 +49,36 @@ export class DevNode {
   }
 
   get isRunning(): boolean {
-    return this.#state === "runs";
+    return this.#state === "running";
   }
 
   #start(): ChildProcess {
     const { command, env, showsLog } = this.#buildCommand();
-    this.#state = "runs";
+    this.#state = "running";
     const process = startProcess(command, {
       env,
       onLine: (line) => {
         if (showsLog) printError(`${this.name} | ${line}`);
-        else this.#lines = [...this.#lines, line].slice(-LOG_LINES_MAX);
+        else this.#logLines = [...this.#logLines, line].slice(-LOG_LINES_MAX);
       },
     });
     process.ended.then(() => {
-      if (this.#state === "runs") this.#state = "ended";
+      if (this.#state === "running") this.#state = "exited";
     });
     return process;
   }
 
   /** Prints and clears the buffered log lines. */
   flushLog(): void {
-    for (const line of this.#lines) printError(`${this.name} | ${line}`);
-    this.#lines = [];
+    for (const line of this.#logLines) printError(`${this.name} | ${line}`);
+    this.#logLines = [];
   }
 
   /**
    * Kills the agent with SIGKILL if it is running, and restarts it otherwise.
    */
   toggle(): void {
-    if (this.#state === "runs") {
+    if (this.#state === "running") {
       this.#state = "killed";
       this.#process.end("SIGKILL");
       printNotice(
@@ -93,7 +96,7 @@ export class DevNode {
    */
   async watch(isStopped: () => boolean): Promise<void> {
     await this.ended;
-    if (isStopped() || this.#state !== "ended") return;
+    if (isStopped() || this.#state !== "exited") return;
     this.flushLog();
     const restartHint = isTerminal("stdin")
       ? `Press ${this.number} to restart it`
@@ -126,36 +129,36 @@ export async function superviseNodes(
   const quit = Promise.withResolvers<void>();
   let isStopped = false;
   const watch = (node: DevNode) => node.watch(() => isStopped);
-  const leaders = new LeaderWatcher(client, nodes);
+  const leaderWatcher = new LeaderWatcher(client, nodes);
   const toggle = (node: DevNode | undefined) => {
     if (node === undefined) return;
     node.toggle();
-    leaders.expectChange();
-    const running = nodes.filter(({ isRunning }) => isRunning).length;
-    if (running < majority(nodes.length)) {
+    leaderWatcher.resetElectionTimer();
+    const runningCount = nodes.filter(({ isRunning }) => isRunning).length;
+    if (runningCount < majority(nodes.length)) {
       printNotice(
-        `${running} of ${nodes.length} nodes running: writes block until another one starts`,
+        `${runningCount} of ${nodes.length} nodes running: writes block until another one starts`,
       );
     }
     watch(node);
   };
-  const stopKeys = listenToKeys((key) => {
+  const stopListening = listenToKeys((key) => {
     if (key === "q") quit.resolve();
-    else if (key === "l") toggle(leaders.leader);
+    else if (key === "l") toggle(leaderWatcher.leader);
     else toggle(nodes.find(({ number }) => `${number}` === key));
   });
   const allEnded = Promise.all(nodes.map(watch));
-  const ends = isTerminal("stdin") ? [] : [allEnded];
+  const exitConditions = isTerminal("stdin") ? [] : [allEnded];
   try {
     await Promise.race([
       interrupted,
       quit.promise,
-      leaders.reportChanges(() => isStopped),
-      ...ends,
+      leaderWatcher.reportChanges(() => isStopped),
+      ...exitConditions,
     ]);
   } finally {
     isStopped = true;
-    stopKeys();
+    stopListening();
   }
 }
 
@@ -187,7 +190,7 @@ export class LeaderWatcher {
    * Restarts the measurement of the election time, after a node was killed or
    * started.
    */
-  expectChange(): void {
+  resetElectionTimer(): void {
     this.#lastSeenLeadingMs = this.#nowMs();
   }
 
@@ -204,15 +207,16 @@ export class LeaderWatcher {
   async poll(): Promise<string | undefined> {
     const name = await this.#fetchLeaderName();
     const leader = this.#nodes.find((node) => node.name === name);
-    // The others report a killed leader until they notice its loss.
+    // The other nodes keep reporting a killed leader until they detect its
+    // failure.
     if (!leader?.isRunning) return undefined;
     const previous = this.#leader;
     const seconds = (this.#nowMs() - this.#lastSeenLeadingMs) / 1000;
     this.#leader = leader;
     this.#lastSeenLeadingMs = this.#nowMs();
     if (leader === previous) return undefined;
-    const after = previous ? `, after ${seconds.toFixed(1)} s` : "";
-    return `${leader.name} leads${after}`;
+    const elapsedSuffix = previous ? `, after ${seconds.toFixed(1)} s` : "";
+    return `${leader.name} leads${elapsedSuffix}`;
   }
 
   async #fetchLeaderName(): Promise<string | undefined> {

@@ -69,12 +69,12 @@ export function backupCommand(): AnyCommand {
 }
 
 function takeCommand(): AnyCommand {
-  return declareTake().action(runBackup);
+  return declareTakeCommand().action(runBackup);
 }
 
-type TakeCommand = CommandWith<OptionsOf<typeof declareTake>>;
+type TakeCommand = CommandWith<OptionsOf<typeof declareTakeCommand>>;
 
-function declareTake() {
+function declareTakeCommand() {
   const command = defineCommand("take", {
     summary: "write logs, cursors and producers to a file",
     examples: [
@@ -120,14 +120,18 @@ async function runBackup(
     );
   }
   const clock = createClock();
-  const pace = { clock, scheduler: createScheduler(), bytesPerSecond: rate };
+  const throttleOptions = {
+    clock,
+    scheduler: createScheduler(),
+    bytesPerSecond: rate,
+  };
   let progress: Progress | undefined;
   try {
     const summary = await withClient(options, (client) => {
       const backup: BackupOptions = {
         client,
         patterns,
-        throttle: new Throttle(pace),
+        throttle: new Throttle(throttleOptions),
         nowMs: clock.wallMs(),
         onBegin: (count) => progress = new Progress("records", count),
         onRecords: (count) => progress?.add(count),
@@ -140,7 +144,7 @@ async function runBackup(
         disk: createDisk(),
         path: target.path,
         existing,
-        onWritten: (temporary) => copyPermissions(target, temporary),
+        onWritten: (temporaryPath) => copyPermissions(target, temporaryPath),
       });
     });
     progress?.stop();
@@ -172,7 +176,7 @@ function printSummary(
 ): void {
   const usesStdout = path === STDIO_PATH;
   if (isJson) {
-    const json = summaryJson(path, summary);
+    const json = summaryToJson(path, summary);
     return usesStdout ? printError(toSafeJson(json)) : printJson(json);
   }
   const name = usesStdout ? "backup" : path;
@@ -208,7 +212,7 @@ export async function openBackup(argument: string): Promise<BackupInput> {
   };
 }
 
-function summaryJson(path: string, summary: BackupSummary) {
+function summaryToJson(path: string, summary: BackupSummary) {
   return {
     file: path,
     cluster_id: summary.clusterId,
@@ -249,12 +253,12 @@ function verifyCommand(): AnyCommand {
     .action(async (path: string, { json }) => {
       using backup = await openBackup(path);
       const contents = await inspectBackup(backup.disk, backup.path);
-      if (json) printJson(contentsJson(contents));
+      if (json) printJson(contentsToJson(contents));
       else for (const line of formatContents(contents)) printEscaped(line);
     });
 }
 
-function contentsJson({ head, logs, sections, fileBytes }: BackupContents) {
+function contentsToJson({ head, logs, sections, fileBytes }: BackupContents) {
   return {
     backup_id: head.backupId,
     cluster_id: head.clusterId,
@@ -275,8 +279,8 @@ function contentsJson({ head, logs, sections, fileBytes }: BackupContents) {
 /** Yields lines that describe the contents of a backup. */
 export function* formatContents(contents: BackupContents) {
   const { head, logs, sections } = contents;
-  const when = formatLocalSeconds(head.createdMs);
-  yield `backup of ${when}, as of entry ${head.index} of cluster ${head.clusterId}`;
+  const createdAt = formatLocalSeconds(head.createdMs);
+  yield `backup of ${createdAt}, as of entry ${head.index} of cluster ${head.clusterId}`;
   const rows = logs.map(toRow);
   yield* formatTable([["LOG", "OFFSETS", "RECORDS", "SIZE"], ...rows], {
     width: outputWidth(),

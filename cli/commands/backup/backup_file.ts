@@ -60,10 +60,10 @@ export class BackupWriter {
 
   /** Writes the buffered records as a block. */
   async flush(): Promise<void> {
-    const addRecords = this.#records;
-    if (addRecords.length === 0) return;
+    const records = this.#records;
+    if (records.length === 0) return;
     this.#records = new ByteWriter();
-    await this.writeBlock("records", addRecords.finish());
+    await this.writeBlock("records", records.finish());
   }
 
   /** Writes one block, compressed if that makes it smaller. */
@@ -79,9 +79,9 @@ export class BackupWriter {
       codec: isSmaller ? "zstd" : "none",
       contentBytes: content.length,
     } as const;
-    const writeBlock = encodeBlock(header, isSmaller ? compressed : content);
-    this.#file.writeAt(writeBlock, this.#position);
-    this.#position += writeBlock.length;
+    const block = encodeBlock(header, isSmaller ? compressed : content);
+    this.#file.writeAt(block, this.#position);
+    this.#position += block.length;
     this.#blockNumber += 1;
   }
 }
@@ -122,30 +122,35 @@ export async function* readBlocks(
   const sizeBytes = file.size();
   let position = 0;
   for (let number = 0; position < sizeBytes; number++) {
-    const fail = (reason: string) => damageError({ path, position, reason });
-    const head = new Uint8Array(BLOCK_HEADER_BYTES);
-    file.readAt(head, position);
-    const found = detectOtherVersion(head, BACKUP_MAGIC);
+    const blockError = (reason: string) =>
+      damageError({ path, position, reason });
+    const headerBytes = new Uint8Array(BLOCK_HEADER_BYTES);
+    file.readAt(headerBytes, position);
+    const found = detectOtherVersion(headerBytes, BACKUP_MAGIC);
     if (found !== undefined && number === 0) {
       throw unsupportedVersionError(path, {
         version: found,
         magic: BACKUP_MAGIC,
       });
     }
-    const header = decodeBlockHeader(head);
-    if (typeof header === "string") throw fail(header);
+    const header = decodeBlockHeader(headerBytes);
+    if (typeof header === "string") throw blockError(header);
     const { kind, lengthBytes } = header;
     if (position + lengthBytes > sizeBytes) {
-      throw fail("the block is truncated");
+      throw blockError("the block is truncated");
     }
     const block = new Uint8Array(lengthBytes);
     file.readAt(block, position);
     if (!isBlockIntact(block)) {
-      throw fail("the block's checksum does not match");
+      throw blockError("the block's checksum does not match");
     }
-    if (header.number !== number) throw fail(`block ${number} is missing`);
+    if (header.number !== number) {
+      throw blockError(`block ${number} is missing`);
+    }
     const content = await decodeContent(header, block);
-    if (content === undefined) throw fail("the block cannot be decompressed");
+    if (content === undefined) {
+      throw blockError("the block cannot be decompressed");
+    }
     yield { kind, content, position };
     position += lengthBytes;
   }
@@ -164,7 +169,7 @@ async function decodeContent(
     const content = await decompress(compressed, { bytesMax: BLOCK_BYTES_MAX });
     return content.length === contentBytes ? content : undefined;
   } catch (error) {
-    // The decompressor's message adds nothing to the caller's.
+    // The caller reports the damage; the decompressor's message is not needed.
     if (error instanceof Error) return undefined;
     throw error;
   }

@@ -36,6 +36,7 @@ export interface BackupLog extends LogState {
 /** Everything in a backup except the records themselves. */
 export interface BackupContents {
   readonly head: BackupHead;
+  /** The replicated cluster state: logs, cursors, producers and queues. */
   readonly sections: Sections;
   readonly logs: readonly BackupLog[];
   readonly fileBytes: number;
@@ -65,7 +66,7 @@ export async function inspectBackup(
       validator.addBlock(block);
     }
     position = file.size();
-    return { ...validator.end(), fileBytes: position };
+    return { ...validator.finish(), fileBytes: position };
   } catch (error) {
     if (!isProglogError(error, "corrupt")) throw error;
     if (error.details["file"] !== undefined) throw error;
@@ -96,20 +97,20 @@ export async function* readBackupRecords(
 /** Validates the blocks of a backup in order, and collects its contents. */
 class BackupValidator {
   #head: BackupHead | undefined;
-  readonly #parts: Uint8Array[] = [];
+  readonly #stateParts: Uint8Array[] = [];
   #sections: Sections | undefined;
   readonly #progress = new Map<LogId, LogProgress>();
   #recordCount = 0;
-  #isEnded = false;
+  #hasEndBlock = false;
 
   addBlock({ kind, content }: Block): void {
-    if (this.#isEnded) {
+    if (this.#hasEndBlock) {
       throw corruptError("unexpected data after the end block");
     }
     if (kind === "head") this.#head = decodeHead(content);
     else if (this.#head === undefined) {
       throw corruptError("the head block is missing");
-    } else if (kind === "state") this.#parts.push(content);
+    } else if (kind === "state") this.#stateParts.push(content);
     else if (kind === "records") {
       for (const batch of decodeBatches(content)) this.#addRecords(batch);
     } else this.#addEnd(content);
@@ -118,8 +119,9 @@ class BackupValidator {
   get #state(): Sections {
     if (this.#sections === undefined) {
       this.#sections = new Sections({});
-      this.#sections.reset(concatBytes(this.#parts));
-      // Earlier versions copy the reserved labels into a backup.
+      this.#sections.reset(concatBytes(this.#stateParts));
+      // Backups of earlier versions contain the internal labels that store the
+      // feature level and its pin. Reset them.
       this.#sections.features.resetLabels({ pin: undefined });
     }
     return this.#sections;
@@ -131,9 +133,9 @@ class BackupValidator {
     if (log === undefined) {
       throw corruptError(`records of unknown log ${logId}`);
     }
-    const next = batchEndOffset(batch);
-    const check = checkRecords(records);
-    if (!check.ok || check.count !== next - baseOffset) {
+    const batchEnd = batchEndOffset(batch);
+    const validation = checkRecords(records);
+    if (!validation.ok || validation.count !== batchEnd - baseOffset) {
       throw corruptError(
         `invalid records in log "${log.name}" at offset ${baseOffset}`,
       );
@@ -141,12 +143,12 @@ class BackupValidator {
     const progress = this.#progress.get(logId) ??
       { firstOffset: baseOffset, nextOffset: baseOffset, recordBytes: 0 };
     const isContiguous = baseOffset === progress.nextOffset &&
-      baseOffset >= log.startOffset && next <= log.nextOffset;
+      baseOffset >= log.startOffset && batchEnd <= log.nextOffset;
     if (!isContiguous) throw corruptError(`log "${log.name}" has a gap`);
-    progress.nextOffset = next;
+    progress.nextOffset = batchEnd;
     progress.recordBytes += records.length;
     this.#progress.set(logId, progress);
-    this.#recordCount += check.count;
+    this.#recordCount += validation.count;
   }
 
   #addEnd(content: Uint8Array): void {
@@ -154,17 +156,18 @@ class BackupValidator {
     if (recordCount !== this.#recordCount) {
       throw corruptError("records are missing");
     }
-    this.#isEnded = true;
+    this.#hasEndBlock = true;
   }
 
-  end(): Omit<BackupContents, "fileBytes"> {
+  /** Checks that the backup is complete, and returns its contents. */
+  finish(): Omit<BackupContents, "fileBytes"> {
     const [head, sections] = [this.#head, this.#state];
-    if (head === undefined || !this.#isEnded) {
+    if (head === undefined || !this.#hasEndBlock) {
       throw corruptError("the end block is missing");
     }
     const logs = [...sections.logs.ids()].flatMap((id) => {
       const log = sections.logs.get(id);
-      return log === undefined ? [] : [this.#completeLog(log)];
+      return log === undefined ? [] : [this.#finishLog(log)];
     });
     return { head, sections, logs };
   }
@@ -173,7 +176,7 @@ class BackupValidator {
    * Verifies that a log is complete. A log with no records in the backup was
    * emptied by retention.
    */
-  #completeLog(log: LogState): BackupLog {
+  #finishLog(log: LogState): BackupLog {
     const { nextOffset } = log;
     const progress = this.#progress.get(log.id) ??
       { firstOffset: nextOffset, nextOffset, recordBytes: 0 };

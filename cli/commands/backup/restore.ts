@@ -16,7 +16,7 @@ import {
   inspectBackup,
 } from "./read_backup.ts";
 import { checkTarget, restoreBackup } from "./restore_backup.ts";
-import { checkNames, restoreLogs } from "./restore_logs.ts";
+import { checkTargetNames, restoreLogs } from "./restore_logs.ts";
 import { type BackupInput, formatContents, openBackup } from "./backup.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
@@ -39,12 +39,12 @@ import { formatRecordCount } from "../../text/units.ts";
 
 /** Creates the `proglog restore` command. */
 export function restoreCommand(): AnyCommand {
-  return declareRestore().action(restore);
+  return declareRestoreCommand().action(restore);
 }
 
-type RestoreCommand = CommandWith<OptionsOf<typeof declareRestore>>;
+type RestoreCommand = CommandWith<OptionsOf<typeof declareRestoreCommand>>;
 
-function declareRestore() {
+function declareRestoreCommand() {
   const command = defineCommand("restore", {
     summary:
       "restore a backup into a new cluster, or selected logs into any cluster",
@@ -101,8 +101,10 @@ async function restoreAll(
   const recordCount = countRecords(logs);
   const lines = [...formatContents(contents)];
   await withClient(options, async (client) => {
-    const target = await checkTarget(client, contents);
-    if (target === "begun") printNotice("resuming an earlier restore");
+    const targetState = await checkTarget(client, contents);
+    if (targetState === "in_progress") {
+      printNotice("resuming an earlier restore");
+    }
     if (isDryRun) return;
     await withProgress(
       recordCount,
@@ -137,7 +139,7 @@ async function restoreSelected(
   });
   const recordCount = countRecords(choices.map(({ log }) => log));
   await withClient(options, async (client) => {
-    await checkNames({ client, contents }, choices);
+    await checkTargetNames({ client, contents }, choices);
     if (isDryRun) return;
     await withProgress(
       recordCount,
@@ -154,11 +156,13 @@ async function restoreSelected(
   for (const { log, name } of choices) {
     const { firstOffset } = log;
     const count = countRecords([log]);
-    const moved = firstOffset === 0
+    const offsetNote = firstOffset === 0
       ? ""
       : `; offset ${firstOffset} in the backup becomes offset 0`;
     const outcome = isDryRun ? "can be restored" : "restored";
-    printEscaped(`${name}: ${outcome}, ${formatRecordCount(count)}${moved}`);
+    printEscaped(
+      `${name}: ${outcome}, ${formatRecordCount(count)}${offsetNote}`,
+    );
   }
 }
 
@@ -191,8 +195,8 @@ interface LogNames {
 
 /** Parses "NAME" or "NAME=NEW-NAME". Log names cannot contain "=". */
 function parseLogNames(text: string): Parsed<LogNames> {
-  const [from = "", to = from, ...more] = text.split("=");
-  const isValid = more.length === 0 && isLogName(from) && isLogName(to);
+  const [from = "", to = from, ...extraParts] = text.split("=");
+  const isValid = extraParts.length === 0 && isLogName(from) && isLogName(to);
   return isValid ? { ok: true, value: { from, to } } : {
     ok: false,
     message: `Invalid log name "${text}": use NAME or NAME=NEW-NAME`,

@@ -33,7 +33,7 @@ export interface RestoreOptions {
 }
 
 /**
- * Checks that the backup can be restored into the cluster. Returns "begun" if a
+ * Checks that the backup can be restored into the cluster. Returns "in_progress" if a
  * restore of the same backup is in progress. Throws `already_exists` if the
  * cluster is in use, and `invalid_argument` if it is pinned below the feature
  * level of the backup.
@@ -41,10 +41,10 @@ export interface RestoreOptions {
 export async function checkTarget(
   client: ProglogClient,
   { head, sections }: BackupContents,
-): Promise<"unused" | "begun"> {
+): Promise<"unused" | "in_progress"> {
   const { restored, isUnused, features } = await readState(client);
   if (restored.isInProgress && restored.backup === head.backupId) {
-    return "begun";
+    return "in_progress";
   }
   if (!isUnused) {
     throw new ProglogError(
@@ -53,7 +53,8 @@ export async function checkTarget(
       { details: { kind: "restore" } },
     );
   }
-  // The leader checks the members when the restore begins.
+  // Check only the pin here. The leader checks the versions of the members when
+  // the restore begins.
   const error = checkLevelIncrease(sections.features.restoreRequirement, {
     pin: features.pin,
     members: [],
@@ -82,9 +83,12 @@ function describeConflict(
 export async function restoreBackup(options: RestoreOptions): Promise<void> {
   const { client, contents: { head, sections, logs } } = options;
   const { backupId } = head;
-  const starts = new Map(logs.map((log) => [log.id, log.firstOffset]));
-  sections.logs.emptyAll(({ id, nextOffset }) => starts.get(id) ?? nextOffset);
-  // The state replaces that of the target, including the label with its pin.
+  const firstOffsets = new Map(logs.map((log) => [log.id, log.firstOffset]));
+  sections.logs.emptyAll(({ id, nextOffset }) =>
+    firstOffsets.get(id) ?? nextOffset
+  );
+  // The restored state replaces the state of the target cluster, so copy the
+  // target's feature level pin into it.
   sections.features.resetLabels((await readState(client)).features);
   await client.backups.beginRestore({
     backupId,
@@ -121,13 +125,13 @@ async function appendAll(
       if (inFlight.size >= CONCURRENT_LOGS_MAX) {
         await Promise.race(inFlight.values());
       }
-      const appending = append(batch);
-      inFlight.set(logId, appending);
+      const appendPromise = append(batch);
+      inFlight.set(logId, appendPromise);
       const onSuccess = () => {
-        if (inFlight.get(logId) === appending) inFlight.delete(logId);
+        if (inFlight.get(logId) === appendPromise) inFlight.delete(logId);
       };
       // A failed append stays in the map, so that awaiting it later throws.
-      appending.then(onSuccess, () => undefined);
+      appendPromise.then(onSuccess, () => undefined);
     }
   } finally {
     await Promise.allSettled(inFlight.values());

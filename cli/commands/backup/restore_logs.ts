@@ -50,7 +50,7 @@ type Target = Pick<RestoreLogsOptions, "client" | "contents">;
  * `already_exists` if one is taken, unless an earlier run of this restore
  * created that log.
  */
-export async function checkNames(
+export async function checkTargetNames(
   { client, contents }: Target,
   choices: readonly LogChoice[],
 ): Promise<void> {
@@ -64,7 +64,7 @@ export async function checkNames(
     }
     names.add(name);
     const existing = await findLog({ client, log: name });
-    const label = positionLabel(sourceId(contents, log));
+    const label = positionLabel(toSourceId(contents, log));
     if (existing === undefined || label in existing.labels) continue;
     throw nameTakenError({ log, name });
   }
@@ -76,9 +76,9 @@ export async function restoreLogs(options: RestoreLogsOptions): Promise<void> {
   // One log of the backup may be restored under several names.
   const targets = new Map<LogId, CopyTarget[]>();
   for (const choice of choices) {
-    const others = targets.get(choice.log.id) ?? [];
+    const existingTargets = targets.get(choice.log.id) ?? [];
     targets.set(choice.log.id, [
-      ...others,
+      ...existingTargets,
       await openRestoreTarget(options, choice),
     ]);
   }
@@ -93,26 +93,26 @@ export async function restoreLogs(options: RestoreLogsOptions): Promise<void> {
   for (const choice of choices) {
     await restoreCursors(options, choice);
     await restoreQueues(client, { ...choice, sections: contents.sections });
-    const label = positionLabel(sourceId(contents, choice.log));
+    const label = positionLabel(toSourceId(contents, choice.log));
     await client.logs.alter(choice.name, { labels: { [label]: "" } });
   }
 }
 
 /**
- * Opens the target log, creating it if necessary. It is created with its
- * position label, so that a later run can recognize it.
+ * Opens the target log, creating it if necessary. A new log gets a label that
+ * stores the progress of the restore, by which a later run recognizes it.
  */
 async function openRestoreTarget(
   { client, contents }: Target,
   { log, name }: LogChoice,
 ): Promise<CopyTarget> {
-  const source = sourceId(contents, log);
+  const source = toSourceId(contents, log);
   const { retentionBytes = "default", retentionMs = "default" } = log;
   const labels = [...log.labels].filter(([label]) =>
     !isPositionLabel(label) && !isOffsetLabel(label)
   );
-  const end = { client, log: name };
-  const info = await findLog(end) ?? await client.logs.create(name, {
+  const side = { client, log: name };
+  const info = await findLog(side) ?? await client.logs.create(name, {
     retentionBytes,
     retentionMs,
     labels: {
@@ -121,9 +121,11 @@ async function openRestoreTarget(
       [positionLabel(source)]: `${log.firstOffset} 0`,
     },
   });
-  const position = readPositions(info).find((found) => found.source === source);
+  const position = readPositions(info).find((candidate) =>
+    candidate.source === source
+  );
   if (position === undefined) throw nameTakenError({ log, name });
-  return await CopyTarget.resume({ ...end, info }, position);
+  return await CopyTarget.resume({ ...side, info }, position);
 }
 
 function nameTakenError({ log, name }: LogChoice): ProglogError {
@@ -152,7 +154,7 @@ async function restoreCursors(
 /**
  * Returns the source ID under which the restore position of a log is stored.
  */
-function sourceId({ head }: BackupContents, { id }: BackupLog): string {
+function toSourceId({ head }: BackupContents, { id }: BackupLog): string {
   return `${head.backupId}.${id}`;
 }
 
@@ -164,9 +166,9 @@ function splitByAppendTime(batch: BackupBatch): ConsumeBatch[] {
   return batch.appends.map(({ count, timeMs: appendTimeMs }) => {
     const end = skipRecords(batch.records, position, count);
     const records = batch.records.subarray(position, end);
-    const piece = { baseOffset, count, appendTimeMs, nextOffset, records };
+    const subBatch = { baseOffset, count, appendTimeMs, nextOffset, records };
     position = end;
     baseOffset += count;
-    return piece;
+    return subBatch;
   });
 }

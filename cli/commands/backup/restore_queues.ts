@@ -11,8 +11,8 @@ const ITEMS_PER_REQUEST = 150;
 
 /**
  * Recreates the queues of a log whose records and cursors are already restored.
- * Job offsets are shifted to match the records, which start at 0. It is
- * idempotent.
+ * Job offsets are shifted to match the records, which start at 0. Calling it
+ * again has no further effect.
  */
 export async function restoreQueues(
   client: ProglogClient,

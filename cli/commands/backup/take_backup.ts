@@ -22,7 +22,7 @@ import { type BackupOutput, BackupWriter } from "./backup_file.ts";
 import type { Throttle } from "./throttle.ts";
 
 /** Maximum bytes of encoded state per block. */
-const PART_BYTES = 1024 * 1024;
+const STATE_BLOCK_BYTES_MAX = 1024 * 1024;
 
 /** The arguments of {@link writeBackup}. */
 export interface BackupOptions {
@@ -76,20 +76,20 @@ export async function takeBackup(
       { details: { kind: "backup" } },
     );
   }
-  const partial = `${path}.partial`;
-  const file = disk.open(partial, "create_or_existing");
+  const temporaryPath = `${path}.partial`;
+  const file = disk.open(temporaryPath, "create_or_existing");
   let isComplete = false;
   try {
     file.truncate(0);
     const summary = await writeBackup(options, file);
-    options.onWritten?.(partial);
+    options.onWritten?.(temporaryPath);
     await file.sync();
     isComplete = true;
     return summary;
   } finally {
     file.close();
-    if (isComplete) disk.rename(partial, path);
-    else disk.remove(partial);
+    if (isComplete) disk.rename(temporaryPath, path);
+    else disk.remove(temporaryPath);
     await disk.syncDirectory(dirname(path));
   }
 }
@@ -111,18 +111,21 @@ export async function writeBackup(
   const head = { backupId, clusterId, index, createdMs, version: VERSION };
   await writer.writeBlock("head", encodeHead(head));
   const bytes = sections.encode();
-  for (let start = 0; start < bytes.length; start += PART_BYTES) {
-    await writer.writeBlock("state", bytes.subarray(start, start + PART_BYTES));
+  for (let start = 0; start < bytes.length; start += STATE_BLOCK_BYTES_MAX) {
+    await writer.writeBlock(
+      "state",
+      bytes.subarray(start, start + STATE_BLOCK_BYTES_MAX),
+    );
   }
   const counts = await writeRecords(options, writer, logs);
-  const end = { logCount: logs.length, ...counts };
-  await writer.writeBlock("end", encodeEnd(end));
-  const expected = countRecords(logs);
+  const totals = { logCount: logs.length, ...counts };
+  await writer.writeBlock("end", encodeEnd(totals));
+  const expectedCount = countRecords(logs);
   return {
     clusterId,
     index,
-    ...end,
-    expiredCount: expected - counts.recordCount,
+    ...totals,
+    expiredCount: expectedCount - counts.recordCount,
     fileBytes: writer.writtenBytes,
   };
 }
@@ -143,10 +146,10 @@ function selectState(
       { details: { kind: "restore" } },
     );
   }
-  const all = [...sections.logs.ids()].flatMap((id) =>
+  const allLogs = [...sections.logs.ids()].flatMap((id) =>
     sections.logs.get(id) ?? []
   );
-  const logs = selectLogs(all, patterns);
+  const logs = selectLogs(allLogs, patterns);
   const ids = new Set<LogId>(logs.map(({ id }) => id));
   sections.retainLogs((id) => ids.has(id));
   return { sections, logs };

@@ -1,6 +1,6 @@
 /**
- * Limits the throughput of a backup. Back-pressure passes the limit on to the
- * agent's reads.
+ * Limits the throughput of a backup. Because of back-pressure, this also limits
+ * how fast the agent reads from its disk.
  */
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { sleep } from "../../../core/time.ts";
@@ -16,6 +16,9 @@ export interface ThrottleOptions {
 /** Delays its caller to keep to a maximum number of bytes per second. */
 export class Throttle {
   readonly #options: ThrottleOptions;
+  /**
+   * The monotonic time at which the bytes consumed so far are within the rate.
+   */
   #dueMs = 0;
 
   constructor(options: ThrottleOptions) {

@@ -12,13 +12,13 @@ import {
 } from "../../options/commander.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import {
-  loadConsume,
+  benchmarkConsume,
+  benchmarkFailover,
+  benchmarkLatency,
+  benchmarkProduce,
+  benchmarkStream,
   type LoadEnvironment,
-  loadFailover,
-  loadLatency,
-  loadProduce,
   type LoadResult,
-  loadStream,
 } from "./load.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
 import type { LatencySummary } from "./latencies.ts";
@@ -91,7 +91,11 @@ function produceCommand(): AnyCommand {
   ) =>
     runWorkload(cmd, {
       run: (env) =>
-        loadProduce(env, { sizeBytes: size, inFlight, durationMs: duration }),
+        benchmarkProduce(env, {
+          sizeBytes: size,
+          inFlight,
+          durationMs: duration,
+        }),
     })
   );
 }
@@ -113,7 +117,11 @@ function streamCommand(): AnyCommand {
     runWorkload(cmd, {
       records,
       run: (env) =>
-        loadStream(env, { sizeBytes: size, records, batchCount: batch }),
+        benchmarkStream(env, {
+          sizeBytes: size,
+          records,
+          recordsPerBatch: batch,
+        }),
     })
   );
 }
@@ -132,7 +140,7 @@ function consumeCommand(): AnyCommand {
     .action(({ offset, records }, cmd) =>
       runWorkload(cmd, {
         records,
-        run: (env) => loadConsume(env, { offset, records }),
+        run: (env) => benchmarkConsume(env, { offset, records }),
       })
     );
 }
@@ -150,7 +158,7 @@ function latencyCommand(): AnyCommand {
   ) =>
     runWorkload(cmd, {
       run: (env) =>
-        loadLatency(env, {
+        benchmarkLatency(env, {
           sizeBytes: size,
           ratePerSecond: rate,
           durationMs: duration,
@@ -235,7 +243,7 @@ function failoverCommand(): AnyCommand {
         options,
         (client) =>
           withBenchLog(client, cmd, (log) =>
-            loadFailover({
+            benchmarkFailover({
               client,
               log,
               clock: createClock(),
@@ -278,15 +286,17 @@ function formatResult(result: LoadResult): string[] {
   ];
   if (latency === undefined) return lines;
   lines.push("latency ms         p50       p99     p99.9       max");
-  if (acknowledged === undefined) return [...lines, latencyRow("", latency)];
+  if (acknowledged === undefined) {
+    return [...lines, formatLatencyRow("", latency)];
+  }
   return [
     ...lines,
-    latencyRow("acknowledged", acknowledged),
-    latencyRow("consumed", latency),
+    formatLatencyRow("acknowledged", acknowledged),
+    formatLatencyRow("consumed", latency),
   ];
 }
 
-function latencyRow(name: string, latency: LatencySummary): string {
+function formatLatencyRow(name: string, latency: LatencySummary): string {
   const { p50Ms, p99Ms, p999Ms, maxMs } = latency;
   const cells = [p50Ms, p99Ms, p999Ms, maxMs].map((value) =>
     value.toFixed(3).padStart(9)
@@ -317,10 +327,10 @@ async function withBenchLog<T>(
   command: BenchCommand,
   use: (log: string) => Promise<T>,
 ): Promise<T> {
-  const { log: named, yes } = command.opts();
-  if (named !== undefined) {
-    if (yes === false) await requireEmptyLog(client, named);
-    return await use(named);
+  const { log: requestedLog, yes } = command.opts();
+  if (requestedLog !== undefined) {
+    if (yes === false) await requireEmptyLog(client, requestedLog);
+    return await use(requestedLog);
   }
   const log = `bench-${crypto.randomUUID().slice(0, 8)}`;
   await client.logs.create(log);

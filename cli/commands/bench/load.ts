@@ -48,7 +48,7 @@ const WARM_UP_MS = 500;
  * Measures unary Produce requests of one record each, `inFlight` at a time, for
  * `durationMs` after a warm-up.
  */
-export async function loadProduce(env: LoadEnvironment, options: {
+export async function benchmarkProduce(env: LoadEnvironment, options: {
   readonly sizeBytes: number;
   readonly inFlight: number;
   readonly durationMs: number;
@@ -84,21 +84,21 @@ async function runProduce(env: LoadEnvironment, options: {
   return { ...computeRates(records, elapsedMs, options.sizeBytes), latency };
 }
 
-/** Measures ProduceStream with `batchCount` records per request. */
-export async function loadStream(env: LoadEnvironment, options: {
+/** Measures ProduceStream with `recordsPerBatch` records per request. */
+export async function benchmarkStream(env: LoadEnvironment, options: {
   readonly sizeBytes: number;
   readonly records: number;
-  readonly batchCount: number;
+  readonly recordsPerBatch: number;
 }): Promise<LoadResult> {
   const { client, clock } = env;
   const producer = client.producer({ log: env.log });
-  const value = payload(options.sizeBytes);
+  const value = createPayload(options.sizeBytes);
   const range = { start: 0, end: value.length };
   const builder = new RecordBuilder();
   let acknowledged = 0;
   const startedMs = clock.monotonicMs();
   for (let sent = 0; sent < options.records;) {
-    const count = Math.min(options.batchCount, options.records - sent);
+    const count = Math.min(options.recordsPerBatch, options.records - sent);
     for (let n = 0; n < count; n++) builder.addValue(value, range);
     sent += count;
     producer.send(builder.take()).then((accepted) => {
@@ -114,7 +114,7 @@ export async function loadStream(env: LoadEnvironment, options: {
 }
 
 /** Measures ConsumeStream from `offset`, decoding each record. */
-export async function loadConsume(env: LoadEnvironment, options: {
+export async function benchmarkConsume(env: LoadEnvironment, options: {
   readonly offset: number;
   readonly records: number;
 }): Promise<LoadResult> {
@@ -142,7 +142,7 @@ export async function loadConsume(env: LoadEnvironment, options: {
  * Produces records at a fixed rate, and measures the time from each send until
  * a live consumer receives the record.
  */
-export async function loadLatency(env: LoadEnvironment, options: {
+export async function benchmarkLatency(env: LoadEnvironment, options: {
   readonly sizeBytes: number;
   readonly ratePerSecond: number;
   readonly durationMs: number;
@@ -150,30 +150,33 @@ export async function loadLatency(env: LoadEnvironment, options: {
   const { client, clock, log } = env;
   const total = Math.floor(options.ratePerSecond * options.durationMs / 1000);
   const sentMs = new Float64Array(total);
-  const first = await client.produce(singleRecordBatch(options.sizeBytes), {
-    log,
-  });
-  const base = first.offset + 1;
-  const receiving = receive(env, { base, total, sentMs });
+  const firstResponse = await client.produce(
+    singleRecordBatch(options.sizeBytes),
+    {
+      log,
+    },
+  );
+  const firstOffset = firstResponse.offset + 1;
+  const deliveryLatency = measureDelivery(env, { firstOffset, total, sentMs });
   const startedMs = clock.monotonicMs();
   const requests: Promise<void>[] = [];
   const acknowledged = new Latencies();
   const send = async () => {
-    const atMs = clock.monotonicMs();
+    const requestStartMs = clock.monotonicMs();
     await client.produce(singleRecordBatch(options.sizeBytes), { log });
-    acknowledged.add(clock.monotonicMs() - atMs);
+    acknowledged.add(clock.monotonicMs() - requestStartMs);
   };
   for (let sent = 0; sent < total;) {
-    const due = (clock.monotonicMs() - startedMs) * options.ratePerSecond /
+    const dueCount = (clock.monotonicMs() - startedMs) * options.ratePerSecond /
       1000;
-    for (; sent < Math.min(due, total); sent++) {
+    for (; sent < Math.min(dueCount, total); sent++) {
       sentMs[sent] = clock.monotonicMs();
       requests.push(send());
     }
     await sleep(env.scheduler, 0.5);
   }
   await Promise.all(requests);
-  const latency = await receiving;
+  const latency = await deliveryLatency;
   const elapsedMs = clock.monotonicMs() - startedMs;
   return {
     ...computeRates(total, elapsedMs, options.sizeBytes),
@@ -182,7 +185,7 @@ export async function loadLatency(env: LoadEnvironment, options: {
   };
 }
 
-/** The result of {@link loadFailover}. */
+/** The result of {@link benchmarkFailover}. */
 export interface FailoverResult {
   readonly acknowledged: number;
   /** The longest time without an acknowledgement. */
@@ -193,7 +196,7 @@ export interface FailoverResult {
  * Sends about 1,000 small requests per second through an idempotent producer
  * for `durationMs`, and measures the longest gap between acknowledgements.
  */
-export async function loadFailover(
+export async function benchmarkFailover(
   env: LoadEnvironment,
   options: { readonly durationMs: number },
 ): Promise<FailoverResult> {
@@ -203,12 +206,12 @@ export async function loadFailover(
   const endMs = startedMs + options.durationMs;
   let acknowledged = 0;
   let gapMs = 0;
-  let lastMs = 0;
+  let lastAckMs = 0;
   while (clock.monotonicMs() < endMs) {
     producer.send(singleRecordBatch(128)).then(() => {
       const nowMs = clock.monotonicMs();
-      if (lastMs > 0) gapMs = Math.max(gapMs, nowMs - lastMs);
-      lastMs = nowMs;
+      if (lastAckMs > 0) gapMs = Math.max(gapMs, nowMs - lastAckMs);
+      lastAckMs = nowMs;
       acknowledged += 1;
       env.onProgress(1);
     }, () => undefined); // `close` rethrows the error.
@@ -219,21 +222,24 @@ export async function loadFailover(
   return { acknowledged, gapMs };
 }
 
-async function receive(env: LoadEnvironment, expected: {
-  base: number;
+/** Consumes the expected records, and returns their delivery latency. */
+async function measureDelivery(env: LoadEnvironment, expected: {
+  firstOffset: number;
   total: number;
   sentMs: Float64Array;
 }): Promise<LatencySummary> {
-  const { base, total, sentMs } = expected;
+  const { firstOffset, total, sentMs } = expected;
   const latencies = new Latencies();
-  const range = { log: env.log, offset: base, follow: true };
+  const range = { log: env.log, offset: firstOffset, follow: true };
   for await (const batch of env.client.consume(range)) {
     const nowMs = env.clock.monotonicMs();
     for (let n = 0; n < batch.count; n++) {
-      latencies.add(nowMs - (sentMs[batch.baseOffset - base + n] ?? nowMs));
+      latencies.add(
+        nowMs - (sentMs[batch.baseOffset - firstOffset + n] ?? nowMs),
+      );
     }
     env.onProgress(batch.count);
-    if (batch.baseOffset + batch.count >= base + total) break;
+    if (batch.baseOffset + batch.count >= firstOffset + total) break;
   }
   return latencies.summary();
 }
@@ -243,14 +249,14 @@ function singleRecordBatch(sizeBytes: number) {
 }
 
 function encodeRecord(sizeBytes: number): Uint8Array {
-  const value = payload(sizeBytes);
+  const value = createPayload(sizeBytes);
   const builder = new RecordBuilder();
   builder.addValue(value, { start: 0, end: value.length });
   return builder.take().records;
 }
 
 /** Returns printable bytes with no repetition within 64 bytes. */
-function payload(sizeBytes: number): Uint8Array {
+function createPayload(sizeBytes: number): Uint8Array {
   return Uint8Array.from({ length: sizeBytes }, (_, n) => 33 + (n * 37) % 94);
 }
 

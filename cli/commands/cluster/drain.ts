@@ -12,7 +12,7 @@ import {
   readClientOptions,
 } from "../../options/options.ts";
 import { printEscaped, printNotice } from "../../terminal/output.ts";
-import { addDryRun, printPlan, readMode } from "../../shared/plan.ts";
+import { addDryRunOption, printPlan, readMode } from "../../shared/plan.ts";
 
 /** Creates the `proglog drain` command. */
 export function drainCommand(): AnyCommand {
@@ -23,7 +23,7 @@ export function drainCommand(): AnyCommand {
       "proglog drain --addr log2:8400 --end",
     ],
   });
-  return addDryRun(addClientOptions(command))
+  return addDryRunOption(addClientOptions(command))
     .option("--end", "end the drain and return the agent to service", false)
     .action(async (_, cmd) => {
       const options = readClientOptions(cmd);
@@ -35,22 +35,22 @@ export function drainCommand(): AnyCommand {
       }
       const end = cmd.opts().end;
       const mode = readMode(cmd);
-      const { nodeName, leadsStill, plan } = await withClient(
+      const { nodeName, leadsStill: isStillLeader, plan } = await withClient(
         options,
         (client) => client.drain({ end, mode }),
       );
-      const isDone = mode === "do";
-      const more = {
+      const shouldApply = mode === "do";
+      const extraFields = {
         node: nodeName,
-        drained: isDone && !end,
-        leads: leadsStill,
+        drained: shouldApply && !end,
+        leads: isStillLeader,
       };
-      if (options.json || !isDone) {
-        return printPlan(plan, { ...options, more });
+      if (options.json || !shouldApply) {
+        return printPlan(plan, { ...options, extraFields });
       }
       printEscaped(`${nodeName} is ${end ? "back in service" : "drained"}`);
       for (const remark of plan.remarks) printNotice(remark);
-      if (leadsStill) {
+      if (isStillLeader) {
         printNotice(
           "no other node can lead now: stopping this one interrupts writes",
         );

@@ -1,11 +1,15 @@
-/** `proglog feature-level`: shows, pins and unpins the feature level of the cluster. */
+/**
+ * `proglog feature-level`: shows, pins and unpins the feature level of the
+ * cluster. The level rises when a newer feature is first used, and determines
+ * the oldest version that can run the cluster. A pin keeps it from rising.
+ */
 import type { AnyCommand } from "../../options/commander.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { FeatureLevel, ProglogClient } from "../../../net/client/mod.ts";
 import { takeClusterSnapshot } from "../monitor/cluster_snapshot.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
-  featureLevelJson,
+  featureLevelToJson,
   formatFeatureLevel,
 } from "../../shared/feature_level_text.ts";
 import {
@@ -26,11 +30,11 @@ import { parseWholeNumber } from "../../text/units.ts";
 
 /** Creates the `proglog feature-level` command. */
 export function featureLevelCommand(): AnyCommand {
-  const show = defineCommand("show", {
+  const showCommand = defineCommand("show", {
     summary: "show the level, the pin, and the level that each node supports",
     examples: ["proglog feature-level show --json"],
   });
-  const pin = defineCommand("pin", {
+  const pinCommand = defineCommand("pin", {
     summary: "reject features above a level, so that rollback stays possible",
     examples: ["proglog feature-level pin", "proglog feature-level pin 2"],
   }).argument(
@@ -38,19 +42,21 @@ export function featureLevelCommand(): AnyCommand {
     "level to pin (default: the current level)",
     parseLevel,
   );
-  const unpin = defineCommand("unpin", {
+  const unpinCommand = defineCommand("unpin", {
     summary: "allow the level to rise when a new feature is used",
     examples: ["proglog feature-level unpin"],
   });
-  addClientOptions(show).action((_, cmd) => showLevel(readClientOptions(cmd)));
-  addClientOptions(pin).action((
+  addClientOptions(showCommand).action((_, cmd) =>
+    showLevel(readClientOptions(cmd))
+  );
+  addClientOptions(pinCommand).action((
     level: number | undefined,
     _,
     cmd,
   ) =>
     changePin(readClientOptions(cmd), (client) => client.pinFeatureLevel(level))
   );
-  addClientOptions(unpin).action((_, cmd) =>
+  addClientOptions(unpinCommand).action((_, cmd) =>
     changePin(readClientOptions(cmd), (client) => client.unpinFeatureLevel())
   );
   return defineCommand("feature-level", {
@@ -61,7 +67,8 @@ export function featureLevelCommand(): AnyCommand {
       "proglog feature-level pin",
       "proglog feature-level unpin",
     ],
-  }).addCommand(show, { isDefault: true }).addCommand(pin).addCommand(unpin);
+  }).addCommand(showCommand, { isDefault: true }).addCommand(pinCommand)
+    .addCommand(unpinCommand);
 }
 
 async function showLevel(options: ClientOptions): Promise<void> {
@@ -79,7 +86,7 @@ async function showLevel(options: ClientOptions): Promise<void> {
     supported_level: supportedLevel ?? null,
   }));
   if (options.json) {
-    return printJson({ ...featureLevelJson(featureLevel), nodes: rows });
+    return printJson({ ...featureLevelToJson(featureLevel), nodes: rows });
   }
   printLine(`feature level ${formatFeatureLevel(featureLevel)}`);
   printLine("");
@@ -93,19 +100,19 @@ async function showLevel(options: ClientOptions): Promise<void> {
 
 async function changePin(
   options: ClientOptions,
-  change: (client: ProglogClient) => Promise<FeatureLevel>,
+  sendRequest: (client: ProglogClient) => Promise<FeatureLevel>,
 ): Promise<void> {
   await withClient(options, async (client) => {
-    const featureLevel = await change(client).catch(explainOldLeader);
-    if (options.json) printJson(featureLevelJson(featureLevel));
+    const featureLevel = await sendRequest(client).catch(rethrowPinError);
+    if (options.json) printJson(featureLevelToJson(featureLevel));
     else printLine(`feature level ${formatFeatureLevel(featureLevel)}`);
     if (featureLevel.pinnedLevel === 1) await warnIfUnenforced(client);
   });
 }
 
 /**
- * Warns about nodes of version 0.2.0, which supports work queues but ignores
- * the pin.
+ * Warns about nodes that run version 0.2.0. Such a node ignores the pin while
+ * it is the leader, and raises the level if a work queue is used.
  */
 async function warnIfUnenforced(client: ProglogClient): Promise<void> {
   const names = (await client.members())
@@ -117,7 +124,11 @@ async function warnIfUnenforced(client: ProglogClient): Promise<void> {
   );
 }
 
-function explainOldLeader(cause: unknown): never {
+/**
+ * Rethrows an error, with a clearer message if the leader does not support
+ * pins.
+ */
+function rethrowPinError(cause: unknown): never {
   if (!isProglogError(cause) || cause.details["kind"] !== "older_agent") {
     throw cause;
   }

@@ -43,7 +43,7 @@ export function leaveCommand(): AnyCommand {
         return { plan, node: { id: nodeId, name: nodeName } };
       });
       if (options.json || !plan.done) {
-        return printPlan(plan, { ...options, more: { node } });
+        return printPlan(plan, { ...options, extraFields: { node } });
       }
       printLine(
         `${node.name} (${node.id}) has left the cluster and is stopping`,

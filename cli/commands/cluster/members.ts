@@ -49,8 +49,8 @@ async function showMembers(
       );
       if (state !== previousState) {
         const lines = options.json
-          ? [toSafeJson(membersJson(members))]
-          : membersTable(members).map(escapeInvisible);
+          ? [toSafeJson(membersToJson(members))]
+          : formatMembersTable(members).map(escapeInvisible);
         if (watch && !options.json) lines.push("");
         writeOut(lines.map((line) => `${line}\n`).join(""));
       }
@@ -62,7 +62,7 @@ async function showMembers(
 
 type Members = Awaited<ReturnType<ProglogClient["members"]>>;
 
-function membersJson(members: Members) {
+function membersToJson(members: Members) {
   return {
     members: members.map(({ name, address, status, tags }) => ({
       name,
@@ -73,7 +73,7 @@ function membersJson(members: Members) {
   };
 }
 
-function membersTable(members: Members): string[] {
+function formatMembersTable(members: Members): string[] {
   const rows = members.map(({ name, address, status, sinceMs, tags }) => [
     name,
     address,

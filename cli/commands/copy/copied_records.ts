@@ -22,7 +22,10 @@ const CHECKPOINT_HEADER = "proglog-copied";
 
 /** The records to append to a target. */
 export interface CopiedRecords extends EncodedRecords {
-  /** The end offset of the target's stream, if one of the records closes it. */
+  /**
+   * The end offset of the HTTP stream in the target log, if one of the records
+   * closes that stream.
+   */
   readonly streamEnd: number | undefined;
 }
 
@@ -36,21 +39,21 @@ export function encodeCopiedRecords(
   targetOffset: number,
 ): CopiedRecords {
   const writer = new ByteWriter();
-  const last = batches.at(-1);
+  const lastBatch = batches.at(-1);
   const shift = targetOffset - (batches[0]?.baseOffset ?? 0);
   let count = 0;
   let streamEnd: number | undefined;
   const onStreamEnd = (end: number): void => void (streamEnd = end);
   for (const batch of batches) {
-    const time = encodeFields({ timestampMs: batch.appendTimeMs });
+    const timestampField = encodeFields({ timestampMs: batch.appendTimeMs });
     const cursor = new RecordCursor(batch.records);
     while (cursor.next()) {
       count += 1;
-      const isLast = batch === last && cursor.end === batch.records.length;
+      const isLast = batch === lastBatch && cursor.end === batch.records.length;
       const extraFields = [
-        cursor.timestampMs === 0 ? time : EMPTY_BYTES,
+        cursor.timestampMs === 0 ? timestampField : EMPTY_BYTES,
         isLast
-          ? encodeFields({ headers: [checkpointHeader(checkpoint)] })
+          ? encodeFields({ headers: [createCheckpointHeader(checkpoint)] })
           : EMPTY_BYTES,
       ];
       writeRecord(
@@ -64,8 +67,9 @@ export function encodeCopiedRecords(
 }
 
 /**
- * Adapts the headers that refer to offsets of the source: removes the positions of
- * other copies, and adds `shift` to the end offset of a stream.
+ * Rewrites the headers that refer to source offsets: removes the checkpoints of
+ * other copies, and adds `shift` to the end offset in a header that closes an
+ * HTTP stream. Returns a cursor at the resulting record.
  */
 function translateHeaders(
   cursor: RecordCursor,
@@ -83,9 +87,11 @@ function translateHeaders(
       return shifted?.header ?? header;
     });
   if (record.headers.every((header, n) => header === headers[n])) return cursor;
-  const changed = new RecordCursor(encodeRecords([{ ...record, headers }]));
-  changed.next();
-  return changed;
+  const rewrittenCursor = new RecordCursor(
+    encodeRecords([{ ...record, headers }]),
+  );
+  rewrittenCursor.next();
+  return rewrittenCursor;
 }
 
 /**
@@ -127,7 +133,7 @@ function encodeFields(fields: Omit<NewRecord, "value">): Uint8Array {
   return cursor.bytes.subarray(cursor.bodyStart, cursor.end);
 }
 
-function checkpointHeader({ source, nextOffset }: CopyCheckpoint) {
+function createCheckpointHeader({ source, nextOffset }: CopyCheckpoint) {
   const value = new TextEncoder().encode(`${source} ${nextOffset}`);
   return { name: CHECKPOINT_HEADER, value };
 }
@@ -140,7 +146,7 @@ export function findCheckpoint(
   records: Uint8Array,
   source: string,
 ): number | undefined {
-  let found: number | undefined;
+  let sourceOffset: number | undefined;
   const cursor = new RecordCursor(records);
   while (cursor.next()) {
     if (cursor.headerCount === 0) continue;
@@ -149,8 +155,8 @@ export function findCheckpoint(
       const [headerSource, nextOffset] = new TextDecoder().decode(value).split(
         " ",
       );
-      if (headerSource === source) found = Number(nextOffset);
+      if (headerSource === source) sourceOffset = Number(nextOffset);
     }
   }
-  return found;
+  return sourceOffset;
 }

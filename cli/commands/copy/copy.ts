@@ -43,12 +43,12 @@ import { Progress } from "../../terminal/progress.ts";
 
 /** Creates the `proglog copy` command. */
 export function copyCommand(): AnyCommand {
-  return declareCopy().action((_, cmd) => copy(cmd));
+  return declareCopyCommand().action((_, cmd) => copy(cmd));
 }
 
-type CopyCommand = CommandWith<OptionsOf<typeof declareCopy>>;
+type CopyCommand = CommandWith<OptionsOf<typeof declareCopyCommand>>;
 
-function declareCopy() {
+function declareCopyCommand() {
   const command = defineCommand("copy", {
     summary: "copy logs within or between clusters; resumes where it stopped",
     examples: [
@@ -79,11 +79,11 @@ function declareCopy() {
 
 async function copy(command: CopyCommand): Promise<void> {
   const { from, to } = command.opts();
-  const named = [from, to].map((text) => parseRemoteLog(command, text));
-  if (named.includes(undefined)) await useLocalAgent(command, environment);
+  const remoteLogs = [from, to].map((text) => parseRemoteLog(command, text));
+  if (remoteLogs.includes(undefined)) await useLocalAgent(command, environment);
   const [source, target] = [
-    named[0] ?? { options: readClientOptions(command), log: from },
-    named[1] ?? { options: readClientOptions(command), log: to },
+    remoteLogs[0] ?? { options: readClientOptions(command), log: from },
+    remoteLogs[1] ?? { options: readClientOptions(command), log: to },
   ];
   const starCounts = [source, target].map(({ log }) =>
     log.split("*").length - 1
@@ -95,18 +95,18 @@ async function copy(command: CopyCommand): Promise<void> {
     );
   }
   [from, to].forEach((text, n) => {
-    if (named[n] === undefined) warnOfSimilarContext(command, text);
+    if (remoteLogs[n] === undefined) warnOfSimilarContext(command, text);
   });
   const stop = new AbortController();
   const unlisten = onSignal(["SIGINT", "SIGTERM"], () => stop.abort());
   try {
     const report = await withClient(
       source.options,
-      (reader) =>
-        withClient(target.options, (writer) => {
+      (sourceClient) =>
+        withClient(target.options, (targetClient) => {
           return copyBetween(command, {
-            source: { ...source, client: reader },
-            target: { ...target, client: writer },
+            source: { ...source, client: sourceClient },
+            target: { ...target, client: targetClient },
             signal: stop.signal,
           });
         }),
@@ -143,15 +143,16 @@ async function copyBetween(
 ): Promise<Report> {
   const { source, target, signal } = sides;
   const { from, to, follow } = command.opts();
-  // This also makes a wrong address an error, which a mirror would retry forever.
+  // Contact both clusters first. This obtains their IDs, and fails on a wrong
+  // address, which --follow would otherwise retry forever.
   await source.client.servers();
   await target.client.servers();
   rejectSelfCopy(source, target);
   const clock = createClock();
   let progress = new Progress("records");
   let copied = 0;
-  let quietUntilMs = 0;
-  const common: CommonOptions = {
+  let nextRetryMessageMs = 0;
+  const commonOptions: CommonOptions = {
     start: readStart(command),
     follow,
     failsOnOutage: readReconnectTimeoutMs(command) !== Infinity,
@@ -160,8 +161,8 @@ async function copyBetween(
     scheduler: createScheduler(),
     onWarning: printNotice,
     onRetry: ({ message }) => {
-      if (clock.monotonicMs() < quietUntilMs) return;
-      quietUntilMs = clock.monotonicMs() + RETRY_MESSAGE_INTERVAL_MS;
+      if (clock.monotonicMs() < nextRetryMessageMs) return;
+      nextRetryMessageMs = clock.monotonicMs() + RETRY_MESSAGE_INTERVAL_MS;
       printNotice(`${message}. Retrying until the cluster is available`);
     },
     onCopied: (records, bytes) => {
@@ -174,7 +175,7 @@ async function copyBetween(
   }`;
   try {
     if (source.log.includes("*")) {
-      const results = await copyMatching({ ...common, source, target });
+      const results = await copyMatching({ ...commonOptions, source, target });
       const logs = results.map(({ next, ...names }) => ({
         ...names,
         next_offset: next,
@@ -185,7 +186,7 @@ async function copyBetween(
       return { json: { copied, logs }, text: text + targetNote };
     }
     const next = await copyLog({
-      ...common,
+      ...commonOptions,
       source: { ...source, clusterId: () => source.client.clusterId },
       target,
       onBegin: ({ next, end }) => {
@@ -220,15 +221,15 @@ function readStart(command: CopyCommand): CopyOptions["start"] {
 
 /** Warns if a local log name looks like a misspelled CONTEXT/LOG. */
 function warnOfSimilarContext(command: CopyCommand, log: string): void {
-  const [first = "", ...rest] = log.split("/");
+  const [firstSegment = "", ...rest] = log.split("/");
   const contexts = loadConfigFile(command, environment)?.contexts.keys() ?? [];
-  const similar = rest.length > 0
-    ? findClosestMatch(first, contexts)
+  const similarContext = rest.length > 0
+    ? findClosestMatch(firstSegment, contexts)
     : undefined;
-  if (similar === undefined) return;
+  if (similarContext === undefined) return;
   const addrs = command.opts().addr.map(formatEndpoint).join(", ");
   printNotice(
-    `"${first}" is not a context (did you mean "${similar}"?), so ${log} is a log at ${addrs}`,
+    `"${firstSegment}" is not a context (did you mean "${similarContext}"?), so ${log} is a log at ${addrs}`,
   );
 }
 
@@ -261,12 +262,12 @@ export function parseRemoteLog(
 ): ClusterLog | undefined {
   const location = text.replace(/^https?:\/\//, "");
   const slash = location.indexOf("/");
-  const [first, rest] = [
+  const [clusterName, logName] = [
     location.slice(0, Math.max(slash, 0)),
     location.slice(slash + 1),
   ];
-  if (first.includes(":")) {
-    const addr = parseHostPort(first);
+  if (clusterName.includes(":")) {
+    const addr = parseHostPort(clusterName);
     if (!addr.ok) command.error(addr.message);
     const addrs = [formatEndpoint(addr.value)];
     const { clusterId, ...options } = readClientOptions(command);
@@ -279,12 +280,12 @@ export function parseRemoteLog(
         addrs,
         clusterId: isSetByFlag ? clusterId : undefined,
       },
-      log: rest,
+      log: logName,
     };
   }
   const contexts = loadConfigFile(command, environment)?.contexts;
-  return contexts?.has(first)
-    ? { options: readContextOptions(command, first), log: rest }
+  return contexts?.has(clusterName)
+    ? { options: readContextOptions(command, clusterName), log: logName }
     : undefined;
 }
 
@@ -296,19 +297,22 @@ function readContextOptions(
   command: ClientCommand,
   context: string,
 ): ClientOptions {
-  const end = addClientOptions(new Command(command.name()));
+  const contextCommand = addClientOptions(new Command(command.name()));
   const { configFile, timeout } = command.opts();
-  setOption(end, "context", { value: context, source: "cli" });
-  setOption(end, "timeout", { value: timeout, source: "cli" });
+  setOption(contextCommand, "context", { value: context, source: "cli" });
+  setOption(contextCommand, "timeout", { value: timeout, source: "cli" });
   if (configFile !== undefined) {
-    setOption(end, "configFile", { value: configFile, source: "cli" });
+    setOption(contextCommand, "configFile", {
+      value: configFile,
+      source: "cli",
+    });
   }
-  applySettings(end, {
+  applySettings(contextCommand, {
     env: (name) =>
       name.endsWith("CONFIG_DIR") || name === "HOME"
         ? environment(name)
         : undefined,
     knownKeys: collectOptionNames(rootCommand(command)),
   });
-  return readClientOptions(end);
+  return readClientOptions(contextCommand);
 }

@@ -1,6 +1,7 @@
 /**
- * Copies the records of one log to another log in any cluster, in order and exactly
- * once (see copy_target.ts). Reading overlaps with writing.
+ * Copies the records of one log to another log in any cluster, in order and
+ * exactly once (see copy_target.ts). Reading overlaps with writing. A mirror is
+ * a copy that keeps following its source.
  */
 import type { Clock } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
@@ -28,15 +29,16 @@ export interface CopyOptions extends OutageOptions {
   readonly clock: Clock;
   /** Returns how often an idle mirror checks that both logs exist; default 5 s. */
   readonly idleCheckMs?: () => number;
-  /** Called once, when the position is known. */
+  /** Called once, when the offset at which the copy starts is known. */
   readonly onBegin: (range: CopyRange) => void;
   readonly onCopied: (count: number, bytes: number) => void;
   /** Receives events that the user should know about, such as lost records. */
   readonly onWarning?: (message: string) => void;
 }
 
-/** The range that a copy begins with, in offsets of the source. */
+/** The range of source offsets that remains to be copied when a copy starts. */
 export interface CopyRange {
+  /** The first source offset that is not yet copied. */
   readonly next: number;
   /** The end of the source when the copy began. */
   readonly end: number;
@@ -48,7 +50,7 @@ export interface CopyRange {
 const APPEND_BYTES = 512 * 1024;
 /** How long a batch waits for more batches to share its append. */
 const LINGER_MS = 2;
-/** How often a busy copy stores its position in the label. */
+/** How often a busy copy saves its position in a label of the target log. */
 const SAVE_INTERVAL_MS = 60_000;
 /** The default of `CopyOptions.idleCheckMs`. */
 export const IDLE_CHECK_MS = 5_000;
@@ -69,7 +71,7 @@ export async function copyLog(options: CopyOptions): Promise<number> {
   return copy.next;
 }
 
-/** The state of a copy that outlasts failed attempts. */
+/** A copy of one log. It keeps its state across retries. */
 class LogCopy {
   readonly #options: CopyOptions;
   #sourceId: number | undefined;
@@ -84,7 +86,10 @@ class LogCopy {
     return this.#target?.next ?? 0;
   }
 
-  /** Copies until the end of the source or the signal. May be called again after an error. */
+  /**
+   * Copies until the source ends or the signal is aborted. May be called again
+   * after an error.
+   */
   async run(): Promise<void> {
     // The last append of a failed attempt may have succeeded.
     await this.#target?.refresh();
@@ -136,7 +141,10 @@ class LogCopy {
     onBegin({ next: target.next, end: nextOffset, lostCount });
   }
 
-  /** Returns "moved" if the copy must continue from another offset. */
+  /**
+   * Copies records from the current position. Returns "moved" if a trim or a
+   * concurrent copy changed the position, so that reading must restart there.
+   */
   async #transfer(target: CopyTarget): Promise<"end" | "moved"> {
     try {
       return await this.#appendAll(target);
@@ -144,7 +152,8 @@ class LogCopy {
       if (!isProglogError(error)) throw error;
       const { code } = error;
       if (isTransient(error)) throw error;
-      // If a log is gone, report that and not its symptom.
+      // The error may be caused by a deleted or renamed log. If so, report that
+      // instead.
       const { lowestOffset } = await this.#checkLogs(target);
       const isTrimmed = code === "offset_out_of_range" &&
         lowestOffset > target.next;
@@ -160,31 +169,32 @@ class LogCopy {
   async #appendAll(target: CopyTarget): Promise<"end" | "moved"> {
     const options = this.#options;
     const { source: { client, log }, follow, clock } = options;
-    const reading = new AbortController();
+    const readController = new AbortController();
     const batches = client.consume({
       log,
       offset: target.next,
       follow,
-      signal: AbortSignal.any([options.signal, reading.signal]),
+      signal: AbortSignal.any([options.signal, readController.signal]),
       consistency: "linearizable",
       appendTimes: "all",
     });
-    let savedMs = clock.monotonicMs();
+    let lastSavedMs = clock.monotonicMs();
     try {
       for await (const group of groupBatches(batches, options)) {
-        // Checking after the read proves that the records are from the same log.
+        // Check after the read, to be sure that the name still referred to the
+        // original source log when the records were read.
         await this.#checkLogs(target);
         if (group.length > 0) {
           if (await target.append(group) === "moved") return "moved";
           options.onCopied(countRecords(group), countBytes(group));
-          if (clock.monotonicMs() - savedMs < SAVE_INTERVAL_MS) continue;
+          if (clock.monotonicMs() - lastSavedMs < SAVE_INTERVAL_MS) continue;
         }
-        savedMs = clock.monotonicMs();
+        lastSavedMs = clock.monotonicMs();
         await target.savePosition();
       }
       return "end";
     } finally {
-      reading.abort();
+      readController.abort();
     }
   }
 
@@ -204,15 +214,16 @@ async function* groupBatches(
 ): AsyncGenerator<ConsumeBatch[], void, undefined> {
   let wake = (): void => undefined;
   let isReady = false;
-  // Promise.race with a pending read would leak a reaction at every idle check.
-  const read = (): Promise<IteratorResult<ConsumeBatch>> => {
+  // Avoid Promise.race: each idle check would add a callback to the pending
+  // read, which leaks memory.
+  const startRead = (): Promise<IteratorResult<ConsumeBatch>> => {
     isReady = false;
     const result = batches.next();
-    const settled = (): void => {
+    const onSettled = (): void => {
       isReady = true;
       wake();
     };
-    result.then(settled, settled);
+    result.then(onSettled, onSettled);
     return result;
   };
   const waitUntilReady = async (timeoutMs: number): Promise<boolean> => {
@@ -224,17 +235,17 @@ async function* groupBatches(
     cancel();
     return isReady;
   };
-  for (let next = read();;) {
+  for (let pendingRead = startRead();;) {
     const group: ConsumeBatch[] = [];
     let timeoutMs = idleCheckMs?.() ?? IDLE_CHECK_MS;
     for (let bytes = 0; bytes < APPEND_BYTES; timeoutMs = LINGER_MS) {
       if (!await waitUntilReady(timeoutMs)) break;
-      const { done, value } = await next;
+      const { done, value } = await pendingRead;
       if (done && group.length === 0) return;
       if (done) break;
       group.push(value);
       bytes += value.records.length;
-      next = read();
+      pendingRead = startRead();
     }
     yield group;
   }
@@ -260,7 +271,10 @@ function sourceTooShortError(
   );
 }
 
-/** Explains a `wrong_cluster` error that ends a running copy. */
+/**
+ * Wraps a `wrong_cluster` error so that its hint explains how to resume after
+ * the cluster was restored.
+ */
 export function clusterReplacedError(cause: ProglogError): ProglogError {
   return new ProglogError("wrong_cluster", cause.message, {
     details: { ...cause.details, kind: "copy_cluster" },

@@ -1,6 +1,7 @@
 /**
- * Copies every log whose name matches a pattern into a log of its own, each with
- * `copyLog`. A mirror also copies logs that are created later.
+ * Copies every log whose name matches a pattern to a separate target log. A
+ * mirror, which is a copy with `follow` set, also copies logs that are created
+ * later.
  */
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { sleep } from "../../../core/time.ts";
@@ -24,7 +25,10 @@ export interface CopyMatchingOptions
 
 interface PatternSide {
   readonly client: ProglogClient;
-  /** A name with one "*", which stands for the same text at both ends. */
+  /**
+   * A name pattern with one "*". The text that it matches in a source name
+   * replaces it in the target name.
+   */
   readonly log: string;
 }
 
@@ -39,14 +43,17 @@ export interface CopiedLog extends LogPair {
   readonly next: number;
 }
 
-const STAR = "*";
+const WILDCARD = "*";
 /**
  * Maximum number of copies that start concurrently, or that run concurrently
  * without `follow`.
  */
 const CONCURRENCY = 16;
 const LIST_INTERVAL_MS = 5_000;
-/** Spreads the idle checks of many logs, to at most 20 per second. */
+/**
+ * The time that each log adds to the interval between idle checks. It limits
+ * the checks of all logs to 20 per second.
+ */
 const IDLE_CHECK_MS_PER_LOG = 50;
 
 /**
@@ -57,7 +64,7 @@ const IDLE_CHECK_MS_PER_LOG = 50;
 export async function copyMatching(
   options: CopyMatchingOptions,
 ): Promise<CopiedLog[]> {
-  const copies = new Copies(options);
+  const copies = new CopyGroup(options);
   try {
     await copies.run();
   } catch (error) {
@@ -67,19 +74,22 @@ export async function copyMatching(
         : error,
     );
   }
-  return await copies.results();
+  return await copies.waitForResults();
 }
 
-/** The running copies of a pattern. */
-class Copies {
+/** Runs the copies of all logs that match a pattern. */
+class CopyGroup {
   readonly #options: CopyMatchingOptions;
-  readonly #failed = new AbortController();
+  readonly #failureController = new AbortController();
   /** The running copies by source name. Their promises do not reject. */
   readonly #running = new Map<string, Promise<void>>();
   readonly #results: CopiedLog[] = [];
 
   constructor(options: CopyMatchingOptions) {
-    const signal = AbortSignal.any([options.signal, this.#failed.signal]);
+    const signal = AbortSignal.any([
+      options.signal,
+      this.#failureController.signal,
+    ]);
     this.#options = { ...options, signal };
   }
 
@@ -87,30 +97,34 @@ class Copies {
   async run(): Promise<void> {
     const options = this.#options;
     const { source, follow, signal, listIntervalMs, onWarning } = options;
-    for (let isFirst = true; !signal.aborted; isFirst = false) {
+    for (let isFirstListing = true; !signal.aborted; isFirstListing = false) {
       const pairs = await retryOutages(options, () => listMatches(options));
       if (pairs === undefined) return;
-      if (isFirst && pairs.length === 0) {
+      if (isFirstListing && pairs.length === 0) {
         if (!follow) throw noMatchError(source.log);
         onWarning?.(`no log matches "${source.log}" yet; waiting for one`);
       }
-      // All records of a log that appears later are new, so none is skipped.
-      await this.#startAll(pairs, isFirst ? options.start : undefined);
+      // The start position applies only to the initial logs. Logs that appear
+      // later are copied in full.
+      await this.#startAll(pairs, isFirstListing ? options.start : undefined);
       if (!follow) return;
       const delayMs = listIntervalMs ?? LIST_INTERVAL_MS;
       await sleep(options.scheduler, delayMs, options.signal);
     }
   }
 
-  /** Ends all copies. `results` throws the first error. */
+  /** Aborts all copies. `waitForResults` then throws the first error. */
   fail(error: unknown): void {
-    this.#failed.abort(error);
+    this.#failureController.abort(error);
   }
 
-  /** Waits for all copies to end. */
-  async results(): Promise<CopiedLog[]> {
+  /**
+   * Waits for all copies to end, and returns their results sorted by source
+   * name.
+   */
+  async waitForResults(): Promise<CopiedLog[]> {
     await Promise.all(this.#running.values());
-    this.#failed.signal.throwIfAborted();
+    this.#failureController.signal.throwIfAborted();
     return this.#results.sort((a, b) => a.from < b.from ? -1 : 1);
   }
 
@@ -119,13 +133,13 @@ class Copies {
     start: CopyOptions["start"],
   ): Promise<void> {
     const queue = pairs.filter(({ from }) => !this.#running.has(from)).values();
-    const drain = async (): Promise<void> => {
+    const runWorker = async (): Promise<void> => {
       for (const pair of queue) {
         if (this.#options.signal.aborted) return;
         await this.#start(pair, start);
       }
     };
-    await Promise.all(Array.from({ length: CONCURRENCY }, drain));
+    await Promise.all(Array.from({ length: CONCURRENCY }, runWorker));
   }
 
   /** Resolves when the copy has ended, or with `follow` when it has begun. */
@@ -163,14 +177,14 @@ function isLogGone(error: unknown): error is ProglogError {
 async function listMatches(
   { source, target }: CopyMatchingOptions,
 ): Promise<LogPair[]> {
-  const [prefix = ""] = source.log.split(STAR);
+  const [prefix = ""] = source.log.split(WILDCARD);
   const pairs: LogPair[] = [];
   for await (const { name } of source.client.logs.list({ prefix })) {
-    const text = matchStar(source.log, name);
-    if (text === undefined) continue;
-    const to = target.log.replace(STAR, () => text);
+    const matchedText = matchWildcard(source.log, name);
+    if (matchedText === undefined) continue;
+    const to = target.log.replace(WILDCARD, () => matchedText);
     const isSameCluster = source.client.clusterId === target.client.clusterId;
-    if (isSameCluster && matchStar(source.log, to) !== undefined) {
+    if (isSameCluster && matchWildcard(source.log, to) !== undefined) {
       throw recursiveCopyError(source.log, to);
     }
     pairs.push({ from: name, to });
@@ -179,12 +193,12 @@ async function listMatches(
 }
 
 /** Returns the text that the star matches, or undefined if the name does not match. */
-function matchStar(pattern: string, name: string): string | undefined {
-  const [before = "", after = ""] = pattern.split(STAR);
-  const isMatch = name.length >= before.length + after.length &&
-    name.startsWith(before) && name.endsWith(after);
+function matchWildcard(pattern: string, name: string): string | undefined {
+  const [prefix = "", suffix = ""] = pattern.split(WILDCARD);
+  const isMatch = name.length >= prefix.length + suffix.length &&
+    name.startsWith(prefix) && name.endsWith(suffix);
   return isMatch
-    ? name.slice(before.length, name.length - after.length)
+    ? name.slice(prefix.length, name.length - suffix.length)
     : undefined;
 }
 

@@ -1,4 +1,7 @@
-/** The source or the target of a copy, and checks of its identity. */
+/**
+ * Types for the source and the target of `proglog copy`, and functions that
+ * look up their logs.
+ */
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogInfo, ProglogClient } from "../../../net/client/mod.ts";
 
@@ -37,10 +40,12 @@ export async function describeSameLog(
 ): Promise<LogInfo> {
   const info = await findLog(side);
   if (info?.id === id) return info;
-  const replaced = info === undefined ? "" : ", and another log has its name";
+  const replacementNote = info === undefined
+    ? ""
+    : ", and another log has its name";
   throw new ProglogError(
     "not_found",
-    `Cannot continue the copy: the ${role} log "${side.log}" was deleted or renamed${replaced}`,
+    `Cannot continue the copy: the ${role} log "${side.log}" was deleted or renamed${replacementNote}`,
     { details: { kind: "copy_log_gone", log: side.log } },
   );
 }

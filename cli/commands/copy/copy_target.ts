@@ -1,11 +1,12 @@
 /**
- * The target log of a copy, which also stores the copy's position: in a header of
- * the last record of each batch, and from time to time in a label. Each append is
- * conditional on the end offset. A killed copy therefore resumes exactly, and two
- * concurrent copies append each record once.
+ * The target log of a copy. It also stores the copy's position in the source
+ * log: in a header of the last record of each batch, and periodically in a
+ * label. An append succeeds only if the target ends at the expected offset. A
+ * killed copy therefore resumes at the right record, and two concurrent copies
+ * append each record only once.
  *
- * Invariant: the target below `#endOffset` has the source's records below `#next`,
- * and no later ones.
+ * Invariant: below `#endOffset`, the target contains exactly the source records
+ * below `#next`.
  */
 import {
   isProglogError,
@@ -29,7 +30,7 @@ export interface CopyPosition {
   readonly source: string;
   /** The first source offset that is not copied. */
   readonly next: number;
-  /** The end offset of the target at that time. */
+  /** The end offset of the target when the position was stored. */
   readonly endOffset: number;
   /** The creation time of the source log. Versions before 0.3.0 do not store it. */
   readonly createdMs: number | undefined;
@@ -38,13 +39,16 @@ export interface CopyPosition {
 type DescribedTarget = CopySide & { readonly info: LogInfo };
 
 /**
- * The factor by which each step of the backward search grows, starting from one
- * record.
+ * The growth factor of the window in which the end of the target is searched
+ * for a checkpoint. The first window is one record.
  */
-const STEP_GROWTH = 16;
+const SEARCH_WINDOW_GROWTH = 16;
 /** Maximum number of consecutive appends with an unknown outcome. */
 const UNKNOWN_OUTCOMES_MAX = 3;
-/** The prefix of position labels. The permission to produce is enough to set them. */
+/**
+ * The prefix of position labels. Setting such a label requires only the
+ * permission to produce.
+ */
 const POSITION_LABEL_PREFIX = "copy.";
 
 /** Returns the name of the label with the position of a source. */
@@ -79,8 +83,11 @@ export class CopyTarget {
   #endOffset: number;
   #next: number;
   /** The value of the position label, if this object wrote it. */
-  #stored: string | undefined;
-  /** The end offset of the stream in the target, once its last record is copied. */
+  #savedLabelValue: string | undefined;
+  /**
+   * The end offset of the HTTP stream in the target, from when its closing
+   * record is copied until the offset is saved in a label.
+   */
   #streamEnd: number | undefined;
 
   private constructor(side: DescribedTarget, position: CopyPosition) {
@@ -146,14 +153,14 @@ export class CopyTarget {
   /** Appends batches. Returns "moved" if a concurrent copy has advanced `next`. */
   async append(batches: readonly ConsumeBatch[]): Promise<"done" | "moved"> {
     const { client, log } = this.#target;
-    const before = this.#next;
-    const last = batches.at(-1);
-    const nextOffset = last === undefined
-      ? before
-      : last.baseOffset + last.count;
+    const previousNext = this.#next;
+    const lastBatch = batches.at(-1);
+    const nextOffset = lastBatch === undefined
+      ? previousNext
+      : lastBatch.baseOffset + lastBatch.count;
     const checkpoint = { source: this.#source, nextOffset };
     let hasCheckpoint = true;
-    for (let unknownCount = 0;;) {
+    for (let unknownOutcomeCount = 0;;) {
       const expectNextOffset = this.#endOffset;
       const copied = encodeCopiedRecords(batches, checkpoint, expectNextOffset);
       try {
@@ -171,13 +178,15 @@ export class CopyTarget {
           hasCheckpoint = false;
           continue;
         }
-        const isUnknown = outcomeOf(error) === "unknown";
-        if (!isUnknown && error.code !== "conflict") throw error;
-        if (isUnknown && ++unknownCount === UNKNOWN_OUTCOMES_MAX) throw error;
+        const isOutcomeUnknown = outcomeOf(error) === "unknown";
+        if (!isOutcomeUnknown && error.code !== "conflict") throw error;
+        if (
+          isOutcomeUnknown && ++unknownOutcomeCount === UNKNOWN_OUTCOMES_MAX
+        ) throw error;
       }
       await this.#findPosition();
       if (this.#next === nextOffset) return "done";
-      if (this.#next !== before) return "moved";
+      if (this.#next !== previousNext) return "moved";
     }
     if (!hasCheckpoint || this.#streamEnd !== undefined) {
       await this.savePosition();
@@ -185,12 +194,15 @@ export class CopyTarget {
     return "done";
   }
 
-  /** Stores the position in its label, which outlives the records. */
+  /**
+   * Stores the position in a label, so that it survives the deletion of the
+   * records.
+   */
   async savePosition(): Promise<void> {
     const { client, log } = this.#target;
     const position = [this.#next, this.#endOffset, this.#createdMs ?? []]
       .flat().join(" ");
-    if (position === this.#stored) return;
+    if (position === this.#savedLabelValue) return;
     // The position must not end up on another log that has taken the name.
     await this.describe();
     const streamEnd = this.#streamEnd;
@@ -200,19 +212,22 @@ export class CopyTarget {
         ...(streamEnd !== undefined && { [CLOSED_LABEL]: `${streamEnd}` }),
       },
     });
-    this.#stored = position;
+    this.#savedLabelValue = position;
     this.#streamEnd = undefined;
   }
 
-  /** Searches the records after `#endOffset` for the position, newest first. */
+  /**
+   * Updates the position from the newest checkpoint header after `#endOffset`.
+   * Returns "lost" if there is none and some of those records were deleted.
+   */
   async #findPosition(): Promise<"found" | "none" | "lost"> {
     const { lowestOffset, nextOffset } = await this.describe();
     const isTrimmed = lowestOffset > this.#endOffset;
-    const from = Math.max(this.#endOffset, lowestOffset);
-    for (let count = 1;; count *= STEP_GROWTH) {
-      const start = Math.max(from, nextOffset - count);
-      const { next, endOffset } = await this.#read(start);
-      if (next === undefined && start > from) continue;
+    const searchStart = Math.max(this.#endOffset, lowestOffset);
+    for (let count = 1;; count *= SEARCH_WINDOW_GROWTH) {
+      const start = Math.max(searchStart, nextOffset - count);
+      const { next, endOffset } = await this.#scanFrom(start);
+      if (next === undefined && start > searchStart) continue;
       this.#endOffset = endOffset;
       this.#next = next ?? this.#next;
       if (next !== undefined) return "found";
@@ -220,7 +235,11 @@ export class CopyTarget {
     }
   }
 
-  async #read(start: number) {
+  /**
+   * Reads the target from `start`, and returns its end offset and the source
+   * offset in the last checkpoint.
+   */
+  async #scanFrom(start: number) {
     const { client, log } = this.#target;
     let endOffset = start;
     let next: number | undefined;

@@ -17,8 +17,8 @@ export interface OpenOptions {
 }
 
 /**
- * Maximum number of user labels to copy. The rest are reserved for stream
- * metadata and copy positions.
+ * Maximum number of user labels to copy. The remaining label slots are reserved
+ * for HTTP stream metadata and copy positions.
  */
 const USER_LABELS_MAX = LOG_LABELS_MAX - 6;
 
@@ -30,21 +30,28 @@ export async function openTarget(options: OpenOptions): Promise<CopyTarget> {
   const info = await findLog(options.target) ?? await createTarget(options);
   const target = { ...options.target, info };
   const positions = readPositions(info);
-  const stored = positions.find(({ source }) => source === identity.source);
-  if (stored !== undefined) {
-    return await CopyTarget.resume(target, { ...stored, createdMs });
+  const storedPosition = positions.find(({ source }) =>
+    source === identity.source
+  );
+  if (storedPosition !== undefined) {
+    return await CopyTarget.resume(target, { ...storedPosition, createdMs });
   }
-  const restored = await findRestoredPosition(source, target).catch((error) => {
-    // An explicit start is how the user resolves this conflict.
-    if (start === undefined || !isProglogError(error, "conflict")) throw error;
-    return undefined;
-  });
-  if (restored === undefined && positions.length > 0) {
+  const restoredOffset = await findRestoredPosition(source, target).catch(
+    (error) => {
+      // The user resolves a conflict with a restored source by choosing a start
+      // offset.
+      if (start === undefined || !isProglogError(error, "conflict")) {
+        throw error;
+      }
+      return undefined;
+    },
+  );
+  if (restoredOffset === undefined && positions.length > 0) {
     warn(
       `${target.log} has records from another source log; those of ${source.log} follow them`,
     );
   }
-  const next = restored ?? await resolveStart(source, start);
+  const next = restoredOffset ?? await resolveStart(source, start);
   const labels = streamLabels(source.info.labels, next);
   if (info.nextOffset === 0 && Object.keys(labels).length > 0) {
     await target.client.logs.alter(target.log, { labels });
@@ -59,9 +66,9 @@ async function createTarget(
   const labels = Object.entries(source.info.labels).filter(([label]) =>
     !isPositionLabel(label) && !label.startsWith("stream.")
   );
-  const omitted = labels.splice(USER_LABELS_MAX).map(([label]) => label);
-  if (omitted.length > 0) {
-    warn(`${log} has too many labels: omitted ${omitted.join(", ")}`);
+  const omittedLabels = labels.splice(USER_LABELS_MAX).map(([label]) => label);
+  if (omittedLabels.length > 0) {
+    warn(`${log} has too many labels: omitted ${omittedLabels.join(", ")}`);
   }
   try {
     return await client.logs.create(log, {
@@ -73,6 +80,7 @@ async function createTarget(
   }
 }
 
+/** Returns the source offset at which a new copy starts. */
 async function resolveStart(
   { client, log, info }: DescribedSide,
   start: CursorPosition | undefined,

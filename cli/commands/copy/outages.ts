@@ -1,4 +1,7 @@
-/** Lets a mirror wait for a cluster that is temporarily unavailable. */
+/**
+ * Retries the requests of `proglog copy --follow` while a cluster is
+ * temporarily unavailable.
+ */
 import type { Scheduler } from "../../../core/env.ts";
 import {
   type ErrorCode,
@@ -11,7 +14,9 @@ import { sleep } from "../../../core/time.ts";
 export interface OutageOptions {
   /** Whether to retry. If false, the first error is final. */
   readonly follow: boolean;
-  /** Makes the first error final for a mirror too; default false. */
+  /**
+   * Whether to disable retries even if `follow` is set. The default is false.
+   */
   readonly failsOnOutage?: boolean;
   /** Stops the copy without an error. */
   readonly signal: AbortSignal;

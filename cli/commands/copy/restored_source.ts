@@ -1,7 +1,8 @@
 /**
  * Finds the position of a copy whose source cluster was restored from a backup.
- * The new cluster has another ID, so the target does not know the source. Copying
- * from the start would duplicate every record.
+ * The restored cluster has a new ID, so the position stored in the target no
+ * longer matches the source. Copying from the start would duplicate every
+ * record.
  */
 import { equalBytes } from "../../../core/bytes.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -13,7 +14,7 @@ import {
 import type { CopySide } from "./copy_side.ts";
 import { CopyTarget, readPositions } from "./copy_target.ts";
 
-/** A log of a copy, and its current description. */
+/** The source or target of a copy, with the current metadata of its log. */
 export interface DescribedSide extends CopySide {
   readonly info: LogInfo;
 }

@@ -10,12 +10,15 @@ type Labels = Readonly<Record<string, string>>;
 const STATE_HEADER = "durable-stream";
 const TYPE_LABEL = "stream.type";
 const FROM_LABEL = "stream.from";
-/** The label with the end offset of a closed stream. It outlives the records. */
+/**
+ * The label that stores the end offset of a closed stream, even after its
+ * records are deleted.
+ */
 export const CLOSED_LABEL = "stream.closed";
 
 /**
- * Returns the labels that make an empty log a stream of the source's type, if the
- * source is a stream. `firstOffset` is the source offset that becomes offset 0.
+ * Returns the stream labels for an empty target log, or no labels if the source
+ * is not a stream. `firstOffset` is the source offset that becomes offset 0.
  */
 export function streamLabels(source: Labels, firstOffset: number): Labels {
   const type = source[TYPE_LABEL];
@@ -25,7 +28,8 @@ export function streamLabels(source: Labels, firstOffset: number): Labels {
   return {
     [TYPE_LABEL]: type,
     ...(from > 0 && { [FROM_LABEL]: `${from}` }),
-    // Otherwise the stream closes when the copy reaches its last record.
+    // If records remain to be copied, the stream is closed when the last one is
+    // copied.
     ...(end <= 0 && { [CLOSED_LABEL]: "0" }),
   };
 }
@@ -52,7 +56,10 @@ export function shiftStreamEnd(
   return { header: { name, value: new TextEncoder().encode(text) }, end };
 }
 
-/** Any producer can write the header, so it may not be JSON. */
+/**
+ * Parses a JSON object. Returns an empty object for invalid JSON, since any
+ * producer can write the header.
+ */
 function parseObject(text: string): Record<string, unknown> {
   try {
     return Object(JSON.parse(text));

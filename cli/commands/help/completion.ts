@@ -47,13 +47,13 @@ export function completionScript(program: AnyCommand, shell: Shell): string {
   const commands = collectCandidates(program);
   switch (shell) {
     case "bash":
-      return bashScript(commands);
+      return generateBashScript(commands);
     case "zsh":
       return `#compdef proglog\nautoload -U +X bashcompinit && bashcompinit\n${
-        bashScript(commands)
+        generateBashScript(commands)
       }`;
     case "fish":
-      return fishScript(commands);
+      return generateFishScript(commands);
   }
 }
 
@@ -101,19 +101,23 @@ function collectCandidates(
   return [current, ...nested];
 }
 
-function bashScript(commands: readonly CommandCandidates[]): string {
+function generateBashScript(commands: readonly CommandCandidates[]): string {
   const cases = commands.map(({ path, subcommands, options }) => {
-    const all = [...subcommands, ...options].map(({ word }) => word).join(" ");
-    return `    "${path}") candidates="${all}" ;;`;
+    const words = [...subcommands, ...options].map(({ word }) => word).join(
+      " ",
+    );
+    return `    "${path}") candidates="${words}" ;;`;
   });
   const values = commands.flatMap(({ path, options }) =>
     options.flatMap(({ word, values }) => {
       const name = word.slice(2);
-      const found = values?.join(" ") ??
-        (hasDynamicValues(name) ? lookupCommand(name, "bash") : undefined);
-      return found === undefined
+      const candidates = values?.join(" ") ??
+        (hasDynamicValues(name)
+          ? formatLookupCommand(name, "bash")
+          : undefined);
+      return candidates === undefined
         ? []
-        : [`    "${path} ${word}") candidates="${found}" ;;`];
+        : [`    "${path} ${word}") candidates="${candidates}" ;;`];
     })
   );
   const paths = commands.map(({ path }) => `"${path}"`).join("|");
@@ -140,39 +144,39 @@ complete -F _proglog proglog
  * Returns a command substitution that fetches the current values of an option
  * each time the user presses Tab.
  */
-function lookupCommand(option: string, shell: Shell): string {
+function formatLookupCommand(option: string, shell: Shell): string {
   return `$(proglog completion ${shell} --values ${option} 2>/dev/null)`;
 }
 
-function fishScript(commands: readonly CommandCandidates[]): string {
+function generateFishScript(commands: readonly CommandCandidates[]): string {
   return commands.flatMap(({ path, subcommands, options }) => {
-    const seen = path.split(" ").filter((word) => word !== "")
+    const conditions = path.split(" ").filter((word) => word !== "")
       .map((word) => `__fish_seen_subcommand_from ${word}`);
-    const when = seen.length === 0
+    const condition = conditions.length === 0
       ? "__fish_use_subcommand"
-      : seen.join("; and ");
-    const head = `complete -c proglog -n '${when}'`;
+      : conditions.join("; and ");
+    const linePrefix = `complete -c proglog -n '${condition}'`;
     return [
       ...subcommands.map((subcommand) =>
-        `${head} -f -a ${subcommand.word} -d ${
+        `${linePrefix} -f -a ${subcommand.word} -d ${
           quoteForFish(subcommand.description)
         }`
       ),
       ...options.map((option) =>
-        `${head} -l ${option.word.slice(2)} -d ${
+        `${linePrefix} -l ${option.word.slice(2)} -d ${
           quoteForFish(option.description)
-        }${fishValues(option)}`
+        }${formatFishValues(option)}`
       ),
     ];
   }).join("\n") + "\n";
 }
 
-function fishValues({ word, values }: Candidate): string {
+function formatFishValues({ word, values }: Candidate): string {
   if (values !== undefined) return ` -x -a ${quoteForFish(values.join(" "))}`;
   const name = word.slice(2);
   // Single quotes make fish run the command at completion time.
   return hasDynamicValues(name)
-    ? ` -x -a ${quoteForFish(lookupCommand(name, "fish").slice(1))}`
+    ? ` -x -a ${quoteForFish(formatLookupCommand(name, "fish").slice(1))}`
     : "";
 }
 

@@ -30,7 +30,7 @@ const NAMES_MAX = 1_000;
 const CLIENT_CERTIFICATE = /^([^.].*)-client\.pem$/;
 
 /** The functions that list candidates, by option name. */
-const SOURCES: Readonly<
+const CANDIDATE_LISTERS: Readonly<
   Record<string, (program: AnyCommand) => Promise<string[]>>
 > = {
   log: (program) =>
@@ -52,7 +52,7 @@ const SOURCES: Readonly<
  * time.
  */
 export function hasDynamicValues(option: string): boolean {
-  return Object.hasOwn(SOURCES, option);
+  return Object.hasOwn(CANDIDATE_LISTERS, option);
 }
 
 /** Returns the candidates for an option, or none if the lookup fails. */
@@ -61,7 +61,7 @@ export async function listValues(
   program: AnyCommand,
 ): Promise<string[]> {
   try {
-    return filterShellSafe(await SOURCES[option]?.(program) ?? []);
+    return filterShellSafe(await CANDIDATE_LISTERS[option]?.(program) ?? []);
   } catch (error) {
     if (!isProglogError(error)) throw error;
     return [];

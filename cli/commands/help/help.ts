@@ -21,12 +21,12 @@ export function helpCommand(): AnyCommand {
     .action((name: string | undefined) => {
       const topic = TOPICS.get(name ?? "");
       if (topic !== undefined) return printLine(topic.text.replace(/^\n/, ""));
-      for (const line of topicLines()) printLine(line);
+      for (const line of formatTopicList()) printLine(line);
     });
 }
 
 /** Returns the list of topics with their summaries. */
-function topicLines(): string[] {
+function formatTopicList(): string[] {
   const rows = [...TOPICS].map(([name, { summary }]) => [`  ${name}`, summary]);
   return ["Topics, for `proglog help TOPIC`:", ...formatTable(rows)];
 }

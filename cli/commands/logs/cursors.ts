@@ -24,7 +24,7 @@ import {
 import {
   formatQueueTable,
   listQueues,
-  queueJson,
+  queueToJson,
 } from "../../shared/queue_table.ts";
 import { formatTable } from "../../text/table.ts";
 
@@ -60,8 +60,8 @@ function listCommand(): AnyCommand {
       }));
       if (options.json) {
         return printJson({
-          cursors: cursors.map(cursorJson),
-          queues: queues.map(queueJson),
+          cursors: cursors.map(cursorToJson),
+          queues: queues.map(queueToJson),
         });
       }
       const width = outputWidth();
@@ -156,22 +156,22 @@ export function formatCursorTable(
 
 function toRow(info: CursorInfo): string[] {
   const { lagRecords, lostRecords, timeToLossMs, holder, waiting } = info;
-  const lost = lostRecords > 0 ? ` (${lostRecords} lost)` : "";
-  const others = waiting > 0 ? ` (${waiting} waiting)` : "";
+  const lostNote = lostRecords > 0 ? ` (${lostRecords} lost)` : "";
+  const waitingNote = waiting > 0 ? ` (${waiting} waiting)` : "";
   return [
     info.log,
     info.cursor,
     String(info.nextOffset),
-    `${lagRecords}${lost}`,
+    `${lagRecords}${lostNote}`,
     formatSize(info.lagBytes),
     lagRecords === 0 ? "-" : formatDuration(info.lagMs),
     timeToLossMs === undefined ? "-" : formatDuration(timeToLossMs),
-    `${holder ?? "-"}${others}`,
+    `${holder ?? "-"}${waitingNote}`,
   ];
 }
 
 /** Returns the fields of a cursor for `--json`. */
-export function cursorJson(info: CursorInfo) {
+export function cursorToJson(info: CursorInfo) {
   return {
     log: info.log,
     cursor: info.cursor,

@@ -16,7 +16,7 @@ import type {
 } from "../../../net/client/mod.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
 import { withClient } from "../../shared/connection.ts";
-import { cursorJson, formatCursorTable } from "./cursors.ts";
+import { cursorToJson, formatCursorTable } from "./cursors.ts";
 import { logRetentionOptions } from "../../options/limit_options.ts";
 import {
   addClientOptions,
@@ -61,7 +61,7 @@ function listCommand(): AnyCommand {
         options,
         (client) => Array.fromAsync(client.logs.list({ prefix })),
       );
-      if (options.json) printJson({ logs: logs.map(logJson) });
+      if (options.json) printJson({ logs: logs.map(logToJson) });
       else {for (
           const line of formatLogTable(logs, Date.now(), outputWidth())
         ) {
@@ -84,7 +84,7 @@ function createCommand(): AnyCommand {
       options,
       ({ logs }) => logs.create(name, changes),
     );
-    if (options.json) printJson(logJson(log));
+    if (options.json) printJson(logToJson(log));
     else for (const line of formatLogDetails(log)) printEscaped(line);
   });
 }
@@ -116,7 +116,7 @@ function setCommand(): AnyCommand {
     if (!json && plan.done) {
       for (const line of formatLogDetails(log)) printEscaped(line);
     }
-    printPlan(plan, { json, more: { log: logJson(log) } });
+    printPlan(plan, { json, extraFields: { log: logToJson(log) } });
   });
 }
 
@@ -186,8 +186,8 @@ function describeCommand(): AnyCommand {
         const cursors = await Array.fromAsync(client.cursors.list({ log }));
         if (options.json) {
           return printJson({
-            ...logJson(info),
-            cursors: cursors.map(cursorJson),
+            ...logToJson(info),
+            cursors: cursors.map(cursorToJson),
           });
         }
         const lines = [
@@ -211,7 +211,7 @@ function renameCommand(): AnyCommand {
         options,
         (client) => client.logs.rename(log, newName),
       );
-      if (options.json) printJson(logJson(info));
+      if (options.json) printJson(logToJson(info));
       else printEscaped(`renamed ${log} to ${info.name}`);
     });
 }
@@ -269,10 +269,10 @@ function formatOffsets({ lowestOffset, nextOffset }: LogRow): string {
 function formatLogDetails(log: LogInfo): string[] {
   const labels = Object.entries(log.labels)
     .map(([key, value]) => `${key}=${value}`).join(" ");
-  const by = log.createdBy === "" ? "" : ` by ${log.createdBy}`;
+  const creatorNote = log.createdBy === "" ? "" : ` by ${log.createdBy}`;
   const created = log.createdMs === undefined
     ? "with the cluster"
-    : `${formatLocalSeconds(log.createdMs)}${by}`;
+    : `${formatLocalSeconds(log.createdMs)}${creatorNote}`;
   return formatTable([
     ["log", `${log.name} (number ${log.id})`],
     ["offsets", `${formatOffsets(log)}, ${formatSize(log.sizeBytes)}`],
@@ -300,8 +300,9 @@ function formatRetention(log: Required<LogRetention>): string {
   return `${size}, ${age}`;
 }
 
-function logJson(log: LogInfo) {
-  const limit = (value: number | "default") => value === Infinity ? 0 : value;
+function logToJson(log: LogInfo) {
+  const toJsonLimit = (value: number | "default") =>
+    value === Infinity ? 0 : value;
   return {
     name: log.name,
     id: log.id,
@@ -311,8 +312,8 @@ function logJson(log: LogInfo) {
     appended_ms: log.appendedMs ?? null,
     created_ms: log.createdMs ?? null,
     created_by: log.createdBy,
-    retention_bytes: limit(log.retentionBytes),
-    retention_ms: limit(log.retentionMs),
+    retention_bytes: toJsonLimit(log.retentionBytes),
+    retention_ms: toJsonLimit(log.retentionMs),
     labels: log.labels,
   };
 }

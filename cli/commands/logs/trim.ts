@@ -68,7 +68,9 @@ export function trimCommand(): AnyCommand {
         return plan;
       });
       await withClient(options, async (client) => {
-        if (mode === "do") return await trimAll(client, options, request);
+        if (mode === "do") {
+          return await trimAllServers(client, options, request);
+        }
         printPlan((await client.trim({ ...request, mode })).plan, options);
       });
     });
@@ -89,7 +91,7 @@ const PERMANENT_ERRORS: ReadonlySet<ErrorCode> = new Set([
  * Sends the trim to every server and prints the results. Continues past
  * unreachable servers, and throws `unavailable` at the end if there were any.
  */
-async function trimAll(
+async function trimAllServers(
   client: ProglogClient,
   options: ClientOptions,
   request: Pick<TrimOptions, "log" | "before">,
@@ -120,9 +122,9 @@ async function trimAll(
       printNotice(`${id}: ${error.message}`);
     }
   }
-  const more = { servers: trimmed, failed };
-  if (plan !== undefined) printPlan(plan, { ...options, more });
-  else if (options.json) printJson(more);
+  const extraFields = { servers: trimmed, failed };
+  if (plan !== undefined) printPlan(plan, { ...options, extraFields });
+  else if (options.json) printJson(extraFields);
   if (!options.json) {
     for (const server of trimmed) printLine(formatResult(server));
   }

@@ -11,7 +11,10 @@ import type { ClusterSnapshot, NodeSnapshot } from "./cluster_snapshot.ts";
 
 /** A problem of the cluster or of one node. */
 export interface Finding {
-  /** "down" if writes fail; "care" if they work but an operator should act. */
+  /**
+   * "down" if writes fail, or "care" for a warning: writes succeed, but an
+   * operator should act. Both values are part of the released JSON output.
+   */
   readonly severity: "down" | "care";
   /** The name of the affected node; empty for the cluster as a whole. */
   readonly node: string;
@@ -28,14 +31,14 @@ export function findProblems(
   snapshot: ClusterSnapshot,
   nowMs: number,
 ): Finding[] {
-  const all = [
+  const findings = [
     ...checkLeadership(snapshot),
     ...checkPin(snapshot),
     ...snapshot.nodes.flatMap((node) =>
       checkVersion(node, snapshot) ?? checkNode(node, snapshot, nowMs)
     ),
   ];
-  return all.sort((a, b) =>
+  return findings.sort((a, b) =>
     Number(a.severity !== "down") - Number(b.severity !== "down")
   );
 }
@@ -49,11 +52,13 @@ export function formatQuorum({ nodes }: ClusterSnapshot): string {
     role !== "learner" && role !== "joining"
   );
   const unreachable = voters.filter(({ status }) => status === undefined);
-  const up = voters.length - unreachable.length;
-  const needed = majority(voters.length);
+  const reachableCount = voters.length - unreachable.length;
+  const quorumSize = majority(voters.length);
   const names = unreachable.map(({ name }) => name).join(", ");
-  const missing = unreachable.length === 0 ? "" : ` (unreachable: ${names})`;
-  return `${up} of ${voters.length} voters reachable, ${needed} needed${missing}`;
+  const unreachableNote = unreachable.length === 0
+    ? ""
+    : ` (unreachable: ${names})`;
+  return `${reachableCount} of ${voters.length} voters reachable, ${quorumSize} needed${unreachableNote}`;
 }
 
 function checkLeadership(snapshot: ClusterSnapshot): Finding[] {
@@ -75,8 +80,8 @@ function checkLeadership(snapshot: ClusterSnapshot): Finding[] {
 }
 
 /**
- * Reports a feature level above the pin, which a leader of version 0.2.0 can
- * cause.
+ * Reports a feature level above the maximum that the operator has pinned. A
+ * leader of version 0.2.0 can cause this, because it ignores the pin.
  */
 function checkPin({ featureLevel }: ClusterSnapshot): Finding[] {
   const { level = 0, pinnedLevel = 0 } = featureLevel ?? {};
@@ -90,7 +95,10 @@ function checkPin({ featureLevel }: ClusterSnapshot): Finding[] {
   }];
 }
 
-/** Reports a node that is too old, which explains all its other problems. */
+/**
+ * Reports a node whose version does not support the cluster's feature level.
+ * Any other problem of such a node is a consequence.
+ */
 function checkVersion(
   { name, supportedLevel }: NodeSnapshot,
   { featureLevel }: ClusterSnapshot,
@@ -112,37 +120,37 @@ function checkNode(
   nowMs: number,
 ): Finding[] {
   const { name, status, progress } = node;
-  const warning = (problem: string, remedy: string): Finding => ({
+  const createWarning = (problem: string, remedy: string): Finding => ({
     severity: "care",
     node: name,
     problem,
     remedy,
   });
   if (status === undefined) {
-    const since = node.state === "failed" || node.state === "left"
+    const stateNote = node.state === "failed" || node.state === "left"
       ? ` (${node.state} for ${formatDuration(node.sinceMs)})`
       : "";
     // A node that was rolled back too far stops before it can announce its version.
-    const version = featureLevel !== undefined && featureLevel.level > 1
+    const versionNote = featureLevel !== undefined && featureLevel.level > 1
       ? ` with version ${featureLevel.minVersion} or later`
       : "";
-    return [warning(
-      `is unreachable at ${node.address}${since}`,
-      `Start it again${version}, or remove it with \`proglog remove ${name}\``,
+    return [createWarning(
+      `is unreachable at ${node.address}${stateNote}`,
+      `Start it again${versionNote}, or remove it with \`proglog remove ${name}\``,
     )];
   }
-  const found = [...checkStatus(status, nowMs)].map(([problem, remedy]) =>
-    warning(problem, remedy)
+  const findings = [...checkStatus(status, nowMs)].map(([problem, remedy]) =>
+    createWarning(problem, remedy)
   );
   if (progress !== undefined && Number(progress.lagMs) > LAG_MS_MAX) {
-    found.push(warning(
+    findings.push(createWarning(
       `is ${progress.lagRecords} records (${
         formatDuration(Number(progress.lagMs))
       }) behind`,
       "Check its disk and network; it catches up automatically",
     ));
   }
-  return found;
+  return findings;
 }
 
 function describeFailedCheck(

@@ -118,14 +118,15 @@ export async function takeClusterSnapshot(
     log: logs[0],
     logs,
     leader: leaderStatus?.nodeName,
-    featureLevel: leaderStatus?.featureLevel ?? latestFeatureLevel(statuses),
+    featureLevel: leaderStatus?.featureLevel ??
+      findLatestFeatureLevel(statuses),
     nodes: knownNodes.map((node, n) => {
       const replica = replicas.find(({ id }) => id === node.id);
       const isLeader = leaderStatus !== undefined &&
         node.id === leaderStatus.nodeId;
       return {
         ...node,
-        role: isLeader ? "leader" : replicaRole(replica),
+        role: isLeader ? "leader" : toNodeRole(replica),
         progress: leaderStatus === undefined || isLeader ? undefined : replica,
         status: statuses[n],
       };
@@ -133,13 +134,16 @@ export async function takeClusterSnapshot(
   };
 }
 
-/** Returns the level at the node that has applied the most entries. */
-function latestFeatureLevel(
+/**
+ * Returns the feature level reported by the node that has applied the most
+ * entries.
+ */
+function findLatestFeatureLevel(
   statuses: readonly (GetStatusResponse | undefined)[],
 ): FeatureLevel | undefined {
-  const applied = (status: GetStatusResponse | undefined) =>
+  const getAppliedIndex = (status: GetStatusResponse | undefined) =>
     Number(status?.logs[0]?.raft?.appliedIndex ?? 0);
-  return statuses.toSorted((a, b) => applied(b) - applied(a))
+  return statuses.toSorted((a, b) => getAppliedIndex(b) - getAppliedIndex(a))
     .find((status) => status?.featureLevel !== undefined)?.featureLevel;
 }
 
@@ -204,9 +208,9 @@ function listKnownNodes(
       supportedLevel: member && parseSupportedLevel(member.tags),
     };
   });
-  const known = new Set(replicas.map(({ id }) => id));
-  const others = [...membersById].filter(([id, { status, tags }]) =>
-    id !== "" && !known.has(id) && status === "alive" &&
+  const raftNodeIds = new Set(replicas.map(({ id }) => id));
+  const joiningNodes = [...membersById].filter(([id, { status, tags }]) =>
+    id !== "" && !raftNodeIds.has(id) && status === "alive" &&
     (id === nodeId || tags["cluster_id"] === clusterId ||
       tags["cluster_id"] === "")
   ).map(([id, { name, tags, status, sinceMs }]) => ({
@@ -217,10 +221,12 @@ function listKnownNodes(
     sinceMs: Number(sinceMs),
     supportedLevel: parseSupportedLevel(tags),
   }));
-  return [...raftNodes, ...others].sort((a, b) => a.name < b.name ? -1 : 1);
+  return [...raftNodes, ...joiningNodes].sort((a, b) =>
+    a.name < b.name ? -1 : 1
+  );
 }
 
-function replicaRole(replica: ReplicaStatus | undefined) {
+function toNodeRole(replica: ReplicaStatus | undefined) {
   if (replica === undefined) return "joining";
   return replica.role === "learner" ? "learner" : "voter";
 }

@@ -24,7 +24,7 @@ import { probeAddress } from "../../../net/settings/probe.ts";
 /** The result of one check. */
 export interface Diagnosis {
   /** What the check observed. */
-  readonly what: string;
+  readonly observation: string;
   /** How to fix the problem; undefined if the check passed. */
   readonly remedy?: string | undefined;
   /** Whether it reports a past event, which does not affect the exit code. */
@@ -33,9 +33,9 @@ export interface Diagnosis {
 
 const OPEN_FILES_MIN = 4_096;
 const SYNC_COUNT = 20;
-const SYNC_MS_MAX = 50;
-const SKEW_MS_MAX = 1_000;
-const CONNECT_MS_MAX = 2_000;
+const SLOW_SYNC_THRESHOLD_MS = 50;
+const CLOCK_SKEW_MAX_MS = 1_000;
+const CONNECT_TIMEOUT_MS = 2_000;
 
 /** Checks the expiry of each certificate in `directory`. */
 export function checkCertificates(directory: string): Diagnosis[] {
@@ -43,7 +43,7 @@ export function checkCertificates(directory: string): Diagnosis[] {
     return describeCertificates(directory, Date.now()).map((
       { file, daysLeft },
     ) => ({
-      what: `certificate ${file} expires in ${daysLeft} days`,
+      observation: `certificate ${file} expires in ${daysLeft} days`,
       remedy: daysLeft < DAYS_LEFT_WARNING
         ? "Renew the certificates with `proglog certs renew`"
         : undefined,
@@ -51,7 +51,7 @@ export function checkCertificates(directory: string): Diagnosis[] {
   } catch (error) {
     if (!isProglogError(error)) throw error;
     return [{
-      what: error.message,
+      observation: error.message,
       remedy: "Create them with `proglog certs init`, or set CONFIG_DIR",
     }];
   }
@@ -61,7 +61,7 @@ export function checkCertificates(directory: string): Diagnosis[] {
 export function checkOpenFiles(): Diagnosis {
   const max = openFilesMax();
   return {
-    what: `the open file limit is ${max}`,
+    observation: `the open file limit is ${max}`,
     remedy: max < OPEN_FILES_MIN
       ? "Raise it with `ulimit -n` or LimitNOFILE: each connection uses a file descriptor"
       : undefined,
@@ -88,21 +88,21 @@ export async function checkDisk(directory: string): Promise<Diagnosis> {
     file.close();
     disk.remove(path);
   }
-  const [medianMs = 0, p90Ms = 0, maxMs = 0] = percentiles(durationsMs);
+  const [medianMs = 0, p90Ms = 0, maxMs = 0] = computePercentiles(durationsMs);
   return {
-    what: `a sync in ${directory} takes ${medianMs.toFixed(1)} ms (maximum ${
-      maxMs.toFixed(1)
-    } ms)`,
+    observation: `a sync in ${directory} takes ${
+      medianMs.toFixed(1)
+    } ms (maximum ${maxMs.toFixed(1)} ms)`,
     // Judge by the 90th percentile: any shared disk has an occasional slow
     // sync.
-    remedy: p90Ms > SYNC_MS_MAX
+    remedy: p90Ms > SLOW_SYNC_THRESHOLD_MS
       ? "Every write waits for a sync: use a dedicated disk with a power-protected cache"
       : undefined,
   };
 }
 
 /** Returns the median, the 90th percentile and the maximum. */
-function percentiles(values: readonly number[]): (number | undefined)[] {
+function computePercentiles(values: readonly number[]): (number | undefined)[] {
   const sorted = values.toSorted((a, b) => a - b);
   return [0.5, 0.9, 1].map((fraction) =>
     sorted[Math.ceil(fraction * sorted.length) - 1]
@@ -119,7 +119,7 @@ export async function checkNodes(
 ): Promise<Diagnosis[]> {
   const versions = formatVersions(snapshot);
   const version = snapshot.nodes.find(({ status }) => status)?.status?.version;
-  const perNode = await Promise.all(snapshot.nodes.map(async (node) => [
+  const nodeDiagnoses = await Promise.all(snapshot.nodes.map(async (node) => [
     await checkClock(node, options),
     await checkPort(
       `the gossip port of ${node.name}`,
@@ -130,12 +130,12 @@ export async function checkNodes(
   ]));
   return [
     {
-      what: `the nodes run version ${versions ?? version ?? "unknown"}`,
+      observation: `the nodes run version ${versions ?? version ?? "unknown"}`,
       remedy: versions === undefined
         ? undefined
         : "Finish the upgrade: mixed versions are meant to be temporary",
     },
-    ...perNode.flat().filter((result) => result !== undefined),
+    ...nodeDiagnoses.flat().filter((result) => result !== undefined),
   ];
 }
 
@@ -149,9 +149,9 @@ async function checkClock(
     return Number(nowMs) - (sentMs + Date.now()) / 2;
   });
   if (aheadMs === undefined) return undefined;
-  const isSkewed = Math.abs(aheadMs) > SKEW_MS_MAX;
+  const isSkewed = Math.abs(aheadMs) > CLOCK_SKEW_MAX_MS;
   return {
-    what: `the clock of ${node.name} ${
+    observation: `the clock of ${node.name} ${
       isSkewed
         ? `is ${formatDuration(Math.abs(aheadMs))} ${
           aheadMs > 0 ? "ahead of" : "behind"
@@ -169,7 +169,7 @@ async function checkHandshake(
   { name, address }: ClusterSnapshot["nodes"][number],
   options: ClientOptions,
 ): Promise<Diagnosis | undefined> {
-  const timeoutMs = Math.min(options.timeoutMs, CONNECT_MS_MAX);
+  const timeoutMs = Math.min(options.timeoutMs, CONNECT_TIMEOUT_MS);
   try {
     await withClient(
       { ...options, addrs: [address], timeoutMs, isQuiet: true },
@@ -180,7 +180,7 @@ async function checkHandshake(
     if (!isProglogError(error)) throw error;
     if (error.code !== "unauthenticated") return undefined;
     return {
-      what: `${name}: ${error.message}`,
+      observation: `${name}: ${error.message}`,
       remedy:
         "Node certificates must come from the same CA and contain the names that others connect to: `proglog certs renew --host NAME`",
     };
@@ -188,7 +188,7 @@ async function checkHandshake(
 }
 
 async function checkPort(
-  what: string,
+  portDescription: string,
   address: string | undefined,
 ): Promise<Diagnosis> {
   const endpoint = parseEndpoint(address ?? "");
@@ -196,9 +196,11 @@ async function checkPort(
     ? "its address is unknown"
     : await probeAddress(endpoint);
   return failure === undefined
-    ? { what: `${what} is reachable at ${address}` }
+    ? { observation: `${portDescription} is reachable at ${address}` }
     : {
-      what: `${what} is unreachable at ${address ?? "any address"}: ${failure}`,
+      observation: `${portDescription} is unreachable at ${
+        address ?? "any address"
+      }: ${failure}`,
       remedy:
         "Start the node, or open the port in the firewall: nodes need both ports, and gossip also uses UDP",
     };

@@ -43,57 +43,65 @@ export function doctorCommand(): AnyCommand {
     )
     .action(async (_, cmd) => {
       const options = readClientOptions(cmd);
-      const local = [
+      const localDiagnoses = [
         ...(options.tls ? checkCertificates(configDirectory(environment)) : []),
         checkOpenFiles(),
         await checkDisk(cmd.opts().dir),
       ];
-      const { isReached, found } = await checkCluster(options);
-      const all = [...local, ...found];
+      const { isReachable, clusterDiagnoses } = await checkCluster(options);
+      const diagnoses = [...localDiagnoses, ...clusterDiagnoses];
       if (options.json) {
         printJson({
-          diagnoses: all.map((diagnosis) => ({
+          diagnoses: diagnoses.map((diagnosis) => ({
             ok: isOk(diagnosis),
-            what: diagnosis.what,
+            what: diagnosis.observation,
             ...(diagnosis.remedy !== undefined && { remedy: diagnosis.remedy }),
           })),
         });
-      } else printLines(all.flatMap(formatDiagnosis));
-      if (!isReached) throw new ExitError(EXIT.failed);
-      if (!all.every(isOk)) throw new ExitError(EXIT.needsAttention);
+      } else printLines(diagnoses.flatMap(formatDiagnosis));
+      if (!isReachable) throw new ExitError(EXIT.failed);
+      if (!diagnoses.every(isOk)) throw new ExitError(EXIT.needsAttention);
     });
 }
 
 async function checkCluster(
   options: ClientOptions,
-): Promise<{ isReached: boolean; found: Diagnosis[] }> {
+): Promise<{ isReachable: boolean; clusterDiagnoses: Diagnosis[] }> {
   try {
     const snapshot = await takeClusterSnapshot(options);
     const members = await withClient(options, (client) => client.members());
     const gossip = new Map(
       members.map(({ tags, address }) => [tags["node_id"] ?? "", address]),
     );
-    const nodes = await checkNodes(snapshot, { ...options, gossip });
+    const nodeDiagnoses = await checkNodes(snapshot, { ...options, gossip });
     const findings = findProblems(snapshot, Date.now()).map((finding) => ({
-      what: `${
+      observation: `${
         finding.node === "" ? "the cluster" : finding.node
       }: ${finding.problem}`,
       remedy: finding.remedy,
     }));
     const queues = (await checkQueues(snapshot, options)).map((finding) => ({
-      what: `${finding.subject}: ${finding.problem}`,
+      observation: `${finding.subject}: ${finding.problem}`,
       remedy: finding.remedy,
       isHistorical: finding.kind === "deleted_jobs",
     }));
-    const grpc = await checkStockGrpcClient(options);
+    const grpcDiagnoses = await checkStockGrpcClient(options);
     return {
-      isReached: true,
-      found: [...nodes, ...grpc, ...findings, ...queues],
+      isReachable: true,
+      clusterDiagnoses: [
+        ...nodeDiagnoses,
+        ...grpcDiagnoses,
+        ...findings,
+        ...queues,
+      ],
     };
   } catch (error) {
     if (!isProglogError(error)) throw error;
-    const found = [{ what: error.message, remedy: findHint(error, "doctor") }];
-    return { isReached: false, found };
+    const clusterDiagnoses = [{
+      observation: error.message,
+      remedy: findHint(error, "doctor"),
+    }];
+    return { isReachable: false, clusterDiagnoses };
   }
 }
 
@@ -101,10 +109,12 @@ function isOk({ remedy, isHistorical = false }: Diagnosis): boolean {
   return remedy === undefined || isHistorical;
 }
 
-function formatDiagnosis({ what, remedy, isHistorical }: Diagnosis): Line[] {
-  if (remedy === undefined) return [{ text: `ok  ${what}` }];
+function formatDiagnosis(
+  { observation, remedy, isHistorical }: Diagnosis,
+): Line[] {
+  if (remedy === undefined) return [{ text: `ok  ${observation}` }];
   return [
-    { text: `${isHistorical ? "--" : "!!"}  ${what}`, color: "yellow" },
+    { text: `${isHistorical ? "--" : "!!"}  ${observation}`, color: "yellow" },
     { text: `    ${remedy}` },
   ];
 }

@@ -16,7 +16,7 @@ import {
   valueOption,
 } from "../../options/options.ts";
 import { toSafeJson } from "../../terminal/output.ts";
-import { findingLine } from "./status.ts";
+import { formatFinding } from "./status.ts";
 import { readTimeline, type TimelineEvent } from "./timeline.ts";
 import { parseDurationMs } from "../../text/units.ts";
 import { type Line, printLines } from "../../terminal/lines.ts";
@@ -36,24 +36,24 @@ export function explainCommand(): AnyCommand {
     .option("--events", "also show all log lines of the nodes", false)
     .action(async (_, cmd) => {
       const options = readClientOptions(cmd);
-      const { since, events: withEvents } = cmd.opts();
+      const { since, events: includesEvents } = cmd.opts();
       const report = await buildReport(options, Date.now() - since);
-      const events = withEvents ? report.events : [];
+      const events = includesEvents ? report.events : [];
       const { explanations, findings } = report;
       if (options.json) {
         return printLines([{
-          text: toSafeJson(reportJson({ ...report, events })),
+          text: toSafeJson(reportToJson({ ...report, events })),
         }]);
       }
       printLines([
         ...events.map((event) => ({ text: formatEvent(event) })),
-        ...explanations.flatMap(explanationLines),
+        ...explanations.flatMap(formatExplanation),
         ...(explanations.length === 0
           ? [{
             text: "No leader changes, rejected writes or stalls",
           }]
           : []),
-        ...findings.map(findingLine),
+        ...findings.map(formatFinding),
       ]);
     });
 }
@@ -87,16 +87,16 @@ async function buildReport(
  */
 export async function explainAsJson(options: ClientOptions): Promise<string> {
   return toSafeJson(
-    reportJson(await buildReport(options, Date.now() - DAY_MS)),
+    reportToJson(await buildReport(options, Date.now() - DAY_MS)),
   );
 }
 
-function explanationLines(
-  { timeMs, what, why, evidence }: Explanation,
+function formatExplanation(
+  { timeMs, incident, cause, evidence }: Explanation,
 ): Line[] {
   return [
-    { text: `${formatTimestamp(timeMs)}  ${what}`, color: "bold" },
-    { text: `  because ${why}` },
+    { text: `${formatTimestamp(timeMs)}  ${incident}`, color: "bold" },
+    { text: `  because ${cause}` },
     ...evidence.map((event): Line => ({
       text: `    ${formatEvent(event)}`,
       color: "dim",
@@ -116,18 +116,20 @@ function formatTimestamp(timeMs: number): string {
   return formatLocalTime(timeMs).slice(0, 23).replace("T", " ");
 }
 
-function reportJson({ explanations, events, findings }: IncidentReport) {
-  const event = ({ timeMs, ...rest }: TimelineEvent) => ({
+/** Converts a report to the JSON output, whose keys must stay stable. */
+function reportToJson({ explanations, events, findings }: IncidentReport) {
+  const eventToJson = ({ timeMs, ...rest }: TimelineEvent) => ({
     time: new Date(timeMs).toISOString(),
     ...rest,
   });
   return {
-    explanations: explanations.map(({ timeMs, evidence, ...rest }) => ({
+    explanations: explanations.map(({ timeMs, incident, cause, evidence }) => ({
       time: new Date(timeMs).toISOString(),
-      ...rest,
-      evidence: evidence.map(event),
+      what: incident,
+      why: cause,
+      evidence: evidence.map(eventToJson),
     })),
-    events: events.map(event),
+    events: events.map(eventToJson),
     findings,
   };
 }

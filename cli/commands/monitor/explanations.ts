@@ -10,9 +10,10 @@ import type { Timeline, TimelineEvent } from "./timeline.ts";
 /** An incident and its probable cause. */
 export interface Explanation {
   readonly timeMs: number;
-  readonly what: string;
+  /** A description of the incident. */
+  readonly incident: string;
   /** The probable cause, in a sentence. */
-  readonly why: string;
+  readonly cause: string;
   /** The log events that support the explanation. */
   readonly evidence: readonly TimelineEvent[];
 }
@@ -26,13 +27,13 @@ interface LeaderTerm {
 }
 
 /** How long before an election an event may have caused it. */
-const BEFORE_MS = 30_000;
+const LOOKBACK_MS = 30_000;
 /**
  * How long after an election evidence may appear, since a stalled process logs
  * only when it resumes.
  */
-const AFTER_MS = 30_000;
-const SLOW_SYNC_MS = 500;
+const LOOKAHEAD_MS = 30_000;
+const SLOW_SYNC_THRESHOLD_MS = 500;
 /**
  * Tolerance for clock skew and logging delay when matching an event to an
  * election.
@@ -116,15 +117,15 @@ function explainChange(
   current: LeaderTerm,
   timeline: Timeline,
 ): Explanation {
-  const what = previous.leader === current.leader
+  const incident = previous.leader === current.leader
     ? `${current.leader} was elected again (term ${current.term})`
     : `${current.leader} took over from ${previous.leader} (term ${current.term})`;
   const nearbyEvents = timeline.events.filter(({ timeMs }) =>
-    timeMs >= Math.max(previous.timeMs, current.timeMs - BEFORE_MS) &&
-    timeMs <= current.timeMs + AFTER_MS
+    timeMs >= Math.max(previous.timeMs, current.timeMs - LOOKBACK_MS) &&
+    timeMs <= current.timeMs + LOOKAHEAD_MS
   );
-  const cause = findCause({ previous, current, nearbyEvents, timeline });
-  return { timeMs: current.timeMs, what, ...cause };
+  const result = findCause({ previous, current, nearbyEvents, timeline });
+  return { timeMs: current.timeMs, incident, ...result };
 }
 
 /** A leader change, with the events around it. */
@@ -135,16 +136,17 @@ interface LeaderChange {
   readonly timeline: Timeline;
 }
 
-type Cause = Pick<Explanation, "why" | "evidence">;
+type CauseWithEvidence = Pick<Explanation, "cause" | "evidence">;
 
 /**
  * Returns the first cause that matches. Deliberate changes are tried first,
  * then failures; a network problem is the fallback.
  */
-function findCause(change: LeaderChange): Cause {
+function findCause(change: LeaderChange): CauseWithEvidence {
   return detectDeliberateChange(change) ?? detectCrash(change) ??
     detectMissingEvents(change) ?? detectLostMajority(change) ??
-    detectDiskProblem(change) ?? detectStall(change) ?? blameNetwork(change);
+    detectDiskProblem(change) ?? detectStall(change) ??
+    attributeToNetwork(change);
 }
 
 /**
@@ -153,7 +155,7 @@ function findCause(change: LeaderChange): Cause {
  */
 function detectDeliberateChange(
   { previous, current, nearbyEvents }: LeaderChange,
-): Cause | undefined {
+): CauseWithEvidence | undefined {
   const oldLeader = previous.leader;
   const adminEvents = nearbyEvents.filter(({ message, timeMs }) =>
     message === LOG_MESSAGES.adminCall &&
@@ -166,33 +168,34 @@ function detectDeliberateChange(
     Math.abs(timeMs - current.timeMs) <= Math.abs(timeMs - previous.timeMs)
   );
   if (transfer !== undefined) {
-    const why = `${transfer.fields["subject"]} transferred leadership`;
-    return { why, evidence: [transfer] };
+    const cause = `${transfer.fields["subject"]} transferred leadership`;
+    return { cause, evidence: [transfer] };
   }
   const drain = adminEvents.find(({ node, fields }) =>
     node === oldLeader && fields["act"] === "Drain" && !fields["end"]
   );
   if (drain !== undefined) {
-    const why = `${drain.fields["subject"]} drained ${oldLeader}`;
-    return { why, evidence: [drain] };
+    const cause = `${drain.fields["subject"]} drained ${oldLeader}`;
+    return { cause, evidence: [drain] };
   }
-  const removed = nearbyEvents.find(({ message, node, fields }) =>
+  const removalEvent = nearbyEvents.find(({ message, node, fields }) =>
     node === oldLeader && message === LOG_MESSAGES.steppedDown &&
     fields["reason"] === "removed"
   );
-  if (removed !== undefined) {
+  if (removalEvent !== undefined) {
     return {
-      why: `${oldLeader} was removed from the cluster`,
-      evidence: [...adminEvents, removed],
+      cause: `${oldLeader} was removed from the cluster`,
+      evidence: [...adminEvents, removalEvent],
     };
   }
-  const leaving = nearbyEvents.find(({ message, fields, timeMs }) =>
+  const leaveEvent = nearbyEvents.find(({ message, fields, timeMs }) =>
     timeMs <= current.timeMs + TOLERANCE_MS &&
     message === MEMBER_LEFT && fields["member"] === oldLeader
   );
-  return leaving === undefined
-    ? undefined
-    : { why: `${oldLeader} was shut down gracefully`, evidence: [leaving] };
+  return leaveEvent === undefined ? undefined : {
+    cause: `${oldLeader} was shut down gracefully`,
+    evidence: [leaveEvent],
+  };
 }
 
 /**
@@ -201,7 +204,7 @@ function detectDeliberateChange(
  */
 function detectCrash(
   { previous, current, nearbyEvents, timeline }: LeaderChange,
-): Cause | undefined {
+): CauseWithEvidence | undefined {
   const oldLeader = previous.leader;
   if (!hasExited(oldLeader, { atMs: previous.timeMs, current, timeline })) {
     return undefined;
@@ -212,14 +215,14 @@ function detectCrash(
       message === MEMBER_FAILED && fields["member"] === oldLeader)
   );
   const startedMs = timeline.startedMs.get(oldLeader);
-  const after = startedMs === undefined
+  const restartNote = startedMs === undefined
     ? "it is still unreachable"
     : `it was restarted ${
       formatDuration(Math.max(0, startedMs - current.timeMs))
     } later`;
   return {
-    why:
-      `the process of ${oldLeader} ended without a log line (killed, crashed, or its machine failed); ${after}`,
+    cause:
+      `the process of ${oldLeader} ended without a log line (killed, crashed, or its machine failed); ${restartNote}`,
     evidence,
   };
 }
@@ -250,13 +253,15 @@ function hasExited(
  */
 function detectMissingEvents(
   { previous, current, timeline }: LeaderChange,
-): Cause | undefined {
+): CauseWithEvidence | undefined {
   const oldLeader = previous.leader;
-  const oldest = timeline.events.find(({ node }) => node === oldLeader);
-  if (oldest !== undefined && oldest.timeMs <= current.timeMs) return undefined;
+  const oldestEvent = timeline.events.find(({ node }) => node === oldLeader);
+  if (oldestEvent !== undefined && oldestEvent.timeMs <= current.timeMs) {
+    return undefined;
+  }
   const startedMs = timeline.startedMs.get(oldLeader) ?? Infinity;
   return {
-    why: startedMs <= current.timeMs
+    cause: startedMs <= current.timeMs
       ? `${oldLeader} was running, but its log lines from that time are no longer kept`
       : `${oldLeader} has been restarted since, so its log lines from that time are lost`,
     evidence: [],
@@ -267,17 +272,19 @@ function detectMissingEvents(
  * Detects that the old leader lost its majority because other nodes were down
  * or stalled.
  */
-function detectLostMajority(change: LeaderChange): Cause | undefined {
+function detectLostMajority(
+  change: LeaderChange,
+): CauseWithEvidence | undefined {
   const oldLeader = change.previous.leader;
   const nodes = findOtherNodes(change);
   const { description, evidence, count } = findUnavailableNodes(
     change,
     nodes,
   );
-  const left = 1 + nodes.size - count;
-  return left >= majority(1 + nodes.size)
+  const availableCount = 1 + nodes.size - count;
+  return availableCount >= majority(1 + nodes.size)
     ? undefined
-    : { why: `${description}: ${oldLeader} had no majority`, evidence };
+    : { cause: `${description}: ${oldLeader} had no majority`, evidence };
 }
 
 /**
@@ -289,39 +296,49 @@ function findUnavailableNodes(
   nodes: ReadonlySet<string>,
 ) {
   const { previous, current, nearbyEvents, timeline } = change;
-  const lost = nearbyEvents.find(({ message, node, timeMs }) =>
+  const stepDownEvent = nearbyEvents.find(({ message, node, timeMs }) =>
     message === LOG_MESSAGES.steppedDown && node === previous.leader &&
     timeMs <= current.timeMs
   );
-  const atMs = lost?.timeMs ?? current.timeMs;
+  const atMs = stepDownEvent?.timeMs ?? current.timeMs;
   // A node that gossip reports as gone only later may still have voted.
   const isGone = ({ message, fields, timeMs }: TimelineEvent, node: string) =>
     MEMBER_GONE_MESSAGES.has(message) && fields["member"] === node &&
     timeMs <= current.timeMs + TOLERANCE_MS;
-  const down = [...nodes].filter((node) =>
+  const downNodes = [...nodes].filter((node) =>
     hasExited(node, { atMs, current, timeline }) &&
     (nearbyEvents.some((event) => isGone(event, node)) ||
       (timeline.startedMs.get(node) ?? Infinity) <=
         current.timeMs + TOLERANCE_MS)
   );
   const stalls = nearbyEvents.filter((event) =>
-    nodes.has(event.node) && !down.includes(event.node) &&
+    nodes.has(event.node) && !downNodes.includes(event.node) &&
     isStallAt(event, atMs)
   );
-  const stalled = [...new Set(stalls.map(({ node }) => node))];
+  const stalledNodes = [...new Set(stalls.map(({ node }) => node))];
   const description = [
-    ...down.length === 0 ? [] : [`${formatSubject(down)} down`],
-    ...stalled.length === 0 ? [] : [`${stalled.join(" and ")} stalled`],
+    ...downNodes.length === 0 ? [] : [`${formatNodesWithVerb(downNodes)} down`],
+    ...stalledNodes.length === 0
+      ? []
+      : [`${stalledNodes.join(" and ")} stalled`],
   ].join(", and ");
-  const gone = nearbyEvents.filter((event) =>
-    down.some((node) => isGone(event, node))
+  const departureEvents = nearbyEvents.filter((event) =>
+    downNodes.some((node) => isGone(event, node))
   );
-  const evidence = [...lost === undefined ? [] : [lost], ...gone, ...stalls];
-  return { description, evidence, count: down.length + stalled.length };
+  const evidence = [
+    ...stepDownEvent === undefined ? [] : [stepDownEvent],
+    ...departureEvents,
+    ...stalls,
+  ];
+  return {
+    description,
+    evidence,
+    count: downNodes.length + stalledNodes.length,
+  };
 }
 
 /** Formats nodes as the subject of a sentence: "b was" or "b and c were". */
-function formatSubject(nodes: readonly string[]): string {
+function formatNodesWithVerb(nodes: readonly string[]): string {
   return `${nodes.join(" and ")} ${nodes.length === 1 ? "was" : "were"}`;
 }
 
@@ -330,13 +347,13 @@ function formatSubject(nodes: readonly string[]): string {
  * that failed or left around the election.
  */
 function findOtherNodes(change: LeaderChange): ReadonlySet<string> {
-  const gone = change.nearbyEvents.filter(({ message }) =>
+  const departedNodes = change.nearbyEvents.filter(({ message }) =>
     MEMBER_GONE_MESSAGES.has(message)
   )
     .map(({ fields }) => String(fields["member"]));
-  const all = [...change.timeline.startedMs.keys(), ...gone];
+  const nodes = [...change.timeline.startedMs.keys(), ...departedNodes];
   return new Set(
-    all.filter((node) =>
+    nodes.filter((node) =>
       node !== change.previous.leader && !joinedAfter(node, change)
     ),
   );
@@ -369,60 +386,67 @@ function isStallAt({ message, fields, timeMs }: TimelineEvent, atMs: number) {
 /** Detects that the old leader's disk was full or slow. */
 function detectDiskProblem(
   { previous, nearbyEvents }: LeaderChange,
-): Cause | undefined {
+): CauseWithEvidence | undefined {
   const oldLeader = previous.leader;
   const leaderEvents = nearbyEvents.filter(({ node }) => node === oldLeader);
-  const down = leaderEvents.find(({ message }) =>
+  const stepDownEvent = leaderEvents.find(({ message }) =>
     message === LOG_MESSAGES.steppedDown ||
     message === LOG_MESSAGES.transferredForDisk
   );
-  const diskState = down?.fields["disk"];
-  const reason = down?.fields["reason"];
-  const evidence = down === undefined ? [] : [down];
-  const full = leaderEvents.find(isDiskRejection);
+  const diskState = stepDownEvent?.fields["disk"];
+  const reason = stepDownEvent?.fields["reason"];
+  const evidence = stepDownEvent === undefined ? [] : [stepDownEvent];
+  const diskFullEvent = leaderEvents.find(isDiskRejection);
   const isFull = reason === "write_failed" || diskState === "low";
-  const isOther = down === undefined || reason === "quorum_lost" ||
+  const isUnrelatedToDisk = stepDownEvent === undefined ||
+    reason === "quorum_lost" ||
     reason === "quorum_late";
-  if (isFull || full !== undefined && !isOther) {
-    const problem = full === undefined ? "" : `: ${parseDiskProblem(full)}`;
+  if (isFull || diskFullEvent !== undefined && !isUnrelatedToDisk) {
+    const problem = diskFullEvent === undefined
+      ? ""
+      : `: ${parseDiskProblem(diskFullEvent)}`;
     return {
-      why: `the disk of ${oldLeader} stopped accepting records${problem}`,
-      evidence: full === undefined ? evidence : [...evidence, full],
+      cause: `the disk of ${oldLeader} stopped accepting records${problem}`,
+      evidence: diskFullEvent === undefined
+        ? evidence
+        : [...evidence, diskFullEvent],
     };
   }
-  const slow = leaderEvents.find(({ message, fields }) =>
+  const slowSyncEvent = leaderEvents.find(({ message, fields }) =>
     message === LOG_MESSAGES.slowSyncs &&
-    Number(fields["last_ms"]) >= SLOW_SYNC_MS
+    Number(fields["last_ms"]) >= SLOW_SYNC_THRESHOLD_MS
   );
   const isSlow = reason === "disk_stalled" || diskState === "slow";
-  if (!isSlow && slow === undefined) return undefined;
-  const took = slow === undefined
+  if (!isSlow && slowSyncEvent === undefined) return undefined;
+  const durationNote = slowSyncEvent === undefined
     ? ""
-    : `: a sync took ${Number(slow.fields["last_ms"]) / 1_000} s`;
+    : `: a sync took ${Number(slowSyncEvent.fields["last_ms"]) / 1_000} s`;
   return {
-    why: `the disk of ${oldLeader} is too slow${took}`,
-    evidence: slow === undefined ? evidence : [...evidence, slow],
+    cause: `the disk of ${oldLeader} is too slow${durationNote}`,
+    evidence: slowSyncEvent === undefined
+      ? evidence
+      : [...evidence, slowSyncEvent],
   };
 }
 
 /** Detects that the old leader's process was stalled. */
 function detectStall(
   { previous, current, nearbyEvents }: LeaderChange,
-): Cause | undefined {
-  const stalled = nearbyEvents.find((event) =>
+): CauseWithEvidence | undefined {
+  const stallEvent = nearbyEvents.find((event) =>
     event.node === previous.leader && isStallAt(event, current.timeMs)
   );
-  if (stalled === undefined) return undefined;
-  const seconds = Number(stalled.fields["took_ms"]) / 1_000;
+  if (stallEvent === undefined) return undefined;
+  const seconds = Number(stallEvent.fields["took_ms"]) / 1_000;
   return {
-    why:
+    cause:
       `the process of ${previous.leader} stalled for ${seconds} s (paused, or starved of CPU)`,
-    evidence: [stalled],
+    evidence: [stallEvent],
   };
 }
 
 /** Attributes the change to the network. */
-function blameNetwork(change: LeaderChange): Cause {
+function attributeToNetwork(change: LeaderChange): CauseWithEvidence {
   const { previous, current, nearbyEvents } = change;
   const oldLeader = previous.leader;
   const evidence = nearbyEvents.filter(({ message, node, timeMs }) =>
@@ -432,7 +456,7 @@ function blameNetwork(change: LeaderChange): Cause {
   const { description } = findUnavailableNodes(change, findOtherNodes(change));
   const unavailable = description === "" ? "" : ` (${description})`;
   return {
-    why:
+    cause:
       `${oldLeader} was running, but could not reach a majority${unavailable}: the network was partitioned, slow or losing packets`,
     evidence,
   };
@@ -445,32 +469,32 @@ function blameNetwork(change: LeaderChange): Cause {
 function explainRejectedAppends(
   events: readonly TimelineEvent[],
 ): Explanation[] {
-  const rejecting = new Set<string>();
-  const begins = (event: TimelineEvent) => {
+  const rejectingNodes = new Set<string>();
+  const startsRejectionPeriod = (event: TimelineEvent) => {
     if (!READINESS_MESSAGES.has(event.message)) return false;
-    const isNew = isDiskRejection(event) && !rejecting.has(event.node);
-    if (isDiskRejection(event)) rejecting.add(event.node);
-    else rejecting.delete(event.node);
+    const isNew = isDiskRejection(event) && !rejectingNodes.has(event.node);
+    if (isDiskRejection(event)) rejectingNodes.add(event.node);
+    else rejectingNodes.delete(event.node);
     return isNew;
   };
-  return events.filter(begins).map((event) => ({
+  return events.filter(startsRejectionPeriod).map((event) => ({
     timeMs: event.timeMs,
-    what: `${event.node} rejected appends`,
-    why: parseDiskProblem(event),
+    incident: `${event.node} rejected appends`,
+    cause: parseDiskProblem(event),
     evidence: [event],
   }));
 }
 
 /** Returns one explanation for each stall, based on its first event. */
 function explainStalls(events: readonly TimelineEvent[]): Explanation[] {
-  const lastMs = new Map<string, number>();
+  const lastStallMs = new Map<string, number>();
   return events.flatMap((event) => {
     const { node, message, timeMs } = event;
     const stall = describeStall(event);
     if (stall === undefined) return [];
-    const sinceMs = timeMs - (lastMs.get(node + message) ?? -Infinity);
-    lastMs.set(node + message, timeMs);
-    return sinceMs < STALL_GAP_MS
+    const gapMs = timeMs - (lastStallMs.get(node + message) ?? -Infinity);
+    lastStallMs.set(node + message, timeMs);
+    return gapMs < STALL_GAP_MS
       ? []
       : [{ timeMs, ...stall, evidence: [event] }];
   });
@@ -478,16 +502,21 @@ function explainStalls(events: readonly TimelineEvent[]): Explanation[] {
 
 function describeStall(
   { node, message, fields }: TimelineEvent,
-): Pick<Explanation, "what" | "why"> | undefined {
+): Pick<Explanation, "incident" | "cause"> | undefined {
   if (message === LOG_MESSAGES.processStalled) {
-    const what = `${node} stalled for ${Number(fields["took_ms"]) / 1_000} s`;
-    return { what, why: "its process was paused or starved of CPU" };
+    const incident = `${node} stalled for ${
+      Number(fields["took_ms"]) / 1_000
+    } s`;
+    return {
+      incident,
+      cause: "its process was paused or starved of CPU",
+    };
   }
   const tookMs = Number(fields["last_ms"]);
-  return message === LOG_MESSAGES.slowSyncs && tookMs >= SLOW_SYNC_MS
+  return message === LOG_MESSAGES.slowSyncs && tookMs >= SLOW_SYNC_THRESHOLD_MS
     ? {
-      what: `writes on ${node} were delayed`,
-      why: `its disk is too slow: a sync took ${tookMs / 1_000} s`,
+      incident: `writes on ${node} were delayed`,
+      cause: `its disk is too slow: a sync took ${tookMs / 1_000} s`,
     }
     : undefined;
 }
@@ -500,6 +529,8 @@ function isDiskRejection({ message, fields }: TimelineEvent): boolean {
 
 function parseDiskProblem({ fields }: TimelineEvent): string {
   const problems = String(fields["problem"]).split("; ");
-  const found = problems.find((text) => text.startsWith("disk_writable: "));
-  return found?.slice("disk_writable: ".length) ?? "";
+  const diskProblem = problems.find((text) =>
+    text.startsWith("disk_writable: ")
+  );
+  return diskProblem?.slice("disk_writable: ".length) ?? "";
 }

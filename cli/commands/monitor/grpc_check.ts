@@ -61,7 +61,9 @@ async function checkAddress(
 ): Promise<Diagnosis | undefined> {
   const subject = "a stock gRPC client (grpc-js)";
   const failure = await probe(address, options, "default");
-  if (failure === undefined) return { what: `${subject} reaches ${address}` };
+  if (failure === undefined) {
+    return { observation: `${subject} reaches ${address}` };
+  }
   if (!await isReachable(address, options)) return undefined;
   // Report only the name of the variable: its value may contain a password.
   const variable = PROXY_VARIABLES.find((name) => environment(name));
@@ -70,14 +72,14 @@ async function checkAddress(
     await probe(address, options, "direct") === undefined
   ) {
     return {
-      what:
+      observation:
         `${subject} cannot reach ${address} through the proxy in ${variable}: ${failure}`,
       remedy:
         "A direct connection works: add the agent's host to no_proxy, or allow CONNECT to its port in the proxy",
     };
   }
   return {
-    what:
+    observation:
       `${subject} cannot reach ${address}, although proglog can: ${failure}`,
     remedy:
       "Check that the certificate files are plain PEM, that the agent's certificate contains this address, and that any load balancer passes HTTP/2 through",

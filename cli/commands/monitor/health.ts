@@ -33,11 +33,15 @@ import { parseHostPort } from "../../text/units.ts";
 import { type Line, pause, printLines } from "../../terminal/lines.ts";
 import { watch } from "./watch.ts";
 
-const POLL_MS = 250;
+const POLL_INTERVAL_MS = 250;
 const QUEUE_FINDINGS_MAX = 10;
-const HTTP_DEFAULT = { host: "127.0.0.1", port: 8402 };
+const DEFAULT_HTTP_ADDRESS = { host: "127.0.0.1", port: 8402 };
 
 interface Health {
+  /**
+   * The overall result. "care" means that the cluster works but needs
+   * attention; the values are part of the released JSON output.
+   */
   readonly status: "healthy" | "care" | "down";
   /** A one-line description of the quorum and the leader. */
   readonly summary: string;
@@ -78,7 +82,7 @@ export function healthCommand(): AnyCommand {
         "HTTP address of the agent, for --live",
         parseHostPort,
       )
-        .default(HTTP_DEFAULT, formatEndpoint(HTTP_DEFAULT)),
+        .default(DEFAULT_HTTP_ADDRESS, formatEndpoint(DEFAULT_HTTP_ADDRESS)),
     )
     .action(async (_, cmd) => {
       const { wait, watch: isWatching, live, httpAddr, timeout } = cmd.opts();
@@ -134,20 +138,22 @@ async function checkLiveness(
  * only once it has started.
  */
 async function waitUntilHealthy(command: ClientCommand): Promise<Health> {
-  const endMs = performance.now() + command.opts().timeout;
+  const deadlineMs = performance.now() + command.opts().timeout;
   for (;;) {
     await useLocalAgent(command, environment);
-    const timeoutMs = Math.max(1, endMs - performance.now());
-    const isLast = timeoutMs < POLL_MS;
+    const timeoutMs = Math.max(1, deadlineMs - performance.now());
+    const isLastAttempt = timeoutMs < POLL_INTERVAL_MS;
     try {
       const options = { ...readClientOptions(command), timeoutMs };
       const health = await checkHealthOrDown(options);
-      if (health.status === "healthy" || isLast) return health;
+      if (health.status === "healthy" || isLastAttempt) return health;
     } catch (error) {
-      const isFound = optionSource(command, "addr") !== "default";
-      if (isLast || isFound || !isProglogError(error, "not_found")) throw error;
+      const hasAddress = optionSource(command, "addr") !== "default";
+      if (isLastAttempt || hasAddress || !isProglogError(error, "not_found")) {
+        throw error;
+      }
     }
-    await pause(POLL_MS);
+    await pause(POLL_INTERVAL_MS);
   }
 }
 

@@ -16,18 +16,18 @@ export function formatNodeStatus(status: GetStatusResponse): string[] {
     `node      ${status.nodeName}, proglog ${status.version}, up ${
       formatDuration(Number(status.uptimeMs))
     }`,
-    ...featureLines(status),
+    ...formatFeatureLines(status),
     `security  ${status.tls ? "mutual TLS" : "none (--insecure)"}`,
     `fsync     ${formatFsync(status.fsync)}`,
     `memory    ${formatSize(Number(status.memoryBytes))}`,
     `data      ${status.dataDirectory}, ${
       formatSize(Number(status.diskFreeBytes))
     } free`,
-    ...status.logs.flatMap(logLines),
+    ...status.logs.flatMap(formatLogLines),
   ];
 }
 
-function featureLines({ featureLevel }: GetStatusResponse): string[] {
+function formatFeatureLines({ featureLevel }: GetStatusResponse): string[] {
   if (featureLevel === undefined) return [];
   return [
     `features  level ${
@@ -36,7 +36,7 @@ function featureLines({ featureLevel }: GetStatusResponse): string[] {
   ];
 }
 
-function logLines(log: LogStatus): string[] {
+function formatLogLines(log: LogStatus): string[] {
   const count = log.nextOffset - log.lowestOffset;
   const range = count === 0n
     ? `empty, next offset ${log.nextOffset}`
@@ -49,17 +49,19 @@ function logLines(log: LogStatus): string[] {
   if (log.appendBlocked !== "") {
     lines.push(`          appends are rejected: ${log.appendBlocked}`);
   }
-  for (const damage of log.damage) lines.push(damageLine(damage));
+  for (const damage of log.damage) lines.push(formatDamage(damage));
   if (log.atRisk !== "") lines.push(`          at risk: ${log.atRisk}`);
-  return log.raft === undefined ? lines : [...lines, ...raftLines(log.raft)];
+  return log.raft === undefined
+    ? lines
+    : [...lines, ...formatRaftLines(log.raft)];
 }
 
-function damageLine(damage: DamagedEntries): string {
+function formatDamage(damage: DamagedEntries): string {
   const { firstIndex, lastIndex } = damage;
   return `          damaged: entries ${firstIndex} to ${lastIndex} at position ${damage.position} of ${damage.file}: ${damage.reason}`;
 }
 
-function raftLines(raft: RaftStatus): string[] {
+function formatRaftLines(raft: RaftStatus): string[] {
   const leader = raft.leaderName === ""
     ? "no leader is known"
     : `${raft.leaderName} at ${raft.leaderAddress} leads`;
@@ -74,7 +76,7 @@ function raftLines(raft: RaftStatus): string[] {
   }
   return [
     ...lines,
-    ...raft.replicas.map((replica) => replicaLine(raft, replica)),
+    ...raft.replicas.map((replica) => formatReplica(raft, replica)),
   ];
 }
 
@@ -87,22 +89,22 @@ function formatTolerance({ faultToleranceLeft }: RaftStatus): string {
  * Formats one replica. Replication lag is shown only on the leader, since other
  * nodes do not know it.
  */
-function replicaLine(raft: RaftStatus, replica: ReplicaStatus): string {
+function formatReplica(raft: RaftStatus, replica: ReplicaStatus): string {
   const { name, address, role, state, lagRecords, lagMs, silentMs } = replica;
-  const blocked = replica.blockedBy === ""
+  const blockedNote = replica.blockedBy === ""
     ? ""
     : `, cannot be sent ${replica.blockedBy}`;
-  const head = `          ${name}  ${address}  `;
-  if (replica.isLeader) return `${head}leader`;
-  if (!raft.isLeader) return `${head}${role}`;
-  if (!replica.isHeard) return `${head}${role}, no contact yet`;
+  const prefix = `          ${name}  ${address}  `;
+  if (replica.isLeader) return `${prefix}leader`;
+  if (!raft.isLeader) return `${prefix}${role}`;
+  if (!replica.isHeard) return `${prefix}${role}, no contact yet`;
   const lag = lagRecords === 0n
     ? "up to date"
     : `${lagRecords} records (${(Number(lagMs) / 1000).toFixed(1)} s) behind`;
-  const lost = replica.lostIndex === 0n
+  const lostNote = replica.lostIndex === 0n
     ? ""
     : `, lost acknowledged entries up to ${replica.lostIndex}`;
-  return `${head}${role}, ${state}, ${lag}, last contact ${silentMs} ms ago${blocked}${lost}`;
+  return `${prefix}${role}, ${state}, ${lag}, last contact ${silentMs} ms ago${blockedNote}${lostNote}`;
 }
 
 function formatFsync(fsync: string): string {

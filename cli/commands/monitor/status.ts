@@ -12,7 +12,7 @@ import { type Finding, findProblems } from "./cluster_findings.ts";
 import { withClient } from "../../shared/connection.ts";
 import { checkDataFormat } from "../../options/data_directory.ts";
 import {
-  featureLevelJson,
+  featureLevelToJson,
   formatFeatureLevel,
 } from "../../shared/feature_level_text.ts";
 import { formatLogTable, type LogRow } from "../logs/logs.ts";
@@ -35,7 +35,7 @@ import type { QueueInfo } from "../../../net/client/mod.ts";
 import {
   formatQueueTable,
   listQueues,
-  queueJson,
+  queueToJson,
 } from "../../shared/queue_table.ts";
 import { formatTable } from "../../text/table.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
@@ -60,10 +60,14 @@ export function statusCommand(): AnyCommand {
       const options = readClientOptions(cmd);
       const show = async (options: ClientOptions, rows: number) => {
         const snapshot = await takeClusterSnapshot(options);
-        const known = withNodeAddresses(options, snapshot);
+        const optionsWithAllNodes = withNodeAddresses(options, snapshot);
         return {
           snapshot,
-          lines: await renderStatus(snapshot, { ...known, node, rows }),
+          lines: await renderStatus(snapshot, {
+            ...optionsWithAllNodes,
+            node,
+            rows,
+          }),
         };
       };
       try {
@@ -93,7 +97,7 @@ async function renderStatus(
   options: StatusOptions,
 ): Promise<Line[]> {
   const { node, json, rows } = options;
-  if (node !== undefined) return nodeLines(snapshot, { node, json });
+  if (node !== undefined) return formatNodeDetails(snapshot, { node, json });
   const findings = findProblems(snapshot, Date.now());
   const logs = await fetchLogs(snapshot, options);
   const queues = snapshot.leader === undefined
@@ -101,8 +105,8 @@ async function renderStatus(
     : await withClient(options, (client) => listQueues(client));
   const view = { snapshot, logs, queues, findings };
   return json
-    ? [{ text: toSafeJson(clusterJson(view)) }]
-    : clusterLines(view, rows);
+    ? [{ text: toSafeJson(clusterToJson(view)) }]
+    : formatOverview(view, rows);
 }
 
 /**
@@ -123,33 +127,33 @@ async function fetchLogs(
     }));
   }
   return await withClient(options, async (client) => {
-    const found: LogRow[] = [];
+    const rows: LogRow[] = [];
     for await (const log of client.logs.list()) {
-      if (found.push(log) > LOGS_MAX) break;
+      if (rows.push(log) > LOGS_MAX) break;
     }
-    return found;
+    return rows;
   });
 }
 
-function nodeLines(
+function formatNodeDetails(
   snapshot: ClusterSnapshot,
   { node, json }: { node: string; json: boolean },
 ): Line[] {
-  const found = snapshot.nodes.find(({ name, id }) =>
+  const matchingNode = snapshot.nodes.find(({ name, id }) =>
     name === node || id === node
   );
-  if (found?.status === undefined) {
-    const message = found === undefined
+  if (matchingNode?.status === undefined) {
+    const message = matchingNode === undefined
       ? `There is no node "${node}" in the cluster`
-      : `The node ${found.name} is unreachable at ${found.address}`;
+      : `The node ${matchingNode.name} is unreachable at ${matchingNode.address}`;
     throw new ProglogError(
-      found === undefined ? "not_found" : "unavailable",
+      matchingNode === undefined ? "not_found" : "unavailable",
       message,
     );
   }
   return json
-    ? [{ text: toSafeJson(toPlainJson(found.status)) }]
-    : formatNodeStatus(found.status).map((text) => ({ text }));
+    ? [{ text: toSafeJson(toPlainJson(matchingNode.status)) }]
+    : formatNodeStatus(matchingNode.status).map((text) => ({ text }));
 }
 
 interface ClusterView {
@@ -164,28 +168,28 @@ interface ClusterView {
  * Formats the overview: leader, fault tolerance, nodes, logs, queues and
  * problems.
  */
-function clusterLines(
+function formatOverview(
   { snapshot, logs, queues, findings }: ClusterView,
   rows: number,
 ): Line[] {
   const nowMs = Date.now();
   const width = outputWidth();
-  const queueSection = queueLines(queues, width);
+  const queueSection = formatQueueSection(queues, width);
   const rowsLeft = rows - snapshot.nodes.length - queueSection.length -
     findings.length -
     FIXED_ROWS;
   const logsMax = Math.max(0, Math.min(rowsLeft, LOGS_MAX));
-  const [nodeHead = "", ...nodes] = formatTable([
+  const [nodeHeading = "", ...nodes] = formatTable([
     NODE_HEADINGS,
-    ...snapshot.nodes.map((node) => nodeRow(node, nowMs)),
+    ...snapshot.nodes.map((node) => formatNodeRow(node, nowMs)),
   ], { width, optional: OPTIONAL_NODE_COLUMNS });
-  const [logHead = "", ...logRows] = formatLogTable(
+  const [logHeading = "", ...logRows] = formatLogTable(
     logs.slice(0, logsMax),
     nowMs,
     width,
   );
   const versions = formatVersions(snapshot);
-  const lines: Line[] = headlines(snapshot);
+  const lines: Line[] = formatHeadlines(snapshot);
   if (snapshot.featureLevel !== undefined) {
     lines.push({
       text: `feature level ${formatFeatureLevel(snapshot.featureLevel)}`,
@@ -197,39 +201,42 @@ function clusterLines(
   return [
     ...lines.flatMap((line) => wrapLine(line, width)),
     { text: "" },
-    { text: nodeHead, color: "dim" },
+    { text: nodeHeading, color: "dim" },
     ...nodes.map((text, n): Line => ({
       text,
       color: snapshot.nodes[n]?.status === undefined ? "red" : undefined,
     })),
     { text: "" },
-    { text: logHead, color: "dim" },
+    { text: logHeading, color: "dim" },
     ...logRows.map((text) => ({ text })),
     ...(logs.length > logsMax
       ? [{ text: "and more: proglog logs list", color: "dim" } as const]
       : []),
     ...queueSection,
     ...(findings.length > 0 ? [{ text: "" }] : []),
-    ...findings.flatMap((found) => wrapLine(findingLine(found), width)),
+    ...findings.flatMap((finding) => wrapLine(formatFinding(finding), width)),
   ];
 }
 
 /** Formats the queues with the oldest jobs, preceded by a blank line. */
-function queueLines(queues: readonly QueueInfo[], width: number): Line[] {
+function formatQueueSection(
+  queues: readonly QueueInfo[],
+  width: number,
+): Line[] {
   if (queues.length === 0) return [];
-  const [head = "", ...rows] = formatQueueTable(queues, width);
+  const [heading = "", ...rows] = formatQueueTable(queues, width);
   const shown = rows.slice(0, QUEUES_MAX);
-  const isMore = shown.length < rows.length;
+  const isTruncated = shown.length < rows.length;
   return [
     { text: "" },
-    { text: head, color: "dim" },
+    { text: heading, color: "dim" },
     ...shown.map((text) => ({ text })),
-    ...(isMore ? [{ text: "and more: proglog queues" }] : []),
+    ...(isTruncated ? [{ text: "and more: proglog queues" }] : []),
   ];
 }
 
 /** Formats a finding as a line, colored by severity. */
-export function findingLine({ severity, node, problem }: Finding): Line {
+export function formatFinding({ severity, node, problem }: Finding): Line {
   return {
     text: `! ${node === "" ? "" : `${node}: `}${problem}`,
     color: severity === "down" ? "red" : "yellow",
@@ -253,7 +260,9 @@ const FIXED_ROWS = 9;
 const LOGS_MAX = 10;
 const QUEUES_MAX = 5;
 
-function headlines({ clusterId, log, leader, nodes }: ClusterSnapshot): Line[] {
+function formatHeadlines(
+  { clusterId, log, leader, nodes }: ClusterSnapshot,
+): Line[] {
   const voters = nodes.filter(({ role }) =>
     role === "voter" || role === "leader"
   );
@@ -261,32 +270,37 @@ function headlines({ clusterId, log, leader, nodes }: ClusterSnapshot): Line[] {
   const { term = 0n, faultToleranceLeft = 0 } = log?.raft ?? {};
   // Prefer the leader's count, so that it agrees with the fault tolerance. Our
   // own view may differ briefly when a node starts or stops.
-  const up = leader === undefined
+  const upCount = leader === undefined
     ? reachable
     : faultToleranceLeft + majority(voters.length);
   const cluster = `cluster ${clusterId || "none"}`;
-  const votes = `${up} of ${voters.length} voters up`;
+  const voterSummary = `${upCount} of ${voters.length} voters up`;
   if (leader === undefined) {
     return [
       { text: `${cluster}, term ${term}` },
-      { text: `NO LEADER, ${votes}`, color: "red" },
+      { text: `NO LEADER, ${voterSummary}`, color: "red" },
     ];
   }
-  const since = formatDuration(Number(log?.ledForMs ?? 0));
+  const leadershipDuration = formatDuration(Number(log?.ledForMs ?? 0));
   return [
-    { text: `${cluster}, led by ${leader} for ${since}, term ${term}` },
     {
-      text: `${votes}, tolerates ${formatFaultTolerance(faultToleranceLeft)}`,
-      color: up === voters.length ? "green" : "yellow",
+      text:
+        `${cluster}, led by ${leader} for ${leadershipDuration}, term ${term}`,
+    },
+    {
+      text: `${voterSummary}, tolerates ${
+        formatFaultTolerance(faultToleranceLeft)
+      }`,
+      color: upCount === voters.length ? "green" : "yellow",
     },
   ];
 }
 
-function nodeRow(node: NodeSnapshot, nowMs: number): string[] {
+function formatNodeRow(node: NodeSnapshot, nowMs: number): string[] {
   const { name, address, role, state, sinceMs, status } = node;
   const identity = [name, address, role];
   if (status === undefined) {
-    const seen = state === "alive" || state === "unknown"
+    const downtime = state === "alive" || state === "unknown"
       ? "silent"
       : `${state} for ${formatDuration(sinceMs)}`;
     return [
@@ -295,7 +309,7 @@ function nodeRow(node: NodeSnapshot, nowMs: number): string[] {
       "?",
       "?",
       "?",
-      seen,
+      downtime,
     ];
   }
   return [
@@ -316,16 +330,16 @@ function formatLag({ progress }: NodeSnapshot): string {
   return progress.isHeard ? `${progress.lagRecords}` : "?";
 }
 
-function clusterJson({ snapshot, logs, queues, findings }: ClusterView) {
+function clusterToJson({ snapshot, logs, queues, findings }: ClusterView) {
   return {
     cluster_id: snapshot.clusterId,
     leader: snapshot.leader ?? "",
     term: Number(snapshot.log?.raft?.term ?? 0n),
     led_for_ms: Number(snapshot.log?.ledForMs ?? 0n),
     feature_level: snapshot.featureLevel
-      ? featureLevelJson(snapshot.featureLevel)
+      ? featureLevelToJson(snapshot.featureLevel)
       : null,
-    nodes: snapshot.nodes.map((node) => nodeJson(node)),
+    nodes: snapshot.nodes.map((node) => nodeToJson(node)),
     logs: logs.slice(0, LOGS_MAX).map((log) => ({
       name: log.name,
       lowest_offset: log.lowestOffset,
@@ -333,12 +347,12 @@ function clusterJson({ snapshot, logs, queues, findings }: ClusterView) {
       size_bytes: log.sizeBytes,
       appended_ms: log.appendedMs ?? null,
     })),
-    queues: queues.map(queueJson),
+    queues: queues.map(queueToJson),
     findings,
   };
 }
 
-function nodeJson({ status, progress, ...node }: NodeSnapshot) {
+function nodeToJson({ status, progress, ...node }: NodeSnapshot) {
   return {
     name: node.name,
     id: node.id,

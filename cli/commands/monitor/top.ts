@@ -14,7 +14,7 @@ import {
   valueOption,
 } from "../../options/options.ts";
 import { printJson } from "../../terminal/output.ts";
-import { queueJson } from "../../shared/queue_table.ts";
+import { queueToJson } from "../../shared/queue_table.ts";
 import {
   computeActivity,
   computeLogRates,
@@ -58,14 +58,14 @@ export function topCommand(): AnyCommand {
     )
     .action(async (_, cmd) => {
       const options = readClientOptions(cmd);
-      const top = new Top(options, cmd.opts().interval);
+      const top = new TopMonitor(options, cmd.opts().interval);
       if (isTerminal("stdout") && !options.json) await top.showLive();
       else await top.printOnce();
     });
 }
 
 /** Samples the cluster and renders the view. */
-class Top {
+class TopMonitor {
   #options: ClientOptions;
   readonly #intervalMs: number;
   #view: TopView | undefined;
@@ -84,7 +84,7 @@ class Top {
     this.#addSample(await takeSample(this.#options));
     await pause(this.#intervalMs);
     const view = this.#addSample(await takeSample(this.#options));
-    if (this.#options.json) printJson(topJson(view));
+    if (this.#options.json) printJson(viewToJson(view));
     else printLines(renderTop(view, PIPE_SIZE));
   }
 
@@ -104,19 +104,19 @@ class Top {
     });
   }
 
-  #addSample(now: Sample): TopView {
-    const before = this.#view?.now;
-    const rates = [...computeLogRates(now, before).values()];
+  #addSample(current: Sample): TopView {
+    const previous = this.#view?.current;
+    const rates = [...computeLogRates(current, previous).values()];
     const rate = rates.reduce((sum, value) => sum + value, 0);
     const history = [...this.#view?.history ?? [], rate].slice(-HISTORY_MAX);
     this.#view = {
-      now,
-      before,
+      current,
+      previous,
       history,
       order: this.#order,
       nowMs: Date.now(),
     };
-    this.#options = withNodeAddresses(this.#options, now.snapshot);
+    this.#options = withNodeAddresses(this.#options, current.snapshot);
     return this.#view;
   }
 
@@ -135,12 +135,12 @@ class Top {
   }
 }
 
-function topJson({ now, before }: TopView) {
-  const rates = computeLogRates(now, before);
+function viewToJson({ current, previous }: TopView) {
+  const rates = computeLogRates(current, previous);
   return {
-    leader: now.snapshot.leader ?? "",
-    nodes: now.snapshot.nodes.map((node) => {
-      const activity = computeActivity(node, now, before);
+    leader: current.snapshot.leader ?? "",
+    nodes: current.snapshot.nodes.map((node) => {
+      const activity = computeActivity(node, current, previous);
       return {
         name: node.name,
         role: node.role,
@@ -153,16 +153,16 @@ function topJson({ now, before }: TopView) {
         }),
       };
     }),
-    logs: now.logs.map(({ name, nextOffset }) => ({
+    logs: current.logs.map(({ name, nextOffset }) => ({
       name,
       next_offset: nextOffset,
       records_per_second: Math.round(rates.get(name) ?? 0),
     })),
-    cursors: now.cursors.map(({ log, cursor, lagRecords }) => ({
+    cursors: current.cursors.map(({ log, cursor, lagRecords }) => ({
       log,
       cursor,
       lag_records: lagRecords,
     })),
-    queues: now.queues.map(queueJson),
+    queues: current.queues.map(queueToJson),
   };
 }

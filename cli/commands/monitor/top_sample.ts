@@ -68,27 +68,37 @@ export interface Latency {
  */
 export function computeActivity(
   node: NodeSnapshot,
-  now: Sample,
-  before: Sample | undefined,
+  currentSample: Sample,
+  previousSample: Sample | undefined,
 ): NodeActivity | undefined {
-  const after = node.status?.logs[0]?.measures;
-  const previous = before?.snapshot.nodes.find(({ id }) => id === node.id)
+  const currentMetrics = node.status?.logs[0]?.measures;
+  const previousStatus = previousSample?.snapshot.nodes.find(({ id }) =>
+    id === node.id
+  )
     ?.status;
-  const first = previous?.logs[0]?.measures;
-  if (before === undefined || after === undefined || first === undefined) {
+  const previousMetrics = previousStatus?.logs[0]?.measures;
+  if (
+    previousSample === undefined || currentMetrics === undefined ||
+    previousMetrics === undefined
+  ) {
     return undefined;
   }
   const perSecond = (bytes: bigint) =>
-    Math.max(Number(bytes), 0) * 1000 / (now.atMs - before.atMs);
+    Math.max(Number(bytes), 0) * 1000 /
+    (currentSample.atMs - previousSample.atMs);
   return {
-    writtenPerSecond: perSecond(after.writtenBytes - first.writtenBytes),
-    readPerSecond: perSecond(after.readBytes - first.readBytes),
-    syncs: latencyBetween(first.syncs, after.syncs),
-    commits: latencyBetween(first.commits, after.commits),
+    writtenPerSecond: perSecond(
+      currentMetrics.writtenBytes - previousMetrics.writtenBytes,
+    ),
+    readPerSecond: perSecond(
+      currentMetrics.readBytes - previousMetrics.readBytes,
+    ),
+    syncs: computeLatency(previousMetrics.syncs, currentMetrics.syncs),
+    commits: computeLatency(previousMetrics.commits, currentMetrics.commits),
   };
 }
 
-function latencyBetween(
+function computeLatency(
   before: Durations | undefined,
   after: Durations | undefined,
 ): Latency {
@@ -110,13 +120,15 @@ function latencyBetween(
  * earlier sample has a rate of 0.
  */
 export function computeLogRates(
-  now: Sample,
-  before: Sample | undefined,
+  currentSample: Sample,
+  previousSample: Sample | undefined,
 ): ReadonlyMap<string, number> {
-  const previous = new Map(before?.logs.map((log) => [log.id, log.nextOffset]));
-  const seconds = (now.atMs - (before?.atMs ?? 0)) / 1000;
-  return new Map(now.logs.map(({ id, name, nextOffset }) => {
-    const delta = nextOffset - (previous.get(id) ?? nextOffset);
+  const previousOffsets = new Map(
+    previousSample?.logs.map((log) => [log.id, log.nextOffset]),
+  );
+  const seconds = (currentSample.atMs - (previousSample?.atMs ?? 0)) / 1000;
+  return new Map(currentSample.logs.map(({ id, name, nextOffset }) => {
+    const delta = nextOffset - (previousOffsets.get(id) ?? nextOffset);
     return [name, Math.max(delta, 0) / seconds];
   }));
 }

@@ -15,15 +15,18 @@ import { formatTable, type TableOptions, wrapText } from "../../text/table.ts";
 import { computeActivity, computeLogRates, type Sample } from "./top_sample.ts";
 import type { Line } from "../../terminal/lines.ts";
 
-/** The sort orders of the log table. The first letter of each is its key. */
+/**
+ * The sort orders of the log table. Pressing the first letter of an order
+ * selects it.
+ */
 export const SORT_ORDERS = ["rate", "size", "name"] as const;
 /** A sort order of the log table. */
 export type SortOrder = typeof SORT_ORDERS[number];
 
 /** The data that one screen is rendered from. */
 export interface TopView {
-  readonly now: Sample;
-  readonly before: Sample | undefined;
+  readonly current: Sample;
+  readonly previous: Sample | undefined;
   /** The total records per second in each past interval, newest last. */
   readonly history: readonly number[];
   readonly order: SortOrder;
@@ -42,74 +45,78 @@ export function renderTop(
   view: TopView,
   { columns, rows }: TerminalSize,
 ): Line[] {
-  const head = [
-    headline(view, columns),
-    ...activityLines(view, columns),
-    ...worstFinding(view, columns),
-    ...nodeLines(view, columns),
+  const headerLines = [
+    formatHeadline(view, columns),
+    ...formatActivity(view, columns),
+    ...formatWorstFinding(view, columns),
+    ...formatNodeTable(view, columns),
   ];
-  const remaining = rows - head.length - 1;
-  const cursors = cursorRows(view);
+  const remainingRows = rows - headerLines.length - 1;
+  const cursors = formatCursorRows(view);
   // Reserve up to a third of the rows for cursors. They also get any rows that
   // the logs leave unused.
   const logsMax = Math.max(
-    remaining - Math.min(cursors.length, remaining / 3),
+    remainingRows - Math.min(cursors.length, remainingRows / 3),
     3,
   );
-  const logs = formatSection([LOG_HEADINGS, ...logRows(view)], {
+  const logs = formatSection([LOG_HEADINGS, ...formatLogRows(view)], {
     linesMax: Math.floor(logsMax),
     rightAligned: NUMERIC_LOG_COLUMNS,
     width: columns,
     optional: OPTIONAL_LOG_COLUMNS,
   });
   const cursorLines = formatSection([CURSOR_HEADINGS, ...cursors], {
-    linesMax: remaining - logs.length,
+    linesMax: remainingRows - logs.length,
     rightAligned: NUMERIC_CURSOR_COLUMNS,
     width: columns,
     optional: OPTIONAL_CURSOR_COLUMNS,
   });
-  return [...head, ...logs, ...cursorLines];
+  return [...headerLines, ...logs, ...cursorLines];
 }
 
-function headline(
-  { now: { snapshot }, nowMs }: TopView,
+function formatHeadline(
+  { current: { snapshot }, nowMs }: TopView,
   columns: number,
 ): Line {
   const { leader, log, clusterId } = snapshot;
-  const since = formatDuration(Number(log?.ledForMs ?? 0));
+  const leadershipDuration = formatDuration(Number(log?.ledForMs ?? 0));
   const leadership = leader === undefined
     ? "NO LEADER"
-    : `${leader} leads for ${since}`;
+    : `${leader} leads for ${leadershipDuration}`;
   const time = `${new Date(nowMs).toTimeString().slice(0, 8)} `;
   const parts = ["proglog top", `cluster ${clusterId.slice(0, 8)}`, leadership];
   while (parts.length > 1 && joinedWidth(parts) + time.length >= columns) {
     parts.shift();
   }
-  const remaining = ` ${parts.join(GAP)}`;
+  const title = ` ${parts.join(GAP)}`;
   return {
-    text:
-      remaining.padEnd(Math.max(columns - time.length, remaining.length + 1)) +
+    text: title.padEnd(Math.max(columns - time.length, title.length + 1)) +
       time,
     color: "bar",
   };
 }
 
-function activityLines(view: TopView, columns: number): Line[] {
-  const { now, before, history } = view;
-  const activities = now.snapshot.nodes.flatMap((node) =>
-    computeActivity(node, now, before) ?? []
+function formatActivity(view: TopView, columns: number): Line[] {
+  const { current, previous, history } = view;
+  const activities = current.snapshot.nodes.flatMap((node) =>
+    computeActivity(node, current, previous) ?? []
   );
-  const read = activities.reduce((sum, work) => sum + work.readPerSecond, 0);
-  const written = Math.max(
+  const readRate = activities.reduce(
+    (sum, activity) => sum + activity.readPerSecond,
     0,
-    ...activities.map((work) => work.writtenPerSecond),
   );
-  const acked = activities.map(({ commits }) => commits)
+  const writeRate = Math.max(
+    0,
+    ...activities.map((activity) => activity.writtenPerSecond),
+  );
+  const commitLatency = activities.map(({ commits }) => commits)
     .find(({ p50Ms }) => p50Ms !== undefined);
   const parts = [
-    `in ${numberFormat.format(history.at(-1) ?? 0)}/s ${formatRate(written)}`,
-    `out ${formatRate(read)}`,
-    `acks ${formatLatency(acked?.p50Ms)} p99 ${formatLatency(acked?.p99Ms)}`,
+    `in ${numberFormat.format(history.at(-1) ?? 0)}/s ${formatRate(writeRate)}`,
+    `out ${formatRate(readRate)}`,
+    `acks ${formatLatency(commitLatency?.p50Ms)} p99 ${
+      formatLatency(commitLatency?.p99Ms)
+    }`,
   ];
   while (parts.length > 1 && joinedWidth(parts) > columns) parts.pop();
   const text = parts.join(GAP).padEnd(Math.min(ACTIVITY_COLUMNS, columns - 2));
@@ -127,19 +134,19 @@ function joinedWidth(parts: readonly string[]): number {
  */
 export function sparkline(values: readonly number[], width: number): string {
   const shown = width > 0 ? values.slice(-width) : [];
-  const top = Math.max(...shown, 1);
+  const maxValue = Math.max(...shown, 1);
   return shown.map((value) =>
     SPARK_LEVELS[
       Math.min(
-        Math.floor((value / top) * SPARK_LEVELS.length),
+        Math.floor((value / maxValue) * SPARK_LEVELS.length),
         SPARK_LEVELS.length - 1,
       )
     ]
   ).join("");
 }
 
-function worstFinding(
-  { now: { snapshot }, nowMs }: TopView,
+function formatWorstFinding(
+  { current: { snapshot }, nowMs }: TopView,
   width: number,
 ): Line[] {
   const findings: Finding[] = findProblems(snapshot, nowMs);
@@ -149,8 +156,8 @@ function worstFinding(
       .map((text) => ({ text, color: "green" }));
   }
   const { node, problem, severity } = worst;
-  const more = others.length === 0 ? "" : ` (and ${others.length} more)`;
-  const label = `! ${node === "" ? "" : `${node} `}${problem}${more}`;
+  const othersNote = others.length === 0 ? "" : ` (and ${others.length} more)`;
+  const label = `! ${node === "" ? "" : `${node} `}${problem}${othersNote}`;
   const color = severity === "down" ? "red" : "yellow";
   return wrapText(label, width).map((text) => ({ text, color }));
 }
@@ -178,11 +185,11 @@ const OPTIONAL_NODE_COLUMNS = [
   "WRITES",
 ];
 
-function nodeLines(view: TopView, width: number): Line[] {
-  const nodes = view.now.snapshot.nodes.slice(0, NODES_MAX);
-  const [head = "", ...rows] = formatTable([
+function formatNodeTable(view: TopView, width: number): Line[] {
+  const nodes = view.current.snapshot.nodes.slice(0, NODES_MAX);
+  const [headingLine = "", ...rows] = formatTable([
     NODE_HEADINGS,
-    ...nodes.map((node) => nodeRow(node, view)),
+    ...nodes.map((node) => formatNodeRow(node, view)),
   ], {
     rightAligned: [2, 3, 4, 5, 6, 7, 8],
     width,
@@ -190,7 +197,7 @@ function nodeLines(view: TopView, width: number): Line[] {
   });
   return [
     { text: "" },
-    { text: head, color: "dim" },
+    { text: headingLine, color: "dim" },
     ...rows.map((text, n): Line => ({
       text,
       color: nodes[n]?.status === undefined
@@ -202,13 +209,16 @@ function nodeLines(view: TopView, width: number): Line[] {
   ];
 }
 
-function nodeRow(node: NodeSnapshot, { now, before }: TopView): string[] {
+function formatNodeRow(
+  node: NodeSnapshot,
+  { current, previous }: TopView,
+): string[] {
   const { name, role, status, progress, state, sinceMs } = node;
   if (status === undefined) {
     const label = state === "alive" || state === "unknown" ? "silent" : state;
     return [name, role, label.toUpperCase(), formatDuration(sinceMs)];
   }
-  const work = computeActivity(node, now, before);
+  const activity = computeActivity(node, current, previous);
   const lag = progress === undefined
     ? "-"
     : progress.isHeard
@@ -218,10 +228,10 @@ function nodeRow(node: NodeSnapshot, { now, before }: TopView): string[] {
     name,
     role,
     lag,
-    formatLatency(work?.syncs.p50Ms),
-    formatLatency(work?.syncs.p99Ms),
-    work === undefined ? "..." : formatRate(work.writtenPerSecond),
-    work === undefined ? "..." : formatRate(work.readPerSecond),
+    formatLatency(activity?.syncs.p50Ms),
+    formatLatency(activity?.syncs.p99Ms),
+    activity === undefined ? "..." : formatRate(activity.writtenPerSecond),
+    activity === undefined ? "..." : formatRate(activity.readPerSecond),
     formatRoundedSize(status.memoryBytes),
     formatRoundedSize(status.diskFreeBytes),
     formatDuration(Number(status.uptimeMs)),
@@ -251,17 +261,19 @@ const LOG_HEADINGS = ["LOG", "RECORDS/S", "RECORDS", "SIZE", "LAST RECORD"];
 const NUMERIC_LOG_COLUMNS = [1, 2, 3];
 const OPTIONAL_LOG_COLUMNS = ["LAST RECORD", "SIZE", "RECORDS"];
 
-function logRows({ now, before, order, nowMs }: TopView): string[][] {
-  const rates = computeLogRates(now, before);
+function formatLogRows(
+  { current, previous, order, nowMs }: TopView,
+): string[][] {
+  const rates = computeLogRates(current, previous);
   const logRate = (name: string) => rates.get(name) ?? 0;
-  const sorted = now.logs.toSorted((a, b) => {
+  const sorted = current.logs.toSorted((a, b) => {
     const byRate = order === "rate" ? logRate(b.name) - logRate(a.name) : 0;
     const bySize = order === "name" ? 0 : b.sizeBytes - a.sizeBytes;
     return byRate || bySize || (a.name < b.name ? -1 : 1);
   });
   return sorted.map((log) => [
     log.name,
-    before === undefined ? "..." : numberFormat.format(logRate(log.name)),
+    previous === undefined ? "..." : numberFormat.format(logRate(log.name)),
     numberFormat.format(log.nextOffset - log.lowestOffset),
     formatSize(log.sizeBytes),
     log.appendedMs === undefined
@@ -275,7 +287,9 @@ const NUMERIC_CURSOR_COLUMNS = [2, 3, 4];
 const OPTIONAL_CURSOR_COLUMNS = ["READER", "BEHIND", "LOSS IN", "LOG"];
 
 /** Returns a row for each cursor, largest lag first. */
-function cursorRows({ now: { cursors, queues } }: TopView): string[][] {
+function formatCursorRows(
+  { current: { cursors, queues } }: TopView,
+): string[][] {
   return cursors.toSorted((a, b) => b.lagRecords - a.lagRecords)
     .map((cursor) => [
       cursor.cursor,
@@ -299,12 +313,12 @@ function formatSection(
 ): Line[] {
   const shown = rows.slice(0, Math.max(linesMax - 1, 0));
   if (shown.length < 2) return [];
-  const hidden = rows.length - shown.length;
-  const [names = "", ...lines] = formatTable(shown, options);
-  const more = hidden === 0 ? "" : `   (${hidden} more)`;
+  const hiddenCount = rows.length - shown.length;
+  const [headingLine = "", ...lines] = formatTable(shown, options);
+  const hiddenNote = hiddenCount === 0 ? "" : `   (${hiddenCount} more)`;
   return [
     { text: "" },
-    { text: `${names}${more}`, color: "dim" },
+    { text: `${headingLine}${hiddenNote}`, color: "dim" },
     ...lines.map((text) => ({ text })),
   ];
 }

@@ -32,11 +32,11 @@ export interface WatchView {
  */
 export async function watch(
   options: ClientOptions,
-  show: (options: ClientOptions, rows: number) => Promise<WatchView>,
+  render: (options: ClientOptions, rows: number) => Promise<WatchView>,
 ): Promise<void> {
   let currentOptions = options;
   const refresh = async (rows: number) => {
-    const { lines, snapshot } = await show(currentOptions, rows);
+    const { lines, snapshot } = await render(currentOptions, rows);
     if (snapshot !== undefined) {
       currentOptions = withNodeAddresses(currentOptions, snapshot);
     }
@@ -63,11 +63,11 @@ export async function watch(
 }
 
 async function watchAsText(
-  show: () => Promise<readonly Line[]>,
+  render: () => Promise<readonly Line[]>,
 ): Promise<never> {
   let previousText: string | undefined;
   for (;;) {
-    const lines = await show().catch((error): Line[] => {
+    const lines = await render().catch((error): Line[] => {
       if (previousText === undefined || !isProglogError(error)) throw error;
       return [{ text: `NO RESPONSE: ${error.message}` }];
     });

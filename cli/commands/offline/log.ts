@@ -64,10 +64,10 @@ function verifyCommand(): AnyCommand {
 }
 
 function repairCommand(): AnyCommand {
-  return declareRepair().action(repair);
+  return declareRepairCommand().action(repair);
 }
 
-function declareRepair() {
+function declareRepairCommand() {
   return defineCommand("repair", {
     summary: "replace damaged entries with those from a copy of the log",
     examples: [
@@ -89,7 +89,7 @@ function declareRepair() {
 
 async function repair(
   directory: string,
-  options: OptionsOf<typeof declareRepair>,
+  options: OptionsOf<typeof declareRepairCommand>,
 ): Promise<void> {
   const { from, dryRun } = options;
   const copies = from === undefined ? [] : findLogDirectories(from);
@@ -140,8 +140,8 @@ function findLogDirectories(directory: string): string[] {
   if (names !== undefined) {
     return names.map((name) => join(groups, name, "log"));
   }
-  // Include the format 1 location: reading it fails with a hint to run `log
-  // upgrade`.
+  // Also try the directory of the legacy data format 1, so that the command
+  // fails with a hint to run `log upgrade`.
   const legacy = join(directory, FORMAT_1_LOG_DIRECTORY, "log");
   const current = join(directory, "log");
   return [
@@ -165,8 +165,9 @@ function verifyLog(directory: string, write: WriteLine): boolean {
 }
 
 /**
- * Repairs the log in `directory` from the copy in `from` and writes a table, a
- * row for each damaged range. Returns whether nothing is lost.
+ * Repairs the log in `options.directory` from the copy in `options.from`, and
+ * writes a table with a row for each damaged range. Returns true if no entries
+ * are lost.
  */
 async function repairLog(
   options: RepairOptions,
@@ -179,7 +180,7 @@ async function repairLog(
     if (outcome === "lost") isIntact = false;
     const { firstIndex, lastIndex } = range;
     rows.push([
-      OUTCOMES[outcome],
+      OUTCOME_LABELS[outcome],
       `${firstIndex}..${lastIndex}`,
       String(range.position),
       range.file,
@@ -192,13 +193,13 @@ async function repairLog(
   return isIntact;
 }
 
-const OUTCOMES = {
+const OUTCOME_LABELS = {
   repaired: "repaired",
   repairable: "can be repaired",
   lost: "lost",
 } as const;
 
-/** Writes one JSON object for each segment, entry, record and damage. */
+/** Writes one JSON object for each segment, entry, record and damaged range. */
 function dumpLog(directory: string, write: WriteLine): void {
   for (const line of dumpLogFiles(createDisk(), directory)) {
     write(JSON.stringify(line));
@@ -216,10 +217,10 @@ interface UpgradeReport extends UpgradeResult {
  * still open them.
  */
 function upgradeCommand(): AnyCommand {
-  return declareUpgrade().action(upgrade);
+  return declareUpgradeCommand().action(upgrade);
 }
 
-function declareUpgrade() {
+function declareUpgradeCommand() {
   return defineCommand("upgrade", {
     summary: "convert the data of an older version; the old files are kept",
     examples: [
@@ -240,7 +241,7 @@ function declareUpgrade() {
 
 async function upgrade(
   directories: readonly string[],
-  { to, json }: OptionsOf<typeof declareUpgrade>,
+  { to, json }: OptionsOf<typeof declareUpgradeCommand>,
   command: AnyCommand,
 ): Promise<void> {
   if (to !== undefined && directories.length > 1) {
@@ -251,7 +252,7 @@ async function upgrade(
   for (const directory of directories) {
     const from = resolve(directory);
     const upgraded = await upgradeDirectory(from, resolve(to ?? directory));
-    if (json) printJson(upgradeJson(upgraded));
+    if (json) printJson(upgradeToJson(upgraded));
     else for (const line of formatUpgrade(upgraded)) printEscaped(line);
   }
 }
@@ -290,7 +291,7 @@ function* formatUpgrade({ from, to, outcome, recordCount }: UpgradeReport) {
   yield `start its agent with --data-dir ${to}; once it works, you can delete the old files in ${from}/logs`;
 }
 
-function upgradeJson(
+function upgradeToJson(
   { from, to, outcome, entryCount, recordCount }: UpgradeReport,
 ) {
   return { from, to, outcome, entries: entryCount, records: recordCount };

@@ -54,14 +54,14 @@ async function recover(
   const survivors = directories.map((directory) =>
     inspectNode(disk, directory)
   );
-  checkOneCluster(survivors);
-  const furthest = findMostUpToDate(survivors);
+  checkSameCluster(survivors);
+  const mostUpToDate = findMostUpToDate(survivors);
   const isMajority = hasQuorum(survivors);
-  if (json) printJson(survivorsJson(survivors, furthest, isMajority));
-  else {for (const line of formatSurvivors(survivors, furthest)) {
+  if (json) printJson(survivorsToJson(survivors, mostUpToDate, isMajority));
+  else {for (const line of formatSurvivors(survivors, mostUpToDate)) {
       printEscaped(line);
     }}
-  if (isMajority) throw majorityPresentError(survivors, furthest);
+  if (isMajority) throw majorityPresentError(survivors, mostUpToDate);
   if (!yes) return;
   const clock = createClock();
   const env = {
@@ -70,16 +70,20 @@ async function recover(
     scheduler: createScheduler(),
     random: createRandom(),
   };
-  const result = await forceNewCluster(env, furthest);
-  if (json) printJson(resultJson(furthest, result));
-  else for (const line of formatResult(furthest, result)) printEscaped(line);
+  const result = await forceNewCluster(env, mostUpToDate);
+  if (json) printJson(resultToJson(mostUpToDate, result));
+  else {for (const line of formatResult(mostUpToDate, result)) {
+      printEscaped(line);
+    }}
 }
 
 function majorityPresentError(
   survivors: readonly Survivor[],
   { configuration }: Survivor,
 ): ProglogError {
-  const count = `${survivors.length} of ${voterNames(configuration).length}`;
+  const count = `${survivors.length} of ${
+    listVoterNames(configuration).length
+  }`;
   return new ProglogError(
     "already_exists",
     `Recovery is not needed: these directories hold ${count} voters, which is a majority`,
@@ -87,33 +91,38 @@ function majorityPresentError(
   );
 }
 
-function checkOneCluster(survivors: readonly Survivor[]): void {
+function checkSameCluster(survivors: readonly Survivor[]): void {
   const [first, ...others] = survivors;
-  const other = others.find(({ clusterId }) => clusterId !== first?.clusterId);
-  if (first === undefined || other === undefined) return;
+  const mismatch = others.find(({ clusterId }) =>
+    clusterId !== first?.clusterId
+  );
+  if (first === undefined || mismatch === undefined) return;
   throw new ProglogError(
     "wrong_cluster",
-    `Cannot compare ${first.directory} of cluster ${first.clusterId} with ${other.directory} of cluster ${other.clusterId}`,
+    `Cannot compare ${first.directory} of cluster ${first.clusterId} with ${mismatch.directory} of cluster ${mismatch.clusterId}`,
     { details: { kind: "recover" } },
   );
 }
 
-function voterNames({ members }: Configuration): string[] {
+function listVoterNames({ members }: Configuration): string[] {
   return members.filter(({ role }) => role === "voter").map(({ name }) => name)
     .sort();
 }
 
-function nodeName({ nodeId, configuration }: Survivor): string {
+function getNodeName({ nodeId, configuration }: Survivor): string {
   return configuration.members.find(({ id }) => id === nodeId)?.name ?? nodeId;
 }
 
-function* formatSurvivors(survivors: readonly Survivor[], furthest: Survivor) {
-  const voters = voterNames(furthest.configuration);
-  yield `cluster ${furthest.clusterId}, voters ${voters.join(", ")}`;
+function* formatSurvivors(
+  survivors: readonly Survivor[],
+  mostUpToDate: Survivor,
+) {
+  const voters = listVoterNames(mostUpToDate.configuration);
+  yield `cluster ${mostUpToDate.clusterId}, voters ${voters.join(", ")}`;
   yield* formatTable([
     ["NODE", "TERM", "LAST ENTRY", "COMMITTED", "DIRECTORY"],
     ...survivors.map((survivor) => [
-      nodeName(survivor),
+      getNodeName(survivor),
       `${survivor.term}`,
       `${survivor.lastEntry.index} of term ${survivor.lastEntry.term}`,
       `${survivor.committedIndex} at least`,
@@ -125,10 +134,10 @@ function* formatSurvivors(survivors: readonly Survivor[], furthest: Survivor) {
       yield `${directory}: read up to damage in ${damage}`;
     }
   }
-  yield `${nodeName(furthest)} has the most entries, with these logs:`;
+  yield `${getNodeName(mostUpToDate)} has the most entries, with these logs:`;
   yield* formatTable([
     ["LOG", "OFFSETS", "RECORDS"],
-    ...listLogs(furthest).map(
+    ...listLogs(mostUpToDate).map(
       ({ name, startOffset, nextOffset }) => [
         name,
         startOffset === nextOffset
@@ -138,7 +147,7 @@ function* formatSurvivors(survivors: readonly Survivor[], furthest: Survivor) {
       ],
     ),
   ]);
-  yield `records that other nodes acknowledged after entry ${furthest.lastEntry.index} are missing`;
+  yield `records that other nodes acknowledged after entry ${mostUpToDate.lastEntry.index} are missing`;
 }
 
 function listLogs({ sections: { logs } }: Survivor) {
@@ -154,18 +163,18 @@ function* formatResult(
   yield "start its agent as before, then start the others with empty data directories and --join";
 }
 
-function survivorsJson(
+function survivorsToJson(
   survivors: readonly Survivor[],
-  furthest: Survivor,
+  mostUpToDate: Survivor,
   isMajority: boolean,
 ) {
   return {
-    cluster_id: furthest.clusterId,
-    voters: voterNames(furthest.configuration),
+    cluster_id: mostUpToDate.clusterId,
+    voters: listVoterNames(mostUpToDate.configuration),
     is_majority: isMajority,
-    furthest: furthest.directory,
+    furthest: mostUpToDate.directory,
     nodes: survivors.map((survivor) => ({
-      name: nodeName(survivor),
+      name: getNodeName(survivor),
       node_id: survivor.nodeId,
       directory: survivor.directory,
       term: survivor.term,
@@ -182,7 +191,7 @@ function survivorsJson(
   };
 }
 
-function resultJson(
+function resultToJson(
   { directory }: Survivor,
   { nodeId, clusterId, backupDirectory: copies }: ForceNewClusterResult,
 ) {

@@ -1,7 +1,8 @@
 /**
- * Runs the command of `proglog work --exec` for each job, and turns its exit into the
- * job's result. Only the job's own failure uses an attempt: if the worker is at fault,
- * the job is released and the worker stops.
+ * Runs the command of `proglog work --exec` for each job, and converts its exit
+ * status to the job's result. Only a failure of the job itself counts as an
+ * attempt: if the worker is at fault, the job is released and the worker stops.
+ * A job is lost if this worker's lease on it has ended.
  */
 import { setImmediate } from "node:timers/promises";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
@@ -22,7 +23,7 @@ import { printNotice } from "../../terminal/output.ts";
 import { recordVariables } from "../records/record_variables.ts";
 import type { Shutdown } from "../../shared/shutdown.ts";
 
-const STDOUT = 1;
+const STDOUT_FD = 1;
 /** The exit statuses after SIGHUP, SIGINT and SIGTERM. */
 const STOP_SIGNAL_CODES = [129, 130, 143];
 
@@ -39,7 +40,7 @@ interface CommandResult extends ShellResult {
   readonly hasTimedOut: boolean;
 }
 
-/** The job handler of one worker. */
+/** Runs the commands for the jobs of one worker. */
 export class JobRunner {
   readonly #options: JobRunnerOptions;
   readonly #failure = new AbortController();
@@ -64,49 +65,55 @@ export class JobRunner {
   }
 
   /** Resolves when all commands have ended, including those of lost jobs. */
-  async idle(): Promise<void> {
+  async waitUntilIdle(): Promise<void> {
     await Promise.allSettled(this.#running.values());
   }
 
   async #process(job: Job): Promise<void> {
-    // The queue refills the slot of a lost job at once, perhaps with the same job.
-    const lost = [...this.#running].filter(([{ signal }]) => signal.aborted);
-    await Promise.allSettled(lost.map(([, running]) => running));
+    // Wait for the commands of lost jobs to exit. The queue replaces a lost job
+    // immediately, possibly with the same job.
+    const lostJobs = [...this.#running].filter(([{ signal }]) =>
+      signal.aborted
+    );
+    await Promise.allSettled(lostJobs.map(([, running]) => running));
     await this.#waitForTurn();
     const signals = [job.signal, this.#options.shutdown.stop, this.failure];
-    if (signals.some(({ aborted }) => aborted)) return report(job.release());
+    if (signals.some(({ aborted }) => aborted)) {
+      return ignoreConfirmation(job.release());
+    }
     warnOfIgnoredDelay(job);
     try {
-      await this.#settle(job, await this.#runCommand(job));
+      await this.#reportResult(job, await this.#runCommand(job));
     } catch (error) {
       if (!isProglogError(error)) throw error;
       // The worker stops first, so that it does not get the released job again.
       this.#failure.abort(error);
-      report(job.release());
+      ignoreConfirmation(job.release());
     }
   }
 
   /**
-   * Lets one command start in each turn of the event loop. Starting a process blocks,
-   * and 1,000 in a row would delay the worker's heartbeat beyond its lease.
+   * Waits until the caller may start a command, which one caller may do per
+   * turn of the event loop. Starting a process blocks, and 1,000 starts in a
+   * row would delay the worker's heartbeat until its lease expires.
    */
   #waitForTurn(): Promise<void> {
     return this.#lastTurn = this.#lastTurn.then(() => setImmediate());
   }
 
   /** Reports the job's result, or throws the error that stops the worker. */
-  async #settle(job: Job, result: CommandResult): Promise<void> {
+  async #reportResult(job: Job, result: CommandResult): Promise<void> {
     if (result.hasTimedOut) {
       const limit = `${(this.#options.timeoutMs ?? 0) / 1000} s`;
-      return await fail(job, `the command timed out after ${limit}`);
+      return await failAttempt(job, `the command timed out after ${limit}`);
     }
-    if (this.#wasInterrupted(result)) return report(job.release());
+    if (this.#wasInterrupted(result)) return ignoreConfirmation(job.release());
     if (result.code === 0) {
       this.#hasSucceeded = true;
-      return report(job.done());
+      return ignoreConfirmation(job.done());
     }
     await this.#checkWorkerFault(job, result);
-    await fail(
+    await failAttempt(
       job,
       `the command ${describeExit(result)}`,
       result.lastErrorLine,
@@ -154,7 +161,7 @@ export class JobRunner {
 
   /** Throws if the command failed for a reason that would fail every job. */
   async #checkWorkerFault({ offset }: Job, result: ShellResult): Promise<void> {
-    const exit = `${
+    const exitDescription = `${
       describeExit(result)
     } for job ${offset}, which returns to the queue`;
     const cannotStart = isStartFailure(result) &&
@@ -162,14 +169,14 @@ export class JobRunner {
     if (cannotStart) {
       throw new ProglogError(
         "invalid_argument",
-        `Cannot start the command: it ${exit}`,
+        `Cannot start the command: it ${exitDescription}`,
         { details: { kind: "exec" } },
       );
     }
-    if (pollOutput(STDOUT) === "closed") {
+    if (pollOutput(STDOUT_FD) === "closed") {
       throw new ProglogError(
         "cancelled",
-        `The reader of stdout has closed it, and the command ${exit}`,
+        `The reader of stdout has closed it, and the command ${exitDescription}`,
         { details: { kind: "stdout_closed" } },
       );
     }
@@ -181,16 +188,23 @@ export class JobRunner {
  * the job was lost; awaiting it here too would keep the worker from stopping
  * during an outage.
  */
-function report(confirmation: Promise<void>): void {
+function ignoreConfirmation(confirmation: Promise<void>): void {
   confirmation.catch(() => undefined);
 }
 
-/** Reports a failed attempt. The reason is `errorLine`, or else `cause`. */
-async function fail(job: Job, cause: string, errorLine = ""): Promise<void> {
+/**
+ * Reports a failed attempt. The recorded reason is `errorLine`, or `cause` if
+ * that is empty.
+ */
+async function failAttempt(
+  job: Job,
+  cause: string,
+  errorLine = "",
+): Promise<void> {
   const message =
     `job ${job.offset} failed in attempt ${job.attempt}: ${cause}`;
   await whenStderrIsReady(() => printNotice(message));
-  report(job.retry({ reason: errorLine || cause }));
+  ignoreConfirmation(job.retry({ reason: errorLine || cause }));
 }
 
 /**

@@ -43,30 +43,30 @@ import { formatCount } from "../../shared/queue_table.ts";
 const SKIPPED_SHOWN_MAX = 20;
 
 /** The behavior that differs between retrying and discarding. */
-interface Action {
-  readonly verb: "retry" | "discard";
+interface JobAction {
+  readonly name: "retry" | "discard";
   apply(
     client: ProglogClient,
     selection: JobSelection,
     mode: Mode,
   ): Promise<JobChanges>;
-  /** Describes the consequences for the plan. */
-  remarks(changes: JobChanges, log: string): string[];
+  /** Returns the lines that describe the effects of the change in the plan. */
+  describeEffects(changes: JobChanges, log: string): string[];
 }
 
 /** Creates the `queues retry` command. */
 export function retryCommand(): AnyCommand {
-  return changeCommand("retry", {
+  return defineChangeCommand("retry", {
     summary: "run delayed, failed, running or dead jobs again now",
     examples: [
       "proglog queues retry jobs 42",
       "proglog queues retry jobs --all dead --dry-run",
     ],
   }).action((log: string, offsets: number[] = [], _, cmd) =>
-    change(cmd, { log, offsets }, {
-      verb: "retry",
+    changeJobs(cmd, { log, offsets }, {
+      name: "retry",
       apply: ({ queues }, selection, mode) => queues.retryJobs(selection, mode),
-      remarks: describeRetry,
+      describeEffects: describeRetry,
     })
   );
 }
@@ -79,7 +79,7 @@ export function discardCommand(): AnyCommand {
   );
   const drop = new Option("--drop", "finish open jobs without a dead letter")
     .default(false).conflicts("reason");
-  return changeCommand("discard", {
+  return defineChangeCommand("discard", {
     summary:
       "give up on jobs: open jobs become dead, and dead jobs are resolved",
     examples: [
@@ -90,16 +90,16 @@ export function discardCommand(): AnyCommand {
     .addOption(commandLineOnly(reason))
     .addOption(commandLineOnly(drop))
     .action((log: string, offsets: number[] = [], { reason = "", drop }, cmd) =>
-      change(cmd, { log, offsets }, {
-        verb: "discard",
+      changeJobs(cmd, { log, offsets }, {
+        name: "discard",
         apply: ({ queues }, selection, mode) =>
           queues.discardJobs({ ...selection, reason, drop }, mode),
-        remarks: (changes) => describeDiscard(changes, { drop }),
+        describeEffects: (changes) => describeDiscard(changes, { drop }),
       })
     );
 }
 
-function changeCommand(
+function defineChangeCommand(
   name: string,
   help: Parameters<typeof defineCommand>[1],
 ) {
@@ -109,23 +109,26 @@ function changeCommand(
     .argument(
       "[offsets...]",
       "the offsets of the jobs in the log",
-      (text, earlier: number[] = []) => [...earlier, parseOffset(text)],
+      (
+        text,
+        previousOffsets: number[] = [],
+      ) => [...previousOffsets, parseOffset(text)],
     )
     .addOption(commandLineOnly(all))
     .addOption(letterOption());
 }
 
-type ChangeCommand = CommandWith<OptionsOf<typeof changeCommand>>;
+type ChangeCommand = CommandWith<OptionsOf<typeof defineChangeCommand>>;
 
 interface Target {
   readonly log: string;
   readonly offsets: readonly number[];
 }
 
-async function change(
+async function changeJobs(
   command: ChangeCommand,
   target: Target,
-  action: Action,
+  action: JobAction,
 ): Promise<void> {
   const { all } = command.opts();
   if ((all === undefined) === (target.offsets.length === 0)) {
@@ -135,12 +138,12 @@ async function change(
   // The selection is made once, so that only the jobs that were confirmed change.
   const selection = await withClient(
     options,
-    (client) => select(client, command, target),
+    (client) => selectJobs(client, command, target),
   );
   await confirmPlan(command, async (client) => {
     const changes = await action.apply(client, selection, "dry_run");
     const isDestructive = changes.changed.some(({ state }) =>
-      action.verb === "discard" || all !== undefined || state === "running"
+      action.name === "discard" || all !== undefined || state === "running"
     );
     const plan = toPlan(changes, { selection, action, done: false });
     return { ...plan, isDestructive };
@@ -152,15 +155,15 @@ async function change(
   );
   const plan = toPlan(changes, { selection, action, done: mode === "do" });
   const { changed, skipped } = changes;
-  const more = { jobs: toPlainJson(changed), skipped };
+  const extraFields = { jobs: toPlainJson(changed), skipped };
   const isFailure = all === undefined && skipped.length > 0;
   if (options.json || changed.length > 0 || !isFailure) {
-    printPlan(plan, { json: options.json, more });
+    printPlan(plan, { json: options.json, extraFields });
   }
   reportSkipped(changes, { selection, action, isFailure });
 }
 
-async function select(
+async function selectJobs(
   client: ProglogClient,
   command: ChangeCommand,
   target: Target,
@@ -183,7 +186,7 @@ function toPlan(
   changes: JobChanges,
   { selection: { log, queue }, action, done }: {
     readonly selection: JobSelection & { readonly log: string };
-    readonly action: Action;
+    readonly action: JobAction;
     readonly done: boolean;
   },
 ): Plan {
@@ -193,26 +196,26 @@ function toPlan(
     : formatCount(changes.changed.length, "job");
   return {
     ...NO_EFFECT,
-    change: `${action.verb} ${jobs} of queue ${queue}`,
+    change: `${action.name} ${jobs} of queue ${queue}`,
     done,
     refusal: undefined,
     voters: undefined,
-    remarks: action.remarks(changes, log),
+    remarks: action.describeEffects(changes, log),
   };
 }
 
 function describeRetry(changes: JobChanges, log: string): string[] {
   const { dead, running, waiting } = countByState(changes);
-  const others = changes.otherQueues.join(", ");
+  const otherQueues = changes.otherQueues.join(", ");
   return [
     waiting > 0 && `${formatCount(waiting, "waiting job")}: due now`,
     running > 0 &&
     `${formatCount(running, "running job")}: aborted and started again`,
     dead > 0 &&
     `${formatCount(dead, "dead job")}: appended to log ${log} at a new offset`,
-    dead > 0 && others !== "" &&
-    `the log's other queues also run appended jobs: ${others}`,
-  ].filter((remark) => remark !== false);
+    dead > 0 && otherQueues !== "" &&
+    `the log's other queues also run appended jobs: ${otherQueues}`,
+  ].filter((effect) => effect !== false);
 }
 
 function describeDiscard(
@@ -229,7 +232,7 @@ function describeDiscard(
     `${formatCount(running, "running job")}: aborted and ${outcome}`,
     dead > 0 &&
     `${formatCount(dead, "dead job")}: resolved, so that no retry returns it`,
-  ].filter((remark) => remark !== false);
+  ].filter((effect) => effect !== false);
 }
 
 function countByState({ changed }: JobChanges) {
@@ -246,18 +249,20 @@ function reportSkipped(
   { skipped }: JobChanges,
   { selection, action, isFailure }: {
     readonly selection: JobSelection;
-    readonly action: Action;
+    readonly action: JobAction;
     readonly isFailure: boolean;
   },
 ): void {
   const noun = selection.isLetter ? "letter" : "job";
   const messages = skipped.slice(0, SKIPPED_SHOWN_MAX).map((job) =>
-    `Cannot ${action.verb} ${noun} ${job.offset}: ${job.reason}`
+    `Cannot ${action.name} ${noun} ${job.offset}: ${job.reason}`
   );
   if (skipped.length > messages.length) {
     messages.push(`Skipped ${formatCount(skipped.length, noun)} in total`);
   }
-  const last = isFailure ? messages.pop() : undefined;
+  const errorMessage = isFailure ? messages.pop() : undefined;
   for (const message of messages) printNotice(message);
-  if (last !== undefined) throw new ProglogError("conflict", last);
+  if (errorMessage !== undefined) {
+    throw new ProglogError("conflict", errorMessage);
+  }
 }

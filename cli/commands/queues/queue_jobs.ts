@@ -38,7 +38,10 @@ export function defineJobCommand(
     .option("--queue <name>", "the queue (default: the log's only queue)");
 }
 
-/** Declares --letter. */
+/**
+ * Creates the --letter option, which selects jobs by their offsets in the
+ * dead-letter log.
+ */
 export function letterOption() {
   return commandLineOnly(
     new Option(
@@ -48,7 +51,10 @@ export function letterOption() {
   );
 }
 
-/** Parses an argument that is an offset. Throws a usage error. */
+/**
+ * Parses an offset argument, with an optional leading "#". Throws a usage error
+ * if it is invalid.
+ */
 export function parseOffset(text: string): number {
   const range = { min: 0, max: Number.MAX_SAFE_INTEGER };
   return unwrapParsed(parseWholeNumber(text.replace(/^#/, ""), range));
@@ -92,16 +98,19 @@ export function formatJobTable(
     JOB: `${job.offset}`,
     STATE: job.state,
     FAILURES: `${job.attempts}`,
-    WHEN: formatWhen(job, nowMs),
+    WHEN: formatJobTime(job, nowMs),
     WORKER: escapeInvisible(job.worker ?? ""),
     LETTER: `${job.letter ?? ""}`,
-    VALUE: elideEnd(preview(job), VALUE_COLUMN_MAX),
+    VALUE: elideEnd(formatPreview(job), VALUE_COLUMN_MAX),
     REASON: escapeInvisible(job.reason ?? ""),
   }));
   type Heading = keyof typeof rows[number];
   const headings = (Object.keys(rows[0] ?? {}) as Heading[])
     .filter((head) => rows.some((row) => row[head] !== ""));
-  const layOut = (reasonMax: number, optional: readonly string[]) =>
+  const formatWithReasonWidth = (
+    reasonMax: number,
+    optional: readonly string[],
+  ) =>
     formatTable([
       headings,
       ...rows.map((row) =>
@@ -114,27 +123,33 @@ export function formatJobTable(
   // Drop other columns until the start of the reason fits, then give the reason
   // all remaining width.
   const optional = ["LETTER", "VALUE", "WORKER", "WHEN"];
-  const [head = "", ...narrow] = layOut(REASON_COLUMN_MIN, optional);
-  if (!headings.includes("REASON")) return [head, ...narrow];
+  const [head = "", ...narrowRows] = formatWithReasonWidth(
+    REASON_COLUMN_MIN,
+    optional,
+  );
+  if (!headings.includes("REASON")) return [head, ...narrowRows];
   const reasonMax = Math.max(width - head.indexOf("REASON"), REASON_COLUMN_MIN);
-  return layOut(reasonMax, optional.filter((name) => !head.includes(name)));
+  return formatWithReasonWidth(
+    reasonMax,
+    optional.filter((name) => !head.includes(name)),
+  );
 }
 
-function formatWhen(job: JobInfo, nowMs: number): string {
+function formatJobTime(job: JobInfo, nowMs: number): string {
   const { state, dueMs = 0, appendTimeMs } = job;
   if (dueMs > nowMs) return `due in ${formatDuration(dueMs - nowMs)}`;
-  const ago = formatDuration(
+  const elapsed = formatDuration(
     Math.max(0, nowMs - Math.max(dueMs, appendTimeMs)),
   );
-  if (state === "dead") return `died ${ago} ago`;
-  return dueMs > 0 ? `due for ${ago}` : `added ${ago} ago`;
+  if (state === "dead") return `died ${elapsed} ago`;
+  return dueMs > 0 ? `due for ${elapsed}` : `added ${elapsed} ago`;
 }
 
-function preview({ record }: JobInfo): string {
-  return record === undefined ? "(deleted)" : decode(record.value);
+function formatPreview({ record }: JobInfo): string {
+  return record === undefined ? "(deleted)" : decodeForDisplay(record.value);
 }
 
-function decode(bytes: Uint8Array): string {
+function decodeForDisplay(bytes: Uint8Array): string {
   return escapeInvisible(new TextDecoder().decode(bytes));
 }
 
@@ -174,10 +189,13 @@ export function formatJobDetails(
       appendTimeMs > 0 && formatTime(appendTimeMs),
     ],
     ["letter", letter !== undefined && `offset ${letter} of log ${deadLog}`],
-    ["key", record && decode(record.key.subarray(0, SHOWN_BYTES_MAX))],
+    [
+      "key",
+      record && decodeForDisplay(record.key.subarray(0, SHOWN_BYTES_MAX)),
+    ],
     ...(record?.headers ?? []).map(({ name, value }): [string, string] => [
       "header",
-      `${name}=${decode(value.subarray(0, SHOWN_BYTES_MAX))}`,
+      `${name}=${decodeForDisplay(value.subarray(0, SHOWN_BYTES_MAX))}`,
     ]),
     ["value", formatValue(job)],
   ];
@@ -198,14 +216,14 @@ function formatDue(dueMs: number, formatTime: (ms: number) => string): string {
 function formatValue({ record, valueBytes }: JobInfo): string {
   if (record === undefined) return "(the record was deleted)";
   if (valueBytes === 0) return "(empty)";
-  const text = decode(record.value.subarray(0, SHOWN_BYTES_MAX));
+  const text = decodeForDisplay(record.value.subarray(0, SHOWN_BYTES_MAX));
   return valueBytes <= SHOWN_BYTES_MAX
     ? text
     : `${text}… (${formatSize(valueBytes)}; --json prints all of it)`;
 }
 
 /** Formats a job for --json. Its record has the format of `consume --json`. */
-export function jobJson(job: JobInfo) {
+export function jobToJson(job: JobInfo) {
   const { offset, record } = job;
   return {
     offset,

@@ -27,11 +27,11 @@ import {
   defineJobCommand,
   formatJobDetails,
   formatJobTable,
-  jobJson,
+  jobToJson,
   letterOption,
   parseOffset,
 } from "./queue_jobs.ts";
-import { formatQueueTable, queueJson } from "../../shared/queue_table.ts";
+import { formatQueueTable, queueToJson } from "../../shared/queue_table.ts";
 import { parseWholeNumber } from "../../text/units.ts";
 
 const LIMIT_DEFAULT = 100;
@@ -69,7 +69,7 @@ function listCommand(): AnyCommand {
         ({ queues }) =>
           Array.fromAsync(queues.list(log === undefined ? {} : { log })),
       );
-      if (options.json) return printJson({ queues: queues.map(queueJson) });
+      if (options.json) return printJson({ queues: queues.map(queueToJson) });
       if (queues.length === 0) {
         return printEscaped(`no queues${log ? ` on log ${log}` : ""}`);
       }
@@ -138,10 +138,10 @@ function showCommand(): AnyCommand {
       const options = readClientOptions(cmd);
       await withClient(options, async (client) => {
         const info = await chooseQueue(client, log, values.queue);
-        const name = { log: info.log, queue: info.queue };
+        const queueId = { log: info.log, queue: info.queue };
         const isLetter = values.letter;
-        const job = await client.queues.job({ ...name, offset, isLetter });
-        if (options.json) return printJson({ ...name, ...jobJson(job) });
+        const job = await client.queues.job({ ...queueId, offset, isLetter });
+        if (options.json) return printJson({ ...queueId, ...jobToJson(job) });
         for (const line of formatJobDetails(job, info, Date.now())) {
           printEscaped(line);
         }
@@ -199,8 +199,8 @@ function printJobs(
   },
 ): void {
   if (json) {
-    const listed = jobs.map(jobJson);
-    return printJson({ log, queue, jobs: listed, truncated: isTruncated });
+    const jobsJson = jobs.map(jobToJson);
+    return printJson({ log, queue, jobs: jobsJson, truncated: isTruncated });
   }
   if (jobs.length === 0) return printEscaped(emptyMessage);
   for (const line of formatJobTable(jobs, Date.now(), outputWidth())) {

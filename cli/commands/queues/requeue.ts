@@ -70,14 +70,14 @@ async function requeueInClient(
   const { nextOffset: end } = await client.logs.describe(log);
   const counts = new Map<string, number>();
   const producers = new Map<string, Producer>();
-  const finished = new AbortController();
+  const completion = new AbortController();
   let skipped = 0;
   await using records = client.subscribe({
     log,
     cursor: REQUEUE_CURSOR,
-    signal: finished.signal,
+    signal: completion.signal,
     onLease: ({ nextOffset }) => {
-      if (nextOffset >= end) finished.abort();
+      if (nextOffset >= end) completion.abort();
     },
   });
   for await (const record of records) {

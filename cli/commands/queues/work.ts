@@ -33,13 +33,13 @@ import {
 
 /** Creates the `proglog work` command. */
 export function workCommand(): AnyCommand {
-  return declareWork().action((log: string, _, cmd) => work(log, cmd));
+  return declareWorkCommand().action((log: string, _, cmd) => work(log, cmd));
 }
 
-type WorkValues = OptionsOf<typeof declareWork>;
+type WorkValues = OptionsOf<typeof declareWorkCommand>;
 type WorkCommand = CommandWith<WorkValues>;
 
-function declareWork() {
+function declareWorkCommand() {
   const command = defineCommand("work", {
     summary:
       "run a command for each job in a log: several workers can share the jobs",
@@ -131,7 +131,7 @@ async function work(log: string, command: WorkCommand): Promise<void> {
         onWarning: ({ message }) => printNotice(message),
       }).run((job) => runner.run(job)));
   } finally {
-    await runner.idle();
+    await runner.waitUntilIdle();
   }
   runner.failure.throwIfAborted();
 }
@@ -168,7 +168,7 @@ async function runRequeue(log: string, command: WorkCommand): Promise<void> {
   const counts = await withClient(options, (client) => requeue(client, log));
   if (options.json) printJson({ requeued: Object.fromEntries(counts) });
   else if (counts.size === 0) printLine("no dead letters to requeue");
-  for (const [to, count] of options.json ? [] : counts) {
-    printLine(`${count} to ${to}`);
+  for (const [targetLog, count] of options.json ? [] : counts) {
+    printLine(`${count} to ${targetLog}`);
   }
 }

@@ -39,13 +39,13 @@ type StartPosition = Required<Pick<ConsumeRange, "start" | "offset">>;
 
 /** Creates the `proglog consume` command. */
 export function consumeCommand(): AnyCommand {
-  return declareConsume().action((_, cmd) => consume(cmd));
+  return declareConsumeCommand().action((_, cmd) => consume(cmd));
 }
 
-type ConsumeValues = OptionsOf<typeof declareConsume>;
+type ConsumeValues = OptionsOf<typeof declareConsumeCommand>;
 type ConsumeCommand = CommandWith<ConsumeValues>;
 
-function declareConsume() {
+function declareConsumeCommand() {
   const command = defineCommand("consume", {
     summary: "print the records of a log",
     examples: [
@@ -146,14 +146,14 @@ function declareConsume() {
 function createPrinter(command: ConsumeCommand): Printer {
   const { count, key, until } = command.opts();
   return new Printer({
-    form: selectFormat(command.opts()),
+    format: selectFormat(command.opts()),
     countMax: count ?? Infinity,
     key: key === undefined ? undefined : new TextEncoder().encode(key),
     untilMs: until ?? Infinity,
   });
 }
 
-function selectFormat(options: ConsumeValues): PrintOptions["form"] {
+function selectFormat(options: ConsumeValues): PrintOptions["format"] {
   const { json, raw, format, table, exec } = options;
   const isOnTerminal = isTerminal("stdout") && exec === undefined;
   if (format !== undefined) return format;
@@ -193,7 +193,7 @@ async function consume(command: ConsumeCommand): Promise<void> {
   const from: StartPosition = sinceMs === undefined
     ? options.offset
     : { start: "time", offset: sinceMs };
-  const cancelEnd = scheduleStop(options, () => stop.abort());
+  const cancelStopTimer = scheduleStop(options, () => stop.abort());
   const progress = options.follow ? undefined : createProgress(options);
   try {
     await withClient(readClientOptions(command), async (client) => {
@@ -208,9 +208,9 @@ async function consume(command: ConsumeCommand): Promise<void> {
         signal: stop.signal,
       });
       for await (const batch of batches) {
-        const before = printer.printed;
+        const printedBefore = printer.printed;
         const isFinished = printer.print(batch);
-        progress?.add(printer.printed - before);
+        progress?.add(printer.printed - printedBefore);
         if (isFinished) return;
       }
     });
@@ -218,7 +218,7 @@ async function consume(command: ConsumeCommand): Promise<void> {
     if (progress !== undefined) printNotice(progress.summary);
   } finally {
     progress?.stop();
-    cancelEnd();
+    cancelStopTimer();
     unwatch();
     unlisten();
   }
@@ -231,9 +231,9 @@ async function consume(command: ConsumeCommand): Promise<void> {
 function createProgress(
   { count }: ConsumeValues,
 ): Progress | undefined {
-  const isOnTerminal = isTerminal("stderr") &&
+  const showsProgress = isTerminal("stderr") &&
     redirectedFileSize("stdout") !== undefined;
-  if (!isOnTerminal) return undefined;
+  if (!showsProgress) return undefined;
   return new Progress("records", count);
 }
 
@@ -261,9 +261,9 @@ const CLOCK_SKEW_MAX_MS = 60_000;
 export function parseSince(
   text: string,
   nowMs = Date.now(),
-  formatError?: string,
+  invalidFormatMessage?: string,
 ): Parsed<number> {
-  const time = parseTime(text, nowMs, formatError);
+  const time = parseTime(text, nowMs, invalidFormatMessage);
   const isFuture = time.ok && time.value > nowMs + CLOCK_SKEW_MAX_MS;
   return isFuture ? futureTimeError(time.value) : time;
 }

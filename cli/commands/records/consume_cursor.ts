@@ -85,7 +85,7 @@ export async function consumeFromCursor(
     ackEvery: options.ackEvery ?? { records: 1 },
     stop: shutdown.stop,
   };
-  const subscribe: SubscribeOptions = {
+  const subscribeOptions: SubscribeOptions = {
     ...options.from,
     log: options.log,
     cursor,
@@ -107,7 +107,7 @@ export async function consumeFromCursor(
   };
   await withClient(
     connection,
-    (client) => consumeUntilStopped(client, subscribe, task),
+    (client) => consumeUntilStopped(client, subscribeOptions, task),
   );
 }
 
@@ -120,23 +120,28 @@ interface ConsumeTask {
 }
 
 /**
- * Consumes until stopped. If the consumer is fenced, it waits for the lease
- * again and resumes from the cursor.
+ * Consumes until stopped. If another consumer takes over the cursor, waits for
+ * the lease again and resumes from the stored position.
  */
 async function consumeUntilStopped(
   client: ProglogClient,
   options: SubscribeOptions,
   task: ConsumeTask,
 ): Promise<void> {
-  for (let next = client.subscribe(options);; next = next.successor()) {
-    await using records = next;
+  for (
+    let nextSubscription = client.subscribe(options);;
+    nextSubscription = nextSubscription.successor()
+  ) {
+    await using subscription = nextSubscription;
     try {
-      return await readAll(records, task);
+      return await processRecords(subscription, task);
     } catch (error) {
       if (task.stop.aborted) return;
-      const isUnexplained = isProglogError(error, "not_found") &&
+      const isNotFoundWithoutReason = isProglogError(error, "not_found") &&
         error.details["reason"] === undefined;
-      if (records.epoch > 0 && isUnexplained) throw cursorDeletedError(options);
+      if (subscription.epoch > 0 && isNotFoundWithoutReason) {
+        throw cursorDeletedError(options);
+      }
       if (!isProglogError(error, "fenced")) throw error;
       printNotice(error.message);
     }
@@ -151,13 +156,14 @@ function cursorDeletedError({ log, cursor }: SubscribeOptions): ProglogError {
   );
 }
 
-async function readAll(
-  records: Subscription,
+/** Prints the records or runs the command for them, and acknowledges them. */
+async function processRecords(
+  subscription: Subscription,
   task: ConsumeTask,
 ): Promise<void> {
-  const acks = new AckBatcher(records, task.ackEvery);
+  const acks = new AckBatcher(subscription, task.ackEvery);
   let remaining = task.countMax;
-  for await (const batch of untilAborted(records.batches(), task.stop)) {
+  for await (const batch of untilAborted(subscription.batches(), task.stop)) {
     const count = Math.min(remaining, batch.count);
     if (task.execution === undefined) {
       task.printer.print(batch);
@@ -202,14 +208,14 @@ async function* untilAborted<T>(
 
 /** Batches acknowledgements according to --ack-every. */
 class AckBatcher {
-  readonly #records: Subscription;
+  readonly #subscription: Subscription;
   readonly #every: AckEvery;
-  #next = 0;
-  #count = 0;
-  #sinceMs = performance.now();
+  #nextOffset = 0;
+  #unackedCount = 0;
+  #lastAckMs = performance.now();
 
-  constructor(records: Subscription, every: AckEvery) {
-    this.#records = records;
+  constructor(subscription: Subscription, every: AckEvery) {
+    this.#subscription = subscription;
     this.#every = every;
   }
 
@@ -218,17 +224,17 @@ class AckBatcher {
    * acknowledges them if due.
    */
   markProcessed(nextOffset: number, count: number): void {
-    this.#next = nextOffset;
-    this.#count += count;
+    this.#nextOffset = nextOffset;
+    this.#unackedCount += count;
     const isDue = "records" in this.#every
-      ? this.#count >= this.#every.records
-      : performance.now() - this.#sinceMs >= this.#every.ms;
+      ? this.#unackedCount >= this.#every.records
+      : performance.now() - this.#lastAckMs >= this.#every.ms;
     if (isDue) this.flush();
   }
 
   flush(): void {
-    this.#records.ack(this.#next);
-    this.#count = 0;
-    this.#sinceMs = performance.now();
+    this.#subscription.ack(this.#nextOffset);
+    this.#unackedCount = 0;
+    this.#lastAckMs = performance.now();
   }
 }

@@ -48,27 +48,29 @@ export async function* execForBatch(
   batch: ConsumeBatch,
   { command, batchCountMax, printer, shutdown }: ExecOptions,
 ): AsyncGenerator<ExecResult, void, undefined> {
-  for (const part of splitBatch(batch, batchCountMax ?? 1)) {
-    const { baseOffset, count, records } = part;
-    const first = new RecordCursor(records);
-    first.next();
+  for (const subBatch of splitBatch(batch, batchCountMax ?? 1)) {
+    const { baseOffset, count, records } = subBatch;
+    const firstRecord = new RecordCursor(records);
+    firstRecord.next();
     const slice = (start: number, end: number) => records.subarray(start, end);
     const nextOffset = baseOffset + count;
     // Not detached: the command may prompt on the terminal, as psql does.
     const result = await runShell(command, {
       ...(shutdown && { terminate: shutdown.terminate, kill: shutdown.kill }),
       input: batchCountMax === undefined
-        ? slice(first.valueStart, first.valueEnd)
-        : printer.render(part),
+        ? slice(firstRecord.valueStart, firstRecord.valueEnd)
+        : printer.render(subBatch),
       env: recordVariables({
         offset: baseOffset,
         count,
-        key: slice(first.keyStart, first.keyEnd),
+        key: slice(firstRecord.keyStart, firstRecord.keyEnd),
       }),
     });
-    const isDone = result.code === 0 && !result.wasTerminated;
-    const failure = isDone ? undefined : commandFailedError(result, part);
-    yield { nextOffset, count: count, failure };
+    const hasSucceeded = result.code === 0 && !result.wasTerminated;
+    const failure = hasSucceeded
+      ? undefined
+      : commandFailedError(result, subBatch);
+    yield { nextOffset, count, failure };
     if (failure !== undefined) return;
   }
 }
@@ -96,13 +98,15 @@ function commandFailedError(
   result: ShellResult,
   { baseOffset, count }: ConsumeBatch,
 ): ProglogError {
-  const records = count === 1
+  const offsetRange = count === 1
     ? `offset ${baseOffset}`
     : `offsets ${baseOffset} to ${baseOffset + count - 1}`;
-  const exit = result.wasTerminated ? "was terminated" : describeExit(result);
+  const exitDescription = result.wasTerminated
+    ? "was terminated"
+    : describeExit(result);
   return new ProglogError(
     "cancelled",
-    `The command ${exit} at ${records}; the cursor stays at offset ${baseOffset}`,
+    `The command ${exitDescription} at ${offsetRange}; the cursor stays at offset ${baseOffset}`,
     { details: isStartFailure(result) ? { kind: "exec" } : {} },
   );
 }

@@ -14,9 +14,9 @@ import { LINE_BYTES_MAX } from "./produce_job.ts";
 import { addLine, type LineFormat } from "./produce_options.ts";
 import {
   detectLayout,
-  hasInnerReturn,
+  hasInnerCarriageReturn,
   type Layout,
-  LAYOUT_BYTES,
+  LAYOUT_PREFIX_BYTES,
   NO_NEWLINE_ADVICE,
   NULS_WARNING,
 } from "./text_input.ts";
@@ -32,7 +32,9 @@ export interface LineReaderOptions extends LineFormat {
   readonly warn: (message: string) => void;
 }
 
-/** A batch of records, and the bytes of the file that it was made of. */
+/**
+ * A batch of records, and the byte range of the file that they were read from.
+ */
 export interface LineBatch {
   readonly records: EncodedRecords;
   readonly span: FileSpan;
@@ -48,9 +50,12 @@ export type ReadResult = LineBatch | "skipped" | "idle";
 export class LineReader {
   readonly #source: RotatingFile;
   readonly #options: LineReaderOptions;
-  readonly #warned = new Set<string>();
-  /** For each file with an incomplete last line, its size and time at the last attempt. */
-  #incomplete = new Map<number, string>();
+  readonly #reportedWarnings = new Set<string>();
+  /**
+   * The size and modification time of each file whose last line was incomplete,
+   * by file key. Such a file is not read again until it changes.
+   */
+  #incompleteFiles = new Map<number, string>();
 
   constructor(source: RotatingFile, options: LineReaderOptions) {
     this.#source = source;
@@ -63,29 +68,30 @@ export class LineReader {
     for (const file of this.#source.unread()) {
       const { key, size, modifiedMs } = file.state;
       const signature = `${size} ${modifiedMs} ${file.isFinished}`;
-      const isKnown = this.#incomplete.get(key) === signature;
-      const result = isKnown ? "idle" : this.#read(file);
-      // The next poll finds the rest of a truncated file, which precedes newer files.
+      const isUnchanged = this.#incompleteFiles.get(key) === signature;
+      const result = isUnchanged ? "idle" : this.#read(file);
+      // Stop at a truncated file. The next poll finds its rotated copy, which
+      // must be read before any newer file.
       if (result === "truncated") return "idle";
       if (result !== "idle") return result;
       incomplete.set(key, signature);
       if (file.isSettling) break;
     }
-    this.#incomplete = incomplete;
+    this.#incompleteFiles = incomplete;
     return "idle";
   }
 
   #read(file: UnreadFile): ReadResult | "truncated" {
-    const start = file.read(0, LAYOUT_BYTES);
+    const start = file.read(0, LAYOUT_PREFIX_BYTES);
     if (start === undefined) return "truncated";
     const layout = this.#detectLayout(file, start);
     for (let length = CHUNK_BYTES;; length *= 2) {
       const bytes = file.read(file.state.position, length);
       if (bytes === undefined) return "truncated";
-      if (layout === undefined) return skip(file, bytes);
+      if (layout === undefined) return skipBytes(file, bytes);
       const isAtEnd = bytes.length < length;
       const result = this.#split(file, { bytes, layout, isAtEnd });
-      if (result !== "longer") return result;
+      if (result !== "incomplete") return result;
     }
   }
 
@@ -104,7 +110,7 @@ export class LineReader {
   }
 
   /**
-   * Builds a batch from the lines in `bytes`. Returns "longer" if the first
+   * Builds a batch from the lines in `bytes`. Returns "incomplete" if the first
    * line needs more bytes.
    */
   #split(
@@ -114,10 +120,10 @@ export class LineReader {
       readonly layout: Layout;
       readonly isAtEnd: boolean;
     },
-  ): ReadResult | "longer" {
+  ): ReadResult | "incomplete" {
     const { path, position, partialLine } = file.state;
-    const markBytes = Math.max(0, layout.bomBytes - position);
-    const text = bytes.subarray(markBytes);
+    const bomBytesToSkip = Math.max(0, layout.bomBytes - position);
+    const text = bytes.subarray(bomBytesToSkip);
     const splitter = layout.newSplitter();
     const isSingleLine = partialLine === "skipped" ||
       bytes.length > CHUNK_BYTES;
@@ -129,22 +135,30 @@ export class LineReader {
     }
 
     if (lines.length > 0) {
-      const used = bytes.subarray(0, markBytes + splitter.lastLineEnd);
-      return this.#buildBatch(file, { lines, used });
+      const consumedBytes = bytes.subarray(
+        0,
+        bomBytesToSkip + splitter.lastLineEnd,
+      );
+      return this.#buildBatch(file, { lines, consumedBytes });
     }
     const { pendingBytes } = splitter;
     if (isAtEnd) {
-      const last = [...splitter.end()];
-      const isFirst = position === 0 && this.#options.delimiter === undefined;
-      if (isFirst && last.some(hasInnerReturn)) {
+      const lastLines = [...splitter.end()];
+      const isFirstTextLine = position === 0 &&
+        this.#options.delimiter === undefined;
+      if (isFirstTextLine && lastLines.some(hasInnerCarriageReturn)) {
         this.#warnOnce(`${path} has no newline: ${NO_NEWLINE_ADVICE}`);
       }
       if (!file.isFinished) return "idle";
-      return this.#buildBatch(file, { lines: last, used: bytes, isOpen: true });
+      return this.#buildBatch(file, {
+        lines: lastLines,
+        consumedBytes: bytes,
+        isUnterminated: true,
+      });
     }
     if (pendingBytes === 0) return this.#skipNuls(file, bytes);
     if (partialLine !== "skipped") {
-      if (pendingBytes <= LINE_BYTES_MAX) return "longer";
+      if (pendingBytes <= LINE_BYTES_MAX) return "incomplete";
       this.#options.warn(
         `skipped the line at byte ${position} of ${path}: it is longer than ${LINE_BYTES_MAX} bytes`,
       );
@@ -155,29 +169,33 @@ export class LineReader {
     return "skipped";
   }
 
-  /** Skips a hole, but not preallocated space at the end: the writer will fill that. */
+  /**
+   * Skips NUL bytes, unless they are preallocated space at the end of the file,
+   * which the writer will fill later.
+   */
   #skipNuls(file: UnreadFile, bytes: Uint8Array): ReadResult {
-    const isAtTail = file.read(file.state.size - 1, 1)?.[0] === 0;
-    if (isAtTail && !file.isFinished) return "idle";
-    if (!isAtTail) this.#warnOnce(NULS_WARNING);
-    return skip(file, bytes);
+    const endsWithNul = file.read(file.state.size - 1, 1)?.[0] === 0;
+    if (endsWithNul && !file.isFinished) return "idle";
+    if (!endsWithNul) this.#warnOnce(NULS_WARNING);
+    return skipBytes(file, bytes);
   }
 
   /**
-   * Builds a batch from `lines` and advances the file past `used`, the bytes
-   * they came from. `isOpen` means that the last line is unterminated.
+   * Builds a batch from `lines`, and advances the file past `consumedBytes`,
+   * the bytes that they were read from. `isUnterminated` means that the last
+   * line has no delimiter.
    */
   #buildBatch(
     file: UnreadFile,
-    { lines, used, isOpen = false }: {
+    { lines, consumedBytes, isUnterminated = false }: {
       readonly lines: readonly Line[];
-      readonly used: Uint8Array;
-      readonly isOpen?: boolean;
+      readonly consumedBytes: Uint8Array;
+      readonly isUnterminated?: boolean;
     },
   ): ReadResult {
     const { key, path, position: start, partialLine } = file.state;
     if (partialLine === "skipped" || lines.length === 0) {
-      file.advance(used, isOpen ? partialLine : undefined);
+      file.advance(consumedBytes, isUnterminated ? partialLine : undefined);
       return "skipped";
     }
     if (partialLine === "appended") {
@@ -189,18 +207,18 @@ export class LineReader {
     for (const line of lines) {
       addLine(builder, { ...line, number: 0 }, this.#options);
     }
-    file.advance(used, isOpen ? "appended" : undefined);
-    const span = { key, start, end: start + used.length };
+    file.advance(consumedBytes, isUnterminated ? "appended" : undefined);
+    const span = { key, start, end: start + consumedBytes.length };
     return { records: builder.take(), span };
   }
 
   #warnOnce(message: string): void {
-    if (!this.#warned.has(message)) this.#options.warn(message);
-    this.#warned.add(message);
+    if (!this.#reportedWarnings.has(message)) this.#options.warn(message);
+    this.#reportedWarnings.add(message);
   }
 }
 
-function skip(file: UnreadFile, bytes: Uint8Array): ReadResult {
+function skipBytes(file: UnreadFile, bytes: Uint8Array): ReadResult {
   if (bytes.length === 0) return "idle";
   file.advance(bytes, file.state.partialLine);
   return "skipped";

@@ -1,7 +1,8 @@
 /**
- * The position file of `produce --follow`. It is written before each batch is sent and
- * contains the batch. After a crash the next process sends the same batch with the same
- * producer ID and epoch, and the log appends it once.
+ * The position file of `produce --follow`, which records how far a file has
+ * been appended to a log. It is written before each batch is sent and contains
+ * that batch. After a crash, the next process resends the batch with the same
+ * producer ID and epoch, so the log appends it only once.
  */
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
@@ -51,9 +52,12 @@ export class PositionFile {
   readonly #lock: FileLock;
   #state: FollowState;
   /** The text that was written last. */
-  #saved: string | undefined;
+  #savedText: string | undefined;
 
-  /** Throws `locked` while another process follows the same file into the same log. */
+  /**
+   * Locks and reads the position file. Throws `locked` if another process is
+   * appending the same file to the same log.
+   */
   constructor(target: FollowTarget, stateDirectory: string) {
     this.#directory = join(stateDirectory, "proglog-follow");
     this.#path = join(this.#directory, positionFileName(target));
@@ -92,42 +96,54 @@ export class PositionFile {
   }
 
   /**
-   * Returns the states that were saved after this one for other logs and clusters, the
-   * newest first. A state of version 1 may belong to another file with the same name.
+   * Returns the states of the same file for other logs and clusters that were
+   * saved after this one, newest first. Format version 1 does not store the
+   * path, so such a state may belong to another file with the same name.
    */
-  newerStates(): FollowState[] {
+  findNewerStates(): FollowState[] {
     const { file } = this.#target;
-    const savedMs = (path: string) =>
+    const getModifiedMs = (path: string) =>
       statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0;
-    const ownMs = this.#state.epoch === 0 ? 0 : savedMs(this.#path);
+    const thisModifiedMs = this.#state.epoch === 0
+      ? 0
+      : getModifiedMs(this.#path);
     return (listNames(this.#directory) ?? [])
       .filter((name) =>
         name.startsWith(fileNamePrefix(file)) && /\.json$/.test(name)
       )
       .map((name) => join(this.#directory, name))
-      .filter((path) => path !== this.#path && savedMs(path) > ownMs)
-      .sort((a, b) => savedMs(b) - savedMs(a))
+      .filter((path) =>
+        path !== this.#path && getModifiedMs(path) > thisModifiedMs
+      )
+      .sort((a, b) => getModifiedMs(b) - getModifiedMs(a))
       .flatMap((path) => readIfValid(path, this.#target) ?? [])
       .filter(({ target, epoch }) =>
         epoch > 0 && (target?.file ?? file) === file
       );
   }
 
-  /** Continues from `state` with a new producer ID. Its pending batch is sent as new. */
+  /**
+   * Adopts `state` with a new producer ID, so that its pending batch is not
+   * treated as a duplicate.
+   */
   restartFrom(state: FollowState): void {
     this.#state = { ...state, producerId: newProducerId(), history: [] };
   }
 
-  /** Makes `batch`, which has the lines of `span`, the pending batch. */
-  begin(batch: EncodedRecords, span: FileSpan): void {
+  /**
+   * Makes `batch` the pending batch. `span` is the byte range that it was read
+   * from.
+   */
+  setPending(batch: EncodedRecords, span: FileSpan): void {
     const epoch = this.#state.epoch + span.end - span.start;
     const history = [...this.#state.history];
-    const last = history.at(-1);
-    const isAdjacent = last?.key === span.key && last.end === span.start;
+    const lastSpan = history.at(-1);
+    const isAdjacent = lastSpan?.key === span.key &&
+      lastSpan.end === span.start;
     if (isAdjacent) history.pop();
     history.push({
       ...span,
-      start: isAdjacent ? last.start : span.start,
+      start: isAdjacent ? lastSpan.start : span.start,
       epoch,
     });
     this.#state = {
@@ -159,14 +175,18 @@ export class PositionFile {
   splitPending(batch: EncodedRecords): void {
     const records = decodeRecords(batch.records);
     const middle = Math.ceil(records.length / 2);
-    const [pending, rest] = [records.slice(0, middle), records.slice(middle)]
+    const [pending, secondHalf] = [
+      records.slice(0, middle),
+      records.slice(middle),
+    ]
       .map((half) => {
         const builder = new RecordBuilder();
         for (const record of half) builder.add(record);
         return encodeBatch(builder.take());
       }) as [StoredBatch, StoredBatch];
-    const deferred = [rest, ...this.#state.deferred];
-    // The epochs of the parts do not count bytes, so the history no longer applies.
+    const deferred = [secondHalf, ...this.#state.deferred];
+    // Each part raises the epoch by one instead of by its size in bytes, so the
+    // history can no longer map epochs to positions.
     this.#state = { ...this.#state, pending, deferred, history: [] };
   }
 
@@ -174,9 +194,9 @@ export class PositionFile {
   save(rotation: RotationState): void {
     this.#state = { ...this.#state, target: this.#target, rotation };
     const text = encodeState(this.#state);
-    if (text === this.#saved) return;
+    if (text === this.#savedText) return;
     writeAtomically({ path: this.#path, text, mode: FILE_MODE });
-    this.#saved = text;
+    this.#savedText = text;
   }
 
   /** Releases the lock without saving. */
@@ -208,7 +228,10 @@ function newProducerId(): string {
   return `${id | 1n}`;
 }
 
-/** Reads the position file of another target. Its own follower reports any damage. */
+/**
+ * Reads the position file of another target. Returns undefined if it is
+ * invalid; the process that uses that file reports the error.
+ */
 function readIfValid(
   path: string,
   target: FollowTarget,
@@ -229,7 +252,10 @@ function decodeBatch({ records, count }: StoredBatch): EncodedRecords {
   return { records: Buffer.from(records, "base64"), count };
 }
 
-/** Returns the name of the position file. It must stay the name that 0.2.0 uses. */
+/**
+ * Returns the name of the position file. For compatibility, it must match the
+ * name that version 0.2.0 uses.
+ */
 function positionFileName({ file, log, clusterId }: FollowTarget): string {
   const target = JSON.stringify([file, log, clusterId]);
   const hash = createHash("sha256").update(target).digest("hex");

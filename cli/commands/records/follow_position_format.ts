@@ -29,14 +29,19 @@ export interface StoredBatch {
   readonly count: number;
 }
 
-/** A range of bytes in the tracked file with this key. */
+/**
+ * A byte range of a followed file. `key` identifies the file across renames.
+ */
 export interface FileSpan {
   readonly key: number;
   readonly start: number;
   readonly end: number;
 }
 
-/** A span that consecutive batches carried. The last of them had this epoch. */
+/**
+ * A byte range that was sent in consecutive batches. `epoch` is the producer
+ * epoch of the last batch.
+ */
 export interface AppendedSpan extends FileSpan {
   readonly epoch: number;
 }
@@ -48,13 +53,16 @@ export interface FollowState {
   /** The producer ID in decimal: JSON has no 64-bit numbers. */
   readonly producerId: string;
   /**
-   * The epoch of the last batch. A batch raises it by the number of bytes that it took
-   * from the file, so the epoch that a log remembers identifies a position.
+   * The producer epoch of the last batch. Each batch raises it by the number of
+   * bytes read from the file, so the last epoch stored in a log identifies a
+   * position in the file.
    */
   readonly epoch: number;
   /** The epoch of the batch before the last one. */
   readonly previousEpoch: number;
-  /** The positions after the last batch. */
+  /**
+   * The read positions in the current and rotated files after the last batch.
+   */
   readonly rotation: RotationState;
   /** The last batch, until it is acknowledged. */
   readonly pending?: StoredBatch | undefined;
@@ -68,27 +76,33 @@ export interface FollowState {
     | undefined;
 }
 
-/** The position of version 1. `file` is the device and inode, or empty. */
+/**
+ * The position in format version 1. The field names are part of the stored
+ * format.
+ */
 interface LegacyPosition {
+  /** The device and inode of the file; empty if no file was read. */
   readonly file: string;
   readonly position: number;
+  /** The bytes that precede `position`, used to recognize the file. */
   readonly before: string;
   readonly modifiedMs: number;
 }
 
 /** Serializes a state as version 2, including the version 1 fields. */
 export function encodeState(state: FollowState): string {
-  const place = toLegacyPosition(state.rotation);
-  return JSON.stringify({ version: VERSION, ...state, place });
+  const legacyPosition = toLegacyPosition(state.rotation);
+  return JSON.stringify({ version: VERSION, ...state, place: legacyPosition });
 }
 
 /**
- * Returns the position from which 0.2.0 continues. It reads every later file from its
- * start, so this is in the newest file that was begun, or in the next one.
+ * Returns the position from which version 0.2.0 resumes. That version reads all
+ * later files from their start, so the position is in the newest partly read
+ * file, or in the next file if that one is finished.
  */
 function toLegacyPosition({ files }: RotationState): LegacyPosition {
-  const begun = files.findLastIndex(({ position }) => position > 0);
-  const file = files.slice(Math.max(0, begun))
+  const lastStartedIndex = files.findLastIndex(({ position }) => position > 0);
+  const file = files.slice(Math.max(0, lastStartedIndex))
     .find(({ position, size }) => position < size) ?? files.at(-1);
   const { id = "", position = 0, before = "", modifiedMs = 0 } = file ?? {};
   return { file: id, position, before, modifiedMs };
@@ -104,7 +118,7 @@ export function readState(
 ): FollowState {
   const text = readText(path, { noun: "position file", kind: "position" });
   const json = parseObject(text);
-  const { version = 1, place, ...fields } = json ?? {};
+  const { version = 1, place: legacyPosition, ...fields } = json ?? {};
   if (typeof version === "number" && version > VERSION) {
     throw new ProglogError(
       "invalid_argument",
@@ -117,13 +131,13 @@ export function readState(
   }
   if (version === 1 && isVersion1(json)) {
     const { producerId, epoch, pending } = fields as unknown as FollowState;
-    const rotation = toRotationState(place as LegacyPosition, file);
-    const added = {
+    const rotation = toRotationState(legacyPosition as LegacyPosition, file);
+    const version2Fields = {
       previousEpoch: Math.max(0, epoch - 1),
       deferred: [],
       history: [],
     };
-    return { producerId, epoch, pending, rotation, ...added };
+    return { producerId, epoch, pending, rotation, ...version2Fields };
   }
   const problem = text.trim() === "" ? "it is empty" : "it is damaged";
   throw new ProglogError(
@@ -133,12 +147,15 @@ export function readState(
   );
 }
 
-function toRotationState(place: LegacyPosition, path: string): RotationState {
-  const { file: id, position, before, modifiedMs } = place;
+function toRotationState(
+  legacyPosition: LegacyPosition,
+  path: string,
+): RotationState {
+  const { file: id, position, before, modifiedMs } = legacyPosition;
   if (id === "") return INITIAL_ROTATION_STATE;
-  const known = { id, path, position, before, modifiedMs, size: position };
+  const fileState = { id, path, position, before, modifiedMs, size: position };
   return {
-    files: [{ key: 1, head: "", status: "current", ...known }],
+    files: [{ key: 1, head: "", status: "current", ...fileState }],
     ignored: [],
     nextKey: 2,
     watermarkMs: modifiedMs,
@@ -154,26 +171,27 @@ function parseObject(text: string): Record<string, unknown> | undefined {
   }
 }
 
-type Check = (value: unknown) => boolean;
+/** A predicate that validates a JSON value. */
+type Validator = (value: unknown) => boolean;
 
-const isText: Check = (value) => typeof value === "string";
-const isCount: Check = (value) =>
+const isString: Validator = (value) => typeof value === "string";
+const isNonNegativeInteger: Validator = (value) =>
   Number.isSafeInteger(value) && Number(value) >= 0;
-const isTime: Check = Number.isFinite;
+const isTimestamp: Validator = Number.isFinite;
 
-function matching(pattern: RegExp): Check {
+function stringMatching(pattern: RegExp): Validator {
   return (value) => typeof value === "string" && pattern.test(value);
 }
 
-function optional(check: Check): Check {
+function optional(check: Validator): Validator {
   return (value) => value === undefined || check(value);
 }
 
-function arrayOf(check: Check): Check {
+function arrayOf(check: Validator): Validator {
   return (value) => Array.isArray(value) && value.every(check);
 }
 
-function objectOf(checks: Readonly<Record<string, Check>>): Check {
+function objectWith(checks: Readonly<Record<string, Validator>>): Validator {
   return (value) =>
     typeof value === "object" && value !== null &&
     Object.entries(checks).every(([name, check]) =>
@@ -181,57 +199,79 @@ function objectOf(checks: Readonly<Record<string, Check>>): Check {
     );
 }
 
-/** Checks an object with a position, the bytes before it, and other fields. */
-function positionWith(checks: Readonly<Record<string, Check>>): Check {
-  const common = { position: isCount, before: isText, modifiedMs: isTime };
+/**
+ * Returns a validator for an object that has the position fields and the given
+ * additional fields.
+ */
+function positionWith(checks: Readonly<Record<string, Validator>>): Validator {
+  const common = {
+    position: isNonNegativeInteger,
+    before: isString,
+    modifiedMs: isTimestamp,
+  };
   return (value) =>
-    objectOf({ ...common, ...checks })(value) &&
+    objectWith({ ...common, ...checks })(value) &&
     (value as LegacyPosition).before.length <=
       (value as LegacyPosition).position;
 }
 
 function isBatch(value: unknown): boolean {
-  if (!objectOf({ records: isText, count: isCount })(value)) return false;
+  if (!objectWith({ records: isString, count: isNonNegativeInteger })(value)) {
+    return false;
+  }
   const { records, count } = value as StoredBatch;
-  const check = checkRecords(Buffer.from(records, "base64"));
-  return check.ok && check.count === count && count > 0;
+  const validation = checkRecords(Buffer.from(records, "base64"));
+  return validation.ok && validation.count === count && count > 0;
 }
 
-const COMMON = {
+const COMMON_FIELDS = {
   producerId: (value: unknown) =>
-    matching(/^[1-9]\d*$/)(value) && BigInt(`${value}`) < 2n ** 64n,
-  epoch: isCount,
+    stringMatching(/^[1-9]\d*$/)(value) && BigInt(`${value}`) < 2n ** 64n,
+  epoch: isNonNegativeInteger,
   pending: optional(isBatch),
 };
 
-const isVersion1 = objectOf({
-  ...COMMON,
-  place: positionWith({ file: isText }),
+const isVersion1 = objectWith({
+  ...COMMON_FIELDS,
+  place: positionWith({ file: isString }),
 });
 
-const isVersion2 = objectOf({
-  ...COMMON,
-  target: objectOf({ file: isText, log: isText, clusterId: isText }),
-  previousEpoch: isCount,
+const isVersion2 = objectWith({
+  ...COMMON_FIELDS,
+  target: objectWith({ file: isString, log: isString, clusterId: isString }),
+  previousEpoch: isNonNegativeInteger,
   deferred: arrayOf(isBatch),
   history: arrayOf(
-    objectOf({ key: isCount, start: isCount, end: isCount, epoch: isCount }),
+    objectWith({
+      key: isNonNegativeInteger,
+      start: isNonNegativeInteger,
+      end: isNonNegativeInteger,
+      epoch: isNonNegativeInteger,
+    }),
   ),
-  lastRecord: optional(objectOf({ offset: isCount, digest: isText })),
-  rotation: objectOf({
-    nextKey: isCount,
-    watermarkMs: optional(isTime),
-    scheme: optional(isText),
-    ignored: arrayOf(objectOf({ id: isText, size: isCount, digest: isText })),
+  lastRecord: optional(
+    objectWith({ offset: isNonNegativeInteger, digest: isString }),
+  ),
+  rotation: objectWith({
+    nextKey: isNonNegativeInteger,
+    watermarkMs: optional(isTimestamp),
+    scheme: optional(isString),
+    ignored: arrayOf(
+      objectWith({
+        id: isString,
+        size: isNonNegativeInteger,
+        digest: isString,
+      }),
+    ),
     files: arrayOf(positionWith({
-      key: isCount,
-      id: isText,
-      path: isText,
-      head: isText,
-      size: isCount,
-      status: matching(/^(current|rotated|closed)$/),
-      partialLine: optional(matching(/^(skipped|appended)$/)),
-      rewindTo: optional(isCount),
+      key: isNonNegativeInteger,
+      id: isString,
+      path: isString,
+      head: isString,
+      size: isNonNegativeInteger,
+      status: stringMatching(/^(current|rotated|closed)$/),
+      partialLine: optional(stringMatching(/^(skipped|appended)$/)),
+      rewindTo: optional(isNonNegativeInteger),
     })),
   }),
 });

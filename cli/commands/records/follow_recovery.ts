@@ -1,9 +1,11 @@
 /**
- * Finds the position of a followed file in a log that was restored, copied or renamed.
- * Such a log has no position file of its own, but the file of the original log applies.
+ * Finds the position of a followed file in a log that was restored, copied or
+ * renamed. Such a log has no position file of its own, so the position file of
+ * the original log is used.
  *
- * A log remembers the last epoch of each producer, through backups and renames. That
- * epoch proves which lines the log has, even if the backup is older than the position.
+ * A log stores the last epoch of each producer, and keeps it across backups and
+ * renames. The epoch grows with the bytes read from the file, so it shows which
+ * lines the log contains, even if the backup is older than the position file.
  */
 import { statSync } from "node:fs";
 import { isProglogError } from "../../../core/errors.ts";
@@ -13,10 +15,13 @@ import { encodeProduceRequest } from "../../../net/rpc/log_messages.ts";
 import { hashValue, type PositionFile } from "./follow_position.ts";
 import type { FollowState, FollowTarget } from "./follow_position_format.ts";
 
-/** A sequence number that no follower reaches. */
+/**
+ * A sequence number that `produce --follow` never reaches, so a request with it
+ * is always rejected.
+ */
 const PROBE_SEQUENCE = 2 ** 40;
 
-/** Takes over the position that was saved for the original of the log, if there is one. */
+/** Adopts the position that was saved for the original log, if there is one. */
 export async function recoverPosition(
   client: ProglogClient,
   { position, target, warn }: {
@@ -26,15 +31,15 @@ export async function recoverPosition(
   },
 ): Promise<void> {
   const { file, log } = target;
-  const isNew = position.state.epoch === 0;
-  const states = position.newerStates().filter((state) =>
+  const hasNoPosition = position.state.epoch === 0;
+  const states = position.findNewerStates().filter((state) =>
     belongsToFile(state, file)
   );
   for (const state of states) {
     const epoch = await probeLastEpoch(client, { log, state });
-    const isCopy = epoch === undefined && isNew &&
+    const isCopiedLog = epoch === undefined && hasNoPosition &&
       await hasLastRecord(client, { log, state });
-    if (epoch === undefined && !isCopy) continue;
+    if (epoch === undefined && !isCopiedLog) continue;
     const result = epoch === undefined
       ? { state, isExact: true }
       : rewind(state, epoch);
@@ -45,7 +50,9 @@ export async function recoverPosition(
       `lines are missing: log "${log}" lacks lines that were appended after its backup, and their position is no longer known`,
     );
   }
-  if (isNew && states.some((state) => (state.target?.log ?? log) === log)) {
+  if (
+    hasNoPosition && states.some((state) => (state.target?.log ?? log) === log)
+  ) {
     warn(
       `lines may be repeated: the saved position of ${file} belongs to another cluster or log; starting at the beginning`,
     );
@@ -138,11 +145,13 @@ function rewind(
     return { state, isExact: lacksOnlyPending };
   }
   const positions = new Map<number, number>();
-  let reached = state.epoch;
-  for (const { key, start, end, epoch: last } of state.history.toReversed()) {
-    if (last <= epoch) break;
-    reached = last - (end - start);
-    positions.set(key, start + Math.max(0, epoch - reached));
+  let oldestEpoch = state.epoch;
+  for (
+    const { key, start, end, epoch: spanEpoch } of state.history.toReversed()
+  ) {
+    if (spanEpoch <= epoch) break;
+    oldestEpoch = spanEpoch - (end - start);
+    positions.set(key, start + Math.max(0, epoch - oldestEpoch));
   }
   const files = state.rotation.files.map((file) => ({
     ...file,
@@ -152,6 +161,6 @@ function rewind(
   const rotation = { ...state.rotation, files };
   return {
     state: { ...state, rotation, pending: undefined, lastRecord: undefined },
-    isExact: reached <= epoch && [...positions.keys()].every(isTracked),
+    isExact: oldestEpoch <= epoch && [...positions.keys()].every(isTracked),
   };
 }

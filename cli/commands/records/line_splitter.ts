@@ -85,9 +85,8 @@ export class LineSplitter {
   }
 
   /**
-   * Returns the start of the line at `index`, skipping leading NUL bytes in
-   * text
-   * mode.
+   * Returns the start of the line at `index`. In text mode, leading NUL bytes
+   * are skipped.
    */
   #findLineStart(chunk: Uint8Array, index: number): number {
     if (!this.#isText || this.#partialBytes > 0) return index;
@@ -103,11 +102,11 @@ export class LineSplitter {
    */
   #findLineEnd(chunk: Uint8Array, start: number): number {
     const { length } = this.#delimiter;
-    const last = this.#delimiter[length - 1] ?? NEWLINE;
+    const lastDelimiterByte = this.#delimiter[length - 1] ?? NEWLINE;
     for (
-      let index = chunk.indexOf(last, start);
+      let index = chunk.indexOf(lastDelimiterByte, start);
       index >= 0;
-      index = chunk.indexOf(last, index + 1)
+      index = chunk.indexOf(lastDelimiterByte, index + 1)
     ) {
       if (length === 1 || this.#hasDelimiterBefore(chunk, start, index + 1)) {
         return index + 1;
@@ -122,39 +121,39 @@ export class LineSplitter {
     if (from >= start) {
       return equalBytes(chunk.subarray(from, end), this.#delimiter);
     }
-    const missing = start - from;
-    if (missing > this.#partialBytes) return false;
-    const before = this.#partialTail(missing);
-    const found = concatBytes([before, chunk.subarray(start, end)]);
-    return equalBytes(found, this.#delimiter);
+    const missingBytes = start - from;
+    if (missingBytes > this.#partialBytes) return false;
+    const bufferedTail = this.#partialTail(missingBytes);
+    const candidate = concatBytes([bufferedTail, chunk.subarray(start, end)]);
+    return equalBytes(candidate, this.#delimiter);
   }
 
   #partialTail(count: number): Uint8Array {
-    let last = EMPTY_BYTES;
-    for (let n = this.#partial.length - 1; last.length < count; n--) {
-      last = concatBytes([this.#partial[n] ?? EMPTY_BYTES, last]);
+    let tail = EMPTY_BYTES;
+    for (let n = this.#partial.length - 1; tail.length < count; n--) {
+      tail = concatBytes([this.#partial[n] ?? EMPTY_BYTES, tail]);
     }
-    return last.subarray(last.length - count);
+    return tail.subarray(tail.length - count);
   }
 
   /**
-   * Completes the buffered line with `tail`, and strips the last `endBytes`
+   * Completes the buffered line with `tail`, and strips the last `delimiterBytes`
    * bytes, which are the delimiter.
    */
-  #completePartial(tail: Uint8Array, endBytes: number): Line {
+  #completePartial(tail: Uint8Array, delimiterBytes: number): Line {
     const bytes = concatBytes([...this.#partial, tail]);
     this.#partial = [];
     this.#partialBytes = 0;
-    const end = bytes.length - endBytes;
-    return endBytes === 0
+    const end = bytes.length - delimiterBytes;
+    return delimiterBytes === 0
       ? { bytes, start: 0, end }
       : this.#toLine(bytes, 0, end);
   }
 
   #toLine(bytes: Uint8Array, start: number, end: number): Line {
-    const isReturn = this.#isText && end > start &&
+    const endsWithReturn = this.#isText && end > start &&
       bytes[end - 1] === CARRIAGE_RETURN;
-    return { bytes, start, end: isReturn ? end - 1 : end };
+    return { bytes, start, end: endsWithReturn ? end - 1 : end };
   }
 
   #appendPartial(bytes: Uint8Array): void {

@@ -30,7 +30,7 @@ import { followFile } from "./produce_follow.ts";
 import { LINE_BYTES_MAX, ProduceJob } from "./produce_job.ts";
 import { recordOptions, toCommonFields } from "./produce_options.ts";
 import { Progress } from "../../terminal/progress.ts";
-import { JsonRecords } from "./record_json.ts";
+import { JsonRecordParser } from "./record_json.ts";
 import { parseWholeNumber } from "../../text/units.ts";
 
 const BATCH_COUNT_DEFAULT = 1_000;
@@ -38,15 +38,15 @@ const utf8 = new TextEncoder();
 
 /** Creates the `proglog produce` command. */
 export function produceCommand(): AnyCommand {
-  return declareProduce().action((values: string[], _, cmd) =>
+  return declareProduceCommand().action((values: string[], _, cmd) =>
     produce(values, cmd)
   );
 }
 
-type ProduceValues = OptionsOf<typeof declareProduce>;
+type ProduceValues = OptionsOf<typeof declareProduceCommand>;
 type ProduceCommand = CommandWith<ProduceValues>;
 
-function declareProduce() {
+function declareProduceCommand() {
   const command = defineCommand("produce", {
     summary: "append records: the arguments, or each line of stdin",
     examples: [
@@ -101,14 +101,14 @@ async function produce(
   await withClient(readClientOptions(command), async (client) => {
     const producer = client.producer({ log: options.log });
     const files = options.file ?? [];
-    const readsLines = values.length + files.length === 0;
-    const isInteractive = readsLines && isTerminal("stdin");
+    const readsStdin = values.length + files.length === 0;
+    const isInteractive = readsStdin && isTerminal("stdin");
     if (isInteractive) {
       printNotice("each line is a record; press Ctrl-D to finish");
     }
     // On a terminal, show progress and a summary instead of thousands of
     // offsets.
-    const showsSummary = readsLines && !isInteractive && isTerminal("stdout") &&
+    const showsSummary = readsStdin && !isInteractive && isTerminal("stdout") &&
       !options.json;
     const job = new ProduceJob(producer, {
       common: toCommonFields(options),
@@ -117,14 +117,14 @@ async function produce(
       batchCountMax: options.batch,
       json: createJsonParser(options),
       report: showsSummary ? () => undefined : selectReporter(options),
-      progress: readsLines && !isInteractive
+      progress: readsStdin && !isInteractive
         ? createInputProgress()
         : undefined,
     });
-    if (readsLines) {
+    if (readsStdin) {
       await job.appendLines(standardInput());
       if (showsSummary) printLine(job.summary);
-      return job.checkReports();
+      return job.throwIfReportFailed();
     }
     await job.addValues(function* () {
       for (const value of values) yield utf8.encode(value);
@@ -133,7 +133,7 @@ async function produce(
       }
     }());
     await job.finish();
-    job.checkReports();
+    job.throwIfReportFailed();
   });
 }
 
@@ -174,10 +174,12 @@ function selectReporter({ json }: ProduceValues) {
   return json ? printAcceptedJson : printOffsets;
 }
 
-function createJsonParser(options: ProduceValues): JsonRecords | undefined {
+function createJsonParser(
+  options: ProduceValues,
+): JsonRecordParser | undefined {
   const { jsonInput, jsonBase64 } = options;
   return jsonInput || jsonBase64
-    ? new JsonRecords({ isBase64: jsonBase64, warn: printNotice })
+    ? new JsonRecordParser({ isBase64: jsonBase64, warn: printNotice })
     : undefined;
 }
 

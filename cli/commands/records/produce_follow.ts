@@ -54,7 +54,7 @@ export interface FollowEnvironment {
   readonly warn: (message: string) => void;
 }
 
-const POLL_MS = 250;
+const POLL_INTERVAL_MS = 250;
 /** How long a follower that is stopping waits for the response to a request in flight. */
 const STOP_GRACE_MS = 1_000;
 /** The number of bytes of a skipped line to quote in the warning. */
@@ -64,7 +64,7 @@ const QUOTED_BYTES = 40;
 export async function followFile(
   client: ProglogClient,
   options: FollowOptions,
-  env: FollowEnvironment = processEnvironment(),
+  env: FollowEnvironment = createDefaultEnvironment(),
 ): Promise<void> {
   const file = resolve(options.file);
   checkFollowable(file);
@@ -75,7 +75,7 @@ export async function followFile(
     env.warn(`${file} does not exist yet: waiting for it${note}`);
   }
   const context = { ...options, ...env, file, client };
-  const clusterId = await findCluster(context);
+  const clusterId = await fetchClusterId(context);
   if (clusterId === undefined) return;
   const target = { file, log: options.log, clusterId };
   const position = new PositionFile(target, env.stateDirectory);
@@ -88,7 +88,7 @@ export async function followFile(
   }
 }
 
-function processEnvironment(): FollowEnvironment {
+function createDefaultEnvironment(): FollowEnvironment {
   return {
     clock: createClock(),
     scheduler: createScheduler(),
@@ -101,12 +101,15 @@ type Context = FollowOptions & FollowEnvironment & {
   readonly client: ProglogClient;
 };
 
-/** The loop that reads a batch, saves it, and sends it. One batch is in flight at most. */
+/**
+ * Reads batches of lines, saves each in the position file, and sends it. At
+ * most one batch is in flight.
+ */
 class Follower {
   readonly #context: Context;
   readonly #position: PositionFile;
   readonly #source: RotatingFile;
-  readonly #lines: LineReader;
+  readonly #lineReader: LineReader;
   #hasAppended = false;
 
   constructor(context: Context, position: PositionFile) {
@@ -115,7 +118,7 @@ class Follower {
     this.#position = position;
     const state = position.state.rotation;
     this.#source = new RotatingFile(file, { state, clock, warn });
-    this.#lines = new LineReader(this.#source, context);
+    this.#lineReader = new LineReader(this.#source, context);
   }
 
   async run(): Promise<void> {
@@ -124,11 +127,11 @@ class Follower {
       while (!context.signal.aborted) {
         this.#source.poll();
         const pending = this.#position.pending ?? this.#nextBatch();
-        // A crash while bytes are skipped only repeats the skipping.
+        // Skipped bytes need no save: after a crash they are skipped again.
         if (pending !== "skipped") this.#save();
         if (typeof pending === "object") await this.#send(pending);
         else {
-          const delayMs = pending === "idle" ? POLL_MS : 0;
+          const delayMs = pending === "idle" ? POLL_INTERVAL_MS : 0;
           await sleep(context.scheduler, delayMs, context.signal);
         }
       }
@@ -139,9 +142,9 @@ class Follower {
   }
 
   #nextBatch(): EncodedRecords | "skipped" | "idle" {
-    const result = this.#lines.next();
+    const result = this.#lineReader.next();
     if (typeof result === "string") return result;
-    this.#position.begin(result.records, result.span);
+    this.#position.setPending(result.records, result.span);
     return result.records;
   }
 
@@ -157,7 +160,8 @@ class Follower {
       const sent = producer.send(batch);
       return (await Promise.all([sent, producer.close()]))[0];
     };
-    // Polling opens each file as it appears, so a rotation cannot delete unread lines.
+    // Keep polling during an outage. This opens each new file, so its lines
+    // stay readable even if a rotation deletes it.
     const whileWaiting = () => {
       this.#source.poll();
       this.#save();
@@ -167,8 +171,10 @@ class Follower {
       accepted = await retry(this.#context, append, whileWaiting);
     } catch (error) {
       if (!isProglogError(error)) throw error;
-      if (error.code === "too_large") return this.#shrink(batch, error.message);
-      if (error.code !== "fenced") throw this.#explain(error);
+      if (error.code === "too_large") {
+        return this.#splitOrSkip(batch, error.message);
+      }
+      if (error.code !== "fenced") throw this.#explainError(error);
       warn(
         `lines may be repeated: log "${log}" has later lines than the position file, which may be an old copy`,
       );
@@ -180,8 +186,11 @@ class Follower {
     report(accepted);
   }
 
-  /** Names the cause of an error if the cluster or the log has changed since the start. */
-  #explain(error: ProglogError): ProglogError {
+  /**
+   * Returns a more specific error if the cluster was replaced or the log
+   * disappeared since the start.
+   */
+  #explainError(error: ProglogError): ProglogError {
     const { code, details } = error;
     if (code === "wrong_cluster") return clusterReplacedError(error);
     if (!this.#hasAppended || details["kind"] !== "unknown_log") return error;
@@ -194,42 +203,45 @@ class Follower {
   }
 
   /** Splits a batch that the agent rejected as too large, or skips its only line. */
-  #shrink(batch: EncodedRecords, reason: string): void {
+  #splitOrSkip(batch: EncodedRecords, reason: string): void {
     const [record, ...others] = decodeRecords(batch.records);
     if (record === undefined || others.length > 0) {
       return this.#position.splitPending(batch);
     }
     const { value } = record;
-    const start = new TextDecoder().decode(value.subarray(0, QUOTED_BYTES));
+    const preview = new TextDecoder().decode(value.subarray(0, QUOTED_BYTES));
     this.#context.warn(
-      `skipped a line of ${value.length} bytes in ${this.#context.file} that starts with "${start}". ${reason}`,
+      `skipped a line of ${value.length} bytes in ${this.#context.file} that starts with "${preview}". ${reason}`,
     );
     this.#position.dropPending();
   }
 }
 
 /**
- * Returns the ID of the cluster, which selects the position file, or undefined after
- * the signal. Retries unreachable agents until the timeout, as `produce` does, and
- * waits for agents that have not formed a cluster yet.
+ * Returns the ID of the cluster, which selects the position file, or undefined
+ * if the signal is aborted. Retries unreachable agents until the timeout, and
+ * waits indefinitely for agents that have not formed a cluster yet.
  */
-async function findCluster(context: Context): Promise<string | undefined> {
+async function fetchClusterId(context: Context): Promise<string | undefined> {
   const { client, clock, signal, timeoutMs } = context;
   let deadlineMs = clock.monotonicMs() + timeoutMs;
   while (!signal.aborted) {
     try {
-      await untilStopped(context, client.servers());
+      await awaitWithStopGrace(context, client.servers());
       if (client.clusterId !== undefined) return client.clusterId;
       deadlineMs = clock.monotonicMs() + timeoutMs;
     } catch (error) {
       if (!isTransient(error) || clock.monotonicMs() >= deadlineMs) throw error;
     }
-    await sleep(context.scheduler, POLL_MS, context.signal);
+    await sleep(context.scheduler, POLL_INTERVAL_MS, context.signal);
   }
   return undefined;
 }
 
-/** Repeats an idempotent call until it succeeds. Returns undefined after the signal. */
+/**
+ * Retries an idempotent call after transient errors. Returns undefined if the
+ * signal is aborted.
+ */
 async function retry<T>(
   context: Context,
   call: () => Promise<T>,
@@ -238,7 +250,7 @@ async function retry<T>(
   let isReported = false;
   while (!context.signal.aborted) {
     try {
-      return await untilStopped(context, call(), whileWaiting);
+      return await awaitWithStopGrace(context, call(), whileWaiting);
     } catch (error) {
       if (!isProglogError(error) || !isTransient(error)) throw error;
       // The client itself reports unreachable agents.
@@ -247,7 +259,7 @@ async function retry<T>(
         isReported = true;
       }
     }
-    await sleep(context.scheduler, POLL_MS, context.signal);
+    await sleep(context.scheduler, POLL_INTERVAL_MS, context.signal);
     whileWaiting?.();
   }
   return undefined;
@@ -255,17 +267,19 @@ async function retry<T>(
 
 function isTransient(error: unknown): boolean {
   if (!isProglogError(error)) return false;
-  // A full disk under the position file has a path, and ends the follower.
+  // An error with a path comes from writing the local position file, and is
+  // fatal.
   if (error.code === "disk_full") return !("path" in error.details);
   return outcomeOf(error) === "unknown" ||
     ["unavailable", "overloaded", "not_leader"].includes(error.code);
 }
 
 /**
- * Waits for `call`, and runs `whileWaiting` at each poll interval. Returns undefined if
- * the call is still in flight a short time after the signal.
+ * Waits for `call`, and runs `whileWaiting` at each poll interval. Returns
+ * undefined if the call is still in flight `STOP_GRACE_MS` after the signal is
+ * aborted.
  */
-async function untilStopped<T>(
+async function awaitWithStopGrace<T>(
   { scheduler, signal }: Context,
   call: Promise<T>,
   whileWaiting?: () => void,
@@ -273,16 +287,16 @@ async function untilStopped<T>(
   const abandoned = Promise.withResolvers<undefined>();
   let graceMs = STOP_GRACE_MS;
   const tick = () => {
-    if (signal.aborted) graceMs -= POLL_MS;
+    if (signal.aborted) graceMs -= POLL_INTERVAL_MS;
     if (graceMs <= 0) return abandoned.resolve(undefined);
-    cancel = scheduler.after(POLL_MS, tick);
+    cancel = scheduler.after(POLL_INTERVAL_MS, tick);
     try {
       whileWaiting?.();
     } catch (error) {
       abandoned.reject(error);
     }
   };
-  let cancel = scheduler.after(POLL_MS, tick);
+  let cancel = scheduler.after(POLL_INTERVAL_MS, tick);
   try {
     return await Promise.race([call, abandoned.promise]);
   } finally {

@@ -21,7 +21,7 @@ import { printNotice } from "../../terminal/output.ts";
 import { addLine, type LineFormat } from "./produce_options.ts";
 import type { Progress } from "../../terminal/progress.ts";
 import {
-  hasInnerReturn,
+  hasInnerCarriageReturn,
   NO_NEWLINE_ADVICE,
   NULS_WARNING,
   openInput,
@@ -60,7 +60,7 @@ export class ProduceJob {
   /** Resolves when the most recent request has succeeded or failed. */
   #lastResponse = Promise.resolve();
   /** The length of the longest line in the unsent batch. */
-  #longestBytes = 0;
+  #longestLineBytes = 0;
   /**
    * The length of the longest acknowledged line. The agent is known to accept
    * lines up to this length.
@@ -89,14 +89,14 @@ export class ProduceJob {
 
   /** A one-line summary of the appended records. */
   get summary(): string {
-    const done = this.#options.progress?.summary ?? "";
+    const totals = this.#options.progress?.summary ?? "";
     if (this.#firstOffset === undefined) return "No records were appended";
-    return `Appended ${done}, starting at offset ${this.#firstOffset}`;
+    return `Appended ${totals}, starting at offset ${this.#firstOffset}`;
   }
 
   /** Adds each value as a record. Call `finish` afterwards. */
-  async addValues(addValues: Iterable<Uint8Array>): Promise<void> {
-    for (const value of addValues) {
+  async addValues(values: Iterable<Uint8Array>): Promise<void> {
+    for (const value of values) {
       const { json } = this.#options;
       const record = json === undefined
         ? { value }
@@ -124,8 +124,8 @@ export class ProduceJob {
     await this.finish().catch((error) => failure ??= error);
     if (failure === undefined) return;
     const advice = this.#outcome === "unknown"
-      ? unknownOutcomeAdvice(this.#acknowledgedLine)
-      : resumeAdvice(this.#acknowledgedLine, failure);
+      ? formatUnknownOutcomeAdvice(this.#acknowledgedLine)
+      : formatResumeAdvice(this.#acknowledgedLine, failure);
     if (advice !== undefined) printNotice(advice);
     throw failure;
   }
@@ -141,19 +141,19 @@ export class ProduceJob {
       // a full batch.
       if (this.#inFlightCount === 0) this.#send();
     }
-    const last = [...splitter.end()];
+    const lastLines = [...splitter.end()];
     const isOnlyLine = this.#lineNumber === 0 && delimiter === undefined;
-    if (isOnlyLine && last.some(hasInnerReturn)) {
+    if (isOnlyLine && lastLines.some(hasInnerCarriageReturn)) {
       printNotice(
         `the input has no newline, so it is a single record: ${NO_NEWLINE_ADVICE}`,
       );
     }
-    await this.#addLines(last);
+    await this.#addLines(lastLines);
     this.#options.json?.end();
   }
 
   #checkPartialLine({ pendingBytes, nulCount }: LineSplitter): void {
-    const next = this.#lineNumber + 1;
+    const nextLine = this.#lineNumber + 1;
     if (nulCount > 0 && !this.#hasWarnedOfNuls) {
       this.#hasWarnedOfNuls = true;
       printNotice(NULS_WARNING);
@@ -161,8 +161,8 @@ export class ProduceJob {
     if (pendingBytes <= LINE_BYTES_MAX) return;
     throw new ProglogError(
       "too_large",
-      `Cannot append line ${next}: it is longer than ${LINE_BYTES_MAX} bytes, the maximum size of a record`,
-      { details: { kind: "long_line", line: next } },
+      `Cannot append line ${nextLine}: it is longer than ${LINE_BYTES_MAX} bytes, the maximum size of a record`,
+      { details: { kind: "long_line", line: nextLine } },
     );
   }
 
@@ -171,11 +171,12 @@ export class ProduceJob {
       const length = line.end - line.start;
       if (length > BATCH_BYTES) {
         await this.#sendAndWait();
-        // If this line is rejected as too large, the requests in flight fail
-        // with it and the line cannot be identified.
+        // Wait for earlier requests first. If this line were rejected as too
+        // large, they would fail with it, and the error could not name the
+        // line.
         if (length > this.#longestAcceptedBytes) await this.#lastResponse;
       }
-      this.#longestBytes = Math.max(this.#longestBytes, length);
+      this.#longestLineBytes = Math.max(this.#longestLineBytes, length);
       this.#addLine(line);
       if (this.#isFull()) await this.#sendAndWait();
     }
@@ -200,7 +201,7 @@ export class ProduceJob {
   /**
    * Throws if reporting an offset failed. The records themselves were appended.
    */
-  checkReports(): void {
+  throwIfReportFailed(): void {
     if (this.#reportFailure === undefined) return;
     printNotice(
       "all records were appended, but not all offsets could be printed",
@@ -246,8 +247,8 @@ export class ProduceJob {
     const openLine = this.#options.json?.openLine;
     const lastLine = openLine === undefined ? this.#lineNumber : openLine - 1;
     const bytes = this.#builder.size;
-    const longestBytes = this.#longestBytes;
-    this.#longestBytes = 0;
+    const longestBytes = this.#longestLineBytes;
+    this.#longestLineBytes = 0;
     const sent = this.#producer.send(this.#builder.take());
     this.#lastResponse = sent.then((acknowledgement) => {
       const { offset, count } = acknowledgement;
@@ -273,11 +274,11 @@ export class ProduceJob {
  * Returns the advice for a failure after which unacknowledged lines may be in
  * the log.
  */
-function unknownOutcomeAdvice(acknowledgedLine: number): string {
-  const done = acknowledgedLine === 0
+function formatUnknownOutcomeAdvice(acknowledgedLine: number): string {
+  const acknowledgedText = acknowledgedLine === 0
     ? "no line was acknowledged"
     : `lines 1 to ${acknowledgedLine} are in the log`;
-  return `${done}, and later lines may have been appended: check the end of the log before you resume at line ${
+  return `${acknowledgedText}, and later lines may have been appended: check the end of the log before you resume at line ${
     acknowledgedLine + 1
   }`;
 }
@@ -286,19 +287,19 @@ function unknownOutcomeAdvice(acknowledgedLine: number): string {
  * Returns the advice for a failure after which exactly `acknowledgedLine` lines are in
  * the log.
  */
-function resumeAdvice(
+function formatResumeAdvice(
   acknowledgedLine: number,
   failure: unknown,
 ): string | undefined {
-  const next = acknowledgedLine + 1;
-  const skipAdvice = `\`tail -n +${next + 1} FILE\` skips line ${next}`;
-  const isLong = isProglogError(failure, "too_large");
+  const nextLine = acknowledgedLine + 1;
+  const skipAdvice = `\`tail -n +${nextLine + 1} FILE\` skips line ${nextLine}`;
+  const isTooLarge = isProglogError(failure, "too_large");
   if (acknowledgedLine === 0) {
-    return isLong ? `nothing was appended; ${skipAdvice}` : undefined;
+    return isTooLarge ? `nothing was appended; ${skipAdvice}` : undefined;
   }
-  const isLineError = isLong ||
+  const isLineError = isTooLarge ||
     (isProglogError(failure) && "line" in failure.details);
-  return `lines 1 to ${acknowledgedLine} are in the log. Resume at line ${next} with \`tail -n +${next} FILE\`${
+  return `lines 1 to ${acknowledgedLine} are in the log. Resume at line ${nextLine} with \`tail -n +${nextLine} FILE\`${
     isLineError ? `; ${skipAdvice}` : ""
   }`;
 }

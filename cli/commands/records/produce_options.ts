@@ -10,7 +10,7 @@ import type { RecordBuilder } from "../../../net/client/mod.ts";
 import type { Line } from "./line_splitter.ts";
 import { repeatableOption, valueOption } from "../../options/options.ts";
 import { unescapeText } from "./record_format.ts";
-import type { JsonRecords } from "./record_json.ts";
+import type { JsonRecordParser } from "./record_json.ts";
 import { type Parsed, parseDurationMs } from "../../text/units.ts";
 
 const utf8 = new TextEncoder();
@@ -65,7 +65,7 @@ export interface LineFormat {
   readonly common: CommonFields | undefined;
   readonly keySeparator: Uint8Array | undefined;
   /** The parser for JSON input; undefined if each line is a plain value. */
-  readonly json: JsonRecords | undefined;
+  readonly json: JsonRecordParser | undefined;
 }
 
 /**
@@ -143,14 +143,14 @@ function parseBytes(text: string): Parsed<Uint8Array> {
  * the whole line is the value.
  */
 function splitAtKey(separator: Uint8Array, line: Uint8Array): NewRecord {
-  const [first = 0] = separator;
-  let index = line.indexOf(first);
+  const [firstByte = 0] = separator;
+  let index = line.indexOf(firstByte);
   while (index >= 0) {
     const end = index + separator.length;
     if (equalBytes(line.subarray(index, end), separator)) {
       return { key: line.subarray(0, index), value: line.subarray(end) };
     }
-    index = line.indexOf(first, index + 1);
+    index = line.indexOf(firstByte, index + 1);
   }
   return { value: line };
 }

@@ -15,13 +15,14 @@ export interface FormattableRecord {
   readonly headers: () => readonly RecordHeader[];
 }
 
-type Part = (record: FormattableRecord) => Uint8Array;
+type PartRenderer = (record: FormattableRecord) => Uint8Array;
 
 const utf8 = new TextEncoder();
-const text = (write: (record: FormattableRecord) => string): Part => (record) =>
-  utf8.encode(write(record));
+const text =
+  (write: (record: FormattableRecord) => string): PartRenderer => (record) =>
+    utf8.encode(write(record));
 
-const FIELDS: Readonly<Record<string, Part>> = {
+const FIELDS: Readonly<Record<string, PartRenderer>> = {
   o: text(({ offset }) => `${offset}`),
   t: text(({ appendTimeMs }) => formatLocalTime(appendTimeMs)),
   T: text(({ appendTimeMs }) => `${appendTimeMs}`),
@@ -53,9 +54,9 @@ export interface RecordWriter {
 
 /** A parsed format string. */
 export class RecordFormat implements RecordWriter {
-  readonly #parts: readonly Part[];
+  readonly #parts: readonly PartRenderer[];
 
-  constructor(parts: readonly Part[]) {
+  constructor(parts: readonly PartRenderer[]) {
     this.#parts = parts;
   }
 
@@ -66,19 +67,19 @@ export class RecordFormat implements RecordWriter {
 
 /** Parses a format string. Fails on an unknown field. */
 export function parseFormat(format: string): Parsed<RecordFormat> {
-  const parts: Part[] = [];
-  for (const piece of format.match(/%.|[^%]+|%$/gsu) ?? []) {
-    if (!piece.startsWith("%")) {
-      const fixed = utf8.encode(unescapeText(piece));
-      parts.push(() => fixed);
+  const parts: PartRenderer[] = [];
+  for (const token of format.match(/%.|[^%]+|%$/gsu) ?? []) {
+    if (!token.startsWith("%")) {
+      const literal = utf8.encode(unescapeText(token));
+      parts.push(() => literal);
       continue;
     }
-    const field = FIELDS[piece.slice(1)];
+    const field = FIELDS[token.slice(1)];
     if (field === undefined) {
       return {
         ok: false,
         message:
-          `Unknown field "${piece}": use %o offset, %t or %T time, %k key, %v value, %S value size, %h headers, or %%`,
+          `Unknown field "${token}": use %o offset, %t or %T time, %k key, %v value, %S value size, %h headers, or %%`,
       };
     }
     parts.push(field);

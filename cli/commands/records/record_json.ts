@@ -66,8 +66,8 @@ function encodeField(name: string, bytes: Uint8Array): Fields {
   }
 }
 
-/** Configures `JsonRecords`. */
-export interface JsonRecordsOptions {
+/** Configures `JsonRecordParser`. */
+export interface JsonRecordParserOptions {
   /**
    * Whether "value" and "key" are base64, as builds before 0.1.0 printed them.
    */
@@ -87,14 +87,14 @@ interface OpenObject {
  * Parses the lines of one input into records. A record is an object on one line,
  * or an indented object with its outer braces on lines of their own, as jq prints it.
  */
-export class JsonRecords {
+export class JsonRecordParser {
   readonly #isBase64: boolean;
   readonly #warn: (message: string) => void;
-  #open: OpenObject | undefined;
+  #openObject: OpenObject | undefined;
   #hasCheckedBase64: boolean;
   #hasWarnedOfSeconds = false;
 
-  constructor({ isBase64 = false, warn }: JsonRecordsOptions) {
+  constructor({ isBase64 = false, warn }: JsonRecordParserOptions) {
     this.#isBase64 = isBase64;
     this.#hasCheckedBase64 = isBase64;
     this.#warn = warn;
@@ -102,7 +102,7 @@ export class JsonRecords {
 
   /** The first line of the object that is still incomplete, if there is one. */
   get openLine(): number | undefined {
-    return this.#open?.firstLine;
+    return this.#openObject?.firstLine;
   }
 
   /**
@@ -110,14 +110,14 @@ export class JsonRecords {
    * `invalid_argument` with the line number.
    */
   read(line: Uint8Array, lineNumber: number): NewRecord | undefined {
-    if (this.#open === undefined) {
+    if (this.#openObject === undefined) {
       if (isBlank(line)) return undefined;
       if (!isBraceLine(line, OPENING_BRACE)) {
         return this.#parse(line, { line: lineNumber, isIndented: false });
       }
-      this.#open = { firstLine: lineNumber, lines: [], sizeBytes: 0 };
+      this.#openObject = { firstLine: lineNumber, lines: [], sizeBytes: 0 };
     }
-    const open = this.#open;
+    const open = this.#openObject;
     const source = { line: open.firstLine, isIndented: true };
     open.lines.push(line, NEWLINE);
     open.sizeBytes += line.length + 1;
@@ -126,18 +126,18 @@ export class JsonRecords {
     }
     if (!isBraceLine(line, CLOSING_BRACE)) return undefined;
     const record = this.#parse(concatBytes(open.lines), source);
-    this.#open = undefined;
+    this.#openObject = undefined;
     return record;
   }
 
   /** Throws `invalid_argument` if the input has ended inside an object. */
   end(): void {
-    if (this.#open === undefined) return;
-    const source = { line: this.#open.firstLine, isIndented: true };
+    if (this.#openObject === undefined) return;
+    const source = { line: this.#openObject.firstLine, isIndented: true };
     throw inputError(source, "the input ends before its closing brace");
   }
 
-  #parse(json: Uint8Array, source: Source): NewRecord {
+  #parse(json: Uint8Array, source: InputLocation): NewRecord {
     const reader = new ObjectReader(source, this.#isBase64);
     const fields = reader.parseFields(json);
     const record = reader.toRecord(fields);
@@ -151,7 +151,7 @@ export class JsonRecords {
    * Warns once if the input looks like the output of a build before 0.1.0:
    * base64 values and no append_time_ms.
    */
-  #checkBase64(fields: Fields, { line }: Source): void {
+  #checkBase64(fields: Fields, { line }: InputLocation): void {
     if (this.#hasCheckedBase64) return;
     this.#hasCheckedBase64 = true;
     if ("append_time_ms" in fields || !isEncodedText(fields["value"])) return;
@@ -160,8 +160,9 @@ export class JsonRecords {
     );
   }
 
-  #checkSeconds({ timestampMs = 0 }: NewRecord, { line }: Source): void {
-    const isSeconds = timestampMs >= SECONDS.from && timestampMs < SECONDS.end;
+  #checkSeconds({ timestampMs = 0 }: NewRecord, { line }: InputLocation): void {
+    const isSeconds = timestampMs >= UNIX_SECONDS_RANGE.from &&
+      timestampMs < UNIX_SECONDS_RANGE.end;
     if (!isSeconds || this.#hasWarnedOfSeconds) return;
     this.#hasWarnedOfSeconds = true;
     this.#warn(
@@ -198,19 +199,20 @@ function isEncodedText(value: unknown): boolean {
 }
 
 /** Where an object starts in the input. */
-interface Source {
+interface InputLocation {
   readonly line: number;
   /** Whether the object spans several lines. */
   readonly isIndented: boolean;
 }
 
 function inputError(
-  { line, isIndented }: Source,
+  { line, isIndented }: InputLocation,
   reason: string,
   cause?: unknown,
 ): ProglogError {
   const subject = isIndented ? `the object on line ${line}` : `line ${line}`;
-  // The "line" detail tells the user that skipping this one line is enough.
+  // The "line" detail makes the caller suggest skipping that line, which only
+  // works for a single-line object.
   const details = isIndented ? { first_line: line } : { line };
   return new ProglogError(
     "invalid_argument",
@@ -221,15 +223,15 @@ function inputError(
 
 /** Converts one JSON object to a record. A null field counts as absent. */
 class ObjectReader {
-  readonly #source: Source;
+  readonly #source: InputLocation;
   readonly #isBase64: boolean;
 
-  constructor(source: Source, isBase64: boolean) {
+  constructor(source: InputLocation, isBase64: boolean) {
     this.#source = source;
     this.#isBase64 = isBase64;
   }
 
-  error(reason: string, cause?: unknown): ProglogError {
+  createError(reason: string, cause?: unknown): ProglogError {
     return inputError(this.#source, reason, cause);
   }
 
@@ -238,24 +240,24 @@ class ObjectReader {
     try {
       text = strictUtf8.decode(line);
     } catch (cause) {
-      throw this.error("it is not UTF-8", cause);
+      throw this.createError("it is not UTF-8", cause);
     }
     try {
       const parsed: unknown = JSON.parse(text);
-      if (Array.isArray(parsed)) throw this.error(ARRAY_MESSAGE);
+      if (Array.isArray(parsed)) throw this.createError(ARRAY_MESSAGE);
       return this.#checkObject(parsed, "it", RECORD_FIELDS);
     } catch (cause) {
       if (!(cause instanceof SyntaxError)) throw cause;
-      throw this.error(explainSyntaxError(text.trim()), cause);
+      throw this.createError(explainSyntaxError(text.trim()), cause);
     }
   }
 
   toRecord(fields: Fields): NewRecord {
     const value = this.#readBytes(fields, "value");
-    if (value === undefined) throw this.error(`it has no "value"`);
+    if (value === undefined) throw this.createError(`it has no "value"`);
     const headers = fields["headers"] ?? [];
     if (!Array.isArray(headers)) {
-      throw this.error(`"headers" must be an array`);
+      throw this.createError(`"headers" must be an array`);
     }
     return {
       value,
@@ -263,7 +265,9 @@ class ObjectReader {
       headers: headers.map((item) => {
         const header = this.#checkObject(item, "a header", HEADER_FIELDS);
         const name = header["name"];
-        if (typeof name !== "string") throw this.error(HEADER_NAME_MESSAGE);
+        if (typeof name !== "string") {
+          throw this.createError(HEADER_NAME_MESSAGE);
+        }
         return {
           name,
           value: this.#readBytes(header, "value") ?? new Uint8Array(0),
@@ -276,16 +280,18 @@ class ObjectReader {
   #checkObject(
     value: unknown,
     subject: string,
-    known: readonly string[],
+    knownFields: readonly string[],
   ): Fields {
     if (typeof value !== "object" || value === null || Array.isArray(value)) {
-      throw this.error(`${subject} is not a JSON object`);
+      throw this.createError(`${subject} is not a JSON object`);
     }
-    const unknown = Object.keys(value).find((name) => !known.includes(name));
-    if (unknown === undefined) return value as Fields;
-    throw this.error(
-      `unknown field "${unknown}" (expected ${
-        known.join(", ")
+    const unknownField = Object.keys(value).find((name) =>
+      !knownFields.includes(name)
+    );
+    if (unknownField === undefined) return value as Fields;
+    throw this.createError(
+      `unknown field "${unknownField}" (expected ${
+        knownFields.join(", ")
       }); without --json-input the whole line is the value`,
     );
   }
@@ -294,14 +300,16 @@ class ObjectReader {
     const text = fields[name] ?? undefined;
     const base64 = fields[`${name}_base64`] ?? undefined;
     if (text !== undefined && base64 !== undefined) {
-      throw this.error(`it has both "${name}" and "${name}_base64"`);
+      throw this.createError(`it has both "${name}" and "${name}_base64"`);
     }
     if (typeof text === "string") {
       return this.#isBase64
         ? this.#decodeBase64(text, name)
         : utf8.encode(text);
     }
-    if (text !== undefined) throw this.error(`"${name}" must be a string`);
+    if (text !== undefined) {
+      throw this.createError(`"${name}" must be a string`);
+    }
     return base64 === undefined
       ? undefined
       : this.#decodeBase64(base64, `${name}_base64`);
@@ -311,21 +319,21 @@ class ObjectReader {
     try {
       return Uint8Array.fromBase64(text as string);
     } catch (cause) {
-      throw this.error(`"${name}" is not base64`, cause);
+      throw this.createError(`"${name}" is not base64`, cause);
     }
   }
 
   #readTimestamp(fields: Fields): number {
     const time = fields["timestamp_ms"] ?? 0;
     if (typeof time !== "number" || !Number.isSafeInteger(time) || time < 0) {
-      throw this.error(`"timestamp_ms" must be a non-negative integer`);
+      throw this.createError(`"timestamp_ms" must be a non-negative integer`);
     }
     return time;
   }
 }
 
 /** Unix times in seconds from 2001 to 2286. As milliseconds they fall in 1970. */
-const SECONDS = { from: 1e9, end: 1e10 } as const;
+const UNIX_SECONDS_RANGE = { from: 1e9, end: 1e10 } as const;
 
 /** Returns the likely reason why a line is not valid JSON. */
 function explainSyntaxError(text: string): string {

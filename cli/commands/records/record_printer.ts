@@ -11,7 +11,7 @@ import { recordToJson } from "./record_json.ts";
 
 /** Configures a {@link Printer}. */
 export interface PrintOptions {
-  readonly form: "lines" | "raw" | "json" | RecordWriter;
+  readonly format: "lines" | "raw" | "json" | RecordWriter;
   /** Maximum number of records to print. */
   readonly countMax: number;
   /** If set, only records with this key are printed. */
@@ -24,22 +24,22 @@ const NEWLINE = 10;
 
 /** Filters and formats records, and prints each batch with a single write. */
 export class Printer {
-  readonly #form: PrintOptions["form"];
+  readonly #format: PrintOptions["format"];
   readonly #key: Uint8Array | undefined;
   readonly #untilMs: number;
-  #remaining: number;
-  #printed = 0;
+  #remainingCount: number;
+  #printedCount = 0;
 
-  constructor({ form, countMax, key, untilMs }: PrintOptions) {
-    this.#form = form;
+  constructor({ format, countMax, key, untilMs }: PrintOptions) {
+    this.#format = format;
     this.#key = key;
-    this.#remaining = countMax;
+    this.#remainingCount = countMax;
     this.#untilMs = untilMs;
   }
 
   /** The number of records printed so far. */
   get printed(): number {
-    return this.#printed;
+    return this.#printedCount;
   }
 
   /**
@@ -47,7 +47,8 @@ export class Printer {
    * filtered on.
    */
   get appendTimes(): AppendTimes {
-    const printsTime = this.#form === "json" || typeof this.#form === "object";
+    const printsTime = this.#format === "json" ||
+      typeof this.#format === "object";
     return printsTime || this.#untilMs < Infinity ? "all" : "first";
   }
 
@@ -55,7 +56,7 @@ export class Printer {
   print(batch: ConsumeBatch): boolean {
     if (batch.count > 0 && batch.appendTimeMs > this.#untilMs) return true;
     writeOut(this.render(batch));
-    return this.#remaining === 0;
+    return this.#remainingCount === 0;
   }
 
   /**
@@ -64,9 +65,9 @@ export class Printer {
    */
   render(batch: ConsumeBatch): Uint8Array {
     const cursor = new RecordCursor(batch.records);
-    if (this.#form === "json") return this.#renderJson(cursor, batch);
-    return typeof this.#form === "object"
-      ? this.#renderWith(this.#form, cursor, batch)
+    if (this.#format === "json") return this.#renderJson(cursor, batch);
+    return typeof this.#format === "object"
+      ? this.#renderWith(this.#format, cursor, batch)
       : this.#renderValues(cursor);
   }
 
@@ -81,14 +82,14 @@ export class Printer {
   }
 
   #renderWith(
-    format: RecordWriter,
+    writer: RecordWriter,
     cursor: RecordCursor,
     batch: ConsumeBatch,
   ): Uint8Array {
     const pieces: Uint8Array[] = [];
     const headers = () => cursor.headers();
     for (const record of this.#selectedRecords(cursor, batch)) {
-      pieces.push(...format.write({ ...record, headers }));
+      pieces.push(...writer.write({ ...record, headers }));
     }
     return concatBytes(pieces);
   }
@@ -99,7 +100,7 @@ export class Printer {
   ) {
     const { bytes } = cursor;
     let offset = baseOffset - 1;
-    for (let steps; (steps = this.#next(cursor)) > 0;) {
+    for (let steps; (steps = this.#advance(cursor)) > 0;) {
       offset += steps;
       const key = bytes.subarray(cursor.keyStart, cursor.keyEnd);
       const value = bytes.subarray(cursor.valueStart, cursor.valueEnd);
@@ -111,12 +112,12 @@ export class Printer {
    * Advances to the next record to print. Returns the number of records
    * advanced, or 0 if there is none.
    */
-  #next(cursor: RecordCursor): number {
-    if (this.#remaining === 0) return 0;
+  #advance(cursor: RecordCursor): number {
+    if (this.#remainingCount === 0) return 0;
     for (let steps = 1; cursor.next(); steps++) {
       if (!this.#matchesKey(cursor)) continue;
-      this.#remaining -= 1;
-      this.#printed += 1;
+      this.#remainingCount -= 1;
+      this.#printedCount += 1;
       return steps;
     }
     return 0;
@@ -128,12 +129,12 @@ export class Printer {
   }
 
   #renderValues(cursor: RecordCursor): Uint8Array {
-    const newline = this.#form === "lines" ? 1 : 0;
+    const newline = this.#format === "lines" ? 1 : 0;
     // A record is at least one byte longer than its value, which leaves space
     // for the newline.
     const out = new Uint8Array(cursor.bytes.length);
     let position = 0;
-    while (this.#next(cursor) > 0) {
+    while (this.#advance(cursor) > 0) {
       out.set(
         cursor.bytes.subarray(cursor.valueStart, cursor.valueEnd),
         position,

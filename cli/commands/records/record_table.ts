@@ -15,14 +15,14 @@ const KEY_WIDTH = 12;
  * The part of a timestamp like "2026-12-18 17:24:15.123+01:00" that the wide
  * layout shows.
  */
-const TIME = { start: 0, end: 23 } as const;
+const DATE_TIME_RANGE = { start: 0, end: 23 } as const;
 /** The part that the narrow layout shows: the time of day. */
-const CLOCK = { start: 11, end: 19 } as const;
+const TIME_OF_DAY_RANGE = { start: 11, end: 19 } as const;
 /**
  * Minimum terminal width for the wide layout. The narrow one omits the key and
  * the date.
  */
-const WIDE_COLUMNS = 60;
+const WIDE_LAYOUT_COLUMNS_MIN = 60;
 
 /**
  * Formats each record as a table row, truncated to `columns`. Pass Infinity for
@@ -35,32 +35,34 @@ export class RecordTable implements RecordWriter {
 
   constructor(columns: number) {
     this.#columns = columns;
-    this.#isWide = columns >= WIDE_COLUMNS;
+    this.#isWide = columns >= WIDE_LAYOUT_COLUMNS_MIN;
   }
 
   write({ offset, appendTimeMs, key, value }: FormattableRecord): Uint8Array[] {
-    const { start, end } = this.#isWide ? TIME : CLOCK;
-    const row = this.#row({
+    const { start, end } = this.#isWide ? DATE_TIME_RANGE : TIME_OF_DAY_RANGE;
+    const row = this.#formatRow({
       offset: `${offset}`,
       time: formatLocalTime(appendTimeMs).replace("T", " ").slice(start, end),
       key: elideEnd(escapeInvisible(decoder.decode(key)), KEY_WIDTH),
       value: escapeInvisible(decoder.decode(value)),
     });
-    const head = this.#hasPrintedHeadings ? "" : this.#row(HEADINGS);
+    const headingRow = this.#hasPrintedHeadings
+      ? ""
+      : this.#formatRow(HEADINGS);
     this.#hasPrintedHeadings = true;
-    return [utf8.encode(head + row)];
+    return [utf8.encode(headingRow + row)];
   }
 
-  #row({ offset, time, key, value }: typeof HEADINGS): string {
+  #formatRow({ offset, time, key, value }: typeof HEADINGS): string {
     const cells = this.#isWide
       ? [
         offset.padStart(OFFSET_WIDTH),
-        time.padEnd(TIME.end - TIME.start),
+        time.padEnd(DATE_TIME_RANGE.end - DATE_TIME_RANGE.start),
         alignLeft(key, KEY_WIDTH),
       ]
       : [
         offset.padStart(HEADINGS.offset.length),
-        time.padEnd(CLOCK.end - CLOCK.start),
+        time.padEnd(TIME_OF_DAY_RANGE.end - TIME_OF_DAY_RANGE.start),
       ];
     const row = [...cells, value].join("  ");
     return `${elideEnd(row, this.#columns).trimEnd()}\n`;

@@ -4,13 +4,13 @@ import { warnOnce } from "../../../net/os/options.ts";
 
 /**
  * Maximum key length. Linux limits a variable to 128 KiB, and each invalid byte
- * expands to three.
+ * is replaced with a three-byte character.
  */
 const KEY_BYTES_MAX = 32 * 1024;
 
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
-/** The record, or the first of the records, that a command gets. */
+/** The record that is passed to a command, or the first record of a batch. */
 export interface CommandRecord {
   readonly offset: number;
   readonly count: number;
@@ -20,18 +20,20 @@ export interface CommandRecord {
 /** Returns the variables for a record. */
 export function recordVariables(record: CommandRecord): Record<string, string> {
   return {
-    // PROGLOG_OFFSET would set an option of a proglog that the command runs.
+    // The names contain RECORD because PROGLOG_OFFSET would set --offset for
+    // any proglog command that the child process runs.
     PROGLOG_RECORD_OFFSET: `${record.offset}`,
     PROGLOG_RECORD_COUNT: `${record.count}`,
-    PROGLOG_RECORD_KEY: keyVariable(record),
+    PROGLOG_RECORD_KEY: formatKey(record),
   };
 }
 
 /**
- * Returns the key as text. A key that a variable cannot hold causes a warning and no
- * error, because it would block all later records.
+ * Returns the key as text. If an environment variable cannot hold the key,
+ * prints a warning instead of throwing, because an error would block all later
+ * records.
  */
-function keyVariable({ offset, key }: CommandRecord): string {
+function formatKey({ offset, key }: CommandRecord): string {
   const warn = (problem: string, effect: string) =>
     warnOnce(
       `the key at offset ${offset} ${problem}; PROGLOG_RECORD_KEY ${effect} for such keys`,

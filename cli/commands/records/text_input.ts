@@ -16,7 +16,7 @@ const NEWLINE = 10;
 const CARRIAGE_RETURN = 13;
 
 /** Number of bytes at the start of a file that are enough for `detectLayout`. */
-export const LAYOUT_BYTES = 8 * 1024;
+export const LAYOUT_PREFIX_BYTES = 8 * 1024;
 /** The advice for input whose lines end in CR alone. */
 export const NO_NEWLINE_ADVICE = "use --delimiter '\\r' to split it";
 /** The warning for NUL bytes at the start of a line. */
@@ -36,7 +36,9 @@ export interface Layout {
   readonly newSplitter: () => LineSplitter;
 }
 
-/** Opens a stream for reading lines. Throws as `detectLayout`. */
+/**
+ * Opens a stream for reading lines. Throws the same errors as `detectLayout`.
+ */
 export async function openInput(
   input: AsyncIterable<Uint8Array>,
   delimiter: Uint8Array | undefined,
@@ -45,41 +47,45 @@ export async function openInput(
     return { chunks: input, splitter: new LineSplitter(delimiter) };
   }
   const chunks = input[Symbol.asyncIterator]();
-  const start = await readPrefix(chunks);
-  const { bomBytes, newSplitter } = detectLayout(start, delimiter);
+  const prefix = await readPrefix(chunks);
+  const { bomBytes, newSplitter } = detectLayout(prefix, delimiter);
   return {
-    chunks: prepend(start.subarray(bomBytes), chunks),
+    chunks: prepend(prefix.subarray(bomBytes), chunks),
     splitter: newSplitter(),
   };
 }
 
 /**
- * Returns the layout of an input with these first bytes. Text loses its byte order mark
- * and the CR of CRLF. Binary input, and input with a delimiter, keeps every byte. Throws
- * `invalid_argument` for compressed files and UTF-16, which cannot be split into lines.
+ * Returns the layout of an input that starts with `prefix`. For text, the byte
+ * order mark and the CR of CRLF are removed. For binary input, or if a
+ * delimiter is given, all bytes are kept. Throws `invalid_argument` for
+ * compressed files and UTF-16, which cannot be split into lines.
  */
 export function detectLayout(
-  start: Uint8Array,
+  prefix: Uint8Array,
   delimiter: Uint8Array | undefined,
 ): Layout {
   if (delimiter !== undefined) {
     return { bomBytes: 0, newSplitter: () => new LineSplitter(delimiter) };
   }
-  rejectForeignFormat(start);
-  const bomBytes = byteOrderMarkLength(start);
-  const end = isBinary(start.subarray(bomBytes))
+  rejectNonTextFormat(prefix);
+  const bomBytes = byteOrderMarkLength(prefix);
+  const lineDelimiter = isBinary(prefix.subarray(bomBytes))
     ? Uint8Array.of(NEWLINE)
     : "text";
-  return { bomBytes, newSplitter: () => new LineSplitter(end) };
+  return { bomBytes, newSplitter: () => new LineSplitter(lineDelimiter) };
 }
 
-/** Reports whether a line has a CR before its last byte, as a file with CR line ends does. */
-export function hasInnerReturn({ bytes, start, end }: Line): boolean {
+/**
+ * Reports whether a line contains a CR before its last byte, which suggests
+ * that the file uses CR line endings.
+ */
+export function hasInnerCarriageReturn({ bytes, start, end }: Line): boolean {
   return bytes.subarray(start, end - 1).includes(CARRIAGE_RETURN);
 }
 
-function rejectForeignFormat(start: Uint8Array): void {
-  const format = detectFileFormat(start);
+function rejectNonTextFormat(prefix: Uint8Array): void {
+  const format = detectFileFormat(prefix);
   if (format === undefined) return;
   throw new ProglogError(
     "invalid_argument",
@@ -97,13 +103,13 @@ function rejectForeignFormat(start: Uint8Array): void {
 async function readPrefix(
   chunks: AsyncIterator<Uint8Array>,
 ): Promise<Uint8Array> {
-  let start = new Uint8Array(0);
-  while (start.length < SIGNATURE_BYTES_MAX && !start.includes(NEWLINE)) {
+  let prefix = new Uint8Array(0);
+  while (prefix.length < SIGNATURE_BYTES_MAX && !prefix.includes(NEWLINE)) {
     const { done, value } = await chunks.next();
     if (done) break;
-    start = concatBytes([start, value]);
+    prefix = concatBytes([prefix, value]);
   }
-  return start;
+  return prefix;
 }
 
 async function* prepend(

@@ -74,7 +74,7 @@ function bundleCommand(): AnyCommand {
       withUsageErrors(command, async () => {
         const { writeBundle } = await import("../../../net/auth/bundle.ts");
         const files = writeBundle({
-          directory: directory(),
+          directory: resolveConfigDirectory(),
           out,
           hosts: options.host,
           validityDays: options.validityDays,
@@ -105,7 +105,7 @@ function initCommand(): AnyCommand {
       withUsageErrors(command, async () => {
         const { initSecurityFiles } = await loadPki();
         const files = initSecurityFiles({
-          directory: directory(),
+          directory: resolveConfigDirectory(),
           hosts: options.host,
           validityDays: options.validityDays,
           existing: options.force ? "replace" : "fail",
@@ -122,9 +122,14 @@ function showCommand(): AnyCommand {
   })
     .option("--json", "print JSON", false)
     .action((options) => {
-      const certificates = describeCertificates(directory(), Date.now());
+      const certificates = describeCertificates(
+        resolveConfigDirectory(),
+        Date.now(),
+      );
       if (options.json) {
-        printJson(toPlainJson({ directory: directory(), certificates }));
+        printJson(
+          toPlainJson({ directory: resolveConfigDirectory(), certificates }),
+        );
       } else {for (const certificate of certificates) {
           printLine(formatCertificate(certificate));
         }}
@@ -149,7 +154,7 @@ function issueCommand(): AnyCommand {
       withUsageErrors(command, async () => {
         const { issueClientCertificate } = await loadPki();
         const files = issueClientCertificate({
-          directory: directory(),
+          directory: resolveConfigDirectory(),
           name,
           validityDays: options.validityDays,
           existing: options.force ? "replace" : "fail",
@@ -178,7 +183,7 @@ function renewCommand(): AnyCommand {
           "../../../net/auth/renew.ts"
         );
         const files = renewCertificates({
-          directory: directory(),
+          directory: resolveConfigDirectory(),
           hosts: options.host,
           validityDays: options.validityDays,
         });
@@ -194,7 +199,7 @@ function loadPki() {
   return import("../../../net/auth/pki.ts");
 }
 
-function directory(): string {
+function resolveConfigDirectory(): string {
   return configDirectory(environment);
 }
 
@@ -244,10 +249,10 @@ function printWritten(
     return;
   }
   for (const { path, validUntilMs } of files) {
-    const until = validUntilMs === undefined
+    const validityNote = validUntilMs === undefined
       ? ""
       : `  valid until ${formatLocalSeconds(validUntilMs)}`;
-    printLine(`${path}${until}`);
+    printLine(`${path}${validityNote}`);
   }
 }
 
@@ -276,7 +281,7 @@ function failIfExpired(certificates: readonly CertificateDescription[]): void {
   throw new ProglogError(
     "invalid_argument",
     `Expired certificates: ${expired.map(({ file }) => file).join(", ")}`,
-    { details: { path: directory(), kind: "own_certificate" } },
+    { details: { path: resolveConfigDirectory(), kind: "own_certificate" } },
   );
 }
 

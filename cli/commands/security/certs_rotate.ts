@@ -47,9 +47,11 @@ export function rotateCommand(): AnyCommand {
         const key = await withCommandClient(cmd, rotateGossipKey);
         if (key !== undefined) rotation.writeGossipKey(directory, key);
         rotation.signWithNextCa(directory);
-        const gossip = key === undefined ? "" : ", and gossip has a new key";
+        const gossipNote = key === undefined
+          ? ""
+          : ", and gossip has a new key";
         return printLine(
-          `Step 2 of 3: the new CA has signed all local certificates${gossip}. ` +
+          `Step 2 of 3: the new CA has signed all local certificates${gossipNote}. ` +
             "Copy all files, or the output of `proglog certs bundle`, to every machine, then " +
             "run this command again.",
         );

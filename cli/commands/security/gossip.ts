@@ -86,8 +86,8 @@ function keyCommand(subcommand: KeySubcommand): AnyCommand {
   if (subcommand.key === "given_or_new") {
     command.argument("[key]", KEY_HELP);
   }
-  const client = addClientOptions(command);
-  return client.action(() => runKeyOperation(subcommand, client));
+  const clientCommand = addClientOptions(command);
+  return clientCommand.action(() => runKeyOperation(subcommand, clientCommand));
 }
 
 /**
@@ -100,10 +100,10 @@ async function readKey(
 ): Promise<string> {
   const [argument] = command.args;
   if (argument === STDIN) {
-    const reading = readUtf8(await new Response(standardInput()).bytes());
-    return reading.ok
-      ? reading.text.trim()
-      : command.error(`cannot read the key from stdin: ${reading.problem}`);
+    const decoded = readUtf8(await new Response(standardInput()).bytes());
+    return decoded.ok
+      ? decoded.text.trim()
+      : command.error(`cannot read the key from stdin: ${decoded.problem}`);
   }
   if (argument !== undefined) return argument;
   return subcommand.key === "given_or_new" ? newGossipKey() : "";

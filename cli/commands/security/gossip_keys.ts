@@ -23,11 +23,11 @@ export function newGossipKey(): string {
 export function checkKeyResponse(
   { nodeCount, failures }: GossipKeyResponse,
 ): void {
-  const [first] = failures;
-  if (first === undefined) return;
+  const [firstFailure] = failures;
+  if (firstFailure === undefined) return;
   throw new ProglogError(
     "unavailable",
-    `The key operation failed on ${failures.length} of ${nodeCount} nodes, first on ${first.node}: ${first.message}`,
+    `The key operation failed on ${failures.length} of ${nodeCount} nodes, first on ${firstFailure.node}: ${firstFailure.message}`,
   );
 }
 

@@ -64,7 +64,7 @@ function listCommand(): AnyCommand {
     .option("--json", "print JSON", false)
     .action(({ file, json }) => {
       const tokens = readTokens(file);
-      if (json) printJson({ tokens: tokens.map(tokenJson) });
+      if (json) printJson({ tokens: tokens.map(tokenToJson) });
       else for (const token of tokens) printLine(formatToken(token));
     });
 }
@@ -93,12 +93,12 @@ function addFileOption(command: Command) {
   );
 }
 
-function tokenJson({ hash, subject, untilMs }: TokenEntry) {
+function tokenToJson({ hash, subject, untilMs }: TokenEntry) {
   return { id: hash.slice(0, 12), subject, until: formatUtcSeconds(untilMs) };
 }
 
 function formatToken(entry: TokenEntry): string {
-  const { id, subject } = tokenJson(entry);
+  const { id, subject } = tokenToJson(entry);
   const until = formatLocalSeconds(entry.untilMs);
   const isExpired = entry.untilMs <= Date.now();
   return `${id}  ${subject}  ${isExpired ? "ended" : "until"} ${until}`;

@@ -54,13 +54,15 @@ testWith(
           json: false,
           gossip: new Map(),
         });
-        const texts = found.map(({ what }) => what);
+        const texts = found.map(({ observation }) => observation);
         assert.ok(
           texts.includes(`the RPC port of a is reachable at ${node.address}`),
         );
-        const [named] = found.filter(({ what }) => /does not name/.test(what));
+        const [named] = found.filter(({ observation }) =>
+          /does not name/.test(observation)
+        );
         assert.match(
-          named?.what ?? texts.join("\n"),
+          named?.observation ?? texts.join("\n"),
           /^a: .*name 127\.0\.0\.2/,
         );
         assert.match(named?.remedy ?? "", /certs renew --host/);

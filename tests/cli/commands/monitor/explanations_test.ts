@@ -45,152 +45,155 @@ function findCause(lines: readonly Line[], started: Started = {}) {
     // A restart loses the events of the previous process.
     .filter(({ node, timeMs }) => timeMs >= (startedMs.get(node) ?? 0))
     .sort((x, y) => x.timeMs - y.timeMs);
-  const what = "b took over from a (term 2)";
-  const change = explain({ events, startedMs }).find((it) => it.what === what);
-  return change?.why ?? "";
+  const incident = "b took over from a (term 2)";
+  const change = explain({ events, startedMs }).find((it) =>
+    it.incident === incident
+  );
+  return change?.cause ?? "";
 }
 
-const CASES: [name: string, lines: Line[], why: RegExp, started?: Started][] = [
+const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
   [
-    "a killed leader that is restarted later",
-    [],
-    /^the process of a ended .* 20 s later/,
-    { a: 120 },
-  ],
-  [
-    "a graceful shutdown",
-    [[98, "c", "member leave", { member: "a" }]],
-    /^a was shut down gracefully/,
-    { a: 120 },
-  ],
-  [
-    "a leadership transfer",
-    [[99, "a", "an operator's call", {
-      act: "TransferLeader",
-      subject: "root",
-    }]],
-    /^root transferred leadership/,
-  ],
-  [
-    "a drained leader",
-    [[101, "a", "an operator's call", { act: "Drain", subject: "root" }]],
-    /^root drained a/,
-  ],
-  [
-    "that the drain of another node is unrelated",
-    [[101, "c", "an operator's call", { act: "Drain", subject: "root" }]],
-    /^a was running, but could not reach a majority/,
-  ],
-  [
-    "that the end of a drain is unrelated",
-    [[99, "a", "an operator's call", {
-      act: "Drain",
-      end: true,
-      subject: "root",
-    }]],
-    /^a was running, but could not reach a majority/,
-  ],
-  [
-    "a network that loses packets",
     [
-      [98, "a", "stepped down", { reason: "quorum_late", term: 1 }],
-      [98.5, "a", "not ready", { problem: "disk_writable: No space left" }],
+      "a killed leader that is restarted later",
+      [],
+      /^the process of a ended .* 20 s later/,
+      { a: 120 },
     ],
-    /^a was running, but could not reach a majority.*losing packets/,
-  ],
-  [
-    "a stalled disk",
     [
-      [98, "a", "stepped down", { reason: "disk_stalled", term: 1 }],
-      [101, "a", "syncs of the log are slow", { last_ms: 2_000 }],
+      "a graceful shutdown",
+      [[98, "c", "member leave", { member: "a" }]],
+      /^a was shut down gracefully/,
+      { a: 120 },
     ],
-    /^the disk of a is too slow: a sync took 2 s/,
-  ],
-  [
-    "a full disk",
     [
-      [98, "a", "stepped down", { reason: "write_failed", term: 1 }],
-      [98.5, "a", "not ready", { problem: "disk_writable: No space left" }],
+      "a leadership transfer",
+      [[99, "a", "an operator's call", {
+        act: "TransferLeader",
+        subject: "root",
+      }]],
+      /^root transferred leadership/,
     ],
-    /^the disk of a stopped accepting records: No space left/,
-  ],
-  [
-    "a disk that is low on space",
-    [[98, "a", "left the lead to a node with a better disk", {
-      disk: "low",
-    }]],
-    /^the disk of a stopped accepting records/,
-  ],
-  [
-    "a paused process",
     [
-      [103, "a", "the process stood still", { took_ms: 8_000 }],
-      [103, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
+      "a drained leader",
+      [[101, "a", "an operator's call", { act: "Drain", subject: "root" }]],
+      /^root drained a/,
     ],
-    /^the process of a stalled for 8 s/,
-  ],
-  [
-    "a majority that was killed while a disk was slow",
     [
-      [96, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
-      [96.5, "a", "syncs of the log are slow", { last_ms: 700 }],
+      "that the drain of another node is unrelated",
+      [[101, "c", "an operator's call", { act: "Drain", subject: "root" }]],
+      /^a was running, but could not reach a majority/,
     ],
-    /^b and c were down: a had no majority/,
-    { b: 98, c: 99 },
-  ],
-  [
-    "a killed majority of which one node is still down",
     [
-      [90, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
-      [94, "a", "member failed", { member: "b" }],
-      [95, "a", "member failed", { member: "c" }],
+      "that the end of a drain is unrelated",
+      [[99, "a", "an operator's call", {
+        act: "Drain",
+        end: true,
+        subject: "root",
+      }]],
+      /^a was running, but could not reach a majority/,
     ],
-    /^b and c were down: a had no majority/,
-    { b: 99, c: 4_000 },
-  ],
-  [
-    "a stalled majority",
     [
-      [96, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
-      [98, "b", "the process stood still", { took_ms: 5_000 }],
-      [98, "c", "the process stood still", { took_ms: 5_000 }],
+      "a network that loses packets",
+      [
+        [98, "a", "stepped down", { reason: "quorum_late", term: 1 }],
+        [98.5, "a", "not ready", { problem: "disk_writable: No space left" }],
+      ],
+      /^a was running, but could not reach a majority.*losing packets/,
     ],
-    /^b and c stalled: a had no majority/,
-  ],
-  [
-    "a partition while one node is down",
     [
-      [96, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
-      [97, "a", "member failed", { member: "c" }],
+      "a stalled disk",
+      [
+        [98, "a", "stepped down", { reason: "disk_stalled", term: 1 }],
+        [101, "a", "syncs of the log are slow", { last_ms: 2_000 }],
+      ],
+      /^the disk of a is too slow: a sync took 2 s/,
     ],
-    /^a was running, but could not reach a majority \(c was down\): the network/,
-    { c: 98 },
-  ],
-  [
-    "that a later restart lost the evidence",
     [
-      [96, "b", "member failed", { member: "a" }],
-      [105, "b", "member join", { member: "a" }],
-      [3_600, "b", "member leave", { member: "a" }],
+      "a full disk",
+      [
+        [98, "a", "stepped down", { reason: "write_failed", term: 1 }],
+        [98.5, "a", "not ready", { problem: "disk_writable: No space left" }],
+      ],
+      /^the disk of a stopped accepting records: No space left/,
     ],
-    /^a has been restarted since, so its log lines from that time are lost/,
-    { a: 3_601 },
-  ],
-  [
-    "that a much earlier pause is unrelated",
-    [[78, "a", "the process stood still", { took_ms: 2_000 }]],
-    /^a was running, but could not reach a majority/,
-  ],
-  [
-    "a partition",
-    [[98, "a", "stepped down", { reason: "quorum_lost", term: 1 }]],
-    /^a was running, but could not reach a majority/,
-  ],
-];
+    [
+      "a disk that is low on space",
+      [[98, "a", "left the lead to a node with a better disk", {
+        disk: "low",
+      }]],
+      /^the disk of a stopped accepting records/,
+    ],
+    [
+      "a paused process",
+      [
+        [103, "a", "the process stood still", { took_ms: 8_000 }],
+        [103, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
+      ],
+      /^the process of a stalled for 8 s/,
+    ],
+    [
+      "a majority that was killed while a disk was slow",
+      [
+        [96, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
+        [96.5, "a", "syncs of the log are slow", { last_ms: 700 }],
+      ],
+      /^b and c were down: a had no majority/,
+      { b: 98, c: 99 },
+    ],
+    [
+      "a killed majority of which one node is still down",
+      [
+        [90, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
+        [94, "a", "member failed", { member: "b" }],
+        [95, "a", "member failed", { member: "c" }],
+      ],
+      /^b and c were down: a had no majority/,
+      { b: 99, c: 4_000 },
+    ],
+    [
+      "a stalled majority",
+      [
+        [96, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
+        [98, "b", "the process stood still", { took_ms: 5_000 }],
+        [98, "c", "the process stood still", { took_ms: 5_000 }],
+      ],
+      /^b and c stalled: a had no majority/,
+    ],
+    [
+      "a partition while one node is down",
+      [
+        [96, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
+        [97, "a", "member failed", { member: "c" }],
+      ],
+      /^a was running, but could not reach a majority \(c was down\): the network/,
+      { c: 98 },
+    ],
+    [
+      "that a later restart lost the evidence",
+      [
+        [96, "b", "member failed", { member: "a" }],
+        [105, "b", "member join", { member: "a" }],
+        [3_600, "b", "member leave", { member: "a" }],
+      ],
+      /^a has been restarted since, so its log lines from that time are lost/,
+      { a: 3_601 },
+    ],
+    [
+      "that a much earlier pause is unrelated",
+      [[78, "a", "the process stood still", { took_ms: 2_000 }]],
+      /^a was running, but could not reach a majority/,
+    ],
+    [
+      "a partition",
+      [[98, "a", "stepped down", { reason: "quorum_lost", term: 1 }]],
+      /^a was running, but could not reach a majority/,
+    ],
+  ];
 
-for (const [name, lines, why, started] of CASES) {
+for (const [name, lines, cause, started] of CASES) {
   Deno.test(`explain() recognizes ${name}`, () => {
-    assert.match(findCause(lines, started), why);
+    assert.match(findCause(lines, started), cause);
   });
 }
 
@@ -222,8 +225,8 @@ Deno.test("explain() resolves the name of a leader that was logged only by its I
     line(20, "a", "opened log", { node_id: "0a" }),
   ];
   const [change] = explain({ events, startedMs: new Map([["a", 19]]) });
-  assert.equal(change?.what, "b took over from a (term 2)");
-  assert.match(change.why, /^the process of a ended without a log line/);
+  assert.equal(change?.incident, "b took over from a (term 2)");
+  assert.match(change.cause, /^the process of a ended without a log line/);
 });
 
 Deno.test("explain() does not guess a cause if the leader's events are no longer kept", () => {
@@ -238,7 +241,7 @@ Deno.test("explain() does not guess a cause if the leader's events are no longer
   const startedMs = new Map([["a", -1_000], ["b", -1_000]]);
   const [change] = explain({ events, startedMs });
   assert.equal(
-    change?.why,
+    change?.cause,
     "a was running, but its log lines from that time are no longer kept",
   );
 });
@@ -260,8 +263,8 @@ Deno.test("explain() attributes a transfer to the change that it caused, not to 
   events.unshift({ ...election(0, "a", 1), node: "a" });
   const startedMs = new Map([["a", -1_000], ["b", -1_000]]);
   const [first, second] = explain({ events, startedMs });
-  assert.match(first!.why, /^root transferred leadership/);
-  assert.match(second!.why, /^b was running, but could not reach a majority/);
+  assert.match(first!.cause, /^root transferred leadership/);
+  assert.match(second!.cause, /^b was running, but could not reach a majority/);
 });
 
 Deno.test("explain() reports each stall without a leader change once", () => {
@@ -279,11 +282,14 @@ Deno.test("explain() reports each stall without a leader change once", () => {
     line(600, "syncs of the log are slow", { last_ms: 900 }),
   ];
   const explanations = explain({ events, startedMs: new Map() });
-  assert.deepEqual(explanations.map(({ what, why }) => `${what} as ${why}`), [
-    "b stalled for 3 s as its process was paused or starved of CPU",
-    "writes on b were delayed as its disk is too slow: a sync took 2 s",
-    "writes on b were delayed as its disk is too slow: a sync took 0.9 s",
-  ]);
+  assert.deepEqual(
+    explanations.map(({ incident, cause }) => `${incident} as ${cause}`),
+    [
+      "b stalled for 3 s as its process was paused or starved of CPU",
+      "writes on b were delayed as its disk is too slow: a sync took 2 s",
+      "writes on b were delayed as its disk is too slow: a sync took 0.9 s",
+    ],
+  );
 });
 
 Deno.test("explain() reports a period of rejected appends once, even if other checks change", () => {

@@ -73,11 +73,11 @@ function sample(
 }
 
 const VIEW: TopView = {
-  before: sample(0, [node("log1", [0, 0, 0]), node("log2", "dead")], [
+  previous: sample(0, [node("log1", [0, 0, 0]), node("log2", "dead")], [
     log("a", 10, 900),
     log("bb", 10, 100),
   ]),
-  now: sample(
+  current: sample(
     2 * SECOND_MS,
     [node("log1", [50, 50, 0]), node("log2", "dead")],
     [
@@ -108,7 +108,7 @@ Deno.test("renderTop() sorts logs in the selected order and fits the screen", ()
   assert.match(render(VIEW), /\nbb +1,500 .*\na /);
   assert.match(render({ ...VIEW, order: "size" }), /\na .*\nbb /);
   const logs = Array.from({ length: 500 }, (_, n) => log(`log-${n}`, n, n));
-  const many = { ...VIEW, now: { ...VIEW.now, logs } };
+  const many = { ...VIEW, current: { ...VIEW.current, logs } };
   const lines = renderTop(many, { columns: 80, rows: 24 });
   assert.ok(lines.length <= 24, `${lines.length} lines`);
   assert.match(render(many), /LAST RECORD +\(4\d\d more\)/);

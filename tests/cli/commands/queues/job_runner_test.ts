@@ -36,7 +36,7 @@ Deno.test("JobRunner starts no command until the command of a lost job has exite
     await until("the command runs", () => existsSync(`${directory}/started`));
     lost.abort();
     runner.run(newJob("test -e ended", results));
-    await runner.idle();
+    await runner.waitUntilIdle();
     assert.deepEqual(results, ["release", "done"]);
   } finally {
     await Deno.remove(directory, { recursive: true });
@@ -73,7 +73,7 @@ Deno.test("JobRunner starts at most one command in each turn of the event loop",
     const get = () => (startTurns.add(turn), new Uint8Array(0));
     runner.run(Object.defineProperty(job, "value", { get }));
   }
-  await runner.idle();
+  await runner.waitUntilIdle();
   clearImmediate(ticker);
   assert.equal(startTurns.size, 10);
 });

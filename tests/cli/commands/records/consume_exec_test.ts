@@ -39,7 +39,7 @@ Deno.test("execForBatch() runs the command for each record, and warns of keys th
       'test -z "$PROGLOG_OFFSET$PROGLOG_COUNT$PROGLOG_KEY"',
     batchCountMax: undefined,
     printer: new Printer({
-      form: "raw",
+      format: "raw",
       countMax: Infinity,
       untilMs: Infinity,
     }),

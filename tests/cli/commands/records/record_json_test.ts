@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import {
-  JsonRecords,
+  JsonRecordParser,
   recordToJson,
 } from "../../../../cli/commands/records/record_json.ts";
 import { fc } from "../../../support/property.ts";
@@ -10,13 +10,13 @@ import { fc } from "../../../support/property.ts";
 const utf8 = new TextEncoder();
 const parse = (
   text: string,
-  records = new JsonRecords({ warn: assert.fail }),
+  records = new JsonRecordParser({ warn: assert.fail }),
 ) => records.read(utf8.encode(text), 3);
 
 /** Reads a whole input and returns its values and the warnings. */
 function readAll(input: string) {
   const warnings: string[] = [];
-  const json = new JsonRecords({ warn: (text) => warnings.push(text) });
+  const json = new JsonRecordParser({ warn: (text) => warnings.push(text) });
   const records = input.split("\n").flatMap((line, n) =>
     json.read(utf8.encode(line), n + 1) ?? []
   );
@@ -54,7 +54,7 @@ Deno.test("recordToJson() writes UTF-8 as strings, and any bytes survive a round
   ));
 });
 
-Deno.test("JsonRecords reports the reason and line number of invalid input", () => {
+Deno.test("JsonRecordParser reports the reason and line number of invalid input", () => {
   for (
     const [text, reason] of [
       ["what", "Cannot read line 3: it is not JSON"],
@@ -77,11 +77,11 @@ Deno.test("JsonRecords reports the reason and line number of invalid input", () 
     ] as const
   ) assert.throws(() => parse(text), { message: reason });
   const latin1 = Uint8Array.of(0x22, 0xfc, 0x22);
-  const records = new JsonRecords({ warn: assert.fail });
+  const records = new JsonRecordParser({ warn: assert.fail });
   assert.throws(() => records.read(latin1, 1), /line 1: it is not UTF-8/);
 });
 
-Deno.test("JsonRecords skips blank lines and keeps the timestamp of a consumed record", () => {
+Deno.test("JsonRecordParser skips blank lines and keeps the timestamp of a consumed record", () => {
   for (const text of ["", " \t\r"]) assert.equal(parse(text), undefined);
   const read =
     '{"offset":1,"append_time_ms":5,"timestamp_ms":1767225600,"value":"YQ=="}';
@@ -90,14 +90,14 @@ Deno.test("JsonRecords skips blank lines and keeps the timestamp of a consumed r
   assert.equal(timestampMs, 1_767_225_600);
 });
 
-Deno.test("JsonRecords reads a value that looks like base64 as text", () => {
+Deno.test("JsonRecordParser reads a value that looks like base64 as text", () => {
   const { values, warnings } = readAll(
     '{"offset":0,"value":"paid"}\n{"offset":1,"value":"open"}',
   );
   assert.deepEqual([values, warnings], [["paid", "open"], []]);
 });
 
-Deno.test("JsonRecords decodes base64 on request, and suggests it for encoded text", () => {
+Deno.test("JsonRecordParser decodes base64 on request, and suggests it for encoded text", () => {
   const early =
     '{"offset":0,"key":"YQ==","headers":[{"name":"n","value":"Yg=="}],"value":"Yw=="}';
   const { values, warnings } = readAll(`${early}\n${early}`);
@@ -105,7 +105,7 @@ Deno.test("JsonRecords decodes base64 on request, and suggests it for encoded te
   assert.equal(warnings.length, 1);
   assert.match(warnings.join(), /line 1 .* --json-base64/);
   const { value, key, headers } =
-    parse(early, new JsonRecords({ isBase64: true, warn: assert.fail })) ??
+    parse(early, new JsonRecordParser({ isBase64: true, warn: assert.fail })) ??
       assert.fail("none");
   const texts = [key, headers?.[0]?.value, value];
   assert.deepEqual(
@@ -114,7 +114,7 @@ Deno.test("JsonRecords decodes base64 on request, and suggests it for encoded te
   );
 });
 
-Deno.test("JsonRecords keeps a timestamp that looks like seconds and warns once", () => {
+Deno.test("JsonRecordParser keeps a timestamp that looks like seconds and warns once", () => {
   const line = '{"value":"x","timestamp_ms":1767225600}\n';
   const { records, warnings } = readAll(line.repeat(2));
   assert.deepEqual(records.map(({ timestampMs }) => timestampMs), [
@@ -125,13 +125,13 @@ Deno.test("JsonRecords keeps a timestamp that looks like seconds and warns once"
   assert.match(warnings.join(), /line 1 .* seconds/);
 });
 
-Deno.test("JsonRecords treats null fields, as jq prints missing ones, as absent", () => {
+Deno.test("JsonRecordParser treats null fields, as jq prints missing ones, as absent", () => {
   const line =
     '{"key":null,"key_base64":null,"headers":null,"value":null,"value_base64":"eA=="}';
   assert.deepEqual(readAll(line).values, ["x"]);
 });
 
-Deno.test("JsonRecords reads indented objects, as jq prints them", () => {
+Deno.test("JsonRecordParser reads indented objects, as jq prints them", () => {
   const headers = [{ name: "n", value: "}" }];
   const indented = JSON.stringify(
     { offset: 0, headers, value: "{\n}" },

@@ -18,7 +18,7 @@ export const BOOTSTRAP_TERM: Term = term(1);
 export const BOOTSTRAP_INDEX: LogIndex = logIndex(1);
 
 /**
- * The state that an initial member must persist before it creates its `Raft`.
+ * The state that an initial member must persist before it starts its Raft node.
  */
 export interface Bootstrap {
   readonly hardState: HardState;
@@ -40,9 +40,9 @@ export function makeBootstrap(
   const configuration = makeConfiguration(
     members.map((member) => ({ ...member, role: "voter" })),
   );
-  const first = { index: BOOTSTRAP_INDEX, term: BOOTSTRAP_TERM };
+  const firstEntryPoint = { index: BOOTSTRAP_INDEX, term: BOOTSTRAP_TERM };
   return {
     hardState: { term: BOOTSTRAP_TERM, votedFor: undefined, memory: "whole" },
-    entry: { kind: "configuration", ...first, configuration },
+    entry: { kind: "configuration", ...firstEntryPoint, configuration },
   };
 }

@@ -3,7 +3,7 @@
  * to follower when a leader of the current term appears. Election timeouts are
  * handled in election.ts.
  */
-import { tally } from "./election.ts";
+import { tallyVotes } from "./election.ts";
 import { stepFollower } from "./follower.ts";
 import { isFromLeader, type Message, type VoteResponse } from "./messages.ts";
 import { becomeFollower, type CandidateRole, type RaftState } from "./state.ts";
@@ -23,12 +23,12 @@ export function stepCandidate(
     message.kind === "vote_response" && role.kind === "candidate"
   ) {
     role.votes.set(message.from, message.vote);
-    tally(state);
+    tallyVotes(state);
   } else if (
     message.kind === "pre_vote_response" && role.kind === "pre_candidate"
   ) {
     role.votes.set(message.from, message.vote);
-    tally(state);
+    tallyVotes(state);
   }
 }
 
@@ -44,5 +44,5 @@ export function stepPreVoteGranted(
   if (role.kind !== "pre_candidate") return;
   if (response.term !== state.term + 1) return;
   role.votes.set(response.from, response.vote);
-  tally(state);
+  tallyVotes(state);
 }

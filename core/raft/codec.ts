@@ -59,6 +59,7 @@ import type {
 
 const VERSION = 3;
 
+/** The message kinds, indexed by their wire value, which must not change. */
 const KINDS = [
   undefined,
   "pre_vote_request",
@@ -78,8 +79,8 @@ const KINDS = [
 ] as const satisfies readonly (Message["kind"] | undefined)[];
 
 /**
- * The payload that the runtime attaches to an outgoing message: raw entries or
- * a snapshot chunk.
+ * The payload that the sender attaches to an outgoing message: raw entries or a
+ * snapshot chunk.
  */
 export type Attachment =
   | { readonly kind: "entries"; readonly raw: readonly Uint8Array[] }
@@ -130,9 +131,9 @@ export function decodeMessage(
   const reader = new ByteReader(bytes, "a Raft message");
   const version = reader.u8();
   if (version !== VERSION) reader.fail(`version ${version} is unknown`);
-  const number = reader.u8();
-  if (number >= KINDS.length) return undefined;
-  const kind = KINDS[number] ?? reader.fail("the message kind is missing");
+  const kindCode = reader.u8();
+  if (kindCode >= KINDS.length) return undefined;
+  const kind = KINDS[kindCode] ?? reader.fail("the message kind is missing");
   const envelope = {
     group: reader.text(),
     from: reader.text(),
@@ -142,7 +143,10 @@ export function decodeMessage(
   return readBody(reader, { kind, envelope, parseEntries });
 }
 
-/** Votes, indexed by their wire value. Permanent. */
+/**
+ * The votes, indexed by their wire value, which must not change. A "doubtful"
+ * vote is granted by a node that may have lost entries.
+ */
 const VOTES = [
   "refused",
   "granted",
@@ -177,7 +181,7 @@ function writeBody(writer: ByteWriter, message: Outgoing): void {
       writer.u64(message.matchTerm);
       writer.u64(message.lastIndex);
       writer.u64(message.round);
-      return writeStorage(writer, message);
+      return writeStorageReport(writer, message);
     case "heartbeat_response":
       writer.u64(message.round);
       writer.u64(message.lastIndex);
@@ -186,7 +190,7 @@ function writeBody(writer: ByteWriter, message: Outgoing): void {
         return writeCommitPreference(writer, message);
       }
       writer.u8(message.commitNews === "later" ? 1 : 0);
-      return writeStorage(writer, message);
+      return writeStorageReport(writer, message);
     case "snapshot":
       writer.u64(message.start.index);
       writer.u64(message.start.term);
@@ -208,8 +212,8 @@ function writeBody(writer: ByteWriter, message: Outgoing): void {
 }
 
 /**
- * Writes the optional `commitNews` flag. Version 0.1.0 ignores this trailing
- * byte.
+ * Writes the optional flag that lets the leader defer commit notifications.
+ * Version 0.1.0 ignores this trailing byte.
  */
 function writeCommitPreference(
   writer: ByteWriter,
@@ -218,18 +222,21 @@ function writeCommitPreference(
   if (commitNews === "later") writer.u8(1);
 }
 
-/** Disk space states, indexed by their wire value. Permanent. */
+/**
+ * The disk space states, indexed by their wire value, which must not change.
+ */
 const SPACE_STATES = [
   "ok",
   "low",
   "full",
 ] as const satisfies readonly StorageReport["space"][];
-const STORAGE_BYTES = 10;
+/** The encoded size of a storage report. */
+const STORAGE_REPORT_BYTES = 10;
 
 /**
  * Writes the optional storage report. Versions before 0.3.0 ignore these bytes.
  */
-function writeStorage(
+function writeStorageReport(
   writer: ByteWriter,
   { storage }: Heartbeat | HeartbeatResponse,
 ): void {
@@ -244,10 +251,10 @@ function writeStorage(
  * a million increments per second, and sums of such values are still safe
  * integers.
  */
-export const COUNT_MAX = 2 ** 48;
+export const COUNTER_MAX = 2 ** 48;
 
 /** Maximum size of a snapshot, which a follower buffers in memory. */
-const STATE_BYTES_MAX = 1024 * 1024 * 1024;
+const SNAPSHOT_BYTES_MAX = 1024 * 1024 * 1024;
 
 /**
  * Splits raw log bytes into entries. Throws `corrupt` if they are malformed.
@@ -260,15 +267,15 @@ interface BodyContext {
   readonly parseEntries: EntryParser;
 }
 
-function readBody(reader: ByteReader, parts: BodyContext): Message {
-  const { kind, envelope } = parts;
+function readBody(reader: ByteReader, bodyContext: BodyContext): Message {
+  const { kind, envelope } = bodyContext;
   switch (kind) {
     case "pre_vote_request":
-      return { kind, ...envelope, ...readLogEnd(reader) };
+      return { kind, ...envelope, ...readLastIndexAndTerm(reader) };
     case "vote_request": {
-      const end = readLogEnd(reader);
+      const lastEntry = readLastIndexAndTerm(reader);
       const cause = readEnum(reader, ["timeout", "transfer"]);
-      return { kind, ...envelope, ...end, cause };
+      return { kind, ...envelope, ...lastEntry, cause };
     }
     case "pre_vote_response":
     case "vote_response": {
@@ -276,7 +283,7 @@ function readBody(reader: ByteReader, parts: BodyContext): Message {
       return { kind, ...envelope, vote };
     }
     case "append":
-      return readAppend(reader, parts);
+      return readAppend(reader, bodyContext);
     case "append_accepted": {
       const matchIndex = readIndex(reader);
       return {
@@ -300,22 +307,22 @@ function readBody(reader: ByteReader, parts: BodyContext): Message {
     case "heartbeat":
       return readHeartbeat(reader, envelope);
     case "heartbeat_response": {
-      const round = readCount(reader);
+      const round = readCounter(reader);
       const lastIndex = readIndex(reader);
       const acknowledged = readEnum(reader, ["kept", "lost"]);
       const fields = { round, lastIndex, acknowledged };
       const rest = reader.rest();
-      const optional = {
+      const optionalFields = {
         ...readCommitPreference(rest),
-        ...readStorage(rest.subarray(1)),
+        ...readStorageReport(rest.subarray(1)),
       };
-      return { kind, ...envelope, ...fields, ...optional };
+      return { kind, ...envelope, ...fields, ...optionalFields };
     }
     case "snapshot":
       return readSnapshot(reader, envelope);
     case "snapshot_response": {
       const startIndex = readIndex(reader);
-      return { kind, ...envelope, startIndex, position: readCount(reader) };
+      return { kind, ...envelope, startIndex, position: readCounter(reader) };
     }
     case "timeout_now":
       return { kind, ...envelope };
@@ -338,9 +345,9 @@ function readHeartbeat(reader: ByteReader, envelope: Envelope): Heartbeat {
   if (commitIndex > matchIndex) {
     reader.fail("the commit index exceeds the match index");
   }
-  const round = readCount(reader);
+  const round = readCounter(reader);
   const fields = { commitIndex, matchIndex, matchTerm, lastIndex, round };
-  const storage = readStorage(reader.rest());
+  const storage = readStorageReport(reader.rest());
   return { kind: "heartbeat", ...envelope, ...fields, ...storage };
 }
 
@@ -348,25 +355,25 @@ function readHeartbeat(reader: ByteReader, envelope: Envelope): Heartbeat {
  * Reads an append. Its entries must follow `prevIndex` without gaps, and their
  * terms must neither decrease nor exceed the term of the message.
  */
-function readAppend(reader: ByteReader, parts: BodyContext): Append {
+function readAppend(reader: ByteReader, bodyContext: BodyContext): Append {
   const prevIndex = readIndex(reader);
   const prevTerm = readTerm(reader);
   const commitIndex = readIndex(reader);
   const raw = reader.rest();
-  const entries = raw.length > 0 ? parts.parseEntries(raw) : [];
-  let last = { index: prevIndex, term: prevTerm };
+  const entries = raw.length > 0 ? bodyContext.parseEntries(raw) : [];
+  let previous = { index: prevIndex, term: prevTerm };
   for (const entry of entries) {
-    if (entry.index !== last.index + 1) {
+    if (entry.index !== previous.index + 1) {
       reader.fail("entries are not contiguous");
     }
-    if (entry.term < last.term) reader.fail("entry terms decrease");
-    last = entry;
+    if (entry.term < previous.term) reader.fail("entry terms decrease");
+    previous = entry;
   }
-  if (last.term > parts.envelope.term) {
+  if (previous.term > bodyContext.envelope.term) {
     reader.fail("an entry has a higher term than the message");
   }
-  const head = { prevIndex, prevTerm, commitIndex };
-  return { kind: "append", ...parts.envelope, ...head, entries };
+  const header = { prevIndex, prevTerm, commitIndex };
+  return { kind: "append", ...bodyContext.envelope, ...header, entries };
 }
 
 function readSnapshot(reader: ByteReader, envelope: Envelope): Snapshot {
@@ -375,11 +382,11 @@ function readSnapshot(reader: ByteReader, envelope: Envelope): Snapshot {
     term: readTerm(reader),
   };
   const configuration = readConfiguration(reader);
-  const position = readCount(reader);
-  const stateSizeBytes = readCount(reader);
-  if (stateSizeBytes > STATE_BYTES_MAX) {
+  const position = readCounter(reader);
+  const stateSizeBytes = readCounter(reader);
+  if (stateSizeBytes > SNAPSHOT_BYTES_MAX) {
     reader.fail(
-      `the snapshot size of ${stateSizeBytes} bytes exceeds ${STATE_BYTES_MAX}`,
+      `the snapshot size of ${stateSizeBytes} bytes exceeds ${SNAPSHOT_BYTES_MAX}`,
     );
   }
   const stateChecksum = reader.u32();
@@ -405,8 +412,8 @@ function readCommitPreference(
 }
 
 /** Reads the optional storage report at the start of `bytes`. */
-function readStorage(bytes: Uint8Array): Pick<Heartbeat, "storage"> {
-  if (bytes.length < STORAGE_BYTES) return {};
+function readStorageReport(bytes: Uint8Array): Pick<Heartbeat, "storage"> {
+  if (bytes.length < STORAGE_REPORT_BYTES) return {};
   const reader = new ByteReader(bytes, "a storage report");
   const space = readEnum(reader, SPACE_STATES);
   const hasMissingRecords = reader.u8() !== 0;
@@ -414,27 +421,27 @@ function readStorage(bytes: Uint8Array): Pick<Heartbeat, "storage"> {
   return { storage: { space, hasMissingRecords, baseIndex } };
 }
 
-function readLogEnd(
+function readLastIndexAndTerm(
   reader: ByteReader,
 ): { lastIndex: LogIndex; lastTerm: Term } {
   return { lastIndex: readIndex(reader), lastTerm: readTerm(reader) };
 }
 
 function readIndex(reader: ByteReader): LogIndex {
-  return logIndex(readCount(reader));
+  return logIndex(readCounter(reader));
 }
 
 function readTerm(reader: ByteReader): Term {
-  return term(readCount(reader));
+  return term(readCounter(reader));
 }
 
 /**
  * Reads a counter, such as a term or an index, and rejects a value above
- * `COUNT_MAX`.
+ * `COUNTER_MAX`.
  */
-function readCount(reader: ByteReader): number {
+function readCounter(reader: ByteReader): number {
   const value = reader.u64();
-  if (value > COUNT_MAX) reader.fail(`${value} exceeds ${COUNT_MAX}`);
+  if (value > COUNTER_MAX) reader.fail(`${value} exceeds ${COUNTER_MAX}`);
   return value;
 }
 

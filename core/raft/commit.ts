@@ -3,22 +3,23 @@
  *
  * Reads use the ReadIndex protocol (Raft dissertation, section 6.4) and write
  * nothing to the log: a round of heartbeats proves that this node was still the
- * leader after the read began. All waiting reads share one round, and no clock
- * is trusted. A follower forwards its reads to the leader.
+ * leader after the read began. All waiting reads share one round, and
+ * correctness does not depend on clocks. A follower forwards its reads to the
+ * leader.
  */
 import { failAssertion } from "../assert.ts";
 import type { LogIndex } from "../ids.ts";
-import { reachedByMajority } from "./quorum.ts";
+import { getQuorumValue } from "./quorum.ts";
 import type { NodeId } from "./configuration.ts";
 import {
   type ConfirmedRead,
+  createEnvelope,
   emit,
-  envelope,
+  getVoters,
   type LeaderRole,
+  type PendingRead,
   type RaftState,
-  type Read,
   send,
-  voters,
 } from "./state.ts";
 
 /**
@@ -31,12 +32,14 @@ export function commitTo(state: RaftState, index: LogIndex): void {
   if (index > lastIndex) {
     failAssertion(`Cannot commit ${index}: the log ends at ${lastIndex}`);
   }
-  const before = state.commitIndex;
+  const previousCommitIndex = state.commitIndex;
   state.commitIndex = index;
   const { configurations } = state;
-  const changed = configurations.latest.index;
-  if (changed <= before || changed > index) return;
-  emit(state, { kind: "configuration_committed", index: changed });
+  const configurationIndex = configurations.latest.index;
+  if (configurationIndex <= previousCommitIndex || configurationIndex > index) {
+    return;
+  }
+  emit(state, { kind: "configuration_committed", index: configurationIndex });
   configurations.prune(state.entries.start.index);
 }
 
@@ -55,7 +58,7 @@ export function isTermCommitted(state: RaftState, role: LeaderRole): boolean {
 export function addRead(
   state: RaftState,
   role: LeaderRole,
-  read: Read,
+  read: PendingRead,
 ): boolean {
   if (role.reads.pendingCount >= state.config.readsPendingMax) return false;
   role.reads.add({ context: read.context, from: read.from });
@@ -68,42 +71,49 @@ export function addRead(
  */
 export function confirmReads(state: RaftState, role: LeaderRole): void {
   if (role.reads.pendingCount === 0) return;
-  const acknowledgedRound = (id: NodeId): number =>
-    id === state.id ? role.reads.round : role.progress.get(id)?.round ?? 0;
-  const round = reachedByMajority(voters(state), acknowledgedRound);
+  const getAcknowledgedRound = (id: NodeId): number =>
+    id === state.id
+      ? role.reads.round
+      : role.progress.get(id)?.acknowledgedRound ?? 0;
+  const round = getQuorumValue(getVoters(state), getAcknowledgedRound);
   for (const read of role.reads.confirm(round)) completeRead(state, read);
 }
 
 /**
- * Moves the confirmed reads whose index has been applied to the next `Ready`.
+ * Moves the confirmed reads whose index has been applied to the output for the
+ * runtime.
  */
 export function releaseReads(state: RaftState): void {
-  const { readsToApply } = state;
-  const ready = readsToApply.filter((read) => read.index <= state.appliedIndex);
-  if (ready.length === 0) return;
-  const waiting = readsToApply.filter((read) =>
+  const { readsAwaitingApply } = state;
+  const completed = readsAwaitingApply.filter((read) =>
+    read.index <= state.appliedIndex
+  );
+  if (completed.length === 0) return;
+  const waiting = readsAwaitingApply.filter((read) =>
     read.index > state.appliedIndex
   );
-  readsToApply.splice(0, readsToApply.length, ...waiting);
-  for (const read of ready) state.output.readStates.push({ ok: true, ...read });
+  readsAwaitingApply.splice(0, readsAwaitingApply.length, ...waiting);
+  for (const read of completed) {
+    state.output.readStates.push({ ok: true, ...read });
+  }
 }
 
 /**
  * Records the read index of a local read, which completes once that index is
  * applied.
  */
-export function confirmOwnRead(
+export function confirmLocalRead(
   state: RaftState,
   read: Pick<ConfirmedRead, "context" | "index">,
 ): void {
-  state.readsToApply.push({ context: read.context, index: read.index });
+  state.readsAwaitingApply.push({ context: read.context, index: read.index });
   releaseReads(state);
 }
 
 function completeRead(state: RaftState, read: ConfirmedRead): void {
-  if (read.from === state.id) return confirmOwnRead(state, read);
+  if (read.from === state.id) return confirmLocalRead(state, read);
   send(state, {
-    ...envelope(state, read.from),
+    ...createEnvelope(state, read.from),
     kind: "read_response",
     context: read.context,
     index: read.index,

@@ -3,38 +3,41 @@
  * on the follower is waiting for a commit, the leader notifies it immediately.
  * Otherwise the commit index is piggybacked on the next append or heartbeat,
  * which avoids a needless wake-up. The follower states its preference in each
- * response, and the leader stores it in `Progress.awaitsCommits`.
+ * response, and the leader stores it per follower.
  */
-import { envelope, type RaftState, sendAfterPersist } from "./state.ts";
+import { createEnvelope, type RaftState, sendAfterPersist } from "./state.ts";
 
-/** Returns the `commitNews` field for a response to the leader. */
-export function commitPreference(
+/**
+ * Returns the fields that state this follower's preference in a response.
+ * `commitNews: "later"` allows the leader to defer commit notifications.
+ */
+export function getCommitPreference(
   state: RaftState,
 ): { readonly commitNews?: "later" } {
-  return isAwaited(state) ? {} : { commitNews: "later" };
+  return hasRecentWaiter(state) ? {} : { commitNews: "later" };
 }
 
 /**
  * Reports whether the leader already sends commit notifications immediately, or
- * there is no leader to tell.
+ * there is no leader to request them from.
  */
 export function areCommitsAwaited(state: RaftState): boolean {
   return state.role.kind !== "follower" || state.leaderId === undefined ||
-    isAwaited(state);
+    hasRecentWaiter(state);
 }
 
 /**
- * Records that a caller is waiting for a commit, and tells the leader unless it
- * already knows.
+ * Records that a caller is waiting for a commit, and requests immediate
+ * notifications from the leader unless it already sends them.
  */
 export function awaitCommits(state: RaftState): void {
-  const leaderKnows = areCommitsAwaited(state);
-  state.commitsAwaitedMs = state.nowMs;
-  if (leaderKnows || state.leaderId === undefined) return;
+  const isAlreadyRequested = areCommitsAwaited(state);
+  state.lastCommitWaitMs = state.nowMs;
+  if (isAlreadyRequested || state.leaderId === undefined) return;
   // Queue this behind any acknowledgements that are waiting for a sync, because
   // they carry the opposite preference.
   sendAfterPersist(state, {
-    ...envelope(state, state.leaderId),
+    ...createEnvelope(state, state.leaderId),
     kind: "heartbeat_response",
     round: 0,
     lastIndex: state.entries.lastIndex,
@@ -42,6 +45,9 @@ export function awaitCommits(state: RaftState): void {
   });
 }
 
-function isAwaited({ nowMs, commitsAwaitedMs, config }: RaftState): boolean {
-  return nowMs - commitsAwaitedMs < config.commitsAwaitedForMs;
+/** Reports whether a caller on this node has recently waited for a commit. */
+function hasRecentWaiter(
+  { nowMs, lastCommitWaitMs, config }: RaftState,
+): boolean {
+  return nowMs - lastCommitWaitMs < config.commitsAwaitedForMs;
 }

@@ -1,6 +1,9 @@
 /** Raft's tunable timeouts and limits, and their defaults. */
 
-/** Timeouts and limits of a Raft node. */
+/**
+ * Timeouts and limits of a Raft node. The field names are part of the released
+ * API.
+ */
 export interface RaftConfig {
   /**
    * The base election timeout. A node campaigns after a random delay of one to
@@ -12,9 +15,9 @@ export interface RaftConfig {
   /** Interval between the leader's heartbeats. */
   readonly heartbeatIntervalMs: number;
   /**
-   * How long after a call of `awaitCommits` a follower keeps requesting
-   * immediate commit notifications. Use Infinity if the runtime never calls
-   * `awaitCommits`.
+   * How long after a call of `Raft.awaitCommits` a follower keeps requesting
+   * immediate commit notifications. Use Infinity if the application never calls
+   * that method.
    */
   readonly commitsAwaitedForMs: number;
   /**
@@ -40,8 +43,9 @@ export interface RaftConfig {
   /** Maximum number of unacknowledged appends to one follower. */
   readonly inflightAppendsMax: number;
   /**
-   * Maximum size of the entries that are retransmitted out of band when the
-   * appends to a follower have stalled.
+   * Maximum size of the entries that are retransmitted out of band, that is, on
+   * a second connection beside the ordered one, when the appends to a follower
+   * have stalled.
    */
   readonly besideBytesMax: number;
   /**
@@ -64,7 +68,8 @@ export interface RaftConfig {
   readonly votersMax: number;
   /**
    * Time without a leader after which a node that may have lost acknowledged
-   * entries votes normally again.
+   * entries (a "doubtful" node) votes normally again. Until then its vote
+   * counts only in a unanimous election.
    */
   readonly doubtMaxMs: number;
 }

@@ -90,42 +90,49 @@ export function applyChange(
   configuration: Configuration,
   change: ConfigurationChange,
 ): ChangeResult {
-  if (change.kind === "add_learner") return add(configuration, change.member);
+  if (change.kind === "add_learner") {
+    return addLearner(configuration, change.member);
+  }
   const member = findMember(configuration, change.id);
   if (member === undefined) return { ok: false, reason: "unknown_member" };
-  const others = configuration.members.filter((other) => other !== member);
+  const otherMembers = configuration.members.filter((other) =>
+    other !== member
+  );
   switch (change.kind) {
     case "promote":
       if (member.role === "voter") return { ok: false, reason: "no_change" };
-      return changed([...others, { ...member, role: "voter" }]);
+      return toChangeResult([...otherMembers, { ...member, role: "voter" }]);
     case "readdress": {
       const { address, name = member.name } = change;
       if (member.address === address && member.name === name) {
         return { ok: false, reason: "no_change" };
       }
-      return changed([...others, { ...member, address, name }]);
+      return toChangeResult([...otherMembers, { ...member, address, name }]);
     }
     case "remove":
-      if (!others.some((other) => other.role === "voter")) {
+      if (!otherMembers.some((other) => other.role === "voter")) {
         return { ok: false, reason: "last_voter" };
       }
-      return changed(others);
+      return toChangeResult(otherMembers);
     default:
       return unreachable(change);
   }
 }
 
-function add(
+function addLearner(
   configuration: Configuration,
   member: Omit<Member, "role">,
 ): ChangeResult {
   if (findMember(configuration, member.id) !== undefined) {
     return { ok: false, reason: "already_member" };
   }
-  return changed([...configuration.members, { ...member, role: "learner" }]);
+  return toChangeResult([...configuration.members, {
+    ...member,
+    role: "learner",
+  }]);
 }
 
-function changed(members: readonly Member[]): ChangeResult {
+function toChangeResult(members: readonly Member[]): ChangeResult {
   return { ok: true, configuration: makeConfiguration(members) };
 }
 
@@ -152,7 +159,7 @@ export class ConfigurationHistory {
    * by those in the log.
    */
   constructor(entries: readonly ConfigurationEntry[]) {
-    this.#set(entries.length === 0 ? [this.#latest] : entries);
+    this.#setEntries(entries.length === 0 ? [this.#latest] : entries);
   }
 
   /** The configuration in effect. */
@@ -165,7 +172,7 @@ export class ConfigurationHistory {
     return this.#voters;
   }
 
-  #set(entries: readonly ConfigurationEntry[]): void {
+  #setEntries(entries: readonly ConfigurationEntry[]): void {
     const latest = entries.at(-1);
     assert(latest !== undefined, "A configuration history must not be empty");
     this.#entries = entries;
@@ -194,7 +201,7 @@ export class ConfigurationHistory {
       entry.index > this.#latest.index || this.#entries.length === 1,
       `Configuration ${entry.index} must follow ${this.#latest.index}`,
     );
-    this.#set([...this.#entries, entry]);
+    this.#setEntries([...this.#entries, entry]);
   }
 
   /**
@@ -203,13 +210,13 @@ export class ConfigurationHistory {
    */
   truncateFrom(index: LogIndex): boolean {
     const kept = this.#entries.filter((entry) => entry.index < index);
-    const dropped = kept.length < this.#entries.length;
+    const hasDropped = kept.length < this.#entries.length;
     assert(
       kept.length > 0,
       "Cannot truncate the configuration at the start of the log",
     );
-    this.#set(kept);
-    return dropped;
+    this.#setEntries(kept);
+    return hasDropped;
   }
 
   /**
@@ -217,15 +224,15 @@ export class ConfigurationHistory {
    * index order.
    */
   replaceUpTo(index: LogIndex, entries: readonly ConfigurationEntry[]): void {
-    const newer = this.#entries.filter((entry) => entry.index > index);
-    this.#set([...entries, ...newer]);
+    const laterEntries = this.#entries.filter((entry) => entry.index > index);
+    this.#setEntries([...entries, ...laterEntries]);
   }
 
   /**
    * Replaces the entire history with `entry`, after a snapshot was installed.
    */
   reset(entry: ConfigurationEntry): void {
-    this.#set([entry]);
+    this.#setEntries([entry]);
   }
 
   /** Returns the configuration in effect at `index`. */
@@ -239,9 +246,9 @@ export class ConfigurationHistory {
    */
   prune(startIndex: LogIndex): void {
     if (this.#entries.length === 1) return;
-    const keep = this.#entries.findLastIndex((entry) =>
+    const firstKept = this.#entries.findLastIndex((entry) =>
       entry.index <= startIndex
     );
-    if (keep > 0) this.#entries = this.#entries.slice(keep);
+    if (firstKept > 0) this.#entries = this.#entries.slice(firstKept);
   }
 }

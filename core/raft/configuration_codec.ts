@@ -13,6 +13,7 @@ import { ByteReader, ByteWriter } from "../byte_codec.ts";
 import type { Configuration, Member } from "./configuration.ts";
 
 const VERSION = 1;
+/** The roles, indexed by their encoded value. */
 const ROLES = [undefined, "voter", "learner"] as const;
 
 /** Encodes a configuration. */
@@ -54,7 +55,7 @@ export function readConfiguration(reader: ByteReader): Configuration {
   if (version !== VERSION) reader.fail(`version ${version} is unknown`);
   const count = reader.u16();
   const members: Member[] = [];
-  for (let read = 0; read < count; read++) {
+  for (let i = 0; i < count; i++) {
     const member = readMember(reader);
     const previous = members.at(-1);
     if (previous !== undefined && previous.id >= member.id) {

@@ -6,14 +6,15 @@
 import { term } from "../ids.ts";
 import { type NodeId, voterIds } from "./configuration.ts";
 import { startLeading } from "./leadership.ts";
-import { grantedVote } from "./lost_entries.ts";
+import { getSupportingVote } from "./lost_entries.ts";
 import type { PreVoteRequest, VoteRequest } from "./messages.ts";
 import { countVotes } from "./quorum.ts";
 import { deferAfterPause } from "./process_pause.ts";
 import {
   becomeCandidate,
   becomeFollower,
-  envelope,
+  createEnvelope,
+  getVoters,
   isOnlyVoter,
   isVoter,
   type RaftState,
@@ -21,7 +22,6 @@ import {
   send,
   sendAfterPersist,
   setHardState,
-  voters,
 } from "./state.ts";
 
 /** Starts a campaign if the election timeout has elapsed. */
@@ -31,8 +31,8 @@ export function tickElection(state: RaftState): void {
   const isOwnVotePending = state.role.kind === "candidate" &&
     !state.role.votes.has(state.id);
   resetElectionTimer(state);
-  // This node's own vote is not durable yet. Its disk is slow, and those of the
-  // others may be too, so an election in a new term would be no faster.
+  // This node's own vote is not durable yet, so its disk is slow. The other
+  // nodes' disks may be slow too, and a new election would be no faster.
   if (isOwnVotePending) return;
   if (mayCampaign(state)) campaignForPreVotes(state);
 }
@@ -47,45 +47,54 @@ export function tickElection(state: RaftState): void {
 export function handlePeerExit(state: RaftState, id: NodeId): void {
   if (state.role.kind !== "follower" || state.leaderId !== id) return;
   state.leaderExitedMs = state.nowMs;
-  const pauseMaxMs = state.config.takeOverTimeoutMs / 2;
-  const pauseMs = state.random.nextU32() % pauseMaxMs;
+  const delayMaxMs = state.config.takeOverTimeoutMs / 2;
+  const delayMs = state.random.nextU32() % delayMaxMs;
   state.electionDeadlineMs = Math.min(
     state.electionDeadlineMs,
-    state.nowMs + pauseMs,
+    state.nowMs + delayMs,
   );
 }
 
 /**
  * Reports whether this node may start an election. It may not if it is a
- * learner, is shutting down, abstains, defers to other nodes, or has a stalled
- * or unwritable disk.
+ * learner, is shutting down, abstains because its log is damaged, is letting
+ * healthier nodes campaign first, or has a stalled or unwritable disk.
  */
 export function mayCampaign(state: RaftState): boolean {
-  const { waitingSinceMs } = state.entries;
-  const isStalled = waitingSinceMs !== undefined &&
-    state.nowMs - waitingSinceMs > state.config.diskStallMaxMs;
+  const { oldestPendingWriteMs } = state.entries;
+  const isStalled = oldestPendingWriteMs !== undefined &&
+    state.nowMs - oldestPendingWriteMs > state.config.diskStallMaxMs;
   return isEligible(state) && !isStalled && !state.isWriteBlocked &&
-    !state.isRetired && !abstains(state) && !defersToOthers(state);
+    !state.isRetired && !isAbstaining(state) && !isDeferringToOthers(state);
 }
 
 /**
  * Number of election timeouts without a leader after which a last-resort node
- * campaigns.
+ * (one with unhealthy storage) campaigns.
  */
-const LAST_RESORT_TIMEOUTS = 4;
+const LAST_RESORT_ELECTION_TIMEOUTS = 4;
 
 /**
  * Reports whether this node is a last resort that is still waiting for other
  * nodes to campaign.
  */
-function defersToOthers(state: RaftState): boolean {
+function isDeferringToOthers(state: RaftState): boolean {
   if (!state.isLastResort || isOnlyVoter(state)) return false;
-  const { startedMs, leaderContactMs, ledUntilMs, nowMs, config } = state;
-  const leaderlessMs = nowMs - Math.max(startedMs, leaderContactMs, ledUntilMs);
-  return leaderlessMs < LAST_RESORT_TIMEOUTS * config.electionTimeoutMs;
+  const {
+    startedMs,
+    leaderContactMs,
+    leadershipEndedMs,
+    nowMs,
+    config,
+  } = state;
+  const leaderlessMs = nowMs -
+    Math.max(startedMs, leaderContactMs, leadershipEndedMs);
+  return leaderlessMs <
+    LAST_RESORT_ELECTION_TIMEOUTS * config.electionTimeoutMs;
 }
 
-function abstains(state: RaftState): boolean {
+/** Reports whether damage to its log prevents this node from campaigning. */
+function isAbstaining(state: RaftState): boolean {
   switch (state.abstention) {
     case "none":
       return false;
@@ -114,9 +123,9 @@ export function unretire(state: RaftState): void {
 
 /**
  * Reports whether the configuration allows this node to campaign. A voter whose
- * removal is not yet committed still does: the others may lack that entry,
- * which can make it the only electable node (dissertation, section 4.2.2). Its
- * own vote does not count.
+ * removal is not yet committed may still campaign: the others may lack that
+ * entry, which can make it the only electable node (dissertation, section
+ * 4.2.2). Its own vote does not count.
  */
 function isEligible(state: RaftState): boolean {
   if (isVoter(state)) return true;
@@ -131,20 +140,20 @@ function isEligible(state: RaftState): boolean {
  */
 function campaignForPreVotes(state: RaftState): void {
   const role = becomeCandidate(state, "pre_candidate");
-  role.votes.set(state.id, grantedVote(state));
+  role.votes.set(state.id, getSupportingVote(state));
   const lastIndex = state.entries.lastIndex;
   const lastTerm = state.entries.lastTerm;
-  for (const to of voters(state)) {
+  for (const to of getVoters(state)) {
     if (to === state.id) continue;
     send(state, {
-      ...envelope(state, to),
+      ...createEnvelope(state, to),
       kind: "pre_vote_request",
       term: term(state.term + 1),
       lastIndex,
       lastTerm,
     });
   }
-  tally(state);
+  tallyVotes(state);
 }
 
 /**
@@ -159,10 +168,10 @@ export function campaign(
   becomeCandidate(state, "candidate");
   const lastIndex = state.entries.lastIndex;
   const lastTerm = state.entries.lastTerm;
-  for (const to of voters(state)) {
+  for (const to of getVoters(state)) {
     if (to === state.id) continue;
     sendAfterPersist(state, {
-      ...envelope(state, to),
+      ...createEnvelope(state, to),
       kind: "vote_request",
       lastIndex,
       lastTerm,
@@ -180,18 +189,18 @@ export function countOwnVote(state: RaftState): void {
   if (state.isHardStateDirty || !state.entries.isHardStateDurable) {
     return;
   }
-  role.votes.set(state.id, grantedVote(state));
-  tally(state);
+  role.votes.set(state.id, getSupportingVote(state));
+  tallyVotes(state);
 }
 
 /**
  * Counts the votes. A majority turns a pre-candidate into a candidate and a
  * candidate into the leader. A node that has lost reverts to follower.
  */
-export function tally(state: RaftState): void {
+export function tallyVotes(state: RaftState): void {
   const { role } = state;
   if (role.kind !== "pre_candidate" && role.kind !== "candidate") return;
-  const result = countVotes(voters(state), role.votes);
+  const result = countVotes(getVoters(state), role.votes);
   if (result === "pending") return;
   if (result === "lost") {
     becomeFollower(state, { term: state.term, leaderId: undefined });
@@ -213,10 +222,10 @@ export function handlePreVoteRequest(
   if (hasRecentLeaderContact(state)) return;
   const isGranted = request.term > state.term && isUpToDate(state, request);
   send(state, {
-    ...envelope(state, request.from),
+    ...createEnvelope(state, request.from),
     kind: "pre_vote_response",
     term: isGranted ? request.term : state.term,
-    vote: isGranted ? grantedVote(state) : "refused",
+    vote: isGranted ? getSupportingVote(state) : "refused",
   });
 }
 
@@ -241,9 +250,9 @@ export function handleVoteRequest(
     resetElectionTimer(state);
   }
   sendAfterPersist(state, {
-    ...envelope(state, request.from),
+    ...createEnvelope(state, request.from),
     kind: "vote_response",
-    vote: isGranted ? grantedVote(state) : "refused",
+    vote: isGranted ? getSupportingVote(state) : "refused",
   });
 }
 
@@ -255,8 +264,8 @@ export function handleVoteRequest(
 function hasRecentLeaderContact(state: RaftState): boolean {
   if (state.role.kind === "leader") return true;
   if (state.leaderExitedMs !== undefined) return false;
-  const silentMs = state.nowMs - state.leaderContactMs;
-  return silentMs < state.config.electionTimeoutMs;
+  const sinceContactMs = state.nowMs - state.leaderContactMs;
+  return sinceContactMs < state.config.electionTimeoutMs;
 }
 
 /**

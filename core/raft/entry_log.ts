@@ -1,10 +1,12 @@
 /**
- * Raft's view of the log: the runtime's log plus the unstable changes made
- * since the last `Ready`. New entries are held only until a `Ready` takes them.
+ * Raft's view of the log: the stored log, which the runtime (the code that
+ * embeds Raft) owns, plus the changes that have not been handed to the runtime
+ * yet. Raft hands over its work in batches called `Ready`, and keeps new
+ * entries only until then.
  *
  * The class also tracks durability. Writes are handed out in numbered `Ready`
- * batches, and `persisted(number)` marks all batches up to that number as
- * durable. Durability belongs to an entry, not to its index: a truncation
+ * batches, and `markPersisted(readyNumber)` marks all batches up to that number
+ * as durable. Durability belongs to an entry, not to its index: a truncation
  * revokes it, even for writes that are still in flight.
  */
 import {
@@ -18,19 +20,19 @@ import { assert, failAssertion } from "../assert.ts";
 import type { LogView } from "./log_view.ts";
 import type { HardState, Persist, PersistEntry, Reset } from "./ready.ts";
 
-/** The size that an entry without a payload counts for in size limits. */
-const SMALL_ENTRY_SIZE_BYTES = 128;
+/** The nominal size of an entry without a payload, used for size limits. */
+const NOMINAL_ENTRY_BYTES = 128;
 
 /**
- * Maximum number of cached term runs. Terms change rarely, so these cover a
- * long suffix of the log.
+ * Maximum number of cached runs of entries with the same term. Terms change
+ * rarely, so these cover a long suffix of the log.
  */
 const TERM_RUNS_MAX = 64;
 
 /** A write that was handed to the runtime in the `Ready` with this number. */
-interface Write {
-  readonly number: number;
-  readonly sinceMs: number;
+interface PendingWrite {
+  readonly readyNumber: number;
+  readonly startedAtMs: number;
   lastIndex: LogIndex;
 }
 
@@ -39,18 +41,21 @@ export class EntryLog {
   readonly #view: LogView;
   #reset: Reset | undefined;
   #truncateFrom: LogIndex | undefined;
+  /** The entries that have not been handed to the runtime. */
   #tail: PersistEntry[] = [];
   /**
    * A cache of the terms of the newest entries, so that appends need not read
    * the log. Each run extends from its index to the start of the next run.
    */
-  #terms: { readonly from: LogIndex; readonly term: Term }[] = [];
+  #termRuns: { readonly from: LogIndex; readonly term: Term }[] = [];
   #lastIndex: LogIndex;
   #durableIndex: LogIndex;
   /** Writes that are not durable yet, oldest first. */
-  #writes: Write[] = [];
-  #hardStateNumber = 0;
-  #persistedNumber = 0;
+  #pendingWrites: PendingWrite[] = [];
+  /** The number of the last `Ready` that contained a hard state. */
+  #hardStateReadyNumber = 0;
+  /** The number of the last `Ready` that is durable. */
+  #persistedReadyNumber = 0;
 
   /** Creates the log at startup, when everything in `view` is durable. */
   constructor(view: LogView) {
@@ -100,8 +105,8 @@ export class EntryLog {
     if (index === start.index) return start.term;
     if (index < start.index) return undefined;
     if (index > this.#lastIndex) return undefined;
-    for (let at = this.#terms.length - 1; at >= 0; at--) {
-      const run = this.#terms[at]!;
+    for (let i = this.#termRuns.length - 1; i >= 0; i--) {
+      const run = this.#termRuns[i]!;
       if (run.from <= index) return run.term;
     }
     return this.#view.termAt(index);
@@ -127,7 +132,7 @@ export class EntryLog {
    */
   append(entry: PersistEntry): void {
     const { index, term } = entry;
-    const lastTerm = this.#terms.at(-1)?.term ?? this.lastTerm;
+    const lastTerm = this.#termRuns.at(-1)?.term ?? this.lastTerm;
     if (index !== this.#lastIndex + 1 || term < lastTerm) {
       failAssertion(
         `Cannot append entry ${index} of term ${term} after ${this.#lastIndex} of term ${lastTerm}`,
@@ -135,14 +140,14 @@ export class EntryLog {
     }
     this.#tail.push(entry);
     this.#lastIndex = index;
-    if (this.#terms.at(-1)?.term === term) return;
-    this.#terms.push({ from: index, term });
-    if (this.#terms.length > TERM_RUNS_MAX) this.#terms.shift();
+    if (this.#termRuns.at(-1)?.term === term) return;
+    this.#termRuns.push({ from: index, term });
+    if (this.#termRuns.length > TERM_RUNS_MAX) this.#termRuns.shift();
   }
 
   /**
-   * Reports whether the runtime can remove the entries at and after `index`.
-   * See `LogView.mayEndAt`.
+   * Reports whether the runtime can remove the entries at and after `index`. It
+   * cannot while damage hides where they begin.
    */
   mayTruncateFrom(index: LogIndex): boolean {
     if (index > this.#writtenIndex) return true;
@@ -158,10 +163,10 @@ export class EntryLog {
       index > this.start.index && index <= this.#lastIndex,
       `Cannot truncate from ${index} in a log of ${this.start.index}..${this.#lastIndex}`,
     );
-    const written = this.#writtenIndex;
+    const writtenIndex = this.#writtenIndex;
     this.#discardFrom(index);
-    if (index > written) {
-      this.#tail.length = index - written - 1;
+    if (index > writtenIndex) {
+      this.#tail.length = index - writtenIndex - 1;
       return;
     }
     this.#tail = [];
@@ -171,9 +176,9 @@ export class EntryLog {
   #discardFrom(index: LogIndex): void {
     const last = logIndex(index - 1);
     this.#lastIndex = last;
-    this.#terms = this.#terms.filter((run) => run.from < index);
+    this.#termRuns = this.#termRuns.filter((run) => run.from < index);
     if (this.#durableIndex > last) this.#durableIndex = last;
-    for (const write of this.#writes) {
+    for (const write of this.#pendingWrites) {
       if (write.lastIndex > last) write.lastIndex = last;
     }
   }
@@ -191,7 +196,7 @@ export class EntryLog {
    * Discards the entries that the runtime failed to write, so that the log
    * matches the view again.
    */
-  writeFailed(): void {
+  discardUnwritten(): void {
     this.#discardFrom(logIndex(this.#view.lastIndex + 1));
   }
 
@@ -209,21 +214,21 @@ export class EntryLog {
     },
   ): { to: LogIndex; sizeBytes: number } {
     const to = logIndex(Math.min(range.to, range.from + range.entriesMax - 1));
-    const written = this.#writtenIndex;
+    const writtenIndex = this.#writtenIndex;
     let last = logIndex(range.from - 1);
     let sizeBytes = 0;
-    if (range.from <= written) {
-      const end = logIndex(Math.min(to, written));
-      const measured = this.#view.measure({ ...range, to: end });
-      if (measured.to < end) return measured;
+    if (range.from <= writtenIndex) {
+      const lastWrittenIndex = logIndex(Math.min(to, writtenIndex));
+      const measured = this.#view.measure({ ...range, to: lastWrittenIndex });
+      if (measured.to < lastWrittenIndex) return measured;
       ({ to: last, sizeBytes } = measured);
     }
     while (last < to) {
-      const next = this.#tail[last - written];
+      const next = this.#tail[last - writtenIndex];
       if (next === undefined) {
         failAssertion(`Entry ${last + 1} is not in the log`);
       }
-      const nextSizeBytes = entrySize(next);
+      const nextSizeBytes = getEntrySize(next);
       if (sizeBytes > 0 && sizeBytes + nextSizeBytes > range.bytesMax) break;
       sizeBytes += nextSizeBytes;
       last = next.index;
@@ -232,13 +237,13 @@ export class EntryLog {
   }
 
   /**
-   * Takes the pending changes for the `Ready` with this number, or returns
-   * undefined if there are none. The runtime must apply them to the view before
-   * it calls Raft again.
+   * Takes the pending changes for the `Ready` numbered `readyNumber`, or
+   * returns undefined if there are none. The runtime must apply them to the
+   * view before it calls Raft again.
    */
-  take({ number, sinceMs, hardState }: {
-    readonly number: number;
-    readonly sinceMs: number;
+  take({ readyNumber, startedAtMs, hardState }: {
+    readonly readyNumber: number;
+    readonly startedAtMs: number;
     readonly hardState: HardState | undefined;
   }): Persist | undefined {
     const [reset, truncateFrom] = [this.#reset, this.#truncateFrom];
@@ -249,31 +254,38 @@ export class EntryLog {
     this.#reset = undefined;
     this.#truncateFrom = undefined;
     this.#tail = [];
-    this.#writes.push({ number, sinceMs, lastIndex: this.#lastIndex });
-    if (hardState !== undefined) this.#hardStateNumber = number;
+    this.#pendingWrites.push({
+      readyNumber,
+      startedAtMs,
+      lastIndex: this.#lastIndex,
+    });
+    if (hardState !== undefined) this.#hardStateReadyNumber = readyNumber;
     return { hardState, reset, truncateFrom, entries };
   }
 
-  /** Marks the writes of every `Ready` up to `number` as durable. */
-  persisted(number: number): void {
-    if (number > this.#persistedNumber) this.#persistedNumber = number;
-    while ((this.#writes[0]?.number ?? Infinity) <= number) {
-      const { lastIndex = this.#durableIndex } = this.#writes.shift() ?? {};
+  /** Marks the writes of every `Ready` up to `readyNumber` as durable. */
+  markPersisted(readyNumber: number): void {
+    if (readyNumber > this.#persistedReadyNumber) {
+      this.#persistedReadyNumber = readyNumber;
+    }
+    while ((this.#pendingWrites[0]?.readyNumber ?? Infinity) <= readyNumber) {
+      const { lastIndex = this.#durableIndex } = this.#pendingWrites.shift() ??
+        {};
       if (lastIndex > this.#durableIndex) this.#durableIndex = lastIndex;
     }
   }
 
   /** Whether the last hard state handed to the runtime is durable. */
   get isHardStateDurable(): boolean {
-    return this.#persistedNumber >= this.#hardStateNumber;
+    return this.#persistedReadyNumber >= this.#hardStateReadyNumber;
   }
 
   /**
    * The time at which the oldest write that is not yet durable was handed to
    * the runtime.
    */
-  get waitingSinceMs(): number | undefined {
-    return this.#writes[0]?.sinceMs;
+  get oldestPendingWriteMs(): number | undefined {
+    return this.#pendingWrites[0]?.startedAtMs;
   }
 
   /**
@@ -285,14 +297,14 @@ export class EntryLog {
   }
 }
 
-/** Returns the size in bytes that an entry counts for in size limits. */
-export function entrySize(entry: PersistEntry): number {
+/** Returns the size of an entry in bytes, as used for size limits. */
+export function getEntrySize(entry: PersistEntry): number {
   switch (entry.kind) {
     case "data":
       return entry.proposal.sizeBytes;
     case "raw":
       return entry.raw.length;
     default:
-      return SMALL_ENTRY_SIZE_BYTES;
+      return NOMINAL_ENTRY_BYTES;
   }
 }

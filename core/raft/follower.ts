@@ -5,13 +5,13 @@
  */
 import { type LogIndex, logIndex, term } from "../ids.ts";
 import { assert } from "../assert.ts";
-import { commitTo, confirmOwnRead } from "./commit.ts";
-import { commitPreference } from "./commit_notification.ts";
+import { commitTo, confirmLocalRead } from "./commit.ts";
+import { getCommitPreference } from "./commit_notification.ts";
 import { campaign, mayCampaign } from "./election.ts";
 import { adoptConfiguration, rollBackConfiguration } from "./leadership.ts";
 import {
   checkCaughtUp,
-  checkCommitted,
+  checkCommittedEntry,
   verifyAcknowledged,
 } from "./lost_entries.ts";
 import type {
@@ -23,8 +23,8 @@ import type {
 } from "./messages.ts";
 import { receiveSnapshot } from "./snapshot.ts";
 import {
+  createEnvelope,
   emit,
-  envelope,
   type FollowerRole,
   type RaftState,
   resetElectionTimer,
@@ -43,7 +43,7 @@ export function stepFollower(
   switch (message.kind) {
     case "append":
       if (!recordLeaderContact(state, message)) return;
-      role.incoming = undefined;
+      role.incomingSnapshot = undefined;
       return receiveAppend(state, message);
     case "heartbeat":
       if (!recordLeaderContact(state, message)) return;
@@ -58,7 +58,7 @@ export function stepFollower(
       return;
     case "read_response":
       if (message.from !== state.leaderId) return;
-      return confirmOwnRead(state, message);
+      return confirmLocalRead(state, message);
     default:
       // Ignore late responses to requests that this node sent in an earlier
       // role.
@@ -87,16 +87,17 @@ function recordLeaderContact(
 
 /**
  * Handles a heartbeat. Many heartbeats only carry a new commit index and repeat
- * a round that was already acknowledged. They get no response, which would wake
- * the leader once per entry and follower without telling it anything.
+ * a round that was already acknowledged. The follower does not respond to
+ * those, because the response would wake the leader without giving it new
+ * information.
  */
 function receiveHeartbeat(
   state: RaftState,
   role: FollowerRole,
   heartbeat: Heartbeat,
 ): void {
-  const hasEntries = verifyAcknowledged(state, heartbeat);
-  if (hasEntries) {
+  const hasAcknowledgedEntries = verifyAcknowledged(state, heartbeat);
+  if (hasAcknowledgedEntries) {
     const { commitIndex } = heartbeat;
     if (commitIndex <= state.entries.lastIndex) commitTo(state, commitIndex);
     checkCaughtUp(state, heartbeat);
@@ -104,41 +105,47 @@ function receiveHeartbeat(
     role.acknowledgedRound = heartbeat.round;
   }
   send(state, {
-    ...envelope(state, heartbeat.from),
+    ...createEnvelope(state, heartbeat.from),
     kind: "heartbeat_response",
     round: heartbeat.round,
     lastIndex: state.entries.lastIndex,
-    acknowledged: hasEntries ? "kept" : "lost",
-    ...commitPreference(state),
+    acknowledged: hasAcknowledgedEntries ? "kept" : "lost",
+    ...getCommitPreference(state),
   });
 }
 
 function receiveAppend(state: RaftState, append: Append): void {
   const { prevIndex, prevTerm, from, entries } = append;
-  checkCommitted(state, { index: prevIndex, term: prevTerm, from });
+  checkCommittedEntry(state, { index: prevIndex, term: prevTerm, from });
   for (const { index, term } of entries) {
     if (index > state.commitIndex) break;
-    checkCommitted(state, { index, term, from });
+    checkCommittedEntry(state, { index, term, from });
   }
   // The message is old, or the leader does not know this node's progress yet.
-  const end = logIndex(prevIndex + entries.length);
-  if (end <= state.commitIndex) return accept(state, append, end);
+  const lastEntryIndex = logIndex(prevIndex + entries.length);
+  if (lastEntryIndex <= state.commitIndex) {
+    return acceptAppend(state, append, lastEntryIndex);
+  }
   const localTerm = state.entries.termAt(prevIndex);
   // The previous entry is damaged, so the consistency check must wait for its
   // repair.
   if (localTerm === undefined && state.entries.has(prevIndex)) {
-    if (discardDamage(state, prevIndex, entries)) reject(state, append);
+    if (truncateDivergedDamage(state, prevIndex, entries)) {
+      rejectAppend(state, append);
+    }
     return;
   }
   const matches = prevIndex < state.commitIndex || localTerm === prevTerm;
-  if (!matches) return reject(state, append);
+  if (!matches) return rejectAppend(state, append);
   const uncommitted = entries.filter(({ index }) => index > state.commitIndex);
   const matchedCount = appendMissing(state, uncommitted);
   // Do not respond: the leader would immediately resend the same entries.
   if (matchedCount === undefined) return;
-  const last = logIndex(Math.max(prevIndex, state.commitIndex) + matchedCount);
-  commitTo(state, logIndex(Math.min(append.commitIndex, last)));
-  accept(state, append, last);
+  const matchIndex = logIndex(
+    Math.max(prevIndex, state.commitIndex) + matchedCount,
+  );
+  commitTo(state, logIndex(Math.min(append.commitIndex, matchIndex)));
+  acceptAppend(state, append, matchIndex);
 }
 
 /**
@@ -151,53 +158,64 @@ function appendMissing(
   received: readonly ReceivedEntry[],
 ): number | undefined {
   const { entries } = state;
-  const knownCount = received.findIndex(({ index, term }) =>
+  const matchingCount = received.findIndex(({ index, term }) =>
     entries.termAt(index) !== term
   );
-  const firstNew = received[knownCount];
-  if (firstNew === undefined) return received.length;
-  if (entries.has(firstNew.index)) {
+  const firstNewEntry = received[matchingCount];
+  if (firstNewEntry === undefined) return received.length;
+  if (entries.has(firstNewEntry.index)) {
     // The local entry is damaged and its term is unknown. Wait for its repair.
-    if (entries.termAt(firstNew.index) === undefined) {
-      discardDamage(state, firstNew.index, received.slice(knownCount));
-      return knownCount;
+    if (entries.termAt(firstNewEntry.index) === undefined) {
+      truncateDivergedDamage(
+        state,
+        firstNewEntry.index,
+        received.slice(matchingCount),
+      );
+      return matchingCount;
     }
-    if (!entries.mayTruncateFrom(firstNew.index)) return undefined;
-    truncateFrom(state, firstNew.index);
+    if (!entries.mayTruncateFrom(firstNewEntry.index)) return undefined;
+    truncateFrom(state, firstNewEntry.index);
   }
-  for (const entry of received.slice(knownCount)) appendRaw(state, entry);
+  for (const entry of received.slice(matchingCount)) appendRaw(state, entry);
   return received.length;
 }
 
 /**
- * Truncates the log at the start of the damaged range around `damaged` if
- * `following` proves that the leader's log diverges after it, in which case no
- * peer can repair the range. Reports whether it truncated. The first damaged
- * entries may have been committed, so the node first persists that it may have
- * lost entries (see lost_entries.ts).
+ * Truncates the log at the start of the damaged range that contains
+ * `damagedIndex`, if `leaderEntries` show that the leader's log diverges after
+ * it. No peer can repair such a range. Reports whether it truncated. The first
+ * damaged entries may have been committed, so the node first records durably
+ * that it may have lost entries (the "doubtful" state).
  */
-function discardDamage(
+function truncateDivergedDamage(
   state: RaftState,
-  damaged: LogIndex,
-  following: readonly ReceivedEntry[],
+  damagedIndex: LogIndex,
+  leaderEntries: readonly ReceivedEntry[],
 ): boolean {
   const { entries, commitIndex } = state;
-  const isUnknown = (index: number): boolean =>
+  const isTermUnknown = (index: number): boolean =>
     entries.termAt(logIndex(index)) === undefined;
-  if (isUnknown(entries.lastIndex)) return false;
-  const decisive = following.find(({ index, term }) =>
-    term > entries.lastTerm || (entries.has(index) && !isUnknown(index))
+  if (isTermUnknown(entries.lastIndex)) return false;
+  const comparableEntry = leaderEntries.find(({ index, term }) =>
+    term > entries.lastTerm || (entries.has(index) && !isTermUnknown(index))
   );
-  if (decisive === undefined) return false;
-  if (decisive.term === entries.termAt(decisive.index)) return false;
-  let first = damaged;
-  while (first > commitIndex && isUnknown(first - 1)) {
-    first = logIndex(first - 1);
+  if (comparableEntry === undefined) return false;
+  if (comparableEntry.term === entries.termAt(comparableEntry.index)) {
+    return false;
   }
-  if (first <= commitIndex || !entries.mayTruncateFrom(first)) return false;
+  let firstDamagedIndex = damagedIndex;
+  while (
+    firstDamagedIndex > commitIndex && isTermUnknown(firstDamagedIndex - 1)
+  ) {
+    firstDamagedIndex = logIndex(firstDamagedIndex - 1);
+  }
+  if (
+    firstDamagedIndex <= commitIndex ||
+    !entries.mayTruncateFrom(firstDamagedIndex)
+  ) return false;
   setIntegrity(state, "doubtful");
   if (state.isHardStateDirty || !entries.isHardStateDurable) return false;
-  truncateFrom(state, first);
+  truncateFrom(state, firstDamagedIndex);
   return true;
 }
 
@@ -219,12 +237,16 @@ function appendRaw(state: RaftState, received: ReceivedEntry): void {
   }
 }
 
-function accept(state: RaftState, append: Append, matchIndex: LogIndex): void {
+function acceptAppend(
+  state: RaftState,
+  append: Append,
+  matchIndex: LogIndex,
+): void {
   sendAfterPersist(state, {
-    ...envelope(state, append.from),
+    ...createEnvelope(state, append.from),
     kind: "append_accepted",
     matchIndex,
-    ...commitPreference(state),
+    ...getCommitPreference(state),
   });
 }
 
@@ -232,11 +254,11 @@ function accept(state: RaftState, append: Append, matchIndex: LogIndex): void {
  * Rejects an append, with a hint of the last entry that could match so that the
  * leader can skip entire terms.
  */
-function reject(state: RaftState, append: Append): void {
+function rejectAppend(state: RaftState, append: Append): void {
   const { prevIndex, prevTerm } = append;
   const hintIndex = state.entries.lastIndexOfTerm(prevIndex, prevTerm);
   send(state, {
-    ...envelope(state, append.from),
+    ...createEnvelope(state, append.from),
     kind: "append_rejected",
     prevIndex,
     hintIndex,

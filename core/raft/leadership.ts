@@ -5,17 +5,17 @@
 import { type LogIndex, logIndex } from "../ids.ts";
 import type { Configuration, ConfigurationEntry } from "./configuration.ts";
 import { Progress } from "./progress.ts";
-import type { stepDownReason } from "./ready.ts";
+import type { getStepDownReason } from "./ready.ts";
 import {
   becomeFollower,
   becomeLeader,
+  createEnvelope,
   emit,
-  envelope,
+  getVoters,
   type LeaderRole,
   type RaftState,
   send,
   setIntegrity,
-  voters,
 } from "./state.ts";
 
 /**
@@ -24,7 +24,8 @@ import {
  */
 export function startLeading(state: RaftState): void {
   const role = becomeLeader(state);
-  // The election proved that no voter has a more complete log.
+  // The election proved that no voter has a more complete log, so this node has
+  // lost no committed entries.
   setIntegrity(state, "whole");
   syncProgress(state, role);
   appendInternal(state, role, { kind: "noop" });
@@ -37,7 +38,7 @@ export type InternalEntry =
 
 /**
  * Appends an internal entry in the current term and returns its index. It is
- * written and replicated with the next `ready()`.
+ * written and replicated with Raft's next batch of output.
  */
 export function appendInternal(
   state: RaftState,
@@ -85,10 +86,10 @@ export function restoreConfigurations(
   entries: readonly ConfigurationEntry[],
   upTo: LogIndex,
 ): void {
-  const before = state.configurations.latest.index;
+  const previousIndex = state.configurations.latest.index;
   state.configurations.replaceUpTo(upTo, entries);
   const { index, configuration } = state.configurations.latest;
-  if (index === before) return;
+  if (index === previousIndex) return;
   emit(state, { kind: "configuration_changed", index, configuration });
   if (state.role.kind === "leader") syncProgress(state, state.role);
 }
@@ -104,8 +105,8 @@ function syncProgress(state: RaftState, role: LeaderRole): void {
   const nextIndex = logIndex(state.entries.lastIndex + 1);
   for (const id of ids) {
     if (id === state.id) continue;
-    const known = role.progress.get(id);
-    if (known !== undefined && known.removal === undefined) continue;
+    const existing = role.progress.get(id);
+    if (existing !== undefined && existing.removal === undefined) continue;
     const progress = new Progress({ nextIndex, nowMs: state.nowMs });
     role.progress.set(id, progress);
   }
@@ -115,7 +116,7 @@ function syncProgress(state: RaftState, role: LeaderRole): void {
   }
 }
 
-type StepDownReason = ReturnType<typeof stepDownReason>;
+type StepDownReason = ReturnType<typeof getStepDownReason>;
 
 /** Reverts the leader to follower in the current term, and emits the reason. */
 export function stepDown(state: RaftState, reason: StepDownReason): void {
@@ -137,17 +138,17 @@ export function transferAndStepDown(
   role: LeaderRole,
   reason: StepDownReason,
 ): void {
-  const successor = voters(state)
+  const successor = getVoters(state)
     .filter((id) => role.progress.get(id)?.state === "replicate")
     .toSorted((left, right) =>
-      matchIndexOf(role, right) - matchIndexOf(role, left)
+      getMatchIndex(role, right) - getMatchIndex(role, left)
     )[0];
   if (successor !== undefined) {
-    send(state, { ...envelope(state, successor), kind: "timeout_now" });
+    send(state, { ...createEnvelope(state, successor), kind: "timeout_now" });
   }
   stepDown(state, reason);
 }
 
-function matchIndexOf(role: LeaderRole, id: string): number {
+function getMatchIndex(role: LeaderRole, id: string): number {
   return role.progress.get(id)?.matchIndex ?? 0;
 }

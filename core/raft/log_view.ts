@@ -1,8 +1,8 @@
 /**
- * The interface through which Raft reads the log. The runtime owns the log.
- * Raft reads terms and sizes through this view and requests changes in
- * `Ready.persist`. It holds an entry's bytes only until it hands them over in a
- * `Ready`.
+ * The interface through which Raft reads the log. The runtime (the code that
+ * embeds Raft) owns the log. Raft reads terms and sizes through this view, and
+ * requests changes through its batches of output (`Ready`). It holds an entry's
+ * bytes only until it has handed them to the runtime.
  */
 import type { LogIndex, LogPoint, Term } from "../ids.ts";
 

@@ -5,11 +5,11 @@
  * as having them. Each heartbeat carries the follower's match index and term,
  * which the follower checks against its log.
  *
- * A node that may have lost entries is in the "doubtful" state. Its vote, even
- * for itself, counts only in an election that all voters agree on, so that
- * every surviving copy of an entry is considered. The state ends when the node
- * has caught up with the log that the leader had at their first contact. Its
- * votes also count normally after `doubtMaxMs` without a leader.
+ * A node that may have lost entries is in the "doubtful" state, as opposed to
+ * "whole". Its vote, even for itself, counts only in a unanimous election, so
+ * that every surviving copy of an entry is considered. The state ends when the
+ * node has caught up with the log that the leader had at their first contact.
+ * Its votes also count normally after `doubtMaxMs` without a leader.
  */
 import { ProglogError } from "../errors.ts";
 import { type LogIndex, logIndex, type Term, term } from "../ids.ts";
@@ -26,12 +26,12 @@ export function verifyAcknowledged(
 ): boolean {
   const { matchIndex, matchTerm, from } = heartbeat;
   if (matchIndex < state.entries.start.index) return true;
-  checkCommitted(state, { index: matchIndex, term: matchTerm, from });
+  checkCommittedEntry(state, { index: matchIndex, term: matchTerm, from });
   const localTerm = state.entries.termAt(matchIndex);
   if (localTerm === matchTerm) return true;
   // The entry is damaged rather than lost, and will be repaired.
   if (localTerm === undefined && state.entries.has(matchIndex)) return true;
-  state.catchUp = undefined;
+  state.catchUpTarget = undefined;
   if (state.integrity === "whole") {
     const { lastIndex } = state.entries;
     emit(state, { kind: "forgot", acknowledged: matchIndex, lastIndex });
@@ -48,16 +48,16 @@ export function verifyAcknowledged(
  */
 export function checkCaughtUp(state: RaftState, heartbeat: Heartbeat): void {
   if (state.integrity === "whole") return;
-  if (state.catchUp?.term !== heartbeat.term) {
-    state.catchUp = { term: heartbeat.term, index: heartbeat.lastIndex };
+  if (state.catchUpTarget?.term !== heartbeat.term) {
+    state.catchUpTarget = { term: heartbeat.term, index: heartbeat.lastIndex };
   }
-  if (heartbeat.matchIndex < state.catchUp.index) return;
-  emit(state, { kind: "caught_up", index: state.catchUp.index });
+  if (heartbeat.matchIndex < state.catchUpTarget.index) return;
+  emit(state, { kind: "caught_up", index: state.catchUpTarget.index });
   setIntegrity(state, "whole");
 }
 
 /** Returns the vote that this node casts when it supports a candidate. */
-export function grantedVote(state: RaftState): Exclude<Vote, "refused"> {
+export function getSupportingVote(state: RaftState): Exclude<Vote, "refused"> {
   if (state.integrity === "whole") return "granted";
   const leaderlessMs = state.nowMs -
     Math.max(state.startedMs, state.leaderContactMs);
@@ -70,7 +70,7 @@ export function grantedVote(state: RaftState): Exclude<Vote, "refused"> {
  * `corrupt`, which stops the node. Uncommitted and compacted entries are not
  * compared.
  */
-export function checkCommitted(
+export function checkCommittedEntry(
   state: RaftState,
   remote: {
     readonly index: LogIndex;
@@ -100,11 +100,11 @@ export function checkCommitted(
  * Returns the match index and term to send in a heartbeat. Both are 0 if the
  * leader no longer knows the term of that entry.
  */
-export function matchPoint(
+export function getMatchPoint(
   state: RaftState,
-  known: LogIndex,
+  index: LogIndex,
 ): { matchIndex: LogIndex; matchTerm: Term } {
-  const matchTerm = state.entries.termAt(known);
-  if (matchTerm !== undefined) return { matchIndex: known, matchTerm };
+  const matchTerm = state.entries.termAt(index);
+  if (matchTerm !== undefined) return { matchIndex: index, matchTerm };
   return { matchIndex: logIndex(0), matchTerm: term(0) };
 }

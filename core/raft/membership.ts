@@ -43,12 +43,12 @@ export function proposeChange(
 ): ProposeChangeResult {
   const rejection = checkChangeAllowed(state, role);
   if (rejection !== undefined) return { ok: false, reason: rejection };
-  const next = applyChange(state.configurations.latest.configuration, change);
-  if (!next.ok) return next;
+  const result = applyChange(state.configurations.latest.configuration, change);
+  if (!result.ok) return result;
   if (change.kind === "promote" && !isCaughtUp(state, role, change.id)) {
     return { ok: false, reason: "not_caught_up" };
   }
-  const { configuration } = next;
+  const { configuration } = result;
   const index = appendInternal(state, role, {
     kind: "configuration",
     configuration,

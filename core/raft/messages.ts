@@ -1,7 +1,11 @@
 /**
  * The messages that Raft nodes exchange. `Message` is an incoming message.
- * `Outgoing` is a message that Raft asks the runtime to send; it refers to
- * entries and snapshot data by position, and the runtime attaches the bytes.
+ * `Outgoing` is a message that Raft asks the runtime (the code that embeds
+ * Raft) to send; it refers to entries and snapshot data by position, and the
+ * runtime attaches the bytes.
+ *
+ * These types are part of the released API, so their field names and values are
+ * fixed.
  */
 import type { LogIndex, LogPoint, Term } from "../ids.ts";
 import type { Configuration, NodeId } from "./configuration.ts";
@@ -19,18 +23,18 @@ export interface Envelope {
 }
 
 /** The index and term of a candidate's last entry. */
-interface Candidacy extends Envelope {
+interface VoteRequestFields extends Envelope {
   readonly lastIndex: LogIndex;
   readonly lastTerm: Term;
 }
 
 /** Asks whether the receiver would vote for the sender in the next term. */
-export interface PreVoteRequest extends Candidacy {
+export interface PreVoteRequest extends VoteRequestFields {
   readonly kind: "pre_vote_request";
 }
 
 /** Requests a vote (RequestVote in the Raft paper). */
-export interface VoteRequest extends Candidacy {
+export interface VoteRequest extends VoteRequestFields {
   readonly kind: "vote_request";
   /**
    * Why the election started. With "transfer" the leader requested it, so
@@ -59,6 +63,7 @@ export type ReceivedEntry =
     | { readonly kind: "configuration"; readonly configuration: Configuration }
   );
 
+/** The fields common to incoming and outgoing appends. */
 interface AppendHeader extends Envelope {
   readonly kind: "append";
   /**
@@ -88,8 +93,8 @@ export interface OutgoingAppend extends AppendHeader {
     | { readonly from: LogIndex; readonly to: LogIndex }
     | undefined;
   /**
-   * How to send the message. "beside" means out of band, bypassing earlier
-   * appends to that node that may be stalled.
+   * The delivery mode. "in_order" uses the ordered connection. "beside" means
+   * out of band, bypassing earlier appends to that node that may be stalled.
    */
   readonly way: "in_order" | "beside";
 }
@@ -97,9 +102,9 @@ export interface OutgoingAppend extends AppendHeader {
 /** The fields common to a follower's responses. */
 interface FollowerResponse extends Envelope {
   /**
-   * Set to "later" if no caller on the follower is waiting for a commit, so
-   * that the leader may defer commit notifications. Version 0.1.0 never sets
-   * it.
+   * The follower's preference for commit notifications. It is "later" if no
+   * caller on the follower is waiting for a commit, so that the leader may
+   * defer commit notifications. Version 0.1.0 never sets it.
    */
   readonly commitNews?: "later";
 }
@@ -126,15 +131,24 @@ export interface AppendRejected extends Envelope {
 }
 
 /**
- * The state of a node's storage. The runtime attaches it to heartbeats and their
- * responses and reads it there; Raft ignores it.
+ * The state of a node's storage. Runtimes exchange it in heartbeats and their
+ * responses. Raft ignores it.
  */
 export interface StorageReport {
-  /** "low": client records are rejected. "full": a write has failed. */
+  /**
+   * The state of the disk. With "low", client records are rejected. With
+   * "full", a write has failed.
+   */
   readonly space: "ok" | "low" | "full";
-  /** The last entry before the sender's log, or the end of damage that no peer can repair. */
+  /**
+   * The index of the last entry that the sender has compacted, or the last
+   * index of a damaged range that no peer can repair.
+   */
   readonly baseIndex: LogIndex;
-  /** Whether entries up to `baseIndex` hold records that are still live. */
+  /**
+   * Whether entries up to `baseIndex` hold records that have not been deleted,
+   * and that the sender is therefore missing.
+   */
   readonly hasMissingRecords: boolean;
 }
 
@@ -176,6 +190,7 @@ export interface HeartbeatResponse extends FollowerResponse {
   readonly acknowledged: "kept" | "lost";
 }
 
+/** The fields common to incoming and outgoing snapshot chunks. */
 interface SnapshotHeader extends Envelope {
   readonly kind: "snapshot";
   readonly start: LogPoint;

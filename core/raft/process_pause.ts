@@ -3,8 +3,8 @@
  * overloaded machine for example, silence from peers proves nothing because
  * their messages may be waiting in socket buffers. The node therefore gets a
  * grace period of one heartbeat interval before it acts on a timeout. It never
- * gets two in a row, so that a leader is elected even if all nodes are always
- * late. A sole voter needs none.
+ * gets two grace periods in a row, so that a leader is elected even if all
+ * nodes are always late. A sole voter needs no grace period.
  */
 import { isOnlyVoter, type RaftState } from "./state.ts";
 

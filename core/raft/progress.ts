@@ -1,7 +1,7 @@
 /**
  * The leader's record of one follower's replication progress. As in etcd/raft,
  * a follower is in one of three states:
- * - probe: the point where the logs match is unknown; one append at a time.
+ * - probe: the last matching index is unknown, so one append is sent at a time.
  * - replicate: appends are pipelined, up to the limits on in-flight data.
  * - snapshot: the follower needs compacted entries, so it receives a snapshot,
  *   one chunk at a time.
@@ -11,7 +11,7 @@
 import { type LogIndex, logIndex, type LogPoint } from "../ids.ts";
 
 /** An append that was sent and is not yet acknowledged. */
-interface Inflight {
+interface InflightAppend {
   readonly lastIndex: LogIndex;
   readonly sizeBytes: number;
 }
@@ -27,7 +27,7 @@ export class Progress {
   /** The index of the next entry to send. */
   nextIndex: LogIndex;
   /** The commit index last sent to the follower. */
-  commitSent: LogIndex = logIndex(0);
+  sentCommitIndex: LogIndex = logIndex(0);
   /** Whether the follower wants to be notified of commits immediately. */
   awaitsCommits = true;
   /**
@@ -38,14 +38,14 @@ export class Progress {
   /** Whether the follower has sent any message in this term. */
   hasResponded = false;
   /** The latest heartbeat round that the follower has acknowledged. */
-  round = 0;
+  acknowledgedRound = 0;
   /**
    * The time at which the outstanding probe or snapshot chunk was sent, if
    * there is one.
    */
-  waitingSinceMs: number | undefined;
+  outstandingSinceMs: number | undefined;
   /** The time of the last out-of-band retransmission. */
-  retransmittedMs = -Infinity;
+  lastRetransmitMs = -Infinity;
   /**
    * The snapshot being sent and the number of bytes that the follower has. Set
    * only in the snapshot state.
@@ -65,10 +65,15 @@ export class Progress {
   removal:
     | { readonly index: LogIndex; readonly deadlineMs: number }
     | undefined;
-  #inflight: Inflight[] = [];
+  #inflight: InflightAppend[] = [];
   #inflightBytes = 0;
-  #sentMs = 0;
-  #advancedMs = 0;
+  /** The time at which the last append was sent. */
+  #lastSentMs = 0;
+  /**
+   * The time at which the match index last advanced or the window became
+   * non-empty.
+   */
+  #lastProgressMs = 0;
 
   constructor(options: { nextIndex: LogIndex; nowMs: number }) {
     this.nextIndex = options.nextIndex;
@@ -90,7 +95,7 @@ export class Progress {
    * none is in flight.
    */
   get inflightSentMs(): number | undefined {
-    return this.#inflight.length > 0 ? this.#sentMs : undefined;
+    return this.#inflight.length > 0 ? this.#lastSentMs : undefined;
   }
 
   /**
@@ -98,7 +103,7 @@ export class Progress {
    * undefined if none is in flight.
    */
   get stalledSinceMs(): number | undefined {
-    return this.#inflight.length > 0 ? this.#advancedMs : undefined;
+    return this.#inflight.length > 0 ? this.#lastProgressMs : undefined;
   }
 
   /** Enters the probe state and resumes after the match index. */
@@ -123,25 +128,25 @@ export class Progress {
   }
 
   /** Records that the entries up to `append.lastIndex` were sent. */
-  sent(append: Inflight & { nowMs: number }): void {
+  recordSent(append: InflightAppend & { nowMs: number }): void {
     this.nextIndex = logIndex(append.lastIndex + 1);
-    if (this.#inflight.length === 0) this.#advancedMs = append.nowMs;
+    if (this.#inflight.length === 0) this.#lastProgressMs = append.nowMs;
     this.#inflight.push(append);
     this.#inflightBytes += append.sizeBytes;
-    this.#sentMs = append.nowMs;
+    this.#lastSentMs = append.nowMs;
   }
 
   /**
    * Records an acknowledgement, and reports whether the match index advanced.
    */
-  accepted(matchIndex: LogIndex, nowMs: number): boolean {
+  recordAccepted(matchIndex: LogIndex, nowMs: number): boolean {
     while ((this.#inflight[0]?.lastIndex ?? Infinity) <= matchIndex) {
       this.#inflightBytes -= this.#inflight.shift()?.sizeBytes ?? 0;
     }
     if (this.nextIndex <= matchIndex) this.nextIndex = logIndex(matchIndex + 1);
     if (matchIndex <= this.matchIndex) return false;
     this.matchIndex = matchIndex;
-    this.#advancedMs = nowMs;
+    this.#lastProgressMs = nowMs;
     if (matchIndex >= (this.lostIndex ?? Infinity)) this.lostIndex = undefined;
     return true;
   }
@@ -150,12 +155,14 @@ export class Progress {
    * Records that the follower lost acknowledged entries, and probes again from
    * the end of its log.
    */
-  lost(now: { lastIndex: LogIndex; round: number }): void {
+  recordLostEntries(
+    report: { lastIndex: LogIndex; currentRound: number },
+  ): void {
     this.lostIndex = logIndex(Math.max(this.lostIndex ?? 0, this.matchIndex));
-    this.lostRound = now.round;
-    const lastIndex = Math.min(this.matchIndex, now.lastIndex);
+    this.lostRound = report.currentRound;
+    const lastIndex = Math.min(this.matchIndex, report.lastIndex);
     this.matchIndex = logIndex(0);
-    this.commitSent = logIndex(0);
+    this.sentCommitIndex = logIndex(0);
     this.becomeProbe();
     this.nextIndex = logIndex(lastIndex + 1);
   }
@@ -164,7 +171,7 @@ export class Progress {
    * Records a rejected append and probes from `nextIndex`, but never at or
    * below the match index.
    */
-  rejected(nextIndex: LogIndex): void {
+  recordRejected(nextIndex: LogIndex): void {
     this.becomeProbe();
     if (nextIndex > this.nextIndex) this.nextIndex = nextIndex;
   }
@@ -172,7 +179,7 @@ export class Progress {
   #clearInflight(): void {
     this.#inflight = [];
     this.#inflightBytes = 0;
-    this.waitingSinceMs = undefined;
+    this.outstandingSinceMs = undefined;
     this.snapshot = undefined;
   }
 }

@@ -1,6 +1,7 @@
 /**
- * Majority quorum arithmetic, independent of messages and roles. It decides
- * elections, the commit index, read confirmation and the leader's quorum check.
+ * Majority quorum arithmetic, independent of messages and roles. It is used to
+ * count votes, advance the commit index, confirm reads and check the leader's
+ * contact with a quorum.
  */
 import type { Vote } from "./messages.ts";
 
@@ -23,16 +24,19 @@ export function countVotes(
   voters: readonly string[],
   votes: ReadonlyMap<string, Vote>,
 ): VoteResult {
-  const count = (vote: Vote) =>
+  const countVotesOfKind = (vote: Vote) =>
     voters.filter((voter) => votes.get(voter) === vote).length;
-  const granted = count("granted");
-  const doubtful = count("doubtful");
-  const needed = majority(voters.length);
-  if (granted >= needed) return "won";
-  if (doubtful > 0 && granted + doubtful === voters.length) return "won";
-  const refused = count("refused");
-  const isOpen = refused === 0 || voters.length - refused - doubtful >= needed;
-  return isOpen ? "pending" : "lost";
+  const grantedCount = countVotesOfKind("granted");
+  const doubtfulCount = countVotesOfKind("doubtful");
+  const quorumSize = majority(voters.length);
+  if (grantedCount >= quorumSize) return "won";
+  if (doubtfulCount > 0 && grantedCount + doubtfulCount === voters.length) {
+    return "won";
+  }
+  const refusedCount = countVotesOfKind("refused");
+  const canStillWin = refusedCount === 0 ||
+    voters.length - refusedCount - doubtfulCount >= quorumSize;
+  return canStillWin ? "pending" : "lost";
 }
 
 /**
@@ -40,11 +44,11 @@ export function countVotes(
  * there are no voters. For match indexes, for example, this is the commit
  * index.
  */
-export function reachedByMajority(
+export function getQuorumValue(
   voters: readonly string[],
-  valueOf: (voter: string) => number,
+  getValue: (voter: string) => number,
 ): number {
   if (voters.length === 0) return 0;
-  const values = voters.map(valueOf).sort((left, right) => right - left);
+  const values = voters.map(getValue).sort((left, right) => right - left);
   return values[majority(voters.length) - 1] ?? 0;
 }

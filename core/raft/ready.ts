@@ -1,6 +1,6 @@
 /**
- * The work that Raft hands to its runtime. The runtime processes each `Ready`
- * in this order:
+ * The work that Raft hands to its runtime, the code that embeds it. The runtime
+ * processes each `Ready` in this order:
  *
  * 1. Write `persist` to the log and the state file, so that the log view shows
  *    it.
@@ -33,7 +33,10 @@ export interface HardState {
   readonly term: Term;
   /** The candidate that this node voted for in `term`, if any. */
   readonly votedFor: NodeId | undefined;
-  /** Whether this node may have lost acknowledged entries. */
+  /**
+   * The integrity of the log: whether this node may have lost acknowledged
+   * entries. The field name is fixed by the released API.
+   */
   readonly memory: LogIntegrity;
 }
 
@@ -97,7 +100,10 @@ export type ReadState =
     readonly reason: "leader_lost";
   };
 
-/** A notable change of state, for the runtime and for logging. */
+/**
+ * A notable change of state, for the runtime and for logging. The kinds are
+ * part of the released API.
+ */
 export type RaftEvent =
   | {
     readonly kind: "role_changed";
@@ -187,7 +193,7 @@ export interface Ready<P extends Proposal = Proposal> {
  * Returns the reason why a leader stepped down, distinguishing a late quorum
  * from a lost one.
  */
-export function stepDownReason(
+export function getStepDownReason(
   { reason, isLate }: Extract<RaftEvent, { kind: "stepped_down" }>,
 ): typeof reason | "quorum_late" {
   return isLate ? "quorum_late" : reason;

@@ -6,10 +6,10 @@
 import { crc32 } from "../crc32.ts";
 import type { LogIndex } from "../ids.ts";
 import type { Snapshot } from "./messages.ts";
-import { checkCommitted } from "./lost_entries.ts";
+import { checkCommittedEntry } from "./lost_entries.ts";
 import {
+  createEnvelope,
   emit,
-  envelope,
   type FollowerRole,
   type IncomingSnapshot,
   type RaftState,
@@ -24,27 +24,27 @@ export function receiveSnapshot(
   snapshot: Snapshot,
 ): void {
   const { start, from } = snapshot;
-  checkCommitted(state, { ...start, from });
-  if (isCovered(state, snapshot)) {
-    role.incoming = undefined;
+  checkCommittedEntry(state, { ...start, from });
+  if (isRedundant(state, snapshot)) {
+    role.incomingSnapshot = undefined;
     const matchIndex = start.index;
     return acknowledge(state, snapshot, matchIndex);
   }
   const incoming = bufferChunk(role, snapshot);
-  if (!isComplete(role, incoming)) {
+  if (!verifyComplete(role, incoming)) {
     return send(state, {
-      ...envelope(state, snapshot.from),
+      ...createEnvelope(state, snapshot.from),
       kind: "snapshot_response",
       startIndex: start.index,
-      position: role.incoming?.position ?? 0,
+      position: role.incomingSnapshot?.position ?? 0,
     });
   }
-  role.incoming = undefined;
+  role.incomingSnapshot = undefined;
   if (!state.isStateValid(incoming.chunks)) {
     emit(state, { kind: "message_ignored", from, reason: "bad_state" });
     return;
   }
-  install(state, snapshot, incoming);
+  installSnapshot(state, snapshot, incoming);
   acknowledge(state, snapshot, start.index);
 }
 
@@ -52,7 +52,7 @@ export function receiveSnapshot(
  * Reports whether the snapshot is redundant because its last entry is already
  * in the log or committed.
  */
-function isCovered(state: RaftState, snapshot: Snapshot): boolean {
+function isRedundant(state: RaftState, snapshot: Snapshot): boolean {
   const { start } = snapshot;
   return start.index <= state.commitIndex ||
     state.entries.termAt(start.index) === start.term;
@@ -64,12 +64,12 @@ function isCovered(state: RaftState, snapshot: Snapshot): boolean {
  */
 function bufferChunk(role: FollowerRole, snapshot: Snapshot): IncomingSnapshot {
   const { from, start, stateSizeBytes, stateChecksum } = snapshot;
-  const known = role.incoming;
-  const isSame = known !== undefined && known.from === from &&
-    known.start.index === start.index && known.start.term === start.term &&
-    known.stateSizeBytes === stateSizeBytes &&
-    known.stateChecksum === stateChecksum;
-  const incoming = isSame ? known : {
+  const current = role.incomingSnapshot;
+  const isSameSnapshot = current !== undefined && current.from === from &&
+    current.start.index === start.index && current.start.term === start.term &&
+    current.stateSizeBytes === stateSizeBytes &&
+    current.stateChecksum === stateChecksum;
+  const incoming = isSameSnapshot ? current : {
     from,
     start,
     stateSizeBytes,
@@ -77,7 +77,7 @@ function bufferChunk(role: FollowerRole, snapshot: Snapshot): IncomingSnapshot {
     chunks: [],
     position: 0,
   };
-  role.incoming = incoming;
+  role.incomingSnapshot = incoming;
   if (snapshot.position === incoming.position) {
     incoming.chunks.push(snapshot.chunk);
     incoming.position += snapshot.chunk.length;
@@ -89,16 +89,19 @@ function bufferChunk(role: FollowerRole, snapshot: Snapshot): IncomingSnapshot {
  * Reports whether all chunks have arrived. A checksum mismatch discards them,
  * which restarts the transfer.
  */
-function isComplete(role: FollowerRole, incoming: IncomingSnapshot): boolean {
+function verifyComplete(
+  role: FollowerRole,
+  incoming: IncomingSnapshot,
+): boolean {
   if (incoming.position < incoming.stateSizeBytes) return false;
   let checksum = 0;
   for (const chunk of incoming.chunks) checksum = crc32(chunk, checksum);
   if (checksum === incoming.stateChecksum) return true;
-  role.incoming = undefined;
+  role.incomingSnapshot = undefined;
   return false;
 }
 
-function install(
+function installSnapshot(
   state: RaftState,
   snapshot: Snapshot,
   incoming: IncomingSnapshot,
@@ -121,7 +124,7 @@ function acknowledge(
   matchIndex: LogIndex,
 ): void {
   sendAfterPersist(state, {
-    ...envelope(state, snapshot.from),
+    ...createEnvelope(state, snapshot.from),
     kind: "append_accepted",
     matchIndex,
   });

@@ -2,6 +2,9 @@
  * The state shared by all Raft roles, and the operations that they all need:
  * queuing messages, resetting timers and changing role. The protocol logic is
  * in election.ts, follower.ts, candidate.ts and leader.ts.
+ *
+ * The runtime is the code that embeds Raft. It receives Raft's output in
+ * batches called `Ready`.
  */
 import { assert } from "../assert.ts";
 import type { Random } from "../env.ts";
@@ -21,7 +24,7 @@ import type { LogIntegrity, RaftEvent, ReadState } from "./ready.ts";
 export interface FollowerRole {
   readonly kind: "follower";
   /** The snapshot being received, if any. */
-  incoming: IncomingSnapshot | undefined;
+  incomingSnapshot: IncomingSnapshot | undefined;
   /** The last heartbeat round that this node responded to. */
   acknowledgedRound: number | undefined;
 }
@@ -59,10 +62,10 @@ export interface LeaderRole {
   readonly throttle: CatchUpThrottle;
   heartbeatDueMs: number;
   /**
-   * The most recent times at which the quorum responded late. See `isLate` in
-   * leader.ts.
+   * The most recent times at which the quorum responded late. A leader whose
+   * quorum is often late steps down.
    */
-  lateMs: readonly number[];
+  lateResponseTimesMs: readonly number[];
   /** The time at which this process last resumed after a pause. */
   resumedMs: number;
   /** The leadership transfer in progress, if any. */
@@ -73,7 +76,7 @@ export interface LeaderRole {
 export interface UncommittedEntry {
   readonly index: LogIndex;
   readonly sizeBytes: number;
-  readonly sinceMs: number;
+  readonly proposedAtMs: number;
 }
 
 /**
@@ -82,11 +85,11 @@ export interface UncommittedEntry {
  */
 export interface CatchUpThrottle {
   /** The time of the last client write. */
-  writtenMs: number;
+  lastWriteMs: number;
   /** The bytes written by clients since the last catch-up append. */
   writtenBytes: number;
   /** The time of the last catch-up append. */
-  sentMs: number;
+  lastSentMs: number;
   /**
    * The time at which a throttled append may be sent, or Infinity if none is
    * waiting.
@@ -132,12 +135,13 @@ export interface RaftState {
   nowMs: number;
   term: Term;
   votedFor: NodeId | undefined;
+  /** Whether this node may have lost entries that it acknowledged. */
   integrity: LogIntegrity;
   /**
    * The term and last index of the leader that this node must catch up with
    * after losing entries. See lost_entries.ts.
    */
-  catchUp: { readonly term: Term; readonly index: LogIndex } | undefined;
+  catchUpTarget: { readonly term: Term; readonly index: LogIndex } | undefined;
   /** Whether the hard state has changed since the last `Ready`. */
   isHardStateDirty: boolean;
   /**
@@ -147,10 +151,13 @@ export interface RaftState {
   /** Whether this node is shutting down, in which case it must not campaign. */
   isRetired: boolean;
   abstention: Abstention;
-  /** Whether this node campaigns only after the others have had time to. */
+  /**
+   * Whether this node campaigns only after the other nodes have had time to
+   * elect a leader.
+   */
   isLastResort: boolean;
   /** The time at which this node last stopped being the leader. */
-  ledUntilMs: number;
+  leadershipEndedMs: number;
   leaderId: NodeId | undefined;
   /**
    * The time of the last message from a leader. Vote requests are ignored for
@@ -178,21 +185,21 @@ export interface RaftState {
   reportedCommitIndex: LogIndex;
   appliedIndex: LogIndex;
   /** The last time at which a caller on this node was waiting for a commit. */
-  commitsAwaitedMs: number;
+  lastCommitWaitMs: number;
   role: Role;
   /** Confirmed reads that are waiting for their index to be applied. */
-  readonly readsToApply: { context: number; index: LogIndex }[];
-  readonly isStateValid: StateCheck;
+  readonly readsAwaitingApply: { context: number; index: LogIndex }[];
+  readonly isStateValid: SnapshotValidator;
 }
 
 /**
  * Reports whether a complete snapshot, given as ordered chunks, can be
  * installed.
  */
-export type StateCheck = (state: readonly Uint8Array[]) => boolean;
+export type SnapshotValidator = (state: readonly Uint8Array[]) => boolean;
 
 /** Returns the voters of the latest configuration. */
-export function voters(state: RaftState): readonly NodeId[] {
+export function getVoters(state: RaftState): readonly NodeId[] {
   return state.configurations.voters;
 }
 
@@ -204,7 +211,7 @@ export function isVoter(state: RaftState): boolean {
 
 /** Reports whether this node is the sole voter in the latest configuration. */
 export function isOnlyVoter(state: RaftState): boolean {
-  return isVoter(state) && voters(state).length === 1;
+  return isVoter(state) && getVoters(state).length === 1;
 }
 
 /** Adds an event to the next `Ready`. */
@@ -213,7 +220,7 @@ export function emit(state: RaftState, event: RaftEvent): void {
 }
 
 /** Returns the common fields of a message to `to` in the current term. */
-export function envelope(state: RaftState, to: NodeId): Envelope {
+export function createEnvelope(state: RaftState, to: NodeId): Envelope {
   return { group: state.group, from: state.id, to, term: state.term };
 }
 
@@ -240,26 +247,28 @@ export function sendAfterPersist(state: RaftState, message: Outgoing): void {
  * Records in the hard state whether this node may have lost acknowledged
  * entries.
  */
-export function setIntegrity(state: RaftState, memory: LogIntegrity): void {
-  if (state.integrity === memory) return;
-  state.integrity = memory;
-  state.catchUp = undefined;
+export function setIntegrity(state: RaftState, integrity: LogIntegrity): void {
+  if (state.integrity === integrity) return;
+  state.integrity = integrity;
+  state.catchUpTarget = undefined;
   state.isHardStateDirty = true;
 }
 
 /** Sets the term and vote, to be persisted with the next `Ready`. */
 export function setHardState(
   state: RaftState,
-  hard: { term: Term; votedFor: NodeId | undefined },
+  hardState: { term: Term; votedFor: NodeId | undefined },
 ): void {
-  if (state.term === hard.term && state.votedFor === hard.votedFor) return;
-  assert(hard.term >= state.term, "The term must not decrease");
+  if (state.term === hardState.term && state.votedFor === hardState.votedFor) {
+    return;
+  }
+  assert(hardState.term >= state.term, "The term must not decrease");
   assert(
-    hard.term > state.term || state.votedFor === undefined,
+    hardState.term > state.term || state.votedFor === undefined,
     "A vote must not change within a term",
   );
-  state.term = hard.term;
-  state.votedFor = hard.votedFor;
+  state.term = hardState.term;
+  state.votedFor = hardState.votedFor;
   state.isHardStateDirty = true;
 }
 
@@ -283,22 +292,22 @@ export function isBackingOff(state: RaftState): boolean {
 }
 
 /**
- * Restarts the election timer of a candidate. The first election may end in a
- * split vote, so it is retried quickly. Later ones get a full timeout, because
- * votes may be slow to reach the disk.
+ * Restarts the election timer of a candidate. The first election after a leader
+ * failure may end in a split vote, so it is retried quickly. Later ones get a
+ * full timeout, because votes may be slow to reach the disk.
  */
 function resetCandidacyTimer(state: RaftState): void {
   const { electionTimeoutMs, heartbeatIntervalMs, takeOverTimeoutMs } =
     state.config;
-  const endedForMs = state.nowMs - (state.leaderExitedMs ?? -Infinity);
+  const sinceLeaderExitMs = state.nowMs - (state.leaderExitedMs ?? -Infinity);
   // A longer time without a leader suggests that no majority is available, so
   // fast retries would not help.
-  const isTakingOver = endedForMs < electionTimeoutMs;
-  const silentMs = state.nowMs - state.leaderContactMs;
-  const isFirst = state.role.kind === "candidate" &&
-    silentMs < 2 * electionTimeoutMs;
-  const waitMs = isFirst ? heartbeatIntervalMs : electionTimeoutMs;
-  randomizeDeadline(state, isTakingOver ? takeOverTimeoutMs : waitMs);
+  const isTakingOver = sinceLeaderExitMs < electionTimeoutMs;
+  const sinceContactMs = state.nowMs - state.leaderContactMs;
+  const isFirstElection = state.role.kind === "candidate" &&
+    sinceContactMs < 2 * electionTimeoutMs;
+  const timeoutMs = isFirstElection ? heartbeatIntervalMs : electionTimeoutMs;
+  randomizeDeadline(state, isTakingOver ? takeOverTimeoutMs : timeoutMs);
 }
 
 function randomizeDeadline(state: RaftState, timeoutMs: number): void {
@@ -313,12 +322,12 @@ function randomizeDeadline(state: RaftState, timeoutMs: number): void {
  */
 export function becomeFollower(
   state: RaftState,
-  to: { term: Term; leaderId: NodeId | undefined },
+  target: { term: Term; leaderId: NodeId | undefined },
 ): void {
   const { role } = state;
   if (role.kind === "leader") {
-    state.ledUntilMs = state.nowMs;
-    if (to.term > state.term) {
+    state.leadershipEndedMs = state.nowMs;
+    if (target.term > state.term) {
       emit(state, { kind: "stepped_down", reason: "higher_term" });
     }
     for (const context of role.reads.abandon(state.id)) {
@@ -329,20 +338,20 @@ export function becomeFollower(
       });
     }
   }
-  if (to.term > state.term) {
-    setHardState(state, { term: to.term, votedFor: undefined });
+  if (target.term > state.term) {
+    setHardState(state, { term: target.term, votedFor: undefined });
     // Heartbeat rounds restart at 0 in each term.
     if (role.kind === "follower") role.acknowledgedRound = undefined;
   }
   if (role.kind !== "follower") {
     changeRole(state, {
       kind: "follower",
-      incoming: undefined,
+      incomingSnapshot: undefined,
       acknowledgedRound: undefined,
     });
     resetElectionTimer(state);
   }
-  setLeader(state, to.leaderId);
+  setLeader(state, target.leaderId);
 }
 
 /** Makes this node a candidate or pre-candidate with no votes. */
@@ -367,13 +376,13 @@ export function becomeLeader(state: RaftState): LeaderRole {
     uncommitted: [],
     uncommittedBytes: 0,
     throttle: {
-      writtenMs: -Infinity,
+      lastWriteMs: -Infinity,
       writtenBytes: 0,
-      sentMs: -Infinity,
+      lastSentMs: -Infinity,
       dueMs: Infinity,
     },
     heartbeatDueMs: state.nowMs,
-    lateMs: [],
+    lateResponseTimesMs: [],
     resumedMs: -Infinity,
     transfer: undefined,
   };
@@ -390,14 +399,14 @@ function changeRole(state: RaftState, role: Role): void {
 }
 
 /** A pending read index request. */
-export interface Read {
+export interface PendingRead {
   readonly context: number;
   /** The node that requested the read: the leader itself or a follower. */
   readonly from: NodeId;
 }
 
 /** A read request with its read index. */
-export interface ConfirmedRead extends Read {
+export interface ConfirmedRead extends PendingRead {
   readonly index: LogIndex;
 }
 
@@ -410,7 +419,7 @@ export interface ConfirmedRead extends Read {
 class ReadQueue {
   #round = 0;
   /** The reads that have not joined a round yet. */
-  #waiting: Read[] = [];
+  #queued: PendingRead[] = [];
   /** The unconfirmed rounds that have reads, oldest first. */
   #rounds: { round: number; reads: ConfirmedRead[] }[] = [];
 
@@ -421,20 +430,20 @@ class ReadQueue {
 
   /** Whether any read is waiting for the next round. */
   get hasQueued(): boolean {
-    return this.#waiting.length > 0;
+    return this.#queued.length > 0;
   }
 
   /** The number of unconfirmed reads. */
   get pendingCount(): number {
     return this.#rounds.reduce(
       (count, round) => count + round.reads.length,
-      this.#waiting.length,
+      this.#queued.length,
     );
   }
 
   /** Queues a read for the next round. */
-  add(read: Read): void {
-    this.#waiting.push(read);
+  add(read: PendingRead): void {
+    this.#queued.push(read);
   }
 
   /**
@@ -443,9 +452,9 @@ class ReadQueue {
    */
   begin(index: LogIndex | undefined): void {
     this.#round++;
-    if (index === undefined || this.#waiting.length === 0) return;
-    const reads = this.#waiting.map((read) => ({ ...read, index }));
-    this.#waiting = [];
+    if (index === undefined || this.#queued.length === 0) return;
+    const reads = this.#queued.map((read) => ({ ...read, index }));
+    this.#queued = [];
     this.#rounds.push({ round: this.#round, reads });
   }
 
@@ -466,11 +475,11 @@ class ReadQueue {
    * `id`.
    */
   abandon(id: NodeId): number[] {
-    const reads: Read[] = [
+    const reads: PendingRead[] = [
       ...this.#rounds.flatMap((round) => round.reads),
-      ...this.#waiting,
+      ...this.#queued,
     ];
-    this.#waiting = [];
+    this.#queued = [];
     this.#rounds = [];
     return reads.filter((read) => read.from === id).map((read) => read.context);
   }

@@ -17,7 +17,7 @@ export interface PeerStatus {
   readonly silentMs: number;
   /**
    * Whether the peer has contacted this leader. If not, the state of its log is
-   * unknown.
+   * unknown. The field name is fixed by the released API.
    */
   readonly isHeard: boolean;
   /**
@@ -39,7 +39,10 @@ export interface RaftStatus {
   readonly durableIndex: LogIndex;
   readonly commitIndex: LogIndex;
   readonly appliedIndex: LogIndex;
-  /** Whether this node may have lost acknowledged entries. */
+  /**
+   * The integrity of the log: whether this node may have lost acknowledged
+   * entries. The field name is fixed by the released API.
+   */
   readonly memory: LogIntegrity;
   readonly configuration: Configuration;
   readonly configurationIndex: LogIndex;

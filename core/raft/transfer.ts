@@ -5,8 +5,8 @@
  */
 import { findMember, type NodeId } from "./configuration.ts";
 import {
+  createEnvelope,
   emit,
-  envelope,
   type LeaderRole,
   type RaftState,
   send,
@@ -46,7 +46,7 @@ export function continueTransfer(state: RaftState, role: LeaderRole): void {
   const { to } = role.transfer;
   const matchIndex = role.progress.get(to)?.matchIndex;
   if (matchIndex !== state.entries.lastIndex) return;
-  send(state, { ...envelope(state, to), kind: "timeout_now" });
+  send(state, { ...createEnvelope(state, to), kind: "timeout_now" });
 }
 
 /** Aborts the transfer if its deadline has passed. */

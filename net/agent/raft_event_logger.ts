@@ -3,7 +3,7 @@
  * single line.
  */
 import type { Configuration, NodeId } from "../../core/raft/configuration.ts";
-import { type RaftEvent, stepDownReason } from "../../core/raft/ready.ts";
+import { getStepDownReason, type RaftEvent } from "../../core/raft/ready.ts";
 import type { Logger } from "../telemetry/logger.ts";
 import { LOG_MESSAGES } from "../telemetry/log_messages.ts";
 
@@ -46,7 +46,7 @@ export class RaftEventLogger {
         return this.#logLeaderChange(event.leaderId);
       case "stepped_down":
         return logger.warn(LOG_MESSAGES.steppedDown, {
-          reason: stepDownReason(event),
+          reason: getStepDownReason(event),
           term: this.#getView()?.term,
         });
       case "configuration_changed":

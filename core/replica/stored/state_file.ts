@@ -35,7 +35,7 @@ import { unsupportedVersionError } from "../../format_version.ts";
 import { type LogIndex, logIndex, type Term, term } from "../../ids.ts";
 import { coalesceCalls } from "../../log/log_writer.ts";
 import type { NodeId } from "../../raft/configuration.ts";
-import { COUNT_MAX } from "../../raft/codec.ts";
+import { COUNTER_MAX } from "../../raft/codec.ts";
 import type { HardState } from "../../raft/ready.ts";
 import type { FsyncPolicy } from "../fsync.ts";
 
@@ -213,10 +213,10 @@ function getLogIntegrity({ memory, isUnsynced }: Slot): HardState["memory"] {
 
 /** Throws if the term is higher than any sequence of elections can reach. */
 function checkTerm(path: string, term: Term): void {
-  if (term <= COUNT_MAX) return;
+  if (term <= COUNTER_MAX) return;
   throw new ProglogError(
     "corrupt",
-    `Cannot use the term ${term} of ${path}: the maximum is ${COUNT_MAX}; start this node with an empty data directory to rejoin as a new member`,
+    `Cannot use the term ${term} of ${path}: the maximum is ${COUNTER_MAX}; start this node with an empty data directory to rejoin as a new member`,
     { details: { file: path, term } },
   );
 }

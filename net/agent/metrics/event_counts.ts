@@ -3,7 +3,7 @@
  * rejected connections.
  */
 import type { ErrorCode } from "../../../core/errors.ts";
-import { type RaftEvent, stepDownReason } from "../../../core/raft/ready.ts";
+import { getStepDownReason, type RaftEvent } from "../../../core/raft/ready.ts";
 import { ERROR_CODES } from "../../rpc/error_status.ts";
 import type { Metric } from "../../telemetry/metrics.ts";
 
@@ -42,7 +42,7 @@ export class EventCounts {
       this.#elections += 1;
     }
     if (event.kind === "stepped_down") {
-      increment(this.#stepDowns, stepDownReason(event));
+      increment(this.#stepDowns, getStepDownReason(event));
     }
   }
 

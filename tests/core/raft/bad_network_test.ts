@@ -35,7 +35,8 @@ function simulateMinute(seed: number, network: Network): RunStats {
   const lossy = new Set<string>();
   const model = tcpNetwork({
     delayMs: network.delayMs,
-    lossOf: (from, to) => lossy.has(from) || lossy.has(to) ? network.loss : 0,
+    getLossRate: (from, to) =>
+      lossy.has(from) || lossy.has(to) ? network.loss : 0,
   });
   const cluster = new TimedCluster(["a", "b", "c"], { seed, model });
   const { events } = cluster;

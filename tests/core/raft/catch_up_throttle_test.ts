@@ -16,9 +16,9 @@ interface Leader {
 
 function newLeader(): Leader {
   const throttle = {
-    writtenMs: -Infinity,
+    lastWriteMs: -Infinity,
     writtenBytes: 0,
-    sentMs: -Infinity,
+    lastSentMs: -Infinity,
     dueMs: Infinity,
   };
   return { throttle, uncommitted: [] };
@@ -27,9 +27,13 @@ function newLeader(): Leader {
 /**
  * Records a client write, which stays pending until `uncommitted` is cleared.
  */
-function write(leader: Leader, sizeBytes: number, sinceMs: number): void {
-  leader.uncommitted.push({ index: logIndex(1), sizeBytes, sinceMs });
-  leader.throttle.writtenMs = sinceMs;
+function write(leader: Leader, sizeBytes: number, proposedAtMs: number): void {
+  leader.uncommitted.push({
+    index: logIndex(1),
+    sizeBytes,
+    proposedAtMs: proposedAtMs,
+  });
+  leader.throttle.lastWriteMs = proposedAtMs;
   leader.throttle.writtenBytes += sizeBytes;
 }
 

@@ -9,7 +9,7 @@ import type { HardState } from "../../../core/raft/ready.ts";
 import { fc } from "../../support/property.ts";
 import { MemoryLog } from "./support/memory_log.ts";
 
-const READY = { number: 1, sinceMs: 0, hardState: undefined };
+const READY = { readyNumber: 1, startedAtMs: 0, hardState: undefined };
 
 function append(log: EntryLog, entryTerm: number): LogIndex {
   const index = logIndex(log.lastIndex + 1);
@@ -114,14 +114,14 @@ Deno.test("lastIndexOfTerm() finds the last entry at or below a term", () => {
   assert.equal(last(5, 0), 0);
 });
 
-Deno.test("writeFailed() discards the entries that were not written", () => {
+Deno.test("discardUnwritten() discards the entries that were not written", () => {
   const view = new MemoryLog();
   const log = new EntryLog(view);
   append(log, 1);
   write(log, view);
   append(log, 7);
   log.take(READY);
-  log.writeFailed();
+  log.discardUnwritten();
   assert.equal(log.lastIndex, 1);
   append(log, 8);
   assert.equal(log.termAt(logIndex(2)), 8);
@@ -130,23 +130,23 @@ Deno.test("writeFailed() discards the entries that were not written", () => {
 /** Writes all pending changes as the `Ready` with the given number. */
 function writeAs(
   { log, view }: { readonly log: EntryLog; readonly view: MemoryLog },
-  number: number,
+  readyNumber: number,
 ): void {
-  const persist = log.take({ ...READY, number });
+  const persist = log.take({ ...READY, readyNumber });
   if (persist !== undefined) view.write(persist as never);
 }
 
-Deno.test("persisted() marks all writes up to its number as durable", () => {
+Deno.test("markPersisted() marks all writes up to its number as durable", () => {
   const view = new MemoryLog();
   const log = new EntryLog(view);
-  for (const number of [1, 2, 3]) {
+  for (const readyNumber of [1, 2, 3]) {
     append(log, 1);
-    writeAs({ log, view }, number);
+    writeAs({ log, view }, readyNumber);
   }
   assert.equal(log.durableIndex, 0);
-  log.persisted(2);
+  log.markPersisted(2);
   assert.equal(log.durableIndex, 2);
-  log.persisted(1);
+  log.markPersisted(1);
   assert.equal(log.durableIndex, 2);
 });
 
@@ -157,16 +157,16 @@ Deno.test("truncateFrom() prevents an in-flight write from marking replaced entr
   append(log, 1);
   writeAs({ log, view }, 1);
   // Replace entry 2 twice, with the same index and term as the original.
-  for (const number of [2, 3]) {
+  for (const readyNumber of [2, 3]) {
     log.truncateFrom(logIndex(2));
     append(log, 1);
-    writeAs({ log, view }, number);
+    writeAs({ log, view }, readyNumber);
   }
-  log.persisted(1);
+  log.markPersisted(1);
   assert.equal(log.durableIndex, 1);
-  log.persisted(2);
+  log.markPersisted(2);
   assert.equal(log.durableIndex, 1);
-  log.persisted(3);
+  log.markPersisted(3);
   assert.equal(log.durableIndex, 2);
 });
 
@@ -175,11 +175,11 @@ Deno.test("isHardStateDurable depends on the last hard state, not on later entri
   const hardState = { term: term(1), votedFor: undefined, memory: "whole" };
   log.take({ ...READY, hardState: hardState as HardState });
   append(log, 1);
-  log.take({ ...READY, number: 2 });
+  log.take({ ...READY, readyNumber: 2 });
   assert.equal(log.isHardStateDurable, false);
-  log.persisted(1);
+  log.markPersisted(1);
   assert.equal(log.isHardStateDurable, true);
-  assert.equal(log.waitingSinceMs, 0);
-  log.persisted(2);
-  assert.equal(log.waitingSinceMs, undefined);
+  assert.equal(log.oldestPendingWriteMs, 0);
+  log.markPersisted(2);
+  assert.equal(log.oldestPendingWriteMs, undefined);
 });

@@ -5,8 +5,8 @@
 import assert from "node:assert/strict";
 import {
   countVotes,
+  getQuorumValue,
   majority,
-  reachedByMajority,
 } from "../../../core/raft/quorum.ts";
 import { fc } from "../../support/property.ts";
 
@@ -22,20 +22,20 @@ Deno.test("majority() is the smallest size at which any two quorums intersect", 
   }
 });
 
-Deno.test("reachedByMajority() returns the largest value that some majority has reached", () => {
+Deno.test("getQuorumValue() returns the largest value that some majority has reached", () => {
   const values = fc.dictionary(
     fc.constantFrom(..."abcdefg"),
     fc.nat({ max: 5 }),
   );
   fc.assert(fc.property(voterSets, values, (voters, valueOf) => {
     const get = (id: string): number => valueOf[id] ?? 0;
-    const reached = reachedByMajority(voters, get);
+    const reached = getQuorumValue(voters, get);
     assert.equal(reached, largestByTrying(voters, get));
   }));
 });
 
-Deno.test("reachedByMajority() returns 0 if there are no voters", () => {
-  assert.equal(reachedByMajority([], () => 7), 0);
+Deno.test("getQuorumValue() returns 0 if there are no voters", () => {
+  assert.equal(getQuorumValue([], () => 7), 0);
 });
 
 Deno.test("countVotes() is pending exactly when the missing votes can change the result", () => {

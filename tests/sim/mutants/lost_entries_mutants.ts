@@ -35,7 +35,7 @@ export const LOST_ENTRIES_MUTANTS: readonly Mutant[] = [
     name: "ignore_follower_that_lost_entries",
     edits: [{
       file: "core/raft/leader.ts",
-      find: "    return onEntriesLost(state, role, progress, message);\n",
+      find: "    return handleEntriesLost(state, role, progress, message);\n",
       replace: "",
     }],
     killers: [NODES],
@@ -65,7 +65,7 @@ export const LOST_ENTRIES_MUTANTS: readonly Mutant[] = [
     name: "regain_vote_before_catching_up",
     edits: [{
       file: "core/raft/lost_entries.ts",
-      find: "  if (heartbeat.matchIndex < state.catchUp.index) return;\n",
+      find: "  if (heartbeat.matchIndex < state.catchUpTarget.index) return;\n",
       replace: "",
     }],
     killers: [SCENARIOS],
@@ -84,9 +84,8 @@ export const LOST_ENTRIES_MUTANTS: readonly Mutant[] = [
     name: "accept_messages_from_non_members",
     edits: [{
       file: "core/raft/admission.ts",
-      find:
-        "  return silentMs >= LEADERLESS_TIMEOUTS * state.config.electionTimeoutMs;",
-      replace: "  return silentMs >= 0;",
+      find: "LEADERLESS_ELECTION_TIMEOUTS * state.config.electionTimeoutMs;",
+      replace: "0;",
     }],
     killers: [SCENARIOS],
   },

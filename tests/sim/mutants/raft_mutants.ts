@@ -29,9 +29,9 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     edits: [{
       file: "core/raft/state.ts",
       find:
-        "  const waitMs = isFirst ? heartbeatIntervalMs : electionTimeoutMs;",
+        "  const timeoutMs = isFirstElection ? heartbeatIntervalMs : electionTimeoutMs;",
       replace:
-        "  const waitMs = isFirst ? electionTimeoutMs : electionTimeoutMs;",
+        "  const timeoutMs = isFirstElection ? electionTimeoutMs : electionTimeoutMs;",
     }],
     killers: [{ kind: "test", file: "tests/core/raft/failover_time_test.ts" }],
   },
@@ -71,8 +71,8 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: "do_not_throttle_catch_up",
     edits: [{
       file: "core/raft/replication.ts",
-      find: "  const dueMs = sentMs + CATCH_UP_PAUSE_MS;\n",
-      replace: "  const dueMs = sentMs;\n",
+      find: "  const dueMs = lastSentMs + CATCH_UP_PAUSE_MS;\n",
+      replace: "  const dueMs = lastSentMs;\n",
     }],
     killers: [CATCH_UP],
   },
@@ -80,8 +80,8 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: "throttle_catch_up_below_write_rate",
     edits: [{
       file: "core/raft/replication.ts",
-      find: "const CATCH_UP_RATIO = 2;",
-      replace: "const CATCH_UP_RATIO = 0;",
+      find: "const CATCH_UP_RATIO_MIN = 2;",
+      replace: "const CATCH_UP_RATIO_MIN = 0;",
     }],
     killers: [CATCH_UP],
   },
@@ -99,10 +99,10 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     edits: [{
       file: "core/raft/election.ts",
       find: `  sendAfterPersist(state, {
-    ...envelope(state, request.from),
+    ...createEnvelope(state, request.from),
     kind: "vote_response",`,
       replace: `  state.output.sendNow.push({
-    ...envelope(state, request.from),
+    ...createEnvelope(state, request.from),
     kind: "vote_response",`,
     }],
     killers: [SCENARIOS, RAFT],
@@ -112,8 +112,8 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     edits: [{
       file: "core/raft/leader.ts",
       find:
-        "  if (reached <= state.commitIndex || reached < role.termStartIndex) return;\n",
-      replace: "  if (reached <= state.commitIndex) return;\n",
+        "  if (quorumIndex <= state.commitIndex || quorumIndex < role.termStartIndex) {\n    return;\n  }\n",
+      replace: "  if (quorumIndex <= state.commitIndex) return;\n",
     }],
     killers: [RAFT, { ...RAFT, preset: "figure_8", rules: "effects" }],
   },
@@ -122,10 +122,10 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     edits: [{
       file: "core/raft/follower.ts",
       find: `  sendAfterPersist(state, {
-    ...envelope(state, append.from),
+    ...createEnvelope(state, append.from),
     kind: "append_accepted",`,
       replace: `  state.output.sendNow.push({
-    ...envelope(state, append.from),
+    ...createEnvelope(state, append.from),
     kind: "append_accepted",`,
     }],
     killers: [RAFT],
@@ -202,7 +202,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     edits: [{
       file: "core/raft/commit.ts",
       find: "  role.reads.add({ context: read.context, from: read.from });",
-      replace: `  const heardMs = reachedByMajority(
+      replace: `  const heardMs = getQuorumValue(
     voters(state),
     (id) => id === state.id ? state.nowMs : role.progress.get(id)?.heardMs ?? 0,
   );
@@ -217,7 +217,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: "treat_unknown_message_kind_as_corrupt",
     edits: [{
       file: "core/raft/codec.ts",
-      find: "  if (number >= KINDS.length) return undefined;\n",
+      find: "  if (kindCode >= KINDS.length) return undefined;\n",
       replace: "",
     }],
     killers: [RAFT, REPLICA],

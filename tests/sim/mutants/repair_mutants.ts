@@ -30,7 +30,7 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
     edits: [{
       file: "core/raft/follower.ts",
       find:
-        "    if (!entries.mayTruncateFrom(firstNew.index)) return undefined;\n",
+        "    if (!entries.mayTruncateFrom(firstNewEntry.index)) return undefined;\n",
       replace: "",
     }],
     killers: [DAMAGE],

@@ -102,10 +102,10 @@ export class MemoryLog implements LogView {
       index: this.start.index,
       configuration: this.#written.startConfiguration,
     };
-    const later = this.entries.flatMap(({ index, configuration }) =>
+    const laterEntries = this.entries.flatMap(({ index, configuration }) =>
       configuration === undefined ? [] : [{ index, configuration }]
     );
-    return [first, ...later];
+    return [first, ...laterEntries];
   }
 
   entryAt(index: number): MemoryEntry | undefined {
@@ -127,8 +127,8 @@ export class MemoryLog implements LogView {
     while (to < range.to) {
       const next = this.entryAt(to + 1);
       if (next === undefined) throw new RangeError(`No entry ${to + 1}`);
-      const isTooMuch = sizeBytes + next.raw.length > range.bytesMax;
-      if (sizeBytes > 0 && isTooMuch) break;
+      const exceedsLimit = sizeBytes + next.raw.length > range.bytesMax;
+      if (sizeBytes > 0 && exceedsLimit) break;
       sizeBytes += next.raw.length;
       to = next.index;
     }
@@ -142,12 +142,12 @@ export class MemoryLog implements LogView {
   }
 
   write(persist: Persist<TextProposal>): void {
-    this.#change(persist);
+    this.#applyChanges(persist);
     this.#written = { ...this.#written, number: this.#written.number + 1 };
     this.#unsynced.push(this.#written);
   }
 
-  #change(persist: Persist<TextProposal>): void {
+  #applyChanges(persist: Persist<TextProposal>): void {
     const { hardState, reset, truncateFrom, entries } = persist;
     if (hardState) this.#written = { ...this.#written, hardState };
     if (reset) {
@@ -180,16 +180,16 @@ export class MemoryLog implements LogView {
       term: this.termAt(to.index),
     };
     const state = new TextEncoder().encode(`state at ${to.index}`);
-    const cut = (image: DiskImage): DiskImage => ({
+    const compactImage = (image: DiskImage): DiskImage => ({
       ...image,
       start,
       startConfiguration: to.configuration,
       state,
       entries: image.entries.filter((entry) => entry.index > to.index),
     });
-    this.#written = cut(this.#written);
-    this.#durable = cut(this.#durable);
-    this.#unsynced = this.#unsynced.map(cut);
+    this.#written = compactImage(this.#written);
+    this.#durable = compactImage(this.#durable);
+    this.#unsynced = this.#unsynced.map(compactImage);
   }
 
   /** Returns the image that a sync starting now would make durable. */
@@ -200,7 +200,9 @@ export class MemoryLog implements LogView {
   /** Completes a sync that started with `image`. */
   synced(image: DiskImage): void {
     const count =
-      this.#unsynced.findLastIndex((it) => it.number <= image.number) + 1;
+      this.#unsynced.findLastIndex((candidate) =>
+        candidate.number <= image.number
+      ) + 1;
     // Use the current version of the image, which may have been compacted
     // since.
     this.#durable = this.#unsynced.splice(0, count).at(-1) ?? this.#durable;
@@ -213,23 +215,29 @@ export class MemoryLog implements LogView {
   loseEntries(count: number, memory: LogIntegrity = "whole"): void {
     const { hardState, entries } = this.#durable;
     const kept = entries.slice(0, Math.max(0, entries.length - count));
-    const remembered = hardState && { ...hardState, memory };
-    this.#durable = { ...this.#durable, entries: kept, hardState: remembered };
+    const newHardState = hardState && { ...hardState, memory };
+    this.#durable = {
+      ...this.#durable,
+      entries: kept,
+      hardState: newHardState,
+    };
     this.#written = this.#durable;
     this.#unsynced = [];
   }
 
   /**
    * Simulates a power loss. A prefix of the `n` unsynced writes survives, whose
-   * length is `survivors(n)`. It is chosen separately for the log and the hard
+   * length is `chooseSurvivorCount(n)`. It is chosen separately for the log and the hard
    * state, which are different files.
    */
-  crash(survivors: (count: number) => number = () => 0): void {
+  crash(chooseSurvivorCount: (count: number) => number = () => 0): void {
     const images = [this.#durable, ...this.#unsynced];
     const imageAfter = (count: number): DiskImage =>
       images[count] ?? this.#durable;
-    const log = imageAfter(survivors(this.#unsynced.length));
-    const { hardState } = imageAfter(survivors(this.#unsynced.length));
+    const log = imageAfter(chooseSurvivorCount(this.#unsynced.length));
+    const { hardState } = imageAfter(
+      chooseSurvivorCount(this.#unsynced.length),
+    );
     this.#durable = { ...log, hardState };
     this.#written = this.#durable;
     this.#unsynced = [];
@@ -288,11 +296,11 @@ function toReceived(entry: MemoryEntry): ReceivedEntry {
 
 function concat(parts: readonly Uint8Array[]): Uint8Array {
   const size = parts.reduce((sum, part) => sum + part.length, 0);
-  const all = new Uint8Array(size);
+  const result = new Uint8Array(size);
   let position = 0;
   for (const part of parts) {
-    all.set(part, position);
+    result.set(part, position);
     position += part.length;
   }
-  return all;
+  return result;
 }

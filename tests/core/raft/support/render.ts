@@ -6,9 +6,9 @@ import { unreachable } from "../../../../core/assert.ts";
 import type { Configuration } from "../../../../core/raft/configuration.ts";
 import type { Message } from "../../../../core/raft/messages.ts";
 import {
+  getStepDownReason,
   type Persist,
   type RaftEvent,
-  stepDownReason,
 } from "../../../../core/raft/ready.ts";
 import { type MemoryEntry, parseRaw, type TextProposal } from "./memory_log.ts";
 
@@ -78,7 +78,7 @@ export function renderEvent(event: RaftEvent): string {
         ? "knows no leader"
         : `follows ${event.leaderId}`;
     case "stepped_down":
-      return `steps down: ${stepDownReason(event)}`;
+      return `steps down: ${getStepDownReason(event)}`;
     case "configuration_changed":
       return `configuration at ${event.index}: ${
         renderConfiguration(event.configuration)

@@ -70,10 +70,11 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   drop: (world, args) =>
     world.trace(`dropped ${world.drop(parseFilter(args))}`),
   duplicate: (world, args) => world.duplicate(parseFilter(args)),
-  queue: (world) => world.queue.forEach((it) => world.trace(renderMessage(it))),
-  cut: (world, [one = "", other = ""]) => {
-    world.cut(one, other);
-    world.cut(other, one);
+  queue: (world) =>
+    world.queue.forEach((message) => world.trace(renderMessage(message))),
+  cut: (world, [first = "", other = ""]) => {
+    world.cut(first, other);
+    world.cut(other, first);
   },
   "cut-way": (world, [from = "", to = ""]) => world.cut(from, to),
   isolate: (world, [id = ""]) => {

@@ -33,7 +33,7 @@ export class ScenarioWorld {
   readonly slowDisks = new Set<string>();
   readonly #random = new SeededRandom(1);
   readonly #down = new Set<string>();
-  readonly #cuts = new Set<string>();
+  readonly #blockedLinks = new Set<string>();
   /** The paused node, which receives neither messages nor ticks. */
   #paused: string | undefined;
   #queue: Message[] = [];
@@ -58,10 +58,10 @@ export class ScenarioWorld {
     this.#output.push(line);
   }
 
-  add(id: string, founders: readonly string[]): void {
+  add(id: string, initialMembers: readonly string[]): void {
     const random = this.#random.fork();
     const options = { id, random, nowMs: this.#nowMs, config: this.config };
-    this.nodes.set(id, new MemoryNode(options, founders));
+    this.nodes.set(id, new MemoryNode(options, initialMembers));
   }
 
   node(id: string): MemoryNode {
@@ -141,13 +141,13 @@ export class ScenarioWorld {
         const outcome = read.ok ? `at ${read.index}` : `fails: ${read.reason}`;
         this.trace(`${node.id} read ${read.context} ${outcome}`);
       }
-      this.#post(taken.messages);
+      this.#enqueue(taken.messages);
     }
     if (node.needsSync && !this.slowDisks.has(node.id)) this.sync(node);
   }
 
   sync(node: MemoryNode): void {
-    this.#post(node.finishSync(node.startSync(), this.#nowMs));
+    this.#enqueue(node.finishSync(node.startSync(), this.#nowMs));
     this.settle(node);
   }
 
@@ -158,7 +158,7 @@ export class ScenarioWorld {
     const max = filter.count === undefined
       ? DELIVERIES_MAX
       : Number(filter.count);
-    for (let done = 0; done < max; done++) {
+    for (let deliveredCount = 0; deliveredCount < max; deliveredCount++) {
       const position = this.#queue.findIndex((message) =>
         message.to !== this.#paused && matches(message, filter)
       );
@@ -201,11 +201,11 @@ export class ScenarioWorld {
 
   /** Drops all future messages from `from` to `to`. */
   cut(from: string, to: string): void {
-    this.#cuts.add(`${from}->${to}`);
+    this.#blockedLinks.add(`${from}->${to}`);
   }
 
   heal(): void {
-    this.#cuts.clear();
+    this.#blockedLinks.clear();
   }
 
   crash(id: string): void {
@@ -222,9 +222,9 @@ export class ScenarioWorld {
     this.node(id).compact(logIndex(index));
   }
 
-  #post(messages: readonly Message[]): void {
+  #enqueue(messages: readonly Message[]): void {
     for (const message of messages) {
-      const isCut = this.#cuts.has(`${message.from}->${message.to}`);
+      const isCut = this.#blockedLinks.has(`${message.from}->${message.to}`);
       if (!isCut) this.#queue.push(message);
     }
   }

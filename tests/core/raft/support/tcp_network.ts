@@ -13,26 +13,26 @@ const RESENDS_MAX = 6;
  * Minimum interval between duplicates of one message kind on the spare
  * connection.
  */
-const COPY_EVERY_MS = 100;
+const COPY_INTERVAL_MS = 100;
 
 export interface TcpNetworkOptions {
   /** The range of one-way delays, excluding retransmissions. */
   readonly delayMs: { readonly from: number; readonly to: number };
   /** Returns the packet loss probability between two nodes. */
-  readonly lossOf: (from: string, to: string) => number;
+  readonly getLossRate: (from: string, to: string) => number;
 }
 
 /** Returns a network model that behaves like the agents' TCP connections. */
 export function tcpNetwork(
-  { delayMs, lossOf }: TcpNetworkOptions,
+  { delayMs, getLossRate }: TcpNetworkOptions,
 ): NetworkModel {
   /** The arrival time of the last message on each connection. */
   const arrivals = new Map<string, number>();
-  const copied = new Map<string, number>();
+  const lastCopiedMs = new Map<string, number>();
   return (message, { nowMs, random }) => {
     const { kind, from, to } = message;
-    const loss = lossOf(from, to);
-    const delayOn = (lane: string): number => {
+    const loss = getLossRate(from, to);
+    const computeDelay = (lane: string): number => {
       const key = `${lane} ${from} ${to}`;
       const unblockedMs = nowMs + random.between(delayMs) +
         retransmitDelayMs(loss, random);
@@ -43,10 +43,10 @@ export function tcpNetwork(
     const lane = selectLane(message);
     const key = `${kind} ${from} ${to}`;
     const isCopied = lane === "control" &&
-      nowMs - (copied.get(key) ?? -Infinity) >= COPY_EVERY_MS;
-    if (!isCopied) return [delayOn(lane)];
-    copied.set(key, nowMs);
-    return [delayOn(lane), delayOn("spare")];
+      nowMs - (lastCopiedMs.get(key) ?? -Infinity) >= COPY_INTERVAL_MS;
+    if (!isCopied) return [computeDelay(lane)];
+    lastCopiedMs.set(key, nowMs);
+    return [computeDelay(lane), computeDelay("spare")];
   };
 }
 

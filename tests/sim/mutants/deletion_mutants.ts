@@ -28,7 +28,7 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
       file: RETENTION,
       find: "    if (sizeBytes > bytesMax) return true;",
       replace:
-        "    if (sizeBytes > bytesMax || this.#parts.missing.exist) return true;",
+        "    if (sizeBytes > bytesMax || this.#parts.missing.mayExist) return true;",
     }, {
       file: RETENTION,
       find: "    const limits = effectiveLimits(log, this.#limits);",

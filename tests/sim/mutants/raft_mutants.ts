@@ -203,12 +203,12 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
       file: "core/raft/commit.ts",
       find: "  role.reads.add({ context: read.context, from: read.from });",
       replace: `  const heardMs = getQuorumValue(
-    voters(state),
-    (id) => id === state.id ? state.nowMs : role.progress.get(id)?.heardMs ?? 0,
+    getVoters(state),
+    (id) => id === state.id ? state.nowMs : role.progress.get(id)?.lastContactMs ?? 0,
   );
   const isLeased = state.nowMs - heardMs < state.config.electionTimeoutMs / 2 &&
     state.entries.termAt(state.commitIndex) === state.term;
-  if (isLeased) answer(state, { ...read, index: state.commitIndex });
+  if (isLeased) completeRead(state, { ...read, index: state.commitIndex });
   else role.reads.add({ context: read.context, from: read.from });`,
     }],
     killers: [{ ...RAFT, preset: "sleep" }],
@@ -227,7 +227,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     edits: [{
       file: "core/raft/commit.ts",
       find: "  role.reads.add({ context: read.context, from: read.from });",
-      replace: "  answer(state, { ...read, index: state.commitIndex });",
+      replace: "  completeRead(state, { ...read, index: state.commitIndex });",
     }],
     killers: [RAFT, REPLICA],
   },

@@ -29,7 +29,8 @@ export function startCollector(spans: ReceivedSpan[]) {
     new Map(
       list.map(({ key, value }) => [key, String(Object.values(value)[0])]),
     );
-  return Deno.serve({ port: 0, onListen: () => {} }, async (request) => {
+  const options = { hostname: "127.0.0.1", port: 0, onListen: () => {} };
+  return Deno.serve(options, async (request) => {
     assert.equal(new URL(request.url).pathname, "/v1/traces");
     for (
       const { resource, scopeSpans } of (await request.json()).resourceSpans

@@ -23,7 +23,7 @@ Deno.test("ElectionChecker rejects a campaign in a term that had a leader when t
     ["c", "pre_candidate", 4],
     ["c", "candidate", 5],
   );
-  assert.throws(unnecessary, /Needless election: c in term 5/);
+  assert.throws(unnecessary, /Unnecessary election: c campaigns in term 5/);
 });
 
 Deno.test("ElectionChecker accepts a late response to a pre-vote that began before the leader was elected", () => {

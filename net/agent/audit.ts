@@ -1,7 +1,7 @@
 /**
- * Refused callers, and what operators did: a line each, in the log and, if the agent
- * has one, in the audit file. Denied calls can come by the thousand: then both count
- * them.
+ * The audit log: one line for each change that a caller requests and for each
+ * denied call. Lines go to the agent's log and, if configured, to the audit
+ * file. Denials and failures are rate-limited in both.
  */
 import { appendFileSync } from "node:fs";
 import { isProglogError, type ProglogError } from "../../core/errors.ts";
@@ -27,24 +27,29 @@ interface SubjectLine {
   readonly subject: string;
 }
 
-/** `more`: the last line also stands for this number of others. */
+/**
+ * An audit line. `more` is the number of suppressed lines that it also stands
+ * for.
+ */
 type Counted<Line> = Line & { readonly more?: number };
 
-interface Second<Line> {
+/** The lines of one subject in the current second. */
+interface Window<Line> {
   lines: number;
   more: number;
   last: Line;
 }
 
 /**
- * Failed calls, for the audit. A caller without permissions can still call by the
- * thousand, and fill the disk: each subject has up to LINES_PER_SECOND lines in a
- * second, and then a line that counts the rest, so that nobody hides what others did.
+ * Rate-limits audit lines, so that a caller without permissions cannot fill the
+ * disk. Each subject gets up to `LINES_PER_SECOND` lines per second, then one
+ * that counts the rest. The limit is per subject so that a flood cannot hide
+ * the lines of others.
  */
-class LinesOfSubjects<Line extends SubjectLine> {
+class SubjectThrottle<Line extends SubjectLine> {
   readonly #scheduler: Scheduler;
   readonly #write: (line: Counted<Line>) => void;
-  readonly #bySubject = new Map<string, Second<Line>>();
+  readonly #bySubject = new Map<string, Window<Line>>();
   #cancel: (() => void) | undefined;
 
   constructor(scheduler: Scheduler, write: (line: Counted<Line>) => void) {
@@ -53,25 +58,25 @@ class LinesOfSubjects<Line extends SubjectLine> {
   }
 
   add(line: Line): void {
-    this.#cancel ??= this.#scheduler.after(SECOND_MS, () => this.#turn());
+    this.#cancel ??= this.#scheduler.after(SECOND_MS, () => this.#endWindow());
     const { subject } = line;
-    const second = this.#bySubject.get(subject) ??
+    const window = this.#bySubject.get(subject) ??
       { lines: 0, more: 0, last: line };
-    this.#bySubject.set(subject, second);
-    if (second.lines < LINES_PER_SECOND) {
-      second.lines += 1;
+    this.#bySubject.set(subject, window);
+    if (window.lines < LINES_PER_SECOND) {
+      window.lines += 1;
       return this.#write(line);
     }
-    second.more += 1;
-    second.last = line;
+    window.more += 1;
+    window.last = line;
   }
 
   stop(): void {
     this.#cancel?.();
-    this.#turn();
+    this.#endWindow();
   }
 
-  #turn(): void {
+  #endWindow(): void {
     this.#cancel = undefined;
     for (const { more, last } of this.#bySubject.values()) {
       if (more === 1) this.#write(last);
@@ -81,20 +86,24 @@ class LinesOfSubjects<Line extends SubjectLine> {
   }
 }
 
-/** A longer request is not written as a whole. */
+/** Maximum encoded size of a request that is logged in full. */
 const REQUEST_BYTES_MAX = 2_000;
 const TEXT_CHARS_MAX = 255;
 
 type AuditLine = LogFields & { readonly subject: string };
 
+/** Writes the audit log of an agent. */
 export class Audit implements ChangeLog {
   readonly #host: Pick<Host, "logger" | "clock">;
   readonly #file: string | undefined;
   readonly #denied: ThrottledLogger;
-  readonly #deniedInFile: LinesOfSubjects<AuditLine>;
-  /** Acts that came to nothing: also of who may do nothing, as with a bad name. */
-  readonly #failed: LinesOfSubjects<AuditLine>;
-  #isBroken = false;
+  readonly #deniedInFile: SubjectThrottle<AuditLine>;
+  /**
+   * The rate limiter for failed changes. Any caller can cause those, for
+   * example with an invalid name.
+   */
+  readonly #failed: SubjectThrottle<AuditLine>;
+  #isFileFailing = false;
 
   constructor(
     host: Pick<Host, "logger" | "clock" | "scheduler">,
@@ -103,14 +112,18 @@ export class Audit implements ChangeLog {
     const { scheduler } = host;
     this.#host = host;
     this.#file = file;
-    this.#deniedInFile = new LinesOfSubjects(
+    this.#deniedInFile = new SubjectThrottle(
       scheduler,
       (line) => this.#write("denied", line),
     );
-    this.#failed = new LinesOfSubjects(scheduler, (line) => this.#acted(line));
+    this.#failed = new SubjectThrottle(
+      scheduler,
+      (line) => this.#writeChange(line),
+    );
     this.#denied = new ThrottledLogger(host);
   }
 
+  /** Writes the pending counts, and cancels the timers. */
   stop(): void {
     this.#denied.stop();
     this.#deniedInFile.stop();
@@ -118,7 +131,7 @@ export class Audit implements ChangeLog {
   }
 
   succeeded(change: Change): void {
-    this.#acted(toAuditLine(change, "done"));
+    this.#writeChange(toAuditLine(change, "done"));
   }
 
   failed(change: Change, error: unknown): void {
@@ -145,7 +158,7 @@ export class Audit implements ChangeLog {
     });
   }
 
-  #acted(line: AuditLine): void {
+  #writeChange(line: AuditLine): void {
     this.#host.logger.info(LOG_MESSAGES.adminCall, line);
     this.#write("act", line);
   }
@@ -156,19 +169,19 @@ export class Audit implements ChangeLog {
     const line = JSON.stringify({ time, kind, ...fields });
     try {
       appendFileSync(this.#file, `${line}\n`, { mode: 0o600 });
-      this.#isBroken = false;
+      this.#isFileFailing = false;
     } catch (error) {
-      if (!this.#isBroken) {
+      if (!this.#isFileFailing) {
         this.#host.logger.error("cannot write the audit file", { error });
       }
-      this.#isBroken = true;
+      this.#isFileFailing = true;
     }
   }
 }
 
 function toAuditLine(change: Change, outcome: string): AuditLine {
   const { subject = "nobody", address } = change.call.peer;
-  const act = nameOf(change.method);
+  const act = auditName(change.method);
   return { act, ...requestFields(change), subject, address, outcome };
 }
 
@@ -178,22 +191,25 @@ function requestFields({ method, request }: Change): LogFields {
   const bytes = codecFor(method).encodeRequest(request);
   const message = fromBinary(method.input, bytes);
   const { key: _, ...fields } = toJson(method.input, message) as LogFields;
-  return bytes.length > REQUEST_BYTES_MAX ? shortened(fields) : fields;
+  return bytes.length > REQUEST_BYTES_MAX ? abbreviate(fields) : fields;
 }
 
-/** What it is about, without lists. */
-function shortened(fields: LogFields): LogFields {
-  const texts = Object.entries(fields).filter(([, value]) =>
+/** Returns only the string fields, each truncated. */
+function abbreviate(fields: LogFields): LogFields {
+  const strings = Object.entries(fields).filter(([, value]) =>
     typeof value === "string"
   );
   return Object.fromEntries(
-    texts.map((
+    strings.map((
       [name, value],
     ) => [name, String(value).slice(0, TEXT_CHARS_MAX)]),
   );
 }
 
-/** "Trim", "Logs.Create" */
-function nameOf({ parent, name }: DescMethod): string {
+/**
+ * Returns the name of a method in the audit log, such as "Trim" or
+ * "Logs.Create".
+ */
+function auditName({ parent, name }: DescMethod): string {
   return parent === Admin ? name : `${parent.name}.${name}`;
 }

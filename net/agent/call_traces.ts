@@ -1,6 +1,6 @@
 /**
- * Gives the calls that are traced their span, and ends it with them. There only
- * with --otlp-endpoint.
+ * Starts and ends the server span of each sampled call. It is active only with
+ * --otlp-endpoint.
  */
 import { readTraceContext, serverFields } from "../../core/trace.ts";
 import { FORWARDED } from "../../core/call_headers.ts";
@@ -12,10 +12,10 @@ import type { AgentOptions } from "./agent_config.ts";
 import type { Host } from "./host.ts";
 
 /**
- * What went wrong here. Other codes are normal ends of calls: a reader that goes
- * home, an offset that is not there yet.
+ * The statuses that mark a span as an error. The others are normal outcomes,
+ * such as a cancelled read or an offset out of range.
  */
-const FAULTS: ReadonlySet<string> = new Set([
+const ERROR_STATUSES: ReadonlySet<string> = new Set([
   "UNKNOWN",
   "DEADLINE_EXCEEDED",
   "UNIMPLEMENTED",
@@ -24,13 +24,17 @@ const FAULTS: ReadonlySet<string> = new Set([
   "DATA_LOSS",
 ]);
 
+/** Traces the calls of one agent, and exports the spans. */
 export class CallTraces {
   readonly #tracer: Tracer;
   readonly #exporter: OtlpExporter;
 
   readonly #address: () => string;
 
-  /** `address`: "host:port" at which clients call. */
+  /**
+   * Returns the tracer of an agent, or undefined if tracing is off. `address`
+   * returns the advertised "host:port".
+   */
   static of(
     options: AgentOptions,
     host: Host,
@@ -74,13 +78,16 @@ export class CallTraces {
     });
   }
 
-  /** Names as in OpenTelemetry's conventions for RPC. */
+  /**
+   * Starts the span of a call if it is sampled. Attributes follow
+   * OpenTelemetry's RPC conventions.
+   */
   begin(call: IncomingCall): void {
     const parent = readTraceContext(
       call.header("traceparent"),
       call.header("tracestate"),
     );
-    // The agent that took it from the client has drawn already.
+    // The forwarding agent has already decided not to sample this call.
     if (parent === undefined && call.header(FORWARDED) !== undefined) return;
     const span = this.#tracer.begin(parent, {
       name: call.path.slice(1),
@@ -93,20 +100,24 @@ export class CallTraces {
     if (span !== undefined) call.trace = span;
   }
 
+  /**
+   * Ends the span of a call, if it has one. `status` is the name of a gRPC
+   * status code.
+   */
   end(call: Call, status: string): void {
     if (call.trace === undefined) return;
-    const isFault = FAULTS.has(status);
+    const isError = ERROR_STATUSES.has(status);
     call.trace.annotate({
       fields: {
         "rpc.response.status_code": status,
         "enduser.id": call.peer.subject ?? "nobody",
-        ...(isFault && { "error.type": status }),
+        ...(isError && { "error.type": status }),
       },
     });
-    call.trace.end(isFault ? status : undefined);
+    call.trace.end(isError ? status : undefined);
   }
 
-  /** Sends what waits. */
+  /** Exports the remaining spans, and stops. */
   stop(): Promise<void> {
     return this.#exporter.stop();
   }

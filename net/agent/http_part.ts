@@ -1,7 +1,7 @@
 /**
- * Probes and metrics for who has no certificate: /livez, /readyz, /metrics, and
- * nothing else, whatever the address. Starts first and stops last of all parts,
- * so that it can say that the agent starts or stops.
+ * The unauthenticated HTTP port, which serves only /livez, /readyz and
+ * /metrics. It starts before and stops after all other parts, so that probes
+ * can see the agent starting and stopping.
  */
 import { formatEndpoint } from "../../core/address.ts";
 import { isProglogError } from "../../core/errors.ts";
@@ -21,6 +21,7 @@ import type { Host } from "./host.ts";
 import type { Part } from "./parts.ts";
 import { type Check, isReady } from "./readiness.ts";
 
+/** The dependencies of an `HttpPart`. */
 export interface HttpPartOptions {
   readonly options: Pick<AgentOptions, "httpAddress">;
   readonly host: Pick<Host, "scheduler" | "logger" | "fail">;
@@ -28,30 +29,31 @@ export interface HttpPartOptions {
   readonly metrics: readonly Metric[];
 }
 
+/** The part of an agent that serves health probes and metrics. */
 export class HttpPart implements Part {
   readonly name = "http";
-  readonly #part: HttpPartOptions;
+  readonly #options: HttpPartOptions;
   #port: HttpPort | undefined;
 
-  constructor(part: HttpPartOptions) {
-    this.#part = part;
+  constructor(options: HttpPartOptions) {
+    this.#options = options;
   }
 
-  /** Where it listens; undefined where it does not. */
+  /** The listening port, or undefined if the part is not listening. */
   get port(): number | undefined {
     return this.#port?.port;
   }
 
   async start(): Promise<void> {
-    const { options: { httpAddress }, host } = this.#part;
+    const { options: { httpAddress }, host } = this.#options;
     if (httpAddress === undefined) return;
     try {
       this.#port = await HttpPort.open({
         ...httpAddress,
         scheduler: host.scheduler,
-        handle: (request) => this.#answer(request),
+        handle: (request) => this.#respond(request),
         onError: (reason) =>
-          host.logger.error("trouble with the port for health and metrics", {
+          host.logger.error("error on the health and metrics port", {
             reason,
           }),
       });
@@ -74,48 +76,63 @@ export class HttpPart implements Part {
     await this.#port?.close();
   }
 
-  #answer({ path, query, accept }: HttpRequest): HttpPortResponse {
+  #respond({ path, query, accept }: HttpRequest): HttpPortResponse {
     try {
       switch (path) {
         case "/livez":
-          return plain(200, "ok\n");
+          return textResponse(200, "ok\n");
         case "/readyz":
-          return readyz(this.#part.checks(), query);
+          return readyz(this.#options.checks(), query);
         case "/metrics":
           return this.#metrics(accept);
         default:
-          return plain(404, "There are /livez, /readyz and /metrics\n");
+          return textResponse(
+            404,
+            "Not found. This port serves /livez, /readyz and /metrics\n",
+          );
       }
     } catch (error) {
-      // A disk that does not answer; anything else is a bug, and ends the node.
-      if (!isProglogError(error)) this.#part.host.fail(error);
-      return plain(500, `${error instanceof Error ? error.message : error}\n`);
+      // A `ProglogError` comes from a failing disk. Anything else is a bug, and
+      // stops the node.
+      if (!isProglogError(error)) this.#options.host.fail(error);
+      return textResponse(
+        500,
+        `${error instanceof Error ? error.message : error}\n`,
+      );
     }
   }
 
   #metrics(accept: string): HttpPortResponse {
     const format = negotiateFormat(accept);
-    const body = formatMetrics(this.#part.metrics, format);
+    const body = formatMetrics(this.#options.metrics, format);
     return { status: 200, type: CONTENT_TYPES[format], body };
   }
 }
 
-/** As etcd and Kubernetes do: one line a check, if they are asked for or decide. */
+/**
+ * Returns the readiness response in the format of etcd and Kubernetes. It lists
+ * all checks if the node is not ready or `verbose` is set.
+ */
 function readyz(checks: readonly Check[], query: string): HttpPortResponse {
-  const serves = isReady(checks);
+  const isServing = isReady(checks);
   const isVerbose = new URLSearchParams(query).has("verbose");
-  if (serves && !isVerbose) return plain(200, "ok\n");
+  if (isServing && !isVerbose) return textResponse(200, "ok\n");
   const lines = checks.map(({ name, problem }) =>
     problem === undefined ? `[+]${name} ok` : `[-]${name} failed: ${problem}`
   );
-  const isWell = checks.every(({ problem }) => problem === undefined);
-  const end = serves
-    ? `readyz check passed${isWell ? "" : ", calls are served in spite of it"}`
+  const allPass = checks.every(({ problem }) => problem === undefined);
+  const summary = isServing
+    ? `readyz check passed${
+      allPass ? "" : ", calls are served despite the failures"
+    }`
     : "readyz check failed";
-  return plain(serves ? 200 : 503, [...lines, end, ""].join("\n"));
+  return textResponse(
+    isServing ? 200 : 503,
+    [...lines, summary, ""].join("\n"),
+  );
 }
 
-function plain(
+function textResponse(
   status: HttpPortResponse["status"],
   body: string,
 ): HttpPortResponse {

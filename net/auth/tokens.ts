@@ -217,7 +217,7 @@ export class TokenStore {
    * Returns the subject of a token; undefined if it is unknown, revoked or
    * expired.
    */
-  subjectOf(token: string): string | undefined {
+  findSubject(token: string): string | undefined {
     const entry = this.#byHash.get(hashToken(token));
     if (entry === undefined) return undefined;
     return entry.untilMs > this.#clock.wallMs() ? entry.subject : undefined;

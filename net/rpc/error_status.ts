@@ -1,6 +1,7 @@
 /**
- * The one table between our errors and gRPC status codes, with the details that
- * a client may show: LocalizedMessage (as the reference) and ErrorInfo.
+ * Converts between `ProglogError` and gRPC statuses. A status carries the
+ * details LocalizedMessage, as in the book, ErrorInfo with the exact error
+ * code, and RetryInfo if there is a retry delay.
  */
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { anyPack, anyUnpack, durationFromMs } from "@bufbuild/protobuf/wkt";
@@ -23,13 +24,13 @@ import {
 } from "../protocol/grpc/status.ts";
 import { type Status, StatusSchema } from "./gen/google/rpc/status_pb.ts";
 
-/** `ErrorInfo.domain` of every error of ours. */
+/** The `ErrorInfo.domain` of all proglog errors. */
 const ERROR_DOMAIN = "proglog";
 
 const STATUS_NAMES: Readonly<Record<ErrorCode, StatusName>> = {
   already_exists: "ALREADY_EXISTS",
   cancelled: "CANCELLED",
-  // It is to be decided anew, with what is there now.
+  // The caller must read the current state before it retries.
   conflict: "ABORTED",
   corrupt: "DATA_LOSS",
   deadline_exceeded: "DEADLINE_EXCEEDED",
@@ -42,7 +43,8 @@ const STATUS_NAMES: Readonly<Record<ErrorCode, StatusName>> = {
   not_leader: "UNAVAILABLE",
   offset_out_of_range: "OUT_OF_RANGE",
   out_of_order: "ABORTED",
-  // The usual retry policies repeat UNAVAILABLE, some ABORTED: never this one.
+  // Common retry policies retry UNAVAILABLE and sometimes ABORTED, but never
+  // UNKNOWN.
   outcome_unknown: "UNKNOWN",
   overloaded: "RESOURCE_EXHAUSTED",
   permission_denied: "PERMISSION_DENIED",
@@ -52,32 +54,38 @@ const STATUS_NAMES: Readonly<Record<ErrorCode, StatusName>> = {
   wrong_cluster: "FAILED_PRECONDITION",
 };
 
+/** All error codes. */
 export const ERROR_CODES = Object.keys(STATUS_NAMES) as readonly ErrorCode[];
 
-/** Codes for a status without our ErrorInfo, from other servers or the transport. */
+/**
+ * The error codes for statuses without a proglog ErrorInfo, which come from
+ * other servers or the transport.
+ */
 const CODES_BY_STATUS: ReadonlyMap<number, ErrorCode> = new Map([
   [1, "cancelled"],
   [3, "invalid_argument"],
   [4, "deadline_exceeded"],
   [5, "not_found"],
   [7, "permission_denied"],
-  // Ours names itself: without our ErrorInfo it is a message over a size limit.
+  // An agent's overload always has an ErrorInfo, so this is a message over a
+  // size limit.
   [8, "too_large"],
   [11, "offset_out_of_range"],
   [15, "corrupt"],
   [16, "unauthenticated"],
-  // The Go reference answers an offset outside the log with this number.
+  // The book's Go server uses this code for an offset outside the log.
   [404, "offset_out_of_range"],
 ]);
 
-/** For the gRPC server: the status of an error of ours, undefined for others. */
+/** Returns the status of a `ProglogError`, or undefined for any other error. */
 export function statusOf(error: unknown): StatusError | undefined {
   return error instanceof ProglogError ? toStatusError(error) : undefined;
 }
 
+/** Converts an error to a gRPC status with details. */
 export function toStatusError(error: ProglogError): StatusError {
   const code = STATUS[STATUS_NAMES[error.code]];
-  const message = cut(error.message);
+  const message = truncate(error.message);
   const status = create(StatusSchema, {
     code,
     message,
@@ -86,7 +94,7 @@ export function toStatusError(error: ProglogError): StatusError {
         LocalizedMessageSchema,
         create(LocalizedMessageSchema, {
           locale: "en-US",
-          message: cut(localized(error)),
+          message: truncate(localizedMessage(error)),
         }),
       ),
       anyPack(
@@ -94,7 +102,7 @@ export function toStatusError(error: ProglogError): StatusError {
         create(ErrorInfoSchema, {
           reason: error.code.toUpperCase(),
           domain: ERROR_DOMAIN,
-          metadata: textValues({
+          metadata: toStringValues({
             ...error.details,
             ...(error.outcome !== undefined && { outcome: error.outcome }),
           }),
@@ -109,7 +117,10 @@ export function toStatusError(error: ProglogError): StatusError {
   });
 }
 
-/** For clients that know nothing of ours. */
+/**
+ * Returns the standard RetryInfo detail for generic clients, if the error has a
+ * retry delay.
+ */
 function retryInfo({ details }: ProglogError) {
   const afterMs = Number(details.retry_after_ms);
   if (!(afterMs > 0)) return [];
@@ -124,31 +135,38 @@ export function asProglogError(error: unknown): ProglogError {
   throw error;
 }
 
-/** What a client throws for a status from the wire. */
+/** Converts a status that a client received to a `ProglogError`. */
 export function fromStatusError(status: StatusError): ProglogError {
-  const info = errorInfo(status.details);
+  const info = parseErrorInfo(status.details);
   if (info === undefined) {
     const [, path] = UNKNOWN_METHOD.exec(status.message) ?? [];
-    if (path !== undefined) return missingCall(path, status);
+    if (path !== undefined) return unknownMethodError(path, status);
   }
-  const isAnswered = status.outcome === "answered";
-  // Without an answer it is the connection that takes no more calls.
-  const isFull = !isAnswered && status.code === STATUS.RESOURCE_EXHAUSTED;
+  const hasResponse = status.outcome === "answered";
+  // Without a response, the status means that the connection accepts no more
+  // calls.
+  const isFull = !hasResponse && status.code === STATUS.RESOURCE_EXHAUSTED;
   const code = info?.code ??
     (isFull ? "overloaded" : CODES_BY_STATUS.get(status.wireCode)) ??
     "unavailable";
   return new ProglogError(code, status.message, {
     details: info?.details ?? {},
-    outcome: isAnswered ? info?.outcome : status.outcome,
+    outcome: hasResponse ? info?.outcome : status.outcome,
     cause: status,
   });
 }
 
-/** Of every agent since 0.1.0 (net/protocol/grpc/server_connection.ts). */
+/**
+ * The message with which every agent since 0.1.0 rejects an unknown method
+ * (net/protocol/grpc/server_connection.ts).
+ */
 const UNKNOWN_METHOD = /^Unknown method \/(\S+)$/;
 
-/** Another try, there or at an agent of the same version, does no better. */
-function missingCall(path: string, cause: StatusError): ProglogError {
+/**
+ * Returns the error for a method that an older agent lacks. It is not
+ * retriable.
+ */
+function unknownMethodError(path: string, cause: StatusError): ProglogError {
   return new ProglogError(
     "not_found",
     `The agent does not have the call ${path}: it runs an older version`,
@@ -156,19 +174,24 @@ function missingCall(path: string, cause: StatusError): ProglogError {
   );
 }
 
-/** The reference's words for the one error that it gives a text for. */
-function localized(error: ProglogError): string {
+/**
+ * Returns the text of LocalizedMessage. It matches the book's for an offset out
+ * of range.
+ */
+function localizedMessage(error: ProglogError): string {
   if (error.code !== "offset_out_of_range") return error.message;
   return `The requested offset is outside of the log: ${error.details.offset}`;
 }
 
-interface KnownInfo {
+interface ParsedErrorInfo {
   readonly code: ErrorCode;
   readonly details: ErrorDetails;
   readonly outcome: Outcome | undefined;
 }
 
-function errorInfo(details: Uint8Array | undefined): KnownInfo | undefined {
+function parseErrorInfo(
+  details: Uint8Array | undefined,
+): ParsedErrorInfo | undefined {
   for (const any of parseStatus(details)?.details ?? []) {
     const info = anyUnpack(any, ErrorInfoSchema);
     if (info?.domain !== ERROR_DOMAIN) continue;
@@ -189,7 +212,7 @@ function parseStatus(details: Uint8Array | undefined): Status | undefined {
   try {
     return fromBinary(StatusSchema, details);
   } catch (_) {
-    return undefined; // Details are a courtesy; the code and message stand.
+    return undefined; // Malformed details are ignored.
   }
 }
 
@@ -197,13 +220,15 @@ function isErrorCode(code: string): code is ErrorCode {
   return Object.hasOwn(STATUS_NAMES, code);
 }
 
-function textValues(details: ErrorDetails): Record<string, string> {
+function toStringValues(details: ErrorDetails): Record<string, string> {
   return Object.fromEntries(
-    Object.entries(details).map(([key, value]) => [key, cut(String(value))]),
+    Object.entries(details).map((
+      [key, value],
+    ) => [key, truncate(String(value))]),
   );
 }
 
-/** Messages and details may repeat what the caller sent. */
-function cut(text: string): string {
+/** Truncates a message or detail, which may echo a long input of the caller. */
+function truncate(text: string): string {
   return text.slice(0, MESSAGE_CHARS_MAX);
 }

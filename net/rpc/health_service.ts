@@ -1,6 +1,7 @@
 /**
- * grpc.health.v1.Health: what load balancers and `grpc_health_probe` ask. The
- * agent sets the status of each service; "" is the server as a whole.
+ * Implements grpc.health.v1.Health for load balancers and `grpc_health_probe`.
+ * The agent sets the status of each service. The empty name stands for the
+ * whole server.
  */
 import { create, toBinary } from "@bufbuild/protobuf";
 import { decodeRequest, SMALL_REQUEST_BYTES_MAX } from "./codec.ts";
@@ -12,58 +13,62 @@ import type {
 } from "../protocol/grpc/types.ts";
 import {
   HealthCheckRequestSchema,
-  HealthCheckResponse_ServingStatus as Wire,
+  HealthCheckResponse_ServingStatus as WireStatus,
   HealthCheckResponseSchema,
 } from "./gen/grpc/health/v1/health_pb.ts";
 import { parseName } from "../service/guard.ts";
 
+/** Whether a service can handle requests. */
 export type ServingStatus = "serving" | "not_serving";
 
+/** Holds the status of each service, and serves it to clients. */
 export class HealthService {
   readonly #statuses = new Map<string, ServingStatus>();
   readonly #watchers = new Set<() => void>();
 
-  /** `status` for "" and every name in `services`. */
+  /** Sets the initial status of the server and of all `services`. */
   constructor(services: readonly string[], status: ServingStatus) {
     for (const service of ["", ...services]) {
       this.#statuses.set(service, status);
     }
   }
 
-  /** Takes effect at once; watchers are notified. */
+  /** Sets the status of a service, and notifies its watchers. */
   set(service: string, status: ServingStatus): void {
     if (this.#statuses.get(service) === status) return;
     this.#statuses.set(service, status);
-    this.#tellWatchers();
+    this.#notifyWatchers();
   }
 
+  /** Sets the status of the server and of all services. */
   setAll(status: ServingStatus): void {
     for (const service of this.#statuses.keys()) this.set(service, status);
   }
 
+  /** Returns the handlers of Check and Watch. */
   methods(): [path: string, handler: MethodHandler][] {
     return [
       ["/grpc.health.v1.Health/Check", {
         kind: "unary",
         requestBytesMax: SMALL_REQUEST_BYTES_MAX,
-        handle: (request) => this.#check(serviceIn(request)),
+        handle: (request) => this.#check(parseService(request)),
       }],
       ["/grpc.health.v1.Health/Watch", {
         kind: "server_stream",
         requestBytesMax: SMALL_REQUEST_BYTES_MAX,
         handle: (request, sink, call) =>
-          this.#watch(serviceIn(request), sink, call),
+          this.#watch(parseService(request), sink, call),
       }],
     ];
   }
 
   #check(service: string): Uint8Array {
     const status = this.#statuses.get(service);
-    if (status !== undefined) return encodeStatus(wireOf(status));
+    if (status !== undefined) return encodeStatus(toWireStatus(status));
     throw new StatusError(STATUS.NOT_FOUND, `Unknown service "${service}"`);
   }
 
-  /** Sends the status now and at each change, until the caller leaves. */
+  /** Sends the current status and every change, until the call ends. */
   async #watch(
     service: string,
     sink: MessageSink,
@@ -74,9 +79,9 @@ export class HealthService {
     this.#watchers.add(onChange);
     call.signal.addEventListener("abort", onChange, { once: true });
     try {
-      let sent: Wire | undefined;
+      let sent: WireStatus | undefined;
       while (!call.signal.aborted) {
-        const status = wireOf(this.#statuses.get(service));
+        const status = toWireStatus(this.#statuses.get(service));
         if (status !== sent && !sink.send(encodeStatus(status))) {
           await sink.drained();
         }
@@ -89,22 +94,22 @@ export class HealthService {
     }
   }
 
-  #tellWatchers(): void {
+  #notifyWatchers(): void {
     for (const onChange of this.#watchers) onChange();
   }
 }
 
-function serviceIn(request: Uint8Array): string {
+function parseService(request: Uint8Array): string {
   const { service } = decodeRequest(HealthCheckRequestSchema, request);
   return service === "" ? service : parseName(service, { of: "service" });
 }
 
-function wireOf(status: ServingStatus | undefined): Wire {
-  if (status === undefined) return Wire.SERVICE_UNKNOWN;
-  return status === "serving" ? Wire.SERVING : Wire.NOT_SERVING;
+function toWireStatus(status: ServingStatus | undefined): WireStatus {
+  if (status === undefined) return WireStatus.SERVICE_UNKNOWN;
+  return status === "serving" ? WireStatus.SERVING : WireStatus.NOT_SERVING;
 }
 
-function encodeStatus(status: Wire): Uint8Array {
+function encodeStatus(status: WireStatus): Uint8Array {
   const message = create(HealthCheckResponseSchema, { status });
   return toBinary(HealthCheckResponseSchema, message);
 }

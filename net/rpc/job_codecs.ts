@@ -8,7 +8,7 @@
 import { ProglogError } from "../../core/errors.ts";
 import { decodeRecord } from "../../core/log/record_walk.ts";
 import type {
-  HandedJob,
+  AssignedJob,
   HeldJob,
   JobResult,
 } from "../service/queues/worker_link.ts";
@@ -132,7 +132,7 @@ function encodeUpdate(
   );
 }
 
-function toJobMessage(job: HandedJob): api.Job {
+function toJobMessage(job: AssignedJob): api.Job {
   const { value, key, headers, timestampMs, type } = decodeRecord(
     job.record,
     0,

@@ -1,6 +1,7 @@
 /**
- * Messages of every method as JSON, by the descriptors that reflection has too
- * (ProtoJSON: bytes are base64, 64-bit numbers are texts).
+ * Converts the messages of every method between protobuf and ProtoJSON, in
+ * which bytes are base64 and 64-bit integers are strings. It uses the same
+ * descriptors as server reflection.
  */
 import {
   createFileRegistry,
@@ -21,75 +22,91 @@ import { fromBase64, toBase64 } from "../../core/base64.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { DESCRIPTOR_SET_BASE64 } from "./gen/descriptor_set.ts";
 import { StatusSchema } from "./gen/google/rpc/status_pb.ts";
-import { checkParts, roundedNumberIn } from "./json_parts.ts";
+import { checkElementCount, findRoundedNumber } from "./json_scanner.ts";
 import { methodPath } from "./protobuf.ts";
 
-/** Of one request: each is a field or a record, which protobuf has cheaper. */
-const PARTS_MAX = 10_000;
+/**
+ * Maximum number of JSON elements in a request. Larger requests should use
+ * protobuf, which is cheaper to parse.
+ */
+const ELEMENTS_MAX = 10_000;
 
-/** A detail of an error as the Connect protocol writes it. */
+/** An error detail in the JSON form of the Connect protocol. */
 export interface JsonDetail {
   readonly type: string;
   readonly value: string;
-  /** The same for people. */
+  /** The decoded detail, for human readers. */
   readonly debug?: unknown;
 }
 
+/** Converts requests from JSON, and responses and error details to JSON. */
 export class JsonCodec {
   #registry: FileRegistry | undefined;
   readonly #bytesFields = new Map<DescMessage, readonly DescField[]>();
 
-  /** Throws `invalid_argument` for what is no message of the method. */
-  requestFrom(path: string, json: Uint8Array): Uint8Array {
+  /**
+   * Converts a JSON request to protobuf. Throws `invalid_argument` if it does
+   * not match the method's input.
+   */
+  encodeRequest(path: string, json: Uint8Array): Uint8Array {
     const { input } = this.#method(path);
-    checkParts(json, PARTS_MAX);
+    checkElementCount(json, ELEMENTS_MAX);
     const text = new TextDecoder().decode(json).trim();
     try {
       const registry = this.#files;
-      // curl without a body means a request without fields.
+      // An empty body, as curl sends it by default, is a request without
+      // fields.
       const value: JsonValue = JSON.parse(text || "{}");
       const rounded = LONG_NUMBER.test(text)
-        ? roundedNumberIn(json)
+        ? findRoundedNumber(json)
         : undefined;
       if (rounded !== undefined) {
-        throw new Error(`write the number ${rounded} as text: "${rounded}"`);
+        throw new Error(
+          `write the number ${rounded} as a string: "${rounded}"`,
+        );
       }
       this.#checkBytes(input, value, "");
       return toBinary(input, fromJson(input, value, { registry }));
     } catch (cause) {
-      const why = cause instanceof Error ? cause.message : String(cause);
+      const reason = cause instanceof Error ? cause.message : String(cause);
       throw new ProglogError(
         "invalid_argument",
-        `Cannot read the request as JSON: ${why}`,
+        `Cannot read the request as JSON: ${reason}`,
         { cause },
       );
     }
   }
 
   /**
-   * The package takes text with blanks for base64, and gives bytes that nobody wrote.
-   * `place`: of the message in the request, with a dot behind it.
+   * Throws unless all bytes fields are valid base64. The protobuf library would
+   * accept plain text with spaces and decode it to garbage. `prefix` is the
+   * path of the message in the request, with a trailing dot.
    */
-  #checkBytes(message: DescMessage, json: JsonValue, place: string): void {
+  #checkBytes(message: DescMessage, json: JsonValue, prefix: string): void {
     if (typeof json !== "object" || json === null) return;
     for (const field of this.#fieldsWithBytes(message)) {
       const value = Reflect.get(json, field.jsonName) ??
         Reflect.get(json, field.name);
-      const name = `${place}${field.name}`;
-      for (const one of field.fieldKind === "list" ? listOf(value) : [value]) {
+      const name = `${prefix}${field.name}`;
+      for (
+        const item of field.fieldKind === "list" ? toArray(value) : [value]
+      ) {
         if (field.message !== undefined) {
-          this.#checkBytes(field.message, one, `${name}.`);
-        } else if (typeof one === "string" && !isBase64(one)) {
-          throw new Error(noBase64(name, one));
+          this.#checkBytes(field.message, item, `${name}.`);
+        } else if (typeof item === "string" && !isBase64(item)) {
+          throw new Error(formatBase64Error(name, item));
         }
       }
     }
   }
 
-  /** Those that have bytes or messages: few, and most requests have none. */
+  /**
+   * Returns the fields of a message that are bytes or nested messages. The
+   * result is cached.
+   */
   #fieldsWithBytes(message: DescMessage): readonly DescField[] {
-    const known = this.#bytesFields.get(message);
-    if (known !== undefined) return known;
+    const cached = this.#bytesFields.get(message);
+    if (cached !== undefined) return cached;
     const fields = message.fields.filter((field) =>
       field.fieldKind !== "map" &&
       (field.message !== undefined || field.scalar === ScalarType.BYTES)
@@ -98,17 +115,18 @@ export class JsonCodec {
     return fields;
   }
 
-  /** One line. */
-  answerTo(path: string, message: Uint8Array): string {
+  /** Converts a protobuf response to one line of JSON. */
+  formatResponse(path: string, message: Uint8Array): string {
     const { output } = this.#method(path);
     return toJsonString(output, fromBinary(output, message), {
       registry: this.#files,
-      // "offset": "0" is an answer; nothing at all is none.
+      // Default values are written too, so that offset 0 is visible in a
+      // response.
       alwaysEmitImplicit: true,
     });
   }
 
-  /** Of a serialized `google.rpc.Status`. */
+  /** Returns the details of a serialized `google.rpc.Status`. */
   details(status: Uint8Array | undefined): JsonDetail[] {
     if (status === undefined) return [];
     const registry = this.#files;
@@ -123,9 +141,9 @@ export class JsonCodec {
     });
   }
 
-  /** All methods of our own services, by path. */
+  /** Returns the path and kind of every method of log.v1 and proglog.v1. */
   methods(): { path: string; kind: DescMethod["methodKind"] }[] {
-    const services = [...this.#files].filter((one) => one.kind === "service");
+    const services = [...this.#files].filter((item) => item.kind === "service");
     return services.filter(({ typeName }) => /^(log|proglog)\./.test(typeName))
       .flatMap(({ methods }) => methods)
       .map((method) => ({ path: methodPath(method), kind: method.methodKind }));
@@ -133,14 +151,17 @@ export class JsonCodec {
 
   #method(path: string): { input: DescMessage; output: DescMessage } {
     const [, service = "", name = ""] = path.split("/");
-    const method = this.#files.getService(service)?.methods.find((one) =>
-      one.name === name
+    const method = this.#files.getService(service)?.methods.find((item) =>
+      item.name === name
     );
     if (method !== undefined) return method;
     throw new ProglogError("not_found", `There is no method ${path}`);
   }
 
-  /** Made on first use: most nodes are never asked in JSON. */
+  /**
+   * The descriptors. They are loaded on first use, since most nodes never
+   * receive JSON.
+   */
   get #files(): FileRegistry {
     return this.#registry ??= createFileRegistry(
       fromBinary(FileDescriptorSetSchema, fromBase64(DESCRIPTOR_SET_BASE64)),
@@ -148,14 +169,16 @@ export class JsonCodec {
   }
 }
 
-/** It may not be exact once it is read. */
+/**
+ * Matches a run of digits that a JavaScript number may not represent exactly.
+ */
 const LONG_NUMBER = /\d{16}/;
-/** Of both alphabets, with or without padding. */
+/** Matches standard and URL-safe base64, with or without padding. */
 const BASE64 = /^[A-Za-z0-9+/_-]*={0,2}$/;
-/** A longer text is not repeated in an error. */
+/** Maximum length of an input that an error message repeats. */
 const SHOWN_CHARS_MAX = 60;
 
-function listOf(json: unknown): JsonValue[] {
+function toArray(json: unknown): JsonValue[] {
   return Array.isArray(json) ? json : [];
 }
 
@@ -165,7 +188,7 @@ function isBase64(text: string): boolean {
   return (end < 0 ? text.length : end) % 4 !== 1;
 }
 
-function noBase64(field: string, text: string): string {
+function formatBase64Error(field: string, text: string): string {
   const shown = text.length > SHOWN_CHARS_MAX ? "hello" : text;
   const base64 = toBase64(new TextEncoder().encode(shown));
   return `${field} is base64: for the text ${

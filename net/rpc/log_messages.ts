@@ -1,8 +1,8 @@
 /**
- * Hand-written codecs of the four hot messages of log.v1 (see log.proto). They
- * hand `records` through as the bytes that lie in the log, where generated code
- * would build an object per record. Tested against the generated code.
- * Everything that is not Produce or Consume uses `gen/`.
+ * Hand-written codecs for the Produce and Consume messages of log.v1 (see
+ * log.proto). They pass `records` through in the stored encoding, whereas
+ * generated code would create an object per record. Tests compare them with the
+ * generated code, which all other messages use.
  */
 import {
   concatBytes,
@@ -39,25 +39,33 @@ const TAG_RECORD = 1 * 8 + WIRE_BYTES;
 /** Tag byte of `records`, field 11 of ProduceRequest and ConsumeResponse. */
 export const TAG_RECORDS = 11 * 8 + WIRE_BYTES;
 
-/** The fields `log` and `producer_id` of ProduceRequest; `log` of ConsumeRequest, too. */
+/** Tag byte of `log`, field 10 of ProduceRequest and ConsumeRequest. */
 const TAG_LOG = 10 * 8 + WIRE_BYTES;
 const TAG_PRODUCER_ID = 12 * 8 + WIRE_FIXED64;
 const TAG_EXPECT_NEXT_OFFSET = 15 * 8 + WIRE_VARINT;
 
-/** The most bytes that `prependConsumeHead` writes. */
+/** Maximum number of bytes that `prependConsumeHead` writes. */
 export const CONSUME_HEAD_SIZE_MAX = 4 * (1 + 8) + (1 + 5);
 
-/** Enough for `parseLogName` to say what is wrong with a long one. */
+/**
+ * Maximum size of a decoded log name. It exceeds the valid size, so that
+ * `parseLogName` reports most overlong names.
+ */
 const LOG_TEXT_BYTES_MAX = 1_024;
 /**
- * Of a ProduceRequest, with neighbouring records as one: each costs time. Released
- * agents take 64 fields beside the records, which these may part into 65 places.
+ * Maximum number of fields in a ProduceRequest, counting adjacent records as
+ * one. Released agents accept 64 other fields, which can split the records into
+ * 65 runs.
  */
 const FIELDS_MAX = 129;
-/** Records of one ProduceRequest: tiny ones must not hold up the event loop. */
+/**
+ * Maximum number of records in a ProduceRequest, so that tiny ones cannot block
+ * the event loop.
+ */
 export const REQUEST_RECORDS_MAX = 150_000;
 
 const AT_END_STOP = 1;
+/** The values of the protobuf enum `Start`, indexed by number. */
 export const STARTS: readonly Start[] = [
   "offset",
   "earliest",
@@ -66,33 +74,41 @@ export const STARTS: readonly Start[] = [
   "time",
 ];
 
+/** The values of the protobuf enum `Consistency`, indexed by number. */
 export const CONSISTENCIES: readonly Consistency[] = [
   "local",
   "leader",
   "linearizable",
 ];
 
+/** The valid values of `AppendTimes`. */
 export const APPEND_TIMES: readonly AppendTimes[] = ["first", "all"];
 
-/** Records that were appended together, or a part of them. */
+/** Consecutive records of a log, as one response delivers them. */
 export interface ConsumeBatch {
-  /** Offset of the first record; the others follow it. */
+  /** The offset of the first record. */
   readonly baseOffset: number;
-  /** 0: the stream says where it begins, and there is nothing yet. */
+  /** The number of records. It is 0 if a stream only reports its position. */
   readonly count: number;
-  /** When the leader appended them, milliseconds since the epoch. */
+  /**
+   * When the leader appended the first record, in milliseconds since the epoch.
+   */
   readonly appendTimeMs: number;
-  /** The offset after the last readable record, for a lag display. */
+  /**
+   * The offset after the last readable record of the log, from which a reader
+   * can compute its lag.
+   */
   readonly nextOffset: number;
   /** The ID of the log. Absent for the log "default", and from agents before 0.3.0. */
   readonly logId?: number | undefined;
-  /** Fields number 11, one after another (core/log/record.ts). */
+  /** The records in their stored encoding (core/log/record.ts). */
   readonly records: Uint8Array;
 }
 
 /**
- * Reads a ProduceRequest. A single `record` differs from one of `records` only
- * in its tag byte, which is changed in place: `bytes` must be the caller's own.
+ * Decodes a ProduceRequest. It modifies `bytes`: a single `record` differs from
+ * an element of `records` only in its tag byte, which is rewritten in place.
+ * Throws `invalid_argument` or `too_large`.
  */
 export function decodeProduceRequest(bytes: Uint8Array): ProduceRequest {
   const reader = { bytes, position: 0 };
@@ -108,12 +124,12 @@ export function decodeProduceRequest(bytes: Uint8Array): ProduceRequest {
   while (reader.position < bytes.length) {
     const start = reader.position;
     const tag = readVarint(reader);
-    if (++fieldCount > FIELDS_MAX) throw tooManyFields();
+    if (++fieldCount > FIELDS_MAX) throw tooManyFieldsError();
     switch (tag) {
       case TAG_RECORD:
       case TAG_RECORDS:
-        recordCount += passRecords(reader, start);
-        if (recordCount > REQUEST_RECORDS_MAX) throw tooManyRecords();
+        recordCount += skipRecords(reader, start);
+        if (recordCount > REQUEST_RECORDS_MAX) throw tooManyRecordsError();
         records.push(bytes.subarray(start, reader.position));
         break;
       case TAG_LOG:
@@ -150,20 +166,21 @@ export function decodeProduceRequest(bytes: Uint8Array): ProduceRequest {
   };
 }
 
-function tooManyFields(): ProglogError {
+function tooManyFieldsError(): ProglogError {
   return new ProglogError(
     "invalid_argument",
-    `Cannot read the message: it has over ${FIELDS_MAX} fields, with neighbouring records as one`,
+    `Cannot read the message: it has over ${FIELDS_MAX} fields, counting adjacent records as one`,
   );
 }
 
-function tooManyRecords(): ProglogError {
+function tooManyRecordsError(): ProglogError {
   return new ProglogError(
     "too_large",
     `Cannot append over ${REQUEST_RECORDS_MAX} records at once`,
   );
 }
 
+/** Encodes a ProduceRequest. */
 export function encodeProduceRequest(request: ProduceRequest): Uint8Array {
   const log = encodeText(request.log);
   const bytes = new Uint8Array(request.records.length + log.length + 56);
@@ -185,7 +202,10 @@ export function encodeProduceRequest(request: ProduceRequest): Uint8Array {
   return bytes.subarray(0, at + request.records.length);
 }
 
-/** `count` is left out for one record, so that reference clients see what they know. */
+/**
+ * Encodes a ProduceResponse. `count` is omitted for one record, so that the
+ * book's clients see only fields that they know.
+ */
 export function encodeProduceResponse(
   { offset, count }: ProduceResponse,
 ): Uint8Array {
@@ -195,6 +215,7 @@ export function encodeProduceResponse(
   return bytes.subarray(0, end);
 }
 
+/** Decodes a ProduceResponse. */
 export function decodeProduceResponse(bytes: Uint8Array): ProduceResponse {
   const reader = { bytes, position: 0 };
   let offset = 0;
@@ -208,6 +229,7 @@ export function decodeProduceResponse(bytes: Uint8Array): ProduceResponse {
   return { offset, count };
 }
 
+/** Decodes a ConsumeRequest. Throws `invalid_argument`. */
 export function decodeConsumeRequest(bytes: Uint8Array): FetchRequest {
   const reader = { bytes, position: 0 };
   let offset = 0;
@@ -255,13 +277,14 @@ export function decodeConsumeRequest(bytes: Uint8Array): FetchRequest {
     batchBytesMax,
     stopsAtEnd: atEnd === AT_END_STOP,
     start: STARTS[start] ?? "offset",
-    // A level of a later version is at least as strict as the strictest one here.
+    // An unknown level from a newer client is treated as the strictest one.
     consistency: CONSISTENCIES[consistency] ?? "linearizable",
     appendTimes: allAppendTimes === 0 ? "first" : "all",
     ...(logId !== 0 && { logId }),
   };
 }
 
+/** Encodes a ConsumeRequest. */
 export function encodeConsumeRequest(request: FetchRequest): Uint8Array {
   const log = encodeText(request.log);
   const bytes = new Uint8Array(56 + log.length);
@@ -281,8 +304,8 @@ export function encodeConsumeRequest(request: FetchRequest): Uint8Array {
 }
 
 /**
- * Writes the fields that go before `records` into `buffer`, so that they end at
- * `recordsStart`. Returns where the message begins; it ends with the records.
+ * Writes the other fields of a ConsumeResponse into `buffer` just before
+ * `recordsStart`, and returns the position at which the message starts.
  */
 export function prependConsumeHead(
   buffer: Uint8Array,
@@ -294,7 +317,7 @@ export function prependConsumeHead(
   return start;
 }
 
-/** The fields beside `records`. */
+/** Encodes the fields of a ConsumeResponse other than `records`. */
 export function encodeConsumeHead(
   options: Omit<ConsumeBatch, "records">,
 ): Uint8Array {
@@ -308,8 +331,8 @@ export function encodeConsumeHead(
 }
 
 /**
- * One record as the reference sends it: `record` with its offset set.
- * `record` is the encoded Record message without them.
+ * Encodes a ConsumeResponse in the book's form: one `record` with its offset.
+ * The input is the encoded Record message without an offset.
  */
 export function encodeConsumeRecord(options: {
   readonly record: Uint8Array;
@@ -326,7 +349,9 @@ export function encodeConsumeRecord(options: {
   return bytes;
 }
 
-/** Reads a batch; a message in the reference's form has no `records`. */
+/**
+ * Decodes a ConsumeResponse. A message in the book's form yields no records.
+ */
 export function decodeConsumeBatch(bytes: Uint8Array): ConsumeBatch {
   const reader = { bytes, position: 0 };
   const records: Uint8Array[] = [];
@@ -340,7 +365,7 @@ export function decodeConsumeBatch(bytes: Uint8Array): ConsumeBatch {
     const tag = readVarint(reader);
     switch (tag) {
       case TAG_RECORDS:
-        passRecords(reader, start);
+        skipRecords(reader, start);
         records.push(bytes.subarray(start, reader.position));
         break;
       case 10 * 8 + WIRE_VARINT:
@@ -373,10 +398,11 @@ export function decodeConsumeBatch(bytes: Uint8Array): ConsumeBatch {
 }
 
 /**
- * Passes over the record whose tag at `start` is read, and all that follow with the
- * same tag, which becomes that of `records`. Returns how many.
+ * Skips the record whose tag at `start` has just been read, and all adjacent
+ * records with the same tag. Rewrites their tags to that of `records`, and
+ * returns their number.
  */
-function passRecords(reader: WireReader, start: number): number {
+function skipRecords(reader: WireReader, start: number): number {
   const { bytes } = reader;
   const tag = bytes[start];
   let at = start;
@@ -389,12 +415,15 @@ function passRecords(reader: WireReader, start: number): number {
   }
 }
 
-/** The records themselves where they are in one place, else a copy. */
+/** Concatenates runs of records. A single run is returned without a copy. */
 export function joinRecords(parts: readonly Uint8Array[]): Uint8Array {
   return parts.length === 1 ? parts[0]! : concatBytes(parts);
 }
 
-/** A field of a whole number; 0 is the default and is not written. Returns where it ends. */
+/**
+ * Writes a varint field unless its value is the default 0, and returns the
+ * position after it.
+ */
 function writeNumber(
   bytes: Uint8Array,
   at: number,

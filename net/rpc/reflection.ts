@@ -1,6 +1,6 @@
 /**
- * Server reflection, v1 and v1alpha (the same messages under two names): answers
- * grpcurl-like clients from the descriptors of our own protos.
+ * Implements gRPC server reflection for clients such as grpcurl. The services
+ * v1 and v1alpha have the same messages.
  */
 import {
   create,
@@ -29,11 +29,14 @@ import {
 } from "@bufbuild/protobuf/wkt";
 import { DESCRIPTOR_SET_BASE64 } from "./gen/descriptor_set.ts";
 
-type Answer = NonNullable<
+type Response = NonNullable<
   MessageInitShape<typeof ServerReflectionResponseSchema>["messageResponse"]
 >;
 
-/** `services`: full names that the server has, besides reflection itself. */
+/**
+ * Returns the handlers of both versions. `services` has the full names of the
+ * server's other services.
+ */
 export function reflectionMethods(
   services: readonly string[],
 ): [path: string, handler: MethodHandler][] {
@@ -41,10 +44,10 @@ export function reflectionMethods(
     `grpc.reflection.${version}.ServerReflection`
   );
   const all = [...services, ...names].sort();
-  // Made when it is asked for: it costs the start of a node 30 ms.
+  // The index is built on first use, because it would add 30 ms to start-up.
   let index: DescriptorIndex | undefined;
   const handle = (requests: AsyncIterable<Uint8Array>, sink: MessageSink) =>
-    answerAll(
+    serveRequests(
       { index: index ??= new DescriptorIndex(), services: all },
       requests,
       sink,
@@ -58,32 +61,33 @@ export function reflectionMethods(
   }]);
 }
 
-interface Known {
+interface Catalog {
   readonly index: DescriptorIndex;
   readonly services: readonly string[];
 }
 
-async function answerAll(
-  known: Known,
+async function serveRequests(
+  catalog: Catalog,
   requests: AsyncIterable<Uint8Array>,
   sink: MessageSink,
 ): Promise<void> {
   for await (const bytes of requests) {
     checkRequestSize(bytes, SMALL_REQUEST_BYTES_MAX);
     const request = decodeRequest(ServerReflectionRequestSchema, bytes);
-    // What was asked is not sent back: clients do not read it, and it is theirs.
+    // `original_request` is left unset: clients ignore it, and it would echo
+    // their input.
     const response = create(ServerReflectionResponseSchema, {
-      messageResponse: answer(known, request.messageRequest),
+      messageResponse: respond(catalog, request.messageRequest),
     });
     const encoded = toBinary(ServerReflectionResponseSchema, response);
     if (!sink.send(encoded)) await sink.drained();
   }
 }
 
-function answer(
-  { index, services }: Known,
+function respond(
+  { index, services }: Catalog,
   request: ServerReflectionRequest["messageRequest"],
-): Answer {
+): Response {
   switch (request.case) {
     case "listServices":
       return {
@@ -91,9 +95,9 @@ function answer(
         value: { service: services.map((name) => ({ name })) },
       };
     case "fileByFilename":
-      return files(index.filesByName(request.value), request.value);
+      return filesResponse(index.filesByName(request.value), request.value);
     case "fileContainingSymbol":
-      return files(index.filesBySymbol(request.value), request.value);
+      return filesResponse(index.filesBySymbol(request.value), request.value);
     case "allExtensionNumbersOfType":
       return index.filesBySymbol(request.value) === undefined
         ? notFound(request.value)
@@ -106,11 +110,14 @@ function answer(
         `extension ${request.value.extensionNumber} of ${request.value.containingType}`,
       );
     case undefined:
-      return error(STATUS.INVALID_ARGUMENT, "The request asks nothing");
+      return errorResponse(STATUS.INVALID_ARGUMENT, "The request is empty");
   }
 }
 
-function files(found: Uint8Array[] | undefined, name: string): Answer {
+function filesResponse(
+  found: Uint8Array[] | undefined,
+  name: string,
+): Response {
   if (found === undefined) return notFound(name);
   return {
     case: "fileDescriptorResponse",
@@ -118,35 +125,41 @@ function files(found: Uint8Array[] | undefined, name: string): Answer {
   };
 }
 
-function notFound(what: string): Answer {
-  return error(STATUS.NOT_FOUND, `Unknown: ${quoteName(what)}`);
+function notFound(name: string): Response {
+  return errorResponse(STATUS.NOT_FOUND, `Unknown: ${quoteName(name)}`);
 }
 
-function error(errorCode: number, errorMessage: string): Answer {
+function errorResponse(errorCode: number, errorMessage: string): Response {
   return { case: "errorResponse", value: { errorCode, errorMessage } };
 }
 
-/** Finds the descriptors of our protos by file name and by symbol. */
+/** Finds proto descriptors by file name and by symbol. */
 class DescriptorIndex {
   readonly #files = new Map<string, FileDescriptorProto>();
-  /** Full name of a service, method, message, field, enum or value to its file. */
+  /**
+   * The file that declares each service, method, message, field, enum and enum
+   * value, by full name.
+   */
   readonly #symbols = new Map<string, FileDescriptorProto>();
 
   constructor() {
     const bytes = Uint8Array.fromBase64(DESCRIPTOR_SET_BASE64);
     for (const file of fromBinary(FileDescriptorSetSchema, bytes).file) {
       this.#files.set(file.name, file);
-      for (const symbol of symbolsIn(file)) this.#symbols.set(symbol, file);
+      for (const symbol of fileSymbols(file)) this.#symbols.set(symbol, file);
     }
   }
 
-  /** The file and all it imports, serialized; undefined for an unknown name. */
+  /**
+   * Returns a serialized file and all its imports, or undefined for an unknown
+   * name.
+   */
   filesByName(name: string): Uint8Array[] | undefined {
     const file = this.#files.get(name);
     return file === undefined ? undefined : this.#withImports(file);
   }
 
-  /** The file that declares a full name, and all it imports. */
+  /** Like `filesByName`, for the file that declares a symbol. */
   filesBySymbol(symbol: string): Uint8Array[] | undefined {
     const file = this.#symbols.get(symbol);
     return file === undefined ? undefined : this.#withImports(file);
@@ -164,36 +177,43 @@ class DescriptorIndex {
   }
 }
 
-function* symbolsIn(file: FileDescriptorProto): Generator<string> {
-  const within = file.package === "" ? "" : `${file.package}.`;
+function* fileSymbols(file: FileDescriptorProto): Generator<string> {
+  const prefix = file.package === "" ? "" : `${file.package}.`;
   for (const service of file.service) {
-    yield within + service.name;
+    yield prefix + service.name;
     for (const { name } of service.method) {
-      yield `${within}${service.name}.${name}`;
+      yield `${prefix}${service.name}.${name}`;
     }
   }
-  for (const message of file.messageType) yield* symbolsOf(within, message);
-  yield* enumSymbols(within, file.enumType);
+  for (const message of file.messageType) {
+    yield* messageSymbols(prefix, message);
+  }
+  yield* enumSymbols(prefix, file.enumType);
 }
 
-function* symbolsOf(
-  within: string,
+function* messageSymbols(
+  prefix: string,
   message: DescriptorProto,
 ): Generator<string> {
-  const name = within + message.name;
+  const name = prefix + message.name;
   yield name;
   for (const field of message.field) yield `${name}.${field.name}`;
-  for (const nested of message.nestedType) yield* symbolsOf(`${name}.`, nested);
+  for (const nested of message.nestedType) {
+    yield* messageSymbols(`${name}.`, nested);
+  }
   yield* enumSymbols(`${name}.`, message.enumType);
 }
 
-/** Values of an enum are named beside it, not in it. */
+/**
+ * Yields the names of enums and their values. In protobuf, a value is a sibling
+ * of its enum, not a child.
+ */
 function* enumSymbols(
-  within: string,
+  prefix: string,
   enums: DescriptorProto["enumType"],
 ): Generator<string> {
   for (const { name, value } of enums) {
-    yield within + name;
-    for (const one of value) yield within + one.name;
+    yield prefix + name;
+    for (const enumValue of value) yield prefix + enumValue.name;
   }
 }

@@ -1,8 +1,9 @@
 /**
- * What a node knows may not be all that was acknowledged: a follower lags, a new
- * leader has yet to apply what the one before it committed, and a leader that was
- * replaced may not know it. So a node waits before it answers from the state of logs
- * and cursors, or says that there is none.
+ * Read barriers and log lookups. A node's state may be stale: a follower lags,
+ * a new leader has yet to apply what its predecessor committed, and a deposed
+ * leader may not know that it was replaced. A node therefore waits at a barrier
+ * before it serves the state of logs and cursors, or reports that one does not
+ * exist.
  */
 import {
   isProglogError,
@@ -17,8 +18,8 @@ import type { ServedLog } from "./replica.ts";
 import type { Group } from "./group.ts";
 
 /**
- * Resolves when this leader knows all that was acknowledged before. Rejects with
- * `not_leader` where another one leads.
+ * Resolves when this leader has applied everything that was acknowledged before
+ * the call. Rejects with `not_leader` on a follower.
  */
 export async function leaderBarrier(
   group: Pick<Group, "log" | "replica">,
@@ -27,10 +28,13 @@ export async function leaderBarrier(
   // Operators may inspect a fenced leader. It rejects changes, and the dispatcher rejects reads.
   if (group.replica.isFencedLeader) return;
   await group.log(DEFAULT_LOG)?.readBarrier("leader", signal)
-    .catch(notBegun);
+    .catch(throwNotDone);
 }
 
-/** Resolves when the log has all that was acknowledged; the error names missing voters. */
+/**
+ * Resolves when the log satisfies a consistency level. If there is no quorum,
+ * the error names the unreachable voters.
+ */
 export async function readBarrier(
   log: ServedLog,
   consistency: Exclude<Consistency, "local">,
@@ -39,26 +43,29 @@ export async function readBarrier(
   try {
     await log.readBarrier(consistency, signal);
   } catch (cause) {
-    const why = isProglogError(cause, "unavailable")
+    const reason = isProglogError(cause, "unavailable")
       ? forwarder.leaders.whyLeaderless?.()
       : undefined;
-    if (why === undefined) throw cause;
+    if (reason === undefined) throw cause;
     throw new ProglogError(
       "unavailable",
-      `Cannot say whether a read here is fresh: ${why}`,
+      `Cannot confirm that a read on this node is fresh: ${reason}`,
       { details: { kind: "no_quorum" }, cause },
     );
   }
 }
 
-/** Throws `not_found` only where it is certain. */
+/**
+ * Returns a log. If it is unknown, waits at a barrier before throwing
+ * `not_found`, because it may have just been created.
+ */
 export async function findLogAfterBarrier(
   group: Group,
   name: string,
   { peer, signal }: Pick<Call, "peer" | "signal">,
 ): Promise<ServedLog> {
-  const known = group.log(name);
-  if (known !== undefined) return known;
+  const existing = group.log(name);
+  if (existing !== undefined) return existing;
   await namesBarrier(group, signal);
   if (group.replica.isHeld && group.log(name) === undefined) {
     throw maybeHiddenError(name);
@@ -71,10 +78,12 @@ export async function namesBarrier(
   group: Group,
   signal: AbortSignal,
 ): Promise<void> {
-  const any = group.log(DEFAULT_LOG);
-  if (any === undefined) return;
+  const defaultLog = group.log(DEFAULT_LOG);
+  if (defaultLog === undefined) return;
   const { forwarder } = group;
-  await readBarrier(any, "linearizable", { forwarder, signal }).catch(notBegun);
+  await readBarrier(defaultLog, "linearizable", { forwarder, signal }).catch(
+    throwNotDone,
+  );
 }
 
 /** Returns the error of a node that has skipped commands because of damage. */
@@ -86,11 +95,14 @@ export function maybeHiddenError(name: string): ProglogError {
   );
 }
 
-function notBegun(error: unknown): never {
+function throwNotDone(error: unknown): never {
   throw isProglogError(error) ? withOutcome(error, "not_done") : error;
 }
 
-/** `name` is as `parseLogName` gives it, and the caller may do something with it. */
+/**
+ * Returns a log, or throws `not_found`. The name must already be parsed and
+ * authorized.
+ */
 export function findLog(
   group: Group,
   name: string,
@@ -110,11 +122,17 @@ export function wrongLogIdError(name: string, id: number): ProglogError {
   );
 }
 
-/** Names that a misspelt one is compared with, letter by letter. */
+/**
+ * Limits on the number and length of the names that are searched for a
+ * suggestion.
+ */
 const COMPARED_NAMES_MAX = 500;
 const COMPARED_CHARS_MAX = 40;
 
-/** Names the most similar log that the caller may read. */
+/**
+ * Returns the error for an unknown log. It suggests the most similar name if
+ * the caller may read that log.
+ */
 export function noSuchLogError(
   { replica, guard }: Group,
   name: string,
@@ -123,13 +141,13 @@ export function noSuchLogError(
   const compared: string[] = [];
   const names = name.length > COMPARED_CHARS_MAX ? [] : replica.logs.names();
   let seen = 0;
-  for (const known of names) {
-    if (known.length <= COMPARED_CHARS_MAX) compared.push(known);
+  for (const existing of names) {
+    if (existing.length <= COMPARED_CHARS_MAX) compared.push(existing);
     if (++seen === COMPARED_NAMES_MAX) break;
   }
-  const near = findClosestMatch(name, compared);
-  const hint = near !== undefined && isVisible(guard, near, caller)
-    ? `: did you mean "${near}"?`
+  const similar = findClosestMatch(name, compared);
+  const hint = similar !== undefined && isVisible(guard, similar, caller)
+    ? `: did you mean "${similar}"?`
     : "";
   return new ProglogError("not_found", `There is no log "${name}"${hint}`, {
     details: { kind: "unknown_log", log: name },

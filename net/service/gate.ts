@@ -26,7 +26,7 @@ export interface GateOptions {
 /** The bearer tokens that a node accepts. */
 interface Tokens {
   /** Returns the subject of a token, or undefined if it is unknown or has expired. */
-  subjectOf(token: string): string | undefined;
+  findSubject(token: string): string | undefined;
 }
 
 /** Checks each call once, before its operation runs. */
@@ -93,14 +93,14 @@ export function authenticateToken(
       "Authentication required: present a client certificate, or a token as `authorization: Bearer TOKEN`",
     );
   }
-  const subject = tokens.subjectOf(token);
+  const subject = tokens.findSubject(token);
   if (subject === undefined) {
     throw new ProglogError(
       "unauthenticated",
       "The token is unknown or has expired",
     );
   }
-  const isTokenExpired = () => tokens.subjectOf(token) !== subject;
+  const isTokenExpired = () => tokens.findSubject(token) !== subject;
   return { ...call.peer, subject, isTokenExpired };
 }
 

@@ -1,6 +1,6 @@
 /**
- * What a request may name, and who may do what with it: the one place that enforces
- * the ACL, with the name of a log as object.
+ * Authorization and name validation. This is the only place that enforces the
+ * ACL, in which the object of a rule is the name of a log.
  */
 import type { Action } from "../../core/actions.ts";
 import { isOverlongDeadLetterLogName } from "../../core/cluster/dead_letter_log.ts";
@@ -15,16 +15,23 @@ import {
 } from "../../core/names.ts";
 import type { Caller } from "./types.ts";
 
+/** Decides whether a caller may perform an action. */
 export interface Guard {
-  /** Throws `permission_denied` or `unauthenticated`. */
+  /**
+   * Returns if the action is permitted. Throws `permission_denied` or
+   * `unauthenticated` otherwise.
+   */
   authorize(caller: Caller, object: string, action: Action): void;
-  /** Grows when `authorize` may answer otherwise than before. */
+  /**
+   * A counter that increases whenever the results of `authorize` may have
+   * changed.
+   */
   readonly generation: number;
 }
 
-/** net/auth has it. */
+/** An access control list. net/auth implements it. */
 export interface AccessPolicy {
-  /** Grows with each policy that is loaded. */
+  /** A counter that increases with each reload of the policy. */
   readonly generation: number;
   authorize(
     request: { subject: string; object: string; action: Action },
@@ -35,20 +42,23 @@ type AccessDecision =
   | { readonly ok: true }
   | { readonly ok: false; readonly message: string };
 
-/** Names come from clients, so what is kept has bounds. */
+/** Bounds on the decision cache, whose keys contain names chosen by clients. */
 const DECISIONS_MAX = 10_000;
 const KEY_CHARS_MAX = 1_024;
 
 /**
- * Asks the policy, once for each question until the policy changes. A caller without
- * a verified certificate or token has no permissions.
+ * A `Guard` that caches the decisions of a policy until the policy changes. A
+ * caller without a verified certificate or token has no permissions.
  */
 export class AclGuard implements Guard {
   readonly #policy: AccessPolicy;
-  /** Its generation grows when one may have ended. */
+  /**
+   * The token store. Its generation increases when a token may have become
+   * invalid.
+   */
   readonly #tokens: { readonly generation: number } | undefined;
   readonly #decisions = new Map<string, AccessDecision>();
-  /** Of the policy that has decided. */
+  /** The generation of the policy that made the cached decisions. */
   #generation = 0;
 
   constructor(policy: AccessPolicy, tokens?: { readonly generation: number }) {
@@ -68,11 +78,14 @@ export class AclGuard implements Guard {
     if (subject === undefined) {
       throw new ProglogError(
         "unauthenticated",
-        "Cannot tell who is calling: no client certificate was presented",
+        "Authentication required: no client certificate was presented",
       );
     }
     if (isTokenExpired?.()) {
-      throw new ProglogError("unauthenticated", "The token has ended");
+      throw new ProglogError(
+        "unauthenticated",
+        "The token has expired or was revoked",
+      );
     }
     const policy = this.#policy;
     if (this.#generation !== policy.generation) {
@@ -92,18 +105,21 @@ export class AclGuard implements Guard {
   }
 }
 
-/** Something that one subject has made in a log, such as a cursor. */
+/** A resource that a subject has created in a log, such as a cursor. */
 export interface OwnedResource {
   readonly log: string;
-  /** 'cursor "billing"' */
+  /**
+   * The resource as it appears in error messages, such as `cursor "billing"`.
+   */
   readonly what: string;
-  /** Subject of its certificate or token; empty where nobody knows it. */
+  /** The subject that created the resource. Empty if it is unknown. */
   readonly createdBy: string;
 }
 
 /**
- * What a subject has made is its own: others need "admin" on the log to move or to
- * delete it. What was made before subjects were written down is nobody's own.
+ * Throws `permission_denied` unless the caller created the resource or has
+ * "admin" on its log. A resource without a recorded creator has no owner, and
+ * any caller may change it.
  */
 export function authorizeOwner(
   guard: Guard,
@@ -117,41 +133,53 @@ export function authorizeOwner(
     if (!isProglogError(cause, "permission_denied")) throw cause;
     throw new ProglogError(
       "permission_denied",
-      `${caller.subject} is not permitted to change ${what} of log "${log}": ${createdBy} made it, and others need the permission admin`,
+      `${caller.subject} is not permitted to change ${what} of log "${log}": ${createdBy} created it, and others need the permission admin`,
       { cause },
     );
   }
 }
 
-/** With --insecure there are no identities: everything is permitted. */
+/**
+ * Returns a guard that permits everything. It is used with --insecure, where
+ * callers have no identity.
+ */
 export function openGuard(): Guard {
   return { generation: 0, authorize: () => undefined };
 }
 
-/** The log that a request names; an empty name is the default log. */
+/**
+ * Validates the name of a log, and returns the default log for an empty one.
+ * Throws `invalid_argument`.
+ */
 export function parseLogName(name: string): string {
   return isOverlongDeadLetterLogName(name) ? name : parseNewLogName(name);
 }
 
-/** Like `parseLogName`, for a name that a log is about to get. */
+/**
+ * Like `parseLogName`, but also rejects the overlong names that only existing
+ * dead-letter logs may have.
+ */
 export function parseNewLogName(name: string): string {
   if (name === "") return DEFAULT_LOG;
   if (isLogName(name)) return name;
   throw new ProglogError(
     "invalid_argument",
-    `Cannot name a log ${
+    `Invalid log name ${
       quoteName(name)
-    }: it takes up to ${LOG_NAME_BYTES_MAX} letters, digits and ._-/`,
+    }: expected up to ${LOG_NAME_BYTES_MAX} letters, digits and ._-/`,
   );
 }
 
-/** The name of a node or a service; throws `invalid_argument`. */
+/**
+ * Validates the name of a node, service, client or worker. Throws
+ * `invalid_argument`.
+ */
 export function parseName(name: string, options: { of: string }): string {
   if (isPlainName(name)) return name;
   throw new ProglogError(
     "invalid_argument",
-    `Cannot name a ${options.of} ${
+    `Invalid ${options.of} name ${
       quoteName(name)
-    }: it takes up to ${NAME_CHARS_MAX} visible characters`,
+    }: expected up to ${NAME_CHARS_MAX} visible characters`,
   );
 }

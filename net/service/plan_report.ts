@@ -12,12 +12,12 @@ export function planReport(
   plan: Plan,
   { dryRun }: { readonly dryRun?: boolean },
 ): PlanReport {
-  const { rejection: refusal, voters } = plan;
+  const { rejection, voters } = plan;
   return {
     ...plan,
     done: !dryRun,
-    refusal: refusal?.explanation ?? "",
-    wayOut: refusal?.remedy ?? "",
+    refusal: rejection?.explanation ?? "",
+    wayOut: rejection?.remedy ?? "",
     canBeForced: canBeForced(plan),
     ...(voters !== undefined && {
       before: voterReport(voters.before),

@@ -1,6 +1,6 @@
 /**
- * Whether a stream may go on reading. It is asked before each batch, and asks
- * the policy again only when that, a token or the name of a log has changed.
+ * Checks that a reader still has access to its log, which may be renamed or
+ * deleted, or lose its permissions, while a stream is open.
  */
 import { ProglogError } from "../../core/errors.ts";
 import type { LogId } from "../../core/ids.ts";
@@ -8,26 +8,37 @@ import { isVisible, maybeHiddenError, namesBarrier } from "./barriers.ts";
 import type { Call, Caller } from "./types.ts";
 import type { Group } from "./group.ts";
 
+/**
+ * The access of one stream to one log. It is cheap to check before each batch,
+ * because the policy is consulted again only after the policy, a token or the
+ * name of a log has changed.
+ */
 export class ReadAccess {
   readonly #group: Group;
   readonly #name: string;
   readonly #call: Call;
-  /** Undefined while this node does not know a new log yet. */
+  /**
+   * The ID of the log. Undefined until this node has applied the log's
+   * creation.
+   */
   #logId: number | undefined;
   #generation: number;
 
-  /** `name` is that of a log that the caller may read now. */
+  /** @param name A log that the caller has just been authorized to read. */
   constructor(group: Group, name: string, call: Call) {
     this.#group = group;
     this.#name = name;
     this.#call = call;
     this.#logId = group.replica.logs.findId(name);
-    this.#generation = this.#now;
+    this.#generation = this.#currentGeneration;
   }
 
-  /** Throws `permission_denied`, `unauthenticated`, and `not_found` where the name is gone. */
+  /**
+   * Throws `permission_denied` or `unauthenticated` if the caller has lost
+   * access, and `not_found` if the log was renamed or deleted.
+   */
   check(): void {
-    const generation = this.#now;
+    const generation = this.#currentGeneration;
     if (generation === this.#generation) return;
     const { guard, replica } = this.#group;
     const caller = this.#call.peer;
@@ -37,7 +48,7 @@ export class ReadAccess {
     this.#generation = generation;
   }
 
-  get #now(): number {
+  get #currentGeneration(): number {
     const { guard, replica } = this.#group;
     return guard.generation + replica.logs.nameChangeCount;
   }

@@ -1,6 +1,7 @@
 /**
- * The logs of a node as the handlers of calls know them, and the group that has
- * them. A replica is both (core/replica/replica.ts).
+ * The interfaces through which the service uses the local replica of a Raft
+ * group: one for each log, and one for the replicated state.
+ * core/replica/replica.ts implements both.
  */
 import type { Cursors } from "../../core/cluster/cursors.ts";
 import type { Feature } from "../../core/cluster/feature_levels.ts";
@@ -18,45 +19,57 @@ import { type LogId, type Offset, offset } from "../../core/ids.ts";
 import type { CommittedReadRequest } from "../../core/log/record_run.ts";
 import type { Consistency, RecordBatch } from "./types.ts";
 
+/** One log on the local replica. */
 export interface ServedLog {
   /** The ID of the log. Absent for the default log, which always keeps its name. */
   readonly id?: LogId;
+  /** The offset of the first record that has not been deleted. */
   readonly lowestOffset: Offset;
   /** The offset after the last readable record. */
   readonly nextOffset: Offset;
   /**
-   * Resolves when the records are durable (in a cluster: committed). After
-   * `unavailable` nobody knows whether they were appended; after any other
-   * rejection, `not_leader` among them, they were not and will not be.
+   * Appends records, and resolves when they are committed. After `unavailable`
+   * the outcome is unknown. After any other error, including `not_leader`, the
+   * records were not and will not be appended.
    */
   propose(proposal: Proposal): Promise<Accepted>;
   /**
-   * Returns records from an offset on; undefined outside of the log. Throws
-   * `unavailable` if this node lacks the record, and `corrupt`.
+   * Returns the records from an offset on, or undefined if it is outside the
+   * log. Throws `unavailable` if this node lacks the record, or `corrupt`.
    */
   read(request: CommittedReadRequest): RecordBatch | undefined;
   /**
    * Returns the offset of the first record appended at or after a time, or
-   * `nextOffset`. Throws `unavailable` if this node lacks records to tell.
+   * `nextOffset` if there is none. Throws `unavailable` if this node lacks
+   * records that the search needs.
    */
   offsetAtTime(timeMs: number): Offset;
   /**
-   * Where the newest entries begin that have at least this many bytes on disk, or the
-   * log, if it has less.
+   * Returns the offset from which the newest entries occupy at least `bytes` on
+   * disk, or the start of the log if it is smaller.
    */
   newest(bytes: number): Promise<{ readonly offset: Offset }>;
   /** Resolves when `offset` can be read or `signal` aborts. */
   whenReadable(offset: Offset, signal: AbortSignal): Promise<void>;
-  /** Resolves when all damage was tried to be repaired from other nodes. */
+  /**
+   * Resolves when a repair from other nodes has been attempted for all known
+   * damage.
+   */
   repairDamage(): Promise<void>;
-  /** At the leader: deletes the records before an offset. Resolves to the bytes freed here. */
+  /**
+   * Deletes the records before an offset, and returns the bytes freed on this
+   * node. Only the leader may call it.
+   */
   trim(before: Offset): Promise<number>;
-  /** Frees the space of a trim that the leader has committed. Resolves to the bytes. */
+  /**
+   * Frees the space of a trim that the leader has committed, and returns the
+   * bytes freed.
+   */
   reclaim(): Promise<number>;
   /**
    * Resolves when everything that was acknowledged before the call can be read
-   * here, or rejects with `unavailable`; "leader" rejects with `not_leader` where
-   * another node leads.
+   * on this node, or rejects with `unavailable`. The level "leader" rejects
+   * with `not_leader` on a follower.
    */
   readBarrier(
     consistency: Exclude<Consistency, "local">,
@@ -64,7 +77,10 @@ export interface ServedLog {
   ): Promise<void>;
 }
 
-/** Reads one record; undefined outside of the log. Throws like `ServedLog.read`. */
+/**
+ * Returns one record, or undefined if the offset is outside the log. Throws
+ * like `ServedLog.read`.
+ */
 export function readSingleRecord(
   log: Pick<ServedLog, "read">,
   at: number,
@@ -73,13 +89,16 @@ export function readSingleRecord(
   return log.read({ ...range, bytesMax: 1, headroomBytes: 0 });
 }
 
-/** The replicated state of the logs, and how to change it. */
+/** The replicated state of a group, and the means to change it. */
 export interface GroupReplica {
-  /** False for a leader that must not act. */
+  /** Whether this node is the leader and is not fenced. */
   readonly isLeader: boolean;
   /** Whether this node leads but must not act, because its identity is in use elsewhere. */
   readonly isFencedLeader: boolean;
-  /** Whether damage makes this node skip commands, so that its state may be old. */
+  /**
+   * Whether damage forces this node to skip commands, so that its state may be
+   * stale.
+   */
   readonly isHeld: boolean;
   readonly logs: Logs;
   readonly cursors: Cursors;
@@ -93,17 +112,26 @@ export interface GroupReplica {
     unpin(): Promise<void>;
   };
   /**
-   * All of its state, encoded, as of an entry. Throws `unavailable` where damage
-   * hides some of it.
+   * Returns the encoded state and the index of the last entry that it includes.
+   * Throws `unavailable` if damage hides part of it.
    */
   state(): { readonly index: number; readonly bytes: Uint8Array };
-  /** Resolves when it is applied here; rejects as `ServedLog.propose`. */
+  /**
+   * Proposes a command, and resolves when this node has applied it. Rejects
+   * like `ServedLog.propose`.
+   */
   execute(command: Command): Promise<CommandResult>;
-  /** For logs that have none of their own; Infinity for no limit. */
+  /**
+   * The retention limits of logs that have none of their own. Infinity means no
+   * limit.
+   */
   readonly retention: { readonly bytesMax: number; readonly ageMaxMs: number };
 }
 
-/** Throws what the section answered where it refused. */
+/**
+ * Executes a command and returns its response. Throws if the state machine
+ * rejects it.
+ */
 export async function executeCommand(
   replica: GroupReplica,
   command: Command,

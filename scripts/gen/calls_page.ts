@@ -6,7 +6,7 @@
  */
 import { join } from "node:path";
 import { outcomeOf, ProglogError } from "../../core/errors.ts";
-import { httpStatusOf } from "../../net/gateway/connect/connect_errors.ts";
+import { grpcToHttpStatus } from "../../net/gateway/connect/connect_errors.ts";
 import { STATUS } from "../../net/protocol/grpc/status.ts";
 import { ERROR_CODES, toStatusError } from "../../net/rpc/error_status.ts";
 
@@ -169,7 +169,7 @@ function renderErrors(): string {
       `\`${code}\``,
       meaning?.[1] ?? meaning?.[2] ?? "",
       statusNames.get(status.code) ?? "",
-      `${httpStatusOf(status)}`,
+      `${grpcToHttpStatus(status)}`,
       outcomeOf(error) === "not_done" ? "no" : "maybe",
     ];
   });

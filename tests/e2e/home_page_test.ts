@@ -82,6 +82,6 @@ testWith(
       }
       assert.match(outputs[1] ?? "", /Hello/);
       const missing = await fetch(`${url}nothing`, { client });
-      assert.equal(await missing.text(), "There is nothing at /nothing\n");
+      assert.equal(await missing.text(), "Unknown path /nothing\n");
     }),
 );

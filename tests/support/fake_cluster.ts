@@ -1,10 +1,13 @@
-/** What the handlers are told of a cluster where a test concerns something else. */
+/**
+ * Stubs of a node's cluster operations and replicated state, for tests that do
+ * not depend on them.
+ */
 import { ProglogError } from "../../core/errors.ts";
 import { Sections } from "../../core/cluster/sections.ts";
 import type { GroupReplica } from "../../net/service/replica.ts";
 import type { Node } from "../../net/service/node.ts";
 
-/** What a node is asked about its cluster. */
+/** The cluster operations of a `Node`. */
 export type ClusterCalls = Pick<
   Node,
   | "nodeId"
@@ -19,35 +22,42 @@ export type ClusterCalls = Pick<
   | "gossipKey"
 >;
 
-/** The node "id-NAME"; what is not given in `known` is refused. */
+/**
+ * Returns the operations of the node "id-NAME". Those that are not in
+ * `overrides` throw.
+ */
 export function fakeCluster(
   name: string,
-  known: Partial<ClusterCalls> = {},
+  overrides: Partial<ClusterCalls> = {},
 ): ClusterCalls {
-  const refuse = () => {
-    throw new ProglogError("invalid_argument", `${name} has no cluster to ask`);
+  const reject = () => {
+    throw new ProglogError("invalid_argument", `${name} is not in a cluster`);
   };
   return {
     nodeId: `id-${name}`,
     clusterId: "",
-    members: refuse,
+    members: reject,
     raft: () => undefined,
-    transferLeader: refuse,
-    removeNode: refuse,
-    planStop: refuse,
-    stepDown: refuse,
-    shutDownAfterLeave: refuse,
-    gossipKey: refuse,
-    ...known,
+    transferLeader: reject,
+    removeNode: reject,
+    planStop: reject,
+    stepDown: reject,
+    shutDownAfterLeave: reject,
+    gossipKey: reject,
+    ...overrides,
   };
 }
 
-/** A group that has the log "default", and takes no command. */
+/**
+ * Returns a replica that has only the default log, and rejects every command.
+ */
 export function fakeGroup(): GroupReplica {
   const sections = new Sections({});
   const { logs, cursors, queues, restored } = sections;
-  const refuse = () =>
-    Promise.reject(new ProglogError("invalid_argument", "It takes none"));
+  const reject = () =>
+    Promise.reject(
+      new ProglogError("invalid_argument", "The fake replica rejects commands"),
+    );
   return {
     isLeader: true,
     isFencedLeader: false,
@@ -57,9 +67,9 @@ export function fakeGroup(): GroupReplica {
     queues,
     restored,
     features: sections.features,
-    featureGate: { require: refuse, pin: refuse, unpin: refuse },
+    featureGate: { require: reject, pin: reject, unpin: reject },
     state: () => ({ index: 0, bytes: sections.encode() }),
-    execute: refuse,
+    execute: reject,
     retention: { bytesMax: Infinity, ageMaxMs: Infinity },
   };
 }

@@ -1,6 +1,6 @@
 /**
- * The log service on a memory disk behind the real gRPC machine, without
- * sockets or real time: what a client sees of one node.
+ * A single node with a real replica, service and gRPC server, on a memory disk
+ * and virtual time, without sockets.
  */
 import { ProglogError } from "../../core/errors.ts";
 import type { Action } from "../../core/actions.ts";
@@ -15,6 +15,7 @@ import { SeededRandom } from "../sim/world/random.ts";
 import { apiMethods } from "../../net/rpc/methods.ts";
 import { createTestNode, createTestService } from "./test_service.ts";
 
+/** A node and a gRPC client that is connected to it. */
 export interface LogService {
   readonly pair: GrpcPair;
   readonly disk: MemoryDisk;
@@ -23,7 +24,7 @@ export interface LogService {
   readonly policy: TestPolicy;
 }
 
-/** What is forbidden, and a generation that grows with each change. */
+/** A guard that permits every action until a test forbids it. */
 class TestPolicy {
   generation = 0;
   readonly #forbidden = new Set<Action>();
@@ -42,6 +43,7 @@ class TestPolicy {
   }
 }
 
+/** Starts a node, and waits until it is the leader. */
 export async function makeLogService(
   disk: MemoryDisk = new MemoryDisk(),
 ): Promise<LogService> {
@@ -83,7 +85,7 @@ export async function makeLogService(
   return { pair, disk, log, time, policy };
 }
 
-/** Elections need time; a group of one elects itself. */
+/** Advances time until a single node has elected itself. */
 export async function untilLeader(
   { log, time }: { log: Replica; time: VirtualTime },
 ): Promise<void> {
@@ -91,5 +93,5 @@ export async function untilLeader(
     time.advance(50);
     for (let turn = 0; turn < 50; turn++) await Promise.resolve();
   }
-  if (!log.isLeader) throw new Error("The only node does not lead");
+  if (!log.isLeader) throw new Error("The only node did not become leader");
 }

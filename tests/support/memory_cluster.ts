@@ -1,7 +1,7 @@
 /**
- * Nodes of a cluster as their clients and each other see them: the real handlers,
- * forwarder and gRPC machine, joined in memory. Their logs are one array that
- * whoever leads appends to; how much of it a node shows is up to the test.
+ * A cluster of nodes with the real service, forwarder and gRPC stack, connected
+ * in memory. There is no Raft: the leader appends to one shared array, and the
+ * test decides who leads and how much of the array each node sees.
  */
 import assert from "node:assert/strict";
 import type { Accepted, Proposal } from "../../core/cluster/proposal.ts";
@@ -34,30 +34,36 @@ import type { Group } from "../../net/service/group.ts";
 import type { Service } from "../../net/service/service.ts";
 import { createTestNode, createTestService } from "./test_service.ts";
 
+/** The identity of a client. */
 export const CLIENT: Peer = {
   subject: "root",
   role: "client",
   address: "memory",
 };
+/** The identity of a node. */
 export const PEER: Peer = { subject: "peer", role: "peer", address: "memory" };
 
 interface Appended {
   readonly key: string;
-  /** The subject for whom it was appended. */
+  /** The subject on whose behalf the record was appended. */
   readonly by: string | undefined;
   readonly records: Uint8Array;
 }
 
+/** The nodes and their shared log. */
 export class MemoryCluster {
   readonly time = new InstantTime();
   readonly nodes = new Map<string, MemoryNode>();
-  /** Who leads, as everybody knows. */
+  /** The name of the leader, which all nodes know at once. */
   leader: string | undefined;
   readonly appended: Appended[] = [];
   readonly byKey = new Map<string, Accepted>();
   readonly waiters = new Waiters();
 
-  /** The first one leads. Names are addresses, too. */
+  /**
+   * Creates one node per name, which is also its address. The first one is the
+   * leader.
+   */
   constructor(names: readonly string[] = ["a", "b"]) {
     this.leader = names[0];
     for (const name of names) this.nodes.set(name, new MemoryNode(name, this));
@@ -70,6 +76,9 @@ export class MemoryCluster {
   }
 }
 
+/**
+ * One node. Its public fields inject faults and record what it was called for.
+ */
 export class MemoryNode {
   readonly backend: Node;
   readonly service: Service;
@@ -81,27 +90,32 @@ export class MemoryNode {
   /** Paths of the calls of clients and peers, in order. */
   readonly calls: string[] = [];
   isReachable = true;
-  /** Reaches no other node: clients reach it, and it knows of no leader. */
+  /**
+   * Whether the node is partitioned: clients reach it, but it knows no leader.
+   */
   isCutOff = false;
-  /** A stopped process: it keeps its connections, and new calls hang. */
+  /**
+   * Whether the process is frozen: its connections stay open, and new calls
+   * hang.
+   */
   isHung = false;
-  /** A busy process: every call is begun so much later. */
+  /** The delay before each call starts. */
   delayMs = 0;
-  /** Why it must not act. */
+  /** The reason why the node is fenced, if it is. */
   fenced: ProglogError | undefined;
-  /** Records from here on are not there yet. */
+  /** The offset from which this node has no records yet. */
   lagsAt = Infinity;
-  /** A log that was made so lately that this node does not know it. */
+  /** The name of a log whose creation this node has not applied yet. */
   unknownLog: string | undefined;
-  /** Why nobody can lead, as it sees it. */
+  /** The node's explanation of why there is no quorum. */
   missingVoters: string | undefined;
   /** Called before an append; may throw. */
   beforeAppend: () => void = () => undefined;
   /** Called after an append, before it is acknowledged. */
   afterAppend: () => void | Promise<void> = () => undefined;
-  /** What it throws is the answer. */
+  /** Called before each proposal; may throw. */
   beforePropose: (proposal: Proposal) => void = () => undefined;
-  /** Makes reads here fresh; may throw. */
+  /** The read barrier of this node; may throw. */
   readBarrier: ServedLog["readBarrier"] = () => Promise.resolve();
   /** Called before each batch that is read; may throw. */
   beforeRead: () => void = () => undefined;
@@ -147,6 +161,7 @@ export class MemoryNode {
     return apiMethods(this.service);
   }
 
+  /** Connects a client with the identity `peer` to this node. */
   dial(peer: Peer): Promise<{ client: GrpcClient; close: () => void }> {
     this.dialCount += 1;
     if (!this.isReachable) {
@@ -154,7 +169,7 @@ export class MemoryNode {
     }
     const methods = new Map(
       [...this.methods]
-        .map(([path, handler]) => [path, this.#hanging(handler)]),
+        .map(([path, handler]) => [path, this.#withFaults(handler)]),
     );
     const pair = makeGrpcPair({
       methods,
@@ -176,8 +191,8 @@ export class MemoryNode {
     return Promise.resolve({ client: pair.client, close });
   }
 
-  /** While the node hangs, what it is called for has no end. */
-  #hanging(handler: MethodHandler): MethodHandler {
+  /** Wraps a handler so that it obeys `isHung` and `delayMs`. */
+  #withFaults(handler: MethodHandler): MethodHandler {
     const handle = (...args: Parameters<typeof handler.handle>) => {
       if (this.isHung) return new Promise<never>(() => undefined);
       const begin = () => Reflect.apply(handler.handle, handler, args);
@@ -189,12 +204,12 @@ export class MemoryNode {
     return { ...handler, handle } as MethodHandler;
   }
 
-  /** Makes it a node of this cluster. */
+  /** Sets the node's cluster ID. */
   belongTo(clusterId: string): void {
     this.withCluster(fakeCluster(this.name, { clusterId }));
   }
 
-  /** What the node knows of its cluster, for the admin calls. */
+  /** Replaces the node's cluster operations. */
   withCluster(cluster: ClusterCalls): void {
     Object.assign(this.backend, cluster);
   }
@@ -204,7 +219,7 @@ export class MemoryNode {
     for (const close of this.#connections.splice(0)) close();
   }
 
-  /** As kill -9 does: no connections, and no new ones. */
+  /** Simulates kill -9: breaks all connections, and rejects new ones. */
   kill(): void {
     this.isReachable = false;
     this.cut();
@@ -293,7 +308,7 @@ export class MemoryNode {
     };
   }
 
-  /** One record a batch. */
+  /** Returns a batch of one record. */
   #read(request: CommittedReadRequest): RecordBatch | undefined {
     this.beforeRead();
     const from = request.offset;
@@ -321,8 +336,8 @@ export class MemoryNode {
     const key = producer === undefined
       ? "none"
       : `${producer.id}/${producer.sequence}`;
-    const known = cluster.byKey.get(key);
-    if (known !== undefined) return known;
+    const earlier = cluster.byKey.get(key);
+    if (earlier !== undefined) return earlier;
     const accepted = { offset: cluster.appended.length, count };
     const by = this.#subject;
     for (let at = 0; at < records.length;) {

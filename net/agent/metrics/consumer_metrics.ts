@@ -7,9 +7,12 @@ import type { QueueStats } from "../../../core/cluster/queue_stats.ts";
 import { isInternal } from "../../../core/cluster/dead_letter_log.ts";
 import type { Clock } from "../../../core/env.ts";
 import { isProglogError } from "../../../core/errors.ts";
-import { type LagFacts, lagOf } from "../../service/consumers/cursor_facts.ts";
+import {
+  computeLag,
+  type LagStats,
+} from "../../service/consumers/cursor_lag.ts";
 import type { LeaderQueues } from "../../service/queues/leader_queues.ts";
-import { queueFactsOf } from "../../service/queues/queue_facts.ts";
+import { computeQueueStats } from "../../service/queues/queue_stats.ts";
 import { retentionHeldMs } from "../../service/queues/retention_hold.ts";
 import type { Metric } from "../../telemetry/metrics.ts";
 import type { GroupPart } from "../group_part.ts";
@@ -19,7 +22,7 @@ import type { GroupPart } from "../group_part.ts";
  * of series must be bounded.
  */
 const CURSORS_MAX = 200;
-interface CursorLag extends LagFacts {
+interface CursorLag extends LagStats {
   readonly log: string;
   readonly cursor: string;
   readonly nextOffset: number;
@@ -108,7 +111,7 @@ function collectCursorLags({ clock, groups }: ConsumerSources): CursorLag[] {
     try {
       const log = groupZero.log(cursor.logId);
       const queue = queues.get(cursor);
-      const lag = lagOf({ cursor, queue, state, log, retention, nowMs });
+      const lag = computeLag({ cursor, queue, state, log, retention, nowMs });
       const labels = { log: state.name, cursor: cursor.name };
       return [{ ...lag, ...labels, nextOffset: cursor.offset }];
     } catch (error) {
@@ -241,7 +244,7 @@ function collectQueueStats(
     try {
       const log = groupZero.log(state.logId);
       const queue = queues()?.get(state);
-      const stats = queueFactsOf({ state, log, queue, nowMs });
+      const stats = computeQueueStats({ state, log, queue, nowMs });
       const heldMs = retentionHeldMs(group, { state, log, nowMs });
       return [{
         ...stats,

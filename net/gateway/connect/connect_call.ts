@@ -1,4 +1,4 @@
-/** A call as the handlers of gRPC see it, over any HTTP request. */
+/** Presents an HTTP request as a call to the gRPC handlers and the service. */
 import { Metadata } from "../../protocol/grpc/metadata.ts";
 import type {
   InterceptedCall,
@@ -8,14 +8,21 @@ import type {
 import { getHeader } from "../../protocol/http/response.ts";
 import type { HttpHead, HttpResponse } from "../../protocol/http/types.ts";
 import type { Codec } from "./formats.ts";
-import { BATCH_BYTES_MAX, RECORDS_MAX } from "./answers.ts";
+import { BATCH_BYTES_MAX, RECORDS_MAX } from "./response_writer.ts";
 
-/** A stream over HTTP takes the memory of four streams of gRPC. */
-const STREAM_PLACES = 4;
+/**
+ * The stream slots that an HTTP stream takes. It needs the memory of four gRPC
+ * streams.
+ */
+const STREAM_SLOTS = 4;
 
+/** The context of a call that arrived as an HTTP request. */
 export class ConnectCall implements InterceptedCall {
   readonly path: string;
-  /** Of the connection, until a token says more. */
+  /**
+   * The caller. It is the peer of the connection until a token is
+   * authenticated.
+   */
   peer: Peer;
   readonly deadlineMs: number | undefined;
   readonly signal: AbortSignal;
@@ -24,14 +31,14 @@ export class ConnectCall implements InterceptedCall {
   readonly showsUnsetFields?: boolean;
   readonly recordsMax?: number;
   readonly batchBytesMax?: number;
-  readonly streamSlots = STREAM_PLACES;
+  readonly streamSlots = STREAM_SLOTS;
   readonly #head: HttpHead;
   #metadata: Metadata | undefined;
 
   constructor(
     head: HttpHead,
-    answer: HttpResponse,
-    about: {
+    response: HttpResponse,
+    options: {
       readonly deadlineMs: number | undefined;
       readonly signal: AbortSignal;
       readonly codec: Codec;
@@ -40,15 +47,15 @@ export class ConnectCall implements InterceptedCall {
     this.#head = head;
     this.path = head.path;
     this.peer = head.peer;
-    this.deadlineMs = about.deadlineMs;
-    this.signal = about.signal;
-    if (about.codec === "json") {
+    this.deadlineMs = options.deadlineMs;
+    this.signal = options.signal;
+    if (options.codec === "json") {
       this.showsUnsetFields = true;
       this.recordsMax = RECORDS_MAX;
       this.batchBytesMax = BATCH_BYTES_MAX;
     }
-    if (answer.reserveResponse !== undefined) {
-      this.reserveResponse = (bytes) => answer.reserveResponse!(bytes);
+    if (response.reserveResponse !== undefined) {
+      this.reserveResponse = (bytes) => response.reserveResponse!(bytes);
     }
   }
 

@@ -1,6 +1,7 @@
 /**
- * The end of a call in words of Connect: its codes are the names of gRPC's in
- * lower case, and each has an HTTP status (Connect protocol, "Error Codes").
+ * Converts gRPC statuses to Connect errors. Connect's codes are the gRPC names
+ * in lower case, and each maps to an HTTP status (Connect protocol, "Error
+ * Codes").
  */
 import {
   MESSAGE_CHARS_MAX,
@@ -36,20 +37,22 @@ const HTTP_STATUS: Readonly<Record<StatusCode, number>> = {
  * Returns the HTTP status of an error. gRPC has one code for overload and for an
  * oversized request, but clients retry 429, so the latter gets 413.
  */
-export function httpStatusOf(error: StatusError): number {
+export function grpcToHttpStatus(error: StatusError): number {
   const isTooLarge = error.code === STATUS.RESOURCE_EXHAUSTED &&
     fromStatusError(error).code === "too_large";
   if (isTooLarge) return 413;
   return HTTP_STATUS[error.code];
 }
 
+/** An error in the JSON form of the Connect protocol. */
 export interface JsonError {
   readonly code: string;
   readonly message: string;
   readonly details?: readonly JsonDetail[];
 }
 
-export function jsonErrorOf(error: StatusError, codec: JsonCodec): JsonError {
+/** Converts a status to a Connect error. */
+export function toJsonError(error: StatusError, codec: JsonCodec): JsonError {
   const details = codec.details(error.details);
   const code = error.code === STATUS.CANCELLED
     ? "canceled"

@@ -1,7 +1,8 @@
 /**
- * The methods of gRPC for who speaks HTTP: Connect with JSON or protobuf, and
- * gRPC-Web, over HTTP/1.1 and HTTP/2 (connectrpc.com/docs/protocol). The same
- * handlers, permissions and errors; unary and server-streaming.
+ * Serves the gRPC methods to HTTP clients: Connect with JSON or protobuf, and
+ * gRPC-Web, over HTTP/1.1 and HTTP/2 (connectrpc.com/docs/protocol). Handlers,
+ * permissions and errors are those of gRPC. Only unary and server-streaming
+ * methods are supported.
  */
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { MessageDecoder } from "../../protocol/grpc/framing.ts";
@@ -18,12 +19,22 @@ import type {
   HttpRouter,
 } from "../../protocol/http/types.ts";
 import { JsonCodec } from "../../rpc/json_codec.ts";
-import { CallAnswer, fromWebText, Turns } from "./answers.ts";
+import {
+  fromWebText,
+  ResponseSlots,
+  ResponseWriter,
+} from "./response_writer.ts";
 import { ConnectCall } from "./connect_call.ts";
-import { type Form, type Format, formatOf, KNOWN_TYPES } from "./formats.ts";
+import {
+  findFormat,
+  type Format,
+  type Framing,
+  KNOWN_TYPES,
+} from "./formats.ts";
 
+/** The dependencies of the Connect router. */
 export interface ConnectOptions extends CallHooks {
-  /** Calls are counted with those of gRPC. */
+  /** Returns the gRPC methods, whose handlers and metrics HTTP calls share. */
   readonly methods: () => ReadonlyMap<string, CountedMethod>;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
@@ -32,22 +43,26 @@ export interface ConnectOptions extends CallHooks {
 
 type Callable = Exclude<CountedMethod, { kind: "bidi" }>;
 
+/** Returns a router that maps each request to the method with its path. */
 export function connectRouter(options: ConnectOptions): HttpRouter {
   const codec = new JsonCodec();
-  const turns = new Turns(options.scheduler);
+  const turns = new ResponseSlots(options.scheduler);
   return (head) => {
     const method = options.methods().get(head.path);
     if (method === undefined) {
-      return textRoute(404, `There is nothing at ${head.path}`);
+      return textRoute(404, `Unknown path ${head.path}`);
     }
     if (method.kind === "bidi") {
-      return textRoute(501, `${head.path} takes a client of gRPC`);
+      return textRoute(501, `${head.path} requires a gRPC client`);
     }
     if (head.method !== "POST") {
-      return textRoute(405, "Calls are made by POST", [["allow", "POST"]]);
+      return textRoute(405, "Method not allowed: use POST", [[
+        "allow",
+        "POST",
+      ]]);
     }
-    const format = formatOf(head, method.kind);
-    if (format === undefined) return unknownType(head);
+    const format = findFormat(head, method.kind);
+    if (format === undefined) return unsupportedTypeRoute(head);
     return new ConnectMethod({
       ...options,
       head,
@@ -59,7 +74,7 @@ export function connectRouter(options: ConnectOptions): HttpRouter {
   };
 }
 
-function unknownType(head: HttpHead): HttpRoute {
+function unsupportedTypeRoute(head: HttpHead): HttpRoute {
   const type = getHeader(head, "content-type") ?? "";
   return textRoute(
     415,
@@ -68,8 +83,11 @@ function unknownType(head: HttpHead): HttpRoute {
   );
 }
 
-/** Which fields tell how the request is compressed, and what we read of that. */
-const CODING_FIELDS: Readonly<Record<Form, readonly [string, string]>> = {
+/**
+ * For each framing, the header that names the request's compression and the one
+ * that lists the supported codings.
+ */
+const CODING_FIELDS: Readonly<Record<Framing, readonly [string, string]>> = {
   unary: ["content-encoding", "accept-encoding"],
   lines: ["content-encoding", "accept-encoding"],
   connect_stream: ["connect-content-encoding", "connect-accept-encoding"],
@@ -81,9 +99,10 @@ interface MethodOptions extends ConnectOptions {
   readonly method: Callable;
   readonly format: Format;
   readonly codec: JsonCodec;
-  readonly turns: Turns;
+  readonly turns: ResponseSlots;
 }
 
+/** Runs one HTTP request as a call of a gRPC method. */
 class ConnectMethod implements HttpRoute {
   readonly #options: MethodOptions;
   readonly bodyBytesMax: number;
@@ -97,19 +116,20 @@ class ConnectMethod implements HttpRoute {
       method.requestBytesMax ?? messageSizeMaxBytes,
       messageSizeMaxBytes,
     );
-    // Base64 takes four bytes for three; names and an envelope come on top.
+    // Base64 needs four bytes for every three. The extra KiB is for field names
+    // and the envelope.
     const growth = format.codec === "json" || format.isText ? 4 / 3 : 1;
     this.bodyBytesMax = this.#coding === "unknown"
       ? 0
       : Math.ceil(messageBytesMax * growth) + 1024;
   }
 
-  async handle(body: Uint8Array, answer: HttpResponse): Promise<void> {
+  async handle(body: Uint8Array, response: HttpResponse): Promise<void> {
     const { head, method, format, codec, turns } = this.#options;
-    const out = new CallAnswer({
+    const writer = new ResponseWriter({
       path: head.path,
       format,
-      answer,
+      response,
       codec,
       turns,
       headers: this.#coding === "unknown"
@@ -117,93 +137,105 @@ class ConnectMethod implements HttpRoute {
         : [],
       counts: method.counts,
     });
-    const time = this.#timeOf(answer);
-    const call = new ConnectCall(head, answer, {
-      ...time,
+    const deadline = this.#startDeadline(response);
+    const call = new ConnectCall(head, response, {
+      ...deadline,
       codec: format.codec,
     });
-    const run = () => this.#run(body, { call, out, answer });
+    const run = () => this.#run(body, { call, writer, response });
     await runCall(
       this.#options,
       method,
       call,
-      () => Promise.race([run(), time.passed]),
+      () => Promise.race([run(), deadline.expired]),
     ).catch((error: StatusError) => {
-      time.leave(error);
-      out.end(error);
-    }).finally(time.cancel);
+      deadline.abortWith(error);
+      writer.end(error);
+    }).finally(deadline.cancel);
   }
 
   async #run(
     body: Uint8Array,
-    { call, out, answer }: {
+    { call, writer, response }: {
       readonly call: ConnectCall;
-      readonly out: CallAnswer;
-      readonly answer: HttpResponse;
+      readonly writer: ResponseWriter;
+      readonly response: HttpResponse;
     },
   ): Promise<void> {
     const { method } = this.#options;
-    const request = await this.#requestIn(body, answer);
+    const request = await this.#decodeRequest(body, response);
     if (method.kind === "unary") {
-      out.answerOnce(await method.handle(request, call));
+      writer.answerOnce(await method.handle(request, call));
     } else {
-      await method.handle(request, out, call);
-      out.end(undefined);
+      await method.handle(request, writer, call);
+      writer.end(undefined);
     }
   }
 
-  async #requestIn(
+  async #decodeRequest(
     body: Uint8Array,
-    answer: HttpResponse,
+    response: HttpResponse,
   ): Promise<Uint8Array> {
     const { format, head, codec } = this.#options;
-    if (this.#coding === "unknown") throw unknownCoding(format);
+    if (this.#coding === "unknown") throw unknownCodingError(format);
     const isFramed = format.form === "connect_stream" ||
       format.form === "grpc_web";
     const message = isFramed
-      ? await this.#onlyMessage(
+      ? await this.#readEnvelope(
         format.isText ? fromWebText(body) : body,
-        answer,
+        response,
       )
       : body;
     return format.codec === "json"
-      ? codec.requestFrom(head.path, message)
+      ? codec.encodeRequest(head.path, message)
       : message;
   }
 
-  async #onlyMessage(
+  async #readEnvelope(
     body: Uint8Array,
-    answer: HttpResponse,
+    response: HttpResponse,
   ): Promise<Uint8Array> {
     const decoder = new MessageDecoder(this.bodyBytesMax);
     const message = decoder.next(body);
-    const isOne = message !== undefined && decoder.next() === undefined &&
+    const isSingleMessage = message !== undefined &&
+      decoder.next() === undefined &&
       decoder.partialBytes === 0;
-    if (!isOne) throw unreadable("it is not one message in an envelope");
+    if (!isSingleMessage) {
+      throw malformedError("expected exactly one enveloped message");
+    }
     if (decoder.encoding === "plain" || message.length === 0) return message;
     const coding = this.#coding;
     if (coding === "identity" || coding === "unknown") {
-      throw unreadable("it is compressed, and no header field says how");
+      throw malformedError(
+        "it is compressed, but no header names the encoding",
+      );
     }
-    const plain = await answer.decode(message, coding, this.bodyBytesMax);
+    const plain = await response.decode(message, coding, this.bodyBytesMax);
     if (plain.ok) return plain.bytes;
-    if (plain.reason === "corrupt") throw unreadable(`it is not ${coding}`);
+    if (plain.reason === "corrupt") {
+      throw malformedError(`it is not valid ${coding}`);
+    }
     throw new StatusError(
       STATUS.RESOURCE_EXHAUSTED,
       `Cannot receive a message that decompresses to over ${this.bodyBytesMax} bytes`,
     );
   }
 
-  /** Ends with the client, or with the deadline that it gave. */
-  #timeOf(answer: HttpResponse) {
+  /**
+   * Returns the deadline of a call, and a signal that aborts at that time or
+   * when the client disconnects.
+   */
+  #startDeadline(response: HttpResponse) {
     const { clock, scheduler, head } = this.#options;
-    const timeoutMs = timeoutIn(head);
+    const timeoutMs = parseTimeoutHeader(head);
     const abort = new AbortController();
-    const passed = Promise.withResolvers<never>();
-    const leave = (error: unknown) => abort.abort(error);
-    const gone = () => leave(answer.signal.reason);
-    if (answer.signal.aborted) gone();
-    else answer.signal.addEventListener("abort", gone, { once: true });
+    const expired = Promise.withResolvers<never>();
+    const abortWith = (error: unknown) => abort.abort(error);
+    const onDisconnect = () => abortWith(response.signal.reason);
+    if (response.signal.aborted) onDisconnect();
+    else {response.signal.addEventListener("abort", onDisconnect, {
+        once: true,
+      });}
     const stop = timeoutMs === undefined ? undefined : scheduler.after(
       timeoutMs,
       () => {
@@ -211,8 +243,8 @@ class ConnectMethod implements HttpRoute {
           STATUS.DEADLINE_EXCEEDED,
           "Deadline exceeded",
         );
-        leave(error);
-        passed.reject(error);
+        abortWith(error);
+        expired.reject(error);
       },
     );
     return {
@@ -220,32 +252,32 @@ class ConnectMethod implements HttpRoute {
         ? undefined
         : clock.monotonicMs() + timeoutMs,
       signal: abort.signal,
-      passed: passed.promise,
-      leave,
+      expired: expired.promise,
+      abortWith,
       cancel: () => {
         stop?.();
-        answer.signal.removeEventListener("abort", gone);
+        response.signal.removeEventListener("abort", onDisconnect);
       },
     };
   }
 }
 
-function unreadable(why: string): StatusError {
+function malformedError(reason: string): StatusError {
   return new StatusError(
     STATUS.INVALID_ARGUMENT,
-    `Cannot read the request: ${why}`,
+    `Cannot read the request: ${reason}`,
   );
 }
 
-function unknownCoding({ form }: Format): StatusError {
+function unknownCodingError({ form }: Format): StatusError {
   return new StatusError(
     STATUS.UNIMPLEMENTED,
     `Cannot read this ${CODING_FIELDS[form][0]}: send ${CODINGS} or none`,
   );
 }
 
-/** Connect says milliseconds; gRPC-Web what gRPC says. */
-function timeoutIn(head: HttpHead): number | undefined {
+/** Returns the timeout from the Connect or gRPC-Web header, in milliseconds. */
+function parseTimeoutHeader(head: HttpHead): number | undefined {
   const connect = getHeader(head, "connect-timeout-ms");
   if (connect !== undefined && /^\d{1,10}$/.test(connect)) {
     return Math.min(Number(connect), TIMEOUT_MAX_MS);
@@ -255,5 +287,5 @@ function timeoutIn(head: HttpHead): number | undefined {
   return timeoutMs && Math.min(timeoutMs, TIMEOUT_MAX_MS);
 }
 
-/** What a timer takes. */
+/** Maximum delay of a timer. */
 const TIMEOUT_MAX_MS = 2 ** 31 - 1;

@@ -1,15 +1,15 @@
 /**
- * Which web pages may call (fetch.spec.whatwg.org, CORS protocol): those of the
- * origins that are configured, and none by default. A browser alone does not see
- * to it: to a page whose own name leads here, we are no other site.
+ * Restricts calls from web pages to the configured origins, by default none
+ * (fetch.spec.whatwg.org, CORS protocol). The server rejects other origins
+ * itself, because the browser's same-origin policy does not stop DNS rebinding.
  */
 import { getHeader, textRoute } from "../../protocol/http/response.ts";
 import type { HttpHead, HttpRoute } from "../../protocol/http/types.ts";
 import type { HeaderList } from "../../protocol/http2/types.ts";
 
 const METHODS = "DELETE, GET, HEAD, OPTIONS, POST, PUT";
-/** No cache may give one page the answer to another. */
-const VARIES: HeaderList = [["vary", "origin"]];
+/** Keeps caches from serving one origin's response to another. */
+const VARY: HeaderList = [["vary", "origin"]];
 const PREFLIGHT: HeaderList = [
   ["access-control-allow-methods", METHODS],
   [
@@ -26,6 +26,7 @@ const PREFLIGHT: HeaderList = [
   ["access-control-max-age", "7200"],
 ];
 
+/** The CORS policy of an agent. */
 export class Cors {
   readonly #origins: ReadonlySet<string>;
 
@@ -34,41 +35,44 @@ export class Cors {
   }
 
   /**
-   * For every answer, refusals too: without them a page learns of a network error
-   * instead, and its client tries again.
+   * Returns the CORS headers of a response. Errors need them too: otherwise the
+   * page sees a network error, and its client retries.
    */
   headers(head: HttpHead): HeaderList {
     if (this.#origins.size === 0) return [];
     const origin = getHeader(head, "origin");
-    if (origin === undefined || !this.#origins.has(origin)) return VARIES;
+    if (origin === undefined || !this.#origins.has(origin)) return VARY;
     return [
       ["access-control-allow-origin", origin],
       ["access-control-expose-headers", "*"],
-      ...VARIES,
+      ...VARY,
     ];
   }
 
-  /** For a page that may not call; undefined for all other callers. */
+  /**
+   * Returns a 403 route for a page whose origin is not allowed, or undefined
+   * for all other callers.
+   */
   refusal(head: HttpHead): HttpRoute | undefined {
     const origin = getHeader(head, "origin");
     if (origin === undefined || this.#origins.has(origin)) return undefined;
     return textRoute(
       403,
-      "Pages of this origin may not call: see --cors-origin",
+      "This origin is not allowed: see --cors-origin",
     );
   }
 
   /**
-   * What may be done here, asked by a browser before it makes a call, or by anybody
-   * (RFC 9110 section 9.3.7); undefined for a call.
+   * Returns the route for a preflight or any other OPTIONS request (RFC 9110
+   * section 9.3.7), or undefined for other methods.
    */
   options(head: HttpHead): HttpRoute | undefined {
     if (head.method !== "OPTIONS") return undefined;
-    const isPage = getHeader(head, "origin") !== undefined;
+    const isBrowser = getHeader(head, "origin") !== undefined;
     return {
       bodyBytesMax: 0,
-      handle: (_, answer) => {
-        answer.start(204, isPage ? PREFLIGHT : [["allow", METHODS]]);
+      handle: (_, response) => {
+        response.start(204, isBrowser ? PREFLIGHT : [["allow", METHODS]]);
         return Promise.resolve();
       },
     };

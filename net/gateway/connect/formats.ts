@@ -1,33 +1,47 @@
 /**
- * How a request's content type says that messages are written and framed. The
- * table is of the Connect protocol and of gRPC-Web; "lines" is ours, for curl.
+ * Maps the content type of a request to the encoding and framing of its
+ * messages. The types are those of Connect and gRPC-Web; the framing "lines" is
+ * an extension for curl.
  */
 import { getHeader } from "../../protocol/http/response.ts";
 import type { HttpHead } from "../../protocol/http/types.ts";
 import { trimBlanks } from "../../../core/field_text.ts";
 
+/** The encoding of a message. */
 export type Codec = "json" | "proto";
 
-export type Form =
-  /** One message is the whole body; an error is the HTTP status. */
+/** The framing of the messages in a body. */
+export type Framing =
+  /** The body is one message, and the HTTP status signals an error. */
   | "unary"
-  /** As the envelopes of gRPC, and a last one with the end in JSON. */
+  /**
+   * Messages are in gRPC envelopes. The last envelope has the status as JSON.
+   */
   | "connect_stream"
-  /** As the envelopes of gRPC, and a last one with the trailers as text. */
+  /**
+   * Messages are in gRPC envelopes. The last envelope has the trailers as text.
+   */
   | "grpc_web"
-  /** The request as "unary", the answers a line of JSON each. */
+  /** The request is unary, and each response is a line of JSON. */
   | "lines";
 
+/** The wire format of a call. */
 export interface Format {
   readonly codec: Codec;
-  readonly form: Form;
-  /** Of the request and of the answer, but for "lines". */
+  readonly form: Framing;
+  /**
+   * The content type of the response. Except for "lines", it is that of the
+   * request.
+   */
   readonly contentType: string;
-  /** Both bodies are base64: for pages that read an answer as text while it comes. */
+  /**
+   * Whether both bodies are base64, for pages that can read a streamed response
+   * only as text.
+   */
   readonly isText?: boolean;
 }
 
-const FORMATS: ReadonlyMap<string, readonly [Codec, Form]> = new Map([
+const FORMATS: ReadonlyMap<string, readonly [Codec, Framing]> = new Map([
   ["application/json", ["json", "unary"]],
   ["application/proto", ["proto", "unary"]],
   ["application/connect+json", ["json", "connect_stream"]],
@@ -41,14 +55,18 @@ const WEB_TEXT = new Set([
   "application/grpc-web-text+proto",
 ]);
 
+/** The supported content types, as a header value. */
 export const KNOWN_TYPES = [...FORMATS.keys(), ...WEB_TEXT].join(", ");
 
-/** Undefined for a type that nobody reads, or that does not fit the method. */
-export function formatOf(
+/**
+ * Returns the format of a request, or undefined if its content type is unknown
+ * or does not suit the kind of method.
+ */
+export function findFormat(
   head: HttpHead,
   kind: "unary" | "server_stream",
 ): Format | undefined {
-  const contentType = typeOf(head);
+  const contentType = requestMediaType(head);
   if (WEB_TEXT.has(contentType)) {
     return { codec: "proto", form: "grpc_web", contentType, isText: true };
   }
@@ -66,14 +84,15 @@ export function formatOf(
 }
 
 /**
- * `curl -d` calls everything a form. A page of a stranger can make a browser send
- * one with the user's certificate, but not without its origin.
+ * Returns the media type of a request. `curl -d` labels every body as a form,
+ * so a form counts as JSON unless it comes from a browser: any page could
+ * submit one with the user's certificate, but cannot omit its origin.
  */
-function typeOf(head: HttpHead): string {
+function requestMediaType(head: HttpHead): string {
   const value = getHeader(head, "content-type") ?? "";
   const type = trimBlanks(value.split(";")[0]!).toLowerCase();
   const isForm = type === "application/x-www-form-urlencoded";
-  const isByHand = getHeader(head, "origin") === undefined &&
+  const isNotBrowser = getHeader(head, "origin") === undefined &&
     getHeader(head, "sec-fetch-site") === undefined;
-  return isForm && isByHand ? "application/json" : type;
+  return isForm && isNotBrowser ? "application/json" : type;
 }

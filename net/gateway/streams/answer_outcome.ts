@@ -9,7 +9,7 @@ import { concatBytes } from "../../../core/bytes.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { isLogName } from "../../../core/names.ts";
 import { sendResponse } from "../../protocol/http/response.ts";
-import { GUARDS } from "./headers.ts";
+import { SECURITY_HEADERS } from "./headers.ts";
 import type { LiveOptions } from "./read.ts";
 import type { StreamInfo, StreamOutcome } from "./store.ts";
 import type { StreamRequest } from "./write.ts";
@@ -57,7 +57,7 @@ export function errorStreamName(name: string): string | undefined {
 
 /** When and for how long the agent watches a silent writer. */
 export interface WriterWatch {
-  /** The time until the grace period begins; 0 if it has begun. */
+  /** The time until the grace period begins, or 0 if it has begun. */
   readonly startsInMs: number;
   readonly graceMs: number;
 }
@@ -115,25 +115,25 @@ export async function closeAbandoned(
  * responding, for every other request.
  */
 export async function serveErrorStream(
-  { store, name, head, answer }: StreamRequest,
+  { store, name, head, response }: StreamRequest,
 ): Promise<boolean> {
   if (head.method !== "GET" && head.method !== "HEAD") return false;
   if (!name.endsWith(ERROR_STREAM_SUFFIX)) return false;
   const answerName = name.slice(0, -ERROR_STREAM_SUFFIX.length);
   if (answerName === "" || !isLogName(answerName)) return false;
-  if (await store.find(name, "look") !== undefined) return false;
-  const stream = await store.find(answerName, "look").catch((error) => {
+  if (await store.find(name, "inspect") !== undefined) return false;
+  const stream = await store.find(answerName, "inspect").catch((error) => {
     if (isProglogError(error, "permission_denied")) return undefined;
     throw error;
   });
   if (stream?.outcome?.status !== "error") return false;
   const message = head.method === "GET" ? stream.outcome.message : "";
-  sendResponse(answer, {
+  sendResponse(response, {
     status: 200,
     headers: [
       ["content-type", "application/octet-stream"],
       ["cache-control", "no-store"],
-      ...GUARDS,
+      ...SECURITY_HEADERS,
     ],
     body: new TextEncoder().encode(message),
   });

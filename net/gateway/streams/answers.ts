@@ -18,16 +18,16 @@ import {
   watchWriter,
 } from "./answer_outcome.ts";
 import {
-  GUARDS,
+  HttpError,
   isGeneration,
   offsetToken,
-  producerIn,
-  Refusal,
-  settingsIn,
+  parseProducer,
+  parseSettings,
+  SECURITY_HEADERS,
 } from "./headers.ts";
-import { type LiveOptions, untilChanged } from "./read.ts";
+import { type LiveOptions, waitForChange } from "./read.ts";
 import type { StreamInfo, StreamOutcome } from "./store.ts";
-import { answerEmpty, refusalOf, type StreamRequest } from "./write.ts";
+import { appendError, sendEmpty, type StreamRequest } from "./write.ts";
 
 /** The end of the path of every request of this protocol. */
 export const ANSWER_SUFFIX = ":answer";
@@ -42,17 +42,17 @@ interface AnswerRequest extends StreamRequest {
   readonly query: URLSearchParams;
 }
 
-/** Returns the log name in "NAME:answer". Throws a `Refusal` if it is invalid. */
+/** Returns the log name in "NAME:answer". Throws an `HttpError` if it is invalid. */
 export function parseAnswerName(path: string): string {
   const name = path.slice(0, -ANSWER_SUFFIX.length);
   if (isLogName(name)) return name;
-  throw new Refusal(
+  throw new HttpError(
     400,
     `Invalid name: expected up to ${LOG_NAME_BYTES_MAX} letters, digits and ._- in parts separated by "/"`,
   );
 }
 
-/** Serves one request. Throws a `Refusal` or the error of a failed call. */
+/** Serves one request. Throws an `HttpError` or the error of a failed call. */
 export async function serveAnswer(
   streamRequest: StreamRequest,
   live: LiveOptions,
@@ -70,32 +70,32 @@ export async function serveAnswer(
       case "DELETE":
         return await remove(request);
       default:
-        throw new Refusal(405, "The method is not allowed for an answer", [
+        throw new HttpError(405, "The method is not allowed for an answer", [
           ["allow", "GET, POST, PUT, DELETE, OPTIONS"],
         ]);
     }
   } catch (error) {
-    throw isProglogError(error, "not_found") ? missing() : error;
+    throw isProglogError(error, "not_found") ? missingError() : error;
   }
 }
 
 /** Creates the answer. The status is 201 if it has the caller's generation. */
 async function acquire(request: AnswerRequest): Promise<void> {
-  const { store, name, head, query, answer } = request;
+  const { store, name, head, query, response } = request;
   const generation = parseGeneration(request);
   const timeoutMs = parseNumber(query, "writer-timeout-ms");
   const owner = { generation, timeoutMs };
-  const current = await store.acquire(name, settingsIn(head), owner);
-  if (current === undefined) throw notAnAnswer(name);
-  answerEmpty(answer, current === generation ? 201 : 200, []);
+  const current = await store.acquire(name, parseSettings(head), owner);
+  if (current === undefined) throw notAnAnswerError(name);
+  sendEmpty(response, current === generation ? 201 : 200, []);
 }
 
 /** Appends a chunk or a heartbeat (an empty body), or stores the outcome. */
 async function write(request: AnswerRequest): Promise<void> {
-  const { store, name, head, body, answer } = request;
+  const { store, name, head, body, response } = request;
   const generation = parseGeneration(request);
   const outcome = parseOutcome(request);
-  const producer = producerIn(head);
+  const producer = parseProducer(head);
   const closes = outcome !== undefined;
   const result = await store.append(name, {
     messages: closes || body.length === 0 ? [] : [body.slice()],
@@ -106,13 +106,13 @@ async function write(request: AnswerRequest): Promise<void> {
   });
   switch (result.kind) {
     case "appended":
-      return answerEmpty(answer, 204, []);
+      return sendEmpty(response, 204, []);
     case "not_found":
-      throw missing();
+      throw missingError();
     case "wrong_generation":
-      throw superseded();
+      throw supersededError();
     case "closed":
-      throw rejection(409, "finalized", "The answer is closed");
+      throw rejectionError(409, "finalized", "The answer is closed");
     case "gap":
     case "epoch_begins_late":
       // Acknowledged chunks are gone, so the answer can never be complete.
@@ -122,9 +122,9 @@ async function write(request: AnswerRequest): Promise<void> {
         outcome: TRUNCATED,
         generation,
       });
-      throw truncated();
+      throw truncatedError();
     default:
-      throw refusalOf(result, producer?.sequence ?? 0);
+      throw appendError(result, producer?.sequence ?? 0);
   }
 }
 
@@ -148,21 +148,23 @@ async function describe(
 
 /** Responds with the bytes from `offset` on, waiting for some if there are none. */
 async function read(request: AnswerRequest, live: LiveOptions): Promise<void> {
-  const { store, name, query, answer } = request;
+  const { store, name, query, response } = request;
   const from = parseNumber(query, "offset");
   let stream = await findAnswer(request);
   const { id, generation } = stream;
   let outcome: StreamOutcome | undefined;
   if (from === stream.nextOffset && !stream.isClosed) {
     outcome = await waitForWriter(request, stream, live);
-    if (answer.isClosed) return;
+    if (response.isClosed) return;
     stream = await findAnswer(request);
-    if (stream.generation !== generation) throw superseded();
+    if (stream.generation !== generation) throw supersededError();
   } else if (stream.isClosed) {
     // Only a closed answer is kept alive by its readers. An open one must expire.
     await store.find(name, "use");
   }
-  if (from < stream.lowestOffset || from > stream.nextOffset) throw truncated();
+  if (from < stream.lowestOffset || from > stream.nextOffset) {
+    throw truncatedError();
+  }
   const available = stream.nextOffset - from;
   const messages = available === 0
     ? []
@@ -173,7 +175,9 @@ async function read(request: AnswerRequest, live: LiveOptions): Promise<void> {
     outcome = await findOutcome(request, stream) ?? outcome;
   }
   // The outcome is looked up by name, so it could belong to a later generation.
-  if (outcome !== undefined && !await store.exists(name, id)) throw missing();
+  if (outcome !== undefined && !await store.exists(name, id)) {
+    throw missingError();
+  }
   // The body holds either bytes or an error message, which the next read returns.
   if (messages.length > 0 && outcome?.status === "error") outcome = undefined;
   respond(request, { stream, nextOffset, outcome, messages });
@@ -181,13 +185,13 @@ async function read(request: AnswerRequest, live: LiveOptions): Promise<void> {
 
 /** Deletes the answer, and the error stream that version 0.2.0 may have left. */
 async function remove(request: AnswerRequest): Promise<void> {
-  const { store, name, answer } = request;
+  const { store, name, response } = request;
   const { id } = await findAnswer(request);
   // The answer goes first: without its error stream it would look complete.
   await store.delete(name, id);
   const errorName = errorStreamName(name);
   if (errorName !== undefined) await store.delete(errorName);
-  answerEmpty(answer, 204, []);
+  sendEmpty(response, 204, []);
 }
 
 /**
@@ -203,26 +207,26 @@ async function waitForWriter(
   const watch = watchWriter(stream, live);
   if (watch?.startsInMs !== 0) {
     const waitMs = Math.min(POLL_MS, watch?.startsInMs ?? POLL_MS);
-    await untilChanged(request, nextOffset, waitMs, live);
+    await waitForChange(request, nextOffset, waitMs, live);
     return undefined;
   }
-  const end = await untilChanged(request, nextOffset, watch.graceMs, live);
+  const end = await waitForChange(request, nextOffset, watch.graceMs, live);
   return end === "timeout" ? await closeAbandoned(request, stream) : undefined;
 }
 
 /** Returns the answer. If the request names a generation, it must have that one. */
 async function findAnswer(request: AnswerRequest): Promise<StreamInfo> {
   const { store, name, query } = request;
-  const stream = await store.find(name, "look");
-  if (stream === undefined) throw missing();
+  const stream = await store.find(name, "inspect");
+  if (stream === undefined) throw missingError();
   const generation = query.get("generation") ?? stream.generation;
-  if (generation !== stream.generation) throw superseded();
-  if (!stream.isStream) throw notAnAnswer(name);
+  if (generation !== stream.generation) throw supersededError();
+  if (!stream.isStream) throw notAnAnswerError(name);
   return stream;
 }
 
 function respond(
-  { answer }: AnswerRequest,
+  { response }: AnswerRequest,
   { stream, nextOffset, outcome, messages = [] }: {
     readonly stream: StreamInfo;
     readonly nextOffset: number;
@@ -230,12 +234,12 @@ function respond(
     readonly messages?: readonly Uint8Array[];
   },
 ): void {
-  sendResponse(answer, {
+  sendResponse(response, {
     status: 200,
     headers: [
       ["content-type", "application/octet-stream"],
       ["cache-control", "no-store"],
-      ...GUARDS,
+      ...SECURITY_HEADERS,
       ["answer-generation", stream.generation],
       ["answer-status", outcome?.status ?? "streaming"],
       ["stream-next-offset", offsetToken(nextOffset)],
@@ -249,7 +253,7 @@ function respond(
 function parseGeneration({ query }: AnswerRequest): string {
   const generation = query.get("generation") ?? "";
   if (isGeneration(generation)) return generation;
-  throw new Refusal(
+  throw new HttpError(
     400,
     "Invalid generation: expected 1 to 64 digits and lowercase letters",
   );
@@ -258,7 +262,7 @@ function parseGeneration({ query }: AnswerRequest): string {
 function parseNumber(query: URLSearchParams, name: string): number {
   const [, digits] = /^0*(\d{1,15})$/.exec(query.get(name) ?? "") ?? [];
   if (digits !== undefined) return Number(digits);
-  throw new Refusal(400, `Invalid ${name}: expected a number below 10^15`);
+  throw new HttpError(400, `Invalid ${name}: expected a number below 10^15`);
 }
 
 function parseOutcome(
@@ -270,29 +274,33 @@ function parseOutcome(
   if (status === "error" && body.length <= ERROR_BYTES_MAX) {
     return { status, message: new TextDecoder().decode(body) };
   }
-  throw new Refusal(
+  throw new HttpError(
     400,
     `Invalid outcome: expected "done" without a body, or "error" with a message of up to ${ERROR_BYTES_MAX} bytes`,
   );
 }
 
 /** Returns a response whose reason a client can tell from the errors of a proxy. */
-function rejection(status: number, reason: string, message: string): Refusal {
-  return new Refusal(status, message, [["answer-rejection", reason]]);
+function rejectionError(
+  status: number,
+  reason: string,
+  message: string,
+): HttpError {
+  return new HttpError(status, message, [["answer-rejection", reason]]);
 }
 
-function missing(): Refusal {
-  return rejection(404, "missing", "The answer does not exist");
+function missingError(): HttpError {
+  return rejectionError(404, "missing", "The answer does not exist");
 }
 
-function superseded(): Refusal {
-  return rejection(409, "superseded", "The answer has another generation");
+function supersededError(): HttpError {
+  return rejectionError(409, "superseded", "The answer has another generation");
 }
 
-function truncated(): Refusal {
-  return rejection(410, "truncated", TRUNCATED.message);
+function truncatedError(): HttpError {
+  return rejectionError(410, "truncated", TRUNCATED.message);
 }
 
-function notAnAnswer(name: string): Refusal {
-  return new Refusal(409, `The log "${name}" exists and is not an answer`);
+function notAnAnswerError(name: string): HttpError {
+  return new HttpError(409, `The log "${name}" exists and is not an answer`);
 }

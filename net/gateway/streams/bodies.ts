@@ -1,34 +1,37 @@
 /**
- * How the bytes of a request become messages, and messages a body: JSON keeps its
- * values apart, everything else is bytes one after another.
+ * Converts between HTTP bodies and the messages of a stream. JSON streams
+ * preserve the boundaries of values, and all other streams concatenate bytes.
  */
 import { concatBytes } from "../../../core/bytes.ts";
 import { byteOrderMarkLength } from "../../../core/text_format.ts";
-import { checkParts, valuesIn } from "../../rpc/json_parts.ts";
-import { isJson, Refusal } from "./headers.ts";
+import { checkElementCount, splitValues } from "../../rpc/json_scanner.ts";
+import { HttpError, isJson } from "./headers.ts";
 
 const utf8 = new TextEncoder();
 const [OPEN, COMMA, CLOSE] = ["[", ",", "]"].map((text) => utf8.encode(text));
 
-/** Of what is appended at once. */
-const PARTS_MAX = 20_000;
+/** Maximum number of JSON elements in one append. */
+const ELEMENTS_MAX = 20_000;
 
-/** Of an array each element is a message of its own. */
-export function messagesOf(
+/**
+ * Splits a request body into messages. Each element of a JSON array is a
+ * message of its own.
+ */
+export function splitBody(
   body: Uint8Array,
   { contentType, empty }: {
     readonly contentType: string;
-    /** Whether an array without elements says that there is nothing. */
-    readonly empty: "allowed" | "refused";
+    /** Whether an empty JSON array is valid. */
+    readonly empty: "allowed" | "rejected";
   },
 ): Uint8Array[] {
   if (body.length === 0) return [];
   if (!isJson(contentType)) return [body.slice()];
-  checkParts(body, PARTS_MAX);
+  checkElementCount(body, ELEMENTS_MAX);
   checkJson(body);
-  const values = valuesIn(body.subarray(byteOrderMarkLength(body)));
-  if (values.length === 0 && empty === "refused") {
-    throw new Refusal(400, "An array without elements appends nothing");
+  const values = splitValues(body.subarray(byteOrderMarkLength(body)));
+  if (values.length === 0 && empty === "rejected") {
+    throw new HttpError(400, "Cannot append an empty array");
   }
   return values;
 }
@@ -37,11 +40,14 @@ function checkJson(body: Uint8Array): void {
   try {
     JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(body));
   } catch (cause) {
-    throw new Refusal(400, `This is no JSON: ${String(cause)}`);
+    throw new HttpError(400, `Invalid JSON: ${String(cause)}`);
   }
 }
 
-export function bodyOf(
+/**
+ * Joins messages into a response body. The body of a JSON stream is an array.
+ */
+export function joinMessages(
   messages: readonly Uint8Array[],
   contentType: string,
 ): Uint8Array {

@@ -1,13 +1,13 @@
-/** The protocol's headers and tokens (Durable Streams 1.0), read and written. */
+/** Parses and formats the headers and offset tokens of Durable Streams 1.0. */
 import { getHeader, sendResponse } from "../../protocol/http/response.ts";
 import type { HttpHead, HttpResponse } from "../../protocol/http/types.ts";
 import { checkDate } from "../../../core/calendar.ts";
 import { trimBlanks } from "../../../core/field_text.ts";
 import type { HeaderField, HeaderList } from "../../protocol/http2/types.ts";
-import type { ProducerMark, StreamInfo, StreamSettings } from "./store.ts";
+import type { ProducerSequence, StreamInfo, StreamSettings } from "./store.ts";
 
-/** A refused request, with the answer for the client. */
-export class Refusal extends Error {
+/** An error that is sent to the client as an HTTP response. */
+export class HttpError extends Error {
   readonly status: number;
   readonly headers: HeaderList;
 
@@ -18,27 +18,38 @@ export class Refusal extends Error {
   }
 }
 
-/** So that no browser takes a stream for a page. */
-export const GUARDS: HeaderList = [
+/** Security headers that keep browsers from rendering a stream as a page. */
+export const SECURITY_HEADERS: HeaderList = [
   ["x-content-type-options", "nosniff"],
   ["cross-origin-resource-policy", "cross-origin"],
 ];
 
 const OFFSET_DIGITS = 16;
 
-/** Sorts as text as the numbers do. */
+/**
+ * Returns the token of an offset. Tokens sort lexicographically in offset
+ * order.
+ */
 export function offsetToken(offset: number): string {
   return String(offset).padStart(OFFSET_DIGITS, "0");
 }
 
-/** "-1" is the beginning, "now" the end. Throws for anything else than a token. */
-export function offsetIn(text: string, stream: StreamInfo): number {
+/**
+ * Parses an offset token, "-1" for the start or "now" for the end. Throws an
+ * `HttpError` if it is malformed or the offset was deleted.
+ */
+export function parseOffset(text: string, stream: StreamInfo): number {
   if (text === "-1") return stream.lowestOffset;
   if (text === "now") return stream.nextOffset;
-  if (!/^\d{16}$/.test(text)) throw new Refusal(400, "The offset is no token");
+  if (!/^\d{16}$/.test(text)) {
+    throw new HttpError(
+      400,
+      'Invalid offset: expected "-1", "now", or the offset of an earlier response',
+    );
+  }
   const offset = Number(text);
   if (offset < stream.lowestOffset) {
-    throw new Refusal(
+    throw new HttpError(
       410,
       `Cannot read from offset ${text}: trim or retention deleted the messages before ${
         offsetToken(stream.lowestOffset)
@@ -48,7 +59,11 @@ export function offsetIn(text: string, stream: StreamInfo): number {
   return Math.min(offset, stream.nextOffset);
 }
 
-export function placeHeaders(stream: StreamInfo): HeaderField[] {
+/**
+ * Returns the headers that report a stream's next offset and whether it is
+ * closed.
+ */
+export function positionHeaders(stream: StreamInfo): HeaderField[] {
   return [
     ["stream-next-offset", offsetToken(stream.nextOffset)],
     ...closedHeader(stream.isClosed),
@@ -59,24 +74,37 @@ function closedHeader(isClosed: boolean): HeaderField[] {
   return isClosed ? [["stream-closed", "true"]] : [];
 }
 
-export function settingsIn(head: HttpHead): StreamSettings {
+/**
+ * Returns the settings in the headers of a request. Throws an `HttpError` if
+ * they are invalid.
+ */
+export function parseSettings(head: HttpHead): StreamSettings {
   const ttl = getHeader(head, "stream-ttl");
   const expiresAt = getHeader(head, "stream-expires-at");
   if (ttl !== undefined && expiresAt !== undefined) {
-    throw new Refusal(400, "Either Stream-TTL or Stream-Expires-At");
+    throw new HttpError(
+      400,
+      "Stream-TTL and Stream-Expires-At cannot be combined",
+    );
   }
   if (ttl !== undefined && !/^(0|[1-9]\d{0,9})$/.test(ttl)) {
-    throw new Refusal(400, "Stream-TTL is no number of seconds");
+    throw new HttpError(
+      400,
+      "Invalid Stream-TTL: expected a number of seconds",
+    );
   }
   if (expiresAt !== undefined && !isTime(expiresAt)) {
-    throw new Refusal(400, "Stream-Expires-At is no time as of RFC 3339");
+    throw new HttpError(
+      400,
+      "Invalid Stream-Expires-At: expected an RFC 3339 time",
+    );
   }
   const problem = checkDate(expiresAt ?? "");
   if (problem !== undefined) {
-    throw new Refusal(400, `Stream-Expires-At: ${problem}`);
+    throw new HttpError(400, `Stream-Expires-At: ${problem}`);
   }
   return {
-    contentType: typeIn(head) ?? "application/octet-stream",
+    contentType: parseContentType(head) ?? "application/octet-stream",
     ttlSeconds: ttl === undefined ? undefined : Number(ttl),
     expiresAt,
   };
@@ -84,11 +112,15 @@ export function settingsIn(head: HttpHead): StreamSettings {
 
 const TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)?$/i;
 
-/** Accepts days such as February 30, which streams of earlier versions may have. */
+/**
+ * Reports whether a text is an RFC 3339 time. It accepts dates such as February
+ * 30, which streams of earlier versions may have.
+ */
 export function isTime(text: string): boolean {
   return TIME.test(text) && !Number.isNaN(Date.parse(text));
 }
 
+/** Reports whether two sets of settings are equivalent. */
 export function isSameSettings(a: StreamSettings, b: StreamSettings): boolean {
   const [left, right] = [a, b].map(({ expiresAt }) =>
     expiresAt === undefined ? undefined : Date.parse(expiresAt)
@@ -97,24 +129,33 @@ export function isSameSettings(a: StreamSettings, b: StreamSettings): boolean {
     a.ttlSeconds === b.ttlSeconds && left === right;
 }
 
-/** Parameters say how to read the bytes, not what they are. */
+/**
+ * Reports whether two content types have the same media type, ignoring
+ * parameters.
+ */
 export function isSameType(a: string, b: string): boolean {
   return mediaType(a) === mediaType(b);
 }
 
+/** Returns a content type in lower case, without parameters. */
 export function mediaType(contentType: string): string {
   return trimBlanks(contentType.split(";")[0]!).toLowerCase();
 }
 
+/** Reports whether a content type is JSON. */
 export function isJson(contentType: string): boolean {
   return mediaType(contentType) === "application/json";
 }
 
-export function typeIn(head: HttpHead): string | undefined {
+/**
+ * Returns the content type of a request, or undefined if it is absent or empty.
+ */
+export function parseContentType(head: HttpHead): string | undefined {
   return getHeader(head, "content-type") || undefined;
 }
 
-export function closesIn(head: HttpHead): boolean {
+/** Reports whether a request closes its stream. */
+export function requestsClose(head: HttpHead): boolean {
   return getHeader(head, "stream-closed")?.toLowerCase() === "true";
 }
 
@@ -123,27 +164,32 @@ export function isGeneration(text: string): boolean {
   return /^[0-9a-z]{1,64}$/.test(text);
 }
 
-/** All three headers or none. */
-export function producerIn(head: HttpHead): ProducerMark | undefined {
+/**
+ * Parses the three producer headers, or returns undefined if all are absent.
+ * Throws an `HttpError` if any is missing or invalid.
+ */
+export function parseProducer(head: HttpHead): ProducerSequence | undefined {
   const id = getHeader(head, "producer-id");
   const epoch = getHeader(head, "producer-epoch");
   const sequence = getHeader(head, "producer-seq");
-  if ([id, epoch, sequence].every((one) => one === undefined)) return undefined;
+  if ([id, epoch, sequence].every((value) => value === undefined)) {
+    return undefined;
+  }
   const numbers = [epoch, sequence].map((text) =>
     /^\d{1,16}$/.test(text ?? "") ? Number(text) : NaN
   );
   if (!id || !numbers.every(Number.isSafeInteger)) {
-    throw new Refusal(
+    throw new HttpError(
       400,
-      "Producer-Id, Producer-Epoch and Producer-Seq are a text and two numbers",
+      "Invalid producer headers: Producer-Id must be a string, and Producer-Epoch and Producer-Seq must be numbers",
     );
   }
   return { id, epoch: numbers[0]!, sequence: numbers[1]! };
 }
 
 /**
- * Whether the client has what `etag` names (RFC 9110 section 13.1.2). A proxy that
- * compresses marks the tag as weak, which makes no difference here.
+ * Reports whether If-None-Match matches `etag` (RFC 9110 section 13.1.2). The
+ * comparison is weak, since a compressing proxy may mark the tag as weak.
  */
 export function hasTag(head: HttpHead, etag: string): boolean {
   const given = head.headers.filter(([name]) => name === "if-none-match")
@@ -152,16 +198,17 @@ export function hasTag(head: HttpHead, etag: string): boolean {
   return given === "*" || tags.includes(etag);
 }
 
-export function refuse(answer: HttpResponse, refusal: Refusal): void {
-  // The client gets the reason when it asks again.
-  if (answer.isStarted) return answer.end();
-  const { status, headers, message } = refusal;
-  sendResponse(answer, {
+/** Sends an error as a plain-text response. */
+export function sendError(response: HttpResponse, rejection: HttpError): void {
+  // The status is already sent. The client gets the error when it reconnects.
+  if (response.isStarted) return response.end();
+  const { status, headers, message } = rejection;
+  sendResponse(response, {
     status,
     headers: [
       ["content-type", "text/plain; charset=utf-8"],
       ["cache-control", "no-store"],
-      ...GUARDS,
+      ...SECURITY_HEADERS,
       ...headers,
     ],
     body: new TextEncoder().encode(`${message}\n`),

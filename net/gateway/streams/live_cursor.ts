@@ -15,7 +15,7 @@ const INTERVAL_MS = 20_000;
 const COUNTER_LIMIT = 10 ** 8;
 const CURSOR = /^(8\d{6})(\d{8})$/;
 
-/** Returns the cursor for the response to a request that had the cursor `given`. */
+/** Returns the cursor for a response. `given` is the cursor of the request. */
 export function nextCursor(
   stream: StreamInfo,
   { given = "", nowMs }: {
@@ -26,7 +26,7 @@ export function nextCursor(
   const interval = Math.max(0, Math.floor((nowMs - EPOCH_MS) / INTERVAL_MS));
   const last = Number(CURSOR.exec(given)?.[2] ?? -1);
   const counter = Math.max(interval, last + 1) % COUNTER_LIMIT;
-  return `${prefixOf(stream)}${String(counter).padStart(8, "0")}`;
+  return `${cursorPrefix(stream)}${String(counter).padStart(8, "0")}`;
 }
 
 /** Reports whether a cursor was issued for a stream other than `stream`. */
@@ -36,9 +36,9 @@ export function isForOtherStream(
 ): boolean {
   const prefix = CURSOR.exec(cursor ?? "")?.[1];
   if (prefix === undefined) return false;
-  return stream === undefined || prefix !== prefixOf(stream);
+  return stream === undefined || prefix !== cursorPrefix(stream);
 }
 
-function prefixOf({ id }: StreamInfo): string {
+function cursorPrefix({ id }: StreamInfo): string {
   return `8${id.padStart(6, "0").slice(-6)}`;
 }

@@ -1,7 +1,8 @@
 /**
- * Streams in the logs of a cluster, by the same calls that clients make: so any
- * node serves them, with the caller's permissions. An append says where it
- * expects to begin; of two at once the second one reads the end again.
+ * Stores streams in logs, through the same operations that clients use. Any
+ * node can therefore serve a stream, with the caller's permissions. Appends use
+ * optimistic concurrency: each names the offset that it expects, and retries
+ * after a conflict.
  */
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { decodeRecords } from "../../../core/log/record_walk.ts";
@@ -16,27 +17,31 @@ import type {
   StreamStore,
 } from "./store.ts";
 import {
+  type AppendState,
   decide,
-  lastMarksIn,
-  NO_MARKS,
-  recordsOf,
-  type StreamMarks,
-} from "./stream_marks.ts";
+  encodeAppend,
+  findLastState,
+  INITIAL_STATE,
+} from "./append_state.ts";
 import { isFieldValue } from "../../../core/field_text.ts";
 import { isGeneration, isTime } from "./headers.ts";
 import type { LogInfo } from "../../service/logs/log_info.ts";
 import { batchRecords } from "../../service/records/record_batch.ts";
 import type { LogCalls } from "./log_calls.ts";
-import type { KnownStreams } from "./known_streams.ts";
+import type { StreamCache } from "./stream_cache.ts";
 
+/** The labels of a log that hold the settings and state of its stream. */
 const LABELS = {
   ...LIFETIME_LABELS,
   type: "stream.type",
-  /** As it was given. */
+  /** The expiry time exactly as the client sent it. */
   expiresAt: "stream.expires-at",
-  /** The offset behind the last message; its record may go one day. */
+  /**
+   * The offset after the last message of a closed stream. It outlives the
+   * closing record.
+   */
   closed: "stream.closed",
-  /** What is before it came before the log was a stream. */
+  /** The offset at which an existing log became a stream. */
   from: "stream.from",
   /** The fields of `StreamOwner`. */
   generation: "stream.generation",
@@ -44,38 +49,49 @@ const LABELS = {
 } as const;
 const TYPE_DEFAULT = "application/octet-stream";
 
-/** An append that finds others quicker so often gives up. */
-const TRIES_MAX = 50;
-const MARKS_BYTES = 256 * 1024;
-/** A search from the end reads 1 record, then in each step this many times more. */
+/** Maximum number of attempts of an append or creation that loses races. */
+const ATTEMPTS_MAX = 50;
+/** The size of one read in the search for the append state. */
+const SEARCH_READ_BYTES = 256 * 1024;
+/**
+ * The factor by which each step of the backward search grows. The first step
+ * reads one record.
+ */
 const STEP_GROWTH = 16;
 
+/** A `StreamStore` for one caller. */
 export class LogStreams implements StreamStore {
   readonly #calls: LogCalls;
-  readonly #known: KnownStreams;
+  readonly #cache: StreamCache;
 
-  constructor(calls: LogCalls, known: KnownStreams) {
+  constructor(calls: LogCalls, cache: StreamCache) {
     this.#calls = calls;
-    this.#known = known;
+    this.#cache = cache;
   }
 
   async create(name: string, settings: StreamSettings, first: Append) {
-    const isNew = await this.#make(name, settings);
+    const isNew = await this.#ensureStream(name, settings);
     const { messages, closes } = first;
     if (isNew && (messages.length > 0 || closes)) {
       await this.append(name, first);
     }
-    const stream = await this.find(name, "look");
-    if (stream === undefined) throw goneMeanwhile(name);
+    const stream = await this.find(name, "inspect");
+    if (stream === undefined) throw deletedError(name);
     return { kind: isNew ? "created" as const : "exists" as const, stream };
   }
 
-  /** Whether it was not there. A log that was no stream is one from now on. */
-  async #make(name: string, settings: StreamSettings): Promise<boolean> {
+  /**
+   * Creates a stream, or turns an existing log into one. Returns true if it
+   * created a log.
+   */
+  async #ensureStream(
+    name: string,
+    settings: StreamSettings,
+  ): Promise<boolean> {
     const labels = toLabels(settings);
-    const log = await this.#describe(name, "look");
+    const log = await this.#describe(name, "inspect");
     if (log !== undefined) {
-      if (typeOf(log) !== undefined) return false;
+      if (findContentType(log) !== undefined) return false;
       const from = { [LABELS.from]: `${log.nextOffset}` };
       await this.#label(log, { ...labels, ...from });
       return false;
@@ -93,10 +109,12 @@ export class LogStreams implements StreamStore {
       [LABELS.generation]: generation,
       [LABELS.writerTimeoutMs]: `${timeoutMs}`,
     };
-    for (let tries = 0; tries < TRIES_MAX; tries++) {
-      const log = await this.#describe(name, "look");
+    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+      const log = await this.#describe(name, "inspect");
       if (log !== undefined) {
-        return typeOf(log) === undefined ? undefined : findGeneration(log);
+        return findContentType(log) === undefined
+          ? undefined
+          : findGeneration(log);
       }
       if (await this.#createLog(name, labels)) return generation;
     }
@@ -126,78 +144,86 @@ export class LogStreams implements StreamStore {
 
   async find(
     name: string,
-    purpose: "look" | "use",
+    purpose: "inspect" | "use",
   ): Promise<StreamInfo | undefined> {
     const log = await this.#describe(name, purpose);
-    return log && infoOf(log, await this.#marksOf(name, log));
+    return log && toStreamInfo(log, await this.#readState(name, log));
   }
 
   append(name: string, append: Append): Promise<AppendResult> {
-    const work = new AppendWork(append);
-    return this.#known.inTurn(name, async () => {
-      for (let tries = 0; tries < TRIES_MAX; tries++) {
-        const result = await this.#tryAppend(name, work);
+    const pending = new PendingAppend(append);
+    return this.#cache.runExclusive(name, async () => {
+      for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+        const result = await this.#tryAppend(name, pending);
         if (result !== undefined) return result;
       }
       throw new ProglogError(
         "overloaded",
-        `Cannot append to "${name}" now: too many others do`,
+        `Cannot append to "${name}": too many concurrent appends`,
         { outcome: "not_done" },
       );
     });
   }
 
-  /** Undefined: others were quicker, or nobody knows what became of it. */
+  /**
+   * Makes one attempt. Returns undefined after a conflict or an unknown
+   * outcome, which need a retry.
+   */
   async #tryAppend(
     name: string,
-    work: AppendWork,
+    pending: PendingAppend,
   ): Promise<AppendResult | undefined> {
-    const { append, token } = work;
-    const log = await this.#describe(name, "look");
+    const { append, token } = pending;
+    const log = await this.#describe(name, "inspect");
     if (log === undefined) return { kind: "not_found" };
     if (!isWritable(log, append)) return { kind: "wrong_generation" };
-    if (typeOf(log) === undefined) throw noStream(name);
-    const marks = await this.#marksOf(name, log);
+    if (findContentType(log) === undefined) throw notAStreamError(name);
+    const state = await this.#readState(name, log);
     const producerSequence = append.producer?.sequence;
-    if (await this.#isThere(name, work)) {
-      await this.#noteClosed(log, marks);
-      const stream = infoOf(log, marks);
+    if (await this.#wasAppended(name, pending)) {
+      await this.#labelClosed(log, state);
+      const stream = toStreamInfo(log, state);
       return { kind: "appended", when: "now", stream, producerSequence };
     }
     const nextOffset = log.nextOffset;
-    const decision = decide(marks, append, nextOffset);
+    const decision = decide(state, append, nextOffset);
     if (decision.kind === "closed") {
-      return { kind: "closed", stream: infoOf(log, marks) };
+      return { kind: "closed", stream: toStreamInfo(log, state) };
     }
     if (decision.kind === "before") {
-      await this.#noteClosed(log, marks);
-      const stream = infoOf(log, marks);
+      await this.#labelClosed(log, state);
+      const stream = toStreamInfo(log, state);
       return { ...decision, kind: "appended", when: "before", stream };
     }
     if (decision.kind !== "append") return decision;
-    const after = { ...decision.marks, token };
+    const after = { ...decision.state, token };
     const end = nextOffset + Math.max(append.messages.length, 1);
     try {
-      await this.#produce(log, recordsOf(append, after));
+      await this.#produce(log, encodeAppend(append, after));
     } catch (error) {
       if (isProglogError(error, "conflict")) return undefined;
       if (isProglogError(error, "not_found")) return { kind: "not_found" };
       if (!isProglogError(error, "outcome_unknown")) throw error;
-      work.triedAt = end - 1;
+      pending.unconfirmedOffset = end - 1;
       return undefined;
     }
-    this.#known.learn(name, { id: log.id, end, marks: after });
+    this.#cache.set(name, { id: log.id, end, state: after });
     const grown = { ...log, nextOffset: end };
-    await this.#noteClosed(grown, after);
-    const stream = infoOf(grown, after);
+    await this.#labelClosed(grown, after);
+    const stream = toStreamInfo(grown, after);
     return { kind: "appended", when: "now", stream, producerSequence };
   }
 
-  /** Whether a try whose end nobody knew was in time. */
-  async #isThere(name: string, { triedAt, token }: AppendWork) {
-    if (triedAt === undefined) return false;
-    const records = await this.#consume(name, triedAt, 1);
-    return lastMarksIn(records)?.token === token;
+  /**
+   * Reports whether an earlier attempt with an unknown outcome has succeeded.
+   */
+  async #wasAppended(
+    name: string,
+    { unconfirmedOffset, token }: PendingAppend,
+  ) {
+    if (unconfirmedOffset === undefined) return false;
+    const records = await this.#consume(name, unconfirmedOffset, 1);
+    return findLastState(records)?.token === token;
   }
 
   async read(
@@ -206,7 +232,7 @@ export class LogStreams implements StreamStore {
   ): Promise<readonly Uint8Array[]> {
     const logId = id === undefined ? undefined : Number(id);
     const records = await this.#consume(name, from, bytesMax, logId);
-    const closedAt = lastMarksIn(records)?.closedAt ?? Infinity;
+    const closedAt = findLastState(records)?.closedAt ?? Infinity;
     const count = Math.max(closedAt - from, 0);
     return decodeRecords(records).slice(0, count).map(({ value }) => value);
   }
@@ -216,11 +242,11 @@ export class LogStreams implements StreamStore {
   }
 
   async exists(name: string, id: string): Promise<boolean> {
-    return (await this.#describe(name, "look"))?.id === Number(id);
+    return (await this.#describe(name, "inspect"))?.id === Number(id);
   }
 
   async delete(name: string, id?: string): Promise<"deleted" | "not_found"> {
-    const log = await this.#describe(name, "look");
+    const log = await this.#describe(name, "inspect");
     if (log === undefined) return "not_found";
     if (id !== undefined && log.id !== Number(id)) return "not_found";
     try {
@@ -235,38 +261,45 @@ export class LogStreams implements StreamStore {
     }
   }
 
-  /** As of its last record: what was learnt is good until there are more. */
-  async #marksOf(name: string, log: LogInfo): Promise<StreamMarks> {
-    if (typeOf(log) === undefined) return NO_MARKS;
+  /**
+   * Returns the append state of a stream. A cached state is valid until the log
+   * grows.
+   */
+  async #readState(name: string, log: LogInfo): Promise<AppendState> {
+    if (findContentType(log) === undefined) return INITIAL_STATE;
     const end = log.nextOffset;
-    const known = this.#known.get(name, log.id);
-    if (known?.end === end) return known.marks;
-    const closedAt = numberIn(log, LABELS.closed);
+    const cached = this.#cache.get(name, log.id);
+    if (cached?.end === end) return cached.state;
+    const closedAt = numericLabel(log, LABELS.closed);
     const from = Math.max(
       log.lowestOffset,
-      numberIn(log, LABELS.from) ?? 0,
-      known?.end ?? 0,
+      numericLabel(log, LABELS.from) ?? 0,
+      cached?.end ?? 0,
     );
-    const marks = await this.#lastMarks(name, { from, end }) ?? known?.marks ??
-      { ...NO_MARKS, closedAt };
-    this.#known.learn(name, { id: log.id, end, marks });
-    return marks;
+    const state = await this.#findLastState(name, { from, end }) ??
+      cached?.state ??
+      { ...INITIAL_STATE, closedAt };
+    this.#cache.set(name, { id: log.id, end, state });
+    return state;
   }
 
-  /** Mostly in the last record; others may have written behind it by gRPC. */
-  async #lastMarks(
+  /**
+   * Searches backward for the latest append state. It is in the last record
+   * unless a gRPC client has appended since.
+   */
+  async #findLastState(
     name: string,
     { from, end }: { readonly from: number; readonly end: number },
-  ): Promise<StreamMarks | undefined> {
+  ): Promise<AppendState | undefined> {
     let stepEnd = end;
     for (let step = 1; stepEnd > from; step *= STEP_GROWTH) {
       const stepStart = Math.max(from, stepEnd - step);
-      let last: StreamMarks | undefined;
+      let last: AppendState | undefined;
       for (let at = stepStart; at < stepEnd;) {
-        const records = await this.#consume(name, at, MARKS_BYTES);
+        const records = await this.#consume(name, at, SEARCH_READ_BYTES);
         // The log was trimmed or replaced since it was described.
         if (records.length === 0) break;
-        last = lastMarksIn(records) ?? last;
+        last = findLastState(records) ?? last;
         at += decodeRecords(records).length;
       }
       if (last !== undefined) return last;
@@ -275,7 +308,9 @@ export class LogStreams implements StreamStore {
     return undefined;
   }
 
-  /** Empty at the end. */
+  /**
+   * Reads encoded records. The result is empty if the offset is out of range.
+   */
   async #consume(
     log: string,
     offset: number,
@@ -301,7 +336,10 @@ export class LogStreams implements StreamStore {
     }
   }
 
-  /** Appends records only if the log still has the id and the end in `log`. */
+  /**
+   * Appends records only if the log still has the ID and the next offset in
+   * `log`.
+   */
   async #produce(log: LogInfo, records: Uint8Array): Promise<void> {
     await this.#calls.produce({
       log: log.name,
@@ -315,7 +353,7 @@ export class LogStreams implements StreamStore {
 
   async #describe(
     name: string,
-    purpose: "look" | "use",
+    purpose: "inspect" | "use",
   ): Promise<LogInfo | undefined> {
     try {
       const use = purpose === "use";
@@ -326,8 +364,11 @@ export class LogStreams implements StreamStore {
     }
   }
 
-  /** It stays closed when its last record has gone. */
-  async #noteClosed(log: LogInfo, { closedAt }: StreamMarks) {
+  /**
+   * Records in a label that a stream is closed, so that it stays closed after
+   * its last record is deleted.
+   */
+  async #labelClosed(log: LogInfo, { closedAt }: AppendState) {
     if (closedAt === undefined || log.settings?.labels[LABELS.closed]) return;
     try {
       await this.#label(log, { [LABELS.closed]: `${closedAt}` });
@@ -346,12 +387,19 @@ export class LogStreams implements StreamStore {
   }
 }
 
-/** An append until its end is known. */
-class AppendWork {
+/** An append in progress, across its attempts. */
+class PendingAppend {
   readonly append: Append;
+  /**
+   * A random ID that is stored with the records, to recognize them after a lost
+   * response.
+   */
   readonly token = crypto.randomUUID().slice(-12);
-  /** Where its last record is, if a try succeeded whose answer was lost. */
-  triedAt: number | undefined;
+  /**
+   * The offset that the last record has if an attempt with an unknown outcome
+   * succeeded.
+   */
+  unconfirmedOffset: number | undefined;
 
   constructor(append: Append) {
     this.append = append;
@@ -374,7 +422,10 @@ function toLabels(settings: StreamSettings): Record<string, string> {
 function findOwner(log: LogInfo): StreamOwner | undefined {
   const generation = log.settings?.labels[LABELS.generation] ?? "";
   if (!isGeneration(generation)) return undefined;
-  return { generation, timeoutMs: numberIn(log, LABELS.writerTimeoutMs) ?? 0 };
+  return {
+    generation,
+    timeoutMs: numericLabel(log, LABELS.writerTimeoutMs) ?? 0,
+  };
 }
 
 function findGeneration(log: LogInfo): string {
@@ -388,27 +439,33 @@ function isWritable(log: LogInfo, { generation }: Append): boolean {
     : generation === findGeneration(log);
 }
 
-/** Undefined: the log is no stream. */
-function typeOf({ settings }: LogInfo): string | undefined {
+/**
+ * Returns the content type of a stream, or undefined if the log is not a
+ * stream.
+ */
+function findContentType({ settings }: LogInfo): string | undefined {
   return settings?.labels[LABELS.type];
 }
 
 /**
- * Any caller that may create a log can write these labels, and they become header
- * fields: a value that cannot be one counts as missing.
+ * Describes a log as a stream. Any caller that may create a log can write its
+ * labels, so one that is not a valid header value is ignored.
  */
-function infoOf(log: LogInfo, { closedAt, outcome }: StreamMarks): StreamInfo {
-  const type = typeOf(log) ?? "";
+function toStreamInfo(
+  log: LogInfo,
+  { closedAt, outcome }: AppendState,
+): StreamInfo {
+  const type = findContentType(log) ?? "";
   const expiresAt = log.settings?.labels[LABELS.expiresAt] ?? "";
   return {
     id: `${log.id}`,
     contentType: type !== "" && isFieldValue(type) ? type : TYPE_DEFAULT,
-    ttlSeconds: numberIn(log, LABELS.ttl),
+    ttlSeconds: numericLabel(log, LABELS.ttl),
     expiresAt: isTime(expiresAt) ? expiresAt : undefined,
     lowestOffset: log.lowestOffset,
     nextOffset: closedAt ?? log.nextOffset,
     isClosed: closedAt !== undefined,
-    isStream: typeOf(log) !== undefined,
+    isStream: findContentType(log) !== undefined,
     generation: findGeneration(log),
     owner: findOwner(log),
     outcome,
@@ -416,21 +473,21 @@ function infoOf(log: LogInfo, { closedAt, outcome }: StreamMarks): StreamInfo {
   };
 }
 
-function numberIn(log: LogInfo, label: string): number | undefined {
+function numericLabel(log: LogInfo, label: string): number | undefined {
   const text = log.settings?.labels[label] ?? "";
   return /^\d{1,15}$/.test(text) ? Number(text) : undefined;
 }
 
-function noStream(name: string): ProglogError {
+function notAStreamError(name: string): ProglogError {
   return new ProglogError(
     "invalid_argument",
-    `The log "${name}" is no stream yet: PUT makes it one, with a Content-Type`,
+    `The log "${name}" is not a stream yet: PUT makes it one, with a Content-Type`,
   );
 }
 
-function goneMeanwhile(name: string): ProglogError {
+function deletedError(name: string): ProglogError {
   return new ProglogError(
     "not_found",
-    `The log "${name}" was deleted meanwhile`,
+    `The log "${name}" was deleted during the request`,
   );
 }

@@ -1,60 +1,73 @@
-/** GET and HEAD of a stream: what is there, and what comes (sections 5.4 to 5.7). */
+/**
+ * Serves HEAD and GET requests for a stream: catch-up reads, long polls and
+ * server-sent events (Durable Streams 1.0, sections 5.4 to 5.7).
+ */
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { sendResponse, UNBUFFERED } from "../../protocol/http/response.ts";
 import type { HeaderField } from "../../protocol/http2/types.ts";
-import { bodyOf } from "./bodies.ts";
+import { joinMessages } from "./bodies.ts";
 import { isForOtherStream, nextCursor } from "./live_cursor.ts";
 import { controlEvent, dataEvent, encodeMessages, isText } from "./sse.ts";
 import type { StreamInfo } from "./store.ts";
 import { TextChunks } from "./text_chunks.ts";
 import {
-  GUARDS,
   hasTag,
+  HttpError,
   isJson,
-  offsetIn,
-  placeHeaders,
-  Refusal,
+  parseOffset,
+  positionHeaders,
+  SECURITY_HEADERS,
 } from "./headers.ts";
-import { answerEmpty, notFound, type StreamRequest } from "./write.ts";
+import { notFound, sendEmpty, type StreamRequest } from "./write.ts";
 
+/** The timers and timeouts of live reads. */
 export interface LiveOptions {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
-  /** How long a request without news waits. */
+  /** Maximum time that a long poll waits for a message. */
   readonly pollMs: number;
-  /** After this a client of events comes again, maybe to another server. */
+  /**
+   * Maximum duration of an event stream. The client then reconnects, possibly
+   * to another server.
+   */
   readonly eventsMs: number;
 }
 
 const READ_BYTES_MAX = 1024 * 1024;
 
-export async function lookAtStream(
-  { store, name, answer }: StreamRequest,
+/** Serves a HEAD request. */
+export async function describeStream(
+  { store, name, response }: StreamRequest,
 ): Promise<void> {
-  const stream = await store.find(name, "look");
+  const stream = await store.find(name, "inspect");
   if (stream === undefined) throw notFound();
   const { ttlSeconds, expiresAt } = stream;
-  const ends: HeaderField[] = [];
-  if (ttlSeconds !== undefined) ends.push(["stream-ttl", String(ttlSeconds)]);
-  if (expiresAt !== undefined) ends.push(["stream-expires-at", expiresAt]);
-  // Without a length: that of GET is another one.
-  answer.start(200, [
-    ...GUARDS,
+  const expiryHeaders: HeaderField[] = [];
+  if (ttlSeconds !== undefined) {
+    expiryHeaders.push(["stream-ttl", String(ttlSeconds)]);
+  }
+  if (expiresAt !== undefined) {
+    expiryHeaders.push(["stream-expires-at", expiresAt]);
+  }
+  // Content-Length is omitted, because it would have to match that of a GET.
+  response.start(200, [
+    ...SECURITY_HEADERS,
     ["content-type", stream.contentType],
     ["cache-control", "no-store"],
-    ...placeHeaders(stream),
-    ...ends,
+    ...positionHeaders(stream),
+    ...expiryHeaders,
   ]);
 }
 
-/** What the query asks for. */
-interface Place {
+/** The stream and the position that a read requests. */
+interface ReadPosition {
   readonly stream: StreamInfo;
   readonly from: number;
   readonly isNow: boolean;
   readonly cursor: string | undefined;
 }
 
+/** Serves a GET request in the mode that its `live` parameter selects. */
 export async function readStream(
   request: StreamRequest,
   live: LiveOptions,
@@ -63,35 +76,37 @@ export async function readStream(
   const query = new URLSearchParams(head.query);
   const offsets = query.getAll("offset");
   const mode = query.get("live");
-  if (offsets.length > 1) throw new Refusal(400, "One offset is enough");
+  if (offsets.length > 1) {
+    throw new HttpError(400, "Only one offset may be given");
+  }
   const [offset] = offsets;
   if (mode !== null && offset === undefined) {
-    throw new Refusal(400, "Who waits for news says from where");
+    throw new HttpError(400, "A live read requires an offset");
   }
   const stream = await store.find(name, "use");
   const cursor = query.get("cursor") ?? undefined;
   const isResumed = ![undefined, "-1", "now"].includes(offset);
-  if (isResumed && isForOtherStream(cursor, stream)) throw streamGone();
+  if (isResumed && isForOtherStream(cursor, stream)) throw streamGoneError();
   if (stream === undefined) throw notFound();
-  const place = {
+  const position = {
     stream,
-    from: offsetIn(offset ?? "-1", stream),
+    from: parseOffset(offset ?? "-1", stream),
     isNow: offset === "now",
     cursor,
   };
-  if (mode === null) return await catchUp(request, place);
-  if (mode === "long-poll") return await longPoll(request, place, live);
-  if (mode === "sse") return await events(request, place, live);
-  throw new Refusal(400, "live is long-poll or sse");
+  if (mode === null) return await catchUp(request, position);
+  if (mode === "long-poll") return await longPoll(request, position, live);
+  if (mode === "sse") return await sendEvents(request, position, live);
+  throw new HttpError(400, 'Invalid live mode: expected "long-poll" or "sse"');
 }
 
 async function catchUp(
   request: StreamRequest,
-  place: Place,
-  more: readonly HeaderField[] = [],
+  position: ReadPosition,
+  extraHeaders: readonly HeaderField[] = [],
 ): Promise<void> {
-  const { store, name, head, answer } = request;
-  const { stream, from, isNow } = place;
+  const { store, name, head, response } = request;
+  const { stream, from, isNow } = position;
   const range = { from, bytesMax: READ_BYTES_MAX, id: stream.id };
   const messages = await store.read(name, range);
   const nextOffset = from + messages.length;
@@ -100,80 +115,90 @@ async function catchUp(
   const end = isClosed ? ":closed" : "";
   const etag = `"${stream.id}:${from}:${nextOffset}${end}"`;
   const headers: HeaderField[] = [
-    ...placeHeaders({ ...stream, nextOffset, isClosed }),
+    ...positionHeaders({ ...stream, nextOffset, isClosed }),
     ...(isUpToDate ? [["stream-up-to-date", "true"] as const] : []),
     ...(isNow ? [] : [["etag", etag] as const]),
     [
       "cache-control",
       isNow ? "no-store" : "private, max-age=0, must-revalidate",
     ],
-    ...more,
+    ...extraHeaders,
   ];
   if (!isNow && hasTag(head, etag)) {
-    return answerEmpty(answer, 304, headers);
+    return sendEmpty(response, 304, headers);
   }
-  sendResponse(answer, {
+  sendResponse(response, {
     status: 200,
-    headers: [["content-type", stream.contentType], ...GUARDS, ...headers],
-    body: bodyOf(messages, stream.contentType),
+    headers: [
+      ["content-type", stream.contentType],
+      ...SECURITY_HEADERS,
+      ...headers,
+    ],
+    body: joinMessages(messages, stream.contentType),
   });
 }
 
 async function longPoll(
   request: StreamRequest,
-  place: Place,
+  position: ReadPosition,
   live: LiveOptions,
 ): Promise<void> {
-  const { store, name, answer } = request;
-  const { from } = place;
-  if (from >= place.stream.nextOffset && !place.stream.isClosed) {
-    await untilChanged(request, from, live.pollMs, live);
+  const { store, name, response } = request;
+  const { from } = position;
+  if (from >= position.stream.nextOffset && !position.stream.isClosed) {
+    await waitForChange(request, from, live.pollMs, live);
   }
-  if (answer.isClosed) return;
-  const stream = await store.find(name, "look");
-  if (stream?.id !== place.stream.id) throw streamGone();
+  if (response.isClosed) return;
+  const stream = await store.find(name, "inspect");
+  if (stream?.id !== position.stream.id) throw streamGoneError();
   const nowMs = live.clock.wallMs();
-  const cursor = nextCursor(stream, { given: place.cursor, nowMs });
+  const cursor = nextCursor(stream, { given: position.cursor, nowMs });
   if (stream.nextOffset > from) {
-    return await catchUp(request, { ...place, stream, isNow: false }, [
+    return await catchUp(request, { ...position, stream, isNow: false }, [
       ["stream-cursor", cursor],
     ]);
   }
-  answerEmpty(answer, 204, [
-    ...placeHeaders(stream),
+  sendEmpty(response, 204, [
+    ...positionHeaders(stream),
     ["stream-up-to-date", "true"],
     ["stream-cursor", cursor],
     ["cache-control", "no-store"],
   ]);
 }
 
-async function events(
+async function sendEvents(
   request: StreamRequest,
-  place: Place,
+  position: ReadPosition,
   live: LiveOptions,
 ): Promise<void> {
-  const { store, name, answer } = request;
-  const { contentType, lowestOffset } = place.stream;
+  const { store, name, response } = request;
+  const { contentType, lowestOffset } = position.stream;
   const chunks = isText(contentType) && !isJson(contentType)
-    ? await TextChunks.resume(store, { name, from: place.from, lowestOffset })
+    ? await TextChunks.resume(store, {
+      name,
+      from: position.from,
+      lowestOffset,
+    })
     : undefined;
   const untilMs = live.clock.monotonicMs() + live.eventsMs;
-  answer.start(200, [
+  response.start(200, [
     ["content-type", "text/event-stream"],
     ["cache-control", "no-cache"],
     ...UNBUFFERED,
-    ...GUARDS,
+    ...SECURITY_HEADERS,
     ...(isText(contentType)
       ? []
       : [["stream-sse-data-encoding", "base64"] as const]),
   ]);
-  const { id } = place.stream;
+  const { id } = position.stream;
   const nowMs = live.clock.wallMs();
-  const cursor = nextCursor(place.stream, { given: place.cursor, nowMs });
-  let { from } = place;
-  let stream: StreamInfo | undefined = place.stream;
+  const cursor = nextCursor(position.stream, { given: position.cursor, nowMs });
+  let { from } = position;
+  let stream: StreamInfo | undefined = position.stream;
   // If the stream or the next message is gone, the client's next request gets the error.
-  while (stream?.id === id && from >= stream.lowestOffset && !answer.isClosed) {
+  while (
+    stream?.id === id && from >= stream.lowestOffset && !response.isClosed
+  ) {
     const range = { from, bytesMax: READ_BYTES_MAX, id };
     const messages = await store.read(name, range);
     from += messages.length;
@@ -181,42 +206,44 @@ async function events(
     const isClosed = isUpToDate && stream.isClosed;
     const data = chunks?.decode(messages, { isLast: isClosed }) ??
       encodeMessages(messages, contentType);
-    if (data !== "") answer.write(dataEvent(data));
-    answer.write(
+    if (data !== "") response.write(dataEvent(data));
+    response.write(
       controlEvent({ nextOffset: from, cursor, isUpToDate, isClosed }),
     );
-    await answer.drained();
-    const leftMs = untilMs - live.clock.monotonicMs();
-    if (isClosed || leftMs <= 0) return;
-    if (isUpToDate) await untilChanged(request, from, leftMs, live);
-    stream = await store.find(name, "look");
+    await response.drained();
+    const remainingMs = untilMs - live.clock.monotonicMs();
+    if (isClosed || remainingMs <= 0) return;
+    if (isUpToDate) await waitForChange(request, from, remainingMs, live);
+    stream = await store.find(name, "inspect");
     if (from >= (stream?.nextOffset ?? 0) && stream?.isClosed !== true) return;
   }
 }
 
-function streamGone(): Refusal {
-  return new Refusal(404, "The stream was deleted or renamed");
+function streamGoneError(): HttpError {
+  return new HttpError(404, "The stream was deleted or renamed");
 }
 
 /**
- * Waits until the stream may have changed, the client has left, or `forMs` has
- * passed. Returns "timeout" only in the last case.
+ * Waits until the stream may have changed, the client has disconnected, or
+ * `timeoutMs` has passed. Returns "timeout" only in the last case.
  */
-export async function untilChanged(
-  { store, name, answer }: StreamRequest,
+export async function waitForChange(
+  { store, name, response }: StreamRequest,
   from: number,
-  forMs: number,
+  timeoutMs: number,
   { scheduler }: LiveOptions,
 ): Promise<"timeout" | "woken"> {
-  const leaving = new AbortController();
-  const leave = () => leaving.abort();
-  const cancel = scheduler.after(forMs, leave);
-  answer.signal.addEventListener("abort", leave, { once: true });
+  const controller = new AbortController();
+  const abort = () => controller.abort();
+  const cancel = scheduler.after(timeoutMs, abort);
+  response.signal.addEventListener("abort", abort, { once: true });
   try {
-    await store.changed(name, from, leaving.signal);
-    return leaving.signal.aborted && !answer.isClosed ? "timeout" : "woken";
+    await store.changed(name, from, controller.signal);
+    return controller.signal.aborted && !response.isClosed
+      ? "timeout"
+      : "woken";
   } finally {
     cancel();
-    answer.signal.removeEventListener("abort", leave);
+    response.signal.removeEventListener("abort", abort);
   }
 }

@@ -1,7 +1,8 @@
 /**
- * Durable Streams 1.0 under /v1/stream/NAME (github.com/durable-streams, PROTOCOL.md):
- * a stream is a log, its messages are records. Forks and subscriptions are refused.
- * Paths that end in ":answer" belong to resumable answers (answers.ts).
+ * Routes the requests of Durable Streams 1.0 under /v1/stream/NAME
+ * (github.com/durable-streams, PROTOCOL.md). A stream is a log, and its
+ * messages are records. Forks and subscriptions are not supported. Paths that
+ * end in ":answer" belong to resumable answers (answers.ts).
  */
 import { isLogName } from "../../../core/names.ts";
 import type {
@@ -11,9 +12,9 @@ import type {
 } from "../../protocol/http/types.ts";
 import { serveErrorStream } from "./answer_outcome.ts";
 import { ANSWER_SUFFIX, parseAnswerName, serveAnswer } from "./answers.ts";
-import { type LiveOptions, lookAtStream, readStream } from "./read.ts";
+import { describeStream, type LiveOptions, readStream } from "./read.ts";
 import type { StreamStore } from "./store.ts";
-import { Refusal, refuse } from "./headers.ts";
+import { HttpError, sendError } from "./headers.ts";
 import {
   appendToStream,
   createStream,
@@ -24,8 +25,9 @@ import {
 const STREAMS_PATH = "/v1/stream/";
 const METHODS = "GET, HEAD, POST, PUT, DELETE, OPTIONS";
 
+/** The dependencies and limits of the stream routes. */
 export interface StreamsOptions extends LiveOptions {
-  /** Runs `serve` with the caller's view of the streams. Failures are `Refusal`s. */
+  /** Runs `serve` with the caller's view of the streams. Failures are `HttpError`s. */
   readonly withStore: (
     response: HttpResponse,
     serve: (store: StreamStore) => Promise<void>,
@@ -33,7 +35,7 @@ export interface StreamsOptions extends LiveOptions {
   readonly bodyBytesMax: number;
 }
 
-/** Undefined for paths of others. */
+/** Returns the route of a stream request, or undefined for any other path. */
 export function streamsRoute(
   head: HttpHead,
   options: StreamsOptions,
@@ -41,28 +43,28 @@ export function streamsRoute(
   if (!head.path.startsWith(STREAMS_PATH)) return undefined;
   return {
     bodyBytesMax: options.bodyBytesMax,
-    handle: async (body, answer) => {
+    handle: async (body, response) => {
       try {
         const isAnswer = head.path.endsWith(ANSWER_SUFFIX);
         const name = isAnswer
           ? parseAnswerName(head.path.slice(STREAMS_PATH.length))
-          : nameIn(head.path);
-        await options.withStore(answer, async (store) => {
-          const request = { store, name, head, body, answer };
+          : parseStreamName(head.path);
+        await options.withStore(response, async (store) => {
+          const request = { store, name, head, body, response };
           if (isAnswer) await serveAnswer(request, options);
           else if (!await serveErrorStream(request)) {
-            await run(request, options);
+            await serveStream(request, options);
           }
         });
       } catch (error) {
-        if (!(error instanceof Refusal)) throw error;
-        refuse(answer, error);
+        if (!(error instanceof HttpError)) throw error;
+        sendError(response, error);
       }
     },
   };
 }
 
-async function run(
+async function serveStream(
   request: StreamRequest,
   live: LiveOptions,
 ): Promise<void> {
@@ -72,35 +74,35 @@ async function run(
     case "POST":
       return await appendToStream(request);
     case "HEAD":
-      return await lookAtStream(request);
+      return await describeStream(request);
     case "GET":
       return await readStream(request, live);
     case "DELETE":
       return await deleteStream(request);
     default:
-      throw new Refusal(405, "Streams have other methods", [[
+      throw new HttpError(405, "The method is not allowed for a stream", [[
         "allow",
         METHODS,
       ]]);
   }
 }
 
-/** What the protocol keeps for itself: no stream has such a name. */
+/** Matches the names that the protocol reserves for subscriptions. */
 const RESERVED = /^__ds(?:\/|$)/;
 
-function nameIn(path: string): string {
+function parseStreamName(path: string): string {
   try {
     const name = decodeURIComponent(path.slice(STREAMS_PATH.length));
     if (RESERVED.test(name)) {
-      throw new Refusal(
+      throw new HttpError(
         501,
-        "This server has no subscriptions: follow a stream with live=sse, or share its records by a cursor",
+        "This server does not support subscriptions: follow a stream with live=sse, or share its records through a cursor",
       );
     }
     if (isLogName(name)) return name;
   } catch (cause) {
-    if (cause instanceof Refusal) throw cause;
-    throw new Refusal(400, `The name cannot be read: ${String(cause)}`);
+    if (cause instanceof HttpError) throw cause;
+    throw new HttpError(400, `Invalid stream name: ${String(cause)}`);
   }
-  throw new Refusal(400, "This is no name of a stream");
+  throw new HttpError(400, "Invalid stream name");
 }

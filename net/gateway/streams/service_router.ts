@@ -15,10 +15,10 @@ import type {
 } from "../../protocol/http/types.ts";
 import type { Service } from "../../service/service.ts";
 import { ConnectCall } from "../connect/connect_call.ts";
-import { httpStatusOf } from "../connect/connect_errors.ts";
+import { grpcToHttpStatus } from "../connect/connect_errors.ts";
 import { ANSWER_SUFFIX } from "./answers.ts";
-import { Refusal } from "./headers.ts";
-import { KnownStreams } from "./known_streams.ts";
+import { HttpError } from "./headers.ts";
+import { StreamCache } from "./stream_cache.ts";
 import { bindLogCalls } from "./log_calls.ts";
 import { LogStreams } from "./log_streams.ts";
 import { streamsRoute } from "./router.ts";
@@ -50,7 +50,7 @@ const COUNTED_AS: Readonly<Record<string, string>> = {
 export function streamsRouter(
   options: StreamsRouterOptions,
 ): (head: HttpHead) => HttpRoute | undefined {
-  const known = new KnownStreams();
+  const cache = new StreamCache();
   return (head) =>
     streamsRoute(head, {
       ...options,
@@ -58,17 +58,17 @@ export function streamsRouter(
       eventsMs: EVENTS_MS,
       bodyBytesMax: options.messageSizeMaxBytes,
       withStore: (response, serve) =>
-        runRequest(options, { head, response, known }, serve),
+        runRequest(options, { head, response, cache }, serve),
     });
 }
 
-/** Runs a request as a call of the service. Every failure is thrown as a `Refusal`. */
+/** Runs a request as a call of the service. Every failure is thrown as an `HttpError`. */
 async function runRequest(
   options: StreamsRouterOptions,
-  { head, response, known }: {
+  { head, response, cache }: {
     readonly head: HttpHead;
     readonly response: HttpResponse;
-    readonly known: KnownStreams;
+    readonly cache: StreamCache;
   },
   serve: (store: StreamStore) => Promise<void>,
 ): Promise<void> {
@@ -81,22 +81,22 @@ async function runRequest(
     signal,
     codec: "proto",
   });
-  let refusal: Refusal | undefined;
+  let rejection: HttpError | undefined;
   try {
     await runCall(options, method, call, async () => {
       service.checkNotFenced();
-      const store = new LogStreams(bindLogCalls(service, call, clock), known);
+      const store = new LogStreams(bindLogCalls(service, call, clock), cache);
       await serve(store).catch((error) => {
         // This is an ordinary response of the protocol, not a failed call.
-        if (!(error instanceof Refusal)) throw error;
-        refusal = error;
+        if (!(error instanceof HttpError)) throw error;
+        rejection = error;
       });
     });
   } catch (error) {
     if (!(error instanceof StatusError)) throw error;
-    refusal = new Refusal(toHttpStatus(error), error.message);
+    rejection = new HttpError(toHttpStatus(error), error.message);
   }
-  if (refusal !== undefined) throw refusal;
+  if (rejection !== undefined) throw rejection;
 }
 
 function countedMethod({ method, path, query }: HttpHead): string {
@@ -109,5 +109,5 @@ function countedMethod({ method, path, query }: HttpHead): string {
 function toHttpStatus(status: StatusError): number {
   if (isProglogError(status.cause, "too_large")) return 413;
   // Clients retry a 503, and a retry with a producer sequence appends only once.
-  return status.code === STATUS.UNKNOWN ? 503 : httpStatusOf(status);
+  return status.code === STATUS.UNKNOWN ? 503 : grpcToHttpStatus(status);
 }

@@ -1,11 +1,17 @@
-/** Messages as Server-Sent Events, each batch with the place where it ends. */
+/**
+ * Formats server-sent events: a data event for each batch of messages, and a
+ * control event with the next offset.
+ */
 import { toBase64 } from "../../../core/base64.ts";
-import { bodyOf } from "./bodies.ts";
+import { joinMessages } from "./bodies.ts";
 import { isJson, mediaType, offsetToken } from "./headers.ts";
 
 const utf8 = new TextEncoder();
 
-/** What is no text travels as base64. */
+/**
+ * Reports whether a content type is sent as text. All others are sent as
+ * base64.
+ */
 export function isText(contentType: string): boolean {
   return isJson(contentType) || mediaType(contentType).startsWith("text/");
 }
@@ -16,27 +22,29 @@ export function encodeMessages(
   contentType: string,
 ): string {
   if (messages.length === 0) return "";
-  const body = bodyOf(messages, contentType);
+  const body = joinMessages(messages, contentType);
   return isJson(contentType) ? new TextDecoder().decode(body) : toBase64(body);
 }
 
+/** Returns a data event that carries `text`. */
 export function dataEvent(text: string): Uint8Array {
-  // Every line end of the protocol, so that no data can pass for an event.
+  // Split at every kind of line break, so that the data cannot inject an event.
   const lines = text.split(/\r\n|\r|\n/).map((line) =>
-    `data:${shielded(line)}\n`
+    `data:${protectLeadingSpace(line)}\n`
   );
   return utf8.encode(`event: data\n${lines.join("")}\n`);
 }
 
 /**
- * Readers remove one space behind the colon (HTML standard, "Interpreting an event
- * stream"): a line that begins with one gets another. The protocol's suite wants no
- * space before other lines.
+ * Doubles a leading space, because readers remove one after the colon (HTML
+ * standard, "Interpreting an event stream"). The conformance suite requires
+ * that other lines have no space there.
  */
-function shielded(line: string): string {
+function protectLeadingSpace(line: string): string {
   return line.startsWith(" ") ? ` ${line}` : line;
 }
 
+/** Returns a control event, which tells the reader where to resume. */
 export function controlEvent(state: {
   readonly nextOffset: number;
   readonly cursor: string;

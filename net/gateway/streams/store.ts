@@ -1,15 +1,18 @@
 /**
- * What Durable Streams need of their storage: a stream is a log whose
- * messages are its records. Everything here is durable when it resolves, and
- * `append` decides all its conditions in one step.
+ * The storage interface of Durable Streams. A stream is a log whose records are
+ * its messages. Every change is durable when its promise resolves, and `append`
+ * checks all its conditions atomically.
  */
 
+/** The settings that a stream is created with. */
 export interface StreamSettings {
-  /** As it was given, without case. */
+  /** The content type as the client sent it. Comparisons ignore case. */
   readonly contentType: string;
-  /** It goes when it was neither read nor written for so long. */
+  /** The stream is deleted after this long without a read or write. */
   readonly ttlSeconds?: number | undefined;
-  /** It goes then; as it was given. */
+  /**
+   * The RFC 3339 time at which the stream is deleted, as the client sent it.
+   */
   readonly expiresAt?: string | undefined;
 }
 
@@ -26,37 +29,49 @@ export type StreamOutcome =
   | { readonly status: "done" }
   | { readonly status: "error"; readonly message: string };
 
+/** The settings and the current state of a stream. */
 export interface StreamInfo extends StreamSettings {
-  /** Another one for each stream, also of the same name. */
+  /** A unique ID, which also distinguishes successive streams of one name. */
   readonly id: string;
   readonly lowestOffset: number;
   readonly nextOffset: number;
   readonly isClosed: boolean;
-  /** False for a log that no PUT has made a stream. */
+  /**
+   * Whether the log is a stream. It is false for a plain log until a PUT
+   * converts it.
+   */
   readonly isStream: boolean;
   /** The owner's token, or a token derived from `id` if there is no owner. */
   readonly generation: string;
   readonly owner: StreamOwner | undefined;
-  /** What the closing append stored, as long as the log has its record. */
+  /**
+   * The outcome that the closing append stored, as long as the log has that
+   * record.
+   */
   readonly outcome: StreamOutcome | undefined;
   /** The time of the last append or of the creation, in milliseconds since 1970. */
   readonly writtenMs: number;
 }
 
-export interface ProducerMark {
+/** The ID, epoch and sequence number of an idempotent producer's append. */
+export interface ProducerSequence {
   readonly id: string;
   readonly epoch: number;
   readonly sequence: number;
 }
 
+/** The messages and the conditions of one append. */
 export interface Append {
   readonly messages: readonly Uint8Array[];
-  /** Nothing follows it. */
+  /** Whether the append closes the stream. */
   readonly closes: boolean;
-  /** Must be above the last one, letter by letter. */
+  /**
+   * The Stream-Seq header. It must be lexicographically greater than the
+   * previous one.
+   */
   readonly writerSequence?: string | undefined;
-  /** The same mark appends once. */
-  readonly producer?: ProducerMark | undefined;
+  /** The producer's sequence number. A repeated one is appended only once. */
+  readonly producer?: ProducerSequence | undefined;
   /** The generation that the stream must have. Required if it has an owner. */
   readonly generation?: string | undefined;
   /** The offset at which the stream must end before this append. */
@@ -65,23 +80,29 @@ export interface Append {
   readonly outcome?: StreamOutcome | undefined;
 }
 
+/** The result of a successful append. */
 export interface Appended {
   readonly kind: "appended";
-  /** "before": the same mark, or the same end, was there. */
+  /**
+   * "before" if the append is a duplicate, or closes a stream that is already
+   * closed.
+   */
   readonly when: "now" | "before";
   readonly stream: StreamInfo;
-  /** The last sequence of the producer's epoch. */
+  /** The highest sequence number of the producer's epoch. */
   readonly producerSequence: number | undefined;
 }
 
-export type AppendRefusal =
+/** The reason why an append was rejected. */
+export type AppendRejection =
   | { readonly kind: "not_found" | "old_writer_sequence" | "epoch_begins_late" }
   | { readonly kind: "wrong_generation" | "wrong_offset" }
   | { readonly kind: "closed"; readonly stream: StreamInfo }
   | { readonly kind: "old_epoch"; readonly epoch: number }
   | { readonly kind: "gap"; readonly expected: number };
 
-export type AppendResult = Appended | AppendRefusal;
+/** The result of an append. */
+export type AppendResult = Appended | AppendRejection;
 
 /** The part of a stream to read. */
 export interface ReadRange {
@@ -91,8 +112,9 @@ export interface ReadRange {
   readonly id?: string;
 }
 
+/** The streams that one caller can access. */
 export interface StreamStore {
-  /** Answers with the existing stream, if there is one. */
+  /** Creates a stream with its first append, or returns the existing stream. */
   create(
     name: string,
     settings: StreamSettings,
@@ -109,15 +131,28 @@ export interface StreamStore {
     settings: StreamSettings,
     owner: StreamOwner,
   ): Promise<string | undefined>;
-  /** "use": its time to live begins anew. */
-  find(name: string, purpose: "look" | "use"): Promise<StreamInfo | undefined>;
+  /**
+   * Returns a stream, or undefined if it does not exist. The purpose "use"
+   * restarts its time to live.
+   */
+  find(
+    name: string,
+    purpose: "inspect" | "use",
+  ): Promise<StreamInfo | undefined>;
+  /** Appends messages if all conditions hold. */
   append(name: string, append: Append): Promise<AppendResult>;
-  /** About `bytesMax` bytes; at least one message where there is one. */
+  /**
+   * Returns about `bytesMax` bytes of messages, and at least one message if
+   * there is any.
+   */
   read(
     name: string,
     range: ReadRange,
   ): Promise<readonly Uint8Array[]>;
-  /** Resolves when there is more than `nextOffset`, an end, or an abort. */
+  /**
+   * Resolves when the stream has grown beyond `nextOffset`, is closed, or
+   * `signal` aborts.
+   */
   changed(name: string, nextOffset: number, signal: AbortSignal): Promise<void>;
   /** Reports whether the stream with this `StreamInfo.id` still has the name. */
   exists(name: string, id: string): Promise<boolean>;

@@ -11,6 +11,7 @@ const PENDING_BYTES_MAX = 3;
 /** Bounds the search through empty records, which gRPC clients can append. */
 const LOOKBACK_MESSAGES_MAX = 8;
 
+/** A streaming UTF-8 decoder that can resume at any message. */
 export class TextChunks {
   /** Without `ignoreBOM`, the runtime drops U+FEFF at the start of later chunks too. */
   readonly #decoder = new TextDecoder("utf-8", { ignoreBOM: true });

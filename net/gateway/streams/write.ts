@@ -1,117 +1,134 @@
-/** PUT, POST and DELETE of a stream (Durable Streams 1.0, sections 5.1 to 5.3). */
+/**
+ * Serves PUT, POST and DELETE requests for a stream (Durable Streams 1.0,
+ * sections 5.1 to 5.3).
+ */
 import { unreachable } from "../../../core/assert.ts";
 import { getHeader } from "../../protocol/http/response.ts";
 import type { HttpHead, HttpResponse } from "../../protocol/http/types.ts";
 import type { HeaderList } from "../../protocol/http2/types.ts";
-import { messagesOf } from "./bodies.ts";
-import type { AppendRefusal, StreamStore } from "./store.ts";
+import { splitBody } from "./bodies.ts";
+import type { AppendRejection, StreamStore } from "./store.ts";
 import {
-  closesIn,
-  GUARDS,
+  HttpError,
   isSameSettings,
   isSameType,
-  placeHeaders,
-  producerIn,
-  Refusal,
-  settingsIn,
-  typeIn,
+  parseContentType,
+  parseProducer,
+  parseSettings,
+  positionHeaders,
+  requestsClose,
+  SECURITY_HEADERS,
 } from "./headers.ts";
 
+/** An HTTP request for a stream, with its response and the caller's store. */
 export interface StreamRequest {
   readonly store: StreamStore;
-  /** Of the stream. */
+  /** The name of the stream. */
   readonly name: string;
   readonly head: HttpHead;
   readonly body: Uint8Array;
-  readonly answer: HttpResponse;
+  readonly response: HttpResponse;
 }
 
-/** An answer that has no body. */
-export function answerEmpty(
-  answer: HttpResponse,
+/** Sends a response without a body. */
+export function sendEmpty(
+  response: HttpResponse,
   status: number,
   headers: HeaderList,
 ): void {
   const length: HeaderList = status === 204 || status === 304
     ? []
     : [["content-length", "0"]];
-  answer.start(status, [...GUARDS, ...headers, ...length]);
+  response.start(status, [...SECURITY_HEADERS, ...headers, ...length]);
 }
 
+/**
+ * Serves a PUT request. Creating an existing stream succeeds if the settings
+ * match.
+ */
 export async function createStream(
-  { store, name, head, body, answer }: StreamRequest,
+  { store, name, head, body, response }: StreamRequest,
 ): Promise<void> {
   if (head.headers.some(([name]) => name.startsWith("stream-fork"))) {
-    throw new Refusal(
+    throw new HttpError(
       501,
-      "This server has no forks: the records of a log belong to it alone. Read the stream and append its messages to a new one",
+      "This server does not support forks, because logs cannot share records. Read the stream and append its messages to a new one",
     );
   }
-  const settings = settingsIn(head);
+  const settings = parseSettings(head);
   const { contentType } = settings;
-  const closes = closesIn(head);
-  const messages = messagesOf(body, { contentType, empty: "allowed" });
+  const closes = requestsClose(head);
+  const messages = splitBody(body, { contentType, empty: "allowed" });
   const { kind, stream } = await store.create(name, settings, {
     messages,
     closes,
   });
   const isSame = isSameSettings(stream, settings) && stream.isClosed === closes;
   if (kind === "exists" && !isSame) {
-    throw new Refusal(
+    throw new HttpError(
       409,
-      "There is a stream of this name with other settings",
+      "A stream with this name exists with different settings",
     );
   }
-  answerEmpty(answer, kind === "created" ? 201 : 200, [
+  sendEmpty(response, kind === "created" ? 201 : 200, [
     ["content-type", stream.contentType],
-    ...(kind === "created" ? [["location", urlOf(head)] as const] : []),
-    ...placeHeaders(stream),
+    ...(kind === "created" ? [["location", requestUrl(head)] as const] : []),
+    ...positionHeaders(stream),
   ]);
 }
 
-/** Without the host where the request does not name it. */
-function urlOf(head: HttpHead): string {
+/** Returns the URL of a request, or only its path if it names no host. */
+function requestUrl(head: HttpHead): string {
   const host = getHeader(head, ":authority") ?? getHeader(head, "host");
   return host
     ? `${getHeader(head, ":scheme")}://${host}${head.path}`
     : head.path;
 }
 
+/**
+ * Serves a POST request, which appends messages, closes the stream, or both.
+ */
 export async function appendToStream(
-  { store, name, head, body, answer }: StreamRequest,
+  { store, name, head, body, response }: StreamRequest,
 ): Promise<void> {
-  const producer = producerIn(head);
-  const closes = closesIn(head);
+  const producer = parseProducer(head);
+  const closes = requestsClose(head);
   if (body.length === 0 && !closes) {
-    throw new Refusal(400, "An append has a body");
+    throw new HttpError(400, "An append requires a body");
   }
-  const stream = await store.find(name, "look");
+  const stream = await store.find(name, "inspect");
   if (stream === undefined) throw notFound();
-  const contentType = typeIn(head);
+  const contentType = parseContentType(head);
   if (body.length > 0 && contentType === undefined) {
-    throw new Refusal(400, "An append has the Content-Type of its stream");
+    throw new HttpError(
+      400,
+      "An append requires the Content-Type of its stream",
+    );
   }
-  const isOther = body.length > 0 &&
+  const hasOtherType = body.length > 0 &&
     !isSameType(contentType ?? "", stream.contentType);
-  if (isOther && !stream.isClosed) {
-    throw new Refusal(409, `The stream has ${stream.contentType}`);
+  if (hasOtherType && !stream.isClosed) {
+    throw new HttpError(
+      409,
+      `The Content-Type does not match the stream's, which is ${stream.contentType}`,
+    );
   }
   const result = await store.append(name, {
-    messages: isOther ? [] : messagesOf(body, {
+    messages: hasOtherType ? [] : splitBody(body, {
       contentType: stream.contentType,
-      empty: "refused",
+      empty: "rejected",
     }),
     closes,
     writerSequence: getHeader(head, "stream-seq"),
     producer,
   });
   if (result.kind !== "appended") {
-    throw refusalOf(result, producer?.sequence ?? 0);
+    throw appendError(result, producer?.sequence ?? 0);
   }
   const isNew = producer !== undefined && result.when === "now" &&
     body.length > 0;
-  answerEmpty(answer, isNew ? 200 : 204, [
-    ...placeHeaders(result.stream),
+  sendEmpty(response, isNew ? 200 : 204, [
+    ...positionHeaders(result.stream),
     ...(producer === undefined ? [] : [
       ["producer-epoch", String(producer.epoch)],
       ["producer-seq", String(result.producerSequence ?? producer.sequence)],
@@ -120,33 +137,39 @@ export async function appendToStream(
 }
 
 /** Returns the response to a rejected append whose Producer-Seq was `received`. */
-export function refusalOf(result: AppendRefusal, received: number): Refusal {
+export function appendError(
+  result: AppendRejection,
+  received: number,
+): HttpError {
   switch (result.kind) {
     case "not_found":
       return notFound();
     case "closed":
-      return new Refusal(
+      return new HttpError(
         409,
         "The stream is closed",
-        placeHeaders(result.stream),
+        positionHeaders(result.stream),
       );
     case "wrong_generation":
-      return new Refusal(
+      return new HttpError(
         409,
         "The stream is a resumable answer: only its writer can append to it",
       );
     case "wrong_offset":
-      return new Refusal(409, "The stream does not end at the expected offset");
+      return new HttpError(
+        409,
+        "The stream does not end at the expected offset",
+      );
     case "old_writer_sequence":
-      return new Refusal(409, "Stream-Seq is not above the last one");
+      return new HttpError(409, "Stream-Seq is not above the last one");
     case "old_epoch":
-      return new Refusal(403, "Another producer has taken the place", [
+      return new HttpError(403, "The producer was fenced by a newer epoch", [
         ["producer-epoch", String(result.epoch)],
       ]);
     case "epoch_begins_late":
-      return new Refusal(400, "An epoch begins with Producer-Seq 0");
+      return new HttpError(400, "A new epoch must start with Producer-Seq 0");
     case "gap":
-      return new Refusal(409, `Producer-Seq ${result.expected} comes next`, [
+      return new HttpError(409, `Expected Producer-Seq ${result.expected}`, [
         ["producer-expected-seq", String(result.expected)],
         ["producer-received-seq", String(received)],
       ]);
@@ -155,13 +178,15 @@ export function refusalOf(result: AppendRefusal, received: number): Refusal {
   }
 }
 
+/** Serves a DELETE request. */
 export async function deleteStream(
-  { store, name, answer }: StreamRequest,
+  { store, name, response }: StreamRequest,
 ): Promise<void> {
   if (await store.delete(name) === "not_found") throw notFound();
-  answerEmpty(answer, 204, []);
+  sendEmpty(response, 204, []);
 }
 
-export function notFound(): Refusal {
-  return new Refusal(404, "There is no such stream");
+/** Returns the error for a stream that does not exist. */
+export function notFound(): HttpError {
+  return new HttpError(404, "There is no such stream");
 }

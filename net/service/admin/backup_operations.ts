@@ -88,7 +88,7 @@ async function sendRange(
   const end = offset(range.endOffset);
   let from = offset(range.fromOffset);
   for (;;) {
-    await group.consumers.shifts.yieldIfDue();
+    await group.consumers.timeSlicer.yieldIfDue();
     const name = group.replica.logs.get(logId as LogId)?.name;
     const log = name === undefined ? undefined : group.log(name);
     if (log === undefined) return;

@@ -1,7 +1,8 @@
 /**
- * Commits of cursors at a leader: of each cursor the newest, and many cursors in
- * one command, so that readers may commit after every record. What waits here is
- * lost with the leader, and read again.
+ * Batches cursor commits on the leader. Only the latest commit of each cursor
+ * is written, and many cursors share one command, so readers may commit after
+ * every record. Pending commits are lost with the leader, and their records are
+ * then delivered again.
  */
 import { assert } from "../../../core/assert.ts";
 import {
@@ -18,21 +19,28 @@ import { ProglogError } from "../../../core/errors.ts";
 import { COMMAND_BYTES_MAX } from "../../../core/limits.ts";
 import type { GroupReplica } from "../replica.ts";
 
-/** How long a commit may wait for others. */
+/** Maximum time that a commit waits for its batch. */
 const COMMIT_INTERVAL_MS = 100;
-/** A commit without its name: four varints and a length. */
+/**
+ * Maximum encoded size of a commit without the cursor's name: four varints and
+ * a length.
+ */
 const COMMIT_BYTES = 40;
 
-interface Waiting {
+interface PendingCommit {
   commit: CursorCommit;
   readonly written: PromiseWithResolvers<number>;
 }
 
+/** The commits that have not been proposed yet. */
 export class CommitQueue {
   readonly #replica: GroupReplica;
   readonly #scheduler: Scheduler;
-  /** By cursor and epoch: an older holder does not hide what a newer one did. */
-  #waiting = new Map<string, Waiting>();
+  /**
+   * The pending commits by cursor and epoch, so that a former lease holder
+   * cannot overwrite the commit of the current one.
+   */
+  #pending = new Map<string, PendingCommit>();
   #cancel: (() => void) | undefined;
 
   constructor(options: { replica: GroupReplica; scheduler: Scheduler }) {
@@ -41,59 +49,68 @@ export class CommitQueue {
   }
 
   /**
-   * Resolves when a majority has it, or a later one of the same cursor, to that
-   * one's offset: all who wait share the answer. Rejects with `fenced`, `not_found`, and as `Group.execute`.
+   * Queues a commit. Resolves with the committed offset, which may be that of a
+   * later commit of the same cursor in the batch. Rejects with `fenced`,
+   * `not_found`, or an error of `GroupReplica.execute`.
    */
   add(commit: CursorCommit): Promise<number> {
     const key = `${commit.logId} ${commit.epoch} ${commit.name}`;
-    let waiting = this.#waiting.get(key);
-    if (waiting === undefined) {
-      waiting = { commit, written: Promise.withResolvers() };
-      // Not everybody waits for it.
-      waiting.written.promise.catch(() => undefined);
-      this.#waiting.set(key, waiting);
+    let pending = this.#pending.get(key);
+    if (pending === undefined) {
+      pending = { commit, written: Promise.withResolvers() };
+      // Callers need not await the result.
+      pending.written.promise.catch(() => undefined);
+      this.#pending.set(key, pending);
     }
-    if (commit.offset > waiting.commit.offset) waiting.commit = commit;
+    if (commit.offset > pending.commit.offset) pending.commit = commit;
     this.#cancel ??= this.#scheduler.after(
       COMMIT_INTERVAL_MS,
       () => this.flush(),
     );
-    return waiting.written.promise;
+    return pending.written.promise;
   }
 
-  /** Proposes all that waits, before whatever the caller proposes next. */
+  /**
+   * Proposes all pending commits now, so that they precede the caller's next
+   * proposal.
+   */
   flush(): void {
     this.#cancel?.();
     this.#cancel = undefined;
-    let batch: Waiting[] = [];
+    let batch: PendingCommit[] = [];
     let bytes = 0;
-    for (const waiting of this.#waiting.values()) {
-      bytes += COMMIT_BYTES + waiting.commit.name.length;
+    for (const pending of this.#pending.values()) {
+      bytes += COMMIT_BYTES + pending.commit.name.length;
       if (bytes > COMMAND_BYTES_MAX) {
         this.#write(batch);
         batch = [];
-        bytes = COMMIT_BYTES + waiting.commit.name.length;
+        bytes = COMMIT_BYTES + pending.commit.name.length;
       }
-      batch.push(waiting);
+      batch.push(pending);
     }
-    this.#waiting = new Map();
+    this.#pending = new Map();
     if (batch.length > 0) this.#write(batch);
   }
 
+  /** Cancels the scheduled flush. */
   close(): void {
     this.#cancel?.();
   }
 
-  /** Never rejects: each waiting commit has its own answer. */
-  async #write(batch: readonly Waiting[]): Promise<void> {
+  /**
+   * Proposes a batch. It never rejects: errors go to the promise of each
+   * commit.
+   */
+  async #write(batch: readonly PendingCommit[]): Promise<void> {
     const commits = batch.map(({ commit }) => commit);
     const bytes = encodeCursorCommand({ kind: "commit", commits });
     try {
       const result = await this.#replica.execute({ section: CURSORS, bytes });
-      assert(result.ok, "Commits of cursors were refused as a whole");
-      for (const [at, { commit, written }] of batch.entries()) {
-        const became = COMMIT_RESULTS[result.response[at] ?? 0] ?? "done";
-        const failure = failureOf(commit, became);
+      assert(result.ok, "A batch of cursor commits was rejected as a whole");
+      for (const [index, { commit, written }] of batch.entries()) {
+        const commitResult = COMMIT_RESULTS[result.response[index] ?? 0] ??
+          "done";
+        const failure = commitError(commit, commitResult);
         if (failure === undefined) written.resolve(commit.offset);
         else written.reject(failure);
       }
@@ -103,8 +120,10 @@ export class CommitQueue {
   }
 }
 
-/** What a commit that did not count is answered. */
-export function failureOf(
+/**
+ * Returns the error for the result of a commit, or undefined if it succeeded.
+ */
+export function commitError(
   { name, epoch }: Pick<CursorCommit, "name" | "epoch">,
   result: CommitResult,
 ): ProglogError | undefined {
@@ -116,7 +135,7 @@ export function failureOf(
         "fenced",
         epoch === 0
           ? `Cannot commit cursor "${name}" without its lease: another reader has it`
-          : `Cannot commit cursor "${name}" under the lease ${epoch}: a newer one was given, or it was reset`,
+          : `Cannot commit cursor "${name}" with lease epoch ${epoch}: a newer lease was granted, or the cursor was reset`,
         { details: { cursor: name, epoch } },
       );
     case "not_found":

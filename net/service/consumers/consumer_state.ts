@@ -1,6 +1,6 @@
 /**
- * What the leader keeps of its readers, beside the replicated state: commits that
- * are to be written, who waits for a lease, and which worker has which job.
+ * The leader's in-memory state about consumers: pending commits, cursor leases,
+ * and the jobs that workers hold. None of it is replicated.
  */
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import type { GroupReplica, ServedLog } from "../replica.ts";
@@ -9,13 +9,15 @@ import { TimeSlicer } from "../../../core/time_slicer.ts";
 import { CommitQueue } from "./commit_queue.ts";
 import { Leases } from "./leases.ts";
 
+/** The consumer state of one Raft group. */
 export class ConsumerState {
   readonly commits: CommitQueue;
   readonly leases: Leases;
   readonly queues: LeaderQueues;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
-  readonly shifts: TimeSlicer;
+  /** Lets long scans yield to the event loop. */
+  readonly timeSlicer: TimeSlicer;
 
   constructor(options: {
     readonly replica: GroupReplica;
@@ -26,17 +28,19 @@ export class ConsumerState {
   }) {
     this.clock = options.clock;
     this.scheduler = options.scheduler;
-    this.shifts = new TimeSlicer(options);
+    this.timeSlicer = new TimeSlicer(options);
     this.commits = new CommitQueue(options);
     this.leases = new Leases({ ...options, commits: this.commits });
     this.queues = new LeaderQueues(options);
   }
 
+  /** Must be called whenever this node may have gained or lost leadership. */
   leaderChanged(): void {
     this.leases.leaderChanged();
     this.queues.leaderChanged();
   }
 
+  /** Ends all leases and queues, and cancels their timers. */
   close(): void {
     this.leases.close();
     this.queues.close();

@@ -27,8 +27,8 @@ import { authorizeOwner } from "../guard.ts";
 import { planReport } from "../plan_report.ts";
 import { executeCommand } from "../replica.ts";
 import type { Call } from "../types.ts";
-import { failureOf } from "./commit_queue.ts";
-import { lagOf } from "./cursor_facts.ts";
+import { commitError } from "./commit_queue.ts";
+import { computeLag } from "./cursor_lag.ts";
 import {
   cursorRef,
   type OpenLog,
@@ -91,7 +91,7 @@ export async function commitCursor(
   checkCommitOffset(open, offset);
   const isFenced = epoch !== cursor.epoch &&
     (epoch !== 0 || cursor.holder !== "");
-  if (isFenced) throw failureOf({ name, epoch }, "fenced");
+  if (isFenced) throw commitError({ name, epoch }, "fenced");
   const { commits } = group.consumers;
   const written = commits.add({ ...cursorRef(open, name), epoch, offset });
   if (durable) {
@@ -145,7 +145,7 @@ export function describeCursor(
   const { consumers, replica } = group;
   const queue = replica.queues.get(cursor);
   const { countAboveFloor = 0 } = queue?.finished ?? {};
-  const lag = lagOf({
+  const lag = computeLag({
     ...open,
     cursor,
     queue,
@@ -157,7 +157,7 @@ export function describeCursor(
     ...lag,
     log: open.name,
     nextOffset: cursor.offset,
-    waiting: consumers.leases.waitingFor(cursor),
+    waiting: consumers.leases.countWaiters(cursor),
     lagRecords: Math.max(0, lag.records - countAboveFloor),
     lagBytes: lag.bytes,
     lagMs: lag.ms,

@@ -1,11 +1,14 @@
 /**
- * The reader of each cursor, and the readers that wait for it, at the leader. A lease
- * ends with the call of its reader, when the reader is silent for its time, or when
- * another node leads. A decision is replicated before any reader learns of it.
+ * Grants cursor leases on the leader: one reader holds each cursor, and others
+ * wait in line. A lease ends when its reader's call ends, when the reader sends
+ * nothing for the lease duration, or when leadership changes. Every grant is
+ * replicated before the reader is notified.
  *
- * 1. A line has one holder, whose epoch is that of the cursor.
- * 2. A lease that an earlier leader gave is left alone for its time, counted from
- *    when this node began to lead; its reader takes it again at once.
+ * Invariants:
+ * 1. A cursor has at most one holder, whose epoch equals the cursor's.
+ * 2. A lease granted by an earlier leader is honored for its full duration,
+ *    counted from when this node became leader. Only its own reader may
+ *    reacquire it sooner.
  */
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { ByteReader } from "../../../core/byte_codec.ts";
@@ -18,73 +21,88 @@ import { ProglogError } from "../../../core/errors.ts";
 import type { GroupReplica } from "../replica.ts";
 import type { CommitQueue } from "./commit_queue.ts";
 
+/** A client that requests the lease on a cursor. */
 export interface Reader {
-  /** Names one reader over all its calls. */
+  /** The ID of the reader, which stays the same across reconnects. */
   readonly clientId: string;
-  /** Nobody takes a lease over under the client id of another subject. */
+  /**
+   * The reader's subject. Another subject cannot take over a lease by using the
+   * same client ID.
+   */
   readonly subject?: string | undefined;
   readonly leaseMs: number;
-  /** Told who has the lease instead, and whenever that is another one. */
+  /**
+   * Called with the current holder while the reader waits, and again whenever
+   * the holder changes.
+   */
   readonly onWaiting?: (holder: string) => void;
 }
 
-/** One call's place in the line of a cursor. */
+/**
+ * One call's request for a lease, from waiting in line until the lease ends.
+ */
 export class LeaseWaiter {
   readonly cursor: CursorRef;
   readonly reader: Reader;
   readonly #granted = Promise.withResolvers<number>();
   readonly #lost = Promise.withResolvers<never>();
-  /** 0 while it waits. */
+  /** The epoch of the lease, or 0 until it is granted. */
   epoch = 0;
-  heardMs: number;
-  #waitsFor: string | undefined;
+  /** The time of the reader's last message, on the monotonic clock. */
+  lastContactMs: number;
+  #notifiedHolder: string | undefined;
 
   constructor(cursor: CursorRef, reader: Reader, nowMs: number) {
     this.cursor = cursor;
     this.reader = reader;
-    this.heardMs = nowMs;
+    this.lastContactMs = nowMs;
     this.#granted.promise.catch(() => undefined);
     this.#lost.promise.catch(() => undefined);
   }
 
-  /** The epoch of its lease, once it has it. Rejects as `lost`. */
+  /** Resolves with the epoch when the lease is granted. Rejects like `lost`. */
   get granted(): Promise<number> {
     return this.#granted.promise;
   }
 
-  /** Rejects when the lease is over, or can never be had. */
+  /** Rejects when the lease ends or can no longer be granted. */
   get lost(): Promise<never> {
     return this.#lost.promise;
   }
 
+  /** Notifies the reader of the current holder, unless it knows already. */
   waitFor(holder: string): void {
-    if (holder === this.#waitsFor) return;
-    this.#waitsFor = holder;
+    if (holder === this.#notifiedHolder) return;
+    this.#notifiedHolder = holder;
     this.reader.onWaiting?.(holder);
   }
 
+  /** Grants the lease. */
   grant(epoch: number): void {
     this.epoch = epoch;
     this.#granted.resolve(epoch);
   }
 
+  /** Ends the lease, or the wait for it, with an error. */
   end(reason: unknown): void {
     this.#granted.reject(reason);
     this.#lost.reject(reason);
   }
 }
 
-interface Line {
+/** The holder of one cursor and the readers that wait for it. */
+interface WaitQueue {
   readonly cursor: CursorRef;
   holder: LeaseWaiter | undefined;
   waiting: LeaseWaiter[];
-  /** A lease is being given or given back. */
+  /** Whether a command that acquires or releases the lease is in flight. */
   isBusy: boolean;
-  /** Of the last lease whose reader is known to be gone. */
+  /** The epoch of the last lease whose reader is known to be gone. */
   endedEpoch: number;
   cancel: () => void;
 }
 
+/** The dependencies of `Leases`. */
 export interface LeasesOptions {
   readonly replica: GroupReplica;
   readonly commits: CommitQueue;
@@ -92,79 +110,85 @@ export interface LeasesOptions {
   readonly scheduler: Scheduler;
 }
 
+/** The leases on all cursors of a group. */
 export class Leases {
   readonly #options: LeasesOptions;
-  readonly #lines = new Map<string, Line>();
-  #ledSinceMs: number | undefined;
+  readonly #queues = new Map<string, WaitQueue>();
+  #leaderSinceMs: number | undefined;
 
   constructor(options: LeasesOptions) {
     this.#options = options;
     this.leaderChanged();
   }
 
-  /** To be told whenever this node may lead, or lead no more. */
+  /** Must be called whenever this node may have gained or lost leadership. */
   leaderChanged(): void {
     const { replica } = this.#options;
     if (replica.isLeader) {
-      this.#ledSinceMs ??= this.#nowMs;
+      this.#leaderSinceMs ??= this.#nowMs;
       return;
     }
-    this.#ledSinceMs = undefined;
+    this.#leaderSinceMs = undefined;
     this.#endAll(
       new ProglogError(
         "not_leader",
-        "This agent does not lead any more: subscribe again",
+        "This agent is no longer the leader: subscribe again",
       ),
     );
   }
 
+  /** Ends all leases and waits. */
   close(): void {
-    this.#endAll(new ProglogError("unavailable", "The agent stops"));
+    this.#endAll(new ProglogError("unavailable", "The agent is stopping"));
   }
 
   #endAll(reason: ProglogError): void {
-    for (const line of this.#lines.values()) {
-      line.cancel();
-      line.holder?.end(reason);
-      for (const waiter of line.waiting) waiter.end(reason);
+    for (const queue of this.#queues.values()) {
+      queue.cancel();
+      queue.holder?.end(reason);
+      for (const waiter of queue.waiting) waiter.end(reason);
     }
-    this.#lines.clear();
+    this.#queues.clear();
   }
 
-  /** How many wait for a cursor. */
-  waitingFor(cursor: CursorRef): number {
-    return this.#lines.get(keyOf(cursor))?.waiting.length ?? 0;
+  /** Returns the number of readers that wait for a cursor. */
+  countWaiters(cursor: CursorRef): number {
+    return this.#queues.get(toKey(cursor))?.waiting.length ?? 0;
   }
 
-  /** `leave` must follow. */
+  /**
+   * Adds a reader to the line for a cursor. The caller must call `leave` later.
+   */
   join(cursor: CursorRef, reader: Reader): LeaseWaiter {
     const waiter = new LeaseWaiter(cursor, reader, this.#nowMs);
-    const line = this.#line(cursor);
-    line.waiting.push(waiter);
-    this.#serve(line);
+    const queue = this.#queueFor(cursor);
+    queue.waiting.push(waiter);
+    this.#advance(queue);
     return waiter;
   }
 
-  /** Its call is over: the next one may have the lease. */
+  /** Removes a reader whose call has ended, and passes its lease on. */
   leave(waiter: LeaseWaiter): void {
-    const line = this.#lines.get(keyOf(waiter.cursor));
-    if (line === undefined) return;
-    line.waiting = line.waiting.filter((other) => other !== waiter);
-    if (line.holder === waiter) this.#vacate(line, waiter);
-    this.#serve(line);
+    const queue = this.#queues.get(toKey(waiter.cursor));
+    if (queue === undefined) return;
+    queue.waiting = queue.waiting.filter((other) => other !== waiter);
+    if (queue.holder === waiter) this.#clearHolder(queue, waiter);
+    this.#advance(queue);
   }
 
-  /** A cursor was reset or deleted: its holder has nothing any more. */
+  /**
+   * Must be called after a cursor was reset or deleted, which ends its lease.
+   */
   changed(cursor: CursorRef): void {
-    const line = this.#lines.get(keyOf(cursor));
-    if (line !== undefined) this.#serve(line);
+    const queue = this.#queues.get(toKey(cursor));
+    if (queue !== undefined) this.#advance(queue);
   }
 
-  #line(cursor: CursorRef): Line {
-    const key = keyOf(cursor);
-    const known = this.#lines.get(key);
-    if (known !== undefined) return known;
-    const line: Line = {
+  #queueFor(cursor: CursorRef): WaitQueue {
+    const key = toKey(cursor);
+    const existing = this.#queues.get(key);
+    if (existing !== undefined) return existing;
+    const queue: WaitQueue = {
       cursor,
       holder: undefined,
       waiting: [],
@@ -172,160 +196,176 @@ export class Leases {
       endedEpoch: 0,
       cancel: () => undefined,
     };
-    this.#lines.set(key, line);
-    return line;
+    this.#queues.set(key, queue);
+    return queue;
   }
 
-  #vacate(line: Line, waiter: LeaseWaiter): void {
-    line.cancel();
-    line.holder = undefined;
-    line.endedEpoch = waiter.epoch;
+  #clearHolder(queue: WaitQueue, waiter: LeaseWaiter): void {
+    queue.cancel();
+    queue.holder = undefined;
+    queue.endedEpoch = waiter.epoch;
   }
 
-  /** Looks at a line after any change of it: at most one step is under way. */
-  #serve(line: Line): void {
-    if (line.isBusy || this.#lines.get(keyOf(line.cursor)) !== line) return;
-    const state = this.#options.replica.cursors.get(line.cursor);
-    this.#dropFenced(line, state);
+  /**
+   * Takes the next step for a cursor after any change. At most one command per
+   * cursor is in flight.
+   */
+  #advance(queue: WaitQueue): void {
+    if (queue.isBusy || this.#queues.get(toKey(queue.cursor)) !== queue) return;
+    const state = this.#options.replica.cursors.get(queue.cursor);
+    this.#dropFenced(queue, state);
     if (state === undefined) {
-      for (const waiter of line.waiting) waiter.end(noSuchCursor(line.cursor));
-      this.#lines.delete(keyOf(line.cursor));
+      for (const waiter of queue.waiting) {
+        waiter.end(noSuchCursorError(queue.cursor));
+      }
+      this.#queues.delete(toKey(queue.cursor));
       return;
     }
-    this.#dropReplaced(line);
-    const next = line.holder === undefined
-      ? this.#nextOf(line, state)
+    this.#dropReplaced(queue);
+    const next = queue.holder === undefined
+      ? this.#nextHolder(queue, state)
       : undefined;
-    if (next !== undefined) return void this.#give(line, next, state);
-    // A reader that hears nothing takes the server for dead.
-    for (const waiter of line.waiting) waiter.waitFor(state.holder);
-    if (line.holder !== undefined || line.waiting.length > 0) return;
-    const isLeftOver = state.holder !== "" && state.epoch === line.endedEpoch;
-    if (isLeftOver) return void this.#giveBack(line);
-    this.#lines.delete(keyOf(line.cursor));
+    if (next !== undefined) return void this.#grant(queue, next, state);
+    // A waiting reader needs a response, or it would consider the server dead.
+    for (const waiter of queue.waiting) waiter.waitFor(state.holder);
+    if (queue.holder !== undefined || queue.waiting.length > 0) return;
+    const isOrphaned = state.holder !== "" && state.epoch === queue.endedEpoch;
+    if (isOrphaned) return void this.#release(queue);
+    this.#queues.delete(toKey(queue.cursor));
   }
 
-  #dropFenced(line: Line, state: CursorState | undefined): void {
-    const { holder } = line;
+  #dropFenced(queue: WaitQueue, state: CursorState | undefined): void {
+    const { holder } = queue;
     if (holder === undefined || holder.epoch === state?.epoch) return;
-    this.#vacate(line, holder);
+    this.#clearHolder(queue, holder);
     holder.end(
-      state === undefined ? noSuchCursor(line.cursor) : wasReset(state),
+      state === undefined ? noSuchCursorError(queue.cursor) : resetError(state),
     );
   }
 
-  /** A reader that comes again has lost its earlier call. */
-  #dropReplaced(line: Line): void {
-    const { holder, waiting } = line;
+  /**
+   * Ends the holder's call if the same reader has reconnected, and moves the
+   * new call to the front.
+   */
+  #dropReplaced(queue: WaitQueue): void {
+    const { holder, waiting } = queue;
     if (holder === undefined) return;
     const { clientId, subject } = holder.reader;
-    const again = waiting.find(({ reader }) =>
+    const reconnected = waiting.find(({ reader }) =>
       reader.clientId === clientId && reader.subject === subject
     );
-    if (again === undefined) return;
-    line.waiting = [again, ...waiting.filter((waiter) => waiter !== again)];
-    this.#vacate(line, holder);
-    holder.end(cameAgain(holder));
+    if (reconnected === undefined) return;
+    queue.waiting = [
+      reconnected,
+      ...waiting.filter((waiter) => waiter !== reconnected),
+    ];
+    this.#clearHolder(queue, holder);
+    holder.end(reconnectedError(holder));
   }
 
-  /** The next holder of the lease; looks again when a lease without a reader ends. */
-  #nextOf(line: Line, state: CursorState): LeaseWaiter | undefined {
-    const [first] = line.waiting;
+  /**
+   * Returns the reader that gets the lease now, if any. If an earlier leader's
+   * lease is still valid, schedules a check for its expiry.
+   */
+  #nextHolder(queue: WaitQueue, state: CursorState): LeaseWaiter | undefined {
+    const [first] = queue.waiting;
     if (first === undefined) return undefined;
-    if (state.holder === "" || state.epoch === line.endedEpoch) return first;
-    const own = line.waiting.find(({ reader }) =>
+    if (state.holder === "" || state.epoch === queue.endedEpoch) return first;
+    const own = queue.waiting.find(({ reader }) =>
       reader.clientId === state.holder
     );
     if (own !== undefined) return own;
-    const leftMs = (this.#ledSinceMs ?? this.#nowMs) + state.leaseMs -
+    const remainingMs = (this.#leaderSinceMs ?? this.#nowMs) + state.leaseMs -
       this.#nowMs;
-    if (leftMs <= 0) return first;
-    line.cancel();
-    line.cancel = this.#options.scheduler.after(
-      leftMs,
-      () => this.#serve(line),
+    if (remainingMs <= 0) return first;
+    queue.cancel();
+    queue.cancel = this.#options.scheduler.after(
+      remainingMs,
+      () => this.#advance(queue),
     );
     return undefined;
   }
 
-  async #give(
-    line: Line,
+  async #grant(
+    queue: WaitQueue,
     waiter: LeaseWaiter,
     state: CursorState,
   ): Promise<void> {
     const { clientId: holder, leaseMs } = waiter.reader;
     const { epoch: expectedEpoch } = state;
-    const { cursor } = line;
+    const { cursor } = queue;
     const lease = { holder, leaseMs, expectedEpoch };
-    await this.#step(line, { kind: "acquire", ...cursor, ...lease }, {
-      done: (answer) => {
-        const epoch = new ByteReader(answer, "a lease").varint();
-        if (this.#lines.get(keyOf(cursor)) !== line) return;
-        // Its call may have ended meanwhile.
-        if (!line.waiting.includes(waiter)) {
-          return void (line.endedEpoch = epoch);
+    await this.#execute(queue, { kind: "acquire", ...cursor, ...lease }, {
+      done: (response) => {
+        const epoch = new ByteReader(response, "a lease").varint();
+        if (this.#queues.get(toKey(cursor)) !== queue) return;
+        // The reader's call may have ended while the command was in flight.
+        if (!queue.waiting.includes(waiter)) {
+          return void (queue.endedEpoch = epoch);
         }
-        line.waiting = line.waiting.filter((other) => other !== waiter);
-        line.holder = waiter;
-        waiter.heardMs = this.#nowMs;
+        queue.waiting = queue.waiting.filter((other) => other !== waiter);
+        queue.holder = waiter;
+        waiter.lastContactMs = this.#nowMs;
         waiter.grant(epoch);
-        this.#watch(line, waiter);
+        this.#watch(queue, waiter);
       },
       failed: (error) => {
-        line.waiting = line.waiting.filter((other) => other !== waiter);
+        queue.waiting = queue.waiting.filter((other) => other !== waiter);
         waiter.end(error);
       },
     });
   }
 
-  async #giveBack(line: Line): Promise<void> {
-    const epoch = line.endedEpoch;
-    const { cursor } = line;
-    await this.#step(line, { kind: "release", ...cursor, epoch }, {
+  async #release(queue: WaitQueue): Promise<void> {
+    const epoch = queue.endedEpoch;
+    const { cursor } = queue;
+    await this.#execute(queue, { kind: "release", ...cursor, epoch }, {
       done: () => undefined,
-      // The next leader waits for the time of the lease.
-      failed: () => void (line.endedEpoch = 0),
+      // The lease stays in the replicated state, so the next leader waits for
+      // it to expire.
+      failed: () => void (queue.endedEpoch = 0),
     });
   }
 
-  async #step(
-    line: Line,
+  async #execute(
+    queue: WaitQueue,
     command: Parameters<typeof encodeCursorCommand>[0],
-    then: {
-      readonly done: (answer: Uint8Array) => void;
+    handlers: {
+      readonly done: (response: Uint8Array) => void;
       readonly failed: (error: unknown) => void;
     },
   ): Promise<void> {
     const { replica, commits } = this.#options;
-    line.isBusy = true;
-    // What the last reader did counts: it comes before the next lease.
+    queue.isBusy = true;
+    // The previous holder's commits must precede the next lease.
     commits.flush();
     try {
-      // Throws for a client's id that is short in letters and long in bytes.
+      // Encoding throws if the client ID has few characters but too many bytes.
       const bytes = encodeCursorCommand(command);
       const result = await replica.execute({ section: CURSORS, bytes });
-      // Refused: it was changed meanwhile, and comes up again.
-      if (result.ok) then.done(result.response);
+      // A rejection means that the cursor has changed. The step below retries.
+      if (result.ok) handlers.done(result.response);
     } catch (error) {
-      then.failed(error);
+      handlers.failed(error);
     }
-    line.isBusy = false;
-    this.#serve(line);
+    queue.isBusy = false;
+    this.#advance(queue);
   }
 
-  /** Ends a lease whose reader says nothing: its machine may be gone. */
-  #watch(line: Line, waiter: LeaseWaiter): void {
-    const leftMs = waiter.heardMs + waiter.reader.leaseMs - this.#nowMs;
-    if (leftMs > 0) {
-      line.cancel = this.#options.scheduler.after(
-        leftMs,
-        () => this.#watch(line, waiter),
+  /** Ends a lease when its reader has been silent for the lease duration. */
+  #watch(queue: WaitQueue, waiter: LeaseWaiter): void {
+    const remainingMs = waiter.lastContactMs + waiter.reader.leaseMs -
+      this.#nowMs;
+    if (remainingMs > 0) {
+      queue.cancel = this.#options.scheduler.after(
+        remainingMs,
+        () => this.#watch(queue, waiter),
       );
       return;
     }
-    this.#vacate(line, waiter);
-    waiter.end(wasSilent(waiter));
-    this.#serve(line);
+    this.#clearHolder(queue, waiter);
+    waiter.end(expiredError(waiter));
+    this.#advance(queue);
   }
 
   get #nowMs(): number {
@@ -333,33 +373,33 @@ export class Leases {
   }
 }
 
-function keyOf({ logId, name }: CursorRef): string {
+function toKey({ logId, name }: CursorRef): string {
   return `${logId} ${name}`;
 }
 
 /** Returns the error for a cursor that does not exist. */
-export function noSuchCursor({ name }: CursorRef): ProglogError {
+export function noSuchCursorError({ name }: CursorRef): ProglogError {
   return new ProglogError("not_found", `There is no cursor "${name}"`, {
     details: { cursor: name },
   });
 }
 
-function fenced(name: string, why: string): ProglogError {
-  const message = `The lease on cursor "${name}" is over: ${why}`;
+function leaseEndedError(name: string, reason: string): ProglogError {
+  const message = `The lease on cursor "${name}" has ended: ${reason}`;
   return new ProglogError("fenced", message, { details: { cursor: name } });
 }
 
-function wasReset({ name }: CursorState): ProglogError {
-  return fenced(name, "the cursor was reset");
+function resetError({ name }: CursorState): ProglogError {
+  return leaseEndedError(name, "the cursor was reset");
 }
 
-function cameAgain({ cursor, reader }: LeaseWaiter): ProglogError {
-  return fenced(cursor.name, `${reader.clientId} subscribed again`);
+function reconnectedError({ cursor, reader }: LeaseWaiter): ProglogError {
+  return leaseEndedError(cursor.name, `${reader.clientId} subscribed again`);
 }
 
-function wasSilent({ cursor, reader }: LeaseWaiter): ProglogError {
-  return fenced(
+function expiredError({ cursor, reader }: LeaseWaiter): ProglogError {
+  return leaseEndedError(
     cursor.name,
-    `nothing was heard of ${reader.clientId} for ${reader.leaseMs} ms`,
+    `${reader.clientId} sent nothing for ${reader.leaseMs} ms`,
   );
 }

@@ -98,11 +98,13 @@ function smallest(matches: readonly Match[], count: number): Match[] {
 }
 
 async function pauseIfDue(
-  { consumers: { shifts } }: Group,
+  { consumers: { timeSlicer } }: Group,
   call: Call,
   visited: number,
 ): Promise<void> {
-  const pause = visited > UNINTERRUPTED_COUNT ? shifts.yieldIfDue() : undefined;
+  const pause = visited > UNINTERRUPTED_COUNT
+    ? timeSlicer.yieldIfDue()
+    : undefined;
   if (pause === undefined) return;
   await pause;
   call.signal.throwIfAborted();

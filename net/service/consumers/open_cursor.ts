@@ -1,6 +1,6 @@
 /**
- * What every call on cursors begins with: the log and the cursor that it names,
- * and whether the caller may.
+ * The first steps of every operation on a cursor: authorizing the caller, and
+ * resolving the log, the cursor and the position that the request names.
  */
 import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
 import type { LogState } from "../../../core/cluster/logs.ts";
@@ -21,6 +21,7 @@ const STARTS: Readonly<Record<number, Start>> = {
   [ApiStart.TIME]: "time",
 };
 
+/** A log that the caller may read, with its replicated state. */
 export interface OpenLog {
   readonly name: string;
   readonly log: ServedLog;
@@ -28,26 +29,30 @@ export interface OpenLog {
 }
 
 /**
- * The name of a log that the caller may read, wherever it is: this node may not
- * know a new one yet. Throws `permission_denied`.
+ * Checks that the caller may read a log, and returns its parsed name. It does
+ * not look the log up, since a follower may not know a new one yet. Throws
+ * `permission_denied`.
  */
 export function authorizeRead(
   { guard }: Pick<Group, "guard">,
-  asked: string,
+  requestedName: string,
   call: Call,
 ): string {
-  const name = parseLogName(asked);
+  const name = parseLogName(requestedName);
   guard.authorize(call.peer, name, "consume");
   return name;
 }
 
-/** Throws `permission_denied` and `not_found`. */
+/**
+ * Returns a log that the caller may read. Throws `permission_denied` or
+ * `not_found`.
+ */
 export function openLog(
   group: Group,
-  asked: string,
+  requestedName: string,
   call: Call,
 ): OpenLog {
-  const name = authorizeRead(group, asked, call);
+  const name = authorizeRead(group, requestedName, call);
   const { logs } = group.replica;
   const id = logs.findId(name);
   const state = id === undefined ? undefined : logs.get(id);
@@ -56,6 +61,10 @@ export function openLog(
   return { name, log, state };
 }
 
+/**
+ * Returns the key of a cursor on a log. Throws `invalid_argument` for an
+ * invalid name.
+ */
 export function cursorRef(
   { state }: OpenLog,
   name: string,
@@ -63,17 +72,21 @@ export function cursorRef(
   if (isLogName(name)) return { logId: state.id, name };
   throw new ProglogError(
     "invalid_argument",
-    `Cannot name a cursor ${quoteName(name)}: it has the form of a log's name`,
+    `Invalid cursor name ${quoteName(name)}: the rules for log names apply`,
   );
 }
 
-/** Where a cursor is to be: what is gone already is passed over. */
+/**
+ * Returns the offset that a request selects for a cursor. A deleted offset
+ * becomes the start of the log.
+ */
 export function resolvePosition(
   { log }: OpenLog,
-  place: { readonly start: ApiStart; readonly offset: number },
+  position: { readonly start: ApiStart; readonly offset: number },
 ): number {
-  const start = STARTS[place.start] ?? "offset";
-  const asked = place.offset;
-  const offset = start === "offset" ? Math.max(asked, log.lowestOffset) : asked;
+  const start = STARTS[position.start] ?? "offset";
+  const offset = start === "offset"
+    ? Math.max(position.offset, log.lowestOffset)
+    : position.offset;
   return resolveStart(log, { start, offset });
 }

@@ -37,7 +37,7 @@ import {
   checkCommitOffset,
   checkNotQueue,
 } from "./cursor_changes.ts";
-import { type LeaseWaiter, noSuchCursor } from "./leases.ts";
+import { type LeaseWaiter, noSuchCursorError } from "./leases.ts";
 import {
   authorizeRead,
   cursorRef,
@@ -101,7 +101,7 @@ async function ensureCursor(
   const ref = cursorRef(log, open.cursor);
   checkNotQueue(group, ref);
   if (group.replica.cursors.get(ref) !== undefined) return ref;
-  if (open.mustExist) throw noSuchCursor(ref);
+  if (open.mustExist) throw noSuchCursorError(ref);
   await changeCursor(group, {
     kind: "put",
     ...ref,
@@ -170,7 +170,7 @@ class Subscription {
     for (;;) {
       const { done, value } = await requests.next();
       if (done) break;
-      this.#waiter.heardMs = clock.monotonicMs();
+      this.#waiter.lastContactMs = clock.monotonicMs();
       if (value.commit !== undefined) this.#commit(value.commit);
     }
     if (this.#lastCommit === undefined) return;

@@ -1,26 +1,36 @@
-/** What one subject may take of a node. Pure. */
+/** The rules that limit how much of a node's resources one subject may use. */
 
-/** Connections at a time; requests and bytes in a second, both ways. */
+/**
+ * The resources that can be limited: open connections, requests per second, and
+ * bytes per second in both directions.
+ */
 export const LIMITED = ["connections", "requests", "bytes"] as const;
+/** A resource that can be limited. */
 export type Limited = typeof LIMITED[number];
 
-/** For each subject that has no rule of its own. */
-export const EVERYBODY = "*";
+/**
+ * The subject of the default rules, which apply to subjects without their own.
+ */
+export const DEFAULT_SUBJECT = "*";
 
+/** A limit on one resource for one subject. */
 export interface LimitRule {
-  /** Of its certificate or token; or EVERYBODY. */
+  /** The subject of a certificate or token, or `DEFAULT_SUBJECT`. */
   readonly subject: string;
   readonly what: Limited;
   readonly max: number;
 }
 
-/** Infinity where there is no rule. */
-export function limitOf(
+/**
+ * Returns a subject's limit on a resource, or Infinity if no rule applies.
+ * Later rules override earlier ones.
+ */
+export function findLimit(
   rules: readonly LimitRule[],
   subject: string,
   what: Limited,
 ): number {
   const maxFor = (name: string) =>
     rules.findLast((rule) => rule.subject === name && rule.what === what)?.max;
-  return maxFor(subject) ?? maxFor(EVERYBODY) ?? Infinity;
+  return maxFor(subject) ?? maxFor(DEFAULT_SUBJECT) ?? Infinity;
 }

@@ -1,49 +1,67 @@
 /**
- * Holds each subject to what it may take of this node: connections, requests and
- * bytes in a second. What would have to wait for over a second is refused, with
- * the time after which it would not; streams go on slower. A call that another node passes
- * on was counted there.
+ * Enforces the per-subject limits on connections, requests per second and bytes
+ * per second. A request over the limit is delayed by up to a second, or else
+ * rejected with a retry delay. Streams are throttled instead. Forwarded calls
+ * are exempt, because the forwarding node has counted them.
  */
 import { RateLimiter } from "../../../core/rate_limiter.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { Call, Caller } from "../types.ts";
-import { EVERYBODY, limitOf, type LimitRule } from "./limit_rules.ts";
+import { DEFAULT_SUBJECT, findLimit, type LimitRule } from "./limit_rules.ts";
 
-/** A request that waits for longer is refused: its caller waits with less. */
+/**
+ * Maximum delay of a request. Beyond it, the client waits instead, which takes
+ * no memory here.
+ */
 const REQUEST_WAIT_MAX_MS = 1_000;
-/** A subject with too many connections may close one soon. */
+/** The retry delay that is suggested to a subject with too many connections. */
 const CONNECTION_RETRY_MS = 1_000;
-/** Beyond that, those that take nothing now are forgotten. */
+/** Number of accounts at which the idle ones are evicted. */
 const SUBJECTS_MAX = 10_000;
 
-/** What one subject takes. */
+/** The limits and the current usage of one subject. */
 export interface Account {
   readonly subject: string;
   readonly connectionsMax: number;
   readonly requests: RateLimiter;
-  /** Of requests alone, which wait for no stream: they would not get a turn. */
+  /**
+   * The bytes of unary calls only. They are limited separately so that streams
+   * cannot starve them.
+   */
   readonly bytes: RateLimiter;
-  /** Of all; streams have what requests leave. */
+  /**
+   * The bytes of unary calls and streams together. Streams get what unary calls
+   * leave.
+   */
   readonly allBytes: RateLimiter;
-  /** Whose calls are counted together in metrics. */
+  /**
+   * The metrics of the account, shared by all subjects that have no rule of
+   * their own.
+   */
   readonly counts: LimitCounts;
 }
 
+/** The number of rejected requests and the total delay, for metrics. */
 export interface LimitCounts {
   refused: number;
   waitedMs: number;
 }
 
+/** The dependencies and initial rules of `SubjectLimits`. */
 export interface SubjectLimitsOptions {
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly scheduler: Scheduler;
   readonly rules: readonly LimitRule[];
 }
 
+/**
+ * Keeps an account for each subject, and admits, delays or rejects its
+ * requests.
+ */
 export class SubjectLimits {
   readonly #options: SubjectLimitsOptions;
-  /** In the order in which they came. */
+  /** The open connections of each subject, oldest first. */
   readonly #connections = new Map<string, Set<Caller>>();
   readonly #accounts = new Map<string, Account>();
   readonly #counts = new Map<string, LimitCounts>();
@@ -54,7 +72,10 @@ export class SubjectLimits {
     this.rules = options.rules;
   }
 
-  /** By the subjects that rules name, which no caller can make up. */
+  /**
+   * The metrics by subject. Only subjects named in rules are keys, so callers
+   * cannot add labels.
+   */
   get counts(): ReadonlyMap<string, LimitCounts> {
     return this.#counts;
   }
@@ -63,13 +84,13 @@ export class SubjectLimits {
     return this.#options.clock.monotonicMs();
   }
 
-  /** From now on. */
+  /** Replaces the rules, and resets all accounts. */
   set rules(rules: readonly LimitRule[]) {
     this.#rules = rules;
     this.#accounts.clear();
   }
 
-  /** A connection is open; the result is called when it is not. */
+  /** Registers a connection. Returns the function to call when it closes. */
   connected(peer: Caller): () => void {
     const { subject = "" } = peer;
     const open = this.#connections.get(subject) ?? new Set();
@@ -80,23 +101,29 @@ export class SubjectLimits {
     };
   }
 
-  /** Undefined where nothing is counted: no rules, or another node has counted it. */
+  /**
+   * Returns the account of a caller. Returns undefined if there are no rules,
+   * or if the call comes from another node.
+   */
   accountFor({ peer }: Call): Account | undefined {
     if (this.#rules.length === 0 || peer.role === "peer") return undefined;
     const { subject = "" } = peer;
-    return this.#accounts.get(subject) ?? this.#open(subject);
+    return this.#accounts.get(subject) ?? this.#openAccount(subject);
   }
 
-  /** Before a request; undefined where it need not wait. Throws `overloaded`. */
+  /**
+   * Admits and charges a request. Returns the delay to await, if any. Throws
+   * `overloaded`.
+   */
   admit(
     account: Account,
     { peer }: Call,
     bytes: number,
   ): Promise<void> | undefined {
-    if (this.#isOneTooMany(account, peer)) {
-      throw refused(account, {
+    if (this.#exceedsConnectionLimit(account, peer)) {
+      throw overloadError(account, {
         what: `${account.connectionsMax} connections`,
-        afterMs: CONNECTION_RETRY_MS,
+        delayMs: CONNECTION_RETRY_MS,
       });
     }
     const { nowMs } = this;
@@ -107,14 +134,17 @@ export class SubjectLimits {
     );
     if (waitMs > REQUEST_WAIT_MAX_MS) {
       const what = requests.waitMs(nowMs) === waitMs ? "requests" : "bytes";
-      throw refused(account, { what: `${what} a second`, afterMs: waitMs });
+      throw overloadError(account, {
+        what: `${what} per second`,
+        delayMs: waitMs,
+      });
     }
     requests.take(1, nowMs);
     this.charge(account, bytes);
-    return this.#after(account, waitMs);
+    return this.#delay(account, waitMs);
   }
 
-  /** A request and its answer are so long. */
+  /** Charges the bytes of a unary request or response to an account. */
   charge({ bytes, allBytes }: Account, count: number): void {
     bytes.take(count, this.nowMs);
     allBytes.take(count, this.nowMs);
@@ -129,7 +159,7 @@ export class SubjectLimits {
     bytes: number,
     signal?: AbortSignal,
   ): Promise<void> | undefined {
-    return this.#after(
+    return this.#delay(
       account,
       account.allBytes.take(bytes, this.nowMs),
       signal,
@@ -137,34 +167,35 @@ export class SubjectLimits {
   }
 
   /**
-   * Before a stream, whose first message goes at once: behind all that its subject
-   * has booked, or else who begins anew had no limit. Ends with the call, too.
+   * Waits until the subject's earlier bytes are paid for, or the call ends. A
+   * stream sends its first message at once, so without this wait a client could
+   * evade the limit by opening new streams.
    */
   async waitForBacklog(account: Account, { signal }: Call): Promise<void> {
-    await this.#after(account, account.allBytes.waitMs(this.nowMs), signal);
+    await this.#delay(account, account.allBytes.waitMs(this.nowMs), signal);
   }
 
-  #open(subject: string): Account {
+  #openAccount(subject: string): Account {
     const rules = this.#rules;
     const name = rules.some((rule) => rule.subject === subject)
       ? subject
-      : EVERYBODY;
+      : DEFAULT_SUBJECT;
     const counts = this.#counts.get(name) ?? { refused: 0, waitedMs: 0 };
     this.#counts.set(name, counts);
     const account = {
       subject,
-      connectionsMax: limitOf(rules, subject, "connections"),
-      requests: new RateLimiter(limitOf(rules, subject, "requests")),
-      bytes: new RateLimiter(limitOf(rules, subject, "bytes")),
-      allBytes: new RateLimiter(limitOf(rules, subject, "bytes")),
+      connectionsMax: findLimit(rules, subject, "connections"),
+      requests: new RateLimiter(findLimit(rules, subject, "requests")),
+      bytes: new RateLimiter(findLimit(rules, subject, "bytes")),
+      allBytes: new RateLimiter(findLimit(rules, subject, "bytes")),
       counts,
     };
-    if (this.#accounts.size >= SUBJECTS_MAX) this.#forgetIdle();
+    if (this.#accounts.size >= SUBJECTS_MAX) this.#evictIdle();
     this.#accounts.set(subject, account);
     return account;
   }
 
-  #forgetIdle(): void {
+  #evictIdle(): void {
     const { nowMs } = this;
     for (const [subject, { requests, allBytes }] of this.#accounts) {
       const isIdle = requests.waitMs(nowMs) === 0 &&
@@ -173,21 +204,28 @@ export class SubjectLimits {
     }
   }
 
-  /** The first ones stay good, whatever comes after them. */
-  #isOneTooMany({ subject, connectionsMax }: Account, peer: Caller): boolean {
+  /**
+   * Reports whether a connection is beyond the subject's limit. The oldest
+   * connections keep working.
+   */
+  #exceedsConnectionLimit(
+    { subject, connectionsMax }: Account,
+    peer: Caller,
+  ): boolean {
     const open = this.#connections.get(subject);
     if (open === undefined || open.size <= connectionsMax) return false;
-    let place = 0;
-    for (const one of open) {
-      if (one === peer) return place >= connectionsMax;
-      place += 1;
+    let index = 0;
+    for (const connection of open) {
+      if (connection === peer) return index >= connectionsMax;
+      index += 1;
     }
-    // A token names the caller: its connection is nobody's.
+    // The caller was identified by a token, so its connection is not counted
+    // for its subject.
     return false;
   }
 
   /** Waits for `waitMs`, or until `signal` aborts. Undefined if there is no wait. */
-  #after(
+  #delay(
     { counts }: Account,
     waitMs: number,
     signal?: AbortSignal,
@@ -206,16 +244,16 @@ export class SubjectLimits {
   }
 }
 
-function refused(
+function overloadError(
   { subject, counts }: Account,
-  { what, afterMs }: { readonly what: string; readonly afterMs: number },
+  { what, delayMs }: { readonly what: string; readonly delayMs: number },
 ): ProglogError {
   counts.refused += 1;
-  const retryAfterMs = Math.ceil(afterMs);
-  const who = subject === "" ? "A caller without a name" : subject;
+  const retryAfterMs = Math.ceil(delayMs);
+  const caller = subject === "" ? "An anonymous caller" : subject;
   return new ProglogError(
     "overloaded",
-    `${who} is over its limit of ${what}: try again in ${retryAfterMs} ms`,
+    `${caller} is over its limit of ${what}: try again in ${retryAfterMs} ms`,
     { outcome: "not_done", details: { retry_after_ms: retryAfterMs } },
   );
 }

@@ -1,6 +1,6 @@
 /**
- * Makes a log that is produced to and not there, for callers who may create it.
- * Only where the agent is configured so.
+ * Creates a log on its first append, if the agent is configured to and the
+ * caller has the permission "create".
  */
 import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
 import { LOGS } from "../../../core/cluster/logs.ts";
@@ -10,35 +10,41 @@ import { executeCommand, type GroupReplica } from "../replica.ts";
 import type { Guard } from "../guard.ts";
 import type { Caller } from "../types.ts";
 
+/** Creates missing logs. Concurrent appends to one log share one creation. */
 export class AutoCreator {
-  readonly #parts: { readonly replica: GroupReplica; readonly guard: Guard };
-  readonly #making = new Map<string, Promise<void>>();
+  readonly #options: { readonly replica: GroupReplica; readonly guard: Guard };
+  readonly #creations = new Map<string, Promise<void>>();
 
   constructor(
-    parts: { readonly replica: GroupReplica; readonly guard: Guard },
+    options: { readonly replica: GroupReplica; readonly guard: Guard },
   ) {
-    this.#parts = parts;
+    this.#options = options;
   }
 
+  /**
+   * Returns the creation of a log to await, or undefined if the log exists or
+   * may not be created.
+   */
   ensure(name: string, caller: Caller): Promise<void> | undefined {
-    const known = this.#making.get(name);
-    if (known !== undefined) return known;
-    const isThere = this.#parts.replica.logs.findId(name) !== undefined;
-    if (isThere || !isLogName(name)) return undefined;
+    const inFlight = this.#creations.get(name);
+    if (inFlight !== undefined) return inFlight;
+    const exists = this.#options.replica.logs.findId(name) !== undefined;
+    if (exists || !isLogName(name)) return undefined;
     if (!this.#mayCreate(name, caller)) return undefined;
-    const made = this.#make(name, caller.subject ?? "");
-    this.#making.set(name, made);
-    // The first to be told: who comes after finds the log, behind all who wait.
-    const forget = () => void this.#making.delete(name);
-    made.then(forget, forget);
-    return made;
+    const creation = this.#create(name, caller.subject ?? "");
+    this.#creations.set(name, creation);
+    // This callback runs before those of the waiting appends, so a later append
+    // finds the log and stays behind them.
+    const forget = () => void this.#creations.delete(name);
+    creation.then(forget, forget);
+    return creation;
   }
 
-  async #make(name: string, createdBy: string): Promise<void> {
+  async #create(name: string, createdBy: string): Promise<void> {
     const command = { kind: "create", name, createdBy, change: {} } as const;
     const bytes = encodeLogCommand(command);
     try {
-      await executeCommand(this.#parts.replica, { section: LOGS, bytes });
+      await executeCommand(this.#options.replica, { section: LOGS, bytes });
     } catch (error) {
       if (!isProglogError(error)) throw error;
       if (error.code !== "already_exists") throw withOutcome(error, "not_done");
@@ -47,7 +53,7 @@ export class AutoCreator {
 
   #mayCreate(name: string, caller: Caller): boolean {
     try {
-      this.#parts.guard.authorize(caller, name, "create");
+      this.#options.guard.authorize(caller, name, "create");
       return true;
     } catch (error) {
       if (isProglogError(error)) return false;

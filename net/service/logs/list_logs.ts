@@ -77,7 +77,7 @@ async function findTopLogs(
 
 /** Yields the logs with a prefix whose names sort after `page`, in name order. */
 async function* scanLogs(
-  { replica: { logs }, consumers: { shifts } }: Group,
+  { replica: { logs }, consumers: { timeSlicer } }: Group,
   call: Call,
   { prefix, page }: { readonly prefix: string; readonly page: string },
 ): AsyncGenerator<LogState, void, undefined> {
@@ -92,7 +92,7 @@ async function* scanLogs(
       after = name;
       count += 1;
       const pause = count > UNINTERRUPTED_COUNT
-        ? shifts.yieldIfDue()
+        ? timeSlicer.yieldIfDue()
         : undefined;
       if (pause === undefined) continue;
       await pause;

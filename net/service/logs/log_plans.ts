@@ -1,4 +1,7 @@
-/** What changes to logs would do, at the leader, which knows their ends and readers. */
+/**
+ * Computes the effect of a change to a log. It runs on the leader, which has
+ * the current offsets and cursors.
+ */
 import {
   computeStartOffset,
   effectiveLimits,
@@ -20,32 +23,44 @@ import {
 import { isInternal } from "../../../core/cluster/dead_letter_log.ts";
 import type { Group } from "../group.ts";
 
+/** Returns a log with its cursors, except for internal ones. */
 export function logView(group: Group, log: LogState): LogWithCursors {
   const cursors = [...group.replica.cursors.values()]
     .filter((cursor) => cursor.logId === log.id && !isInternal(cursor));
   return { log, cursors };
 }
 
-/** Such as seconds where milliseconds are meant. */
-const ENDS_IT: PlanRejection = {
+/**
+ * The rejection of an expiry in the past, which usually means seconds were
+ * given instead of milliseconds.
+ */
+const EXPIRY_IN_PAST: PlanRejection = {
   reason: "would_end_it",
-  explanation: "its time would be over already, and all its records deleted",
-  remedy: "write a time to come, or delete the log",
+  explanation:
+    "the log would already have expired, and all its records would be deleted",
+  remedy: "specify a time in the future, or delete the log",
 };
 
-/** Of the settings: what is kept from now on. */
+/**
+ * Returns the plan of a change of settings, including the records that the new
+ * limits delete.
+ */
 export async function planAlteration(
   group: Group,
   log: LogState,
-  wanted: LogChange,
+  requested: LogChange,
 ): Promise<Plan> {
   const change = `change the settings of log ${log.name}`;
-  const after = { ...log, ...applyLogChange(log, wanted) };
+  const after = { ...log, ...applyLogChange(log, requested) };
   const nowMs = group.consumers.clock.wallMs();
   if (isExpired(after, nowMs) && !isExpired(log, nowMs)) {
-    return { ...planDeletion(logView(group, log)), change, rejection: ENDS_IT };
+    return {
+      ...planDeletion(logView(group, log)),
+      change,
+      rejection: EXPIRY_IN_PAST,
+    };
   }
-  const { retentionBytes, retentionMs } = wanted;
+  const { retentionBytes, retentionMs } = requested;
   if (retentionBytes === undefined && retentionMs === undefined) {
     return { ...NO_EFFECT, change };
   }

@@ -23,7 +23,10 @@ import { executeCommand, readSingleRecord } from "../replica.ts";
 import type { Caller } from "../types.ts";
 import type { Group } from "../group.ts";
 
-/** Holds the name that a dead-letter log had before it followed its log. Permanent. */
+/**
+ * The label that holds a dead-letter log's name from before it was renamed with
+ * its log. The key is permanent.
+ */
 const FORMER_NAME_LABEL = "dead.former-name";
 
 /** A request to rename a log. */
@@ -34,8 +37,9 @@ export interface Renaming {
 }
 
 /**
- * Renames a log. Its dead-letter log follows, unless the new name for it is taken or
- * the caller may not rename it. Throws like the command.
+ * Renames a log. Its dead-letter log is renamed too, unless the new name is
+ * taken or the caller lacks the permission. Throws the error of the rename
+ * command.
  */
 export async function renameLog(
   group: Group,
@@ -45,18 +49,20 @@ export async function renameLog(
   const rename = { kind: "rename", id, name: renaming.newName } as const;
   const isValid = renaming.name !== DEFAULT_LOG &&
     group.replica.logs.findId(renaming.newName) === undefined;
-  const deadLog = isValid ? findFollower(group, id, renaming) : undefined;
+  const deadLog = isValid ? findDeadLogToMove(group, id, renaming) : undefined;
   if (deadLog === undefined) {
     await execute(group, rename);
-    // The first letter may have created the log while the command was in flight.
-    const created = findFollower(group, id, renaming);
-    if (created !== undefined) await follow(group, created, renaming);
+    // The first dead letter may have created its log while the command was in
+    // flight.
+    const created = findDeadLogToMove(group, id, renaming);
+    if (created !== undefined) await moveDeadLog(group, created, renaming);
     return;
   }
-  // Both are proposed in one turn, so that no letter can create the new log in between.
-  const [renamed, followed] = await Promise.allSettled([
+  // Both are proposed in one turn, so that no dead letter can create the new
+  // log in between.
+  const [renamed, moved] = await Promise.allSettled([
     execute(group, rename),
-    follow(group, deadLog, renaming),
+    moveDeadLog(group, deadLog, renaming),
   ]);
   if (renamed.status === "rejected") {
     if (isProglogError(renamed.reason, "already_exists")) {
@@ -64,12 +70,12 @@ export async function renameLog(
     }
     throw renamed.reason;
   }
-  if (followed.status === "rejected") throw followed.reason;
+  if (moved.status === "rejected") throw moved.reason;
 }
 
 /**
- * Completes a request to rename a dead-letter log that has already followed its log,
- * and returns its id. It returns undefined for any other request.
+ * Completes a request to rename a dead-letter log that has already moved with
+ * its log, and returns its ID. Returns undefined for any other request.
  */
 export async function renameMovedDeadLog(
   group: Group,
@@ -93,13 +99,15 @@ export async function renameMovedDeadLog(
       await moveAndLabel(group, log.id, { name: newName, label: "" });
       return log.id;
     }
-    await group.consumers.shifts.yieldIfDue();
+    await group.consumers.timeSlicer.yieldIfDue();
   }
   return undefined;
 }
 
-/** Returns the dead-letter log that is to follow a log, if there is one. */
-function findFollower(
+/**
+ * Returns the dead-letter log to rename together with a log, if there is one.
+ */
+function findDeadLogToMove(
   group: Group,
   id: LogId,
   { name, newName, caller }: Renaming,
@@ -129,7 +137,7 @@ export function beginsWithLetter(group: Group, { name }: LogState): boolean {
   return decodeLetterHead(record) !== undefined;
 }
 
-function follow(
+function moveDeadLog(
   group: Group,
   deadLog: LogState,
   { newName }: Renaming,

@@ -1,7 +1,8 @@
 /**
- * Appends the letters of dead jobs to the dead-letter log, each exactly once. Every
- * queue has a producer id, and uses the number of a letter as the producer's epoch,
- * so a letter that an earlier leader appended is recognized as a duplicate.
+ * Appends a dead letter for each dead job to the dead-letter log, exactly once.
+ * Every queue has a producer ID and uses the dead letter's number as the
+ * producer epoch, so one that an earlier leader appended is recognized as a
+ * duplicate.
  */
 import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
 import {
@@ -23,59 +24,68 @@ import {
 } from "../replica.ts";
 import { readRecord } from "./record_scan.ts";
 
-/** The prefix of the queues' producer ids. The ids of clients are random. */
+/** The prefix of the queues' producer IDs. Clients use random IDs. */
 const PRODUCER_IDS = 0xdead_0000_0000_0000n;
 const RETRY_MS = 1_000;
 
-export interface DeadLettersParts {
+/** The dependencies of `DeadLetterWriter`. */
+export interface DeadLetterWriterOptions {
   readonly ref: CursorRef;
   readonly epoch: number;
   /** Returns the current name of the queue's log. */
   readonly logName: () => string;
   readonly log: ServedLog;
-  readonly logOf: (name: string) => ServedLog | undefined;
+  readonly findLog: (name: string) => ServedLog | undefined;
   readonly replica: GroupReplica;
   readonly scheduler: Scheduler;
   readonly recordBytesMax?: number | undefined;
+  /**
+   * Returns the dead jobs whose dead letters are still to be written, in order.
+   */
   readonly letters: () => readonly DeadJob[];
-  /** Called when the letter of the job at this offset is written. */
-  readonly onBuried: (offset: number) => void;
+  /** Called with the offset of a job once its dead letter is written. */
+  readonly onWritten: (offset: number) => void;
 }
 
-export class DeadLetters {
-  readonly #parts: DeadLettersParts;
+/** Writes the dead letters of one queue. */
+export class DeadLetterWriter {
+  readonly #options: DeadLetterWriterOptions;
   #isBusy = false;
   #isStopped = false;
   #cancel: () => void = () => undefined;
 
-  constructor(parts: DeadLettersParts) {
-    this.#parts = parts;
+  constructor(options: DeadLetterWriterOptions) {
+    this.#options = options;
   }
 
-  /** Writes all pending letters in order, and schedules a retry after a failure. */
-  async bury(): Promise<void> {
+  /**
+   * Writes all pending dead letters in order, and schedules a retry after a
+   * failure.
+   */
+  async writePending(): Promise<void> {
     if (this.#isBusy || this.#isStopped) return;
     this.#isBusy = true;
     try {
       for (;;) {
-        const [letter] = this.#parts.letters();
+        const [letter] = this.#options.letters();
         if (letter === undefined || this.#isStopped) break;
         await this.#append(letter);
         await this.#confirm(letter);
-        this.#parts.onBuried(letter.offset);
+        this.#options.onWritten(letter.offset);
       }
     } catch (error) {
       if (!isProglogError(error)) throw error;
-      // The job stays unfinished, and its letter is tried again.
-      const again = () => void this.bury();
+      // The job stays unfinished until a retry writes its dead letter.
+      const retry = () => void this.writePending();
       if (!this.#isStopped) {
-        this.#cancel = this.#parts.scheduler.after(RETRY_MS, again);
+        this.#cancel = this.#options.scheduler.after(RETRY_MS, retry);
       }
     } finally {
       this.#isBusy = false;
     }
   }
 
+  /** Stops writing, and cancels the retry. */
   stop(): void {
     this.#isStopped = true;
     this.#cancel();
@@ -83,20 +93,21 @@ export class DeadLetters {
 
   async #append(letter: DeadJob): Promise<void> {
     const log = await this.#deadLog();
-    const id = PRODUCER_IDS | BigInt(this.#parts.epoch);
+    const id = PRODUCER_IDS | BigInt(this.#options.epoch);
     try {
       await log.propose({
         ...this.#encode(letter),
         producer: { id, epoch: letter.letterNumber, sequence: 1 },
       });
     } catch (error) {
-      // A later letter is there already, and so is this one.
+      // "fenced" means that a later dead letter was appended, and therefore
+      // this one too.
       if (!isProglogError(error, "fenced")) throw error;
     }
   }
 
   async #confirm({ letterNumber }: DeadJob): Promise<void> {
-    const { replica, ref, epoch } = this.#parts;
+    const { replica, ref, epoch } = this.#options;
     const command = { kind: "buried", ...ref, epoch, letterNumber } as const;
     const bytes = encodeQueueCommand(command);
     await executeCommand(replica, { section: QUEUES, bytes });
@@ -104,11 +115,11 @@ export class DeadLetters {
 
   /** Returns the dead-letter log, and creates it if necessary. */
   async #deadLog(): Promise<ServedLog> {
-    const { replica, logName, logOf, ref } = this.#parts;
+    const { replica, logName, findLog, ref } = this.#options;
     // The queue's log may be renamed or deleted while the command is in flight.
     while (replica.logs.get(ref.logId) !== undefined) {
       const existing = findDeadLetterLog(replica.logs, logName());
-      const log = existing && logOf(existing.name);
+      const log = existing && findLog(existing.name);
       if (log !== undefined) return log;
       if (existing !== undefined) break;
       const createdBy = replica.cursors.get(ref)?.createdBy ?? "";
@@ -126,7 +137,7 @@ export class DeadLetters {
   }
 
   #encode({ offset, attempts, reason }: DeadJob) {
-    const { log, logName, ref, recordBytesMax } = this.#parts;
+    const { log, logName, ref, recordBytesMax } = this.#options;
     return encodeLetter(
       readRecord(log, offset)?.record,
       { log: logName(), queue: ref.name, offset, attempts, reason },

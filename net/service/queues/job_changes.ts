@@ -1,4 +1,6 @@
-/** Retries and discards jobs for an operator, at the leader. */
+/**
+ * Retries and discards jobs on an operator's request. It runs on the leader.
+ */
 import { isInternal } from "../../../core/cluster/dead_letter_log.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { Call } from "../types.ts";
@@ -10,8 +12,8 @@ import type { Plain } from "../../rpc/types.ts";
 import { authorizeOwner } from "../guard.ts";
 import type { Group } from "../group.ts";
 import { JobInspector } from "./job_inspector.ts";
-import type { Letter, LetterLog } from "./letter_log.ts";
-import { JobBatch, type LetterLocks } from "./letter_requeue.ts";
+import type { DeadLetterLog, StoredDeadLetter } from "./dead_letter_log.ts";
+import { type DeadLetterLocks, JobBatch } from "./dead_letter_requeue.ts";
 import { readRecord } from "./record_scan.ts";
 
 const JOBS_MAX = 1_000;
@@ -29,7 +31,7 @@ export interface JobChangeOptions {
   readonly action: "retry" | "discard";
   readonly request: Plain<ChangeJobsRequest>;
   readonly call: Call;
-  readonly locks: LetterLocks;
+  readonly locks: DeadLetterLocks;
 }
 
 /** One RetryJobs or DiscardJobs request. */
@@ -109,19 +111,19 @@ export class JobChange {
 
   /** Reports whether the request selects a job in this state, and skips it if not. */
   #selects(offset: number, state: JobState): boolean {
-    const wanted = this.#options.request.state;
-    if (wanted === JobState.UNSPECIFIED || wanted === state) return true;
+    const selected = this.#options.request.state;
+    if (selected === JobState.UNSPECIFIED || selected === state) return true;
     this.#skip(offset, `it is ${JobState[state].toLowerCase()} now`);
     return false;
   }
 
   async #changeOpen(offsets: readonly number[]): Promise<void> {
     const { request, action } = this.#options;
-    const { queues, shifts } = this.#group.consumers;
+    const { queues, timeSlicer } = this.#group.consumers;
     const inspector = this.#inspector;
     const jobs: ChangedJob[] = [];
     for (const offset of offsets) {
-      await shifts.yieldIfDue();
+      await timeSlicer.yieldIfDue();
       const scanned = readRecord(inspector.open.log, offset);
       if (scanned === undefined || !inspector.isOpen(offset)) {
         this.#skipMissing([offset]);
@@ -130,8 +132,8 @@ export class JobChange {
       const { state, worker } = inspector.describeOpen(scanned);
       if (!this.#selects(offset, state)) continue;
       const isDue = state === JobState.READY || state === JobState.BLOCKED;
-      const needsNothing = isDue && action === "retry";
-      (needsNothing ? this.#changed : jobs).push({ offset, state, worker });
+      const isNoOp = isDue && action === "retry";
+      (isNoOp ? this.#changed : jobs).push({ offset, state, worker });
     }
     if (request.dryRun || jobs.length === 0) {
       this.#changed.push(...jobs);
@@ -151,13 +153,13 @@ export class JobChange {
   }
 
   async #changeDead(
-    letters: LetterLog,
+    letters: DeadLetterLog,
     offsets: readonly number[],
   ): Promise<void> {
     const { request, action, call } = this.#options;
     const missing = new Set(offsets);
     let batch: JobBatch | undefined;
-    let pending: Letter[] = [];
+    let pending: StoredDeadLetter[] = [];
     const commit = async () => {
       if (request.dryRun) batch = undefined;
       else {
@@ -191,11 +193,14 @@ export class JobChange {
     this.#skipMissing(missing);
   }
 
-  /** Yields one unresolved letter of the queue for each offset that is still missing. */
+  /**
+   * Yields one unresolved dead letter of the queue for each offset that is
+   * still missing.
+   */
   async *#findLetters(
-    letters: LetterLog,
+    letters: DeadLetterLog,
     missing: ReadonlySet<number>,
-  ): AsyncGenerator<Letter> {
+  ): AsyncGenerator<StoredDeadLetter> {
     const { isLetter } = this.#options.request;
     const from = isLetter ? Math.min(...missing) : 0;
     const last = isLetter ? Math.max(...missing) : Infinity;

@@ -1,4 +1,6 @@
-/** Looks up and lists the jobs of a queue at the leader. It changes nothing. */
+/**
+ * Looks up and lists the jobs of a queue on the leader, without changing them.
+ */
 import {
   findDeadLetterLog,
   isInternal,
@@ -11,7 +13,7 @@ import type { Call } from "../types.ts";
 import { cursorRef, type OpenLog, openLog } from "../consumers/open_cursor.ts";
 import { JobState } from "../../rpc/gen/proglog/v1/queues_pb.ts";
 import type { Group } from "../group.ts";
-import { type Letter, LetterLog } from "./letter_log.ts";
+import { DeadLetterLog, type StoredDeadLetter } from "./dead_letter_log.ts";
 import {
   readRecord,
   type ScanContext,
@@ -19,9 +21,9 @@ import {
   scanRecords,
 } from "./record_scan.ts";
 
-/** How much one page reads before it ends, even if it is not full. */
+/** Maximum number of bytes read for one page, even if the page is not full. */
 const PAGE_READ_BYTES_MAX = 4 * 1024 * 1024;
-/** How far the clock of a later leader may be behind that of an earlier one. */
+/** Maximum assumed lag of a later leader's clock behind an earlier one's. */
 const CLOCK_SKEW_MS = 3_600_000;
 
 /** A job and its state. */
@@ -33,9 +35,9 @@ export interface InspectedJob {
   readonly dueMs: number;
   readonly worker: string;
   readonly appendTimeMs: number;
-  /** The offset of its letter in the dead-letter log. */
+  /** The offset of its dead letter in the dead-letter log, if it has one. */
   readonly letter: number | undefined;
-  /** Undefined if the record was deleted. */
+  /** The record of the job, or undefined if it was deleted. */
   readonly record: NewRecord | undefined;
 }
 
@@ -52,6 +54,7 @@ interface Visit {
   readonly job: InspectedJob | undefined;
 }
 
+/** Reads the jobs of one queue for one caller. */
 export class JobInspector {
   readonly open: OpenLog;
   readonly queue: QueueState;
@@ -59,7 +62,7 @@ export class JobInspector {
   readonly #call: Call;
   readonly #context: ScanContext;
 
-  /** Throws `permission_denied` and `not_found`. */
+  /** Opens a queue. Throws `permission_denied` or `not_found`. */
   constructor(
     group: Group,
     name: { readonly log: string; readonly queue: string },
@@ -77,31 +80,35 @@ export class JobInspector {
     this.queue = queue;
     this.#group = group;
     this.#call = call;
-    this.#context = { shifts: group.consumers.shifts, signal: call.signal };
+    this.#context = {
+      timeSlicer: group.consumers.timeSlicer,
+      signal: call.signal,
+    };
   }
 
   /** Returns the queue. Throws `conflict` if it was reset or deleted during the request. */
   currentQueue(): QueueState {
     const { queue } = this;
     if (this.#group.replica.queues.get(queue) === queue) return queue;
-    const message = `Queue "${queue.name}" was reset or deleted meanwhile`;
+    const message =
+      `Queue "${queue.name}" was reset or deleted during the request`;
     throw new ProglogError("conflict", message);
   }
 
   /** Returns the dead-letter log, if it exists. Throws `permission_denied`. */
-  letters(): LetterLog | undefined {
+  letters(): DeadLetterLog | undefined {
     const state = findDeadLetterLog(this.#group.replica.logs, this.open.name);
     if (state === undefined) return undefined;
     this.#group.guard.authorize(this.#call.peer, state.name, "consume");
-    return new LetterLog(this.#group, state, this.#call.signal);
+    return new DeadLetterLog(this.#group, state, this.#call.signal);
   }
 
   /** Reports whether a job exists and is neither done nor dead. */
   isOpen(offset: number): boolean {
     const { lowestOffset, nextOffset } = this.open.log;
-    const { finished, deadOffsets: dying } = this.queue;
+    const { finished, deadOffsets } = this.queue;
     return offset >= lowestOffset && offset < nextOffset &&
-      !finished.has(offset) && !dying.has(offset);
+      !finished.has(offset) && !deadOffsets.has(offset);
   }
 
   /** Returns the job at an offset of the queue's log. Throws `not_found`. */
@@ -110,8 +117,10 @@ export class JobInspector {
     if (scanned !== undefined && this.isOpen(offset)) {
       return this.describeOpen(scanned);
     }
-    const dying = this.queue.dead.find((job) => job.offset === offset);
-    if (dying !== undefined) return describeFinished(offset, scanned, dying);
+    const deadJob = this.queue.dead.find((job) => job.offset === offset);
+    if (deadJob !== undefined) {
+      return describeFinished(offset, scanned, deadJob);
+    }
     const letters = this.letters();
     const letter = letters && await this.#findLetter(letters, offset, scanned);
     if (letters && letter) return await describeDead(letters, letter);
@@ -123,7 +132,7 @@ export class JobInspector {
     );
   }
 
-  /** Returns the job of the letter at an offset. Throws `not_found`. */
+  /** Returns the job of the dead letter at an offset. Throws `not_found`. */
   async jobOfLetter(offset: number): Promise<InspectedJob> {
     const letters = this.letters();
     const letter = await letters?.letterAt(offset);
@@ -137,7 +146,7 @@ export class JobInspector {
     );
   }
 
-  /** Explains why a job is not open, as a clause. */
+  /** Returns the reason why a job is not open, for use in a message. */
   whyNotOpen(offset: number): string {
     const { name, log: { lowestOffset, nextOffset } } = this.open;
     if (offset >= nextOffset) {
@@ -151,16 +160,19 @@ export class JobInspector {
       : "it is finished and has no unresolved dead letter";
   }
 
-  /** Returns a job's first unresolved letter, or else its last resolved one. */
+  /**
+   * Returns a job's first unresolved dead letter, or else its last resolved
+   * one.
+   */
   async #findLetter(
-    letters: LetterLog,
+    letters: DeadLetterLog,
     offset: number,
     scanned: ScannedRecord | undefined,
-  ): Promise<Letter | undefined> {
+  ): Promise<StoredDeadLetter | undefined> {
     const sinceMs = (scanned?.appendTimeMs ?? 0) - CLOCK_SKEW_MS;
     const since = letters.log.offsetAtTime(Math.max(0, sinceMs));
     const from = Math.min(letters.unresolvedFrom, since);
-    let resolved: Letter | undefined;
+    let resolved: StoredDeadLetter | undefined;
     const range = { from, end: letters.log.nextOffset };
     for await (const { letter } of letters.entries(range)) {
       if (letter?.offset !== offset || letter.queue !== this.queue.name) {
@@ -172,7 +184,10 @@ export class JobInspector {
     return resolved;
   }
 
-  /** Describes an open job. The leader's memory is consulted only if it has the job. */
+  /**
+   * Describes an open job, including its live state if the leader has scanned
+   * it.
+   */
   describeOpen({ offset, record, appendTimeMs }: ScannedRecord): InspectedJob {
     const { queues, clock } = this.#group.consumers;
     const live = queues.get(this.queue)?.describe(offset);
@@ -254,14 +269,14 @@ export class JobInspector {
         : [...running ?? []].map(({ offset }) => offset),
     ).filter((offset) => offset >= from && offset < end).sort();
     for (const offset of offsets) {
-      await this.#context.shifts.yieldIfDue();
+      await this.#context.timeSlicer.yieldIfDue();
       const scanned = readRecord(log, offset);
       if (scanned !== undefined) yield scanned;
     }
   }
 
   async *#visitDead(
-    letters: LetterLog,
+    letters: DeadLetterLog,
     { from, end }: PageRange,
   ): AsyncGenerator<Visit> {
     for await (const entry of letters.unresolved(from, end)) {
@@ -275,8 +290,8 @@ export class JobInspector {
 }
 
 async function describeDead(
-  letters: LetterLog,
-  letter: Letter,
+  letters: DeadLetterLog,
+  letter: StoredDeadLetter,
 ): Promise<InspectedJob> {
   const { offset, attempts, reason, appendTimeMs, letterOffset } = letter;
   return {
@@ -292,7 +307,7 @@ async function describeDead(
   };
 }
 
-/** Describes a job that is done, or dead with a letter that is not written yet. */
+/** Describes a job that is done, or dead but still without a dead letter. */
 function describeFinished(
   offset: number,
   scanned: ScannedRecord | undefined,

@@ -30,11 +30,11 @@ import {
   JobInspector,
   type PageRange,
 } from "./job_inspector.ts";
-import { LetterLocks, requeueLetters } from "./letter_requeue.ts";
+import { DeadLetterLocks, requeueLetters } from "./dead_letter_requeue.ts";
 
 const PAGE_DEFAULT = 100;
 const PAGE_MAX = 1_000;
-/** How much of a key, a value or a reason a list shows. */
+/** Maximum length of a key, value or reason in a listing. */
 const PREVIEW_BYTES = 256;
 
 /** The operations with which an operator inspects and repairs jobs. */
@@ -60,7 +60,7 @@ type ChangeJobs = UnaryOperation<
 /** Returns the operations on jobs. All of them run on the leader. */
 export function jobOperations(dispatcher: Dispatcher): JobOperations {
   const { method } = Queues;
-  const locks = new LetterLocks();
+  const locks = new DeadLetterLocks();
   const authorize = (call: Call, { log }: { readonly log: string }) =>
     authorizeRead(dispatcher.node, log, call);
   const changeJobs = (action: "retry" | "discard"): ChangeJobs =>
@@ -141,12 +141,12 @@ function summarize(job: InspectedJob) {
     ...job,
     reason: reason.slice(0, PREVIEW_BYTES).toWellFormed(),
     valueBytes: record?.value.length,
-    record: record && previewOf(record),
+    record: record && toPreview(record),
   };
 }
 
 /** Copies the start of the key and value, so that the read buffer can be freed. */
-function previewOf({ key, value }: NewRecord) {
+function toPreview({ key, value }: NewRecord) {
   const copy = (bytes: Uint8Array) =>
     new Uint8Array(bytes.subarray(0, PREVIEW_BYTES));
   return { key: key && copy(key), value: copy(value) };
@@ -156,7 +156,7 @@ function formatPage(range: PageRange | undefined): string {
   return range === undefined ? "" : `${range.from}-${range.end}`;
 }
 
-/** Throws `invalid_argument`. */
+/** Parses a page token. Throws `invalid_argument`. */
 function parsePage(page: string): PageRange | undefined {
   if (page === "") return undefined;
   const match = /^(\d{1,15})-(\d{1,15})$/.exec(page);

@@ -1,7 +1,7 @@
 /**
- * Moves the jobs of a queue from its log to the workers. It reads ahead until one job
- * is ready, hands out what can start, and sleeps until a record arrives or a job is
- * due. Each turn does a bounded amount of work.
+ * Moves the jobs of a queue from its log to the workers. It reads ahead until a
+ * job is ready, assigns the jobs that can start, and sleeps until a record
+ * arrives or a job is due. Each turn does a bounded amount of work.
  */
 import type {
   JobDispatcher,
@@ -10,25 +10,29 @@ import type {
 import type { QueueState } from "../../../core/cluster/queues.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import { offset as offsetOf } from "../../../core/ids.ts";
+import { offset as toOffset } from "../../../core/ids.ts";
 import { QUEUE_WAITING_JOBS_MAX } from "../../../core/limits.ts";
 import { readSingleRecord, type ServedLog } from "../replica.ts";
 import { isUnreadable, JobScanner } from "./job_scanner.ts";
 import type { OutcomeWriter } from "./outcome_writer.ts";
 import type { WorkerLeases } from "./worker_leases.ts";
-import type { HandedJob } from "./worker_link.ts";
+import type { AssignedJob } from "./worker_link.ts";
 
-/** Bounds of one turn. A job that is larger than the limit goes alone. */
+/**
+ * Limits on the work of one turn. A job that exceeds the byte limit is sent
+ * alone.
+ */
 const SCAN_STEPS_MAX = 1;
 const MOVED_JOBS_MAX = 4_096;
-const HANDED_JOBS_MAX = 1_000;
-const HANDED_BYTES_MAX = 1024 * 1024;
+const ASSIGNED_JOBS_MAX = 1_000;
+const ASSIGNED_BYTES_MAX = 1024 * 1024;
 /** Maximum sleep, because the wall clock may jump. */
 const SLEEP_MAX_MS = 60_000;
 /** Delay before a record that was damaged or missing is read again. */
 const REREAD_MS = 1_000;
 
-export interface JobPumpParts {
+/** The dependencies of a `JobPump`. */
+export interface JobPumpOptions {
   readonly log: ServedLog;
   readonly state: QueueState;
   readonly dispatch: JobDispatcher;
@@ -38,37 +42,41 @@ export interface JobPumpParts {
   readonly scheduler: Scheduler;
   /** Aborted when the queue has ended. */
   readonly signal: AbortSignal;
-  /** Returns how long no job may be handed out yet; 0 if they may. */
+  /** Returns how much longer assignments are suspended, or 0. */
   readonly holdBackMs: () => number;
   readonly onFailure: (cause: unknown) => void;
 }
 
+/** The scheduling loop of one queue. */
 export class JobPump {
-  readonly #parts: JobPumpParts;
+  readonly #options: JobPumpOptions;
   readonly #scanner: JobScanner;
-  /** A worker of an earlier leader may have started the jobs below this offset. */
+  /**
+   * The end of the log at takeover. A worker of an earlier leader may have
+   * started the jobs below it.
+   */
   readonly #inheritedEnd: number;
   #cancelTimer: () => void = () => undefined;
   #isWaitingForRecords = false;
   /** Whether the last scan met a record that cannot be read now. */
   #isUnreadable = false;
-  /** Jobs below this offset have been reported as deleted. */
+  /** The offset below which jobs have been reported as deleted. */
   #deletedEnd = 0;
   /** The start of the log in the last turn. */
   #seenStart = 0;
 
-  constructor(parts: JobPumpParts) {
-    this.#parts = parts;
-    this.#scanner = new JobScanner(parts);
-    this.#inheritedEnd = parts.state.workers.size > 0
-      ? parts.log.nextOffset
+  constructor(options: JobPumpOptions) {
+    this.#options = options;
+    this.#scanner = new JobScanner(options);
+    this.#inheritedEnd = options.state.workers.size > 0
+      ? options.log.nextOffset
       : 0;
-    parts.signal.addEventListener("abort", () => this.#cancelTimer());
+    options.signal.addEventListener("abort", () => this.#cancelTimer());
   }
 
-  /** Whether waiting jobs keep later ones from being read. */
+  /** Whether the limit on waiting jobs prevents later ones from being read. */
   get isAtLimit(): boolean {
-    return !this.#parts.dispatch.hasReadyJob && !this.#hasRoom(1) &&
+    return !this.#options.dispatch.hasReadyJob && !this.#isBelowLimit(1) &&
       !this.#scanner.isAtEnd;
   }
 
@@ -79,7 +87,7 @@ export class JobPump {
 
   /** Runs a turn soon if the log's start has moved, which nothing else signals. */
   wakeIfTrimmed(): void {
-    if (this.#parts.log.lowestOffset !== this.#seenStart) this.wake();
+    if (this.#options.log.lowestOffset !== this.#seenStart) this.wake();
   }
 
   /** Resolves when a job is ready, or when there is nothing more to read. */
@@ -89,12 +97,13 @@ export class JobPump {
   }
 
   /**
-   * Resolves when the jobs up to an offset are known, unless they are so far ahead that
-   * no leader can have handed them out. Rejects with `unavailable`.
+   * Resolves when the jobs up to an offset have been scanned, unless they are
+   * so far ahead that no leader can have assigned them. Rejects with
+   * `unavailable`.
    */
   async scanThrough(offset: number): Promise<void> {
-    while (this.#scanner.nextOffset <= offset && this.#hasRoom(2)) {
-      const result = this.#scanner.step(this.#parts.clock.wallMs());
+    while (this.#scanner.nextOffset <= offset && this.#isBelowLimit(2)) {
+      const result = this.#scanner.step(this.#options.clock.wallMs());
       if (result === "at_end") return;
       if (result === "unreadable") {
         throw new ProglogError(
@@ -108,22 +117,22 @@ export class JobPump {
 
   /** Runs one turn, and schedules the next. */
   run(): void {
-    const { dispatch, clock, signal, holdBackMs } = this.#parts;
+    const { dispatch, clock, signal, holdBackMs } = this.#options;
     if (signal.aborted) return;
     const nowMs = clock.wallMs();
     const waitMs = holdBackMs();
     const isSwept = this.#dropDeleted({ mayReport: waitMs === 0 });
     dispatch.advance(nowMs, MOVED_JOBS_MAX);
     this.#isUnreadable = false;
-    let isMore = !isSwept;
+    let hasMoreWork = !isSwept;
     for (let steps = 0;; steps++) {
-      if (isSwept && waitMs === 0 && !this.#handOut()) isMore = true;
-      if (isMore || steps === SCAN_STEPS_MAX || !this.#needsScan) break;
+      if (isSwept && waitMs === 0 && !this.#assignJobs()) hasMoreWork = true;
+      if (hasMoreWork || steps === SCAN_STEPS_MAX || !this.#needsScan) break;
       this.#isUnreadable = this.#scanner.step(nowMs) === "unreadable";
       if (this.#isUnreadable) break;
     }
-    isMore ||= this.#needsScan && !this.#isUnreadable;
-    this.#sleep(isMore ? 0 : waitMs || SLEEP_MAX_MS);
+    hasMoreWork ||= this.#needsScan && !this.#isUnreadable;
+    this.#sleep(hasMoreWork ? 0 : waitMs || SLEEP_MAX_MS);
   }
 
   get #needsScan(): boolean {
@@ -131,43 +140,50 @@ export class JobPump {
   }
 
   get #wantsRecords(): boolean {
-    return !this.#parts.dispatch.hasReadyJob && this.#hasRoom(1);
+    return !this.#options.dispatch.hasReadyJob && this.#isBelowLimit(1);
   }
 
-  /** Whether fewer jobs wait than `factor` times the limit. */
-  #hasRoom(factor: number): boolean {
-    const { openCount, runningCount } = this.#parts.dispatch;
+  /**
+   * Reports whether the number of waiting jobs is below `factor` times the
+   * limit.
+   */
+  #isBelowLimit(factor: number): boolean {
+    const { openCount, runningCount } = this.#options.dispatch;
     return openCount - runningCount < factor * QUEUE_WAITING_JOBS_MAX;
   }
 
-  /** Hands out jobs that can start. Returns false if it stopped at a bound. */
-  #handOut(): boolean {
-    const { dispatch } = this.#parts;
-    const given = new Map<string, HandedJob[]>();
+  /** Assigns the jobs that can start. Returns false if more work remains. */
+  #assignJobs(): boolean {
+    const { dispatch } = this.#options;
+    const assigned = new Map<string, AssignedJob[]>();
     let [count, bytes] = [0, 0];
-    for (; count < HANDED_JOBS_MAX && bytes < HANDED_BYTES_MAX; count++) {
+    for (; count < ASSIGNED_JOBS_MAX && bytes < ASSIGNED_BYTES_MAX; count++) {
       const next = dispatch.next();
       if (next?.worker === undefined) break;
       const { worker } = next;
       const job = this.#read(next);
       if (job === undefined) continue;
       bytes += job.record.length;
-      const jobs = given.get(worker);
-      if (jobs === undefined) given.set(worker, [job]);
+      const jobs = assigned.get(worker);
+      if (jobs === undefined) assigned.set(worker, [job]);
       else jobs.push(job);
     }
-    let isTaken = true;
-    for (const [name, jobs] of given) {
-      isTaken = this.#give(name, jobs) && isTaken;
+    let isDelivered = true;
+    for (const [name, jobs] of assigned) {
+      isDelivered = this.#deliver(name, jobs) && isDelivered;
     }
-    return isTaken && count < HANDED_JOBS_MAX && bytes < HANDED_BYTES_MAX;
+    return isDelivered && count < ASSIGNED_JOBS_MAX &&
+      bytes < ASSIGNED_BYTES_MAX;
   }
 
-  /** Sends jobs to a worker. Returns false, and takes them back, if its call is over. */
-  #give(name: string, jobs: readonly HandedJob[]): boolean {
-    const { dispatch, leases } = this.#parts;
+  /**
+   * Sends jobs to a worker. If its call has ended, releases them and returns
+   * false.
+   */
+  #deliver(name: string, jobs: readonly AssignedJob[]): boolean {
+    const { dispatch, leases } = this.#options;
     const offsets = jobs.map(({ offset }) => offset);
-    if (leases.linkOf(name)?.give(jobs)) {
+    if (leases.getLink(name)?.deliver(jobs)) {
       leases.extend(name, offsets);
       return true;
     }
@@ -180,8 +196,8 @@ export class JobPump {
   }
 
   /** Reads a job's record. If it is damaged or missing here, the job is postponed. */
-  #read(job: JobStatus): HandedJob | undefined {
-    const { log, state, dispatch, clock } = this.#parts;
+  #read(job: JobStatus): AssignedJob | undefined {
+    const { log, state, dispatch, clock } = this.#options;
     const { offset, attempt, attempts } = job;
     try {
       const batch = readSingleRecord(log, offset);
@@ -204,11 +220,12 @@ export class JobPump {
   }
 
   /**
-   * Forgets the jobs that a trim or retention has deleted, and reports them once no
-   * worker can finish any of them. Returns false if it stopped at a bound.
+   * Drops the jobs that a trim or retention has deleted, and reports them once
+   * no worker can finish any of them. Returns false if it reached the limit of
+   * one turn.
    */
   #dropDeleted({ mayReport }: { readonly mayReport: boolean }): boolean {
-    const { log, state, dispatch, leases, writer } = this.#parts;
+    const { log, state, dispatch, leases, writer } = this.#options;
     const end = this.#seenStart = log.lowestOffset;
     const { floor } = state.finished;
     if (end <= Math.max(floor, this.#deletedEnd)) return true;
@@ -219,7 +236,8 @@ export class JobPump {
       else if (droppedCount++ === MOVED_JOBS_MAX) return false;
       else dispatch.finish(job.offset);
     }
-    // Nothing is written before the first worker: looking at a queue changes nothing.
+    // Nothing is written before the first worker joins, so that inspecting a
+    // queue has no side effects.
     if (isInUse || !mayReport || !leases.hasHadWorker) return true;
     this.#deletedEnd = end;
     writer.write([{ kind: "deleted", offset: floor, count: end - floor }]);
@@ -227,21 +245,21 @@ export class JobPump {
   }
 
   #sleep(delayMaxMs: number): void {
-    const { log, dispatch, clock, signal, onFailure } = this.#parts;
+    const { log, dispatch, clock, signal, onFailure } = this.#options;
     const dueInMs = Math.max(0, dispatch.nextDueMs - clock.wallMs());
     const rereadMs = this.#isUnreadable ? REREAD_MS : SLEEP_MAX_MS;
     this.#runAfter(Math.min(delayMaxMs, dueInMs, rereadMs));
     if (this.#isWaitingForRecords || !this.#wantsRecords) return;
     if (!this.#scanner.isAtEnd) return;
     this.#isWaitingForRecords = true;
-    log.whenReadable(offsetOf(log.nextOffset), signal).then(() => {
+    log.whenReadable(toOffset(log.nextOffset), signal).then(() => {
       this.#isWaitingForRecords = false;
       this.run();
     }).catch(onFailure);
   }
 
   #runAfter(delayMs: number): void {
-    const { scheduler, signal, onFailure } = this.#parts;
+    const { scheduler, signal, onFailure } = this.#options;
     this.#cancelTimer();
     if (signal.aborted) return;
     this.#cancelTimer = scheduler.after(delayMs, () => {
@@ -253,9 +271,9 @@ export class JobPump {
     });
   }
 
-  /** Lets other work run. Throws the reason if the queue has ended. */
+  /** Yields to the event loop. Throws if the queue has ended. */
   async #pause(): Promise<void> {
-    const { scheduler, signal } = this.#parts;
+    const { scheduler, signal } = this.#options;
     await new Promise<void>((resolve) => void scheduler.after(0, resolve));
     signal.throwIfAborted();
   }

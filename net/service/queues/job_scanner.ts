@@ -3,7 +3,7 @@ import type { JobDispatcher } from "../../../core/cluster/job_dispatcher.ts";
 import type { QueueState } from "../../../core/cluster/queues.ts";
 import { crc32 } from "../../../core/crc32.ts";
 import { isProglogError } from "../../../core/errors.ts";
-import { offset as offsetOf } from "../../../core/ids.ts";
+import { offset as toOffset } from "../../../core/ids.ts";
 import { parseNotBefore } from "../../../core/log/job_headers.ts";
 import { RecordCursor } from "../../../core/log/record_walk.ts";
 import type { RecordBatch } from "../types.ts";
@@ -14,45 +14,54 @@ const STEP_BYTES_MAX = 256 * 1024;
 const STEP_RECORDS_MAX = 1_024;
 /** Steps start small, because most queues need only their first due job. */
 const STEP_RECORDS_FIRST = 64;
-/** Longer keys are abbreviated. Keys that collide only run one after another. */
+/**
+ * Maximum length of a key that is kept in full. Longer keys are hashed; a
+ * collision only serializes two jobs.
+ */
 const KEY_BYTES_MAX = 64;
 
-/** "unreadable": the next record is damaged or missing on this node. */
+/**
+ * The result of a step. "unreadable" means that the next record is damaged or
+ * missing on this node.
+ */
 export type ScanResult = "read" | "at_end" | "unreadable";
 
-export interface JobScannerParts {
+/** The dependencies of a `JobScanner`. */
+export interface JobScannerOptions {
   readonly log: ServedLog;
   readonly state: QueueState;
   readonly dispatch: JobDispatcher;
 }
 
+/** Tracks how far the log of one queue has been read. */
 export class JobScanner {
-  readonly #parts: JobScannerParts;
+  readonly #options: JobScannerOptions;
   #nextOffset = 0;
   #stepRecords = STEP_RECORDS_FIRST;
 
-  constructor(parts: JobScannerParts) {
-    this.#parts = parts;
+  constructor(options: JobScannerOptions) {
+    this.#options = options;
   }
 
   /** The first offset that is still to be read. */
   get nextOffset(): number {
-    const { log, state } = this.#parts;
+    const { log, state } = this.#options;
     return state.finished.nextOpenOffset(
       Math.max(this.#nextOffset, log.lowestOffset),
     );
   }
 
+  /** Whether all records of the log have been read. */
   get isAtEnd(): boolean {
-    return this.nextOffset >= this.#parts.log.nextOffset;
+    return this.nextOffset >= this.#options.log.nextOffset;
   }
 
-  /** Reads the next records. */
+  /** Reads the next records, and adds their open jobs to the dispatcher. */
   step(nowMs: number): ScanResult {
     if (this.isAtEnd) return "at_end";
     const batch = this.#read(this.nextOffset);
     if (batch === undefined) return "unreadable";
-    const { state, dispatch } = this.#parts;
+    const { state, dispatch } = this.#options;
     const { buffer, recordsStart } = batch;
     const cursor = new RecordCursor(buffer, {
       from: recordsStart,
@@ -61,9 +70,9 @@ export class JobScanner {
     for (let offset: number = batch.baseOffset; cursor.next(); offset++) {
       this.#nextOffset = offset + 1;
       if (state.finished.has(offset) || state.deadOffsets.has(offset)) continue;
-      const { attempts = 0, dueMs = delayIn(cursor) } =
+      const { attempts = 0, dueMs = readDueTime(cursor) } =
         state.failed.get(offset) ?? {};
-      const key = state.isByKey ? keyIn(cursor) : undefined;
+      const key = state.isByKey ? readKey(cursor) : undefined;
       dispatch.add({ offset, key, attempts, dueMs }, nowMs);
     }
     this.#stepRecords = Math.min(STEP_RECORDS_MAX, 2 * this.#stepRecords);
@@ -71,11 +80,11 @@ export class JobScanner {
   }
 
   #read(from: number): RecordBatch | undefined {
-    const { log } = this.#parts;
+    const { log } = this.#options;
     try {
       return log.read({
-        offset: offsetOf(from),
-        endOffset: offsetOf(Math.min(log.nextOffset, from + this.#stepRecords)),
+        offset: toOffset(from),
+        endOffset: toOffset(Math.min(log.nextOffset, from + this.#stepRecords)),
         bytesMax: STEP_BYTES_MAX,
         headroomBytes: 0,
       });
@@ -92,7 +101,9 @@ export function isUnreadable(error: unknown): boolean {
     isProglogError(error, "unavailable");
 }
 
-function keyIn({ bytes, keyStart, keyEnd }: RecordCursor): string | undefined {
+function readKey(
+  { bytes, keyStart, keyEnd }: RecordCursor,
+): string | undefined {
   if (keyEnd === keyStart) return undefined;
   const key = bytes.subarray(keyStart, keyEnd);
   if (key.length <= KEY_BYTES_MAX) return latin1(key);
@@ -103,6 +114,6 @@ function latin1(bytes: Uint8Array): string {
   return Reflect.apply(String.fromCharCode, undefined, bytes);
 }
 
-function delayIn(cursor: RecordCursor): number {
+function readDueTime(cursor: RecordCursor): number {
   return cursor.headerCount === 0 ? 0 : parseNotBefore(cursor.headers());
 }

@@ -1,13 +1,16 @@
 /**
- * One work queue at the leader: which worker holds which job, and what a result or a
- * lost worker means for a job. Only the leader knows who holds a job, so a new leader
- * first hears from the workers of the last one.
+ * One work queue on the leader. It tracks which worker holds which job, and
+ * applies results and worker failures. Assignments are not replicated, so a new
+ * leader first waits for the previous leader's workers to report their jobs.
  *
- * 1. A result counts once it is committed. Only then may the next job of its key start.
- * 2. No job is handed out while a worker of an earlier leader may still hold jobs:
- *    until each has come back, or its lease has ended.
+ * Rules:
+ * 1. A result takes effect once it is committed. Only then may the next job
+ *    with the same key start.
+ * 2. No job is assigned while a worker of an earlier leader may still hold
+ *    jobs, that is, until each has reconnected or its lease has expired.
  * 3. Only a job's own failure uses an attempt (job_dispatcher.ts, rule 4).
- * 4. A success is accepted after the lease, unless another worker holds the job.
+ * 4. A success is accepted after the lease has expired, unless another worker
+ *    holds the job.
  */
 import {
   JobDispatcher,
@@ -22,52 +25,62 @@ import type { Clock, Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { QUEUE_LEASE_DEFAULT_MS } from "../../../core/limits.ts";
 import type { GroupReplica, ServedLog } from "../replica.ts";
-import { DeadLetters } from "./dead_letters.ts";
+import { DeadLetterWriter } from "./dead_letters.ts";
 import { JobPump } from "./job_pump.ts";
-import { cutReason, OutcomeWriter } from "./outcome_writer.ts";
+import { OutcomeWriter, truncateReason } from "./outcome_writer.ts";
 import { WorkerLeases } from "./worker_leases.ts";
 import type { HeldJob, JobResult, WorkerLink } from "./worker_link.ts";
 
 const RETRY_MAX_MS = 3_600_000;
 
-export interface LeaderQueueParts {
+/** The dependencies of a `LeaderQueue`. */
+export interface LeaderQueueOptions {
   /** The replicated state of the queue; it is updated in place. */
   readonly state: QueueState;
   readonly log: ServedLog;
   /** Returns the current name of the log. */
   readonly logName: () => string;
   /** Finds a log by its name. */
-  readonly logOf: (name: string) => ServedLog | undefined;
+  readonly findLog: (name: string) => ServedLog | undefined;
   readonly replica: GroupReplica;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
-  /** The latest time, on the monotonic clock, at which a predecessor renewed a lease. */
+  /**
+   * The latest time, on the monotonic clock, at which an earlier leader may
+   * have renewed a lease.
+   */
   readonly sinceMs: number;
-  /** The size of the largest record; default RECORD_BYTES_DEFAULT. */
+  /** Maximum size of a record. The default is `RECORD_BYTES_DEFAULT`. */
   readonly recordBytesMax?: number | undefined;
   readonly onEnd: () => void;
 }
 
-/** A worker's request to take part in a queue. */
-export interface Joining {
-  /** The jobs that it says it holds. A stream names all of them. */
+/** A worker's request to join a queue. */
+export interface JoinRequest {
+  /** The jobs that the worker claims to hold. A stream lists all of them. */
   readonly holding: readonly HeldJob[];
-  /** Default: the lease that it had before. */
+  /** The lease duration. The default is the worker's previous one. */
   readonly leaseMs?: number;
-  /** Its open call. The capacity of a poll is in addition to the jobs that it holds. */
+  /**
+   * The worker's open call. The capacity of a poll is in addition to the jobs
+   * that it holds.
+   */
   readonly call?: { readonly link: WorkerLink; readonly capacity: number };
 }
 
-/** The leader's verdict on the jobs that a worker says it holds. */
+/** The leader's decision on the jobs that a worker claims to hold. */
 export interface Claims {
-  /** Jobs that it must stop. */
+  /** The jobs that the worker must stop. */
   readonly lost: number[];
-  /** Jobs whose result is committed already. */
+  /** The jobs whose results are already committed. */
   readonly settled: number[];
   readonly leaseMs: number;
 }
 
-/** The results that were rejected, and the commit of the others. */
+/**
+ * The offsets whose results were rejected, and the pending commit of the
+ * others.
+ */
 export interface Settlement {
   readonly lost: readonly number[];
   readonly written: Promise<void>;
@@ -77,67 +90,71 @@ type WorkerCommand =
   | { readonly kind: "join"; readonly worker: string; readonly leaseMs: number }
   | { readonly kind: "leave"; readonly worker: string };
 
+/** The live state of one work queue. */
 export class LeaderQueue {
-  readonly #parts: LeaderQueueParts;
+  readonly #options: LeaderQueueOptions;
   readonly #state: QueueState;
   readonly #dispatch = new JobDispatcher();
   readonly #leases: WorkerLeases;
   readonly #writer: OutcomeWriter;
   readonly #pump: JobPump;
-  readonly #letters: DeadLetters;
+  readonly #letters: DeadLetterWriter;
   /** Workers that are being removed from the replicated state. */
   readonly #leaving = new Set<string>();
-  /** Whether all workers of earlier leaders have come back or expired. */
-  #hasBegun = false;
-  readonly #over = new AbortController();
+  /** Whether all workers of earlier leaders have reconnected or expired. */
+  #isRecovered = false;
+  readonly #ended = new AbortController();
 
-  constructor(parts: LeaderQueueParts) {
-    const { state } = parts;
+  constructor(options: LeaderQueueOptions) {
+    const { state } = options;
     const onFailure = (cause: unknown): void => this.end(cause);
-    this.#parts = parts;
+    this.#options = options;
     this.#state = state;
     this.#leases = new WorkerLeases({
-      ...parts,
-      onWorkerExpired: (name, reason) => this.#dismiss(name, reason),
+      ...options,
+      onWorkerExpired: (name, reason) => this.#expireWorker(name, reason),
       onJobsExpired: (name, offsets, reason) =>
         this.#lose(name, offsets, reason),
     });
     this.#writer = new OutcomeWriter({
-      ...parts,
+      ...options,
       commit: (outcomes) => this.#execute({ kind: "settle", outcomes }),
       onCommitted: (outcomes) => this.#apply(outcomes),
       onFailure,
     });
     this.#pump = new JobPump({
-      ...parts,
+      ...options,
       dispatch: this.#dispatch,
       leases: this.#leases,
       writer: this.#writer,
-      signal: this.#over.signal,
+      signal: this.#ended.signal,
       holdBackMs: () => this.#holdBackMs(),
       onFailure,
     });
-    this.#letters = new DeadLetters({
-      ...parts,
+    this.#letters = new DeadLetterWriter({
+      ...options,
       ref: { logId: state.logId, name: state.name },
       epoch: state.epoch,
       letters: () => state.dead,
-      onBuried: (offset) => {
+      onWritten: (offset) => {
         this.#dispatch.finish(offset);
         this.#pump.run();
       },
     });
-    this.#letters.bury();
+    this.#letters.writePending();
   }
 
-  get isOver(): boolean {
-    return this.#over.signal.aborted;
+  /** Whether the queue has ended. */
+  get isEnded(): boolean {
+    return this.#ended.signal.aborted;
   }
 
+  /** The replicated state of the queue. */
   get state(): QueueState {
     return this.#state;
   }
 
+  /** The number of registered workers. */
   get workerCount(): number {
     return this.#leases.size;
   }
@@ -147,7 +164,7 @@ export class LeaderQueue {
     return this.#dispatch.delayedCount;
   }
 
-  /** Whether waiting jobs keep later ones from being read. */
+  /** Whether the limit on waiting jobs prevents later ones from being read. */
   get isAtLimit(): boolean {
     return this.#pump.isAtLimit;
   }
@@ -157,8 +174,9 @@ export class LeaderQueue {
     return this.#dispatch.firstReady;
   }
 
+  /** Reports whether a worker is registered with this leader. */
   hasWorker(name: string): boolean {
-    return this.#leases.leaseOf(name) !== undefined;
+    return this.#leases.getLeaseMs(name) !== undefined;
   }
 
   /** Returns the state of a job; undefined if it is finished or not scanned yet. */
@@ -169,7 +187,7 @@ export class LeaderQueue {
   /** Returns the jobs that one worker holds, or that all workers hold. */
   running(name?: string): JobStatus[] {
     const names = name === undefined ? this.#state.workers.keys() : [name];
-    return [...names].flatMap((one) => this.#dispatch.jobsHeldBy(one));
+    return [...names].flatMap((worker) => this.#dispatch.jobsHeldBy(worker));
   }
 
   /** Resolves when the next due job is known, or when there is nothing more to read. */
@@ -178,9 +196,9 @@ export class LeaderQueue {
   }
 
   /** Registers a worker or renews it, and extends the leases of the jobs it may keep. */
-  async join(name: string, joining: Joining): Promise<Claims> {
-    const { holding, call } = joining;
-    const leaseMs = joining.leaseMs ?? this.#leases.leaseOf(name) ??
+  async join(name: string, request: JoinRequest): Promise<Claims> {
+    const { holding, call } = request;
+    const leaseMs = request.leaseMs ?? this.#leases.getLeaseMs(name) ??
       this.#state.workers.get(name) ?? QUEUE_LEASE_DEFAULT_MS;
     await this.#scanThrough(holding);
     while (
@@ -188,21 +206,22 @@ export class LeaderQueue {
     ) {
       await this.#execute({ kind: "join", worker: name, leaseMs });
     }
-    this.#over.signal.throwIfAborted();
+    this.#ended.signal.throwIfAborted();
     if (!this.hasWorker(name)) this.#dispatch.join(name, 0);
     this.#leases.register(name, { leaseMs, link: call?.link });
-    if (call?.link.kind === "stream") this.#loseUnnamed(name, holding);
+    if (call?.link.kind === "stream") this.#loseUnclaimed(name, holding);
     const claims = this.#claim(name, holding);
     if (call?.link.kind === "poll") this.#dispatch.grant(name, call.capacity);
     else if (call !== undefined) this.#dispatch.join(name, call.capacity);
-    // The caller first tells the worker which jobs it may keep.
+    // The next turn is deferred, so that the caller can first tell the worker
+    // which jobs it keeps.
     this.#pump.wake();
     return { ...claims, leaseMs };
   }
 
   /** Renews the lease of a worker with a stream. */
-  heard(name: string): void {
-    this.#leases.heard(name);
+  renew(name: string): void {
+    this.#leases.renew(name);
     this.#pump.wakeIfTrimmed();
   }
 
@@ -211,23 +230,27 @@ export class LeaderQueue {
     this.#leases.extend(name, this.running(name).map(({ offset }) => offset));
   }
 
-  /** Changes how many jobs the worker of a call runs at a time. */
+  /**
+   * Sets how many jobs a worker may hold at a time. Ignored if `link` has been
+   * replaced.
+   */
   setCapacity(name: string, link: WorkerLink, capacity: number): void {
-    if (this.#leases.linkOf(name) !== link) return;
+    if (this.#leases.getLink(name) !== link) return;
     this.#dispatch.join(name, capacity);
     if (capacity > 0) this.#pump.run();
   }
 
   /**
-   * Records the end of a worker's call. "done": the worker has stopped. "broken": its
-   * process has most likely ended. "unknown": it may go on, as after a poll.
+   * Records the end of a worker's call. With "done" the worker has stopped,
+   * with "broken" its process has most likely exited, and with "unknown" it may
+   * continue, as after a poll.
    */
-  left(
+  callEnded(
     name: string,
     link: WorkerLink,
     how: "done" | "broken" | "unknown",
   ): void {
-    if (this.#leases.linkOf(name) !== link) return;
+    if (this.#leases.getLink(name) !== link) return;
     this.#dispatch.join(name, 0);
     if (how !== "done") return this.#leases.unlink(name, how);
     for (const { offset } of this.running(name)) {
@@ -235,11 +258,13 @@ export class LeaderQueue {
       this.#dispatch.release(offset);
     }
     this.#leases.remove(name);
-    this.#forget(name);
+    this.#deregister(name);
     this.#pump.run();
   }
 
-  /** Takes the results of a worker. */
+  /**
+   * Validates the results of a worker, and starts to commit the accepted ones.
+   */
   settle(name: string, results: readonly JobResult[]): Settlement {
     const lost: number[] = [];
     const outcomes: Outcome[] = [];
@@ -249,9 +274,9 @@ export class LeaderQueue {
         lost.push(result.offset);
         continue;
       }
-      this.#take(job);
+      this.#detach(job);
       if (result.outcome !== "released") {
-        outcomes.push(this.#outcomeOf(result, job.attempts));
+        outcomes.push(this.#toOutcome(result, job.attempts));
         continue;
       }
       this.#dispatch.join(name, 0);
@@ -263,8 +288,9 @@ export class LeaderQueue {
   }
 
   /**
-   * Takes an operator's decisions about open jobs, and resolves to the offsets of those
-   * that are not open. "released" makes a job due now. A worker loses such a job.
+   * Applies an operator's decisions to open jobs, and returns the offsets of
+   * those that are not open. "released" makes a job due now. A worker that
+   * holds one of the jobs loses it.
    */
   async decide(results: readonly JobResult[]): Promise<number[]> {
     const lost: number[] = [];
@@ -281,11 +307,11 @@ export class LeaderQueue {
       const { attempts = 0, reason = "" } = this.#state.failed.get(offset) ??
         {};
       this.#revoke(offset);
-      const dueMs = this.#parts.clock.wallMs();
+      const dueMs = this.#options.clock.wallMs();
       outcomes.push(
         result.outcome === "released"
           ? { kind: "retry", offset, attempts, dueMs, reason }
-          : this.#outcomeOf(result, attempts),
+          : this.#toOutcome(result, attempts),
       );
     }
     await this.#writer.write(outcomes);
@@ -297,7 +323,9 @@ export class LeaderQueue {
     return this.#writer.write(outcomes);
   }
 
-  /** Lets the open calls check the log's name, and looks for deleted jobs. */
+  /**
+   * Makes the open calls recheck the log's name, and checks for deleted jobs.
+   */
   logChanged(): void {
     for (const link of this.#leases.links()) link.logChanged();
     this.#pump.wake();
@@ -305,42 +333,45 @@ export class LeaderQueue {
 
   /** Ends all calls: this node no longer leads, or the queue was reset or deleted. */
   end(reason: unknown): void {
-    if (this.isOver) return;
+    if (this.isEnded) return;
     const error = isProglogError(reason)
       ? reason
       : new ProglogError("unavailable", "The queue ended", { cause: reason });
-    this.#over.abort(error);
+    this.#ended.abort(error);
     this.#letters.stop();
     this.#writer.stop(error);
     this.#leases.stop(error);
-    this.#parts.onEnd();
+    this.#options.onEnd();
   }
 
   #scanThrough(jobs: readonly HeldJob[]): Promise<void> {
     const open = jobs.filter((job) =>
-      this.#isOwn(job) && this.#isOpen(job.offset)
+      this.#isCurrentEpoch(job) && this.#isOpen(job.offset)
     );
     return this.#pump.scanThrough(
       open.reduce((max, { offset }) => Math.max(max, offset), -1),
     );
   }
 
-  /** Whether a job may be one of this queue, and not of an earlier one of its name. */
-  #isOwn({ epoch }: Pick<HeldJob, "epoch">): boolean {
+  /**
+   * Reports whether a job may belong to this queue rather than to an earlier
+   * one of the same name.
+   */
+  #isCurrentEpoch({ epoch }: Pick<HeldJob, "epoch">): boolean {
     return epoch === 0 || epoch === this.#state.epoch;
   }
 
   #isOpen(offset: number): boolean {
-    const { finished, deadOffsets: dying } = this.#state;
-    return offset < this.#parts.log.nextOffset && !finished.has(offset) &&
-      !dying.has(offset);
+    const { finished, deadOffsets } = this.#state;
+    return offset < this.#options.log.nextOffset && !finished.has(offset) &&
+      !deadOffsets.has(offset);
   }
 
   /** Takes back the jobs that a worker does not know of, as after a lost response. */
-  #loseUnnamed(name: string, holding: readonly HeldJob[]): void {
-    const named = new Set(holding.map(({ offset }) => offset));
+  #loseUnclaimed(name: string, holding: readonly HeldJob[]): void {
+    const claimed = new Set(holding.map(({ offset }) => offset));
     const offsets = this.running(name).map(({ offset }) => offset)
-      .filter((offset) => !named.has(offset));
+      .filter((offset) => !claimed.has(offset));
     this.#dispatch.join(name, 0);
     this.#lose(name, offsets, `worker ${name} reconnected without the job`);
   }
@@ -352,18 +383,19 @@ export class LeaderQueue {
       settled: [] as number[],
     };
     for (const job of holding) {
-      verdicts[this.#judge(name, job)].push(job.offset);
+      verdicts[this.#checkClaim(name, job)].push(job.offset);
     }
     this.#leases.extend(name, verdicts.kept);
     return { lost: verdicts.lost, settled: verdicts.settled };
   }
 
-  #judge(name: string, job: HeldJob): "kept" | "lost" | "settled" {
-    if (!this.#isOwn(job)) return "lost";
+  #checkClaim(name: string, job: HeldJob): "kept" | "lost" | "settled" {
+    if (!this.#isCurrentEpoch(job)) return "lost";
     const { offset, attempt, outcome } = job;
-    // A worker of 0.2.0 sends no epoch, and does not say whether it has a result.
+    // A worker of 0.2.0 sends no epoch, and does not report whether it has a
+    // result.
     const isRunning = outcome === undefined && job.epoch !== 0;
-    if (offset < this.#parts.log.nextOffset && !this.#isOpen(offset)) {
+    if (offset < this.#options.log.nextOffset && !this.#isOpen(offset)) {
       return isRunning ? "lost" : "settled";
     }
     const hasFailed =
@@ -373,7 +405,7 @@ export class LeaderQueue {
   }
 
   #mayReport(name: string, job: JobStatus, result: JobResult): boolean {
-    if (!this.#isOwn(result) || job.state === "settling") return false;
+    if (!this.#isCurrentEpoch(result) || job.state === "settling") return false;
     if (result.outcome !== "done") {
       return job.worker === name && job.attempt === result.attempt;
     }
@@ -381,22 +413,25 @@ export class LeaderQueue {
     return result.epoch !== 0 || job.lastWorker === name;
   }
 
-  /** Takes a job from its worker, if it has one, until its outcome is committed. */
-  #take({ offset, worker }: JobStatus): void {
+  /**
+   * Detaches a job from its worker, if it has one, until its outcome is
+   * committed.
+   */
+  #detach({ offset, worker }: JobStatus): void {
     if (worker !== undefined) this.#leases.release(worker, offset);
     this.#dispatch.settle(offset);
   }
 
-  /** Like `#take`, and tells the worker that it has lost the job. */
+  /** Like `#detach`, but also notifies the worker that it has lost the job. */
   #revoke(offset: number): void {
     const job = this.#dispatch.get(offset);
     if (job === undefined || job.state === "settling") return;
     const { worker } = job;
-    this.#take(job);
-    if (worker !== undefined) this.#leases.linkOf(worker)?.revoke([offset]);
+    this.#detach(job);
+    if (worker !== undefined) this.#leases.getLink(worker)?.revoke([offset]);
   }
 
-  #outcomeOf(
+  #toOutcome(
     result: Omit<JobResult, "attempt" | "epoch">,
     attemptsBefore: number,
   ): Outcome {
@@ -404,7 +439,7 @@ export class LeaderQueue {
     if (outcome === "done") return { kind: "done", offset, count: 1 };
     const { attemptsMax, retryMs } = this.#state;
     const attempts = attemptsBefore + 1;
-    const reason = cutReason(result.reason ?? "");
+    const reason = truncateReason(result.reason ?? "");
     if (outcome === "dead" || attempts >= attemptsMax) {
       return { kind: "dead", offset, attempts, reason };
     }
@@ -413,7 +448,7 @@ export class LeaderQueue {
       retryMs * 2 ** Math.min(attempts - 1, 32),
       RETRY_MAX_MS,
     );
-    const dueMs = this.#parts.clock.wallMs() + (retryAfterMs ?? backoffMs);
+    const dueMs = this.#options.clock.wallMs() + (retryAfterMs ?? backoffMs);
     const safeMs = Math.min(Math.ceil(dueMs), Number.MAX_SAFE_INTEGER);
     return { kind: "retry", offset, attempts, dueMs: safeMs, reason };
   }
@@ -421,14 +456,10 @@ export class LeaderQueue {
   /** Returns jobs that a worker has lost to the queue. */
   #lose(name: string, offsets: readonly number[], reason: string): void {
     const outcomes: Outcome[] = [];
-    for (
-      const { job, countsAsAttempt: isToBlame } of this.#dispatch.markLost(
-        name,
-        offsets,
-      )
-    ) {
+    const lost = this.#dispatch.markLost(name, offsets);
+    for (const { job, countsAsAttempt } of lost) {
       const { offset, attempts } = job;
-      if (!isToBlame) this.#dispatch.release(offset);
+      if (!countsAsAttempt) this.#dispatch.release(offset);
       else {
         const failure = {
           offset,
@@ -436,20 +467,20 @@ export class LeaderQueue {
           retryAfterMs: 0,
           reason,
         } as const;
-        outcomes.push(this.#outcomeOf(failure, attempts));
+        outcomes.push(this.#toOutcome(failure, attempts));
       }
     }
     this.#writer.write(outcomes);
     this.#pump.wake();
   }
 
-  #dismiss(name: string, reason: string): void {
+  #expireWorker(name: string, reason: string): void {
     this.#lose(name, this.running(name).map(({ offset }) => offset), reason);
-    this.#forget(name);
+    this.#deregister(name);
   }
 
   /** Removes a worker from the replicated state, so that the next leader does not wait. */
-  #forget(name: string): void {
+  #deregister(name: string): void {
     this.#dispatch.leave(name);
     this.#leaving.add(name);
     this.#execute({ kind: "leave", worker: name })
@@ -460,30 +491,34 @@ export class LeaderQueue {
 
   #apply(outcomes: readonly Outcome[]): void {
     for (const outcome of outcomes) {
-      // A job that an operator decided may have been scanned since.
+      // A job that an operator decided may have been scanned and assigned in
+      // the meantime.
       if (outcome.kind !== "deleted") this.#revoke(outcome.offset);
-      // A dead job blocks its key until its letter is written.
+      // A dead job blocks its key until its dead letter is written.
       if (outcome.kind === "done") this.#dispatch.finish(outcome.offset);
       if (outcome.kind === "retry") {
         this.#dispatch.retry(outcome.offset, outcome);
       }
     }
-    this.#letters.bury();
+    this.#letters.writePending();
     this.#pump.run();
   }
 
-  /** Implements rule 2, and forgets the workers that have not come back in time. */
+  /**
+   * Returns how long rule 2 still suspends assignments. After that, removes the
+   * workers that have not reconnected.
+   */
   #holdBackMs(): number {
-    if (this.#hasBegun) return 0;
-    const { clock, sinceMs } = this.#parts;
+    if (this.#isRecovered) return 0;
+    const { clock, sinceMs } = this.#options;
     const absent = [...this.#state.workers]
       .filter(([name]) => !this.hasWorker(name));
     const leasesMs = absent.map(([, leaseMs]) => leaseMs);
     const waitMs = sinceMs + Math.max(-Infinity, ...leasesMs) -
       clock.monotonicMs();
     if (waitMs > 0) return waitMs;
-    this.#hasBegun = true;
-    for (const [name] of absent) this.#forget(name);
+    this.#isRecovered = true;
+    for (const [name] of absent) this.#deregister(name);
     return 0;
   }
 
@@ -495,9 +530,10 @@ export class LeaderQueue {
   ): Promise<void> {
     const { logId, name, epoch } = this.#state;
     const bytes = encodeQueueCommand({ ...command, logId, name, epoch });
-    const { replica } = this.#parts;
+    const { replica } = this.#options;
     const result = await replica.execute({ section: QUEUES, bytes });
-    // Also when the state was rebuilt after a repair. Workers learn more by reconnecting.
+    // The state is also replaced when it is rebuilt after a repair. Workers
+    // find out the details when they reconnect.
     if (replica.queues.get(this.#state) !== this.#state) {
       throw new ProglogError(
         "unavailable",

@@ -1,4 +1,7 @@
-/** The work queues that this node serves while it leads, each from its first use on. */
+/**
+ * The work queues that this node serves while it is the leader. Each is opened
+ * on first use.
+ */
 import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
 import { isInternal } from "../../../core/cluster/dead_letter_log.ts";
 import type { QueueState } from "../../../core/cluster/queues.ts";
@@ -8,22 +11,27 @@ import type { LogId } from "../../../core/ids.ts";
 import type { GroupReplica, ServedLog } from "../replica.ts";
 import { LeaderQueue } from "./leader_queue.ts";
 
+/** The dependencies of `LeaderQueues`. */
 export interface LeaderQueuesOptions {
   readonly replica: GroupReplica;
   /** Finds a log by its name. */
   readonly log: (name: string) => ServedLog | undefined;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
-  /** The size of the largest record; default RECORD_BYTES_DEFAULT. */
+  /** Maximum size of a record. The default is `RECORD_BYTES_DEFAULT`. */
   readonly recordBytesMax?: number | undefined;
 }
 
+/** The open queues of one group. */
 export class LeaderQueues {
   readonly #options: LeaderQueuesOptions;
   readonly #queues = new Map<string, LeaderQueue>();
   /** Aborted when this node stops leading; undefined while it does not lead. */
   #leading: AbortController | undefined;
-  /** When this node began to lead or last ended a queue, whose workers may hold jobs. */
+  /**
+   * When this node became leader, or last ended a queue whose workers may still
+   * hold jobs.
+   */
   #sinceMs = 0;
 
   constructor(options: LeaderQueuesOptions) {
@@ -35,7 +43,7 @@ export class LeaderQueues {
   leaderChanged(): void {
     const { replica, clock } = this.#options;
     if (!replica.isLeader) {
-      const message = "This agent does not lead any more: connect again";
+      const message = "This agent is no longer the leader: connect again";
       return this.#endAll(new ProglogError("not_leader", message));
     }
     if (this.#leading !== undefined) return;
@@ -48,21 +56,21 @@ export class LeaderQueues {
 
   /** Returns a queue if it is open. */
   get(ref: CursorRef): LeaderQueue | undefined {
-    return this.#queues.get(keyOf(ref));
+    return this.#queues.get(toKey(ref));
   }
 
   /** Returns a queue, and opens it if necessary. Throws `not_found`. */
   open(state: QueueState): LeaderQueue {
-    const { replica, log: logOf, clock, scheduler } = this.#options;
-    const key = keyOf(state);
-    const known = this.#queues.get(key);
-    if (known?.state === state) return known;
-    known?.end(wasReset(state));
+    const { replica, log: findLog, clock, scheduler } = this.#options;
+    const key = toKey(state);
+    const existing = this.#queues.get(key);
+    if (existing?.state === state) return existing;
+    existing?.end(resetError(state));
     const logName = (): string => replica.logs.get(state.logId)?.name ?? "";
-    const log = logOf(logName());
-    if (log === undefined) throw logDeleted(state);
+    const log = findLog(logName());
+    if (log === undefined) throw logDeletedError(state);
     const queue = new LeaderQueue({
-      ...{ state, replica, log, logOf, logName, clock, scheduler },
+      ...{ state, replica, log, findLog, logName, clock, scheduler },
       recordBytesMax: this.#options.recordBytesMax,
       sinceMs: this.#leading ? this.#sinceMs : clock.monotonicMs(),
       onEnd: () => {
@@ -75,8 +83,8 @@ export class LeaderQueues {
   }
 
   /**
-   * Opens and scans all queues in the background, so that their figures are known even
-   * without workers. A failure is left for the next call to retry.
+   * Opens and scans all queues in the background, so that their statistics are
+   * available even without workers. The next call retries after a failure.
    */
   async scanAll(): Promise<void> {
     const { replica, log } = this.#options;
@@ -107,21 +115,22 @@ export class LeaderQueues {
     const { queues, cursors } = this.#options.replica;
     const queue = this.get(ref);
     if (queue === undefined || queue.state === queues.get(ref)) return;
-    queue.end(cursors.get(ref) ? wasReset(ref) : wasDeleted(ref));
+    queue.end(cursors.get(ref) ? resetError(ref) : queueDeletedError(ref));
   }
 
   /** Must be called after a log was renamed or deleted. */
   logChanged(logId: LogId): void {
-    const isThere = this.#options.replica.logs.get(logId) !== undefined;
+    const exists = this.#options.replica.logs.get(logId) !== undefined;
     for (const queue of [...this.#queues.values()]) {
       if (queue.state.logId !== logId) continue;
-      if (isThere) queue.logChanged();
-      else queue.end(logDeleted(queue.state));
+      if (exists) queue.logChanged();
+      else queue.end(logDeletedError(queue.state));
     }
   }
 
+  /** Ends all queues. */
   close(): void {
-    this.#endAll(new ProglogError("unavailable", "The agent stops"));
+    this.#endAll(new ProglogError("unavailable", "The agent is stopping"));
   }
 
   #endAll(reason: ProglogError): void {
@@ -132,22 +141,22 @@ export class LeaderQueues {
 }
 
 /** Returns the error for the workers of a queue that was deleted. */
-export function wasDeleted({ name }: CursorRef): ProglogError {
+export function queueDeletedError({ name }: CursorRef): ProglogError {
   return new ProglogError("fenced", `Queue "${name}" was deleted`);
 }
 
-function keyOf({ logId, name }: CursorRef): string {
+function toKey({ logId, name }: CursorRef): string {
   return `${logId} ${name}`;
 }
 
-function wasReset({ name }: CursorRef): ProglogError {
+function resetError({ name }: CursorRef): ProglogError {
   return new ProglogError(
     "unavailable",
     `Queue "${name}" was reset: connect again`,
   );
 }
 
-function logDeleted({ name }: CursorRef): ProglogError {
+function logDeletedError({ name }: CursorRef): ProglogError {
   return new ProglogError(
     "not_found",
     `The log of queue "${name}" was deleted`,

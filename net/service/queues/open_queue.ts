@@ -1,4 +1,7 @@
-/** Finds, creates and changes the queue that a request names, at the leader. */
+/**
+ * Finds, creates and reconfigures the queue that a request names. It runs on
+ * the leader.
+ */
 import { ByteReader } from "../../../core/byte_codec.ts";
 import {
   encodeQueueCommand,
@@ -52,7 +55,7 @@ export function authorizeQueue(
 }
 
 /** Returns the options of a request. Throws `invalid_argument` if it has none. */
-export function optionsIn(
+export function requireOptions(
   request: { readonly options?: QueueOptions | undefined } | undefined,
 ): QueueOptions {
   if (request?.options !== undefined) return request.options;
@@ -62,7 +65,10 @@ export function optionsIn(
   );
 }
 
-/** Opens a queue, and first creates or changes it as the options say. */
+/**
+ * Opens a queue, after creating it or changing its settings to match the
+ * options.
+ */
 export async function openQueue(
   group: Group,
   open: OpenLog,
@@ -73,31 +79,33 @@ export async function openQueue(
 ): Promise<LeaderQueue> {
   const { replica, consumers } = group;
   const ref = cursorRef(open, options.queue);
-  const known = replica.queues.get(ref);
-  const settings = settingsIn(options);
-  const changes = known === undefined ? [] : differences(known, settings);
-  if (known === undefined) checkNew(group, open, options.queue);
-  else if (changes.length === 0) return consumers.queues.open(known);
-  else authorizeQueue(group, open, { state: known, call });
-  const answer = await executeCommand(replica, {
+  const existing = replica.queues.get(ref);
+  const settings = parseSettings(options);
+  const changes = existing === undefined
+    ? []
+    : changedSettings(existing, settings);
+  if (existing === undefined) checkCursorIsFree(group, open, options.queue);
+  else if (changes.length === 0) return consumers.queues.open(existing);
+  else authorizeQueue(group, open, { state: existing, call });
+  const response = await executeCommand(replica, {
     section: QUEUES,
     bytes: encodeQueueCommand({
       ...{ kind: "open", ...ref, ...settings },
-      offset: known === undefined ? resolvePosition(open, options) : 0,
+      offset: existing === undefined ? resolvePosition(open, options) : 0,
       createdBy: call.peer.subject ?? "",
     }),
   });
   if (changes.includes("isByKey")) consumers.queues.restart(ref);
   const state = findQueue(group, open, options.queue);
-  const epoch = new ByteReader(answer, "an epoch").varint();
+  const epoch = new ByteReader(response, "an epoch").varint();
   if (state.epoch === epoch) return consumers.queues.open(state);
   throw new ProglogError(
     "unavailable",
-    `Queue "${ref.name}" was reset meanwhile`,
+    `Queue "${ref.name}" was reset during the request`,
   );
 }
 
-function settingsIn(
+function parseSettings(
   { attemptsMax, retryMs, byKey }: QueueOptions,
 ): Partial<QueueSettings> {
   if (attemptsMax === 0) {
@@ -113,24 +121,23 @@ function settingsIn(
   };
 }
 
-function differences(
-  known: QueueSettings,
-  asked: Partial<QueueSettings>,
+function changedSettings(
+  existing: QueueSettings,
+  requested: Partial<QueueSettings>,
 ): (keyof QueueSettings)[] {
   const names = ["attemptsMax", "retryMs", "isByKey"] as const;
   return names.filter((name) =>
-    asked[name] !== undefined && asked[name] !== known[name]
+    requested[name] !== undefined && requested[name] !== existing[name]
   );
 }
 
-function checkNew(
+function checkCursorIsFree(
   group: Group,
   { state }: OpenLog,
   name: string,
 ): void {
-  const { holder = "" } =
-    group.replica.cursors.get({ logId: state.id, name }) ??
-      {};
+  const cursor = group.replica.cursors.get({ logId: state.id, name });
+  const holder = cursor?.holder ?? "";
   if (holder !== "") {
     throw new ProglogError(
       "conflict",

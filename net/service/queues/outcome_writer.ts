@@ -21,7 +21,8 @@ const COMMAND_HEAD_BYTES = 512;
 const RAISE_RETRY_MS = 5_000;
 const REASON_BYTES_MAX = 255;
 
-export interface OutcomeWriterParts {
+/** The dependencies of an `OutcomeWriter`. */
+export interface OutcomeWriterOptions {
   readonly replica: GroupReplica;
   readonly clock: Clock;
   /** Commits outcomes that fit into one command. */
@@ -31,17 +32,18 @@ export interface OutcomeWriterParts {
   readonly onFailure: (cause: unknown) => void;
 }
 
+/** Batches and commits the outcomes of one queue. */
 export class OutcomeWriter {
-  readonly #parts: OutcomeWriterParts;
+  readonly #options: OutcomeWriterOptions;
   #waiting: Outcome[] = [];
   /** Settles with the commit of `#waiting`. */
-  #committed = newPromise();
+  #committed = createHandledDeferred();
   #isWriting = false;
   #failure: ProglogError | undefined;
   #raiseAtMs = -Infinity;
 
-  constructor(parts: OutcomeWriterParts) {
-    this.#parts = parts;
+  constructor(options: OutcomeWriterOptions) {
+    this.#options = options;
   }
 
   /** Resolves when the outcomes are committed. A rejection need not be handled. */
@@ -50,7 +52,7 @@ export class OutcomeWriter {
     const { promise } = this.#committed;
     if (this.#failure !== undefined) return promise;
     for (const outcome of outcomes) this.#waiting.push(outcome);
-    if (!this.#isWriting) this.#run().catch(this.#parts.onFailure);
+    if (!this.#isWriting) this.#run().catch(this.#options.onFailure);
     return promise;
   }
 
@@ -66,11 +68,12 @@ export class OutcomeWriter {
     while (this.#waiting.length > 0) {
       const [outcomes, committed] = [this.#waiting, this.#committed];
       this.#waiting = [];
-      this.#committed = newPromise();
+      this.#committed = createHandledDeferred();
       await this.#commit(outcomes).then(committed.resolve, committed.reject);
-      // A worker hears of its result before it can get the same job again.
+      // A worker must receive the confirmation of its result before it can get
+      // the same job again.
       await committed.promise;
-      this.#parts.onCommitted(outcomes);
+      this.#options.onCommitted(outcomes);
     }
     this.#isWriting = false;
   }
@@ -80,20 +83,24 @@ export class OutcomeWriter {
       await this.#enableHistory();
     const stored = isSupported ? outcomes : outcomes.map(withoutJobHistory);
     for (const part of splitIntoCommands(mergeDone(stored))) {
-      await this.#parts.commit(part);
+      await this.#options.commit(part);
     }
   }
 
-  /** Returns whether the cluster stores the history of jobs, raising its level if it can. */
+  /**
+   * Reports whether the cluster stores job history, after raising its feature
+   * level if possible.
+   */
   async #enableHistory(): Promise<boolean> {
-    const { replica, clock } = this.#parts;
+    const { replica, clock } = this.#options;
     if (replica.features.level >= FEATURES.jobHistory.level) return true;
     if (clock.monotonicMs() < this.#raiseAtMs) return false;
     try {
       await replica.featureGate.require(FEATURES.jobHistory);
       return true;
     } catch (error) {
-      // A pin or an older member is in the way. Jobs must go on regardless.
+      // A pinned level or an older member prevents the raise. Jobs continue
+      // without history.
       if (!isProglogError(error)) throw error;
       this.#raiseAtMs = clock.monotonicMs() + RAISE_RETRY_MS;
       return false;
@@ -101,16 +108,19 @@ export class OutcomeWriter {
   }
 }
 
-/** Cuts a reason to what a command holds, at a character boundary. */
-export function cutReason(reason: string): string {
+/**
+ * Truncates a reason at a character boundary to the size that a command can
+ * hold.
+ */
+export function truncateReason(reason: string): string {
   const bytes = new Uint8Array(REASON_BYTES_MAX);
   return reason.slice(0, new TextEncoder().encodeInto(reason, bytes).read);
 }
 
-function newPromise(): PromiseWithResolvers<void> {
-  const made = deferred<void>();
-  made.promise.catch(() => undefined);
-  return made;
+function createHandledDeferred(): PromiseWithResolvers<void> {
+  const result = deferred<void>();
+  result.promise.catch(() => undefined);
+  return result;
 }
 
 /** Merges consecutive jobs that are done into one outcome. */

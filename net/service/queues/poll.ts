@@ -15,10 +15,10 @@ import {
   authorizeQueue,
   findQueue,
   openQueue,
-  optionsIn,
+  requireOptions,
 } from "./open_queue.ts";
 import { accessCheck } from "./work_stream.ts";
-import type { HandedJob, WorkerLink } from "./worker_link.ts";
+import type { AssignedJob, WorkerLink } from "./worker_link.ts";
 
 const WAIT_MAX_MS = 60_000;
 
@@ -28,13 +28,13 @@ export async function takeJobs(
   call: Call,
   request: TakeJobsRequest,
 ): Promise<WorkerUpdate> {
-  const options = optionsIn(request);
+  const options = requireOptions(request);
   const worker = parseName(request.worker, { of: "worker" });
   const log = openLog(group, options.log, call);
   const queue = await openQueue(group, log, { options, call });
   const poll = new Poll(
     accessCheck(group, { name: log.name, queue, call }),
-    () => queue.left(worker, poll, "unknown"),
+    () => queue.callEnded(worker, poll, "unknown"),
   );
   const { holding } = request;
   const { lost, settled, leaseMs } = await queue.join(worker, {
@@ -43,7 +43,7 @@ export async function takeJobs(
     call: { link: poll, capacity: grantedCapacity(request.count || 1) },
   });
   poll.lost.push(...lost, ...settled);
-  const stop = (): void => void poll.give([]);
+  const stop = (): void => void poll.deliver([]);
   // The worker must learn of a lost job at once, and extend the others in time.
   const waitMaxMs = poll.lost.length > 0
     ? 0
@@ -66,39 +66,40 @@ export async function takeJobs(
   } finally {
     cancelTimer();
     call.signal.removeEventListener("abort", stop);
-    queue.left(worker, poll, "unknown");
+    queue.callEnded(worker, poll, "unknown");
   }
 }
 
-/** One call of TakeJobs. It takes jobs once. */
+/** One TakeJobs call. It accepts jobs only once. */
 class Poll implements WorkerLink {
   readonly kind = "poll";
   readonly lost: number[] = [];
-  readonly #taken = deferred<readonly HandedJob[]>();
+  readonly #delivery = deferred<readonly AssignedJob[]>();
   readonly #checkAccess: () => void;
   readonly #leave: () => void;
 
   constructor(checkAccess: () => void, leave: () => void) {
     this.#checkAccess = checkAccess;
     this.#leave = leave;
-    this.#taken.promise.catch(() => undefined);
+    this.#delivery.promise.catch(() => undefined);
   }
 
-  get jobs(): Promise<readonly HandedJob[]> {
-    return this.#taken.promise;
+  get jobs(): Promise<readonly AssignedJob[]> {
+    return this.#delivery.promise;
   }
 
-  give(jobs: readonly HandedJob[]): boolean {
+  deliver(jobs: readonly AssignedJob[]): boolean {
     if (!this.#hasAccess()) return false;
-    this.#taken.resolve(jobs);
-    // At once: jobs that were given later in the same turn would be lost.
+    this.#delivery.resolve(jobs);
+    // Leave immediately, because jobs delivered later in the same turn would be
+    // lost.
     this.#leave();
     return true;
   }
 
   revoke(offsets: readonly number[]): void {
     this.lost.push(...offsets);
-    this.give([]);
+    this.deliver([]);
   }
 
   logChanged(): void {
@@ -106,7 +107,7 @@ class Poll implements WorkerLink {
   }
 
   end(reason: unknown): void {
-    this.#taken.reject(reason);
+    this.#delivery.reject(reason);
     this.#leave();
   }
 

@@ -32,11 +32,11 @@ import {
   type WorkResponse,
 } from "./worker_messages.ts";
 import { type JobOperations, jobOperations } from "./job_operations.ts";
-import { LetterCounts } from "./letter_counts.ts";
-import { authorizeQueue, openQueue, optionsIn } from "./open_queue.ts";
-import { cutReason } from "./outcome_writer.ts";
+import { DeadLetterCounts } from "./dead_letter_counts.ts";
+import { authorizeQueue, openQueue, requireOptions } from "./open_queue.ts";
+import { truncateReason } from "./outcome_writer.ts";
 import { settleJobs, takeJobs } from "./poll.ts";
-import { queueFactsOf } from "./queue_facts.ts";
+import { computeQueueStats } from "./queue_stats.ts";
 import { retentionHeldMs } from "./retention_hold.ts";
 import { work } from "./work_stream.ts";
 
@@ -56,7 +56,7 @@ export interface QueueOperations extends JobOperations {
 export function queueOperations(dispatcher: Dispatcher): QueueOperations {
   const { node } = dispatcher;
   const { method } = Queues;
-  const letterCounts = new LetterCounts(node.groupFor(ANY_LOG));
+  const letterCounts = new DeadLetterCounts(node.groupFor(ANY_LOG));
   const authorize = (
     call: Call,
     { log }: { readonly log?: string | undefined },
@@ -117,12 +117,12 @@ async function putQueue(
   call: Call,
   request: Plain<PutQueueRequest>,
 ): Promise<Record<never, never>> {
-  const options = optionsIn(request);
+  const options = requireOptions(request);
   const log = openLog(group, options.log, call);
-  const outcomes = progressIn(request, log);
-  const known = group.replica.queues.get(cursorRef(log, options.queue));
-  if (known !== undefined && outcomes.length > 0) {
-    authorizeQueue(group, log, { state: known, call });
+  const outcomes = parseProgress(request, log);
+  const existing = group.replica.queues.get(cursorRef(log, options.queue));
+  if (existing !== undefined && outcomes.length > 0) {
+    authorizeQueue(group, log, { state: existing, call });
   }
   const queue = await openQueue(group, log, { options, call });
   if (outcomes.length === 0) return {};
@@ -131,8 +131,11 @@ async function putQueue(
   return {};
 }
 
-/** Throws `offset_out_of_range` for a job beyond the end of the log. */
-function progressIn(
+/**
+ * Converts imported progress to outcomes. Throws `offset_out_of_range` for a
+ * job beyond the end of the log.
+ */
+function parseProgress(
   { finished, failed }: Plain<PutQueueRequest>,
   { log, name }: OpenLog,
 ): Outcome[] {
@@ -147,7 +150,7 @@ function progressIn(
       offset,
       attempts,
       dueMs: Math.min(dueMs, Number.MAX_SAFE_INTEGER),
-      reason: cutReason(reason),
+      reason: truncateReason(reason),
     })),
   ];
   for (const outcome of outcomes) {
@@ -161,7 +164,10 @@ function progressIn(
   return outcomes;
 }
 
-/** Returns the message of a queue; none if the caller may not read its log. */
+/**
+ * Returns the description of a queue as a list of one, or an empty list if it
+ * is filtered out or the caller may not read its log.
+ */
 async function describeQueue(
   group: Group,
   state: QueueState,
@@ -170,9 +176,9 @@ async function describeQueue(
     readonly only: string | undefined;
   },
 ) {
-  const { replica, consumers: { queues, clock, shifts } } = group;
+  const { replica, consumers: { queues, clock, timeSlicer } } = group;
   if (isInternal(state)) return [];
-  await shifts.yieldIfDue();
+  await timeSlicer.yieldIfDue();
   const name = replica.logs.get(state.logId)?.name;
   if (name === undefined || replica.queues.get(state) !== state) return [];
   if (only !== undefined && (only || "default") !== name) return [];
@@ -185,7 +191,7 @@ async function describeQueue(
   }
   const queue = queues.open(state);
   await queue.scanned();
-  const facts = queueFactsOf({
+  const facts = computeQueueStats({
     state,
     log: open.log,
     queue,

@@ -1,6 +1,6 @@
 /** Reads the records of a log for inspection, without holding up the event loop. */
 import type { OffsetRuns } from "../../../core/cluster/offset_runs.ts";
-import { offset as offsetOf } from "../../../core/ids.ts";
+import { offset as toOffset } from "../../../core/ids.ts";
 import {
   type DecodedRecord,
   decodeRecord,
@@ -23,7 +23,7 @@ export interface ScannedRecord {
 
 /** Throttles and cancels a scan. */
 export interface ScanContext {
-  readonly shifts: Pick<TimeSlicer, "yieldIfDue">;
+  readonly timeSlicer: Pick<TimeSlicer, "yieldIfDue">;
   readonly signal: AbortSignal;
 }
 
@@ -48,21 +48,21 @@ export function readRecord(
 }
 
 /**
- * Yields the records of a range in order, and pauses between reads. Records that are
- * deleted meanwhile are skipped. Throws like `ServedLog.read`.
+ * Yields the records of a range in order, and pauses between reads. Records
+ * that are deleted during the scan are skipped. Throws like `ServedLog.read`.
  */
 export async function* scanRecords(
   log: ServedLog,
   { from, end, skip }: ScanRange,
-  { shifts, signal }: ScanContext,
+  { timeSlicer, signal }: ScanContext,
 ): AsyncGenerator<ScannedRecord, void, undefined> {
   for (let offset = from;;) {
     offset = Math.max(offset, log.lowestOffset);
     offset = skip?.nextOpenOffset(offset) ?? offset;
     if (offset >= end) return;
     const batch = log.read({
-      offset: offsetOf(offset),
-      endOffset: offsetOf(end),
+      offset: toOffset(offset),
+      endOffset: toOffset(end),
       bytesMax: READ_BYTES,
       headroomBytes: 0,
       appendTimes: "all",
@@ -82,7 +82,7 @@ export async function* scanRecords(
       const sizeBytes = cursor.end - cursor.start;
       yield { offset, record, appendTimeMs, sizeBytes };
     }
-    await shifts.yieldIfDue();
+    await timeSlicer.yieldIfDue();
     signal.throwIfAborted();
   }
 }

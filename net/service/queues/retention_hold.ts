@@ -1,7 +1,7 @@
 /** Measures how far a queue holds back the age limit of its log. */
 import { effectiveLimits } from "../../../core/cluster/retention.ts";
 import { type GroupReplica, readSingleRecord } from "../replica.ts";
-import type { QueueView } from "./queue_facts.ts";
+import type { QueueView } from "./queue_stats.ts";
 
 /**
  * Returns how long the first open job has been kept beyond the age limit, or 0. Throws

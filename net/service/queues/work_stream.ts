@@ -18,9 +18,9 @@ import {
   type WorkResponse,
 } from "./worker_messages.ts";
 import type { LeaderQueue } from "./leader_queue.ts";
-import { wasDeleted } from "./leader_queues.ts";
-import { openQueue, optionsIn } from "./open_queue.ts";
-import type { HandedJob, JobResult, WorkerLink } from "./worker_link.ts";
+import { queueDeletedError } from "./leader_queues.ts";
+import { openQueue, requireOptions } from "./open_queue.ts";
+import type { AssignedJob, JobResult, WorkerLink } from "./worker_link.ts";
 
 /** Serves a worker at the leader, or relays its stream there. */
 export async function work(
@@ -36,7 +36,7 @@ export async function work(
   if (next.done) return;
   const first = next.value;
   const { open, capacity } = first;
-  const options = optionsIn(open);
+  const options = requireOptions(open);
   const name = authorizeRead(node, options.log, call);
   const group = node.groupFor(name);
   const stream = { method: Queues.method.work, log: name, first, rest, sink };
@@ -46,7 +46,7 @@ export async function work(
   const log = openLog(group, name, call);
   const ref = cursorRef(log, options.queue);
   if (open.isResuming && group.replica.cursors.get(ref) === undefined) {
-    throw wasDeleted(ref);
+    throw queueDeletedError(ref);
   }
   const queue = await openQueue(group, log, { options, call });
   const checkAccess = accessCheck(group, { name, queue, call });
@@ -72,16 +72,16 @@ export function accessCheck(
       access.check();
     } catch (error) {
       if (!isProglogError(error, "not_found")) throw error;
-      const isThere = group.replica.logs.get(queue.state.logId) !== undefined;
+      const exists = group.replica.logs.get(queue.state.logId) !== undefined;
       const message = `There is no log "${name}" any more: it was ${
-        isThere ? "renamed" : "deleted"
+        exists ? "renamed" : "deleted"
       }`;
       throw new ProglogError("not_found", message, { details: error.details });
     }
   };
 }
 
-interface WorkerCallParts {
+interface WorkerCallOptions {
   readonly queue: LeaderQueue;
   readonly open: WorkOpen;
   readonly sink: Sink<WorkResponse>;
@@ -91,7 +91,7 @@ interface WorkerCallParts {
 
 class WorkerCall implements WorkerLink {
   readonly kind = "stream";
-  readonly #parts: WorkerCallParts;
+  readonly #options: WorkerCallOptions;
   readonly #worker: string;
   readonly #ended = deferred<never>();
   #capacity = 0;
@@ -102,9 +102,9 @@ class WorkerCall implements WorkerLink {
   /** Resolves when all results so far are confirmed to the worker. */
   #confirmed: Promise<void> = Promise.resolve();
 
-  constructor(parts: WorkerCallParts) {
-    this.#parts = parts;
-    this.#worker = parseName(parts.open.worker, { of: "worker" });
+  constructor(options: WorkerCallOptions) {
+    this.#options = options;
+    this.#worker = parseName(options.open.worker, { of: "worker" });
     this.#ended.promise.catch(() => undefined);
   }
 
@@ -112,7 +112,7 @@ class WorkerCall implements WorkerLink {
     messages: AsyncIterator<WorkRequest>,
     capacity: number,
   ): Promise<void> {
-    const { queue, open, call } = this.#parts;
+    const { queue, open, call } = this.#options;
     this.#capacity = grantedCapacity(capacity);
     const { lost, settled, leaseMs } = await queue.join(this.#worker, {
       holding: open.holding,
@@ -134,13 +134,17 @@ class WorkerCall implements WorkerLink {
     } finally {
       const broken = call.peer.isForwarded ? "unknown" : "broken";
       const isDrained = this.#drainError !== undefined && this.#isIdle;
-      queue.left(this.#worker, this, isDone || isDrained ? "done" : broken);
+      queue.callEnded(
+        this.#worker,
+        this,
+        isDone || isDrained ? "done" : broken,
+      );
     }
   }
 
-  give(jobs: readonly HandedJob[]): boolean {
-    const { sink } = this.#parts;
-    if (!this.#hasAccess() || this.#parts.call.isClosed) return false;
+  deliver(jobs: readonly AssignedJob[]): boolean {
+    const { sink } = this.#options;
+    if (!this.#hasAccess() || this.#options.call.isClosed) return false;
     if (this.#send({ jobs })) return true;
     this.#isThrottled = true;
     this.#updateCapacity();
@@ -174,9 +178,9 @@ class WorkerCall implements WorkerLink {
   }
 
   #receive(request: WorkRequest): void {
-    const { queue } = this.#parts;
+    const { queue } = this.#options;
     const { results } = request;
-    queue.heard(this.#worker);
+    queue.renew(this.#worker);
     const isStopping = results.some(({ outcome }) => outcome === "released");
     const capacity = grantedCapacity(
       request.capacity ?? (isStopping ? 0 : this.#capacity),
@@ -187,13 +191,14 @@ class WorkerCall implements WorkerLink {
     if (results.length === 0) this.#send({});
     else this.#settle(results);
     if (capacity > 0 && (isChanged || isStopping)) {
-      // The worker must hear that a job is released before it gets that job again.
+      // The worker must receive the confirmation of a release before it gets
+      // that job again.
       this.#confirmed.then(() => this.#updateCapacity(), () => undefined);
     }
   }
 
   #settle(results: readonly JobResult[]): void {
-    const { lost, written } = this.#parts.queue.settle(this.#worker, results);
+    const { lost, written } = this.#options.queue.settle(this.#worker, results);
     if (lost.length > 0) this.revoke(lost);
     const settled = results.flatMap(({ offset }) =>
       lost.includes(offset) ? [] : offset
@@ -209,7 +214,7 @@ class WorkerCall implements WorkerLink {
   /** Returns whether the worker may get jobs, and ends or drains the call if not. */
   #hasAccess(): boolean {
     try {
-      if (this.#drainError === undefined) this.#parts.checkAccess();
+      if (this.#drainError === undefined) this.#options.checkAccess();
     } catch (error) {
       if (!isProglogError(error, "not_found")) {
         this.#ended.reject(error);
@@ -228,21 +233,21 @@ class WorkerCall implements WorkerLink {
   }
 
   get #isIdle(): boolean {
-    return this.#parts.queue.running(this.#worker).length === 0;
+    return this.#options.queue.running(this.#worker).length === 0;
   }
 
   #updateCapacity(): void {
     const isPaused = this.#isThrottled || this.#drainError !== undefined;
-    this.#parts.queue.setCapacity(
+    this.#options.queue.setCapacity(
       this.#worker,
       this,
       isPaused ? 0 : this.#capacity,
     );
   }
 
-  /** Returns false if the worker reads more slowly than it is sent to. */
+  /** Sends an update. Returns false if the worker is not keeping up. */
   #send(update: WorkerUpdate): boolean {
-    if (this.#parts.call.isClosed) return true;
-    return this.#parts.sink.send(update);
+    if (this.#options.call.isClosed) return true;
+    return this.#options.sink.send(update);
   }
 }

@@ -1,16 +1,21 @@
 /**
- * The workers of a queue at the leader, and their leases. A worker expires when it has
- * made no request for a lease and has no poll open. A job that was handed out by a
- * poll also expires on its own, unless the worker extends it.
+ * Tracks the workers of a queue and their leases on the leader. A worker
+ * expires when it has sent no request for the lease duration and has no poll
+ * open. A job delivered by a poll also has its own lease, which the worker must
+ * extend.
  */
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { WorkerLink } from "./worker_link.ts";
 
-/** How long a worker whose connection broke has to come back with its jobs. */
+/**
+ * Grace period in which a worker with a broken connection can reconnect and
+ * keep its jobs.
+ */
 const RECLAIM_MS = 200;
 
-export interface WorkerLeasesParts {
+/** The dependencies of `WorkerLeases`. */
+export interface WorkerLeasesOptions {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   /** Called when a worker has expired and is removed. */
@@ -26,7 +31,7 @@ export interface WorkerLeasesParts {
 interface Worker {
   readonly name: string;
   leaseMs: number;
-  /** When it expires, on the monotonic clock. */
+  /** When the worker expires, on the monotonic clock. */
   expiresMs: number;
   link: WorkerLink | undefined;
   /** When the lease of each polled job ends, by offset. */
@@ -34,30 +39,35 @@ interface Worker {
   cancelTimer: () => void;
 }
 
+/** The registered workers of one queue. */
 export class WorkerLeases {
-  readonly #parts: WorkerLeasesParts;
+  readonly #options: WorkerLeasesOptions;
   readonly #workers = new Map<string, Worker>();
   #hasHadWorker = false;
 
-  constructor(parts: WorkerLeasesParts) {
-    this.#parts = parts;
+  constructor(options: WorkerLeasesOptions) {
+    this.#options = options;
   }
 
+  /** The number of workers. */
   get size(): number {
     return this.#workers.size;
   }
 
+  /** Whether any worker has registered since the queue was opened. */
   get hasHadWorker(): boolean {
     return this.#hasHadWorker;
   }
 
-  /** Returns a worker's lease; undefined if it is not registered. */
-  leaseOf(name: string): number | undefined {
+  /**
+   * Returns a worker's lease duration, or undefined if it is not registered.
+   */
+  getLeaseMs(name: string): number | undefined {
     return this.#workers.get(name)?.leaseMs;
   }
 
   /** Returns a worker's open call, if it has one. */
-  linkOf(name: string): WorkerLink | undefined {
+  getLink(name: string): WorkerLink | undefined {
     return this.#workers.get(name)?.link;
   }
 
@@ -86,13 +96,13 @@ export class WorkerLeases {
     if (link?.kind === "stream") worker.jobs.clear();
     this.#workers.set(name, worker);
     this.#hasHadWorker = true;
-    this.heard(name);
+    this.renew(name);
     this.#watch(worker);
-    if (previous !== worker.link) previous?.end(replaced(name));
+    if (previous !== worker.link) previous?.end(replacedError(name));
   }
 
   /** Renews the lease of a worker, but not those of its polled jobs. */
-  heard(name: string): void {
+  renew(name: string): void {
     const worker = this.#workers.get(name);
     if (worker !== undefined) worker.expiresMs = this.#nowMs + worker.leaseMs;
   }
@@ -110,16 +120,20 @@ export class WorkerLeases {
     this.#workers.get(name)?.jobs.delete(offset);
   }
 
-  /** Records the end of a worker's call. After a broken one it expires sooner. */
+  /**
+   * Records the end of a worker's call. After a broken connection the worker
+   * expires sooner.
+   */
   unlink(name: string, how: "broken" | "unknown"): void {
     const worker = this.#workers.get(name);
     if (worker === undefined) return;
-    if (worker.link?.kind === "poll") this.heard(name);
+    if (worker.link?.kind === "poll") this.renew(name);
     worker.link = undefined;
     if (how === "broken") worker.expiresMs = this.#nowMs + RECLAIM_MS;
     this.#watch(worker);
   }
 
+  /** Removes a worker without notifying it. */
   remove(name: string): void {
     this.#workers.get(name)?.cancelTimer();
     this.#workers.delete(name);
@@ -132,7 +146,10 @@ export class WorkerLeases {
     for (const link of links) link.end(reason);
   }
 
-  /** Sets the timer. Renewals only move deadlines back, so they need not reset it. */
+  /**
+   * Sets the timer for the earliest deadline. Renewals only postpone deadlines,
+   * so they need not reset it.
+   */
   #watch(worker: Worker): void {
     const isPolling = worker.link?.kind === "poll";
     let nextMs = isPolling ? this.#nowMs + worker.leaseMs : worker.expiresMs;
@@ -140,7 +157,7 @@ export class WorkerLeases {
       nextMs = Math.min(nextMs, expiresMs);
     }
     worker.cancelTimer();
-    worker.cancelTimer = this.#parts.scheduler.after(
+    worker.cancelTimer = this.#options.scheduler.after(
       Math.max(0, nextMs - this.#nowMs),
       () => this.#check(worker),
     );
@@ -152,8 +169,8 @@ export class WorkerLeases {
     if (link?.kind !== "poll" && worker.expiresMs <= nowMs) {
       this.remove(name);
       const reason = `worker ${name} ended, or was silent for ${leaseMs} ms`;
-      this.#parts.onWorkerExpired(name, reason);
-      return link?.end(silent(worker));
+      this.#options.onWorkerExpired(name, reason);
+      return link?.end(expiredError(worker));
     }
     const expired = [...jobs].flatMap(([offset, atMs]) =>
       atMs <= nowMs ? offset : []
@@ -162,20 +179,20 @@ export class WorkerLeases {
     this.#watch(worker);
     if (expired.length === 0) return;
     const reason = `worker ${name} did not extend its lease of ${leaseMs} ms`;
-    this.#parts.onJobsExpired(name, expired, reason);
+    this.#options.onJobsExpired(name, expired, reason);
   }
 
   get #nowMs(): number {
-    return this.#parts.clock.monotonicMs();
+    return this.#options.clock.monotonicMs();
   }
 }
 
-function replaced(name: string): ProglogError {
+function replacedError(name: string): ProglogError {
   const message = `Worker ${name} connected again`;
   return new ProglogError("fenced", message, { details: { worker: name } });
 }
 
-function silent({ name, leaseMs }: Worker): ProglogError {
+function expiredError({ name, leaseMs }: Worker): ProglogError {
   return new ProglogError(
     "unavailable",
     `Worker ${name} sent nothing for ${leaseMs} ms`,

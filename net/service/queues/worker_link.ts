@@ -1,8 +1,10 @@
-/** What the leader's queue and the calls of a worker exchange. */
+/**
+ * The types that a queue on the leader exchanges with the calls of its workers.
+ */
 import type { ProglogError } from "../../../core/errors.ts";
 
-/** A job that is handed to a worker. */
-export interface HandedJob {
+/** A job that is assigned to a worker. */
+export interface AssignedJob {
   readonly offset: number;
   readonly attempt: number;
   /** Epoch of the queue. */
@@ -14,17 +16,23 @@ export interface HandedJob {
   readonly record: Uint8Array;
 }
 
-/** A job that a worker says it holds. */
+/** A job that a worker claims to hold. */
 export interface HeldJob {
   readonly offset: number;
   readonly attempt: number;
-  /** Epoch of the queue that handed it out; 0 if the worker does not say. */
+  /**
+   * The epoch of the queue that assigned the job, or 0 if the worker does not
+   * report it.
+   */
   readonly epoch: number;
-  /** Undefined while it runs, and if the worker does not say. */
+  /**
+   * The worker's result. Undefined while the job runs, or if the worker does
+   * not report it.
+   */
   readonly outcome?: JobResult["outcome"] | undefined;
 }
 
-/** What a worker or an operator reports about a job. */
+/** The result of a job, as a worker or an operator reports it. */
 export interface JobResult extends Omit<HeldJob, "outcome"> {
   readonly outcome: "done" | "retry" | "dead" | "released";
   readonly retryAfterMs?: number | undefined;
@@ -38,8 +46,8 @@ export interface WorkerLink {
    * response of a poll may be lost unnoticed, so each of its jobs has its own lease.
    */
   readonly kind: "stream" | "poll";
-  /** Sends jobs. Returns false if the call can take none any more. */
-  give(jobs: readonly HandedJob[]): boolean;
+  /** Sends jobs. Returns false if the call can no longer accept any. */
+  deliver(jobs: readonly AssignedJob[]): boolean;
   /** Tells the worker that it no longer holds these jobs. */
   revoke(offsets: readonly number[]): void;
   /** Called when the queue's log may have been renamed. */

@@ -8,7 +8,7 @@ import {
 import type { QueueOptions } from "../../rpc/gen/proglog/v1/queues_pb.ts";
 import type { Plain } from "../../rpc/types.ts";
 import type { Relayed } from "../types.ts";
-import type { HandedJob, HeldJob, JobResult } from "./worker_link.ts";
+import type { AssignedJob, HeldJob, JobResult } from "./worker_link.ts";
 
 /** The fields with which a worker joins a queue. */
 interface JoinRequest {
@@ -40,7 +40,7 @@ export interface WorkRequest {
 
 /** A response of a work stream, or of a poll. */
 export interface WorkerUpdate {
-  readonly jobs?: readonly HandedJob[];
+  readonly jobs?: readonly AssignedJob[];
   /** The jobs that the worker no longer holds. */
   readonly lost?: readonly number[];
   /** The jobs whose results are durable. */

@@ -1,4 +1,7 @@
-/** What is written of denied calls and operators' acts, and what is kept out. */
+/**
+ * Tests what the audit log records of denied calls and changes, and what it
+ * omits.
+ */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { initSecurityFiles } from "../../../net/auth/pki.ts";
@@ -10,7 +13,7 @@ import {
   withAgent,
 } from "../../support/agent_in_process.ts";
 
-Deno.test("the audit file has who was denied and what was changed, no keys, and nothing that only looks", async () => {
+Deno.test("the audit file has denials and changes, but no keys, reads or dry runs", async () => {
   const directory = Deno.makeTempDirSync({ prefix: "proglog_audit_" });
   try {
     initSecurityFiles({ directory });
@@ -67,7 +70,7 @@ Deno.test("the audit file has who was denied and what was changed, no keys, and 
   }
 });
 
-Deno.test("who is denied a hundred times has ten lines, and one that counts the rest", async () => {
+Deno.test("a flood of denials is limited to ten lines per second and a count of the rest", async () => {
   const directory = Deno.makeTempDirSync({ prefix: "proglog_audit_" });
   try {
     initSecurityFiles({ directory });
@@ -75,8 +78,8 @@ Deno.test("who is denied a hundred times has ten lines, and one that counts the 
     const options = agentOptions(directory, tlsSecurity(directory));
     await withAgent({ ...options, auditFile }, async ({ client }) => {
       const nobody = client(certificateFiles(directory, "nobody-client"));
-      const ask = () => assert.rejects(nobody.status());
-      await Promise.all(Array.from({ length: 100 }, ask));
+      const call = () => assert.rejects(nobody.status());
+      await Promise.all(Array.from({ length: 100 }, call));
       const name = "/".repeat(60_000);
       await assert.rejects(nobody.logs.create(name));
     });
@@ -92,7 +95,7 @@ Deno.test("who is denied a hundred times has ten lines, and one that counts the 
   }
 });
 
-Deno.test("a denied request to a stream of HTTP is in the audit file", async () => {
+Deno.test("a denied HTTP stream request is in the audit file", async () => {
   const directory = Deno.makeTempDirSync({ prefix: "proglog_audit_" });
   try {
     initSecurityFiles({ directory });

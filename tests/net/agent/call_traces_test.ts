@@ -1,4 +1,7 @@
-/** Spans as a collector gets them, through a follower and its leader. */
+/**
+ * Tests the spans that a collector receives for calls through a follower and
+ * its leader.
+ */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { initSecurityFiles } from "../../../net/auth/pki.ts";
@@ -24,7 +27,7 @@ const TRACE = "0af7651916cd43dd8448eb211c80319c";
 const OTHER_TRACE = "4bf92f3577b34da6a3ce929d0e0e4736";
 const CALLER = "b7ad6b7169203331";
 
-Deno.test("a traced call has its steps on both nodes that it passes, in one trace, and links those that share its entry", async () => {
+Deno.test("a forwarded call has spans on both nodes in one trace, and its entry links the other calls in it", async () => {
   await withCollector(async ({ directory, spans, traces }) => {
     initSecurityFiles({ directory });
     const leader = {
@@ -44,14 +47,17 @@ Deno.test("a traced call has its steps on both nodes that it passes, in one trac
         joinSeeds: [gossip],
       };
       await withAgent(follower, async ({ agent }) => {
-        const ours = client(certificateFiles(directory, "root-client"));
+        const rootClient = client(certificateFiles(directory, "root-client"));
         await until("both are servers", async () => {
-          return (await ours.servers()).length === 2;
+          return (await rootClient.servers()).length === 2;
         });
         await produce(directory, agent.rpcPort, [`00-${TRACE}-${CALLER}-00`]);
         await produce(directory, agent.rpcPort, [`00-${TRACE}-${CALLER}-01`]);
-        await until("all spans are there", () => spans.length >= STEPS.length);
-        check(spans.splice(0));
+        await until(
+          "all spans have arrived",
+          () => spans.length >= EXPECTED_SPANS.length,
+        );
+        checkSpanTree(spans.splice(0));
         await until("two requests share an entry", async () => {
           await produce(directory, first.rpcPort, [
             `00-${TRACE}-${CALLER}-01`,
@@ -67,11 +73,11 @@ Deno.test("a traced call has its steps on both nodes that it passes, in one trac
   });
 });
 
-Deno.test("a call over HTTP has its span, and at level debug its line", async () => {
+Deno.test("an HTTP call gets a span, and a log line at debug level", async () => {
   await withCollector(async ({ directory, spans, traces }) => {
     const options = agentOptions(directory, { kind: "insecure" });
     await withAgent({ ...options, traces }, async ({ address, lines }) => {
-      const answer = await fetch(`http://${address}/log.v1.Log/Consume`, {
+      const response = await fetch(`http://${address}/log.v1.Log/Consume`, {
         method: "POST",
         headers: {
           "content-type": "application/json",
@@ -79,37 +85,37 @@ Deno.test("a call over HTTP has its span, and at level debug its line", async ()
         },
         body: '{"offset": 7}',
       });
-      await answer.body?.cancel();
-      const isOfCall = ({ name }: ReceivedSpan) =>
+      await response.body?.cancel();
+      const isCallSpan = ({ name }: ReceivedSpan) =>
         name === "log.v1.Log/Consume";
-      await until("its span is there", () => spans.some(isOfCall));
-      const span = spans.find(isOfCall);
+      await until("the span has arrived", () => spans.some(isCallSpan));
+      const span = spans.find(isCallSpan);
       assert.equal(span?.parentSpanId, CALLER);
       const status = span.attributes.get("rpc.response.status_code");
       assert.equal(status, "OUT_OF_RANGE");
       assert.deepEqual(
         span.status,
         {},
-        "the caller's mistake is no error here",
+        "A client error must not mark the span as failed",
       );
       const [host, port] = address.split(":");
       assert.equal(span.attributes.get("server.address"), host);
       assert.equal(span.attributes.get("server.port"), port);
       const line =
         /a call ended method=\/log.v1.Log\/Consume status=OUT_OF_RANGE/;
-      assert.ok(lines.some((one) => line.test(one)), lines.join(""));
+      assert.ok(lines.some((logged) => line.test(logged)), lines.join(""));
     });
   });
 });
 
-Deno.test("a follower without a collector hands the caller's trace on, and what is not sampled stays so", async () => {
+Deno.test("a follower without a collector propagates the caller's trace context and sampling decision", async () => {
   await withCollector(async ({ directory, spans, traces }) => {
     initSecurityFiles({ directory });
     const plain = {
       ...agentOptions(directory, tlsSecurity(directory)),
       nodeName: "leader",
     };
-    // It would trace each call that nobody has decided about.
+    // The leader samples every call that has no sampling decision yet.
     const leader = { ...plain, traces: { ...traces, ratio: 1 } };
     await withAgent(leader, async ({ lines, client }) => {
       const gossip = /gossiping.*?=(127\.0\.0\.1:\d+)/.exec(lines.join(""))
@@ -123,9 +129,9 @@ Deno.test("a follower without a collector hands the caller's trace on, and what 
         joinSeeds: [gossip],
       };
       await withAgent(follower, async ({ agent }) => {
-        const ours = client(certificateFiles(directory, "root-client"));
+        const rootClient = client(certificateFiles(directory, "root-client"));
         await until("both are servers", async () => {
-          return (await ours.servers()).length === 2;
+          return (await rootClient.servers()).length === 2;
         });
         const { rpcPort } = agent;
         await produce(directory, rpcPort, [
@@ -133,11 +139,11 @@ Deno.test("a follower without a collector hands the caller's trace on, and what 
           "",
         ]);
         await produce(directory, rpcPort, [`00-${TRACE}-${CALLER}-01`]);
-        const ofCalls = () =>
+        const callSpans = () =>
           spans.filter(({ name }) => name === "log.v1.Log/Produce");
-        await until("its span is there", () => ofCalls().length > 0);
+        await until("the span has arrived", () => callSpans().length > 0);
         assert.deepEqual(
-          ofCalls().map((span) => [span.parentSpanId, span.traceState]),
+          callSpans().map((span) => [span.parentSpanId, span.traceState]),
           [[CALLER, "vendor=1"]],
         );
       });
@@ -145,7 +151,7 @@ Deno.test("a follower without a collector hands the caller's trace on, and what 
   });
 });
 
-Deno.test("a program's own span is that of which its calls are steps", async () => {
+Deno.test("the client makes its calls children of the application's span", async () => {
   let context: string | undefined;
   await withCollector(async ({ directory, spans, traces }) => {
     const options = agentOptions(directory, { kind: "insecure" });
@@ -158,20 +164,23 @@ Deno.test("a program's own span is that of which its calls are steps", async () 
       context = `00-${TRACE}-${CALLER}-01`;
       await client.produce("traced");
       context = undefined;
-      const ofCall = () =>
+      const callSpans = () =>
         spans.filter(({ name }) => name === "log.v1.Log/Produce");
-      await until("its span is there", () => ofCall().length > 0);
+      await until("the span has arrived", () => callSpans().length > 0);
       assert.deepEqual(
-        ofCall().map(({ traceId, parentSpanId }) => [traceId, parentSpanId]),
+        callSpans().map(({ traceId, parentSpanId }) => [traceId, parentSpanId]),
         [[TRACE, CALLER]],
       );
     });
   });
 });
 
-/** `traces` has an agent send its spans to where they are gathered in `spans`. */
+/**
+ * Runs `use` with a collector. An agent with the option `traces` sends its
+ * spans to `spans`.
+ */
 async function withCollector(
-  use: (place: {
+  use: (fixture: {
     readonly directory: string;
     readonly spans: ReceivedSpan[];
     readonly traces: { readonly endpoint: string; readonly ratio: number };
@@ -189,7 +198,10 @@ async function withCollector(
   }
 }
 
-/** One call for each of `traceparents`, at once. */
+/**
+ * Makes one concurrent Produce call for each of `traceparents`. An empty one
+ * sends no trace context.
+ */
 async function produce(
   directory: string,
   port: number,
@@ -223,8 +235,8 @@ async function produce(
   }
 }
 
-/** Node, span, and the span that it is a step of. */
-const STEPS = [
+/** The expected spans: node, name and parent. */
+const EXPECTED_SPANS = [
   ["follower", "log.v1.Log/Produce", ""],
   ["follower", "forward", "follower log.v1.Log/Produce"],
   ["leader", "log.v1.Log/Produce", "follower forward"],
@@ -236,15 +248,19 @@ const STEPS = [
   ["leader", "apply", "leader entry"],
 ];
 
-function check(spans: readonly ReceivedSpan[]): void {
-  const titleOf = ({ node, name }: ReceivedSpan) => `${node} ${name}`;
+function checkSpanTree(spans: readonly ReceivedSpan[]): void {
+  const spanTitle = ({ node, name }: ReceivedSpan) => `${node} ${name}`;
   const seen = spans.map((span) => {
     const parent = spans.find(({ spanId }) => spanId === span.parentSpanId);
-    return [span.node, span.name, parent === undefined ? "" : titleOf(parent)];
+    return [
+      span.node,
+      span.name,
+      parent === undefined ? "" : spanTitle(parent),
+    ];
   });
-  assert.deepEqual(seen.sort(), STEPS.toSorted());
+  assert.deepEqual(seen.sort(), EXPECTED_SPANS.toSorted());
   const find = (title: string) =>
-    spans.find((span) => titleOf(span) === title) ?? assert.fail(title);
+    spans.find((span) => spanTitle(span) === title) ?? assert.fail(title);
   for (const span of spans) {
     assert.equal(span.traceId, TRACE);
     assert.ok(span.endNs >= span.startNs, span.name);
@@ -263,7 +279,10 @@ function check(spans: readonly ReceivedSpan[]): void {
   assert.ok(find("leader fsync").endNs > find("leader fsync").startNs);
 }
 
-/** The entry is a step of one request, and names the other, of another trace. */
+/**
+ * Asserts that an entry's span belongs to one request's trace, and links to the
+ * other request.
+ */
 function checkShared(spans: readonly ReceivedSpan[]): void {
   const entry =
     spans.find(({ name, links }) => name === "entry" && links.length > 0) ??

@@ -1,4 +1,4 @@
-/** Health and metrics of a whole agent, as a probe and a scraper see them. */
+/** Tests the health and metrics endpoints of a real agent. */
 import assert from "node:assert/strict";
 import { initSecurityFiles } from "../../../net/auth/pki.ts";
 import { RecordBuilder } from "../../../net/client/mod.ts";
@@ -31,9 +31,9 @@ async function inDirectory(
 
 async function get({ agent }: RunningAgent, path: string, accept = "") {
   const url = `http://127.0.0.1:${agent.httpPort}${path}`;
-  const answer = await fetch(url, { headers: { accept } });
-  const type = answer.headers.get("content-type");
-  return { status: answer.status, type, text: await answer.text() };
+  const response = await fetch(url, { headers: { accept } });
+  const type = response.headers.get("content-type");
+  return { status: response.status, type, text: await response.text() };
 }
 
 Deno.test("a scrape has every series from the start, and counts calls by method and status", async () => {
@@ -108,7 +108,7 @@ Deno.test("a scrape has every series from the start, and counts calls by method 
   });
 });
 
-Deno.test("/readyz says what fails, /livez does not care", async () => {
+Deno.test("/readyz lists the failing checks, while /livez still succeeds", async () => {
   await inDirectory(async (directory) => {
     const options: AgentOptions = {
       ...agentOptions(directory, { kind: "insecure" }),
@@ -140,7 +140,7 @@ Deno.test("/readyz says what fails, /livez does not care", async () => {
   });
 });
 
-Deno.test("an agent whose HTTP port is taken goes on without, or ends if it was asked for", async () => {
+Deno.test("an agent whose HTTP port is in use runs without it, unless the port is required", async () => {
   await inDirectory(async (directory) => {
     const taken = Deno.listen({ hostname: "127.0.0.1", port: 0 });
     try {
@@ -165,7 +165,7 @@ Deno.test("an agent whose HTTP port is taken goes on without, or ends if it was 
   });
 });
 
-Deno.test("the page, the alerts and the dashboard name existing metrics, and the page describes all", async () => {
+Deno.test("the manual documents exactly the existing metrics, and the alerts and dashboard use only those", async () => {
   const read = (path: string) =>
     Deno.readTextFileSync(new URL(`../../../${path}`, import.meta.url));
   await inDirectory(async (directory) => {

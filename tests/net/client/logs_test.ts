@@ -203,7 +203,8 @@ Deno.test("alter() rejects an expiry time in the past, which would delete the lo
     const labels = { "stream.ends-ms": "1767225600" };
     await assert.rejects(client.logs.alter("session", { labels }), {
       code: "invalid_argument",
-      message: /: its time would be over already, and all its records deleted/,
+      message:
+        /: the log would already have expired, and all its records would be deleted/,
     });
     const { plan } = await client.logs.alter("session", { labels }, "dry_run");
     assert.equal(plan.records, 2);

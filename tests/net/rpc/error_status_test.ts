@@ -1,3 +1,5 @@
+// Tests the conversion between errors and gRPC statuses.
+
 import assert from "node:assert/strict";
 import { ProglogError, unknownOutcomeError } from "../../../core/errors.ts";
 import { STATUS, StatusError } from "../../../net/protocol/grpc/status.ts";
@@ -9,7 +11,7 @@ import {
   toStatusError,
 } from "../../../net/rpc/error_status.ts";
 
-Deno.test("fromStatusError() takes RESOURCE_EXHAUSTED of the transport for a message that is too large", () => {
+Deno.test("fromStatusError() maps a bare RESOURCE_EXHAUSTED to too_large if the server responded, and else to overloaded", () => {
   const bare = new StatusError(
     STATUS.RESOURCE_EXHAUSTED,
     "The message is larger than allowed",
@@ -21,16 +23,16 @@ Deno.test("fromStatusError() takes RESOURCE_EXHAUSTED of the transport for a mes
   assert.equal(fromStatusError(full).code, "overloaded");
 });
 
-Deno.test("fromStatusError() takes our errors for what they were", () => {
+Deno.test("fromStatusError() restores the exact error code", () => {
   for (const code of ["overloaded", "too_large", "not_leader"] as const) {
     const status = toStatusError(new ProglogError(code, "words"));
     assert.equal(fromStatusError(status).code, code);
   }
 });
 
-Deno.test("fromStatusError() says that an agent without a call is older, and does not try again", () => {
-  const words = "Unknown method /proglog.v1.Logs/Compact";
-  const status = new StatusError(STATUS.UNIMPLEMENTED, words);
+Deno.test("fromStatusError() reports an unknown method as an older agent, which is not retriable", () => {
+  const message = "Unknown method /proglog.v1.Logs/Compact";
+  const status = new StatusError(STATUS.UNIMPLEMENTED, message);
   const error = fromStatusError(status);
   assert.match(
     error.message,
@@ -38,20 +40,20 @@ Deno.test("fromStatusError() says that an agent without a call is older, and doe
   );
   assert.equal(isRetriable(error, "client"), false);
   assert.equal(isRetriable(error, "node"), false);
-  const passedOn = fromStatusError(toStatusError(error));
-  assert.deepEqual(passedOn.details, error.details);
+  const forwarded = fromStatusError(toStatusError(error));
+  assert.deepEqual(forwarded.details, error.details);
 });
 
-Deno.test("decodeResponse() says that versions differ where it cannot read an answer", () => {
-  const cut = Uint8Array.of(10, 200);
-  assert.throws(() => decodeResponse(StatusSchema, cut), {
+Deno.test("decodeResponse() reports a malformed response as a version mismatch", () => {
+  const truncated = Uint8Array.of(10, 200);
+  assert.throws(() => decodeResponse(StatusSchema, truncated), {
     code: "corrupt",
     outcome: "unknown",
     message: /google.rpc.Status: its version differs/,
   });
 });
 
-Deno.test("fromStatusError() takes the outcome for what it was", () => {
+Deno.test("fromStatusError() restores the outcome", () => {
   for (const outcome of ["not_done", "unknown", undefined] as const) {
     const error = new ProglogError("unavailable", "words", { outcome });
     assert.equal(fromStatusError(toStatusError(error)).outcome, outcome);
@@ -62,14 +64,14 @@ Deno.test("fromStatusError() takes the outcome for what it was", () => {
   assert.equal(fromStatusError(broken).outcome, "unknown");
 });
 
-Deno.test("toCallerError() keeps an unknown outcome without a key from retry policies", () => {
+Deno.test("toCallerError() gives a non-idempotent write with an unknown outcome a status that is not retried", () => {
   const error = unknownOutcomeError("the leader is gone");
   const codeFor = (isRepeatable: "yes" | "no") =>
     toStatusError(toCallerError(error, isRepeatable)).code;
   assert.equal(codeFor("yes"), STATUS.UNAVAILABLE);
   assert.equal(codeFor("no"), STATUS.UNKNOWN);
-  const refusal = new ProglogError("unavailable", "stopping", {
+  const rejection = new ProglogError("unavailable", "stopping", {
     outcome: "not_done",
   });
-  assert.equal(toCallerError(refusal, "no"), refusal);
+  assert.equal(toCallerError(rejection, "no"), rejection);
 });

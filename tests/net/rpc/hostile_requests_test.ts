@@ -1,4 +1,7 @@
-/** Requests that no client of ours makes: each is refused, none is our fault. */
+/**
+ * Tests that malformed and oversized requests are rejected cheaply, and never
+ * cause an internal error.
+ */
 import assert from "node:assert/strict";
 import {
   StatusError,
@@ -31,12 +34,12 @@ const UNARY = [
   "/proglog.v1.Admin/GossipKey",
 ];
 
-/** "UNKNOWN" and "INTERNAL" are what a handler that failed answers. */
-const OUR_FAULT: readonly StatusName[] = ["UNKNOWN", "INTERNAL"];
+/** The statuses that indicate a failure of the handler itself. */
+const INTERNAL_ERRORS: readonly StatusName[] = ["UNKNOWN", "INTERNAL"];
 
-async function outcomeOf(answer: Promise<unknown>): Promise<string> {
+async function statusNameAfter(response: Promise<unknown>): Promise<string> {
   try {
-    await answer;
+    await response;
     return "OK";
   } catch (error) {
     assert.ok(error instanceof StatusError, String(error));
@@ -44,21 +47,21 @@ async function outcomeOf(answer: Promise<unknown>): Promise<string> {
   }
 }
 
-async function assertRefused(
+async function assertNoInternalError(
   client: GrpcClient,
   path: string,
   bytes: Uint8Array,
 ): Promise<void> {
-  const outcome = await outcomeOf(client.unary(path, bytes));
-  const isOurs = OUR_FAULT.some((name) => name === outcome);
-  assert.ok(!isOurs, `${path} of ${bytes.toHex()} is ${outcome}`);
+  const outcome = await statusNameAfter(client.unary(path, bytes));
+  const isInternal = INTERNAL_ERRORS.some((name) => name === outcome);
+  assert.ok(!isInternal, `${path} of ${bytes.toHex()} is ${outcome}`);
 }
 
-Deno.test("no request that is not protobuf makes a handler fail", async () => {
+Deno.test("arbitrary bytes never cause an internal error", async () => {
   const { client } = await new MemoryCluster().node("a").dial(CLIENT);
   const bytes = fc.oneof(
     fc.uint8Array({ maxLength: 64 }),
-    // A known field number with any wire type, and then anything.
+    // A low field number with any wire type, followed by arbitrary bytes.
     fc.tuple(fc.integer({ min: 8, max: 127 }), fc.uint8Array({ maxLength: 16 }))
       .map(([tag, rest]) => Uint8Array.of(tag, ...rest)),
   );
@@ -67,14 +70,14 @@ Deno.test("no request that is not protobuf makes a handler fail", async () => {
       fc.constantFrom(...UNARY),
       bytes,
       async (path, message) => {
-        await assertRefused(client, path, message);
+        await assertNoInternalError(client, path, message);
       },
     ),
     { numRuns: 1_000 },
   );
 });
 
-Deno.test("Consume and ConsumeStream bear every offset, size, start and level", async () => {
+Deno.test("Consume and ConsumeStream handle any offset, size, start and consistency level", async () => {
   const { pair } = await makeLogService();
   const request = fc.record({
     offset: fc.maxSafeNat(),
@@ -93,12 +96,12 @@ Deno.test("Consume and ConsumeStream bear every offset, size, start and level", 
   await fc.assert(
     fc.asyncProperty(request, async (consume) => {
       const bytes = encodeConsumeRequest(consume);
-      await assertRefused(pair.client, "/log.v1.Log/Consume", bytes);
+      await assertNoInternalError(pair.client, "/log.v1.Log/Consume", bytes);
       const stream = pair.client.serverStream(
         "/log.v1.Log/ConsumeStream",
         bytes,
       );
-      const outcome = await outcomeOf(Array.fromAsync(stream));
+      const outcome = await statusNameAfter(Array.fromAsync(stream));
       assert.ok(
         ["OK", "OUT_OF_RANGE", "INVALID_ARGUMENT"].includes(outcome),
         outcome,
@@ -108,7 +111,7 @@ Deno.test("Consume and ConsumeStream bear every offset, size, start and level", 
   );
 });
 
-/** One text of so many bytes, as field `field`. */
+/** Returns a string field of 3 MiB that repeats one byte. */
 function longText(field: number, byte: number): Uint8Array {
   return bytesField(field, new Uint8Array(3 << 20).fill(byte));
 }
@@ -122,8 +125,11 @@ function bytesField(field: number, value: Uint8Array): Uint8Array {
 /** Processor time of one request. 5 to 30 ms is typical; a busy machine needs more. */
 const REQUEST_MS_MAX = 200;
 
-/** The best of three: the first one may compile what it runs. */
-async function isCheap(request: () => Promise<void>): Promise<void> {
+/**
+ * Asserts that a request takes little CPU time. The best of three runs counts,
+ * since the first includes compilation.
+ */
+async function assertCheap(request: () => Promise<void>): Promise<void> {
   const times: number[] = [];
   for (let n = 0; n < 3; n++) {
     const startMs = threadCpuMs();
@@ -133,12 +139,12 @@ async function isCheap(request: () => Promise<void>): Promise<void> {
   assert.ok(Math.min(...times) < REQUEST_MS_MAX, `${times} ms`);
 }
 
-Deno.test("a name of megabytes is refused in milliseconds, and not sent back", async () => {
+Deno.test("a log name of megabytes is rejected quickly, and not echoed", async () => {
   const { client } = await new MemoryCluster().node("a").dial(CLIENT);
   for (const byte of [0x61, 0x01]) {
     for (const path of ["/log.v1.Log/Produce", "/log.v1.Log/Consume"]) {
       const text = longText(10, byte);
-      await isCheap(async () => {
+      await assertCheap(async () => {
         const error = await client.unary(path, text).catch((error) => error);
         assert.ok(error instanceof StatusError);
         assert.ok(error.message.length <= 1_024);
@@ -147,30 +153,30 @@ Deno.test("a name of megabytes is refused in milliseconds, and not sent back", a
   }
 });
 
-Deno.test("health and reflection send nothing long back", async () => {
+Deno.test("health and reflection do not echo long names", async () => {
   const health = new HealthService(["log.v1.Log"], "serving");
   const methods = new Map([...health.methods(), ...reflectionMethods([])]);
   const { client } = makeGrpcPair({ methods });
   const name = longText(1, 1);
-  await isCheap(() =>
+  await assertCheap(() =>
     assert.rejects(
       client.unary("/grpc.health.v1.Health/Check", name),
       /limit is 65536 bytes/,
     )
   );
   const unknown = bytesField(4, new Uint8Array(60_000).fill(1));
-  await isCheap(async () => {
+  await assertCheap(async () => {
     const reflection = client.bidi(
       "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
     );
     reflection.requests.send(unknown);
     reflection.requests.end();
-    const answers = await Array.fromAsync(reflection.responses);
-    assert.ok(answers[0]!.length < 1_024);
+    const responses = await Array.fromAsync(reflection.responses);
+    assert.ok(responses[0]!.length < 1_024);
   });
 });
 
-Deno.test("Produce is refused where its fields are made to cost time", async () => {
+Deno.test("Produce quickly rejects messages with too many fields or records", async () => {
   const { pair } = await makeLogService();
   const repeated = (bytes: number[]) => {
     const count = Math.floor((3 << 20) / bytes.length);
@@ -179,32 +185,32 @@ Deno.test("Produce is refused where its fields are made to cost time", async () 
     return all;
   };
   const hostile = [
-    // Unknown fields alone, and between records that they part.
+    // Unknown fields, alone and between records.
     repeated([0x98, 6, 1]),
     repeated([0x5a, 0, 0x98, 6, 1]),
-    // The name of the log again and again.
+    // The log name, repeated.
     repeated([0x52, 1, 0x61]),
     // Over a million empty records.
     repeated([0x5a, 0]),
   ];
   for (const message of hostile) {
-    await isCheap(async () => {
-      const outcome = await outcomeOf(
+    await assertCheap(async () => {
+      const outcome = await statusNameAfter(
         pair.client.unary("/log.v1.Log/Produce", message),
       );
-      const isRefused = outcome === "INVALID_ARGUMENT" ||
+      const isRejected = outcome === "INVALID_ARGUMENT" ||
         outcome === "RESOURCE_EXHAUSTED";
-      assert.ok(isRefused, outcome);
+      assert.ok(isRejected, outcome);
     });
   }
 });
 
-Deno.test("Produce takes the offsets out of 150,000 records in milliseconds", async () => {
+Deno.test("Produce quickly strips the offsets of 150,000 records", async () => {
   const { pair, log } = await makeLogService();
   const record = [0x5a, 2, 0x10, 1];
   const message = new Uint8Array(REQUEST_RECORDS_MAX * record.length)
     .map((_, at) => record[at % record.length]!);
-  await isCheap(async () => {
+  await assertCheap(async () => {
     await pair.client.unary("/log.v1.Log/Produce", message);
   });
   assert.equal(log.nextOffset, 3 * REQUEST_RECORDS_MAX);

@@ -1,3 +1,5 @@
+// Tests the conversion of JSON requests to protobuf.
+
 import assert from "node:assert/strict";
 import { fromBinary } from "@bufbuild/protobuf";
 import {
@@ -8,10 +10,10 @@ import { JsonCodec } from "../../../net/rpc/json_codec.ts";
 
 const codec = new JsonCodec();
 const read = (method: string, json: string) =>
-  codec.requestFrom(`/log.v1.Log/${method}`, new TextEncoder().encode(json));
+  codec.encodeRequest(`/log.v1.Log/${method}`, new TextEncoder().encode(json));
 
-Deno.test("requestFrom() refuses text where base64 is due, and says what to write", () => {
-  const refused = {
+Deno.test("encodeRequest() rejects plain text in a bytes field, and suggests the base64", () => {
+  const rejected = {
     '{"record":{"value":"hello world"}}':
       /record\.value is base64: for the text "hello world" write "aGVsbG8gd29ybGQ="/,
     '{"record":{"value":"hello"}}': /record\.value is base64.*aGVsbG8=/,
@@ -22,12 +24,12 @@ Deno.test("requestFrom() refuses text where base64 is due, and says what to writ
     [`{"record":{"value":"${"long ".repeat(100)}"}}`]:
       /for the text "hello" write "aGVsbG8="$/,
   };
-  for (const [json, error] of Object.entries(refused)) {
+  for (const [json, error] of Object.entries(rejected)) {
     assert.throws(() => read("Produce", json), error);
   }
 });
 
-Deno.test("requestFrom() takes base64 of both alphabets, with and without padding", () => {
+Deno.test("encodeRequest() accepts standard and URL-safe base64, with and without padding", () => {
   for (const value of ["aGk=", "aGk", "-_-_", "+/+/", ""]) {
     const request = read("Produce", JSON.stringify({ record: { value } }));
     const { record } = fromBinary(ProduceRequestSchema, request);
@@ -38,14 +40,17 @@ Deno.test("requestFrom() takes base64 of both alphabets, with and without paddin
   }
 });
 
-Deno.test("requestFrom() refuses a number that it would round", () => {
-  const offsetOf = (json: string) =>
+Deno.test("encodeRequest() rejects a number that parsing would round", () => {
+  const parseOffset = (json: string) =>
     fromBinary(ConsumeRequestSchema, read("Consume", json)).offset;
   assert.throws(
-    () => offsetOf('{"offset": 9007199254740993}'),
-    /write the number 9007199254740993 as text: "9007199254740993"/,
+    () => parseOffset('{"offset": 9007199254740993}'),
+    /write the number 9007199254740993 as a string: "9007199254740993"/,
   );
-  assert.equal(offsetOf('{"offset": "9007199254740993"}'), 9007199254740993n);
-  assert.equal(offsetOf('{"offset": 9007199254740992}'), 9007199254740992n);
-  assert.equal(offsetOf('{"log": "12345678901234567890", "offset": 7}'), 7n);
+  assert.equal(
+    parseOffset('{"offset": "9007199254740993"}'),
+    9007199254740993n,
+  );
+  assert.equal(parseOffset('{"offset": 9007199254740992}'), 9007199254740992n);
+  assert.equal(parseOffset('{"log": "12345678901234567890", "offset": 7}'), 7n);
 });

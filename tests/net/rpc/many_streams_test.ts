@@ -1,4 +1,4 @@
-/** One connection with thousands of readers that follow, and calls beside them. */
+/** Tests unary calls on a connection that has thousands of open streams. */
 import assert from "node:assert/strict";
 import { encodeRecords } from "../../../core/log/record.ts";
 import {
@@ -8,8 +8,10 @@ import {
 } from "../../../net/rpc/log_messages.ts";
 import { CLIENT, MemoryCluster } from "../../support/memory_cluster.ts";
 
-/** A connection takes 4,096 calls at a time: one place is left. */
-const FOLLOWING = 4_095;
+/**
+ * The number of streams. It is one below a connection's limit of 4,096 calls.
+ */
+const STREAMS = 4_095;
 const CALLS = 4;
 
 const follow = encodeConsumeRequest({
@@ -27,27 +29,30 @@ const write = encodeProduceRequest({
   sequence: 0,
 });
 
-Deno.test("streams that follow leave room for calls, and calls for streams, on one connection", async () => {
+Deno.test("unary calls and waiting streams both make progress on a nearly full connection", async () => {
   const cluster = new MemoryCluster(["a"]);
   const { client, close } = await cluster.node("a").dial(CLIENT);
   const streams = Array.from(
-    { length: FOLLOWING },
+    { length: STREAMS },
     () => client.serverStream("/log.v1.Log/ConsumeStream", follow, {}),
   );
   const next = async (stream: AsyncIterator<Uint8Array>) => {
     const { value } = await stream.next();
     return decodeConsumeBatch(value);
   };
-  const begun = await Promise.all(streams.map(next));
-  assert.ok(begun.every(({ count }) => count === 0), "all wait for records");
+  const positions = await Promise.all(streams.map(next));
+  assert.ok(
+    positions.every(({ count }) => count === 0),
+    "Every stream must start by waiting for records",
+  );
   const first = client.unary("/log.v1.Log/Produce", write);
   const calls = Array.from(
     { length: CALLS },
     () => client.unary("/log.v1.Log/Produce", write),
   );
   await first;
-  const seen = await Promise.all(streams.map(next));
-  assert.ok(seen.every(({ baseOffset }) => baseOffset === 0));
+  const batches = await Promise.all(streams.map(next));
+  assert.ok(batches.every(({ baseOffset }) => baseOffset === 0));
   await Promise.all(calls);
   assert.equal(cluster.appended.length, CALLS + 1);
   close();

@@ -1,3 +1,5 @@
+// Tests gRPC server reflection.
+
 import assert from "node:assert/strict";
 import {
   create,
@@ -13,8 +15,8 @@ import {
 import { reflectionMethods } from "../../../net/rpc/reflection.ts";
 import { makeGrpcPair } from "../../support/grpc_pair.ts";
 
-async function ask(
-  question: MessageInitShape<typeof Request>["messageRequest"],
+async function query(
+  messageRequest: MessageInitShape<typeof Request>["messageRequest"],
   version = "v1",
 ) {
   const { client } = makeGrpcPair({
@@ -23,25 +25,25 @@ async function ask(
   const path =
     `/grpc.reflection.${version}.ServerReflection/ServerReflectionInfo`;
   const call = client.bidi(path);
-  const request = create(Request, { messageRequest: question! });
+  const request = create(Request, { messageRequest: messageRequest! });
   call.requests.send(toBinary(Request, request));
   call.requests.end();
   const { value } = await call.responses.next();
   return fromBinary(Response, value!).messageResponse;
 }
 
-function namesOf(answer: Awaited<ReturnType<typeof ask>>): string[] {
-  assert.equal(answer.case, "fileDescriptorResponse");
-  return answer.value.fileDescriptorProto.map((file) =>
+function fileNames(response: Awaited<ReturnType<typeof query>>): string[] {
+  assert.equal(response.case, "fileDescriptorResponse");
+  return response.value.fileDescriptorProto.map((file) =>
     fromBinary(FileDescriptorProtoSchema, file).name
   );
 }
 
 for (const version of ["v1", "v1alpha"]) {
   Deno.test(`${version} lists the services that the server has`, async () => {
-    const answer = await ask({ case: "listServices", value: "" }, version);
-    assert.equal(answer.case, "listServicesResponse");
-    assert.deepEqual(answer.value.service.map(({ name }) => name), [
+    const response = await query({ case: "listServices", value: "" }, version);
+    assert.equal(response.case, "listServicesResponse");
+    assert.deepEqual(response.value.service.map(({ name }) => name), [
       "grpc.reflection.v1.ServerReflection",
       "grpc.reflection.v1alpha.ServerReflection",
       "log.v1.Log",
@@ -59,19 +61,22 @@ for (
   ]
 ) {
   Deno.test(`fileContainingSymbol finds ${symbol}`, async () => {
-    const answer = await ask({ case: "fileContainingSymbol", value: symbol });
-    assert.deepEqual(namesOf(answer), ["log/v1/log.proto"]);
+    const response = await query({
+      case: "fileContainingSymbol",
+      value: symbol,
+    });
+    assert.deepEqual(fileNames(response), ["log/v1/log.proto"]);
   });
 }
 
-Deno.test("fileByFilename brings what the file imports", async () => {
+Deno.test("fileByFilename also returns the file's imports", async () => {
   const value = "google/rpc/status.proto";
-  const answer = await ask({ case: "fileByFilename", value });
-  assert.deepEqual(namesOf(answer), [value, "google/protobuf/any.proto"]);
+  const response = await query({ case: "fileByFilename", value });
+  assert.deepEqual(fileNames(response), [value, "google/protobuf/any.proto"]);
 });
 
-Deno.test("an unknown symbol is answered NOT_FOUND within the stream", async () => {
-  const answer = await ask({ case: "fileContainingSymbol", value: "a.B" });
-  assert.equal(answer.case, "errorResponse");
-  assert.equal(answer.value.errorCode, 5);
+Deno.test("an unknown symbol gets a NOT_FOUND response within the stream", async () => {
+  const response = await query({ case: "fileContainingSymbol", value: "a.B" });
+  assert.equal(response.case, "errorResponse");
+  assert.equal(response.value.errorCode, 5);
 });

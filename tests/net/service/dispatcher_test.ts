@@ -6,7 +6,7 @@ import { Start } from "../../../net/rpc/gen/log/v1/log_pb.ts";
 import { Admin } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { Logs } from "../../../net/rpc/gen/proglog/v1/logs_pb.ts";
 import { apiMethods } from "../../../net/rpc/methods.ts";
-import { EVERYBODY } from "../../../net/service/limits/limit_rules.ts";
+import { DEFAULT_SUBJECT } from "../../../net/service/limits/limit_rules.ts";
 import { SubjectLimits } from "../../../net/service/limits/subject_limits.ts";
 import { MemoryCluster } from "../../support/memory_cluster.ts";
 import {
@@ -166,7 +166,7 @@ Deno.test("a fenced node rejects only the operations that serve records or posit
 
 Deno.test("a subject over its byte limit is rejected, except for operators' requests", async () => {
   const timers = createTimers();
-  const rules = [{ subject: EVERYBODY, what: "bytes", max: 10 }] as const;
+  const rules = [{ subject: DEFAULT_SUBJECT, what: "bytes", max: 10 }] as const;
   const limits = new SubjectLimits({ ...timers, rules });
   const cluster = new MemoryCluster();
   const service = createTestService(cluster.node("a").backend, {
@@ -205,7 +205,7 @@ Deno.test("changes are audited, but not reads, dry runs or denied requests", asy
 Deno.test("a malformed request is audited and rate-limited like any other of its method", async () => {
   const timers = createTimers();
   const lines: string[] = [];
-  const rules = [{ subject: EVERYBODY, what: "bytes", max: 10 }] as const;
+  const rules = [{ subject: DEFAULT_SUBJECT, what: "bytes", max: 10 }] as const;
   const methods = apiMethods(createTestService(createTestNode("a", timers), {
     ...timers,
     changes: recordChanges(lines),

@@ -1,4 +1,7 @@
-/** Writes that reach a follower, in a cluster of two nodes in memory. */
+/**
+ * Tests how a follower forwards writes to the leader, in an in-memory cluster
+ * of two nodes.
+ */
 import assert from "node:assert/strict";
 import { ProglogError, unknownOutcomeError } from "../../../core/errors.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
@@ -34,22 +37,22 @@ async function produce(
   message: Uint8Array,
   metadata = new Metadata(),
 ): Promise<number> {
-  const answer = await client.unary(PRODUCE, message, { metadata });
-  return decodeProduceResponse(answer).offset;
+  const response = await client.unary(PRODUCE, message, { metadata });
+  return decodeProduceResponse(response).offset;
 }
 
-async function failure(promise: Promise<unknown>): Promise<StatusError> {
+async function expectFailure(promise: Promise<unknown>): Promise<StatusError> {
   try {
     await promise;
   } catch (error) {
     assert.ok(error instanceof StatusError, String(error));
     return error;
   }
-  return assert.fail("there was no failure");
+  return assert.fail("The call did not fail");
 }
 
 /** A sink whose next response can be awaited. */
-class AnswerQueue {
+class ResponseQueue {
   #next = Promise.withResolvers<ProduceResponse>();
 
   next(): Promise<ProduceResponse> {
@@ -70,23 +73,26 @@ class AnswerQueue {
 }
 
 /** Fails if the response never arrives. The deadline only detects a hang. */
-async function within<T>(answer: Promise<T>, when: string): Promise<T> {
+async function withinDeadline<T>(
+  response: Promise<T>,
+  when: string,
+): Promise<T> {
   let cancel: () => void = () => undefined;
-  const turns = new Promise<never>((_, reject) => {
+  const timeout = new Promise<never>((_, reject) => {
     const timer = setTimeout(
-      () => reject(new Error(`no answer ${when}`)),
+      () => reject(new Error(`No response ${when}`)),
       10_000,
     );
     cancel = () => clearTimeout(timer);
   });
   try {
-    return await Promise.race([answer, turns]);
+    return await Promise.race([response, timeout]);
   } finally {
     cancel();
   }
 }
 
-Deno.test("a write on a follower is done by the leader, for the caller's subject", async () => {
+Deno.test("a follower forwards a write to the leader as the caller's subject", async () => {
   const cluster = new MemoryCluster();
   const { client } = await cluster.node("b").dial(CLIENT);
   assert.equal(await produce(client, request()), 0);
@@ -95,7 +101,7 @@ Deno.test("a write on a follower is done by the leader, for the caller's subject
   assert.equal(cluster.node("a").dialCount, 1);
 });
 
-Deno.test("calls that come together go to the leader as one, and have answers of their own", async () => {
+Deno.test("concurrent writes are forwarded as one batch, and each gets its own offset", async () => {
   const cluster = new MemoryCluster();
   const { client } = await cluster.node("b").dial(CLIENT);
   const offsets = await Promise.all(TEN.map(() => produce(client, request())));
@@ -104,7 +110,7 @@ Deno.test("calls that come together go to the leader as one, and have answers of
   assert.equal(cluster.appended.length, 10);
 });
 
-Deno.test("calls of two subjects, to two logs or with keys are not joined", async () => {
+Deno.test("writes of different subjects, to different logs, or with a producer ID are not batched", async () => {
   const cluster = new MemoryCluster();
   const b = cluster.node("b");
   const { client } = await b.dial(CLIENT);
@@ -118,7 +124,7 @@ Deno.test("calls of two subjects, to two logs or with keys are not joined", asyn
   assert.deepEqual(subjects, ["other", "root", "root", "root"]);
 });
 
-Deno.test("what a strict leader refuses of one call is not said to the others", async () => {
+Deno.test("a request that only the leader rejects does not fail the rest of its batch", async () => {
   const cluster = new MemoryCluster();
   cluster.node("a").beforePropose = ({ records, count }) => {
     if (count === 1 && records.length < 20) return;
@@ -131,37 +137,40 @@ Deno.test("what a strict leader refuses of one call is not said to the others", 
     producerId: 0n,
     sequence: 0,
   });
-  const refused = failure(produce(client, long));
+  const rejected = expectFailure(produce(client, long));
   const others = TEN.map(() => produce(client, request()));
-  assert.equal((await refused).message, "too large");
+  assert.equal((await rejected).message, "too large");
   assert.deepEqual((await Promise.all(others)).sort(), TEN.map((n) => n - 1));
 });
 
-Deno.test("who gives up takes nobody along", async () => {
+Deno.test("cancelling a request does not cancel the rest of its batch", async () => {
   const cluster = new MemoryCluster();
   const a = cluster.node("a");
   const { client } = await cluster.node("b").dial(CLIENT);
-  const gone = new AbortController();
-  a.afterAppend = () => gone.abort();
-  const options = { signal: gone.signal };
-  const leaves = failure(client.unary(PRODUCE, request(), options));
-  const stays = produce(client, request());
-  assert.equal((await leaves).code, STATUS.CANCELLED);
-  assert.equal(await stays, 1);
+  const cancellation = new AbortController();
+  a.afterAppend = () => cancellation.abort();
+  const options = { signal: cancellation.signal };
+  const cancelled = expectFailure(client.unary(PRODUCE, request(), options));
+  const remaining = produce(client, request());
+  assert.equal((await cancelled).code, STATUS.CANCELLED);
+  assert.equal(await remaining, 1);
 });
 
-/** How long each of so many calls takes, by turns so far apart, to a leader far away. */
+/**
+ * Sends `count` writes `intervalMs` apart through a follower with a slow
+ * leader, and returns their latencies.
+ */
 async function durationsMs(
-  { count, apartMs, deadlineMs, size = 1 }: {
+  { count, intervalMs, deadlineMs, size = 1 }: {
     readonly count: number;
-    readonly apartMs: number;
+    readonly intervalMs: number;
     readonly deadlineMs?: number;
     readonly size?: number;
   },
 ): Promise<number[]> {
   const cluster = new MemoryCluster();
   const { time } = cluster;
-  cluster.node("a").delayMs = FAR_MS;
+  cluster.node("a").delayMs = LEADER_DELAY_MS;
   const { client } = await cluster.node("b").dial(CLIENT);
   const message = encodeProduceRequest({
     log: "",
@@ -170,7 +179,7 @@ async function durationsMs(
     sequence: 0,
   });
   const call = async (n: number) => {
-    await new Promise<void>((go) => time.after(n * apartMs, go));
+    await new Promise<void>((resolve) => time.after(n * intervalMs, resolve));
     const fromMs = time.monotonicMs();
     await client.unary(PRODUCE, message, {
       ...(deadlineMs !== undefined && { deadlineMs: fromMs + deadlineMs }),
@@ -180,25 +189,32 @@ async function durationsMs(
   return await Promise.all(Array.from({ length: count }, (_, n) => call(n)));
 }
 
-const FAR_MS = 200;
-/** The calls that are under way already may be waited for. */
-const FAR_MAX_MS = 2.2 * FAR_MS;
+const LEADER_DELAY_MS = 200;
+/**
+ * The latency bound: a write may also wait for one batch that is already in
+ * flight.
+ */
+const LATENCY_MAX_MS = 2.2 * LEADER_DELAY_MS;
 
-Deno.test("calls with deadlines do not queue up before a leader that is far away", async () => {
-  const tookMs = await durationsMs({
+Deno.test("writes with deadlines do not queue up behind a slow leader", async () => {
+  const elapsedMs = await durationsMs({
     count: 100,
-    apartMs: 15,
+    intervalMs: 15,
     deadlineMs: 1_000,
   });
-  assert.ok(Math.max(...tookMs) <= FAR_MAX_MS, `${tookMs}`);
+  assert.ok(Math.max(...elapsedMs) <= LATENCY_MAX_MS, `${elapsedMs}`);
 });
 
-Deno.test("nor do those that are too large to be joined", async () => {
-  const tookMs = await durationsMs({ count: 50, apartMs: 5, size: 40_000 });
-  assert.ok(Math.max(...tookMs) <= FAR_MAX_MS, `${tookMs}`);
+Deno.test("writes that are too large to batch do not queue up behind a slow leader", async () => {
+  const elapsedMs = await durationsMs({
+    count: 50,
+    intervalMs: 5,
+    size: 40_000,
+  });
+  assert.ok(Math.max(...elapsedMs) <= LATENCY_MAX_MS, `${elapsedMs}`);
 });
 
-Deno.test("nobody but a peer may say for whom it calls", async () => {
+Deno.test("a client cannot set the on-behalf-of header", async () => {
   const cluster = new MemoryCluster();
   const { client } = await cluster.node("a").dial(CLIENT);
   const metadata = Metadata.of({ "proglog-on-behalf-of": "admin" });
@@ -216,11 +232,11 @@ Deno.test("a subject that is not ASCII survives forwarding", async () => {
   assert.equal(cluster.appended[0]?.by, "Žofie 100%");
 });
 
-Deno.test("a forwarded write goes no further", async () => {
+Deno.test("a forwarded write is not forwarded again", async () => {
   const cluster = new MemoryCluster();
   const { client } = await cluster.node("b").dial(PEER);
   const metadata = Metadata.of({ "proglog-forwarded": "1" });
-  const error = await failure(produce(client, request(), metadata));
+  const error = await expectFailure(produce(client, request(), metadata));
   assert.equal(error.message, "b does not lead");
   assert.equal(cluster.node("a").dialCount, 0);
 });
@@ -229,12 +245,12 @@ Deno.test("a write waits for the election and then goes to the new leader", asyn
   const cluster = new MemoryCluster();
   cluster.leader = undefined;
   const { client } = await cluster.node("b").dial(CLIENT);
-  const answer = produce(client, request());
+  const response = produce(client, request());
   cluster.time.after(0, () => cluster.leader = "a");
-  assert.equal(await answer, 0);
+  assert.equal(await response, 0);
 });
 
-Deno.test("a write that the leader refused for having lost leadership is tried again", async () => {
+Deno.test("a write is retried if the leader rejects it after losing leadership", async () => {
   const cluster = new MemoryCluster();
   const a = cluster.node("a");
   a.beforeAppend = () => {
@@ -257,32 +273,35 @@ Deno.test("a leader that loses leadership forwards what it did not append", asyn
   assert.equal(await produce(client, request()), 0);
 });
 
-Deno.test("a write that nobody can take ends at its deadline", async () => {
+Deno.test("a write fails at its deadline if the leader is unreachable", async () => {
   const cluster = new MemoryCluster();
   cluster.node("a").isReachable = false;
   const { client } = await cluster.node("b").dial(CLIENT);
-  const error = await failure(produce(client, request()));
+  const error = await expectFailure(produce(client, request()));
   assert.equal(error.code, STATUS.UNAVAILABLE);
   assert.equal(cluster.appended.length, 0);
 });
 
-Deno.test("a write on a node that knows no leader is refused for certain after a second", async () => {
+Deno.test("a write fails as not done after a second without a leader", async () => {
   for (const sequence of [0, 1]) {
     const cluster = new MemoryCluster();
     cluster.node("b").isCutOff = true;
     const { client } = await cluster.node("b").dial(CLIENT);
     const fromMs = cluster.time.monotonicMs();
     const error = fromStatusError(
-      await failure(produce(client, request(sequence))),
+      await expectFailure(produce(client, request(sequence))),
     );
     assert.equal(error.code, "not_leader");
     assert.equal(error.outcome, "not_done");
-    const tookMs = cluster.time.monotonicMs() - fromMs;
-    assert.ok(tookMs >= 1_000 && tookMs < 1_100, `it took ${tookMs} ms`);
+    const elapsedMs = cluster.time.monotonicMs() - fromMs;
+    assert.ok(
+      elapsedMs >= 1_000 && elapsedMs < 1_100,
+      `it took ${elapsedMs} ms`,
+    );
   }
 });
 
-Deno.test("a write that may have been appended is given back after a second without a leader, and is not said to be refused", async () => {
+Deno.test("a write that may have been appended fails as unknown after a second without a leader", async () => {
   const cluster = new MemoryCluster();
   const a = cluster.node("a");
   a.afterAppend = () => {
@@ -291,25 +310,27 @@ Deno.test("a write that may have been appended is given back after a second with
   };
   const { client } = await cluster.node("b").dial(CLIENT);
   const fromMs = cluster.time.monotonicMs();
-  const error = fromStatusError(await failure(produce(client, request(1))));
+  const error = fromStatusError(
+    await expectFailure(produce(client, request(1))),
+  );
   assert.equal(error.code, "unavailable");
   assert.equal(error.outcome, "unknown");
-  const tookMs = cluster.time.monotonicMs() - fromMs;
-  assert.ok(tookMs >= 1_000 && tookMs < 1_200, `it took ${tookMs} ms`);
+  const elapsedMs = cluster.time.monotonicMs() - fromMs;
+  assert.ok(elapsedMs >= 1_000 && elapsedMs < 1_200, `it took ${elapsedMs} ms`);
 });
 
-Deno.test("what the leader answers is the answer", async () => {
+Deno.test("the leader's error reaches the client unchanged", async () => {
   const cluster = new MemoryCluster();
   cluster.node("a").beforeAppend = () => {
     throw new ProglogError("overloaded", "too much");
   };
   const { client } = await cluster.node("b").dial(CLIENT);
-  const error = await failure(produce(client, request()));
+  const error = await expectFailure(produce(client, request()));
   assert.equal(error.code, STATUS.RESOURCE_EXHAUSTED);
   assert.equal(error.message, "too much");
 });
 
-Deno.test("a write whose outcome is unknown is repeated only under an idempotency key", async () => {
+Deno.test("a write with an unknown outcome is retried only if it has a producer ID", async () => {
   for (const sequence of [0, 1]) {
     const cluster = new MemoryCluster();
     const a = cluster.node("a");
@@ -318,10 +339,10 @@ Deno.test("a write whose outcome is unknown is repeated only under an idempotenc
       a.cut();
     };
     const { client } = await cluster.node("b").dial(CLIENT);
-    const answer = produce(client, request(sequence));
-    if (sequence === 1) assert.equal(await answer, 0);
+    const response = produce(client, request(sequence));
+    if (sequence === 1) assert.equal(await response, 0);
     else {
-      const error = await failure(answer);
+      const error = await expectFailure(response);
       assert.equal(error.code, STATUS.UNKNOWN);
       assert.equal(fromStatusError(error).outcome, "unknown");
       assert.match(error.message, /^Outcome unknown: /);
@@ -330,7 +351,7 @@ Deno.test("a write whose outcome is unknown is repeated only under an idempotenc
   }
 });
 
-async function streamed(
+async function produceStream(
   client: GrpcClient,
   messages: readonly Uint8Array[],
 ): Promise<number[]> {
@@ -338,18 +359,18 @@ async function streamed(
   for (const message of messages) call.requests.send(message);
   call.requests.end();
   const offsets: number[] = [];
-  for await (const answer of call.responses) {
-    offsets.push(decodeProduceResponse(answer).offset);
+  for await (const response of call.responses) {
+    offsets.push(decodeProduceResponse(response).offset);
   }
   return offsets;
 }
 
 const TEN = Array.from({ length: 10 }, (_, n) => n + 1);
 
-Deno.test("a stream on a follower is one stream to the leader, answered in order", async () => {
+Deno.test("a follower forwards a stream as one stream, and responds in order", async () => {
   const cluster = new MemoryCluster();
   const { client } = await cluster.node("b").dial(CLIENT);
-  const offsets = await streamed(client, TEN.map(() => request()));
+  const offsets = await produceStream(client, TEN.map(() => request()));
   assert.deepEqual(offsets, TEN.map((n) => n - 1));
   assert.equal(cluster.node("a").dialCount, 1);
   assert.deepEqual(
@@ -358,16 +379,19 @@ Deno.test("a stream on a follower is one stream to the leader, answered in order
   );
 });
 
-Deno.test("a stream to many logs is one stream to the leader, too", async () => {
+Deno.test("a stream that writes to many logs is also forwarded as one stream", async () => {
   const cluster = new MemoryCluster();
   const { client } = await cluster.node("b").dial(CLIENT);
   const requests = TEN.map((n) => request(0, `log-${n}`));
-  assert.deepEqual(await streamed(client, requests), TEN.map((n) => n - 1));
+  assert.deepEqual(
+    await produceStream(client, requests),
+    TEN.map((n) => n - 1),
+  );
   assert.deepEqual(cluster.node("a").calls, [PRODUCE_STREAM]);
 });
 
 for (const [from, to] of [["b", "a"], ["a", "b"]] as const) {
-  Deno.test(`a stream on node ${from} follows the leader to ${to}, and nothing is doubled`, async () => {
+  Deno.test(`a stream follows the leadership from node ${from} to node ${to} without duplicates`, async () => {
     const cluster = new MemoryCluster();
     cluster.leader = from === "a" ? "a" : "b";
     const old = cluster.node(cluster.leader);
@@ -380,7 +404,7 @@ for (const [from, to] of [["b", "a"], ["a", "b"]] as const) {
         outcome: "unknown",
       });
     };
-    const offsets = await streamed(client, TEN.map((n) => request(n)));
+    const offsets = await produceStream(client, TEN.map((n) => request(n)));
     assert.deepEqual(offsets, TEN.map((n) => n - 1));
     assert.deepEqual(
       cluster.appended.map(({ key }) => key),
@@ -389,31 +413,31 @@ for (const [from, to] of [["b", "a"], ["a", "b"]] as const) {
   });
 }
 
-Deno.test("a stream goes on over a connection to the leader that broke", async () => {
+Deno.test("a stream continues after the connection to the leader is lost", async () => {
   const cluster = new MemoryCluster();
   const a = cluster.node("a");
   a.afterAppend = () => {
     if (cluster.appended.length === 5) a.cut();
   };
   const { client } = await cluster.node("b").dial(CLIENT);
-  const offsets = await streamed(client, TEN.map((n) => request(n)));
+  const offsets = await produceStream(client, TEN.map((n) => request(n)));
   assert.deepEqual(offsets, TEN.map((n) => n - 1));
   assert.equal(cluster.appended.length, 10);
 });
 
 for (const name of ["a", "b"]) {
-  Deno.test(`requests of a stream that are there together are one at ${name}, each is answered`, async () => {
+  Deno.test(`node ${name} batches the queued requests of a stream, and responds to each`, async () => {
     const cluster = new MemoryCluster();
     const { client } = await cluster.node(name).dial(CLIENT);
     const messages = TEN.map((n) => request(n === 5 ? n : 0));
-    const offsets = await streamed(client, messages);
+    const offsets = await produceStream(client, messages);
     assert.deepEqual(offsets, TEN.map((n) => n - 1));
     const { proposalCount } = cluster.node("a");
-    // The one with a key goes by itself.
+    // The request with a producer ID is proposed alone.
     assert.ok(proposalCount >= 3 && proposalCount <= 5, `${proposalCount}`);
   });
 
-  Deno.test(`a bad request of a stream at ${name} is named, and those before it are answered`, async () => {
+  Deno.test(`node ${name} reports the number of an invalid request in a stream, and appends the earlier ones`, async () => {
     const cluster = new MemoryCluster();
     const { client } = await cluster.node(name).dial(CLIENT);
     const bad = encodeProduceRequest({
@@ -423,17 +447,17 @@ for (const name of ["a", "b"]) {
       sequence: 0,
     });
     const messages = [request(), request(), request(), bad, request()];
-    const error = await failure(streamed(client, messages));
+    const error = await expectFailure(produceStream(client, messages));
     assert.equal(fromStatusError(error).details["request"], "4");
     assert.ok(cluster.appended.length >= 3);
   });
 }
 
-Deno.test("a message is answered however soon it comes after the way to the leader broke", async () => {
+Deno.test("a request gets its response however soon it follows the loss of the connection to the leader", async () => {
   for (let pause = 0; pause < 60; pause++) {
     const cluster = new MemoryCluster();
     const { forwarder } = cluster.node("b").group;
-    const sent = new AnswerQueue();
+    const sent = new ResponseQueue();
     const options = { sink: sent, bytesMax: 1_000 };
     const stream = new ProducePipeline(forwarder, createTestCall(), options);
     const add = (sequence: number) =>
@@ -448,45 +472,50 @@ Deno.test("a message is answered however soon it comes after the way to the lead
     cluster.node("a").cut();
     for (let n = 0; n < pause; n++) await Promise.resolve();
     add(2);
-    const answer = await within(sent.next(), `after ${pause} turns`);
-    assert.equal(answer.offset, 1);
+    const response = await withinDeadline(sent.next(), `after ${pause} turns`);
+    assert.equal(response.offset, 1);
     stream.close();
   }
 });
 
-Deno.test("a stream without keys ends with an unknown outcome when the way breaks", async () => {
+Deno.test("a stream without a producer ID ends with an unknown outcome if the connection to the leader is lost", async () => {
   const cluster = new MemoryCluster();
   const a = cluster.node("a");
   a.afterAppend = () => a.cut();
   const { client } = await cluster.node("b").dial(CLIENT);
-  const error = await failure(streamed(client, TEN.map(() => request())));
+  const error = await expectFailure(
+    produceStream(client, TEN.map(() => request())),
+  );
   assert.equal(error.code, STATUS.UNKNOWN);
   assert.match(error.message, /^Outcome unknown: /);
 });
 
-Deno.test("a keyless write is not sent again when the leader refuses one behind it", async () => {
+Deno.test("a non-idempotent write is not resent when the leader rejects a later one", async () => {
   const cluster = new MemoryCluster();
   const a = cluster.node("a");
   const inLog = Promise.withResolvers<void>();
   a.afterAppend = () => {
-    // The first is in the log and never acknowledged; the second is refused.
+    // The first request is appended but never acknowledged, and the second is
+    // rejected.
     a.beforeAppend = () => {
       cluster.leader = "b";
-      inLog.reject(unknownOutcomeError("a leads no more"));
+      inLog.reject(unknownOutcomeError("a lost leadership"));
       throw new ProglogError("not_leader", "lost it", { outcome: "not_done" });
     };
     return inLog.promise;
   };
   const { client } = await cluster.node("b").dial(CLIENT);
-  const error = await failure(streamed(client, [request(), request(1)]));
+  const error = await expectFailure(
+    produceStream(client, [request(), request(1)]),
+  );
   assert.equal(error.code, STATUS.UNKNOWN);
-  const told = fromStatusError(error);
-  assert.equal(told.outcome, "unknown");
-  assert.equal(told.details["request"], "1");
+  const reported = fromStatusError(error);
+  assert.equal(reported.outcome, "unknown");
+  assert.equal(reported.details["request"], "1");
   assert.deepEqual(cluster.appended.map(({ key }) => key), ["none"]);
 });
 
-Deno.test("a keyless write that the leader refused by its number is sent to the next one", async () => {
+Deno.test("a non-idempotent write that the leader rejected by number is resent to the next leader", async () => {
   const cluster = new MemoryCluster();
   const a = cluster.node("a");
   a.beforeAppend = () => {
@@ -494,10 +523,10 @@ Deno.test("a keyless write that the leader refused by its number is sent to the 
     throw new ProglogError("not_leader", "lost it", { outcome: "not_done" });
   };
   const { client } = await cluster.node("b").dial(CLIENT);
-  assert.deepEqual(await streamed(client, [request()]), [0]);
+  assert.deepEqual(await produceStream(client, [request()]), [0]);
 });
 
-Deno.test("leaderChanged() gives up calls to a former leader that hangs", async () => {
+Deno.test("leaderChanged() abandons calls to a former leader that hangs", async () => {
   const cluster = new MemoryCluster();
   const a = cluster.node("a");
   const appended = Promise.withResolvers<void>();
@@ -507,20 +536,26 @@ Deno.test("leaderChanged() gives up calls to a former leader that hangs", async 
   };
   const b = cluster.node("b");
   const { client } = await b.dial(CLIENT);
-  const answer = produce(client, request(1));
+  const response = produce(client, request(1));
   await appended.promise;
   const fromMs = cluster.time.monotonicMs();
   cluster.leader = undefined;
   b.group.forwarder.leaderChanged();
   cluster.leader = "b";
   b.group.forwarder.leaderChanged();
-  assert.equal(await answer, 0);
-  assert.ok(cluster.time.monotonicMs() - fromMs < 500, "as soon as one leads");
+  assert.equal(await response, 0);
+  assert.ok(
+    cluster.time.monotonicMs() - fromMs < 500,
+    "The retry waited too long after the new leader was known",
+  );
   assert.equal(cluster.appended.length, 1);
 });
 
-/** A leader that takes what it is sent and says nothing, as over a cut link. */
-function silentLeader(cluster: MemoryCluster): Promise<void> {
+/**
+ * Makes the leader append without ever responding, as across a partition.
+ * Resolves at the first append.
+ */
+function silenceLeader(cluster: MemoryCluster): Promise<void> {
   const taken = Promise.withResolvers<void>();
   cluster.node("a").afterAppend = () => {
     taken.resolve();
@@ -529,50 +564,58 @@ function silentLeader(cluster: MemoryCluster): Promise<void> {
   return taken.promise;
 }
 
-/** As a node that hears nobody: it campaigns again and again. */
-function campaigns({ time }: MemoryCluster, forwarder: Forwarder): () => void {
-  let isOver = false;
+/**
+ * Simulates the repeated elections of a partitioned node. Returns a function
+ * that stops them.
+ */
+function startCampaigns(
+  { time }: MemoryCluster,
+  forwarder: Forwarder,
+): () => void {
+  let isStopped = false;
   const campaign = () => {
-    if (isOver) return;
+    if (isStopped) return;
     forwarder.leaderChanged();
     time.after(400, campaign);
   };
   campaign();
-  return () => isOver = true;
+  return () => isStopped = true;
 }
 
 for (const sequence of [0, 1]) {
-  const key = sequence === 0 ? "without a key" : "with a key";
-  Deno.test(`a stream ${key} through a node that is cut from its leader is given back in two seconds`, async () => {
+  const key = sequence === 0 ? "without a producer ID" : "with a producer ID";
+  Deno.test(`a stream ${key} fails within two seconds on a node that is partitioned from its leader`, async () => {
     const cluster = new MemoryCluster();
-    const taken = silentLeader(cluster);
+    const taken = silenceLeader(cluster);
     const b = cluster.node("b");
     const { forwarder } = b.group;
     const { client } = await b.dial(CLIENT);
-    const answer = failure(streamed(client, [request(sequence)]));
+    const response = expectFailure(produceStream(client, [request(sequence)]));
     await taken;
     const fromMs = cluster.time.monotonicMs();
     b.isCutOff = true;
-    const end = campaigns(cluster, forwarder);
-    const error = await within(answer, "while it campaigns");
+    const end = startCampaigns(cluster, forwarder);
+    const error = await withinDeadline(response, "while it campaigns");
     end();
     assert.equal(fromStatusError(error).outcome, "unknown");
-    const tookMs = cluster.time.monotonicMs() - fromMs;
-    assert.ok(tookMs < 2_000, `it took ${tookMs} ms`);
+    const elapsedMs = cluster.time.monotonicMs() - fromMs;
+    assert.ok(elapsedMs < 2_000, `it took ${elapsedMs} ms`);
   });
 }
 
-Deno.test("a dial that hangs is given up when the leader is lost", async () => {
+Deno.test("a connection attempt that hangs is abandoned when the leader is lost", async () => {
   const cluster = new MemoryCluster();
   const b = cluster.node("b");
   const { forwarder } = b.group;
   cluster.node("a").dial = () => new Promise(() => undefined);
   const { client } = await b.dial(CLIENT);
-  const answer = failure(produce(client, request()));
+  const response = expectFailure(produce(client, request()));
   for (let n = 0; n < 20; n++) await Promise.resolve();
   b.isCutOff = true;
-  const end = campaigns(cluster, forwarder);
-  const error = fromStatusError(await within(answer, "while it dials"));
+  const end = startCampaigns(cluster, forwarder);
+  const error = fromStatusError(
+    await withinDeadline(response, "while it dials"),
+  );
   end();
   assert.equal(error.outcome, "not_done");
   assert.equal(cluster.appended.length, 0);
@@ -595,11 +638,11 @@ Deno.test("a stream that waits for records ends on a node that knows no leader",
     }),
   );
   await stream.next();
-  const next = failure(stream.next());
+  const next = expectFailure(stream.next());
   const fromMs = cluster.time.monotonicMs();
   b.isCutOff = true;
-  const end = campaigns(cluster, forwarder);
-  const error = await within(next, "while it campaigns");
+  const end = startCampaigns(cluster, forwarder);
+  const error = await withinDeadline(next, "while it campaigns");
   end();
   assert.equal(error.code, STATUS.UNAVAILABLE);
   assert.ok(cluster.time.monotonicMs() - fromMs < 500);

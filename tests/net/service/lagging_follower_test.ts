@@ -1,4 +1,4 @@
-/** Reads at a follower that lacks the newest records, at the level "local". */
+/** Tests reads on a follower that lacks the newest records or logs. */
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../core/errors.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
@@ -11,7 +11,10 @@ import {
 import { CLIENT, MemoryCluster } from "../../support/memory_cluster.ts";
 import { createTestCall } from "../../support/test_service.ts";
 
-/** Three records, of which node b has the first one until its barrier has passed. */
+/**
+ * Appends three records. Follower b has only the first until it passes a read
+ * barrier.
+ */
 async function laggingFollower() {
   const cluster = new MemoryCluster();
   const { client } = await cluster.node("b").dial(CLIENT);
@@ -48,9 +51,9 @@ function consumeFrom(offset: number, log = ""): Uint8Array {
   });
 }
 
-async function codeOf(answer: Promise<unknown>): Promise<number> {
+async function statusCode(response: Promise<unknown>): Promise<number> {
   try {
-    await answer;
+    await response;
     return STATUS.OK;
   } catch (error) {
     assert.ok(error instanceof StatusError, String(error));
@@ -61,15 +64,15 @@ async function codeOf(answer: Promise<unknown>): Promise<number> {
 Deno.test("Consume on a lagging follower waits for a record that the leader has", async () => {
   const { client, barrierCount } = await laggingFollower();
   const path = "/log.v1.Log/Consume";
-  const there = await client.unary(path, consumeFrom(0));
-  assert.equal(decodeConsumeBatch(there).baseOffset, 0);
+  const present = await client.unary(path, consumeFrom(0));
+  assert.equal(decodeConsumeBatch(present).baseOffset, 0);
   assert.equal(barrierCount(), 0);
   const lacking = await client.unary(path, consumeFrom(2));
   assert.equal(decodeConsumeBatch(lacking).baseOffset, 2);
-  assert.equal(await codeOf(client.unary(path, consumeFrom(3))), 11);
+  assert.equal(await statusCode(client.unary(path, consumeFrom(3))), 11);
 });
 
-Deno.test("ConsumeStream on a lagging follower goes on where another server was left", async () => {
+Deno.test("ConsumeStream on a lagging follower resumes at an offset that another server reached", async () => {
   const { client } = await laggingFollower();
   const path = "/log.v1.Log/ConsumeStream";
   const messages = await Array.fromAsync(
@@ -80,18 +83,18 @@ Deno.test("ConsumeStream on a lagging follower goes on where another server was 
     [2],
   );
   const beyond = Array.fromAsync(client.serverStream(path, consumeFrom(4)));
-  assert.equal(await codeOf(beyond), STATUS.OUT_OF_RANGE);
+  assert.equal(await statusCode(beyond), STATUS.OUT_OF_RANGE);
 });
 
-Deno.test("a follower without a leader does not say that a record is not there", async () => {
+Deno.test("a follower without a leader returns UNAVAILABLE instead of OUT_OF_RANGE", async () => {
   const { b, client } = await laggingFollower();
   b.readBarrier = () =>
     Promise.reject(new ProglogError("unavailable", "no leader answers"));
   const consume = client.unary("/log.v1.Log/Consume", consumeFrom(2));
-  assert.equal(await codeOf(consume), STATUS.UNAVAILABLE);
+  assert.equal(await statusCode(consume), STATUS.UNAVAILABLE);
 });
 
-Deno.test("a follower that does not know a new log yet takes its records, and reads them", async () => {
+Deno.test("a follower can write to and read from a new log that it does not know yet", async () => {
   const { b, client } = await laggingFollower();
   b.unknownLog = "new";
   const produced = client.unary(
@@ -103,21 +106,21 @@ Deno.test("a follower that does not know a new log yet takes its records, and re
       sequence: 0,
     }),
   );
-  assert.equal(await codeOf(produced), STATUS.OK);
+  assert.equal(await statusCode(produced), STATUS.OK);
   b.readBarrier = () => {
     b.unknownLog = undefined;
     b.lagsAt = Infinity;
     return Promise.resolve();
   };
   const consumed = client.unary("/log.v1.Log/Consume", consumeFrom(0, "new"));
-  assert.equal(await codeOf(consumed), STATUS.OK);
+  assert.equal(await statusCode(consumed), STATUS.OK);
   b.unknownLog = "none";
   b.readBarrier = () => Promise.resolve();
   const none = client.unary("/log.v1.Log/Consume", consumeFrom(0, "none"));
-  assert.equal(await codeOf(none), STATUS.NOT_FOUND);
+  assert.equal(await statusCode(none), STATUS.NOT_FOUND);
 });
 
-Deno.test("a follower takes calls on cursors of a log that it does not know yet to the leader", async () => {
+Deno.test("a follower forwards a cursor request for a log that it does not know yet", async () => {
   const cluster = new MemoryCluster();
   const follower = cluster.node("b");
   follower.unknownLog = "new";
@@ -132,7 +135,7 @@ Deno.test("a follower takes calls on cursors of a log that it does not know yet 
   ]);
 });
 
-Deno.test("a read that must be fresh says which voters are missing", async () => {
+Deno.test("a linearizable read without a quorum names the unreachable voters", async () => {
   const { b, client } = await laggingFollower();
   b.missingVoters =
     "1 of 3 voters can be reached and 2 are needed; unreachable: a, c";
@@ -152,7 +155,7 @@ Deno.test("a read that must be fresh says which voters are missing", async () =>
   );
 });
 
-Deno.test("a follower that learns while it waits that a log was deleted does not answer that it is empty", async () => {
+Deno.test("a log that is deleted during the read barrier is NOT_FOUND, not empty", async () => {
   const { b, client } = await laggingFollower();
   b.readBarrier = () => {
     b.unknownLog = "old";
@@ -167,8 +170,8 @@ Deno.test("a follower that learns while it waits that a log was deleted does not
     consistency: "linearizable",
   });
   const single = client.unary("/log.v1.Log/Consume", request);
-  assert.equal(await codeOf(single), STATUS.NOT_FOUND);
+  assert.equal(await statusCode(single), STATUS.NOT_FOUND);
   b.unknownLog = undefined;
   const stream = client.serverStream("/log.v1.Log/ConsumeStream", request);
-  assert.equal(await codeOf(Array.fromAsync(stream)), STATUS.NOT_FOUND);
+  assert.equal(await statusCode(Array.fromAsync(stream)), STATUS.NOT_FOUND);
 });

@@ -1,6 +1,6 @@
 /**
- * Calls at a leader that has just been elected: all that the one before it
- * acknowledged is in its log, and not yet in what it knows.
+ * Tests calls on a newly elected leader, whose log has entries that its
+ * predecessor acknowledged but that it has not applied yet.
  */
 import assert from "node:assert/strict";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
@@ -37,12 +37,12 @@ import {
 const LOG = "new";
 const CURSOR = { log: "default", name: "reader" };
 
-/** The handlers of one replica, which passes nothing on. */
-class Served {
+/** The gRPC handlers of one replica. They never forward a request. */
+class Handlers {
   readonly #methods: Methods;
 
   constructor({ time }: ReplicaWorld, { replica: up }: WorldNode) {
-    const parts = { clock: time, scheduler: time };
+    const timers = { clock: time, scheduler: time };
     const group = toGroupReplica(up, {
       bytesMax: undefined,
       ageMaxMs: undefined,
@@ -55,12 +55,12 @@ class Served {
     const leader = () =>
       up.isLeader || up.stats.appendBlocked !== "" ? LOCAL_LEADER : undefined;
     const node = createTestNode(up.nodeId, {
-      ...parts,
+      ...timers,
       replica: group,
       log,
       leaders: { leader },
     });
-    this.#methods = apiMethods(createTestService(node, parts));
+    this.#methods = apiMethods(createTestService(node, timers));
   }
 
   readonly send = async (path: string, message: Uint8Array) => {
@@ -69,18 +69,18 @@ class Served {
     return await method.handle(message, createTestCall() as ServerCall);
   };
 
-  /** The first answer. */
+  /** Opens a subscription, and returns its first response. */
   async subscribe(open: { readonly log: string; readonly cursor: string }) {
     const path = methodPath(Consumers.method.subscribe);
     const method = this.#methods.get(path);
     assert.ok(method?.kind === "bidi");
     const first = Promise.withResolvers<Uint8Array>();
     const sink = { send: first.resolve } as unknown as BatchSink;
-    const asked = create(SubscribeRequestSchema, {
+    const request = create(SubscribeRequestSchema, {
       open: { ...open, clientId: "me" },
     });
     const requests = async function* () {
-      yield toBinary(SubscribeRequestSchema, asked);
+      yield toBinary(SubscribeRequestSchema, request);
       await first.promise;
     };
     await method.handle(requests(), sink, createTestCall() as ServerCall);
@@ -88,8 +88,11 @@ class Served {
   }
 }
 
-/** What is asked, and whether the answer is right. */
-const CALLS: Record<string, (served: Served) => Promise<boolean>> = {
+/**
+ * One call per method. Each reports whether the response reflects the
+ * acknowledged changes.
+ */
+const CALLS: Record<string, (handlers: Handlers) => Promise<boolean>> = {
   "Logs.Describe": async ({ send }) =>
     (await callUnary(send, Logs.method.describe, { name: LOG })).name === LOG,
   "Logs.List": async ({ send }) =>
@@ -111,11 +114,11 @@ const CALLS: Record<string, (served: Served) => Promise<boolean>> = {
   "Log.Produce": async ({ send }) => {
     const records = encodeValues(["one"]);
     const request = { log: LOG, records, producerId: 0n, sequence: 0 };
-    const answer = await send(
+    const response = await send(
       "/log.v1.Log/Produce",
       encodeProduceRequest(request),
     );
-    return decodeProduceResponse(answer).offset === 0;
+    return decodeProduceResponse(response).offset === 0;
   },
   "Consumers.GetCursor": async ({ send }) =>
     (await callUnary(send, Consumers.method.getCursor, CURSOR)).name ===
@@ -130,38 +133,38 @@ const CALLS: Record<string, (served: Served) => Promise<boolean>> = {
     });
     return true;
   },
-  "Consumers.Subscribe": async (served) =>
-    (await served.subscribe({ log: LOG, cursor: "own" })).lease?.epoch !== 0n,
+  "Consumers.Subscribe": async (handlers) =>
+    (await handlers.subscribe({ log: LOG, cursor: "own" })).lease?.epoch !== 0n,
 };
 
 for (const [name, call] of Object.entries(CALLS)) {
-  Deno.test(`${name} at a new leader knows what the one before it acknowledged`, async () => {
+  Deno.test(`${name} on a new leader sees everything that its predecessor acknowledged`, async () => {
     const { world, leader } = await newLeader();
-    const answer = call(new Served(world, leader));
-    answer.catch(() => undefined);
+    const response = call(new Handlers(world, leader));
+    response.catch(() => undefined);
     await world.time.run(20);
     world.filter = () => true;
-    assert.equal(await world.time.settled(answer), true);
+    assert.equal(await world.time.settled(response), true);
     await world.stopAll();
   });
 }
 
-Deno.test("a leader that must not act tells operators what it has, and changes nothing", async () => {
+Deno.test("a fenced leader serves its state to operators, but rejects changes", async () => {
   const world = await ReplicaWorld.create(["a"]);
   const node = await world.leader();
-  const { send } = new Served(world, node);
-  node.replica.fence({ kind: "copied", text: "node a is here and there" });
+  const { send } = new Handlers(world, node);
+  node.replica.fence({ kind: "copied", text: "node a is running twice" });
   const list = callUnary(send, Logs.method.list, {});
   assert.equal((await world.time.settled(list, 10)).logs.length, 1);
-  const made = callUnary(send, Logs.method.create, { name: LOG });
-  await assert.rejects(world.time.settled(made, 20_000), /here and there/);
+  const creation = callUnary(send, Logs.method.create, { name: LOG });
+  await assert.rejects(world.time.settled(creation, 20_000), /running twice/);
   await world.stopAll();
 });
 
-Deno.test("a full follower does not answer from its old state when it knows no leader", async () => {
+Deno.test("a follower with a full disk and no leader does not serve stale state", async () => {
   const world = await ReplicaWorld.create(["a", "b", "c"]);
   const leader = await world.leader();
-  const { send } = new Served(world, leader);
+  const { send } = new Handlers(world, leader);
   await world.time.settled(callUnary(send, Consumers.method.putCursor, CURSOR));
   await world.converge();
   const [full] = world.getFollowers(leader);
@@ -171,19 +174,23 @@ Deno.test("a full follower does not answer from its old state when it knows no l
   await world.time.settled(callUnary(send, Consumers.method.commit, commit));
   world.isolate(full!.id);
   await world.time.run(2_000);
-  const stale = new Served(world, full!);
+  const stale = new Handlers(world, full!);
   const cursor = callUnary(stale.send, Consumers.method.getCursor, CURSOR);
   await assert.rejects(world.time.settled(cursor, 20_000), /leads|leader/);
   await world.stopAll();
 });
 
-/** One that has committed nothing yet; a log and a cursor were made before it. */
+/**
+ * Returns a leader that has committed nothing yet. Its predecessor created a
+ * log and a cursor.
+ */
 async function newLeader() {
   const world = await ReplicaWorld.create(["a", "b", "c"]);
   const first = await world.leader();
   await world.converge();
-  const { send } = new Served(world, first);
-  // Together: the others are never told that they are committed.
+  const { send } = new Handlers(world, first);
+  // Both are committed in one round, so the followers never learn of the
+  // commit.
   await world.time.settled(Promise.all([
     callUnary(send, Logs.method.create, { name: LOG }),
     callUnary(send, Consumers.method.putCursor, CURSOR),

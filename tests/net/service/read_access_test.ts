@@ -1,3 +1,5 @@
+// Tests how readers detect that their log was renamed or deleted.
+
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../core/errors.ts";
 import { openGuard } from "../../../net/service/guard.ts";
@@ -9,7 +11,7 @@ import {
 import type { Group } from "../../../net/service/group.ts";
 import { createTestCall } from "../../support/test_service.ts";
 
-Deno.test("ReadAccess of a log that this node learns of later ends when that one is renamed, not another", () => {
+Deno.test("ReadAccess detects the deletion of a log that this node learned of after the stream opened", () => {
   const ids = new Map<string, number>();
   const logs = {
     nameChangeCount: 0,

@@ -49,7 +49,10 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
         replace: "first",
       },
     ],
-    killers: [FORWARD, test("tests/net/service/leader_stream_test.ts")],
+    killers: [
+      FORWARD,
+      test("tests/net/service/records/produce_pipeline_test.ts"),
+    ],
   },
   {
     name: "postpone_leader_loss_on_every_election",

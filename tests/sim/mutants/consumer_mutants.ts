@@ -10,7 +10,7 @@ const HISTORY: TestKiller = {
 };
 const LEASES: TestKiller = {
   kind: "test",
-  file: "tests/net/service/leases_test.ts",
+  file: "tests/net/service/consumers/leases_test.ts",
 };
 const RECONNECT: TestKiller = {
   kind: "test",
@@ -90,7 +90,7 @@ export const CONSUMER_MUTANTS: readonly Mutant[] = [
     edits: [{
       file: LEASES_FILE,
       find:
-        "    for (const waiter of line.waiting) waiter.waitFor(state.holder);\n",
+        "    for (const waiter of queue.waiting) waiter.waitFor(state.holder);\n",
       replace: "",
     }],
     killers: [LEASES],

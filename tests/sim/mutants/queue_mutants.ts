@@ -56,17 +56,20 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     name: "heartbeat_does_not_extend_lease",
     edits: [{
       file: LEADER,
-      find: "    this.#leases.heard(name);",
-      replace: "    this.#leases.leaseOf(name);",
+      find: "    this.#leases.renew(name);",
+      replace: "    this.#leases.getLeaseMs(name);",
     }],
-    killers: [{ kind: "test", file: "tests/net/service/leader_queue_test.ts" }],
+    killers: [{
+      kind: "test",
+      file: "tests/net/service/queues/leader_queue_test.ts",
+    }],
   },
   {
     name: "keep_jobs_that_a_worker_never_received",
     edits: [{
       file: LEADER,
-      find: "      .filter((offset) => !named.has(offset));",
-      replace: "      .filter((offset) => named.has(-1 - offset));",
+      find: "      .filter((offset) => !claimed.has(offset));",
+      replace: "      .filter((offset) => claimed.has(-1 - offset));",
     }],
     killers: [WORKERS],
   },

@@ -5,7 +5,7 @@
 import { ProglogError } from "../../../core/errors.ts";
 import type { LeaderQueue } from "../../../net/service/queues/leader_queue.ts";
 import type {
-  HandedJob,
+  AssignedJob,
   JobResult,
   WorkerLink,
 } from "../../../net/service/queues/worker_link.ts";
@@ -57,7 +57,7 @@ export class SimWorker {
     const link = this.#link;
     if (link === undefined || random.chance(0.3)) return;
     const reason = random.chance(0.8) ? "broken" : "unknown";
-    this.#queue?.left(this.#name, link, reason);
+    this.#queue?.callEnded(this.#name, link, reason);
   }
 
   /** Stops all communication for a random time. Running jobs continue. */
@@ -81,7 +81,7 @@ export class SimWorker {
     const nowMs = time.monotonicMs();
     if (nowMs >= this.#leaseEndMs) this.#loseAll();
     if (this.#silentMs === 0 && this.#link !== undefined) {
-      this.#queue?.heard(this.#name);
+      this.#queue?.renew(this.#name);
       this.#extendLease(time.monotonicMs());
     }
     time.after(LEASE_MS / 10, () => this.#heartbeat());
@@ -101,7 +101,7 @@ export class SimWorker {
     const sentMs = time.monotonicMs();
     const link: WorkerLink = {
       kind: "stream",
-      give: (jobs) => {
+      deliver: (jobs) => {
         this.#receive(link, jobs);
         return true;
       },
@@ -148,7 +148,7 @@ export class SimWorker {
    * Starts the jobs of a response. Sometimes the connection breaks while the
    * response is in flight.
    */
-  #receive(link: WorkerLink, jobs: readonly HandedJob[]): void {
+  #receive(link: WorkerLink, jobs: readonly AssignedJob[]): void {
     const { random, time, isLivenessPhase } = this.#sim;
     if (isLivenessPhase || this.#link !== link || !random.chance(0.05)) {
       return jobs.forEach((job) => this.#begin(link, job));
@@ -159,11 +159,11 @@ export class SimWorker {
     this.#sim.coverage.lostResponses += 1;
     for (const { offset } of jobs) this.#sim.lost(offset);
     const queue = this.#queue;
-    time.after(0, () => queue?.left(this.#name, link, "unknown"));
+    time.after(0, () => queue?.callEnded(this.#name, link, "unknown"));
     this.#reconnect(link);
   }
 
-  #begin(link: WorkerLink, { offset, attempt, epoch }: HandedJob): void {
+  #begin(link: WorkerLink, { offset, attempt, epoch }: AssignedJob): void {
     // A job that is sent to a dead worker or over an old connection is lost.
     if (this.#isDead || this.#link !== link) return this.#sim.lost(offset);
     const { time, random } = this.#sim;
@@ -232,6 +232,6 @@ export class SimWorker {
     const [link, queue] = [this.#link, this.#queue];
     if (link === undefined || !hadJobs) return;
     this.#reconnect(link);
-    if (this.#silentMs === 0) queue?.left(this.#name, link, "unknown");
+    if (this.#silentMs === 0) queue?.callEnded(this.#name, link, "unknown");
   }
 }

@@ -1,6 +1,6 @@
 /** Tests administrative cluster operations against a fake replica. */
 import assert from "node:assert/strict";
-import { transferLeader } from "../../../../net/agent/agent_node.ts";
+import { transferLeader } from "../../../../net/agent/cluster/cluster_operations.ts";
 import type { Host } from "../../../../net/agent/host.ts";
 import type { Replica } from "../../../../core/replica/replica.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";

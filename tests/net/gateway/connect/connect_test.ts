@@ -1,6 +1,6 @@
 /**
- * Every service over Connect and gRPC-Web, judged by the protocol's own client,
- * connect-es, against an agent with TLS.
+ * Tests every service over Connect and gRPC-Web with the connect-es client,
+ * against an agent with TLS.
  */
 import assert from "node:assert/strict";
 import type { DescMethod, DescMethodUnary } from "@bufbuild/protobuf";
@@ -33,7 +33,10 @@ import {
 
 const utf8 = new TextEncoder();
 
-/** Runs `test` against an agent with TLS; the clients are of `name`. */
+/**
+ * Runs `test` against an agent. It gets a function that returns a transport per
+ * protocol, codec and HTTP version, for a named client certificate.
+ */
 async function withTransports(
   test: (
     transports: (name: string) => Record<string, Transport>,
@@ -85,13 +88,13 @@ async function withTransports(
   }
 }
 
-async function valuesOf(log: Client<typeof Log>): Promise<string[]> {
+async function readValues(log: Client<typeof Log>): Promise<string[]> {
   const values: string[] = [];
-  const answers = log.consumeStream({
+  const responses = log.consumeStream({
     atEnd: AtEnd.STOP,
     batchBytesMax: 1_000,
   });
-  for await (const { records } of answers) {
+  for await (const { records } of responses) {
     for (const { value } of records) {
       values.push(new TextDecoder().decode(value));
     }
@@ -99,20 +102,20 @@ async function valuesOf(log: Client<typeof Log>): Promise<string[]> {
   return values;
 }
 
-async function failureOf(promise: Promise<unknown>): Promise<ConnectError> {
+async function expectFailure(promise: Promise<unknown>): Promise<ConnectError> {
   try {
     await promise;
   } catch (error) {
     assert.ok(error instanceof ConnectError, String(error));
     return error;
   }
-  return assert.fail("there was no failure");
+  return assert.fail("The call did not fail");
 }
 
-Deno.test("connect-es makes unary and streaming calls in every form", (t) =>
+Deno.test("connect-es makes unary and streaming calls in every format", (t) =>
   withTransports(async (transports) => {
     let count = 0;
-    const strangers = transports("nobody-client");
+    const unauthorizedTransports = transports("nobody-client");
     for (
       const [name, transport] of Object.entries(transports("root-client"))
     ) {
@@ -121,30 +124,30 @@ Deno.test("connect-es makes unary and streaming calls in every form", (t) =>
         const record = { value: utf8.encode(name) };
         const { offset } = await log.produce({ record });
         assert.equal(Number(offset), count++);
-        const values = await valuesOf(log);
+        const values = await readValues(log);
         assert.equal(values.length, count);
         assert.equal(values.at(-1), name);
         const admin = createClient(Admin, transport);
         const { version } = await admin.getStatus({});
         assert.notEqual(version, "");
         const trim = admin.trim({ beforeOffset: 1_767_225_600n });
-        assert.equal((await failureOf(trim)).code, Code.OutOfRange);
+        assert.equal((await expectFailure(trim)).code, Code.OutOfRange);
 
-        const beyond = await failureOf(log.consume({ offset: 999n }));
+        const beyond = await expectFailure(log.consume({ offset: 999n }));
         assert.equal(beyond.code, Code.OutOfRange);
         const [info] = beyond.findDetails(ErrorInfoSchema);
         assert.equal(info?.reason, "OFFSET_OUT_OF_RANGE");
         assert.equal(info?.metadata["highest_offset"], `${count - 1}`);
 
-        const stranger = createClient(Log, strangers[name]!);
-        const refused = await failureOf(stranger.produce({ record }));
-        assert.equal(refused.code, Code.PermissionDenied);
-        const stream = await failureOf(valuesOf(stranger));
+        const unauthorized = createClient(Log, unauthorizedTransports[name]!);
+        const denied = await expectFailure(unauthorized.produce({ record }));
+        assert.equal(denied.code, Code.PermissionDenied);
+        const stream = await expectFailure(readValues(unauthorized));
         assert.equal(stream.code, Code.PermissionDenied);
       });
     }
     await t.step("every method of every service has its handler", async () => {
-      const transport = strangers["Connect, JSON, HTTP/1.1"]!;
+      const transport = unauthorizedTransports["Connect, JSON, HTTP/1.1"]!;
       const services = [Log, Admin, Backups, Consumers, Logs, Health];
       const methods = services.flatMap(({ methods }) => methods as DescMethod[])
         .filter((method): method is DescMethodUnary =>
@@ -157,15 +160,18 @@ Deno.test("connect-es makes unary and streaming calls in every form", (t) =>
         assert.notEqual(code, Code.Unknown, method.name);
       }
     });
-    await t.step("a deadline ends a stream that follows", async () => {
-      const all = Object.entries(transports("root-client"));
-      for (const [name, transport] of all) {
-        const log = createClient(Log, transport);
-        const follow = async () => {
-          const answers = log.consumeStream({}, { timeoutMs: 300 });
-          for await (const _ of answers) continue;
-        };
-        assert.equal((await failureOf(follow())).code, 4, name);
-      }
-    });
+    await t.step(
+      "a deadline ends a stream that waits for records",
+      async () => {
+        const all = Object.entries(transports("root-client"));
+        for (const [name, transport] of all) {
+          const log = createClient(Log, transport);
+          const follow = async () => {
+            const responses = log.consumeStream({}, { timeoutMs: 300 });
+            for await (const _ of responses) continue;
+          };
+          assert.equal((await expectFailure(follow())).code, 4, name);
+        }
+      },
+    );
   }));

@@ -1,3 +1,5 @@
+// Tests the fields and statuses of JSON responses.
+
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
 import { TestCluster } from "../../../cli/support/cluster.ts";
@@ -11,25 +13,32 @@ Deno.test("JSON over HTTP", async (t) => {
       body: JSON.stringify(request),
     });
 
-  await t.step("a single record has its time and the log's end", async () => {
-    const times = [];
-    for (const value of ["a", "b"]) {
-      await delay(3);
-      const before = Date.now();
-      await cluster.client.produce(value);
-      times.push([before, Date.now()]);
-    }
-    const stream = await call("ConsumeStream", { at_end: "AT_END_STOP" });
-    const responses = (await stream.text()).trim().split("\n")
-      .map((line) => JSON.parse(line));
-    responses.push(await (await call("Consume", { offset: 1 })).json());
-    assert.deepEqual(responses.map((one) => one.baseOffset), ["0", "1", "1"]);
-    for (const { record, appendTimeMs, nextOffset } of responses) {
-      const [from, to] = times[record.offset];
-      assert.ok(appendTimeMs >= from - 1 && appendTimeMs <= to + 1);
-      assert.equal(nextOffset, "2");
-    }
-  });
+  await t.step(
+    "a single record has its append time and the log's next offset",
+    async () => {
+      const times = [];
+      for (const value of ["a", "b"]) {
+        await delay(3);
+        const before = Date.now();
+        await cluster.client.produce(value);
+        times.push([before, Date.now()]);
+      }
+      const stream = await call("ConsumeStream", { at_end: "AT_END_STOP" });
+      const responses = (await stream.text()).trim().split("\n")
+        .map((line) => JSON.parse(line));
+      responses.push(await (await call("Consume", { offset: 1 })).json());
+      assert.deepEqual(responses.map((response) => response.baseOffset), [
+        "0",
+        "1",
+        "1",
+      ]);
+      for (const { record, appendTimeMs, nextOffset } of responses) {
+        const [from, to] = times[record.offset];
+        assert.ok(appendTimeMs >= from - 1 && appendTimeMs <= to + 1);
+        assert.equal(nextOffset, "2");
+      }
+    },
+  );
 
   await t.step("an oversized record gets 413", async () => {
     const value = btoa("x".repeat(2_000));

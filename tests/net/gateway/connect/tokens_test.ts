@@ -1,4 +1,4 @@
-/** Callers without a certificate: by a token, over HTTP and gRPC, and never as a peer. */
+/** Tests bearer tokens over HTTP and gRPC, and the CORS policy. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import tls from "node:tls";
@@ -19,20 +19,20 @@ import {
 const ORIGIN = "https://app.example.net";
 const HOUR_MS = 3_600_000;
 
-interface Given extends RunningAgent {
+interface Fixture extends RunningAgent {
   readonly ca: string;
   readonly tokensFile: string;
-  /** Those of the file that the agent has read at its start. */
-  readonly tokens: Record<"root" | "nobody" | "late", string>;
-  /** Asks without a certificate, and gives status and body. */
-  ask(
+  /** The tokens that were in the file when the agent started. */
+  readonly tokens: Record<"root" | "nobody" | "expired", string>;
+  /** Calls a method over HTTP without a client certificate. */
+  call(
     method: string,
     headers: Record<string, string>,
     init?: RequestInit,
   ): Promise<{ status: number; text: string; headers: Headers }>;
 }
 
-async function withTokens(test: (given: Given) => Promise<void>) {
+async function withTokens(test: (fixture: Fixture) => Promise<void>) {
   const directory = Deno.makeTempDirSync({ prefix: "proglog_tokens_" });
   try {
     initSecurityFiles({ directory });
@@ -42,7 +42,7 @@ async function withTokens(test: (given: Given) => Promise<void>) {
     const tokens = {
       root: issueToken(tokensFile, { subject: "root", untilMs }),
       nobody: issueToken(tokensFile, { subject: "nobody", untilMs }),
-      late: issueToken(tokensFile, { subject: "root", untilMs: 1 }),
+      expired: issueToken(tokensFile, { subject: "root", untilMs: 1 }),
     };
     const ca = Deno.readTextFileSync(join(directory, "ca.pem"));
     const options = {
@@ -51,7 +51,7 @@ async function withTokens(test: (given: Given) => Promise<void>) {
     };
     using client = Deno.createHttpClient({ caCerts: [ca] });
     await withAgent(options, async (running) => {
-      const ask: Given["ask"] = async (method, headers, init = {}) => {
+      const call: Fixture["call"] = async (method, headers, init = {}) => {
         const response = await fetch(
           `https://${running.address}/log.v1.Log/${method}`,
           {
@@ -65,45 +65,48 @@ async function withTokens(test: (given: Given) => Promise<void>) {
         const text = await response.text();
         return { status: response.status, text, headers: response.headers };
       };
-      await test({ ...running, ca, tokensFile, tokens, ask });
+      await test({ ...running, ca, tokensFile, tokens, call });
     });
   } finally {
     Deno.removeSync(directory, { recursive: true });
   }
 }
 
-/** An agent looks at the file every two seconds, twice. */
+/**
+ * Polls until a token gets a status. The agent takes up to four seconds to
+ * reload the file.
+ */
 async function untilStatus(
-  given: Given,
+  fixture: Fixture,
   token: string,
   status: number,
 ): Promise<void> {
   const headers = { authorization: `Bearer ${token}` };
   for (let n = 0; n < 100; n++) {
-    if ((await given.ask("GetServers", headers)).status === status) return;
+    if ((await fixture.call("GetServers", headers)).status === status) return;
     await new Promise((resolve) => setTimeout(resolve, 100));
   }
   assert.fail(`The status did not become ${status}`);
 }
 
-Deno.test("a token makes its owner the subject of the policy, until it is revoked", () =>
-  withTokens(async (given) => {
-    const { tokensFile, tokens: { root, nobody, late }, ask } = given;
+Deno.test("a token authenticates its subject until it expires or is revoked", () =>
+  withTokens(async (fixture) => {
+    const { tokensFile, tokens: { root, nobody, expired }, call } = fixture;
     assert.ok(!Deno.readTextFileSync(tokensFile).includes(root));
     const produce = (token: string) =>
-      ask("Produce", { authorization: `Bearer ${token}` }, {
+      call("Produce", { authorization: `Bearer ${token}` }, {
         body: '{"record":{"value":"aGk="}}',
       });
     assert.equal((await produce(root)).status, 200);
     assert.equal((await produce(nobody)).status, 403);
-    assert.equal((await produce(late)).status, 401);
+    assert.equal((await produce(expired)).status, 401);
     assert.equal((await produce(`${root}x`)).status, 401);
-    assert.equal((await ask("GetServers", {})).status, 401);
-    const stream = ask("ConsumeStream", { authorization: `Bearer ${root}` });
+    assert.equal((await call("GetServers", {})).status, 401);
+    const stream = call("ConsumeStream", { authorization: `Bearer ${root}` });
     revokeTokens(tokensFile, "root");
     const untilMs = Date.now() + HOUR_MS;
     const next = issueToken(tokensFile, { subject: "root", untilMs });
-    await untilStatus(given, next, 200);
+    await untilStatus(fixture, next, 200);
     assert.equal((await produce(root)).status, 401);
     assert.equal((await produce(next)).status, 200);
     const { text } = await stream;
@@ -111,9 +114,9 @@ Deno.test("a token makes its owner the subject of the policy, until it is revoke
     assert.equal(text.split("aGk=").length - 1, 1);
   }));
 
-Deno.test("gRPC takes tokens too, and no token speaks Raft", () =>
-  withTokens(async (given) => {
-    const { tokens, address, ca, lines } = given;
+Deno.test("a token works for gRPC, but a Raft connection needs a certificate", () =>
+  withTokens(async (fixture) => {
+    const { tokens, address, ca, lines } = fixture;
     const [host = "", port = ""] = address.split(":");
     const socket = tls.connect({
       host,
@@ -125,16 +128,16 @@ Deno.test("gRPC takes tokens too, and no token speaks Raft", () =>
     socket.on("error", () => undefined);
     await closed;
     assert.ok(lines.some((line) => line.includes("presented no certificate")));
-    const ask = (authorization: string) =>
-      askByGrpc({ host, port: Number(port), ca, authorization });
-    assert.ok((await ask(`Bearer ${tokens.root}`)).length > 0);
+    const call = (authorization: string) =>
+      callOverGrpc({ host, port: Number(port), ca, authorization });
+    assert.ok((await call(`Bearer ${tokens.root}`)).length > 0);
     await assert.rejects(
-      ask("Bearer x"),
+      call("Bearer x"),
       (error) => error instanceof StatusError && error.code === 16,
     );
   }));
 
-async function askByGrpc(
+async function callOverGrpc(
   { host, port, ca, authorization }: {
     host: string;
     port: number;
@@ -160,45 +163,46 @@ async function askByGrpc(
   }
 }
 
-Deno.test("a browser is told which pages may call", () =>
-  withTokens(async ({ ask }) => {
+Deno.test("only the configured origins may call from a browser", () =>
+  withTokens(async ({ call }) => {
     const preflight = { method: "OPTIONS", body: null };
-    const ours = await ask("Produce", { origin: ORIGIN }, preflight);
-    assert.equal(ours.status, 204);
-    assert.equal(ours.headers.get("access-control-allow-origin"), ORIGIN);
+    const allowed = await call("Produce", { origin: ORIGIN }, preflight);
+    assert.equal(allowed.status, 204);
+    assert.equal(allowed.headers.get("access-control-allow-origin"), ORIGIN);
     assert.match(
-      ours.headers.get("access-control-allow-headers") ?? "",
+      allowed.headers.get("access-control-allow-headers") ?? "",
       /authorization/,
     );
     const type = { "content-type": "text/csv" };
-    const refusals: [number, string, Record<string, string>, RequestInit][] = [
+    const errors: [number, string, Record<string, string>, RequestInit][] = [
       [401, "GetServers", {}, {}],
       [404, "Missing", {}, {}],
       [405, "Produce", {}, { method: "PATCH" }],
       [413, "GetServers", {}, { body: " ".repeat(100_000) }],
       [415, "Produce", type, {}],
     ];
-    for (const [status, method, headers, init] of refusals) {
-      const refused = await ask(method, { origin: ORIGIN, ...headers }, init);
-      const { headers: head } = refused;
-      assert.equal(refused.status, status);
+    for (const [status, method, headers, init] of errors) {
+      const response = await call(method, { origin: ORIGIN, ...headers }, init);
+      const { headers: head } = response;
+      assert.equal(response.status, status);
       assert.equal(head.get("access-control-allow-origin"), ORIGIN, method);
       assert.equal(head.has("www-authenticate"), status === 401);
     }
-    const asked = await ask("Produce", {}, preflight);
+    const options = await call("Produce", {}, preflight);
     assert.deepEqual(
-      [asked.status, asked.headers.get("allow")?.includes("POST")],
+      [options.status, options.headers.get("allow")?.includes("POST")],
       [204, true],
     );
-    const stranger = { origin: "https://stranger.example" };
-    const theirs = await ask("Produce", stranger, preflight);
-    assert.equal(theirs.status, 403);
-    assert.equal(theirs.headers.get("access-control-allow-origin"), null);
+    const otherOrigin = { origin: "https://stranger.example" };
+    const forbidden = await call("Produce", otherOrigin, preflight);
+    assert.equal(forbidden.status, 403);
+    assert.equal(forbidden.headers.get("access-control-allow-origin"), null);
     const form = { "content-type": "application/x-www-form-urlencoded" };
-    const forged = await ask("Produce", { ...stranger, ...form });
+    const forged = await call("Produce", { ...otherOrigin, ...form });
     assert.equal(forged.status, 403);
-    // A page whose own name was made to lead to us is no other site to a browser.
-    const rebound = await ask("Produce", stranger);
+    // With DNS rebinding, a browser treats the request as same-origin and sends
+    // no preflight.
+    const rebound = await call("Produce", otherOrigin);
     assert.equal(rebound.status, 403);
-    assert.match(rebound.text, /origin may not call/);
+    assert.match(rebound.text, /origin is not allowed/);
   }));

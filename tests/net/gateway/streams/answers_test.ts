@@ -1,11 +1,14 @@
-/** How a read of a resumable answer treats a silent writer, on a simulated clock. */
+/**
+ * Tests how a read of a resumable answer handles a silent writer, in virtual
+ * time.
+ */
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../../core/errors.ts";
 import { serveAnswer } from "../../../../net/gateway/streams/answers.ts";
 import {
   decide,
-  NO_MARKS,
-} from "../../../../net/gateway/streams/stream_marks.ts";
+  INITIAL_STATE,
+} from "../../../../net/gateway/streams/append_state.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
 
 /** Returns an open answer with a writer timeout of 30 s, in a simulated store. */
@@ -31,11 +34,11 @@ function setUp({ silentMs = 0 } = {}) {
         signal.addEventListener("abort", wake = resolve)
       ),
     append(_name, append) {
-      const decision = decide(NO_MARKS, append, stream.nextOffset);
+      const decision = decide(INITIAL_STATE, append, stream.nextOffset);
       if (decision.kind === "append") {
         Object.assign(stream, {
           isClosed: true,
-          outcome: decision.marks.outcome,
+          outcome: decision.state.outcome,
         });
       }
       return Promise.resolve(decision);
@@ -44,7 +47,7 @@ function setUp({ silentMs = 0 } = {}) {
   /** Sends one read at the end of the answer, and returns its status. */
   async function read() {
     let status;
-    const answer = {
+    const response = {
       isClosed: false,
       signal: new AbortController().signal,
       start: (_, headers) => status = new Map(headers).get("answer-status"),
@@ -56,7 +59,13 @@ function setUp({ silentMs = 0 } = {}) {
       query: `offset=${stream.nextOffset}`,
       headers: [],
     };
-    const request = { store, name: "a", head, body: new Uint8Array(0), answer };
+    const request = {
+      store,
+      name: "a",
+      head,
+      body: new Uint8Array(0),
+      response,
+    };
     await time.settled(serveAnswer(request, { clock: time, scheduler: time }));
     return status;
   }

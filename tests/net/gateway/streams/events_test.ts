@@ -1,10 +1,13 @@
-/** Events of streams: what a reader makes of them, and one that can go on no more. */
+/**
+ * Tests the format of server-sent events, and how an event stream ends after an
+ * error.
+ */
 import assert from "node:assert/strict";
 import type {
   HttpHead,
   HttpResponse,
 } from "../../../../net/protocol/http/types.ts";
-import { Refusal } from "../../../../net/gateway/streams/headers.ts";
+import { HttpError } from "../../../../net/gateway/streams/headers.ts";
 import { streamsRoute } from "../../../../net/gateway/streams/router.ts";
 import { dataEvent } from "../../../../net/gateway/streams/sse.ts";
 import type {
@@ -35,25 +38,25 @@ const HEAD: HttpHead = {
   peer: CLIENT,
 };
 
-Deno.test("events end where they are refused meanwhile, and no second head is sent", async () => {
-  const said: string[] = [];
-  const answer: HttpResponse = {
+Deno.test("an error after the first event ends the response without a second status", async () => {
+  const sent: string[] = [];
+  const response: HttpResponse = {
     isClosed: false,
     get isStarted() {
-      return said.length > 0;
+      return sent.length > 0;
     },
     signal: new AbortController().signal,
     decode: () => Promise.reject(new Error("Nothing is compressed")),
-    start: (status) => void said.push(`head ${status}`),
-    write: () => said.push("event") > 0,
+    start: (status) => void sent.push(`head ${status}`),
+    write: () => sent.push("event") > 0,
     hasCapacity: () => true,
     drained: () => Promise.resolve(),
-    end: () => void said.push("end"),
+    end: () => void sent.push("end"),
   };
   const store: Partial<StreamStore> = {
     find: () => Promise.resolve(STREAM),
     read: () => Promise.resolve([]),
-    changed: () => Promise.reject(new Refusal(429, "Too many streams")),
+    changed: () => Promise.reject(new HttpError(429, "Too many streams")),
   };
   const time = new VirtualTime();
   const route = streamsRoute(HEAD, {
@@ -64,28 +67,28 @@ Deno.test("events end where they are refused meanwhile, and no second head is se
     pollMs: 1_000,
     eventsMs: 1_000,
   });
-  await route?.handle(new Uint8Array(0), answer);
-  assert.deepEqual(said, ["head 200", "event", "end"]);
+  await route?.handle(new Uint8Array(0), response);
+  assert.deepEqual(sent, ["head 200", "event", "end"]);
 });
 
 Deno.test("dataEvent() keeps the spaces at the start of each line", () => {
   const text = " world\n  indented\n";
   const event = dataEvent(text);
-  // As browsers read it: one space behind the colon is no part of the value.
+  // Parse as browsers do: one space after the colon is not part of the value.
   const lines = new TextDecoder().decode(event).split("\n")
     .filter((line) => line.startsWith("data:"))
     .map((line) => line.slice("data:".length).replace(/^ /, ""));
   assert.equal(lines.join("\n"), text);
 });
 
-Deno.test("events end if a trim overtakes a slow reader", async () => {
-  const said: string[] = [];
+Deno.test("an event stream ends if a trim overtakes a slow reader", async () => {
+  const sent: string[] = [];
   let lowestOffset = 0;
-  const answer = {
+  const response = {
     isClosed: false,
     signal: new AbortController().signal,
-    start: (status) => void said.push(`head ${status}`),
-    write: () => assert.ok(said.push("event") < 10, "The response never ends"),
+    start: (status) => void sent.push(`head ${status}`),
+    write: () => assert.ok(sent.push("event") < 10, "The response never ends"),
     drained: () => Promise.resolve(lowestOffset = 50),
   };
   const store = {
@@ -100,6 +103,6 @@ Deno.test("events end if a trim overtakes a slow reader", async () => {
     clock: time,
     scheduler: time,
     eventsMs: 1_000,
-  })?.handle(new Uint8Array(0), answer as never);
-  assert.deepEqual(said, ["head 200", "event", "event"]);
+  })?.handle(new Uint8Array(0), response as never);
+  assert.deepEqual(sent, ["head 200", "event", "event"]);
 });

@@ -1,3 +1,5 @@
+// Tests the cursors of live reads.
+
 import assert from "node:assert/strict";
 import {
   isForOtherStream,

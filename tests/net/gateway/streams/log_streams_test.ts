@@ -1,11 +1,14 @@
-/** Streams in the logs of a real agent; the protocol itself is judged in tests/interop. */
+/**
+ * Tests `LogStreams` against a real agent. tests/interop checks the protocol
+ * itself.
+ */
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../../core/errors.ts";
 import { dialGrpc } from "../../../../net/protocol/grpc/dial.ts";
 import type { GrpcClient } from "../../../../net/protocol/grpc/grpc_client.ts";
 import { createClock, createScheduler } from "../../../../net/os/clock.ts";
 import { asProglogError } from "../../../../net/rpc/error_status.ts";
-import { KnownStreams } from "../../../../net/gateway/streams/known_streams.ts";
+import { StreamCache } from "../../../../net/gateway/streams/stream_cache.ts";
 import { LogStreams } from "../../../../net/gateway/streams/log_streams.ts";
 import { agentOptions, withAgent } from "../../../support/agent_in_process.ts";
 import { SeededRandom } from "../../../sim/world/random.ts";
@@ -81,17 +84,17 @@ async function withCalls(test: (calls: LogCalls) => Promise<void>) {
   }
 }
 
-async function textsIn(streams: LogStreams, name: string): Promise<string[]> {
+async function readTexts(streams: LogStreams, name: string): Promise<string[]> {
   const texts: string[] = [];
   for (let from = 0;;) {
-    const some = await streams.read(name, { from, bytesMax: 1 << 20 });
-    if (some.length === 0) return texts;
-    texts.push(...some.map((one) => new TextDecoder().decode(one)));
-    from += some.length;
+    const messages = await streams.read(name, { from, bytesMax: 1 << 20 });
+    if (messages.length === 0) return texts;
+    texts.push(...messages.map((one) => new TextDecoder().decode(one)));
+    from += messages.length;
   }
 }
 
-Deno.test("appends through two nodes that lose answers are there once, in order", () =>
+Deno.test("appends through two nodes are stored once and in order despite lost responses", () =>
   withCalls(async (calls) => {
     const random = new SeededRandom(5);
     const lossy: LogCalls = {
@@ -101,10 +104,10 @@ Deno.test("appends through two nodes that lose answers are there once, in order"
         const isDone = random.chance(0.5);
         if (!isLost) return await calls.produce(request);
         if (isDone) await calls.produce(request);
-        throw new ProglogError("outcome_unknown", "The answer was lost");
+        throw new ProglogError("outcome_unknown", "The response was lost");
       },
     };
-    const nodes = [1, 2].map(() => new LogStreams(lossy, new KnownStreams()));
+    const nodes = [1, 2].map(() => new LogStreams(lossy, new StreamCache()));
     await nodes[0]!.create("s", TEXT, NOTHING);
     await Promise.all(nodes.map(async (node, at) => {
       for (let n = 0; n < 15; n++) {
@@ -112,7 +115,7 @@ Deno.test("appends through two nodes that lose answers are there once, in order"
         assert.equal(result.kind, "appended");
       }
     }));
-    const texts = await textsIn(nodes[0]!, "s");
+    const texts = await readTexts(nodes[0]!, "s");
     assert.equal(texts.length, 30);
     for (const at of [0, 1]) {
       const own = texts.filter((text) => text.startsWith(`${at}:`));
@@ -120,10 +123,10 @@ Deno.test("appends through two nodes that lose answers are there once, in order"
     }
   }));
 
-Deno.test("nothing follows the end of a stream, whoever appends meanwhile", () =>
+Deno.test("concurrent appends never follow the close of a stream", () =>
   withCalls(async (calls) => {
     const [one, other] = [1, 2].map(() =>
-      new LogStreams(calls, new KnownStreams())
+      new LogStreams(calls, new StreamCache())
     ) as [LogStreams, LogStreams];
     await one.create("s", TEXT, message("first"));
     const appends = Array.from(
@@ -135,26 +138,26 @@ Deno.test("nothing follows the end of a stream, whoever appends meanwhile", () =
     assert.equal(end.kind, "appended");
     const done = results.filter(({ kind }) => kind === "appended").length;
     assert.ok(results.every(({ kind }) => /appended|closed/.test(kind)));
-    assert.equal((await textsIn(other, "s")).length, 1 + done);
-    const stream = await other.find("s", "look");
+    assert.equal((await readTexts(other, "s")).length, 1 + done);
+    const stream = await other.find("s", "inspect");
     assert.deepEqual([stream?.isClosed, stream?.nextOffset], [true, 1 + done]);
   }));
 
-Deno.test("a log of gRPC is read as it is, and takes appends once it is a stream", () =>
+Deno.test("a plain log accepts appends only after it is turned into a stream", () =>
   withCalls(async (calls) => {
-    const streams = new LogStreams(calls, new KnownStreams());
+    const streams = new LogStreams(calls, new StreamCache());
     await assert.rejects(
       streams.append("default", message("x")),
-      /no stream yet: PUT makes it one/,
+      /not a stream yet: PUT makes it one/,
     );
     await streams.create("default", TEXT, NOTHING);
     await streams.append("default", message("x"));
-    assert.deepEqual(await textsIn(streams, "default"), ["x"]);
+    assert.deepEqual(await readTexts(streams, "default"), ["x"]);
   }));
 
-Deno.test("a request does not change a stream that replaces its own at the last moment", (t) =>
+Deno.test("a request does not modify a stream that replaces its target just before the write", (t) =>
   withCalls(async (calls) => {
-    const other = new LogStreams(calls, new KnownStreams());
+    const other = new LogStreams(calls, new StreamCache());
     const owner = (generation: string) => ({ generation, timeoutMs: 0 });
     const close = { messages: [], closes: true, generation: "old" };
     const cases = {
@@ -184,8 +187,8 @@ Deno.test("a request does not change a stream that replaces its own at the last 
             return await calls[lastCall](body);
           },
         };
-        await request(new LogStreams(replacing, new KnownStreams()));
-        const stream = await other.find("s", "look");
+        await request(new LogStreams(replacing, new StreamCache()));
+        const stream = await other.find("s", "inspect");
         await other.delete("s");
         assert.deepEqual(
           [stream?.generation, stream?.nextOffset, stream?.isClosed],
@@ -197,7 +200,7 @@ Deno.test("a request does not change a stream that replaces its own at the last 
 
 Deno.test("find() returns if the stream is replaced while its last record is read", () =>
   withCalls(async (calls) => {
-    const other = new LogStreams(calls, new KnownStreams());
+    const other = new LogStreams(calls, new StreamCache());
     await other.create("s", TEXT, message("x"));
     let readCount = 0;
     const replacing: LogCalls = {
@@ -211,9 +214,9 @@ Deno.test("find() returns if the stream is replaced while its last record is rea
         return await calls.fetch(request);
       },
     };
-    const stream = await new LogStreams(replacing, new KnownStreams()).find(
+    const stream = await new LogStreams(replacing, new StreamCache()).find(
       "s",
-      "look",
+      "inspect",
     );
     assert.equal(await other.exists("s", stream.id), false);
   }));

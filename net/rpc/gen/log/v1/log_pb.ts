@@ -43,7 +43,7 @@ export type ProduceRequest = Message<"log.v1.ProduceRequest"> & {
   records: Record[];
   /**
    * Idempotency key: a request with the same (producer_id, sequence) is appended once,
-   * and a retry gets the offset of the first time. 0 means none. The sequence starts
+   * and a retry gets the original offset. 0 means none. The sequence starts
    * at 1 and grows by one with each request.
    * The cluster remembers the last 128 requests of a producer for a week after its
    * last one, and up to 100,000 producers. The request of a forgotten producer fails
@@ -53,7 +53,7 @@ export type ProduceRequest = Message<"log.v1.ProduceRequest"> & {
   producerId: bigint;
   sequence: bigint;
   /**
-   * For a producer that keeps its id across restarts, or that replaces another one:
+   * For a producer that keeps its ID across restarts, or that replaces another one:
    * the first request of a higher epoch, with sequence 1, ends all lower epochs. Their
    * requests fail with FAILED_PRECONDITION (reason FENCED, metadata["epoch"]) and
    * append nothing. Each start needs a higher epoch, such as that of a lease.
@@ -69,7 +69,7 @@ export type ProduceRequest = Message<"log.v1.ProduceRequest"> & {
     case: "expectNextOffset";
   } | { case: undefined; value?: undefined };
   /**
-   * Appends only if the log has this id (proglog.v1.LogInfo.id). Otherwise the request
+   * Appends only if the log has this ID (proglog.v1.LogInfo.id). Otherwise the request
    * fails with NOT_FOUND: the log was deleted or renamed, and its name may now belong to
    * another log. 0 means any log. A leader older than 0.3.0 ignores it.
    */
@@ -155,9 +155,9 @@ export const GetServersRequestSchema: GenMessage<GetServersRequest> = /*@__PURE_
 export type GetServersResponse = Message<"log.v1.GetServersResponse"> & {
   servers: Server[];
   /**
-   * Id of the server's cluster; empty if `servers` is. Answers also have it in the
+   * ID of the server's cluster; empty if `servers` is. Responses also have it in the
    * metadata `proglog-cluster-id`. Requests may have it there too: a server of another
-   * cluster refuses them (FAILED_PRECONDITION, reason WRONG_CLUSTER).
+   * cluster rejects them (FAILED_PRECONDITION, reason WRONG_CLUSTER).
    */
   clusterId: string;
 };
@@ -202,14 +202,14 @@ export const StartSchema: GenEnum<Start> = /*@__PURE__*/
   enumDesc(file_log_v1_log, 1);
 
 export enum Consistency {
-  /** What the asked server has: may lack the newest records. */
+  /** Reads the local copy, which may lack the newest records. */
   LOCAL = 0,
   /**
-   * Like CONSISTENCY_LINEARIZABLE, but only the leader answers. The error of another
+   * Like CONSISTENCY_LINEARIZABLE, but only the leader responds. The error of another
    * server names the leader.
    */
   LEADER = 1,
-  /** Every record acknowledged before the call. Any server answers. */
+  /** Includes every record acknowledged before the call. Any server responds. */
   LINEARIZABLE = 2,
 }
 
@@ -217,7 +217,7 @@ export const ConsistencySchema: GenEnum<Consistency> = /*@__PURE__*/
   enumDesc(file_log_v1_log, 2);
 
 export const Log: GenService<{
-  /** Appends one record, or many as one atomic batch. Answers when they are durable. */
+  /** Appends one record, or many as one atomic batch. Responds when they are durable. */
   produce: {
     methodKind: "unary";
     input: typeof ProduceRequestSchema;
@@ -242,7 +242,7 @@ export const Log: GenService<{
     output: typeof ConsumeResponseSchema;
   },
   /**
-   * Appends many requests without waiting for each answer. Answers have the order of
+   * Appends many requests without waiting for each response. Responses have the order of
    * the requests.
    */
   produceStream: {
@@ -250,7 +250,7 @@ export const Log: GenService<{
     input: typeof ProduceRequestSchema;
     output: typeof ProduceResponseSchema;
   },
-  /** The servers of the cluster, and the leader. */
+  /** Lists the servers of the cluster, and identifies the leader. */
   getServers: {
     methodKind: "unary";
     input: typeof GetServersRequestSchema;

@@ -17,12 +17,12 @@ export type GetStatusRequest = Message<"proglog.v1.GetStatusRequest"> & {
 export const GetStatusRequestSchema: GenMessage<GetStatusRequest> = /*@__PURE__*/
   messageDesc(file_proglog_v1_admin, 0);
 
-/** The node that answers. */
+/** The status of the responding node. */
 export type GetStatusResponse = Message<"proglog.v1.GetStatusResponse"> & {
   nodeName: string;
   version: string;
   uptimeMs: bigint;
-  /** What an acknowledgement promises: "always", "interval:MS" or "never". */
+  /** The fsync policy: "always", "interval:MS" or "never". */
   fsync: string;
   logs: LogStatus[];
   tls: boolean;
@@ -46,7 +46,7 @@ export type GetStatusResponse = Message<"proglog.v1.GetStatusResponse"> & {
 export const GetStatusResponseSchema: GenMessage<GetStatusResponse> = /*@__PURE__*/
   messageDesc(file_proglog_v1_admin, 1);
 
-/** The feature level of the cluster, as the node that answers has applied it. */
+/** The feature level of the cluster, as the responding node has applied it. */
 export type FeatureLevel = Message<"proglog.v1.FeatureLevel"> & {
   /** Rises on the first use of a feature that older versions cannot apply; never falls. */
   level: number;
@@ -70,7 +70,7 @@ export type FailedCheck = Message<"proglog.v1.FailedCheck"> & {
 export const FailedCheckSchema: GenMessage<FailedCheck> = /*@__PURE__*/
   messageDesc(file_proglog_v1_admin, 3);
 
-/** One log of the node that answers. */
+/** One log of the responding node. */
 export type LogStatus = Message<"proglog.v1.LogStatus"> & {
   name: string;
   lowestOffset: bigint;
@@ -80,13 +80,13 @@ export type LogStatus = Message<"proglog.v1.LogStatus"> & {
   lastTerm: bigint;
   segmentCount: bigint;
   sizeBytes: bigint;
-  /** Why the node refuses appends; empty if it accepts them. */
+  /** Why the node rejects appends; empty if it accepts them. */
   appendBlocked: string;
   /** The group that replicates it. */
   raft?: RaftStatus | undefined;
   /** Known damage on this node that is not repaired. */
   damage: DamagedEntries[];
-  /** What this node cannot know because of damage, and the effect; else empty. */
+  /** The state that damage hides from this node, and the effect; else empty. */
   atRisk: string;
   /** Append time of the first record, milliseconds since 1970; 0 if unknown. */
   oldestRecordMs: bigint;
@@ -98,7 +98,7 @@ export type LogStatus = Message<"proglog.v1.LogStatus"> & {
 export const LogStatusSchema: GenMessage<LogStatus> = /*@__PURE__*/
   messageDesc(file_proglog_v1_admin, 4);
 
-/** Counters since the start of the node: ask twice to compute rates. */
+/** Counters since the start of the node: sample twice to compute rates. */
 export type LogMeasures = Message<"proglog.v1.LogMeasures"> & {
   /** Records that this node proposed as the leader. */
   proposedRecords: bigint;
@@ -107,7 +107,7 @@ export type LogMeasures = Message<"proglog.v1.LogMeasures"> & {
   readBytes: bigint;
   /** From the proposal of an entry on this node to its commit. */
   commits?: Durations | undefined;
-  /** Syncs of the disk. */
+  /** Durations of fsync. */
   syncs?: Durations | undefined;
 };
 
@@ -138,7 +138,7 @@ export type DamagedEntries = Message<"proglog.v1.DamagedEntries"> & {
 export const DamagedEntriesSchema: GenMessage<DamagedEntries> = /*@__PURE__*/
   messageDesc(file_proglog_v1_admin, 7);
 
-/** The Raft group of a log, as the node that answers sees it. */
+/** The Raft group of a log, as the responding node sees it. */
 export type RaftStatus = Message<"proglog.v1.RaftStatus"> & {
   /** "leader", "follower", "candidate" or "pre_candidate". */
   role: string;
@@ -149,9 +149,9 @@ export type RaftStatus = Message<"proglog.v1.RaftStatus"> & {
   leaderAddress: string;
   commitIndex: bigint;
   appliedIndex: bigint;
-  /** The members of the configuration in force. */
+  /** The members of the configuration in effect. */
   replicas: ReplicaStatus[];
-  /** Whether the asked node leads. Only the leader knows the lags and the fields below. */
+  /** Whether the receiving node leads. Only the leader knows the lags and the fields below. */
   isLeader: boolean;
   /** How many more voters can fail before writes stop; negative if writes have stopped. */
   faultToleranceLeft: number;
@@ -187,7 +187,7 @@ export type ReplicaStatus = Message<"proglog.v1.ReplicaStatus"> & {
   /** Whether the leader received a message from it. If not, its log is unknown. */
   isHeard: boolean;
   /**
-   * It acknowledged entries up to this index and lost them; the leader sends them again.
+   * The index up to which it acknowledged entries and then lost them; they are resent.
    * 0 for none.
    */
   lostIndex: bigint;
@@ -218,7 +218,7 @@ export const TrimRequestSchema: GenMessage<TrimRequest> = /*@__PURE__*/
 /** The log after the call. */
 export type TrimResponse = Message<"proglog.v1.TrimResponse"> & {
   lowestOffset: bigint;
-  /** Disk space freed on the asked agent, in whole segments. */
+  /** Disk space freed on the receiving agent, in whole segments. */
   removedBytes: bigint;
   plan?: Plan | undefined;
 };
@@ -257,7 +257,7 @@ export const MemberSchema: GenMessage<Member> = /*@__PURE__*/
 
 export type TransferLeaderRequest = Message<"proglog.v1.TransferLeaderRequest"> & {
   log: string;
-  /** Name or id of a voter; empty: the voter with the most entries. */
+  /** Name or ID of a voter; empty: the voter with the most entries. */
   to: string;
 };
 
@@ -296,7 +296,7 @@ export const RemoveNodeResponseSchema: GenMessage<RemoveNodeResponse> = /*@__PUR
   messageDesc(file_proglog_v1_admin, 18);
 
 export type LeaveRequest = Message<"proglog.v1.LeaveRequest"> & {
-  /** Id of the asked agent: another agent refuses the call. */
+  /** ID of the receiving agent: another agent rejects the call. */
   nodeId: string;
   /** Returns the plan and changes nothing. */
   dryRun: boolean;
@@ -324,7 +324,7 @@ export const DrainRequestSchema: GenMessage<DrainRequest> = /*@__PURE__*/
 
 export type DrainResponse = Message<"proglog.v1.DrainResponse"> & {
   nodeName: string;
-  /** No other voter can lead: stopping the node interrupts writes. */
+  /** Set if no other voter can lead, so that stopping the node interrupts writes. */
   leadsStill: boolean;
   /** The effect of stopping the node. */
   plan?: Plan | undefined;
@@ -342,12 +342,12 @@ export type GossipKeyRequest = Message<"proglog.v1.GossipKeyRequest"> & {
 export const GossipKeyRequestSchema: GenMessage<GossipKeyRequest> = /*@__PURE__*/
   messageDesc(file_proglog_v1_admin, 23);
 
-/** The answers of the nodes. */
+/** The responses of the nodes. */
 export type GossipKeyResponse = Message<"proglog.v1.GossipKeyResponse"> & {
   keys: KeyUse[];
   /** Nodes that failed, with the reason. */
   failures: KeyFailure[];
-  /** Number of asked nodes. */
+  /** Number of nodes queried. */
   nodeCount: number;
 };
 
@@ -380,9 +380,9 @@ export type GetEventsRequest = Message<"proglog.v1.GetEventsRequest"> & {
 export const GetEventsRequestSchema: GenMessage<GetEventsRequest> = /*@__PURE__*/
   messageDesc(file_proglog_v1_admin, 27);
 
-/** Oldest first, from level "info" on. */
+/** The recent log lines of level "info" or higher, oldest first. */
 export type GetEventsResponse = Message<"proglog.v1.GetEventsResponse"> & {
-  /** The clock of the asked node, milliseconds since 1970: clocks differ. */
+  /** The clock of the receiving node, milliseconds since 1970: clocks differ. */
   nowMs: bigint;
   events: Event[];
 };
@@ -390,11 +390,11 @@ export type GetEventsResponse = Message<"proglog.v1.GetEventsResponse"> & {
 export const GetEventsResponseSchema: GenMessage<GetEventsResponse> = /*@__PURE__*/
   messageDesc(file_proglog_v1_admin, 28);
 
-/** A line of the log. */
+/** A log line. */
 export type Event = Message<"proglog.v1.Event"> & {
   timeMs: bigint;
   message: string;
-  /** An object as JSON. */
+  /** The fields of the line, as a JSON object. */
   fields: string;
 };
 
@@ -407,7 +407,7 @@ export type GetRatesRequest = Message<"proglog.v1.GetRatesRequest"> & {
 export const GetRatesRequestSchema: GenMessage<GetRatesRequest> = /*@__PURE__*/
   messageDesc(file_proglog_v1_admin, 30);
 
-/** Oldest first, one for each ten seconds. */
+/** One sample per ten seconds, oldest first. */
 export type GetRatesResponse = Message<"proglog.v1.GetRatesResponse"> & {
   samples: RateSample[];
 };
@@ -415,19 +415,19 @@ export type GetRatesResponse = Message<"proglog.v1.GetRatesResponse"> & {
 export const GetRatesResponseSchema: GenMessage<GetRatesResponse> = /*@__PURE__*/
   messageDesc(file_proglog_v1_admin, 31);
 
-/** What a node counted in an interval. */
+/** The activity of a node in an interval. */
 export type RateSample = Message<"proglog.v1.RateSample"> & {
-  /** When the interval ended, since 1970, by the clock of the node that answers. */
+  /** When the interval ended, in milliseconds since 1970 on the clock of the responding node. */
   timeMs: bigint;
   intervalMs: number;
   /** As in LogMeasures. */
   proposedRecords: bigint;
   writtenBytes: bigint;
   readBytes: bigint;
-  /** Median and 99th percentile until a majority had an entry; 0 without any. */
+  /** Median and 99th percentile of the commit latency; 0 without commits. */
   commitP50Ms: number;
   commitP99Ms: number;
-  /** Median and 99th percentile of the disk's syncs; 0 without any. */
+  /** Median and 99th percentile of the fsync latency; 0 without syncs. */
   syncP50Ms: number;
   syncP99Ms: number;
 };
@@ -443,7 +443,7 @@ export type SetLogLevelRequest = Message<"proglog.v1.SetLogLevelRequest"> & {
 export const SetLogLevelRequestSchema: GenMessage<SetLogLevelRequest> = /*@__PURE__*/
   messageDesc(file_proglog_v1_admin, 33);
 
-/** The level in force. */
+/** The level in effect. */
 export type SetLogLevelResponse = Message<"proglog.v1.SetLogLevelResponse"> & {
   level: string;
 };
@@ -500,7 +500,7 @@ export const Admin: GenService<{
     output: typeof GetStatusResponseSchema;
   },
   /**
-   * Deletes the oldest records of a log on all nodes, and frees disk space on the asked
+   * Deletes the oldest records of a log on all nodes, and frees disk space on the receiving
    * one.
    */
   trim: {
@@ -508,7 +508,7 @@ export const Admin: GenService<{
     input: typeof TrimRequestSchema;
     output: typeof TrimResponseSchema;
   },
-  /** All nodes known by gossip, including stopped and failed ones. */
+  /** Lists all nodes known by gossip, including stopped and failed ones. */
   members: {
     methodKind: "unary";
     input: typeof MembersRequestSchema;
@@ -526,14 +526,14 @@ export const Admin: GenService<{
     input: typeof RemoveNodeRequestSchema;
     output: typeof RemoveNodeResponseSchema;
   },
-  /** The asked agent hands over leadership, leaves the cluster, and exits. */
+  /** The receiving agent hands over leadership, leaves the cluster, and exits. */
   leave: {
     methodKind: "unary";
     input: typeof LeaveRequestSchema;
     output: typeof LeaveResponseSchema;
   },
   /**
-   * Prepares the asked agent for a stop that clients do not notice: it hands over
+   * Prepares the receiving agent for a stop that clients do not notice: it hands over
    * leadership and reports "not ready" to balancers. It remains a member.
    */
   drain: {
@@ -547,19 +547,19 @@ export const Admin: GenService<{
     input: typeof GossipKeyRequestSchema;
     output: typeof GossipKeyResponseSchema;
   },
-  /** The newest log lines of the asked agent. */
+  /** Returns the newest log lines of the receiving agent. */
   getEvents: {
     methodKind: "unary";
     input: typeof GetEventsRequestSchema;
     output: typeof GetEventsResponseSchema;
   },
-  /** Samples of the past hour of the asked agent, for charts. */
+  /** Returns the receiving agent's samples of the past hour, for charts. */
   getRates: {
     methodKind: "unary";
     input: typeof GetRatesRequestSchema;
     output: typeof GetRatesResponseSchema;
   },
-  /** Changes the log level of the asked agent until it exits. */
+  /** Changes the log level of the receiving agent until it exits. */
   setLogLevel: {
     methodKind: "unary";
     input: typeof SetLogLevelRequestSchema;

@@ -29,9 +29,9 @@ export type Plan = Message<"proglog.v1.Plan"> & {
   /** Cursors that move or are deleted: the first 100 by name. */
   cursors: AffectedCursor[];
   cursorCount: number;
-  /** Further facts about the change: "log3 is alive". */
+  /** Further notes about the change: "log3 is alive". */
   remarks: string[];
-  /** Whether `force` overrides the refusal. */
+  /** Whether `force` overrides the rejection. */
   canBeForced: boolean;
 };
 
@@ -40,7 +40,7 @@ export const PlanSchema: GenMessage<Plan> = /*@__PURE__*/
 
 /** The voters of a cluster. */
 export type VoterSet = Message<"proglog.v1.VoterSet"> & {
-  /** Names. */
+  /** The names of the voters. */
   voters: string[];
   quorum: number;
   /** Number of voters that respond. */

@@ -1,47 +1,66 @@
 /**
- * What the next append to a stream depends on, as its last append left it. It is
- * a header of that append's last record: so it is durable with the records, and
- * the same for every node and after every restart. Pure.
+ * The append state of a stream, and the rules that decide an append. Each
+ * append stores the new state in a header of its last record, so the state is
+ * durable with the records and is the same on every node and after every
+ * restart.
  */
 import { decodeRecords } from "../../../core/log/record_walk.ts";
 import { encodeRecords, type RecordHeader } from "../../../core/log/record.ts";
 import type {
   Append,
-  AppendRefusal,
-  ProducerMark,
+  AppendRejection,
+  ProducerSequence,
   StreamOutcome,
 } from "./store.ts";
 
-export interface StreamMarks {
-  /** Identifies an append, for a client that did not get its answer. */
+/** The state that the next append to a stream is checked against. */
+export interface AppendState {
+  /**
+   * The ID of the append that stored this state, to recognize it after a lost
+   * response.
+   */
   readonly token?: string | undefined;
-  /** The offset behind the last message; nothing follows it. */
+  /** The offset after the last message, if the stream is closed. */
   readonly closedAt?: number | undefined;
   /** How a resumable answer ended; set only together with `closedAt`. */
   readonly outcome?: StreamOutcome | undefined;
+  /** The latest Stream-Seq header. */
   readonly writerSequence?: string | undefined;
-  /** The last ones, those that were used longest ago first. */
-  readonly producers: readonly ProducerMark[];
+  /**
+   * The latest sequence number of each recent producer, least recently used
+   * first.
+   */
+  readonly producers: readonly ProducerSequence[];
 }
 
-export const NO_MARKS: StreamMarks = { producers: [] };
+/** The state of a stream without appends. */
+export const INITIAL_STATE: AppendState = { producers: [] };
 
 const HEADER = "durable-stream";
-/** A producer that was silent while as many others wrote begins a new epoch. */
+/**
+ * Maximum number of producers remembered. An evicted producer must start a new
+ * epoch.
+ */
 const PRODUCERS_MAX = 100;
 
-/** The last marks in these records; undefined where none has any. */
-export function lastMarksIn(records: Uint8Array): StreamMarks | undefined {
+/**
+ * Returns the last append state in these records, or undefined if there is
+ * none.
+ */
+export function findLastState(records: Uint8Array): AppendState | undefined {
   for (const { headers } of decodeRecords(records).reverse()) {
     const header = headers.find(({ name }) => name === HEADER);
-    const marks = header === undefined ? undefined : parse(header.value);
-    if (marks !== undefined) return marks;
+    const state = header === undefined ? undefined : decodeState(header.value);
+    if (state !== undefined) return state;
   }
   return undefined;
 }
 
-/** Anybody may write headers: what cannot be read says nothing. */
-function parse(value: Uint8Array): StreamMarks | undefined {
+/**
+ * Parses a state header. Any producer can write one, so a malformed header is
+ * ignored.
+ */
+function decodeState(value: Uint8Array): AppendState | undefined {
   try {
     const { token, closed, outcome, seq, producers = [] } = JSON.parse(
       new TextDecoder().decode(value),
@@ -51,10 +70,10 @@ function parse(value: Uint8Array): StreamMarks | undefined {
       closedAt: Number.isSafeInteger(closed) ? closed : undefined,
       outcome: parseOutcome(outcome),
       writerSequence: typeof seq === "string" ? seq : undefined,
-      producers: producers.map((one: [string, number, number]) => ({
-        id: String(one[0]),
-        epoch: Number(one[1]),
-        sequence: Number(one[2]),
+      producers: producers.map((producer: [string, number, number]) => ({
+        id: String(producer[0]),
+        epoch: Number(producer[1]),
+        sequence: Number(producer[2]),
       })),
     };
   } catch {
@@ -70,8 +89,8 @@ function parseOutcome(
   return { status: "error", message: String(value.message) };
 }
 
-function headerOf(marks: StreamMarks): RecordHeader {
-  const { token, closedAt, outcome, writerSequence, producers } = marks;
+function encodeState(state: AppendState): RecordHeader {
+  const { token, closedAt, outcome, writerSequence, producers } = state;
   const text = JSON.stringify({
     token,
     closed: closedAt,
@@ -85,39 +104,43 @@ function headerOf(marks: StreamMarks): RecordHeader {
 }
 
 /**
- * The messages as records. To close without a message takes a record too, behind
- * the end, which is no message of the stream.
+ * Encodes an append as records, with `state` in the last one. Closing without a
+ * message needs an empty record, which lies beyond the end of the stream.
  */
-export function recordsOf(
+export function encodeAppend(
   { messages }: Append,
-  marks: StreamMarks,
+  state: AppendState,
 ): Uint8Array {
   const values = messages.length === 0 ? [new Uint8Array(0)] : messages;
   return encodeRecords(
     values.map((value, index) =>
       index === values.length - 1
-        ? { value, headers: [headerOf(marks)] }
+        ? { value, headers: [encodeState(state)] }
         : { value }
     ),
   );
 }
 
+/**
+ * The decision on an append: store it with a new state, treat it as a duplicate
+ * ("before"), or reject it.
+ */
 export type Decision =
-  | { readonly kind: "append"; readonly marks: StreamMarks }
+  | { readonly kind: "append"; readonly state: AppendState }
   | { readonly kind: "before"; readonly producerSequence: number | undefined }
-  | Exclude<AppendRefusal, { readonly kind: "closed" | "not_found" }>
+  | Exclude<AppendRejection, { readonly kind: "closed" | "not_found" }>
   | { readonly kind: "closed" };
 
-/** What becomes of an append that would begin at `nextOffset`. */
+/** Decides an append that would start at `nextOffset`. */
 export function decide(
-  marks: StreamMarks,
+  state: AppendState,
   append: Append,
   nextOffset: number,
 ): Decision {
   const { producer, writerSequence, messages, closes } = append;
-  const isClosed = marks.closedAt !== undefined;
-  const refusal = producer && ofProducer(marks, producer, isClosed);
-  if (refusal !== undefined) return refusal;
+  const isClosed = state.closedAt !== undefined;
+  const rejection = producer && checkProducer(state, producer, isClosed);
+  if (rejection !== undefined) return rejection;
   if (isClosed) {
     // Closing twice is harmless, unless it would replace an outcome.
     return closes && messages.length === 0 && append.outcome === undefined
@@ -127,29 +150,33 @@ export function decide(
   if ((append.expectNextOffset ?? nextOffset) !== nextOffset) {
     return { kind: "wrong_offset" };
   }
-  const last = marks.writerSequence ?? "";
+  const last = state.writerSequence ?? "";
   if (writerSequence !== undefined && writerSequence <= last) {
     return { kind: "old_writer_sequence" };
   }
-  const others = marks.producers.filter(({ id }) => id !== producer?.id);
+  const others = state.producers.filter(({ id }) => id !== producer?.id);
   return {
     kind: "append",
-    marks: {
+    state: {
       closedAt: closes ? nextOffset + messages.length : undefined,
       outcome: closes ? append.outcome : undefined,
-      writerSequence: writerSequence ?? marks.writerSequence,
+      writerSequence: writerSequence ?? state.writerSequence,
       producers: [...others, ...(producer === undefined ? [] : [producer])]
         .slice(-PRODUCERS_MAX),
     },
   };
 }
 
-function ofProducer(
-  { producers }: StreamMarks,
-  { id, epoch, sequence }: ProducerMark,
+/**
+ * Checks a producer's epoch and sequence number. Returns undefined if the
+ * append may proceed.
+ */
+function checkProducer(
+  { producers }: AppendState,
+  { id, epoch, sequence }: ProducerSequence,
   isClosed: boolean,
 ): Decision | undefined {
-  const known = producers.find((one) => one.id === id);
+  const known = producers.find((producer) => producer.id === id);
   if (known !== undefined && epoch < known.epoch) {
     return { kind: "old_epoch", epoch: known.epoch };
   }

@@ -1,11 +1,13 @@
-import assert from "node:assert/strict";
-import { encodeRecords } from "../../../core/log/record.ts";
-import { decodeRecords } from "../../../core/log/record_walk.ts";
-import type { RecordBatch } from "../../../net/service/types.ts";
-import { splitBatch } from "../../../net/service/records/record_batch.ts";
+// Tests the splitting of a batch by size and by append time.
 
-/** Records whose only byte is their place, from offset 10 on. */
-function batchOf(
+import assert from "node:assert/strict";
+import { encodeRecords } from "../../../../core/log/record.ts";
+import { decodeRecords } from "../../../../core/log/record_walk.ts";
+import type { RecordBatch } from "../../../../net/service/types.ts";
+import { splitBatch } from "../../../../net/service/records/record_batch.ts";
+
+/** Returns a batch at offset 10 in which each record's value is its index. */
+function createBatch(
   count: number,
   laterTimes: RecordBatch["laterTimes"] = [],
 ): RecordBatch {
@@ -23,7 +25,7 @@ function batchOf(
   };
 }
 
-function partsOf(batch: RecordBatch, bytesMax = Infinity): string[] {
+function describeParts(batch: RecordBatch, bytesMax = Infinity): string[] {
   return [...splitBatch(batch, bytesMax)].map((part) => {
     const records = part.buffer.subarray(part.recordsStart);
     const values = decodeRecords(records).map(({ value }) => value[0]);
@@ -32,27 +34,27 @@ function partsOf(batch: RecordBatch, bytesMax = Infinity): string[] {
   });
 }
 
-Deno.test("splitBatch() leaves a batch of one size and one time as it is", () => {
-  const batch = batchOf(3);
+Deno.test("splitBatch() returns a small batch with one append time unchanged", () => {
+  const batch = createBatch(3);
   assert.deepEqual([...splitBatch(batch, 1_000)], [batch]);
 });
 
-Deno.test("splitBatch() begins another part where the append time changes", () => {
+Deno.test("splitBatch() starts a new part when the append time changes", () => {
   const later = [{ first: 1, appendTimeMs: 5 }, { first: 3, appendTimeMs: 9 }];
-  assert.deepEqual(partsOf(batchOf(4, later)), [
+  assert.deepEqual(describeParts(createBatch(4, later)), [
     "10 at 1: 0",
     "11 at 5: 1,2",
     "13 at 9: 3",
   ]);
 });
 
-Deno.test("splitBatch() keeps parts below the size asked for, and never cuts a record", () => {
+Deno.test("splitBatch() keeps parts within the size limit, and never splits a record", () => {
   const recordBytes = encodeRecords([{ value: Uint8Array.of(1) }]).length;
   const later = [{ first: 3, appendTimeMs: 5 }];
-  assert.deepEqual(partsOf(batchOf(5, later), 2 * recordBytes), [
+  assert.deepEqual(describeParts(createBatch(5, later), 2 * recordBytes), [
     "10 at 1: 0,1",
     "12 at 1: 2",
     "13 at 5: 3,4",
   ]);
-  assert.equal(partsOf(batchOf(3), 1).length, 3);
+  assert.equal(describeParts(createBatch(3), 1).length, 3);
 });

@@ -1,10 +1,13 @@
 /** Tests the back-pressure and the order of failures in a produce stream on the leader. */
 import assert from "node:assert/strict";
-import { ProglogError } from "../../../core/errors.ts";
-import { ProducePipeline } from "../../../net/service/records/produce_pipeline.ts";
-import type { ProduceResponse } from "../../../net/service/types.ts";
-import { createTestCall, createTestNode } from "../../support/test_service.ts";
-import { VirtualTime } from "../../support/virtual_time.ts";
+import { ProglogError } from "../../../../core/errors.ts";
+import { ProducePipeline } from "../../../../net/service/records/produce_pipeline.ts";
+import type { ProduceResponse } from "../../../../net/service/types.ts";
+import {
+  createTestCall,
+  createTestNode,
+} from "../../../support/test_service.ts";
+import { VirtualTime } from "../../../support/virtual_time.ts";
 
 const RESPONSE = { offset: 7, count: 1 };
 const REJECTION = new ProglogError("too_large", "The record is too large");

@@ -1,24 +1,24 @@
-/** What a subject may take of a node, through a real agent and our client. */
+/** Tests the per-subject limits, mostly with a real agent and client. */
 import assert from "node:assert/strict";
 import { fromBinary } from "@bufbuild/protobuf";
 import { anyUnpack } from "@bufbuild/protobuf/wkt";
-import { ProglogError } from "../../../core/errors.ts";
-import type { ServerCall } from "../../../net/protocol/grpc/types.ts";
-import { toStatusError } from "../../../net/rpc/error_status.ts";
-import { RetryInfoSchema } from "../../../net/rpc/gen/google/rpc/error_details_pb.ts";
-import { StatusSchema } from "../../../net/rpc/gen/google/rpc/status_pb.ts";
+import { ProglogError } from "../../../../core/errors.ts";
+import type { ServerCall } from "../../../../net/protocol/grpc/types.ts";
+import { toStatusError } from "../../../../net/rpc/error_status.ts";
+import { RetryInfoSchema } from "../../../../net/rpc/gen/google/rpc/error_details_pb.ts";
+import { StatusSchema } from "../../../../net/rpc/gen/google/rpc/status_pb.ts";
 import {
-  EVERYBODY,
+  DEFAULT_SUBJECT,
   type Limited,
-} from "../../../net/service/limits/limit_rules.ts";
-import { SubjectLimits } from "../../../net/service/limits/subject_limits.ts";
+} from "../../../../net/service/limits/limit_rules.ts";
+import { SubjectLimits } from "../../../../net/service/limits/subject_limits.ts";
 import {
   agentOptions,
   type RunningAgent,
   withAgent,
-} from "../../support/agent_in_process.ts";
-import { CLIENT } from "../../support/memory_cluster.ts";
-import { VirtualTime } from "../../support/virtual_time.ts";
+} from "../../../support/agent_in_process.ts";
+import { CLIENT } from "../../../support/memory_cluster.ts";
+import { VirtualTime } from "../../../support/virtual_time.ts";
 
 async function withLimit(
   [what, max]: [what: Limited, max: number],
@@ -27,28 +27,29 @@ async function withLimit(
   const directory = await Deno.makeTempDir({ prefix: "proglog_limits_" });
   try {
     const options = agentOptions(directory, { kind: "insecure" });
-    const limits = [{ subject: EVERYBODY, what, max }];
+    const limits = [{ subject: DEFAULT_SUBJECT, what, max }];
     await withAgent({ ...options, limits }, test);
   } finally {
     await Deno.remove(directory, { recursive: true });
   }
 }
 
-async function secondsOf(work: () => Promise<unknown>): Promise<number> {
+async function measureSeconds(work: () => Promise<unknown>): Promise<number> {
   const startMs = performance.now();
   await work();
   return (performance.now() - startMs) / 1_000;
 }
 
-Deno.test("requests over the limit are done later: the client waits as it is told", async () => {
+Deno.test("requests over the rate limit are delayed, and the client retries rejected ones", async () => {
   await withLimit(["requests", 100], async ({ client, agent }) => {
     const producing = client();
     const all = (count: number) =>
       Promise.all(
         Array.from({ length: count }, (_, n) => producing.produce(`${n}`)),
       );
-    // One second's worth goes at once, one waits here, and one is told to.
-    assert.ok(await secondsOf(() => all(220)) > 1);
+    // The first 100 run at once, the next 100 wait on the agent, and the rest
+    // are rejected and retried.
+    assert.ok(await measureSeconds(() => all(220)) > 1);
     const [log] = (await producing.status()).logs;
     assert.equal(log?.nextOffset, 220n);
     agent.reload({ logLevel: "info", limits: [] });
@@ -56,25 +57,29 @@ Deno.test("requests over the limit are done later: the client waits as it is tol
   });
 });
 
-Deno.test("streams over the limit go on slower, and nothing is refused", async () => {
+Deno.test("streams over the byte limit are throttled, not rejected", async () => {
   await withLimit(["bytes", 200_000], async ({ client }) => {
     const producer = client().producer();
     const batch = "x".repeat(20_000);
     const sendAll = () =>
       Promise.all(Array.from({ length: 20 }, () => producer.send(batch)));
-    assert.ok(await secondsOf(sendAll) > 0.7);
+    assert.ok(await measureSeconds(sendAll) > 0.7);
     await producer.close();
     const readAll = () =>
       Array.fromAsync(
         client().consume({ start: "earliest", batchBytesMax: 20_000 }),
       );
-    assert.ok(await secondsOf(readAll) > 0.7);
+    assert.ok(await measureSeconds(readAll) > 0.7);
   });
 });
 
 Deno.test("a request does not wait behind the throttled streams of its subject", () => {
   const time = new VirtualTime();
-  const rules = [{ subject: EVERYBODY, what: "bytes", max: 1_000 }] as const;
+  const rules = [{
+    subject: DEFAULT_SUBJECT,
+    what: "bytes",
+    max: 1_000,
+  }] as const;
   const limits = new SubjectLimits({ clock: time, scheduler: time, rules });
   const call = { peer: CLIENT } as ServerCall;
   const account = limits.accountFor(call);
@@ -92,7 +97,7 @@ Deno.test("a throttled stream that is cancelled leaves no timer behind", async (
     async ({ client, agent }) => {
       for (let n = 0; n < 3; n++) await client().produce("x".repeat(900_000));
       const limits = [{
-        subject: EVERYBODY,
+        subject: DEFAULT_SUBJECT,
         what: "bytes",
         max: 1_000,
       }] as const;
@@ -107,24 +112,28 @@ Deno.test("a throttled stream that is cancelled leaves no timer behind", async (
   );
 });
 
-Deno.test("a stream that is cancelled before its turn waits no longer", async () => {
+Deno.test("waitForBacklog() returns when the stream is cancelled", async () => {
   const time = new VirtualTime();
-  const rules = [{ subject: EVERYBODY, what: "bytes", max: 1_000 }] as const;
+  const rules = [{
+    subject: DEFAULT_SUBJECT,
+    what: "bytes",
+    max: 1_000,
+  }] as const;
   const limits = new SubjectLimits({ clock: time, scheduler: time, rules });
-  const over = new AbortController();
-  const call = { peer: CLIENT, signal: over.signal } as ServerCall;
+  const cancellation = new AbortController();
+  const call = { peer: CLIENT, signal: cancellation.signal } as ServerCall;
   const account = limits.accountFor(call);
   assert.ok(account !== undefined);
   limits.throttle(account, 100_000);
-  const turn = limits.waitForBacklog(account, call);
+  const backlog = limits.waitForBacklog(account, call);
   assert.equal(time.timerCount, 1);
-  over.abort();
-  await turn;
+  cancellation.abort();
+  await backlog;
   assert.equal(time.timerCount, 0);
   await limits.waitForBacklog(account, call);
 });
 
-Deno.test("the first connections of a subject work, and the next is told when to try again", async () => {
+Deno.test("a connection over the limit is rejected until an earlier one closes", async () => {
   await withLimit(["connections", 2], async ({ client }) => {
     const [first, second, third] = [client(), client(), client()];
     await first.produce("a");
@@ -136,7 +145,7 @@ Deno.test("the first connections of a subject work, and the next is told when to
   });
 });
 
-Deno.test("any client is told when to try again: RESOURCE_EXHAUSTED with google.rpc.RetryInfo", () => {
+Deno.test("an overload is RESOURCE_EXHAUSTED with google.rpc.RetryInfo", () => {
   const details = { retry_after_ms: 1_250 };
   const error = new ProglogError("overloaded", "Too much", { details });
   const status = toStatusError(error);

@@ -1,3 +1,6 @@
+// Tests the methods of log.v1.Log on one node. "Reference" is the book's Go
+// server, whose tests and known defects some names cite.
+
 import assert from "node:assert/strict";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import type { MessageInitShape } from "@bufbuild/protobuf";
@@ -26,7 +29,7 @@ const text = new TextEncoder();
 
 Deno.test("Produce and Consume round-trip a record, its value and offset (reference: TestServer/produce consume)", async () => {
   const service = await makeLogService();
-  const { offset } = await produce(service, { record: recordOf("hello") });
+  const { offset } = await produce(service, { record: textRecord("hello") });
   assert.equal(offset, 0n);
   const { record } = await consume(service, { offset: 0n });
   assert.equal(new TextDecoder().decode(record?.value), "hello");
@@ -40,7 +43,7 @@ Deno.test("ProduceStream and ConsumeStream carry records in order (reference: Te
     "/log.v1.Log/ProduceStream",
   );
   for (const value of ["first", "second"]) {
-    requests.send(produceRequest({ record: recordOf(value) }));
+    requests.send(produceRequest({ record: textRecord(value) }));
   }
   requests.end();
   const offsets: bigint[] = [];
@@ -62,8 +65,8 @@ Deno.test("ProduceStream and ConsumeStream carry records in order (reference: Te
 
 Deno.test("Consume past the end is OUT_OF_RANGE and names the bounds (reference: TestServer/past boundary)", async () => {
   const service = await makeLogService();
-  await produce(service, { record: recordOf("only") });
-  const status = await failure(consume(service, { offset: 7n }));
+  await produce(service, { record: textRecord("only") });
+  const status = await expectFailure(consume(service, { offset: 7n }));
   assert.equal(status.code, 11);
   assert.match(
     status.message,
@@ -81,23 +84,28 @@ Deno.test("Consume past the end is OUT_OF_RANGE and names the bounds (reference:
 Deno.test("Produce without permission is PERMISSION_DENIED (reference: TestServer/unauthorized)", async () => {
   const service = await makeLogService();
   service.policy.forbid("produce");
-  const status = await failure(produce(service, { record: recordOf("x") }));
+  const status = await expectFailure(
+    produce(service, { record: textRecord("x") }),
+  );
   assert.equal(status.code, 7);
   assert.equal(status.message, "root not permitted to produce to default");
 });
 
-Deno.test("Produce without a record is INVALID_ARGUMENT and poisons nothing (reference defect 13)", async () => {
+Deno.test("Produce without a record is INVALID_ARGUMENT and leaves the log usable (reference defect 13)", async () => {
   const service = await makeLogService();
-  const status = await failure(produce(service, {}));
+  const status = await expectFailure(produce(service, {}));
   assert.equal(status.code, 3);
   assert.match(status.message, /has no record/);
-  assert.equal((await produce(service, { record: recordOf("x") })).offset, 0n);
+  assert.equal(
+    (await produce(service, { record: textRecord("x") })).offset,
+    0n,
+  );
 });
 
 Deno.test("Produce to an unknown log is NOT_FOUND and names it", async () => {
   const service = await makeLogService();
-  const status = await failure(
-    produce(service, { log: "orders", record: recordOf("x") }),
+  const status = await expectFailure(
+    produce(service, { log: "orders", record: textRecord("x") }),
   );
   assert.equal(status.code, 5);
   assert.match(status.message, /"orders"/);
@@ -107,17 +115,17 @@ Deno.test("Produce of damaged record bytes is INVALID_ARGUMENT and names the byt
   const service = await makeLogService();
   const call = service.pair.client.unary(
     "/log.v1.Log/Produce",
-    // records = { value: 5 bytes announced, 1 there }
+    // One record whose value declares 5 bytes but has only 1.
     Uint8Array.of(0x5a, 0x03, 0x0a, 0x05, 0x01),
   );
-  const status = await failure(call);
+  const status = await expectFailure(call);
   assert.equal(status.code, 3);
   assert.match(status.message, /damaged at byte/);
 });
 
 Deno.test("Produce ignores offset and term in records, as the reference does", async () => {
   const service = await makeLogService();
-  const record = { ...recordOf("again"), offset: 99n, term: 99n };
+  const record = { ...textRecord("again"), offset: 99n, term: 99n };
   const { offset } = await produce(service, { record });
   assert.equal(offset, 0n);
   const consumed = await consume(service, { offset: 0n });
@@ -129,9 +137,9 @@ Deno.test("Produce ignores offset and term in records, as the reference does", a
 Deno.test("Produce of many records is one atomic batch that keeps keys, headers and times", async () => {
   const service = await makeLogService();
   const records = [
-    recordOf("a"),
+    textRecord("a"),
     {
-      ...recordOf("b"),
+      ...textRecord("b"),
       key: text.encode("key"),
       headers: [{ name: "h", value: text.encode("v") }],
       timestampMs: 1_234n,
@@ -148,22 +156,22 @@ Deno.test("Produce of many records is one atomic batch that keeps keys, headers 
   assert.equal(new TextDecoder().decode(batch.records[1]?.key), "key");
 });
 
-Deno.test("Produce repeated under its idempotency key appends once and answers the first offset", async () => {
+Deno.test("Produce with a repeated sequence appends once and returns the original offset", async () => {
   const service = await makeLogService();
-  const request = { record: recordOf("once"), producerId: 7n, sequence: 1n };
+  const request = { record: textRecord("once"), producerId: 7n, sequence: 1n };
   const first = produce(service, request);
-  const joined = produce(service, request);
+  const duplicate = produce(service, request);
   assert.equal((await first).offset, 0n);
-  assert.equal((await joined).offset, 0n);
+  assert.equal((await duplicate).offset, 0n);
   assert.equal((await produce(service, request)).offset, 0n);
   assert.equal(service.log.nextOffset, 1);
 });
 
-Deno.test("Produce that skips a sequence is ABORTED and names the one that comes next", async () => {
+Deno.test("Produce that skips a sequence is ABORTED and names the expected one", async () => {
   const service = await makeLogService();
-  const record = recordOf("x");
+  const record = textRecord("x");
   await produce(service, { record, producerId: 7n, sequence: 1n });
-  const status = await failure(
+  const status = await expectFailure(
     produce(service, { record, producerId: 7n, sequence: 3n }),
   );
   assert.equal(status.code, 10);
@@ -172,7 +180,7 @@ Deno.test("Produce that skips a sequence is ABORTED and names the one that comes
 
 Deno.test("idempotency keys survive a power loss", async () => {
   const service = await makeLogService();
-  const request = { record: recordOf("once"), producerId: 7n, sequence: 1n };
+  const request = { record: textRecord("once"), producerId: 7n, sequence: 1n };
   await produce(service, request);
   service.disk.crash({ nextU32: () => 0 });
   const reopened = await makeLogService(service.disk);
@@ -180,28 +188,30 @@ Deno.test("idempotency keys survive a power loss", async () => {
   assert.equal(reopened.log.nextOffset, 1);
 });
 
-Deno.test("Produce on a full disk is UNAVAILABLE, reads go on, and appends resume by themselves", async () => {
+Deno.test("Produce on a full disk is UNAVAILABLE, reads continue, and appends resume when there is space", async () => {
   const service = await makeLogService();
-  await produce(service, { record: recordOf("before") });
+  await produce(service, { record: textRecord("before") });
   service.disk.capacityBytes = 0;
-  const status = await failure(produce(service, { record: recordOf("no") }));
+  const status = await expectFailure(
+    produce(service, { record: textRecord("no") }),
+  );
   assert.equal(status.code, 14);
   assert.equal(fromStatusError(status).code, "disk_full");
   assert.equal((await consume(service, { offset: 0n })).record?.offset, 0n);
   service.disk.capacityBytes = Infinity;
   await untilLeader(service);
-  const after = await produce(service, { record: recordOf("after") });
+  const after = await produce(service, { record: textRecord("after") });
   assert.equal(after.offset, 1n);
 });
 
-Deno.test("ProduceStream tells of a failure while the client waits for its answer", async () => {
+Deno.test("ProduceStream reports a failure while the client is waiting for a response", async () => {
   const service = await makeLogService();
   service.disk.capacityBytes = 0;
   const { requests, responses } = service.pair.client.bidi(
     "/log.v1.Log/ProduceStream",
   );
-  requests.send(produceRequest({ record: recordOf("no") }));
-  const status = await failure(responses.next());
+  requests.send(produceRequest({ record: textRecord("no") }));
+  const status = await expectFailure(responses.next());
   assert.equal(fromStatusError(status).code, "disk_full");
 });
 
@@ -210,7 +220,7 @@ Deno.test("an acknowledgement waits for the sync of its record", async () => {
   const sync = Promise.withResolvers<void>();
   service.disk.beforeSync = () => sync.promise;
   let isAcknowledged = false;
-  const produced = produce(service, { record: recordOf("x") }).then(() =>
+  const produced = produce(service, { record: textRecord("x") }).then(() =>
     isAcknowledged = true
   );
   await turns(50);
@@ -226,15 +236,15 @@ Deno.test("ConsumeStream waits at the end of the log and is woken by an append (
     "/log.v1.Log/ConsumeStream",
     consumeRequest({ offset: 0n, batchBytesMax: 1_000 }),
   );
-  const begun = await stream.next();
-  assert.equal(decodeConsumeBatch(begun.value ?? new Uint8Array()).count, 0);
+  const position = await stream.next();
+  assert.equal(decodeConsumeBatch(position.value ?? new Uint8Array()).count, 0);
   const next = stream.next();
   await turns(50);
-  // The connection looks once whether the request came in whole.
+  // Let the connection's one-time check for incomplete requests run.
   service.pair.time.advance(CHECK_INTERVAL_MS);
   await turns(50);
   assert.equal(service.pair.time.timerCount, 0, "a waiting consumer polls");
-  await produce(service, { record: recordOf("live") });
+  await produce(service, { record: textRecord("live") });
   const { value } = await next;
   assert.equal(decodeConsumeBatch(value ?? new Uint8Array()).count, 1);
   await stream.return?.();
@@ -242,7 +252,7 @@ Deno.test("ConsumeStream waits at the end of the log and is woken by an append (
 
 Deno.test("ConsumeStream with AT_END_STOP ends at the end of the log as it was", async () => {
   const service = await makeLogService();
-  await produce(service, { records: [recordOf("a"), recordOf("b")] });
+  await produce(service, { records: [textRecord("a"), textRecord("b")] });
   const stream = service.pair.client.serverStream(
     "/log.v1.Log/ConsumeStream",
     consumeRequest({ offset: 1n, batchBytesMax: 1_000, atEnd: 1 }),
@@ -257,22 +267,22 @@ Deno.test("ConsumeStream with AT_END_STOP ends at the end of the log as it was",
   );
 });
 
-Deno.test("ConsumeStream ends with PERMISSION_DENIED when the policy takes the permission away", async () => {
+Deno.test("ConsumeStream ends with PERMISSION_DENIED when the permission is revoked", async () => {
   const service = await makeLogService();
-  await produce(service, { record: recordOf("a") });
+  await produce(service, { record: textRecord("a") });
   const stream = service.pair.client.serverStream(
     "/log.v1.Log/ConsumeStream",
     consumeRequest({ offset: 0n, batchBytesMax: 1_000 }),
   );
   await stream.next();
   service.policy.forbid("consume");
-  await produce(service, { record: recordOf("b") });
-  assert.equal((await failure(stream.next())).code, 7);
+  await produce(service, { record: textRecord("b") });
+  assert.equal((await expectFailure(stream.next())).code, 7);
 });
 
-Deno.test("ConsumeStream starts where `start` says", async () => {
+Deno.test("ConsumeStream starts at the position that `start` selects", async () => {
   const service = await makeLogService();
-  const records = ["a", "b", "c", "d"].map(recordOf);
+  const records = ["a", "b", "c", "d"].map(textRecord);
   await produce(service, { records });
   const first = async (
     request: MessageInitShape<typeof ConsumeRequestSchema>,
@@ -291,13 +301,13 @@ Deno.test("ConsumeStream starts where `start` says", async () => {
   assert.equal(await first({ start: 4, offset: 0n }), 0);
 });
 
-Deno.test("GetServers names this node and that it leads", async () => {
+Deno.test("GetServers lists this node as the leader", async () => {
   const { pair } = await makeLogService();
-  const answer = await pair.client.unary(
+  const response = await pair.client.unary(
     "/log.v1.Log/GetServers",
     new Uint8Array(),
   );
-  const { servers } = fromBinary(GetServersResponseSchema, answer);
+  const { servers } = fromBinary(GetServersResponseSchema, response);
   assert.deepEqual(
     servers.map(({ id, rpcAddr, isLeader }) => ({ id, rpcAddr, isLeader })),
     [{ id: "one", rpcAddr: "127.0.0.1:8400", isLeader: true }],
@@ -306,7 +316,7 @@ Deno.test("GetServers names this node and that it leads", async () => {
 
 Deno.test("status details carry the reference's LocalizedMessage and our ErrorInfo", async () => {
   const service = await makeLogService();
-  const status = await failure(consume(service, { offset: 1n }));
+  const status = await expectFailure(consume(service, { offset: 1n }));
   const details = new TextDecoder().decode(status.details);
   assert.match(details, /google\.rpc\.LocalizedMessage/);
   assert.match(details, /The requested offset is outside of the log: 1/);
@@ -314,7 +324,7 @@ Deno.test("status details carry the reference's LocalizedMessage and our ErrorIn
   assert.ok(fromStatusError(status) instanceof ProglogError);
 });
 
-function recordOf(value: string) {
+function textRecord(value: string) {
   return { value: text.encode(value) };
 }
 
@@ -334,25 +344,25 @@ async function produce(
   { pair }: LogService,
   request: MessageInitShape<typeof ProduceRequestSchema>,
 ) {
-  const answer = await pair.client.unary(
+  const response = await pair.client.unary(
     "/log.v1.Log/Produce",
     produceRequest(request),
   );
-  return fromBinary(ProduceResponseSchema, answer);
+  return fromBinary(ProduceResponseSchema, response);
 }
 
 async function consume(
   { pair }: LogService,
   request: MessageInitShape<typeof ConsumeRequestSchema>,
 ) {
-  const answer = await pair.client.unary(
+  const response = await pair.client.unary(
     "/log.v1.Log/Consume",
     consumeRequest(request),
   );
-  return fromBinary(ConsumeResponseSchema, answer);
+  return fromBinary(ConsumeResponseSchema, response);
 }
 
-async function failure(call: Promise<unknown>): Promise<StatusError> {
+async function expectFailure(call: Promise<unknown>): Promise<StatusError> {
   try {
     await call;
   } catch (error) {
@@ -366,10 +376,10 @@ async function turns(count: number): Promise<void> {
   for (let n = 0; n < count; n++) await Promise.resolve();
 }
 
-Deno.test("the largest record is read by clients with their usual limit of 4 MiB, and a larger one is refused", async () => {
+Deno.test("the largest record fits the default 4 MiB limit of gRPC clients, and a larger one is rejected", async () => {
   const service = await makeLogService();
   const largest = new Uint8Array(RECORD_BYTES_DEFAULT - 10);
-  await produce(service, { record: { ...recordOf(""), value: largest } });
+  await produce(service, { record: { ...textRecord(""), value: largest } });
   for (const batchBytesMax of [0, 1, 1_000_000]) {
     const { record, count } = await consume(service, {
       offset: 0n,
@@ -380,14 +390,14 @@ Deno.test("the largest record is read by clients with their usual limit of 4 MiB
   }
   const larger = new Uint8Array(RECORD_BYTES_DEFAULT);
   await assert.rejects(
-    produce(service, { record: { ...recordOf(""), value: larger } }),
+    produce(service, { record: { ...textRecord(""), value: larger } }),
     /Cannot append a record of 4193290 bytes: the limit is 4193280/,
   );
 });
 
-Deno.test("messages of one stream are cut to the size asked for, and tell their place", async () => {
+Deno.test("ConsumeStream splits batches to the requested size, each with its base offset", async () => {
   const service = await makeLogService();
-  const records = Array.from({ length: 300 }, (_, n) => recordOf(`r${n}`));
+  const records = Array.from({ length: 300 }, (_, n) => textRecord(`r${n}`));
   await produce(service, { records });
   for (const batchBytesMax of [1, 20, 700]) {
     let next = 0;

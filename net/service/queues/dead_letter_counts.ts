@@ -1,6 +1,6 @@
 /**
- * Counts the unresolved dead letters of each queue. The queues of a log share one
- * dead-letter log, so the leader reads the letters and caches the result.
+ * Counts the unresolved dead letters of each queue. The queues of a log share
+ * one dead-letter log, so the leader has to read it, and caches the result.
  */
 import { findDeadLetterLog } from "../../../core/cluster/dead_letter_log.ts";
 import { isProglogError } from "../../../core/errors.ts";
@@ -8,18 +8,24 @@ import type { LogId } from "../../../core/ids.ts";
 import { QUEUE_COUNT_MAX } from "../../../core/limits.ts";
 import { isLogName } from "../../../core/names.ts";
 import type { Group } from "../group.ts";
-import { LetterLog } from "./letter_log.ts";
+import { DeadLetterLog } from "./dead_letter_log.ts";
 
-/** How much one request reads of all dead-letter logs, besides one record of each. */
+/**
+ * Maximum number of bytes that one request reads from all dead-letter logs, in
+ * addition to one record of each.
+ */
 const READ_BYTES_MAX = 4 * 1024 * 1024;
 
-/** The letters of one dead-letter log, counted up to an offset. */
+/** The counts of one dead-letter log up to an offset. */
 interface Tally {
-  /** Changes whenever a letter is resolved or deleted, which invalidates the counts. */
+  /**
+   * A token that changes whenever a dead letter is resolved or deleted, which
+   * invalidates the counts.
+   */
   readonly version: string;
   readonly end: number;
   readonly counts: ReadonlyMap<string, number>;
-  /** The queue of the last letter that was counted. */
+  /** The queue of the last dead letter that was counted. */
   readonly lastQueue: string | undefined;
 }
 
@@ -28,7 +34,8 @@ interface QueueName {
   readonly name: string;
 }
 
-export class LetterCounts {
+/** A cache of the number of unresolved dead letters per queue. */
+export class DeadLetterCounts {
   readonly #group: Group;
   readonly #tallies = new Map<LogId, Tally>();
 
@@ -37,9 +44,9 @@ export class LetterCounts {
   }
 
   /**
-   * Returns the queues with the name of their dead-letter log and their count. Records
-   * beyond the read limit are attributed to the queue of the last letter read, until
-   * later requests have read them.
+   * Returns the queues with the name of their dead-letter log and their count.
+   * Records beyond the read limit are attributed to the queue of the last dead
+   * letter read, until later requests have read them.
    */
   async addTo<Queue extends QueueName>(
     queues: readonly Queue[],
@@ -53,7 +60,7 @@ export class LetterCounts {
     const counted = [];
     for (const [log, siblings] of Map.groupBy(queues, ({ log }) => log)) {
       const state = findDeadLetterLog(logs, log);
-      const letters = state && new LetterLog(this.#group, state, signal);
+      const letters = state && new DeadLetterLog(this.#group, state, signal);
       const tally = letters && await this.#update(letters, budget);
       const unread = letters?.countUnresolvedFrom(tally?.end ?? 0) ?? 0;
       const unreadOwner = siblings.find(({ name }) =>
@@ -68,21 +75,25 @@ export class LetterCounts {
     return counted;
   }
 
-  async #update(letters: LetterLog, budget: { bytes: number }): Promise<Tally> {
+  async #update(
+    letters: DeadLetterLog,
+    budget: { bytes: number },
+  ): Promise<Tally> {
     const from = letters.unresolvedFrom;
     const version = `${from} ${letters.resolved?.countAboveFloor}`;
     const cached = this.#tallies.get(letters.id);
-    const known = cached?.version === version ? cached : undefined;
-    const counts = new Map(known?.counts);
-    let end = known?.end ?? from;
-    let lastQueue = known?.lastQueue;
+    const existing = cached?.version === version ? cached : undefined;
+    const counts = new Map(existing?.counts);
+    let end = existing?.end ?? from;
+    let lastQueue = existing?.lastQueue;
     try {
       for await (const entry of letters.unresolved(end)) {
         end = entry.offset + 1;
         if (entry.letter !== undefined && isLogName(entry.letter.queue)) {
           lastQueue = entry.letter.queue;
           const count = counts.get(lastQueue) ?? 0;
-          // Producers can forge letters, so the number of names needs a bound.
+          // Producers can forge dead letters, so the number of queue names must
+          // be bounded.
           if (count > 0 || counts.size < QUEUE_COUNT_MAX) {
             counts.set(lastQueue, count + 1);
           }
@@ -91,7 +102,8 @@ export class LetterCounts {
         if (budget.bytes <= 0) break;
       }
     } catch (error) {
-      // A letter that cannot be read now must not hide the queues. It counts as unread.
+      // An unreadable dead letter must not fail the listing. It counts as
+      // unread.
       if (!isProglogError(error)) throw error;
     }
     const tally = { version, end, counts, lastQueue };

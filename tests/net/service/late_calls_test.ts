@@ -1,3 +1,5 @@
+// Tests the rejection of forwarded calls that arrive after their deadline.
+
 import assert from "node:assert/strict";
 import type {
   InterceptedCall,
@@ -14,22 +16,25 @@ import { LateCalls } from "../../../net/service/late_calls.ts";
 
 const PEER: Peer = { subject: "peer", role: "peer", address: "b:1" };
 const CLIENT: Peer = { subject: "root", role: "client", address: "c:1" };
-/** The clock here, less the one of who passes calls on. */
+/** The lead of the leader's clock over that of the forwarding node. */
 const AHEAD_MS = 5_000_000;
 const HOUR_MS = 3_600_000;
 
-/** A call that is sent at a time there, and comes after `wayMs`. */
-function come(
+/**
+ * Delivers a call that was sent at `sentMs` on the sender's clock, after
+ * `transitMs`.
+ */
+function deliver(
   calls: LateCalls,
-  { sentMs, wayMs, timeoutMs = 1_000, peer = PEER, driftMs = 0 }: {
+  { sentMs, transitMs, timeoutMs = 1_000, peer = PEER, driftMs = 0 }: {
     sentMs: number;
-    wayMs: number;
+    transitMs: number;
     timeoutMs?: number;
     peer?: Peer;
     driftMs?: number;
   },
 ): void {
-  const nowMs = AHEAD_MS + driftMs + sentMs + wayMs;
+  const nowMs = AHEAD_MS + driftMs + sentMs + transitMs;
   const caller = { deadlineMs: sentMs + timeoutMs, peer: CLIENT };
   const metadata = forwardingMetadata(caller);
   const call = {
@@ -42,46 +47,65 @@ function come(
 
 const TOO_LATE = { code: "deadline_exceeded", outcome: "not_done" };
 
-Deno.test("LateCalls refuses what comes after its caller has left", () => {
+Deno.test("LateCalls rejects a call that arrives after its deadline", () => {
   const calls = new LateCalls();
-  come(calls, { sentMs: 0, wayMs: 3 });
-  come(calls, { sentMs: 100, wayMs: 1 });
-  come(calls, { sentMs: 200, wayMs: 900 });
-  assert.throws(() => come(calls, { sentMs: 300, wayMs: 1_100 }), TOO_LATE);
-  assert.throws(() => come(calls, { sentMs: 400, wayMs: 1_010 }), TOO_LATE);
-  come(calls, { sentMs: 2_000, wayMs: 2 });
+  deliver(calls, { sentMs: 0, transitMs: 3 });
+  deliver(calls, { sentMs: 100, transitMs: 1 });
+  deliver(calls, { sentMs: 200, transitMs: 900 });
+  assert.throws(
+    () => deliver(calls, { sentMs: 300, transitMs: 1_100 }),
+    TOO_LATE,
+  );
+  assert.throws(
+    () => deliver(calls, { sentMs: 400, transitMs: 1_010 }),
+    TOO_LATE,
+  );
+  deliver(calls, { sentMs: 2_000, transitMs: 2 });
 });
 
-Deno.test("LateCalls takes no drift of clocks for a late call", () => {
+Deno.test("LateCalls does not mistake clock drift for a late call", () => {
   const calls = new LateCalls();
   for (let hour = 0; hour < 100; hour++) {
     const sentMs = hour * HOUR_MS;
-    come(calls, { sentMs, wayMs: 1, timeoutMs: 50, driftMs: hour * 360 });
-    come(calls, { sentMs, wayMs: 1, timeoutMs: 50, driftMs: hour * 360 });
+    deliver(calls, {
+      sentMs,
+      transitMs: 1,
+      timeoutMs: 50,
+      driftMs: hour * 360,
+    });
+    deliver(calls, {
+      sentMs,
+      transitMs: 1,
+      timeoutMs: 50,
+      driftMs: hour * 360,
+    });
   }
 });
 
-Deno.test("LateCalls goes on with a caller whose clock has stood still", () => {
+Deno.test("LateCalls recovers after the sender's machine was suspended", () => {
   const calls = new LateCalls();
-  come(calls, { sentMs: 0, wayMs: 1 });
+  deliver(calls, { sentMs: 0, transitMs: 1 });
   const driftMs = 30_000;
-  assert.throws(() => come(calls, { sentMs: 10, wayMs: 1, driftMs }), TOO_LATE);
-  const later = { sentMs: 2_020, wayMs: 1, driftMs };
-  come(calls, later);
-  come(calls, { ...later, sentMs: 2_030 });
+  assert.throws(
+    () => deliver(calls, { sentMs: 10, transitMs: 1, driftMs }),
+    TOO_LATE,
+  );
+  const later = { sentMs: 2_020, transitMs: 1, driftMs };
+  deliver(calls, later);
+  deliver(calls, { ...later, sentMs: 2_030 });
 });
 
-Deno.test("LateCalls knows each connection by itself, and believes no client", () => {
+Deno.test("LateCalls tracks each connection separately, and ignores clients and malformed deadlines", () => {
   const calls = new LateCalls();
-  come(calls, { sentMs: 0, wayMs: 1 });
-  come(calls, { sentMs: 0, wayMs: 5_000, peer: { ...PEER } });
-  come(calls, { sentMs: 0, wayMs: 1, peer: CLIENT });
-  come(calls, { sentMs: 0, wayMs: 5_000, peer: CLIENT });
-  const odd = { peer: PEER, deadlineMs: 1, header: () => "x" };
-  calls.check(odd as unknown as InterceptedCall, 2);
+  deliver(calls, { sentMs: 0, transitMs: 1 });
+  deliver(calls, { sentMs: 0, transitMs: 5_000, peer: { ...PEER } });
+  deliver(calls, { sentMs: 0, transitMs: 1, peer: CLIENT });
+  deliver(calls, { sentMs: 0, transitMs: 5_000, peer: CLIENT });
+  const malformed = { peer: PEER, deadlineMs: 1, header: () => "x" };
+  calls.check(malformed as unknown as InterceptedCall, 2);
 });
 
-Deno.test("withClockProbe() lets a leader know of the first call on a connection that it comes too late", async () => {
+Deno.test("withClockProbe() lets the leader detect that the first call on a connection is late", async () => {
   let doneCount = 0;
   const kind = "unary" as const;
   const methods = new Map([
@@ -125,5 +149,5 @@ Deno.test("withClockProbe() lets a leader know of the first call on a connection
   await late;
   pair.join();
   await produce(1_000);
-  assert.equal(doneCount, 1, "only the call that came in time");
+  assert.equal(doneCount, 1, "Only the timely call may run");
 });

@@ -1,14 +1,18 @@
-/** Dead letters through a real agent: their size, their log's name, and resolving them. */
+/**
+ * Tests dead letters against a real agent: their size, the name of their log,
+ * and how they are resolved.
+ */
 import assert from "node:assert/strict";
-import { deadLetterLogName } from "../../../core/cluster/dead_letter_log.ts";
-import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
-import { LOGS } from "../../../core/cluster/logs.ts";
-import { encodeRecords } from "../../../core/log/record.ts";
-import { toGroupReplica } from "../../../net/agent/group_part.ts";
-import { Logs } from "../../../net/client/mod.ts";
-import { callUnary } from "../../../net/rpc/protobuf.ts";
-import { until } from "../../e2e/support/process.ts";
-import { makeLogService } from "../../support/log_service.ts";
+import { deadLetterLogName } from "../../../../core/cluster/dead_letter_log.ts";
+import { encodeLogCommand } from "../../../../core/cluster/log_commands.ts";
+import { LOGS } from "../../../../core/cluster/logs.ts";
+import { encodeRecords } from "../../../../core/log/record.ts";
+import { toGroupReplica } from "../../../../net/agent/group_part.ts";
+import { Logs, type ProglogClient } from "../../../../net/client/mod.ts";
+import { callUnary } from "../../../../net/rpc/protobuf.ts";
+import type { ServerCall } from "../../../../net/protocol/grpc/types.ts";
+import { until } from "../../../e2e/support/process.ts";
+import { makeLogService } from "../../../support/log_service.ts";
 import {
   MAIL,
   produce,
@@ -16,22 +20,27 @@ import {
   TestWorker,
   text,
   withJobsLog,
-} from "../../support/queue_fixture.ts";
-import { apiMethods } from "../../../net/rpc/methods.ts";
+} from "../../../support/queue_fixture.ts";
+import { apiMethods } from "../../../../net/rpc/methods.ts";
 import {
   createTestCall,
   createTestNode,
   createTestService,
-} from "../../support/test_service.ts";
+} from "../../../support/test_service.ts";
 
-const deadJobs = (client, name = MAIL) =>
+interface QueueRef {
+  readonly log: string;
+  readonly queue: string;
+}
+
+const deadJobs = (client: ProglogClient, name: QueueRef = MAIL) =>
   Array.fromAsync(client.queues.jobs({ ...name, state: "dead" }));
-const deadOffsets = async (client, name = MAIL) =>
+const deadOffsets = async (client: ProglogClient, name: QueueRef = MAIL) =>
   (await deadJobs(client, name)).map(({ offset }) => offset);
-const logNames = (client) =>
+const logNames = (client: Pick<ProglogClient, "logs">) =>
   Array.fromAsync(client.logs.list(), ({ name }) => name);
 
-Deno.test("the letter of a job at the record limit fits the limit, and the job can be retried after a trim", () =>
+Deno.test("the dead letter of a maximum-size job fits the record limit, and can be retried after a trim", () =>
   withJobsLog(async ({ client }) => {
     const value = "x".repeat(4_060);
     const headers = [{ name: "h", value: "v" }];
@@ -57,7 +66,7 @@ Deno.test("the letter of a job at the record limit fits the limit, and the job c
     assert.equal((await worker.info()).deadLetters, 0);
   }, { recordBytesMax: 4_096 }));
 
-Deno.test("a job that was deleted while it ran gets a letter, and is not requeued as an empty job", () =>
+Deno.test("a job that was deleted while it ran gets a dead letter, and is not requeued as an empty job", () =>
   withJobsLog(async ({ client }) => {
     await produce(client, ["gone"]);
     const worker = new TestWorker(client);
@@ -98,7 +107,10 @@ Deno.test("a log with the longest name has a queue and dead letters", () =>
 
 Deno.test("an overlong dead-letter log of version 0.2.0 can be listed and renamed, but not created", async () => {
   const { log: replica, time } = await makeLogService();
-  const group = toGroupReplica(replica, {});
+  const group = toGroupReplica(replica, {
+    bytesMax: undefined,
+    ageMaxMs: undefined,
+  });
   const name = `${"x".repeat(199)}.dead`;
   const create = { kind: "create", name, createdBy: "", change: {} } as const;
   await time.settled(
@@ -111,9 +123,12 @@ Deno.test("an overlong dead-letter log of version 0.2.0 can be listed and rename
     log: replica.findLog,
   });
   const methods = apiMethods(createTestService(node, timers));
-  const call = createTestCall();
-  const send = (path, bytes) =>
-    time.settled(methods.get(path).handle(bytes, call));
+  const call = createTestCall() as ServerCall;
+  const send = (path: string, bytes: Uint8Array) => {
+    const method = methods.get(path);
+    assert.ok(method?.kind === "unary");
+    return time.settled(Promise.resolve(method.handle(bytes, call)));
+  };
   const logs = new Logs((method, request) => callUnary(send, method, request));
   assert.deepEqual(await logNames({ logs }), ["default", name]);
   await assert.rejects(logs.create(`y${name}`), { code: "invalid_argument" });
@@ -176,6 +191,7 @@ for (const [name, { renames, letters }] of Object.entries(RENAME_SCRIPTS)) {
         await new TestWorker(client, { log, queue: "mail" }).kill();
       }
       for (const [from, to] of renames.map((pair) => pair.split(" "))) {
+        assert.ok(from && to);
         assert.equal((await client.logs.rename(from, to)).name, to);
       }
       for (const [log, value] of Object.entries(letters)) {
@@ -204,7 +220,7 @@ Deno.test("a rename leaves an unrelated NAME.dead alone, and a failed rename mov
     ]);
   }));
 
-Deno.test("requeue() skips letters that were retried or discarded, also after its cursor is reset", () =>
+Deno.test("requeue() skips dead letters that were retried or discarded, even after its cursor is reset", () =>
   withJobsLog(async ({ client }) => {
     await produce(client, ["a", "b", "c", "d"]);
     const worker = new TestWorker(client);
@@ -243,7 +259,7 @@ Deno.test("concurrent requests return each dead job once", () =>
     assert.deepEqual(returned.sort(), values.sort());
   }));
 
-Deno.test("the record of resolved letters is hidden, and does not hold back retention", () =>
+Deno.test("the internal queue of resolved dead letters is hidden, and does not hold back retention", () =>
   withJobsLog(async ({ client }) => {
     await produce(client, ["a", "b"]);
     await new TestWorker(client).kill(2);
@@ -261,7 +277,7 @@ Deno.test("the record of resolved letters is hidden, and does not hold back rete
     });
   }));
 
-Deno.test("queues that share a dead-letter log see and count only their own letters", () =>
+Deno.test("queues that share a dead-letter log list and count only their own dead letters", () =>
   withJobsLog(async ({ client }) => {
     const audit = { log: "jobs", queue: "audit" };
     await produce(client, ["a", "b", "c"]);
@@ -271,7 +287,9 @@ Deno.test("queues that share a dead-letter log see and count only their own lett
     await produce(client, ["not a letter"], "jobs.dead");
     await workers[0].kill(1);
     const counts = () =>
-      Promise.all(workers.map(async (one) => (await one.info()).deadLetters));
+      Promise.all(
+        workers.map(async (worker) => (await worker.info()).deadLetters),
+      );
     assert.deepEqual(await counts(), [2, 3]);
     const changes = await client.queues.retryJobs({ ...MAIL, offsets: [0, 2] });
     assert.deepEqual(changes.changed.map(({ offset }) => offset), [0, 2]);

@@ -1,3 +1,5 @@
+// Tests the hand-written codecs of log.v1 against the generated code.
+
 import assert from "node:assert/strict";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import {
@@ -64,7 +66,7 @@ Deno.test("decodeProduceRequest() agrees with the generated code on any request"
       assert.equal(read.log, log);
       assert.equal(read.producerId, producerId);
       assert.equal(read.sequence, sequence);
-      assert.deepEqual(read.records, recordsOf(values));
+      assert.deepEqual(read.records, encodeValues(values));
     },
   ));
 });
@@ -74,7 +76,7 @@ Deno.test("the codecs of ProduceRequest agree with the generated code on expect_
     const largest = Number.MAX_SAFE_INTEGER;
     const bytes = encodeProduceRequest({
       log: "a",
-      records: recordsOf([Uint8Array.of(1)]),
+      records: encodeValues([Uint8Array.of(1)]),
       producerId: 1n,
       producerEpoch: largest,
       sequence: largest,
@@ -89,8 +91,8 @@ Deno.test("the codecs of ProduceRequest agree with the generated code on expect_
 });
 
 Deno.test("decodeProduceRequest() joins records that other fields separate", () => {
-  const first = recordsOf([Uint8Array.of(1)]);
-  const second = recordsOf([Uint8Array.of(2)]);
+  const first = encodeValues([Uint8Array.of(1)]);
+  const second = encodeValues([Uint8Array.of(2)]);
   const log = toBinary(
     ProduceRequestSchema,
     create(ProduceRequestSchema, { log: "default" }),
@@ -101,7 +103,7 @@ Deno.test("decodeProduceRequest() joins records that other fields separate", () 
   assert.equal(read.log, "default");
 });
 
-Deno.test("decodeProduceRequest() takes 65 records that 64 other fields separate, as the released version", () => {
+Deno.test("decodeProduceRequest() accepts 65 records separated by 64 other fields, as released versions do", () => {
   const record = [0x5a, 0];
   const unknown = [0x98, 6, 1];
   const parts = Array.from({ length: 64 }, () => [...unknown, ...record]);
@@ -113,7 +115,7 @@ Deno.test("decodeProduceRequest() takes 65 records that 64 other fields separate
 });
 
 Deno.test("encodeProduceRequest() is read by the generated code", () => {
-  const records = recordsOf([Uint8Array.of(7), Uint8Array.of()]);
+  const records = encodeValues([Uint8Array.of(7), Uint8Array.of()]);
   const bytes = encodeProduceRequest({
     log: "orders",
     records,
@@ -124,7 +126,10 @@ Deno.test("encodeProduceRequest() is read by the generated code", () => {
   assert.equal(message.log, "orders");
   assert.equal(message.producerId, 2n ** 63n + 5n);
   assert.equal(message.sequence, 9n);
-  assert.deepEqual(message.records.map((one) => [...one.value]), [[7], []]);
+  assert.deepEqual(message.records.map((record) => [...record.value]), [
+    [7],
+    [],
+  ]);
 });
 
 Deno.test("encodeProduceResponse() and its decoder agree with the generated code", () => {
@@ -161,10 +166,10 @@ Deno.test("encodeConsumeRequest() and its decoder agree with the generated code"
   assert.deepEqual(decodeConsumeRequest(bytes), request);
 });
 
-Deno.test("prependConsumeHead() makes a message that both decoders read", () => {
+Deno.test("prependConsumeHead() produces a message that both decoders read", () => {
   fc.assert(
     fc.property(numbers, numbers, fc.array(values), (base, time, values) => {
-      const records = recordsOf(values);
+      const records = encodeValues(values);
       const buffer = new Uint8Array(CONSUME_HEAD_SIZE_MAX + records.length);
       buffer.set(records, CONSUME_HEAD_SIZE_MAX);
       const head = {
@@ -201,10 +206,10 @@ Deno.test("encodeConsumeRecord() puts the record in field 2 with its offset", ()
   assert.equal(message.record?.term, 0n);
 });
 
-Deno.test("decodeProduceRequest() refuses or reads any damaged request, and never throws anything else", () => {
+Deno.test("decodeProduceRequest() either decodes a corrupted request or throws invalid_argument", () => {
   const bytes = encodeProduceRequest({
     log: "orders",
-    records: recordsOf([Uint8Array.of(1, 2, 3, 4)]),
+    records: encodeValues([Uint8Array.of(1, 2, 3, 4)]),
     producerId: 77n,
     sequence: 3,
   });
@@ -222,7 +227,7 @@ Deno.test("decodeProduceRequest() refuses or reads any damaged request, and neve
   );
 });
 
-function recordsOf(values: readonly Uint8Array[]): Uint8Array {
+function encodeValues(values: readonly Uint8Array[]): Uint8Array {
   return toBinary(
     ProduceRequestSchema,
     create(ProduceRequestSchema, {

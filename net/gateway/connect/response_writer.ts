@@ -1,5 +1,6 @@
 /**
- * Writes the messages and the end of a call in the form that the client reads.
+ * Writes the responses and the final status of a call in the framing of
+ * Connect, gRPC-Web or newline-delimited JSON.
  */
 import { Buffer } from "node:buffer";
 import { unreachable } from "../../../core/assert.ts";
@@ -19,77 +20,81 @@ import { sendResponse, UNBUFFERED } from "../../protocol/http/response.ts";
 import type { HttpResponse } from "../../protocol/http/types.ts";
 import type { HeaderList } from "../../protocol/http2/types.ts";
 import type { JsonCodec } from "../../rpc/json_codec.ts";
-import { httpStatusOf, jsonErrorOf } from "./connect_errors.ts";
+import { grpcToHttpStatus, toJsonError } from "./connect_errors.ts";
 import type { Format } from "./formats.ts";
 import type { Scheduler } from "../../../core/env.ts";
 
 const utf8 = new TextEncoder();
-/** Flags of the last envelope: of Connect, and of gRPC-Web. */
+/** The flags of the last envelope in Connect and in gRPC-Web. */
 const FLAG_END_STREAM = 0x02;
 const FLAG_TRAILERS = 0x80;
 
-export interface AnswerOptions {
+/** The dependencies of a `ResponseWriter`. */
+export interface ResponseOptions {
   readonly path: string;
   readonly format: Format;
-  readonly answer: HttpResponse;
+  readonly response: HttpResponse;
   readonly codec: JsonCodec;
-  readonly turns: Turns;
+  readonly turns: ResponseSlots;
   readonly counts: Pick<CallCounts, "messagesSent">;
-  /** In the head of the answer. */
+  /** Additional response headers. */
   readonly headers: HeaderList;
 }
 
-export class CallAnswer implements ThrottledSink {
-  readonly #options: AnswerOptions;
+/** Writes the HTTP response of one call. */
+export class ResponseWriter implements ThrottledSink {
+  readonly #options: ResponseOptions;
   #isStarted = false;
   #turn: Promise<void> | undefined;
-  /** JSON that was written in this turn. */
+  /** The bytes of JSON written since the last yield to the event loop. */
   #turnBytes = 0;
-  /** The handler must not go on, as nobody hears it. */
+  /**
+   * The error with which the call has ended. It is thrown to stop the handler.
+   */
   #failure: StatusError | undefined;
 
-  constructor(options: AnswerOptions) {
+  constructor(options: ResponseOptions) {
     this.#options = options;
   }
 
-  /** The one answer of a unary call, and its end. */
+  /** Sends the response of a unary call, and ends the call. */
   answerOnce(message: Uint8Array): void {
-    const { format, answer, headers } = this.#options;
+    const { format, response, headers } = this.#options;
     if (format.form !== "unary") {
       this.send(message);
       return this.end(undefined);
     }
-    sendResponse(answer, {
+    sendResponse(response, {
       status: 200,
       headers: [["content-type", format.contentType], ...headers],
       body: this.#encode(message),
     });
   }
 
-  /** The end of the call; undefined for OK. */
+  /** Ends the call with an error, or with OK if `error` is undefined. */
   end(error: StatusError | undefined): void {
     this.#failure = error;
-    const { format, answer, codec } = this.#options;
-    if (answer.isClosed) return;
-    if (error !== undefined && !this.#isStarted && isByStatus(format)) {
-      return this.#refuse(error);
+    const { format, response, codec } = this.#options;
+    if (response.isClosed) return;
+    if (error !== undefined && !this.#isStarted && usesHttpStatus(format)) {
+      return this.#sendHttpError(error);
     }
     this.#start();
     switch (format.form) {
       case "connect_stream": {
         const end = error === undefined
           ? {}
-          : { error: jsonErrorOf(error, codec) };
+          : { error: toJsonError(error, codec) };
         this.#write(envelope(FLAG_END_STREAM, JSON.stringify(end)));
         break;
       }
       case "grpc_web":
-        this.#write(envelope(FLAG_TRAILERS, trailersOf(error)));
+        this.#write(envelope(FLAG_TRAILERS, formatTrailers(error)));
         break;
       case "lines":
         if (error === undefined) break;
         this.#write(
-          line(JSON.stringify({ error: jsonErrorOf(error, codec) })),
+          line(JSON.stringify({ error: toJsonError(error, codec) })),
         );
         break;
       case "unary":
@@ -97,24 +102,31 @@ export class CallAnswer implements ThrottledSink {
       default:
         unreachable(format.form);
     }
-    answer.end();
+    response.end();
   }
 
+  /**
+   * Sends a message. If it returns false, await `drained()` before the next
+   * one.
+   */
   send(message: Uint8Array): boolean {
     this.#start();
     const { format } = this.#options;
     const body = this.#encode(message);
     const framed = format.form === "lines" ? body : frameMessage(body);
-    const hasRoom = this.#write(framed);
-    if (format.codec !== "json") return hasRoom;
+    const hasCapacity = this.#write(framed);
+    if (format.codec !== "json") return hasCapacity;
     this.#turnBytes += body.length;
-    if (this.#turnBytes < LARGE_BYTES) return hasRoom;
+    if (this.#turnBytes < LARGE_BYTES) return hasCapacity;
     this.#turnBytes = 0;
     this.#turn = this.#options.turns.next();
     return false;
   }
 
-  /** The envelope of all these forms is that of gRPC: no copy here either. */
+  /**
+   * Like `send`, but writes the envelope into the space before `start` instead
+   * of copying the message.
+   */
   sendWithHeadroom(buffer: Uint8Array, start: number): boolean {
     const { format } = this.#options;
     if (format.codec === "json") return this.send(buffer.subarray(start));
@@ -126,38 +138,38 @@ export class CallAnswer implements ThrottledSink {
   }
 
   #write(bytes: Uint8Array): boolean {
-    const { format, answer } = this.#options;
-    return answer.write(format.isText ? toWebText(bytes) : bytes);
+    const { format, response } = this.#options;
+    return response.write(format.isText ? toWebText(bytes) : bytes);
   }
 
   hasCapacity(): boolean {
     if (this.#failure !== undefined) throw this.#failure;
-    return this.#turn === undefined && this.#options.answer.hasCapacity();
+    return this.#turn === undefined && this.#options.response.hasCapacity();
   }
 
   async drained(): Promise<void> {
     await this.#turn;
     this.#turn = undefined;
-    await this.#options.answer.drained();
+    await this.#options.response.drained();
   }
 
   #start(): void {
     if (this.#isStarted) return;
     this.#isStarted = true;
-    const { format, answer, headers } = this.#options;
-    answer.start(200, [
+    const { format, response, headers } = this.#options;
+    response.start(200, [
       ["content-type", format.contentType],
       ...UNBUFFERED,
       ...headers,
     ]);
   }
 
-  #refuse(error: StatusError): void {
-    const { answer, codec, headers } = this.#options;
-    sendResponse(answer, {
-      status: httpStatusOf(error),
+  #sendHttpError(error: StatusError): void {
+    const { response, codec, headers } = this.#options;
+    sendResponse(response, {
+      status: grpcToHttpStatus(error),
       headers: [["content-type", "application/json"], ...headers],
-      body: utf8.encode(`${JSON.stringify(jsonErrorOf(error, codec))}\n`),
+      body: utf8.encode(`${JSON.stringify(toJsonError(error, codec))}\n`),
     });
   }
 
@@ -165,13 +177,14 @@ export class CallAnswer implements ThrottledSink {
     const { format, path, codec, counts } = this.#options;
     counts.messagesSent += 1;
     if (format.codec === "proto") return message;
-    const json = codec.answerTo(path, message);
-    // At a terminal the prompt is to be below it.
+    const json = codec.formatResponse(path, message);
+    // The trailing newline puts a terminal's prompt on its own line.
     return format.form === "connect_stream" ? utf8.encode(json) : line(json);
   }
 }
 
-function isByStatus({ form }: Format): boolean {
+/** Reports whether a format signals an early error through the HTTP status. */
+function usesHttpStatus({ form }: Format): boolean {
   return form === "unary" || form === "lines";
 }
 
@@ -185,15 +198,15 @@ function envelope(flags: number, text: string): Uint8Array {
   return framed;
 }
 
-function trailersOf(error: StatusError | undefined): string {
+function formatTrailers(error: StatusError | undefined): string {
   if (error === undefined) return "grpc-status: 0\r\n";
   return statusFields(error).map(([name, value]) => `${name}: ${value}\r\n`)
     .join("");
 }
 
 /**
- * One part of an answer in the text mode of gRPC-Web, which is base64 (PROTOCOL-WEB.md,
- * "Text-encoded streams"); it can be read as soon as it is there.
+ * Encodes a chunk of a gRPC-Web text response as padded base64, so that it can
+ * be decoded on arrival (PROTOCOL-WEB.md, "Text-encoded streams").
  */
 function toWebText(bytes: Uint8Array): Uint8Array {
   const { buffer, byteOffset, length } = bytes;
@@ -203,8 +216,9 @@ function toWebText(bytes: Uint8Array): Uint8Array {
 }
 
 /**
- * The sender may flush at any byte, so padding can stand in the middle and does not
- * end the text. @throws StatusError INVALID_ARGUMENT for anything else than base64.
+ * Decodes the body of a gRPC-Web text request. The sender may flush at any
+ * byte, so padding can occur in the middle. Throws INVALID_ARGUMENT if it is
+ * not base64.
  */
 export function fromWebText(text: Uint8Array): Uint8Array {
   const { buffer, byteOffset, length } = text;
@@ -221,18 +235,25 @@ export function fromWebText(text: Uint8Array): Uint8Array {
 
 const BASE64 = /^[A-Za-z0-9+/]+={0,2}$/;
 
-/** Less is no work, in one message or in many. */
+/** The amount of JSON after which a stream yields to the event loop. */
 const LARGE_BYTES = 16 * 1024;
-/** Of one message in JSON: each is an object, however small. */
+/**
+ * Maximum number of records in one JSON message. Each costs an object, however
+ * small it is.
+ */
 export const RECORDS_MAX = 1_000;
-/** Of the records in one message of a stream: about a millisecond. */
+/**
+ * Maximum size of the records in one JSON stream message, which takes about a
+ * millisecond to encode.
+ */
 export const BATCH_BYTES_MAX = 64 * 1024;
 
 /**
- * JSON costs the thread that all share some milliseconds a message: after a large one
- * the next one waits for its turn, and other work goes on in between.
+ * Schedules JSON encoding fairly. A large message blocks the event loop for
+ * milliseconds, so the next one waits for a later turn and other work runs in
+ * between.
  */
-export class Turns {
+export class ResponseSlots {
   readonly #scheduler: Scheduler;
   #last: Promise<void> = Promise.resolve();
 
@@ -240,7 +261,9 @@ export class Turns {
     this.#scheduler = scheduler;
   }
 
-  /** One after another, each in a turn of the event loop of its own. */
+  /**
+   * Resolves in a turn of the event loop of its own, after all earlier callers.
+   */
   next(): Promise<void> {
     return this.#last = this.#last.then(() =>
       new Promise((resolve) => this.#scheduler.after(0, resolve))

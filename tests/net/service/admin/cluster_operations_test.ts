@@ -1,18 +1,24 @@
-/** Admin calls about the cluster, on the leader and on a follower. */
+/**
+ * Tests the admin methods on the cluster, called on the leader and on a
+ * follower.
+ */
 import assert from "node:assert/strict";
-import { NO_EFFECT } from "../../../core/cluster/plan.ts";
-import type { RemovalPlan } from "../../../core/cluster/removal.ts";
-import type { VoterSet } from "../../../core/cluster/voter_set.ts";
-import { ProglogError } from "../../../core/errors.ts";
-import { logIndex, term } from "../../../core/ids.ts";
-import type { Member } from "../../../core/raft/configuration.ts";
-import { ProglogClient } from "../../../net/client/client.ts";
-import type { GroupStatus } from "../../../net/service/node.ts";
-import { formatNodeStatus } from "../../../cli/commands/monitor/node_status.ts";
-import { formatPlan } from "../../../cli/shared/plan.ts";
-import { type ClusterCalls, fakeCluster } from "../../support/fake_cluster.ts";
-import { CLIENT, MemoryCluster } from "../../support/memory_cluster.ts";
-import { SeededRandom } from "../../sim/world/random.ts";
+import { NO_EFFECT } from "../../../../core/cluster/plan.ts";
+import type { RemovalPlan } from "../../../../core/cluster/removal.ts";
+import type { VoterSet } from "../../../../core/cluster/voter_set.ts";
+import { ProglogError } from "../../../../core/errors.ts";
+import { logIndex, term } from "../../../../core/ids.ts";
+import type { Member } from "../../../../core/raft/configuration.ts";
+import { ProglogClient } from "../../../../net/client/client.ts";
+import type { GroupStatus } from "../../../../net/service/node.ts";
+import { formatNodeStatus } from "../../../../cli/commands/monitor/node_status.ts";
+import { formatPlan } from "../../../../cli/shared/plan.ts";
+import {
+  type ClusterCalls,
+  fakeCluster,
+} from "../../../support/fake_cluster.ts";
+import { CLIENT, MemoryCluster } from "../../../support/memory_cluster.ts";
+import { SeededRandom } from "../../../sim/world/random.ts";
 
 const MEMBERS = ["a", "b", "c"].map((name): Member => ({
   id: `id-${name}`,
@@ -65,8 +71,11 @@ const RAFT: GroupStatus = {
   }],
 };
 
-/** Does nothing but answer, and writes down what it was asked. */
-function answering(name: string, asked: string[]): ClusterCalls {
+/**
+ * Returns fake cluster operations that succeed, and append each call to
+ * `calls`.
+ */
+function recordingCluster(name: string, calls: string[]): ClusterCalls {
   return fakeCluster(name, {
     clusterId: "c1",
     members: () => ({
@@ -82,21 +91,21 @@ function answering(name: string, asked: string[]): ClusterCalls {
     }),
     raft: () => RAFT,
     transferLeader: ({ log, to }) => {
-      asked.push(`${name} transfer ${log} ${to}`);
+      calls.push(`${name} transfer ${log} ${to}`);
       return Promise.resolve({ id: "id-b", name: "b" });
     },
     removeNode: ({ node, mode, living }) => {
-      asked.push(`${name} ${mode} ${node} living ${living}`);
+      calls.push(`${name} ${mode} ${node} living ${living}`);
       if (node === "z") {
         return Promise.reject(new ProglogError("not_found", "There is no z"));
       }
       return Promise.resolve(REMOVAL);
     },
     stepDown: () => {
-      asked.push(`${name} stands down`);
+      calls.push(`${name} steps down`);
       return Promise.resolve();
     },
-    shutDownAfterLeave: () => asked.push(`${name} ends`),
+    shutDownAfterLeave: () => calls.push(`${name} shuts down`),
   });
 }
 
@@ -122,7 +131,7 @@ async function withClient(
 
 Deno.test("Members lists what gossip knows", async () => {
   await withClient(async (client, cluster) => {
-    cluster.node("b").withCluster(answering("b", []));
+    cluster.node("b").withCluster(recordingCluster("b", []));
     const [member] = await client.members();
     assert.equal(member?.status, "failed");
     assert.equal(member?.address, "10.0.0.1:8401");
@@ -131,13 +140,13 @@ Deno.test("Members lists what gossip knows", async () => {
   });
 });
 
-Deno.test("TransferLeader and RemoveNode are done by the leader, once", async () => {
+Deno.test("TransferLeader and RemoveNode run once, on the leader", async () => {
   await withClient(async (client, cluster) => {
-    const asked: string[] = [];
+    const calls: string[] = [];
     for (const name of ["a", "b"]) {
-      cluster.node(name).withCluster(answering(name, asked));
+      cluster.node(name).withCluster(recordingCluster(name, calls));
     }
-    // The client does not reach the leader: node b passes the calls on.
+    // The client cannot reach the leader, so node b forwards the calls.
     const a = cluster.node("a");
     const dial = a.dial.bind(a);
     a.dial = (peer) =>
@@ -155,7 +164,7 @@ Deno.test("TransferLeader and RemoveNode are done by the leader, once", async ()
     ]);
     assert.ok((await client.removeNode({ node: "c" })).done);
     await client.removeNode({ node: "c", living: "removed" });
-    assert.deepEqual(asked, [
+    assert.deepEqual(calls, [
       "a transfer default b",
       "a dry_run c living refused",
       "a do c living refused",
@@ -164,28 +173,28 @@ Deno.test("TransferLeader and RemoveNode are done by the leader, once", async ()
   });
 });
 
-Deno.test("Leave is for the node that is asked: the leader removes it, and it ends", async () => {
+Deno.test("Leave makes the receiving node step down, be removed by the leader, and shut down", async () => {
   await withClient(async (client, cluster) => {
-    const asked: string[] = [];
+    const calls: string[] = [];
     for (const name of ["a", "b"]) {
-      cluster.node(name).withCluster(answering(name, asked));
+      cluster.node(name).withCluster(recordingCluster(name, calls));
     }
     await assert.rejects(client.leave("id-z"), {
       code: "invalid_argument",
       message: "Cannot leave for node id-z: this is node id-b",
     });
     await client.leave("id-b");
-    assert.deepEqual(asked, [
-      "b stands down",
+    assert.deepEqual(calls, [
+      "b steps down",
       "a do id-b living removed",
-      "b ends",
+      "b shuts down",
     ]);
   });
 });
 
 Deno.test("RemoveNode of an unknown node is NOT_FOUND", async () => {
   await withClient(async (client, cluster) => {
-    cluster.node("a").withCluster(answering("a", []));
+    cluster.node("a").withCluster(recordingCluster("a", []));
     await assert.rejects(client.removeNode({ node: "z" }), {
       code: "not_found",
       message: "There is no z",
@@ -193,9 +202,9 @@ Deno.test("RemoveNode of an unknown node is NOT_FOUND", async () => {
   }, "a");
 });
 
-Deno.test("GetStatus shows the Raft group, in words too", async () => {
+Deno.test("GetStatus reports the Raft group, which the CLI can format", async () => {
   await withClient(async (client, cluster) => {
-    cluster.node("a").withCluster(answering("a", []));
+    cluster.node("a").withCluster(recordingCluster("a", []));
     const status = await client.status();
     assert.equal(status.nodeId, "id-a");
     assert.equal(status.clusterId, "c1");

@@ -1,3 +1,5 @@
+// Tests the gRPC health service.
+
 import assert from "node:assert/strict";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { STATUS, StatusError } from "../../../net/protocol/grpc/status.ts";
@@ -9,19 +11,24 @@ import {
 import { HealthService } from "../../../net/rpc/health_service.ts";
 import { makeGrpcPair } from "../../support/grpc_pair.ts";
 
-const ask = (service: string) =>
+const encodeRequest = (service: string) =>
   toBinary(
     HealthCheckRequestSchema,
     create(HealthCheckRequestSchema, { service }),
   );
-const statusIn = (bytes: Uint8Array) =>
+const decodeStatus = (bytes: Uint8Array) =>
   fromBinary(HealthCheckResponseSchema, bytes).status;
 
-Deno.test("Check answers by service and follows set()", async () => {
+Deno.test("Check returns the current status of each service", async () => {
   const health = new HealthService(["log.v1.Log"], "serving");
   const { client } = makeGrpcPair({ methods: new Map(health.methods()) });
   const check = async (service: string) =>
-    statusIn(await client.unary("/grpc.health.v1.Health/Check", ask(service)));
+    decodeStatus(
+      await client.unary(
+        "/grpc.health.v1.Health/Check",
+        encodeRequest(service),
+      ),
+    );
   assert.equal(await check(""), Status.SERVING);
   health.set("log.v1.Log", "not_serving");
   assert.equal(await check("log.v1.Log"), Status.NOT_SERVING);
@@ -30,22 +37,25 @@ Deno.test("Check answers by service and follows set()", async () => {
   assert.equal(await check(""), Status.NOT_SERVING);
 });
 
-Deno.test("Check answers NOT_FOUND for an unknown service", async () => {
+Deno.test("Check returns NOT_FOUND for an unknown service", async () => {
   const health = new HealthService([], "serving");
   const { client } = makeGrpcPair({ methods: new Map(health.methods()) });
   await assert.rejects(
-    client.unary("/grpc.health.v1.Health/Check", ask("x")),
+    client.unary("/grpc.health.v1.Health/Check", encodeRequest("x")),
     (error) => error instanceof StatusError && error.code === STATUS.NOT_FOUND,
   );
 });
 
-Deno.test("Watch sends the status now and at each change until the caller leaves", async () => {
+Deno.test("Watch sends the current status and every change until the call ends", async () => {
   const health = new HealthService([], "serving");
   const pair = makeGrpcPair({ methods: new Map(health.methods()) });
   const watch = (service: string) =>
-    pair.client.serverStream("/grpc.health.v1.Health/Watch", ask(service));
+    pair.client.serverStream(
+      "/grpc.health.v1.Health/Watch",
+      encodeRequest(service),
+    );
   const next = async (messages: AsyncIterator<Uint8Array>) =>
-    statusIn((await messages.next()).value!);
+    decodeStatus((await messages.next()).value!);
   const all = watch("");
   const later = watch("late");
   assert.equal(await next(all), Status.SERVING);

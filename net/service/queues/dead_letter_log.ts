@@ -1,8 +1,10 @@
 /**
- * A dead-letter log at the leader: its letters, and which of them are resolved.
+ * Reads a dead-letter log on the leader, and tracks which dead letters are
+ * resolved.
  *
- * A letter is resolved once it was retried or discarded. That is the case below the
- * cursor `REQUEUE_CURSOR`, and at the finished offsets of `RESOLVED_QUEUE`.
+ * A dead letter is resolved once it was retried or discarded. This holds for
+ * all offsets below the cursor `REQUEUE_CURSOR`, and for the finished offsets
+ * of `RESOLVED_QUEUE`.
  */
 import {
   REQUEUE_CURSOR,
@@ -38,23 +40,24 @@ import {
 } from "./record_scan.ts";
 
 /** A dead letter and its position. */
-export interface Letter extends LetterHead {
+export interface StoredDeadLetter extends LetterHead {
   /** The offset of its first record in the dead-letter log. */
   readonly letterOffset: number;
   readonly appendTimeMs: number;
 }
 
 /** One record of a dead-letter log. */
-export interface LetterEntry {
+export interface DeadLetterEntry {
   readonly offset: number;
   readonly sizeBytes: number;
-  /** Undefined unless the record begins a letter. */
-  readonly letter: Letter | undefined;
-  /** Whether the record is neither a letter nor a part of one. */
+  /** The dead letter that starts at this record, if any. */
+  readonly letter: StoredDeadLetter | undefined;
+  /** Whether the record is neither a dead letter nor a part of one. */
   readonly isForeign: boolean;
 }
 
-export class LetterLog {
+/** One dead-letter log, for the duration of a request. */
+export class DeadLetterLog {
   readonly id: LogId;
   readonly name: string;
   readonly log: ServedLog;
@@ -72,7 +75,7 @@ export class LetterLog {
     this.log = log;
     this.#replica = group.replica;
     this.#createdBy = state.createdBy;
-    this.#context = { shifts: group.consumers.shifts, signal };
+    this.#context = { timeSlicer: group.consumers.timeSlicer, signal };
   }
 
   get #resolvedQueue() {
@@ -84,7 +87,7 @@ export class LetterLog {
     return this.#resolvedQueue?.finished;
   }
 
-  /** The offset below which every letter is resolved or deleted. */
+  /** The offset below which every dead letter is resolved or deleted. */
   get unresolvedFrom(): number {
     const ref = { logId: this.id, name: REQUEUE_CURSOR };
     const requeued = this.#replica.cursors.get(ref)?.offset ?? 0;
@@ -92,6 +95,10 @@ export class LetterLog {
     return this.resolved?.nextOpenOffset(from) ?? from;
   }
 
+  /**
+   * Reports whether the dead letter at an offset was retried, discarded or
+   * deleted.
+   */
   isResolved(letterOffset: number): boolean {
     return letterOffset < this.unresolvedFrom ||
       this.resolved?.has(letterOffset) === true;
@@ -114,7 +121,7 @@ export class LetterLog {
   /** Yields the records of a range, resolved or not. */
   async *entries(
     range: ScanRange,
-  ): AsyncGenerator<LetterEntry, void, undefined> {
+  ): AsyncGenerator<DeadLetterEntry, void, undefined> {
     for await (const scanned of scanRecords(this.log, range, this.#context)) {
       const { offset, record, appendTimeMs, sizeBytes } = scanned;
       const head = decodeLetterHead(record);
@@ -124,23 +131,30 @@ export class LetterLog {
     }
   }
 
-  /** Returns the letter that begins at an offset, if there is one. */
-  async letterAt(offset: number): Promise<Letter | undefined> {
+  /** Returns the dead letter that starts at an offset, if there is one. */
+  async letterAt(offset: number): Promise<StoredDeadLetter | undefined> {
     const range = { from: offset, end: offset + 1 };
     if (offset >= this.log.nextOffset) return undefined;
     const [entry] = await Array.fromAsync(this.entries(range));
     return entry?.letter;
   }
 
-  /** Returns the job of a letter, or undefined if its record was deleted. */
-  async jobOf(letter: Letter): Promise<NewRecord | undefined> {
+  /**
+   * Returns the job of a dead letter, or undefined if its record was deleted.
+   */
+  async jobOf(letter: StoredDeadLetter): Promise<NewRecord | undefined> {
     if (letter.job !== undefined) return letter.job;
-    const parts = await this.#partsOf(letter);
+    const parts = await this.#readParts(letter);
     return joinLetterParts(parts);
   }
 
-  /** Returns the parts that follow a head. It does not trust the head's count. */
-  async #partsOf({ letterOffset, partCount }: Letter): Promise<NewRecord[]> {
+  /**
+   * Returns the continuation records of a large dead letter. The count in its
+   * header is not trusted.
+   */
+  async #readParts(
+    { letterOffset, partCount }: StoredDeadLetter,
+  ): Promise<NewRecord[]> {
     const from = letterOffset + 1;
     const end = Math.min(from + partCount, this.log.nextOffset);
     const parts: NewRecord[] = [];
@@ -154,8 +168,8 @@ export class LetterLog {
     return parts;
   }
 
-  /** Records that letters were retried or discarded. All must fit in one command. */
-  async resolve(letters: readonly Letter[]): Promise<void> {
+  /** Marks dead letters as resolved. All of them must fit into one command. */
+  async resolve(letters: readonly StoredDeadLetter[]): Promise<void> {
     if (letters.length === 0) return;
     const ref = { logId: this.id, name: RESOLVED_QUEUE };
     if (this.#resolvedQueue === undefined) {
@@ -164,7 +178,7 @@ export class LetterLog {
     }
     const runs = [{ offset: 0, count: this.log.lowestOffset as number }];
     for (const letter of letters) {
-      const count = 1 + (await this.#partsOf(letter)).length;
+      const count = 1 + (await this.#readParts(letter)).length;
       runs.push({ offset: letter.letterOffset, count });
     }
     await this.#execute({

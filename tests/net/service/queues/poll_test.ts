@@ -1,5 +1,7 @@
+// Tests long polls for jobs against a real agent.
+
 import assert from "node:assert/strict";
-import { agentOptions, withAgent } from "../../support/agent_in_process.ts";
+import { agentOptions, withAgent } from "../../../support/agent_in_process.ts";
 
 Deno.test("TakeJobs does not lose a job that becomes due as its wait ends", async () => {
   const directory = await Deno.makeTempDir({ prefix: "proglog_take_jobs_" });

@@ -1,7 +1,7 @@
 /**
- * How far behind a cursor is, and when retention will take what it has not done.
- * Estimates: of bytes by the average record of the log, of time by the rate of
- * the last minutes.
+ * Computes the lag of a cursor, and when retention will delete its unprocessed
+ * records. Sizes are estimated from the log's average record, and times from
+ * its recent append rate.
  */
 import type { CursorState } from "../../../core/cluster/cursors.ts";
 import {
@@ -18,33 +18,39 @@ import {
   type ServedLog,
 } from "../replica.ts";
 
-/** The rate of a log is that of so long a time. */
+/** The period over which a log's append rate is measured. */
 const RATE_SPAN_MS = 5 * 60_000;
 
-export interface LagFacts {
+/** The unprocessed records of a cursor. */
+export interface LagStats {
   readonly records: number;
   readonly bytes: number;
-  /** Since the first of them was appended. */
+  /** The age of the oldest unprocessed record. */
   readonly ms: number;
-  /** Undefined where nothing will take them. */
+  /**
+   * The estimated time until retention deletes an unprocessed record. Undefined
+   * for never.
+   */
   readonly timeToLossMs: number | undefined;
-  /** Went before they were done. */
+  /** The number of records that were deleted before they were processed. */
   readonly lostRecords: number;
 }
 
-export interface LagQuestion {
+/** The inputs of `computeLag`. */
+export interface LagInput {
   readonly cursor: CursorState;
-  /** Its work queue, if it is one. */
+  /** The state of the cursor's work queue, if it is one. */
   readonly queue: QueueState | undefined;
   readonly state: LogState;
   readonly log: ServedLog;
   readonly retention: GroupReplica["retention"];
-  /** Since the epoch. */
+  /** The current time, in milliseconds since the epoch. */
   readonly nowMs: number;
 }
 
-export function lagOf(question: LagQuestion): LagFacts {
-  const { cursor, queue, log, nowMs } = question;
+/** Returns the lag of a cursor. */
+export function computeLag(input: LagInput): LagStats {
+  const { cursor, queue, log, nowMs } = input;
   const { lowestOffset, nextOffset } = log;
   const from = offset(Math.max(cursor.offset, lowestOffset));
   const records = Math.max(0, nextOffset - from);
@@ -56,26 +62,31 @@ export function lagOf(question: LagQuestion): LagFacts {
     return { ...none, lostRecords };
   }
   const appendedMs = readSingleRecord(log, from)?.appendTimeMs ?? nowMs;
-  const bytes = Math.round(records * averageRecordBytes(question.state));
+  const bytes = Math.round(records * averageRecordBytes(input.state));
   const unread = { appendedMs, bytes };
   return {
     records,
     bytes,
     ms: Math.max(0, nowMs - appendedMs),
-    timeToLossMs: timeToLoss(question, unread),
+    timeToLossMs: timeToLoss(input, unread),
     lostRecords,
   };
 }
 
-/** By the average record: it may be a little sooner or later. */
+/**
+ * Estimates the time until the age or size limit deletes the first unprocessed
+ * record.
+ */
 function timeToLoss(
-  { queue, state, log, retention, nowMs }: LagQuestion,
+  { queue, state, log, retention, nowMs }: LagInput,
   unread: { readonly appendedMs: number; readonly bytes: number },
 ): number | undefined {
   const { ageMaxMs, bytesMax } = effectiveLimits(state, retention);
-  const isSpared = queue !== undefined &&
+  const isExemptFromAgeLimit = queue !== undefined &&
     unread.bytes < QUEUE_EXPIRED_BYTES_MAX;
-  const byAgeMs = isSpared ? Infinity : unread.appendedMs + ageMaxMs - nowMs;
+  const byAgeMs = isExemptFromAgeLimit
+    ? Infinity
+    : unread.appendedMs + ageMaxMs - nowMs;
   const bytesLeft = Math.max(0, bytesMax - unread.bytes);
   const byBytesMs = bytesMax === Infinity
     ? Infinity
@@ -85,12 +96,13 @@ function timeToLoss(
 }
 
 function bytesPerMs(
-  { state, log, nowMs }: Pick<LagQuestion, "state" | "log" | "nowMs">,
+  { state, log, nowMs }: Pick<LagInput, "state" | "log" | "nowMs">,
 ): number {
   const since = log.offsetAtTime(nowMs - RATE_SPAN_MS);
   const records = log.nextOffset - since;
   if (records <= 0) return 0;
-  // A log that is younger than the span has its rate over its own life.
+  // If the log is younger than the period, the rate is measured over its
+  // lifetime.
   const firstMs = readSingleRecord(log, since)?.appendTimeMs ?? nowMs;
   const isYoung = since === log.lowestOffset;
   const spanMs = isYoung

@@ -1,15 +1,15 @@
 /** Tests the permission that backups and restores need. */
 import assert from "node:assert/strict";
-import { ProglogError } from "../../../core/errors.ts";
-import { Backups } from "../../../net/rpc/gen/proglog/v1/backups_pb.ts";
-import { apiMethods } from "../../../net/rpc/methods.ts";
-import { methodPath } from "../../../net/rpc/protobuf.ts";
+import { ProglogError } from "../../../../core/errors.ts";
+import { Backups } from "../../../../net/rpc/gen/proglog/v1/backups_pb.ts";
+import { apiMethods } from "../../../../net/rpc/methods.ts";
+import { methodPath } from "../../../../net/rpc/protobuf.ts";
 import {
   createTestCall,
   createTestNode,
   createTestService,
-} from "../../support/test_service.ts";
-import { VirtualTime } from "../../support/virtual_time.ts";
+} from "../../../support/test_service.ts";
+import { VirtualTime } from "../../../support/virtual_time.ts";
 
 Deno.test("every method of Backups needs admin on all logs", async () => {
   const checks: string[] = [];

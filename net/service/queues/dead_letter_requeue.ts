@@ -1,8 +1,9 @@
 /**
- * Appends the jobs of dead letters to their logs again.
+ * Requeues dead letters by appending their jobs to their original logs.
  *
- * A job is appended before its letter is marked as resolved. If the leader fails in
- * between, the letter stays unresolved, so a job may be repeated but is never lost.
+ * A job is appended before its dead letter is marked as resolved. If the leader
+ * fails in between, the dead letter stays unresolved, so a job may be
+ * duplicated but is never lost.
  */
 import { encodeCursorCommand } from "../../../core/cluster/cursor_commands.ts";
 import { CURSORS } from "../../../core/cluster/cursors.ts";
@@ -25,13 +26,16 @@ import { parseLogName } from "../guard.ts";
 import { beginsWithLetter } from "../logs/rename_log.ts";
 import type { Group } from "../group.ts";
 import type { PageRange } from "./job_inspector.ts";
-import { type Letter, LetterLog } from "./letter_log.ts";
+import { DeadLetterLog, type StoredDeadLetter } from "./dead_letter_log.ts";
 
 /** The size at which a batch of jobs is appended. */
 export const BATCH_BYTES = 1024 * 1024;
 
-/** Serializes the changes of each dead-letter log, so that no letter is retried twice. */
-export class LetterLocks {
+/**
+ * Serializes the changes to each dead-letter log, so that no dead letter is
+ * retried twice.
+ */
+export class DeadLetterLocks {
   readonly #tails = new Map<LogId, Promise<unknown>>();
 
   /** Runs `action` after all earlier actions on the same log have ended. */
@@ -55,7 +59,7 @@ export class JobBatch {
   #records: Uint8Array[] = [];
   #sizeBytes = 0;
 
-  /** Throws `permission_denied` and `not_found`. */
+  /** Opens a log for appending. Throws `permission_denied` or `not_found`. */
   constructor(group: Group, logName: string, call: Call) {
     group.guard.authorize(call.peer, parseLogName(logName), "produce");
     const log = group.log(parseLogName(logName));
@@ -70,10 +74,12 @@ export class JobBatch {
     this.#log = log;
   }
 
+  /** The number of jobs in the batch. */
   get count(): number {
     return this.#records.length;
   }
 
+  /** Whether the batch should be appended before more jobs are added. */
   get isFull(): boolean {
     return this.#sizeBytes >= BATCH_BYTES;
   }
@@ -109,20 +115,23 @@ export interface Requeued {
   readonly next: PageRange | undefined;
 }
 
-/** Returns one batch of unresolved letters, and moves the cursor "requeue" past it. */
+/**
+ * Requeues one batch of unresolved dead letters, and moves the cursor "requeue"
+ * past it.
+ */
 export async function requeueLetters(
   group: Group,
   { log, range, call, locks }: {
     readonly log: string;
     readonly range: PageRange | undefined;
     readonly call: Call;
-    readonly locks: LetterLocks;
+    readonly locks: DeadLetterLocks;
   },
 ): Promise<Requeued> {
   const state = chooseLetterLog(group, openLog(group, log, call).state);
   if (state === undefined) return { requeued: {}, skipped: 0, next: undefined };
   group.guard.authorize(call.peer, state.name, "consume");
-  const letters = new LetterLog(group, state, call.signal);
+  const letters = new DeadLetterLog(group, state, call.signal);
   const end = Math.min(range?.end ?? Infinity, letters.log.nextOffset);
   return await locks.run(
     state.id,
@@ -130,7 +139,9 @@ export async function requeueLetters(
   );
 }
 
-/** Returns the log itself if it holds letters, or else its dead-letter log. */
+/**
+ * Returns the log itself if it holds dead letters, or else its dead-letter log.
+ */
 function chooseLetterLog(group: Group, log: LogState): LogState | undefined {
   if (
     log.name.endsWith(DEAD_LETTER_LOG_SUFFIX) || beginsWithLetter(group, log)
@@ -145,7 +156,7 @@ function chooseLetterLog(group: Group, log: LogState): LogState | undefined {
 async function requeueBatch(
   group: Group,
   { letters, end, call }: {
-    readonly letters: LetterLog;
+    readonly letters: DeadLetterLog;
     readonly end: number;
     readonly call: Call;
   },
@@ -157,7 +168,7 @@ async function requeueBatch(
   let from = end;
   for await (const entry of letters.unresolved(0, end)) {
     const { letter } = entry;
-    const origin = letter && originOf(group, letter, owner);
+    const origin = letter && findOrigin(group, letter, owner);
     const isOtherLog = batch && origin && origin !== batch.logName;
     const isFull = batch?.isFull || readBytes >= BATCH_BYTES;
     if (isOtherLog || (isFull && (letter || entry.isForeign))) {
@@ -173,7 +184,7 @@ async function requeueBatch(
     if (job === undefined) skipped += 1;
     else if (problem !== undefined) {
       // The cursor must not pass a job that a higher limit would let through.
-      if (batch.count === 0) throw cannotRequeue(letter, problem);
+      if (batch.count === 0) throw requeueError(letter, problem);
       from = entry.offset;
       break;
     }
@@ -184,7 +195,7 @@ async function requeueBatch(
   return { requeued, skipped, next: from < end ? { from, end } : undefined };
 }
 
-function cannotRequeue(letter: Letter, problem: string): ProglogError {
+function requeueError(letter: StoredDeadLetter, problem: string): ProglogError {
   return new ProglogError(
     "too_large",
     `Cannot requeue job ${letter.offset}: ${problem}. Raise the limit, or discard the job`,
@@ -192,7 +203,10 @@ function cannotRequeue(letter: Letter, problem: string): ProglogError {
 }
 
 /** Returns the log that a dead-letter log belongs to by its name, if it exists. */
-function findOwner(group: Group, { name }: LetterLog): LogState | undefined {
+function findOwner(
+  group: Group,
+  { name }: DeadLetterLog,
+): LogState | undefined {
   const { logs, queues } = group.replica;
   if (!name.endsWith(DEAD_LETTER_LOG_SUFFIX)) return undefined;
   const id = logs.findId(name.slice(0, -DEAD_LETTER_LOG_SUFFIX.length));
@@ -202,12 +216,13 @@ function findOwner(group: Group, { name }: LetterLog): LogState | undefined {
 }
 
 /**
- * Returns the log that a letter goes back to. The name in the letter is stale after a
- * rename, so it only counts for letters that were copied from elsewhere.
+ * Returns the log to which a dead letter is requeued. The name stored in it is
+ * stale after a rename, so that name is used only for dead letters that were
+ * copied from another log.
  */
-function originOf(
+function findOrigin(
   { replica: { logs, queues } }: Group,
-  letter: Letter,
+  letter: StoredDeadLetter,
   owner: LogState | undefined,
 ): string {
   if (owner === undefined) return parseLogName(letter.log);
@@ -220,7 +235,7 @@ function originOf(
 async function moveCursor(
   group: Group,
   { letters, offset, call }: {
-    readonly letters: LetterLog;
+    readonly letters: DeadLetterLog;
     readonly offset: number;
     readonly call: Call;
   },

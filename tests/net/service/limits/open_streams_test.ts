@@ -1,8 +1,11 @@
 /** Tests the limits on open streams per subject and per node. */
 import assert from "node:assert/strict";
-import { STREAMS_MAX, STREAMS_PER_SUBJECT_MAX } from "../../../core/limits.ts";
-import { OpenStreams } from "../../../net/service/limits/open_streams.ts";
-import { CLIENT } from "../../support/memory_cluster.ts";
+import {
+  STREAMS_MAX,
+  STREAMS_PER_SUBJECT_MAX,
+} from "../../../../core/limits.ts";
+import { OpenStreams } from "../../../../net/service/limits/open_streams.ts";
+import { CLIENT } from "../../../support/memory_cluster.ts";
 
 /** Returns a function that opens a stream, which stays open until `end` is called. */
 function createOpener() {

@@ -1,0 +1,254 @@
+/**
+ * The changes that operators make to a cluster through its leader's replica:
+ * transferring leadership, stepping down, and removing a member.
+ */
+import type { GossipLiveness } from "../../../core/cluster/node_view.ts";
+import { type Plan, throwIfRejected } from "../../../core/cluster/plan.ts";
+import {
+  findRemovalTarget,
+  planRemoval,
+  planStop,
+  type RemovalPlan,
+} from "../../../core/cluster/removal.ts";
+import type { ReplicaStatus } from "../../../core/cluster/replica_status.ts";
+import {
+  CONTACT_TIMEOUT_MS,
+  createReachabilityCheck,
+  createVoterSet,
+} from "../../../core/cluster/voter_set.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import {
+  type Member as RaftMember,
+  voterIds,
+} from "../../../core/raft/configuration.ts";
+import type { Replica } from "../../../core/replica/replica.ts";
+import type { RemovalRequest } from "../../service/node.ts";
+import type { Host } from "../host.ts";
+
+const TRANSFER_TIMEOUT_MS = 5_000;
+const TRANSFER_POLL_MS = 20;
+
+type Timers = Pick<Host, "clock" | "scheduler">;
+
+/**
+ * Returns how many more voters may fail, as `remove --dry-run` counts it.
+ * Returns undefined on a follower.
+ */
+export function computeFaultTolerance(
+  { id, role, configuration, followers: peers }: ReplicaStatus,
+  { leaving }: GossipLiveness,
+): number | undefined {
+  if (role !== "leader") return undefined;
+  return createVoterSet(
+    configuration,
+    createReachabilityCheck({ id, peers }, leaving),
+  )
+    .faultToleranceLeft;
+}
+
+/**
+ * Transfers leadership to the node `to`, or to the most up-to-date healthy
+ * voter, and returns the new leader.
+ */
+export async function transferLeader(
+  replica: Replica,
+  to: string | undefined,
+  host: Timers,
+): Promise<{ id: string; name: string }> {
+  const { configuration, followers } = leaderStatus(replica);
+  const unfit = replica.getLessHealthyFollowers();
+  const target = to === undefined
+    ? mostUpToDateVoter(
+      followers.filter(({ id }) => !unfit.has(id)),
+      configuration,
+    )
+    : findMember(configuration, to).id;
+  if (target === undefined) {
+    throw invalidArgument(
+      "Cannot transfer leadership: no other voter responds",
+    );
+  }
+  await waitForContact(replica, target, host);
+  const report = replica.getLessHealthyFollowers().get(target);
+  const prefix = `Cannot transfer leadership to node ${to ?? target}`;
+  if (report?.hasMissingRecords) {
+    throw new ProglogError(
+      "unavailable",
+      `${prefix}: it is still fetching records that it lacks`,
+      { outcome: "not_done" },
+    );
+  }
+  if (report !== undefined) {
+    throw invalidArgument(`${prefix}: its disk is full`);
+  }
+  const outcome = await replica.transferLeadership(target);
+  if (!outcome.ok && outcome.reason !== "already_leader") {
+    throw invalidArgument(`Cannot transfer leadership: ${outcome.reason}`);
+  }
+  return await waitForLeader(replica, target, host);
+}
+
+/** Returns the most up-to-date voter among those that respond. */
+function mostUpToDateVoter(
+  followers: ReplicaStatus["followers"],
+  configuration: ReplicaStatus["configuration"],
+): string | undefined {
+  const voters = voterIds(configuration);
+  return followers
+    .filter(({ id, isHeard, silentMs }) =>
+      voters.includes(id) && isHeard && silentMs <= CONTACT_TIMEOUT_MS
+    )
+    .toSorted((a, b) => b.matchIndex - a.matchIndex)[0]?.id;
+}
+
+/**
+ * Waits for a fresh response from the target. A transfer to a node that has
+ * only just started would fail, and block appends until it does.
+ */
+async function waitForContact(
+  replica: Replica,
+  target: string,
+  host: Timers,
+): Promise<void> {
+  if (target === replica.nodeId) return;
+  const sinceMs = host.clock.monotonicMs();
+  const isHeard = () =>
+    leaderStatus(replica).followers.some(({ id, silentMs }) =>
+      id === target && silentMs <= host.clock.monotonicMs() - sinceMs
+    );
+  if (await waitUntil(host, isHeard)) return;
+  throw new ProglogError(
+    "unavailable",
+    `Cannot transfer leadership to node ${target}: it did not respond for ${TRANSFER_TIMEOUT_MS} ms`,
+    { outcome: "not_done" },
+  );
+}
+
+async function waitForLeader(
+  replica: Replica,
+  target: string,
+  host: Timers,
+): Promise<{ id: string; name: string }> {
+  if (!await waitUntil(host, () => replica.leadership.leaderId === target)) {
+    throw new ProglogError(
+      "unavailable",
+      `Node ${target} did not take over in ${TRANSFER_TIMEOUT_MS} ms`,
+    );
+  }
+  const { members } = replica.status().configuration;
+  const name = members.find(({ id }) => id === target)?.name ?? target;
+  return { id: target, name };
+}
+
+/**
+ * Polls a condition until it holds. Returns false after `TRANSFER_TIMEOUT_MS`.
+ */
+async function waitUntil(
+  { clock, scheduler }: Timers,
+  condition: () => boolean,
+): Promise<boolean> {
+  const endMs = clock.monotonicMs() + TRANSFER_TIMEOUT_MS;
+  while (!condition()) {
+    if (clock.monotonicMs() > endMs) return false;
+    await new Promise<void>((resolve) =>
+      scheduler.after(TRANSFER_POLL_MS, resolve)
+    );
+  }
+  return true;
+}
+
+/**
+ * Returns the effect of stopping this node. A follower does not know which
+ * nodes the leader reaches, so it relies on gossip.
+ */
+export function planNodeStop(
+  replica: Replica,
+  { alive, leaving }: GossipLiveness,
+): Plan {
+  const status = replica.status();
+  const { configuration, role, id } = status;
+  const isReachable = role === "leader"
+    ? createReachabilityCheck({ id, peers: status.followers }, leaving)
+    : (other: string) => other === id || alive.has(other);
+  return planStop(configuration, findMember(configuration, id), isReachable);
+}
+
+/**
+ * Transfers leadership before this node leaves. Throws instead if its removal
+ * would be rejected.
+ */
+export async function stepDown(
+  replica: Replica,
+  gossip: GossipLiveness,
+  host: Timers,
+): Promise<void> {
+  const status = replica.status();
+  if (status.role !== "leader") return;
+  const plan = planRemoval(
+    { ...status, peers: status.followers },
+    findMember(status.configuration, replica.nodeId),
+    { gossip, living: "removed" },
+  );
+  throwIfRejected(plan);
+  await transferLeader(replica, undefined, host);
+}
+
+/** Removes a member on the leader, and returns the plan of the removal. */
+export async function removeNode(
+  replica: Replica,
+  request: RemovalRequest,
+  gossip: GossipLiveness,
+): Promise<RemovalPlan> {
+  const status = leaderStatus(replica);
+  const member = findMember(status.configuration, request.node);
+  const { living } = request;
+  const plan = planRemoval({ ...status, peers: status.followers }, member, {
+    gossip,
+    living,
+  });
+  if (request.mode === "dry_run") return plan;
+  throwIfRejected(plan);
+  const outcome = await replica.changeMembership({
+    kind: "remove",
+    id: member.id,
+  });
+  if (outcome.ok) return plan;
+  throw new ProglogError(
+    "unavailable",
+    `Node ${member.name} was not removed: ${outcome.reason}`,
+  );
+}
+
+function leaderStatus(replica: Replica): ReplicaStatus {
+  const status = replica.status();
+  if (status.role === "leader") return status;
+  throw new ProglogError("not_leader", "Only the leader can do this", {
+    outcome: "not_done",
+  });
+}
+
+function findMember(
+  configuration: Parameters<typeof findRemovalTarget>[0],
+  idOrName: string,
+): RaftMember {
+  const target = findRemovalTarget(configuration, idOrName);
+  switch (target.kind) {
+    case "found":
+      return target.member;
+    case "unknown":
+      throw new ProglogError(
+        "not_found",
+        `There is no node "${idOrName}" in the cluster`,
+      );
+    case "ambiguous":
+      throw invalidArgument(
+        `Several nodes have had the name "${idOrName}": specify one by its ID: ${
+          target.ids.join(", ")
+        }`,
+      );
+  }
+}
+
+function invalidArgument(message: string): ProglogError {
+  return new ProglogError("invalid_argument", message);
+}

@@ -1,0 +1,506 @@
+/** Tests a work queue on its leader, in virtual time. */
+import assert from "node:assert/strict";
+import { encodeQueueCommand } from "../../../../core/cluster/queue_commands.ts";
+import { QUEUES } from "../../../../core/cluster/queues.ts";
+import { ProglogError } from "../../../../core/errors.ts";
+import { DEFAULT_LOG_ID, offset as offsetOf } from "../../../../core/ids.ts";
+import { QUEUE_WAITING_JOBS_MAX } from "../../../../core/limits.ts";
+import { encodeRecords } from "../../../../core/log/record.ts";
+import { toGroupReplica } from "../../../../net/agent/group_part.ts";
+import { LeaderQueues } from "../../../../net/service/queues/leader_queues.ts";
+import { computeQueueStats } from "../../../../net/service/queues/queue_stats.ts";
+import type { AssignedJob } from "../../../../net/service/queues/worker_link.ts";
+import { makeLogService } from "../../../support/log_service.ts";
+
+const QUEUE = { logId: DEFAULT_LOG_ID, name: "jobs" };
+const LIMITS = { bytesMax: undefined, ageMaxMs: undefined };
+const LEASE_MS = 1_000;
+const DAY_MS = 86_400_000;
+const utf8 = new TextEncoder();
+
+/** Records what the queue has sent to a worker. */
+interface TestWorker {
+  readonly name: string;
+  readonly jobs: AssignedJob[];
+  readonly revoked: number[];
+  isSilent: boolean;
+  claims?: unknown;
+  ended?: ProglogError;
+  leave?: (how: string) => Promise<void>;
+}
+
+/** A test fixture with one queue. `lead` simulates a leader change. */
+class Fixture {
+  readonly log;
+  readonly time;
+  readonly group;
+  queues;
+  queue;
+
+  constructor({ log, time }) {
+    this.log = log;
+    this.time = time;
+    this.group = toGroupReplica(log, LIMITS);
+  }
+
+  get state() {
+    const state = this.group.queues.get(QUEUE);
+    assert.ok(state);
+    return state;
+  }
+
+  get stats() {
+    const { state, log, queue, time } = this;
+    return computeQueueStats({ state, log, queue, nowMs: time.wallMs() });
+  }
+
+  lead() {
+    const { group, time, log } = this;
+    this.queues?.close();
+    this.queues = new LeaderQueues({
+      replica: group,
+      clock: time,
+      scheduler: time,
+      log: (name) => log.findLog(name),
+    });
+    this.queue = this.queues.open(this.state);
+  }
+
+  /** Appends jobs with the same key and delay. */
+  async add(count, { key = "", delayMs = 0 } = {}) {
+    const value = utf8.encode(`${this.time.wallMs() + delayMs}`);
+    const headers = delayMs ? [{ name: "proglog-not-before", value }] : [];
+    const record = { value: new Uint8Array(1), key: utf8.encode(key), headers };
+    for (let left = count; left > 0; left -= 10_000) {
+      const batch = Array(Math.min(left, 10_000)).fill(record);
+      const records = encodeRecords(batch);
+      await this.time.settled(
+        this.log.propose({ records, count: batch.length }),
+      );
+    }
+  }
+
+  /** Joins a worker. A stream sends heartbeats until `isSilent`. */
+  async join(name, { kind = "stream", capacity = 1, holding = [] } = {}) {
+    const { queue, time } = this;
+    const worker: TestWorker = {
+      name,
+      jobs: [],
+      revoked: [],
+      isSilent: kind === "poll",
+    };
+    const leave = (how) => queue.callEnded(name, link, how);
+    const link = {
+      kind,
+      deliver: (jobs) => {
+        worker.jobs.push(...jobs);
+        if (kind === "poll") leave("unknown");
+        return true;
+      },
+      revoke: (offsets) => worker.revoked.push(...offsets),
+      logChanged: () => undefined,
+      end: (reason) => worker.ended = reason,
+    };
+    const call = { link, capacity };
+    worker.claims = await time.settled(
+      queue.join(name, { leaseMs: LEASE_MS, holding, call }),
+    );
+    const heartbeat = () => {
+      if (worker.isSilent || worker.ended) return;
+      queue.renew(name);
+      time.after(LEASE_MS / 3, heartbeat);
+    };
+    heartbeat();
+    worker.leave = async (how) => {
+      worker.isSilent = true;
+      leave(how);
+      await time.run(300);
+    };
+    await time.run(10);
+    return worker;
+  }
+
+  /** Reports results, and returns the offsets that were rejected. */
+  async settle(name, jobs, outcome, more = {}) {
+    const results = jobs.map((job) => ({ ...job, outcome, ...more }));
+    const { lost, written } = this.queue.settle(name, results);
+    await this.time.settled(written);
+    await this.time.run(10);
+    return lost;
+  }
+}
+
+function testQueue(name, test, settings = {}) {
+  Deno.test(name, async () => {
+    const fixture = new Fixture(await makeLogService());
+    const bytes = encodeQueueCommand({
+      kind: "open",
+      ...QUEUE,
+      offset: 0,
+      createdBy: "",
+      ...settings,
+    });
+    await fixture.time.settled(
+      fixture.group.execute({ section: QUEUES, bytes }),
+    );
+    fixture.lead();
+    try {
+      await test(fixture);
+    } finally {
+      fixture.queues.close();
+      await fixture.log.stop();
+    }
+  });
+}
+
+/** Formats jobs as "offset/attempt". */
+const formatJobs = ({ jobs }) =>
+  jobs.map((job) => `${job.offset}/${job.attempt}`);
+
+testQueue(
+  "a new leader removes workers that do not reconnect",
+  async (fixture) => {
+    await fixture.join("gone");
+    fixture.lead();
+    await fixture.join("here");
+    assert.deepEqual([...fixture.state.workers.keys()], ["gone", "here"]);
+    await fixture.time.run(2 * LEASE_MS);
+    assert.deepEqual([...fixture.state.workers.keys()], ["here"]);
+  },
+);
+
+testQueue(
+  "a worker that reconnects while it is being removed stays in the replicated state",
+  async (fixture) => {
+    const first = await fixture.join("here");
+    const leaving = first.leave("done");
+    await Promise.all([fixture.join("here"), leaving]);
+    assert.deepEqual([...fixture.state.workers.keys()], ["here"]);
+  },
+);
+
+testQueue(
+  "a restarted queue waits for the jobs of its workers",
+  async (fixture) => {
+    await fixture.add(1);
+    const first = await fixture.join("first");
+    await fixture.time.run(10 * LEASE_MS);
+    fixture.queues.restart(QUEUE);
+    fixture.queue = fixture.queues.open(fixture.state);
+    const second = await fixture.join("second");
+    const again = await fixture.join("first", { holding: first.jobs });
+    assert.deepEqual([formatJobs(second), again.claims.lost], [[], []]);
+  },
+);
+
+testQueue(
+  "jobs that the leader cannot read yet are assigned once it can",
+  async (fixture) => {
+    await fixture.add(1);
+    const read = fixture.log.read;
+    fixture.log.read = () => {
+      throw new ProglogError("unavailable", "This node lacks the record");
+    };
+    const worker = await fixture.join("here");
+    await fixture.time.run(5_000);
+    assert.deepEqual(formatJobs(worker), []);
+    fixture.log.read = read;
+    await fixture.time.run(2_000);
+    assert.deepEqual(formatJobs(worker), ["0/1"]);
+  },
+);
+
+testQueue(
+  "a worker that reconnects without a job gets it again, as the same attempt",
+  async (fixture) => {
+    await fixture.add(2);
+    const first = await fixture.join("w", { capacity: 2 });
+    const second = await fixture.join("w", {
+      capacity: 2,
+      holding: [first.jobs[1]],
+    });
+    assert.deepEqual([formatJobs(second), second.jobs[0].isRepeated], [
+      ["0/1"],
+      true,
+    ]);
+  },
+);
+
+testQueue(
+  "a polled job returns after its lease, although its worker keeps polling",
+  async (fixture) => {
+    await fixture.add(1);
+    await fixture.join("w", { kind: "poll" });
+    const next = await fixture.join("w", { kind: "poll" });
+    await fixture.time.run(LEASE_MS / 2);
+    assert.deepEqual(formatJobs(next), []);
+    await fixture.time.run(LEASE_MS);
+    assert.deepEqual(formatJobs(next), ["0/1"]);
+  },
+);
+
+testQueue(
+  "an open poll outlasts the lease, and its job's lease starts on delivery",
+  async (fixture) => {
+    const worker = await fixture.join("w", { kind: "poll" });
+    await fixture.time.run(5 * LEASE_MS + 800);
+    await fixture.add(1);
+    const other = await fixture.join("other");
+    await fixture.time.run(LEASE_MS - 100);
+    assert.deepEqual([worker.ended, formatJobs(worker), formatJobs(other)], [
+      undefined,
+      [
+        "0/1",
+      ],
+      [],
+    ]);
+  },
+);
+
+testQueue(
+  "a polling worker keeps exactly the jobs that it lists",
+  async (fixture) => {
+    await fixture.add(2);
+    const worker = await fixture.join("w", { kind: "poll", capacity: 2 });
+    const other = await fixture.join("other", { capacity: 2 });
+    for (let n = 0; n < 6; n++) {
+      await fixture.time.run(LEASE_MS / 2);
+      await fixture.time.settled(
+        fixture.queue.join("w", { holding: [worker.jobs[1]] }),
+      );
+    }
+    assert.deepEqual(formatJobs(other), ["0/1"]);
+  },
+);
+
+testQueue(
+  "a poll gets no more jobs than it requested, even if others finish while it waits",
+  async (fixture) => {
+    await fixture.add(3);
+    const first = await fixture.join("w", { kind: "poll", capacity: 3 });
+    const second = await fixture.join("w", { kind: "poll" });
+    await fixture.settle("w", first.jobs, "done");
+    await fixture.add(4);
+    await fixture.time.run(10);
+    assert.deepEqual(formatJobs(second), ["3/1"]);
+  },
+);
+
+testQueue(
+  "only the jobs that crash their worker become dead letters, not the ones running concurrently",
+  async (fixture) => {
+    const poison = [0, 3, 11];
+    await fixture.add(40);
+    const done = [];
+    for (let restart = 0; fixture.state.finished.floor < 40; restart++) {
+      assert.ok(restart < 20, "the queue makes no progress");
+      const worker = await fixture.join(`w${restart}`, { capacity: 8 });
+      // Healthy jobs finish one by one, until a poisonous one has started.
+      while (
+        worker.jobs.length > 0 &&
+        !worker.jobs.some(({ offset }) => poison.includes(offset))
+      ) {
+        const job = worker.jobs.shift();
+        done.push(`${job.offset}/${job.attempt}`);
+        await fixture.settle(worker.name, [job], "done");
+      }
+      await worker.leave("broken");
+    }
+    const healthy = Array.from({ length: 40 }, (_, n) => n).filter((n) =>
+      !poison.includes(n)
+    );
+    assert.deepEqual(done.sort(), healthy.map((n) => `${n}/1`).sort());
+    assert.equal(fixture.state.deadLetterCount, poison.length);
+  },
+  { attemptsMax: 1 },
+);
+
+testQueue(
+  "a late success counts unless another worker has the job",
+  async (fixture) => {
+    await fixture.add(2);
+    const slow = await fixture.join("slow", { capacity: 2 });
+    slow.isSilent = true;
+    await fixture.time.run(2 * LEASE_MS);
+    assert.deepEqual(formatJobs(await fixture.join("other")), ["0/1"]);
+    assert.deepEqual(await fixture.settle("slow", slow.jobs, "done"), [0]);
+    assert.equal(fixture.state.finished.has(1), true);
+  },
+  { attemptsMax: 1 },
+);
+
+testQueue(
+  "a late failure, and any result for an earlier queue, changes nothing",
+  async (fixture) => {
+    await fixture.add(1);
+    const slow = await fixture.join("slow");
+    await slow.leave("broken");
+    const old = slow.jobs.map((job) => ({ ...job, epoch: job.epoch + 1 }));
+    assert.deepEqual(await fixture.settle("slow", slow.jobs, "dead"), [0]);
+    assert.deepEqual(await fixture.settle("slow", old, "done"), [0]);
+    const again = await fixture.join("slow", { holding: old, capacity: 0 });
+    assert.deepEqual([again.claims.lost, fixture.stats.open], [[0], 1]);
+  },
+);
+
+testQueue(
+  "an operator can discard or restart a running job",
+  async (fixture) => {
+    await fixture.add(2);
+    const worker = await fixture.join("w", { capacity: 2 });
+    const [first, second] = worker.jobs;
+    const decisions = [{ ...first, outcome: "dead" }, {
+      ...second,
+      outcome: "released",
+    }];
+    assert.deepEqual(
+      await fixture.time.settled(fixture.queue.decide(decisions)),
+      [],
+    );
+    await fixture.time.run(100);
+    assert.deepEqual([worker.revoked, formatJobs(worker)], [[0, 1], [
+      "0/1",
+      "1/1",
+      "1/1",
+    ]]);
+    assert.equal(fixture.state.deadLetterCount, 1);
+  },
+);
+
+testQueue(
+  "a retry can wait for a month, and keeps its reason across leaders",
+  async (fixture) => {
+    await fixture.add(1);
+    const worker = await fixture.join("w");
+    await fixture.settle("w", worker.jobs, "retry", {
+      retryAfterMs: 30 * DAY_MS,
+      reason: "é".repeat(999),
+    });
+    await worker.leave("done");
+    fixture.lead();
+    const { reason, dueMs } = fixture.state.failed.get(0);
+    assert.equal(reason, "é".repeat(127));
+    assert.ok(dueMs > fixture.time.wallMs() + 29 * DAY_MS);
+    assert.equal(fixture.group.features.level, 3);
+  },
+);
+
+testQueue(
+  "a cluster that is pinned at level 2 retries jobs without storing reasons",
+  async (fixture) => {
+    await fixture.time.settled(fixture.group.featureGate.pin(2));
+    await fixture.add(1);
+    const worker = await fixture.join("w");
+    await fixture.settle("w", worker.jobs, "retry", {
+      retryAfterMs: 0,
+      reason: "no",
+    });
+    assert.deepEqual(formatJobs(worker), ["0/1", "0/2"]);
+    assert.deepEqual(
+      [fixture.state.failed.get(0).reason, fixture.group.features.level],
+      ["", 2],
+    );
+  },
+);
+
+for (
+  const [name, waiting] of [["delayed jobs", { delayMs: DAY_MS }], [
+    "jobs of one key",
+    { key: "hot" },
+  ]]
+) {
+  testQueue(
+    `100,000 ${name} do not block other jobs, and are read in small steps`,
+    async (fixture) => {
+      await fixture.add(100_000, waiting);
+      await fixture.add(1, { key: "urgent" });
+      const { log, time } = fixture;
+      let [inTurn, most] = [0, 0];
+      const [read, after] = [log.read.bind(log), time.after.bind(time)];
+      log.read = (request) => {
+        const batch = read(request);
+        most = Math.max(most, inTurn += batch.count);
+        return batch;
+      };
+      time.after = (delayMs, callback) =>
+        after(delayMs, () => {
+          inTurn = 0;
+          callback();
+        });
+      const worker = await fixture.join("w", { capacity: 2 });
+      await time.until(() => worker.jobs.at(-1)?.offset === 100_000, 1_000);
+      // The next leader finds the job again in the same way.
+      fixture.lead();
+      const again = await fixture.join("w", {
+        capacity: 2,
+        holding: worker.jobs,
+      });
+      assert.deepEqual([again.claims.lost, formatJobs(again)], [[], []]);
+      assert.ok(most <= 5_000, `${most} records in one turn`);
+      assert.equal(fixture.stats.isAtLimit, false);
+    },
+    { isByKey: true },
+  );
+}
+
+testQueue(
+  "a queue reports when waiting jobs reach its limit, and continues when they are due",
+  async (fixture) => {
+    await fixture.add(QUEUE_WAITING_JOBS_MAX + 5_000, { delayMs: 60_000 });
+    const worker = await fixture.join("w");
+    await fixture.time.settled(fixture.queue.scanned());
+    assert.equal(fixture.stats.isAtLimit, true);
+    await fixture.time.run(61_000);
+    assert.deepEqual([formatJobs(worker), fixture.stats.isAtLimit], [
+      ["0/1"],
+      false,
+    ]);
+  },
+);
+
+testQueue(
+  "the oldest job is the oldest that is due, even without workers",
+  async (fixture) => {
+    await fixture.add(1, { delayMs: DAY_MS });
+    await fixture.add(3);
+    await fixture.time.run(15_000);
+    await fixture.time.settled(fixture.queue.scanned());
+    const { oldest, delayed } = fixture.stats;
+    assert.deepEqual(
+      [oldest.offset, Math.floor(oldest.ageMs / 1_000), delayed],
+      [1, 15, 1],
+    );
+  },
+);
+
+testQueue(
+  "trimmed jobs are counted durably as deleted, except one that still completes",
+  async (fixture) => {
+    await fixture.add(1, { delayMs: DAY_MS });
+    await fixture.add(5_000);
+    const worker = await fixture.join("w");
+    await fixture.time.settled(fixture.log.trim(offsetOf(5_000)));
+    assert.deepEqual([fixture.stats.deleted, fixture.stats.open], [4_999, 1]);
+    await fixture.settle("w", worker.jobs, "done");
+    await fixture.time.run(100);
+    assert.deepEqual(formatJobs(worker), ["1/1", "5000/1"]);
+    fixture.lead();
+    assert.deepEqual([fixture.state.finished.floor, fixture.stats.deleted], [
+      5_000,
+      4_999,
+    ]);
+  },
+);
+
+testQueue(
+  "a trim of a job that waits for a retry unblocks its key",
+  async (fixture) => {
+    await fixture.add(2, { key: "k" });
+    const worker = await fixture.join("w");
+    await fixture.settle("w", worker.jobs, "retry", { retryAfterMs: DAY_MS });
+    await fixture.time.settled(fixture.log.trim(offsetOf(1)));
+    await fixture.time.run(LEASE_MS);
+    assert.deepEqual(formatJobs(worker), ["0/1", "1/1"]);
+  },
+  { isByKey: true },
+);

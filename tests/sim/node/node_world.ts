@@ -250,7 +250,7 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
     if (reason.includes("left") || reason.includes("is leaving")) {
       this.countEvent("change_leave");
     }
-    if (reason.includes("taken over")) this.countEvent("change_wipe");
+    if (reason.includes("has replaced")) this.countEvent("change_wipe");
     if (reason.includes("has been gone")) this.countEvent("change_reap");
     if (reason.includes("moved")) this.countEvent("change_readdress");
   }

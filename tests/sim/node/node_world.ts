@@ -247,7 +247,7 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
 
   #countChange(reason: string): void {
     if (reason.includes("has joined")) this.countEvent("change_join");
-    if (reason.includes("left") || reason.includes("is leaving")) {
+    if (reason.includes("left")) {
       this.countEvent("change_leave");
     }
     if (reason.includes("has replaced")) this.countEvent("change_wipe");

@@ -142,7 +142,7 @@ simTest("a node that restarts at the same address rejoins", {}, async (sim) => {
   const detectedMs = await sim.runUntil(
     () =>
       sim.nodes.every((node) =>
-        findMember(node, "n4")?.tags["life"] === "second"
+        findMember(node, "n4")?.tags["incarnation"] === "second"
       ),
     { timeoutMs: 30_000, stepMs: 100 },
   );

@@ -22,7 +22,7 @@ export interface CertificateHosts {
   readonly addresses: readonly Uint8Array[];
 }
 
-/** Identifier octets (X.690 section 8.1.2). */
+/** The DER tags that this file reads (X.690 section 8.1.2). */
 const TAG = {
   sequence: 0x30,
   objectId: 0x06,
@@ -31,9 +31,12 @@ const TAG = {
   ia5String: 0x16,
   integer: 0x02,
   octetString: 0x04,
-  /** [3] EXPLICIT of TBSCertificate. */
+  /** The extensions field of a TBSCertificate, tagged [3] EXPLICIT. */
   extensions: 0xa3,
-  /** [2], [6] and [7] IMPLICIT of GeneralName (RFC 5280 section 4.2.1.6). */
+  /**
+   * The kinds of GeneralName, tagged [2], [6] and [7] IMPLICIT (RFC 5280
+   * section 4.2.1.6).
+   */
   dnsName: 0x82,
   uri: 0x86,
   ipAddress: 0x87,
@@ -93,7 +96,10 @@ export function readPathLength(der: Uint8Array): number {
   return length.content.reduce((sum, byte) => sum * 256 + byte, 0);
 }
 
-/** Returns the fields of the TBSCertificate. */
+/**
+ * Returns the fields of the TBSCertificate, the part of a certificate that is
+ * signed.
+ */
 function readTbsFields(der: Uint8Array): DerValue[] | undefined {
   const certificate = unwrapSingle(readDer(der), TAG.sequence);
   return unwrapSingle(certificate?.slice(0, 1), TAG.sequence);
@@ -213,6 +219,7 @@ export interface DerValue {
  * certificate.
  */
 const LENGTH_BYTES_MAX = 3;
+/** The bit that marks a length as having the long form. */
 const LONG_FORM = 0x80;
 /**
  * The tag number that introduces a multi-octet tag, which X.509 does not use.
@@ -237,13 +244,19 @@ export function readDer(bytes: Uint8Array): DerValue[] | undefined {
   return values;
 }
 
+/** The tag of a DER value and the position of its content. */
 interface Header {
   readonly tag: number;
   /** The position at which the content starts. */
   readonly start: number;
+  /** The position after the last byte of the content. */
   readonly end: number;
 }
 
+/**
+ * Parses the tag and the length of a value. Returns undefined if they are
+ * invalid.
+ */
 function readHeader(bytes: Uint8Array, at: number): Header | undefined {
   const tag = bytes[at];
   const first = bytes[at + 1];

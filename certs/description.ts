@@ -13,6 +13,10 @@ export interface CertificateDescription {
   readonly file: string;
   readonly subject: string;
   readonly issuer: string;
+  /**
+   * The purpose of the certificate. "authority" means a CA, and "peer" a
+   * certificate with which agents authenticate to each other.
+   */
   readonly role: "authority" | "peer" | "client" | "server";
   readonly hosts: readonly string[];
   readonly notBefore: string;
@@ -22,10 +26,11 @@ export interface CertificateDescription {
   readonly notAfter: string;
   /** Whole days until `notAfter`; negative if the certificate has expired. */
   readonly daysLeft: number;
+  /** The serial number in hexadecimal. */
   readonly serial: string;
   /**
    * The subject of an intermediate CA that expires before the certificate does,
-   * if any.
+   * if any. The name of this key is fixed by the JSON output.
    */
   readonly endsFirst?: string;
 }

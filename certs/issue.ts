@@ -17,6 +17,7 @@ import {
  */
 const CLOCK_SKEW_MS = 5 * 60_000;
 
+/** Minimum validity period of a CA: ten years. */
 const CA_VALIDITY_DAYS_MIN = 3650;
 
 /**
@@ -42,7 +43,12 @@ export function createCa(
 export interface LeafRequest {
   /** The common name. */
   readonly name: string;
+  /**
+   * The purpose of the certificate. Agents use a "peer" certificate to
+   * authenticate to each other.
+   */
   readonly role: "server" | "peer" | "client";
+  /** The DNS names and IP addresses for the subject alternative names. */
   readonly hosts?: readonly string[];
   readonly nowMs: number;
   readonly notAfterMs: number;

@@ -12,7 +12,10 @@ import {
 } from "./pem.ts";
 import { PEER_URI, readIdentity } from "./subject.ts";
 
-/** The role in which a certificate is presented. */
+/**
+ * The role in which a certificate is presented. "peer" is for connections
+ * between agents.
+ */
 export type CertificateUse = "server" | "peer" | "client";
 
 /**
@@ -127,8 +130,9 @@ export function formatName(name: string): string {
 }
 
 /**
- * Returns the reason why the other side would reject a certificate, as a phrase
- * that follows "it". Returns undefined if the certificate is usable.
+ * Returns the reason why the remote endpoint would reject a certificate, as a
+ * phrase such as "has expired on ...". Returns undefined if the certificate is
+ * usable.
  */
 export function findRejectionReason(
   certificate: X509Certificate,

@@ -88,8 +88,8 @@ export function parsePrivateKeys(pem: PemText): string[] {
 }
 
 /**
- * Reports whether the text holds only other kinds of blocks, such as keys or
- * certificate requests.
+ * Reports whether the text has PEM blocks but no certificate, as a key file
+ * does.
  */
 export function hasOnlyOtherBlocks(pem: PemText): boolean {
   const blocks = parseBlocks(pem);
@@ -114,6 +114,7 @@ export function formatCertificates(
     .join("");
 }
 
+/** Returns the PEM blocks in a text, with their whitespace normalized. */
 function parseBlocks({ text }: PemText): Block[] {
   // Environment variables often contain "\n" as two literal characters.
   return [...text.replaceAll("\\n", "\n").matchAll(BLOCK)]
@@ -143,8 +144,8 @@ function missingBlockError(pem: PemText, expected: string): ProglogError {
 }
 
 /**
- * Returns the `invalid_argument` error for a PEM file or option. `reason` is a
- * phrase that follows its name.
+ * Returns the `invalid_argument` error for a PEM file or option. `reason`
+ * completes the sentence "The file PATH ...".
  */
 export function pemError(
   path: string,

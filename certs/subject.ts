@@ -1,7 +1,8 @@
 /**
- * Derives a caller's identity from a verified certificate: its ACL subject, and
- * whether it is a cluster peer. It reads the DER directly, because the text
- * forms of names can be spoofed.
+ * Derives a caller's identity from a verified certificate: the name under which
+ * it appears in access rules, and whether it is another agent of the cluster (a
+ * peer). Names are read from the DER encoding, because their text forms can be
+ * spoofed.
  */
 import { isPlainName, normalizeName, quoteName } from "../core/names.ts";
 import { type CertificateNames, readNames } from "./certificate_identity.ts";

@@ -35,7 +35,10 @@ const OID = {
 /** Size of a serial number. RFC 5280 section 4.1.2.2 allows up to 20 bytes. */
 const SERIAL_BYTES = 16;
 
-/** What a certificate may be used for. */
+/**
+ * The permitted uses of a certificate: as a CA, or for server or client
+ * authentication.
+ */
 export type CertificatePurpose =
   | {
     readonly kind: "ca";
@@ -104,6 +107,7 @@ export function createCertificate(
   };
 }
 
+/** The distinguished name and the private key of the issuer. */
 interface Signer {
   readonly name: Asn1;
   readonly key: KeyObject;
@@ -171,6 +175,10 @@ function encodeExtension({ id, critical, value }: FilledExtension): Asn1 {
   ]);
 }
 
+/**
+ * Returns the extensions that restrict how a certificate may be used, in
+ * forge's format.
+ */
 function usageExtensions(use: CertificatePurpose): object[] {
   if (use.kind === "ca") {
     return [

@@ -1,14 +1,14 @@
 // deno-lint-ignore-file no-console
 /**
- * A chat answer that outlives its readers. A model writes word by word. The first
- * reader disconnects in the middle and resumes from its cursor, and a second tab reads
- * the whole answer.
+ * Streams the output of a simulated AI model through the resumable store. The
+ * first reader disconnects partway and resumes from its cursor, and a second
+ * reader then reads the complete answer.
  *
  *   proglog agent --insecure
  *   deno run -A examples/resumable_chat.ts http://127.0.0.1:8400
  *
- * For a cluster, separate the URLs with commas. For agents with --tokens-file, pass a
- * token as the second argument.
+ * For a cluster, separate the URLs with commas. For agents with --tokens-file,
+ * pass a token as the second argument.
  */
 import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";

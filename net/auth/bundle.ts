@@ -1,6 +1,6 @@
 /**
- * Writes the security files for one machine: its own server and peer
- * certificates, the CA certificate without its key, the ACL files and the
+ * Writes a bundle, the set of security files for one machine: its server and
+ * peer certificates, the CA certificate without its key, the ACL files and the
  * gossip key.
  */
 import { join } from "node:path";

@@ -22,7 +22,8 @@ export interface CertificateFiles {
   /** The path of the certificate's private key, which must not be encrypted. */
   readonly keyFile: string;
   /**
-   * The path of the CA certificates against which the other side is verified.
+   * The path of the CA certificates against which the remote endpoint is
+   * verified.
    */
   readonly caFile: string;
 }
@@ -33,7 +34,7 @@ export interface CertificateTexts {
   readonly cert: string;
   /** The certificate's private key, which must not be encrypted. */
   readonly key: string;
-  /** The CA certificates against which the other side is verified. */
+  /** The CA certificates against which the remote endpoint is verified. */
   readonly ca: string;
 }
 
@@ -54,6 +55,7 @@ function readAll({ certFile, keyFile, caFile }: CertificateFiles) {
   return { cert: read(certFile), key: read(keyFile), ca: read(caFile) };
 }
 
+/** Labels each PEM text with its option name, for use in error messages. */
 function labelTexts({ cert, key, ca }: CertificateTexts) {
   return {
     cert: { path: "tls.cert", text: cert },
@@ -64,8 +66,9 @@ function labelTexts({ cert, key, ca }: CertificateTexts) {
 
 /**
  * Loads TLS material like {@link readCertificateFiles}, and also throws
- * `invalid_argument` if the other side would reject the certificate. The other
- * side would report the reason only in its own log.
+ * `invalid_argument` if the remote endpoint would reject the certificate.
+ * Without this check, the reason would appear only in the remote endpoint's
+ * log.
  */
 export function readOwnCertificate(
   from: CertificateFiles | CertificateTexts,

@@ -27,10 +27,14 @@ export interface CertificateWatchOptions {
    * use.
    */
   readonly onError: (error: Error) => void;
+  /** The interval at which the files are checked for changes. */
   readonly pollMs?: number;
 }
 
-/** Watches a certificate, its key and the CA file until it is stopped. */
+/**
+ * Watches a certificate, its key and the CA file, and returns a handle that
+ * stops watching.
+ */
 export function watchCertificate(options: CertificateWatchOptions): Watch {
   const { files, scheduler } = options;
   return watchFiles({
@@ -41,6 +45,10 @@ export function watchCertificate(options: CertificateWatchOptions): Watch {
   });
 }
 
+/**
+ * Loads the files and notifies the caller. Returns "repeat" if loading should
+ * be retried later.
+ */
 function reload(options: CertificateWatchOptions): "done" | "repeat" {
   try {
     const { files, use, clock } = options;

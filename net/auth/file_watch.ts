@@ -8,8 +8,8 @@ import type { Scheduler } from "../../core/env.ts";
 
 const POLL_MS_DEFAULT = 2_000;
 /**
- * Number of polls between retries for unusable files: five minutes at the
- * default interval.
+ * Number of polls after which unusable files are loaded again: five minutes at
+ * the default interval.
  */
 const REPEAT_POLLS = 150;
 
@@ -33,7 +33,7 @@ export interface Watch {
   stop(): void;
 }
 
-/** Polls files for changes until it is stopped. */
+/** Polls files for changes, and returns a handle that stops polling. */
 export function watchFiles(options: FileWatchOptions): Watch {
   const { scheduler, pollMs = POLL_MS_DEFAULT } = options;
   let handled = combinedSignature(options.paths);

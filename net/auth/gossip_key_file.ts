@@ -1,7 +1,7 @@
 /**
- * Reads and writes gossip key files: either keys as `serf keygen` prints them,
- * or a Serf keyring, which is a JSON array. The caller validates the keys
- * themselves.
+ * Reads and writes the files that hold the encryption keys of the gossip
+ * protocol. A file contains either one key per line or a keyring, which is a
+ * JSON array as in HashiCorp Serf. The caller validates the keys themselves.
  */
 import { ProglogError } from "../../core/errors.ts";
 import { pathExists, readText, writeAtomically } from "../os/files.ts";
@@ -9,7 +9,10 @@ import { pathExists, readText, writeAtomically } from "../os/files.ts";
 /** The contents of a gossip key file. */
 export interface KeyFile {
   readonly path: string;
-  /** The base64-encoded keys. The first is the primary key, which encrypts. */
+  /**
+   * The base64-encoded keys. The first is the primary key, which is used for
+   * encryption.
+   */
   readonly keys: readonly string[];
 }
 

@@ -7,7 +7,8 @@ import { type FileDescription, readBytes, readText } from "../os/files.ts";
  * `readText`.
  */
 export function readPem(path: string, description: FileDescription): PemText {
-  // For any other encoding, `readText` reports what is wrong with the file.
+  // If the bytes cannot be decoded, `readText` throws an error that names their
+  // encoding.
   return decodePem(path, readBytes(path, description)) ??
     { path, text: readText(path, description) };
 }

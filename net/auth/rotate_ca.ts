@@ -23,7 +23,9 @@ import {
   type WrittenFile,
 } from "./security_files.ts";
 
+/** The file names of the new CA until it becomes the signer. */
 const NEXT = { certificate: "next-ca.pem", key: "next-ca-key.pem" };
+/** The file that holds the old CA certificate between the last two steps. */
 const FORMER = "former-ca.pem";
 
 /** A step of a CA rotation. */
@@ -63,8 +65,8 @@ export function beginRotation(directory: string): void {
 }
 
 /**
- * Returns a client certificate from the new CA. A node that accepts it trusts
- * that CA.
+ * Returns a client certificate issued by the new CA. If a node accepts it, that
+ * node trusts the new CA.
  */
 export function createTrustProbe(directory: string): ProbeMaterial {
   const nowMs = Date.now();
@@ -108,8 +110,8 @@ export function writeGossipKey(directory: string, key: string): void {
 }
 
 /**
- * Returns client material that trusts only the new CA. A node that it can
- * connect to has been reissued its certificate.
+ * Returns TLS material for a client that trusts only the new CA. If that client
+ * can connect to a node, the node has loaded its reissued certificate.
  */
 export function createSigningProbe(directory: string): ProbeMaterial {
   const { rootClient, ca } = SECURITY_FILES;

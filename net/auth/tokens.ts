@@ -19,7 +19,7 @@ const HASH = /^[0-9a-f]{64}$/i;
 const TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d[\d:.]*(Z|[+-]\d\d:\d\d)$/;
 /**
  * How long tokens stay valid after their file becomes unreadable. The period is
- * limited because the file may contain a revocation, and is not zero so that a
+ * limited because the file may contain a revocation. It is not zero, so that a
  * brief editing mistake does not lock everyone out.
  */
 const UNREADABLE_GRACE_MS = 5 * 60_000;
@@ -36,6 +36,7 @@ export interface TokenEntry {
   readonly untilMs: number;
 }
 
+/** The result of parsing a token file. */
 interface TokenLines {
   /** The valid entries, by line number. */
   readonly entries: ReadonlyMap<number, TokenEntry>;
@@ -224,8 +225,8 @@ export class TokenStore {
   }
 
   /**
-   * Reloads the file whenever it changes. A token without a valid line is
-   * revoked, even if other lines are invalid.
+   * Reloads the file whenever it changes. A token that no longer has a valid
+   * line is revoked, even if the file also has invalid lines.
    */
   watch(options: {
     readonly path: string;

@@ -137,7 +137,11 @@ export class Backups {
     }
   }
 
-  /** Uploads the replicated state of a backup, and starts the restore. */
+  /**
+   * Uploads the replicated state of a backup, and starts the restore.
+   * `epochsBefore` is passed to the leader, which uses it to advance the
+   * fencing epochs of the restored state.
+   */
   async beginRestore(
     { backupId, state, epochsBefore }: {
       readonly backupId: string;

@@ -106,7 +106,8 @@ export interface ClientOptions {
 const CLIENT_CHECKS = {
   addrs: optional(addresses),
   tls: optional(checkTls),
-  // Validated only if it is used: 0.1.0 ignored a property of this name.
+  // The token is validated only when it is used, because version 0.1.0 ignored
+  // a property of this name.
   token: optional((value) => value as string),
   timeoutMs: optional(milliseconds),
   messageBytesMax: optional(limit),
@@ -117,6 +118,7 @@ const CLIENT_CHECKS = {
   trace: optional((value) => value as Trace),
 } satisfies Checks<ClientOptions>;
 
+/** Validates a non-empty list of addresses. Throws `invalid_argument`. */
 function addresses(value: unknown, name: string): string[] {
   const list = listOf(text)(value, name);
   if (list.length > 0) return list;
@@ -131,8 +133,8 @@ const MESSAGE_BYTES_DEFAULT = 64 * 1024 * 1024;
 /** Time limit of the first connection attempt. */
 const CONNECT_TIMEOUT_MS = 3_000;
 /**
- * Uses short keepalive times, so that an idle consumer detects a hung server
- * sooner.
+ * The socket limits of client connections. The keepalive times are short, so
+ * that an idle consumer detects a hung server sooner.
  */
 const PUMP_LIMITS: PumpLimits = {
   ...CLIENT_PUMP_LIMITS,
@@ -211,7 +213,8 @@ async function discover(
     const advice = cause.details["kind"] === "certificate"
       ? ". Set PROGLOG_CONFIG_DIR to the directory with the certificates, or PROGLOG_INSECURE=true for a local agent without TLS"
       : "";
-    // Change the code: callers would mistake `not_found` for a missing log.
+    // Use a different error code, because callers would take `not_found` to
+    // mean a missing log.
     throw new ProglogError(
       "invalid_argument",
       `Cannot configure the client: ${cause.message}${advice}`,

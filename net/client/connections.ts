@@ -1,6 +1,6 @@
 /**
- * Opens and reuses the connections of one client, and keeps them all within one
- * cluster. routing.ts decides which server a call should use.
+ * Opens and reuses the connections of one client, and ensures that they all
+ * lead to the same cluster.
  */
 import { deferred } from "../../core/deferred.ts";
 import type { Clock, Scheduler } from "../../core/env.ts";
@@ -33,7 +33,7 @@ export type ClientDial = (
  */
 export const HEDGE_DELAY_MS = 500;
 
-/** How long an unreachable address is tried only after all others. */
+/** How long an unreachable address stays at the end of the connection order. */
 const AVOIDED_MS = 5_000;
 
 /**
@@ -109,8 +109,8 @@ export class Connections {
   }
 
   /**
-   * Connects to the first of the addresses that is reachable promptly. Rejects
-   * if none is reachable.
+   * Tries the addresses in order, and returns the first connection that
+   * succeeds. Rejects if no address is reachable.
    */
   async firstReachable(addresses: readonly string[]): Promise<Route> {
     let failure: unknown;
@@ -131,9 +131,9 @@ export class Connections {
   }
 
   /**
-   * Opens a second connection next to an unresponsive one, and runs `use` on
-   * it. On success it replaces the unresponsive connection, whose calls then
-   * fail.
+   * Runs an operation on a new connection to an address whose current
+   * connection is unresponsive. On success, the new connection replaces the old
+   * one, whose calls then fail.
    */
   async retryOnNewConnection<T>(
     address: string,
@@ -169,7 +169,10 @@ export class Connections {
     ];
   }
 
-  /** Closes the connections to all other addresses once they are idle. */
+  /**
+   * Keeps the connections to the given addresses, and closes all others once
+   * they are idle.
+   */
   keepOnly(needed: ReadonlySet<string>): void {
     this.#pool.keepOnly(needed);
     for (const address of this.#avoidedUntilMs.keys()) {
@@ -224,10 +227,11 @@ export async function firstResult<T>(
 }
 
 /**
- * Chooses which of two errors to report. A rejected certificate is permanent
- * and has the highest priority. A timeout takes priority over a closed port,
- * because the server may still respond. So does a wrong cluster, because a
- * reader would keep retrying a closed port.
+ * Chooses which of two connection errors to report. A rejected certificate is
+ * permanent and has the highest priority. A timeout takes priority over a
+ * refused connection, because the server may still respond. A `wrong_cluster`
+ * error also takes priority over a refused connection, which a consumer would
+ * retry indefinitely.
  */
 export function chooseError(known: unknown, next: unknown): unknown {
   if (isProglogError(known, "unauthenticated")) return known;

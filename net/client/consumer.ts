@@ -177,8 +177,8 @@ export async function* consumeBatches(
         if (batch.count > 0) yield batch;
         advance(progress, batch);
       }
-      // The first server defines the end of the log. A later one may end early
-      // because it lags.
+      // The first server determines the end offset. If a later stream ends
+      // before that offset, its server is lagging.
       if (attempt === 0 || progress.offset >= progress.endOffset) return;
       await retry.pause(laggingError(progress));
     } catch (error) {

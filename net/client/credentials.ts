@@ -1,6 +1,6 @@
 /**
- * Validates and loads the `tls` and `token` options, with which a client
- * verifies agents and authenticates itself.
+ * Validates and loads the `tls` and `token` options, which a client uses to
+ * verify agents and to authenticate itself.
  */
 import {
   bytes,
@@ -116,8 +116,8 @@ export function loadCredentials(
 }
 
 /**
- * Validates a token and trims the whitespace that a token file often has. Error
- * messages never include the token.
+ * Validates a token and trims surrounding whitespace, such as the final newline
+ * of a file. Error messages never include the token.
  */
 function checkToken(value: unknown): string {
   const token = typeof value === "string" ? value.trim() : undefined;

@@ -43,13 +43,13 @@ export interface CursorInfo {
   /** The committed offset: the first record that has not been processed. */
   readonly nextOffset: number;
   /**
-   * The fencing epoch, which increases with each lease and each reset. It is 0
-   * before the first.
+   * The fencing epoch, which increases each time the cursor is leased or reset.
+   * It is 0 until then.
    */
   readonly epoch: number;
   /**
-   * The client ID of the subscriber that holds the lease; undefined if there is
-   * none.
+   * The client ID of the subscriber that holds the lease, the exclusive right
+   * to advance the cursor; undefined if there is none.
    */
   readonly holder: string | undefined;
   /** The number of subscribers waiting for the lease. */
@@ -115,9 +115,9 @@ const COMMIT_CHECKS = {
 const LIST_CHECKS = { log: optional(text) };
 
 /**
- * The other fields of `CursorInfo` and `AffectedCursor`. They are ignored
- * without a warning, so that those objects can be passed wherever a cursor name
- * is expected.
+ * The fields of `CursorInfo` and `AffectedCursor` that are not part of a
+ * cursor's name. They are ignored without a warning, so that those objects can
+ * be passed wherever a cursor name is expected.
  */
 export const CURSOR_INFO_FIELDS:
   readonly (keyof CursorInfo | keyof AffectedCursor)[] = [

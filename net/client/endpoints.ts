@@ -9,8 +9,8 @@ export interface Endpoints {
   readonly leader: string | undefined;
   readonly followers: readonly string[];
   /**
-   * The configured addresses. They are asked first for the server list, and
-   * used last for reads and writes.
+   * The configured addresses. They are the first to be queried for the server
+   * list, and the last to be used for reads and writes.
    */
   readonly seeds: readonly string[];
 }
@@ -79,9 +79,9 @@ function freeze(endpoints: Endpoints): Endpoints {
 }
 
 /**
- * Determines a call's preferred server: the leader for "write", a follower for
- * "read", and a configured address for "node", which concerns the server
- * itself.
+ * The kind of a call, which determines its preferred server. A "write" goes to
+ * the leader and a "read" to a follower. A "node" call queries or changes one
+ * particular server, and goes to a configured address.
  */
 export type CallKind = "write" | "read" | "node";
 

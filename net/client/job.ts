@@ -32,8 +32,9 @@ export interface JobRetryOptions {
    */
   readonly afterMs?: number;
   /**
-   * Why the attempt failed. It is shown to operators, and stored in the dead
-   * letter after the last attempt. It is truncated to 255 bytes.
+   * Why the attempt failed, truncated to 255 bytes. It is shown to operators.
+   * After the last attempt it is stored in the dead letter, the record of a
+   * permanently failed job.
    */
   readonly reason?: string;
 }
@@ -85,8 +86,8 @@ export interface OpenJobOwner {
   /** Sends the job's result to the leader. */
   readonly report: (job: HeldJob) => void;
   /**
-   * Called when the job gets a result or is lost. `lost` is the reason for a
-   * loss.
+   * Called when the job gets a result or the worker loses it. In the second
+   * case, the error describes why.
    */
   readonly onEnd: (job: OpenJob, lost?: ProglogError) => void;
 }
@@ -98,9 +99,11 @@ export interface OpenJobOwner {
 export class OpenJob implements HeldJob {
   readonly offset: number;
   readonly attempt: number;
+  /** The epoch of the job's queue; 0 for agents older than 0.3.0. */
   readonly epoch: bigint;
   /** The object that is handed to the application. */
   readonly view: Job;
+  /** The reported result; undefined while the job is running. */
   result: Result | undefined;
   /** Whether `Work.run` has started a handler for the job. */
   hasHandler = false;
@@ -112,8 +115,8 @@ export class OpenJob implements HeldJob {
   #abortController: AbortController | undefined;
   #abortReason: ProglogError | undefined;
   /**
-   * "forgotten" means that the lease has expired and only a success can still
-   * be reported.
+   * Whether the worker holds the job. "expired" means that the lease has
+   * expired and only a success can still be reported.
    */
   #state: "held" | "forgotten" | "lost" = "held";
 
@@ -189,12 +192,17 @@ export class OpenJob implements HeldJob {
     });
   }
 
-  /** Implements {@link HeldJob.onConfirmed}. */
+  /**
+   * Resolves the promise of `settle` when the leader has committed the result.
+   */
   onConfirmed(): void {
     this.#settled.resolve();
   }
 
-  /** Implements {@link HeldJob.onLost}. */
+  /**
+   * Aborts the job and rejects the promise of `settle` when the worker no
+   * longer holds the job.
+   */
   onLost(reason: ProglogError): void {
     this.#state = "lost";
     this.#settled.reject(reason);
@@ -202,7 +210,10 @@ export class OpenJob implements HeldJob {
     this.abort(reason);
   }
 
-  /** Implements {@link HeldJob.onLeaseExpired}. */
+  /**
+   * Aborts the job when the worker's lease has expired. Returns whether the
+   * worker should try to reclaim the job after reconnecting.
+   */
   onLeaseExpired(reason: ProglogError): boolean {
     // Without a handler, there is no way to know when the application has
     // abandoned the job.
@@ -215,6 +226,7 @@ export class OpenJob implements HeldJob {
   }
 }
 
+/** The key under which a `Job` refers to its internal state. */
 const OPEN_JOB = Symbol("job");
 
 interface JobView {

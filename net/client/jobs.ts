@@ -1,6 +1,9 @@
 /**
  * The types with which operators inspect and change the jobs of a work queue,
  * with their validation and protobuf conversion.
+ *
+ * A job is open until it succeeds or fails permanently. A permanently failed
+ * job is called dead, and is copied as a dead letter to a separate log.
  */
 import {
   type Checks,
@@ -66,6 +69,7 @@ export interface JobInfo {
   readonly appendTimeMs: number;
   /**
    * The offset of the job's dead letter in the dead-letter log, if it has one.
+   * The field name is part of the public API.
    */
   readonly letter: number | undefined;
   /**
@@ -152,8 +156,8 @@ export interface JobChanges {
   /** The jobs that were left unchanged. */
   readonly skipped: readonly SkippedJob[];
   /**
-   * The names of the log's other queues. They also receive a dead job that is
-   * retried.
+   * The names of the other queues on the same log. Retrying a dead job appends
+   * it to the log again, so those queues receive it too.
    */
   readonly otherQueues: readonly string[];
 }

@@ -51,8 +51,9 @@ const CHANGES_CHECKS = {
   labels: optional(mapOf(text)),
 } satisfies Checks<LogChanges>;
 /**
- * The other fields of `LogInfo`. They are ignored without a warning, so that
- * one log's description can be passed as the settings of another.
+ * The fields of `LogInfo` that are not settings. They are ignored without a
+ * warning, so that one log's description can be passed as the settings of
+ * another.
  */
 const LOG_INFO_FIELDS: readonly (keyof LogInfo)[] = [
   "name",

@@ -1,7 +1,8 @@
 /**
- * Plans, and the options and results of the administrative calls that return
- * one. A plan describes the effect of a change, either after it was applied or
- * as a dry run.
+ * The options and results of administrative calls. Each call returns a `Plan`,
+ * which describes the effect of a change, either after it was applied or as a
+ * dry run. The names of exported types and fields are part of the released API,
+ * and some mirror protobuf fields.
  */
 import {
   type Checks,
@@ -76,9 +77,14 @@ export interface Plan {
 
 /** The reason why a change would be rejected. */
 export interface PlanRefusal {
-  /** The reason, such as "it is alive". */
+  /**
+   * The reason, such as "it is alive". The name is fixed by the released API.
+   */
   readonly why: string;
-  /** A suggested remedy, such as "stop it first"; empty if there is none. */
+  /**
+   * A suggested remedy, such as "stop it first"; empty if there is none. The
+   * name is fixed by the released API.
+   */
   readonly wayOut: string;
   /** Whether forcing the change overrides the rejection. */
   readonly canBeForced: boolean;
@@ -219,7 +225,8 @@ export interface DrainResult {
   readonly nodeName: string;
   /**
    * Whether the agent is still the leader because no other node could take
-   * over. If so, stopping it interrupts service.
+   * over. If so, stopping it interrupts service. The name mirrors the protobuf
+   * field.
    */
   readonly leadsStill: boolean;
   /** The effect that stopping the agent would have. */

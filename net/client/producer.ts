@@ -142,10 +142,14 @@ export class Producer {
   #inFlightBytes = 0;
   #call: BidiCall | undefined;
   #running: Promise<void> | undefined;
+  /** The error with which the producer has failed permanently, if any. */
   #failure: ProglogError | undefined;
   readonly #failed = deferred<void>();
   #isClosing = false;
   #wakeSender: (() => void) | undefined;
+  /**
+   * The most recent stream error, which is reported if the producer times out.
+   */
   #lastFailure: ProglogError | undefined;
   /** Fails the producer if the oldest request is not acknowledged in time. */
   readonly #timeoutTimer: ResponseTimer;
@@ -202,7 +206,8 @@ export class Producer {
   send(batch: BatchInput): Promise<Accepted>;
   send(batch: BatchInput, options?: RecordOptions): Promise<Accepted> {
     try {
-      // As a callback of Array.prototype.map, it gets an index in place of options.
+      // When `send` is a callback of `Array.prototype.map`, its second argument
+      // is an index.
       const transform = typeof options !== "object"
         ? undefined
         : createRecordTransform(
@@ -404,6 +409,10 @@ export class Producer {
     }
   }
 
+  /**
+   * Sends all unacknowledged requests, then processes responses until the
+   * stream ends.
+   */
   async #exchange(call: BidiCall, onResponse: () => void): Promise<void> {
     for (const request of this.#unacknowledged) {
       request.sentCount += 1;

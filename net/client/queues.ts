@@ -1,6 +1,7 @@
 /**
- * The work queue administration API of the client. Workers are implemented in
- * work.ts.
+ * The client API for administering work queues. A job is open until it succeeds
+ * or fails permanently. A permanently failed job is called dead, and is copied
+ * as a dead letter to a separate log.
  */
 import {
   type CheckedOptions,
@@ -64,8 +65,8 @@ export interface QueueInfo extends QueueStats {
   /** The name of the dead-letter log; undefined until that log exists. */
   readonly deadLog: string | undefined;
   /**
-   * How many milliseconds the first open job has been kept beyond the log's age
-   * limit; 0 if it is within the limit.
+   * How many milliseconds the oldest open job has been retained beyond the
+   * log's age limit; 0 if it is within the limit.
    */
   readonly retentionHeldMs: number;
 }
@@ -131,8 +132,8 @@ export class Queues {
   readonly #callLeaderOnce: LeaderCall;
 
   /**
-   * Use `ProglogClient.queues` instead. The second function makes the calls
-   * that must not be retried if their outcome is unknown.
+   * Use `ProglogClient.queues` instead. `callLeaderOnce` makes the calls that
+   * must not be retried if their outcome is unknown.
    * @internal
    */
   constructor(callLeader: LeaderCall, callLeaderOnce: LeaderCall = callLeader) {

@@ -110,7 +110,7 @@ export class Reconnect {
 
 /**
  * Returns a more descriptive error if `error` means that unread records were
- * deleted, and otherwise `error` itself.
+ * deleted. Otherwise it returns `error` unchanged.
  */
 export function explainLoss(error: ProglogError, log: string): ProglogError {
   const { code, details } = error;

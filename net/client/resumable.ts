@@ -1,12 +1,12 @@
 /**
- * A store for resumable streams of AI model output, called answers. Clients can
- * read an answer while it is being written, and after a reconnect continue from
- * where they were, through any server of the application.
+ * A store for resumable streams of AI model output, called answers. A client
+ * can read an answer while it is being written. After a reconnect it can resume
+ * from its last position, through any server of the application.
  *
- * The store works with `assistant-stream` (`createResumableStreamContext({
- * store })`) and uses only web APIs, so it runs in Node, Deno, browsers and
- * workerd. It requires agents of version 0.3.0 or later. See
- * examples/resumable_chat.ts for a complete program.
+ * The store works with `createResumableStreamContext` of `assistant-stream`. It
+ * uses only web APIs, so it runs in Node, Deno, browsers and workerd. It
+ * requires agents of version 0.3.0 or later. See examples/resumable_chat.ts for
+ * a complete program.
  * @module
  */
 import {

@@ -41,6 +41,10 @@ import {
 } from "./endpoints.ts";
 import type { Retry } from "./retry.ts";
 
+/**
+ * Called with the address of a server that appears to be cut off from its
+ * cluster.
+ */
 type PartitionedListener = (address: string, symptom: PartitionedState) => void;
 
 /** Discovers the seed addresses of a cluster, and its expected ID. */
@@ -229,13 +233,15 @@ export class ConnectionPool {
     this.#cancelRefresh = this.#scheduler.after(REFRESH_MS, () => {
       if (this.#isUsed || this.#connections.inUse.length > 0) {
         this.#isUsed = false;
-        // Ignore the error: the next call fetches the list again and reports
-        // it.
+        // Ignore the error. If it persists, the next call reports it.
         this.#refresh().catch(() => this.#scheduleRefresh());
       } else this.#isStale = true;
     });
   }
 
+  /**
+   * Checks the health of the servers in use, and fetches the server list again.
+   */
   async #refresh(): Promise<void> {
     const partitioned = await this.#findPartitioned();
     for (const { address } of partitioned) this.#connections.avoid(address);
@@ -384,6 +390,7 @@ export async function* streamResponses(
 
 /** Initial time limit of a GetServers request. */
 const DISCOVERY_TIMEOUT_MS = 2_000;
+/** Maximum multiplier for the timeouts while no server responds. */
 const TIMEOUT_FACTOR_MAX = 16;
 const GET_SERVERS = "/log.v1.Log/GetServers";
 

@@ -1,14 +1,8 @@
 /**
- * Reads a log from a cursor and commits the application's progress. One
- * subscriber holds the cursor's lease at a time, and the others wait. After a
- * lost connection the subscription reacquires the lease, and does not deliver
- * records a second time.
- *
- * Invariants:
- * 1. `#done` is the offset that the application has acknowledged, and
- *    `#committed` is the offset that the leader has confirmed.
- * 2. No record below `#next` is delivered, unless the cursor was moved
- *    backwards.
+ * Reads a log from a cursor (a stored consumer position) and commits the
+ * application's progress. One subscriber holds the cursor's lease at a time,
+ * and the others wait. After a lost connection the subscription reacquires the
+ * lease, and does not deliver records a second time.
  */
 import {
   abortSignal,
@@ -200,8 +194,14 @@ export class Subscription
    */
   #isLeased = false;
   #epoch = 0;
+  /**
+   * The offset of the next record to deliver. It decreases only if the cursor
+   * was moved backwards.
+   */
   #nextToDeliver = 0;
+  /** The offset before which the application has acknowledged all records. */
   #acknowledged = 0;
+  /** The offset that the leader has confirmed as committed. */
   #committed = 0;
   #cancelAck: (() => void) | undefined;
   #cancelHeartbeat: (() => void) | undefined;
@@ -307,8 +307,8 @@ export class Subscription
   }
 
   /**
-   * Commits before closing the call, because the next subscriber starts as soon
-   * as it closes.
+   * Commits the acknowledged offset and closes the call. The commit comes
+   * first, because the next subscriber starts as soon as the call closes.
    */
   async #end(call: BidiCall): Promise<void> {
     this.#cancelAck?.();
@@ -408,7 +408,7 @@ export class Subscription
 
   /**
    * Renews the lease periodically, because the application may take a long time
-   * over one record.
+   * to process one record.
    */
   #scheduleHeartbeat(): void {
     this.#cancelHeartbeat = this.#deps.scheduler.after(
@@ -446,7 +446,8 @@ function streamEndedError(): ProglogError {
 }
 
 /**
- * Returns a batch without the records before `next`; undefined if none remain.
+ * Returns the part of a batch from the given offset onwards; undefined if it is
+ * empty.
  */
 function sliceBatch(
   batch: ConsumeBatch,

@@ -71,8 +71,9 @@ const START_TIMEOUT_DEFAULT_MS = 60_000;
 const LOG_CHARS_MAX = 4_000;
 
 /**
- * A shell script that runs the agent until its own stdin closes, and then removes
- * the directory. The system closes that pipe however the test process ends.
+ * A shell script that runs the agent until its own stdin closes, and then
+ * removes the directory. The operating system closes that pipe when the test
+ * process exits, even after a crash.
  */
 const SUPERVISOR = `
 directory=$1
@@ -110,7 +111,7 @@ export async function startTestAgent(
   try {
     addr = await agent.waitForAddress(startTimeoutMs);
     const probe = createClient({ addrs: [addr], timeoutMs: startTimeoutMs });
-    // Only a leader responds to this call.
+    // Only a leader responds to this call, so it waits for the election.
     await probe.logs.describe("default").finally(() => probe.close());
   } catch (error) {
     await agent.stop();

@@ -1,4 +1,4 @@
-/** Helpers for the unary calls that the client's sub-APIs make. */
+/** Helpers for the client's unary gRPC calls. */
 import type {
   DescMessage,
   DescMethodUnary,

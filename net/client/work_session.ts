@@ -37,8 +37,8 @@ import { type ConnectionPool, streamResponses } from "./routing.ts";
 
 const PATH = methodPath(Queues.method.work);
 /**
- * Maximum lease of agents before 0.3.0, which do not report the lease that they
- * grant.
+ * Maximum lease duration on agents older than 0.3.0, which do not report the
+ * duration that they grant.
  */
 const OLD_LEASE_MAX_MS = 300_000;
 /**
@@ -66,13 +66,13 @@ export interface Result {
 }
 
 /**
- * A job that the worker holds: from its arrival until its result is confirmed
- * or it is lost.
+ * A job that the worker holds, from its arrival until its result is confirmed
+ * or the job is lost.
  */
 export interface HeldJob {
   readonly offset: number;
   readonly attempt: number;
-  /** The epoch of the job's queue; 0 from agents before 0.3.0. */
+  /** The fencing epoch of the job's queue; 0 for agents older than 0.3.0. */
   readonly epoch: bigint;
   /** The job's result; undefined while it is running. */
   readonly result: Result | undefined;
@@ -129,8 +129,8 @@ export class WorkSession {
   /** The time at which the previous call failed. */
   #lastFailureMs = -Infinity;
   /**
-   * The time at which to warn about the current outage; Infinity once that has
-   * happened.
+   * The time at which to warn about the current outage; Infinity after the
+   * warning.
    */
   #warnAtMs: number | undefined;
 
@@ -238,6 +238,7 @@ export class WorkSession {
     }
   }
 
+  /** Waits before the next call, and warns once if the outage persists. */
   async #pause(failure: ProglogError): Promise<void> {
     if (!this.#hasEverJoined || this.#isClosing) {
       return await this.#retry.pause(failure);
@@ -257,9 +258,9 @@ export class WorkSession {
 
   /**
    * Reports whether the call was displaced by one of this worker's own earlier
-   * calls. An abandoned call can reach the leader late, shortly after a
-   * failure, and looks like a second worker with the same name. Records the
-   * time of any other failure.
+   * calls. An abandoned call can reach the leader shortly after a failure,
+   * where it looks like a second worker with the same name. For any other
+   * failure, this method records the time and returns false.
    */
   #isOwnCall({ details }: ProglogError): boolean {
     const nowMs = this.#deps.clock.monotonicMs();
@@ -305,8 +306,8 @@ export class WorkSession {
     for (const job of jobs) {
       const offset = Number(job.offset);
       const earlier = this.#held.get(offset);
-      // A late success for this job is in flight, and also settles the new
-      // delivery.
+      // A success for an earlier delivery of this job is in flight, and will
+      // also complete the new delivery.
       if (earlier?.result?.outcome === Outcome.DONE) continue;
       earlier?.onLost(jobLostError(offset));
       this.#held.set(offset, this.#options.onJob(job));
@@ -361,7 +362,8 @@ export class WorkSession {
     }
     this.#held.delete(offset);
     job.onConfirmed();
-    // After a release, those agents dispatch jobs only on a new call.
+    // After a job is released, agents older than 0.3.0 dispatch further jobs
+    // only on a new call.
     const isStalled = job.epoch === 0n &&
       job.result.outcome === Outcome.RELEASED;
     if (isStalled && this.#capacity > 0) this.#disconnect();
@@ -455,6 +457,7 @@ function toWireResult(job: HeldJob): JobResult {
   return Object.assign(message, result);
 }
 
+/** Converts the error of a displaced call to a retryable one. */
 function displacedError(cause: ProglogError): ProglogError {
   return new ProglogError("unavailable", cause.message, { cause });
 }

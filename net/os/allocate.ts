@@ -13,8 +13,9 @@ const ZFS = 0x2fc12fc1;
 const BTRFS_EXTENT_BYTES = 256 * 1024;
 
 /**
- * Extends an open file to `sizeBytes` and gives it disk blocks that a truncation
- * frees again. Throws the system's error, such as ENOSPC.
+ * Extends an open file to `sizeBytes` and allocates disk blocks for it.
+ * Truncating the file frees them. Throws the system error, such as ENOSPC, on
+ * failure.
  */
 export function allocate(
   { path, descriptor }: { readonly path: string; readonly descriptor: number },

@@ -9,7 +9,10 @@ import { gunzipSync } from "node:zlib";
 
 /** Number of bytes at the start of a file that identify it. */
 export const HEAD_BYTES = 1024;
-/** Number of bytes before a position that identify it. */
+/**
+ * Number of bytes preceding a read position that are kept to verify that
+ * position.
+ */
 export const BEFORE_BYTES = 256;
 
 /** The metadata of a file. */
@@ -38,7 +41,10 @@ export interface ByteRange {
   readonly length: number;
 }
 
-/** The bytes that identify a file and a position in it, as Latin-1 strings. */
+/**
+ * The bytes that identify a file and a position in it, as Latin-1 strings. The
+ * field names are part of the saved state.
+ */
 export interface Fingerprint {
   /** The first bytes of the file. */
   readonly head: string;
@@ -104,7 +110,10 @@ export function decompress(
   };
 }
 
-/** Returns the first bytes, without trailing NULs: a writer may preallocate its file. */
+/**
+ * Returns the first bytes of a file. Trailing NULs are omitted, because a
+ * writer may preallocate its file.
+ */
 export function readHead(content: FileContent): string {
   const bytes = content.read({ position: 0, length: HEAD_BYTES });
   return decodeLatin1(bytes.subarray(0, bytes.findLastIndex(Boolean) + 1));
@@ -119,7 +128,7 @@ export function readBytesBefore(
   return readLatin1(content, { position: position - length, length });
 }
 
-/** Reports whether `content` has the bytes of the fingerprint. */
+/** Reports whether `content` matches a fingerprint. */
 export function hasFingerprint(
   content: FileContent,
   { head, position, before }: Fingerprint,
@@ -129,7 +138,8 @@ export function hasFingerprint(
     return false;
   }
   const start = readLatin1(content, { position: 0, length: head.length });
-  // `fallocate --punch-hole` frees the start of a file and keeps the positions.
+  // `fallocate --punch-hole` replaces the start of a file with NULs without
+  // moving the rest.
   return start === head || (hasOnlyNuls(start) && !hasOnlyNuls(before));
 }
 
@@ -143,8 +153,8 @@ export function computeDigest(content: FileContent, size: number): string {
 }
 
 /**
- * Reports whether `full` starts with `part`, comparing only the start and the
- * end of `part`.
+ * Reports whether the content of `part` is a prefix of `full`. Only the first
+ * and the last bytes of that range are compared.
  */
 export function isPrefix(
   { part, full }: { readonly part: FileContent; readonly full: FileContent },

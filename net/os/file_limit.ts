@@ -16,7 +16,10 @@ export function openFilesMax(): number {
   return limit === undefined ? FILES_MAX_FALLBACK : Number(limit);
 }
 
-/** Reads the hard limit, to which the runtime raises the soft one. */
+/**
+ * Reads the hard limit from /proc. The runtime raises the soft limit to that
+ * value at startup.
+ */
 function limitFromProc(): string | undefined {
   try {
     const text = readFileSync("/proc/self/limits", "utf8");
@@ -27,7 +30,10 @@ function limitFromProc(): string | undefined {
   }
 }
 
-/** Reads the soft limit, which a child inherits. The hard one is unlimited on macOS. */
+/**
+ * Reads the soft limit, which a child shell inherits. The hard limit is not
+ * useful here, because it is unlimited on macOS.
+ */
 function limitFromShell(): string | undefined {
   const { stdout } = spawnSync("/bin/sh", ["-c", "ulimit -n"], {
     encoding: "utf8",

@@ -19,6 +19,7 @@ export function tryLock(path: string, mode: number): FileLock | undefined {
   return typeof Deno === "undefined" ? lockByDatabase(path) : lock(path, mode);
 }
 
+/** Takes a lock with Deno's file locking API. */
 function lock(path: string, mode: number): FileLock | undefined {
   const file = openForLock(path, mode);
   if (file.tryLockSync(true)) return { release: () => unlockAndClose(file) };
@@ -52,6 +53,7 @@ function openForLock(path: string, mode: number): Deno.FsFile {
   }
 }
 
+/** The SQLite result code for a database that another connection has locked. */
 const SQLITE_BUSY = 5;
 
 /**

@@ -1,7 +1,7 @@
 /**
- * Reads and writes small files in one piece, such as configuration,
- * certificates and policies. It also runs on Node, for the client. Files in the
- * data directory go through disk.ts instead.
+ * Reads and writes small files in their entirety, such as configuration,
+ * certificates and policies. It runs on both Deno and Node, because the client
+ * library uses it.
  */
 import * as fs from "node:fs";
 import { dirname } from "node:path";
@@ -23,6 +23,9 @@ import { getSystemCode } from "./system_error.ts";
  * memory.
  */
 const FILE_BYTES_MAX = 256 * 1024 * 1024;
+/**
+ * Buffer space beyond a file's reported size, which is 0 for pipes and devices.
+ */
 const READ_BYTES = 4096;
 
 /** Describes a file in error messages. */
@@ -152,6 +155,7 @@ export function pathExists(path: string): boolean {
   return unlessMissing(() => fs.lstatSync(path)) !== undefined;
 }
 
+/** Runs a file operation, and returns undefined if the path does not exist. */
 function unlessMissing<T>(operation: () => T): T | undefined {
   try {
     return operation();
@@ -185,9 +189,9 @@ export interface TextFile {
 }
 
 /**
- * Replaces or creates files durably. A reader sees the old file or the complete new
- * one, also after a power loss. Writes through symbolic links, and keeps the mode and
- * the owner of an existing file. The data directory uses `replaceFileDurably` instead.
+ * Replaces or creates files durably. A reader sees either the old file or the
+ * complete new one, even after a power loss. It writes through symbolic links,
+ * and keeps the mode and the owner of an existing file.
  */
 export function writeAtomically(...files: readonly TextFile[]): void {
   const byTarget = new Map<string, TextFile & { readonly target: Target }>();
@@ -259,8 +263,8 @@ export function removeFile(path: string): void {
 }
 
 /**
- * Syncs a directory. It ignores the errors of file systems that do not support
- * that.
+ * Syncs a directory. It does nothing on file systems that cannot sync
+ * directories.
  */
 function syncDirectory(directory: string): void {
   const descriptor = fs.openSync(directory, "r");

@@ -29,7 +29,8 @@ const libc = openSystemLibrary({
 })?.symbols;
 
 /**
- * Holds `write` as a method, so that tests that capture output can replace it.
+ * The writer for non-blocking descriptors. It is an object so that tests can
+ * replace `write` to capture output.
  */
 export const nonBlocking = {
   /**

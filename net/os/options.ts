@@ -10,10 +10,16 @@ import {
   parseOptions,
 } from "../../core/arguments.ts";
 
-/** Bounds the memory used by a caller whose property names keep changing. */
+/**
+ * Maximum number of distinct warnings. It bounds memory use if a caller passes
+ * many different unknown options.
+ */
 const WARNINGS_MAX = 100;
 
-/** The warnings emitted so far. All clients share it, so each appears once. */
+/**
+ * The keys of the warnings emitted so far. All clients share this set, so each
+ * warning appears once.
+ */
 const emitted = new Set<string>();
 let warningHandler: ((message: string) => void) | undefined;
 
@@ -55,6 +61,7 @@ export function emitWarning(message: string, code: string): void {
   }
 }
 
+/** The deduplication key and the code of a warning. */
 interface WarningOptions {
   readonly key?: string;
   readonly code?: string;

@@ -70,8 +70,8 @@ export function onSignal(
 const SIGHUP = 1;
 const SIG_IGN = 1n;
 /**
- * The number of 64-bit words that covers struct sigaction, whose first field is
- * the handler.
+ * An upper bound on the size of struct sigaction in 64-bit words. Its first
+ * field is the handler.
  */
 const SIGACTION_WORDS = 32;
 
@@ -159,15 +159,19 @@ async function readLines(
 }
 
 /**
- * The variables that the self-extracting executable sets for the runtime, and where it
- * saves the caller's values: as "=VALUE", or as "" if the variable was not set.
+ * The variables that the executable's launcher script overrides, each mapped to
+ * the variable in which it saves the caller's value. A value is saved as
+ * "=VALUE", or as "" if the variable was not set.
  */
 export const SAVED_VARIABLES = {
   DENO_DIR: "_PROGLOG_CALLER_DENO_DIR",
   DENO_NO_UPDATE_CHECK: "_PROGLOG_CALLER_DENO_NO_UPDATE_CHECK",
 } as const;
 
-/** Undoes the launcher's changes to the environment. The runtime has read them by now. */
+/**
+ * Undoes the launcher's changes to the environment. This is safe after startup,
+ * because the runtime has already read the variables.
+ */
 export function restoreCallerVariables(): void {
   for (const [name, savedName] of Object.entries(SAVED_VARIABLES)) {
     const saved = Deno.env.get(savedName);

@@ -2,7 +2,10 @@
 
 import type { Random } from "../../core/env.ts";
 
-/** Number of values fetched at a time, to amortize the cost of the call. */
+/**
+ * Number of values generated at a time, to amortize the cost of
+ * `getRandomValues`.
+ */
 const BLOCK_NUMBERS = 256;
 
 /** Returns a source of cryptographically secure random numbers. */

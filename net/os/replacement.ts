@@ -58,9 +58,10 @@ function unlessMissing(stat: () => fs.Stats): fs.Stats | undefined {
 }
 
 /**
- * Gives an open file the mode and the owner of the file that it will replace. Only
- * root can keep another user's ownership. If the group cannot be kept either, its
- * permissions are dropped, so that they do not pass to a different group.
+ * Gives an open file the mode and the owner of the file that it will replace.
+ * Only root can assign a file to another user. If the group cannot be
+ * preserved, the group permissions are removed, so that they do not pass to a
+ * different group.
  */
 export function inheritPermissions(descriptor: number, old: fs.Stats): void {
   const own = fs.fstatSync(descriptor);

@@ -1,8 +1,11 @@
 /**
  * Follows a log file that another program writes and rotates. The reader keeps
  * a position in each recent file. Its saved state lets a later process resume,
- * even if the file was rotated in between. rotation_match.ts identifies the
- * files.
+ * even if the file was rotated in between.
+ *
+ * The live file is the one at the followed path. A rotation is a former live
+ * file that was renamed, copied or compressed. A scan lists the directories and
+ * matches their files against the tracked ones.
  */
 import * as fs from "node:fs";
 import { dirname, join } from "node:path";
@@ -41,15 +44,22 @@ const SCAN_INTERVAL_MS = 5_000;
 const CLOSE_AFTER_MS = 60_000;
 /** How long to wait for a newline after the last line of a rotated file. */
 const LAST_LINE_WAIT_MS = 2_000;
+/** Maximum number of open files. Beyond it, the oldest are skipped. */
 const OPEN_FILES_MAX = 256;
+/** Maximum number of fully read files that remain tracked. */
 const CLOSED_FILES_MAX = 16;
+/** Maximum total size of the decompressed files in memory. */
 const DECOMPRESSED_BYTES_MAX = 256 * 1024 * 1024;
 const INPUT = { noun: "file", kind: "input" };
 
-/** The serializable state of a reader. */
+/**
+ * The state of a reader. It is saved as JSON, so its field names must not
+ * change.
+ */
 export interface RotationState {
   /** The tracked files, in the order in which they are read. */
   readonly files: readonly FileState[];
+  /** The files that are named like rotations but must not be read. */
   readonly ignored: readonly IgnoredFile[];
   /** The key to assign to the next tracked file. */
   readonly nextKey: number;
@@ -58,7 +68,7 @@ export interface RotationState {
    * seen. It is undefined before the first scan.
    */
   readonly watermarkMs?: number | undefined;
-  /** The name pattern of the last rotation. */
+  /** The file name pattern of the last rotation, such as "/logs/app.log.#". */
   readonly scheme?: string | undefined;
 }
 
@@ -254,7 +264,10 @@ export class RotatingFile {
       this.#files.some((file) => file.content && !isUnchanged(file));
   }
 
-  /** Matches the tracked files with the disk. Returns false if a rotation interfered. */
+  /**
+   * Matches the tracked files against the files on disk. Returns false if a
+   * rotation happened during the scan.
+   */
   #scan(): boolean {
     // A deleted file can be recognized only by its content, which may be new.
     for (const file of this.#files) {
@@ -359,6 +372,7 @@ export class RotatingFile {
       live !== undefined && live.info.modifiedMs !== watermarkMs;
   }
 
+  /** Updates the list of tracked files with the result of a scan. */
   #apply(match: RotationMatch<Tracked>, live: Candidate | undefined): void {
     for (const warning of match.warnings) this.#warn(warning);
     const kept = this.#files.filter((file) => this.#update(file, match, live));
@@ -429,6 +443,10 @@ export class RotatingFile {
     return found !== undefined && !found.isCompressed;
   }
 
+  /**
+   * Warns that a tracked file has disappeared, unless no lines can have been
+   * lost.
+   */
   #reportLoss(file: Tracked, live: Candidate | undefined): void {
     const wasWatched = file.status === "rotated" && file.content !== undefined;
     const isDone = file.status === "closed" || wasWatched || isBlank(file);
@@ -453,6 +471,9 @@ export class RotatingFile {
     return file;
   }
 
+  /**
+   * Updates the size and the metadata of an open file, unless it was truncated.
+   */
   #refresh(file: Tracked): void {
     const { content } = file;
     if (content === undefined) return;
@@ -525,6 +546,9 @@ function readLinkTarget(path: string): string {
   return target.startsWith("/") ? target : join(dirname(path), target);
 }
 
+/**
+ * Returns a string that changes if a candidate is added, removed or renamed.
+ */
 function computeSignature(candidates: readonly Candidate[]): string {
   return candidates.map(({ path, info }) => `${info.id} ${path}`).sort().join();
 }

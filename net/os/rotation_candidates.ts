@@ -1,5 +1,6 @@
 /**
- * Finds the files that may be rotations of a log file, based on their names.
+ * Finds candidates: files whose names suggest that they are rotations (renamed
+ * or compressed older versions) of a log file.
  */
 import * as fs from "node:fs";
 import { basename, dirname, extname, join } from "node:path";
@@ -13,9 +14,16 @@ import {
 import { getSystemCode } from "./system_error.ts";
 
 const COMPRESSED = /\.(gz|bz2|xz|zst|lz4|zip|Z)$/;
+/** Matches a numeric or timestamp suffix, such as ".1" or "-20260131". */
 const NUMBERED = /^[._-]\d[\d._:TZ+-]*$/;
+/** Matches a suffix that starts with a date. */
 const DATED = /^[._-]\d{4}[._-]?\d\d[._-]?\d\d/;
+/**
+ * Matches a name with a date in year-month-day order, which sorts
+ * chronologically.
+ */
 const YEAR_FIRST = /(^|\D)20\d\d[._-]?[01]\d[._-]?[0-3]\d/;
+/** Matches a name that ends in a short counter, such as "app.log.2". */
 const COUNTER = /[^\d][._-]\d{1,3}(\.[a-z]+)?$/;
 const SUBDIRECTORIES_MAX = 256;
 
@@ -98,6 +106,7 @@ export interface MemoryBudget {
 
 /** The paths and directories to search for the rotations of a log file. */
 export interface Search {
+  /** The path of the log file. */
   readonly path: string;
   /** `path` with its symbolic links resolved. */
   readonly target: string;
@@ -141,7 +150,10 @@ export function listCandidates(search: Search): Candidate[] {
   return found.sort(byAge);
 }
 
-/** Lists the subdirectories of `directory`, where `olddir` of logrotate may point. */
+/**
+ * Lists the subdirectories of `directory`, into which the `olddir` option of
+ * logrotate may move files.
+ */
 export function listSubdirectories(directory: string): string[] {
   const entries = ignoringSystemErrors(() =>
     fs.readdirSync(directory, { withFileTypes: true })
@@ -150,7 +162,10 @@ export function listSubdirectories(directory: string): string[] {
     .slice(0, SUBDIRECTORIES_MAX).map(({ name }) => join(directory, name));
 }
 
-/** Returns the pattern that all rotations by one program share: `/logs/app.log.#`. */
+/**
+ * Returns the naming scheme of a rotation: its path with the numbers replaced
+ * by placeholders, such as `/logs/app.log.#`.
+ */
 export function toScheme(path: string): string {
   const name = basename(path).replace(COMPRESSED, "");
   const pattern = name.replace(/\d+/g, (run) => run.length < 4 ? "#" : "####");
@@ -158,10 +173,10 @@ export function toScheme(path: string): string {
 }
 
 /**
- * Sorts rotations of one scheme in place, oldest first. Names are more reliable
- * than modification times, which a late write changes. A counter can run in
- * either direction, which is inferred from `older`, the earlier rotations. If
- * the names are inconclusive, the order is unchanged.
+ * Sorts rotations of one naming scheme in place, oldest first. Names are more
+ * reliable than modification times, which a late write changes. A counter may
+ * increase or decrease with age; its direction is inferred from the older
+ * rotations. If the names are inconclusive, the order is unchanged.
  */
 export function sortRotations(
   rotations: Candidate[],

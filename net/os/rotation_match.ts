@@ -1,7 +1,11 @@
 /**
- * Matches the files that a reader tracks with the files on disk. Files are
- * identified by content; names and inodes only select the candidates. Matching
- * does not modify the reader.
+ * Matches the files that a log file reader tracks against the files on disk.
+ * Files are identified by content; names and inodes only select the candidates.
+ * Matching does not modify the reader.
+ *
+ * The live file is the one at the followed path. A rotation is a former live
+ * file that was renamed, copied or compressed. A fingerprint consists of a
+ * file's first bytes and the bytes before the read position.
  */
 import { dirname } from "node:path";
 import {
@@ -30,7 +34,10 @@ const TIME_SLACK_MS = 1_000;
 /** How much of a replaced file is searched for the first line of its replacement. */
 const OVERLAP_BYTES = 4 * 1024 * 1024;
 
-/** The stored state of a file that is or was the log file. */
+/**
+ * The state of a file that is or was the live file. It is saved as JSON, so its
+ * field names must not change.
+ */
 export interface FileState extends Fingerprint {
   /** A serial number that stays the same when the file is renamed or copied. */
   readonly key: number;
@@ -47,7 +54,8 @@ export interface FileState extends Fingerprint {
    */
   readonly status: "current" | "rotated" | "closed";
   /**
-   * If the position is inside a line, what happened to the start of that line.
+   * Whether the start of the current line was skipped or appended to the log;
+   * undefined if the position is at the start of a line.
    */
   readonly partialLine?: "skipped" | "appended" | undefined;
   /** An earlier position to return to once the file is found. */
@@ -69,7 +77,7 @@ export interface IgnoredFile {
   /** The digest of the first `size` bytes. */
   readonly digest: string;
   /**
-   * Whether it was a copy of the log file, which may be about to be truncated.
+   * Whether the file was a copy of the live file, as made before a truncation.
    */
   readonly isCopy: boolean;
 }
@@ -84,7 +92,7 @@ export interface MatchInput<T extends OpenFileState> {
    * seen. It is undefined before the first scan.
    */
   readonly watermarkMs: number | undefined;
-  /** The name pattern of the last rotation. */
+  /** The file name pattern of the last rotation, such as "/logs/app.log.#". */
   readonly scheme: string | undefined;
   /** The file at the followed path. */
   readonly live: Candidate | undefined;
@@ -119,7 +127,8 @@ export class RotationMatch<T extends OpenFileState> {
     this.#input = input;
     this.scheme = input.scheme;
     this.#current = input.files.find(({ status }) => status === "current");
-    // Empty rotations come last: they depend on whether the log file was rotated.
+    // Match empty rotations last, because the result depends on whether the
+    // live file was rotated.
     const empty = input.files.filter((file) =>
       isBlank(file) && file.content === undefined && file !== this.#current
     );
@@ -179,6 +188,9 @@ export class RotationMatch<T extends OpenFileState> {
     return content !== undefined && hasFingerprint(content, file);
   }
 
+  /**
+   * Looks for a tracked file by its inode, and verifies the match by content.
+   */
   #matchByInode(file: T): void {
     const { live, candidates } = this.#input;
     const isIntact = file.content !== undefined && isUnchanged(file);
@@ -189,8 +201,9 @@ export class RotationMatch<T extends OpenFileState> {
     );
     if (same === undefined || this.#claimed.has(same)) return;
     if (isIntact) return this.#claim(file, same);
-    // An empty file has no content that would expose a reused inode. After a rotation
-    // it is found again as a missed file.
+    // An empty file has no content with which to detect a reused inode, so
+    // match it only if that is unambiguous. Otherwise `#findMissed` picks it
+    // up.
     const isPlausible = !isBlank(file) ||
       (file === this.#current ? same === live : this.#isOwnRotation(same) &&
         (same.info.size === 0 || !this.mayHaveRotated));
@@ -212,8 +225,9 @@ export class RotationMatch<T extends OpenFileState> {
   }
 
   /**
-   * Detects a copy and truncation after which the log file has the fingerprint again,
-   * because the program writes the same lines. The new copy is the only evidence.
+   * Detects that the live file was copied and truncated although it still
+   * matches its fingerprint. This happens if the program writes the same lines
+   * again, and the new copy is then the only evidence.
    */
   #checkForHiddenTruncation(): void {
     const { live, path, isRestart } = this.#input;
@@ -256,7 +270,8 @@ export class RotationMatch<T extends OpenFileState> {
         ? isRecent(entry)
         : this.#ignored.get(entry)?.isCopy ?? true)
     );
-    // An open file needs no copy. Its archive only has to be recognized once.
+    // An open file can still be read directly, so skip compressed copies that
+    // an earlier scan has recognized.
     const usable = eligible.filter((entry) =>
       !isOpen || !this.#ignored.has(entry)
     );
@@ -278,7 +293,10 @@ export class RotationMatch<T extends OpenFileState> {
     );
   }
 
-  /** Reports whether a copy of an open, deleted file has more lines or may get more. */
+  /**
+   * Reports whether `copy` should replace an open, deleted file, because it has
+   * more lines or may still grow.
+   */
   #supersedes(copy: Candidate, { content: part }: T): boolean {
     const full = this.#loadContent(copy);
     if (part === undefined || full === undefined) return false;
@@ -286,7 +304,10 @@ export class RotationMatch<T extends OpenFileState> {
       (!copy.isCompressed || full.info().size > part.info().size);
   }
 
-  /** Continues in a file that has replaced `file` and starts with the same bytes. */
+  /**
+   * Matches `file` to a live file that has replaced it and starts with the same
+   * bytes. Reports whether it did.
+   */
   #matchReplacement(file: T): boolean {
     const { live, path } = this.#input;
     const full = live?.file();
@@ -333,6 +354,7 @@ export class RotationMatch<T extends OpenFileState> {
       content.info().size < file.position;
   }
 
+  /** Derives the naming scheme from the new name of the previous live file. */
   #learnScheme(): void {
     const moved = this.#current && this.found.get(this.#current);
     if (moved === undefined || moved === this.#input.live) return;
@@ -348,6 +370,10 @@ export class RotationMatch<T extends OpenFileState> {
     return live === undefined || this.found.get(current) !== live;
   }
 
+  /**
+   * Collects the rotations that were created since the last scan and have never
+   * been read.
+   */
   #findMissed(): void {
     const { path } = this.#input;
     for (const candidate of this.#newFiles()) {
@@ -435,7 +461,7 @@ export function isUnchanged(file: OpenFileState): boolean {
   return file.content !== undefined && hasFingerprint(file.content, file);
 }
 
-/** Reports whether no byte of a file is known. */
+/** Reports whether a fingerprint is empty, because the file had no content. */
 export function isBlank({ head, position }: Fingerprint): boolean {
   return head === "" && position === 0;
 }

@@ -1,4 +1,4 @@
-/** Asks the kernel which local address it uses to reach another host. */
+/** Determines the local address that the kernel uses to reach another host. */
 import { networkInterfaces } from "node:os";
 import { formatIp, parseIp } from "../../core/swim/wire/ip.ts";
 import { openSystemLibrary } from "./libc.ts";
@@ -19,7 +19,8 @@ const IPV6 = { family: IS_MACOS ? 30 : 10, size: 28, addressAt: 8 };
 export function sourceAddress(destination: string): string | undefined {
   const ip = parseIp(destination);
   if (ip === undefined) return undefined;
-  // Linux would return the primary address of the interface for a secondary one.
+  // Handle local destinations here, because Linux would return the interface's
+  // primary address for a secondary one.
   if (isOwnAddress(formatIp(ip)!)) return destination;
   const libc = openSystemLibrary({
     socket: { parameters: ["i32", "i32", "i32"], result: "i32" },

@@ -1,7 +1,7 @@
 /**
- * Opens an input for random access. A regular file is read in place. A pipe or a
- * gzip file is first copied to an unlinked temporary file, which the system frees
- * however the process ends.
+ * Opens an input for random access. A regular file is read in place. A pipe or
+ * a gzip file is first copied to an unlinked temporary file, which the system
+ * frees when the process exits, even after a crash.
  */
 import { randomUUID } from "node:crypto";
 import * as fs from "node:fs";
@@ -17,7 +17,10 @@ import { standardInput } from "./terminal.ts";
 export interface SeekableInput extends Disposable {
   /** Returns the size in bytes. */
   size(): number;
-  /** Fills `into` and returns the byte count, which is short only at the end. */
+  /**
+   * Reads into a buffer and returns the number of bytes read, which is less
+   * than the buffer's length only at the end of the file.
+   */
   readAt(into: Uint8Array, position: number): number;
 }
 
@@ -71,6 +74,9 @@ async function* readChunks(file: Deno.FsFile): Chunks {
   }
 }
 
+/**
+ * Copies a stream to a temporary file, and decompresses it if it is gzip data.
+ */
 async function spool(
   input: Chunks,
   { name, checkPrefix }: SeekableOptions,
@@ -97,7 +103,9 @@ async function spool(
   }
 }
 
-/** Returns the first bytes of a stream, and the whole stream. */
+/**
+ * Returns the first bytes of a stream, and a stream that still includes them.
+ */
 async function peek(
   input: Chunks,
 ): Promise<{ prefix: Uint8Array; chunks: Chunks }> {
@@ -163,7 +171,10 @@ class InputFile implements SeekableInput {
   }
 }
 
-/** Runs an operation on the temporary file, and names TMPDIR if it fails. */
+/**
+ * Runs an operation on the temporary file. Its error message includes the
+ * temporary directory.
+ */
 function withSpoolErrors<T>(name: string, operation: () => T): T {
   try {
     return operation();
@@ -188,6 +199,7 @@ function readError(name: string, cause: unknown): ProglogError {
   });
 }
 
+/** Returns the error code, the error kind and the reason for a read failure. */
 function classify(cause: unknown): [ProglogError["code"], string, string] {
   const code = getSystemCode(cause);
   if (code.startsWith("Z_")) {

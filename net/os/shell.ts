@@ -24,7 +24,7 @@ import {
 const CANNOT_EXECUTE = 126;
 const NOT_FOUND = 127;
 
-/** Configures `runShell`. */
+/** The options of {@link runShell}. */
 export interface ShellOptions extends TerminationOptions {
   /** The data for the command's stdin. The command need not read all of it. */
   readonly input: Uint8Array;
@@ -53,8 +53,9 @@ export interface ShellResult {
 }
 
 /**
- * Runs `command` with sh and waits for its exit. After a termination it also waits
- * for the command's other processes. Throws `unavailable` if sh cannot be started.
+ * Runs `command` with sh and waits for it to exit. If the command is
+ * terminated, it also waits for the command's other processes. Throws
+ * `unavailable` if sh cannot be started.
  */
 export async function runShell(
   command: string,
@@ -99,8 +100,8 @@ export function isStartFailure({ code }: ShellResult): boolean {
 }
 
 /**
- * Reports whether `command` begins with a program that is missing or not executable.
- * Returns false if its first word needs the shell's expansion.
+ * Reports whether `command` begins with a program that is missing or not
+ * executable. Returns false if its first word requires shell expansion.
  */
 export async function isProgramMissing(command: string): Promise<boolean> {
   const program = /^\s*([\w./+-]+)(\s|$)/.exec(command)?.[1];

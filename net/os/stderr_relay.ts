@@ -8,6 +8,7 @@ import { pollOutput } from "./nonblocking.ts";
 import { tryWriteStderr } from "./terminal.ts";
 
 const STDERR = 2;
+/** Number of trailing bytes that are kept for `lastLine`. */
 const TAIL_BYTES = 4096;
 /**
  * Maximum size of one write: PIPE_BUF on Linux, which a writable pipe accepts
@@ -17,7 +18,10 @@ const WRITE_BYTES_MAX = 4096;
 const POLL_MS = 10;
 /** How many polls `drain` waits for a pipe that a background process keeps open. */
 const DRAIN_POLLS = 5;
-/** The largest pipe buffer. Anything beyond it was written after the child's exit. */
+/**
+ * Maximum number of bytes that `drain` waits for. It is the largest pipe
+ * buffer, so any further bytes were written after the child exited.
+ */
 const DRAIN_BYTES_MAX = 1024 * 1024;
 
 /** Relays one child's stderr until every process has closed it. */
@@ -39,7 +43,8 @@ export class StderrRelay {
     const limit = this.#readBytes + DRAIN_BYTES_MAX;
     const { promise, resolve } = Promise.withResolvers<void>();
     let polls = 0;
-    // Counts turns of the event loop, not time, so that a busy machine loses no output.
+    // Count timer callbacks instead of elapsed time, so that no output is lost
+    // on a busy machine.
     const timer = setInterval(() => {
       if (!this.#isWriting) polls += 1;
       if (polls >= DRAIN_POLLS || this.#readBytes > limit) resolve();

@@ -1,6 +1,6 @@
 /**
  * Detects that the reader of stdout has closed its pipe while this process has
- * nothing to write. A pipe reports that only to a write or to poll(2).
+ * nothing to write. Without a write, only poll(2) reveals that.
  */
 import { openLibc } from "./libc.ts";
 

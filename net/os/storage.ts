@@ -36,6 +36,9 @@ export function getStorage(directory: string): Storage {
   return { freeBytes: bavail * blockBytes, totalBytes: blocks * blockBytes };
 }
 
+/**
+ * The largest reported block size that is assumed to equal the fragment size.
+ */
 const PAGE_BYTES = 4096;
 /**
  * The size of struct statvfs on 64-bit Linux, in words. Its first fields are

@@ -10,7 +10,7 @@ export const KILL_GRACE_MS = 5_000;
 const KILLED_WAIT_MS = 1_000;
 const POLL_MS = 50;
 
-/** Configures `terminateAll`. */
+/** The options of {@link terminateAll}. */
 export interface TerminationOptions {
   /** The time from SIGTERM to SIGKILL. Defaults to `KILL_GRACE_MS`. */
   readonly graceMs?: number;
@@ -23,8 +23,8 @@ export interface Processes {
   /** Sends a signal to all of the processes. */
   signal(signal: Deno.Signal): void;
   /**
-   * Reports whether any of them runs. Zombies do not count: in a container without
-   * an init process, orphans are never reaped.
+   * Reports whether any of the processes is running. Zombies do not count,
+   * because orphans are never reaped in a container without an init process.
    */
   areRunning(table: readonly ProcessEntry[]): boolean;
 }

@@ -8,7 +8,8 @@ import { ProglogError } from "../../core/errors.ts";
 
 /**
  * An unquoted value whose source text differs from its YAML value, such as 1e3
- * or True. The option's type determines which of the two applies.
+ * or True. Both forms are kept, because the option's type determines which one
+ * applies.
  */
 export class AmbiguousScalar {
   constructor(readonly source: string, readonly resolved: string) {}
@@ -32,6 +33,7 @@ export interface ConfigFile {
   readonly contexts: ReadonlyMap<string, ConfigValues>;
 }
 
+/** The top-level key that holds the named contexts. */
 const CONTEXTS = "contexts";
 
 /**

@@ -14,8 +14,9 @@ import { pathExists, readText } from "../os/files.ts";
 export const DEFAULT_ADDRESS: Endpoint = { host: "127.0.0.1", port: 8400 };
 
 /**
- * Parses HOST:PORT, HOST, :PORT or a URL. A URL needs its port, because a browser
- * would assume another default. Returns undefined if the text is not valid.
+ * Parses HOST:PORT, HOST, :PORT or a URL. A URL must include its port, because
+ * the default port of HTTP differs from the agent's. Returns undefined if the
+ * text is not valid.
  */
 export function parseAgentAddress(text: string): Endpoint | undefined {
   const parse = (address: string): Endpoint | undefined =>
@@ -52,7 +53,7 @@ export function clientCertificatePaths(
 
 /** The settings that select a client certificate. */
 export interface CertificateSettings {
-  /** The values of the three file settings, or their defaults. */
+  /** The configured or default paths of the certificate, the key and the CA. */
   readonly files: CertificateFiles;
   /** Whether `files.certFile` is a default. */
   readonly isDefault: boolean;
@@ -80,8 +81,8 @@ export function selectCertificate(
 }
 
 /**
- * Throws `not_found` for a directory from `certs bundle`, which has a CA but no
- * client certificate.
+ * Throws `not_found` if the directory of `certFile` has a CA but no client
+ * certificate, as is the case for the output of `proglog certs bundle`.
  */
 function rejectAgentDirectory(certFile: string): void {
   const directory = dirname(certFile);

@@ -47,12 +47,14 @@ export interface DiscoverOptions {
   readonly defaultAddress?: Endpoint;
 }
 
+/** The value of a setting, as one or more strings, and its origin. */
 interface Setting {
   readonly texts: readonly string[];
   /** The variable or config key that set the value, for error messages. */
   readonly origin: string;
 }
 
+/** Looks up a setting by name. */
 type Settings = (name: string) => Setting | undefined;
 
 /** Returns the addresses and TLS files to use. Throws a `ProglogError`. */
@@ -81,6 +83,10 @@ function processEnvironment(name: string): string | undefined {
   return process.env[name] || (name === "HOME" ? homedir() : undefined);
 }
 
+/**
+ * Returns a lookup that tries the environment, the selected context and the top
+ * level of the config file, in that order.
+ */
 async function readSettings(env: Environment): Promise<Settings> {
   const variable: Settings = (name) => readVariable(toVariableName(name), env);
   const file = await readFile(singleText(variable("config-file")), env);
@@ -123,6 +129,10 @@ function readAddresses(setting: Setting | undefined): Endpoint[] | undefined {
   });
 }
 
+/**
+ * Reports whether TLS is disabled. Throws if it is disabled for an address that
+ * is not loopback.
+ */
 function isInsecure(
   setting: Setting | undefined,
   addrs: readonly Endpoint[],
@@ -141,6 +151,10 @@ function isInsecure(
   );
 }
 
+/**
+ * Returns the TLS files from the settings, the local agent or the config
+ * directory, in that order of precedence.
+ */
 function findFiles(
   settings: Settings,
   { needs, env, agent }: {

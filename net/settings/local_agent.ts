@@ -1,7 +1,8 @@
 /**
  * Finds the agent on this machine for clients that are given no address. Each
- * agent records its address and its config directory in a runtime directory. A
- * server at the default address takes precedence, with or without a record.
+ * agent writes a record, a small JSON file with its address and its config
+ * directory, to a runtime directory. A server at the default address takes
+ * precedence, with or without a record.
  */
 import { networkInterfaces } from "node:os";
 import { join } from "node:path";
@@ -190,6 +191,10 @@ async function filterRunning(
   return local.filter((_, n) => failures[n] === undefined);
 }
 
+/**
+ * Reports whether a socket that listens on `listensAt` accepts connections to
+ * an endpoint.
+ */
 function covers(listensAt: Endpoint, { host, port }: Endpoint): boolean {
   return listensAt.port === port &&
     (listensAt.host === host || isAnyAddress(listensAt.host));
@@ -212,8 +217,9 @@ export interface AgentCertificates {
 }
 
 /**
- * Returns the files of the client `name` (default root) in the agent's directory, or
- * undefined if the user's own files apply, as they do if they have the same CA.
+ * Returns the paths of a client's certificate files in the agent's config
+ * directory. `name` defaults to root. Returns undefined if the user's own files
+ * should be used instead, for example because they have the same CA.
  */
 export function agentCertificates(
   agent: LocalAgent,

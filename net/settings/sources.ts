@@ -1,6 +1,7 @@
 /**
  * The sources of settings that the command line and the client library share:
- * environment variables, and the config file with its contexts.
+ * environment variables and the config file. A config file can have contexts,
+ * which are named groups of settings.
  */
 import { isAbsolute, join } from "node:path";
 import { ProglogError } from "../../core/errors.ts";

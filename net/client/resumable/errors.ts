@@ -1,4 +1,7 @@
-/** The errors of the resumable store. */
+/**
+ * The errors of the resumable store, which stores streams of AI model output,
+ * called answers.
+ */
 
 /**
  * The code of a `ResumableStoreError`. The first three have the same meaning as
@@ -42,7 +45,7 @@ export class ResumableStoreError extends Error {
   }
 }
 
-/** The reasons for which an agent rejects a valid request (net/gateway/streams/answers.ts). */
+/** The reasons for which an agent rejects a well-formed request. */
 export const REJECTIONS = [
   "missing",
   "superseded",

@@ -1,6 +1,6 @@
 /**
- * Maps answer IDs to log names. The mapping must never change, because existing
- * answers depend on it.
+ * Maps the IDs of answers (stored streams of AI model output) to log names. The
+ * mapping must never change, because existing answers depend on it.
  */
 import { LOG_NAME_BYTES_MAX } from "../../../core/names.ts";
 import { ResumableStoreError } from "./errors.ts";

@@ -1,6 +1,8 @@
 /**
- * Implements the resumable store on top of the agents' HTTP API. Its methods
- * are documented in types.ts.
+ * Implements the resumable store on top of the agents' HTTP API. The store
+ * holds answers, which are streams of AI model output. Each time an ID is
+ * acquired, its answer gets a new generation, a random token that distinguishes
+ * it from earlier answers with that ID.
  */
 import {
   invalidArgumentError,
@@ -46,7 +48,10 @@ interface AnswerState {
 const STATUSES = ["streaming", "done", "error"] as const;
 const ERROR_DEFAULT = "The answer failed";
 
-/** A resumable store that keeps each answer in its own log. */
+/**
+ * A resumable store that keeps each answer in its own log. See
+ * {@link LeasedResumableStore} for the documentation of its methods.
+ */
 export class AnswerStore implements LeasedResumableStore {
   readonly #options: AnswerStoreOptions;
   readonly #sender: Sender;
@@ -217,7 +222,10 @@ function parseTtl(value: unknown): number | undefined {
   return optional(milliseconds)(isDigits ? Number(value) : value, "ttlMs");
 }
 
-/** Parses "OFFSET-GENERATION". The cursors of version 0.2.0 have no generation. */
+/**
+ * Parses a cursor of the form "OFFSET-GENERATION". Cursors from version 0.2.0
+ * have no generation.
+ */
 function parseCursor(cursor: string): Position {
   if (!cursor || cursor === "-1") return { offset: "0" };
   const [, offset, generation] =

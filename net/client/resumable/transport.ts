@@ -1,6 +1,7 @@
 /**
- * Sends the requests of the resumable store, with retries and failover between
- * agents. Every request of the protocol (net/gateway/streams/answers.ts) is idempotent.
+ * Sends the HTTP requests of the resumable store, with retries and failover
+ * between agents. Each request concerns one answer, a stored stream of AI model
+ * output. All requests are idempotent, so they are safe to retry.
  */
 import { type Backoff, backoffMs } from "../../../core/backoff.ts";
 import type { Random, Scheduler } from "../../../core/env.ts";
@@ -46,18 +47,23 @@ const ATTEMPT_TIMEOUT_MS = 10_000;
 /** Additional time for a GET, which the agent may hold open as a long poll. */
 const POLL_MS = 10_000;
 const RETRIED_STATUSES: readonly number[] = [408, 429, 499, 500, 502, 503, 504];
-/** The response of agents before 0.3.0 to every request of this protocol. */
+/**
+ * The body with which agents older than 0.3.0 reject every request of this
+ * protocol.
+ */
 const OLD_AGENT_RESPONSE = "This is no name of a stream";
 /**
  * Number of attempts per URL before the agents are reported as too old. A load
  * balancer may have both old and new agents behind one URL.
  */
 const OLD_AGENT_ATTEMPTS_PER_URL = 3;
+/** Maximum length of a response body that is quoted in an error message. */
 const REASON_CHARS_MAX = 500;
 
 /** An HTTP client for a list of agents. It uses one agent until that one fails. */
 export class Transport {
   readonly #options: TransportOptions;
+  /** The index of the URL that is currently in use. */
   #current = 0;
 
   constructor(options: TransportOptions) {
@@ -91,7 +97,7 @@ export class Transport {
         if (oldAgentAttempts === OLD_AGENT_ATTEMPTS_PER_URL * urls.length) {
           throw result;
         }
-        // Each agent gets one attempt at once, however short the timeout is.
+        // Try every agent once without a delay, regardless of the timeout.
         if (attempt + 1 < urls.length) continue;
         if (isExpired) throw result;
         cancelTimeout ??= scheduler.after(

@@ -1,4 +1,8 @@
-/** The public types of the resumable store. */
+/**
+ * The public types of the resumable store, which stores streams of AI model
+ * output, called answers. Each time an ID is acquired, a new generation of its
+ * answer begins.
+ */
 
 /** A part of an answer. It may hold several appended chunks. */
 export interface ResumableEntry {

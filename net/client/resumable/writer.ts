@@ -1,4 +1,7 @@
-/** The write side of one answer: ordered, idempotent appends, and heartbeats. */
+/**
+ * Writes one answer, a stored stream of AI model output. Appends are ordered
+ * and idempotent, and heartbeats tell the agents that the writer is alive.
+ */
 import { bytes } from "../../../core/arguments.ts";
 import type { Scheduler } from "../../../core/env.ts";
 import { rejectionError } from "./errors.ts";
@@ -14,7 +17,10 @@ const APPEND_BYTES_MAX = 256 * 1024;
  * agents' limit.
  */
 const ERROR_CHARS_MAX = 4_096;
-/** Maximum heartbeat interval: half of the agents' longest grace period. */
+/**
+ * Maximum heartbeat interval. It is half of the longest time that agents wait
+ * for an overdue heartbeat.
+ */
 const HEARTBEAT_MS_MAX = 5_000;
 const HEARTBEATS_PER_TIMEOUT = 6;
 
@@ -36,14 +42,21 @@ export interface HeartbeatOptions {
    * The agents' timeout for this writer. If it is 0, no heartbeats are sent.
    */
   readonly writerTimeoutMs: number;
-  /** The time without an append after which the writer gives up. */
+  /** The time without an append after which heartbeats stop. */
   readonly idleMsMax: number;
-  /** Called when the answer was closed by another caller, or the writer gives up. */
+  /**
+   * Called when another caller has closed the answer, or the writer has been
+   * idle for too long.
+   */
   readonly onEnd: () => void;
 }
 
 /** Writes one generation of an answer. Calls take effect in the order they are made. */
 export class Writer {
+  /**
+   * The token that distinguishes this answer from earlier ones with the same
+   * ID.
+   */
   readonly generation: string;
   readonly #sender: Sender;
   readonly #id: string;
@@ -59,6 +72,10 @@ export class Writer {
    */
   #highSurrogate = "";
   #idleMs = 0;
+  /**
+   * Whether an agent has rejected a heartbeat, for example because the answer
+   * was replaced.
+   */
   #isFenced = false;
   #cancelHeartbeat: (() => void) | undefined;
 
@@ -110,8 +127,9 @@ export class Writer {
       if (writerTimeoutMs > 0 && !this.#isFenced) {
         const rejection = await this.#sendHeartbeat();
         if (rejection === "finalized") return onEnd();
-        // Keep a fenced writer registered, so that calls without a lease are
-        // fenced too.
+        // Do not call `onEnd` for a fenced writer. The store must keep using
+        // it, so that its later writes are rejected instead of reaching a newer
+        // answer.
         this.#isFenced = rejection !== undefined;
       }
       if (!this.#stopped.signal.aborted) schedule();
@@ -206,6 +224,11 @@ export class Writer {
     }
   }
 
+  /**
+   * Reports whether a finalize request closed the answer. Returns false if the
+   * answer was already closed or superseded, and throws for any other
+   * rejection.
+   */
   #isClosedBy({ rejection }: AnswerResponse): boolean {
     if (rejection === undefined) return true;
     if (rejection === "finalized" || rejection === "superseded") return false;
@@ -230,7 +253,10 @@ export class Writer {
   }
 }
 
-/** Returns the bytes of text, a buffer, a view or an array of numbers, without a copy. */
+/**
+ * Converts text, a buffer, a view or an array of numbers to bytes. Buffers and
+ * views are not copied.
+ */
 export function toBytes(chunk: unknown): Uint8Array {
   const isNumbers = Array.isArray(chunk) && chunk.every(Number.isInteger);
   return isNumbers ? Uint8Array.from(chunk) : bytes(chunk, "chunk");

@@ -324,7 +324,7 @@ Deno.test("literalPatterns lists the wildcards that a model compares literally",
  */
 const ALL_RULES = MODEL_TEMPLATE.replace("m = (", "m = true && (");
 
-Deno.test("authorize() decides the same with the subject index as with all rules", async () => {
+Deno.test("authorize() returns the same decisions with and without the subject index", async () => {
   const random = new SeededRandom(7);
   const pick = <T>(from: readonly T[]) => from[random.nextU32() % from.length]!;
   const subjects = ["ann", "bob", "eve", "readers", "writers", "staff"];

@@ -15,9 +15,9 @@ import {
 const KILLED = new Error("killed");
 
 /**
- * Runs `run`, and simulates a crash at its `turn`th file removal. Every atomic
- * write also removes a file, so this covers writes too. Reports whether it
- * crashed.
+ * Runs a function, and simulates a crash at the file removal with the given
+ * number. Every atomic write also removes a file, so this covers writes too.
+ * Reports whether the crash happened.
  */
 function crashAtRemoval(turn: number, run: () => void): boolean {
   const { removeSync } = Deno;

@@ -63,7 +63,7 @@ Deno.test("job() and jobs() report each state with its details", () =>
     });
   }));
 
-Deno.test("job() reports a job that waits for its key as blocked", () =>
+Deno.test("job() reports a job as blocked while an earlier job with the same key is open", () =>
   withJobsLog(async ({ client }) => {
     await produce(client, ["a", "b"].map((value) => ({ key: "k", value })));
     const worker = new TestWorker(client, MAIL, { byKey: true });
@@ -95,7 +95,7 @@ Deno.test("retryJobs() runs a job in any unfinished state once more", () =>
     assert.equal((await readValues(client)).length, 7);
   }));
 
-Deno.test("discardJobs() makes open jobs dead or drops them, and resolves dead ones", () =>
+Deno.test("discardJobs() turns open jobs into dead letters or drops them, and resolves dead jobs", () =>
   withJobsLog(async ({ client }) => {
     const { worker, running } = await fillQueue(client);
     const reason = "cancelled";

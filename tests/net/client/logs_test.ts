@@ -10,8 +10,8 @@ import {
 import { agentOptions, withAgent } from "../../support/agent_in_process.ts";
 
 /**
- * Runs `test` against a new agent. If `after` is given, it restarts the agent
- * and runs that too.
+ * Runs `test` against a new agent. If `after` is given, it then restarts the
+ * agent and runs `after`.
  */
 async function withClient(
   test: (client: ProglogClient) => Promise<void>,

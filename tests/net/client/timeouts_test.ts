@@ -150,7 +150,7 @@ async function measureCall(
 }
 
 for (const [condition, dial] of Object.entries(FAILURES)) {
-  Deno.test(`no call exceeds its timeout with ${condition}`, async () => {
+  Deno.test(`no call exceeds its timeout under the failure "${condition}"`, async () => {
     for (const [name, call] of Object.entries(CALLS)) {
       for (const timeoutMs of [1_000, 7_000]) {
         const { elapsedMs } = await measureCall(dial, call, timeoutMs);

@@ -197,7 +197,7 @@ testWithJobs(
   },
 );
 
-Deno.test("a worker survives an outage, and reruns only the job whose handler saw the abort", () =>
+Deno.test("a worker survives an outage, and reruns only the job whose handler read the abort signal", () =>
   inDirectory(async (directory) => {
     const options = {
       ...agentOptions(directory, INSECURE),

@@ -135,7 +135,7 @@ Deno.test("work() writes a dead letter with the reason after the last attempt", 
   });
 });
 
-Deno.test("work() with byKey runs the jobs of one key serially and in order", async () => {
+Deno.test("work() with byKey runs jobs with the same key serially and in order", async () => {
   const values = ["a:1", "a:2", "b:1", "a:3", "b:2", "b:3"];
   await withJobs(values, async (client) => {
     const running = new Set<string>();

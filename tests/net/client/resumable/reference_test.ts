@@ -61,7 +61,10 @@ async function observe(store, id: string, calls): Promise<unknown[]> {
   return results;
 }
 
-/** Returns a `fetch` that loses some requests, and some responses after the agent has acted. */
+/**
+ * Returns a `fetch` that drops some requests, and drops the responses to some
+ * others.
+ */
 function lossyFetch(random: SeededRandom) {
   let hasFailed = false;
   return async (url, init) => {

@@ -1,6 +1,6 @@
 /**
  * Tests the resumable store against an agent: fencing, outcomes, truncation and
- * input validation.
+ * input validation. An answer is a stored stream of AI model output.
  */
 import assert from "node:assert/strict";
 import { getEventListeners } from "node:events";
@@ -145,7 +145,7 @@ Deno.test("an answer has one writer and one outcome", (t) =>
     );
 
     await t.step(
-      "an answer continues after an append that the caller saw fail",
+      "an answer accepts further appends after one has failed",
       async () => {
         let isDown = false;
         const flaky = createStore({

@@ -43,28 +43,28 @@ const TAG = {
 } as const;
 
 /** The encoded object identifiers 2.5.4.3, 2.5.29.17 and 2.5.29.19, in hex. */
-const COMMON_NAME = "550403";
-const SUBJECT_ALTERNATIVE_NAME = "551d11";
-const BASIC_CONSTRAINTS = "551d13";
+const COMMON_NAME_OID = "550403";
+const SUBJECT_ALT_NAME_OID = "551d11";
+const BASIC_CONSTRAINTS_OID = "551d13";
 
 /**
  * The index of the subject in a version 3 TBSCertificate, whose fields are
  * version, serial, algorithm, issuer, validity and subject.
  */
-const SUBJECT_POSITION = 5;
+const SUBJECT_INDEX = 5;
 
 /**
  * Returns the common names and URIs of a certificate; undefined if it is not a
  * valid version 3 certificate.
  */
 export function readNames(der: Uint8Array): CertificateNames | undefined {
-  const body = readTbsFields(der);
-  const subject = body?.[SUBJECT_POSITION];
+  const tbsFields = readTbsFields(der);
+  const subject = tbsFields?.[SUBJECT_INDEX];
   const commonNames = subject === undefined
     ? undefined
     : readCommonNames(subject);
-  if (body === undefined || commonNames === undefined) return undefined;
-  const uris = readExtension(SUBJECT_ALTERNATIVE_NAME, body)
+  if (tbsFields === undefined || commonNames === undefined) return undefined;
+  const uris = readExtension(SUBJECT_ALT_NAME_OID, tbsFields)
     ?.filter(({ tag }) => tag === TAG.uri).map(decodeLatin1);
   return uris === undefined ? undefined : { commonNames, uris };
 }
@@ -74,12 +74,12 @@ export function readNames(der: Uint8Array): CertificateNames | undefined {
  */
 export function readHosts(der: Uint8Array): CertificateHosts {
   const values =
-    readExtension(SUBJECT_ALTERNATIVE_NAME, readTbsFields(der) ?? []) ?? [];
-  const withTag = (wanted: number) =>
-    values.filter(({ tag }) => tag === wanted);
+    readExtension(SUBJECT_ALT_NAME_OID, readTbsFields(der) ?? []) ?? [];
+  const filterByTag = (wantedTag: number) =>
+    values.filter(({ tag }) => tag === wantedTag);
   return {
-    names: withTag(TAG.dnsName).map(decodeLatin1),
-    addresses: withTag(TAG.ipAddress).map(({ content }) => content),
+    names: filterByTag(TAG.dnsName).map(decodeLatin1),
+    addresses: filterByTag(TAG.ipAddress).map(({ content }) => content),
   };
 }
 
@@ -89,7 +89,7 @@ export function readHosts(der: Uint8Array): CertificateHosts {
  * if the extension is malformed.
  */
 export function readPathLength(der: Uint8Array): number {
-  const values = readExtension(BASIC_CONSTRAINTS, readTbsFields(der) ?? []);
+  const values = readExtension(BASIC_CONSTRAINTS_OID, readTbsFields(der) ?? []);
   if (values === undefined) return 0;
   const length = values.find(({ tag }) => tag === TAG.integer);
   if (length === undefined) return Infinity;
@@ -113,8 +113,8 @@ function unwrapSingle(
   values: readonly DerValue[] | undefined,
   tag: number,
 ): DerValue[] | undefined {
-  const [value, ...more] = values ?? [];
-  if (value?.tag !== tag || more.length > 0) return undefined;
+  const [value, ...extraValues] = values ?? [];
+  if (value?.tag !== tag || extraValues.length > 0) return undefined;
   return readDer(value.content);
 }
 
@@ -129,7 +129,7 @@ function readCommonNames(subject: DerValue): string[] | undefined {
   for (const attribute of attributes) {
     const [type, value] = readDer(attribute.content) ?? [];
     if (type === undefined || value === undefined) return undefined;
-    if (decodeOid(type) !== COMMON_NAME) continue;
+    if (decodeOid(type) !== COMMON_NAME_OID) continue;
     const text = decodeString(value);
     if (text === undefined) return undefined;
     names.push(text);
@@ -143,23 +143,23 @@ function readCommonNames(subject: DerValue): string[] | undefined {
  * OF SEQUENCE { type, critical?, OCTET STRING of DER } }.
  */
 function readExtension(
-  id: string,
-  body: readonly DerValue[],
+  oid: string,
+  tbsFields: readonly DerValue[],
 ): DerValue[] | undefined {
-  const extensions = body.find(({ tag }) => tag === TAG.extensions);
+  const extensions = tbsFields.find(({ tag }) => tag === TAG.extensions);
   if (extensions === undefined) return [];
-  const list = readChildren(readChildren([extensions]));
-  if (list === undefined) return undefined;
+  const extensionList = readChildren(readChildren([extensions]));
+  if (extensionList === undefined) return undefined;
   const values: DerValue[] = [];
-  for (const extension of list) {
+  for (const extension of extensionList) {
     const fields = readDer(extension.content);
     const type = fields?.[0];
     const value = fields?.at(-1);
     if (type === undefined || value?.tag !== TAG.octetString) return undefined;
-    if (decodeOid(type) !== id) continue;
-    const found = unwrapSingle(readDer(value.content), TAG.sequence);
-    if (found === undefined) return undefined;
-    values.push(...found);
+    if (decodeOid(type) !== oid) continue;
+    const elements = unwrapSingle(readDer(value.content), TAG.sequence);
+    if (elements === undefined) return undefined;
+    values.push(...elements);
   }
   return values;
 }
@@ -220,7 +220,7 @@ export interface DerValue {
  */
 const LENGTH_BYTES_MAX = 3;
 /** The bit that marks a length as having the long form. */
-const LONG_FORM = 0x80;
+const LONG_FORM_FLAG = 0x80;
 /**
  * The tag number that introduces a multi-octet tag, which X.509 does not use.
  */
@@ -231,21 +231,21 @@ const MULTI_OCTET_TAG = 0x1f;
  */
 export function readDer(bytes: Uint8Array): DerValue[] | undefined {
   const values: DerValue[] = [];
-  let at = 0;
-  while (at < bytes.length) {
-    const header = readHeader(bytes, at);
+  let position = 0;
+  while (position < bytes.length) {
+    const header = readHeader(bytes, position);
     if (header === undefined || header.end > bytes.length) return undefined;
     values.push({
       tag: header.tag,
       content: bytes.subarray(header.start, header.end),
     });
-    at = header.end;
+    position = header.end;
   }
   return values;
 }
 
 /** The tag of a DER value and the position of its content. */
-interface Header {
+interface DerHeader {
   readonly tag: number;
   /** The position at which the content starts. */
   readonly start: number;
@@ -257,18 +257,27 @@ interface Header {
  * Parses the tag and the length of a value. Returns undefined if they are
  * invalid.
  */
-function readHeader(bytes: Uint8Array, at: number): Header | undefined {
-  const tag = bytes[at];
-  const first = bytes[at + 1];
-  if (tag === undefined || first === undefined) return undefined;
+function readHeader(
+  bytes: Uint8Array,
+  position: number,
+): DerHeader | undefined {
+  const tag = bytes[position];
+  const firstLengthByte = bytes[position + 1];
+  if (tag === undefined || firstLengthByte === undefined) return undefined;
   if ((tag & MULTI_OCTET_TAG) === MULTI_OCTET_TAG) return undefined;
-  if (first < LONG_FORM) return { tag, start: at + 2, end: at + 2 + first };
-  const count = first - LONG_FORM;
-  if (count === 0 || count > LENGTH_BYTES_MAX) return undefined;
+  if (firstLengthByte < LONG_FORM_FLAG) {
+    return { tag, start: position + 2, end: position + 2 + firstLengthByte };
+  }
+  const lengthByteCount = firstLengthByte - LONG_FORM_FLAG;
+  if (lengthByteCount === 0 || lengthByteCount > LENGTH_BYTES_MAX) {
+    return undefined;
+  }
   let length = 0;
-  for (const byte of bytes.subarray(at + 2, at + 2 + count)) {
+  for (
+    const byte of bytes.subarray(position + 2, position + 2 + lengthByteCount)
+  ) {
     length = length * 256 + byte;
   }
-  const start = at + 2 + count;
+  const start = position + 2 + lengthByteCount;
   return { tag, start, end: start + length };
 }

@@ -2,7 +2,11 @@
 import type { X509Certificate } from "node:crypto";
 import { DAY_MS } from "../core/time.ts";
 import { findFirstToExpire, formatName } from "./material.ts";
-import { hasOnlyOtherBlocks, parseCertificates, type PemText } from "./pem.ts";
+import {
+  hasOnlyNonCertificateBlocks,
+  parseCertificates,
+  type PemText,
+} from "./pem.ts";
 import { readIdentity } from "./subject.ts";
 
 /**
@@ -43,16 +47,16 @@ export function describeCertificate(
   pem: PemText,
   { file, nowMs }: { readonly file: string; readonly nowMs: number },
 ): CertificateDescription | undefined {
-  if (hasOnlyOtherBlocks(pem)) return undefined;
-  const found = parseCertificates(pem);
-  const certificate = found.find(({ ca }) => !ca) ?? found[0]!;
+  if (hasOnlyNonCertificateBlocks(pem)) return undefined;
+  const certificates = parseCertificates(pem);
+  const certificate = certificates.find(({ ca }) => !ca) ?? certificates[0]!;
   // The CAs in one file are independent: each is trusted until its own expiry.
-  const chain = certificate.ca ? [certificate] : [certificate, ...found];
+  const chain = certificate.ca ? [certificate] : [certificate, ...certificates];
   const { subject, atMs } = findFirstToExpire(chain);
-  const own = formatName(certificate.subject);
+  const certificateSubject = formatName(certificate.subject);
   return {
     file,
-    subject: own,
+    subject: certificateSubject,
     issuer: formatName(certificate.issuer),
     role: inferRole(certificate),
     hosts: parseHosts(certificate.subjectAltName),
@@ -60,7 +64,7 @@ export function describeCertificate(
     notAfter: new Date(atMs).toISOString(),
     daysLeft: Math.floor((atMs - nowMs) / DAY_MS),
     serial: certificate.serialNumber.toLowerCase(),
-    ...(subject === own ? {} : { endsFirst: subject }),
+    ...(subject === certificateSubject ? {} : { endsFirst: subject }),
   };
 }
 

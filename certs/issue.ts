@@ -28,7 +28,7 @@ export function createCa(
   { nowMs, days }: { readonly nowMs: number; readonly days: number },
 ): KeyedCertificate & { readonly notAfterMs: number } {
   const notAfterMs = nowMs + Math.max(days, CA_VALIDITY_DAYS_MIN) * DAY_MS;
-  const pair = createCertificate({
+  const keyPair = createCertificate({
     commonName: "proglog CA",
     use: { kind: "ca" },
     hosts: [],
@@ -36,7 +36,7 @@ export function createCa(
     notBeforeMs: nowMs - CLOCK_SKEW_MS,
     notAfterMs,
   });
-  return { ...pair, notAfterMs };
+  return { ...keyPair, notAfterMs };
 }
 
 /** Describes a leaf certificate to issue. */

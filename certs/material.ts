@@ -42,14 +42,14 @@ export interface CertificateMaterial {
 export function parseMaterial(
   { cert, key, ca }: Readonly<Record<"cert" | "key" | "ca", PemText>>,
 ): CertificateMaterial {
-  const own = findKeyPair({ cert, key });
-  const chain = orderChain(own.certificate, parseCertificates(cert));
-  const cas = parseCertificates(ca);
+  const keyPair = findKeyPair({ cert, key });
+  const chain = orderChain(keyPair.certificate, parseCertificates(cert));
+  const trustedCas = parseCertificates(ca);
   return {
     cert: formatCertificates(chain),
-    key: own.key,
-    ca: formatCertificates(cas),
-    notAfterMs: expiryMs(own.certificate),
+    key: keyPair.key,
+    ca: formatCertificates(trustedCas),
+    notAfterMs: getExpiryMs(keyPair.certificate),
     firstToExpire: findFirstToExpire(chain),
   };
 }
@@ -61,15 +61,17 @@ export function parseMaterial(
 export function findKeyPair(
   { cert, key }: { readonly cert: PemText; readonly key: PemText },
 ): { readonly certificate: X509Certificate; readonly key: string } {
-  const found = parseCertificates(cert);
+  const certificates = parseCertificates(cert);
   for (const text of parsePrivateKeys(key)) {
     const privateKey = parseKey(key, text);
-    const certificate = found.find((candidate) =>
+    const certificate = certificates.find((candidate) =>
       candidate.checkPrivateKey(privateKey)
     );
     if (certificate !== undefined) return { certificate, key: text };
   }
-  const subjects = found.map(({ subject }) => formatName(subject)).join("; ");
+  const subjects = certificates.map(({ subject }) => formatName(subject)).join(
+    "; ",
+  );
   throw pemError(
     key.path,
     `is not the key of ${cert.path}, which has the certificate of ${subjects}`,
@@ -89,18 +91,20 @@ function parseKey({ path }: PemText, text: string) {
  * by its issuer. Unrelated certificates come last.
  */
 function orderChain(
-  own: X509Certificate,
-  found: readonly X509Certificate[],
+  leaf: X509Certificate,
+  certificates: readonly X509Certificate[],
 ): X509Certificate[] {
-  const chain = [own];
-  let others = found.filter((candidate) => !candidate.raw.equals(own.raw));
+  const chain = [leaf];
+  let remaining = certificates.filter((candidate) =>
+    !candidate.raw.equals(leaf.raw)
+  );
   for (;;) {
-    const issuer = others.find(({ subject }) =>
+    const issuer = remaining.find(({ subject }) =>
       subject === chain.at(-1)?.issuer
     );
-    if (issuer === undefined) return [...chain, ...others];
+    if (issuer === undefined) return [...chain, ...remaining];
     chain.push(issuer);
-    others = others.filter((candidate) => candidate !== issuer);
+    remaining = remaining.filter((candidate) => candidate !== issuer);
   }
 }
 
@@ -113,14 +117,14 @@ export function findFirstToExpire(
 ): CertificateMaterial["firstToExpire"] {
   const expiries = chain.map((candidate) => ({
     subject: formatName(candidate.subject),
-    atMs: expiryMs(candidate),
+    atMs: getExpiryMs(candidate),
   }));
-  return expiries.reduce((first, candidate) =>
-    candidate.atMs < first.atMs ? candidate : first
+  return expiries.reduce((earliest, candidate) =>
+    candidate.atMs < earliest.atMs ? candidate : earliest
   );
 }
 
-function expiryMs({ validTo }: X509Certificate): number {
+function getExpiryMs({ validTo }: X509Certificate): number {
   return Date.parse(validTo);
 }
 
@@ -138,10 +142,14 @@ export function findRejectionReason(
   certificate: X509Certificate,
   { use, nowMs }: { use: CertificateUse; nowMs: number },
 ): string | undefined {
-  const fromMs = Date.parse(certificate.validFrom);
-  const untilMs = Date.parse(certificate.validTo);
-  if (nowMs >= untilMs) return `has expired on ${isoTime(untilMs)}`;
-  if (nowMs < fromMs) return `is not valid before ${isoTime(fromMs)}`;
+  const validFromMs = Date.parse(certificate.validFrom);
+  const validUntilMs = Date.parse(certificate.validTo);
+  if (nowMs >= validUntilMs) {
+    return `has expired on ${formatIsoTime(validUntilMs)}`;
+  }
+  if (nowMs < validFromMs) {
+    return `is not valid before ${formatIsoTime(validFromMs)}`;
+  }
   if (use === "server") return undefined;
   const identity = readIdentity(certificate);
   if (!identity.ok) return `has no valid identity: ${identity.message}`;
@@ -150,6 +158,6 @@ export function findRejectionReason(
     : undefined;
 }
 
-function isoTime(atMs: number): string {
+function formatIsoTime(atMs: number): string {
   return new Date(atMs).toISOString().replace(/\.\d+Z$/, "Z");
 }

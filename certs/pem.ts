@@ -15,16 +15,16 @@ export interface PemText {
   readonly text: string;
 }
 
-interface Block {
+interface PemBlock {
   /** The block's label, such as "CERTIFICATE" or "EC PRIVATE KEY". */
   readonly label: string;
   readonly text: string;
 }
 
-const BLOCK = /-----BEGIN ([A-Z0-9 ]+)-----([\s\S]*?)-----END \1-----/g;
-const LINE_CHARS = 64;
+const BLOCK_PATTERN = /-----BEGIN ([A-Z0-9 ]+)-----([\s\S]*?)-----END \1-----/g;
+const LINE_LENGTH = 64;
 /** The first bytes of a DER certificate: a SEQUENCE with a two-byte length. */
-const DER_START = [0x30, 0x82];
+const DER_PREFIX = [0x30, 0x82];
 
 /**
  * Decodes the bytes of a PEM file. Text outside the blocks may be in any
@@ -37,7 +37,7 @@ export function decodePem(
 ): PemText | undefined {
   const utf8 = readUtf8(bytes);
   if (utf8.ok) return { path, text: normalizeLines(utf8.text) };
-  if (DER_START.every((byte, at) => bytes[at] === byte)) {
+  if (DER_PREFIX.every((byte, index) => bytes[index] === byte)) {
     throw binaryFileError(path);
   }
   const latin1 = new TextDecoder("latin1").decode(bytes);
@@ -60,12 +60,16 @@ function binaryFileError(path: string): ProglogError {
 export function parseCertificates(pem: PemText): X509Certificate[] {
   const blocks = parseBlocks(pem).filter(({ label }) => isCertificate(label));
   if (blocks.length === 0) throw missingBlockError(pem, "certificate");
-  return blocks.map(({ text }, at) => {
+  return blocks.map(({ text }, index) => {
     try {
       return new X509Certificate(text);
     } catch (cause) {
-      const which = `${at + 1} of ${blocks.length}`;
-      throw pemError(pem.path, `has a malformed certificate (${which})`, cause);
+      const position = `${index + 1} of ${blocks.length}`;
+      throw pemError(
+        pem.path,
+        `has a malformed certificate (${position})`,
+        cause,
+      );
     }
   });
 }
@@ -91,7 +95,7 @@ export function parsePrivateKeys(pem: PemText): string[] {
  * Reports whether the text has PEM blocks but no certificate, as a key file
  * does.
  */
-export function hasOnlyOtherBlocks(pem: PemText): boolean {
+export function hasOnlyNonCertificateBlocks(pem: PemText): boolean {
   const blocks = parseBlocks(pem);
   return blocks.length > 0 && !blocks.some(({ label }) => isCertificate(label));
 }
@@ -115,9 +119,9 @@ export function formatCertificates(
 }
 
 /** Returns the PEM blocks in a text, with their whitespace normalized. */
-function parseBlocks({ text }: PemText): Block[] {
+function parseBlocks({ text }: PemText): PemBlock[] {
   // Environment variables often contain "\n" as two literal characters.
-  return [...text.replaceAll("\\n", "\n").matchAll(BLOCK)]
+  return [...text.replaceAll("\\n", "\n").matchAll(BLOCK_PATTERN)]
     .map(([match, label = "", body = ""]) => ({
       label,
       text: body.includes(":")
@@ -128,7 +132,7 @@ function parseBlocks({ text }: PemText): Block[] {
 
 /** Formats base64 data as a PEM block. */
 export function formatBlock(label: string, base64: string): string {
-  const lines = base64.match(new RegExp(`.{1,${LINE_CHARS}}`, "g")) ?? [];
+  const lines = base64.match(new RegExp(`.{1,${LINE_LENGTH}}`, "g")) ?? [];
   return [`-----BEGIN ${label}-----`, ...lines, `-----END ${label}-----\n`]
     .join("\n");
 }

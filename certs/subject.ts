@@ -43,8 +43,8 @@ export function readIdentity(certificate: PeerCertificate): Identity {
   if (names === undefined) {
     return { ok: false, message: "Cannot read the names in the certificate" };
   }
-  const [subject, ...more] = names.commonNames;
-  if (subject === undefined || more.length > 0) {
+  const [subject, ...extraNames] = names.commonNames;
+  if (subject === undefined || extraNames.length > 0) {
     return {
       ok: false,
       message:

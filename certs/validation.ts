@@ -19,7 +19,7 @@ export function checkHosts(hosts: readonly string[]): void {
 }
 
 function checkHost(host: string): void {
-  if (isHost(host)) return;
+  if (isValidHost(host)) return;
   throw new ProglogError(
     "invalid_argument",
     `Cannot put "${host}" into a certificate: it is neither a host name nor an IP address`,
@@ -31,10 +31,13 @@ function checkHost(host: string): void {
  * Reports whether `host` is an IP address or an RFC 1123 name. The first label
  * may be a wildcard.
  */
-export function isHost(host: string): boolean {
-  const label = "[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9])?";
-  const name = new RegExp(`^(\\*\\.)?${label}(\\.${label})*$`, "i");
-  return isIP(host) !== 0 || (host.length <= 253 && name.test(host));
+export function isValidHost(host: string): boolean {
+  const labelPattern = "[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9])?";
+  const namePattern = new RegExp(
+    `^(\\*\\.)?${labelPattern}(\\.${labelPattern})*$`,
+    "i",
+  );
+  return isIP(host) !== 0 || (host.length <= 253 && namePattern.test(host));
 }
 
 /**

@@ -83,18 +83,22 @@ export function createCertificate(
   request: CertificateRequest,
   issuer?: Issuer,
 ): KeyedCertificate {
-  const pair = generateKeyPairSync("ec", { namedCurve: "P-256" });
-  const keyPem = pair.privateKey.export({ type: "pkcs8", format: "pem" });
+  const keyPair = generateKeyPairSync("ec", { namedCurve: "P-256" });
+  const keyPem = keyPair.privateKey.export({ type: "pkcs8", format: "pem" });
   const signer = issuer === undefined
-    ? { name: encodeName(request), key: pair.privateKey }
+    ? { name: encodeName(request), key: keyPair.privateKey }
     : {
       name: readSubject(issuer.certificatePem),
       key: createPrivateKey(issuer.keyPem),
     };
-  const body = toBeSigned(request, pair.publicKey, signer);
-  const signature = sign("sha256", toDer(body), signer.key);
+  const tbsCertificate = encodeTbsCertificate(
+    request,
+    keyPair.publicKey,
+    signer,
+  );
+  const signature = sign("sha256", toDer(tbsCertificate), signer.key);
   const certificate = sequence([
-    body,
+    tbsCertificate,
     sequence([objectId(ECDSA_WITH_SHA256)]),
     bitString(signature.toString("latin1")),
   ]);
@@ -114,18 +118,18 @@ interface Signer {
 }
 
 /** Builds the TBSCertificate (RFC 5280 section 4.1). */
-function toBeSigned(
+function encodeTbsCertificate(
   request: CertificateRequest,
   publicKey: KeyObject,
   signer: Signer,
 ): Asn1 {
   const version = integer("\x02");
   return sequence([
-    explicit(0, version),
-    integer(randomSerial()),
+    explicitTag(0, version),
+    integer(generateSerial()),
     sequence([objectId(ECDSA_WITH_SHA256)]),
     signer.name,
-    sequence([time(request.notBeforeMs), time(request.notAfterMs)]),
+    sequence([encodeTime(request.notBeforeMs), encodeTime(request.notAfterMs)]),
     encodeName(request),
     fromDer(exportSpki(publicKey).toString("latin1")),
     encodeExtensions(request, publicKey, createPublicKey(signer.key)),
@@ -139,32 +143,34 @@ function encodeExtensions(
 ): Asn1 {
   const certificate = forge.pki.createCertificate();
   certificate.setExtensions([
-    ...usageExtensions(request.use),
-    ...alternativeNames(request),
+    ...createUsageExtensions(request.use),
+    ...createAltNameExtensions(request),
     {
       id: OID.subjectKeyIdentifier,
-      value: toDer(octetString(keyIdentifier(publicKey))).toString("latin1"),
+      value: toDer(octetString(computeKeyIdentifier(publicKey))).toString(
+        "latin1",
+      ),
     },
     {
       id: OID.authorityKeyIdentifier,
       value: toDer(sequence([
-        implicit(0, keyIdentifier(signerKey)),
+        implicitTag(0, computeKeyIdentifier(signerKey)),
       ])).toString("latin1"),
     },
   ]);
-  const filled: FilledExtension[] = certificate.extensions;
-  return explicit(3, sequence(filled.map(encodeExtension)));
+  const resolvedExtensions: ResolvedExtension[] = certificate.extensions;
+  return explicitTag(3, sequence(resolvedExtensions.map(encodeExtension)));
 }
 
 /** An extension after forge has resolved its name and encoded its value. */
-interface FilledExtension {
+interface ResolvedExtension {
   readonly id: string;
   readonly critical?: boolean;
   readonly value: Asn1 | string;
 }
 
 /** Encodes an Extension (RFC 5280 section 4.1). */
-function encodeExtension({ id, critical, value }: FilledExtension): Asn1 {
+function encodeExtension({ id, critical, value }: ResolvedExtension): Asn1 {
   const bytes = typeof value === "string"
     ? value
     : toDer(value).toString("latin1");
@@ -179,7 +185,7 @@ function encodeExtension({ id, critical, value }: FilledExtension): Asn1 {
  * Returns the extensions that restrict how a certificate may be used, in
  * forge's format.
  */
-function usageExtensions(use: CertificatePurpose): object[] {
+function createUsageExtensions(use: CertificatePurpose): object[] {
   if (use.kind === "ca") {
     return [
       {
@@ -202,7 +208,7 @@ function usageExtensions(use: CertificatePurpose): object[] {
  * Returns the subjectAltName extension, if needed. Type 2 is a DNS name, 6 a
  * URI and 7 an IP address (RFC 5280 section 4.2.1.6).
  */
-function alternativeNames(request: CertificateRequest): object[] {
+function createAltNameExtensions(request: CertificateRequest): object[] {
   const altNames = [
     ...request.hosts.map((host) =>
       isIP(host) === 0 ? { type: 2, value: host } : { type: 7, ip: host }
@@ -253,13 +259,13 @@ function exportSpki(publicKey: KeyObject): Buffer {
  * Returns the SHA-1 hash of the public key (RFC 5280 section 4.2.1.2, method
  * 1).
  */
-function keyIdentifier(publicKey: KeyObject): string {
+function computeKeyIdentifier(publicKey: KeyObject): string {
   // The last 65 bytes of a P-256 SPKI are the uncompressed point.
   const point = exportSpki(publicKey).subarray(-65);
   return createHash("sha1").update(point).digest().toString("latin1");
 }
 
-function randomSerial(): string {
+function generateSerial(): string {
   const bytes = randomBytes(SERIAL_BYTES);
   // DER requires a positive integer without a leading zero byte.
   bytes[0] = ((bytes[0] ?? 0) & 0x3f) | 0x40;
@@ -304,30 +310,35 @@ function toDer(value: Asn1): Buffer {
  * Encodes a time as UTCTime through 2049, and as GeneralizedTime after that
  * (RFC 5280 section 4.1.2.5).
  */
-function time(atMs: number): Asn1 {
-  const at = new Date(atMs);
-  return at.getUTCFullYear() < 2050
-    ? asn1.create(Class.UNIVERSAL, Type.UTCTIME, false, asn1.dateToUtcTime(at))
+function encodeTime(atMs: number): Asn1 {
+  const date = new Date(atMs);
+  return date.getUTCFullYear() < 2050
+    ? asn1.create(
+      Class.UNIVERSAL,
+      Type.UTCTIME,
+      false,
+      asn1.dateToUtcTime(date),
+    )
     : asn1.create(
       Class.UNIVERSAL,
       Type.GENERALIZEDTIME,
       false,
-      asn1.dateToGeneralizedTime(at),
+      asn1.dateToGeneralizedTime(date),
     );
 }
 
 /** Wraps a value in an explicit context-specific tag. */
-function explicit(number: number, value: Asn1): Asn1 {
-  return asn1.create(Class.CONTEXT_SPECIFIC, number, true, [value]);
+function explicitTag(tagNumber: number, value: Asn1): Asn1 {
+  return asn1.create(Class.CONTEXT_SPECIFIC, tagNumber, true, [value]);
 }
 
 /** Creates a primitive value with an implicit context-specific tag. */
-function implicit(number: number, bytes: string): Asn1 {
-  return asn1.create(Class.CONTEXT_SPECIFIC, number, false, bytes);
+function implicitTag(tagNumber: number, bytes: string): Asn1 {
+  return asn1.create(Class.CONTEXT_SPECIFIC, tagNumber, false, bytes);
 }
 
-function objectId(dotted: string): Asn1 {
-  const bytes = asn1.oidToDer(dotted).getBytes();
+function objectId(dottedOid: string): Asn1 {
+  const bytes = asn1.oidToDer(dottedOid).getBytes();
   return asn1.create(Class.UNIVERSAL, Type.OID, false, bytes);
 }
 

@@ -6,10 +6,10 @@
  */
 import { setWarningHandler } from "../net/os/options.ts";
 import {
-  allVariables,
   environment,
   exitProcess,
-  programArguments,
+  getAllVariables,
+  getProgramArguments,
 } from "../net/os/process.ts";
 import { tryWriteStderr, writeStream } from "../net/os/terminal.ts";
 import {
@@ -170,7 +170,7 @@ async function warnOfMisspelledVariables(
 }
 
 async function findVariableWarnings(program: AnyCommand): Promise<string[]> {
-  const variables = allVariables();
+  const variables = getAllVariables();
   const findMisspelled = (commandTree: AnyCommand) =>
     findMisspelledVariables(variables, collectOptionNames(commandTree));
   if (findMisspelled(program).length === 0) return [];
@@ -238,5 +238,5 @@ function fullName(command: AnyCommand): string {
 
 if (import.meta.main) {
   setWarningHandler(printNotice);
-  exitProcess(await run(programArguments()));
+  exitProcess(await run(getProgramArguments()));
 }

@@ -12,7 +12,7 @@ import { parseExampleArguments } from "./arguments.ts";
 
 const { connect, positionals } = parseExampleArguments(process.argv.slice(2));
 const client = createClient(connect);
-const text = new TextDecoder();
+const decoder = new TextDecoder();
 
 // If the connection is lost, the iterator resumes without gaps or duplicates.
 const batches = client.consume({
@@ -21,7 +21,7 @@ const batches = client.consume({
 });
 for await (const { baseOffset, records } of batches) {
   for (const [index, { value }] of decodeRecords(records).entries()) {
-    console.log(baseOffset + index, text.decode(value));
+    console.log(baseOffset + index, decoder.decode(value));
   }
 }
 await client.close();

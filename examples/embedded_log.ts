@@ -56,21 +56,21 @@ function append(log: Log, values: readonly string[]): void {
 }
 
 function readAll(log: Log): string[] {
-  const text = new TextDecoder();
+  const decoder = new TextDecoder();
   const values: string[] = [];
   const logId = DEFAULT_LOG_ID;
-  let { start: from } = log.records.boundsOf(logId);
+  let { start: nextOffset } = log.records.boundsOf(logId);
   while (true) {
     const batch = log.records.read({
       logId,
-      offset: from,
+      offset: nextOffset,
       bytesMax: 64 * 1024,
     });
     if (!batch.ok) break;
     for (const { value } of decodeRecords(batch.records)) {
-      values.push(text.decode(value));
+      values.push(decoder.decode(value));
     }
-    from = offset(batch.baseOffset + batch.count);
+    nextOffset = offset(batch.baseOffset + batch.count);
   }
   return values;
 }

@@ -12,7 +12,7 @@ import { createMemberlist } from "../net/embed/memberlist.ts";
 
 const [name = "web1", bindAddr = "127.0.0.1:7946", ...seeds] = process.argv
   .slice(2);
-const list = await createMemberlist({
+const memberlist = await createMemberlist({
   name,
   bindAddr,
   network: "local",
@@ -22,10 +22,10 @@ const list = await createMemberlist({
     console.log(event.kind, event.member.name, event.member.status);
   },
 });
-if (seeds.length > 0) await list.join(seeds);
+if (seeds.length > 0) await memberlist.join(seeds);
 
 process.once("SIGINT", async () => {
   // Leave gracefully, so that the other members need not detect a failure.
-  await list.leave();
-  await list.stop();
+  await memberlist.leave();
+  await memberlist.stop();
 });

@@ -22,15 +22,15 @@ import {
   type ReceivedEntry,
 } from "../net/embed/raft.ts";
 
-interface Value extends Proposal {
+interface ValueProposal extends Proposal {
   readonly value: string;
 }
 
 /** An entry as it is stored and sent. `raw` is its JSON encoding. */
 type Entry = ReceivedEntry & { readonly value?: string };
 
-const utf8 = new TextEncoder();
-const parse = (raw: Uint8Array): Entry => ({
+const encoder = new TextEncoder();
+const parseEntry = (raw: Uint8Array): Entry => ({
   ...JSON.parse(new TextDecoder().decode(raw)),
   raw,
 });
@@ -57,24 +57,24 @@ class MemoryLog implements LogView {
     return { to, sizeBytes };
   }
 
-  write({ truncateFrom, entries }: Persist<Value>): void {
+  write({ truncateFrom, entries }: Persist<ValueProposal>): void {
     if (truncateFrom !== undefined) this.entries.length = truncateFrom - 1;
     for (const entry of entries) {
-      if (entry.kind === "raw") this.entries.push(parse(entry.raw));
+      if (entry.kind === "raw") this.entries.push(parseEntry(entry.raw));
       else {
-        const { proposal, ...rest } = { proposal: undefined, ...entry };
-        const stored = { ...rest, value: proposal?.value };
-        this.entries.push(parse(utf8.encode(JSON.stringify(stored))));
+        const { proposal, ...fields } = { proposal: undefined, ...entry };
+        const stored = { ...fields, value: proposal?.value };
+        this.entries.push(parseEntry(encoder.encode(JSON.stringify(stored))));
       }
     }
   }
 }
 
 /** A Raft node with its log and its state machine, a list of values. */
-class Node {
+class ExampleNode {
   readonly id: string;
   readonly log = new MemoryLog();
-  readonly raft: Raft<Value>;
+  readonly raft: Raft<ValueProposal>;
   readonly #send: (message: Message) => void;
   /** The committed values, in order. */
   readonly committed: string[] = [];
@@ -96,7 +96,7 @@ class Node {
       truncateFrom: undefined,
       entries: [entry],
     });
-    this.raft = Raft.create<Value>({
+    this.raft = Raft.create<ValueProposal>({
       id,
       group: "example",
       log: this.log,
@@ -135,11 +135,11 @@ class Node {
   #dispatch(message: Outgoing): void {
     if (message.kind === "snapshot") return; // This example never compacts its log.
     if (message.kind !== "append") return this.#send(message);
-    const { range, ...head } = message;
+    const { range, ...header } = message;
     const entries = range === undefined
       ? []
       : this.log.entries.slice(range.from - 1, range.to);
-    this.#send({ ...head, entries });
+    this.#send({ ...header, entries });
   }
 }
 
@@ -150,16 +150,16 @@ export async function replicate(
   values: readonly string[],
 ): Promise<string[][]> {
   const ids = ["a", "b", "c"];
-  const nodes: Node[] = ids.map((id) =>
-    new Node(id, ids, (message) =>
+  const nodes: ExampleNode[] = ids.map((id) =>
+    new ExampleNode(id, ids, (message) =>
       setTimeout(() => {
-        const to = nodes.find(({ id }) => id === message.to);
-        to?.raft.step(message, performance.now());
-        to?.processReady();
+        const recipient = nodes.find(({ id }) => id === message.to);
+        recipient?.raft.step(message, performance.now());
+        recipient?.processReady();
       }))
   );
   const remaining = [...values];
-  while (nodes.some(({ committed: agreed }) => agreed.length < values.length)) {
+  while (nodes.some(({ committed }) => committed.length < values.length)) {
     for (const node of nodes) {
       node.raft.tick(performance.now());
       const [value] = remaining;
@@ -172,7 +172,7 @@ export async function replicate(
     }
     await new Promise((resolve) => setTimeout(resolve, 10));
   }
-  return nodes.map(({ committed: agreed }) => agreed);
+  return nodes.map(({ committed }) => committed);
 }
 
 if (import.meta.main) console.log(await replicate(process.argv.slice(2)));

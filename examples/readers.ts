@@ -13,56 +13,65 @@ import { createClient } from "../net/client/mod.ts";
 import { parseExampleArguments } from "./arguments.ts";
 
 const { connect } = parseExampleArguments(process.argv.slice(2));
-const text = new TextDecoder();
+const decoder = new TextDecoder();
 const client = createClient(connect);
 
-const shop = `shop-${process.pid}`;
+const logPrefix = `shop-${process.pid}`;
 for (const name of ["orders", "payments", "returns"]) {
-  const log = `${shop}/${name}`;
+  const log = `${logPrefix}/${name}`;
   await client.logs.create(log, { retentionMs: 3_600_000 });
   await client.produce(["1", "2", "3", "4", "5"], { log });
 }
-const billing = { log: `${shop}/orders`, cursor: "billing" };
+const billingCursor = { log: `${logPrefix}/orders`, cursor: "billing" };
 
-async function showLag(): Promise<void> {
-  const { lagRecords, timeToLossMs } = await client.cursors.get(billing);
-  const loss = timeToLossMs === undefined
+async function printLag(): Promise<void> {
+  const { lagRecords, timeToLossMs } = await client.cursors.get(billingCursor);
+  const lossEstimate = timeToLossMs === undefined
     ? "nothing can be lost"
     : `the first is lost in ${Math.ceil(timeToLossMs / 60_000)} minutes`;
-  console.log(`${lagRecords} orders to do, ${loss}`);
+  console.log(`${lagRecords} orders to do, ${lossEstimate}`);
 }
 
 /**
  * Runs the second subscriber, which waits for the lease and processes the
  * remaining orders.
  */
-async function readAsBob(onWaiting: () => void): Promise<void> {
-  const records = client.subscribe({ ...billing, clientId: "bob", onWaiting });
+async function runSecondSubscriber(onWaiting: () => void): Promise<void> {
+  const records = client.subscribe({
+    ...billingCursor,
+    clientId: "bob",
+    onWaiting,
+  });
   for await (const { value, offset, ack } of records) {
-    console.log(`bob did order ${text.decode(value)}`);
+    console.log(`bob did order ${decoder.decode(value)}`);
     ack();
     if (offset === 4) break;
   }
 }
 
 // The first subscriber has its own client, which is closed to simulate a crash.
-const annsClient = createClient(connect);
-const anns = annsClient.subscribe({ ...billing, clientId: "ann" });
-let bob: Promise<void> | undefined;
-for await (const { value, offset, ack } of anns) {
-  console.log(`ann did order ${text.decode(value)}`);
+const firstClient = createClient(connect);
+const firstSubscription = firstClient.subscribe({
+  ...billingCursor,
+  clientId: "ann",
+});
+let secondSubscriberDone: Promise<void> | undefined;
+for await (const { value, offset, ack } of firstSubscription) {
+  console.log(`ann did order ${decoder.decode(value)}`);
   ack();
   if (offset < 1) continue;
-  await anns.flush();
-  await new Promise<void>((resolve) => bob = readAsBob(resolve));
+  await firstSubscription.flush();
+  await new Promise<void>((resolve) =>
+    secondSubscriberDone = runSecondSubscriber(resolve)
+  );
   console.log("bob waits for ann, who dies");
-  await showLag();
-  await annsClient.close();
+  await printLag();
+  await firstClient.close();
   break;
 }
-await bob;
-await showLag();
-for await (const { name } of client.logs.list({ prefix: shop })) {
+await secondSubscriberDone;
+await printLag();
+for await (const { name } of client.logs.list({ prefix: logPrefix })) {
   await client.logs.delete(name);
 }
 await client.close();

@@ -11,7 +11,7 @@
  * pass a token as the second argument.
  */
 import process from "node:process";
-import { setTimeout as pause } from "node:timers/promises";
+import { setTimeout as sleep } from "node:timers/promises";
 import { createResumableStreamContext } from "npm:assistant-stream@0.3.58/resumable";
 import { createResumableStore } from "../net/client/resumable.ts";
 
@@ -21,14 +21,14 @@ const context = createResumableStreamContext({ store });
 const id = `chat-${crypto.randomUUID()}`;
 
 /** Simulates a model. Any stream of bytes works. */
-function writeAnswer(): ReadableStream<Uint8Array> {
+function generateAnswer(): ReadableStream<Uint8Array> {
   const words = ["The", " answer", " goes", " on", " without", " readers."];
   return ReadableStream.from(words)
     .pipeThrough(
       new TransformStream({
         async transform(word, controller) {
           controller.enqueue(word);
-          await pause(50);
+          await sleep(50);
         },
       }),
     )
@@ -38,7 +38,7 @@ function writeAnswer(): ReadableStream<Uint8Array> {
 /**
  * Reads from `cursor` until the answer ends or `wordsMax` words have arrived.
  */
-async function read(cursor: string, wordsMax = Infinity) {
+async function readAnswer(cursor: string, wordsMax = Infinity) {
   const controller = new AbortController();
   const decoder = new TextDecoder();
   let text = "";
@@ -51,16 +51,16 @@ async function read(cursor: string, wordsMax = Infinity) {
 }
 
 // The first call of `run` starts the model; later calls read its answer.
-const answer = await context.run(id, writeAnswer);
+const answer = await context.run(id, generateAnswer);
 await answer.cancel();
 
-const first = await read("", 3);
+const firstRead = await readAnswer("", 3);
 console.log(
-  `the first reader leaves: "${first.text}" (${await store.status(id)})`,
+  `the first reader leaves: "${firstRead.text}" (${await store.status(id)})`,
 );
-const rest = await read(first.cursor);
-console.log(`it comes back, and has: "${first.text}${rest.text}"`);
+const resumedRead = await readAnswer(firstRead.cursor);
+console.log(`it comes back, and has: "${firstRead.text}${resumedRead.text}"`);
 
-const tab = await context.resume(id);
-console.log(`a second tab: "${await new Response(tab).text()}"`);
+const secondReaderStream = await context.resume(id);
+console.log(`a second tab: "${await new Response(secondReaderStream).text()}"`);
 await context.delete(id);

@@ -1,4 +1,4 @@
-"""A worker for the queue "mail" on the log "jobs", in the standard library only.
+"""A worker for the queue "mail" on the log "jobs", using only the standard library.
 
     python3 worker.py [URL...]
 
@@ -35,10 +35,10 @@ TRANSIENT_STATUSES = {408, 409, 429, 499, 500, 502, 503, 504}
 logger = logging.getLogger("worker")
 
 
-def handle(value, lost):
+def handle(value, lease_lost):
     """Runs one job. An exception fails the attempt, and the queue retries the job.
 
-    A job can run more than once. The event `lost` is set when another worker may
+    A job can run more than once. The event `lease_lost` is set when another worker may
     have the job: a long handler should check it and raise an exception.
     """
     print(value.decode(), flush=True)
@@ -68,7 +68,7 @@ class Client:
             if not url.startswith(("http://", "https://")):
                 raise PermanentError(f"{url} must start with https:// or http://")
         if any(url.startswith("https://") for url in urls):
-            self.tls = tls_context(with_certificate=not token)
+            self.tls = create_tls_context(with_certificate=not token)
 
     def call(self, method, request, timeout_s):
         """Sends one request. After a transient error, the next uses another agent."""
@@ -102,11 +102,11 @@ class Client:
             raise TransientError(f"{url}: {cause}") from error
         if status == 200:
             return json.loads(text)
-        kind = TransientError if status in TRANSIENT_STATUSES else PermanentError
-        raise kind(f"{url}: HTTP {status}: {error_message(text)}")
+        error_class = TransientError if status in TRANSIENT_STATUSES else PermanentError
+        raise error_class(f"{url}: HTTP {status}: {parse_error_message(text)}")
 
 
-def tls_context(with_certificate):
+def create_tls_context(with_certificate):
     directory = os.environ.get("PROGLOG_CONFIG_DIR") or os.environ.get("CONFIG_DIR")
     directory = directory or os.path.expanduser("~/.proglog")
     try:
@@ -120,7 +120,7 @@ def tls_context(with_certificate):
         raise PermanentError(message) from error
 
 
-def error_message(body):
+def parse_error_message(body):
     try:
         return json.loads(body)["message"]
     except (ValueError, KeyError, TypeError):
@@ -141,7 +141,7 @@ class Worker:
     def run(self):
         while not self.is_stopping:
             try:
-                response = self.retry(self.take)
+                response = self.retry(self.take_jobs)
             except TransientError:
                 if self.is_stopping:
                     return
@@ -151,30 +151,30 @@ class Worker:
 
     def process(self, job, lease_s):
         # JSON omits fields that are 0 or empty.
-        held = {field: job.get(field, 0) for field in ("offset", "attempt", "epoch")}
+        job_id = {field: job.get(field, 0) for field in ("offset", "attempt", "epoch")}
         if self.is_stopping:
             outcome = {"outcome": "OUTCOME_RELEASED"}
         else:
             value = base64.b64decode(job.get("record", {}).get("value", ""))
-            outcome = self.run_handler(value, held, lease_s)
-        response = self.retry(lambda: self.settle(results=[{**held, **outcome}]))
+            outcome = self.run_handler(value, job_id, lease_s)
+        response = self.retry(lambda: self.settle(results=[{**job_id, **outcome}]))
         if response.get("lost"):
-            logger.warning("job %s was lost and may run again", held["offset"])
+            logger.warning("job %s was lost and may run again", job_id["offset"])
 
-    def run_handler(self, value, held, lease_s):
+    def run_handler(self, value, job_id, lease_s):
         """Calls handle() and returns the job's outcome."""
-        finished, lost = threading.Event(), threading.Event()
+        finished, lease_lost = threading.Event(), threading.Event()
         heartbeat = threading.Thread(
-            target=self.extend_lease, args=(held, lease_s, finished, lost)
+            target=self.extend_lease, args=(job_id, lease_s, finished, lease_lost)
         )
         heartbeat.start()
         try:
-            handle(value, lost)
+            handle(value, lease_lost)
             return {"outcome": "OUTCOME_DONE"}
         except Exception as error:
-            if lost.is_set():  # Not the job's own failure, so it costs no attempt.
+            if lease_lost.is_set():  # The job is not at fault, so do not count an attempt.
                 return {"outcome": "OUTCOME_RELEASED"}
-            logger.exception("job %s failed in attempt %s", held["offset"], held["attempt"])
+            logger.exception("job %s failed in attempt %s", job_id["offset"], job_id["attempt"])
             reason = f"{type(error).__name__}: {error}"[:200]
             # The agent rejects text with unpaired surrogates.
             reason = reason.encode(errors="replace").decode()
@@ -183,14 +183,14 @@ class Worker:
             finished.set()
             heartbeat.join()
 
-    def extend_lease(self, held, lease_s, finished, lost):
+    def extend_lease(self, job_id, lease_s, finished, lease_lost):
         """Extends the job's lease until the job is finished or lost."""
         expiry = time.monotonic() + lease_s
         delay_s = lease_s / 4
         while not finished.wait(delay_s):
-            sent = time.monotonic()
+            sent_at = time.monotonic()
             try:
-                response = self.settle(holding=[held], timeout_s=lease_s / 4)
+                response = self.settle(holding=[job_id], timeout_s=lease_s / 4)
             except TransientError:
                 delay_s = lease_s / 20
                 if time.monotonic() + delay_s < expiry:
@@ -200,14 +200,14 @@ class Worker:
                 cause = error
             else:
                 if not response.get("lost"):
-                    expiry, delay_s = sent + lease_s, lease_s / 4
+                    expiry, delay_s = sent_at + lease_s, lease_s / 4
                     continue
                 cause = "the queue revoked it"
-            logger.warning("lost job %s: %s", held["offset"], cause)
-            lost.set()
+            logger.warning("lost job %s: %s", job_id["offset"], cause)
+            lease_lost.set()
             return
 
-    def take(self):
+    def take_jobs(self):
         request = {
             "options": {"log": LOG, "queue": QUEUE},
             "worker": self.name,

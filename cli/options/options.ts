@@ -21,7 +21,7 @@ import { configDirectory } from "../../net/auth/security_files.ts";
 import {
   clientCertificatePaths,
   DEFAULT_ADDRESS,
-  findRemote,
+  findRemoteAddress,
   parseAgentAddress,
   selectCertificate,
 } from "../../net/settings/connection.ts";
@@ -296,7 +296,7 @@ function requireLoopback(
   command: AnyCommand,
   addrs: readonly Endpoint[],
 ): void {
-  const remote = findRemote(addrs);
+  const remote = findRemoteAddress(addrs);
   if (remote === undefined) return;
   command.error(
     `--insecure is for loopback addresses only, and --addr is ${remote.host}`,

@@ -23,7 +23,7 @@ import {
 import {
   defaultConfigFile,
   type Environment,
-  parseSwitch,
+  parseBoolean,
   selectContext,
 } from "../../net/settings/sources.ts";
 import { findClosestMatch } from "../../core/closest_match.ts";
@@ -364,7 +364,7 @@ function parseText(
   env: Environment,
 ): ParseResult {
   if (option.isBoolean() || option.negate) {
-    const value = parseSwitch(text);
+    const value = parseBoolean(text);
     return value === undefined
       ? { ok: false, problem: `must be true or false, not "${text}"` }
       : { ok: true, value: option.negate ? !value : value };

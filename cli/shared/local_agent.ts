@@ -3,7 +3,7 @@ import { formatEndpoint } from "../../core/address.ts";
 import { isProglogError } from "../../core/errors.ts";
 import { configDirectory } from "../../net/auth/security_files.ts";
 import {
-  agentCertificates,
+  findAgentCertificates,
   findLocalAgent,
   type LocalAgent,
 } from "../../net/settings/local_agent.ts";
@@ -47,16 +47,16 @@ function useCertificates(
 ): void {
   const keys = ["tlsCertFile", "tlsKeyFile", "tlsCaFile"] as const;
   if (keys.some((key) => optionSource(command, key) !== "default")) return;
-  const certificates = agentCertificates(agent, command.opts().as, env);
+  const certificates = findAgentCertificates(agent, command.opts().as, env);
   if (certificates === undefined) return;
-  const { files, isComplete, overridesOwn } = certificates;
+  const { files, isComplete, overridesUserCa } = certificates;
   // If files are missing, mark the paths as defaults, so that the usual error
   // about missing certificates is reported later.
   const source = isComplete ? "agent" : "default";
   setOption(command, "tlsCertFile", { value: files.certFile, source });
   setOption(command, "tlsKeyFile", { value: files.keyFile, source });
   setOption(command, "tlsCaFile", { value: files.caFile, source });
-  if (!overridesOwn) return;
+  if (!overridesUserCa) return;
   printNotice(
     `using the agent ${agent.name} at ${
       formatEndpoint(agent.address)

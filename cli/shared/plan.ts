@@ -19,8 +19,8 @@ import type {
   ProglogClient,
   VoterSet,
 } from "../../net/client/mod.ts";
-import { programArguments } from "../../net/os/process.ts";
-import { ancestry } from "../../net/os/process_table.ts";
+import { getProgramArguments } from "../../net/os/process.ts";
+import { walkAncestors } from "../../net/os/process_table.ts";
 import { isTerminal, promptLine } from "../../net/os/terminal.ts";
 import { withClient } from "./connection.ts";
 import { type ClientValues, readClientOptions } from "../options/options.ts";
@@ -85,7 +85,7 @@ export interface Prompter {
 const TERMINAL_PROMPTER: Prompter = {
   get isInteractive() {
     return isTerminal("stdin") && isTerminal("stderr") &&
-      isInteractiveCommand(ancestry(), programArguments());
+      isInteractiveCommand(walkAncestors(), getProgramArguments());
   },
   prompt: promptLine,
 };

@@ -15,8 +15,8 @@ import {
 } from "@proglog/client/raft";
 
 const members = [{ id: "a", name: "a", address: "a" }];
-const { hardState, entry: first } = makeBootstrap(members);
-const entries = [first]; // A real log is stored on disk.
+const { hardState, entry: bootstrapEntry } = makeBootstrap(members);
+const entries = [bootstrapEntry]; // A real log is stored on disk.
 const log = {
   start: LOG_START,
   get lastIndex() {
@@ -34,13 +34,13 @@ const raft = Raft.create({
   nowMs: performance.now(),
   configurations: [
     { index: logIndex(0), configuration: { members: [] } },
-    first,
+    bootstrapEntry,
   ],
 });
 
-let applied = 0;
+let appliedIndex = 0;
 // Entry 1 is the configuration, and entry 2 starts the leader's term.
-while (applied < 3) {
+while (appliedIndex < 3) {
   raft.tick(performance.now());
   if (entries.length < 3) {
     raft.propose({ value: "hello", sizeBytes: 5 }, performance.now());
@@ -48,8 +48,8 @@ while (applied < 3) {
   for (let ready = raft.ready(); ready; ready = raft.ready()) {
     entries.push(...ready.persist?.entries ?? []); // A real log syncs here.
     raft.persisted(ready.number, performance.now());
-    while (applied < ready.committedIndex) {
-      const { proposal } = entries[applied++];
+    while (appliedIndex < ready.committedIndex) {
+      const { proposal } = entries[appliedIndex++];
       if (proposal) console.log("agreed on", proposal.value);
     }
     raft.applied(ready.committedIndex);

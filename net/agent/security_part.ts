@@ -5,7 +5,7 @@
 import { ProglogError } from "../../core/errors.ts";
 import { DAY_MS } from "../../core/time.ts";
 import type { Authorizer } from "../auth/authorizer.ts";
-import { DAYS_LEFT_WARNING } from "../auth/certificate_report.ts";
+import { EXPIRY_WARNING_DAYS } from "../auth/certificate_report.ts";
 import { openAuthorizer, watchAcl } from "../auth/authorizer_reload.ts";
 import type {
   CertificateMaterial,
@@ -17,7 +17,7 @@ import {
 } from "../auth/certificate_files.ts";
 import { watchCertificate } from "../auth/certificate_watch.ts";
 import { isLoopback } from "../auth/loopback.ts";
-import { type TokenChange, TokenStore } from "../auth/tokens.ts";
+import { type TokenReloadResult, TokenStore } from "../auth/tokens.ts";
 import { formatRemoteAddress, type TlsMaterial } from "../transport/types.ts";
 import {
   certificateHosts,
@@ -141,11 +141,11 @@ export class SecurityPart implements Part {
     this.#watches.push(tokens.watch({
       path,
       scheduler: createSecondAlignedScheduler(this.#host),
-      report: (change) => this.#logTokenChange(path, change),
+      onReload: (change) => this.#logTokenChange(path, change),
     }));
   }
 
-  #logTokenChange(file: string, change: TokenChange): void {
+  #logTokenChange(file: string, change: TokenReloadResult): void {
     const { logger } = this.#host;
     switch (change.kind) {
       case "loaded":
@@ -224,7 +224,7 @@ export class SecurityPart implements Part {
     this.#leafExpiries.set(use, notAfterMs);
     this.#chainExpiries.set(use, atMs);
     const daysLeft = Math.floor((atMs - this.#host.clock.wallMs()) / DAY_MS);
-    if (daysLeft >= DAYS_LEFT_WARNING) return;
+    if (daysLeft >= EXPIRY_WARNING_DAYS) return;
     this.#host.logger.warn(
       daysLeft < 0
         ? "a CA in a certificate file has expired: clients may reject this node"
@@ -273,7 +273,7 @@ export class SecurityPart implements Part {
       files: security.acl,
       authorizer,
       scheduler: createSecondAlignedScheduler(this.#host),
-      report: (result) => {
+      onReload: (result) => {
         if (!result.ok) {
           logger.error("kept the old policy because the new one is invalid", {
             error: result.error,

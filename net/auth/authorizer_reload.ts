@@ -35,17 +35,17 @@ export function watchAcl(options: {
   readonly files: AclFiles;
   readonly authorizer: Authorizer;
   readonly scheduler: Scheduler;
-  readonly report: (result: ReloadResult) => void;
+  readonly onReload: (result: ReloadResult) => void;
   readonly pollMs?: number;
 }): Watch {
-  const { files, authorizer, scheduler, report } = options;
+  const { files, authorizer, scheduler, onReload } = options;
   return watchFiles({
     paths: [files.modelFile, files.policyFile],
     scheduler,
     ...(options.pollMs === undefined ? {} : { pollMs: options.pollMs }),
     onSettled: async () => {
       const result = await reload(files, authorizer);
-      report(result);
+      onReload(result);
       return result.ok ? "done" : "repeat";
     },
   });

@@ -13,7 +13,7 @@ import {
   writeAtomically,
 } from "../os/files.ts";
 import { readPem } from "./pem_file.ts";
-import { allHosts, planKeyPairFiles, readCa } from "./pki.ts";
+import { collectHosts, planKeyPairFiles, readCa } from "./pki.ts";
 import {
   checkNoneExist,
   type PlannedFile,
@@ -61,7 +61,7 @@ export function writeBundle(options: BundleOptions): WrittenFile[] {
   const nowMs = options.nowMs ?? Date.now();
   const days = checkDays(options.validityDays ?? VALIDITY_DAYS_DEFAULT);
   const notAfterMs = nowMs + days * DAY_MS;
-  const hosts = allHosts(options.hosts);
+  const hosts = collectHosts(options.hosts);
   const issuer = readCa(directory);
   const files: PlannedFile[] = COPIED_FILES.map(([name, mode, read]) => ({
     path: join(out, name),
@@ -69,12 +69,15 @@ export function writeBundle(options: BundleOptions): WrittenFile[] {
     mode,
   }));
   for (const role of ["server", "peer"] as const) {
-    const pair = issueLeaf(
+    const keyPair = issueLeaf(
       { name: role, role, hosts, nowMs, notAfterMs },
       issuer,
     );
     files.push(
-      ...planKeyPairFiles(out, SECURITY_FILES[role], { pair, notAfterMs }),
+      ...planKeyPairFiles(out, SECURITY_FILES[role], {
+        pair: keyPair,
+        notAfterMs,
+      }),
     );
   }
   if (options.existing !== "replace") checkNoneExist(out, files);

@@ -44,12 +44,14 @@ export interface CertificateTexts {
  * does not match.
  */
 export function readCertificateFiles(
-  from: CertificateFiles | CertificateTexts,
+  source: CertificateFiles | CertificateTexts,
 ): CertificateMaterial {
-  return parseMaterial("cert" in from ? labelTexts(from) : readAll(from));
+  return parseMaterial(
+    "cert" in source ? labelTexts(source) : readPemFiles(source),
+  );
 }
 
-function readAll({ certFile, keyFile, caFile }: CertificateFiles) {
+function readPemFiles({ certFile, keyFile, caFile }: CertificateFiles) {
   const read = (path: string) =>
     readPem(path, { noun: "certificate file", kind: "certificate" });
   return { cert: read(certFile), key: read(keyFile), ca: read(caFile) };
@@ -71,14 +73,14 @@ function labelTexts({ cert, key, ca }: CertificateTexts) {
  * log.
  */
 export function readOwnCertificate(
-  from: CertificateFiles | CertificateTexts,
+  source: CertificateFiles | CertificateTexts,
   { use, nowMs }: { use: CertificateUse; nowMs: number },
 ): CertificateMaterial {
-  const material = readCertificateFiles(from);
+  const material = readCertificateFiles(source);
   const certificate = new X509Certificate(material.cert);
   const reason = findRejectionReason(certificate, { use, nowMs });
   if (reason === undefined) return material;
-  const path = "cert" in from ? "tls.cert" : from.certFile;
+  const path = "cert" in source ? "tls.cert" : source.certFile;
   throw new ProglogError(
     "invalid_argument",
     `Cannot use the certificate ${path}: it ${reason}`,

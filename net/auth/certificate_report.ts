@@ -13,7 +13,7 @@ import { listNames } from "../os/files.ts";
 import { readPem } from "./pem_file.ts";
 
 /** Number of remaining days below which a certificate should be renewed. */
-export const DAYS_LEFT_WARNING = 30;
+export const EXPIRY_WARNING_DAYS = 30;
 
 /**
  * Describes the `*.pem` certificates in a directory, ordered by file name.

@@ -16,12 +16,12 @@ export interface CsvLine {
 }
 
 const DELIMITER = /[,;\t]/;
-const QUOTED = /"(?:[^"]|"")*"/g;
+const QUOTED_FIELD = /"(?:[^"]|"")*"/g;
 /**
  * For each delimiter, a pattern that matches a quoted or bare field and its
  * terminator.
  */
-const FIELD: Readonly<Record<string, RegExp>> = {
+const FIELD_PATTERNS: Readonly<Record<string, RegExp>> = {
   ",": /\s*(?:"((?:[^"]|"")*)"|([^",]*))\s*(,|$)/y,
   ";": /\s*(?:"((?:[^"]|"")*)"|([^";]*))\s*(;|$)/y,
   "\t": / *(?:"((?:[^"]|"")*)"|([^"\t]*)) *(\t|$)/y,
@@ -50,19 +50,19 @@ export function parseCsv(text: string): CsvLine[] {
 function splitFields(line: string): readonly string[] | undefined {
   // Fast path for lines without quotes: a policy can have a line per device.
   const hasQuotes = line.includes('"');
-  const outside = hasQuotes ? line.replace(QUOTED, "") : line;
-  const delimiter = DELIMITER.exec(outside)?.[0] ?? ",";
-  const all = hasQuotes
-    ? splitQuotedFields(line, FIELD[delimiter]!)
+  const unquotedText = hasQuotes ? line.replace(QUOTED_FIELD, "") : line;
+  const delimiter = DELIMITER.exec(unquotedText)?.[0] ?? ",";
+  const paddedFields = hasQuotes
+    ? splitQuotedFields(line, FIELD_PATTERNS[delimiter]!)
     : line.split(delimiter).map((field) => field.trim());
-  if (all === undefined) return undefined;
-  const last = all.findLastIndex((field) => field !== "");
-  const fields = all.slice(0, last + 1);
-  const [first = ""] = fields;
+  if (paddedFields === undefined) return undefined;
+  const lastNonEmptyIndex = paddedFields.findLastIndex((field) => field !== "");
+  const fields = paddedFields.slice(0, lastNonEmptyIndex + 1);
+  const [firstField = ""] = fields;
   // A spreadsheet that expects another delimiter saves the whole line as one
   // quoted field.
-  const isNestedLine = fields.length === 1 && DELIMITER.test(first);
-  return isNestedLine ? splitFields(first) : fields;
+  const isNestedLine = fields.length === 1 && DELIMITER.test(firstField);
+  return isNestedLine ? splitFields(firstField) : fields;
 }
 
 function splitQuotedFields(
@@ -74,9 +74,9 @@ function splitQuotedFields(
   for (;;) {
     const match = pattern.exec(line);
     if (match === null) return undefined;
-    const [, quoted, bare = "", end] = match;
+    const [, quoted, bare = "", terminator] = match;
     fields.push((quoted?.replaceAll('""', '"') ?? bare).trim());
-    if (end === "") return fields;
+    if (terminator === "") return fields;
   }
 }
 

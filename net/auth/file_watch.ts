@@ -11,7 +11,7 @@ const POLL_MS_DEFAULT = 2_000;
  * Number of polls after which unusable files are loaded again: five minutes at
  * the default interval.
  */
-const REPEAT_POLLS = 150;
+const RETRY_INTERVAL_POLLS = 150;
 
 /** The options of {@link watchFiles}. */
 export interface FileWatchOptions {
@@ -36,33 +36,36 @@ export interface Watch {
 /** Polls files for changes, and returns a handle that stops polling. */
 export function watchFiles(options: FileWatchOptions): Watch {
   const { scheduler, pollMs = POLL_MS_DEFAULT } = options;
-  let handled = combinedSignature(options.paths);
-  let previous = handled;
-  let stopped = false;
-  let pollsToRepeat = Infinity;
-  let cancel = scheduler.after(pollMs, poll);
+  let handledSignature = computeSignature(options.paths);
+  let previousSignature = handledSignature;
+  let isStopped = false;
+  let pollsUntilRetry = Infinity;
+  let cancelTimer = scheduler.after(pollMs, poll);
 
   async function poll(): Promise<void> {
-    const current = combinedSignature(options.paths);
-    const isStable = current === previous;
-    previous = current;
-    pollsToRepeat -= 1;
-    if (isStable && (current !== handled || pollsToRepeat <= 0)) {
-      handled = current;
+    const currentSignature = computeSignature(options.paths);
+    const isStable = currentSignature === previousSignature;
+    previousSignature = currentSignature;
+    pollsUntilRetry -= 1;
+    if (
+      isStable &&
+      (currentSignature !== handledSignature || pollsUntilRetry <= 0)
+    ) {
+      handledSignature = currentSignature;
       const outcome = await options.onSettled();
-      pollsToRepeat = outcome === "repeat" ? REPEAT_POLLS : Infinity;
+      pollsUntilRetry = outcome === "repeat" ? RETRY_INTERVAL_POLLS : Infinity;
     }
-    if (!stopped) cancel = scheduler.after(pollMs, poll);
+    if (!isStopped) cancelTimer = scheduler.after(pollMs, poll);
   }
 
   return {
     stop() {
-      stopped = true;
-      cancel();
+      isStopped = true;
+      cancelTimer();
     },
   };
 }
 
-function combinedSignature(paths: readonly string[]): string {
+function computeSignature(paths: readonly string[]): string {
   return paths.map(fileSignature).join("|");
 }

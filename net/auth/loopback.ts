@@ -6,14 +6,14 @@ import { isIP } from "node:net";
  * "localhost".
  */
 export function isLoopback(host: string): boolean {
-  const bare = host.replace(/^\[(.*)\]$/, "$1").toLowerCase();
-  switch (isIP(bare)) {
+  const normalizedHost = host.replace(/^\[(.*)\]$/, "$1").toLowerCase();
+  switch (isIP(normalizedHost)) {
     case 4:
-      return bare.startsWith("127.");
+      return normalizedHost.startsWith("127.");
     case 6:
-      return new URL(`http://[${bare}]`).hostname === "[::1]" ||
-        /^::ffff:127\.\d+\.\d+\.\d+$/.test(bare);
+      return new URL(`http://[${normalizedHost}]`).hostname === "[::1]" ||
+        /^::ffff:127\.\d+\.\d+\.\d+$/.test(normalizedHost);
     default:
-      return bare === "localhost";
+      return normalizedHost === "localhost";
   }
 }

@@ -13,7 +13,7 @@ import {
   checkClientName,
   checkDays,
   checkHosts,
-  isHost,
+  isValidHost,
   VALIDITY_DAYS_DEFAULT,
 } from "../../certs/validation.ts";
 import type { Issuer, KeyedCertificate } from "../../certs/x509.ts";
@@ -23,7 +23,7 @@ import { hostName } from "../os/process.ts";
 import { readPem } from "./pem_file.ts";
 import {
   checkNoneExist,
-  clientFiles,
+  clientFileNames,
   type PlannedFile,
   PRIVATE_MODE,
   PUBLIC_MODE,
@@ -59,20 +59,20 @@ export interface InitOptions {
  */
 export function initSecurityFiles(options: InitOptions): WrittenFile[] {
   const { directory } = options;
-  const plan = planFiles(options);
-  if (options.existing !== "replace") checkNoneExist(directory, plan);
+  const plannedFiles = planFiles(options);
+  if (options.existing !== "replace") checkNoneExist(directory, plannedFiles);
   makePrivateDirectory(directory);
-  writeAtomically(...plan);
-  return plan.map(toWrittenFile);
+  writeAtomically(...plannedFiles);
+  return plannedFiles.map(toWrittenFile);
 }
 
 function planFiles(options: InitOptions): PlannedFile[] {
   const nowMs = options.nowMs ?? Date.now();
   const days = checkDays(options.validityDays ?? VALIDITY_DAYS_DEFAULT);
   const notAfterMs = nowMs + days * DAY_MS;
-  const hosts = allHosts(options.hosts ?? []);
+  const hosts = collectHosts(options.hosts ?? []);
   const ca = createCa({ nowMs, days });
-  const leaf = (
+  const planLeafFiles = (
     names: { certificate: string; key: string },
     request: Omit<LeafRequest, "nowMs" | "notAfterMs">,
   ) =>
@@ -85,10 +85,24 @@ function planFiles(options: InitOptions): PlannedFile[] {
       pair: ca,
       notAfterMs: ca.notAfterMs,
     }),
-    ...leaf(SECURITY_FILES.server, { name: "server", role: "server", hosts }),
-    ...leaf(SECURITY_FILES.peer, { name: "peer", role: "peer", hosts }),
-    ...leaf(SECURITY_FILES.rootClient, { name: "root", role: "client" }),
-    ...leaf(SECURITY_FILES.nobodyClient, { name: "nobody", role: "client" }),
+    ...planLeafFiles(SECURITY_FILES.server, {
+      name: "server",
+      role: "server",
+      hosts,
+    }),
+    ...planLeafFiles(SECURITY_FILES.peer, {
+      name: "peer",
+      role: "peer",
+      hosts,
+    }),
+    ...planLeafFiles(SECURITY_FILES.rootClient, {
+      name: "root",
+      role: "client",
+    }),
+    ...planLeafFiles(SECURITY_FILES.nobodyClient, {
+      name: "nobody",
+      role: "client",
+    }),
     ...planAclAndGossipFiles(options.directory),
   ];
 }
@@ -161,7 +175,7 @@ export function issueClientCertificate(options: IssueOptions): WrittenFile[] {
   const issuer = readCa(directory);
   const files = planKeyPairFiles(
     directory,
-    clientFiles(name),
+    clientFileNames(name),
     {
       pair: issueLeaf({ name, role: "client", nowMs, notAfterMs }, issuer),
       notAfterMs,
@@ -198,11 +212,11 @@ function readCaFile(path: string): PemText {
 
 /**
  * Returns the hosts for a server or peer certificate: loopback, this machine's
- * name if it is valid, and `extra`. Throws `invalid_argument` for an invalid
- * host in `extra`.
+ * name if it is valid, and `extraHosts`. Throws `invalid_argument` for an invalid
+ * host in `extraHosts`.
  */
-export function allHosts(extra: readonly string[]): string[] {
-  checkHosts(extra);
-  const own = ["localhost", "127.0.0.1", "::1", hostName()];
-  return [...new Set([...own, ...extra])].filter(isHost);
+export function collectHosts(extraHosts: readonly string[]): string[] {
+  checkHosts(extraHosts);
+  const localHosts = ["localhost", "127.0.0.1", "::1", hostName()];
+  return [...new Set([...localHosts, ...extraHosts])].filter(isValidHost);
 }

@@ -30,7 +30,7 @@ export interface RenewOptions {
   readonly nowMs?: number;
 }
 
-const CLIENT_FILE = /^(.+)-client\.pem$/;
+const CLIENT_FILE_PATTERN = /^(.+)-client\.pem$/;
 
 /**
  * Reissues server.pem, peer.pem and all client certificates with new keys.
@@ -43,14 +43,14 @@ export function renewCertificates(options: RenewOptions): WrittenFile[] {
   const issuer = readCa(options.directory);
   const notAfterMs = nowMs + days * DAY_MS;
   const files = describeCertificates(options.directory, nowMs)
-    .flatMap((old): PlannedFile[] => {
-      const names = toRenewalRequest(old, options.hosts ?? []);
-      if (names === undefined) return [];
-      const pair = issueLeaf({ ...names, nowMs, notAfterMs }, issuer);
-      const key = old.file.replace(/\.pem$/, "-key.pem");
+    .flatMap((current): PlannedFile[] => {
+      const request = toRenewalRequest(current, options.hosts ?? []);
+      if (request === undefined) return [];
+      const pair = issueLeaf({ ...request, nowMs, notAfterMs }, issuer);
+      const key = current.file.replace(/\.pem$/, "-key.pem");
       return planKeyPairFiles(
         options.directory,
-        { certificate: old.file, key },
+        { certificate: current.file, key },
         {
           pair,
           notAfterMs,
@@ -67,14 +67,16 @@ export function renewCertificates(options: RenewOptions): WrittenFile[] {
  * scheme.
  */
 function toRenewalRequest(
-  old: CertificateDescription,
+  current: CertificateDescription,
   extraHosts: readonly string[],
 ) {
-  const hosts = [...new Set([...old.hosts, ...extraHosts])];
-  const { role } = old;
-  const client = CLIENT_FILE.exec(old.file)?.[1];
-  if (role === "client" && client !== undefined) return { name: client, role };
-  const hasStandardName = old.file === `${role}.pem`;
+  const hosts = [...new Set([...current.hosts, ...extraHosts])];
+  const { role } = current;
+  const clientName = CLIENT_FILE_PATTERN.exec(current.file)?.[1];
+  if (role === "client" && clientName !== undefined) {
+    return { name: clientName, role };
+  }
+  const hasStandardName = current.file === `${role}.pem`;
   return hasStandardName && (role === "server" || role === "peer")
     ? { name: role, role, hosts }
     : undefined;

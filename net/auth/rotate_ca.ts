@@ -24,9 +24,9 @@ import {
 } from "./security_files.ts";
 
 /** The file names of the new CA until it becomes the signer. */
-const NEXT = { certificate: "next-ca.pem", key: "next-ca-key.pem" };
+const NEXT_CA_FILES = { certificate: "next-ca.pem", key: "next-ca-key.pem" };
 /** The file that holds the old CA certificate between the last two steps. */
-const FORMER = "former-ca.pem";
+const FORMER_CA_FILE = "former-ca.pem";
 
 /** A step of a CA rotation. */
 export type RotationStep = "begin" | "sign" | "finish";
@@ -44,23 +44,23 @@ export interface ProbeMaterial {
  * Returns the next step, based on the files in the directory. An interrupted
  * step is repeated.
  */
-export function nextStep(directory: string): RotationStep {
-  if (pathExists(join(directory, NEXT.key))) return "sign";
-  return pathExists(join(directory, FORMER)) ? "finish" : "begin";
+export function findNextStep(directory: string): RotationStep {
+  if (pathExists(join(directory, NEXT_CA_FILES.key))) return "sign";
+  return pathExists(join(directory, FORMER_CA_FILE)) ? "finish" : "begin";
 }
 
 /** Creates the new CA, and adds it to the trusted CAs. */
 export function beginRotation(directory: string): void {
   const { certificate } = SECURITY_FILES.ca;
   const nowMs = Date.now();
-  const next = createCa({ nowMs, days: VALIDITY_DAYS_DEFAULT });
-  const old = read(directory, certificate);
-  const files = planKeyPairFiles(directory, NEXT, {
-    pair: next,
-    notAfterMs: next.notAfterMs,
+  const nextCa = createCa({ nowMs, days: VALIDITY_DAYS_DEFAULT });
+  const oldCaPem = readPemText(directory, certificate);
+  const files = planKeyPairFiles(directory, NEXT_CA_FILES, {
+    pair: nextCa,
+    notAfterMs: nextCa.notAfterMs,
   });
   // Write the key last, because its presence marks this step as complete.
-  write(directory, certificate, concatPem(old, next.certificatePem));
+  writeFile(directory, certificate, concatPem(oldCaPem, nextCa.certificatePem));
   for (const file of files) writeAtomically(file);
 }
 
@@ -71,15 +71,15 @@ export function beginRotation(directory: string): void {
 export function createTrustProbe(directory: string): ProbeMaterial {
   const nowMs = Date.now();
   const issuer = {
-    certificatePem: read(directory, NEXT.certificate),
-    keyPem: read(directory, NEXT.key),
+    certificatePem: readPemText(directory, NEXT_CA_FILES.certificate),
+    keyPem: readPemText(directory, NEXT_CA_FILES.key),
   };
   const request = { name: "root", role: "client", nowMs } as const;
   const { certificatePem, keyPem } = issueLeaf(
     { ...request, notAfterMs: nowMs + DAY_MS },
     issuer,
   );
-  const ca = read(directory, SECURITY_FILES.ca.certificate);
+  const ca = readPemText(directory, SECURITY_FILES.ca.certificate);
   return { cert: certificatePem, key: keyPem, ca };
 }
 
@@ -89,15 +89,20 @@ export function createTrustProbe(directory: string): ProbeMaterial {
  */
 export function signWithNextCa(directory: string): WrittenFile[] {
   const { certificate, key } = SECURITY_FILES.ca;
-  const next = read(directory, NEXT.certificate);
-  const old = removePem(read(directory, certificate), next);
-  write(directory, FORMER, old);
-  write(directory, certificate, concatPem(next, old));
-  write(directory, key, read(directory, NEXT.key), PRIVATE_MODE);
+  const nextCaPem = readPemText(directory, NEXT_CA_FILES.certificate);
+  const oldCaPem = removePem(readPemText(directory, certificate), nextCaPem);
+  writeFile(directory, FORMER_CA_FILE, oldCaPem);
+  writeFile(directory, certificate, concatPem(nextCaPem, oldCaPem));
+  writeFile(
+    directory,
+    key,
+    readPemText(directory, NEXT_CA_FILES.key),
+    PRIVATE_MODE,
+  );
   const files = renewCertificates({ directory });
   // Remove the key first, because its absence marks this step as complete.
-  removeFile(join(directory, NEXT.key));
-  removeFile(join(directory, NEXT.certificate));
+  removeFile(join(directory, NEXT_CA_FILES.key));
+  removeFile(join(directory, NEXT_CA_FILES.certificate));
   return files;
 }
 
@@ -106,7 +111,7 @@ export function signWithNextCa(directory: string): WrittenFile[] {
  * have it.
  */
 export function writeGossipKey(directory: string, key: string): void {
-  write(directory, SECURITY_FILES.gossipKey, `${key}\n`, PRIVATE_MODE);
+  writeFile(directory, SECURITY_FILES.gossipKey, `${key}\n`, PRIVATE_MODE);
 }
 
 /**
@@ -116,11 +121,11 @@ export function writeGossipKey(directory: string, key: string): void {
 export function createSigningProbe(directory: string): ProbeMaterial {
   const { rootClient, ca } = SECURITY_FILES;
   return {
-    cert: read(directory, rootClient.certificate),
-    key: read(directory, rootClient.key),
+    cert: readPemText(directory, rootClient.certificate),
+    key: readPemText(directory, rootClient.key),
     ca: removePem(
-      read(directory, ca.certificate),
-      read(directory, FORMER),
+      readPemText(directory, ca.certificate),
+      readPemText(directory, FORMER_CA_FILE),
     ),
   };
 }
@@ -128,16 +133,16 @@ export function createSigningProbe(directory: string): ProbeMaterial {
 /** Removes the old CA from the trusted CAs. */
 export function finishRotation(directory: string): void {
   const { ca } = createSigningProbe(directory);
-  write(directory, SECURITY_FILES.ca.certificate, ca);
-  removeFile(join(directory, FORMER));
+  writeFile(directory, SECURITY_FILES.ca.certificate, ca);
+  removeFile(join(directory, FORMER_CA_FILE));
 }
 
-function read(directory: string, name: string): string {
+function readPemText(directory: string, name: string): string {
   const description = { noun: "file", kind: "certificate" };
   return readPem(join(directory, name), description).text;
 }
 
-function write(
+function writeFile(
   directory: string,
   name: string,
   text: string,

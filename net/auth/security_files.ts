@@ -23,7 +23,7 @@ export const SECURITY_FILES = {
 } as const;
 
 /** Returns the file names of a client's certificate and key. */
-export function clientFiles(name: string) {
+export function clientFileNames(name: string) {
   return { certificate: `${name}-client.pem`, key: `${name}-client-key.pem` };
 }
 
@@ -57,9 +57,12 @@ export function configDirectory(
   for (const name of ["PROGLOG_CONFIG_DIR", "CONFIG_DIR"]) {
     const directory = env(name) ?? "";
     if (directory === "") continue;
-    const found = findShellSyntax(directory, { env, comments: "possible" });
-    if (found === undefined) return directory;
-    const { problem, intended } = found;
+    const shellSyntax = findShellSyntax(directory, {
+      env,
+      comments: "possible",
+    });
+    if (shellSyntax === undefined) return directory;
+    const { problem, intended } = shellSyntax;
     throw new ProglogError(
       "invalid_argument",
       `The environment variable ${name} ${problem}${
@@ -74,9 +77,9 @@ export function configDirectory(
 /** Throws `already_exists` if any of the planned files exists. */
 export function checkNoneExist(
   directory: string,
-  plan: readonly PlannedFile[],
+  plannedFiles: readonly PlannedFile[],
 ): void {
-  const existing = plan.filter(({ path }) => pathExists(path))
+  const existing = plannedFiles.filter(({ path }) => pathExists(path))
     .map(({ path }) => basename(path));
   if (existing.length === 0) return;
   throw new ProglogError(

@@ -13,10 +13,10 @@ import { pathExists, readText, writeAtomically } from "../os/files.ts";
 import { type CsvLine, formatCsvLine, parseCsv } from "./csv_lines.ts";
 import { type Watch, watchFiles } from "./file_watch.ts";
 
-const PREFIX = "proglog_";
+const TOKEN_PREFIX = "proglog_";
 const TOKEN_BYTES = 32;
-const HASH = /^[0-9a-f]{64}$/i;
-const TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d[\d:.]*(Z|[+-]\d\d:\d\d)$/;
+const HASH_PATTERN = /^[0-9a-f]{64}$/i;
+const TIMESTAMP_PATTERN = /^\d{4}-\d\d-\d\dT\d\d:\d\d[\d:.]*(Z|[+-]\d\d:\d\d)$/;
 /**
  * How long tokens stay valid after their file becomes unreadable. The period is
  * limited because the file may contain a revocation. It is not zero, so that a
@@ -37,7 +37,7 @@ export interface TokenEntry {
 }
 
 /** The result of parsing a token file. */
-interface TokenLines {
+interface ParsedTokenFile {
   /** The valid entries, by line number. */
   readonly entries: ReadonlyMap<number, TokenEntry>;
   /** An error that lists the invalid lines, if there are any. */
@@ -49,10 +49,10 @@ interface TokenLines {
  * invalid.
  */
 export function readTokens(path: string): TokenEntry[] {
-  return [...parseTokensStrictly(path, readFile(path)).values()];
+  return [...parseTokensStrictly(path, readTokenFile(path)).values()];
 }
 
-function readFile(path: string): string {
+function readTokenFile(path: string): string {
   return readText(path, { noun: "token file", kind: "tokens" });
 }
 
@@ -60,13 +60,13 @@ function readFile(path: string): string {
 function parseTokensStrictly(
   path: string,
   text: string,
-): TokenLines["entries"] {
+): ParsedTokenFile["entries"] {
   const { entries, problem } = parseTokens(path, text);
   if (problem !== undefined) throw problem;
   return entries;
 }
 
-function parseTokens(path: string, text: string): TokenLines {
+function parseTokens(path: string, text: string): ParsedTokenFile {
   const entries = new Map<number, TokenEntry>();
   const invalidLines: number[] = [];
   let firstReason: string | undefined;
@@ -78,14 +78,14 @@ function parseTokens(path: string, text: string): TokenLines {
     } else entries.set(line.number, entry);
   }
   if (invalidLines.length === 0) return { entries, problem: undefined };
-  const lines = `${invalidLines.length === 1 ? "line" : "lines"} ${
+  const lineList = `${invalidLines.length === 1 ? "line" : "lines"} ${
     invalidLines.join(", ")
   }`;
   return {
     entries,
     problem: new ProglogError(
       "invalid_argument",
-      `Cannot read ${lines} of ${path}: ${firstReason}`,
+      `Cannot read ${lineList} of ${path}: ${firstReason}`,
       { details: { path, kind: "tokens" } },
     ),
   };
@@ -93,22 +93,24 @@ function parseTokens(path: string, text: string): TokenLines {
 
 /** Returns the entry on a line, or the reason why the line is invalid. */
 function parseEntry({ fields = [] }: CsvLine): TokenEntry | string {
-  const [hash = "", subject = "", until = ""] = fields;
-  const form = 'expected the format "hash, subject, time"';
-  if (fields.length !== 3) return form;
+  const [hash = "", subject = "", expiryText = ""] = fields;
+  const formatHint = 'expected the format "hash, subject, time"';
+  if (fields.length !== 3) return formatHint;
   // Do not include the field in the message: it may be a token that was pasted
   // by mistake.
-  if (!HASH.test(hash)) {
-    return `${form}, where the hash has 64 hexadecimal digits`;
+  if (!HASH_PATTERN.test(hash)) {
+    return `${formatHint}, where the hash has 64 hexadecimal digits`;
   }
   if (!isPlainName(subject)) {
     return `${quoteName(subject)} is not a valid subject`;
   }
-  const untilMs = TIME.test(until) ? Date.parse(until) : NaN;
+  const untilMs = TIMESTAMP_PATTERN.test(expiryText)
+    ? Date.parse(expiryText)
+    : NaN;
   if (Number.isNaN(untilMs)) {
-    return `${form}, with a time such as 2030-01-31T08:30:00Z`;
+    return `${formatHint}, with a time such as 2030-01-31T08:30:00Z`;
   }
-  return checkDate(until) ??
+  return checkDate(expiryText) ??
     { hash: hash.toLowerCase(), subject: normalizeName(subject), untilMs };
 }
 
@@ -127,25 +129,27 @@ export function issueToken(
     );
   }
   const token = createToken();
-  const text = pathExists(path) ? readFile(path).trimEnd() : "";
+  const text = pathExists(path) ? readTokenFile(path).trimEnd() : "";
   parseTokensStrictly(path, text);
-  const until = new Date(untilMs).toISOString();
-  write(path, [
+  const expiryText = new Date(untilMs).toISOString();
+  writeTokenFile(path, [
     ...text === "" ? [] : [text],
-    formatCsvLine([hashToken(token), normalizeName(subject), until]),
+    formatCsvLine([hashToken(token), normalizeName(subject), expiryText]),
   ]);
   return token;
 }
 
 /** Returns a new random token without storing it. */
 export function createToken(): string {
-  return PREFIX + randomBytes(TOKEN_BYTES).toString("base64url");
+  return TOKEN_PREFIX + randomBytes(TOKEN_BYTES).toString("base64url");
 }
 
 /** Compares two tokens in constant time. */
-export function isSameToken(given: string, token: string): boolean {
-  const [a, b] = [given, token].map((text) => Buffer.from(hashToken(text)));
-  return timingSafeEqual(a!, b!);
+export function isSameToken(candidate: string, token: string): boolean {
+  const [candidateHash, tokenHash] = [candidate, token].map((text) =>
+    Buffer.from(hashToken(text))
+  );
+  return timingSafeEqual(candidateHash!, tokenHash!);
 }
 
 /**
@@ -154,7 +158,7 @@ export function isSameToken(given: string, token: string): boolean {
  * and other lines are kept.
  */
 export function revokeTokens(path: string, name: string): TokenEntry[] {
-  const text = readFile(path);
+  const text = readTokenFile(path);
   const isSelected = ({ hash, subject }: TokenEntry) =>
     subject === normalizeName(name) ||
     (name.length >= 8 && hash.startsWith(name));
@@ -163,13 +167,13 @@ export function revokeTokens(path: string, name: string): TokenEntry[] {
       isSelected(entry)
     ),
   );
-  const kept = text.trimEnd().split("\n")
+  const keptLines = text.trimEnd().split("\n")
     .filter((_, index) => !revoked.has(index + 1));
-  if (revoked.size > 0) write(path, kept);
+  if (revoked.size > 0) writeTokenFile(path, keptLines);
   return [...revoked.values()];
 }
 
-function write(path: string, lines: readonly string[]): void {
+function writeTokenFile(path: string, lines: readonly string[]): void {
   const text = lines.map((line) => `${line}\n`).join("");
   writeAtomically({ path, text, mode: 0o600 });
 }
@@ -179,7 +183,7 @@ function hashToken(token: string): string {
 }
 
 /** The outcome of reloading the token file. */
-export type TokenChange =
+export type TokenReloadResult =
   | { readonly kind: "loaded" }
   /** The valid lines were loaded. Tokens on invalid lines are rejected. */
   | { readonly kind: "partly_loaded"; readonly error: Error }
@@ -189,14 +193,14 @@ export type TokenChange =
 /** Authenticates tokens against a token file. */
 export class TokenStore {
   readonly #clock: Pick<Clock, "wallMs">;
-  #byHash: ReadonlyMap<string, TokenEntry>;
+  #entriesByHash: ReadonlyMap<string, TokenEntry>;
   #generation = 0;
   /** The time at which the next token expires. */
   #nextExpiryMs = 0;
 
   constructor(path: string, clock: Pick<Clock, "wallMs">) {
     this.#clock = clock;
-    this.#byHash = byHash(readTokens(path));
+    this.#entriesByHash = indexByHash(readTokens(path));
   }
 
   /**
@@ -207,9 +211,14 @@ export class TokenStore {
     const nowMs = this.#clock.wallMs();
     if (nowMs >= this.#nextExpiryMs) {
       this.#generation += 1;
-      const expiries = [...this.#byHash.values()].map(({ untilMs }) => untilMs);
-      this.#nextExpiryMs = expiries.filter((endMs) => endMs > nowMs)
-        .reduce((first, endMs) => Math.min(first, endMs), Infinity);
+      const expiries = [...this.#entriesByHash.values()].map(({ untilMs }) =>
+        untilMs
+      );
+      this.#nextExpiryMs = expiries.filter((expiryMs) => expiryMs > nowMs)
+        .reduce(
+          (earliestMs, expiryMs) => Math.min(earliestMs, expiryMs),
+          Infinity,
+        );
     }
     return this.#generation;
   }
@@ -219,7 +228,7 @@ export class TokenStore {
    * expired.
    */
   findSubject(token: string): string | undefined {
-    const entry = this.#byHash.get(hashToken(token));
+    const entry = this.#entriesByHash.get(hashToken(token));
     if (entry === undefined) return undefined;
     return entry.untilMs > this.#clock.wallMs() ? entry.subject : undefined;
   }
@@ -231,35 +240,35 @@ export class TokenStore {
   watch(options: {
     readonly path: string;
     readonly scheduler: Scheduler;
-    readonly report: (change: TokenChange) => void;
+    readonly onReload: (change: TokenReloadResult) => void;
   }): Watch {
-    const { path, scheduler, report } = options;
+    const { path, scheduler, onReload } = options;
     return watchFiles({
       paths: [path],
       scheduler,
       onSettled: () => {
         const change = this.#reload(path);
-        report(change);
+        onReload(change);
         return Promise.resolve(change.kind === "loaded" ? "done" : "repeat");
       },
     });
   }
 
-  #reload(path: string): TokenChange {
+  #reload(path: string): TokenReloadResult {
     this.#nextExpiryMs = 0;
     try {
-      const { entries, problem } = parseTokens(path, readFile(path));
-      this.#byHash = byHash(entries.values());
+      const { entries, problem } = parseTokens(path, readTokenFile(path));
+      this.#entriesByHash = indexByHash(entries.values());
       return problem === undefined
         ? { kind: "loaded" }
         : { kind: "partly_loaded", error: problem };
     } catch (error) {
       if (!isProglogError(error)) throw error;
-      const endMs = this.#clock.wallMs() + UNREADABLE_GRACE_MS;
-      this.#byHash = byHash(
-        [...this.#byHash.values()].map((entry) => ({
+      const expiryMs = this.#clock.wallMs() + UNREADABLE_GRACE_MS;
+      this.#entriesByHash = indexByHash(
+        [...this.#entriesByHash.values()].map((entry) => ({
           ...entry,
-          untilMs: Math.min(entry.untilMs, endMs),
+          untilMs: Math.min(entry.untilMs, expiryMs),
         })),
       );
       return { kind: "unreadable", error };
@@ -267,7 +276,7 @@ export class TokenStore {
   }
 }
 
-function byHash(
+function indexByHash(
   entries: Iterable<TokenEntry>,
 ): ReadonlyMap<string, TokenEntry> {
   return new Map([...entries].map((entry) => [entry.hash, entry]));

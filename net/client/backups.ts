@@ -28,7 +28,7 @@ import {
 import type { LeaderCall } from "./unary.ts";
 import { type ConnectionPool, streamResponses } from "./routing.ts";
 import { asProglogError } from "../rpc/error_status.ts";
-import { Retry, type RetryEnvironment } from "./retry.ts";
+import { type RetryEnvironment, RetryState } from "./retry.ts";
 
 /** The dependencies and settings of {@link Backups}. */
 export interface BackupsOptions extends RetryEnvironment {
@@ -57,12 +57,12 @@ export interface ClusterState {
 }
 
 /** Maximum number of ranges in one ReadRecords request. */
-const RANGES_MAX = 1_000;
+const RANGES_PER_REQUEST_MAX = 1_000;
 /**
  * Size of the chunks in which state is uploaded. It leaves space for the other
  * fields within the server's request size limit.
  */
-const PART_BYTES = 48 * 1024;
+const UPLOAD_CHUNK_BYTES = 48 * 1024;
 
 /** Reads a cluster's state and records, and restores them into a cluster. */
 export class Backups {
@@ -78,22 +78,22 @@ export class Backups {
    * agent.
    */
   async readState(): Promise<ClusterState> {
-    const retry = new Retry(this.#options, this.#options.timeoutMs);
+    const retry = new RetryState(this.#options, this.#options.timeoutMs);
     for (;;) {
       try {
         return await this.#readStateOnce(retry);
       } catch (error) {
-        await retry.pause(asProglogError(error));
+        await retry.backOff(asProglogError(error));
       }
     }
   }
 
-  async #readStateOnce(retry: Retry): Promise<ClusterState> {
+  async #readStateOnce(retry: RetryState): Promise<ClusterState> {
     let origin: StatePart_Origin | undefined;
     const parts: Uint8Array[] = [];
     const request = new Uint8Array(0);
     const call = { method: Service.method.readState, request, retry };
-    for await (const part of this.#stream(StatePartSchema, call)) {
+    for await (const part of this.#streamMessages(StatePartSchema, call)) {
       origin ??= part.origin;
       if (part.bytes.length > 0) parts.push(part.bytes);
     }
@@ -109,38 +109,41 @@ export class Backups {
   async *readRecords(
     ranges: readonly LogRange[],
   ): AsyncGenerator<BackupBatch, void, undefined> {
-    const retry = new Retry(this.#options, this.#options.timeoutMs);
-    const remaining = [...ranges].reverse();
-    while (remaining.length > 0) {
-      const requested = remaining.slice(-RANGES_MAX).reverse();
-      const unrequestedCount = remaining.length - requested.length;
+    const retry = new RetryState(this.#options, this.#options.timeoutMs);
+    const remainingRanges = [...ranges].reverse();
+    while (remainingRanges.length > 0) {
+      const requestedRanges = remainingRanges.slice(-RANGES_PER_REQUEST_MAX)
+        .reverse();
+      const unrequestedCount = remainingRanges.length - requestedRanges.length;
       const request = toBinary(
         ReadRecordsRequestSchema,
         create(ReadRecordsRequestSchema, {
-          ranges: requested.map(toWireRange),
+          ranges: requestedRanges.map(toWireRange),
         }),
       );
       const call = { method: Service.method.readRecords, request, retry };
       try {
-        for await (const message of this.#stream(LogRecordsSchema, call)) {
+        for await (
+          const message of this.#streamMessages(LogRecordsSchema, call)
+        ) {
           const batch = fromWireRecords(message);
           yield batch;
-          advanceRanges(remaining, batch);
-          retry.succeeded();
+          advanceRanges(remainingRanges, batch);
+          retry.recordSuccess();
         }
         // The stream is complete: each requested record was either sent or
         // deleted.
-        remaining.length = unrequestedCount;
+        remainingRanges.length = unrequestedCount;
       } catch (error) {
-        await retry.pause(asProglogError(error));
+        await retry.backOff(asProglogError(error));
       }
     }
   }
 
   /**
    * Uploads the replicated state of a backup, and starts the restore.
-   * `epochsBefore` is passed to the leader, which uses it to advance the
-   * fencing epochs of the restored state.
+   * Cursors in the restored cluster get fencing epochs
+   * above `epochsBefore`.
    */
   async beginRestore(
     { backupId, state, epochsBefore }: {
@@ -151,12 +154,23 @@ export class Backups {
   ): Promise<void> {
     const { callLeader } = this.#options;
     const { loadState, beginRestore } = Service.method;
-    for (let at = 0; at < state.length; at += PART_BYTES) {
-      const bytes = state.slice(at, at + PART_BYTES);
-      await callLeader(loadState, { backupId, position: BigInt(at), bytes });
+    for (
+      let position = 0;
+      position < state.length;
+      position += UPLOAD_CHUNK_BYTES
+    ) {
+      const bytes = state.slice(position, position + UPLOAD_CHUNK_BYTES);
+      await callLeader(loadState, {
+        backupId,
+        position: BigInt(position),
+        bytes,
+      });
     }
-    const before = BigInt(epochsBefore);
-    await callLeader(beginRestore, { backupId, epochsBefore: before });
+    const wireEpochsBefore = BigInt(epochsBefore);
+    await callLeader(beginRestore, {
+      backupId,
+      epochsBefore: wireEpochsBefore,
+    });
   }
 
   /**
@@ -187,12 +201,12 @@ export class Backups {
     await this.#options.callLeader(Service.method.endRestore, { backupId });
   }
 
-  async *#stream<O extends DescMessage>(
+  async *#streamMessages<O extends DescMessage>(
     schema: O,
     { method, request, retry }: {
       readonly method: Parameters<typeof methodPath>[0];
       readonly request: Uint8Array;
-      readonly retry: Retry;
+      readonly retry: RetryState;
     },
   ): AsyncGenerator<MessageShape<O>, void, undefined> {
     const responses = streamResponses({ ...this.#options, retry }, {
@@ -210,14 +224,16 @@ export class Backups {
  * Removes everything up to the end of `batch` from the remaining ranges, which
  * are stored in reverse order.
  */
-function advanceRanges(remaining: LogRange[], batch: BackupBatch): void {
-  while (remaining.length > 0 && remaining.at(-1)?.logId !== batch.logId) {
-    remaining.pop();
+function advanceRanges(remainingRanges: LogRange[], batch: BackupBatch): void {
+  while (
+    remainingRanges.length > 0 && remainingRanges.at(-1)?.logId !== batch.logId
+  ) {
+    remainingRanges.pop();
   }
-  const range = remaining.pop();
+  const range = remainingRanges.pop();
   const from = batchEndOffset(batch);
   if (range !== undefined && from < range.end) {
-    remaining.push({ ...range, from });
+    remainingRanges.push({ ...range, from });
   }
 }
 

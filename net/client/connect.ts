@@ -103,8 +103,8 @@ export interface ClientOptions {
   readonly trace?: Trace | undefined;
 }
 
-const CLIENT_CHECKS = {
-  addrs: optional(addresses),
+const CLIENT_OPTION_CHECKS = {
+  addrs: optional(checkAddresses),
   tls: optional(checkTls),
   // The token is validated only when it is used, because version 0.1.0 ignored
   // a property of this name.
@@ -119,7 +119,7 @@ const CLIENT_CHECKS = {
 } satisfies Checks<ClientOptions>;
 
 /** Validates a non-empty list of addresses. Throws `invalid_argument`. */
-function addresses(value: unknown, name: string): string[] {
+function checkAddresses(value: unknown, name: string): string[] {
   const list = listOf(text)(value, name);
   if (list.length > 0) return list;
   throw invalidArgumentError(name, {
@@ -153,24 +153,24 @@ const PUMP_LIMITS: PumpLimits = {
  *   read.
  */
 export function createClient(clientOptions: ClientOptions = {}): ProglogClient {
-  const options = readOptions(clientOptions, CLIENT_CHECKS, {
+  const options = readOptions(clientOptions, CLIENT_OPTION_CHECKS, {
     call: "createClient()",
     critical: ["addrs", "tls", "clusterId"],
   });
   // An undefined or misspelled `addrs` must not silently select the default
   // cluster.
   const mayHaveAddress = Object.keys(clientOptions ?? {}).some((name) =>
-    name === "addrs" || !(name in CLIENT_CHECKS)
+    name === "addrs" || !(name in CLIENT_OPTION_CHECKS)
   );
-  const addrs = mayHaveAddress ? addresses(options.addrs, "addrs") : [];
+  const addrs = mayHaveAddress ? checkAddresses(options.addrs, "addrs") : [];
   const { timeoutMs = TIMEOUT_DEFAULT_MS } = options;
   const clock = createClock();
   const isExplicit = addrs.length > 0 || options.tls !== undefined;
   let credentials = loadCredentials(isExplicit ? options : {}, clock.wallMs());
   const locate: Locate = async () => {
-    const found = await discover(options, clock.wallMs());
-    credentials = found.credentials ?? credentials;
-    return found;
+    const discovered = await discover(options, clock.wallMs());
+    credentials = discovered.credentials ?? credentials;
+    return discovered;
   };
   return new ProglogClient({
     addresses: addrs,
@@ -188,7 +188,7 @@ export function createClient(clientOptions: ClientOptions = {}): ProglogClient {
       onUnreachable: options.onUnreachable,
       onDial: options.onDial,
       trace: options.trace ??
-        (options.traceparent && propagatingTrace(options.traceparent)),
+        (options.traceparent && createPropagatingTrace(options.traceparent)),
     }),
   });
 }
@@ -203,10 +203,13 @@ async function discover(
 ): Promise<Awaited<ReturnType<Locate>> & { credentials?: Credentials }> {
   const needs = token === undefined ? "certificate" : "ca";
   try {
-    const found = await discoverCluster({ needs: tls ? "none" : needs });
-    const cluster = { addresses: found.addrs, clusterId: found.clusterId };
+    const discovered = await discoverCluster({ needs: tls ? "none" : needs });
+    const cluster = {
+      addresses: discovered.addrs,
+      clusterId: discovered.clusterId,
+    };
     if (tls !== undefined) return cluster;
-    const credentials = loadCredentials({ tls: found.tls, token }, nowMs);
+    const credentials = loadCredentials({ tls: discovered.tls, token }, nowMs);
     return { ...cluster, credentials };
   } catch (cause) {
     if (!isProglogError(cause)) throw cause;
@@ -227,7 +230,7 @@ async function discover(
  * Returns a `Trace` that propagates the caller's trace context and records no
  * spans.
  */
-function propagatingTrace(traceparent: () => string | undefined): Trace {
+function createPropagatingTrace(traceparent: () => string | undefined): Trace {
   const createSpan = (context: string): Trace => ({
     traceparent: context,
     begin: () => createSpan(traceparent() ?? ""),

@@ -34,7 +34,7 @@ export type ClientDial = (
 export const HEDGE_DELAY_MS = 500;
 
 /** How long an unreachable address stays at the end of the connection order. */
-const AVOIDED_MS = 5_000;
+const AVOID_DURATION_MS = 5_000;
 
 /**
  * Maximum number of concurrent calls on one connection. Servers commonly allow
@@ -80,7 +80,7 @@ export class Connections {
   }
 
   /** The addresses that have calls in flight. */
-  get inUse(): string[] {
+  get addressesInUse(): string[] {
     return this.#pool.addresses.filter((address) =>
       this.#pool.open(address).some(({ client }) => client.callCount > 0)
     );
@@ -93,10 +93,10 @@ export class Connections {
   pinCluster(clusterId: string): void {
     if (this.pin.id !== undefined) return;
     this.pin.set(clusterId);
-    for (const { client } of this.#pool.open()) this.#announce(client);
+    for (const { client } of this.#pool.open()) this.#attachClusterId(client);
   }
 
-  #announce(client: GrpcClient): void {
+  #attachClusterId(client: GrpcClient): void {
     client.announce(clusterMetadata(this.pin.id ?? ""));
   }
 
@@ -112,9 +112,9 @@ export class Connections {
    * Tries the addresses in order, and returns the first connection that
    * succeeds. Rejects if no address is reachable.
    */
-  async firstReachable(addresses: readonly string[]): Promise<Route> {
+  async connectToFirstReachable(addresses: readonly string[]): Promise<Route> {
     let failure: unknown;
-    const route = await firstResult(
+    const route = await tryWithHedging(
       addresses,
       this.#scheduler,
       async (address) => {
@@ -137,29 +137,32 @@ export class Connections {
    */
   async retryOnNewConnection<T>(
     address: string,
-    silent: PooledConnection,
-    use: (connection: PooledConnection) => Promise<T>,
+    unresponsive: PooledConnection,
+    operation: (connection: PooledConnection) => Promise<T>,
   ): Promise<T> {
-    const fresh = await this.#dial(address, this.timeoutFactor);
-    this.#announce(fresh.client);
+    const newConnection = await this.#dial(address, this.timeoutFactor);
+    this.#attachClusterId(newConnection.client);
     let isKept = false;
     try {
-      const result = await use(fresh);
-      isKept = this.#pool.replace(address, { known: silent, next: fresh });
+      const result = await operation(newConnection);
+      isKept = this.#pool.replace(address, {
+        known: unresponsive,
+        next: newConnection,
+      });
       return result;
     } finally {
-      if (!isKept) fresh.close();
+      if (!isKept) newConnection.close();
     }
   }
 
   /** Deprioritizes an address for a few seconds. */
   avoid(address: string): void {
-    const untilMs = this.#clock.monotonicMs() + AVOIDED_MS;
+    const untilMs = this.#clock.monotonicMs() + AVOID_DURATION_MS;
     this.#avoidedUntilMs.set(address, untilMs);
   }
 
   /** Returns the addresses with the avoided ones moved to the end. */
-  avoidedLast(addresses: readonly string[]): string[] {
+  moveAvoidedToEnd(addresses: readonly string[]): string[] {
     const nowMs = this.#clock.monotonicMs();
     const isAvoided = (address: string) =>
       (this.#avoidedUntilMs.get(address) ?? 0) > nowMs;
@@ -173,10 +176,10 @@ export class Connections {
    * Keeps the connections to the given addresses, and closes all others once
    * they are idle.
    */
-  keepOnly(needed: ReadonlySet<string>): void {
-    this.#pool.keepOnly(needed);
+  keepOnly(neededAddresses: ReadonlySet<string>): void {
+    this.#pool.keepOnly(neededAddresses);
     for (const address of this.#avoidedUntilMs.keys()) {
-      if (!needed.has(address)) this.#avoidedUntilMs.delete(address);
+      if (!neededAddresses.has(address)) this.#avoidedUntilMs.delete(address);
     }
   }
 
@@ -190,7 +193,7 @@ export class Connections {
     if (this.#isClosed) throw closedError();
     try {
       const connection = await this.#dial(address, this.timeoutFactor);
-      this.#announce(connection.client);
+      this.#attachClusterId(connection.client);
       return connection;
     } catch (error) {
       this.avoid(address);
@@ -204,26 +207,28 @@ export class Connections {
  * undefined. If an attempt is slow, the next one starts in parallel (hedging),
  * because a paused server accepts connections but never responds.
  */
-export async function firstResult<T>(
+export async function tryWithHedging<T>(
   addresses: readonly string[],
   scheduler: Scheduler,
   attempt: (address: string) => Promise<T | undefined>,
 ): Promise<T | undefined> {
-  let found: T | undefined;
-  const running = new Set<Promise<void>>();
+  let firstSuccess: T | undefined;
+  const pendingAttempts = new Set<Promise<void>>();
   for (const address of addresses) {
     const pending = attempt(address)
-      .then((result) => void (found ??= result))
-      .finally(() => running.delete(pending));
-    running.add(pending);
+      .then((result) => void (firstSuccess ??= result))
+      .finally(() => pendingAttempts.delete(pending));
+    pendingAttempts.add(pending);
     const hedgeDelay = deferred<void>();
     const cancel = scheduler.after(HEDGE_DELAY_MS, hedgeDelay.resolve);
     await Promise.race([pending, hedgeDelay.promise]);
     cancel();
-    if (found !== undefined) return found;
+    if (firstSuccess !== undefined) return firstSuccess;
   }
-  while (running.size > 0 && found === undefined) await Promise.race(running);
-  return found;
+  while (pendingAttempts.size > 0 && firstSuccess === undefined) {
+    await Promise.race(pendingAttempts);
+  }
+  return firstSuccess;
 }
 
 /**
@@ -233,12 +238,12 @@ export async function firstResult<T>(
  * error also takes priority over a refused connection, which a consumer would
  * retry indefinitely.
  */
-export function chooseError(known: unknown, next: unknown): unknown {
-  if (isProglogError(known, "unauthenticated")) return known;
+export function chooseError(previous: unknown, next: unknown): unknown {
+  if (isProglogError(previous, "unauthenticated")) return previous;
   if (!isProglogError(next, "unavailable")) return next;
-  const isForeign = isProglogError(known, "wrong_cluster") &&
+  const keepsWrongCluster = isProglogError(previous, "wrong_cluster") &&
     !isUnresponsiveError(next);
-  return isForeign || isUnresponsiveError(known) ? known : next;
+  return keepsWrongCluster || isUnresponsiveError(previous) ? previous : next;
 }
 
 /** Reports whether an error means that a server did not respond in time. */

@@ -30,7 +30,7 @@ import {
 import type { CallKind } from "./endpoints.ts";
 import { type ConnectionPool, streamResponses } from "./routing.ts";
 import { asProglogError } from "../rpc/error_status.ts";
-import { explainLoss, Reconnect } from "./reconnect.ts";
+import { explainDeletedRecords, ReconnectPolicy } from "./reconnect.ts";
 import type { RetryEnvironment } from "./retry.ts";
 
 /** The options of `ProglogClient.consume` and `ProglogClient.records`. */
@@ -124,7 +124,7 @@ export interface ConsumeOptions extends RetryEnvironment {
 }
 
 /** The position of a consumer, which is kept across reconnects. */
-interface Progress {
+interface ConsumerProgress {
   start: Start;
   offset: number;
   /** The log's next offset when the first batch was read; 0 until then. */
@@ -138,7 +138,7 @@ interface Progress {
   logId: number | undefined;
 }
 
-const PATH = "/log.v1.Log/ConsumeStream";
+const CONSUME_STREAM_PATH = "/log.v1.Log/ConsumeStream";
 
 /**
  * Yields the batches of a log in order, without gaps. Throws `ProglogError`.
@@ -146,7 +146,7 @@ const PATH = "/log.v1.Log/ConsumeStream";
 export async function* consumeBatches(
   options: ConsumeOptions,
 ): AsyncGenerator<ConsumeBatch, void, undefined> {
-  const progress: Progress = {
+  const progress: ConsumerProgress = {
     start: options.start,
     offset: options.offset,
     endOffset: 0,
@@ -156,22 +156,23 @@ export async function* consumeBatches(
   const callOptions = options.signal === undefined
     ? {}
     : { signal: options.signal };
-  const retry = new Reconnect(options);
+  const retry = new ReconnectPolicy(options);
   const preferredKind = options.consistency === "leader" ? "write" : "read";
   let kind: CallKind = preferredKind;
   for (let attempt = 0; !retry.isCancelled; attempt++) {
-    const offsetBefore = progress.offset;
+    const attemptStartOffset = progress.offset;
     const request = encodeRequest(progress, options);
     const responses = streamResponses({ ...options, retry }, {
       kind,
       mayBeIdle: options.follow,
-      open: (client) => client.serverStream(PATH, request, callOptions),
+      open: (client) =>
+        client.serverStream(CONSUME_STREAM_PATH, request, callOptions),
     });
     try {
       for await (const response of responses) {
         const batch = decodeConsumeBatch(response);
         checkOrder(batch, progress);
-        retry.succeeded();
+        retry.recordSuccess();
         if (!progress.hasStarted) options.onStart?.(batch.baseOffset);
         progress.hasStarted = true;
         if (batch.count > 0) yield batch;
@@ -180,22 +181,22 @@ export async function* consumeBatches(
       // The first server determines the end offset. If a later stream ends
       // before that offset, its server is lagging.
       if (attempt === 0 || progress.offset >= progress.endOffset) return;
-      await retry.pause(laggingError(progress));
+      await retry.backOff(laggingError(progress));
     } catch (error) {
       if (options.signal?.aborted) return;
       // A follower that sent nothing may be cut off from the leader, so try the
       // leader next.
-      kind = progress.offset > offsetBefore ? preferredKind : "write";
+      kind = progress.offset > attemptStartOffset ? preferredKind : "write";
       const failure = explainTimeout(asProglogError(error), options);
-      const explained = progress.hasStarted
-        ? explainLoss(failure, options.log)
+      const explainedFailure = progress.hasStarted
+        ? explainDeletedRecords(failure, options.log)
         : failure;
-      await retry.pause(toRetriable(explained, progress));
+      await retry.backOff(toRetriable(explainedFailure, progress));
     }
   }
 }
 
-function advance(progress: Progress, batch: ConsumeBatch): void {
+function advance(progress: ConsumerProgress, batch: ConsumeBatch): void {
   if (progress.endOffset === 0) progress.endOffset = batch.nextOffset;
   progress.logId ??= batch.logId;
   progress.start = "offset";
@@ -203,7 +204,7 @@ function advance(progress: Progress, batch: ConsumeBatch): void {
 }
 
 function encodeRequest(
-  { start, offset, logId }: Readonly<Progress>,
+  { start, offset, logId }: Readonly<ConsumerProgress>,
   options: ConsumeOptions,
 ): Uint8Array {
   return encodeConsumeRequest({
@@ -222,7 +223,7 @@ function encodeRequest(
  * Throws `corrupt` unless the batch starts at the expected offset, so that a
  * gap cannot go unnoticed.
  */
-function checkOrder(batch: ConsumeBatch, progress: Progress): void {
+function checkOrder(batch: ConsumeBatch, progress: ConsumerProgress): void {
   if (progress.start !== "offset" || batch.baseOffset === progress.offset) {
     return;
   }
@@ -237,11 +238,14 @@ function checkOrder(batch: ConsumeBatch, progress: Progress): void {
  * Every record already read is committed, so a server whose log ends earlier
  * will catch up.
  */
-function toRetriable(error: ProglogError, progress: Progress): ProglogError {
-  const hasRead = progress.endOffset > 0;
+function toRetriable(
+  error: ProglogError,
+  progress: ConsumerProgress,
+): ProglogError {
+  const hasReadRecords = progress.endOffset > 0;
   const isBeyondEnd = error.code === "offset_out_of_range" &&
     Number(error.details["highest_offset"]) < progress.offset;
-  return hasRead && isBeyondEnd ? laggingError(progress) : error;
+  return hasReadRecords && isBeyondEnd ? laggingError(progress) : error;
 }
 
 /**
@@ -268,7 +272,7 @@ function explainTimeout(
     : error;
 }
 
-function laggingError({ offset }: Progress): ProglogError {
+function laggingError({ offset }: ConsumerProgress): ProglogError {
   return new ProglogError(
     "unavailable",
     `The agent is lagging: it does not have offset ${offset} yet`,

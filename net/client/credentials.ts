@@ -62,14 +62,14 @@ const PEM_CHECKS = {
 /** Validates the `tls` option. Throws `invalid_argument`. */
 export function checkTls(value: unknown, name: string): CheckedTls {
   const { cert, certFile, key, keyFile, ca } = Object(value);
-  const isText = Boolean(cert || (!certFile && (key || ca)));
+  const isInlinePem = Boolean(cert || (!certFile && (key || ca)));
   const rule = { call: "createClient()", name };
   if ((cert ?? certFile ?? key ?? keyFile ?? undefined) === undefined) {
-    return isText
+    return isInlinePem
       ? readOptions(value, { ca: checkPem }, rule)
       : readOptions(value, { caFile: text }, rule);
   }
-  return isText
+  return isInlinePem
     ? readOptions(value, PEM_CHECKS, rule)
     : readOptions(value, FILE_CHECKS, rule);
 }

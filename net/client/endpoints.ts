@@ -37,18 +37,18 @@ export function initialEndpoints(seeds: readonly string[]): Endpoints {
 
 /** Returns the endpoints that result from a server list. */
 export function updateEndpoints(
-  known: Endpoints,
+  current: Endpoints,
   { from, servers }: ServerList,
 ): Endpoints {
-  const { seeds } = known;
-  const [first, ...others] = servers;
-  if (first === undefined) {
+  const { seeds } = current;
+  const [firstServer, ...otherServers] = servers;
+  if (firstServer === undefined) {
     return freeze({ leader: undefined, followers: [from], seeds });
   }
   // Keep the address that we used: a single server may advertise one that we
   // cannot reach.
-  if (others.length === 0) {
-    return first.isLeader
+  if (otherServers.length === 0) {
+    return firstServer.isLeader
       ? freeze({ leader: from, followers: [], seeds })
       : freeze({ leader: undefined, followers: [from], seeds });
   }
@@ -69,8 +69,8 @@ export function hasLeader({ servers }: ServerList): boolean {
  */
 export function allAddresses(endpoints: Endpoints): string[] {
   const { leader, followers, seeds } = endpoints;
-  const first = leader === undefined ? [] : [leader];
-  return [...new Set([...first, ...followers, ...seeds])];
+  const leaderAddresses = leader === undefined ? [] : [leader];
+  return [...new Set([...leaderAddresses, ...followers, ...seeds])];
 }
 
 function freeze(endpoints: Endpoints): Endpoints {
@@ -88,18 +88,21 @@ export type CallKind = "write" | "read" | "node";
 /**
  * Orders the servers for each call, and balances reads across the followers.
  */
-export class Picker {
-  #turn = 0;
+export class ServerPicker {
+  #readCount = 0;
 
   /** Returns all addresses in the order in which to try them. */
   order(kind: CallKind, endpoints: Endpoints): string[] {
-    const all = allAddresses(endpoints);
+    const addresses = allAddresses(endpoints);
     const { followers, seeds } = endpoints;
-    if (kind === "node") return [...new Set([...seeds, ...all])];
-    if (kind !== "read" || followers.length === 0) return all;
-    const start = this.#turn % followers.length;
-    this.#turn += 1;
-    const rotated = [...followers.slice(start), ...followers.slice(0, start)];
-    return [...new Set([...rotated, ...all])];
+    if (kind === "node") return [...new Set([...seeds, ...addresses])];
+    if (kind !== "read" || followers.length === 0) return addresses;
+    const startIndex = this.#readCount % followers.length;
+    this.#readCount += 1;
+    const rotated = [
+      ...followers.slice(startIndex),
+      ...followers.slice(0, startIndex),
+    ];
+    return [...new Set([...rotated, ...addresses])];
   }
 }

@@ -16,7 +16,7 @@ import {
   JobResult_Outcome as Outcome,
 } from "../rpc/gen/proglog/v1/queues_pb.ts";
 import type { LogRecord } from "./records.ts";
-import type { HeldJob, Result } from "./work_session.ts";
+import type { AttemptResult, HeldJob } from "./work_session.ts";
 
 /**
  * Maximum length of a failure reason. The agent stores only the first 255
@@ -84,12 +84,12 @@ export interface Job extends LogRecord {
  */
 export interface OpenJobOwner {
   /** Sends the job's result to the leader. */
-  readonly report: (job: HeldJob) => void;
+  readonly sendResult: (job: HeldJob) => void;
   /**
    * Called when the job gets a result or the worker loses it. In the second
    * case, the error describes why.
    */
-  readonly onEnd: (job: OpenJob, lost?: ProglogError) => void;
+  readonly onEnd: (job: OpenJob, lossError?: ProglogError) => void;
 }
 
 /**
@@ -104,7 +104,7 @@ export class OpenJob implements HeldJob {
   /** The object that is handed to the application. */
   readonly view: Job;
   /** The reported result; undefined while the job is running. */
-  result: Result | undefined;
+  result: AttemptResult | undefined;
   /** Whether `Work.run` has started a handler for the job. */
   hasHandler = false;
   /** Cancels the timer of `jobTimeoutMs`. */
@@ -118,7 +118,7 @@ export class OpenJob implements HeldJob {
    * Whether the worker holds the job. "expired" means that the lease has
    * expired and only a success can still be reported.
    */
-  #state: "held" | "forgotten" | "lost" = "held";
+  #state: "held" | "expired" | "lost" = "held";
 
   constructor(job: WireJob, owner: OpenJobOwner) {
     this.offset = Number(job.offset);
@@ -160,12 +160,12 @@ export class OpenJob implements HeldJob {
    * Reports a result unless the job already has one. Resolves when the first
    * result is committed.
    */
-  settle(result: Result): Promise<void> {
+  settle(result: AttemptResult): Promise<void> {
     if (this.result !== undefined || this.#state === "lost") {
       return this.#settled.promise;
     }
     if (
-      this.#state === "forgotten" &&
+      this.#state === "expired" &&
       (result.outcome !== Outcome.DONE || this.epoch === 0n)
     ) {
       this.#state = "lost";
@@ -174,7 +174,7 @@ export class OpenJob implements HeldJob {
     }
     this.result = result;
     this.#owner.onEnd(this);
-    this.#owner.report(this);
+    this.#owner.sendResult(this);
     return this.#settled.promise;
   }
 
@@ -182,7 +182,7 @@ export class OpenJob implements HeldJob {
    * Reports a failure, or releases the job if the abort signal may have caused
    * the failure.
    */
-  fail(result: Result & { readonly reason: string }): Promise<void> {
+  fail(result: AttemptResult & { readonly reason: string }): Promise<void> {
     if (this.mayBeInterrupted) {
       return this.settle({ outcome: Outcome.RELEASED });
     }
@@ -218,7 +218,7 @@ export class OpenJob implements HeldJob {
     // Without a handler, there is no way to know when the application has
     // abandoned the job.
     if (!this.hasHandler || this.epoch === 0n) {
-      this.#state = "forgotten";
+      this.#state = "expired";
       this.#owner.onEnd(this);
     }
     this.abort(reason);

@@ -29,14 +29,14 @@ import { create } from "../rpc/protobuf.ts";
  */
 export type Mode = "do" | "dry_run";
 
-const mode = optional(oneOf<Mode>(["do", "dry_run"]));
+const checkMode = optional(oneOf<Mode>(["do", "dry_run"]));
 
 /**
  * Reports whether a mode is "dry_run". Throws `invalid_argument` for an unknown
  * mode, because guessing could delete data.
  */
 export function isDryRun(value: Mode | undefined): boolean {
-  return mode(value, "mode") === "dry_run";
+  return checkMode(value, "mode") === "dry_run";
 }
 
 /**
@@ -130,7 +130,7 @@ export interface RemoveNodeOptions {
 /** Validators for the fields of {@link RemoveNodeOptions}. */
 export const REMOVE_NODE_CHECKS = {
   node: text,
-  mode,
+  mode: checkMode,
   living: optional(oneOf(["refused", "removed"])),
 } satisfies Checks<RemoveNodeOptions>;
 
@@ -147,7 +147,7 @@ export interface TrimOptions {
 const TRIM_CHECKS = {
   log: text,
   before: checkOffsetOrDate,
-  mode,
+  mode: checkMode,
 } satisfies Checks<TrimOptions>;
 
 /**
@@ -216,7 +216,7 @@ export interface DrainOptions {
 /** Validators for the fields of {@link DrainOptions}. */
 export const DRAIN_CHECKS = {
   end: optional(flag),
-  mode,
+  mode: checkMode,
 } satisfies Checks<DrainOptions>;
 
 /** The result of `ProglogClient.drain`. */

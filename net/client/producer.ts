@@ -30,8 +30,8 @@ import {
 } from "../rpc/log_messages.ts";
 import {
   type ConnectionPool,
-  SUSPECT_AFTER_MS,
-  SUSPECT_AGAIN_MS,
+  HEALTH_CHECK_INTERVAL_MS,
+  SUSPICION_THRESHOLD_MS,
 } from "./routing.ts";
 import {
   createRecordTransform,
@@ -40,7 +40,7 @@ import {
 } from "./record_options.ts";
 import { type BatchInput, encodeBatch } from "./records.ts";
 import { asProglogError } from "../rpc/error_status.ts";
-import { Retry, type RetryEnvironment } from "./retry.ts";
+import { type RetryEnvironment, RetryState } from "./retry.ts";
 
 /** A stable producer identity, which lets a new instance fence the old one. */
 export interface ProducerIdentity {
@@ -58,7 +58,7 @@ export interface ProducerIdentity {
 }
 
 const IDENTITY_CHECKS = {
-  id: producerId,
+  id: checkProducerId,
   epoch: wholeNumber,
 } satisfies Checks<ProducerIdentity>;
 
@@ -83,10 +83,10 @@ export function checkIdentity(value: unknown, name: string): CheckedIdentity {
   });
 }
 
-function producerId(value: unknown, name: string): bigint {
-  const isId = typeof value === "bigint" && value > 0n &&
+function checkProducerId(value: unknown, name: string): bigint {
+  const isValid = typeof value === "bigint" && value > 0n &&
     BigInt.asUintN(64, value) === value;
-  if (isId) return value;
+  if (isValid) return value;
   throw invalidArgumentError(name, {
     actual: typeof value === "bigint" ? `${value}` : describeType(value),
     expected: "a bigint from 1 to 2^64 - 1",
@@ -124,7 +124,7 @@ interface PendingRequest {
   readonly reject: (error: ProglogError) => void;
 }
 
-const PATH = "/log.v1.Log/ProduceStream";
+const PRODUCE_STREAM_PATH = "/log.v1.Log/ProduceStream";
 
 /**
  * Appends batches exactly once and in the order of the `send` calls, without
@@ -141,16 +141,16 @@ export class Producer {
   #unacknowledged: PendingRequest[] = [];
   #inFlightBytes = 0;
   #call: BidiCall | undefined;
-  #running: Promise<void> | undefined;
+  #runLoop: Promise<void> | undefined;
   /** The error with which the producer has failed permanently, if any. */
-  #failure: ProglogError | undefined;
+  #fatalError: ProglogError | undefined;
   readonly #failed = deferred<void>();
   #isClosing = false;
   #wakeSender: (() => void) | undefined;
   /**
    * The most recent stream error, which is reported if the producer times out.
    */
-  #lastFailure: ProglogError | undefined;
+  #lastStreamError: ProglogError | undefined;
   /** Fails the producer if the oldest request is not acknowledged in time. */
   readonly #timeoutTimer: ResponseTimer;
   /** Starts a health check of the server if a response is overdue. */
@@ -171,19 +171,19 @@ export class Producer {
     this.#options = options;
     this.#timeoutTimer = new ResponseTimer({
       ...options,
-      oldestMs: () => this.#unacknowledged[0]?.startedMs,
+      getOldestStartMs: () => this.#unacknowledged[0]?.startedMs,
       onTimeout: () => this.#failOnTimeout(),
     });
     this.#healthCheckTimer = new ResponseTimer({
       ...options,
-      timeoutMs: SUSPECT_AFTER_MS,
-      oldestMs: () => this.#waitingSinceMs(),
+      timeoutMs: SUSPICION_THRESHOLD_MS,
+      getOldestStartMs: () => this.#getWaitStartMs(),
       onTimeout: () => this.#checkHealth(),
     });
-    this.#producerId = this.#newId();
+    this.#producerId = this.#chooseProducerId();
   }
 
-  #newId(): bigint {
+  #chooseProducerId(): bigint {
     const { identity, random } = this.#options;
     return identity?.id ?? randomProducerId(random);
   }
@@ -221,7 +221,7 @@ export class Producer {
   }
 
   #send(records: Uint8Array): Promise<Accepted> {
-    if (this.#failure !== undefined) return Promise.reject(this.#failure);
+    if (this.#fatalError !== undefined) return Promise.reject(this.#fatalError);
     if (this.#unacknowledged.length >= PRODUCER_RECENT_COUNT) {
       return Promise.reject(
         new ProglogError(
@@ -232,10 +232,10 @@ export class Producer {
     }
     const message = this.#encodeNext(records);
     return new Promise((resolve, reject) => {
-      const sinceMs = this.#options.clock.monotonicMs();
+      const startTimeMs = this.#options.clock.monotonicMs();
       const sentCount = this.#call === undefined ? 0 : 1;
       this.#unacknowledged.push({
-        startedMs: sinceMs,
+        startedMs: startTimeMs,
         records,
         message,
         sentCount,
@@ -247,7 +247,7 @@ export class Producer {
       this.#timeoutTimer.start();
       this.#healthCheckTimer.start();
       this.#trySend(message);
-      this.#running ??= this.#run();
+      this.#runLoop ??= this.#run();
     });
   }
 
@@ -271,7 +271,7 @@ export class Producer {
    */
   async waitForCapacity(): Promise<void> {
     while (this.#isFull()) {
-      if (this.#failure !== undefined) throw this.#failure;
+      if (this.#fatalError !== undefined) throw this.#fatalError;
       await new Promise<void>((resolve) => this.#wakeSender = resolve);
     }
   }
@@ -295,8 +295,8 @@ export class Producer {
     this.#isClosing = true;
     if (this.#unacknowledged.length === 0) this.#call?.requests.end();
     // After a failure, do not wait for a connection attempt that hangs.
-    await Promise.race([this.#running, this.#failed.promise]);
-    if (this.#failure !== undefined) throw this.#failure;
+    await Promise.race([this.#runLoop, this.#failed.promise]);
+    if (this.#fatalError !== undefined) throw this.#fatalError;
   }
 
   /** Closes the producer at the end of an `await using` block. */
@@ -309,17 +309,19 @@ export class Producer {
    * or fails.
    */
   async #run(): Promise<void> {
-    const retry = new Retry(this.#options, this.#options.timeoutMs);
+    const retry = new RetryState(this.#options, this.#options.timeoutMs);
     void this.#failed.promise.then(() => retry.interrupt());
-    while (!this.#isDone()) {
+    while (!this.#isFinished()) {
       try {
-        await this.#stream(() => retry.succeeded());
+        await this.#runStream(() => retry.recordSuccess());
       } catch (error) {
-        if (this.#isDone()) return;
+        if (this.#isFinished()) return;
         const failure = asProglogError(error);
         if (this.#restartIfExpired(failure)) continue;
-        this.#lastFailure = failure;
-        await retry.pause(failure).catch((last) => this.#fail(last));
+        this.#lastStreamError = failure;
+        await retry.backOff(failure).catch((finalError) =>
+          this.#fail(finalError)
+        );
       }
     }
   }
@@ -334,12 +336,15 @@ export class Producer {
   #restartIfExpired(failure: ProglogError): boolean {
     const isExpired = failure.code === "out_of_order" &&
       Number(failure.details["expectedSequence"]) === 1;
-    const first = this.#sequence - this.#unacknowledged.length + 1;
-    const isSafe = this.#unacknowledged.every(({ sentCount }) =>
+    const firstPendingSequence = this.#sequence - this.#unacknowledged.length +
+      1;
+    const isSafeToRestart = this.#unacknowledged.every(({ sentCount }) =>
       sentCount <= 1
     );
-    if (!isExpired || !isSafe || first === 1) return false;
-    this.#producerId = this.#newId();
+    if (!isExpired || !isSafeToRestart || firstPendingSequence === 1) {
+      return false;
+    }
+    this.#producerId = this.#chooseProducerId();
     this.#sequence = 0;
     for (const request of this.#unacknowledged) {
       request.message = this.#encodeNext(request.records);
@@ -348,48 +353,51 @@ export class Producer {
     return true;
   }
 
-  #isDone(): boolean {
-    return this.#failure !== undefined ||
+  #isFinished(): boolean {
+    return this.#fatalError !== undefined ||
       (this.#isClosing && this.#unacknowledged.length === 0);
   }
 
   /**
    * Runs one stream: resends the unacknowledged requests, then reads responses.
    */
-  async #stream(onResponse: () => void): Promise<void> {
+  async #runStream(onResponse: () => void): Promise<void> {
     const { pool } = this.#options;
     const route = await pool.route("write");
     // The producer may have finished while connecting, and nothing would close
     // a new call.
-    if (this.#isDone()) return;
-    const call = route.client.bidi(PATH);
+    if (this.#isFinished()) return;
+    const call = route.client.bidi(PRODUCE_STREAM_PATH);
     this.#call = call;
     this.#address = route.address;
-    this.#scheduleHealthCheck(SUSPECT_AFTER_MS);
+    this.#scheduleHealthCheck(SUSPICION_THRESHOLD_MS);
     // Move to a new leader: a follower forwards writes, but that adds a hop.
-    const leave = () => call.responses.return?.();
-    const stopWatchingLeader = pool.onLeader((leader) => {
-      if (leader !== route.address) leave();
+    const cancelStream = () => call.responses.return?.();
+    const stopWatchingLeader = pool.onLeaderChange((leader) => {
+      if (leader !== route.address) cancelStream();
     });
-    const stopListening = pool.onPartitioned((address) => {
-      if (address === route.address) leave();
+    const stopWatchingPartitions = pool.onPartitioned((address) => {
+      if (address === route.address) cancelStream();
     });
     try {
       await this.#exchange(call, onResponse);
     } catch (error) {
       pool.reportFailure(route, asProglogError(error));
-      this.#recordOutcomes(error);
+      this.#markPossiblyAppended(error);
       throw error;
     } finally {
       stopWatchingLeader();
-      stopListening();
+      stopWatchingPartitions();
       this.#call = undefined;
       this.#address = undefined;
     }
-    if (this.#isDone()) return;
-    const ended = new ProglogError("unavailable", "The agent ended the stream");
-    this.#recordOutcomes(ended);
-    throw ended;
+    if (this.#isFinished()) return;
+    const streamEndedError = new ProglogError(
+      "unavailable",
+      "The agent ended the stream",
+    );
+    this.#markPossiblyAppended(streamEndedError);
+    throw streamEndedError;
   }
 
   /**
@@ -398,7 +406,7 @@ export class Producer {
    * later sequence number after a gap. However, the first request may have been
    * appended through an earlier stream.
    */
-  #recordOutcomes(error: unknown): void {
+  #markPossiblyAppended(error: unknown): void {
     const wasNotReceived = error instanceof StatusError &&
       error.outcome === "not_done";
     if (wasNotReceived) return;
@@ -421,7 +429,7 @@ export class Producer {
     for await (const response of call.responses) {
       onResponse();
       this.#acknowledge(decodeProduceResponse(response));
-      if (this.#isDone()) call.requests.end();
+      if (this.#isFinished()) call.requests.end();
     }
   }
 
@@ -453,19 +461,19 @@ export class Producer {
    * Returns the time since which a response has been due on the current stream,
    * if any.
    */
-  #waitingSinceMs(): number | undefined {
+  #getWaitStartMs(): number | undefined {
     const [oldest] = this.#unacknowledged;
     if (oldest === undefined || this.#address === undefined) return undefined;
     return Math.max(
       oldest.startedMs,
-      this.#nextHealthCheckMs - SUSPECT_AFTER_MS,
+      this.#nextHealthCheckMs - SUSPICION_THRESHOLD_MS,
     );
   }
 
   #checkHealth(): void {
     if (this.#address === undefined) return;
-    this.#options.pool.suspect(this.#address);
-    this.#scheduleHealthCheck(SUSPECT_AGAIN_MS);
+    this.#options.pool.checkHealth(this.#address);
+    this.#scheduleHealthCheck(HEALTH_CHECK_INTERVAL_MS);
   }
 
   #scheduleHealthCheck(delayMs: number): void {
@@ -479,7 +487,7 @@ export class Producer {
    */
   #failOnTimeout(): void {
     this.#fail(
-      this.#lastFailure ?? new ProglogError(
+      this.#lastStreamError ?? new ProglogError(
         "deadline_exceeded",
         `Timed out after ${this.#options.timeoutMs} ms waiting for the records to be acknowledged`,
       ),
@@ -488,7 +496,7 @@ export class Producer {
   }
 
   #fail(failure: ProglogError): void {
-    this.#failure ??= failure;
+    this.#fatalError ??= failure;
     this.#failed.resolve();
     this.#stopTimers();
     for (const request of this.#unacknowledged) {
@@ -524,7 +532,7 @@ class ResponseTimer {
 
   /** Starts the timer unless it is already running. */
   start(): void {
-    this.#cancel ??= this.#after(this.#options.timeoutMs);
+    this.#cancel ??= this.#schedule(this.#options.timeoutMs);
   }
 
   /** Stops the timer. */
@@ -533,15 +541,15 @@ class ResponseTimer {
     this.#cancel = undefined;
   }
 
-  #after(delayMs: number): () => void {
+  #schedule(delayMs: number): () => void {
     const { scheduler, clock, timeoutMs } = this.#options;
     return scheduler.after(delayMs, () => {
       this.#cancel = undefined;
-      const sinceMs = this.#options.oldestMs();
-      if (sinceMs === undefined) return;
-      const remainingMs = sinceMs + timeoutMs - clock.monotonicMs();
+      const startTimeMs = this.#options.getOldestStartMs();
+      if (startTimeMs === undefined) return;
+      const remainingMs = startTimeMs + timeoutMs - clock.monotonicMs();
       if (remainingMs <= 0) this.#options.onTimeout();
-      else this.#cancel = this.#after(remainingMs);
+      else this.#cancel = this.#schedule(remainingMs);
     });
   }
 }
@@ -554,7 +562,7 @@ interface ResponseTimerOptions {
    * Returns the start time of the oldest pending request; undefined if there is
    * none.
    */
-  readonly oldestMs: () => number | undefined;
+  readonly getOldestStartMs: () => number | undefined;
   /** Called when the oldest request has been pending for `timeoutMs`. */
   readonly onTimeout: () => void;
 }

@@ -199,7 +199,7 @@ export class Queues {
    *   it.
    */
   async retry(job: JobName): Promise<void> {
-    await this.#settle(job, { outcome: Outcome.RELEASED });
+    await this.#settleJob(job, { outcome: Outcome.RELEASED });
   }
 
   /**
@@ -210,7 +210,7 @@ export class Queues {
    */
   async discard(job: JobName, reason: string): Promise<void> {
     const result = { outcome: Outcome.DEAD, reason: text(reason, "reason") };
-    await this.#settle(job, result);
+    await this.#settleJob(job, result);
   }
 
   /**
@@ -266,7 +266,7 @@ export class Queues {
       call: "queues.retryJobs()",
       isDestructive: !isDryRun(mode),
     });
-    return await this.#change(QueueService.method.retryJobs, checked, mode);
+    return await this.#changeJobs(QueueService.method.retryJobs, checked, mode);
   }
 
   /**
@@ -281,7 +281,11 @@ export class Queues {
       call: "queues.discardJobs()",
       isDestructive: !isDryRun(mode),
     });
-    return await this.#change(QueueService.method.discardJobs, checked, mode);
+    return await this.#changeJobs(
+      QueueService.method.discardJobs,
+      checked,
+      mode,
+    );
   }
 
   /**
@@ -311,7 +315,7 @@ export class Queues {
     return { requeued: Object.fromEntries(requeued), skipped };
   }
 
-  async #change(
+  async #changeJobs(
     method: typeof QueueService.method.retryJobs,
     selection:
       & CheckedOptions<typeof JOB_SELECTION_CHECKS>
@@ -329,12 +333,12 @@ export class Queues {
     const changed: ChangedJob[] = [];
     const skipped: SkippedJob[] = [];
     let otherQueues: readonly string[] = [];
-    for (let at = 0; at < offsets.length; at += JOBS_PER_REQUEST) {
+    for (let start = 0; start < offsets.length; start += JOBS_PER_REQUEST) {
       const response = await (dryRun ? this.#callLeader : this.#callLeaderOnce)(
         method,
         {
           ...request,
-          offsets: offsets.slice(at, at + JOBS_PER_REQUEST),
+          offsets: offsets.slice(start, start + JOBS_PER_REQUEST),
         },
       );
       for (const job of response.changed) {
@@ -349,7 +353,7 @@ export class Queues {
     return { changed, skipped, otherQueues };
   }
 
-  async #settle(
+  async #settleJob(
     job: JobName,
     result: { readonly outcome: Outcome; readonly reason?: string },
   ): Promise<void> {

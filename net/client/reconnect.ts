@@ -10,7 +10,7 @@
  */
 import { deferred } from "../../core/deferred.ts";
 import { ProglogError } from "../../core/errors.ts";
-import { Retry, type RetryEnvironment } from "./retry.ts";
+import { type RetryEnvironment, RetryState } from "./retry.ts";
 
 /** The timeouts and the abort signal of a reader. */
 export interface ReconnectOptions extends RetryEnvironment {
@@ -25,16 +25,16 @@ export interface ReconnectOptions extends RetryEnvironment {
  * Applies backoff between the connection attempts of one reader, and decides
  * when to give up.
  */
-export class Reconnect {
+export class ReconnectPolicy {
   readonly #options: ReconnectOptions;
-  #retry: Retry;
+  #retry: RetryState;
   #hasResponse = false;
   #isCancelled = false;
   #interrupt: (() => void) | undefined;
 
   constructor(options: ReconnectOptions) {
     this.#options = options;
-    this.#retry = new Retry(options, options.timeoutMs);
+    this.#retry = new RetryState(options, options.timeoutMs);
   }
 
   /** Whether the signal was aborted or `cancel` was called. */
@@ -51,35 +51,37 @@ export class Reconnect {
   }
 
   /** Records a response, which ends the current outage. */
-  succeeded(): void {
-    if (this.#hasResponse) return this.#retry.succeeded();
+  recordSuccess(): void {
+    if (this.#hasResponse) return this.#retry.recordSuccess();
     this.#hasResponse = true;
     const { timeoutMs, reconnectTimeoutMs } = this.#options;
     // Each attempt times out even without an overall limit, so that an
     // unresponsive agent is replaced.
-    const periodMs = this.#isUnlimited ? timeoutMs : reconnectTimeoutMs;
-    this.#retry = new Retry(this.#options, periodMs);
+    const outageTimeoutMs = this.#retriesIndefinitely
+      ? timeoutMs
+      : reconnectTimeoutMs;
+    this.#retry = new RetryState(this.#options, outageTimeoutMs);
   }
 
   /**
-   * Waits for `work`. Throws if the deadline passes, or `cancelled` if the
+   * Waits for `operation`. Throws if the deadline passes, or `cancelled` if the
    * reader is cancelled.
    */
-  within<T>(work: Promise<T>): Promise<T> {
-    return this.#retry.within(this.#unlessCancelled(work));
+  withDeadline<T>(operation: Promise<T>): Promise<T> {
+    return this.#retry.withDeadline(this.#raceWithCancellation(operation));
   }
 
   /**
    * Waits before the next attempt, or until the reader is cancelled. Throws
    * `failure` if there will be no further attempt.
    */
-  async pause(failure: ProglogError): Promise<void> {
+  async backOff(failure: ProglogError): Promise<void> {
     if (failure.details["kind"] === "client_closed") throw failure;
     try {
-      await this.#unlessCancelled(
-        this.#isUnlimited
-          ? this.#retry.pauseWithoutDeadline(failure)
-          : this.#retry.pause(failure),
+      await this.#raceWithCancellation(
+        this.#retriesIndefinitely
+          ? this.#retry.backOffWithoutDeadline(failure)
+          : this.#retry.backOff(failure),
       );
     } catch (error) {
       this.#retry.interrupt();
@@ -87,11 +89,11 @@ export class Reconnect {
     }
   }
 
-  get #isUnlimited(): boolean {
+  get #retriesIndefinitely(): boolean {
     return this.#hasResponse && this.#options.reconnectTimeoutMs === Infinity;
   }
 
-  async #unlessCancelled<T>(work: Promise<T>): Promise<T> {
+  async #raceWithCancellation<T>(operation: Promise<T>): Promise<T> {
     const { signal } = this.#options;
     const cancelled = deferred<never>();
     const interrupt = (): void =>
@@ -100,7 +102,7 @@ export class Reconnect {
     signal?.addEventListener("abort", interrupt);
     if (this.isCancelled) interrupt();
     try {
-      return await Promise.race([cancelled.promise, work]);
+      return await Promise.race([cancelled.promise, operation]);
     } finally {
       this.#interrupt = undefined;
       signal?.removeEventListener("abort", interrupt);
@@ -112,16 +114,20 @@ export class Reconnect {
  * Returns a more descriptive error if `error` means that unread records were
  * deleted. Otherwise it returns `error` unchanged.
  */
-export function explainLoss(error: ProglogError, log: string): ProglogError {
+export function explainDeletedRecords(
+  error: ProglogError,
+  log: string,
+): ProglogError {
   const { code, details } = error;
-  const count = Number(details["lowest_offset"]) - Number(details["offset"]);
-  if (code !== "offset_out_of_range" || !(count > 0)) return error;
-  const records = count === 1 ? "record" : "records";
+  const deletedCount = Number(details["lowest_offset"]) -
+    Number(details["offset"]);
+  if (code !== "offset_out_of_range" || !(deletedCount > 0)) return error;
+  const noun = deletedCount === 1 ? "record" : "records";
   return new ProglogError(
     code,
     `Cannot continue reading log "${
       log || "default"
-    }": trim or retention deleted ${count} unread ${records}; ${error.message}`,
+    }": trim or retention deleted ${deletedCount} unread ${noun}; ${error.message}`,
     { details, cause: error },
   );
 }

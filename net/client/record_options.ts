@@ -61,7 +61,7 @@ export interface CheckedRecordOptions {
 export type RecordTransform = (record: NewRecord) => NewRecord;
 
 /**
- * Returns the transform for `options`, or undefined if none is set.
+ * Returns the transform for the given options, or undefined if none is set.
  * @internal
  */
 export function createRecordTransform(
@@ -71,17 +71,17 @@ export function createRecordTransform(
   if ((key ?? headers ?? delayMs) === undefined) return undefined;
   const nowMs = clock.wallMs();
   return (record) => {
-    const own = record.headers ?? [];
-    const added = (headers ?? []).filter(({ name }) =>
-      !own.some((header) => header.name === name)
+    const recordHeaders = record.headers ?? [];
+    const addedHeaders = (headers ?? []).filter(({ name }) =>
+      !recordHeaders.some((header) => header.name === name)
     );
-    const merged = [...own, ...added];
+    const mergedHeaders = [...recordHeaders, ...addedHeaders];
     return {
       ...record,
       ...(key !== undefined && !record.key?.length && { key }),
       headers: delayMs === undefined
-        ? merged
-        : withNotBefore(merged, nowMs + Math.max(delayMs, 0)),
+        ? mergedHeaders
+        : withNotBefore(mergedHeaders, nowMs + Math.max(delayMs, 0)),
     };
   };
 }

@@ -159,7 +159,9 @@ export class RecordBuilder {
    */
   addValue(bytes: Uint8Array, range: { start: number; end: number }): void {
     const length = range.end - range.start;
-    if (!(bytes instanceof Uint8Array && isWithin(range, bytes.length))) {
+    if (
+      !(bytes instanceof Uint8Array && isRangeInBounds(range, bytes.length))
+    ) {
       throw invalidArgumentError("range", {
         actual: `${range.start} to ${range.end}`,
         expected: "a range within the given Uint8Array",
@@ -167,38 +169,40 @@ export class RecordBuilder {
     }
     this.#reserve(length + VALUE_OVERHEAD_BYTES);
     const target = this.#bytes;
-    let at = this.#size;
+    let position = this.#size;
     const bodyLength = length === 0 ? 0 : 1 + varintLength(length) + length;
-    target[at] = TAG_RECORDS;
-    at = writeVarint(target, at + 1, bodyLength);
+    target[position] = TAG_RECORDS;
+    position = writeVarint(target, position + 1, bodyLength);
     if (length > 0) {
-      target[at] = TAG_VALUE;
-      at = writeVarint(target, at + 1, length);
-      target.set(bytes.subarray(range.start, range.end), at);
+      target[position] = TAG_VALUE;
+      position = writeVarint(target, position + 1, length);
+      target.set(bytes.subarray(range.start, range.end), position);
     }
-    this.#size = at + length;
+    this.#size = position + length;
     this.#count += 1;
   }
 
   /** Returns a copy of the records added so far, and empties the builder. */
   take(): EncodedRecords {
     const records = this.#bytes.slice(0, this.#size);
-    const taken = { records, count: this.#count };
+    const batch = { records, count: this.#count };
     this.#size = 0;
     this.#count = 0;
-    return taken;
+    return batch;
   }
 
   #reserve(size: number): void {
-    const required = this.#size + size;
-    if (required <= this.#bytes.length) return;
-    const larger = new Uint8Array(Math.max(required, this.#bytes.length * 2));
-    larger.set(this.#bytes.subarray(0, this.#size));
-    this.#bytes = larger;
+    const requiredBytes = this.#size + size;
+    if (requiredBytes <= this.#bytes.length) return;
+    const grownBuffer = new Uint8Array(
+      Math.max(requiredBytes, this.#bytes.length * 2),
+    );
+    grownBuffer.set(this.#bytes.subarray(0, this.#size));
+    this.#bytes = grownBuffer;
   }
 }
 
-function isWithin(
+function isRangeInBounds(
   { start, end }: { readonly start: number; readonly end: number },
   length: number,
 ): boolean {
@@ -244,10 +248,12 @@ export function decodeJson<T = unknown>(
   try {
     return JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(value));
   } catch (cause) {
-    const at = record.offset === undefined ? "" : ` at offset ${record.offset}`;
+    const location = record.offset === undefined
+      ? ""
+      : ` at offset ${record.offset}`;
     throw new ProglogError(
       "invalid_argument",
-      `Cannot decode the record${at}: its value is not valid JSON`,
+      `Cannot decode the record${location}: its value is not valid JSON`,
       { cause },
     );
   }

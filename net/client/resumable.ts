@@ -86,7 +86,7 @@ export interface ResumableStoreOptions<
 const TIMEOUT_DEFAULT_MS = 30_000;
 const WRITER_TIMEOUT_MS_MIN = 1_000;
 
-const OPTIONS = {
+const OPTION_CHECKS = {
   url: parseUrls,
   token: optional(text),
   prefix: optional(text),
@@ -122,7 +122,7 @@ export function createResumableStore(
     writerTimeoutMs = TIMEOUT_DEFAULT_MS,
     retryTimeoutMs = TIMEOUT_DEFAULT_MS,
     fetch = globalThis.fetch,
-  } = readOptions(options, OPTIONS, {
+  } = readOptions(options, OPTION_CHECKS, {
     call: "createResumableStore()",
     critical: ["ttlMs"],
   });

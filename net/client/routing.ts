@@ -24,10 +24,10 @@ import {
   type ClientDial,
   closedError,
   Connections,
-  firstResult,
   HEDGE_DELAY_MS,
   isUnresponsiveError,
   type Route,
+  tryWithHedging,
 } from "./connections.ts";
 import {
   allAddresses,
@@ -35,17 +35,17 @@ import {
   type Endpoints,
   hasLeader,
   initialEndpoints,
-  Picker,
   type ServerList,
+  ServerPicker,
   updateEndpoints,
 } from "./endpoints.ts";
-import type { Retry } from "./retry.ts";
+import type { RetryState } from "./retry.ts";
 
 /**
  * Called with the address of a server that appears to be cut off from its
  * cluster.
  */
-type PartitionedListener = (address: string, symptom: PartitionedState) => void;
+type PartitionedListener = (address: string, symptom: PartitionSymptom) => void;
 
 /** Discovers the seed addresses of a cluster, and its expected ID. */
 export type Locate = () => Promise<
@@ -71,7 +71,7 @@ export interface PoolOptions {
 }
 
 /** Interval at which the server list is refreshed while the pool is in use. */
-const REFRESH_MS = 2_000;
+const REFRESH_INTERVAL_MS = 2_000;
 
 /**
  * Tracks the servers of a cluster, and routes the calls of one client to them.
@@ -81,9 +81,9 @@ export class ConnectionPool {
   readonly #connections: Connections;
   readonly #discovery: ServerDiscovery;
   readonly #locate: Locate | undefined;
-  readonly #picker = new Picker();
-  readonly #onLeader = new Set<(leader: string) => void>();
-  readonly #onPartitioned = new Set<PartitionedListener>();
+  readonly #picker = new ServerPicker();
+  readonly #leaderListeners = new Set<(leader: string) => void>();
+  readonly #partitionListeners = new Set<PartitionedListener>();
   #endpoints: Endpoints;
   /** Whether the server list must be fetched before the next call is routed. */
   #isStale = true;
@@ -93,9 +93,9 @@ export class ConnectionPool {
   #lastResponder: string | undefined;
   #cancelRefresh: (() => void) | undefined;
   /** The addresses for which a health check is in progress. */
-  readonly #suspects = new Set<string>();
+  readonly #addressesBeingChecked = new Set<string>();
   /** Whether a call was routed since the last periodic refresh. */
-  #isUsed = false;
+  #wasUsedRecently = false;
   #isClosed = false;
 
   constructor(options: PoolOptions) {
@@ -122,11 +122,13 @@ export class ConnectionPool {
    * Rejects if no server can be reached.
    */
   async route(kind: CallKind): Promise<Route> {
-    this.#isUsed = true;
+    this.#wasUsedRecently = true;
     if (this.#isStale) await this.#fetchServers();
     const order = this.#picker.order(kind, this.#endpoints);
     const connections = this.#connections;
-    return await connections.firstReachable(connections.avoidedLast(order));
+    return await connections.connectToFirstReachable(
+      connections.moveAvoidedToEnd(order),
+    );
   }
 
   /**
@@ -147,22 +149,22 @@ export class ConnectionPool {
    * other servers for the leader. Listeners are notified if the leader has
    * changed or the server is partitioned.
    */
-  suspect(address: string): void {
-    if (this.#isClosed || this.#suspects.has(address)) return;
-    this.#suspects.add(address);
-    this.#checkSuspect(address)
+  checkHealth(address: string): void {
+    if (this.#isClosed || this.#addressesBeingChecked.has(address)) return;
+    this.#addressesBeingChecked.add(address);
+    this.#runHealthCheck(address)
       // No other server responded either. The call's own deadline handles that.
       .catch(() => this.#scheduleRefresh())
-      .finally(() => this.#suspects.delete(address));
+      .finally(() => this.#addressesBeingChecked.delete(address));
   }
 
   /**
    * Registers a listener for leader changes. Returns a function that removes
    * it.
    */
-  onLeader(listener: (leader: string) => void): () => void {
-    this.#onLeader.add(listener);
-    return () => this.#onLeader.delete(listener);
+  onLeaderChange(listener: (leader: string) => void): () => void {
+    this.#leaderListeners.add(listener);
+    return () => this.#leaderListeners.delete(listener);
   }
 
   /**
@@ -171,8 +173,8 @@ export class ConnectionPool {
    * that removes it.
    */
   onPartitioned(listener: PartitionedListener): () => void {
-    this.#onPartitioned.add(listener);
-    return () => this.#onPartitioned.delete(listener);
+    this.#partitionListeners.add(listener);
+    return () => this.#partitionListeners.delete(listener);
   }
 
   /** Closes all connections and stops refreshing. */
@@ -192,12 +194,12 @@ export class ConnectionPool {
 
   #discover(): Promise<ServerList> {
     if (this.#locate === undefined || this.#lastResponder !== undefined) {
-      return this.#discovery.fetch(this.#discoveryOrder());
+      return this.#discovery.fetch(this.#getDiscoveryOrder());
     }
     return this.#locate().then(({ addresses, clusterId = "" }) => {
       this.#endpoints = initialEndpoints(addresses);
       this.#connections.pin.set(clusterId);
-      return this.#discovery.fetch(this.#discoveryOrder());
+      return this.#discovery.fetch(this.#getDiscoveryOrder());
     });
   }
 
@@ -205,34 +207,40 @@ export class ConnectionPool {
    * Returns the addresses to ask for the server list: the last one that
    * responded, then the seeds, then the rest.
    */
-  #discoveryOrder(): string[] {
-    const first = this.#lastResponder === undefined
+  #getDiscoveryOrder(): string[] {
+    const lastResponders = this.#lastResponder === undefined
       ? []
       : [this.#lastResponder];
-    const all = allAddresses(this.#endpoints);
-    const addresses = new Set([...first, ...this.#endpoints.seeds, ...all]);
-    return this.#connections.avoidedLast([...addresses]);
+    const knownAddresses = allAddresses(this.#endpoints);
+    const addresses = new Set([
+      ...lastResponders,
+      ...this.#endpoints.seeds,
+      ...knownAddresses,
+    ]);
+    return this.#connections.moveAvoidedToEnd([...addresses]);
   }
 
   #applyServerList(list: ServerList): void {
     this.#lastResponder = list.from;
     this.#connections.pinCluster(list.clusterId);
-    const before = this.#endpoints.leader;
+    const previousLeader = this.#endpoints.leader;
     this.#endpoints = updateEndpoints(this.#endpoints, list);
     this.#isStale = false;
     this.#connections.keepOnly(new Set(allAddresses(this.#endpoints)));
     this.#scheduleRefresh();
     const { leader } = this.#endpoints;
-    if (leader === undefined || leader === before) return;
-    for (const listener of [...this.#onLeader]) listener(leader);
+    if (leader === undefined || leader === previousLeader) return;
+    for (const listener of [...this.#leaderListeners]) listener(leader);
   }
 
   #scheduleRefresh(): void {
     if (this.#isClosed) return;
     this.#cancelRefresh?.();
-    this.#cancelRefresh = this.#scheduler.after(REFRESH_MS, () => {
-      if (this.#isUsed || this.#connections.inUse.length > 0) {
-        this.#isUsed = false;
+    this.#cancelRefresh = this.#scheduler.after(REFRESH_INTERVAL_MS, () => {
+      if (
+        this.#wasUsedRecently || this.#connections.addressesInUse.length > 0
+      ) {
+        this.#wasUsedRecently = false;
         // Ignore the error. If it persists, the next call reports it.
         this.#refresh().catch(() => this.#scheduleRefresh());
       } else this.#isStale = true;
@@ -252,11 +260,13 @@ export class ConnectionPool {
     }
   }
 
-  async #checkSuspect(address: string): Promise<void> {
-    const others = this.#discoveryOrder().filter((other) => other !== address);
-    if (others.length === 0) return;
+  async #runHealthCheck(address: string): Promise<void> {
+    const otherAddresses = this.#getDiscoveryOrder().filter((other) =>
+      other !== address
+    );
+    if (otherAddresses.length === 0) return;
     const probe = this.#discovery.probe(address);
-    const list = await this.#discovery.fetch(others);
+    const list = await this.#discovery.fetch(otherAddresses);
     if (this.#isClosed || !hasLeader(list)) return;
     this.#applyServerList(list);
     const state = await probe;
@@ -267,16 +277,18 @@ export class ConnectionPool {
    * Moves calls away from a partitioned server, unless it is the leader. In
    * that case it is merely slow, and no other server would be faster.
    */
-  #markPartitioned(address: string, state: PartitionedState): void {
+  #markPartitioned(address: string, state: PartitionSymptom): void {
     if (this.#endpoints.leader === address) return;
     this.#connections.avoid(address);
-    for (const listener of [...this.#onPartitioned]) listener(address, state);
+    for (const listener of [...this.#partitionListeners]) {
+      listener(address, state);
+    }
   }
 
   async #findPartitioned(): Promise<
-    { address: string; state: PartitionedState }[]
+    { address: string; state: PartitionSymptom }[]
   > {
-    const probes = this.#connections.inUse.map(async (address) => {
+    const probes = this.#connections.addressesInUse.map(async (address) => {
       const state = await this.#discovery.probe(address);
       return state === "healthy" ? [] : [{ address, state }];
     });
@@ -288,12 +300,12 @@ export class ConnectionPool {
  * Time without a response after which a server is suspected. It is longer than
  * a normal response time and shorter than an election.
  */
-export const SUSPECT_AFTER_MS = 400;
+export const SUSPICION_THRESHOLD_MS = 400;
 /**
  * Interval between checks of a suspected server. The other servers may not have
  * noticed its failure yet.
  */
-export const SUSPECT_AGAIN_MS = 150;
+export const HEALTH_CHECK_INTERVAL_MS = 150;
 
 interface HealthCheckOptions {
   readonly pool: ConnectionPool;
@@ -312,10 +324,10 @@ export async function awaitWithHealthChecks<T>(
   { pool, scheduler, address }: HealthCheckOptions,
 ): Promise<T> {
   const check = () => {
-    pool.suspect(address);
-    cancel = scheduler.after(SUSPECT_AGAIN_MS, check);
+    pool.checkHealth(address);
+    cancel = scheduler.after(HEALTH_CHECK_INTERVAL_MS, check);
   };
-  let cancel = scheduler.after(SUSPECT_AFTER_MS, check);
+  let cancel = scheduler.after(SUSPICION_THRESHOLD_MS, check);
   try {
     return await response;
   } finally {
@@ -343,26 +355,26 @@ export async function* streamResponses(
   { pool, scheduler, retry }: {
     readonly pool: ConnectionPool;
     readonly scheduler: Scheduler;
-    readonly retry: Pick<Retry, "within">;
+    readonly retry: Pick<RetryState, "withDeadline">;
   },
-  { kind, open, mayBeIdle: mayBeSilent, beforeEnd }: StreamCall,
+  { kind, open, mayBeIdle, beforeEnd }: StreamCall,
 ): AsyncGenerator<Uint8Array, void, undefined> {
-  const route = await retry.within(pool.route(kind));
+  const route = await retry.withDeadline(pool.route(kind));
   const { address, client } = route;
   const responses = open(client);
   let isPartitioned = false;
   let hasFailed = false;
-  const stopListening = pool.onPartitioned((partitioned) => {
-    if (partitioned !== address) return;
+  const stopListening = pool.onPartitioned((partitionedAddress) => {
+    if (partitionedAddress !== address) return;
     isPartitioned = true;
     responses.return?.();
   });
   try {
     for (let isFirst = true;; isFirst = false) {
-      const next = responses.next();
-      const { done, value } = await (mayBeSilent && !isFirst
-        ? next
-        : awaitWithHealthChecks(retry.within(next), {
+      const nextResponse = responses.next();
+      const { done, value } = await (mayBeIdle && !isFirst
+        ? nextResponse
+        : awaitWithHealthChecks(retry.withDeadline(nextResponse), {
           pool,
           scheduler,
           address,
@@ -392,13 +404,13 @@ export async function* streamResponses(
 const DISCOVERY_TIMEOUT_MS = 2_000;
 /** Maximum multiplier for the timeouts while no server responds. */
 const TIMEOUT_FACTOR_MAX = 16;
-const GET_SERVERS = "/log.v1.Log/GetServers";
+const GET_SERVERS_PATH = "/log.v1.Log/GetServers";
 
 /**
  * The symptom of a partitioned server: it does not respond, or it knows of no
  * leader.
  */
-type PartitionedState = "silent" | "leaderless";
+type PartitionSymptom = "silent" | "leaderless";
 
 /**
  * Fetches the server list with GetServers. If a server is unresponsive or knows
@@ -424,16 +436,16 @@ class ServerDiscovery {
    * leader, or otherwise any list. Throws if no server responds.
    */
   async fetch(addresses: readonly string[]): Promise<ServerList> {
-    let leaderless: ServerList | undefined;
+    let leaderlessList: ServerList | undefined;
     let failure: unknown;
-    const withLeader = await firstResult(
+    const listWithLeader = await tryWithHedging(
       addresses,
       this.#scheduler,
       async (address) => {
         try {
           const list = await this.#fetchFrom(address);
           if (hasLeader(list)) return list;
-          leaderless ??= list;
+          leaderlessList ??= list;
         } catch (error) {
           failure = chooseError(failure, toDiscoveryError(address, error));
           this.#connections.avoid(address);
@@ -441,7 +453,7 @@ class ServerDiscovery {
         return undefined;
       },
     );
-    const list = withLeader ?? leaderless;
+    const list = listWithLeader ?? leaderlessList;
     const connections = this.#connections;
     // Short timeouts skip a dead server quickly. If all servers time out, they
     // may just be slow.
@@ -454,20 +466,20 @@ class ServerDiscovery {
   }
 
   /** Reports whether a server responds promptly and knows of a leader. */
-  async probe(address: string): Promise<"healthy" | PartitionedState> {
-    const silence = deferred<PartitionedState>();
+  async probe(address: string): Promise<"healthy" | PartitionSymptom> {
+    const timeout = deferred<PartitionSymptom>();
     const cancel = this.#scheduler.after(
       HEDGE_DELAY_MS,
-      () => silence.resolve("silent"),
+      () => timeout.resolve("silent"),
     );
     try {
-      return await Promise.race([this.#fetchHealth(address), silence.promise]);
+      return await Promise.race([this.#fetchHealth(address), timeout.promise]);
     } finally {
       cancel();
     }
   }
 
-  async #fetchHealth(address: string): Promise<"healthy" | PartitionedState> {
+  async #fetchHealth(address: string): Promise<"healthy" | PartitionSymptom> {
     try {
       return hasLeader(await this.#fetchFrom(address))
         ? "healthy"
@@ -492,7 +504,11 @@ class ServerDiscovery {
       const options = {
         timeoutMs: DISCOVERY_TIMEOUT_MS * this.#connections.timeoutFactor,
       };
-      const response = await client.unary(GET_SERVERS, EMPTY_BYTES, options);
+      const response = await client.unary(
+        GET_SERVERS_PATH,
+        EMPTY_BYTES,
+        options,
+      );
       const { servers, clusterId } = decodeResponse(
         GetServersResponseSchema,
         response,

@@ -43,7 +43,7 @@ import { type ConnectionPool, streamResponses } from "./routing.ts";
 import { CURSOR_INFO_FIELDS } from "./cursors.ts";
 import { flattenBatches, type LogRecord } from "./records.ts";
 import { asProglogError } from "../rpc/error_status.ts";
-import { explainLoss, Reconnect } from "./reconnect.ts";
+import { explainDeletedRecords, ReconnectPolicy } from "./reconnect.ts";
 import type { RetryEnvironment } from "./retry.ts";
 
 /** The options of `ProglogClient.subscribe`. */
@@ -169,7 +169,7 @@ export interface SubscriptionDependencies extends RetryEnvironment {
 const LEASE_DEFAULT_MS = 10_000;
 /** Interval within which acknowledgements are combined into one message. */
 const ACK_INTERVAL_MS = 20;
-const PATH = methodPath(Consumers.method.subscribe);
+const SUBSCRIBE_PATH = methodPath(Consumers.method.subscribe);
 
 /**
  * An exclusive reader of a cursor, with at-least-once delivery. Create it with
@@ -181,7 +181,7 @@ export class Subscription
   readonly #deps: SubscriptionDependencies;
   readonly #clientId: string;
   readonly #leaseMs: number;
-  readonly #reconnect: Reconnect;
+  readonly #reconnect: ReconnectPolicy;
   /**
    * The log's ID, which keeps a reconnect from reading a new log of the same
    * name.
@@ -192,17 +192,17 @@ export class Subscription
   /**
    * Whether the current call holds the lease. It cannot commit until it does.
    */
-  #isLeased = false;
+  #holdsLease = false;
   #epoch = 0;
   /**
    * The offset of the next record to deliver. It decreases only if the cursor
    * was moved backwards.
    */
-  #nextToDeliver = 0;
+  #nextDeliveryOffset = 0;
   /** The offset before which the application has acknowledged all records. */
-  #acknowledged = 0;
+  #acknowledgedOffset = 0;
   /** The offset that the leader has confirmed as committed. */
-  #committed = 0;
+  #committedOffset = 0;
   #cancelAck: (() => void) | undefined;
   #cancelHeartbeat: (() => void) | undefined;
 
@@ -213,7 +213,7 @@ export class Subscription
   constructor(deps: SubscriptionDependencies) {
     this.#deps = deps;
     const { clientId, leaseMs, signal } = deps.options;
-    this.#reconnect = new Reconnect({ ...deps, signal });
+    this.#reconnect = new ReconnectPolicy({ ...deps, signal });
     this.#clientId = clientId ?? `client-${deps.random.nextU32()}`;
     this.#leaseMs = leaseMs ?? LEASE_DEFAULT_MS;
   }
@@ -222,10 +222,10 @@ export class Subscription
    * Returns a subscription that continues this one after a `fenced` error.
    * @internal
    */
-  successor(): Subscription {
-    const next = new Subscription(this.#deps);
-    if (this.#hasResponse) next.#recordResponse(this.#logId);
-    return next;
+  createSuccessor(): Subscription {
+    const subscription = new Subscription(this.#deps);
+    if (this.#hasResponse) subscription.#recordResponse(this.#logId);
+    return subscription;
   }
 
   /**
@@ -242,9 +242,9 @@ export class Subscription
    * acknowledged is ignored.
    */
   ack(nextOffset: WholeNumber): void {
-    const next = wholeNumber(nextOffset, "nextOffset");
-    if (next <= this.#acknowledged) return;
-    this.#acknowledged = next;
+    const checkedOffset = wholeNumber(nextOffset, "nextOffset");
+    if (checkedOffset <= this.#acknowledgedOffset) return;
+    this.#acknowledgedOffset = checkedOffset;
     this.#cancelAck ??= this.#deps.scheduler.after(
       ACK_INTERVAL_MS,
       () => this.#sendAck(),
@@ -258,10 +258,10 @@ export class Subscription
    * @throws {ProglogError} `fenced` if the lease was lost.
    */
   async flush(): Promise<void> {
-    const offset = this.#acknowledged;
-    if (offset <= this.#committed) return;
+    const offset = this.#acknowledgedOffset;
+    if (offset <= this.#committedOffset) return;
     await this.#deps.commit({ epoch: this.#epoch, offset });
-    this.#committed = Math.max(this.#committed, offset);
+    this.#committedOffset = Math.max(this.#committedOffset, offset);
   }
 
   /**
@@ -286,16 +286,16 @@ export class Subscription
     const retry = this.#reconnect;
     while (!retry.isCancelled) {
       try {
-        for await (const batch of this.#stream()) {
-          const fresh = sliceBatch(batch, this.#nextToDeliver);
-          if (fresh === undefined) continue;
-          this.#nextToDeliver = fresh.baseOffset + fresh.count;
-          yield fresh;
+        for await (const batch of this.#runCall()) {
+          const undelivered = sliceBatch(batch, this.#nextDeliveryOffset);
+          if (undelivered === undefined) continue;
+          this.#nextDeliveryOffset = undelivered.baseOffset + undelivered.count;
+          yield undelivered;
         }
-        await retry.pause(streamEndedError());
+        await retry.backOff(streamEndedError());
       } catch (error) {
         if (retry.isCancelled) return;
-        await retry.pause(explainLoss(asProglogError(error), log));
+        await retry.backOff(explainDeletedRecords(asProglogError(error), log));
       }
     }
   }
@@ -303,14 +303,14 @@ export class Subscription
   /** Commits the acknowledged offset, and releases the lease. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#reconnect.cancel();
-    if (this.#call !== undefined) await this.#end(this.#call);
+    if (this.#call !== undefined) await this.#commitAndClose(this.#call);
   }
 
   /**
    * Commits the acknowledged offset and closes the call. The commit comes
    * first, because the next subscriber starts as soon as the call closes.
    */
-  async #end(call: BidiCall): Promise<void> {
+  async #commitAndClose(call: BidiCall): Promise<void> {
     this.#cancelAck?.();
     this.#cancelAck = undefined;
     this.#cancelHeartbeat?.();
@@ -323,14 +323,14 @@ export class Subscription
   }
 
   /** Runs one Subscribe call: waits for the lease, then yields batches. */
-  async *#stream(): AsyncGenerator<ConsumeBatch> {
+  async *#runCall(): AsyncGenerator<ConsumeBatch> {
     const retry = this.#reconnect;
     const responses = streamResponses({ ...this.#deps, retry }, {
       kind: "write",
       mayBeIdle: true,
-      open: (client) => this.#open(client),
+      open: (client) => this.#openCall(client),
       beforeEnd: async () => {
-        if (this.#call !== undefined) await this.#end(this.#call);
+        if (this.#call !== undefined) await this.#commitAndClose(this.#call);
       },
     });
     try {
@@ -350,7 +350,7 @@ export class Subscription
   }
 
   #recordResponse(logId: number | undefined): void {
-    this.#reconnect.succeeded();
+    this.#reconnect.recordSuccess();
     this.#hasResponse = true;
     this.#logId ??= logId;
   }
@@ -362,7 +362,10 @@ export class Subscription
     if (waiting !== undefined) onWaiting?.(waiting.holder);
     if (lease !== undefined) this.#handleLease(lease);
     if (committedOffset !== undefined) {
-      this.#committed = Math.max(this.#committed, Number(committedOffset));
+      this.#committedOffset = Math.max(
+        this.#committedOffset,
+        Number(committedOffset),
+      );
     }
   }
 
@@ -370,25 +373,28 @@ export class Subscription
     const nextOffset = Number(lease.nextOffset);
     const lostRecords = Number(lease.lostRecords);
     this.#epoch = Number(lease.epoch);
-    this.#isLeased = true;
+    this.#holdsLease = true;
     // On the first lease, or if the cursor was moved backwards, local progress
     // is obsolete.
-    if (nextOffset < this.#committed || this.#nextToDeliver === 0) {
-      this.#nextToDeliver = nextOffset;
-      this.#acknowledged = nextOffset;
+    if (nextOffset < this.#committedOffset || this.#nextDeliveryOffset === 0) {
+      this.#nextDeliveryOffset = nextOffset;
+      this.#acknowledgedOffset = nextOffset;
     }
-    this.#committed = nextOffset;
+    this.#committedOffset = nextOffset;
     this.#deps.options.onLease?.({ nextOffset, lostRecords });
-    if (this.#acknowledged > nextOffset) this.#sendAck();
+    if (this.#acknowledgedOffset > nextOffset) this.#sendAck();
   }
 
-  #open(client: GrpcClient): BidiCall["responses"] {
+  #openCall(client: GrpcClient): BidiCall["responses"] {
     const { options } = this.#deps;
     const { log = "", cursor, start = "offset", offset = 0 } = options;
     const { signal, appendTimes } = options;
-    const call = client.bidi(PATH, signal === undefined ? {} : { signal });
+    const call = client.bidi(
+      SUBSCRIBE_PATH,
+      signal === undefined ? {} : { signal },
+    );
     this.#call = call;
-    this.#isLeased = false;
+    this.#holdsLease = false;
     this.#send({
       open: {
         log,
@@ -423,8 +429,10 @@ export class Subscription
   #sendAck(): void {
     this.#cancelAck?.();
     this.#cancelAck = undefined;
-    if (!this.#isLeased || this.#acknowledged <= this.#committed) return;
-    this.#send({ commit: { nextOffset: BigInt(this.#acknowledged) } });
+    if (
+      !this.#holdsLease || this.#acknowledgedOffset <= this.#committedOffset
+    ) return;
+    this.#send({ commit: { nextOffset: BigInt(this.#acknowledgedOffset) } });
   }
 
   /**
@@ -451,18 +459,18 @@ function streamEndedError(): ProglogError {
  */
 function sliceBatch(
   batch: ConsumeBatch,
-  next: number,
+  startOffset: number,
 ): ConsumeBatch | undefined {
   const { baseOffset, count, records } = batch;
-  const skipCount = next - baseOffset;
+  const skipCount = startOffset - baseOffset;
   if (skipCount <= 0) return batch;
   if (skipCount >= count) return undefined;
   const cursor = new RecordCursor(records);
-  for (let n = 0; n < skipCount; n++) cursor.next();
+  for (let skipped = 0; skipped < skipCount; skipped++) cursor.next();
   const remaining = records.subarray(cursor.end);
   return {
     ...batch,
-    baseOffset: next,
+    baseOffset: startOffset,
     count: count - skipCount,
     records: remaining,
   };

@@ -60,7 +60,7 @@ export interface TestAgent extends AsyncDisposable {
   stop(): Promise<void>;
 }
 
-const OPTIONS = {
+const OPTION_CHECKS = {
   executable: optional(text),
   args: optional(listOf(text)),
   startTimeoutMs: optional(milliseconds),
@@ -75,7 +75,7 @@ const LOG_CHARS_MAX = 4_000;
  * removes the directory. The operating system closes that pipe when the test
  * process exits, even after a crash.
  */
-const SUPERVISOR = `
+const SUPERVISOR_SCRIPT = `
 directory=$1
 shift
 exec 3<&0 4>&2 2>/dev/null
@@ -105,14 +105,19 @@ export async function startTestAgent(
     executable = findExecutable(),
     args = [],
     startTimeoutMs = START_TIMEOUT_DEFAULT_MS,
-  } = readOptions(options, OPTIONS, { call: "startTestAgent()" });
+  } = readOptions(options, OPTION_CHECKS, { call: "startTestAgent()" });
   const agent = new AgentProcess(executable, args);
   let addr: string;
   try {
     addr = await agent.waitForAddress(startTimeoutMs);
-    const probe = createClient({ addrs: [addr], timeoutMs: startTimeoutMs });
+    const probeClient = createClient({
+      addrs: [addr],
+      timeoutMs: startTimeoutMs,
+    });
     // Only a leader responds to this call, so it waits for the election.
-    await probe.logs.describe("default").finally(() => probe.close());
+    await probeClient.logs.describe("default").finally(() =>
+      probeClient.close()
+    );
   } catch (error) {
     await agent.stop();
     throw error;
@@ -131,15 +136,15 @@ export async function startTestAgent(
 
 function findExecutable(): string {
   const directories: string[] = [];
-  for (let at = process.cwd();; at = dirname(at)) {
-    directories.push(join(at, "node_modules", ".bin"));
-    if (at === dirname(at)) break;
+  for (let current = process.cwd();; current = dirname(current)) {
+    directories.push(join(current, "node_modules", ".bin"));
+    if (current === dirname(current)) break;
   }
   directories.push(...(process.env["PATH"] ?? "").split(delimiter));
-  const found = directories.filter((directory) => directory !== "")
+  const executablePath = directories.filter((directory) => directory !== "")
     .map((directory) => join(directory, "proglog"))
     .find((path) => existsSync(path));
-  if (found !== undefined) return found;
+  if (executablePath !== undefined) return executablePath;
   throw new ProglogError(
     "not_found",
     'Cannot start a test agent: proglog is not in node_modules/.bin or PATH. Install the package "proglog", or set the option executable',
@@ -165,12 +170,12 @@ class AgentProcess {
     // In its own process group, the supervisor survives Ctrl-C and cleans up.
     this.#child = spawn("/bin/sh", [
       "-c",
-      SUPERVISOR,
+      SUPERVISOR_SCRIPT,
       "sh",
       directory,
       ...command,
     ], {
-      env: isolatedEnvironment(directory),
+      env: createIsolatedEnvironment(directory),
       stdio: ["pipe", "ignore", "pipe"],
       detached: true,
     });
@@ -226,14 +231,14 @@ class AgentProcess {
 }
 
 /** Returns this process's environment without the user's proglog settings. */
-function isolatedEnvironment(
+function createIsolatedEnvironment(
   directory: string,
 ): Record<string, string | undefined> {
-  const kept = Object.entries(process.env).filter(([name]) =>
+  const inheritedVariables = Object.entries(process.env).filter(([name]) =>
     !name.startsWith("PROGLOG_") || name === "PROGLOG_CACHE_DIR"
   );
   return {
-    ...Object.fromEntries(kept),
+    ...Object.fromEntries(inheritedVariables),
     PROGLOG_CONFIG_DIR: directory,
     // Other commands must not find this agent as the local one.
     PROGLOG_RUNTIME_DIR: directory,

@@ -32,22 +32,22 @@ import {
   toBinary,
 } from "../rpc/protobuf.ts";
 import { asProglogError } from "../rpc/error_status.ts";
-import { Retry, type RetryEnvironment } from "./retry.ts";
+import { type RetryEnvironment, RetryState } from "./retry.ts";
 import { type ConnectionPool, streamResponses } from "./routing.ts";
 
-const PATH = methodPath(Queues.method.work);
+const WORK_PATH = methodPath(Queues.method.work);
 /**
  * Maximum lease duration on agents older than 0.3.0, which do not report the
  * duration that they grant.
  */
-const OLD_LEASE_MAX_MS = 300_000;
+const LEGACY_LEASE_MAX_MS = 300_000;
 /**
  * Maximum number of results per request. Including their reasons, they fit in
  * the 64 KiB that every agent accepts.
  */
 const RESULTS_PER_REQUEST = 64;
 /** Duration of an outage after which a warning is emitted. */
-const OUTAGE_WARNING_MS = 3_000;
+const OUTAGE_WARNING_THRESHOLD_MS = 3_000;
 
 /**
  * The dependencies of a worker.
@@ -59,7 +59,7 @@ export interface WorkDependencies extends RetryEnvironment {
 }
 
 /** The result of a job, as it is sent to the leader. */
-export interface Result {
+export interface AttemptResult {
   readonly outcome: Outcome;
   readonly reason?: string;
   readonly retryAfterMs?: bigint;
@@ -75,7 +75,7 @@ export interface HeldJob {
   /** The fencing epoch of the job's queue; 0 for agents older than 0.3.0. */
   readonly epoch: bigint;
   /** The job's result; undefined while it is running. */
-  readonly result: Result | undefined;
+  readonly result: AttemptResult | undefined;
   /** Whether the job was aborted, for example because the lease expired. */
   readonly isAborted: boolean;
   /** Called when the job's result is committed. */
@@ -105,10 +105,10 @@ export interface WorkSessionOptions {
 export class WorkSession {
   readonly #deps: WorkDependencies;
   readonly #options: WorkSessionOptions;
-  readonly #retry: Retry;
-  readonly #held = new Map<number, HeldJob>();
+  readonly #retry: RetryState;
+  readonly #heldJobs = new Map<number, HeldJob>();
   /** The jobs whose results have not been sent on the current call yet. */
-  #unsent: HeldJob[] = [];
+  #jobsWithUnsentResults: HeldJob[] = [];
   #call: BidiCall | undefined;
   /** Whether the leader has accepted the current call. */
   #isJoined = false;
@@ -123,9 +123,9 @@ export class WorkSession {
   #hasEnded = false;
   #leaseMs: number;
   /** The send times of the heartbeats that are awaiting a response. */
-  #heartbeatsMs: number[] = [];
+  #heartbeatSendTimesMs: number[] = [];
   #cancelHeartbeat: () => void = () => undefined;
-  #cancelLease: () => void = () => undefined;
+  #cancelLeaseTimer: () => void = () => undefined;
   /** The time at which the previous call failed. */
   #lastFailureMs = -Infinity;
   /**
@@ -137,7 +137,7 @@ export class WorkSession {
   constructor(deps: WorkDependencies, options: WorkSessionOptions) {
     this.#deps = deps;
     this.#options = options;
-    this.#retry = new Retry(deps, deps.timeoutMs);
+    this.#retry = new RetryState(deps, deps.timeoutMs);
     this.#capacity = options.capacity;
     this.#leaseMs = Math.max(
       QUEUE_LEASE_MIN_MS,
@@ -154,20 +154,22 @@ export class WorkSession {
     try {
       for (;;) {
         const failure = await this.#runCall();
-        if (this.#isDone) return;
-        await this.#pause(
-          this.#isOwnCall(failure) ? displacedError(failure) : failure,
+        if (this.#isFinished) return;
+        await this.#backOff(
+          this.#wasDisplacedByOwnCall(failure)
+            ? displacedError(failure)
+            : failure,
         );
-        if (this.#isDone) return;
+        if (this.#isFinished) return;
       }
     } catch (error) {
-      for (const job of this.#held.values()) {
-        this.#lose(job.offset, asProglogError(error));
+      for (const job of this.#heldJobs.values()) {
+        this.#markJobLost(job.offset, asProglogError(error));
       }
       throw error;
     } finally {
       this.#hasEnded = true;
-      this.#cancelLease();
+      this.#cancelLeaseTimer();
     }
   }
 
@@ -175,36 +177,38 @@ export class WorkSession {
    * Sends the result of a job, unless the job has since been delivered to this
    * worker again.
    */
-  report(job: HeldJob): void {
-    const isReplaced = (this.#held.get(job.offset) ?? job) !== job;
+  sendResult(job: HeldJob): void {
+    const isReplaced = (this.#heldJobs.get(job.offset) ?? job) !== job;
     if (isReplaced || this.#hasEnded) {
       return job.onLost(jobLostError(job.offset));
     }
-    this.#held.set(job.offset, job);
+    this.#heldJobs.set(job.offset, job);
     // Batch all results of the current tick into one request.
-    if (this.#unsent.push(job) === 1) queueMicrotask(() => this.#flush());
+    if (this.#jobsWithUnsentResults.push(job) === 1) {
+      queueMicrotask(() => this.#flushResults());
+    }
   }
 
   /** Tells the leader to send no further jobs. */
-  stopTaking(): void {
+  stopAcceptingJobs(): void {
     if (this.#capacity === 0) return;
     this.#capacity = 0;
-    if (this.#isJoined) this.#heartbeat();
+    if (this.#isJoined) this.#sendHeartbeat();
   }
 
   /** Ends the session as soon as it holds no jobs. */
   close(): void {
     this.#isClosing = true;
     this.#retry.interrupt();
-    this.#endIfDone();
+    this.#endIfFinished();
   }
 
-  get #isDone(): boolean {
-    return this.#isClosing && this.#held.size === 0;
+  get #isFinished(): boolean {
+    return this.#isClosing && this.#heldJobs.size === 0;
   }
 
-  #endIfDone(): void {
-    if (!this.#isDone) return;
+  #endIfFinished(): void {
+    if (!this.#isFinished) return;
     this.#cancelHeartbeat();
     if (this.#isJoined) this.#call?.requests.end();
     else this.#disconnect();
@@ -221,13 +225,13 @@ export class WorkSession {
       kind: "write",
       mayBeIdle: true,
       open: (client) => {
-        const call = this.#call = client.bidi(PATH, {});
+        const call = this.#call = client.bidi(WORK_PATH, {});
         this.#sendOpen();
         return call.responses;
       },
     });
     try {
-      for await (const response of responses) this.#receive(response);
+      for await (const response of responses) this.#handleResponse(response);
       return new ProglogError("unavailable", "The agent ended the call");
     } catch (error) {
       return this.#retry.errorToReport(asProglogError(error));
@@ -239,13 +243,13 @@ export class WorkSession {
   }
 
   /** Waits before the next call, and warns once if the outage persists. */
-  async #pause(failure: ProglogError): Promise<void> {
+  async #backOff(failure: ProglogError): Promise<void> {
     if (!this.#hasEverJoined || this.#isClosing) {
-      return await this.#retry.pause(failure);
+      return await this.#retry.backOff(failure);
     }
-    await this.#retry.pauseWithoutDeadline(failure);
+    await this.#retry.backOffWithoutDeadline(failure);
     const nowMs = this.#deps.clock.monotonicMs();
-    this.#warnAtMs ??= nowMs + OUTAGE_WARNING_MS;
+    this.#warnAtMs ??= nowMs + OUTAGE_WARNING_THRESHOLD_MS;
     if (nowMs < this.#warnAtMs) return;
     this.#warnAtMs = Infinity;
     const message =
@@ -262,7 +266,7 @@ export class WorkSession {
    * where it looks like a second worker with the same name. For any other
    * failure, this method records the time and returns false.
    */
-  #isOwnCall({ details }: ProglogError): boolean {
+  #wasDisplacedByOwnCall({ details }: ProglogError): boolean {
     const nowMs = this.#deps.clock.monotonicMs();
     if (details["worker"] === this.#options.worker) {
       return nowMs < this.#lastFailureMs + this.#leaseMs;
@@ -273,8 +277,8 @@ export class WorkSession {
 
   #sendOpen(): void {
     const { queue, worker, capacity, leaseMs = 0 } = this.#options;
-    this.#heartbeatsMs = [this.#deps.clock.monotonicMs()];
-    const holding = [...this.#held.values()].map((job) => ({
+    this.#heartbeatSendTimesMs = [this.#deps.clock.monotonicMs()];
+    const holding = [...this.#heldJobs.values()].map((job) => ({
       ...toJobId(job),
       outcome: job.result?.outcome ?? Outcome.UNSPECIFIED,
     }));
@@ -292,33 +296,35 @@ export class WorkSession {
     });
   }
 
-  #receive(bytes: Uint8Array): void {
+  #handleResponse(bytes: Uint8Array): void {
     const { jobs, settled, lost, ready, leaseMs, logId } = decodeResponse(
       WorkResponseSchema,
       bytes,
     );
-    this.#retry.succeeded();
+    this.#retry.recordSuccess();
     this.#logId ||= logId;
-    for (const offset of settled) this.#confirm(Number(offset));
+    for (const offset of settled) this.#confirmResult(Number(offset));
     for (const offset of lost) {
-      this.#lose(Number(offset), jobLostError(Number(offset)));
+      this.#markJobLost(Number(offset), jobLostError(Number(offset)));
     }
     for (const job of jobs) {
       const offset = Number(job.offset);
-      const earlier = this.#held.get(offset);
+      const previousDelivery = this.#heldJobs.get(offset);
       // A success for an earlier delivery of this job is in flight, and will
       // also complete the new delivery.
-      if (earlier?.result?.outcome === Outcome.DONE) continue;
-      earlier?.onLost(jobLostError(offset));
-      this.#held.set(offset, this.#options.onJob(job));
+      if (previousDelivery?.result?.outcome === Outcome.DONE) continue;
+      previousDelivery?.onLost(jobLostError(offset));
+      this.#heldJobs.set(offset, this.#options.onJob(job));
     }
     if (ready) {
-      this.#handleJoined(leaseMs || Math.min(this.#leaseMs, OLD_LEASE_MAX_MS));
+      this.#handleJoined(
+        leaseMs || Math.min(this.#leaseMs, LEGACY_LEASE_MAX_MS),
+      );
     }
     if (ready || jobs.length + settled.length + lost.length === 0) {
       this.#extendLease();
     }
-    this.#endIfDone();
+    this.#endIfFinished();
   }
 
   #handleJoined(leaseMs: number): void {
@@ -333,34 +339,36 @@ export class WorkSession {
       );
     }
     this.#warnAtMs = undefined;
-    this.#unsent = [...this.#held.values()].filter(({ result }) => result);
-    this.#flush();
-    if (this.#capacity === 0) this.#heartbeat();
+    this.#jobsWithUnsentResults = [...this.#heldJobs.values()].filter((
+      { result },
+    ) => result);
+    this.#flushResults();
+    if (this.#capacity === 0) this.#sendHeartbeat();
     else this.#scheduleHeartbeat();
   }
 
-  #flush(): void {
-    const unsent = this.#unsent.filter((job) =>
-      this.#held.get(job.offset) === job
+  #flushResults(): void {
+    const unsent = this.#jobsWithUnsentResults.filter((job) =>
+      this.#heldJobs.get(job.offset) === job
     );
-    this.#unsent = [];
+    this.#jobsWithUnsentResults = [];
     if (!this.#isJoined) return;
-    for (let at = 0; at < unsent.length; at += RESULTS_PER_REQUEST) {
-      const jobs = unsent.slice(at, at + RESULTS_PER_REQUEST);
+    for (let start = 0; start < unsent.length; start += RESULTS_PER_REQUEST) {
+      const jobs = unsent.slice(start, start + RESULTS_PER_REQUEST);
       this.#send({
         results: jobs.map(toWireResult),
       });
     }
   }
 
-  #confirm(offset: number): void {
-    const job = this.#held.get(offset);
+  #confirmResult(offset: number): void {
+    const job = this.#heldJobs.get(offset);
     // Agents before 0.3.0 also report a running job as settled if it has failed
     // in the meantime.
     if (job?.result === undefined) {
-      return this.#lose(offset, jobLostError(offset));
+      return this.#markJobLost(offset, jobLostError(offset));
     }
-    this.#held.delete(offset);
+    this.#heldJobs.delete(offset);
     job.onConfirmed();
     // After a job is released, agents older than 0.3.0 dispatch further jobs
     // only on a new call.
@@ -369,14 +377,14 @@ export class WorkSession {
     if (isStalled && this.#capacity > 0) this.#disconnect();
   }
 
-  #lose(offset: number, reason: ProglogError): void {
-    const job = this.#held.get(offset);
-    this.#held.delete(offset);
+  #markJobLost(offset: number, reason: ProglogError): void {
+    const job = this.#heldJobs.get(offset);
+    this.#heldJobs.delete(offset);
     job?.onLost(reason);
   }
 
-  #heartbeat(): void {
-    this.#heartbeatsMs.push(this.#deps.clock.monotonicMs());
+  #sendHeartbeat(): void {
+    this.#heartbeatSendTimesMs.push(this.#deps.clock.monotonicMs());
     this.#send({});
     this.#scheduleHeartbeat();
   }
@@ -388,7 +396,7 @@ export class WorkSession {
     const delayMs = Math.min(this.#leaseMs, QUEUE_LEASE_DEFAULT_MS) / 3;
     this.#cancelHeartbeat = this.#deps.scheduler.after(
       delayMs,
-      () => this.#heartbeat(),
+      () => this.#sendHeartbeat(),
     );
   }
 
@@ -397,28 +405,31 @@ export class WorkSession {
    */
   #extendLease(): void {
     const { scheduler, clock } = this.#deps;
-    const sentMs = this.#heartbeatsMs.shift();
+    const sentMs = this.#heartbeatSendTimesMs.shift();
     if (sentMs === undefined) return;
-    this.#cancelLease();
+    this.#cancelLeaseTimer();
     const remainingMs = Math.max(
       0,
       sentMs + this.#leaseMs - clock.monotonicMs(),
     );
-    this.#cancelLease = scheduler.after(remainingMs, () => this.#expire());
+    this.#cancelLeaseTimer = scheduler.after(
+      remainingMs,
+      () => this.#handleLeaseExpiry(),
+    );
   }
 
-  #expire(): void {
+  #handleLeaseExpiry(): void {
     const message =
       `The worker's lease of ${this.#leaseMs} ms has expired, so its jobs may be reassigned. The leader was unreachable, or a handler blocked the event loop`;
     const reason = new ProglogError("fenced", message, {
       details: { kind: "lease_expired" },
     });
-    if (this.#held.size > 0) this.#options.onWarning(reason);
+    if (this.#heldJobs.size > 0) this.#options.onWarning(reason);
     // Reconnect: the next call establishes which jobs this worker still holds.
     this.#disconnect();
-    for (const job of [...this.#held.values()]) {
+    for (const job of [...this.#heldJobs.values()]) {
       if (job.result === undefined && !job.onLeaseExpired(reason)) {
-        this.#held.delete(job.offset);
+        this.#heldJobs.delete(job.offset);
       }
     }
   }

@@ -4,8 +4,8 @@ import * as fs from "node:fs";
 import { openLibc } from "./libc.ts";
 
 /** File system magic numbers, as reported by statfs(2). */
-const BTRFS = 0x9123683e;
-const ZFS = 0x2fc12fc1;
+const BTRFS_MAGIC = 0x9123683e;
+const ZFS_MAGIC = 0x2fc12fc1;
 /**
  * Extent size to use on btrfs. It frees only whole extents, so they must be
  * small for a truncation to free space.
@@ -22,20 +22,24 @@ export function allocate(
   sizeBytes: number,
 ): void {
   const { type } = fs.statfsSync(path);
-  if (type === BTRFS) {
-    const fromBytes = fs.fstatSync(descriptor).size;
+  if (type === BTRFS_MAGIC) {
+    const startPosition = fs.fstatSync(descriptor).size;
     const stepBytes = BTRFS_EXTENT_BYTES;
-    fallocate(descriptor, { fromBytes, sizeBytes, stepBytes });
-  } else if (type !== ZFS) {
+    fallocate(descriptor, { startPosition, sizeBytes, stepBytes });
+  } else if (type !== ZFS_MAGIC) {
     // Start at position 0, because copying the file may have made it sparse.
-    fallocate(descriptor, { fromBytes: 0, sizeBytes, stepBytes: sizeBytes });
+    fallocate(descriptor, {
+      startPosition: 0,
+      sizeBytes,
+      stepBytes: sizeBytes,
+    });
   }
   // If fallocate is unavailable or reserves nothing, fill the file with random
   // bytes, which compression cannot shrink. If fallocate failed, this write
   // reports the reason.
-  for (let at = fs.fstatSync(descriptor).size; at < sizeBytes;) {
-    const bytes = randomFillSync(new Uint8Array(sizeBytes - at));
-    at += fs.writeSync(descriptor, bytes, 0, bytes.length, at);
+  for (let position = fs.fstatSync(descriptor).size; position < sizeBytes;) {
+    const bytes = randomFillSync(new Uint8Array(sizeBytes - position));
+    position += fs.writeSync(descriptor, bytes, 0, bytes.length, position);
   }
 }
 
@@ -45,8 +49,8 @@ export function allocate(
  */
 function fallocate(
   descriptor: number,
-  { fromBytes, sizeBytes, stepBytes }: {
-    readonly fromBytes: number;
+  { startPosition, sizeBytes, stepBytes }: {
+    readonly startPosition: number;
     readonly sizeBytes: number;
     readonly stepBytes: number;
   },
@@ -55,9 +59,15 @@ function fallocate(
     fallocate: { parameters: ["i32", "i32", "i64", "i64"], result: "i32" },
   });
   if (libc === undefined) return;
-  for (let at = fromBytes; at < sizeBytes; at += stepBytes) {
-    const length = BigInt(Math.min(stepBytes, sizeBytes - at));
-    if (libc.symbols.fallocate(descriptor, 0, BigInt(at), length) !== 0) break;
+  for (
+    let position = startPosition;
+    position < sizeBytes;
+    position += stepBytes
+  ) {
+    const length = BigInt(Math.min(stepBytes, sizeBytes - position));
+    if (libc.symbols.fallocate(descriptor, 0, BigInt(position), length) !== 0) {
+      break;
+    }
   }
   libc.close();
 }

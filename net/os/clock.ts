@@ -6,7 +6,7 @@ import type { Clock, Scheduler } from "../../core/env.ts";
  * Maximum delay of a runtime timer, almost 25 days. A longer delay would fire
  * immediately.
  */
-const TIMER_MS_MAX = 2 ** 31 - 1;
+const TIMER_DELAY_MAX_MS = 2 ** 31 - 1;
 
 /** Returns the system's wall clock and monotonic clock. */
 export function createClock(): Clock {
@@ -24,12 +24,15 @@ export function createScheduler(): Scheduler {
   return {
     after(delayMs, callback) {
       let timer: ReturnType<typeof setTimeout>;
-      const wait = (remainingMs: number) => {
-        timer = remainingMs <= TIMER_MS_MAX
+      const schedule = (remainingMs: number) => {
+        timer = remainingMs <= TIMER_DELAY_MAX_MS
           ? setTimeout(callback, remainingMs)
-          : setTimeout(() => wait(remainingMs - TIMER_MS_MAX), TIMER_MS_MAX);
+          : setTimeout(
+            () => schedule(remainingMs - TIMER_DELAY_MAX_MS),
+            TIMER_DELAY_MAX_MS,
+          );
       };
-      wait(delayMs);
+      schedule(delayMs);
       return () => clearTimeout(timer);
     },
   };
@@ -40,5 +43,5 @@ export function createScheduler(): Scheduler {
  * does not keep the process alive.
  */
 export function timeoutSignal(delayMs: number): AbortSignal {
-  return AbortSignal.timeout(Math.min(delayMs, TIMER_MS_MAX));
+  return AbortSignal.timeout(Math.min(delayMs, TIMER_DELAY_MAX_MS));
 }

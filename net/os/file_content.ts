@@ -13,7 +13,7 @@ export const HEAD_BYTES = 1024;
  * Number of bytes preceding a read position that are kept to verify that
  * position.
  */
-export const BEFORE_BYTES = 256;
+export const PRECEDING_BYTES = 256;
 
 /** The metadata of a file. */
 export interface FileInfo {
@@ -72,16 +72,25 @@ export function openContent(path: string): FileContent {
   };
 }
 
-function readRange(file: number, { position, length }: ByteRange): Uint8Array {
+function readRange(
+  descriptor: number,
+  { position, length }: ByteRange,
+): Uint8Array {
   const bytes = new Uint8Array(length);
-  let done = 0;
-  while (done < length) {
-    const at = position + done;
-    const count = fs.readSync(file, bytes, done, length - done, at);
+  let bytesRead = 0;
+  while (bytesRead < length) {
+    const readPosition = position + bytesRead;
+    const count = fs.readSync(
+      descriptor,
+      bytes,
+      bytesRead,
+      length - bytesRead,
+      readPosition,
+    );
     if (count === 0) break;
-    done += count;
+    bytesRead += count;
   }
-  return bytes.subarray(0, done);
+  return bytes.subarray(0, bytesRead);
 }
 
 /**
@@ -124,7 +133,7 @@ export function readBytesBefore(
   content: FileContent,
   position: number,
 ): string {
-  const length = Math.min(position, BEFORE_BYTES);
+  const length = Math.min(position, PRECEDING_BYTES);
   return readLatin1(content, { position: position - length, length });
 }
 
@@ -137,10 +146,11 @@ export function hasFingerprint(
   if (readLatin1(content, { position: position - length, length }) !== before) {
     return false;
   }
-  const start = readLatin1(content, { position: 0, length: head.length });
+  const actualHead = readLatin1(content, { position: 0, length: head.length });
   // `fallocate --punch-hole` replaces the start of a file with NULs without
   // moving the rest.
-  return start === head || (hasOnlyNuls(start) && !hasOnlyNuls(before));
+  return actualHead === head ||
+    (hasOnlyNuls(actualHead) && !hasOnlyNuls(before));
 }
 
 /** Returns a hash of the start and the end of the file's first `size` bytes. */

@@ -16,12 +16,14 @@ export interface FileLock {
  * undefined if another process holds the lock.
  */
 export function tryLock(path: string, mode: number): FileLock | undefined {
-  return typeof Deno === "undefined" ? lockByDatabase(path) : lock(path, mode);
+  return typeof Deno === "undefined"
+    ? tryLockWithSqlite(path)
+    : tryLockWithDeno(path, mode);
 }
 
 /** Takes a lock with Deno's file locking API. */
-function lock(path: string, mode: number): FileLock | undefined {
-  const file = openForLock(path, mode);
+function tryLockWithDeno(path: string, mode: number): FileLock | undefined {
+  const file = openLockFile(path, mode);
   if (file.tryLockSync(true)) return { release: () => unlockAndClose(file) };
   file.close();
   return undefined;
@@ -44,7 +46,7 @@ function unlockAndClose(file: Deno.FsFile): void {
  * Opens the lock file. On a read-only mount it is still locked, because another
  * process may have the same directory mounted for writing.
  */
-function openForLock(path: string, mode: number): Deno.FsFile {
+function openLockFile(path: string, mode: number): Deno.FsFile {
   try {
     return Deno.openSync(path, { create: true, write: true, mode });
   } catch (error) {
@@ -61,7 +63,7 @@ const SQLITE_BUSY = 5;
  * SQLite transaction. Nothing is written. This lock and Deno's do not exclude
  * each other.
  */
-function lockByDatabase(path: string): FileLock | undefined {
+function tryLockWithSqlite(path: string): FileLock | undefined {
   // Node 20 has neither `getBuiltinModule` nor `node:sqlite`.
   const sqlite = process.getBuiltinModule?.("node:sqlite");
   if (sqlite === undefined) {

@@ -26,7 +26,7 @@ const FILE_BYTES_MAX = 256 * 1024 * 1024;
 /**
  * Buffer space beyond a file's reported size, which is 0 for pipes and devices.
  */
-const READ_BYTES = 4096;
+const EXTRA_BUFFER_BYTES = 4096;
 
 /** Describes a file in error messages. */
 export interface FileDescription {
@@ -83,23 +83,23 @@ export function readBytes(
 
 /** Returns the content of a file, or undefined if it is larger than `bytesMax`. */
 function readUpTo(path: string, bytesMax: number): Uint8Array | undefined {
-  const file = fs.openSync(path, "r");
+  const descriptor = fs.openSync(path, "r");
   try {
-    const { size } = fs.fstatSync(file);
+    const { size } = fs.fstatSync(descriptor);
     if (size > bytesMax) return undefined;
-    let bytes = new Uint8Array(size + READ_BYTES);
+    let bytes = new Uint8Array(size + EXTRA_BUFFER_BYTES);
     for (let length = 0; length <= bytesMax;) {
       if (length === bytes.length) {
         bytes = concatBytes([bytes, new Uint8Array(length)]);
       }
       const freeBytes = bytes.length - length;
-      const count = fs.readSync(file, bytes, length, freeBytes, null);
+      const count = fs.readSync(descriptor, bytes, length, freeBytes, null);
       if (count === 0) return bytes.slice(0, length);
       length += count;
     }
     return undefined;
   } finally {
-    fs.closeSync(file);
+    fs.closeSync(descriptor);
   }
 }
 
@@ -145,18 +145,18 @@ function classifyError(systemCode: string): readonly [ErrorCode, string] {
  * exist or is not a directory.
  */
 export function listNames(directory: string): string[] | undefined {
-  return unlessMissing(() => fs.readdirSync(directory).sort());
+  return ignoreMissing(() => fs.readdirSync(directory).sort());
 }
 
 /**
  * Reports whether a path exists. A dangling symbolic link counts as existing.
  */
 export function pathExists(path: string): boolean {
-  return unlessMissing(() => fs.lstatSync(path)) !== undefined;
+  return ignoreMissing(() => fs.lstatSync(path)) !== undefined;
 }
 
 /** Runs a file operation, and returns undefined if the path does not exist. */
-function unlessMissing<T>(operation: () => T): T | undefined {
+function ignoreMissing<T>(operation: () => T): T | undefined {
   try {
     return operation();
   } catch (error) {
@@ -194,30 +194,33 @@ export interface TextFile {
  * and keeps the mode and the owner of an existing file.
  */
 export function writeAtomically(...files: readonly TextFile[]): void {
-  const byTarget = new Map<string, TextFile & { readonly target: Target }>();
+  const filesByTarget = new Map<
+    string,
+    TextFile & { readonly target: Target }
+  >();
   for (const file of files) {
     const target = resolveTarget(file.path);
-    const other = byTarget.get(target.path);
-    if (other !== undefined && other.text !== file.text) {
-      throw writeError(file.path, `it is the same file as ${other.path}`);
+    const duplicate = filesByTarget.get(target.path);
+    if (duplicate !== undefined && duplicate.text !== file.text) {
+      throw writeError(file.path, `it is the same file as ${duplicate.path}`);
     }
-    byTarget.set(target.path, { ...file, target });
+    filesByTarget.set(target.path, { ...file, target });
   }
   try {
-    for (const file of byTarget.values()) {
-      withWriteErrors(file.path, () => writeTemporary(file, file.target));
+    for (const file of filesByTarget.values()) {
+      withWriteErrors(file.path, () => writeTemporaryFile(file, file.target));
     }
-    for (const path of byTarget.keys()) {
+    for (const path of filesByTarget.keys()) {
       withWriteErrors(path, () => fs.renameSync(temporaryPath(path), path));
     }
   } catch (error) {
-    for (const path of [...byTarget.keys()].map(temporaryPath)) {
+    for (const path of [...filesByTarget.keys()].map(temporaryPath)) {
       if (fs.existsSync(path)) fs.rmSync(path);
     }
     throw error;
   }
   const directories = new Set(
-    [...byTarget.keys()].map((path) => dirname(path)),
+    [...filesByTarget.keys()].map((path) => dirname(path)),
   );
   for (const directory of directories) syncDirectory(directory);
 }
@@ -226,17 +229,17 @@ function temporaryPath(path: string): string {
   return `${path}.${process.pid}.new`;
 }
 
-function writeTemporary({ text, mode }: TextFile, target: Target): void {
+function writeTemporaryFile({ text, mode }: TextFile, target: Target): void {
   const temporary = temporaryPath(target.path);
   fs.rmSync(temporary, { force: true });
-  const file = fs.openSync(temporary, "wx", 0o600);
+  const descriptor = fs.openSync(temporary, "wx", 0o600);
   try {
-    fs.writeFileSync(file, text);
-    if (target.existing === undefined) fs.fchmodSync(file, mode);
-    else inheritPermissions(file, target.existing);
-    fs.fsyncSync(file);
+    fs.writeFileSync(descriptor, text);
+    if (target.existing === undefined) fs.fchmodSync(descriptor, mode);
+    else inheritPermissions(descriptor, target.existing);
+    fs.fsyncSync(descriptor);
   } finally {
-    fs.closeSync(file);
+    fs.closeSync(descriptor);
   }
 }
 
@@ -244,14 +247,14 @@ function writeTemporary({ text, mode }: TextFile, target: Target): void {
 export function copyPermissions({ existing }: Target, path: string): void {
   if (existing === undefined) return;
   withWriteErrors(path, () => {
-    const file = fs.openSync(
+    const descriptor = fs.openSync(
       path,
       fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW,
     );
     try {
-      inheritPermissions(file, existing);
+      inheritPermissions(descriptor, existing);
     } finally {
-      fs.closeSync(file);
+      fs.closeSync(descriptor);
     }
   });
 }

@@ -1,6 +1,6 @@
 /** Loads the C library, for system calls that the runtime does not offer. */
 
-const LIBRARIES: Readonly<Record<string, string>> = {
+const LIBC_PATHS: Readonly<Record<string, string>> = {
   linux: "libc.so.6",
   darwin: "/usr/lib/libSystem.B.dylib",
 };
@@ -17,7 +17,7 @@ export function openLibc<const S extends Deno.ForeignLibraryInterface>(
 export function openSystemLibrary<const S extends Deno.ForeignLibraryInterface>(
   symbols: S,
 ): Deno.DynamicLibrary<S> | undefined {
-  const library = LIBRARIES[Deno.build.os];
+  const library = LIBC_PATHS[Deno.build.os];
   if (library === undefined) return undefined;
   try {
     return Deno.dlopen(library, symbols);

@@ -41,17 +41,17 @@ export const nonBlocking = {
   write(descriptor: number, bytes: Uint8Array): Uint8Array {
     if (libc === undefined) return bytes;
     if ((libc.fcntl(descriptor, F_GETFL) & O_NONBLOCK) === 0) return bytes;
-    const errno = new Deno.UnsafePointerView(libc.errnoAddress()!);
-    let rest = bytes as Uint8Array<ArrayBuffer>;
-    while (rest.length > 0) {
-      const count = libc.write(descriptor, rest, BigInt(rest.length));
-      const error = count < 0 ? errno.getInt32() : 0;
-      if (error === 0) rest = rest.subarray(Number(count));
-      else if (error !== EAGAIN && error !== EINTR) break;
+    const errnoView = new Deno.UnsafePointerView(libc.errnoAddress()!);
+    let remaining = bytes as Uint8Array<ArrayBuffer>;
+    while (remaining.length > 0) {
+      const count = libc.write(descriptor, remaining, BigInt(remaining.length));
+      const errorNumber = count < 0 ? errnoView.getInt32() : 0;
+      if (errorNumber === 0) remaining = remaining.subarray(Number(count));
+      else if (errorNumber !== EAGAIN && errorNumber !== EINTR) break;
       // struct pollfd: int fd, short events, short revents; little-endian.
       else libc.poll(Int32Array.of(descriptor, POLLOUT), 1n, NO_TIMEOUT);
     }
-    return rest;
+    return remaining;
   },
 };
 

@@ -20,7 +20,7 @@ const WARNINGS_MAX = 100;
  * The keys of the warnings emitted so far. All clients share this set, so each
  * warning appears once.
  */
-const emitted = new Set<string>();
+const emittedKeys = new Set<string>();
 let warningHandler: ((message: string) => void) | undefined;
 
 /**
@@ -43,8 +43,8 @@ export function warnOnce(
   message: string,
   { key = message, code = "PROGLOG_UNKNOWN_OPTION" }: WarningOptions = {},
 ): void {
-  if (emitted.has(key) || emitted.size >= WARNINGS_MAX) return;
-  emitted.add(key);
+  if (emittedKeys.has(key) || emittedKeys.size >= WARNINGS_MAX) return;
+  emittedKeys.add(key);
   emitWarning(message, code);
 }
 

@@ -10,7 +10,7 @@ import { openSystemLibrary } from "./libc.ts";
 export type Signal = "SIGHUP" | "SIGINT" | "SIGTERM" | "SIGWINCH";
 
 /** Returns the command-line arguments, without the program name. */
-export function programArguments(): readonly string[] {
+export function getProgramArguments(): readonly string[] {
   return Deno.args;
 }
 
@@ -24,7 +24,7 @@ export function environment(name: string): string | undefined {
 }
 
 /** Returns all environment variables. */
-export function allVariables(): Readonly<Record<string, string>> {
+export function getAllVariables(): Readonly<Record<string, string>> {
   return Deno.env.toObject();
 }
 
@@ -50,20 +50,20 @@ export function onSignal(
   listener: (signal: Signal) => void,
   { handlesIgnoredHangup = false } = {},
 ): () => void {
-  const keepsIgnoring = !handlesIgnoredHangup && isHangupIgnored();
-  const handled = signals.filter((signal) =>
-    signal !== "SIGHUP" || !keepsIgnoring
+  const keepsHangupIgnored = !handlesIgnoredHangup && isHangupIgnored();
+  const handledSignals = signals.filter((signal) =>
+    signal !== "SIGHUP" || !keepsHangupIgnored
   );
-  const removals = handled.map((signal) => {
-    const handle = () => listener(signal);
-    Deno.addSignalListener(signal, handle);
-    return () => Deno.removeSignalListener(signal, handle);
+  const removers = handledSignals.map((signal) => {
+    const handler = () => listener(signal);
+    Deno.addSignalListener(signal, handler);
+    return () => Deno.removeSignalListener(signal, handler);
   });
   // Adding the first listener for any signal makes the runtime stop ignoring
   // SIGHUP.
-  if (keepsIgnoring) ignoreHangup();
+  if (keepsHangupIgnored) ignoreHangup();
   return () => {
-    for (const remove of removals) remove();
+    for (const remove of removers) remove();
   };
 }
 
@@ -97,7 +97,7 @@ function ignoreHangup(): void {
  * Returns the command that starts this program: the executable, or Deno with
  * the main module and `runFlags`.
  */
-export function programCommand(runFlags: readonly string[]): string[] {
+export function getProgramCommand(runFlags: readonly string[]): string[] {
   if (Deno.build.standalone) return [Deno.execPath()];
   const main = fileURLToPath(Deno.mainModule);
   return [Deno.execPath(), "run", "-A", ...runFlags, main];
@@ -106,12 +106,12 @@ export function programCommand(runFlags: readonly string[]): string[] {
 /** A process started by {@link startProcess}. */
 export interface ChildProcess {
   /** Resolves when the process has exited and its stderr has been read. */
-  readonly ended: Promise<void>;
+  readonly exited: Promise<void>;
   /**
    * Sends a signal, by default SIGTERM. It does nothing if the process has
    * exited.
    */
-  end(signal?: "SIGTERM" | "SIGKILL"): void;
+  kill(signal?: "SIGTERM" | "SIGKILL"): void;
 }
 
 /**
@@ -132,10 +132,10 @@ export function startProcess(
     stdin: "null",
     stderr: "piped",
   }).spawn();
-  const reading = readLines(child.stderr, onLine);
+  const stderrDone = readLines(child.stderr, onLine);
   return {
-    ended: Promise.all([child.status, reading]).then(() => undefined),
-    end(signal = "SIGTERM") {
+    exited: Promise.all([child.status, stderrDone]).then(() => undefined),
+    kill(signal = "SIGTERM") {
       try {
         child.kill(signal);
       } catch (error) {
@@ -149,13 +149,13 @@ async function readLines(
   stream: ReadableStream<Uint8Array<ArrayBuffer>>,
   onLine: (line: string) => void,
 ): Promise<void> {
-  let rest = "";
+  let partialLine = "";
   for await (const text of stream.pipeThrough(new TextDecoderStream())) {
-    const lines = (rest + text).split("\n");
-    rest = lines.pop() ?? "";
+    const lines = (partialLine + text).split("\n");
+    partialLine = lines.pop() ?? "";
     lines.forEach(onLine);
   }
-  if (rest !== "") onLine(rest);
+  if (partialLine !== "") onLine(partialLine);
 }
 
 /**
@@ -174,10 +174,10 @@ export const SAVED_VARIABLES = {
  */
 export function restoreCallerVariables(): void {
   for (const [name, savedName] of Object.entries(SAVED_VARIABLES)) {
-    const saved = Deno.env.get(savedName);
-    if (saved === undefined) continue;
-    if (saved === "") Deno.env.delete(name);
-    else Deno.env.set(name, saved.slice(1));
+    const savedValue = Deno.env.get(savedName);
+    if (savedValue === undefined) continue;
+    if (savedValue === "") Deno.env.delete(name);
+    else Deno.env.set(name, savedValue.slice(1));
     Deno.env.delete(savedName);
   }
 }

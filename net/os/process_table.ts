@@ -14,13 +14,13 @@ export interface ProcessInfo {
 }
 
 /** Yields this process and then its ancestors, as far as they can be read. */
-export function* ancestry(): Generator<ProcessInfo, void, undefined> {
+export function* walkAncestors(): Generator<ProcessInfo, void, undefined> {
   const lookUp = Deno.build.os === "linux" ? lookUpInProc : lookUpWithPs;
   for (let pid = Deno.pid; pid > 0;) {
-    const process = lookUp(pid);
-    if (process === undefined) return;
-    yield process;
-    pid = process.parentPid;
+    const info = lookUp(pid);
+    if (info === undefined) return;
+    yield info;
+    pid = info.parentPid;
   }
 }
 

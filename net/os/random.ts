@@ -6,19 +6,19 @@ import type { Random } from "../../core/env.ts";
  * Number of values generated at a time, to amortize the cost of
  * `getRandomValues`.
  */
-const BLOCK_NUMBERS = 256;
+const BLOCK_LENGTH = 256;
 
 /** Returns a source of cryptographically secure random numbers. */
 export function createRandom(): Random {
-  const block = new Uint32Array(BLOCK_NUMBERS);
-  let used = BLOCK_NUMBERS;
+  const block = new Uint32Array(BLOCK_LENGTH);
+  let nextIndex = BLOCK_LENGTH;
   return {
     nextU32() {
-      if (used === BLOCK_NUMBERS) {
+      if (nextIndex === BLOCK_LENGTH) {
         crypto.getRandomValues(block);
-        used = 0;
+        nextIndex = 0;
       }
-      return block[used++] ?? 0;
+      return block[nextIndex++] ?? 0;
     },
   };
 }

@@ -17,7 +17,7 @@ export interface Target {
 }
 
 /** Maximum number of symbolic links to follow, as in Linux. */
-const LINKS_MAX = 40;
+const SYMLINKS_MAX = 40;
 const GROUP_BITS = 0o070;
 
 /**
@@ -28,27 +28,29 @@ export function resolveTarget(path: string): Target {
   return withWriteErrors(path, () => {
     // Let the kernel follow the links first, so that its protections for shared
     // directories apply.
-    const existing = unlessMissing(() => fs.statSync(path));
+    const existing = ignoreMissing(() => fs.statSync(path));
     if (existing?.isFile() === false) {
       throw writeError(path, "it is not a regular file");
     }
     let current = path;
-    for (let count = 0; count <= LINKS_MAX; count++) {
+    for (let count = 0; count <= SYMLINKS_MAX; count++) {
       const directory = fs.realpathSync.native(dirname(current));
       current = join(directory, basename(current));
-      if (!unlessMissing(() => fs.lstatSync(current))?.isSymbolicLink()) {
+      if (!ignoreMissing(() => fs.lstatSync(current))?.isSymbolicLink()) {
         return { path: current, existing };
       }
       // Avoid `join`, which would collapse ".." before the preceding links are
       // resolved.
-      const next = fs.readlinkSync(current);
-      current = isAbsolute(next) ? next : `${directory}/${next}`;
+      const linkTarget = fs.readlinkSync(current);
+      current = isAbsolute(linkTarget)
+        ? linkTarget
+        : `${directory}/${linkTarget}`;
     }
     throw writeError(path, "too many levels of symbolic links");
   });
 }
 
-function unlessMissing(stat: () => fs.Stats): fs.Stats | undefined {
+function ignoreMissing(stat: () => fs.Stats): fs.Stats | undefined {
   try {
     return stat();
   } catch (error) {
@@ -63,12 +65,19 @@ function unlessMissing(stat: () => fs.Stats): fs.Stats | undefined {
  * preserved, the group permissions are removed, so that they do not pass to a
  * different group.
  */
-export function inheritPermissions(descriptor: number, old: fs.Stats): void {
-  const own = fs.fstatSync(descriptor);
-  const hasGroup = (own.uid === old.uid && own.gid === old.gid) ||
-    tryChown(descriptor, old) ||
-    tryChown(descriptor, { uid: own.uid, gid: old.gid });
-  fs.fchmodSync(descriptor, old.mode & 0o777 & ~(hasGroup ? 0 : GROUP_BITS));
+export function inheritPermissions(
+  descriptor: number,
+  oldStats: fs.Stats,
+): void {
+  const newStats = fs.fstatSync(descriptor);
+  const isGroupPreserved =
+    (newStats.uid === oldStats.uid && newStats.gid === oldStats.gid) ||
+    tryChown(descriptor, oldStats) ||
+    tryChown(descriptor, { uid: newStats.uid, gid: oldStats.gid });
+  fs.fchmodSync(
+    descriptor,
+    oldStats.mode & 0o777 & ~(isGroupPreserved ? 0 : GROUP_BITS),
+  );
 }
 
 function tryChown(
@@ -86,9 +95,9 @@ function tryChown(
 }
 
 /** Runs a step of writing `path`, and turns a system error into a ProglogError. */
-export function withWriteErrors<T>(path: string, step: () => T): T {
+export function withWriteErrors<T>(path: string, operation: () => T): T {
   try {
-    return step();
+    return operation();
   } catch (cause) {
     const systemCode = getSystemCode(cause);
     if (isProglogError(cause) || systemCode === "") throw cause;

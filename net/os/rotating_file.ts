@@ -12,11 +12,11 @@ import { dirname, join } from "node:path";
 import type { Clock } from "../../core/env.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import {
-  BEFORE_BYTES,
   decodeLatin1,
   type FileContent,
   HEAD_BYTES,
   openContent,
+  PRECEDING_BYTES,
   readBytesBefore,
   readHead,
   toFileInfo,
@@ -24,15 +24,15 @@ import {
 import { readError } from "./files.ts";
 import {
   Candidate,
-  ignoringSystemErrors,
+  type CandidateSearch,
+  ignoreSystemErrors,
   listCandidates,
   listSubdirectories,
-  type Search,
 } from "./rotation_candidates.ts";
 import {
   type FileState,
   type IgnoredFile,
-  isBlank,
+  isEmptyFingerprint,
   isUnchanged,
   RotationMatch,
 } from "./rotation_match.ts";
@@ -41,7 +41,7 @@ import { getSystemCode } from "./system_error.ts";
 /** Interval between directory scans while the log file is not rotated. */
 const SCAN_INTERVAL_MS = 5_000;
 /** Idle time after which a rotated file is closed. */
-const CLOSE_AFTER_MS = 60_000;
+const IDLE_CLOSE_DELAY_MS = 60_000;
 /** How long to wait for a newline after the last line of a rotated file. */
 const LAST_LINE_WAIT_MS = 2_000;
 /** Maximum number of open files. Beyond it, the oldest are skipped. */
@@ -50,7 +50,7 @@ const OPEN_FILES_MAX = 256;
 const CLOSED_FILES_MAX = 16;
 /** Maximum total size of the decompressed files in memory. */
 const DECOMPRESSED_BYTES_MAX = 256 * 1024 * 1024;
-const INPUT = { noun: "file", kind: "input" };
+const INPUT_DESCRIPTION = { noun: "file", kind: "input" };
 
 /**
  * The state of a reader. It is saved as JSON, so its field names must not
@@ -110,7 +110,7 @@ export interface RotatingFileOptions {
 }
 
 /** The mutable, in-memory state of a tracked file. */
-type Tracked = { -readonly [K in keyof FileState]: FileState[K] } & {
+type TrackedFile = { -readonly [K in keyof FileState]: FileState[K] } & {
   content: FileContent | undefined;
   isDeleted: boolean;
   /** Monotonic time of the last change of the size or the status. */
@@ -121,18 +121,18 @@ type Tracked = { -readonly [K in keyof FileState]: FileState[K] } & {
 
 /** Throws unless `path` is a readable regular file or does not exist. */
 export function checkFollowable(path: string): void {
-  openLive(path)?.close();
+  openLiveFile(path)?.close();
 }
 
 /**
- * A log file and its rotations. Call `poll`, then read the files that `unread`
+ * A log file and its rotations. Call `poll`, then read the files that `listUnreadFiles`
  * returns, in order.
  */
 export class RotatingFile {
   readonly #path: string;
   readonly #clock: Clock;
   readonly #warn: (message: string) => void;
-  #files: Tracked[];
+  #files: TrackedFile[];
   #scanState: Omit<RotationState, "files">;
   /** Monotonic time of the last scan. */
   #scannedAtMs: number | undefined;
@@ -143,25 +143,26 @@ export class RotatingFile {
     this.#path = path;
     this.#clock = clock;
     this.#warn = warn;
-    const { files, ...rest } = state;
-    this.#files = files.map((file) => this.#track(file));
-    this.#scanState = rest;
+    const { files, ...scanState } = state;
+    this.#files = files.map((file) => this.#createTrackedFile(file));
+    this.#scanState = scanState;
   }
 
   /** The current state, from which a new reader can resume. */
   get state(): RotationState {
     const files = this.#files.map((file) => {
       const {
-        content: _,
-        changedAtMs: __,
-        rotatedAtMs: ___,
+        content: _content,
+        changedAtMs: _changedAtMs,
+        rotatedAtMs: _rotatedAtMs,
         isDeleted,
         ...state
       } = file;
       // Save a finished, deleted file as closed: the next process cannot open
       // it, and must not report it as lost.
-      const isDone = isDeleted && file.status === "rotated" && !hasUnread(file);
-      return isDone ? { ...state, status: "closed" as const } : state;
+      const isFullyProcessed = isDeleted && file.status === "rotated" &&
+        !hasUnreadBytes(file);
+      return isFullyProcessed ? { ...state, status: "closed" as const } : state;
     });
     return { ...this.#scanState, files };
   }
@@ -175,22 +176,26 @@ export class RotatingFile {
       if (this.#needsScan() && !this.#scan()) return;
       // Refresh the newest file first, so that every line before a visible line
       // is also visible.
-      for (const file of this.#files.toReversed()) this.#refresh(file);
+      for (const file of this.#files.toReversed()) this.#refreshMetadata(file);
       this.#lastError = undefined;
     } catch (error) {
-      this.#report(error);
+      this.#reportReadError(error);
     }
   }
 
   /** Returns the files that had unread bytes at the last poll, the oldest first. */
-  unread(): UnreadFile[] {
+  listUnreadFiles(): UnreadFile[] {
     const nowMs = this.#clock.monotonicMs();
-    const newest = this.#files.findLastIndex(({ size }) => size > 0);
+    const newestNonEmptyIndex = this.#files.findLastIndex(({ size }) =>
+      size > 0
+    );
     return this.#files.flatMap((file, index) => {
       const { content, status } = file;
       if (content === undefined || file.position >= file.size) return [];
       const isRotated = status !== "current";
-      const waitMs = index < newest ? LAST_LINE_WAIT_MS : CLOSE_AFTER_MS;
+      const waitMs = index < newestNonEmptyIndex
+        ? LAST_LINE_WAIT_MS
+        : IDLE_CLOSE_DELAY_MS;
       return {
         state: file,
         isFinished: content.memoryBytes > 0 ||
@@ -198,8 +203,8 @@ export class RotatingFile {
         isSettling: isRotated && nowMs - file.rotatedAtMs < LAST_LINE_WAIT_MS,
         read: (position, length) => this.#read(file, { position, length }),
         advance: (bytes, partialLine) => {
-          const last = decodeLatin1(bytes.subarray(-BEFORE_BYTES));
-          file.before = (file.before + last).slice(-BEFORE_BYTES);
+          const trailingBytes = decodeLatin1(bytes.subarray(-PRECEDING_BYTES));
+          file.before = (file.before + trailingBytes).slice(-PRECEDING_BYTES);
           file.position += bytes.length;
           file.partialLine = partialLine;
         },
@@ -209,17 +214,17 @@ export class RotatingFile {
 
   /** Closes all open files. */
   close(): void {
-    for (const file of this.#files) release(file);
+    for (const file of this.#files) closeContent(file);
   }
 
-  #track(state: FileState): Tracked {
+  #createTrackedFile(state: FileState): TrackedFile {
     const nowMs = this.#clock.monotonicMs();
     const times = { changedAtMs: nowMs, rotatedAtMs: nowMs };
     return { ...state, ...times, content: undefined, isDeleted: false };
   }
 
   #read(
-    file: Tracked,
+    file: TrackedFile,
     range: { readonly position: number; readonly length: number },
   ): Uint8Array | undefined {
     const { position } = range;
@@ -230,35 +235,35 @@ export class RotatingFile {
       // truncation.
       return isUnchanged(file) ? bytes : undefined;
     } catch (error) {
-      this.#report(error);
+      this.#reportReadError(error);
       return undefined;
     }
   }
 
-  #report(error: unknown): void {
+  #reportReadError(error: unknown): void {
     const code = getSystemCode(error);
     if (code === "" && !isProglogError(error)) throw error;
     // After ESTALE a descriptor is useless. The next scan finds the files again.
     if (code === "ESTALE") this.close();
     const { message } = isProglogError(error)
       ? error
-      : readError(this.#path, INPUT, error);
+      : readError(this.#path, INPUT_DESCRIPTION, error);
     if (message !== this.#lastError) this.#warn(`${message}. Trying again`);
     this.#lastError = message;
   }
 
   #needsScan(): boolean {
-    const sinceMs = this.#clock.monotonicMs() -
+    const elapsedMs = this.#clock.monotonicMs() -
       (this.#scannedAtMs ?? -Infinity);
-    if (sinceMs >= SCAN_INTERVAL_MS || this.#lastError !== undefined) {
+    if (elapsedMs >= SCAN_INTERVAL_MS || this.#lastError !== undefined) {
       return true;
     }
-    const stats = ignoringSystemErrors(() => fs.statSync(this.#path));
+    const stats = ignoreSystemErrors(() => fs.statSync(this.#path));
     const live = stats && toFileInfo(stats);
     const current = this.#files.find(({ status }) => status === "current");
     if (live?.id !== current?.id) return true;
     // An empty file may have been filled, copied and truncated.
-    const isRewritten = current !== undefined && isBlank(current) &&
+    const isRewritten = current !== undefined && isEmptyFingerprint(current) &&
       live?.modifiedMs !== current.modifiedMs;
     return isRewritten ||
       this.#files.some((file) => file.content && !isUnchanged(file));
@@ -271,17 +276,21 @@ export class RotatingFile {
   #scan(): boolean {
     // A deleted file can be recognized only by its content, which may be new.
     for (const file of this.#files) {
-      if (file.content?.info().isDeleted) this.#refresh(file);
+      if (file.content?.info().isDeleted) this.#refreshMetadata(file);
     }
-    const live = this.#openLive();
-    const opened = live === undefined ? [] : [live];
-    const match = (search: Search) => {
+    const live = this.#openLiveCandidate();
+    const openedCandidates = live === undefined ? [] : [live];
+    const match = (search: CandidateSearch) => {
       const candidates = listCandidates(search);
-      opened.push(...candidates);
-      return { search, candidates, result: this.#match(live, candidates) };
+      openedCandidates.push(...candidates);
+      return {
+        search,
+        candidates,
+        result: this.#matchCandidates(live, candidates),
+      };
     };
     try {
-      let scan = match(this.#searchFor(live));
+      let scan = match(this.#createSearch(live));
       if (this.#needsWiderSearch(scan.result, live)) {
         const { directories } = scan.search;
         const subdirectories = listSubdirectories(dirname(scan.search.target));
@@ -293,17 +302,20 @@ export class RotatingFile {
       const { search, candidates, result } = scan;
       const evicted = this.#files.filter(({ status }) => status === "closed")
         .slice(0, -CLOSED_FILES_MAX);
-      const kept = [...result.found].filter(([file]) =>
+      const retained = [...result.locations].filter(([file]) =>
         !evicted.includes(file)
       );
-      const tracked = [...kept.map(([, found]) => found), ...result.missed];
-      const ignored = result.ignoredFiles(new Set(tracked));
-      const isStable = [...result.intact].every(isUnchanged) &&
+      const tracked = [
+        ...retained.map(([, found]) => found),
+        ...result.missedRotations,
+      ];
+      const ignored = result.listIgnoredFiles(new Set(tracked));
+      const isStable = [...result.intactFiles].every(isUnchanged) &&
         computeSignature(listCandidates(search)) ===
           computeSignature(candidates);
       if (!isStable) return false;
       this.#files = this.#files.filter((file) => !evicted.includes(file));
-      this.#apply(result, live);
+      this.#applyMatch(result, live);
       const { scheme } = result;
       const watermarkMs = live?.info.modifiedMs ??
         this.#scanState.watermarkMs ??
@@ -312,19 +324,24 @@ export class RotatingFile {
       this.#scannedAtMs = this.#clock.monotonicMs();
       return true;
     } finally {
-      for (const candidate of opened) candidate.close();
+      for (const candidate of openedCandidates) candidate.close();
     }
   }
 
-  #openLive(): Candidate | undefined {
-    const file = openLive(this.#path);
+  #openLiveCandidate(): Candidate | undefined {
+    const file = openLiveFile(this.#path);
     if (file === undefined) return undefined;
     const path = resolveRealPath(this.#path);
-    return new Candidate({ path, info: file.info(), naming: "rotation", file });
+    return new Candidate({
+      path,
+      info: file.info(),
+      nameKind: "rotation",
+      file,
+    });
   }
 
-  #searchFor(live: Candidate | undefined): Search {
-    const path = this.#realPath();
+  #createSearch(live: Candidate | undefined): CandidateSearch {
+    const path = this.#resolveDirectoryLinks();
     const knownPaths = this.#files.map((file) => file.path);
     const target = live?.path ?? readLinkTarget(path);
     const { scheme = path } = this.#scanState;
@@ -333,20 +350,20 @@ export class RotatingFile {
   }
 
   /** Returns the followed path with the links in its directory part resolved. */
-  #realPath(): string {
+  #resolveDirectoryLinks(): string {
     const directory = dirname(this.#path);
     return join(resolveRealPath(directory), this.#path.slice(directory.length));
   }
 
-  #match(
+  #matchCandidates(
     live: Candidate | undefined,
     candidates: readonly Candidate[],
-  ): RotationMatch<Tracked> {
+  ): RotationMatch<TrackedFile> {
     const { ignored, watermarkMs, scheme } = this.#scanState;
     const usedBytes = this.#files
       .reduce((sum, { content }) => sum + (content?.memoryBytes ?? 0), 0);
     return new RotationMatch({
-      path: this.#realPath(),
+      path: this.#resolveDirectoryLinks(),
       files: this.#files,
       ignored,
       watermarkMs,
@@ -360,12 +377,12 @@ export class RotatingFile {
 
   /** Reports whether a rotation may have moved files to a directory that is not known. */
   #needsWiderSearch(
-    match: RotationMatch<Tracked>,
+    match: RotationMatch<TrackedFile>,
     live: Candidate | undefined,
   ): boolean {
     const current = this.#files.find(({ status }) => status === "current");
     const isRestart = this.#scannedAtMs === undefined;
-    if (current !== undefined && !match.found.has(current)) return true;
+    if (current !== undefined && !match.locations.has(current)) return true;
     if (isRestart && match.isIncomplete) return true;
     const { watermarkMs } = this.#scanState;
     return match.scheme === undefined && match.mayHaveRotated &&
@@ -373,24 +390,31 @@ export class RotatingFile {
   }
 
   /** Updates the list of tracked files with the result of a scan. */
-  #apply(match: RotationMatch<Tracked>, live: Candidate | undefined): void {
+  #applyMatch(
+    match: RotationMatch<TrackedFile>,
+    live: Candidate | undefined,
+  ): void {
     for (const warning of match.warnings) this.#warn(warning);
-    const kept = this.#files.filter((file) => this.#update(file, match, live));
-    const older = kept.filter(({ status }) => status !== "current");
-    const missed = match.missed.map((candidate) =>
-      this.#add(candidate, "rotated")
+    const retained = this.#files.filter((file) =>
+      this.#updateFile(file, match, live)
     );
-    const current = kept.find(({ status }) => status === "current") ??
-      (live && this.#add(live, "current"));
-    this.#files = [...older, ...missed, ...current ? [current] : []];
-    const open = this.#files.filter(({ content }) => content !== undefined);
-    for (const file of open.slice(0, -OPEN_FILES_MAX)) {
-      if (hasUnread(file)) {
+    const rotatedFiles = retained.filter(({ status }) => status !== "current");
+    const missed = match.missedRotations.map((candidate) =>
+      this.#addFile(candidate, "rotated")
+    );
+    const current = retained.find(({ status }) => status === "current") ??
+      (live && this.#addFile(live, "current"));
+    this.#files = [...rotatedFiles, ...missed, ...current ? [current] : []];
+    const openFiles = this.#files.filter(({ content }) =>
+      content !== undefined
+    );
+    for (const file of openFiles.slice(0, -OPEN_FILES_MAX)) {
+      if (hasUnreadBytes(file)) {
         this.#warn(
           `lines are missing: skipped ${file.path} from byte ${file.position}, because ${OPEN_FILES_MAX} newer files are waiting`,
         );
       }
-      release(file);
+      closeContent(file);
       this.#files.splice(this.#files.indexOf(file), 1);
     }
   }
@@ -399,24 +423,24 @@ export class RotatingFile {
    * Updates a tracked file with the result of a scan. Returns false if it is no
    * longer tracked.
    */
-  #update(
-    file: Tracked,
-    match: RotationMatch<Tracked>,
+  #updateFile(
+    file: TrackedFile,
+    match: RotationMatch<TrackedFile>,
     live: Candidate | undefined,
   ): boolean {
-    const found = match.found.get(file);
-    if (found === undefined && !match.intact.has(file)) {
+    const found = match.locations.get(file);
+    if (found === undefined && !match.intactFiles.has(file)) {
       this.#reportLoss(file, live);
-      release(file);
+      closeContent(file);
       return false;
     }
-    if (found !== undefined && !match.intact.has(file)) {
-      const isIdle = file.status === "closed" && !hasUnread(file) &&
+    if (found !== undefined && !match.intactFiles.has(file)) {
+      const isIdle = file.status === "closed" && !hasUnreadBytes(file) &&
         found !== live && !found.isCompressed &&
         found.info.size === file.position;
-      release(file);
+      closeContent(file);
       file.id = found.info.id;
-      if (!isIdle) attach(file, found.take());
+      if (!isIdle) attachContent(file, found.take());
     }
     file.path = found?.path ?? file.path;
     if (file.content === undefined) return true;
@@ -432,13 +456,13 @@ export class RotatingFile {
    * Closes a rotated file that is fully read and idle. Returns false if it no
    * longer needs to be tracked.
    */
-  #closeIfDone(file: Tracked, found: Candidate | undefined): boolean {
+  #closeIfDone(file: TrackedFile, found: Candidate | undefined): boolean {
     const { content } = file;
     if (content === undefined || file.status === "current") return true;
     if (content.info().size > file.position) return true;
     const idleMs = this.#clock.monotonicMs() - file.changedAtMs;
-    if (content.memoryBytes === 0 && idleMs < CLOSE_AFTER_MS) return true;
-    release(file);
+    if (content.memoryBytes === 0 && idleMs < IDLE_CLOSE_DELAY_MS) return true;
+    closeContent(file);
     file.status = "closed";
     return found !== undefined && !found.isCompressed;
   }
@@ -447,10 +471,12 @@ export class RotatingFile {
    * Warns that a tracked file has disappeared, unless no lines can have been
    * lost.
    */
-  #reportLoss(file: Tracked, live: Candidate | undefined): void {
-    const wasWatched = file.status === "rotated" && file.content !== undefined;
-    const isDone = file.status === "closed" || wasWatched || isBlank(file);
-    if (isDone && !hasUnread(file)) return;
+  #reportLoss(file: TrackedFile, live: Candidate | undefined): void {
+    const wasOpenRotation = file.status === "rotated" &&
+      file.content !== undefined;
+    const isFullyProcessed = file.status === "closed" || wasOpenRotation ||
+      isEmptyFingerprint(file);
+    if (isFullyProcessed && !hasUnreadBytes(file)) return;
     const problem = live?.info.id === file.id
       ? `missing or repeated: ${file.path} was truncated or overwritten, and no copy was found`
       : `missing: ${file.path} is gone`;
@@ -460,21 +486,28 @@ export class RotatingFile {
     );
   }
 
-  #add(candidate: Candidate, status: FileState["status"]): Tracked {
+  #addFile(candidate: Candidate, status: FileState["status"]): TrackedFile {
     const { path, info: { id, modifiedMs } } = candidate;
     const key = this.#scanState.nextKey;
     this.#scanState = { ...this.#scanState, nextKey: key + 1 };
-    const start = { head: "", position: 0, before: "", size: 0 };
-    const file = this.#track({ key, id, path, modifiedMs, status, ...start });
-    attach(file, candidate.take());
-    this.#refresh(file);
+    const initialPosition = { head: "", position: 0, before: "", size: 0 };
+    const file = this.#createTrackedFile({
+      key,
+      id,
+      path,
+      modifiedMs,
+      status,
+      ...initialPosition,
+    });
+    attachContent(file, candidate.take());
+    this.#refreshMetadata(file);
     return file;
   }
 
   /**
    * Updates the size and the metadata of an open file, unless it was truncated.
    */
-  #refresh(file: Tracked): void {
+  #refreshMetadata(file: TrackedFile): void {
     const { content } = file;
     if (content === undefined) return;
     const { size, modifiedMs, isDeleted } = content.info();
@@ -489,7 +522,10 @@ export class RotatingFile {
  * Attaches content to a tracked file. It applies a pending rewind, and clamps
  * the position to the size.
  */
-function attach(file: Tracked, content: FileContent | undefined): void {
+function attachContent(
+  file: TrackedFile,
+  content: FileContent | undefined,
+): void {
   file.content = content;
   if (content === undefined) return;
   const { size } = content.info();
@@ -503,25 +539,25 @@ function attach(file: Tracked, content: FileContent | undefined): void {
   file.rewindTo = undefined;
 }
 
-function release(file: Tracked): void {
+function closeContent(file: TrackedFile): void {
   const { content } = file;
   file.content = undefined;
-  ignoringSystemErrors(() => content?.close());
+  ignoreSystemErrors(() => content?.close());
 }
 
-function hasUnread({ position, size, rewindTo }: FileState): boolean {
+function hasUnreadBytes({ position, size, rewindTo }: FileState): boolean {
   return (rewindTo ?? position) < size;
 }
 
 /** Opens the followed path. Returns undefined if it does not exist. */
-function openLive(path: string): FileContent | undefined {
+function openLiveFile(path: string): FileContent | undefined {
   let stats: fs.Stats;
   try {
     stats = fs.statSync(path);
     if (stats.isFile()) return openContent(path);
   } catch (cause) {
     if (getSystemCode(cause) === "ENOENT") return undefined;
-    throw readError(path, INPUT, cause);
+    throw readError(path, INPUT_DESCRIPTION, cause);
   }
   const isDirectory = stats.isDirectory();
   throw new ProglogError(
@@ -536,12 +572,12 @@ function openLive(path: string): FileContent | undefined {
 }
 
 function resolveRealPath(path: string): string {
-  return ignoringSystemErrors(() => fs.realpathSync(path)) ?? path;
+  return ignoreSystemErrors(() => fs.realpathSync(path)) ?? path;
 }
 
 /** Returns the target of a dangling link, or `path` if it is not a link. */
 function readLinkTarget(path: string): string {
-  const target = ignoringSystemErrors(() => fs.readlinkSync(path));
+  const target = ignoreSystemErrors(() => fs.readlinkSync(path));
   if (target === undefined) return path;
   return target.startsWith("/") ? target : join(dirname(path), target);
 }

@@ -13,18 +13,18 @@ import {
 } from "./file_content.ts";
 import { getSystemCode } from "./system_error.ts";
 
-const COMPRESSED = /\.(gz|bz2|xz|zst|lz4|zip|Z)$/;
+const COMPRESSED_EXTENSION = /\.(gz|bz2|xz|zst|lz4|zip|Z)$/;
 /** Matches a numeric or timestamp suffix, such as ".1" or "-20260131". */
-const NUMBERED = /^[._-]\d[\d._:TZ+-]*$/;
+const NUMERIC_SUFFIX = /^[._-]\d[\d._:TZ+-]*$/;
 /** Matches a suffix that starts with a date. */
-const DATED = /^[._-]\d{4}[._-]?\d\d[._-]?\d\d/;
+const DATE_SUFFIX = /^[._-]\d{4}[._-]?\d\d[._-]?\d\d/;
 /**
  * Matches a name with a date in year-month-day order, which sorts
  * chronologically.
  */
-const YEAR_FIRST = /(^|\D)20\d\d[._-]?[01]\d[._-]?[0-3]\d/;
+const YEAR_FIRST_DATE = /(^|\D)20\d\d[._-]?[01]\d[._-]?[0-3]\d/;
 /** Matches a name that ends in a short counter, such as "app.log.2". */
-const COUNTER = /[^\d][._-]\d{1,3}(\.[a-z]+)?$/;
+const COUNTER_SUFFIX = /[^\d][._-]\d{1,3}(\.[a-z]+)?$/;
 const SUBDIRECTORIES_MAX = 256;
 
 /**
@@ -35,21 +35,21 @@ const SUBDIRECTORIES_MAX = 256;
  * - "ambiguous": `app-2.log`, which may also belong to another process.
  * - "unrelated": `app.log.bak`, `app-error.log`.
  */
-export type Naming = "rotation" | "ambiguous" | "unrelated";
+export type NameKind = "rotation" | "ambiguous" | "unrelated";
 
 /** A regular file that a scan found. It is opened on first use. */
 export class Candidate {
   readonly path: string;
   readonly info: FileInfo;
-  readonly naming: Naming;
+  readonly nameKind: NameKind;
   readonly isCompressed: boolean;
   #file: { readonly value: FileContent | undefined } | undefined;
   #decompressed: { readonly value: FileContent | undefined } | undefined;
   #isTaken = false;
 
   constructor(
-    { path, info, naming, file }:
-      & Pick<Candidate, "path" | "info" | "naming">
+    { path, info, nameKind, file }:
+      & Pick<Candidate, "path" | "info" | "nameKind">
       & {
         /**
          * The file, if it is already open. It is never treated as compressed.
@@ -59,15 +59,15 @@ export class Candidate {
   ) {
     this.path = path;
     this.info = info;
-    this.naming = naming;
-    this.isCompressed = file === undefined && COMPRESSED.test(path);
+    this.nameKind = nameKind;
+    this.isCompressed = file === undefined && COMPRESSED_EXTENSION.test(path);
     this.#file = file && { value: file };
   }
 
   /** Returns the open file, or undefined if it cannot be opened. */
   file(): FileContent | undefined {
     this.#file ??= {
-      value: ignoringSystemErrors(() => openContent(this.path)),
+      value: ignoreSystemErrors(() => openContent(this.path)),
     };
     return this.#file.value;
   }
@@ -105,7 +105,7 @@ export interface MemoryBudget {
 }
 
 /** The paths and directories to search for the rotations of a log file. */
-export interface Search {
+export interface CandidateSearch {
   /** The path of the log file. */
   readonly path: string;
   /** `path` with its symbolic links resolved. */
@@ -116,38 +116,44 @@ export interface Search {
 }
 
 /** Returns the candidates in the directories of `search`, the oldest first. */
-export function listCandidates(search: Search): Candidate[] {
+export function listCandidates(search: CandidateSearch): Candidate[] {
   const names = [basename(search.path), basename(search.target)];
   const stems = names.map((name) => basename(name, extname(name)));
   const linkScheme = names[0] === names[1]
     ? undefined
     : toScheme(search.target);
-  const found: Candidate[] = [];
+  const candidates: Candidate[] = [];
   for (const directory of new Set(search.directories)) {
-    const listed = new Set(
-      ignoringSystemErrors(() => fs.readdirSync(directory)),
+    const entryNames = new Set(
+      ignoreSystemErrors(() => fs.readdirSync(directory)),
     );
-    for (const name of listed) {
+    for (const name of entryNames) {
       const path = join(directory, name);
-      const isLikeTarget = linkScheme !== undefined &&
+      const matchesLinkScheme = linkScheme !== undefined &&
         toScheme(path) === linkScheme;
-      const isRelevant = isLikeTarget || search.knownPaths.includes(path) ||
+      const isRelevant = matchesLinkScheme ||
+        search.knownPaths.includes(path) ||
         stems.some((stem) => name.startsWith(stem));
-      const plain = name.replace(COMPRESSED, "");
+      const uncompressedName = name.replace(COMPRESSED_EXTENSION, "");
       // A compressed file is incomplete until its original is removed.
-      if (!isRelevant || (plain !== name && listed.has(plain))) continue;
-      const stats = ignoringSystemErrors(() => fs.lstatSync(path));
+      if (
+        !isRelevant ||
+        (uncompressedName !== name && entryNames.has(uncompressedName))
+      ) continue;
+      const stats = ignoreSystemErrors(() => fs.lstatSync(path));
       if (!stats?.isFile()) continue;
-      const namings = names.map((original) =>
-        classifyName(plain, { original })
+      const nameKinds = names.map((original) =>
+        classifyName(uncompressedName, { original })
       );
-      if (isLikeTarget) namings.push("ambiguous");
-      const naming = (["rotation", "ambiguous"] as const)
-        .find((naming) => namings.includes(naming)) ?? "unrelated";
-      found.push(new Candidate({ path, info: toFileInfo(stats), naming }));
+      if (matchesLinkScheme) nameKinds.push("ambiguous");
+      const nameKind = (["rotation", "ambiguous"] as const)
+        .find((nameKind) => nameKinds.includes(nameKind)) ?? "unrelated";
+      candidates.push(
+        new Candidate({ path, info: toFileInfo(stats), nameKind }),
+      );
     }
   }
-  return found.sort(byAge);
+  return candidates.sort(compareByAge);
 }
 
 /**
@@ -155,7 +161,7 @@ export function listCandidates(search: Search): Candidate[] {
  * logrotate may move files.
  */
 export function listSubdirectories(directory: string): string[] {
-  const entries = ignoringSystemErrors(() =>
+  const entries = ignoreSystemErrors(() =>
     fs.readdirSync(directory, { withFileTypes: true })
   );
   return (entries ?? []).filter((entry) => entry.isDirectory())
@@ -167,8 +173,11 @@ export function listSubdirectories(directory: string): string[] {
  * by placeholders, such as `/logs/app.log.#`.
  */
 export function toScheme(path: string): string {
-  const name = basename(path).replace(COMPRESSED, "");
-  const pattern = name.replace(/\d+/g, (run) => run.length < 4 ? "#" : "####");
+  const name = basename(path).replace(COMPRESSED_EXTENSION, "");
+  const pattern = name.replace(
+    /\d+/g,
+    (digits) => digits.length < 4 ? "#" : "####",
+  );
   return join(dirname(path), pattern);
 }
 
@@ -180,27 +189,41 @@ export function toScheme(path: string): string {
  */
 export function sortRotations(
   rotations: Candidate[],
-  older: readonly Candidate[],
+  olderRotations: readonly Candidate[],
 ): void {
-  const plainName = ({ path }: Candidate) =>
-    basename(path).replace(COMPRESSED, "");
-  const byName = (a: Candidate, b: Candidate) =>
-    plainName(a).localeCompare(plainName(b), "en", { numeric: true });
-  if (rotations.every((rotation) => YEAR_FIRST.test(plainName(rotation)))) {
-    rotations.sort(byName);
-  } else if (rotations.every((rotation) => COUNTER.test(plainName(rotation)))) {
-    const signs = new Set(
+  const getUncompressedName = ({ path }: Candidate) =>
+    basename(path).replace(COMPRESSED_EXTENSION, "");
+  const compareByName = (a: Candidate, b: Candidate) =>
+    getUncompressedName(a).localeCompare(getUncompressedName(b), "en", {
+      numeric: true,
+    });
+  if (
+    rotations.every((rotation) =>
+      YEAR_FIRST_DATE.test(getUncompressedName(rotation))
+    )
+  ) {
+    rotations.sort(compareByName);
+  } else if (
+    rotations.every((rotation) =>
+      COUNTER_SUFFIX.test(getUncompressedName(rotation))
+    )
+  ) {
+    const directions = new Set(
       rotations.flatMap((rotation) =>
-        older.map((old) => byName(rotation, old))
+        olderRotations.map((olderRotation) =>
+          compareByName(rotation, olderRotation)
+        )
       ),
     );
-    const [sign = 0] = signs;
-    if (signs.size === 1) rotations.sort((a, b) => sign * byName(a, b));
+    const [direction = 0] = directions;
+    if (directions.size === 1) {
+      rotations.sort((a, b) => direction * compareByName(a, b));
+    }
   }
 }
 
 /** Returns the result of `call`, or undefined if a system call fails. */
-export function ignoringSystemErrors<T>(call: () => T): T | undefined {
+export function ignoreSystemErrors<T>(call: () => T): T | undefined {
   try {
     return call();
   } catch (error) {
@@ -212,22 +235,25 @@ export function ignoringSystemErrors<T>(call: () => T): T | undefined {
 function classifyName(
   name: string,
   { original }: { readonly original: string },
-): Naming {
-  if (name.startsWith(original) && NUMBERED.test(name.slice(original.length))) {
+): NameKind {
+  if (
+    name.startsWith(original) &&
+    NUMERIC_SUFFIX.test(name.slice(original.length))
+  ) {
     return "rotation";
   }
   const extension = extname(original);
   const stem = basename(original, extension);
   if (!name.startsWith(stem) || !name.endsWith(extension)) return "unrelated";
   const infix = name.slice(stem.length, name.length - extension.length);
-  if (!NUMBERED.test(infix)) return "unrelated";
-  return DATED.test(infix) ? "rotation" : "ambiguous";
+  if (!NUMERIC_SUFFIX.test(infix)) return "unrelated";
+  return DATE_SUFFIX.test(infix) ? "rotation" : "ambiguous";
 }
 
 /** Orders by modification time, then by name: `app.log.2` is older than `app.log.1`. */
-function byAge(a: Candidate, b: Candidate): number {
-  const byName = a.path.localeCompare(b.path, "en", { numeric: true });
-  const isCounter = /\.\d{1,3}$/.test(a.path.replace(COMPRESSED, ""));
+function compareByAge(a: Candidate, b: Candidate): number {
+  const nameOrder = a.path.localeCompare(b.path, "en", { numeric: true });
+  const isCounter = /\.\d{1,3}$/.test(a.path.replace(COMPRESSED_EXTENSION, ""));
   return a.info.modifiedMs - b.info.modifiedMs ||
-    (isCounter ? -byName : byName);
+    (isCounter ? -nameOrder : nameOrder);
 }

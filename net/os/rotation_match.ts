@@ -30,9 +30,9 @@ const IGNORED_MAX = 128;
  * Tolerance for modification times, which some compressors round down to the
  * second.
  */
-const TIME_SLACK_MS = 1_000;
+const MTIME_TOLERANCE_MS = 1_000;
 /** How much of a replaced file is searched for the first line of its replacement. */
-const OVERLAP_BYTES = 4 * 1024 * 1024;
+const OVERLAP_SEARCH_BYTES = 4 * 1024 * 1024;
 
 /**
  * The state of a file that is or was the live file. It is saved as JSON, so its
@@ -106,17 +106,17 @@ export interface MatchInput<T extends OpenFileState> {
 /** The result of matching one scan against the tracked files. */
 export class RotationMatch<T extends OpenFileState> {
   /** The current location of each tracked file that was found. */
-  readonly found = new Map<T, Candidate>();
+  readonly locations = new Map<T, Candidate>();
   /** Tracked files that are open and unchanged, whether they were found or not. */
-  readonly intact = new Set<T>();
+  readonly intactFiles = new Set<T>();
   /** Files that were written and rotated since the last scan, the oldest first. */
-  readonly missed: Candidate[] = [];
+  readonly missedRotations: Candidate[] = [];
   /** Messages about lines that may be missing or repeated. */
   readonly warnings: string[] = [];
   /** The name pattern of the latest rotation, if it is known. */
   scheme: string | undefined;
   readonly #input: MatchInput<T>;
-  readonly #current: T | undefined;
+  readonly #currentFile: T | undefined;
   /** Candidates that belong to a tracked file. */
   readonly #claimed = new Set<Candidate>();
   readonly #ignored = new Map<Candidate, IgnoredFile>();
@@ -126,29 +126,30 @@ export class RotationMatch<T extends OpenFileState> {
   constructor(input: MatchInput<T>) {
     this.#input = input;
     this.scheme = input.scheme;
-    this.#current = input.files.find(({ status }) => status === "current");
+    this.#currentFile = input.files.find(({ status }) => status === "current");
     // Match empty rotations last, because the result depends on whether the
     // live file was rotated.
-    const empty = input.files.filter((file) =>
-      isBlank(file) && file.content === undefined && file !== this.#current
+    const emptyRotations = input.files.filter((file) =>
+      isEmptyFingerprint(file) && file.content === undefined &&
+      file !== this.#currentFile
     );
     for (const file of input.files.toReversed()) {
-      if (!empty.includes(file)) this.#matchByInode(file);
+      if (!emptyRotations.includes(file)) this.#matchByInode(file);
     }
     this.#matchIgnoredByInode();
     this.#checkForHiddenTruncation();
     for (const file of input.files) {
-      if (!this.found.has(file)) this.#matchByContent(file);
+      if (!this.locations.has(file)) this.#matchByContent(file);
     }
-    this.#learnScheme();
-    for (const file of empty) this.#matchByInode(file);
-    if (this.mayHaveRotated) this.#findMissed();
+    this.#inferScheme();
+    for (const file of emptyRotations) this.#matchByInode(file);
+    if (this.mayHaveRotated) this.#findMissedRotations();
   }
 
   /** Reports whether a file that was in use was not found. */
   get isIncomplete(): boolean {
     return this.#input.files.some((file) =>
-      file.status !== "closed" && !this.found.has(file)
+      file.status !== "closed" && !this.locations.has(file)
     );
   }
 
@@ -156,17 +157,17 @@ export class RotationMatch<T extends OpenFileState> {
    * Returns the files to ignore from now on: all untracked candidates and all
    * compressed ones.
    */
-  ignoredFiles(tracked: ReadonlySet<Candidate>): IgnoredFile[] {
+  listIgnoredFiles(tracked: ReadonlySet<Candidate>): IgnoredFile[] {
     return this.#input.candidates
-      .filter((entry) => entry.naming !== "unrelated" && entry.info.size > 0)
+      .filter((entry) => entry.nameKind !== "unrelated" && entry.info.size > 0)
       .filter((entry) => entry.isCompressed || !tracked.has(entry))
       .slice(-IGNORED_MAX)
       .flatMap((entry) =>
-        this.#ignored.get(entry) ?? this.#describe(entry) ?? []
+        this.#ignored.get(entry) ?? this.#toIgnoredFile(entry) ?? []
       );
   }
 
-  #describe(candidate: Candidate): IgnoredFile | undefined {
+  #toIgnoredFile(candidate: Candidate): IgnoredFile | undefined {
     const file = candidate.file();
     if (file === undefined) return undefined;
     const { id, size } = candidate.info;
@@ -175,7 +176,7 @@ export class RotationMatch<T extends OpenFileState> {
   }
 
   #claim(file: T, candidate: Candidate): void {
-    this.found.set(file, candidate);
+    this.locations.set(file, candidate);
     this.#claimed.add(candidate);
   }
 
@@ -194,32 +195,34 @@ export class RotationMatch<T extends OpenFileState> {
   #matchByInode(file: T): void {
     const { live, candidates } = this.#input;
     const isIntact = file.content !== undefined && isUnchanged(file);
-    if (isIntact) this.intact.add(file);
+    if (isIntact) this.intactFiles.add(file);
     else if (file.content !== undefined) return;
-    const same = [live, ...candidates].find((entry) =>
+    const sameInode = [live, ...candidates].find((entry) =>
       entry?.info.id === file.id
     );
-    if (same === undefined || this.#claimed.has(same)) return;
-    if (isIntact) return this.#claim(file, same);
+    if (sameInode === undefined || this.#claimed.has(sameInode)) return;
+    if (isIntact) return this.#claim(file, sameInode);
     // An empty file has no content with which to detect a reused inode, so
-    // match it only if that is unambiguous. Otherwise `#findMissed` picks it
+    // match it only if that is unambiguous. Otherwise `#findMissedRotations` picks it
     // up.
-    const isPlausible = !isBlank(file) ||
-      (file === this.#current ? same === live : this.#isOwnRotation(same) &&
-        (same.info.size === 0 || !this.mayHaveRotated));
-    if (isPlausible && this.#matchesFingerprint(same, file)) {
-      this.#claim(file, same);
+    const isPlausible = !isEmptyFingerprint(file) ||
+      (file === this.#currentFile
+        ? sameInode === live
+        : this.#isOwnRotation(sameInode) &&
+          (sameInode.info.size === 0 || !this.mayHaveRotated));
+    if (isPlausible && this.#matchesFingerprint(sameInode, file)) {
+      this.#claim(file, sameInode);
     }
   }
 
   #matchIgnoredByInode(): void {
     const byId = new Map(this.#input.ignored.map((entry) => [entry.id, entry]));
     for (const candidate of this.#input.candidates) {
-      const known = byId.get(candidate.info.id);
-      const file = known && candidate.file();
-      if (known === undefined || file === undefined) continue;
-      if (computeDigest(file, known.size) === known.digest) {
-        this.#ignored.set(candidate, known);
+      const ignoredFile = byId.get(candidate.info.id);
+      const file = ignoredFile && candidate.file();
+      if (ignoredFile === undefined || file === undefined) continue;
+      if (computeDigest(file, ignoredFile.size) === ignoredFile.digest) {
+        this.#ignored.set(candidate, ignoredFile);
       }
     }
   }
@@ -231,11 +234,11 @@ export class RotationMatch<T extends OpenFileState> {
    */
   #checkForHiddenTruncation(): void {
     const { live, path, isRestart } = this.#input;
-    const current = this.#current;
+    const current = this.#currentFile;
     if (current === undefined || current.position === 0) return;
     const full = live?.file();
-    if (full === undefined || this.found.get(current) !== live) return;
-    const copy = this.#newFiles().find((entry) =>
+    if (full === undefined || this.locations.get(current) !== live) return;
+    const copy = this.#listNewFiles().find((entry) =>
       this.#isOwnRotation(entry) && this.#matchesFingerprint(entry, current)
     );
     const part = copy && this.#loadContent(copy);
@@ -243,29 +246,31 @@ export class RotationMatch<T extends OpenFileState> {
     if (isPrefix({ part, full })) {
       const mayBeTruncated = isRepetitive(current.head);
       if (!isRestart && !mayBeTruncated) return;
-      const isAssumed = isRestart && mayBeTruncated;
+      const assumesTruncation = isRestart && mayBeTruncated;
       this.warnings.push(
         `lines may be ${
-          isAssumed ? "repeated" : "missing"
+          assumesTruncation ? "repeated" : "missing"
         }: ${path} starts with the same bytes as its new copy ${copy.path}; assuming that it was ${
-          isAssumed ? "" : "not "
+          assumesTruncation ? "" : "not "
         }truncated`,
       );
-      if (!isAssumed) return;
+      if (!assumesTruncation) return;
     }
-    this.intact.delete(current);
+    this.intactFiles.delete(current);
     this.#claimed.delete(live as Candidate);
     this.#claim(current, copy);
   }
 
   /** Finds the copy, the compressed form or the replacement of a file. */
   #matchByContent(file: T): void {
-    const isOpen = this.intact.has(file);
-    if (isBlank(file) || (isOpen && !file.content?.info().isDeleted)) return;
+    const isOpen = this.intactFiles.has(file);
+    if (
+      isEmptyFingerprint(file) || (isOpen && !file.content?.info().isDeleted)
+    ) return;
     const isRecent = ({ info }: Candidate) =>
-      info.modifiedMs >= file.modifiedMs - TIME_SLACK_MS;
+      info.modifiedMs >= file.modifiedMs - MTIME_TOLERANCE_MS;
     const eligible = this.#input.candidates.filter((entry) =>
-      !this.#claimed.has(entry) && entry.naming !== "unrelated" &&
+      !this.#claimed.has(entry) && entry.nameKind !== "unrelated" &&
       (entry.isCompressed
         ? isRecent(entry)
         : this.#ignored.get(entry)?.isCopy ?? true)
@@ -280,16 +285,16 @@ export class RotationMatch<T extends OpenFileState> {
       .find((entry) => this.#matchesFingerprint(entry, file)) ??
       recent.find((entry) => isOpen && this.#loadContent(entry) === undefined);
     if (copy !== undefined) {
-      if (isOpen && this.#supersedes(copy, file)) this.intact.delete(file);
+      if (isOpen && this.#supersedes(copy, file)) this.intactFiles.delete(file);
       return this.#claim(file, copy);
     }
-    if (file !== this.#current || this.#matchReplacement(file)) return;
+    if (file !== this.#currentFile || this.#matchReplacement(file)) return;
     if (isOpen) return this.#checkForOverlap(file);
-    const short = recent.find((entry) => this.#isShortCopy(entry, file));
-    if (short === undefined) return;
-    this.#claim(file, short);
+    const shortCopy = recent.find((entry) => this.#isShortCopy(entry, file));
+    if (shortCopy === undefined) return;
+    this.#claim(file, shortCopy);
     this.warnings.push(
-      `lines may be missing: ${this.#input.path} was written between its copy to ${short.path} and its truncation`,
+      `lines may be missing: ${this.#input.path} was written between its copy to ${shortCopy.path} and its truncation`,
     );
   }
 
@@ -313,9 +318,9 @@ export class RotationMatch<T extends OpenFileState> {
     const full = live?.file();
     if (live === undefined || full === undefined) return false;
     if (this.#claimed.has(live) || !hasFingerprint(full, file)) return false;
-    const part = this.intact.has(file) ? file.content : undefined;
+    const part = this.intactFiles.has(file) ? file.content : undefined;
     if (part !== undefined && !isPrefix({ part, full })) return false;
-    this.intact.delete(file);
+    this.intactFiles.delete(file);
     this.#claim(file, live);
     // Device numbers can change at a reboot.
     if (parseInode(live.info.id) !== parseInode(file.id)) {
@@ -334,12 +339,12 @@ export class RotationMatch<T extends OpenFileState> {
     const { live, path } = this.#input;
     const replacement = live?.file();
     if (content === undefined || replacement === undefined) return;
-    const line = firstLine(readHead(replacement));
-    const length = Math.min(position, OVERLAP_BYTES);
-    const end = decodeLatin1(
+    const line = getFirstLine(readHead(replacement));
+    const length = Math.min(position, OVERLAP_SEARCH_BYTES);
+    const tail = decodeLatin1(
       content.read({ position: position - length, length }),
     );
-    if (line === "" || !end.includes(`\n${line}`)) return;
+    if (line === "" || !tail.includes(`\n${line}`)) return;
     this.warnings.push(
       `lines may be repeated: ${path} was replaced by a file that starts with one of its lines; starting at the beginning`,
     );
@@ -355,35 +360,35 @@ export class RotationMatch<T extends OpenFileState> {
   }
 
   /** Derives the naming scheme from the new name of the previous live file. */
-  #learnScheme(): void {
-    const moved = this.#current && this.found.get(this.#current);
-    if (moved === undefined || moved === this.#input.live) return;
-    this.scheme = toScheme(moved.path);
+  #inferScheme(): void {
+    const rotated = this.#currentFile && this.locations.get(this.#currentFile);
+    if (rotated === undefined || rotated === this.#input.live) return;
+    this.scheme = toScheme(rotated.path);
   }
 
   /** Reports whether the log file may have been rotated since the last scan. */
   get mayHaveRotated(): boolean {
     const { watermarkMs, live } = this.#input;
-    const current = this.#current;
+    const current = this.#currentFile;
     if (watermarkMs === undefined) return false;
-    if (current === undefined || isBlank(current)) return true;
-    return live === undefined || this.found.get(current) !== live;
+    if (current === undefined || isEmptyFingerprint(current)) return true;
+    return live === undefined || this.locations.get(current) !== live;
   }
 
   /**
    * Collects the rotations that were created since the last scan and have never
    * been read.
    */
-  #findMissed(): void {
+  #findMissedRotations(): void {
     const { path } = this.#input;
-    for (const candidate of this.#newFiles()) {
+    for (const candidate of this.#listNewFiles()) {
       if (this.#isArchiveOfIgnored(candidate)) continue;
       if (this.#isCopyOfLive(candidate)) continue;
       if (!this.#isOwnRotation(candidate)) {
-        const isSuspect = this.scheme === undefined
-          ? candidate.naming === "rotation"
+        const resemblesRotation = this.scheme === undefined
+          ? candidate.nameKind === "rotation"
           : this.#hasRotationName(candidate);
-        if (!isSuspect || candidate.info.size === 0) continue;
+        if (!resemblesRotation || candidate.info.size === 0) continue;
         this.warnings.push(
           `lines may be missing: skipped ${candidate.path}, because it cannot be identified as a rotation of ${path}`,
         );
@@ -391,26 +396,26 @@ export class RotationMatch<T extends OpenFileState> {
         this.warnings.push(
           `lines may be missing: cannot read ${candidate.path}, a rotation of ${path}`,
         );
-      } else this.missed.push(candidate);
+      } else this.missedRotations.push(candidate);
     }
-    const older = this.#input.candidates.filter((entry) =>
+    const olderRotations = this.#input.candidates.filter((entry) =>
       this.#isOwnRotation(entry) &&
       (this.#claimed.has(entry) || this.#ignored.has(entry))
     );
-    sortRotations(this.missed, older);
+    sortRotations(this.missedRotations, olderRotations);
   }
 
   /**
    * Returns the files that have appeared since the last scan and are neither
    * claimed nor ignored.
    */
-  #newFiles(): Candidate[] {
+  #listNewFiles(): Candidate[] {
     const { candidates, watermarkMs = Infinity } = this.#input;
     return candidates.filter((entry) =>
-      entry.naming !== "unrelated" && !this.#claimed.has(entry) &&
+      entry.nameKind !== "unrelated" && !this.#claimed.has(entry) &&
       !this.#ignored.has(entry) &&
       entry.info.modifiedMs >=
-        watermarkMs - (entry.isCompressed ? TIME_SLACK_MS : 0)
+        watermarkMs - (entry.isCompressed ? MTIME_TOLERANCE_MS : 0)
     );
   }
 
@@ -436,7 +441,7 @@ export class RotationMatch<T extends OpenFileState> {
     const { live, watermarkMs } = this.#input;
     if (candidate.isCompressed || this.#claimed.has(candidate)) return false;
     const isFirstScan = watermarkMs === undefined;
-    if (!isFirstScan && this.#current?.id !== live?.info.id) return false;
+    if (!isFirstScan && this.#currentFile?.id !== live?.info.id) return false;
     const [part, full] = [candidate.file(), live?.file()];
     return part !== undefined && full !== undefined &&
       isPrefix({ part, full });
@@ -445,14 +450,16 @@ export class RotationMatch<T extends OpenFileState> {
   /** Reports whether the name of `candidate` marks it as a rotation of the log file. */
   #isOwnRotation(candidate: Candidate): boolean {
     if (this.scheme === undefined) return this.#hasRotationName(candidate);
-    return candidate.naming !== "unrelated" &&
+    return candidate.nameKind !== "unrelated" &&
       toScheme(candidate.path) === this.scheme;
   }
 
-  #hasRotationName({ naming, path }: Candidate): boolean {
-    const { live, path: followed } = this.#input;
-    return naming === "rotation" &&
-      [followed, live?.path ?? followed].map(dirname).includes(dirname(path));
+  #hasRotationName({ nameKind, path }: Candidate): boolean {
+    const { live, path: followedPath } = this.#input;
+    return nameKind === "rotation" &&
+      [followedPath, live?.path ?? followedPath].map(dirname).includes(
+        dirname(path),
+      );
   }
 }
 
@@ -462,18 +469,18 @@ export function isUnchanged(file: OpenFileState): boolean {
 }
 
 /** Reports whether a fingerprint is empty, because the file had no content. */
-export function isBlank({ head, position }: Fingerprint): boolean {
+export function isEmptyFingerprint({ head, position }: Fingerprint): boolean {
   return head === "" && position === 0;
 }
 
 /** Reports whether the first line of a file occurs again in its first bytes. */
 function isRepetitive(head: string): boolean {
-  const line = firstLine(head);
+  const line = getFirstLine(head);
   return line !== "" && head.includes(`\n${line}`);
 }
 
 /** Returns the first line with its newline, or "" if it is blank or incomplete. */
-function firstLine(head: string): string {
+function getFirstLine(head: string): string {
   const line = head.slice(0, head.indexOf("\n") + 1);
   return line.trim() === "" ? "" : line;
 }

@@ -21,7 +21,7 @@ export interface SeekableInput extends Disposable {
    * Reads into a buffer and returns the number of bytes read, which is less
    * than the buffer's length only at the end of the file.
    */
-  readAt(into: Uint8Array, position: number): number;
+  readAt(buffer: Uint8Array, position: number): number;
 }
 
 /** Describes the input of {@link openSeekable}. */
@@ -82,8 +82,10 @@ async function spool(
   { name, checkPrefix }: SeekableOptions,
 ): Promise<SeekableInput> {
   const raw = await peek(input);
-  const plain = isGzip(raw.prefix) ? await peek(gunzip(raw.chunks)) : raw;
-  checkPrefix(plain.prefix);
+  const decompressed = isGzip(raw.prefix)
+    ? await peek(gunzip(raw.chunks))
+    : raw;
+  checkPrefix(decompressed.prefix);
   const path = join(tmpdir(), `proglog-input-${randomUUID()}`);
   const descriptor = withSpoolErrors(
     name,
@@ -91,9 +93,12 @@ async function spool(
   );
   try {
     withSpoolErrors(name, () => fs.unlinkSync(path));
-    for await (const chunk of plain.chunks) {
-      for (let at = 0; at < chunk.length;) {
-        at += withSpoolErrors(name, () => fs.writeSync(descriptor, chunk, at));
+    for await (const chunk of decompressed.chunks) {
+      for (let position = 0; position < chunk.length;) {
+        position += withSpoolErrors(
+          name,
+          () => fs.writeSync(descriptor, chunk, position),
+        );
       }
     }
     return new InputFile(descriptor, name);
@@ -110,16 +115,16 @@ async function peek(
   input: Chunks,
 ): Promise<{ prefix: Uint8Array; chunks: Chunks }> {
   const iterator = input[Symbol.asyncIterator]();
-  const head: Uint8Array[] = [];
+  const bufferedChunks: Uint8Array[] = [];
   const prefix: number[] = [];
   while (prefix.length < PREFIX_BYTES) {
     const { done, value } = await iterator.next();
     if (done) break;
-    head.push(value);
+    bufferedChunks.push(value);
     prefix.push(...value.subarray(0, PREFIX_BYTES - prefix.length));
   }
   async function* chunks(): Chunks {
-    yield* head;
+    yield* bufferedChunks;
     yield* { [Symbol.asyncIterator]: () => iterator };
   }
   return { prefix: Uint8Array.from(prefix), chunks: chunks() };
@@ -148,22 +153,22 @@ class InputFile implements SeekableInput {
     return fs.fstatSync(this.#descriptor).size;
   }
 
-  readAt(into: Uint8Array, position: number): number {
-    let total = 0;
+  readAt(buffer: Uint8Array, position: number): number {
+    let bytesRead = 0;
     try {
-      while (total < into.length) {
-        const count = fs.readSync(this.#descriptor, into, {
-          offset: total,
-          length: into.length - total,
-          position: position + total,
+      while (bytesRead < buffer.length) {
+        const count = fs.readSync(this.#descriptor, buffer, {
+          offset: bytesRead,
+          length: buffer.length - bytesRead,
+          position: position + bytesRead,
         });
         if (count === 0) break;
-        total += count;
+        bytesRead += count;
       }
     } catch (error) {
       throw readError(this.#name, error);
     }
-    return total;
+    return bytesRead;
   }
 
   [Symbol.dispose](): void {
@@ -183,7 +188,7 @@ function withSpoolErrors<T>(name: string, operation: () => T): T {
     throw new ProglogError(
       isFull ? "disk_full" : "disk_failed",
       `Cannot copy ${name} to a temporary file in ${tmpdir()}: ${
-        isFull ? "the disk is full" : errorMessage(cause)
+        isFull ? "the disk is full" : getErrorMessage(cause)
       }`,
       { details: { kind: "temporary_file" }, cause },
     );
@@ -192,7 +197,7 @@ function withSpoolErrors<T>(name: string, operation: () => T): T {
 
 function readError(name: string, cause: unknown): ProglogError {
   if (isProglogError(cause)) return cause;
-  const [code, kind, reason] = classify(cause);
+  const [code, kind, reason] = classifyError(cause);
   return new ProglogError(code, `Cannot read ${name}: ${reason}`, {
     details: { kind },
     cause,
@@ -200,10 +205,10 @@ function readError(name: string, cause: unknown): ProglogError {
 }
 
 /** Returns the error code, the error kind and the reason for a read failure. */
-function classify(cause: unknown): [ProglogError["code"], string, string] {
+function classifyError(cause: unknown): [ProglogError["code"], string, string] {
   const code = getSystemCode(cause);
   if (code.startsWith("Z_")) {
-    return ["corrupt", "gzip", `invalid gzip data: ${errorMessage(cause)}`];
+    return ["corrupt", "gzip", `invalid gzip data: ${getErrorMessage(cause)}`];
   }
   switch (code) {
     case "ENOENT":
@@ -214,10 +219,10 @@ function classify(cause: unknown): [ProglogError["code"], string, string] {
     case "EACCES":
       return ["permission_denied", "input_file", "permission denied"];
     default:
-      return ["disk_failed", "input_file", errorMessage(cause)];
+      return ["disk_failed", "input_file", getErrorMessage(cause)];
   }
 }
 
-function errorMessage(error: unknown): string {
+function getErrorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }

@@ -21,8 +21,8 @@ import {
 /**
  * The exit statuses of a shell that cannot execute, or cannot find, a program.
  */
-const CANNOT_EXECUTE = 126;
-const NOT_FOUND = 127;
+const EXIT_CANNOT_EXECUTE = 126;
+const EXIT_NOT_FOUND = 127;
 
 /** The options of {@link runShell}. */
 export interface ShellOptions extends TerminationOptions {
@@ -87,8 +87,8 @@ export async function runShell(
 /** Describes an exit, as in "exited with status 3" or "was killed by SIGSEGV". */
 export function describeExit({ code, signal }: ShellResult): string {
   if (signal !== undefined) return `was killed by ${signal}`;
-  if (code === NOT_FOUND) return `exited with status ${code} (not found)`;
-  if (code === CANNOT_EXECUTE) {
+  if (code === EXIT_NOT_FOUND) return `exited with status ${code} (not found)`;
+  if (code === EXIT_CANNOT_EXECUTE) {
     return `exited with status ${code} (not executable)`;
   }
   return `exited with status ${code}`;
@@ -96,7 +96,7 @@ export function describeExit({ code, signal }: ShellResult): string {
 
 /** Reports whether the exit status means that the shell could not start a program. */
 export function isStartFailure({ code }: ShellResult): boolean {
-  return code === NOT_FOUND || code === CANNOT_EXECUTE;
+  return code === EXIT_NOT_FOUND || code === EXIT_CANNOT_EXECUTE;
 }
 
 /**
@@ -106,10 +106,13 @@ export function isStartFailure({ code }: ShellResult): boolean {
 export async function isProgramMissing(command: string): Promise<boolean> {
   const program = /^\s*([\w./+-]+)(\s|$)/.exec(command)?.[1];
   if (program === undefined) return false;
-  const check = program.includes("/")
+  const checkCommand = program.includes("/")
     ? `test -f ${program} && test -x ${program}`
     : `command -v ${program} >/dev/null`;
-  const { code } = await runShell(check, { input: new Uint8Array(0), env: {} });
+  const { code } = await runShell(checkCommand, {
+    input: new Uint8Array(0),
+    env: {},
+  });
   return code !== 0;
 }
 

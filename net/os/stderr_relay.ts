@@ -7,7 +7,7 @@ import { concatBytes } from "../../core/bytes.ts";
 import { pollOutput } from "./nonblocking.ts";
 import { tryWriteStderr } from "./terminal.ts";
 
-const STDERR = 2;
+const STDERR_DESCRIPTOR = 2;
 /** Number of trailing bytes that are kept for `lastLine`. */
 const TAIL_BYTES = 4096;
 /**
@@ -15,9 +15,9 @@ const TAIL_BYTES = 4096;
  * without blocking.
  */
 const WRITE_BYTES_MAX = 4096;
-const POLL_MS = 10;
+const POLL_INTERVAL_MS = 10;
 /** How many polls `drain` waits for a pipe that a background process keeps open. */
-const DRAIN_POLLS = 5;
+const DRAIN_POLLS_MAX = 5;
 /**
  * Maximum number of bytes that `drain` waits for. It is the largest pipe
  * buffer, so any further bytes were written after the child exited.
@@ -27,7 +27,7 @@ const DRAIN_BYTES_MAX = 1024 * 1024;
 /** Relays one child's stderr until every process has closed it. */
 export class StderrRelay {
   #tail: Uint8Array = new Uint8Array(0);
-  #readBytes = 0;
+  #bytesRead = 0;
   #isWriting = false;
   readonly #finished: Promise<void>;
 
@@ -40,15 +40,17 @@ export class StderrRelay {
    * afterwards for the child's background processes.
    */
   async drain(): Promise<void> {
-    const limit = this.#readBytes + DRAIN_BYTES_MAX;
+    const bytesReadMax = this.#bytesRead + DRAIN_BYTES_MAX;
     const { promise, resolve } = Promise.withResolvers<void>();
-    let polls = 0;
+    let idlePolls = 0;
     // Count timer callbacks instead of elapsed time, so that no output is lost
     // on a busy machine.
     const timer = setInterval(() => {
-      if (!this.#isWriting) polls += 1;
-      if (polls >= DRAIN_POLLS || this.#readBytes > limit) resolve();
-    }, POLL_MS);
+      if (!this.#isWriting) idlePolls += 1;
+      if (idlePolls >= DRAIN_POLLS_MAX || this.#bytesRead > bytesReadMax) {
+        resolve();
+      }
+    }, POLL_INTERVAL_MS);
     await Promise.race([this.#finished, promise]);
     clearInterval(timer);
   }
@@ -61,12 +63,16 @@ export class StderrRelay {
 
   async #relay(stream: ReadableStream<Uint8Array>): Promise<void> {
     for await (const chunk of stream) {
-      this.#readBytes += chunk.length;
+      this.#bytesRead += chunk.length;
       this.#tail = concatBytes([this.#tail, chunk.subarray(-TAIL_BYTES)])
         .subarray(-TAIL_BYTES);
       this.#isWriting = true;
-      for (let at = 0; at < chunk.length; at += WRITE_BYTES_MAX) {
-        const piece = chunk.subarray(at, at + WRITE_BYTES_MAX);
+      for (
+        let position = 0;
+        position < chunk.length;
+        position += WRITE_BYTES_MAX
+      ) {
+        const piece = chunk.subarray(position, position + WRITE_BYTES_MAX);
         await whenStderrIsReady(() => tryWriteStderr(piece));
       }
       this.#isWriting = false;
@@ -76,8 +82,8 @@ export class StderrRelay {
 
 /** Calls `write` as soon as a small write to stderr would not block. */
 export async function whenStderrIsReady(write: () => void): Promise<void> {
-  while (pollOutput(STDERR) === "full") {
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+  while (pollOutput(STDERR_DESCRIPTOR) === "full") {
+    await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS));
   }
   write();
 }

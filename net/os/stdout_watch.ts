@@ -4,8 +4,8 @@
  */
 import { openLibc } from "./libc.ts";
 
-const INTERVAL_MS = 1_000;
-const STDOUT = 1;
+const POLL_INTERVAL_MS = 1_000;
+const STDOUT_DESCRIPTOR = 1;
 /** The poll events for a closed reader: POLLERR and POLLHUP. */
 const CLOSED_EVENTS = 8 | 16;
 
@@ -21,7 +21,7 @@ export function onStdoutClosed(listener: () => void): () => void {
   // struct pollfd: int fd, short events, short revents.
   const pollfd = new Uint8Array(8);
   const view = new DataView(pollfd.buffer);
-  view.setInt32(0, STDOUT, true);
+  view.setInt32(0, STDOUT_DESCRIPTOR, true);
   let isWatching = true;
   const stop = (): void => {
     if (isWatching) libc.close();
@@ -33,7 +33,7 @@ export function onStdoutClosed(listener: () => void): () => void {
     if ((view.getInt16(6, true) & CLOSED_EVENTS) === 0) return;
     stop();
     listener();
-  }, INTERVAL_MS);
+  }, POLL_INTERVAL_MS);
   Deno.unrefTimer(timer);
   return stop;
 }

@@ -30,7 +30,7 @@ export function getStorage(directory: string): Storage {
   const stats = statfsSync(directory);
   const { bavail, blocks, bsize } = stats;
   const { frsize = bsize } = stats as { readonly frsize?: number };
-  const blockBytes = bsize <= PAGE_BYTES
+  const blockBytes = bsize <= TRUSTED_BLOCK_BYTES_MAX
     ? bsize
     : readFragmentBytes(directory) ?? frsize;
   return { freeBytes: bavail * blockBytes, totalBytes: blocks * blockBytes };
@@ -39,7 +39,7 @@ export function getStorage(directory: string): Storage {
 /**
  * The largest reported block size that is assumed to equal the fragment size.
  */
-const PAGE_BYTES = 4096;
+const TRUSTED_BLOCK_BYTES_MAX = 4096;
 /**
  * The size of struct statvfs on 64-bit Linux, in words. Its first fields are
  * f_bsize and f_frsize.

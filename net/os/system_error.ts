@@ -1,4 +1,4 @@
-// Extracts the errno name from the errors that Deno and Node throw.
+/** Extracts the errno name from the errors that Deno and Node throw. */
 
 /**
  * The Linux error numbers that libuv, and therefore Node and Deno, have no name
@@ -17,10 +17,10 @@ export function getSystemCode(cause: unknown): string {
   if (!(cause instanceof Error)) return "";
   const { code } = cause as { readonly code?: unknown };
   if (typeof code === "string" && code !== "UNKNOWN") return code;
-  const number = getErrno(cause);
-  return number === undefined
+  const errorNumber = getErrno(cause);
+  return errorNumber === undefined
     ? ""
-    : EXTRA_ERRNO_NAMES[number] ?? `errno ${number}`;
+    : EXTRA_ERRNO_NAMES[errorNumber] ?? `errno ${errorNumber}`;
 }
 
 /**
@@ -30,6 +30,6 @@ export function getSystemCode(cause: unknown): string {
 function getErrno(error: Error): number | undefined {
   const { errno } = error as { readonly errno?: unknown };
   if (typeof errno === "number") return Math.abs(errno);
-  const [, number] = /\(os error (\d+)\)$/.exec(error.message) ?? [];
-  return number === undefined ? undefined : Number(number);
+  const [, errorNumber] = /\(os error (\d+)\)$/.exec(error.message) ?? [];
+  return errorNumber === undefined ? undefined : Number(errorNumber);
 }

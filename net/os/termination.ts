@@ -7,8 +7,8 @@ export const KILL_GRACE_MS = 5_000;
  * Maximum wait after SIGKILL, which a process in uninterruptible I/O can
  * survive.
  */
-const KILLED_WAIT_MS = 1_000;
-const POLL_MS = 50;
+const WAIT_AFTER_KILL_MS = 1_000;
+const POLL_INTERVAL_MS = 50;
 
 /** The options of {@link terminateAll}. */
 export interface TerminationOptions {
@@ -19,21 +19,21 @@ export interface TerminationOptions {
 }
 
 /** The processes of one command. */
-export interface Processes {
+export interface ProcessSet {
   /** Sends a signal to all of the processes. */
   signal(signal: Deno.Signal): void;
   /**
    * Reports whether any of the processes is running. Zombies do not count,
    * because orphans are never reaped in a container without an init process.
    */
-  areRunning(table: readonly ProcessEntry[]): boolean;
+  isAnyRunning(table: readonly ProcessEntry[]): boolean;
 }
 
 /** Returns the members of a process group. */
-export function processGroup(id: number): Processes {
+export function processGroup(id: number): ProcessSet {
   return {
     signal: (signal) => void trySignal(-id, signal),
-    areRunning: (table) =>
+    isAnyRunning: (table) =>
       trySignal(-id, 0) &&
       (table.length === 0 ||
         table.some(({ groupId, isZombie }) => groupId === id && !isZombie)),
@@ -41,8 +41,8 @@ export function processGroup(id: number): Processes {
 }
 
 /** Returns a process and its descendants, including those that become orphans later. */
-export function processTree(root: number): Processes {
-  const pids = new Set([root]);
+export function processTree(rootPid: number): ProcessSet {
+  const pids = new Set([rootPid]);
   const update = (table: readonly ProcessEntry[]) => {
     const children = Map.groupBy(table, ({ parentPid }) => parentPid);
     const zombies = new Set(
@@ -57,7 +57,7 @@ export function processTree(root: number): Processes {
   update(listProcesses());
   return {
     signal: (signal) => pids.forEach((pid) => trySignal(pid, signal)),
-    areRunning(table) {
+    isAnyRunning(table) {
       update(table);
       return pids.size > 0;
     },
@@ -66,7 +66,7 @@ export function processTree(root: number): Processes {
 
 /** Sends SIGTERM, and SIGKILL after the grace period. Resolves when all have exited. */
 export async function terminateAll(
-  processes: Processes,
+  processes: ProcessSet,
   { kill, graceMs = KILL_GRACE_MS }: TerminationOptions,
 ): Promise<void> {
   processes.signal("SIGTERM");
@@ -76,21 +76,21 @@ export async function terminateAll(
   // Send SIGKILL even if all have exited, because the scan can miss a process
   // that forked during it.
   processes.signal("SIGKILL");
-  if (!haveExited) await waitForExit(processes, KILLED_WAIT_MS);
+  if (!haveExited) await waitForExit(processes, WAIT_AFTER_KILL_MS);
 }
 
 /**
  * Waits until all processes have exited. Returns false on a timeout or if
- * `cancel` is aborted.
+ * `abortSignal` is aborted.
  */
 async function waitForExit(
-  processes: Processes,
+  processes: ProcessSet,
   timeoutMs: number,
-  cancel?: AbortSignal,
+  abortSignal?: AbortSignal,
 ): Promise<boolean> {
   const deadlineMs = performance.now() + timeoutMs;
-  while (processes.areRunning(await nextProcessTable())) {
-    if (cancel?.aborted || performance.now() >= deadlineMs) return false;
+  while (processes.isAnyRunning(await waitForNextScan())) {
+    if (abortSignal?.aborted || performance.now() >= deadlineMs) return false;
   }
   return true;
 }
@@ -99,14 +99,14 @@ async function waitForExit(
  * The pending scan of the process table. All terminations share it, because a
  * worker may stop 1,000 commands at once.
  */
-let nextScan: Promise<ProcessEntry[]> | undefined;
+let pendingScan: Promise<ProcessEntry[]> | undefined;
 
-function nextProcessTable(): Promise<ProcessEntry[]> {
-  return nextScan ??= new Promise((resolve) => {
+function waitForNextScan(): Promise<ProcessEntry[]> {
+  return pendingScan ??= new Promise((resolve) => {
     setTimeout(() => {
-      nextScan = undefined;
+      pendingScan = undefined;
       resolve(listProcesses());
-    }, POLL_MS);
+    }, POLL_INTERVAL_MS);
   });
 }
 

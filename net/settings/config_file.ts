@@ -34,7 +34,7 @@ export interface ConfigFile {
 }
 
 /** The top-level key that holds the named contexts. */
-const CONTEXTS = "contexts";
+const CONTEXTS_KEY = "contexts";
 
 /**
  * Reads and parses a config file. Throws `not_found`, `permission_denied` or
@@ -52,7 +52,7 @@ export function readConfigFile(path: string): ConfigFile {
  * error messages.
  */
 export function parseConfig(text: string, path: string): ConfigFile {
-  const { [CONTEXTS]: contexts, ...rest } = checkMapping(
+  const { [CONTEXTS_KEY]: contexts, ...topLevelValues } = checkMapping(
     parseYaml(text, path),
     {
       path,
@@ -61,10 +61,10 @@ export function parseConfig(text: string, path: string): ConfigFile {
   );
   return {
     path,
-    values: toConfigValues(rest, path),
+    values: toConfigValues(topLevelValues, path),
     contexts: new Map(
       Object.entries(
-        checkMapping(contexts, { path, location: ` under ${CONTEXTS}` }),
+        checkMapping(contexts, { path, location: ` under ${CONTEXTS_KEY}` }),
       )
         .map(([name, values]) => [
           name,
@@ -81,9 +81,9 @@ function checkMapping(
   content: unknown,
   { path, location }: { readonly path: string; readonly location: string },
 ): Record<string, unknown> {
-  const map = content ?? {};
-  if (!isScalar(map) && !Array.isArray(map)) {
-    return map as Record<string, unknown>;
+  const mapping = content ?? {};
+  if (!isScalar(mapping) && !Array.isArray(mapping)) {
+    return mapping as Record<string, unknown>;
   }
   throw configError(
     path,
@@ -92,11 +92,11 @@ function checkMapping(
 }
 
 function toConfigValues(
-  map: Record<string, unknown>,
+  mapping: Record<string, unknown>,
   path: string,
 ): ConfigValues {
   return new Map(
-    Object.entries(map).filter(([, value]) => value !== null)
+    Object.entries(mapping).filter(([, value]) => value !== null)
       .map(([key, value]) => [key, checkValue(value, { key, path })]),
   );
 }
@@ -142,19 +142,19 @@ function parseYaml(text: string, path: string): unknown {
 function replaceNoBreakSpaces(text: string): string {
   return text.replace(
     /^[ \u00a0]*(?:-[ \u00a0]+)?(?:[\w.-]+:)?[ \u00a0]*/gm,
-    (start) => start.replaceAll("\u00a0", " "),
+    (linePrefix) => linePrefix.replaceAll("\u00a0", " "),
   );
 }
 
 function checkValue(
   value: unknown,
-  at: { key: string; path: string },
+  location: { key: string; path: string },
 ): ConfigValue {
   if (isScalar(value)) return value;
   if (Array.isArray(value) && value.every(isScalar)) return value;
   throw configError(
-    at.path,
-    `has an invalid value for the key ${at.key}: expected a scalar or a list of scalars`,
+    location.path,
+    `has an invalid value for the key ${location.key}: expected a scalar or a list of scalars`,
   );
 }
 

@@ -7,7 +7,7 @@ import { type Endpoint, parseEndpoint } from "../../core/address.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import type { CertificateFiles } from "../auth/certificate_files.ts";
 import { isLoopback } from "../auth/loopback.ts";
-import { clientFiles, SECURITY_FILES } from "../auth/security_files.ts";
+import { clientFileNames, SECURITY_FILES } from "../auth/security_files.ts";
 import { pathExists, readText } from "../os/files.ts";
 
 /** The agent address to use if none is configured. */
@@ -29,7 +29,9 @@ export function parseAgentAddress(text: string): Endpoint | undefined {
 /**
  * Returns the first address that is not loopback, and therefore requires TLS.
  */
-export function findRemote(addrs: readonly Endpoint[]): Endpoint | undefined {
+export function findRemoteAddress(
+  addrs: readonly Endpoint[],
+): Endpoint | undefined {
   return addrs.find(({ host }) => !isLoopback(host));
 }
 
@@ -43,7 +45,7 @@ export function clientCertificatePaths(
 ): CertificateFiles {
   const { certificate, key } = name === undefined
     ? SECURITY_FILES.rootClient
-    : clientFiles(name);
+    : clientFileNames(name);
   return {
     certFile: join(directory, certificate),
     keyFile: join(directory, key),

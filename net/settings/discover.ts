@@ -14,19 +14,19 @@ import type { ConfigFile } from "./config_file.ts";
 import {
   clientCertificatePaths,
   DEFAULT_ADDRESS,
-  findRemote,
+  findRemoteAddress,
   parseAgentAddress,
   selectCertificate,
 } from "./connection.ts";
 import {
-  agentCertificates,
+  findAgentCertificates,
   findLocalAgent,
   type LocalAgent,
 } from "./local_agent.ts";
 import {
   defaultConfigFile,
   type Environment,
-  parseSwitch,
+  parseBoolean,
   selectContext,
   toVariableName,
 } from "./sources.ts";
@@ -49,37 +49,38 @@ export interface DiscoverOptions {
 
 /** The value of a setting, as one or more strings, and its origin. */
 interface Setting {
-  readonly texts: readonly string[];
+  readonly values: readonly string[];
   /** The variable or config key that set the value, for error messages. */
   readonly origin: string;
 }
 
 /** Looks up a setting by name. */
-type Settings = (name: string) => Setting | undefined;
+type SettingLookup = (name: string) => Setting | undefined;
 
 /** Returns the addresses and TLS files to use. Throws a `ProglogError`. */
 export async function discoverCluster(
-  { needs, env = processEnvironment, defaultAddress = DEFAULT_ADDRESS }:
+  { needs, env = readProcessVariable, defaultAddress = DEFAULT_ADDRESS }:
     DiscoverOptions,
 ): Promise<DiscoveredCluster> {
   const settings = await readSettings(env);
-  const named = readAddresses(settings("addr"));
-  const local = named === undefined
+  const configuredAddresses = readAddresses(settings("addr"));
+  const localAgent = configuredAddresses === undefined
     ? await findLocalAgent(defaultAddress, env, toVariableName("addr"))
     : undefined;
-  const endpoints = named ?? [local?.address ?? defaultAddress];
+  const endpoints = configuredAddresses ??
+    [localAgent?.address ?? defaultAddress];
   const cluster = {
     addrs: endpoints.map(formatEndpoint),
-    clusterId: singleText(settings("cluster-id")),
+    clusterId: getSingleValue(settings("cluster-id")),
   };
   if (needs === "none" || isInsecure(settings("insecure"), endpoints)) {
     return { ...cluster, tls: undefined };
   }
-  const tls = findFiles(settings, { needs, env, agent: local?.agent });
+  const tls = findTlsFiles(settings, { needs, env, agent: localAgent?.agent });
   return { ...cluster, tls };
 }
 
-function processEnvironment(name: string): string | undefined {
+function readProcessVariable(name: string): string | undefined {
   return process.env[name] || (name === "HOME" ? homedir() : undefined);
 }
 
@@ -87,34 +88,42 @@ function processEnvironment(name: string): string | undefined {
  * Returns a lookup that tries the environment, the selected context and the top
  * level of the config file, in that order.
  */
-async function readSettings(env: Environment): Promise<Settings> {
-  const variable: Settings = (name) => readVariable(toVariableName(name), env);
-  const file = await readFile(singleText(variable("config-file")), env);
-  if (file === undefined) return variable;
-  const context = selectContext(file, singleText(variable("context")));
+async function readSettings(env: Environment): Promise<SettingLookup> {
+  const lookUpVariable: SettingLookup = (name) =>
+    readVariable(toVariableName(name), env);
+  const file = await loadConfigFile(
+    getSingleValue(lookUpVariable("config-file")),
+    env,
+  );
+  if (file === undefined) return lookUpVariable;
+  const context = selectContext(
+    file,
+    getSingleValue(lookUpVariable("context")),
+  );
   return (name) => {
     const value = context.get(name) ?? file.values.get(name) ?? [];
-    const texts = [value].flat().map(String);
+    const values = [value].flat().map(String);
     const origin = `key ${name} in ${file.path}`;
-    return variable(name) ?? (texts.length > 0 ? { texts, origin } : undefined);
+    return lookUpVariable(name) ??
+      (values.length > 0 ? { values, origin } : undefined);
   };
 }
 
 function readVariable(name: string, env: Environment): Setting | undefined {
   const text = env(name) ?? "";
   if (text === "") return undefined;
-  const setting = { texts: [text], origin: `environment variable ${name}` };
-  const found = findShellSyntax(text, { env, comments: "possible" });
-  if (found === undefined || pathExists(text)) return setting;
-  throw settingError(setting, found.problem);
+  const setting = { values: [text], origin: `environment variable ${name}` };
+  const shellSyntax = findShellSyntax(text, { env, comments: "possible" });
+  if (shellSyntax === undefined || pathExists(text)) return setting;
+  throw settingError(setting, shellSyntax.problem);
 }
 
-async function readFile(
-  named: string | undefined,
+async function loadConfigFile(
+  configuredPath: string | undefined,
   env: Environment,
 ): Promise<ConfigFile | undefined> {
-  const path = named ?? defaultConfigFile(env);
-  if (named === undefined && !pathExists(path)) return undefined;
+  const path = configuredPath ?? defaultConfigFile(env);
+  if (configuredPath === undefined && !pathExists(path)) return undefined;
   // Import lazily, so that programs without a config file do not load the YAML
   // parser.
   const { readConfigFile } = await import("./config_file.ts");
@@ -122,7 +131,7 @@ async function readFile(
 }
 
 function readAddresses(setting: Setting | undefined): Endpoint[] | undefined {
-  return setting?.texts.flatMap((text) => text.split(",")).map((text) => {
+  return setting?.values.flatMap((text) => text.split(",")).map((text) => {
     const address = parseAgentAddress(text.trim());
     if (address !== undefined) return address;
     throw settingError(setting, `has "${text}", which is not a valid address`);
@@ -138,13 +147,13 @@ function isInsecure(
   addrs: readonly Endpoint[],
 ): boolean {
   if (setting === undefined) return false;
-  const text = singleText(setting) ?? "";
-  const isOn = parseSwitch(text);
-  if (isOn === undefined) {
+  const text = getSingleValue(setting) ?? "";
+  const isEnabled = parseBoolean(text);
+  if (isEnabled === undefined) {
     throw settingError(setting, `must be true or false, not "${text}"`);
   }
-  const remote = isOn ? findRemote(addrs) : undefined;
-  if (remote === undefined) return isOn;
+  const remote = isEnabled ? findRemoteAddress(addrs) : undefined;
+  if (remote === undefined) return isEnabled;
   throw settingError(
     setting,
     `is for loopback addresses only, not ${remote.host}`,
@@ -155,8 +164,8 @@ function isInsecure(
  * Returns the TLS files from the settings, the local agent or the config
  * directory, in that order of precedence.
  */
-function findFiles(
-  settings: Settings,
+function findTlsFiles(
+  settings: SettingLookup,
   { needs, env, agent }: {
     readonly needs: DiscoverOptions["needs"];
     readonly env: Environment;
@@ -168,20 +177,20 @@ function findFiles(
     "tls-cert-file",
     "tls-key-file",
     "tls-ca-file",
-  ].map((key) => singleText(settings(key)));
-  const isNamed = (certFile ?? keyFile ?? caFile) !== undefined;
-  const local = isNamed
+  ].map((key) => getSingleValue(settings(key)));
+  const hasExplicitPath = (certFile ?? keyFile ?? caFile) !== undefined;
+  const agentFiles = hasExplicitPath
     ? undefined
-    : agent && agentCertificates(agent, name, env);
+    : agent && findAgentCertificates(agent, name, env);
   const directory = configDirectory(env);
-  const defaults = local?.files ?? clientCertificatePaths(directory);
+  const defaults = agentFiles?.files ?? clientCertificatePaths(directory);
   const files = {
     certFile: certFile ?? defaults.certFile,
     keyFile: keyFile ?? defaults.keyFile,
     caFile: caFile ?? defaults.caFile,
   };
   if (needs === "ca") return { caFile: files.caFile };
-  const isDefault = certFile === undefined && !local?.isComplete;
+  const isDefault = certFile === undefined && !agentFiles?.isComplete;
   return selectCertificate({
     files,
     isDefault,
@@ -190,9 +199,9 @@ function findFiles(
   });
 }
 
-function singleText(setting: Setting | undefined): string | undefined {
-  if (setting === undefined || setting.texts.length === 1) {
-    return setting?.texts[0];
+function getSingleValue(setting: Setting | undefined): string | undefined {
+  if (setting === undefined || setting.values.length === 1) {
+    return setting?.values[0];
   }
   throw settingError(setting, "must be a single value, not a list");
 }

@@ -32,7 +32,7 @@ import { type Environment, stateDirectory } from "./sources.ts";
 export interface LocalAgent {
   readonly name: string;
   /** The listen address. The hosts 0.0.0.0 and :: mean all interfaces. */
-  readonly listensAt: Endpoint;
+  readonly listenAddress: Endpoint;
   /** The advertised address, whose host appears in the agent's certificate. */
   readonly address: Endpoint;
   /** The directory with the agent's certificates and keys. */
@@ -56,11 +56,11 @@ export function recordAgent(
   const serviceDirectory = env("RUNTIME_DIRECTORY");
   const directories = serviceDirectory
     ? [serviceDirectory]
-    : runtimeDirectories(env);
+    : listRuntimeDirectories(env);
   const id = crc32(new TextEncoder().encode(dataDirectory)).toString(16);
   const text = JSON.stringify({
     name,
-    listens_at: formatEndpoint(agent.listensAt),
+    listens_at: formatEndpoint(agent.listenAddress),
     address: formatEndpoint(agent.address),
     config_dir: configDirectory(env),
   });
@@ -82,50 +82,54 @@ export function recordAgent(
  * Returns the directories for agent records, in order of preference. The last one is
  * for a user without a runtime directory, as after `su` or on macOS.
  */
-function runtimeDirectories(env: Environment): string[] {
-  const named = env("PROGLOG_RUNTIME_DIR") ?? "";
-  if (named !== "") return [named];
-  const own = env("XDG_RUNTIME_DIR") ?? "";
-  const others = [
+function listRuntimeDirectories(env: Environment): string[] {
+  const configuredDirectory = env("PROGLOG_RUNTIME_DIR") ?? "";
+  if (configuredDirectory !== "") return [configuredDirectory];
+  const userDirectory = env("XDG_RUNTIME_DIR") ?? "";
+  const fallbackDirectories = [
     SYSTEM_DIRECTORY,
     join(stateDirectory(env), "proglog-agents"),
   ];
-  return own === "" ? others : [join(own, "proglog"), ...others];
+  return userDirectory === ""
+    ? fallbackDirectories
+    : [join(userDirectory, "proglog"), ...fallbackDirectories];
 }
 
 /**
  * Returns the recorded agent to use and its address, which is `defaultAddress`
  * if that is reachable. Throws `invalid_argument` if several agents are running
  * and none is at that address; the message tells the user to choose one with
- * `setting`.
+ * `settingName`.
  */
 export async function findLocalAgent(
   defaultAddress: Endpoint,
   env: Environment,
-  setting: string,
+  settingName: string,
 ): Promise<{ agent: LocalAgent; address: Endpoint } | undefined> {
-  const recorded = recordedAgents(env);
+  const recorded = readAgentRecords(env);
   if (recorded.length === 0) return undefined;
   if (await probeAddress(defaultAddress) === undefined) {
-    const agent = recorded.find(({ listensAt }) =>
-      covers(listensAt, defaultAddress)
+    const agent = recorded.find(({ listenAddress }) =>
+      acceptsConnectionsTo(listenAddress, defaultAddress)
     );
     return agent && { agent, address: defaultAddress };
   }
   const running = await filterRunning(recorded);
-  const [agent, ...others] = running;
-  if (others.length === 0) return agent && { agent, address: agent.address };
+  const [agent, ...otherAgents] = running;
+  if (otherAgents.length === 0) {
+    return agent && { agent, address: agent.address };
+  }
   const addresses = running.map(({ address }) => formatEndpoint(address));
   throw new ProglogError(
     "invalid_argument",
-    `${running.length} agents are running on this machine: use ${setting} to choose one of ${
+    `${running.length} agents are running on this machine: use ${settingName} to choose one of ${
       addresses.join(", ")
     }`,
   );
 }
 
-function recordedAgents(env: Environment): LocalAgent[] {
-  const agents = runtimeDirectories(env).flatMap((directory) =>
+function readAgentRecords(env: Environment): LocalAgent[] {
+  const agents = listRuntimeDirectories(env).flatMap((directory) =>
     (tryListNames(directory) ?? [])
       .filter((name) => /^agent-\w+\.json$/.test(name))
       .flatMap((name) =>
@@ -133,8 +137,12 @@ function recordedAgents(env: Environment): LocalAgent[] {
       )
   );
   // A killed agent may have left a record of the same address in another directory.
-  const addresses = agents.map(({ listensAt }) => formatEndpoint(listensAt));
-  return agents.filter((_, n) => addresses.indexOf(addresses[n]!) === n);
+  const addresses = agents.map(({ listenAddress }) =>
+    formatEndpoint(listenAddress)
+  );
+  return agents.filter((_, index) =>
+    addresses.indexOf(addresses[index]!) === index
+  );
 }
 
 /**
@@ -152,14 +160,16 @@ function tryListNames(directory: string): string[] | undefined {
 
 function parseRecord(text: string): LocalAgent | undefined {
   const { name, listens_at, address, config_dir } = parseObject(text);
-  const listensAt = parseEndpoint(`${listens_at}`);
-  const reachedAt = parseEndpoint(`${address}`);
-  return listensAt === undefined || reachedAt === undefined ? undefined : {
-    name: `${name}`,
-    listensAt,
-    address: reachedAt,
-    configDirectory: `${config_dir}`,
-  };
+  const listenAddress = parseEndpoint(`${listens_at}`);
+  const advertisedAddress = parseEndpoint(`${address}`);
+  return listenAddress === undefined || advertisedAddress === undefined
+    ? undefined
+    : {
+      name: `${name}`,
+      listenAddress,
+      address: advertisedAddress,
+      configDirectory: `${config_dir}`,
+    };
 }
 
 function parseObject(text: string): Record<string, unknown> {
@@ -178,29 +188,32 @@ function parseObject(text: string): Record<string, unknown> {
 async function filterRunning(
   agents: readonly LocalAgent[],
 ): Promise<LocalAgent[]> {
-  const own = Object.values(networkInterfaces()).flat()
+  const localAddresses = Object.values(networkInterfaces()).flat()
     .map((entry) => entry?.address);
-  const local = agents.filter(({ listensAt: { host } }) =>
-    isAnyAddress(host) || isLoopback(host) || own.includes(host)
+  const localAgents = agents.filter(({ listenAddress: { host } }) =>
+    isWildcardAddress(host) || isLoopback(host) || localAddresses.includes(host)
   );
   const failures = await Promise.all(
-    local.map(({ listensAt: { host, port } }) =>
-      probeAddress({ host: isAnyAddress(host) ? "localhost" : host, port })
+    localAgents.map(({ listenAddress: { host, port } }) =>
+      probeAddress({ host: isWildcardAddress(host) ? "localhost" : host, port })
     ),
   );
-  return local.filter((_, n) => failures[n] === undefined);
+  return localAgents.filter((_, index) => failures[index] === undefined);
 }
 
 /**
- * Reports whether a socket that listens on `listensAt` accepts connections to
+ * Reports whether a socket that listens on `listenAddress` accepts connections to
  * an endpoint.
  */
-function covers(listensAt: Endpoint, { host, port }: Endpoint): boolean {
-  return listensAt.port === port &&
-    (listensAt.host === host || isAnyAddress(listensAt.host));
+function acceptsConnectionsTo(
+  listenAddress: Endpoint,
+  { host, port }: Endpoint,
+): boolean {
+  return listenAddress.port === port &&
+    (listenAddress.host === host || isWildcardAddress(listenAddress.host));
 }
 
-function isAnyAddress(host: string): boolean {
+function isWildcardAddress(host: string): boolean {
   return host === "0.0.0.0" || host === "::";
 }
 
@@ -213,7 +226,7 @@ export interface AgentCertificates {
    * Whether these files take precedence over a different CA in the user's own
    * config directory.
    */
-  readonly overridesOwn: boolean;
+  readonly overridesUserCa: boolean;
 }
 
 /**
@@ -221,23 +234,23 @@ export interface AgentCertificates {
  * directory. `name` defaults to root. Returns undefined if the user's own files
  * should be used instead, for example because they have the same CA.
  */
-export function agentCertificates(
+export function findAgentCertificates(
   agent: LocalAgent,
   name: string | undefined,
   env: Environment,
 ): AgentCertificates | undefined {
-  const ownCa = tryReadText(
+  const userCa = tryReadText(
     clientCertificatePaths(configDirectory(env)).caFile,
   );
   const files = clientCertificatePaths(agent.configDirectory, name);
   const agentCa = tryReadText(files.caFile);
-  if (agentCa === undefined || agentCa === ownCa) return undefined;
+  if (agentCa === undefined || agentCa === userCa) return undefined;
   const isComplete = [files.certFile, files.keyFile].every((path) =>
     tryReadText(path) !== undefined
   );
-  const overridesOwn = ownCa !== undefined;
-  if (!isComplete && overridesOwn) return undefined;
-  return { files, isComplete, overridesOwn };
+  const overridesUserCa = userCa !== undefined;
+  if (!isComplete && overridesUserCa) return undefined;
+  return { files, isComplete, overridesUserCa };
 }
 
 /** Reads a file; undefined if it is missing or unreadable. */

@@ -2,7 +2,7 @@
 import { connect } from "node:net";
 import type { Endpoint } from "../../core/address.ts";
 
-const CONNECT_MS_MAX = 2_000;
+const CONNECT_TIMEOUT_MS = 2_000;
 
 /**
  * Tries to connect. Resolves to the reason for a failure, or to undefined on
@@ -13,16 +13,16 @@ export function probeAddress(
 ): Promise<string | undefined> {
   return new Promise((resolve) => {
     const socket = connect({ host, port });
-    const end = (failure: string | undefined) => {
+    const finish = (failure: string | undefined) => {
       clearTimeout(timer);
       socket.destroy();
       resolve(failure);
     };
     const timer = setTimeout(
-      () => end(`no response within ${CONNECT_MS_MAX} ms`),
-      CONNECT_MS_MAX,
+      () => finish(`no response within ${CONNECT_TIMEOUT_MS} ms`),
+      CONNECT_TIMEOUT_MS,
     );
-    socket.once("connect", () => end(undefined));
-    socket.on("error", (error) => end(error.message));
+    socket.once("connect", () => finish(undefined));
+    socket.on("error", (error) => finish(error.message));
   });
 }

@@ -29,32 +29,34 @@ export function defaultConfigFile(env: Environment): string {
 
 /** Returns the user's XDG state directory. */
 export function stateDirectory(env: Environment): string {
-  const state = env("XDG_STATE_HOME");
-  if (state !== undefined && isAbsolute(state)) return state;
+  const configuredDirectory = env("XDG_STATE_HOME");
+  if (configuredDirectory !== undefined && isAbsolute(configuredDirectory)) {
+    return configuredDirectory;
+  }
   return join(env("HOME") || "/", ".local", "state");
 }
 
 /**
- * Returns the settings of the context `chosen`, or else of the file's default
+ * Returns the settings of the context `contextName`, or else of the file's default
  * context, if it has one. Throws `invalid_argument` for an unknown context.
  */
 export function selectContext(
   file: ConfigFile,
-  chosen: string | undefined,
+  contextName: string | undefined,
 ): ConfigValues {
-  const name = chosen ?? file.values.get("context");
+  const name = contextName ?? file.values.get("context");
   if (name === undefined) return new Map();
   const context = file.contexts.get(`${name}`);
   if (context !== undefined) return context;
-  const known = [...file.contexts.keys()].join(", ") || "none";
+  const knownNames = [...file.contexts.keys()].join(", ") || "none";
   throw new ProglogError(
     "invalid_argument",
-    `there is no context "${name}" in ${file.path}, which has ${known}`,
+    `there is no context "${name}" in ${file.path}, which has ${knownNames}`,
   );
 }
 
 /** Parses a boolean setting. Returns undefined if it is not valid. */
-export function parseSwitch(text: string): boolean | undefined {
+export function parseBoolean(text: string): boolean | undefined {
   if (/^(true|yes|1)$/i.test(text)) return true;
   return /^(false|no|0)$/i.test(text) ? false : undefined;
 }

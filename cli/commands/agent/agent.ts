@@ -123,10 +123,10 @@ function registerLocalAgent(
 ): () => void {
   const { nodeName: name, dataDirectory, rpcAddress: { host } } = options;
   const address = requireEndpoint(agent.address);
-  const listensAt = { host, port: agent.rpcPort };
+  const listenAddress = { host, port: agent.rpcPort };
   try {
     return recordAgent(
-      { name, dataDirectory, listensAt, address },
+      { name, dataDirectory, listenAddress, address },
       environment,
     );
   } catch (error) {

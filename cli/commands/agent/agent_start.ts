@@ -8,7 +8,7 @@ import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { chooseAddresses } from "../../../net/agent/addresses/choose_addresses.ts";
 import type { AgentOptions } from "../../../net/agent/agent_config.ts";
 import { createHost } from "../../../net/agent/host.ts";
-import { sourceAddress } from "../../../net/os/routes.ts";
+import { findSourceAddress } from "../../../net/os/routes.ts";
 import { getSystemCode } from "../../../net/os/system_error.ts";
 import type { Logger } from "../../../net/telemetry/logger.ts";
 import { dnsResolver } from "../../../net/gossip/dns_resolver.ts";
@@ -33,7 +33,7 @@ export function resolveAgentAddresses(
     host: createHost(logger, rethrow),
     network: {
       resolver: dnsResolver,
-      sourceAddress,
+      sourceAddress: findSourceAddress,
       acceptsConnection: async (endpoint) =>
         await probeAddress(endpoint) === undefined,
     },

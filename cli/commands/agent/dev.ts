@@ -4,10 +4,10 @@
  * agents. See dev_nodes.ts for the interactive part.
  */
 import {
-  allVariables,
   environment,
+  getAllVariables,
+  getProgramCommand,
   onSignal,
-  programCommand,
 } from "../../../net/os/process.ts";
 import { isTerminal } from "../../../net/os/terminal.ts";
 import { type AnyCommand, Option } from "../../options/commander.ts";
@@ -134,7 +134,7 @@ function buildAgentCommand(
   const port = basePort + 2 * (nodeNumber - 1);
   return {
     command: [
-      ...programCommand([V8_FLAGS, "--quiet"]),
+      ...getProgramCommand([V8_FLAGS, "--quiet"]),
       "agent",
       "--node-name",
       `node-${nodeNumber}`,
@@ -153,7 +153,7 @@ function buildAgentCommand(
       logLevel ?? "warn",
     ],
     env: {
-      ...blankSettings(allVariables()),
+      ...blankSettings(getAllVariables()),
       CONFIG_DIR: join(directory, "config"),
     },
     showsLog: logLevel !== undefined,

@@ -45,7 +45,7 @@ export class DevNode {
 
   /** Resolves when the current process exits. */
   get ended(): Promise<void> {
-    return this.#process.ended;
+    return this.#process.exited;
   }
 
   get isRunning(): boolean {
@@ -62,7 +62,7 @@ export class DevNode {
         else this.#logLines = [...this.#logLines, line].slice(-LOG_LINES_MAX);
       },
     });
-    process.ended.then(() => {
+    process.exited.then(() => {
       if (this.#state === "running") this.#state = "exited";
     });
     return process;
@@ -80,7 +80,7 @@ export class DevNode {
   toggle(): void {
     if (this.#state === "running") {
       this.#state = "killed";
-      this.#process.end("SIGKILL");
+      this.#process.kill("SIGKILL");
       printNotice(
         `${this.name} was killed; press ${this.number} to restart it`,
       );
@@ -109,7 +109,7 @@ export class DevNode {
   /** Stops the agent gracefully and waits for it to exit. */
   async stop(): Promise<void> {
     this.#state = "killed";
-    this.#process.end();
+    this.#process.kill();
     await this.ended;
   }
 }

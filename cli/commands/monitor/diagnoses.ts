@@ -7,11 +7,11 @@ import { parseEndpoint } from "../../../core/address.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { formatDuration } from "../../../core/units.ts";
 import {
-  DAYS_LEFT_WARNING,
   describeCertificates,
+  EXPIRY_WARNING_DAYS,
 } from "../../../net/auth/certificate_report.ts";
 import { createDisk } from "../../../net/os/disk.ts";
-import { openFilesMax } from "../../../net/os/file_limit.ts";
+import { getOpenFileLimit } from "../../../net/os/file_limit.ts";
 import {
   type ClusterSnapshot,
   formatVersions,
@@ -44,7 +44,7 @@ export function checkCertificates(directory: string): Diagnosis[] {
       { file, daysLeft },
     ) => ({
       observation: `certificate ${file} expires in ${daysLeft} days`,
-      remedy: daysLeft < DAYS_LEFT_WARNING
+      remedy: daysLeft < EXPIRY_WARNING_DAYS
         ? "Renew the certificates with `proglog certs renew`"
         : undefined,
     }));
@@ -59,7 +59,7 @@ export function checkCertificates(directory: string): Diagnosis[] {
 
 /** Checks the limit on open files. */
 export function checkOpenFiles(): Diagnosis {
-  const max = openFilesMax();
+  const max = getOpenFileLimit();
   return {
     observation: `the open file limit is ${max}`,
     remedy: max < OPEN_FILES_MIN

@@ -23,8 +23,8 @@ import {
   valueOption,
 } from "../../options/options.ts";
 import {
+  getRedirectedFileSize,
   isTerminal,
-  redirectedFileSize,
   terminalSize,
 } from "../../../net/os/terminal.ts";
 import { printNotice } from "../../terminal/output.ts";
@@ -232,7 +232,7 @@ function createProgress(
   { count }: ConsumeValues,
 ): Progress | undefined {
   const showsProgress = isTerminal("stderr") &&
-    redirectedFileSize("stdout") !== undefined;
+    getRedirectedFileSize("stdout") !== undefined;
   if (!showsProgress) return undefined;
   return new Progress("records", count);
 }

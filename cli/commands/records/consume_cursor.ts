@@ -130,7 +130,7 @@ async function consumeUntilStopped(
 ): Promise<void> {
   for (
     let nextSubscription = client.subscribe(options);;
-    nextSubscription = nextSubscription.successor()
+    nextSubscription = nextSubscription.createSuccessor()
   ) {
     await using subscription = nextSubscription;
     try {

@@ -65,7 +65,7 @@ export class LineReader {
   /** Reads one batch. Throws `invalid_argument` if the log file is not text. */
   next(): ReadResult {
     const incomplete = new Map<number, string>();
-    for (const file of this.#source.unread()) {
+    for (const file of this.#source.listUnreadFiles()) {
       const { key, size, modifiedMs } = file.state;
       const signature = `${size} ${modifiedMs} ${file.isFinished}`;
       const isUnchanged = this.#incompleteFiles.get(key) === signature;

@@ -3,8 +3,8 @@
  * Offsets are printed only after they are acknowledged.
  */
 import {
+  getRedirectedFileSize,
   isTerminal,
-  redirectedFileSize,
   standardInput,
 } from "../../../net/os/terminal.ts";
 import {
@@ -188,7 +188,7 @@ function createJsonParser(
  * file.
  */
 function createInputProgress(): Progress {
-  const inputBytes = redirectedFileSize("stdin");
+  const inputBytes = getRedirectedFileSize("stdin");
   return new Progress(
     "records",
     inputBytes === undefined ? undefined : { inputBytes },

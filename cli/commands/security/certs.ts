@@ -7,8 +7,8 @@ import type { AnyCommand } from "../../options/commander.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { CertificateDescription } from "../../../certs/description.ts";
 import {
-  DAYS_LEFT_WARNING,
   describeCertificates,
+  EXPIRY_WARNING_DAYS,
 } from "../../../net/auth/certificate_report.ts";
 import {
   VALIDITY_DAYS_DEFAULT,
@@ -286,7 +286,7 @@ function failIfExpired(certificates: readonly CertificateDescription[]): void {
 }
 
 function warnIfExpiring(certificate: CertificateDescription): void {
-  if (certificate.daysLeft >= DAYS_LEFT_WARNING || certificate.daysLeft < 0) {
+  if (certificate.daysLeft >= EXPIRY_WARNING_DAYS || certificate.daysLeft < 0) {
     return;
   }
   printNotice(

@@ -33,7 +33,7 @@ export function rotateCommand(): AnyCommand {
     const rotation = await import("../../../net/auth/rotate_ca.ts");
     const directory = configDirectory(environment);
     const servers = await listServerAddresses(cmd);
-    switch (rotation.nextStep(directory)) {
+    switch (rotation.findNextStep(directory)) {
       case "begin":
         rotation.beginRotation(directory);
         return printLine(

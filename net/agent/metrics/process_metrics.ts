@@ -4,7 +4,7 @@
  */
 import process from "node:process";
 import v8 from "node:v8";
-import { openFilesMax } from "../../os/file_limit.ts";
+import { getOpenFileLimit } from "../../os/file_limit.ts";
 import { listNames } from "../../os/files.ts";
 import { getStorage } from "../../os/storage.ts";
 import type { Metric } from "../../telemetry/metrics.ts";
@@ -19,7 +19,7 @@ export function createProcessMetrics(
   },
 ): readonly Metric[] {
   const collections = countCollections();
-  const filesMax = openFilesMax();
+  const filesMax = getOpenFileLimit();
   const startTimeSeconds = Date.now() / 1_000 - process.uptime();
   const createGauge = (
     name: string,

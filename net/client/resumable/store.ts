@@ -46,7 +46,7 @@ interface AnswerState {
 }
 
 const STATUSES = ["streaming", "done", "error"] as const;
-const ERROR_DEFAULT = "The answer failed";
+const DEFAULT_ERROR_MESSAGE = "The answer failed";
 
 /**
  * A resumable store that keeps each answer in its own log. See
@@ -71,10 +71,10 @@ export class AnswerStore implements LeasedResumableStore {
   }
 
   async acquireLease(
-    givenId: string,
+    rawId: string,
     options?: { readonly ttlMs?: number },
   ): Promise<ResumableAcquisition> {
-    const id = checkId(givenId);
+    const id = checkId(rawId);
     const { scheduler, writerTimeoutMs } = this.#options;
     const ttlMs = parseTtl(options?.ttlMs) ?? this.#options.ttlMs;
     const generation = randomToken();
@@ -92,49 +92,49 @@ export class AnswerStore implements LeasedResumableStore {
     writer.startHeartbeats({
       scheduler,
       writerTimeoutMs,
-      idleMsMax: ttlMs,
-      onEnd: () => this.#release(id, writer),
+      idleTimeoutMs: ttlMs,
+      onEnd: () => this.#releaseWriter(id, writer),
     });
     return { role: "producer", lease: { token: generation } };
   }
 
   async append(
-    givenId: string,
+    rawId: string,
     chunk: Uint8Array | string,
     lease?: ResumableLease,
   ): Promise<void> {
-    const id = checkId(givenId);
-    const own = this.#ownWriter(id, lease);
-    if (own !== undefined) return await own.append(chunk);
+    const id = checkId(rawId);
+    const activeWriter = this.#findWriter(id, lease);
+    if (activeWriter !== undefined) return await activeWriter.append(chunk);
     const copy = new Uint8Array(toBytes(chunk));
     if (copy.length === 0) return;
-    await (await this.#temporaryWriter(id, lease)).append(copy);
+    await (await this.#createTemporaryWriter(id, lease)).append(copy);
   }
 
   async finalize(
-    givenId: string,
+    rawId: string,
     status: "done" | "error",
     error?: string,
     lease?: ResumableLease,
   ): Promise<boolean> {
-    const id = checkId(givenId);
-    const writer = this.#ownWriter(id, lease) ??
-      await this.#temporaryWriter(id, lease);
+    const id = checkId(rawId);
+    const writer = this.#findWriter(id, lease) ??
+      await this.#createTemporaryWriter(id, lease);
     try {
       return await (status === "error"
-        ? writer.fail(String(error || ERROR_DEFAULT))
+        ? writer.fail(String(error || DEFAULT_ERROR_MESSAGE))
         : writer.complete());
     } finally {
-      this.#release(id, writer);
+      this.#releaseWriter(id, writer);
     }
   }
 
   async *read(
-    givenId: string,
+    rawId: string,
     cursor: string,
     signal: AbortSignal,
   ): AsyncGenerator<ResumableEntry> {
-    const id = checkId(givenId);
+    const id = checkId(rawId);
     let query = parseCursor(cursor);
     while (!signal.aborted) {
       let response: AnswerResponse;
@@ -161,15 +161,15 @@ export class AnswerStore implements LeasedResumableStore {
     }
   }
 
-  async status(givenId: string): Promise<ResumableStatus> {
-    const id = checkId(givenId);
+  async status(rawId: string): Promise<ResumableStatus> {
+    const id = checkId(rawId);
     const response = await this.#sender.send({ method: "GET", id });
     if (response.rejection === "missing") return "missing";
     return parseState(id, response).status;
   }
 
-  async delete(givenId: string): Promise<void> {
-    const id = checkId(givenId);
+  async delete(rawId: string): Promise<void> {
+    const id = checkId(rawId);
     // A retry must not delete an answer that was acquired after the first attempt.
     const generation = await this.#findGeneration(id);
     if (generation === undefined) return;
@@ -180,7 +180,7 @@ export class AnswerStore implements LeasedResumableStore {
    * Returns this store's writer for the answer, unless `lease` belongs to
    * another generation.
    */
-  #ownWriter(
+  #findWriter(
     id: string,
     lease: ResumableLease | undefined,
   ): Writer | undefined {
@@ -189,7 +189,7 @@ export class AnswerStore implements LeasedResumableStore {
   }
 
   /** Returns a writer for one call on an answer that another store has acquired. */
-  async #temporaryWriter(
+  async #createTemporaryWriter(
     id: string,
     lease: ResumableLease | undefined,
   ): Promise<Writer> {
@@ -207,7 +207,7 @@ export class AnswerStore implements LeasedResumableStore {
     return parseState(id, response).generation;
   }
 
-  #release(id: string, writer: Writer): void {
+  #releaseWriter(id: string, writer: Writer): void {
     writer.stopHeartbeats();
     if (this.#writers.get(id) === writer) this.#writers.delete(id);
   }
@@ -218,8 +218,11 @@ export class AnswerStore implements LeasedResumableStore {
  * from an environment variable.
  */
 function parseTtl(value: unknown): number | undefined {
-  const isDigits = typeof value === "string" && /^\d+$/.test(value);
-  return optional(milliseconds)(isDigits ? Number(value) : value, "ttlMs");
+  const isNumericString = typeof value === "string" && /^\d+$/.test(value);
+  return optional(milliseconds)(
+    isNumericString ? Number(value) : value,
+    "ttlMs",
+  );
 }
 
 /**

@@ -45,8 +45,16 @@ const BACKOFF: Backoff = { initialMs: 50, maxMs: 1_000, jitterFraction: 0.5 };
 /** Time limit of one attempt, after which the next agent is tried. */
 const ATTEMPT_TIMEOUT_MS = 10_000;
 /** Additional time for a GET, which the agent may hold open as a long poll. */
-const POLL_MS = 10_000;
-const RETRIED_STATUSES: readonly number[] = [408, 429, 499, 500, 502, 503, 504];
+const LONG_POLL_MS = 10_000;
+const RETRYABLE_STATUSES: readonly number[] = [
+  408,
+  429,
+  499,
+  500,
+  502,
+  503,
+  504,
+];
 /**
  * The body with which agents older than 0.3.0 reject every request of this
  * protocol.
@@ -64,7 +72,7 @@ const REASON_CHARS_MAX = 500;
 export class Transport {
   readonly #options: TransportOptions;
   /** The index of the URL that is currently in use. */
-  #current = 0;
+  #urlIndex = 0;
 
   constructor(options: TransportOptions) {
     this.#options = options;
@@ -79,18 +87,23 @@ export class Transport {
     const name = await toLogName(prefix, request.id);
     const query = String(new URLSearchParams(request.query));
     const path = `/v1/stream/${name}:answer${query && `?${query}`}`;
-    let isExpired = retryTimeoutMs === 0;
+    let hasTimedOut = retryTimeoutMs === 0;
     let cancelTimeout: (() => void) | undefined;
     let oldAgentAttempts = 0;
     try {
       for (let attempt = 0;; attempt++) {
         request.signal?.throwIfAborted();
-        const index = this.#current;
-        const result = await this.#attempt(new URL(path, urls[index]), request);
+        const index = this.#urlIndex;
+        const result = await this.#sendOnce(
+          new URL(path, urls[index]),
+          request,
+        );
         if (!(result instanceof ResumableStoreError)) return result;
         if (result.code === "rejected") throw result;
         request.signal?.throwIfAborted();
-        if (this.#current === index) this.#current = (index + 1) % urls.length;
+        if (this.#urlIndex === index) {
+          this.#urlIndex = (index + 1) % urls.length;
+        }
         oldAgentAttempts = result.code === "unsupported"
           ? oldAgentAttempts + 1
           : 0;
@@ -99,10 +112,10 @@ export class Transport {
         }
         // Try every agent once without a delay, regardless of the timeout.
         if (attempt + 1 < urls.length) continue;
-        if (isExpired) throw result;
+        if (hasTimedOut) throw result;
         cancelTimeout ??= scheduler.after(
           retryTimeoutMs,
-          () => isExpired = true,
+          () => hasTimedOut = true,
         );
         const delayMs = backoffMs(attempt + 1 - urls.length, random, BACKOFF);
         await sleep(scheduler, delayMs, request.signal);
@@ -113,14 +126,15 @@ export class Transport {
   }
 
   /** Sends a request once. A failure is returned, not thrown. */
-  async #attempt(
+  async #sendOnce(
     url: URL,
     { method, headers, body, signal }: AnswerRequest,
   ): Promise<AnswerResponse | ResumableStoreError> {
     // Browsers and workerd require that `fetch` is called without a receiver.
     const { fetch, token, scheduler } = this.#options;
-    const action = `Cannot ${method} ${url.origin}${url.pathname}`;
-    const timeoutMs = ATTEMPT_TIMEOUT_MS + (method === "GET" ? POLL_MS : 0);
+    const errorPrefix = `Cannot ${method} ${url.origin}${url.pathname}`;
+    const timeoutMs = ATTEMPT_TIMEOUT_MS +
+      (method === "GET" ? LONG_POLL_MS : 0);
     const attempt = new AbortController();
     const abort = (): void => attempt.abort();
     const cancelTimeout = scheduler.after(timeoutMs, abort);
@@ -138,14 +152,18 @@ export class Transport {
         signal: attempt.signal,
       });
       const bytes = new Uint8Array(await response.arrayBuffer());
-      return classify(action, response, bytes);
+      return classifyResponse(errorPrefix, response, bytes);
     } catch (cause) {
       const reason = attempt.signal.aborted
         ? `no response within ${timeoutMs} ms`
         : formatFailure(cause);
-      return new ResumableStoreError("unavailable", `${action}: ${reason}`, {
-        cause,
-      });
+      return new ResumableStoreError(
+        "unavailable",
+        `${errorPrefix}: ${reason}`,
+        {
+          cause,
+        },
+      );
     } finally {
       cancelTimeout();
       signal?.removeEventListener("abort", abort);
@@ -154,8 +172,8 @@ export class Transport {
 }
 
 /** Converts an HTTP response to a protocol response or to an error. */
-function classify(
-  action: string,
+function classifyResponse(
+  errorPrefix: string,
   { ok, status, headers }: Response,
   body: Uint8Array,
 ): AnswerResponse | ResumableStoreError {
@@ -172,14 +190,14 @@ function classify(
   if (status === 400 && reason === OLD_AGENT_RESPONSE) {
     return new ResumableStoreError(
       "unsupported",
-      `${action}: this version of the resumable store needs agents of version 0.3.0 or later; upgrade the agents`,
+      `${errorPrefix}: this version of the resumable store needs agents of version 0.3.0 or later; upgrade the agents`,
     );
   }
   // Proxies such as Cloudflare report an unreachable server with 520 and above.
-  const isTransient = RETRIED_STATUSES.includes(status) || status >= 520;
+  const isTransient = RETRYABLE_STATUSES.includes(status) || status >= 520;
   return new ResumableStoreError(
     isTransient ? "unavailable" : "rejected",
-    `${action}: ${status} ${reason}`,
+    `${errorPrefix}: ${status} ${reason}`,
   );
 }
 

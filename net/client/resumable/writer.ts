@@ -43,7 +43,7 @@ export interface HeartbeatOptions {
    */
   readonly writerTimeoutMs: number;
   /** The time without an append after which heartbeats stop. */
-  readonly idleMsMax: number;
+  readonly idleTimeoutMs: number;
   /**
    * Called when another caller has closed the answer, or the writer has been
    * idle for too long.
@@ -61,7 +61,7 @@ export class Writer {
   readonly #sender: Sender;
   readonly #id: string;
   readonly #producerId = randomToken();
-  readonly #stopped = new AbortController();
+  readonly #heartbeatController = new AbortController();
   #epoch = 0;
   #sequence = 0;
   #queue: Promise<unknown> = Promise.resolve();
@@ -97,10 +97,12 @@ export class Writer {
 
   /** Ends the answer as complete. Returns false if it was closed or superseded. */
   complete(): Promise<boolean> {
-    const rest = this.#encode(new Uint8Array(0));
+    const trailingBytes = this.#encode(new Uint8Array(0));
     return this.#enqueueDependent(async () => {
-      if (rest.length > 0) await this.#write({ body: rest });
-      return this.#isClosedBy(await this.#write({ outcome: "done" }));
+      if (trailingBytes.length > 0) await this.#write({ body: trailingBytes });
+      return this.#checkFinalizeResponse(
+        await this.#write({ outcome: "done" }),
+      );
     });
   }
 
@@ -110,20 +112,22 @@ export class Writer {
     // An error is a valid outcome even if an earlier append has failed.
     return this.#enqueue(async () => {
       this.#startEpoch();
-      return this.#isClosedBy(await this.#write({ outcome: "error", body }));
+      return this.#checkFinalizeResponse(
+        await this.#write({ outcome: "error", body }),
+      );
     });
   }
 
   /** Sends heartbeats until `stopHeartbeats` or `onEnd` is called. */
   startHeartbeats(options: HeartbeatOptions): void {
-    const { scheduler, writerTimeoutMs, idleMsMax, onEnd } = options;
+    const { scheduler, writerTimeoutMs, idleTimeoutMs, onEnd } = options;
     const intervalMs = Math.min(
       HEARTBEAT_MS_MAX,
       (writerTimeoutMs || Infinity) / HEARTBEATS_PER_TIMEOUT,
     );
     const tick = async (): Promise<void> => {
       this.#idleMs += intervalMs;
-      if (this.#idleMs > idleMsMax) return onEnd();
+      if (this.#idleMs > idleTimeoutMs) return onEnd();
       if (writerTimeoutMs > 0 && !this.#isFenced) {
         const rejection = await this.#sendHeartbeat();
         if (rejection === "finalized") return onEnd();
@@ -132,7 +136,7 @@ export class Writer {
         // answer.
         this.#isFenced = rejection !== undefined;
       }
-      if (!this.#stopped.signal.aborted) schedule();
+      if (!this.#heartbeatController.signal.aborted) schedule();
     };
     const schedule = (): void => {
       this.#cancelHeartbeat = scheduler.after(intervalMs, tick);
@@ -142,7 +146,7 @@ export class Writer {
 
   /** Stops the heartbeats, including one in flight. */
   stopHeartbeats(): void {
-    this.#stopped.abort();
+    this.#heartbeatController.abort();
     this.#cancelHeartbeat?.();
   }
 
@@ -152,7 +156,7 @@ export class Writer {
         method: "POST",
         id: this.#id,
         query: { generation: this.generation },
-        signal: this.#stopped.signal,
+        signal: this.#heartbeatController.signal,
       });
       return rejection;
     } catch {
@@ -162,40 +166,42 @@ export class Writer {
   }
 
   #encode(chunk: unknown): Uint8Array<ArrayBuffer> {
-    const utf8 = new TextEncoder();
+    const encoder = new TextEncoder();
     if (typeof chunk === "string") {
       const text = this.#highSurrogate + chunk;
-      const isSplit = /[\ud800-\udbff]/.test(text.slice(-1));
-      this.#highSurrogate = isSplit ? text.slice(-1) : "";
-      return utf8.encode(isSplit ? text.slice(0, -1) : text);
+      const endsInHighSurrogate = /[\ud800-\udbff]/.test(text.slice(-1));
+      this.#highSurrogate = endsInHighSurrogate ? text.slice(-1) : "";
+      return encoder.encode(endsInHighSurrogate ? text.slice(0, -1) : text);
     }
-    const given = toBytes(chunk);
-    const before = utf8.encode(this.#highSurrogate);
+    const chunkBytes = toBytes(chunk);
+    const surrogateBytes = encoder.encode(this.#highSurrogate);
     this.#highSurrogate = "";
-    const copy = new Uint8Array(before.length + given.length);
-    copy.set(before);
-    copy.set(given, before.length);
+    const copy = new Uint8Array(surrogateBytes.length + chunkBytes.length);
+    copy.set(surrogateBytes);
+    copy.set(chunkBytes, surrogateBytes.length);
     return copy;
   }
 
   /**
-   * Runs `call` after all earlier calls. If one of them fails in the meantime,
-   * `call` fails with the same error, because it would otherwise leave a gap
+   * Runs `operation` after all earlier calls. If one of them fails in the meantime,
+   * `operation` fails with the same error, because it would otherwise leave a gap
    * that its caller is unaware of.
    */
-  #enqueueDependent<T>(call: () => Promise<T>): Promise<T> {
-    const failureBefore = this.#lastFailure;
+  #enqueueDependent<T>(operation: () => Promise<T>): Promise<T> {
+    const failureAtEnqueue = this.#lastFailure;
     return this.#enqueue(() => {
-      if (this.#lastFailure !== failureBefore) throw this.#lastFailure?.cause;
-      return call();
+      if (this.#lastFailure !== failureAtEnqueue) {
+        throw this.#lastFailure?.cause;
+      }
+      return operation();
     });
   }
 
-  /** Runs `call` after all earlier calls have settled. */
-  #enqueue<T>(call: () => Promise<T>): Promise<T> {
+  /** Runs `operation` after all earlier calls have settled. */
+  #enqueue<T>(operation: () => Promise<T>): Promise<T> {
     const result = this.#queue.then(async () => {
       try {
-        return await call();
+        return await operation();
       } catch (cause) {
         if (this.#lastFailure?.cause !== cause) this.#lastFailure = { cause };
         this.#startEpoch();
@@ -217,8 +223,12 @@ export class Writer {
   }
 
   async #appendBytes(chunk: Uint8Array<ArrayBuffer>): Promise<void> {
-    for (let at = 0; at < chunk.length; at += APPEND_BYTES_MAX) {
-      const body = chunk.subarray(at, at + APPEND_BYTES_MAX);
+    for (
+      let position = 0;
+      position < chunk.length;
+      position += APPEND_BYTES_MAX
+    ) {
+      const body = chunk.subarray(position, position + APPEND_BYTES_MAX);
       const { rejection } = await this.#write({ body });
       if (rejection !== undefined) throw rejectionError(this.#id, rejection);
     }
@@ -229,7 +239,7 @@ export class Writer {
    * answer was already closed or superseded, and throws for any other
    * rejection.
    */
-  #isClosedBy({ rejection }: AnswerResponse): boolean {
+  #checkFinalizeResponse({ rejection }: AnswerResponse): boolean {
     if (rejection === undefined) return true;
     if (rejection === "finalized" || rejection === "superseded") return false;
     throw rejectionError(this.#id, rejection);
@@ -258,6 +268,6 @@ export class Writer {
  * views are not copied.
  */
 export function toBytes(chunk: unknown): Uint8Array {
-  const isNumbers = Array.isArray(chunk) && chunk.every(Number.isInteger);
-  return isNumbers ? Uint8Array.from(chunk) : bytes(chunk, "chunk");
+  const isNumberArray = Array.isArray(chunk) && chunk.every(Number.isInteger);
+  return isNumberArray ? Uint8Array.from(chunk) : bytes(chunk, "chunk");
 }

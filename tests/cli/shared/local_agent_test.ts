@@ -52,7 +52,7 @@ class Machine {
 
   registerAgent(name: string, endpoint: Endpoint): () => void {
     const address = {
-      listensAt: endpoint,
+      listenAddress: endpoint,
       address: endpoint,
       dataDirectory: name,
     };

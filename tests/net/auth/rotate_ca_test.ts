@@ -7,8 +7,8 @@ import {
   beginRotation,
   createSigningProbe,
   createTrustProbe,
+  findNextStep,
   finishRotation,
-  nextStep,
   signWithNextCa,
 } from "../../../net/auth/rotate_ca.ts";
 
@@ -48,14 +48,14 @@ function rotateWithCrashAt(turn: number): boolean {
     initSecurityFiles({ directory });
     beginRotation(directory);
     const wasKilled = crashAtRemoval(turn, () => signWithNextCa(directory));
-    if (nextStep(directory) === "sign") {
+    if (findNextStep(directory) === "sign") {
       createTrustProbe(directory);
       signWithNextCa(directory);
     }
-    assert.equal(nextStep(directory), "finish", `killed at ${turn}`);
+    assert.equal(findNextStep(directory), "finish", `killed at ${turn}`);
     createSigningProbe(directory);
     finishRotation(directory);
-    assert.equal(nextStep(directory), "begin");
+    assert.equal(findNextStep(directory), "begin");
     return wasKilled;
   } finally {
     Deno.removeSync(directory, { recursive: true });

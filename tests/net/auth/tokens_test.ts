@@ -5,7 +5,7 @@ import {
   issueToken,
   readTokens,
   revokeTokens,
-  type TokenChange,
+  type TokenReloadResult,
   TokenStore,
 } from "../../../net/auth/tokens.ts";
 import { ManualScheduler } from "../../support/manual_scheduler.ts";
@@ -75,11 +75,11 @@ function watchedStore(path: string) {
   const scheduler = new ManualScheduler();
   const clock = { nowMs: UNTIL_MS - 60 * MINUTE_MS };
   const store = new TokenStore(path, { wallMs: () => clock.nowMs });
-  const changes: TokenChange["kind"][] = [];
+  const changes: TokenReloadResult["kind"][] = [];
   const { stop } = store.watch({
     path,
     scheduler,
-    report: ({ kind }) => changes.push(kind),
+    onReload: ({ kind }) => changes.push(kind),
   });
   const poll = async (times = 3) => {
     for (let n = 0; n < times; n++) await scheduler.fire();

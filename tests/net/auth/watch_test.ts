@@ -43,7 +43,7 @@ async function watchedAcl(directory: string) {
     files,
     authorizer,
     scheduler,
-    report: (result) => reports.push(result),
+    onReload: (result) => reports.push(result),
   });
   const canRoot = () =>
     authorizer.authorize({

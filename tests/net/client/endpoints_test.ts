@@ -6,7 +6,7 @@ import {
   type Endpoints,
   initialEndpoints,
   type ListedServer,
-  Picker,
+  ServerPicker,
   updateEndpoints,
 } from "../../../net/client/endpoints.ts";
 
@@ -31,7 +31,7 @@ function firstPicks(
   kind: "write" | "read" | "node",
   known: Endpoints,
 ): string[] {
-  const picker = new Picker();
+  const picker = new ServerPicker();
   return Array.from(
     { length: 5 },
     () => picker.order(kind, known)[0] ?? "none",
@@ -68,8 +68,8 @@ Deno.test("updateEndpoints() keeps the responding address for an empty list", ()
 
 Deno.test("order() returns the seeds before any server list is known", () => {
   const initial = initialEndpoints(["s1", "s2"]);
-  assert.deepEqual(new Picker().order("write", initial), ["s1", "s2"]);
-  assert.deepEqual(new Picker().order("read", initial), ["s1", "s2"]);
+  assert.deepEqual(new ServerPicker().order("write", initial), ["s1", "s2"]);
+  assert.deepEqual(new ServerPicker().order("read", initial), ["s1", "s2"]);
 });
 
 Deno.test("order() sends writes to the leader", () => {
@@ -101,6 +101,6 @@ Deno.test("order() sends node calls to the seed address", () => {
 });
 
 Deno.test("order() lists every other server once as a fallback", () => {
-  const order = new Picker().order("read", endpoints("a", "seed*", "c"));
+  const order = new ServerPicker().order("read", endpoints("a", "seed*", "c"));
   assert.deepEqual(order, ["a", "c", "seed"]);
 });

@@ -1,8 +1,8 @@
-// Tests which error `Retry` reports when an operation times out.
+// Tests which error `RetryState` reports when an operation times out.
 
 import assert from "node:assert/strict";
 import { outcomeOf, ProglogError } from "../../../core/errors.ts";
-import { Retry } from "../../../net/client/retry.ts";
+import { RetryState } from "../../../net/client/retry.ts";
 import { InstantTime } from "../../support/instant_time.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 
@@ -11,9 +11,9 @@ const TIMEOUT = new ProglogError("deadline_exceeded", "The deadline passed");
 Deno.test("errorToReport() prefers an earlier loss of quorum to a timeout", async () => {
   const time = new InstantTime();
   const env = { clock: time, scheduler: time, random: new SeededRandom(1) };
-  const retry = new Retry(env, 10_000);
+  const retry = new RetryState(env, 10_000);
   assert.equal(retry.errorToReport(TIMEOUT), TIMEOUT);
-  await retry.pause(
+  await retry.backOff(
     new ProglogError("not_leader", "1 of 3 voters can be reached", {
       details: { kind: "no_quorum" },
       outcome: "not_done",
@@ -32,8 +32,8 @@ Deno.test("errorToReport() prefers an earlier unsupported feature to a timeout",
   const time = new InstantTime();
   const env = { clock: time, scheduler: time, random: new SeededRandom(1) };
   for (const kind of ["feature_unsupported", "feature_unconfirmed"]) {
-    const retry = new Retry(env, 10_000);
-    await retry.pause(
+    const retry = new RetryState(env, 10_000);
+    await retry.backOff(
       new ProglogError("unavailable", "node-2 does not support the feature", {
         details: { kind },
         outcome: "not_done",

@@ -7,10 +7,10 @@ const MODULE = new URL("../../../net/os/file_limit.ts", import.meta.url);
 
 testWith(
   tmpfsMounts(),
-  "openFilesMax() finds the limit without /proc/self/limits",
+  "getOpenFileLimit() finds the limit without /proc/self/limits",
   async () => {
     const code =
-      `import { openFilesMax } from "${MODULE}"; console.log(openFilesMax());`;
+      `import { getOpenFileLimit } from "${MODULE}"; console.log(getOpenFileLimit());`;
     const script =
       'ulimit -n 777 && mount --bind /dev/null /proc/$$/limits && exec "$@"';
     const { stdout } = await new Deno.Command("unshare", {

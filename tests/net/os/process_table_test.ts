@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import {
-  ancestry,
   lookUpInProc,
   lookUpWithPs,
+  walkAncestors,
 } from "../../../net/os/process_table.ts";
 import {
   allOf,
@@ -19,8 +19,8 @@ const PS = {
   remedy: "apt-get install procps",
 };
 
-Deno.test("ancestry() starts with this process", () => {
-  const [self] = ancestry();
+Deno.test("walkAncestors() starts with this process", () => {
+  const [self] = walkAncestors();
   assert.deepEqual([self?.pid, self?.parentPid], [Deno.pid, Deno.ppid]);
 });
 

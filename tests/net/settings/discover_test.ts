@@ -52,7 +52,7 @@ Deno.test("discoverCluster() agrees with the command line", async (t) => {
   }
   const variables = { CONFIG_DIR: `${root}/agent`, PROGLOG_RUNTIME_DIR: root };
   recordAgent(
-    { name: "a", listensAt: address, address, dataDirectory: "a" },
+    { name: "a", listenAddress: address, address, dataDirectory: "a" },
     (name) => variables[name],
   );
   const file = { PROGLOG_CONFIG_FILE: `${root}/config.yaml` };

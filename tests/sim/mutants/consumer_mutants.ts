@@ -99,7 +99,7 @@ export const CONSUMER_MUTANTS: readonly Mutant[] = [
     name: "commit_before_lease_is_reacquired",
     edits: [{
       file: "net/client/subscription.ts",
-      find: "    this.#isLeased = false;\n",
+      find: "    this.#holdsLease = false;\n",
       replace: "",
     }],
     killers: [RECONNECT],

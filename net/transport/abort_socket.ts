@@ -1,7 +1,7 @@
 /**
  * Aborts a TCP connection so that unsent data is discarded. After a normal
- * close, the kernel keeps that data and delivers it when the network recovers,
- * possibly minutes after the caller was given the outcome "unknown".
+ * close, the kernel keeps that data and delivers it when the network recovers.
+ * A request could then take effect minutes after its caller saw it fail.
  */
 import { Socket } from "node:net";
 import { TLSSocket } from "node:tls";

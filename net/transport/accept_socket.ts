@@ -10,8 +10,8 @@ import type { Scheduler } from "../../core/env.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 
 /**
- * The listen backlog. It is the maximum on most systems, as a connection flood
- * fills it first.
+ * The listen backlog. It is set to the maximum of most systems, because a
+ * connection flood fills the backlog before it reaches any other limit.
  */
 const BACKLOG = 4_096;
 
@@ -34,8 +34,8 @@ export const WATCH_LIMITS: WatchLimits = {
 /** Maximum multiple of `intervalMs` between probes. */
 const INTERVAL_FACTOR_MAX = 8;
 /**
- * The number of missed probes that reopens the port. A single one may be due to
- * a stalled process.
+ * The number of consecutive missed probes after which the port is reopened. A
+ * single miss may be due to a stalled process.
  */
 const PROBES_MISSED_MAX = 2;
 
@@ -45,6 +45,7 @@ export interface AcceptSocketOptions {
   readonly port: number;
   readonly scheduler: Scheduler;
   readonly watch: WatchLimits;
+  /** Called with each accepted socket, except the watchdog's probes. */
   readonly onSocket: (socket: Socket) => void;
   /** Called with a description when the port fails or cannot be reopened. */
   readonly onError: (reason: string) => void;
@@ -153,6 +154,7 @@ export class AcceptSocket {
     probe.once("close", handle);
   }
 
+  /** Schedules a probe, which is skipped if a connection is accepted first. */
   #watch(): void {
     if (this.#isClosed) return;
     const acceptCount = this.#acceptCount;

@@ -1,9 +1,9 @@
 /**
  * Admission control for the connections of a port. A connection is pending
- * until its certificate is known. Pending connections have their own limit, at
- * which the network with the most of them loses its oldest, so unauthenticated
- * clients cannot lock others out. Some slots are reserved for peers, and no
- * subject may take all client slots.
+ * until its certificate is known. When there are too many pending connections,
+ * the oldest one from the busiest network is evicted, so unauthenticated
+ * clients cannot lock others out. Some slots are reserved for peers (other
+ * cluster nodes), and no certificate subject may take all client slots.
  */
 
 /** The connection limits of a port. */
@@ -33,7 +33,7 @@ const ADMITTED_MAX = 10_000;
 const PENDING_MAX = 2_560;
 const PEERS_RESERVED_MAX = 256;
 /**
- * File descriptors reserved for segments, state, gossip and outgoing
+ * File descriptors reserved for log segments, state files, gossip and outgoing
  * connections.
  */
 const OTHER_FILES = 512;
@@ -80,8 +80,10 @@ export class Admission<Connection> {
   readonly #limits: AdmissionLimits;
   /** The pending connections by network, each set in order of arrival. */
   readonly #pending = new Map<string, Set<Connection>>();
+  /** The network of each pending connection. */
   readonly #networks = new Map<Connection, string>();
   readonly #admitted = new Map<Connection, Admitted>();
+  /** The number of admitted connections of each subject. */
   readonly #subjects = new Map<string, number>();
   readonly #counts: Record<ConnectionClass, number> = {
     anonymous: 0,

@@ -20,8 +20,8 @@ import type { TrustedConnections } from "./trusted_connections.ts";
 import type { TlsMaterial } from "./types.ts";
 
 /**
- * The SNI name for hosts that are IP addresses. Certificates do not need to
- * contain it.
+ * The SNI name that is sent if the host is an IP address. Certificates do not
+ * need to contain it.
  */
 const NAME_FOR_ADDRESSES = "proglog";
 
@@ -195,6 +195,10 @@ function canonical(address: string): string {
   return new URL(`http://[${address}]`).hostname;
 }
 
+/**
+ * Returns an error if the server is not trusted or has not selected the ALPN
+ * protocol.
+ */
 function verifyServer(
   socket: TLSSocket,
   options: ConnectOptions,

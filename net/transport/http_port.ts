@@ -28,8 +28,8 @@ export interface HttpPortResponse {
 }
 
 /**
- * Maximum number of connections. At the limit, the network with the most loses
- * its oldest.
+ * Maximum number of connections. At the limit, the oldest connection from the
+ * busiest network is closed.
  */
 const CONNECTIONS_MAX = 128;
 /** Maximum lifetime of a connection. */
@@ -49,6 +49,7 @@ const REASONS: Readonly<Record<HttpPortResponse["status"], string>> = {
 /** Options for `HttpPort.open`. */
 export interface HttpPortOptions extends Endpoint {
   readonly scheduler: Scheduler;
+  /** Returns the response to a GET or HEAD request. */
   readonly handle: (request: HttpRequest) => HttpPortResponse;
   /** Called with a description when the listening socket fails. */
   readonly onError: (reason: string) => void;

@@ -1,7 +1,7 @@
 /**
  * Limits the memory that all connections of a server hold for one purpose:
- * unfinished requests or unread responses. Above the limit, the largest
- * connection must free memory, so one client cannot starve the others.
+ * unfinished requests or unread responses. Above the limit, the connection that
+ * holds the most must free memory, so one client cannot starve the others.
  */
 
 /**
@@ -26,8 +26,8 @@ export class MemoryBudget {
   }
 
   /**
-   * Whether more than half of the budget is in use. Work that can wait should
-   * then do so.
+   * Whether more than half of the budget is in use. Callers should then
+   * postpone work that can wait.
    */
   get isUnderPressure(): boolean {
     return this.#heldBytes > this.maxBytes / 2;
@@ -39,9 +39,9 @@ export class MemoryBudget {
   }
 
   /**
-   * Adds a connection and returns its share. `evict` must free what it can. It
-   * is called when the share exceeds `shareMaxBytes`, or is the largest one of
-   * an exceeded budget.
+   * Adds a connection and returns its share. `evict` must free as much memory
+   * as it can. It is called when the share exceeds `shareMaxBytes`, or when the
+   * budget is exceeded and this share is the largest.
    */
   join(evict: () => void, shareMaxBytes = Infinity): MemoryShare {
     const share = new MemoryShare(this, { evict, maxBytes: shareMaxBytes });

@@ -1,7 +1,7 @@
 /**
- * A timeout for a large number of connections. Those that start close together
- * share a timer, because a timer costs more than the rest of an idle
- * connection.
+ * A timeout for a large number of connections. Timeouts that start close
+ * together share a timer, because a timer takes more memory than the rest of an
+ * idle connection.
  */
 import type { Scheduler } from "../../core/env.ts";
 

@@ -132,8 +132,8 @@ export interface ListenerLimits extends AdmissionLimits {
 }
 
 /**
- * A connection that ended before its protocol started, or that lost its trust
- * later.
+ * A connection that ended before its protocol started, or whose certificate is
+ * no longer trusted.
  */
 export interface Rejection {
   /** The remote address, such as "127.0.0.1:50412". */
@@ -146,7 +146,7 @@ export interface Rejection {
 }
 
 /**
- * An accepted connection that has not yet sent the first byte of its protocol.
+ * An incoming connection that has not yet sent the first byte of its protocol.
  */
 export interface PendingConnection {
   readonly socket: Socket;
@@ -196,5 +196,8 @@ export interface PortOptions {
  * Determines the protocol and identity of new connections, with or without TLS.
  */
 export interface Port {
+  /**
+   * Takes a new connection, and either passes it to `onAccepted` or rejects it.
+   */
   accept(pending: PendingConnection): void;
 }

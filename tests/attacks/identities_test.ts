@@ -121,7 +121,7 @@ const LOOKALIKES: readonly string[] = [
 ];
 
 /**
- * Reports whether a name has invisible characters, for which the agent rejects
+ * Reports whether a name has invisible characters, which make the agent reject
  * the connection.
  */
 const hasInvisibleCharacters = (name: string) =>

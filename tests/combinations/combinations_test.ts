@@ -1,9 +1,11 @@
 /**
- * Crosses every file in `activities` with every file in `events`, and checks each
- * combination against `table.ts`. Each event and timing has its own cluster, which all
- * activities share, and everything runs concurrently.
+ * Tests every client activity in `activities/` against every cluster event in
+ * `events/`, and checks each result against its cell in `table.ts`. Each event
+ * and timing has its own cluster, which all activities share, and everything
+ * runs concurrently.
  *
- * `COMBINATIONS=REGEXP` selects cells by their names, such as "worker, rename".
+ * Set `COMBINATIONS` to a regular expression to select cells by name, such as
+ * "worker, rename".
  */
 import assert from "node:assert/strict";
 import { Cell, forEach } from "./support/cell.ts";
@@ -45,7 +47,7 @@ Deno.test("every activity continues correctly after every event, or ends with a 
   }
 });
 
-/** Runs one column of the table with one timing. */
+/** Runs every activity against one event with one timing. */
 async function runEvent(
   eventName: string,
   timing: Timing,

@@ -1,7 +1,7 @@
 /**
- * Tests the exception to the `long_outage` column: a reader with an explicit
- * timeout stops reconnecting when it expires. Programs written for 0.2.0 rely
- * on this.
+ * Tests that a reader with an explicit timeout stops reconnecting when the
+ * timeout expires, although readers normally survive a long outage. Programs
+ * written for 0.2.0 rely on this.
  */
 import assert from "node:assert/strict";
 import { createClient } from "../../net/client/mod.ts";

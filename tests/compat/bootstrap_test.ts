@@ -11,7 +11,7 @@ import { testWithEachRelease } from "./support/released_program.ts";
 
 for (const count of [1, 2]) {
   testWithEachRelease(
-    `--bootstrap-expect 3 forms one cluster when ${count} of the agents run a release`,
+    `--bootstrap-expect 3 forms one cluster when ${count} of the agents run a released version`,
     (released) =>
       Workspace.use(async (workspace) => {
         const older = ["node-1", "node-2"].slice(0, count);

@@ -1,6 +1,6 @@
 /**
- * Tests that each version can read the other's data: logs of the embedded
- * engine, the state sent to a new member, and backups.
+ * Tests that the current and released versions can read each other's data: logs
+ * of the embedded engine, the state sent to a new member, and backups.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";

@@ -1,4 +1,7 @@
-/** Tests the feature level with real agents of released versions. */
+/**
+ * Tests the feature level, which determines the features that a cluster may
+ * use, with real agents of released versions.
+ */
 import assert from "node:assert/strict";
 import { Sections } from "../../core/cluster/sections.ts";
 import type { ProglogClient } from "../../net/client/mod.ts";
@@ -94,7 +97,7 @@ testWithRelease(
 
 testWithRelease(
   "0.2.0",
-  "version 0.2.0 preserves level 2 and the pin after the last queue is deleted",
+  "version 0.2.0 preserves feature level 2 and its pinned level after the last queue is deleted",
   (released) =>
     Workspace.use(async (workspace) => {
       let current = released.program;

@@ -1,6 +1,7 @@
 /**
- * Checks that everything listed in surface_*.txt still exists. Additions are
- * allowed. This test does not run the releases, so it needs no git history.
+ * Checks that the public interface of each release, as recorded in
+ * surface_*.txt, still exists. Additions are allowed. This test does not run
+ * the releases, so it needs no git history.
  */
 import assert from "node:assert/strict";
 import { RELEASES } from "../../scripts/check/released.ts";

@@ -44,8 +44,8 @@ testWithEachRelease(
       const level = released.version === "0.1.0" ? 1 : 2;
       let isPinned = false;
       /**
-       * Pins the feature level on the first upgraded node, and checks that
-       * every later upgraded leader has the pin.
+       * Pins the feature level on the first upgraded node, and checks that it
+       * is still pinned on every leader that is upgraded later.
        */
       const checkPin = async (name: string) => {
         // The shared clients may still be connected to a node that has no queues.
@@ -98,7 +98,8 @@ testWithEachRelease(
             assert.deepEqual(versions, cluster.names.map(() => VERSION));
           }],
           ["the cluster rolls back to the release", () => roll("released")],
-          // Each roll takes 25 s, so only the latest release gets a third one.
+          // Each rolling restart takes 25 s, so only the latest release gets a
+          // third one.
           ...released.version === RELEASES.at(-1)?.version
             ? [["the cluster upgrades again", () => roll("current")] as const]
             : [],
@@ -138,8 +139,8 @@ async function runJob(client: current.ProglogClient): Promise<void> {
 }
 
 /**
- * Asserts that the recorded surface and the observed one match in both
- * directions.
+ * Asserts that the public interface recorded for a release and the observed one
+ * match in both directions.
  */
 function assertSame(
   recorded: readonly SurfaceEntry[],

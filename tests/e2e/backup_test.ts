@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { program, Workspace } from "./support/process.ts";
 
-Deno.test("backup overwrites files and supports pipes, and restore restores single logs", (t) =>
+Deno.test("backup overwrites files and supports pipes, and single logs can be restored", (t) =>
   Workspace.use(async (workspace) => {
     const { address } = await workspace.agent();
     const run = (...args: string[]) => workspace.run([...args, ...address]);

@@ -14,8 +14,8 @@ const MEMBERS = "/proglog.v1.Admin/Members";
 const NO_BYTES = new Uint8Array(0);
 const GRACE_MS = 2_000;
 /**
- * Covers the grace period plus the time for which Raft must have had no contact
- * with the node.
+ * A timeout that covers the grace period plus the time for which Raft must have
+ * had no contact with the node.
  */
 const GRACE_LOG_TIMEOUT_MS = 40_000;
 /**

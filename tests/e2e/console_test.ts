@@ -506,8 +506,8 @@ async function produceEvenly(cluster: Cluster, config: string): Promise<void> {
 }
 
 /**
- * Reloads the page and checks that charts and history cover the time before, as
- * an operator needs after an incident.
+ * Reloads the page and checks that charts and history cover the time before the
+ * reload, which an operator needs after an incident.
  */
 async function checkEarlierHistory({ page }: ConsoleSession): Promise<void> {
   const openedMs = Date.now();

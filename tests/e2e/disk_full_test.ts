@@ -143,8 +143,9 @@ testWith(
       const first = await start();
       assert.equal((await run("produce", "before")).stdout, "0\n");
       machine.set({ copiesOnWrite: true, isFull: true });
-      // This append is written with the reserve if it is the first to find the
-      // disk full, and rejected if the agent's periodic check was earlier.
+      // If this append is the first to find the disk full, it succeeds by using
+      // the reserved space. If the agent's periodic check ran earlier, it is
+      // rejected.
       const last = await run("produce", "last", "--timeout", "2s");
       const acknowledged = last.code === 0 ? ["before", "last"] : ["before"];
       const lines = `${acknowledged.join("\n")}\n`;

@@ -1,5 +1,5 @@
-// Tests of the `doctor` check that a stock gRPC client reaches the agent, run
-// against real agents from source and from the bundle.
+// Tests the `doctor` check that an unmodified gRPC client can reach the agent.
+// The tests use real agents, and run `doctor` from source and from the bundle.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -10,7 +10,8 @@ import { RUN_ARGUMENTS } from "../../scripts/release/self_extracting.ts";
 import { type RunOptions, Workspace } from "./support/process.ts";
 
 /**
- * Keeps the proxy settings of the test's own environment out of the commands.
+ * Environment overrides that keep the commands from inheriting the test's proxy
+ * settings.
  */
 const BASE_ENV = {
   grpc_proxy: "",
@@ -175,7 +176,7 @@ for (const security of ["TLS", "--insecure"]) {
 
 testWith(
   LINUX,
-  "doctor does not pass grpc-js for an IP address that the certificate lacks",
+  "doctor fails the grpc-js check for an IP address that the certificate lacks",
   () =>
     Workspace.use(async (workspace) => {
       const agent = await workspace.agent();

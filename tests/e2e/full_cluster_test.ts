@@ -1,7 +1,7 @@
 /**
  * Repeatedly fills the disks of all three agents, while every segment holds
- * records of many logs with different retention. The ballast files are never
- * removed, so the cluster can recover only by deleting records.
+ * records of many logs with different retention. The files that fill the disks
+ * are never removed, so the cluster can recover only by deleting records.
  */
 import assert from "node:assert/strict";
 import { isProglogError } from "../../core/errors.ts";

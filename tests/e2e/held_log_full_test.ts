@@ -15,7 +15,7 @@ const CURSOR = { log: "held", cursor: "reader" };
 
 testWith(
   tmpfsMounts(),
-  "consuming a held log frees the disk that a fast writer has filled",
+  "consuming a log whose cursor holds back retention frees a full disk",
   () =>
     Workspace.use(async (workspace) => {
       const disk = workspace.path("disk");

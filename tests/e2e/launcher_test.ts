@@ -100,7 +100,7 @@ testWith(
 for (const options of ["noexec", "size=4k", "ro"]) {
   testWith(
     tmpfsMounts(),
-    `a home that is mounted with ${options} falls back to TMPDIR`,
+    `the cache falls back to TMPDIR if the home directory is mounted with ${options}`,
     () => {
       const script = `mount -t tmpfs -o ${options},mode=755 tmpfs home
       proglog; proglog; find home -type f`;

@@ -75,13 +75,16 @@ testWith(
         );
       }
 
-      await t.step("consume exits with 0 when the reader leaves", async () => {
-        const script = `(${NONBLOCK_OUT}; "$@") | head -n 1`;
-        assert.deepEqual(await shell(script, commands.records), {
-          code: 0,
-          stdout: "0 \n",
-          stderr: "",
-        });
-      });
+      await t.step(
+        "consume exits with 0 when the reader closes the pipe",
+        async () => {
+          const script = `(${NONBLOCK_OUT}; "$@") | head -n 1`;
+          assert.deepEqual(await shell(script, commands.records), {
+            code: 0,
+            stdout: "0 \n",
+            stderr: "",
+          });
+        },
+      );
     }),
 );

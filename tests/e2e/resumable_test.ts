@@ -90,7 +90,7 @@ Deno.test("createResumableStore() stores streams that readers can join, leave an
       assert.equal(await store.status(id), "error");
     });
     await t.step(
-      "deletion ends readers with an error, and frees the id",
+      "deletion ends readers with an error, and frees the stream ID",
       async () => {
         const id = "deleted";
         await store.acquire(id);

@@ -39,27 +39,30 @@ Deno.test("startTestAgent()", async (t) => {
       });
     });
 
-    await t.step("ignores settings, and cleans up after SIGKILL", async () => {
-      await Deno.writeTextFile(
-        `${directory}/killed.mjs`,
-        `import { startTestAgent } from "${ROOT}net/client/testing.ts";
+    await t.step(
+      "ignores the caller's settings, and cleans up after SIGKILL",
+      async () => {
+        await Deno.writeTextFile(
+          `${directory}/killed.mjs`,
+          `import { startTestAgent } from "${ROOT}net/client/testing.ts";
         const { url, env } = await startTestAgent();
         console.log(url, env.PROGLOG_CONFIG_DIR);
         Deno.kill(Deno.pid, "SIGKILL");`,
-      );
-      const { stdout, stderr } = await new Deno.Command(deno[0], {
-        args: [...deno.slice(1), "killed.mjs"],
-        cwd: directory,
-        env: {
-          PATH: `${directory}:${Deno.env.get("PATH")}`,
-          PROGLOG_RETENTION_AGE: "invalid",
-        },
-      }).output();
-      const [url, data] = new TextDecoder().decode(stdout).trim().split(" ");
-      assert.ok(data, new TextDecoder().decode(stderr));
-      await until("the data is removed", () => !existsSync(data));
-      await assert.rejects(fetch(url));
-    });
+        );
+        const { stdout, stderr } = await new Deno.Command(deno[0], {
+          args: [...deno.slice(1), "killed.mjs"],
+          cwd: directory,
+          env: {
+            PATH: `${directory}:${Deno.env.get("PATH")}`,
+            PROGLOG_RETENTION_AGE: "invalid",
+          },
+        }).output();
+        const [url, data] = new TextDecoder().decode(stdout).trim().split(" ");
+        assert.ok(data, new TextDecoder().decode(stderr));
+        await until("the data is removed", () => !existsSync(data));
+        await assert.rejects(fetch(url));
+      },
+    );
   } finally {
     await Deno.remove(directory, { recursive: true });
   }

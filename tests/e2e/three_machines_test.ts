@@ -14,7 +14,9 @@ const INITIAL_NODES = ["log1", "log2", "log3"];
 /** A command that changes to the directory of the unpacked release. */
 const RELEASE = "cd /srv/proglog\n";
 
-/** The machines, and the commands of both pages. */
+/**
+ * The simulated machines, and the commands from the two documentation pages.
+ */
 interface Site {
   readonly machines: Machines;
   /** Returns the code blocks under a heading of docs/deployment.md. */

@@ -95,7 +95,7 @@ async function withJobs(jobs, test) {
   }
 }
 
-Deno.test("work: a command that cannot start stops the worker and uses no attempt", () =>
+Deno.test("work stops without counting an attempt if the command cannot start", () =>
   withJobs(["a", "b", "c"], async ({ work, queue }) => {
     await using worker = work("./misspelt.sh", [
       "--workers",
@@ -111,7 +111,7 @@ Deno.test("work: a command that cannot start stops the worker and uses no attemp
     assert.deepEqual(await queue(), { open: 3, failed: 0, dead: 0 });
   }));
 
-Deno.test("work: after a success, status 127 fails the job unless the program itself is gone", () =>
+Deno.test("work treats status 127 after an earlier success as a failed job, unless the program no longer exists", () =>
   withJobs(
     ["true", "exit 127", "rm job.sh", "true"],
     async ({ work, queue, cwd }) => {
@@ -126,7 +126,7 @@ Deno.test("work: after a success, status 127 fails the job unless the program it
     },
   ));
 
-Deno.test("work --job-timeout: the attempt fails with the timeout as its reason, even if the command exits with 0", () =>
+Deno.test("work --job-timeout fails the attempt with a timeout reason, even if the command exits with 0", () =>
   withJobs(["a"], async ({ work, queue, client }) => {
     const command = "trap 'echo bye >&2; exit 0' TERM; sleep 600 & wait";
     await using worker = work(command, [
@@ -152,7 +152,7 @@ Deno.test("work --job-timeout: the attempt fails with the timeout as its reason,
 const IGNORES_SIGTERM =
   "trap '' TERM; echo $$ >pid; echo started >>seen; exec sleep 600";
 
-Deno.test("work: a job returns to the queue only after a command that ignores SIGTERM is killed", () =>
+Deno.test("work returns a job to the queue only after killing a command that ignores SIGTERM", () =>
   withJobs(["a"], async ({ work, client, untilFile, read }) => {
     await using worker = work(IGNORES_SIGTERM);
     await untilFile("seen", "started\n");
@@ -173,7 +173,7 @@ Deno.test("work: a job returns to the queue only after a command that ignores SI
     assert.equal((await worker.ended).code, 0);
   }));
 
-Deno.test("consume --exec: repeated signals kill a command that ignores SIGTERM, and the cursor does not advance", () =>
+Deno.test("consume --exec kills a command that ignores SIGTERM after repeated signals, and does not advance the cursor", () =>
   withJobs(["a"], async ({ cli, client, untilFile, read }) => {
     await using reader = cli([
       "consume",
@@ -198,7 +198,7 @@ Deno.test("consume --exec: repeated signals kill a command that ignores SIGTERM,
     assert.equal(nextOffset, 0);
   }));
 
-Deno.test("work: under nohup SIGHUP is ignored, and a supervisor's SIGTERM to the command uses no attempt", () =>
+Deno.test("work ignores SIGHUP under nohup, and does not count an attempt if a supervisor terminates the command", () =>
   withJobs(["first", "second"], async ({ work, queue, untilFile, read }) => {
     const command = `if [ $(cat) = first ]; then kill -HUP $PPID; sleep 0.1; ` +
       `else echo $$ >pid; echo started >seen; exec sleep 600; fi`;
@@ -211,7 +211,7 @@ Deno.test("work: under nohup SIGHUP is ignored, and a supervisor's SIGTERM to th
     assert.deepEqual(await queue(), { open: 1, failed: 0, dead: 0 });
   }));
 
-Deno.test("work: a closed stderr is harmless, and a closed stdout stops the worker without using an attempt", () =>
+Deno.test("work tolerates a closed stderr, and stops without counting an attempt on a closed stdout", () =>
   withJobs(["echo x >&2", "echo x"], async ({ work, queue }) => {
     await using worker = work("sh", ["--max-attempts", "1"]);
     await worker.child.stdout.cancel();
@@ -220,7 +220,7 @@ Deno.test("work: a closed stderr is harmless, and a closed stdout stops the work
     assert.deepEqual(await queue(), { open: 1, failed: 0, dead: 0 });
   }));
 
-Deno.test("work: an outage, the lost job and the reconnection are reported, and the job runs again", () =>
+Deno.test("work reports an outage, the lost lease and the reconnection, and runs the job again", () =>
   withJobs(["a"], async ({ work, port, untilFile }) => {
     let relay = await Relay.start(port);
     relay.release();

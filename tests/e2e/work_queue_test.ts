@@ -7,7 +7,7 @@ import { Cluster } from "./support/cluster.ts";
 import { until, Workspace } from "./support/process.ts";
 import { runQueue } from "./support/queue_run.ts";
 
-Deno.test("every job ends done or dead, and jobs with one key never overlap, despite killed workers and a killed leader", async () => {
+Deno.test("every job is completed or dead-lettered, and jobs with the same key never overlap, despite killed workers and a killed leader", async () => {
   const stats = await runQueue({
     ...{ jobs: 2_000, keys: 100, processes: 3, concurrency: 8 },
     ...{ workerKills: 3, leaderKills: 1 },
@@ -104,7 +104,7 @@ Deno.test("work finishes the running job on SIGTERM and takes no new one", async
   });
 });
 
-Deno.test("work terminates the command of a lost job and its child processes", async () => {
+Deno.test("work terminates a command and its child processes when the job's lease is lost", async () => {
   await withJobs("a\n", async (cluster) => {
     const { workspace } = cluster;
     const seen = workspace.path("seen");

@@ -1,7 +1,7 @@
 /**
  * Runs the Durable Streams conformance suite against a single agent, and
- * against a follower after a leader failover. `LEFT_OUT` lists the excluded
- * tests with reasons.
+ * against a follower after a leader failover. The excluded tests are listed
+ * below with reasons.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";

@@ -115,7 +115,7 @@ async function withJobs(jobs, test) {
 
 testWith(
   python(),
-  "examples/worker.py skips an agent that is down, runs jobs, and retries a bad one",
+  "examples/worker.py skips an agent that is down, runs jobs, and retries a failed one",
   () =>
     withJobs(
       ["one", Uint8Array.of(0xff), "", "two"],
@@ -139,7 +139,7 @@ testWith(
 
 testWith(
   python(),
-  "examples/worker.py with a token keeps a job beyond its lease, and finishes it after SIGTERM",
+  "examples/worker.py authenticates with a token, extends the lease of a long job, and finishes it after SIGTERM",
   () =>
     withJobs(
       ["long", "next"],
@@ -148,7 +148,8 @@ testWith(
         const handler = withHandler("assert not lost.wait(4.5)", 2000);
         await using worker = start([...handler, url], { PROGLOG_TOKEN: token });
         await worker.untilPrinted(/start long/);
-        // Without extensions, this worker would get job 0 when its lease ends.
+        // If the lease were not extended, this worker would get job 0 when it
+        // expires.
         await using other = client.work({
           log: "jobs",
           queue: "mail",
@@ -168,7 +169,7 @@ testWith(
 
 testWith(
   python(),
-  "examples/worker.py reports a job that it lost in an outage",
+  "examples/worker.py reports a job whose lease it lost during an outage",
   () =>
     withJobs(["a"], async ({ start, port }) => {
       const relay = await Relay.start(port);

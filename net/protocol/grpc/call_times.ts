@@ -8,6 +8,7 @@ import { Histogram } from "../../../core/histogram.ts";
 import { STATUS, type StatusCode } from "./status.ts";
 import type { MethodHandler } from "./types.ts";
 
+/** The resolution of the wheel. Each slot covers one tick. */
 const TICK_MS = 10;
 /**
  * The number of slots in the wheel. A later deadline stays in its slot for
@@ -34,6 +35,10 @@ export class DeadlineQueue {
   readonly #scheduler: Scheduler;
   readonly #slots: (Deadline | undefined)[] = new Array(SLOT_COUNT);
   #count = 0;
+  /**
+   * The tick for which the timer is set: Infinity if it is not set, and
+   * -Infinity after `close`.
+   */
   #armedTick = Infinity;
   #disarm: () => void = () => undefined;
 
@@ -136,6 +141,7 @@ function doNothing(): void {}
  * and metrics read.
  */
 export class CallCounts {
+  /** The number of calls that have started. */
   started = 0;
   messagesReceived = 0;
   messagesSent = 0;
@@ -162,8 +168,8 @@ export type CountedMethod = MethodHandler & { readonly counts: CallCounts };
 
 /**
  * A monotonic clock that is read once per turn of the event loop. All calls
- * that end in one turn share the reading, because it costs more than updating
- * their statistics.
+ * that end in one turn share the reading, because reading the clock costs more
+ * than updating their statistics.
  */
 export class TurnClock {
   readonly #clock: Pick<Clock, "monotonicMs">;
@@ -173,6 +179,7 @@ export class TurnClock {
     this.#clock = clock;
   }
 
+  /** The monotonic time of the first reading in the current turn. */
   get nowMs(): number {
     if (this.#nowMs === undefined) {
       this.#nowMs = this.#clock.monotonicMs();

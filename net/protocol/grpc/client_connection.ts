@@ -47,6 +47,7 @@ export class ClientConnection implements WireProtocol, CallHost {
   readonly session: Http2Connection;
   readonly deadlines: DeadlineQueue;
   readonly messageSizeMaxBytes: number;
+  /** Notifies the transport that the session has output to write. */
   readonly wake: () => void;
   /** Called when the state changes. `reason` is set for "closed". */
   onState: (state: ConnectionState, reason?: ProglogError) => void = () =>
@@ -121,6 +122,7 @@ export class ClientConnection implements WireProtocol, CallHost {
     );
   }
 
+  /** Removes a call that has ended, and opens streams for waiting calls. */
   removeStream(stream: ClientStream): void {
     if (stream.streamId === 0) this.#waiting.delete(stream);
     else this.#streams.delete(stream.streamId);
@@ -134,21 +136,25 @@ export class ClientConnection implements WireProtocol, CallHost {
     }
   }
 
+  /** Processes bytes from the server. */
   receive(chunk: Uint8Array, nowMs: number): void {
     this.#lastReceivedMs = nowMs;
     for (const event of this.session.receive(chunk, nowMs)) this.#handle(event);
   }
 
+  /** Removes and returns the buffers to write to the socket. */
   takeOutput(): readonly Uint8Array[] {
     const output = this.session.takeOutput();
     for (const event of this.session.takeEvents()) this.#handle(event);
     return output;
   }
 
+  /** Sends a keepalive ping. */
   ping(): void {
     this.session.ping(++this.#pingCount);
   }
 
+  /** Rejects new calls and lets the calls in flight finish. */
   drain(): void {
     if (this.#state === "closed") return;
     this.session.goAway(NO_ERROR);
@@ -156,6 +162,7 @@ export class ClientConnection implements WireProtocol, CallHost {
     this.wake();
   }
 
+  /** Fails all calls after the connection has been lost or closed. */
   close(reason: ProglogError): void {
     if (this.#state === "closed") return;
     this.#closedReason ??= reason;
@@ -248,9 +255,11 @@ export class ClientConnection implements WireProtocol, CallHost {
 
 /** Receives the response messages and the final status of a call. */
 export interface ResponseReader {
+  /** Called with each response message. */
   message(message: Uint8Array): void;
   /** Called when the call ends with OK. */
   end(): void;
+  /** Called when the call ends with an error. */
   fail(error: StatusError): void;
   /** The number of received bytes that the caller has not read yet. */
   readonly unreadBytes: number;
@@ -261,6 +270,7 @@ export interface CallHost {
   readonly session: Http2Connection;
   readonly deadlines: DeadlineQueue;
   readonly messageSizeMaxBytes: number;
+  /** Notifies the transport that the session has output to write. */
   readonly wake: () => void;
   /** Removes a call that has ended. */
   removeStream(stream: ClientStream): void;
@@ -342,6 +352,7 @@ export class ClientStream {
     return this.#state === "closed";
   }
 
+  /** Cancels the call when its deadline passes or its signal aborts. */
   #watch(): void {
     const { deadlineMs, signal } = this.#options;
     if (deadlineMs !== undefined) {

@@ -69,6 +69,7 @@ export function tooLargeError(size: number, sizeMax: number): StatusError {
 
 /** Maximum number of concurrent decompressions per server. */
 const RUNNING_MAX = 4;
+/** The size of the chunks in which zlib produces its output. */
 const CHUNK_BYTES = 64 * 1024;
 
 /** A received message that stays compressed until the handler reads it. */
@@ -133,7 +134,10 @@ export function readGzipSize(bytes: Uint8Array): number {
 /** A received message, either ready to use or still compressed. */
 export type ReceivedMessage = Uint8Array | CompressedMessage;
 
-/** The amount of extra retained memory that does not justify a copy. */
+/**
+ * Maximum memory that a message may keep alive, beyond twice its own size,
+ * before it is copied.
+ */
 const SHARED_BYTES_MAX = 1_024;
 
 /**
@@ -195,6 +199,7 @@ export interface InflaterWork<T> {
  */
 export class Inflater {
   readonly #slots: InflateSlots;
+  /** Settles when the most recently queued task has finished. */
   #last: Promise<unknown> = Promise.resolve();
 
   constructor(slots: InflateSlots) {

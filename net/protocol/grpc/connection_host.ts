@@ -23,8 +23,11 @@ export interface ConnectionHost {
   readonly peer: Peer;
   /** The memory account for the requests of this connection. */
   readonly inbound: MemoryShare;
+  /** Decompresses the requests of this connection. */
   readonly inflater: Inflater;
+  /** Limits the memory of the responses on this connection. */
   readonly responses: ResponseBudget;
+  /** The buffer pool for large responses, if there is one. */
   readonly buffers: BufferPool | undefined;
   /** The arrival time of the chunk that is being processed. */
   readonly nowMs: number;
@@ -160,6 +163,7 @@ export interface ServerSettingsOptions extends ServerHooks {
 
 /** The settings that all calls of a server share. */
 export interface ServerSettings extends ServerSettingsOptions {
+  /** Converts any thrown value to a status. */
   readonly statusOf: (error: unknown, call: ServerCall) => StatusError;
   /**
    * The response headers for each compression. The lists are reused, so that
@@ -167,6 +171,7 @@ export interface ServerSettings extends ServerSettingsOptions {
    * them.
    */
   heads: Readonly<Record<Compression, HeaderList>>;
+  /** The trailers of a successful call, which all calls share. */
   readonly trailersOk: HeaderList;
 }
 

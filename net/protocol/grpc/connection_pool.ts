@@ -74,8 +74,8 @@ export class ConnectionPool {
   }
 
   /**
-   * Replaces `known` with `next` and closes it. Returns false if `known` is not
-   * in the pool.
+   * Replaces the connection `known` with `next`, and closes the former. Returns
+   * false if it is not in the pool.
    */
   replace(
     address: string,
@@ -129,6 +129,7 @@ export class ConnectionPool {
     else this.#open.delete(address);
   }
 
+  /** Starts a dial, or joins the one that is in progress for the address. */
   #dialOnce(address: string): Promise<PooledConnection> {
     const running = this.#dialling.get(address);
     if (running !== undefined) return running.promise;

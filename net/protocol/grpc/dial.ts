@@ -49,10 +49,13 @@ export interface DialOptions {
   readonly reachTimeoutMs?: number;
   /** Maximum size of a response message. Defaults to 4 MiB. */
   readonly messageSizeMaxBytes?: number;
+  /**
+   * The back-pressure and keepalive settings. Defaults to `CLIENT_PUMP_LIMITS`.
+   */
   readonly pumpLimits?: PumpLimits;
   /** The parent span of all calls on the connection. */
   readonly trace?: Trace | undefined;
-  /** Replaces the way the socket is closed. See `PumpOptions.endSocket`. */
+  /** Closes the socket. Defaults to `socket.destroy()`. */
   readonly endSocket?: (socket: Socket) => void;
   /** Called with the reason when the connection has closed. */
   readonly onClosed?: (reason: ProglogError) => void;

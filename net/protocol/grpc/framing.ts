@@ -223,7 +223,7 @@ class PartialMessage {
 }
 
 /**
- * The amount of unread messages above which flow-control credit is withheld
+ * The total size of unread messages above which flow-control credit is withheld
  * from the sender.
  */
 export const UNREAD_HIGH_BYTES = 256 * 1024;
@@ -340,6 +340,10 @@ export class MessageQueue
     );
   }
 
+  /**
+   * Removes and returns the next message if it has arrived and needs no
+   * decompression.
+   */
   takeReady(): Uint8Array | undefined {
     const message = this.#messages[this.#first];
     if (!(message instanceof Uint8Array)) return undefined;
@@ -453,6 +457,7 @@ export class StreamSink implements BatchSink, ThrottledSink {
     return this.#head === undefined;
   }
 
+  /** Queues one message. Returns false to signal back-pressure. */
   send(message: Uint8Array): boolean {
     this.sendHead();
     return this.#recordSent(
@@ -461,6 +466,9 @@ export class StreamSink implements BatchSink, ThrottledSink {
     );
   }
 
+  /**
+   * Queues several messages in order. Returns false to signal back-pressure.
+   */
   sendAll(messages: readonly Uint8Array[]): boolean {
     const { session, streamId, compression } = this.#target;
     if (compression !== "identity" || messages.length === 0) {
@@ -473,6 +481,10 @@ export class StreamSink implements BatchSink, ThrottledSink {
     return this.#recordSent(hasCapacity, messages.length);
   }
 
+  /**
+   * Queues the message that starts at `start` without copying it, by
+   * overwriting the 5 bytes before it with the prefix.
+   */
   sendWithHeadroom(buffer: Uint8Array, start: number): boolean {
     const { session, streamId, compression } = this.#target;
     if (compression !== "identity") return this.send(buffer.subarray(start));
@@ -497,12 +509,18 @@ export class StreamSink implements BatchSink, ThrottledSink {
     return hasCapacity;
   }
 
+  /**
+   * Reports whether a message may be queued now. Throws if the call has failed.
+   */
   hasCapacity(): boolean {
     if (this.#failure !== undefined) throw this.#failure;
     const { session, streamId } = this.#target;
     return this.#isWritable = session.hasCapacity(streamId);
   }
 
+  /**
+   * Resolves when more messages may be sent. Rejects if the call fails first.
+   */
   drained(): Promise<void> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
     if (this.#isWritable) return Promise.resolve();

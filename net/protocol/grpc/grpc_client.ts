@@ -68,6 +68,7 @@ export class GrpcClient {
   readonly #trace: Trace | undefined;
   readonly #heads = new Map<string, HeaderList>();
   readonly #credentials: HeaderList;
+  /** The metadata that is sent with every request. */
   #common: HeaderList = [];
 
   constructor(options: {
@@ -184,6 +185,10 @@ export class GrpcClient {
     });
   }
 
+  /**
+   * Returns the earlier of the call's timeout and deadline, as a monotonic
+   * time.
+   */
   #deadlineMs(options: CallOptions): number | undefined {
     const { timeoutMs, deadlineMs } = options;
     if (timeoutMs === undefined) return deadlineMs;
@@ -220,6 +225,10 @@ export class GrpcClient {
     return this.#cacheHeaders(key, [...this.#baseHeaders(path), ...optional]);
   }
 
+  /**
+   * Returns the value of `grpc-timeout`, or undefined if the call has no
+   * deadline.
+   */
   #timeout(
     options: CallOptions,
     deadlineMs: number | undefined,
@@ -268,6 +277,7 @@ function optionalFields(
   return fields;
 }
 
+/** Sends `request` and ends the request stream as soon as the stream opens. */
 function sendOnlyMessage(stream: ClientStream, request: Uint8Array): void {
   stream.onOpened = () => {
     sendMessage(stream, request, END_STREAM);
@@ -364,6 +374,9 @@ class ResponseStream implements ResponseReader {
 class RequestSink implements MessageSink {
   readonly #createStream: ClientStream;
   readonly #wake: () => void;
+  /**
+   * The sink of the open stream; undefined while the call waits for a stream.
+   */
   #inner: StreamSink | undefined;
   #buffered: Uint8Array[] = [];
   #isEnded = false;

@@ -11,17 +11,19 @@ import type { ResponseReservation } from "./types.ts";
 /** Soft limit on the total size of reserved and queued responses. */
 const RESPONSES_MAX_BYTES = 24 * 1024 * 1024;
 /**
- * Hard limit on queued output. A response has at least one record, so it can
- * exceed its reservation.
+ * Hard limit on queued output. A response can exceed its reservation, because
+ * it always holds at least one log record, however large.
  */
 const BACKLOG_MAX_BYTES = 48 * 1024 * 1024;
 
+/** The state of a call that the budget needs. */
 interface Call {
   readonly streamId: number;
   readonly isClosed: boolean;
   readonly failure: StatusError | undefined;
 }
 
+/** A reservation that has not been granted yet. */
 interface Waiter {
   readonly call: Call;
   readonly bytes: number;
@@ -42,7 +44,10 @@ export class ResponseBudget {
   /** Calls that wait for a reservation, oldest first. */
   #waiting: Waiter[] = [];
 
-  /** `budget` covers the unread output of all connections. */
+  /**
+   * Creates the budget of one connection. `budget` is the server's limit on the
+   * unread output of all connections.
+   */
   constructor(session: Session, budget: MemoryBudget | undefined) {
     this.#session = session;
     this.#budget = budget;
@@ -90,8 +95,8 @@ export class ResponseBudget {
   }
 
   /**
-   * Reports whether a reservation fits. A single response always does, so a
-   * client that reads makes progress.
+   * Reports whether a reservation fits. It always does if nothing else is
+   * reserved or queued, so that a client that reads makes progress.
    */
   #fits(bytes: number): boolean {
     const usedBytes = this.#session.queuedBytes + this.#reservedBytes;

@@ -1,6 +1,6 @@
 /**
- * Runs a method for a protocol other than gRPC, with the same steps around it
- * as for a gRPC call: authentication, statistics, audit and tracing.
+ * Runs a gRPC method on behalf of another protocol, with the same
+ * authentication, statistics, auditing and tracing as a gRPC call.
  */
 import type { Clock } from "../../../core/env.ts";
 import type { CountedMethod } from "./call_times.ts";

@@ -40,15 +40,16 @@ import type {
 } from "../../transport/types.ts";
 
 /**
- * The HTTP/2 limits of a server. It has many readers, so it queues less per
- * stream than a client does. The queue size also bounds a single write to the
- * socket.
+ * The HTTP/2 limits of a server. A server sends to many clients, so it queues
+ * less per stream than a client does. The queue size also bounds a single write
+ * to the socket.
  */
 const SERVER_HTTP2_LIMITS: Http2Limits = {
   ...defaultHttp2Limits,
   streamQueueHighBytes: 256 * 1024,
   streamQueueLowBytes: 64 * 1024,
-  // Stalled requests occupy the connection window, so most of it stays unassigned.
+  // Keep window growth below half of the connection window, because stalled
+  // requests occupy that window.
   windowGrowthMaxBytes: 14 * 1024 * 1024,
 };
 

@@ -92,7 +92,12 @@ export class ServerConnection implements WireProtocol, ConnectionHost {
    */
   #checkAtMs = Infinity;
   #checkTimer: Deadline | undefined;
+  /**
+   * The session's frame count at the last check, or -1 if no frame was
+   * incomplete.
+   */
   #framesSeen = -1;
+  /** When a check first saw the current incomplete frame. */
   #midFrameSinceMs = 0;
   #isClosed = false;
 
@@ -132,6 +137,7 @@ export class ServerConnection implements WireProtocol, ConnectionHost {
     return this.session.supportsPings ?? true;
   }
 
+  /** The memory held by unread responses, including their streams. */
   get heldBytes(): number {
     const { queuedBytes } = this.session;
     if (queuedBytes === 0) return 0;
@@ -144,6 +150,7 @@ export class ServerConnection implements WireProtocol, ConnectionHost {
     return this.#streams.size;
   }
 
+  /** Processes bytes from the client. */
   receive(chunk: Uint8Array, nowMs: number): void {
     this.#nowMs = nowMs;
     for (const event of this.session.receive(chunk, nowMs)) this.#handle(event);
@@ -179,6 +186,7 @@ export class ServerConnection implements WireProtocol, ConnectionHost {
     if (this.#dueMs < Infinity) this.#scheduleCheck();
   }
 
+  /** Aborts the connection if one frame has been incomplete for too long. */
   #expireFrame(): void {
     const { isMidFrame, frameCount } = this.session;
     if (!isMidFrame) this.#framesSeen = -1;
@@ -205,6 +213,7 @@ export class ServerConnection implements WireProtocol, ConnectionHost {
     largest?.evict();
   }
 
+  /** Removes and returns the buffers to write to the socket. */
   takeOutput(): readonly Uint8Array[] {
     const output = this.session.takeOutput();
     for (const event of this.session.takeEvents()) this.#handle(event);
@@ -216,6 +225,7 @@ export class ServerConnection implements WireProtocol, ConnectionHost {
     this.session.ping(++this.#pingCount);
   }
 
+  /** Stops accepting new calls and lets the calls in flight finish. */
   drain(): void {
     this.session.goAway(NO_ERROR, "the server is shutting down");
     this.wake();

@@ -83,6 +83,7 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
   #isRequestDone = false;
   #metadata: Metadata | undefined;
   #trailers: Metadata | undefined;
+  /** Estimated memory of the call itself and its request headers. */
   readonly #headBytes: number;
   /** The size of the decompressed message that the handler is processing. */
   #decompressedBytes = 0;
@@ -333,11 +334,16 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
     return this.#lifecycle.reclaimableBytes;
   }
 
+  /** Fails the call to free memory. */
   evict(): void {
     const isRunning = this.#lifecycle.isRunning || this.#requests !== undefined;
     this.failWith(lowMemoryError(isRunning ? "unknown" : "not_done"));
   }
 
+  /**
+   * Fails the call if its deadline has passed or its request arrives too
+   * slowly. Returns the time of the next check.
+   */
   expire(nowMs: number): number {
     const { deadlineMs = Infinity } = this;
     const isArriving = !this.#isRequestDone &&
@@ -376,6 +382,10 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
     this.fail(this.#host.settings.statusOf(cause, this));
   }
 
+  /**
+   * Ends the call without a response, after a reset or the loss of the
+   * connection.
+   */
   abort(error: StatusError): void {
     if (this.isClosed) return;
     this.#isRequestDone = true;

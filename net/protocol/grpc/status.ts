@@ -8,7 +8,10 @@ import type { Outcome } from "../../../core/errors.ts";
 import type { HeaderField, HeaderList } from "../http2/mod.ts";
 import { Metadata } from "./metadata.ts";
 
-/** The gRPC status codes (grpc/doc/statuscodes.md). */
+/**
+ * The gRPC status codes
+ * (https://github.com/grpc/grpc/blob/master/doc/statuscodes.md).
+ */
 export const STATUS = {
   OK: 0,
   CANCELLED: 1,
@@ -192,8 +195,8 @@ export function decodeMessage(encoded: string): string {
 }
 
 /**
- * Maps the HTTP status of a response without `grpc-status` to a code
- * (grpc/doc/http-grpc-status-mapping.md).
+ * Maps the HTTP status of a response without `grpc-status` to a code, as the
+ * gRPC document "HTTP to gRPC Status Code Mapping" specifies.
  */
 export function httpStatusToCode(httpStatus: string | undefined): StatusCode {
   switch (httpStatus) {

@@ -55,15 +55,18 @@ export interface ServerCall {
   readonly reserveResponse?: (bytes: number) => Promise<ResponseReservation>;
   /** A pool for large responses. The connection returns a buffer once it is written. */
   readonly buffers?: BufferPool | undefined;
-  /** Whether the response encoding shows unset fields as zeros, as JSON does. */
+  /**
+   * Whether the response encoding writes unset fields as zero values, as JSON
+   * does.
+   */
   readonly showsUnsetFields?: boolean;
   /** Maximum number of records in one response message; unlimited if absent. */
   readonly recordsMax?: number;
   /** Maximum size of the records in one streamed message; unlimited if absent. */
   readonly batchBytesMax?: number;
   /**
-   * The number of slots that the call counts for in the limit on open streams, in
-   * proportion to its memory use. Defaults to 1.
+   * The weight of the call in the limit on open streams, in proportion to its
+   * memory use. Defaults to 1.
    */
   readonly streamSlots?: number;
   /** The trailing metadata. The handler may add to it until it returns. */
@@ -102,7 +105,9 @@ export interface MessageSink {
   drained(): Promise<void>;
 }
 
-/** A sink for large messages, which the handler checks before it builds one. */
+/**
+ * A sink whose capacity a handler can check before it builds a large message.
+ */
 export interface ThrottledSink extends MessageSink {
   /**
    * Reports whether a message may be queued now. If not, await `drained()` and

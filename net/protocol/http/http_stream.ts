@@ -47,7 +47,10 @@ class RequestBody {
   #buffer = new Uint8Array(0);
   #length = 0;
 
-  /** If `expectedBytes` is given, it is the size of the first allocation. */
+  /**
+   * Creates an empty body. `expectedBytes` sets the size of the first
+   * allocation.
+   */
   constructor(
     options: { bytesMax: number; nowMs: number; expectedBytes?: number },
   ) {
@@ -119,6 +122,7 @@ const CHALLENGE: HeaderList = [["www-authenticate", 'Bearer realm="proglog"']];
 
 /** Options for `httpStreams`. */
 export interface HttpOptions {
+  /** Selects the handler and the body limit for each request. */
   readonly router: HttpRouter;
   /**
    * Returns headers to add to every response, including rejections before the
@@ -134,8 +138,8 @@ export interface HttpOptions {
   /** Returns the value for the Date header. */
   readonly date: () => string;
   /**
-   * Called with the size of each decompressed chunk, which soon becomes
-   * garbage.
+   * Called with the size of each decompressed chunk, to account for short-lived
+   * allocations.
    */
   readonly onBytes?: (count: number) => void;
   /** Called when a handler throws or rejects. */
@@ -212,8 +216,8 @@ class HttpStream implements ConnectionStream, HttpResponse {
     }
     const expected = getHeader(this.#head, "expect")?.toLowerCase();
     if (expected !== "100-continue") return;
-    // Send it even if the final response is known: Java 17 hangs if that
-    // arrives instead.
+    // Send 100 (Continue) even if the final response is already known. The HTTP
+    // client of Java 17 hangs if it gets the final response instead.
     this.#host.session.sendContinue(this.streamId);
     this.#host.wake();
   }
@@ -232,6 +236,9 @@ class HttpStream implements ConnectionStream, HttpResponse {
     this.#decodeBody(body, coding).catch((error) => this.#handleError(error));
   }
 
+  /**
+   * Returns the error message if authentication fails, and otherwise undefined.
+   */
   #authenticate(): string | undefined {
     try {
       this.#options.identify?.(this.#head);
@@ -276,9 +283,10 @@ class HttpStream implements ConnectionStream, HttpResponse {
     });
     if (this.failure !== undefined) throw this.failure;
     if (end === "complete") {
-      // A getter, so that the result does not refer to the buffer after `#close`. The
-      // promise of a queued request is in the old generation, and would keep the
-      // buffer alive until the next full garbage collection.
+      // Use a getter, so that the result does not refer to the buffer after
+      // `#close`. The promise of a queued request is promoted to V8's old
+      // generation, and would keep the buffer alive until the next full garbage
+      // collection.
       return {
         ok: true,
         get bytes() {

@@ -21,8 +21,8 @@ export function splitTarget(target: string): { path: string; query: string } {
 }
 
 /**
- * The header that stops nginx from buffering a streamed response. nginx removes
- * it.
+ * The header that stops nginx from buffering a streamed response. nginx does
+ * not forward it to the client.
  */
 export const UNBUFFERED: HeaderList = [["x-accel-buffering", "no"]];
 

@@ -30,9 +30,15 @@ export interface HttpResponse {
   readonly isStarted: boolean;
   /** A signal that aborts if the client cancels or the connection is lost. */
   readonly signal: AbortSignal;
-  /** Reserves memory for a response, like `ServerCall.reserveResponse`. */
+  /**
+   * Reserves memory for a response of up to `bytes`. Call it before building a
+   * large response.
+   */
   readonly reserveResponse?: (bytes: number) => Promise<ResponseReservation>;
-  /** Decompresses part of the request, charging the memory budget for requests. */
+  /**
+   * Decompresses part of the request, up to `bytesMax`. The result counts
+   * against the memory budget for requests.
+   */
   decode(
     bytes: Uint8Array,
     coding: Coding,

@@ -19,8 +19,8 @@ const FIELDS_MAX = 100;
  */
 export const LINE_BYTES_MAX = 4 * 1024;
 /**
- * Maximum pipelined input that may arrive before the current response. More
- * closes the connection.
+ * Maximum pipelined input that may arrive before the current response is
+ * complete. Exceeding it closes the connection.
  */
 export const PIPELINED_BYTES_MAX = 64 * 1024;
 /**
@@ -29,8 +29,8 @@ export const PIPELINED_BYTES_MAX = 64 * 1024;
 export const QUEUE_HIGH_BYTES = 256 * 1024;
 /**
  * The number of consecutive keepalive checks, 30 s apart, after which an idle
- * connection is closed. That is later than both the advertised timeout and the
- * usual 60 s of proxies.
+ * connection is closed. The resulting time exceeds both the advertised timeout
+ * and the 60 s for which proxies usually keep an idle connection.
  */
 export const IDLE_PINGS_MAX = 4;
 /** The idle timeout that the Keep-Alive header advertises. */
@@ -84,8 +84,8 @@ const HOP_BY_HOP = new Set([
 /** Parses a request head. `bytes` includes the empty line that ends it. */
 export function parseHead(bytes: Uint8Array): HeadResult {
   const text = decodeLatin1(bytes);
-  // Stripping four bytes from any other ending would truncate the last field,
-  // such as a length.
+  // Require the exact terminator. Otherwise removing it below would truncate
+  // the last field, which could be the Content-Length.
   if (!text.endsWith(END_OF_HEAD)) {
     return error(400, "A line ends without a carriage return");
   }

@@ -42,8 +42,8 @@ interface Exchange {
 }
 
 /**
- * An HTTP/1.1 connection. The public methods are documented on
- * `Http2Connection`.
+ * An HTTP/1.1 connection behind the `ServerSession` interface, where the public
+ * methods are documented.
  */
 export class Http1Connection implements ServerSession {
   readonly #options: Http1Options;
@@ -240,8 +240,8 @@ export class Http1Connection implements ServerSession {
   }
 
   /**
-   * Counts a keepalive check. HTTP/1.1 has no pings, so a connection that stays
-   * idle is closed.
+   * Counts a keepalive check. HTTP/1.1 has no pings, so the connection is
+   * closed after `IDLE_PINGS_MAX` idle checks.
    */
   ping(): void {
     this.#idlePings = this.#exchange === undefined ? this.#idlePings + 1 : 0;

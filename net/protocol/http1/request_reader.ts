@@ -25,6 +25,10 @@ export type RequestEvent =
   | { readonly kind: "end" }
   | { readonly kind: "error"; readonly error: RequestError };
 
+/**
+ * The part of a request that is expected next. "length" is a body with a
+ * Content-Length.
+ */
 type State =
   | "head"
   | "length"

@@ -16,8 +16,11 @@ import { EMPTY_BYTES } from "../../../core/bytes.ts";
 import type { ErrorCode } from "./types.ts";
 
 export const FRAME_HEADER_BYTES = 9;
+/** The initial and lowest value of SETTINGS_MAX_FRAME_SIZE. */
 export const FRAME_MAX_BYTES_DEFAULT = 2 ** 14;
+/** The highest value of SETTINGS_MAX_FRAME_SIZE. */
 export const FRAME_MAX_BYTES_LIMIT = 2 ** 24 - 1;
+/** The size of the priority fields in PRIORITY and HEADERS frames. */
 export const PRIORITY_BYTES = 5;
 export const STREAM_ID_MAX = 2 ** 31 - 1;
 
@@ -103,7 +106,7 @@ const CHUNK_BYTES = 64 * 1024;
  * fit in one buffer.
  */
 const CHUNK_REUSE_MIN_BYTES = 16 * 1024;
-/** Up to this length a loop copies faster than `set`. */
+/** Maximum length at which a loop copies faster than `Uint8Array.set`. */
 const LOOPED_BYTES_MAX = 32;
 const NO_BUFFERS: readonly Uint8Array[] = [];
 
@@ -118,6 +121,7 @@ export class Output {
   #chunk: Uint8Array = EMPTY_BYTES;
   /** The write position in `#chunk`. */
   #position = 0;
+  /** The size of the next chunk to allocate. */
   #chunkBytes = CHUNK_FIRST_BYTES;
   /** The start of the part of `#chunk` that is not in `#buffers` yet. */
   #start = 0;

@@ -44,6 +44,7 @@ export class IdRing {
 }
 
 const INITIAL_CAPACITY = 64;
+/** The ID that marks an empty slot. */
 const FREE = 0;
 
 /**

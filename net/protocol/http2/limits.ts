@@ -87,10 +87,9 @@ export interface Http2Limits {
   readonly streamQueueHighBytes: number;
   /** Low watermark of a stream's send queue, at which "writable" is emitted. */
   readonly streamQueueLowBytes: number;
-  /**
-   * The high and low watermarks for all send queues of the connection together.
-   */
+  /** High watermark of all send queues of the connection together. */
   readonly connectionQueueHighBytes: number;
+  /** Low watermark of all send queues of the connection together. */
   readonly connectionQueueLowBytes: number;
   /**
    * Maximum output awaiting `takeOutput` after a `receive`. Exceeding it ends
@@ -118,8 +117,8 @@ export interface Http2Limits {
    */
   readonly resetsPerIntervalMax: number;
   /**
-   * A reset counts as rapid if its stream is younger than this and has no
-   * response yet.
+   * The age below which the reset of a stream without a response counts as
+   * rapid.
    */
   readonly rapidResetMs: number;
   /**
@@ -149,7 +148,9 @@ export interface Http2Limits {
 const KIB = 1024;
 const MIB = 1024 * KIB;
 
-/** The limits that clients use, and on which those of servers are based. */
+/**
+ * The default limits. Clients use them as they are, and servers override some.
+ */
 export const defaultHttp2Limits: Http2Limits = {
   streamWindowBytes: 1 * MIB,
   streamWindowDoublingsMax: 3,
@@ -198,8 +199,12 @@ export type FloodKind =
   | "windowUpdates"
   | "ignoredFrames";
 
+/** The amount of sent data that allows the peer one more WINDOW_UPDATE. */
 const BYTES_PER_WINDOW_UPDATE = 1024;
-/** A frame may trigger one update for its stream and one for the connection. */
+/**
+ * The number of WINDOW_UPDATE frames that each sent frame allows: one for its
+ * stream and one for the connection.
+ */
 const WINDOW_UPDATES_PER_FRAME = 2;
 
 /**

@@ -59,7 +59,8 @@ export class ReceiveWindows {
   /** Records that the application now holds `bytes` more of a stream. */
   hold(stream: Stream, bytes: number): void {
     stream.heldBytes += bytes;
-    // On a server, less of the window is left, which can make an update due.
+    // A server releases nothing here, but the smaller remaining window can make
+    // an update due.
     this.releaseConnection(this.#role === "client" ? bytes : 0);
   }
 
@@ -82,9 +83,9 @@ export class ReceiveWindows {
   }
 
   /**
-   * Releases connection credit, and returns it to the peer once it reaches half of
-   * the part of the window that is not held. Half of the full window would never be
-   * reached while stalled streams hold the other half.
+   * Releases connection credit. A WINDOW_UPDATE is sent once the released
+   * credit is at least the remaining window. A fixed threshold of half the
+   * window would never be reached while stalled streams hold the other half.
    */
   releaseConnection(bytes: number): void {
     this.#releasedBytes += bytes;
@@ -94,7 +95,10 @@ export class ReceiveWindows {
     this.#releasedBytes = 0;
   }
 
-  /** Releases stream credit, and returns it to the peer at half of the window. */
+  /**
+   * Releases stream credit. A WINDOW_UPDATE is sent once the released credit
+   * reaches half of the window.
+   */
   releaseStream(stream: Stream, bytes: number): void {
     stream.releasedBytes += bytes;
     if (stream.releasedBytes < Math.max(1, stream.windowBytes >>> 1)) return;

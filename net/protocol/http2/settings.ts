@@ -22,8 +22,11 @@ import {
 } from "./frame.ts";
 import type { Http2Limits } from "./limits.ts";
 
+/** The size of one entry in a SETTINGS frame. */
 export const SETTING_BYTES = 6;
+/** The initial size of every flow-control window (section 6.9.2). */
 export const WINDOW_BYTES_DEFAULT = 65_535;
+/** Maximum size of a flow-control window (section 6.9.1). */
 export const WINDOW_BYTES_MAX = 2 ** 31 - 1;
 
 const HEADER_TABLE_SIZE = 0x1;

@@ -19,7 +19,9 @@ import type { Http2Limits } from "./limits.ts";
 import type { PeerSettings, Role } from "./settings.ts";
 import type { HeaderList } from "./types.ts";
 
-/** The state of a stream. The parts of a connection each update their own fields. */
+/**
+ * The state of a stream. The fields are grouped by the class that updates them.
+ */
 export interface Stream {
   readonly id: number;
   /** When the stream was opened, in monotonic milliseconds. */
@@ -80,7 +82,10 @@ export class StreamTable {
   readonly #limits: Http2Limits;
   readonly #peerSettings: Readonly<PeerSettings>;
   readonly #open = new IdTable<Stream>();
-  /** One history for each reason, so that ended streams do not displace reset ones. */
+  /**
+   * The recently closed IDs by reason, so that ended streams do not displace
+   * reset ones.
+   */
   readonly #closed: Readonly<Record<CloseReason, IdRing>>;
   /** The highest ID that the client has used, even if that stream was refused. */
   #lastId = 0;
@@ -183,7 +188,10 @@ export class StreamTable {
     this.#open.clear();
   }
 
-  /** Reports whether an ID is unused. Even IDs always are, as push is disabled. */
+  /**
+   * Reports whether an ID is unused. Even-numbered IDs are always unused,
+   * because server push is disabled.
+   */
   isIdle(id: number): boolean {
     return id % 2 === 0 || id > this.#lastId;
   }

@@ -22,6 +22,7 @@ export class FrameQueue {
   readonly #queuedMaxBytes: number;
   /** The queued frames, each as a list of buffers. */
   #frames: Uint8Array[][] = [];
+  /** The index in `#frames` of the next frame to send. */
   #firstFrame = 0;
   /** The index of the next buffer within the first frame. */
   #firstPiece = 0;

@@ -21,7 +21,14 @@ const VERSION = 2;
 
 /** The first message on a peer connection, sent by the dialling node. */
 export interface Hello {
+  /**
+   * The lane, which says which of the three connections between two nodes this
+   * is.
+   */
   readonly lane: Lane;
+  /**
+   * The cluster ID of the dialling node; empty if it has not joined a cluster.
+   */
   readonly clusterId: string;
   /** The ID of the dialling node. */
   readonly from: string;
@@ -36,6 +43,7 @@ export interface Hello {
 /** The response with which the accepting node confirms a hello. */
 export interface Welcome {
   readonly clusterId: string;
+  /** The ID of the accepting node. */
   readonly from: string;
 }
 

@@ -1,7 +1,8 @@
 /**
- * The outgoing connection for one lane to one peer. It dials, performs the
- * hello handshake and sends messages, and reconnects with exponential backoff.
- * Sending never blocks, and the queue is bounded.
+ * The outgoing connection to one peer for one lane (class of traffic). It
+ * dials, exchanges the hello and welcome frames that identify both nodes, and
+ * sends messages. It reconnects with exponential backoff. Sending never blocks,
+ * and the queue is bounded.
  */
 import type { Socket } from "node:net";
 import { assert } from "../../../core/assert.ts";
@@ -22,6 +23,7 @@ import { FrameQueue, type SendOutcome } from "./frame_queue.ts";
 import { encodeFrame, type Frame, FrameReader, LEAVING } from "./peer_frame.ts";
 import type { OutputState, WireProtocol } from "../types.ts";
 
+/** The frame that announces this node's shutdown. */
 const LEAVE = encodeFrame("ping", Uint8Array.of(LEAVING));
 
 /** The dependencies that all lanes of a node share. */
@@ -55,6 +57,7 @@ export interface LaneOptions {
    * The candidate addresses of the peer, most likely first. Must not be empty.
    */
   readonly addresses: readonly string[];
+  /** Called when the handshake has completed. */
   readonly onUp: () => void;
   /** Called when the connection, or an attempt to connect, has failed. */
   readonly onDown: (reason: ProglogError) => void;
@@ -367,8 +370,8 @@ interface OutgoingProtocolOptions {
   /** Called when either side rejects the other. */
   readonly onRejected: (reason: string) => void;
   /**
-   * Called when the peer knows another live process with this node's ID. It
-   * rejects the later one.
+   * Called when the peer reports another live process with this node's ID. The
+   * peer rejects whichever process connected later.
    */
   readonly onDuplicateId: (reason: string) => void;
 }

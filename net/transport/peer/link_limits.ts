@@ -14,19 +14,19 @@ export const MESSAGE_MAX_BYTES = 65 * 1024 * 1024;
  */
 export const HELLO_MAX_BYTES = 2048;
 /**
- * Maximum number of peers whose hello is remembered. The oldest is evicted
- * first.
+ * Maximum number of peers whose handshake details are remembered. The oldest is
+ * evicted first.
  */
 export const KNOWN_PEERS_MAX = 1024;
 /** Maximum number of incoming peer connections. Each peer needs three. */
 export const INCOMING_CONNECTIONS_MAX = 256;
 
 /**
- * The three connections to each peer. "control" carries latency-sensitive
- * messages: heartbeats, votes and acknowledgements. "bulk" carries entries and
- * chunks of state. "spare" carries a second copy of the few messages that keep
- * a leader in office, because a repeatedly lost packet blocks its connection
- * for a second or more.
+ * The lanes: the three connections to each peer. "control" carries
+ * latency-sensitive messages: heartbeats, votes and acknowledgements. "bulk"
+ * carries log entries and snapshot chunks. "spare" carries a second copy of the
+ * few messages that a Raft leader needs to remain leader, because a repeatedly
+ * lost packet blocks its connection for a second or more.
  */
 export const LANES = ["control", "bulk", "spare"] as const;
 /** The name of one of the connections to a peer. */
@@ -37,8 +37,8 @@ export interface LinkLimits {
   /** Timeout for the TCP handshake. */
   readonly reachTimeoutMs: number;
   /**
-   * Timeout for the TCP, TLS and hello handshakes together. It is generous,
-   * because each retry would cost an overloaded peer as much again.
+   * Timeout for the TCP, TLS and peer handshakes together. It is long, because
+   * retrying a handshake would add to the load of an overloaded peer.
    */
   readonly connectTimeoutMs: number;
   /**
@@ -46,6 +46,7 @@ export interface LinkLimits {
    * jitter.
    */
   readonly backoffFirstMs: number;
+  /** Maximum delay between attempts. */
   readonly backoffMaxMs: number;
   /**
    * Maximum queue size for each lane of a peer. Further messages are dropped.
@@ -63,8 +64,9 @@ const CONTROL_PUMP: PumpLimits = {
   keepaliveTimeoutMs: 2_000,
 };
 /**
- * The keepalive interval of idle bulk and spare lanes. The control lane already
- * detects a dead peer, and each ping wakes it.
+ * The keepalive interval of idle bulk and spare lanes. It is long, because the
+ * control lane already detects a dead peer, and each ping wakes the peer's
+ * process.
  */
 const IDLE_INTERVAL_MS = 10_000;
 

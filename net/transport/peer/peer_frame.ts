@@ -28,6 +28,7 @@ const FRAME_HEADER_BYTES = 5;
  */
 export const LEAVING = 1;
 
+/** The frame kinds, indexed by their code on the wire. */
 const KINDS = [
   undefined,
   "hello",

@@ -27,7 +27,9 @@ import {
 export interface DecoderLimits {
   /** The dynamic table size that is announced in SETTINGS_HEADER_TABLE_SIZE. */
   readonly tableBytes: number;
+  /** Maximum size of a decoded header list. */
   readonly listMaxBytes: number;
+  /** Maximum number of fields in a header list. */
   readonly fieldsMax: number;
 }
 
@@ -52,6 +54,10 @@ const CACHE_SLOTS = 64; // a power of two
 const CACHED_INPUT_MAX_BYTES = 128;
 const DEFAULT_TABLE_BYTES = 4_096;
 
+/**
+ * A slot of the decoder's cache. `bytes` and `result` are set once the block
+ * has been seen twice.
+ */
 interface CachedBlock {
   hash: number;
   generation: number;
@@ -304,6 +310,7 @@ const SIZE_UPDATE: IntegerForm = { prefixBits: 5, pattern: 0x20 };
 const HUFFMAN_TEXT: IntegerForm = { prefixBits: 7, pattern: 0x80 };
 const PLAIN_TEXT: IntegerForm = { prefixBits: 7, pattern: 0x00 };
 
+/** An encoded header list, and the table generation for which it is valid. */
 interface CachedList {
   readonly generation: number;
   readonly block: Uint8Array;
@@ -332,6 +339,7 @@ export class HpackEncoder {
   readonly #useHuffman: boolean;
   readonly #names = new Map<string, DynamicName>();
   readonly #cache = new Map<HeaderList, CachedList>();
+  /** A ring of recently encoded lists, used to detect lists that repeat. */
   readonly #recent: (HeaderList | undefined)[] = new Array(RECENT_LISTS).fill(
     undefined,
   );
@@ -554,14 +562,15 @@ interface IndexingCandidate {
   readonly valueCount: number;
 }
 
+/** Selects the representation of a field that is not in a table. */
 type IndexingRule = (
   name: string,
   candidate: IndexingCandidate,
 ) => Indexing;
 
 /**
- * Fields whose value changes with every call. They are indexed once, for the
- * sake of the name.
+ * Fields whose value changes with every call. Each is indexed once, so that
+ * later blocks can refer to its name.
  */
 const VOLATILE_NAMES: ReadonlySet<string> = new Set([
   "content-length",

@@ -103,8 +103,8 @@ export function writeLatin1(
 }
 
 /**
- * Decodes Latin-1 text. Eight characters per call is faster than one, or than
- * `apply` on a view.
+ * Decodes Latin-1 text. It converts eight bytes per `String.fromCharCode` call,
+ * which is faster than converting one byte or the entire range.
  */
 function readLatin1(
   bytes: Uint8Array,
@@ -185,6 +185,7 @@ const CODE_BITS = Uint8Array.of(
 );
 const END_OF_STRING = 256;
 const CODE_BITS_MAX = 30;
+/** Maximum length of the codes that are decoded by a single table lookup. */
 const SHORT_BITS = 8;
 
 interface HuffmanTables {

@@ -1,10 +1,9 @@
 /**
- * The static and dynamic tables of HPACK (RFC 7541 sections 2.3 and 4). The encoder and
- * the decoder each have a dynamic table. A new entry gets index 62 and shifts the
- * others, so each entry also has a serial number that never changes:
- *
- *   index   62        63        64             (front = newest)
- *   serial  added-1   added-2   added-3
+ * The static and dynamic tables of HPACK (RFC 7541 sections 2.3 and 4). The
+ * encoder and the decoder each have a dynamic table. A new entry gets index 62
+ * and shifts the others, so each entry also has a serial number that never
+ * changes. After n insertions, the indexes 62, 63 and 64 refer to the serial
+ * numbers n - 1, n - 2 and n - 3.
  */
 import type { HeaderField } from "../types.ts";
 
@@ -13,7 +12,7 @@ import type { HeaderField } from "../types.ts";
  */
 const ENTRY_OVERHEAD_BYTES = 32;
 
-/** Returns the size that a field counts for in a table or a header list. */
+/** Returns the size that a field contributes to a table or a header list. */
 export function fieldSizeBytes(name: string, value: string): number {
   return name.length + value.length + ENTRY_OVERHEAD_BYTES;
 }
@@ -25,6 +24,7 @@ export class DynamicTable {
    * at `s % length`.
    */
   #ring: (HeaderField | undefined)[] = new Array(16).fill(undefined);
+  /** The serial number of the next entry. */
   #added = 0;
   #count = 0;
   #sizeBytes = 0;
@@ -200,6 +200,7 @@ export const STATIC_COUNT = STATIC_FIELDS.length;
 export interface StaticName {
   /** The lowest index with this name, from 1 to 61. */
   readonly index: number;
+  /** The index of each entry, by its value. */
   readonly valueIndexes: ReadonlyMap<string, number>;
 }
 

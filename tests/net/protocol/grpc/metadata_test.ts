@@ -44,12 +44,12 @@ Deno.test("getAllBinary() accepts padded, unpadded and comma-separated base64", 
   ]);
 });
 
-Deno.test("getAllBinary() refuses what is not base64", () => {
+Deno.test("getAllBinary() rejects invalid base64", () => {
   const metadata = Metadata.fromHeaders([["k-bin", "?"]]);
   assert.throws(() => metadata.getAllBinary("k-bin"), ProglogError);
 });
 
-Deno.test("append() returns any bytes through getAllBinary()", () => {
+Deno.test("getAllBinary() returns the bytes that were passed to append()", () => {
   fc.assert(fc.property(fc.uint8Array({ maxLength: 100 }), (bytes) => {
     const sent = Metadata.of({ "k-bin": bytes });
     const field = sent.fields()[0]?.[1] ?? "";

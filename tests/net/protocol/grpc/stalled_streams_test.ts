@@ -21,7 +21,8 @@ function connect() {
       ["/t/Echo", { kind: "unary", handle: (request) => request }],
       ["/t/Download", {
         kind: "server_stream",
-        // Follows the protocol of ConsumeStream: wait, reserve, read, send.
+        // Follow the same steps as ConsumeStream: wait for capacity, reserve
+        // memory, read, send.
         async handle(_, sink, call) {
           for (;;) {
             while (!sink.hasCapacity()) await sink.drained();
@@ -93,8 +94,8 @@ for (const count of [3, 4, 100]) {
       assert.equal(await unlessBlocked(download(paused[i], 1)), "done");
       await settle();
     }
-    // Each stream has 1 MiB read and 1 MiB of window. The rest of the allowance
-    // is shared.
+    // Each stream may have 1 MiB received and 1 MiB of open window. The
+    // allowance for window growth is shared by all streams.
     assert.ok(counts.producedBytes <= (count * 3 + 60) * MIB);
 
     assert.deepEqual(
@@ -109,7 +110,7 @@ for (const count of [3, 4, 100]) {
   });
 }
 
-Deno.test("downloads that pause at full speed share a bounded amount of window", async () => {
+Deno.test("downloads that pause after reading at full speed share a bounded amount of window growth", async () => {
   using pair = connect();
   const count = 16;
   for (let i = 0; i < count; i++) {

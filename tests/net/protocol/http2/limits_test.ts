@@ -67,19 +67,19 @@ const LIMIT_RULES: readonly Rule[] = [
     limits: { settingsPerFrameMax: 8 },
   },
   {
-    name: "too many SETTINGS",
+    name: "too many SETTINGS frames",
     input: Array(9).fill(settingsFrame()),
     verdict: connectionError(ENHANCE_YOUR_CALM),
     limits: { settingsPerIntervalMax: 8 },
   },
   {
-    name: "too many PING",
+    name: "too many PING frames",
     input: Array(9).fill(pingFrame()),
     verdict: connectionError(ENHANCE_YOUR_CALM),
     limits: { pingsPerIntervalMax: 8 },
   },
   {
-    name: "too many empty DATA",
+    name: "too many empty DATA frames",
     input: [OPEN, ...Array(9).fill(dataFrame(1, NO_BYTES))],
     verdict: connectionError(ENHANCE_YOUR_CALM),
     limits: { emptyDataPerIntervalMax: 8 },
@@ -91,13 +91,13 @@ const LIMIT_RULES: readonly Rule[] = [
     limits: { emptyDataPerIntervalMax: 8 },
   },
   {
-    name: "too many WINDOW_UPDATE",
+    name: "too many WINDOW_UPDATE frames",
     input: Array(9).fill(windowUpdateFrame(0, 1)),
     verdict: connectionError(ENHANCE_YOUR_CALM),
     limits: { windowUpdatesPerIntervalMax: 8 },
   },
   {
-    name: "too many PRIORITY",
+    name: "too many PRIORITY frames",
     input: Array(9).fill(
       frame({ type: PRIORITY, streamId: 1, payload: new Uint8Array(5) }),
     ),
@@ -157,7 +157,8 @@ Deno.test("receive() allows more WINDOW_UPDATE frames in proportion to the data 
   server.sendHeaders(1, RESPONSE_HEAD, { endStream: false });
   server.sendData(1, new Uint8Array(10 * 1_024), { endStream: false });
   server.takeOutput();
-  // Two for each of the two frames, and one for each KiB.
+  // The allowance grows by two updates for each of the two frames sent, and by
+  // one for each KiB.
   for (let count = 0; count < 2 + 4 + 10; count++) {
     server.receive(windowUpdateFrame(0, 1), 0);
   }

@@ -11,13 +11,16 @@ import { isLoopback } from "../../net/auth/loopback.ts";
 import { type ConnectOptions, createClient } from "../../net/client/connect.ts";
 import type { ProglogClient } from "../../net/client/client.ts";
 import { connectRouter } from "../../net/gateway/connect/connect_router.ts";
-import { grpcHandler, GrpcServer } from "../../net/protocol/grpc/server.ts";
 import {
-  httpDate,
+  createGrpcHandler,
+  GrpcServer,
+} from "../../net/protocol/grpc/server.ts";
+import {
+  createDateFormatter,
   sendResponse,
   textRoute,
 } from "../../net/protocol/http/response.ts";
-import { httpStreams } from "../../net/protocol/http/http_stream.ts";
+import { createHttpStreamOpener } from "../../net/protocol/http/http_stream.ts";
 import type { HttpHead, HttpRoute } from "../../net/protocol/http/types.ts";
 import { Http1Connection } from "../../net/protocol/http1/http1_connection.ts";
 import { createClock, createScheduler } from "../../net/os/clock.ts";
@@ -78,7 +81,7 @@ export async function startConsole(
   const scheduler = createScheduler();
   const clients = new ClientPool(options.connect);
   const onError = () => undefined;
-  const date = httpDate(clock);
+  const date = createDateFormatter(clock);
   let route: (head: HttpHead) => HttpRoute = () => textRoute(503, "Starting");
   const server: GrpcServer = new GrpcServer({
     methods: isReadOnly
@@ -86,7 +89,11 @@ export async function startConsole(
       : createProxyMethods(clients),
     clock,
     scheduler,
-    openHttp: httpStreams({ router: (head) => route(head), date, onError }),
+    openHttp: createHttpStreamOpener({
+      router: (head) => route(head),
+      date,
+      onError,
+    }),
   });
   const createSession = () => new Http1Connection({ scheme: "http", date });
   const listener = await listen({
@@ -96,7 +103,7 @@ export async function startConsole(
     protocols: new Map([
       [
         PROTOCOL_HTTP1,
-        grpcHandler({ server, clock, scheduler, session: createSession }),
+        createGrpcHandler({ server, clock, scheduler, session: createSession }),
       ],
     ]),
     clock,
@@ -108,7 +115,7 @@ export async function startConsole(
     clock,
     scheduler,
     messageSizeMaxBytes: 16 * 1024 * 1024,
-    statusOf,
+    mapError: statusOf,
   });
   const { port } = listener;
   const authenticator = new Authenticator({ host, port, isReadOnly });

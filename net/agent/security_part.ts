@@ -119,13 +119,13 @@ export class SecurityPart implements Part {
     checkAdvertisedHost(this.#options, this.#tls, this.#host.logger);
     const peer = this.#readCertificate(security.peer, "peer");
     const trustedConnections = this.#createTrustedConnections(peer.ca);
-    this.#peerTls = { ...peer, trusted: trustedConnections };
+    this.#peerTls = { ...peer, trustMonitor: trustedConnections };
     this.#watchCertificate(security.server, "server", (material) => {
       this.#tls = material;
       for (const listener of this.#rotationListeners) listener(material);
     });
     this.#watchCertificate(security.peer, "peer", (material) => {
-      this.#peerTls = { ...material, trusted: trustedConnections };
+      this.#peerTls = { ...material, trustMonitor: trustedConnections };
       trustedConnections.setCa(material.ca);
     });
     if (security.tokensFile !== undefined) {
@@ -178,7 +178,7 @@ export class SecurityPart implements Part {
       ca,
       clock,
       scheduler,
-      onEnded: (socket, reason) => {
+      onDistrusted: (socket, reason) => {
         logger.warn("closed a connection to another agent", {
           address: formatRemoteAddress(socket),
           reason,

@@ -82,7 +82,9 @@ export class Connections {
   /** The addresses that have calls in flight. */
   get addressesInUse(): string[] {
     return this.#pool.addresses.filter((address) =>
-      this.#pool.open(address).some(({ client }) => client.callCount > 0)
+      this.#pool.getConnections(address).some(({ client }) =>
+        client.callCount > 0
+      )
     );
   }
 
@@ -93,11 +95,13 @@ export class Connections {
   pinCluster(clusterId: string): void {
     if (this.pin.id !== undefined) return;
     this.pin.set(clusterId);
-    for (const { client } of this.#pool.open()) this.#attachClusterId(client);
+    for (const { client } of this.#pool.getConnections()) {
+      this.#attachClusterId(client);
+    }
   }
 
   #attachClusterId(client: GrpcClient): void {
-    client.announce(clusterMetadata(this.pin.id ?? ""));
+    client.setCommonMetadata(clusterMetadata(this.pin.id ?? ""));
   }
 
   /**
@@ -146,8 +150,8 @@ export class Connections {
     try {
       const result = await operation(newConnection);
       isKept = this.#pool.replace(address, {
-        known: unresponsive,
-        next: newConnection,
+        current: unresponsive,
+        replacement: newConnection,
       });
       return result;
     } finally {
@@ -177,7 +181,7 @@ export class Connections {
    * they are idle.
    */
   keepOnly(neededAddresses: ReadonlySet<string>): void {
-    this.#pool.keepOnly(neededAddresses);
+    this.#pool.closeIdleExcept(neededAddresses);
     for (const address of this.#avoidedUntilMs.keys()) {
       if (!neededAddresses.has(address)) this.#avoidedUntilMs.delete(address);
     }

@@ -10,7 +10,7 @@ import net from "node:net";
 import type { Scheduler } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { type Endpoint, formatEndpoint } from "../../core/address.ts";
-import { AcceptSocket, WATCH_LIMITS } from "../transport/accept_socket.ts";
+import { AcceptSocket, WATCHDOG_LIMITS } from "../transport/accept_socket.ts";
 import { Admission, type AdmissionLimits } from "../transport/admission.ts";
 import type {
   GossipStream,
@@ -41,7 +41,7 @@ const FIRST_BYTE_TIMEOUT_MS = 3_000;
 const INBOUND_LIMITS: AdmissionLimits = {
   pendingMax: 96,
   admittedMax: 0,
-  peersReserved: 0,
+  reservedPeerSlots: 0,
 };
 /** Number of attempts to find a port that is free for both TCP and UDP. */
 const PORT_ATTEMPTS_MAX = 10;
@@ -115,7 +115,7 @@ class SocketTransport implements GossipTransport {
     this.#tcpListener = new AcceptSocket({
       ...bind,
       ...options,
-      watch: WATCH_LIMITS,
+      watchdog: WATCHDOG_LIMITS,
       onError: options.onError,
       onSocket: (socket) => this.#accept(socket),
     });

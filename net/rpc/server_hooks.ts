@@ -14,12 +14,12 @@ import { toStatusError } from "./error_status.ts";
 /** Returns the hooks with which a server reports its calls to the service. */
 export function serviceHooks(
   service: Service,
-): Required<Pick<ServerHooks, "intercept" | "statusOf" | "onCallEnd">> {
+): Required<Pick<ServerHooks, "intercept" | "mapError" | "onCallEnd">> {
   // The service reuses the errors with which it rejects floods. So does this cache.
   const statuses = new WeakMap<ProglogError, StatusError>();
   return {
     intercept: (call) => service.admit(call),
-    statusOf: (error, call) => {
+    mapError: (error, call) => {
       if (!isProglogError(error)) return undefined;
       service.reject(call, error);
       const status = statuses.get(error) ?? toStatusError(error);

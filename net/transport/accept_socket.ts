@@ -16,20 +16,20 @@ import { isProglogError, ProglogError } from "../../core/errors.ts";
 const BACKLOG = 4_096;
 
 /** The timing of the watchdog. */
-export interface WatchLimits {
+export interface WatchdogLimits {
   /**
    * The idle time after which the port is probed. It doubles after each
    * successful probe, because an idle port rarely fails.
    */
   readonly intervalMs: number;
   /** Maximum time for a probe to be accepted. */
-  readonly arrivalTimeoutMs: number;
+  readonly probeTimeoutMs: number;
 }
 
 /** The default timing of the watchdog. */
-export const WATCH_LIMITS: WatchLimits = {
+export const WATCHDOG_LIMITS: WatchdogLimits = {
   intervalMs: 5_000,
-  arrivalTimeoutMs: 1_000,
+  probeTimeoutMs: 1_000,
 };
 /** Maximum multiple of `intervalMs` between probes. */
 const INTERVAL_FACTOR_MAX = 8;
@@ -44,7 +44,7 @@ export interface AcceptSocketOptions {
   readonly host: string;
   readonly port: number;
   readonly scheduler: Scheduler;
-  readonly watch: WatchLimits;
+  readonly watchdog: WatchdogLimits;
   /** Called with each accepted socket, except the watchdog's probes. */
   readonly onSocket: (socket: Socket) => void;
   /** Called with a description when the port fails or cannot be reopened. */
@@ -61,7 +61,7 @@ export class AcceptSocket {
   #host: string;
   #port = 0;
   #acceptCount = 0;
-  #missed = 0;
+  #missedProbes = 0;
   #intervalFactor = 1;
   #isClosed = false;
   #cancelTimer: () => void = () => undefined;
@@ -93,7 +93,7 @@ export class AcceptSocket {
   async open(): Promise<void> {
     this.#server = await this.#listen(this.#options.port);
     this.#port = (this.#server.address() as AddressInfo).port;
-    this.#watch();
+    this.#scheduleProbe();
   }
 
   /** Stops accepting. Resolves when all accepted sockets have closed. */
@@ -155,23 +155,23 @@ export class AcceptSocket {
   }
 
   /** Schedules a probe, which is skipped if a connection is accepted first. */
-  #watch(): void {
+  #scheduleProbe(): void {
     if (this.#isClosed) return;
     const acceptCount = this.#acceptCount;
     this.#cancelTimer = this.#options.scheduler.after(
-      this.#options.watch.intervalMs * this.#intervalFactor,
+      this.#options.watchdog.intervalMs * this.#intervalFactor,
       () => {
         if (this.#acceptCount === acceptCount) return this.#sendProbe();
-        this.#missed = 0;
+        this.#missedProbes = 0;
         this.#intervalFactor = 1;
-        this.#watch();
+        this.#scheduleProbe();
       },
     );
   }
 
   #sendProbe(): void {
     const acceptCount = this.#acceptCount;
-    const host = dialableHost(this.#host);
+    const host = toDialableHost(this.#host);
     const probe = net.connect({ host, port: this.#port });
     let isOutOfFiles = false;
     probe.on("error", (error) => {
@@ -179,17 +179,21 @@ export class AcceptSocket {
     });
     this.#probe = probe;
     this.#cancelTimer = this.#options.scheduler.after(
-      this.#options.watch.arrivalTimeoutMs,
+      this.#options.watchdog.probeTimeoutMs,
       () => {
         probe.destroy();
         this.#probe = undefined;
         // A probe that got no file descriptor says nothing about the port.
-        if (isOutOfFiles) return this.#watch();
-        this.#missed = this.#acceptCount === acceptCount ? this.#missed + 1 : 0;
-        this.#intervalFactor = this.#missed > 0
+        if (isOutOfFiles) return this.#scheduleProbe();
+        this.#missedProbes = this.#acceptCount === acceptCount
+          ? this.#missedProbes + 1
+          : 0;
+        this.#intervalFactor = this.#missedProbes > 0
           ? 1
           : Math.min(2 * this.#intervalFactor, INTERVAL_FACTOR_MAX);
-        if (this.#missed < PROBES_MISSED_MAX) return this.#watch();
+        if (this.#missedProbes < PROBES_MISSED_MAX) {
+          return this.#scheduleProbe();
+        }
         this.#reopen();
       },
     );
@@ -198,19 +202,19 @@ export class AcceptSocket {
   #reopen(): void {
     const { onError } = this.#options;
     onError("the port is not accepting connections: reopening it");
-    this.#missed = 0;
+    this.#missedProbes = 0;
     this.#server?.close();
     this.#listen(this.#port).then(
       (server) => {
         this.#server = server;
         if (this.#isClosed) server.close();
-        else this.#watch();
+        else this.#scheduleProbe();
       },
       (error: Error) => {
         onError(error.message);
         if (this.#isClosed) return;
         this.#cancelTimer = this.#options.scheduler.after(
-          this.#options.watch.arrivalTimeoutMs,
+          this.#options.watchdog.probeTimeoutMs,
           () => this.#reopen(),
         );
       },
@@ -222,16 +226,16 @@ export class AcceptSocket {
  * Returns the address to probe. A wildcard host uses 127.0.0.1, because many
  * containers have no ::1 and "::" accepts IPv4 too.
  */
-function dialableHost(host: string): string {
+function toDialableHost(host: string): string {
   return host === "0.0.0.0" || host === "::" ? "127.0.0.1" : host;
 }
 
-function listenError(at: Endpoint, cause: Error): ProglogError {
-  const inUse = "code" in cause && cause.code === "EADDRINUSE";
+function listenError(endpoint: Endpoint, cause: Error): ProglogError {
+  const isPortInUse = "code" in cause && cause.code === "EADDRINUSE";
   return new ProglogError(
     "unavailable",
-    `Cannot listen on ${formatEndpoint(at)}: ${
-      inUse ? "another process uses the port" : cause.message
+    `Cannot listen on ${formatEndpoint(endpoint)}: ${
+      isPortInUse ? "another process uses the port" : cause.message
     }`,
     { details: { kind: "listen" }, cause },
   );

@@ -15,7 +15,7 @@ export interface AdmissionLimits {
    */
   readonly admittedMax: number;
   /** The part of `admittedMax` that only peers may use. */
-  readonly peersReserved: number;
+  readonly reservedPeerSlots: number;
 }
 
 /**
@@ -36,7 +36,7 @@ const PEERS_RESERVED_MAX = 256;
  * File descriptors reserved for log segments, state files, gossip and outgoing
  * connections.
  */
-const OTHER_FILES = 512;
+const RESERVED_FILE_DESCRIPTORS = 512;
 
 /**
  * Returns the limits for a process that may open `filesMax` file descriptors.
@@ -44,7 +44,7 @@ const OTHER_FILES = 512;
 export function admissionLimits(filesMax: number): AdmissionLimits {
   const available = Math.max(
     16,
-    filesMax - OTHER_FILES,
+    filesMax - RESERVED_FILE_DESCRIPTORS,
     Math.floor(filesMax / 2),
   );
   const pendingMax = Math.min(PENDING_MAX, Math.floor(available / 2));
@@ -52,7 +52,10 @@ export function admissionLimits(filesMax: number): AdmissionLimits {
   return {
     pendingMax,
     admittedMax,
-    peersReserved: Math.min(PEERS_RESERVED_MAX, Math.floor(admittedMax / 4)),
+    reservedPeerSlots: Math.min(
+      PEERS_RESERVED_MAX,
+      Math.floor(admittedMax / 4),
+    ),
   };
 }
 
@@ -63,7 +66,7 @@ export function admissionLimits(filesMax: number): AdmissionLimits {
 const SUBJECT_SHARE = 1 / 4;
 const SUBJECT_SLOTS_MIN = 1_000;
 
-interface Admitted {
+interface AdmittedConnection {
   readonly kind: ConnectionClass;
   /**
    * The subject of a client's certificate; undefined for peers and anonymous
@@ -79,12 +82,12 @@ interface Admitted {
 export class Admission<Connection> {
   readonly #limits: AdmissionLimits;
   /** The pending connections by network, each set in order of arrival. */
-  readonly #pending = new Map<string, Set<Connection>>();
+  readonly #pendingByNetwork = new Map<string, Set<Connection>>();
   /** The network of each pending connection. */
-  readonly #networks = new Map<Connection, string>();
-  readonly #admitted = new Map<Connection, Admitted>();
+  readonly #networkByConnection = new Map<Connection, string>();
+  readonly #admitted = new Map<Connection, AdmittedConnection>();
   /** The number of admitted connections of each subject. */
-  readonly #subjects = new Map<string, number>();
+  readonly #subjectCounts = new Map<string, number>();
   readonly #counts: Record<ConnectionClass, number> = {
     anonymous: 0,
     client: 0,
@@ -97,7 +100,7 @@ export class Admission<Connection> {
 
   /** The number of pending and admitted connections. */
   get count(): number {
-    return this.#networks.size + this.#admitted.size;
+    return this.#networkByConnection.size + this.#admitted.size;
   }
 
   /**
@@ -105,14 +108,14 @@ export class Admission<Connection> {
    * which the caller must close.
    */
   enter(connection: Connection, address: string): Connection | undefined {
-    const evicted = this.#networks.size >= this.#limits.pendingMax
-      ? this.#oldestOfBusiestNetwork()
+    const evicted = this.#networkByConnection.size >= this.#limits.pendingMax
+      ? this.#findEvictionCandidate()
       : undefined;
     if (evicted !== undefined) this.leave(evicted);
     const network = toNetworkKey(address);
-    const group = this.#pending.get(network) ?? new Set();
-    this.#pending.set(network, group.add(connection));
-    this.#networks.set(connection, network);
+    const group = this.#pendingByNetwork.get(network) ?? new Set();
+    this.#pendingByNetwork.set(network, group.add(connection));
+    this.#networkByConnection.set(connection, network);
     return evicted;
   }
 
@@ -126,9 +129,9 @@ export class Admission<Connection> {
     subject?: string,
   ): string | undefined {
     this.leave(connection);
-    const { admittedMax, peersReserved } = this.#limits;
+    const { admittedMax, reservedPeerSlots } = this.#limits;
     const { anonymous, client } = this.#counts;
-    const clientsMax = admittedMax - peersReserved;
+    const clientsMax = admittedMax - reservedPeerSlots;
     if (kind !== "peer" && anonymous + client >= clientsMax) {
       return `reached the limit of ${clientsMax} client connections`;
     }
@@ -142,22 +145,22 @@ export class Admission<Connection> {
     const clientSubject = kind === "client" ? subject : undefined;
     const share = Math.floor(clientsMax * SUBJECT_SHARE);
     const subjectMax = Math.max(SUBJECT_SLOTS_MIN, share);
-    if (this.#countForSubject(clientSubject) >= subjectMax) {
+    if (this.#getSubjectCount(clientSubject) >= subjectMax) {
       return `reached the limit of ${subjectMax} connections for subject ${clientSubject}`;
     }
     this.#admitted.set(connection, { kind, subject: clientSubject });
     this.#counts[kind] += 1;
     if (clientSubject !== undefined) {
-      this.#subjects.set(
+      this.#subjectCounts.set(
         clientSubject,
-        this.#countForSubject(clientSubject) + 1,
+        this.#getSubjectCount(clientSubject) + 1,
       );
     }
     return undefined;
   }
 
-  #countForSubject(subject: string | undefined): number {
-    return subject === undefined ? 0 : this.#subjects.get(subject) ?? 0;
+  #getSubjectCount(subject: string | undefined): number {
+    return subject === undefined ? 0 : this.#subjectCounts.get(subject) ?? 0;
   }
 
   /**
@@ -165,12 +168,12 @@ export class Admission<Connection> {
    */
   leave(connection: Connection): void {
     this.#removeAdmitted(connection);
-    const network = this.#networks.get(connection);
+    const network = this.#networkByConnection.get(connection);
     if (network === undefined) return;
-    this.#networks.delete(connection);
-    const group = this.#pending.get(network);
+    this.#networkByConnection.delete(connection);
+    const group = this.#pendingByNetwork.get(network);
     group?.delete(connection);
-    if (group?.size === 0) this.#pending.delete(network);
+    if (group?.size === 0) this.#pendingByNetwork.delete(network);
   }
 
   #removeAdmitted(connection: Connection): void {
@@ -180,14 +183,14 @@ export class Admission<Connection> {
     const { kind, subject } = admitted;
     this.#counts[kind] -= 1;
     if (subject === undefined) return;
-    const remaining = this.#countForSubject(subject) - 1;
-    if (remaining === 0) this.#subjects.delete(subject);
-    else this.#subjects.set(subject, remaining);
+    const remaining = this.#getSubjectCount(subject) - 1;
+    if (remaining === 0) this.#subjectCounts.delete(subject);
+    else this.#subjectCounts.set(subject, remaining);
   }
 
-  #oldestOfBusiestNetwork(): Connection | undefined {
+  #findEvictionCandidate(): Connection | undefined {
     let busiest: Set<Connection> | undefined;
-    for (const group of this.#pending.values()) {
+    for (const group of this.#pendingByNetwork.values()) {
       if (busiest === undefined || group.size > busiest.size) busiest = group;
     }
     return busiest?.values().next().value;
@@ -205,8 +208,8 @@ export function toNetworkKey(address: string): string {
   const [head = "", tail] = address.split("::");
   const groups = head === "" ? [] : head.split(":");
   if (tail !== undefined) {
-    const after = tail === "" ? 0 : tail.split(":").length;
-    while (groups.length < 8 - after) groups.push("0");
+    const tailGroupCount = tail === "" ? 0 : tail.split(":").length;
+    while (groups.length < 8 - tailGroupCount) groups.push("0");
   }
   return groups.slice(0, 4).join(":");
 }

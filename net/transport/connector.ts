@@ -23,7 +23,7 @@ import type { TlsMaterial } from "./types.ts";
  * The SNI name that is sent if the host is an IP address. Certificates do not
  * need to contain it.
  */
-const NAME_FOR_ADDRESSES = "proglog";
+const FALLBACK_SERVER_NAME = "proglog";
 
 /** The TLS credentials for outgoing connections. */
 export interface DialMaterial extends Partial<TlsMaterial> {
@@ -36,7 +36,7 @@ export interface DialMaterial extends Partial<TlsMaterial> {
    * A monitor that closes the connection once the server's certificate is no
    * longer trusted.
    */
-  readonly trusted?: TrustedConnections;
+  readonly trustMonitor?: TrustedConnections;
 }
 
 /** Options for `connect`. */
@@ -51,7 +51,7 @@ export interface ConnectOptions {
   /** Timeout for the TCP and TLS handshakes together. */
   readonly connectTimeoutMs: number;
   /** Timeout for the TCP handshake alone. Defaults to `connectTimeoutMs`. */
-  readonly reachTimeoutMs?: number;
+  readonly tcpTimeoutMs?: number;
 }
 
 /**
@@ -63,9 +63,9 @@ export interface ConnectOptions {
  */
 export function connect(options: ConnectOptions): Promise<Socket> {
   return new Promise((resolve, reject) => {
-    const socket = open(options);
+    const socket = openSocket(options);
     const fail = (error: ProglogError) => {
-      cancel();
+      cancelTimeouts();
       socket.on("error", () => undefined);
       socket.destroy();
       reject(error);
@@ -77,22 +77,22 @@ export function connect(options: ConnectOptions): Promise<Socket> {
         timeoutMs,
         () => fail(timeoutError(options, timeoutMs)),
       );
-    const { connectTimeoutMs, reachTimeoutMs = connectTimeoutMs } = options;
-    const cancelReachTimeout = startTimeout(reachTimeoutMs);
+    const { connectTimeoutMs, tcpTimeoutMs = connectTimeoutMs } = options;
+    const cancelTcpTimeout = startTimeout(tcpTimeoutMs);
     const cancelConnectTimeout = startTimeout(connectTimeoutMs);
-    const cancel = () => {
-      cancelReachTimeout();
+    const cancelTimeouts = () => {
+      cancelTcpTimeout();
       cancelConnectTimeout();
     };
     socket.on("error", onError);
     socket.on("close", onClose);
-    socket.once("connect", cancelReachTimeout);
+    socket.once("connect", cancelTcpTimeout);
     socket.once(options.tls === undefined ? "connect" : "secureConnect", () => {
       const error = options.tls === undefined
         ? undefined
         : verifyServer(socket as TLSSocket, options);
       if (error !== undefined) return fail(error);
-      cancel();
+      cancelTimeouts();
       socket.off("error", onError);
       socket.off("close", onClose);
       resolve(socket);
@@ -104,7 +104,7 @@ export function connect(options: ConnectOptions): Promise<Socket> {
  * Starts connecting. The runtime throws synchronously for an invalid address,
  * such as "host:99999".
  */
-function open(options: ConnectOptions): Socket {
+function openSocket(options: ConnectOptions): Socket {
   const { host, port, tls } = options;
   try {
     return tls === undefined
@@ -127,7 +127,7 @@ function connectTls(
     cert: material.cert,
     key: material.key,
     ca: material.ca,
-    servername: isAddress ? NAME_FOR_ADDRESSES : options.host,
+    servername: isAddress ? FALLBACK_SERVER_NAME : options.host,
     ALPNProtocols: [options.protocol],
     minVersion: "TLSv1.2",
     rejectUnauthorized: true,
@@ -147,16 +147,16 @@ export function identityError(
 ): Error | undefined {
   const { names, addresses } = readHosts(raw);
   if (isIP(host) === 0) {
-    const plain = names.filter((name) => HOST_NAME.test(name));
+    const validNames = names.filter((name) => HOST_NAME.test(name));
     // The common name counts only if there are no DNS names.
     return tls.checkServerIdentity(host, {
       subject: names.length === 0 ? subject : {},
-      subjectaltname: plain.map((name) => `DNS:${name}`).join(", "),
+      subjectaltname: validNames.map((name) => `DNS:${name}`).join(", "),
     } as PeerCertificate);
   }
-  const isNamed = addresses.map(formatAddress)
+  const hasMatchingAddress = addresses.map(formatAddress)
     .some((address) => isSameAddress(address, host));
-  if (isNamed) return undefined;
+  if (hasMatchingAddress) return undefined;
   return new Error(
     `the server's certificate does not name ${host}, only ${
       certificateHosts(raw).join(", ")
@@ -187,10 +187,10 @@ function formatAddress(bytes: Uint8Array): string {
  * spellings.
  */
 function isSameAddress(left: string, right: string): boolean {
-  return canonical(left) === canonical(right);
+  return canonicalizeAddress(left) === canonicalizeAddress(right);
 }
 
-function canonical(address: string): string {
+function canonicalizeAddress(address: string): string {
   if (isIP(address) !== 6) return address;
   return new URL(`http://[${address}]`).hostname;
 }
@@ -217,7 +217,7 @@ function verifyServer(
       `the server does not speak ${options.protocol}`,
     );
   }
-  const reason = options.tls?.trusted?.admit(socket);
+  const reason = options.tls?.trustMonitor?.admit(socket);
   return reason === undefined
     ? undefined
     : connectError(options, "unauthenticated", reason);
@@ -237,9 +237,9 @@ export function toConnectError(
   const isTrustError = !isHangUp(error) &&
     /certificate|authority/.test(reason);
   const code = isTrustError ? "unauthenticated" : "unavailable";
-  const isPlain = "code" in error &&
+  const isPlaintextServer = "code" in error &&
     error.code === "ERR_SSL_WRONG_VERSION_NUMBER";
-  const kind = isPlain
+  const kind = isPlaintextServer
     ? "no_tls"
     : isConnectionRefused(error)
     ? "refused"
@@ -290,8 +290,8 @@ function connectError(
   reason: string,
   { cause, kind }: { cause?: Error; kind?: string | undefined } = {},
 ): ProglogError {
-  const at = formatEndpoint({ host, port });
-  return new ProglogError(code, `Cannot connect to ${at}: ${reason}`, {
+  const endpoint = formatEndpoint({ host, port });
+  return new ProglogError(code, `Cannot connect to ${endpoint}: ${reason}`, {
     details: { host, port, ...(kind !== undefined && { kind }) },
     cause,
   });

@@ -7,7 +7,7 @@
 import type { Socket } from "node:net";
 import type { Endpoint } from "../../core/address.ts";
 import type { Scheduler } from "../../core/env.ts";
-import { AcceptSocket, WATCH_LIMITS } from "./accept_socket.ts";
+import { AcceptSocket, WATCHDOG_LIMITS } from "./accept_socket.ts";
 import { Admission } from "./admission.ts";
 
 /** A request to an `HttpPort`. */
@@ -33,11 +33,11 @@ export interface HttpPortResponse {
  */
 const CONNECTIONS_MAX = 128;
 /** Maximum lifetime of a connection. */
-const TIMEOUT_MS = 5_000;
+const CONNECTION_TIMEOUT_MS = 5_000;
 const HEAD_BYTES_MAX = 8_192;
 const END_OF_HEAD = /\r?\n\r?\n/;
 
-const REASONS: Readonly<Record<HttpPortResponse["status"], string>> = {
+const REASON_PHRASES: Readonly<Record<HttpPortResponse["status"], string>> = {
   200: "OK",
   400: "Bad Request",
   404: "Not Found",
@@ -63,14 +63,14 @@ export class HttpPort {
   readonly #admission = new Admission<Socket>({
     pendingMax: CONNECTIONS_MAX,
     admittedMax: 0,
-    peersReserved: 0,
+    reservedPeerSlots: 0,
   });
 
   private constructor(options: HttpPortOptions) {
     this.#options = options;
     this.#acceptSocket = new AcceptSocket({
       ...options,
-      watch: WATCH_LIMITS,
+      watchdog: WATCHDOG_LIMITS,
       onSocket: (socket) => this.#serve(socket),
     });
   }
@@ -101,28 +101,28 @@ export class HttpPort {
   #serve(socket: Socket): void {
     this.#sockets.add(socket);
     this.#admission.enter(socket, socket.remoteAddress ?? "")?.destroy();
-    const cancel = this.#options.scheduler.after(
-      TIMEOUT_MS,
+    const cancelTimeout = this.#options.scheduler.after(
+      CONNECTION_TIMEOUT_MS,
       () => socket.destroy(),
     );
     socket.on("error", () => undefined);
     socket.once("close", () => {
-      cancel();
+      cancelTimeout();
       this.#sockets.delete(socket);
       this.#admission.leave(socket);
     });
     let head = "";
-    const read = (chunk: Uint8Array) => {
+    const onData = (chunk: Uint8Array) => {
       head += new TextDecoder("latin1").decode(chunk);
       const isComplete = END_OF_HEAD.test(head);
       if (!isComplete && head.length <= HEAD_BYTES_MAX) return;
-      socket.off("data", read);
+      socket.off("data", onData);
       socket.resume();
       socket.end(
         isComplete ? this.#respond(head) : formatResponse(BAD_REQUEST),
       );
     };
-    socket.on("data", read);
+    socket.on("data", onData);
   }
 
   #respond(head: string): string {
@@ -150,7 +150,7 @@ function formatResponse(
   method = "GET",
 ): string {
   const lines = [
-    `HTTP/1.1 ${status} ${REASONS[status]}`,
+    `HTTP/1.1 ${status} ${REASON_PHRASES[status]}`,
     `Content-Type: ${type}`,
     `Content-Length: ${new TextEncoder().encode(body).length}`,
     "Cache-Control: no-store",

@@ -54,10 +54,10 @@ export class MemoryBudget {
     this.#heldBytes += bytes;
     if (bytes <= 0) return;
     while (this.#heldBytes > this.maxBytes) {
-      const before = this.#heldBytes;
-      this.#largest()?.evict();
+      const previousBytes = this.#heldBytes;
+      this.#findLargestShare()?.evict();
       // Nothing was freed, because running handlers hold the rest.
-      if (this.#heldBytes >= before) break;
+      if (this.#heldBytes >= previousBytes) break;
     }
     if (share.heldBytes > share.maxBytes) share.evict();
   }
@@ -67,7 +67,7 @@ export class MemoryBudget {
     this.#shares.delete(share);
   }
 
-  #largest(): MemoryShare | undefined {
+  #findLargestShare(): MemoryShare | undefined {
     let largest: MemoryShare | undefined;
     for (const share of this.#shares) {
       if (share.heldBytes > (largest?.heldBytes ?? 0)) largest = share;

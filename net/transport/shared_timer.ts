@@ -12,7 +12,7 @@ import type { Scheduler } from "../../core/env.ts";
 export const BATCH_MS = 50;
 
 interface Batch<T> {
-  readonly waiting: Set<T>;
+  readonly items: Set<T>;
   cancel(): void;
 }
 
@@ -20,16 +20,16 @@ interface Batch<T> {
 export class SharedTimer<T> {
   readonly #scheduler: Scheduler;
   readonly #delayMs: number;
-  readonly #onTimeout: (waiting: T) => void;
-  readonly #batches = new Map<T, Batch<T>>();
+  readonly #onTimeout: (item: T) => void;
+  readonly #batchByItem = new Map<T, Batch<T>>();
   /** The batch that new items join. */
-  #open: Batch<T> | undefined;
+  #currentBatch: Batch<T> | undefined;
 
   constructor(
     { scheduler, delayMs, onTimeout }: {
       readonly scheduler: Scheduler;
       readonly delayMs: number;
-      readonly onTimeout: (waiting: T) => void;
+      readonly onTimeout: (item: T) => void;
     },
   ) {
     this.#scheduler = scheduler;
@@ -40,30 +40,30 @@ export class SharedTimer<T> {
   /** Starts or restarts the timeout of an item. */
   add(item: T): void {
     this.remove(item);
-    const batch = this.#open ??= this.#startBatch();
-    batch.waiting.add(item);
-    this.#batches.set(item, batch);
+    const batch = this.#currentBatch ??= this.#startBatch();
+    batch.items.add(item);
+    this.#batchByItem.set(item, batch);
   }
 
   /** Cancels the timeout of an item, if it has one. */
   remove(item: T): void {
-    const batch = this.#batches.get(item);
+    const batch = this.#batchByItem.get(item);
     if (batch === undefined) return;
-    this.#batches.delete(item);
-    batch.waiting.delete(item);
-    if (batch.waiting.size > 0) return;
+    this.#batchByItem.delete(item);
+    batch.items.delete(item);
+    if (batch.items.size > 0) return;
     batch.cancel();
-    if (batch === this.#open) this.#open = undefined;
+    if (batch === this.#currentBatch) this.#currentBatch = undefined;
   }
 
   #startBatch(): Batch<T> {
-    const waiting = new Set<T>();
+    const items = new Set<T>();
     const batchMs = Math.min(BATCH_MS, this.#delayMs);
     const cancelBatchEnd = this.#scheduler.after(batchMs, () => {
-      if (this.#open === batch) this.#open = undefined;
+      if (this.#currentBatch === batch) this.#currentBatch = undefined;
     });
     const cancelTimeout = this.#scheduler.after(this.#delayMs + batchMs, () => {
-      for (const item of [...waiting]) {
+      for (const item of [...items]) {
         this.remove(item);
         this.#onTimeout(item);
       }
@@ -72,7 +72,7 @@ export class SharedTimer<T> {
       cancelBatchEnd();
       cancelTimeout();
     };
-    const batch = { waiting, cancel };
+    const batch = { items, cancel };
     return batch;
   }
 }

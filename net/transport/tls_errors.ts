@@ -4,7 +4,7 @@
  */
 
 /** The reason for rejecting a plaintext client on a TLS port. */
-export const NO_TLS = "the client does not speak TLS";
+export const NO_TLS_REASON = "the client does not speak TLS";
 
 /**
  * Describes why the handshake of a client failed, from the server's point of
@@ -26,7 +26,7 @@ export function explainClientFailure(
   if (
     code === "ERR_SSL_WRONG_VERSION_NUMBER" || code === "ERR_SSL_HTTP_REQUEST"
   ) {
-    return NO_TLS;
+    return NO_TLS_REASON;
   }
   if (code === "ERR_SSL_NO_APPLICATION_PROTOCOL") {
     return "the client offers no ALPN protocol that this server supports";

@@ -142,7 +142,7 @@ export interface Rejection {
   /**
    * Whether the client closed the connection itself, as TCP health checks do.
    */
-  readonly isSilent: boolean;
+  readonly isClosedByClient: boolean;
 }
 
 /**
@@ -164,11 +164,11 @@ export interface PendingConnection {
   /** Reports that the client has closed the connection. */
   onDisconnect(): void;
   /** Ends the pending state and cancels the timeout. */
-  done(): void;
+  complete(): void;
 }
 
-/** The settings and callbacks that the listener gives to a `Port`. */
-export interface PortOptions {
+/** The settings and callbacks that the listener gives to a `ConnectionAcceptor`. */
+export interface AcceptorOptions {
   /**
    * Whether clients without a certificate are admitted. They then authenticate
    * each call with a token.
@@ -195,7 +195,7 @@ export interface PortOptions {
 /**
  * Determines the protocol and identity of new connections, with or without TLS.
  */
-export interface Port {
+export interface ConnectionAcceptor {
   /**
    * Takes a new connection, and either passes it to `onAccepted` or rejects it.
    */

@@ -33,7 +33,7 @@ function hello(to: string, changes: { from?: string; clusterId?: string }) {
       clusterId: "",
       from: "stranger",
       to,
-      start: "1",
+      processId: "1",
       address: "127.0.0.1:9",
       ...changes,
     }),

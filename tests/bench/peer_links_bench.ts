@@ -30,7 +30,7 @@ async function open(
   const up = Promise.withResolvers<void>();
   const scheduler = createScheduler();
   const links: PeerLinks = new PeerLinks({
-    self: { id, clusterId: () => "", start: "1", address: () => "" },
+    self: { id, clusterId: () => "", processId: "1", address: () => "" },
     tls: () => certificates?.peer,
     clock: createClock(),
     scheduler,

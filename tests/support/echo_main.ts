@@ -25,7 +25,7 @@ const server = await startEchoServer({
     : readTestCertificates(directory).server,
   messageSizeMaxBytes: 64 * 1024 * 1024,
   ...(watchMs > 0 &&
-    { watch: { intervalMs: watchMs, arrivalTimeoutMs: watchMs } }),
+    { watch: { intervalMs: watchMs, probeTimeoutMs: watchMs } }),
   extraMethods: new Map([["/test.v1.Echo/Idle", {
     kind: "unary",
     handle: () => {

@@ -81,7 +81,7 @@ export async function makeLogService(
     ],
   };
   const methods = apiMethods(createTestService(node, timers));
-  const pair = makeGrpcPair({ methods, statusOf });
+  const pair = makeGrpcPair({ methods, mapError: statusOf });
   return { pair, disk, log, time, policy };
 }
 

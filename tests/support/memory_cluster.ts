@@ -173,7 +173,7 @@ export class MemoryNode {
     );
     const pair = makeGrpcPair({
       methods,
-      statusOf,
+      mapError: statusOf,
       peer,
       intercept: (call) => {
         const caller = this.service.admit(call);

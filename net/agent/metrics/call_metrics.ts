@@ -64,7 +64,7 @@ export function createCallMetrics(
       name: "grpc_server_handling_seconds",
       help: "Time from the first byte of a call to its status.",
       type: "histogram",
-      read: readPerMethod(({ seconds }) => seconds),
+      read: readPerMethod(({ durationSeconds }) => durationSeconds),
     },
     {
       name: "proglog_server_calls_open",
@@ -85,7 +85,7 @@ function* collectHandledSamples(
   server: GrpcServer | undefined,
 ): Iterable<Sample> {
   for (const { counts, ...method } of server?.counts ?? []) {
-    for (const [code, value] of counts.ended.entries()) {
+    for (const [code, value] of counts.endedByCode.entries()) {
       const grpc_code = CODE_NAMES[code] ?? "Unknown";
       yield { labels: { ...toMethodLabels(method), grpc_code }, value };
     }

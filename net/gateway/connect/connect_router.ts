@@ -11,7 +11,10 @@ import { STATUS, StatusError } from "../../protocol/grpc/status.ts";
 import { parseTimeout } from "../../protocol/grpc/request_head.ts";
 import type { CountedMethod } from "../../protocol/grpc/call_times.ts";
 import { getHeader, textRoute } from "../../protocol/http/response.ts";
-import { CODINGS, parseCoding } from "../../protocol/http/content_coding.ts";
+import {
+  ACCEPTED_CODINGS,
+  parseCoding,
+} from "../../protocol/http/content_coding.ts";
 import type {
   HttpHead,
   HttpResponse,
@@ -133,7 +136,7 @@ class ConnectMethod implements HttpRoute {
       codec,
       turns,
       headers: this.#coding === "unknown"
-        ? [[CODING_FIELDS[format.form][1], CODINGS]]
+        ? [[CODING_FIELDS[format.form][1], ACCEPTED_CODINGS]]
         : [],
       counts: method.counts,
     });
@@ -272,7 +275,9 @@ function malformedError(reason: string): StatusError {
 function unknownCodingError({ form }: Format): StatusError {
   return new StatusError(
     STATUS.UNIMPLEMENTED,
-    `Cannot read this ${CODING_FIELDS[form][0]}: send ${CODINGS} or none`,
+    `Cannot read this ${
+      CODING_FIELDS[form][0]
+    }: send ${ACCEPTED_CODINGS} or none`,
   );
 }
 

@@ -11,12 +11,15 @@ import {
   writePrefix,
 } from "../../protocol/grpc/framing.ts";
 import {
+  encodeStatus,
   STATUS,
   StatusError,
-  statusFields,
 } from "../../protocol/grpc/status.ts";
 import type { ThrottledSink } from "../../protocol/grpc/types.ts";
-import { sendResponse, UNBUFFERED } from "../../protocol/http/response.ts";
+import {
+  NO_BUFFERING_HEADERS,
+  sendResponse,
+} from "../../protocol/http/response.ts";
 import type { HttpResponse } from "../../protocol/http/types.ts";
 import type { HeaderList } from "../../protocol/http2/types.ts";
 import type { JsonCodec } from "../../rpc/json_codec.ts";
@@ -159,7 +162,7 @@ export class ResponseWriter implements ThrottledSink {
     const { format, response, headers } = this.#options;
     response.start(200, [
       ["content-type", format.contentType],
-      ...UNBUFFERED,
+      ...NO_BUFFERING_HEADERS,
       ...headers,
     ]);
   }
@@ -200,7 +203,7 @@ function envelope(flags: number, text: string): Uint8Array {
 
 function formatTrailers(error: StatusError | undefined): string {
   if (error === undefined) return "grpc-status: 0\r\n";
-  return statusFields(error).map(([name, value]) => `${name}: ${value}\r\n`)
+  return encodeStatus(error).map(([name, value]) => `${name}: ${value}\r\n`)
     .join("");
 }
 

@@ -3,7 +3,10 @@
  * server-sent events (Durable Streams 1.0, sections 5.4 to 5.7).
  */
 import type { Clock, Scheduler } from "../../../core/env.ts";
-import { sendResponse, UNBUFFERED } from "../../protocol/http/response.ts";
+import {
+  NO_BUFFERING_HEADERS,
+  sendResponse,
+} from "../../protocol/http/response.ts";
 import type { HeaderField } from "../../protocol/http2/types.ts";
 import { joinMessages } from "./bodies.ts";
 import { isForOtherStream, nextCursor } from "./live_cursor.ts";
@@ -184,7 +187,7 @@ async function sendEvents(
   response.start(200, [
     ["content-type", "text/event-stream"],
     ["cache-control", "no-cache"],
-    ...UNBUFFERED,
+    ...NO_BUFFERING_HEADERS,
     ...SECURITY_HEADERS,
     ...(isText(contentType)
       ? []

@@ -105,29 +105,29 @@ export class DeadlineQueue {
     const nowTick = Math.floor(this.#clock.monotonicMs() / TICK_MS);
     const expired = this.#takeExpired(nowTick);
     this.#armedTick = Infinity;
-    if (this.#count > 0) this.#arm(this.#nextTick(nowTick));
+    if (this.#count > 0) this.#arm(this.#findNextTick(nowTick));
     for (const onExpired of expired) onExpired();
   }
 
   #takeExpired(nowTick: number): (() => void)[] {
     const expired: (() => void)[] = [];
-    const first = Math.max(this.#armedTick, nowTick - SLOT_COUNT + 1);
-    for (let tick = first; tick <= nowTick; tick++) {
+    const firstTick = Math.max(this.#armedTick, nowTick - SLOT_COUNT + 1);
+    for (let tick = firstTick; tick <= nowTick; tick++) {
       let deadline = this.#slots[tick % SLOT_COUNT];
       while (deadline !== undefined) {
-        const following: Deadline | undefined = deadline.next;
+        const nextDeadline: Deadline | undefined = deadline.next;
         if (deadline.tick <= nowTick) {
           expired.push(deadline.onExpired);
           this.remove(deadline);
         }
-        deadline = following;
+        deadline = nextDeadline;
       }
     }
     return expired;
   }
 
   /** Returns the first tick after `nowTick` whose slot is not empty. */
-  #nextTick(nowTick: number): number {
+  #findNextTick(nowTick: number): number {
     let tick = nowTick + 1;
     while (this.#slots[tick % SLOT_COUNT] === undefined) tick++;
     return tick;
@@ -146,9 +146,9 @@ export class CallCounts {
   messagesReceived = 0;
   messagesSent = 0;
   /** The number of completed calls, indexed by status code. */
-  readonly ended = new Array<number>(Object.keys(STATUS).length).fill(0);
+  readonly endedByCode = new Array<number>(Object.keys(STATUS).length).fill(0);
   /** The durations of completed calls. */
-  readonly seconds = Histogram.ofSeconds();
+  readonly durationSeconds = Histogram.ofSeconds();
   readonly #clock: TurnClock;
 
   constructor(clock: TurnClock) {
@@ -156,10 +156,10 @@ export class CallCounts {
   }
 
   /** Records the status and duration of a completed call. */
-  end(code: StatusCode, startedMs: number): void {
-    this.ended[code] = (this.ended[code] ?? 0) + 1;
-    const ms = this.#clock.nowMs - startedMs;
-    this.seconds.observe(Math.max(0, ms) / 1_000);
+  recordEnd(code: StatusCode, startedMs: number): void {
+    this.endedByCode[code] = (this.endedByCode[code] ?? 0) + 1;
+    const durationMs = this.#clock.nowMs - startedMs;
+    this.durationSeconds.observe(Math.max(0, durationMs) / 1_000);
   }
 }
 

@@ -50,7 +50,7 @@ export class ClientConnection implements WireProtocol, CallHost {
   /** Notifies the transport that the session has output to write. */
   readonly wake: () => void;
   /** Called when the state changes. `reason` is set for "closed". */
-  onState: (state: ConnectionState, reason?: ProglogError) => void = () =>
+  onStateChange: (state: ConnectionState, reason?: ProglogError) => void = () =>
     undefined;
   #lastReceivedMs = -Infinity;
   readonly #streams = new IdTable<ClientStream>();
@@ -96,19 +96,19 @@ export class ClientConnection implements WireProtocol, CallHost {
     if (this.#state === "draining" || this.#state === "closed") {
       return stream.abort(this.#unavailableError("not_done"));
     }
-    if (this.#waiting.size > 0 || !this.#tryOpen(stream)) this.#wait(stream);
+    if (this.#waiting.size > 0 || !this.#tryOpen(stream)) this.#enqueue(stream);
   }
 
   #tryOpen(stream: ClientStream): boolean {
     const streamId = this.session.request(stream.headers, { endStream: false });
     if (streamId === undefined) return false;
     this.#streams.set(streamId, stream);
-    stream.opened(streamId);
+    stream.markOpened(streamId);
     this.wake();
     return true;
   }
 
-  #wait(stream: ClientStream): void {
+  #enqueue(stream: ClientStream): void {
     if (this.#waiting.size < WAITING_CALLS_MAX) {
       this.#waiting.add(stream);
       return;
@@ -207,7 +207,7 @@ export class ClientConnection implements WireProtocol, CallHost {
       return this.session.releaseCredit(event.streamId, event.creditBytes);
     }
     stream.receiveData(event.bytes, event.creditBytes);
-    if (event.endStream) stream.endedWithoutStatus();
+    if (event.endStream) stream.failWithoutStatus();
   }
 
   #handleSettings(): void {
@@ -231,7 +231,7 @@ export class ClientConnection implements WireProtocol, CallHost {
   #setState(state: ConnectionState, reason?: ProglogError): void {
     if (this.#state === state || this.#state === "closed") return;
     this.#state = state;
-    this.onState(state, reason);
+    this.onStateChange(state, reason);
   }
 
   #abortAll(): void {
@@ -256,7 +256,7 @@ export class ClientConnection implements WireProtocol, CallHost {
 /** Receives the response messages and the final status of a call. */
 export interface ResponseReader {
   /** Called with each response message. */
-  message(message: Uint8Array): void;
+  push(message: Uint8Array): void;
   /** Called when the call ends with OK. */
   end(): void;
   /** Called when the call ends with an error. */
@@ -315,7 +315,7 @@ export class ClientStream {
   readonly #host: CallHost;
   readonly #options: ClientStreamOptions;
   readonly #reader: ResponseReader;
-  readonly #inbound: MessageDecoder;
+  readonly #decoder: MessageDecoder;
   /** The algorithm for response messages that have the compressed flag. */
   #inboundCompression: Compression = "identity";
   /** Flow-control credit that has not been returned to the server yet. */
@@ -335,8 +335,8 @@ export class ClientStream {
     this.#options = options;
     this.headers = options.headers;
     this.compression = options.compression;
-    this.#inbound = new MessageDecoder(host.messageSizeMaxBytes);
-    this.#watch();
+    this.#decoder = new MessageDecoder(host.messageSizeMaxBytes);
+    this.#watchForCancellation();
   }
 
   /** The HTTP/2 stream ID, or 0 until the stream is opened. */
@@ -353,7 +353,7 @@ export class ClientStream {
   }
 
   /** Cancels the call when its deadline passes or its signal aborts. */
-  #watch(): void {
+  #watchForCancellation(): void {
     const { deadlineMs, signal } = this.#options;
     if (deadlineMs !== undefined) {
       this.#deadline = this.#host.deadlines.add(
@@ -368,20 +368,22 @@ export class ClientStream {
   }
 
   /** Records the stream ID that the connection has assigned. */
-  opened(streamId: number): void {
+  markOpened(streamId: number): void {
     this.#streamId = streamId;
     this.onOpened();
   }
 
   /** Records that the complete request has been sent. */
-  requestDone(): void {
+  markRequestDone(): void {
     this.#isRequestDone = true;
   }
 
   /** Handles response headers or trailers. */
-  receiveHeaders(headers: HeaderList, end: { endStream: boolean }): void {
+  receiveHeaders(headers: HeaderList, frame: { endStream: boolean }): void {
     if (this.#state === "closed") return;
-    if (this.#state === "reading" || end.endStream) return this.#end(headers);
+    if (this.#state === "reading" || frame.endStream) {
+      return this.#handleTrailers(headers);
+    }
     const result = readResponseHead(headers);
     if (result.kind === "informational") return;
     if (result.kind === "rejected") return this.#fail(result.error);
@@ -395,19 +397,19 @@ export class ClientStream {
   /** Decodes response messages from a DATA payload. */
   receiveData(bytes: Uint8Array, creditBytes: number): void {
     this.#heldCreditBytes += creditBytes;
-    const inbound = this.#inbound;
+    const decoder = this.#decoder;
     const compression = this.#inboundCompression;
-    const { sizeMaxBytes } = inbound;
+    const { sizeMaxBytes } = decoder;
     try {
-      let message = inbound.next(bytes);
+      let message = decoder.next(bytes);
       while (message !== undefined && !this.isClosed) {
-        const isPlain = inbound.encoding === "plain";
-        this.#reader.message(
+        const isPlain = decoder.encoding === "plain";
+        this.#reader.push(
           isPlain
             ? message
             : decompress(message, { compression, sizeMaxBytes }),
         );
-        message = inbound.next();
+        message = decoder.next();
       }
     } catch (error) {
       this.#fail(toStatusError(error));
@@ -420,15 +422,15 @@ export class ClientStream {
    * unread.
    */
   releaseCredit(): void {
-    const unread = this.isClosed ? 0 : this.#reader.unreadBytes;
-    if (this.#heldCreditBytes === 0 || unread > UNREAD_HIGH_BYTES) return;
+    const unreadBytes = this.isClosed ? 0 : this.#reader.unreadBytes;
+    if (this.#heldCreditBytes === 0 || unreadBytes > UNREAD_HIGH_BYTES) return;
     this.session.releaseCredit(this.#streamId, this.#heldCreditBytes);
     this.#heldCreditBytes = 0;
     this.#host.wake();
   }
 
   /** Fails the call because its stream ended without trailers. */
-  endedWithoutStatus(): void {
+  failWithoutStatus(): void {
     this.#fail(
       new StatusError(STATUS.INTERNAL, "The response ended without a status", {
         outcome: "unknown",
@@ -464,7 +466,7 @@ export class ClientStream {
     this.#fail(new StatusError(code, message, { outcome }));
   }
 
-  #end(headers: HeaderList): void {
+  #handleTrailers(headers: HeaderList): void {
     const error = readTrailers(headers);
     if (error !== undefined) return this.#close(error);
     this.#options.onTrailers?.(Metadata.fromHeaders(headers));

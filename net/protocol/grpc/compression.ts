@@ -68,7 +68,7 @@ export function tooLargeError(size: number, sizeMax: number): StatusError {
 }
 
 /** Maximum number of concurrent decompressions per server. */
-const RUNNING_MAX = 4;
+const CONCURRENT_INFLATES_MAX = 4;
 /** The size of the chunks in which zlib produces its output. */
 const CHUNK_BYTES = 64 * 1024;
 
@@ -138,7 +138,7 @@ export type ReceivedMessage = Uint8Array | CompressedMessage;
  * Maximum memory that a message may keep alive, beyond twice its own size,
  * before it is copied.
  */
-const SHARED_BYTES_MAX = 1_024;
+const EXTRA_RETAINED_BYTES_MAX = 1_024;
 
 /**
  * Returns the message, or a copy if it is a small view that would keep a much
@@ -146,8 +146,10 @@ const SHARED_BYTES_MAX = 1_024;
  */
 export function detachMessage(message: ReceivedMessage): ReceivedMessage {
   const bytes = message instanceof CompressedMessage ? message.bytes : message;
-  const keptBytes = bytes.buffer.byteLength;
-  if (keptBytes <= 2 * bytes.length + SHARED_BYTES_MAX) return message;
+  const retainedBytes = bytes.buffer.byteLength;
+  if (retainedBytes <= 2 * bytes.length + EXTRA_RETAINED_BYTES_MAX) {
+    return message;
+  }
   const copy = bytes.slice();
   return message instanceof CompressedMessage
     ? new CompressedMessage(copy, message)
@@ -164,7 +166,7 @@ export class InflateSlots {
 
   /** Waits for a free slot and takes it. */
   async acquire(): Promise<void> {
-    if (this.#runningCount < RUNNING_MAX) {
+    if (this.#runningCount < CONCURRENT_INFLATES_MAX) {
       this.#runningCount++;
       return;
     }
@@ -180,7 +182,7 @@ export class InflateSlots {
 }
 
 /** A decompression task for an `Inflater`. */
-export interface InflaterWork<T> {
+export interface InflaterTask<T> {
   readonly run: () => Promise<T>;
   /**
    * Reports whether the result is still needed. Checked before the task starts.
@@ -200,7 +202,7 @@ export interface InflaterWork<T> {
 export class Inflater {
   readonly #slots: InflateSlots;
   /** Settles when the most recently queued task has finished. */
-  #last: Promise<unknown> = Promise.resolve();
+  #lastTask: Promise<unknown> = Promise.resolve();
 
   constructor(slots: InflateSlots) {
     this.#slots = slots;
@@ -218,7 +220,7 @@ export class Inflater {
   ): Promise<Uint8Array> {
     const { uncompressedBytes } = message;
     return this.enqueue({
-      run: () => inflateNow(message),
+      run: () => gunzipMessage(message),
       isWanted,
       producedBytes: () => uncompressedBytes,
     });
@@ -229,13 +231,13 @@ export class Inflater {
    *
    * @throws StatusError CANCELLED if the result is no longer needed.
    */
-  enqueue<T>(work: InflaterWork<T>): Promise<T> {
-    const done = this.#last.then(() => this.#run(work));
-    this.#last = done.catch(() => undefined);
-    return done;
+  enqueue<T>(task: InflaterTask<T>): Promise<T> {
+    const result = this.#lastTask.then(() => this.#run(task));
+    this.#lastTask = result.catch(() => undefined);
+    return result;
   }
 
-  async #run<T>({ run, isWanted, producedBytes }: InflaterWork<T>): Promise<T> {
+  async #run<T>({ run, isWanted, producedBytes }: InflaterTask<T>): Promise<T> {
     if (!isWanted()) throw cancelledError();
     await this.#slots.acquire();
     try {
@@ -251,14 +253,14 @@ export class Inflater {
   }
 }
 
-function inflateNow(message: CompressedMessage): Promise<Uint8Array> {
+function gunzipMessage(message: CompressedMessage): Promise<Uint8Array> {
   const options = {
     maxOutputLength: Math.max(1, message.uncompressedBytes),
     chunkSize: CHUNK_BYTES,
   };
   return new Promise((resolve, reject) =>
-    gunzip(message.bytes, options, (cause, plain) => {
-      if (cause === null) resolve(plain);
+    gunzip(message.bytes, options, (cause, decompressed) => {
+      if (cause === null) resolve(decompressed);
       else {
         reject(
           new StatusError(STATUS.INTERNAL, "Cannot decompress a message", {

@@ -22,11 +22,11 @@ export interface ConnectionHost {
   readonly settings: ServerSettings;
   readonly peer: Peer;
   /** The memory account for the requests of this connection. */
-  readonly inbound: MemoryShare;
+  readonly inboundMemory: MemoryShare;
   /** Decompresses the requests of this connection. */
   readonly inflater: Inflater;
   /** Limits the memory of the responses on this connection. */
-  readonly responses: ResponseBudget;
+  readonly responseBudget: ResponseBudget;
   /** The buffer pool for large responses, if there is one. */
   readonly buffers: BufferPool | undefined;
   /** The arrival time of the chunk that is being processed. */
@@ -98,7 +98,7 @@ const MIN_BYTES_PER_MS = 16;
  * has arrived.
  */
 export interface ReceiveProgress {
-  sinceMs: number;
+  startedMs: number;
   bytes: number;
 }
 
@@ -107,10 +107,10 @@ export interface ReceiveProgress {
  * protects against clients that trickle bytes (Slowloris).
  */
 export function isTooSlow(
-  { sinceMs, bytes }: ReceiveProgress,
+  { startedMs, bytes }: ReceiveProgress,
   nowMs: number,
 ): boolean {
-  return nowMs - sinceMs > GRACE_PERIOD_MS + bytes / MIN_BYTES_PER_MS;
+  return nowMs - startedMs > GRACE_PERIOD_MS + bytes / MIN_BYTES_PER_MS;
 }
 
 /** Returns the status for a request that arrived too slowly. */
@@ -125,7 +125,7 @@ export function requestTimeoutError(): StatusError {
 export interface ServerHooks {
   /**
    * Authenticates and authorizes a call before its handler runs. To reject the
-   * call, it throws a `StatusError` or an error that `statusOf` maps. It may
+   * call, it throws a `StatusError` or an error that `mapError` maps. It may
    * return a caller that replaces the peer of the connection.
    */
   readonly intercept?: (call: InterceptedCall) => Peer | undefined | void;
@@ -133,7 +133,7 @@ export interface ServerHooks {
    * Maps an application error to a status. Returns undefined for an unknown
    * error.
    */
-  readonly statusOf?: (
+  readonly mapError?: (
     error: unknown,
     call: ServerCall,
   ) => StatusError | undefined;
@@ -155,7 +155,7 @@ export interface ServerHooks {
 export interface ServerSettingsOptions extends ServerHooks {
   readonly methods: ReadonlyMap<string, CountedMethod>;
   /** The statistics for calls to unknown methods. */
-  readonly otherCounts: CallCounts;
+  readonly unknownMethodCounts: CallCounts;
   readonly messageSizeMaxBytes: number;
   readonly responseCompression: Compression;
   readonly deadlines: DeadlineQueue;
@@ -164,15 +164,15 @@ export interface ServerSettingsOptions extends ServerHooks {
 /** The settings that all calls of a server share. */
 export interface ServerSettings extends ServerSettingsOptions {
   /** Converts any thrown value to a status. */
-  readonly statusOf: (error: unknown, call: ServerCall) => StatusError;
+  readonly mapError: (error: unknown, call: ServerCall) => StatusError;
   /**
    * The response headers for each compression. The lists are reused, so that
-   * the HPACK encoder can cache them, and only `GrpcServer.announce` replaces
+   * the HPACK encoder can cache them, and only `GrpcServer.setCommonMetadata` replaces
    * them.
    */
-  heads: Readonly<Record<Compression, HeaderList>>;
+  responseHeaders: Readonly<Record<Compression, HeaderList>>;
   /** The trailers of a successful call, which all calls share. */
-  readonly trailersOk: HeaderList;
+  readonly okTrailers: HeaderList;
 }
 
 /**
@@ -184,14 +184,16 @@ export function createServerSettings(
 ): ServerSettings {
   return {
     ...options,
-    statusOf: (error, call) => toStatusError(error, call, options),
-    heads: responseHeads([]),
-    trailersOk: [["grpc-status", "0"]],
+    mapError: (error, call) => toStatusError(error, call, options),
+    responseHeaders: buildResponseHeaders([]),
+    okTrailers: [["grpc-status", "0"]],
   };
 }
 
 /** Builds the response headers for each compression, with `extra` appended. */
-export function responseHeads(extra: HeaderList): ServerSettings["heads"] {
+export function buildResponseHeaders(
+  extra: HeaderList,
+): ServerSettings["responseHeaders"] {
   const buildHeaders = (compression: Compression): HeaderList => [
     [":status", "200"],
     ["content-type", "application/grpc"],
@@ -209,11 +211,11 @@ export function responseHeads(extra: HeaderList): ServerSettings["heads"] {
 export function toStatusError(
   error: unknown,
   call: ServerCall,
-  hooks: Pick<ServerHooks, "statusOf" | "onHandlerError">,
+  hooks: Pick<ServerHooks, "mapError" | "onHandlerError">,
 ): StatusError {
   if (error instanceof StatusError) return error;
-  const known = hooks.statusOf?.(error, call);
-  if (known !== undefined) return known;
+  const mapped = hooks.mapError?.(error, call);
+  if (mapped !== undefined) return mapped;
   hooks.onHandlerError?.(error, call);
   return new StatusError(STATUS.INTERNAL, "Internal server error");
 }

@@ -38,7 +38,7 @@ interface PendingDial {
 export class ConnectionPool {
   readonly #options: PoolOptions;
   /** The open connections by address, in the order in which they are filled. */
-  readonly #open = new Map<string, PooledConnection[]>();
+  readonly #connections = new Map<string, PooledConnection[]>();
   readonly #dialling = new Map<string, PendingDial>();
   #isClosed = false;
 
@@ -48,16 +48,18 @@ export class ConnectionPool {
 
   /** The addresses with an open connection or a dial in progress. */
   get addresses(): string[] {
-    return [...new Set([...this.#open.keys(), ...this.#dialling.keys()])];
+    return [
+      ...new Set([...this.#connections.keys(), ...this.#dialling.keys()]),
+    ];
   }
 
   /**
    * Returns the connections to `address`, or all connections if it is omitted.
    */
-  open(address?: string): PooledConnection[] {
+  getConnections(address?: string): PooledConnection[] {
     return address === undefined
-      ? [...this.#open.values()].flat()
-      : this.#open.get(address) ?? [];
+      ? [...this.#connections.values()].flat()
+      : this.#connections.get(address) ?? [];
   }
 
   /**
@@ -66,41 +68,53 @@ export class ConnectionPool {
    */
   acquire(address: string): Promise<PooledConnection> {
     const { callsMax, connectionsMax = Infinity } = this.#options;
-    const open = this.open(address).filter(({ client }) => isUsable(client));
-    this.#set(address, open);
-    const free = open.find(({ client }) => client.callCount < callsMax) ??
-      (open.length < connectionsMax ? undefined : leastBusy(open));
-    return free === undefined ? this.#dialOnce(address) : Promise.resolve(free);
+    const connections = this.getConnections(address).filter(({ client }) =>
+      isUsable(client)
+    );
+    this.#setConnections(address, connections);
+    const available =
+      connections.find(({ client }) => client.callCount < callsMax) ??
+        (connections.length < connectionsMax
+          ? undefined
+          : findLeastBusy(connections));
+    return available === undefined
+      ? this.#dialOnce(address)
+      : Promise.resolve(available);
   }
 
   /**
-   * Replaces the connection `known` with `next`, and closes the former. Returns
-   * false if it is not in the pool.
+   * Replaces the connection `current` with `replacement`, and closes the
+   * former. Returns false if it is not in the pool.
    */
   replace(
     address: string,
-    { known, next }: { known: PooledConnection; next: PooledConnection },
+    { current, replacement }: {
+      current: PooledConnection;
+      replacement: PooledConnection;
+    },
   ): boolean {
-    const open = this.open(address);
-    if (!open.includes(known)) return false;
-    this.#set(
+    const connections = this.getConnections(address);
+    if (!connections.includes(current)) return false;
+    this.#setConnections(
       address,
-      open.map((connection) => connection === known ? next : connection),
+      connections.map((connection) =>
+        connection === current ? replacement : connection
+      ),
     );
-    known.close();
+    current.close();
     return true;
   }
 
   /**
    * Closes idle connections, except the first one to each address in `needed`.
    */
-  keepOnly(needed: ReadonlySet<string>): void {
-    for (const [address, open] of this.#open) {
+  closeIdleExcept(needed: ReadonlySet<string>): void {
+    for (const [address, connections] of this.#connections) {
       const isKept = (connection: PooledConnection, index: number) =>
         connection.client.callCount > 0 || (index === 0 && needed.has(address));
-      this.#set(address, open.filter(isKept));
+      this.#setConnections(address, connections.filter(isKept));
       for (
-        const connection of open.filter((candidate, index) =>
+        const connection of connections.filter((candidate, index) =>
           !isKept(candidate, index)
         )
       ) connection.close();
@@ -113,9 +127,9 @@ export class ConnectionPool {
    */
   drop(address: string, reason: ProglogError): void {
     this.#dialling.get(address)?.abandon(reason);
-    const open = this.open(address);
-    this.#open.delete(address);
-    for (const connection of open) connection.close();
+    const connections = this.getConnections(address);
+    this.#connections.delete(address);
+    for (const connection of connections) connection.close();
   }
 
   /** Closes all connections, and rejects waiting callers with `reason`. */
@@ -124,15 +138,16 @@ export class ConnectionPool {
     for (const address of this.addresses) this.drop(address, reason);
   }
 
-  #set(address: string, open: PooledConnection[]): void {
-    if (open.length > 0) this.#open.set(address, open);
-    else this.#open.delete(address);
+  #setConnections(address: string, connections: PooledConnection[]): void {
+    if (connections.length > 0) {
+      this.#connections.set(address, connections);
+    } else this.#connections.delete(address);
   }
 
   /** Starts a dial, or joins the one that is in progress for the address. */
   #dialOnce(address: string): Promise<PooledConnection> {
-    const running = this.#dialling.get(address);
-    if (running !== undefined) return running.promise;
+    const pendingDial = this.#dialling.get(address);
+    if (pendingDial !== undefined) return pendingDial.promise;
     const abandoned = deferred<never>();
     const promise = Promise.race([this.#dial(address), abandoned.promise])
       .finally(() => this.#dialling.delete(address));
@@ -147,7 +162,12 @@ export class ConnectionPool {
   async #dial(address: string): Promise<PooledConnection> {
     const connection = await this.#options.dial(address);
     if (this.#isClosed) connection.close();
-    else this.#set(address, [...this.open(address), connection]);
+    else {
+      this.#setConnections(address, [
+        ...this.getConnections(address),
+        connection,
+      ]);
+    }
     return connection;
   }
 }
@@ -157,8 +177,8 @@ export function isUsable(client: GrpcClient): boolean {
   return client.state === "connecting" || client.state === "ready";
 }
 
-function leastBusy(open: readonly PooledConnection[]) {
-  return open.toSorted((left, right) =>
+function findLeastBusy(connections: readonly PooledConnection[]) {
+  return connections.toSorted((left, right) =>
     left.client.callCount - right.client.callCount
   )[0];
 }

@@ -46,7 +46,7 @@ export interface DialOptions {
    */
   readonly connectTimeoutMs?: number;
   /** Timeout for the TCP connection alone. Defaults to `connectTimeoutMs`. */
-  readonly reachTimeoutMs?: number;
+  readonly tcpTimeoutMs?: number;
   /** Maximum size of a response message. Defaults to 4 MiB. */
   readonly messageSizeMaxBytes?: number;
   /**
@@ -68,15 +68,15 @@ export interface DialOptions {
  */
 export async function dialGrpc(options: DialOptions): Promise<GrpcLink> {
   const startedMs = options.clock.monotonicMs();
-  const target = connectOptions(options);
+  const target = toConnectOptions(options);
   const socket = await connect(target);
-  const usedMs = options.clock.monotonicMs() - startedMs;
+  const elapsedMs = options.clock.monotonicMs() - startedMs;
   const link = new GrpcLink(options, socket);
-  await link.ready(Math.max(0, target.connectTimeoutMs - usedMs));
+  await link.waitUntilReady(Math.max(0, target.connectTimeoutMs - elapsedMs));
   return link;
 }
 
-function connectOptions(options: DialOptions): ConnectOptions {
+function toConnectOptions(options: DialOptions): ConnectOptions {
   return {
     host: options.host,
     port: options.port,
@@ -84,8 +84,8 @@ function connectOptions(options: DialOptions): ConnectOptions {
     protocol: PROTOCOL_GRPC,
     scheduler: options.scheduler,
     connectTimeoutMs: options.connectTimeoutMs ?? CONNECT_TIMEOUT_DEFAULT_MS,
-    ...(options.reachTimeoutMs !== undefined &&
-      { reachTimeoutMs: options.reachTimeoutMs }),
+    ...(options.tcpTimeoutMs !== undefined &&
+      { tcpTimeoutMs: options.tcpTimeoutMs }),
   };
 }
 
@@ -103,7 +103,7 @@ export class GrpcLink {
     this.#deadlines = new DeadlineQueue(options.clock, options.scheduler);
     socket.on("error", (error) => this.#socketError = error);
     const connection = this.#createConnection(options);
-    connection.onState = (state) => {
+    connection.onStateChange = (state) => {
       if (state === "ready") this.#ready.resolve();
     };
     this.client = new GrpcClient({
@@ -126,7 +126,7 @@ export class GrpcLink {
   }
 
   /** Waits for the server's SETTINGS frame. Called by `dialGrpc`. */
-  async ready(timeoutMs: number): Promise<void> {
+  async waitUntilReady(timeoutMs: number): Promise<void> {
     const cancel = this.#options.scheduler.after(
       timeoutMs,
       () => this.#pump.destroy(noResponseError(this.#options)),

@@ -39,7 +39,7 @@ const FLAG_COMPRESSED = 1;
  * 16 times its first chunk, so it is copied only once.
  */
 const GROWTH_FACTOR = 16;
-const GROWTH_FIRST_BYTES = 16 * 1024;
+const INITIAL_BUFFER_BYTES = 16 * 1024;
 
 /** Whether the compressed flag of a message is set. */
 export type Encoding = "plain" | "compressed";
@@ -136,19 +136,21 @@ export class MessageDecoder {
     }
     const chunk = this.#chunk;
     if (chunk === undefined) return undefined;
-    if (this.#partial !== undefined) return this.#continue(chunk);
-    const at = this.#position;
-    if (chunk.length - at < PREFIX_SIZE_BYTES) return this.#bufferRest(chunk);
-    const length = this.#readPrefix(chunk, at);
-    const end = at + PREFIX_SIZE_BYTES + length;
-    if (end > chunk.length) return this.#bufferRest(chunk, end - at);
+    if (this.#partial !== undefined) return this.#continuePartial(chunk);
+    const position = this.#position;
+    if (chunk.length - position < PREFIX_SIZE_BYTES) {
+      return this.#bufferRest(chunk);
+    }
+    const length = this.#readPrefix(chunk, position);
+    const end = position + PREFIX_SIZE_BYTES + length;
+    if (end > chunk.length) return this.#bufferRest(chunk, end - position);
     this.#position = end;
     if (end === chunk.length) this.#chunk = undefined;
-    return chunk.subarray(at + PREFIX_SIZE_BYTES, end);
+    return chunk.subarray(position + PREFIX_SIZE_BYTES, end);
   }
 
-  #readPrefix(bytes: Uint8Array, at: number): number {
-    const flag = bytes[at] ?? 0;
+  #readPrefix(bytes: Uint8Array, position: number): number {
+    const flag = bytes[position] ?? 0;
     if (flag > FLAG_COMPRESSED) {
       throw new StatusError(
         STATUS.INTERNAL,
@@ -156,9 +158,9 @@ export class MessageDecoder {
       );
     }
     this.#encoding = flag === FLAG_PLAIN ? "plain" : "compressed";
-    const length = (bytes[at + 1] ?? 0) * 0x1000000 +
-      ((bytes[at + 2] ?? 0) << 16 | (bytes[at + 3] ?? 0) << 8 |
-        (bytes[at + 4] ?? 0));
+    const length = (bytes[position + 1] ?? 0) * 0x1000000 +
+      ((bytes[position + 2] ?? 0) << 16 | (bytes[position + 3] ?? 0) << 8 |
+        (bytes[position + 4] ?? 0));
     if (length > this.sizeMaxBytes) {
       throw tooLargeError(length, this.sizeMaxBytes);
     }
@@ -177,7 +179,7 @@ export class MessageDecoder {
     this.#partial.append(rest, totalBytes);
   }
 
-  #continue(chunk: Uint8Array): Uint8Array | undefined {
+  #continuePartial(chunk: Uint8Array): Uint8Array | undefined {
     const partial = this.#partial;
     if (partial === undefined) return undefined;
     if (partial.size < PREFIX_SIZE_BYTES) {
@@ -202,20 +204,23 @@ class PartialMessage {
   bytes = new Uint8Array(0);
   size = 0;
 
-  /** Copies up to `countMax` bytes from the front of `from`; returns how many. */
-  append(from: Uint8Array, countMax: number): number {
-    const count = Math.min(from.length, countMax);
+  /** Copies up to `countMax` bytes from the front of `source`; returns how many. */
+  append(source: Uint8Array, countMax: number): number {
+    const count = Math.min(source.length, countMax);
     this.#reserve(this.size + count, this.size + countMax);
-    this.bytes.set(from.subarray(0, count), this.size);
+    this.bytes.set(source.subarray(0, count), this.size);
     this.size += count;
     return count;
   }
 
-  #reserve(needed: number, atMost: number): void {
-    if (this.bytes.length >= needed) return;
-    const generous = Math.max(GROWTH_FIRST_BYTES, GROWTH_FACTOR * needed);
+  #reserve(minBytes: number, maxBytes: number): void {
+    if (this.bytes.length >= minBytes) return;
+    const preferredBytes = Math.max(
+      INITIAL_BUFFER_BYTES,
+      GROWTH_FACTOR * minBytes,
+    );
     const grown = new Uint8Array(
-      Math.max(needed, Math.min(generous, atMost)),
+      Math.max(minBytes, Math.min(preferredBytes, maxBytes)),
     );
     grown.set(this.bytes.subarray(0, this.size));
     this.bytes = grown;
@@ -250,9 +255,9 @@ export class MessageQueue
   readonly #decompress: (message: CompressedMessage) => Promise<Uint8Array>;
   readonly #messages: ReceivedMessage[] = [];
   /** The index of the first unread message. */
-  #first = 0;
-  #waiting: Waiter[] = [];
-  #end: "open" | "ended" | { readonly failure: Error } = "open";
+  #readIndex = 0;
+  #waiters: Waiter[] = [];
+  #state: "open" | "ended" | { readonly failure: Error } = "open";
   #queuedBytes = 0;
 
   /**
@@ -277,14 +282,14 @@ export class MessageQueue
 
   /** Adds a message. Ignored after the queue has ended. */
   push(message: ReceivedMessage): void {
-    if (this.#end !== "open") return;
-    const waiting = this.#waiting.shift();
-    if (waiting !== undefined) return waiting.resolve(this.#result(message));
+    if (this.#state !== "open") return;
+    const waiter = this.#waiters.shift();
+    if (waiter !== undefined) return waiter.resolve(this.#toResult(message));
     this.#messages.push(detachMessage(message));
     this.#queuedBytes += message.length + MESSAGE_OVERHEAD_BYTES;
   }
 
-  #result(
+  #toResult(
     message: ReceivedMessage,
   ):
     | IteratorResult<Uint8Array, undefined>
@@ -311,32 +316,33 @@ export class MessageQueue
 
   #clear(): void {
     this.#messages.length = 0;
-    this.#first = 0;
+    this.#readIndex = 0;
     this.#queuedBytes = 0;
   }
 
-  #close(end: "ended" | { readonly failure: Error }): void {
-    if (this.#end !== "open") return;
-    this.#end = end;
-    for (const waiting of this.#waiting) {
-      if (end === "ended") waiting.resolve({ done: true, value: undefined });
-      else waiting.reject(end.failure);
+  #close(finalState: "ended" | { readonly failure: Error }): void {
+    if (this.#state !== "open") return;
+    this.#state = finalState;
+    for (const waiter of this.#waiters) {
+      if (finalState === "ended") {
+        waiter.resolve({ done: true, value: undefined });
+      } else waiter.reject(finalState.failure);
     }
-    this.#waiting = [];
+    this.#waiters = [];
   }
 
   next(): Promise<IteratorResult<Uint8Array, undefined>> {
-    const message = this.#messages[this.#first];
+    const message = this.#messages[this.#readIndex];
     if (message !== undefined) {
       this.#take(message);
-      return Promise.resolve(this.#result(message));
+      return Promise.resolve(this.#toResult(message));
     }
-    if (this.#end === "ended") {
+    if (this.#state === "ended") {
       return Promise.resolve({ done: true, value: undefined });
     }
-    if (this.#end !== "open") return Promise.reject(this.#end.failure);
+    if (this.#state !== "open") return Promise.reject(this.#state.failure);
     return new Promise((resolve, reject) =>
-      this.#waiting.push({ resolve, reject })
+      this.#waiters.push({ resolve, reject })
     );
   }
 
@@ -345,30 +351,30 @@ export class MessageQueue
    * decompression.
    */
   takeReady(): Uint8Array | undefined {
-    const message = this.#messages[this.#first];
+    const message = this.#messages[this.#readIndex];
     if (!(message instanceof Uint8Array)) return undefined;
     this.#take(message);
     return message;
   }
 
   #take(message: ReceivedMessage): void {
-    this.#first++;
+    this.#readIndex++;
     this.#queuedBytes -= message.length + MESSAGE_OVERHEAD_BYTES;
-    if (this.#first === this.#messages.length) {
+    if (this.#readIndex === this.#messages.length) {
       this.#messages.length = 0;
-      this.#first = 0;
-    } else if (this.#first > 64) {
-      this.#messages.splice(0, this.#first);
-      this.#first = 0;
+      this.#readIndex = 0;
+    } else if (this.#readIndex > 64) {
+      this.#messages.splice(0, this.#readIndex);
+      this.#readIndex = 0;
     }
     this.#onTaken();
   }
 
   return(): Promise<IteratorResult<Uint8Array, undefined>> {
-    const wasOpen = this.#end === "open";
+    const wasOpen = this.#state === "open";
     this.#clear();
     this.#close("ended");
-    this.#end = "ended";
+    this.#state = "ended";
     this.#onTaken();
     if (wasOpen) this.#onAbandoned();
     return Promise.resolve({ done: true, value: undefined });
@@ -436,7 +442,7 @@ export class StreamSink implements BatchSink, ThrottledSink {
   #head: HeaderList | undefined;
   #isWritable = true;
   #failure: Error | undefined;
-  #waiting: PromiseWithResolvers<void> | undefined;
+  #waiters: PromiseWithResolvers<void> | undefined;
 
   constructor(
     target: MessageTarget,
@@ -524,8 +530,8 @@ export class StreamSink implements BatchSink, ThrottledSink {
   drained(): Promise<void> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
     if (this.#isWritable) return Promise.resolve();
-    this.#waiting ??= deferred<void>();
-    return this.#waiting.promise;
+    this.#waiters ??= deferred<void>();
+    return this.#waiters.promise;
   }
 
   /**
@@ -541,10 +547,10 @@ export class StreamSink implements BatchSink, ThrottledSink {
   }
 
   /** Ends back-pressure, which resolves `drained`. */
-  writable(): void {
+  markWritable(): void {
     this.#isWritable = true;
-    this.#waiting?.resolve();
-    this.#waiting = undefined;
+    this.#waiters?.resolve();
+    this.#waiters = undefined;
   }
 
   /**
@@ -553,7 +559,7 @@ export class StreamSink implements BatchSink, ThrottledSink {
    */
   fail(failure: Error): void {
     this.#failure ??= failure;
-    this.#waiting?.reject(failure);
-    this.#waiting = undefined;
+    this.#waiters?.reject(failure);
+    this.#waiters = undefined;
   }
 }

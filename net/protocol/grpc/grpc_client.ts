@@ -36,7 +36,7 @@ import type { MessageSink } from "./types.ts";
  * Maximum number of cached request header lists. Each method needs one per
  * distinct timeout.
  */
-const CACHED_HEADS_MAX = 1_000;
+const CACHED_HEADER_LISTS_MAX = 1_000;
 
 /** Options for a single call. */
 export interface CallOptions extends CallObserver {
@@ -66,10 +66,10 @@ export class GrpcClient {
   readonly #authority: string;
   readonly #scheme: "http" | "https";
   readonly #trace: Trace | undefined;
-  readonly #heads = new Map<string, HeaderList>();
+  readonly #headerCache = new Map<string, HeaderList>();
   readonly #credentials: HeaderList;
   /** The metadata that is sent with every request. */
-  #common: HeaderList = [];
+  #commonFields: HeaderList = [];
 
   constructor(options: {
     connection: ClientConnection;
@@ -92,9 +92,9 @@ export class GrpcClient {
   }
 
   /** Sets metadata to send with every later request. */
-  announce(metadata: Metadata): void {
-    this.#common = metadata.fields();
-    this.#heads.clear();
+  setCommonMetadata(metadata: Metadata): void {
+    this.#commonFields = metadata.fields();
+    this.#headerCache.clear();
   }
 
   /** The state of the connection. */
@@ -123,9 +123,9 @@ export class GrpcClient {
     request: Uint8Array,
     options: CallOptions = {},
   ): Promise<Uint8Array> {
-    const reader = new SingleResponse();
+    const reader = new UnaryResponseReader();
     const stream = this.#createStream(path, reader, options);
-    sendOnlyMessage(stream, request);
+    sendSingleRequest(stream, request);
     this.#connection.open(stream);
     return reader.promise;
   }
@@ -139,10 +139,10 @@ export class GrpcClient {
     request: Uint8Array,
     options: CallOptions = {},
   ): AsyncIterableIterator<Uint8Array> {
-    const reader = new ResponseStream();
+    const reader = new StreamingResponseReader();
     const stream = this.#createStream(path, reader, options);
     bindReader(reader, stream);
-    sendOnlyMessage(stream, request);
+    sendSingleRequest(stream, request);
     this.#connection.open(stream);
     return reader.messages;
   }
@@ -152,7 +152,7 @@ export class GrpcClient {
    * cancels it.
    */
   bidi(path: string, options: CallOptions = {}): BidiCall {
-    const reader = new ResponseStream();
+    const reader = new StreamingResponseReader();
     const stream = this.#createStream(path, reader, options);
     bindReader(reader, stream);
     const requests = new RequestSink(stream, this.#connection.wake);
@@ -162,10 +162,10 @@ export class GrpcClient {
 
   #createStream(
     path: string,
-    reader: SingleResponse | ResponseStream,
+    reader: UnaryResponseReader | StreamingResponseReader,
     options: CallOptions,
   ): ClientStream {
-    const deadlineMs = this.#deadlineMs(options);
+    const deadlineMs = this.#resolveDeadline(options);
     const trace = this.#trace?.begin(path.slice(1), {
       kind: "client",
       fields: {
@@ -189,11 +189,13 @@ export class GrpcClient {
    * Returns the earlier of the call's timeout and deadline, as a monotonic
    * time.
    */
-  #deadlineMs(options: CallOptions): number | undefined {
+  #resolveDeadline(options: CallOptions): number | undefined {
     const { timeoutMs, deadlineMs } = options;
     if (timeoutMs === undefined) return deadlineMs;
-    const fromNow = this.#clock.monotonicMs() + timeoutMs;
-    return deadlineMs === undefined ? fromNow : Math.min(fromNow, deadlineMs);
+    const timeoutDeadlineMs = this.#clock.monotonicMs() + timeoutMs;
+    return deadlineMs === undefined
+      ? timeoutDeadlineMs
+      : Math.min(timeoutDeadlineMs, deadlineMs);
   }
 
   /**
@@ -205,31 +207,39 @@ export class GrpcClient {
     options: CallOptions & { readonly trace: Trace | undefined },
     deadlineMs: number | undefined,
   ): HeaderList {
-    const timeout = this.#timeout(options, deadlineMs);
+    const timeout = this.#formatCallTimeout(options, deadlineMs);
     const { compression, metadata, trace } = options;
-    const optional = optionalFields(timeout, compression);
+    const optional = buildOptionalFields(timeout, compression);
     if (trace?.traceparent) {
       const fields = metadata?.fields() ?? [];
       const { traceparent, tracestate } = trace;
-      const context: HeaderField[] = [["traceparent", traceparent]];
-      if (tracestate) context.push(["tracestate", tracestate]);
-      return [...this.#baseHeaders(path), ...optional, ...fields, ...context];
+      const traceFields: HeaderField[] = [["traceparent", traceparent]];
+      if (tracestate) traceFields.push(["tracestate", tracestate]);
+      return [
+        ...this.#getBaseHeaders(path),
+        ...optional,
+        ...fields,
+        ...traceFields,
+      ];
     }
     if (metadata !== undefined) {
-      return [...this.#baseHeaders(path), ...optional, ...metadata.fields()];
+      return [...this.#getBaseHeaders(path), ...optional, ...metadata.fields()];
     }
-    if (optional.length === 0) return this.#baseHeaders(path);
+    if (optional.length === 0) return this.#getBaseHeaders(path);
     const key = `${path} ${timeout} ${compression}`;
-    const cached = this.#heads.get(key);
+    const cached = this.#headerCache.get(key);
     if (cached !== undefined) return cached;
-    return this.#cacheHeaders(key, [...this.#baseHeaders(path), ...optional]);
+    return this.#cacheHeaders(key, [
+      ...this.#getBaseHeaders(path),
+      ...optional,
+    ]);
   }
 
   /**
    * Returns the value of `grpc-timeout`, or undefined if the call has no
    * deadline.
    */
-  #timeout(
+  #formatCallTimeout(
     options: CallOptions,
     deadlineMs: number | undefined,
   ): string | undefined {
@@ -242,8 +252,8 @@ export class GrpcClient {
     );
   }
 
-  #baseHeaders(path: string): HeaderList {
-    const cached = this.#heads.get(path);
+  #getBaseHeaders(path: string): HeaderList {
+    const cached = this.#headerCache.get(path);
     if (cached !== undefined) return cached;
     const head: HeaderList = [
       [":method", "POST"],
@@ -255,19 +265,21 @@ export class GrpcClient {
       ["grpc-accept-encoding", ACCEPT_ENCODING],
       ["user-agent", "proglog"],
       ...this.#credentials,
-      ...this.#common,
+      ...this.#commonFields,
     ];
     return this.#cacheHeaders(path, head);
   }
 
   #cacheHeaders(key: string, head: HeaderList): HeaderList {
-    if (this.#heads.size >= CACHED_HEADS_MAX) this.#heads.clear();
-    this.#heads.set(key, head);
+    if (this.#headerCache.size >= CACHED_HEADER_LISTS_MAX) {
+      this.#headerCache.clear();
+    }
+    this.#headerCache.set(key, head);
     return head;
   }
 }
 
-function optionalFields(
+function buildOptionalFields(
   timeout: string | undefined,
   compression: Compression | undefined,
 ): HeaderField[] {
@@ -278,26 +290,29 @@ function optionalFields(
 }
 
 /** Sends `request` and ends the request stream as soon as the stream opens. */
-function sendOnlyMessage(stream: ClientStream, request: Uint8Array): void {
+function sendSingleRequest(stream: ClientStream, request: Uint8Array): void {
   stream.onOpened = () => {
     sendMessage(stream, request, END_STREAM);
-    stream.requestDone();
+    stream.markRequestDone();
   };
 }
 
-function bindReader(reader: ResponseStream, stream: ClientStream): void {
+function bindReader(
+  reader: StreamingResponseReader,
+  stream: ClientStream,
+): void {
   reader.onTaken = () => stream.releaseCredit();
   reader.onAbandoned = () => stream.abandon();
 }
 
 /** Reads a response that must consist of exactly one message. */
-class SingleResponse implements ResponseReader {
+class UnaryResponseReader implements ResponseReader {
   readonly promise: Promise<Uint8Array>;
   readonly unreadBytes = 0;
   #resolve: (message: Uint8Array) => void = () => undefined;
   #reject: (error: StatusError) => void = () => undefined;
   #message: Uint8Array | undefined;
-  #count = 0;
+  #messageCount = 0;
 
   constructor() {
     this.promise = new Promise((resolve, reject) => {
@@ -306,19 +321,19 @@ class SingleResponse implements ResponseReader {
     });
   }
 
-  message(message: Uint8Array): void {
+  push(message: Uint8Array): void {
     this.#message = message;
-    this.#count++;
+    this.#messageCount++;
   }
 
   end(): void {
-    if (this.#message !== undefined && this.#count === 1) {
+    if (this.#message !== undefined && this.#messageCount === 1) {
       return this.#resolve(this.#message);
     }
     this.#reject(
       new StatusError(
         STATUS.INTERNAL,
-        `Expected one response message, but received ${this.#count}`,
+        `Expected one response message, but received ${this.#messageCount}`,
         { outcome: "unknown" },
       ),
     );
@@ -330,7 +345,7 @@ class SingleResponse implements ResponseReader {
 }
 
 /** Reads a response with any number of messages into a queue. */
-class ResponseStream implements ResponseReader {
+class StreamingResponseReader implements ResponseReader {
   readonly messages: MessageQueue;
   /**
    * Called after the caller has read a message, so that credit can be returned.
@@ -354,7 +369,7 @@ class ResponseStream implements ResponseReader {
     return this.messages.queuedBytes;
   }
 
-  message(message: Uint8Array): void {
+  push(message: Uint8Array): void {
     this.messages.push(message);
   }
 
@@ -372,37 +387,37 @@ class ResponseStream implements ResponseReader {
  * call waits for a stream are buffered until it opens.
  */
 class RequestSink implements MessageSink {
-  readonly #createStream: ClientStream;
+  readonly #stream: ClientStream;
   readonly #wake: () => void;
   /**
    * The sink of the open stream; undefined while the call waits for a stream.
    */
-  #inner: StreamSink | undefined;
+  #sink: StreamSink | undefined;
   #buffered: Uint8Array[] = [];
   #isEnded = false;
   #failure: StatusError | undefined;
   readonly #opened = deferred<void>();
 
   constructor(stream: ClientStream, wake: () => void) {
-    this.#createStream = stream;
+    this.#stream = stream;
     this.#wake = wake;
     this.#opened.promise.catch(() => undefined);
     stream.onOpened = () => this.#open();
-    stream.onWritable = () => this.#inner?.writable();
+    stream.onWritable = () => this.#sink?.markWritable();
     stream.onClosed = (error) => this.#onClosed(error);
   }
 
   send(message: Uint8Array): boolean {
     this.#assertOpen();
-    if (this.#inner !== undefined) return this.#inner.send(message);
+    if (this.#sink !== undefined) return this.#sink.send(message);
     this.#buffered.push(message);
     return false;
   }
 
   sendWithHeadroom(buffer: Uint8Array, start: number): boolean {
     this.#assertOpen();
-    if (this.#inner !== undefined) {
-      return this.#inner.sendWithHeadroom(buffer, start);
+    if (this.#sink !== undefined) {
+      return this.#sink.sendWithHeadroom(buffer, start);
     }
     return this.send(buffer.subarray(start));
   }
@@ -410,14 +425,14 @@ class RequestSink implements MessageSink {
   async drained(): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure;
     await this.#opened.promise;
-    await this.#inner?.drained();
+    await this.#sink?.drained();
   }
 
   /** Ends the request stream (half-close). */
   end(): void {
     if (this.#isEnded || this.#failure !== undefined) return;
     this.#isEnded = true;
-    if (this.#inner !== undefined) this.#sendEnd();
+    if (this.#sink !== undefined) this.#sendEnd();
   }
 
   #assertOpen(): void {
@@ -431,24 +446,24 @@ class RequestSink implements MessageSink {
   }
 
   #open(): void {
-    const inner = new StreamSink(this.#createStream, {
+    const sink = new StreamSink(this.#stream, {
       head: undefined,
       wake: this.#wake,
     });
-    this.#inner = inner;
-    for (const message of this.#buffered) inner.send(message);
+    this.#sink = sink;
+    for (const message of this.#buffered) sink.send(message);
     this.#buffered = [];
     if (this.#isEnded) this.#sendEnd();
     this.#opened.resolve();
   }
 
   #sendEnd(): void {
-    this.#createStream.session.sendData(
-      this.#createStream.streamId,
+    this.#stream.session.sendData(
+      this.#stream.streamId,
       EMPTY_BYTES,
       END_STREAM,
     );
-    this.#createStream.requestDone();
+    this.#stream.markRequestDone();
     this.#wake();
   }
 
@@ -459,6 +474,6 @@ class RequestSink implements MessageSink {
     );
     this.#buffered = [];
     this.#opened.reject(this.#failure);
-    this.#inner?.fail(this.#failure);
+    this.#sink?.fail(this.#failure);
   }
 }

@@ -11,15 +11,15 @@ import type { HeaderField, HeaderList } from "../http2/mod.ts";
  * Names that the protocol reserves. They are hidden on receipt and cannot be
  * set.
  */
-const RESERVED = new Set([
+const RESERVED_NAMES = new Set([
   "connection",
   "content-type",
   "host",
   "te",
 ]);
-const NAME = /^[0-9a-z_.-]+$/;
+const NAME_PATTERN = /^[0-9a-z_.-]+$/;
 /** A valid text value: printable ASCII without leading or trailing spaces. */
-const TEXT_VALUE = /^(?:[!-~](?:[ -~]*[!-~])?)?$/;
+const TEXT_VALUE_PATTERN = /^(?:[!-~](?:[ -~]*[!-~])?)?$/;
 
 /** A metadata value: bytes if its name ends in "-bin", otherwise text. */
 export type MetadataValue = string | Uint8Array;
@@ -104,8 +104,8 @@ export class Metadata {
   /** Removes all values for a name. */
   delete(name: string): void {
     const key = name.toLowerCase();
-    for (let at = this.#fields.length - 1; at >= 0; at--) {
-      if (this.#fields[at]?.[0] === key) this.#fields.splice(at, 1);
+    for (let index = this.#fields.length - 1; index >= 0; index--) {
+      if (this.#fields[index]?.[0] === key) this.#fields.splice(index, 1);
     }
   }
 
@@ -128,7 +128,7 @@ export class Metadata {
 }
 
 function isReserved(name: string): boolean {
-  return name.charCodeAt(0) === 0x3a || RESERVED.has(name) ||
+  return name.charCodeAt(0) === 0x3a || RESERVED_NAMES.has(name) ||
     name.startsWith("grpc-");
 }
 
@@ -137,7 +137,7 @@ function isBinary(name: string): boolean {
 }
 
 function checkName(name: string): void {
-  if (NAME.test(name) && !isReserved(name)) return;
+  if (NAME_PATTERN.test(name) && !isReserved(name)) return;
   throw new ProglogError(
     "invalid_argument",
     `Invalid metadata name "${name}"`,
@@ -158,7 +158,7 @@ function encodeValue(name: string, value: MetadataValue): string {
       `Invalid value for metadata "${name}": a name that ends in -bin requires bytes`,
     );
   }
-  if (TEXT_VALUE.test(value)) return value;
+  if (TEXT_VALUE_PATTERN.test(value)) return value;
   throw new ProglogError(
     "invalid_argument",
     `Invalid value for metadata "${name}": must be printable ASCII`,

@@ -45,7 +45,7 @@ export function parseRequestHead(headers: HeaderList): HeadResult {
   if (timeout !== undefined && timeoutMs === undefined) {
     return reject(invalidTimeoutError(timeout));
   }
-  const acceptsGzip = fields.accepted.includes("gzip");
+  const acceptsGzip = fields.acceptEncoding.includes("gzip");
   return {
     ok: true,
     head: {
@@ -78,7 +78,7 @@ export function listBytes(headers: HeaderList): number {
 
 /** Extracts the relevant fields in a single pass. */
 function pickFields(headers: HeaderList) {
-  let method = "", path = "", contentType = "", accepted = "";
+  let method = "", path = "", contentType = "", acceptEncoding = "";
   let timeout: string | undefined;
   let encoding = "identity";
   for (const [name, value] of headers) {
@@ -87,9 +87,16 @@ function pickFields(headers: HeaderList) {
     else if (name === "content-type") contentType = value;
     else if (name === "grpc-timeout") timeout = value;
     else if (name === "grpc-encoding") encoding = value;
-    else if (name === "grpc-accept-encoding") accepted = value;
+    else if (name === "grpc-accept-encoding") acceptEncoding = value;
   }
-  return { method, path, contentType, timeout, encoding, accepted };
+  return {
+    method,
+    path,
+    contentType,
+    timeout,
+    encoding,
+    acceptEncoding,
+  };
 }
 
 /**
@@ -133,7 +140,7 @@ const UNIT_MS: Readonly<Record<string, number>> = {
   u: 0.001,
   n: 0.000_001,
 };
-const DIGITS_LIMIT = 100_000_000;
+const TIMEOUT_VALUE_LIMIT = 100_000_000;
 
 /**
  * Parses a `grpc-timeout` value into milliseconds, possibly fractional. Returns
@@ -152,8 +159,8 @@ export function parseTimeout(value: string): number | undefined {
 export function formatTimeout(timeoutMs: number): string {
   for (const unit of ["m", "S", "M"]) {
     const count = Math.max(1, Math.ceil(timeoutMs / (UNIT_MS[unit] ?? 1)));
-    if (count < DIGITS_LIMIT) return `${count}${unit}`;
+    if (count < TIMEOUT_VALUE_LIMIT) return `${count}${unit}`;
   }
   const hours = Math.ceil(timeoutMs / 3_600_000);
-  return `${Math.min(hours, DIGITS_LIMIT - 1)}H`;
+  return `${Math.min(hours, TIMEOUT_VALUE_LIMIT - 1)}H`;
 }

@@ -31,7 +31,7 @@ interface Waiter {
   readonly reject: (error: StatusError) => void;
 }
 
-type Session = Pick<ServerSession, "queuedBytes" | "sendableNow">;
+type Session = Pick<ServerSession, "queuedBytes" | "getSendableBytes">;
 
 /**
  * Grants memory reservations for the responses of one connection, in order of
@@ -42,7 +42,7 @@ export class ResponseBudget {
   readonly #budget: MemoryBudget | undefined;
   #reservedBytes = 0;
   /** Calls that wait for a reservation, oldest first. */
-  #waiting: Waiter[] = [];
+  #waiters: Waiter[] = [];
 
   /**
    * Creates the budget of one connection. `budget` is the server's limit on the
@@ -55,14 +55,14 @@ export class ResponseBudget {
 
   /** Reserves up to `bytes` for one response. Rejects if the call ends first. */
   reserve(call: Call, bytes: number): Promise<ResponseReservation> {
-    if (this.#waiting.length === 0 && this.#fits(bytes)) {
+    if (this.#waiters.length === 0 && this.#fits(bytes)) {
       return Promise.resolve(this.#grant(bytes));
     }
     const { promise, ...resolvers } = Promise.withResolvers<
       ResponseReservation
     >();
-    const waiting = { call, bytes, ...resolvers };
-    if (!this.#bypass(waiting)) this.#waiting.push(waiting);
+    const waiter = { call, bytes, ...resolvers };
+    if (!this.#tryGrantOutOfOrder(waiter)) this.#waiters.push(waiter);
     return promise;
   }
 
@@ -71,24 +71,26 @@ export class ResponseBudget {
    * written.
    */
   grantPending(): void {
-    if (this.#waiting.length === 0) return;
-    while (this.#waiting.length > 0) {
-      const { call, bytes, resolve, reject } = this.#waiting[0]!;
+    if (this.#waiters.length === 0) return;
+    while (this.#waiters.length > 0) {
+      const { call, bytes, resolve, reject } = this.#waiters[0]!;
       if (!call.isClosed && !this.#fits(bytes)) break;
-      this.#waiting.shift();
+      this.#waiters.shift();
       if (call.isClosed) reject(call.failure ?? callEndedError());
       else resolve(this.#grant(bytes));
     }
-    const index = this.#waiting.findIndex((waiting) => this.#bypass(waiting));
-    if (index >= 0) this.#waiting.splice(index, 1);
+    const index = this.#waiters.findIndex((waiter) =>
+      this.#tryGrantOutOfOrder(waiter)
+    );
+    if (index >= 0) this.#waiters.splice(index, 1);
   }
 
   /** Rejects the reservations of a call that has ended. */
   cancel(call: Call): void {
-    if (this.#waiting.length === 0) return;
-    const cancelled = this.#waiting.filter((waiter) => waiter.call === call);
+    if (this.#waiters.length === 0) return;
+    const cancelled = this.#waiters.filter((waiter) => waiter.call === call);
     if (cancelled.length === 0) return;
-    this.#waiting = this.#waiting.filter((waiter) => waiter.call !== call);
+    this.#waiters = this.#waiters.filter((waiter) => waiter.call !== call);
     for (const waiter of cancelled) {
       waiter.reject(call.failure ?? callEndedError());
     }
@@ -110,10 +112,10 @@ export class ResponseBudget {
    * call with an open window is granted what it can send at once, which adds no
    * backlog. Returns whether the reservation was granted.
    */
-  #bypass({ call, bytes, resolve }: Waiter): boolean {
+  #tryGrantOutOfOrder({ call, bytes, resolve }: Waiter): boolean {
     const session = this.#session;
     if (this.#reservedBytes > 0) return false;
-    const sendableBytes = session.sendableNow?.(call.streamId) ?? 0;
+    const sendableBytes = session.getSendableBytes?.(call.streamId) ?? 0;
     if (sendableBytes === 0 || session.queuedBytes > BACKLOG_MAX_BYTES) {
       return false;
     }

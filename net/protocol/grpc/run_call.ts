@@ -12,7 +12,7 @@ import type { InterceptedCall, Peer } from "./types.ts";
 export interface CallHooks
   extends
     Pick<ServerHooks, "intercept" | "onHandlerError" | "onCallEnd">,
-    Required<Pick<ServerHooks, "statusOf">> {
+    Required<Pick<ServerHooks, "mapError">> {
   readonly clock: Pick<Clock, "monotonicMs">;
 }
 
@@ -38,7 +38,7 @@ export async function runCall<T>(
     code = error.code;
     throw error;
   } finally {
-    counts.end(code, startedMs);
+    counts.recordEnd(code, startedMs);
     hooks.onCallEnd?.(call, code);
   }
 }

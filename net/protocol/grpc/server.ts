@@ -1,6 +1,6 @@
 /**
  * The gRPC server, which owns the methods and the connections. It does no I/O
- * itself: `grpcHandler` connects it to the sockets of a listener.
+ * itself: `createGrpcHandler` connects it to the sockets of a listener.
  */
 import { BufferPool } from "../../../core/buffer_pool.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
@@ -23,8 +23,8 @@ import type { Metadata } from "./metadata.ts";
 import { MESSAGE_SIZE_MAX_DEFAULT_BYTES } from "./framing.ts";
 import { ServerConnection } from "./server_connection.ts";
 import {
+  buildResponseHeaders,
   createServerSettings,
-  responseHeads,
   type ServerHooks,
   type ServerSettings,
 } from "./connection_host.ts";
@@ -83,14 +83,14 @@ export interface GrpcServerOptions extends ServerHooks {
 export class GrpcServer {
   readonly #clock: Clock;
   readonly #methods: ReadonlyMap<string, CountedMethod>;
-  readonly #otherCounts: CallCounts;
+  readonly #unknownMethodCounts: CallCounts;
   readonly #settings: ServerSettings;
   readonly #deadlines: DeadlineQueue;
   readonly #connections = new Set<ServerConnection>();
   readonly #inboundBudget: MemoryBudget;
   readonly #inflateSlots = new InflateSlots();
   readonly #onConnection: GrpcServerOptions["onConnection"];
-  #announced: HeaderList = [];
+  #commonFields: HeaderList = [];
 
   constructor(options: GrpcServerOptions) {
     this.#clock = options.clock;
@@ -100,7 +100,7 @@ export class GrpcServer {
       options.inboundMaxBytes ?? INBOUND_MAX_BYTES,
     );
     const turnClock = new TurnClock(options.clock);
-    this.#otherCounts = new CallCounts(turnClock);
+    this.#unknownMethodCounts = new CallCounts(turnClock);
     const { messageSizeMaxBytes = MESSAGE_SIZE_MAX_DEFAULT_BYTES } = options;
     this.#methods = new Map([...options.methods].map(([path, method]) => {
       const { requestBytesMax = messageSizeMaxBytes } = method;
@@ -113,7 +113,7 @@ export class GrpcServer {
     this.#settings = createServerSettings({
       ...options,
       methods: this.#methods,
-      otherCounts: this.#otherCounts,
+      unknownMethodCounts: this.#unknownMethodCounts,
       deadlines: this.#deadlines,
       messageSizeMaxBytes,
       responseCompression: options.responseCompression ?? "identity",
@@ -136,7 +136,7 @@ export class GrpcServer {
     } = {},
   ): ServerConnection {
     const nowMs = this.#clock.monotonicMs();
-    const closed = this.#onConnection?.(peer);
+    const notifyClosed = this.#onConnection?.(peer);
     const connection = new ServerConnection({
       session: session ??
         createServerConnection({ limits: SERVER_HTTP2_LIMITS, nowMs }),
@@ -150,7 +150,7 @@ export class GrpcServer {
       wake,
       onClosed: (connection) => {
         this.#connections.delete(connection);
-        closed?.();
+        notifyClosed?.();
       },
     });
     this.#connections.add(connection);
@@ -158,10 +158,10 @@ export class GrpcServer {
   }
 
   /** Sets metadata to send in the headers of every later response. */
-  announce(metadata: Metadata): void {
+  setCommonMetadata(metadata: Metadata): void {
     const fields = metadata.fields();
-    this.#announced = fields;
-    this.#settings.heads = responseHeads(fields);
+    this.#commonFields = fields;
+    this.#settings.responseHeaders = buildResponseHeaders(fields);
   }
 
   /** The memory held by unfinished requests, across all connections. */
@@ -178,12 +178,16 @@ export class GrpcServer {
     kind: MethodHandler["kind"];
     counts: CallCounts;
   }[] {
-    const known = [...this.#methods].map(([path, { kind, counts }]) => ({
+    const methodCounts = [...this.#methods].map(([path, { kind, counts }]) => ({
       path,
       kind,
       counts,
     }));
-    return [...known, { path: "", kind: "unary", counts: this.#otherCounts }];
+    return [...methodCounts, {
+      path: "",
+      kind: "unary",
+      counts: this.#unknownMethodCounts,
+    }];
   }
 
   /** The methods by path, for other protocols that run the same handlers. */
@@ -191,9 +195,9 @@ export class GrpcServer {
     return this.#methods;
   }
 
-  /** The fields set by `announce`, for use in non-gRPC responses. */
-  get announced(): HeaderList {
-    return this.#announced;
+  /** The fields set by `setCommonMetadata`, for use in non-gRPC responses. */
+  get commonFields(): HeaderList {
+    return this.#commonFields;
   }
 
   /** The number of open connections. */
@@ -217,7 +221,7 @@ export class GrpcServer {
 /** Maximum output held for clients that do not read, across all connections. */
 const OUTPUT_MAX_BYTES = 48 * 1024 * 1024;
 
-/** Options for `grpcHandler`. */
+/** Options for `createGrpcHandler`. */
 export interface ServeOptions {
   readonly server: GrpcServer;
   readonly clock: Clock;
@@ -233,7 +237,7 @@ export interface ServeOptions {
  * Returns the listener's handler for the ALPN protocol "h2" or, with
  * `options.session`, for "http/1.1".
  */
-export function grpcHandler(options: ServeOptions): ConnectionHandler {
+export function createGrpcHandler(options: ServeOptions): ConnectionHandler {
   const budget = new MemoryBudget(OUTPUT_MAX_BYTES);
   const buffers = new BufferPool();
   return ({ socket, identity, address, firstBytes }) => {

@@ -36,10 +36,10 @@ import {
 } from "./request_head.ts";
 import { ServerStream } from "./server_stream.ts";
 import {
+  encodeStatus,
   resetErrorToCode,
   STATUS,
   StatusError,
-  statusFields,
 } from "./status.ts";
 import type { Peer } from "./types.ts";
 
@@ -71,9 +71,9 @@ export class ServerConnection implements WireProtocol, ConnectionHost {
   readonly settings: ServerSettings;
   readonly peer: Peer;
   readonly wake: () => void;
-  readonly inbound: MemoryShare;
+  readonly inboundMemory: MemoryShare;
   readonly inflater: Inflater;
-  readonly responses: ResponseBudget;
+  readonly responseBudget: ResponseBudget;
   readonly buffers: BufferPool | undefined;
   readonly #onClosed: (connection: ServerConnection) => void;
   readonly #streams = new IdTable<ConnectionStream>();
@@ -85,18 +85,18 @@ export class ServerConnection implements WireProtocol, ConnectionHost {
   #pingCount = 0;
   #nowMs: number;
   /** The earliest time at which a stream or frame can time out. */
-  #dueMs = Infinity;
+  #earliestTimeoutMs = Infinity;
   /**
    * When the scheduled timeout check runs. One timer serves all streams of the
    * connection.
    */
-  #checkAtMs = Infinity;
+  #scheduledCheckMs = Infinity;
   #checkTimer: Deadline | undefined;
   /**
    * The session's frame count at the last check, or -1 if no frame was
    * incomplete.
    */
-  #framesSeen = -1;
+  #lastFrameCount = -1;
   /** When a check first saw the current incomplete frame. */
   #midFrameSinceMs = 0;
   #isClosed = false;
@@ -119,12 +119,15 @@ export class ServerConnection implements WireProtocol, ConnectionHost {
     this.wake = options.wake;
     this.buffers = options.buffers;
     this.#onClosed = options.onClosed;
-    this.inbound = options.inboundBudget.join(
+    this.inboundMemory = options.inboundBudget.join(
       () => this.#evict(),
       INBOUND_MAX_BYTES,
     );
     this.inflater = new Inflater(options.inflateSlots);
-    this.responses = new ResponseBudget(options.session, options.outputBudget);
+    this.responseBudget = new ResponseBudget(
+      options.session,
+      options.outputBudget,
+    );
     this.#nowMs = options.nowMs;
     this.#midFrameSinceMs = options.nowMs;
   }
@@ -155,17 +158,23 @@ export class ServerConnection implements WireProtocol, ConnectionHost {
     this.#nowMs = nowMs;
     for (const event of this.session.receive(chunk, nowMs)) this.#handle(event);
     if (this.session.isMidFrame) {
-      this.#dueMs = Math.min(this.#dueMs, nowMs + CHECK_INTERVAL_MS);
+      this.#earliestTimeoutMs = Math.min(
+        this.#earliestTimeoutMs,
+        nowMs + CHECK_INTERVAL_MS,
+      );
     }
-    if (this.#dueMs < this.#checkAtMs) this.#scheduleCheck();
+    if (this.#earliestTimeoutMs < this.#scheduledCheckMs) this.#scheduleCheck();
   }
 
   #scheduleCheck(): void {
     if (this.#isClosed) return;
     const { deadlines } = this.settings;
     if (this.#checkTimer !== undefined) deadlines.remove(this.#checkTimer);
-    this.#checkAtMs = this.#dueMs;
-    this.#checkTimer = deadlines.add(this.#checkAtMs, () => this.#expire());
+    this.#scheduledCheckMs = this.#earliestTimeoutMs;
+    this.#checkTimer = deadlines.add(
+      this.#scheduledCheckMs,
+      () => this.#expire(),
+    );
   }
 
   /**
@@ -173,25 +182,28 @@ export class ServerConnection implements WireProtocol, ConnectionHost {
    * check if needed.
    */
   #expire(): void {
-    const nowMs = Math.max(this.#nowMs, this.#checkAtMs);
+    const nowMs = Math.max(this.#nowMs, this.#scheduledCheckMs);
     this.#nowMs = nowMs;
-    this.#checkAtMs = Infinity;
+    this.#scheduledCheckMs = Infinity;
     this.#expireFrame();
-    this.#dueMs = this.session.isMidFrame
+    this.#earliestTimeoutMs = this.session.isMidFrame
       ? nowMs + CHECK_INTERVAL_MS
       : Infinity;
     for (const stream of this.#streams.values()) {
-      this.#dueMs = Math.min(this.#dueMs, stream.expire(nowMs));
+      this.#earliestTimeoutMs = Math.min(
+        this.#earliestTimeoutMs,
+        stream.expire(nowMs),
+      );
     }
-    if (this.#dueMs < Infinity) this.#scheduleCheck();
+    if (this.#earliestTimeoutMs < Infinity) this.#scheduleCheck();
   }
 
   /** Aborts the connection if one frame has been incomplete for too long. */
   #expireFrame(): void {
     const { isMidFrame, frameCount } = this.session;
-    if (!isMidFrame) this.#framesSeen = -1;
-    else if (frameCount !== this.#framesSeen) {
-      this.#framesSeen = frameCount;
+    if (!isMidFrame) this.#lastFrameCount = -1;
+    else if (frameCount !== this.#lastFrameCount) {
+      this.#lastFrameCount = frameCount;
       this.#midFrameSinceMs = this.#nowMs;
     } else if (this.#nowMs - this.#midFrameSinceMs >= FRAME_TIMEOUT_MS) {
       this.session.abort("Timed out reading a frame");
@@ -217,7 +229,7 @@ export class ServerConnection implements WireProtocol, ConnectionHost {
   takeOutput(): readonly Uint8Array[] {
     const output = this.session.takeOutput();
     for (const event of this.session.takeEvents()) this.#handle(event);
-    this.responses.grantPending();
+    this.responseBudget.grantPending();
     return output;
   }
 
@@ -241,13 +253,13 @@ export class ServerConnection implements WireProtocol, ConnectionHost {
     if (this.#checkTimer !== undefined) {
       this.settings.deadlines.remove(this.#checkTimer);
     }
-    this.inbound.leave();
+    this.inboundMemory.leave();
     this.#onClosed(this);
   }
 
   removeStream(stream: ConnectionStream): void {
     this.#streams.delete(stream.streamId);
-    this.responses.cancel(stream);
+    this.responseBudget.cancel(stream);
   }
 
   /**
@@ -268,7 +280,7 @@ export class ServerConnection implements WireProtocol, ConnectionHost {
    */
   #handle(event: Http2Event): void {
     if (event.kind !== "headers" && event.kind !== "data") {
-      return this.#handleOther(event);
+      return this.#handleControlEvent(event);
     }
     const { streamId } = event;
     let stream = this.#streams.get(streamId);
@@ -279,10 +291,17 @@ export class ServerConnection implements WireProtocol, ConnectionHost {
     } else return this.session.releaseCredit(streamId, event.creditBytes);
     if (stream === undefined || stream.isClosed) return;
     if (event.endStream) stream.onRequestEnd();
-    else this.#dueMs = Math.min(this.#dueMs, this.#nowMs + CHECK_INTERVAL_MS);
+    else {
+      this.#earliestTimeoutMs = Math.min(
+        this.#earliestTimeoutMs,
+        this.#nowMs + CHECK_INTERVAL_MS,
+      );
+    }
   }
 
-  #handleOther(event: Exclude<Http2Event, { kind: "headers" | "data" }>): void {
+  #handleControlEvent(
+    event: Exclude<Http2Event, { kind: "headers" | "data" }>,
+  ): void {
     switch (event.kind) {
       case "reset":
         return this.#streams.get(event.streamId)?.abort(
@@ -312,20 +331,23 @@ export class ServerConnection implements WireProtocol, ConnectionHost {
    */
   #open(event: Http2Event & { kind: "headers" }): ConnectionStream | undefined {
     const { streamId, headers } = event;
-    const last = this.#lastHead;
-    const result = last?.headers === headers
-      ? last.result
+    const cached = this.#lastHead;
+    const result = cached?.headers === headers
+      ? cached.result
       : parseRequestHead(headers);
     if (!result.ok) return this.#openHttp(event, result.rejection);
     const { head } = result;
-    if (last?.result !== result && head.listBytes <= CACHED_HEAD_BYTES_MAX) {
+    if (cached?.result !== result && head.listBytes <= CACHED_HEAD_BYTES_MAX) {
       this.#lastHead = { headers, result };
     }
     const method = this.settings.methods.get(head.path);
     const stream = new ServerStream(this, { streamId, head, headers, method });
     this.#streams.set(streamId, stream);
     stream.begin();
-    this.#dueMs = Math.min(this.#dueMs, stream.deadlineMs ?? Infinity);
+    this.#earliestTimeoutMs = Math.min(
+      this.#earliestTimeoutMs,
+      stream.deadlineMs ?? Infinity,
+    );
     return stream;
   }
 
@@ -371,6 +393,6 @@ function rejectionHeaders(rejection: HeadRejection): HeaderList {
     [":status", "200"],
     ["content-type", "application/grpc"],
     ["grpc-accept-encoding", ACCEPT_ENCODING],
-    ...statusFields(rejection.error),
+    ...encodeStatus(rejection.error),
   ];
 }

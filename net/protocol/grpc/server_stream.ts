@@ -30,7 +30,7 @@ import {
 } from "./framing.ts";
 import { Metadata } from "./metadata.ts";
 import { listBytes, type RequestHead } from "./request_head.ts";
-import { STATUS, StatusError, statusFields } from "./status.ts";
+import { encodeStatus, STATUS, StatusError } from "./status.ts";
 import { StreamLifecycle } from "./stream_lifecycle.ts";
 import type { InterceptedCall, Peer, ResponseReservation } from "./types.ts";
 
@@ -63,7 +63,7 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
   readonly #method: CountedMethod | undefined;
   readonly #counts: CallCounts;
   readonly #headers: HeaderList;
-  readonly #inbound: MessageDecoder;
+  readonly #decoder: MessageDecoder;
   /** The algorithm for request messages that have the compressed flag. */
   readonly #inboundCompression: Compression;
   /**
@@ -84,7 +84,7 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
   #metadata: Metadata | undefined;
   #trailers: Metadata | undefined;
   /** Estimated memory of the call itself and its request headers. */
-  readonly #headBytes: number;
+  readonly #overheadBytes: number;
   /** The size of the decompressed message that the handler is processing. */
   #decompressedBytes = 0;
 
@@ -102,14 +102,14 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
     this.#lifecycle = new StreamLifecycle(host, this);
     this.session = host.session;
     this.#method = method;
-    this.#counts = method?.counts ?? settings.otherCounts;
+    this.#counts = method?.counts ?? settings.unknownMethodCounts;
     this.#counts.started += 1;
     this.streamId = streamId;
     this.path = head.path;
     this.peer = host.peer;
     this.startedMs = nowMs;
-    this.#progress = { sinceMs: nowMs, bytes: 0 };
-    this.#headBytes = CALL_OVERHEAD_BYTES +
+    this.#progress = { startedMs: nowMs, bytes: 0 };
+    this.#overheadBytes = CALL_OVERHEAD_BYTES +
       HEADER_MEMORY_FACTOR * head.listBytes;
     this.deadlineMs = head.timeoutMs === undefined
       ? undefined
@@ -119,7 +119,7 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
       ? settings.responseCompression
       : "identity";
     this.#inboundCompression = head.compression;
-    this.#inbound = new MessageDecoder(
+    this.#decoder = new MessageDecoder(
       method?.requestBytesMax ?? settings.messageSizeMaxBytes,
     );
   }
@@ -156,7 +156,7 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
   }
 
   reserveResponse(bytes: number): Promise<ResponseReservation> {
-    return this.#host.responses.reserve(this, bytes);
+    return this.#host.responseBudget.reserve(this, bytes);
   }
 
   // Receiving the request.
@@ -189,18 +189,18 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
     creditBytes: number,
     { endStream }: { readonly endStream: boolean },
   ): void {
-    const inbound = this.#inbound;
+    const decoder = this.#decoder;
     const progress = this.#progress;
-    if (this.#requests !== undefined && inbound.partialBytes === 0) {
-      progress.sinceMs = this.#host.nowMs;
+    if (this.#requests !== undefined && decoder.partialBytes === 0) {
+      progress.startedMs = this.#host.nowMs;
       progress.bytes = 0;
     }
     progress.bytes += chunk.length;
     try {
-      let bytes = inbound.next(chunk);
+      let bytes = decoder.next(chunk);
       while (bytes !== undefined && !this.isClosed) {
         const compression = this.#inboundCompression;
-        const { encoding, sizeMaxBytes } = inbound;
+        const { encoding, sizeMaxBytes } = decoder;
         const message = encoding === "plain"
           ? bytes
           : new CompressedMessage(bytes, { compression, sizeMaxBytes });
@@ -209,10 +209,10 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
         else if (this.#request === undefined) {
           this.#request = endStream ? message : detachMessage(message);
         } else this.fail(messageCountError("more than one message"));
-        bytes = inbound.next();
+        bytes = decoder.next();
       }
     } catch (error) {
-      this.fail(this.#host.settings.statusOf(error, this));
+      this.fail(this.#host.settings.mapError(error, this));
     }
     if (this.#requests === undefined) {
       this.session.releaseCredit(this.streamId, creditBytes);
@@ -230,10 +230,10 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
   async onRequestEnd(): Promise<void> {
     this.#isRequestDone = true;
     if (this.isClosed) return;
-    if (this.#inbound.partialBytes > 0) {
+    if (this.#decoder.partialBytes > 0) {
       return this.fail(truncatedMessageError());
     }
-    if (this.#host.inbound.isExhausted) return this.evict();
+    if (this.#host.inboundMemory.isExhausted) return this.evict();
     if (this.#requests !== undefined) return this.#requests.end();
     const request = this.#request;
     if (request === undefined) {
@@ -241,15 +241,15 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
     }
     const method = this.#method;
     try {
-      const plain = request instanceof Uint8Array
+      const decompressed = request instanceof Uint8Array
         ? request
         : await this.#decompress(request);
       if (this.isClosed) return;
       this.#lifecycle.markRunning();
       if (method?.kind === "server_stream") {
-        this.#runStreaming((sink) => method.handle(plain, sink, this));
+        this.#runStreaming((sink) => method.handle(decompressed, sink, this));
       } else if (method?.kind === "unary") {
-        const response = await method.handle(plain, this);
+        const response = await method.handle(decompressed, this);
         if (this.isClosed) return;
         // Do not wake the connection yet: the trailers belong in the same write.
         this.#openSink(doNothing).send(response);
@@ -272,7 +272,7 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
   #openSink(wake: () => void): StreamSink {
     const { settings } = this.#host;
     return this.#sink = new StreamSink(this, {
-      head: settings.heads[this.compression],
+      head: settings.responseHeaders[this.compression],
       wake,
       counts: this.#counts,
     });
@@ -282,7 +282,7 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
   #succeed(): void {
     if (this.isClosed) return;
     this.#sink?.sendHead();
-    this.#close(this.#host.settings.trailersOk);
+    this.#close(this.#host.settings.okTrailers);
   }
 
   /** Releases credit and memory after the handler has read a message. */
@@ -300,12 +300,12 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
   async #decompress(message: CompressedMessage): Promise<Uint8Array> {
     this.#decompressedBytes = message.uncompressedBytes;
     this.#updateHeldBytes();
-    const plain = await this.#host.inflater.inflate(
+    const decompressed = await this.#host.inflater.inflate(
       message,
       () => !this.isClosed,
     );
     if (this.failure !== undefined) throw this.failure;
-    return plain;
+    return decompressed;
   }
 
   /**
@@ -313,8 +313,8 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
    * unread.
    */
   #releaseCredit(): void {
-    const unread = this.isClosed ? 0 : this.#requests?.queuedBytes ?? 0;
-    if (this.#heldCreditBytes === 0 || unread > UNREAD_HIGH_BYTES) return;
+    const unreadBytes = this.isClosed ? 0 : this.#requests?.queuedBytes ?? 0;
+    if (this.#heldCreditBytes === 0 || unreadBytes > UNREAD_HIGH_BYTES) return;
     this.session.releaseCredit(this.streamId, this.#heldCreditBytes);
     this.#heldCreditBytes = 0;
   }
@@ -325,7 +325,8 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
    */
   #updateHeldBytes(): void {
     this.#lifecycle.setHeldBytes(
-      this.#headBytes + this.#decompressedBytes + this.#inbound.partialBytes +
+      this.#overheadBytes + this.#decompressedBytes +
+        this.#decoder.partialBytes +
         (this.#requests?.queuedBytes ?? this.#request?.length ?? 0),
     );
   }
@@ -347,7 +348,7 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
   expire(nowMs: number): number {
     const { deadlineMs = Infinity } = this;
     const isArriving = !this.#isRequestDone &&
-      (this.#requests === undefined || this.#inbound.partialBytes > 0);
+      (this.#requests === undefined || this.#decoder.partialBytes > 0);
     if (nowMs >= deadlineMs) this.fail(deadlineError());
     else if (isArriving && isTooSlow(this.#progress, nowMs)) {
       this.fail(requestTimeoutError());
@@ -361,16 +362,16 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
   // Sending the response.
 
   onWritable(): void {
-    this.#sink?.writable();
+    this.#sink?.markWritable();
   }
 
   /** Ends the call with an error status, unless it has ended already. */
   fail(error: StatusError): void {
     if (this.isClosed) return;
-    const fields = [...statusFields(error), ...error.trailers.fields()];
+    const fields = [...encodeStatus(error), ...error.trailers.fields()];
     if (this.#sink?.isHeadSent === true) return this.#close(fields, error);
-    const { heads } = this.#host.settings;
-    this.#close([...heads[this.compression], ...fields], error);
+    const { responseHeaders } = this.#host.settings;
+    this.#close([...responseHeaders[this.compression], ...fields], error);
     // No response data is queued, so ask the client to stop sending (RFC 9113
     // section 8.1).
     if (!this.#isRequestDone) this.session.reset(this.streamId, NO_ERROR);
@@ -379,7 +380,7 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
   /** Converts a thrown value to a status and ends the call with it. */
   failWith(cause: unknown): void {
     if (this.isClosed) return;
-    this.fail(this.#host.settings.statusOf(cause, this));
+    this.fail(this.#host.settings.mapError(cause, this));
   }
 
   /**
@@ -399,7 +400,7 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
   #close(trailers: HeaderList | undefined, failure?: StatusError): void {
     const { settings } = this.#host;
     if (trailers !== undefined) {
-      const isPlainOk = trailers === settings.trailersOk && !this.#trailers;
+      const isPlainOk = trailers === settings.okTrailers && !this.#trailers;
       const fields = isPlainOk ? trailers : this.#withHandlerTrailers(trailers);
       this.session.sendHeaders(this.streamId, fields, END_STREAM);
     }
@@ -409,10 +410,10 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
       this.#requests?.drop(failure);
     }
     this.#request = undefined;
-    this.#inbound.drop();
+    this.#decoder.drop();
     this.#releaseCredit();
     const code = failure?.code ?? STATUS.OK;
-    this.#counts.end(code, this.startedMs);
+    this.#counts.recordEnd(code, this.startedMs);
     settings.onCallEnd?.(this, code);
     this.#host.wake();
   }

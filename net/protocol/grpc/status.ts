@@ -49,7 +49,7 @@ export const MESSAGE_CHARS_MAX = 1_024;
  * itself arrives.
  */
 const DETAILS_BYTES_MAX = 16 * 1_024;
-const NAMES = Object.keys(STATUS) as StatusName[];
+const STATUS_NAMES = Object.keys(STATUS) as StatusName[];
 
 /**
  * What is known about a failed call. "answered": the server sent a status,
@@ -94,11 +94,11 @@ export class StatusError extends Error {
 
 /** Returns the name of a status code, such as "OUT_OF_RANGE" for 11. */
 export function statusName(code: StatusCode): StatusName {
-  return NAMES[code] ?? "UNKNOWN";
+  return STATUS_NAMES[code] ?? "UNKNOWN";
 }
 
 /** Encodes a status as trailer fields, excluding its trailing metadata. */
-export function statusFields(error: StatusError): HeaderField[] {
+export function encodeStatus(error: StatusError): HeaderField[] {
   const fields: HeaderField[] = [["grpc-status", String(error.wireCode)]];
   if (error.message !== "") {
     const message = error.message.slice(0, MESSAGE_CHARS_MAX);
@@ -150,8 +150,8 @@ function parseDetails(headers: HeaderList): Uint8Array | undefined {
   if (text === undefined || !/^[A-Za-z0-9+/]*={0,2}$/.test(text)) {
     return undefined;
   }
-  const symbols = text.replace(/=+$/, "");
-  return symbols.length % 4 === 1 ? undefined : fromBase64(symbols);
+  const unpadded = text.replace(/=+$/, "");
+  return unpadded.length % 4 === 1 ? undefined : fromBase64(unpadded);
 }
 
 /**
@@ -184,12 +184,12 @@ function encodeBytes(message: string): string {
 export function decodeMessage(encoded: string): string {
   if (!encoded.includes("%")) return encoded;
   const bytes: number[] = [];
-  for (let at = 0; at < encoded.length; at++) {
-    const hex = encoded.slice(at + 1, at + 3);
-    if (encoded[at] === "%" && /^[0-9a-fA-F]{2}$/.test(hex)) {
+  for (let index = 0; index < encoded.length; index++) {
+    const hex = encoded.slice(index + 1, index + 3);
+    if (encoded[index] === "%" && /^[0-9a-fA-F]{2}$/.test(hex)) {
       bytes.push(Number.parseInt(hex, 16));
-      at += 2;
-    } else bytes.push(encoded.charCodeAt(at) & 0xff);
+      index += 2;
+    } else bytes.push(encoded.charCodeAt(index) & 0xff);
   }
   return new TextDecoder().decode(new Uint8Array(bytes));
 }

@@ -62,7 +62,7 @@ export class StreamLifecycle {
     const delta = (this.#isClosed ? 0 : bytes) - this.#heldBytes;
     if (delta === 0) return;
     this.#heldBytes += delta;
-    this.#host.inbound.add(delta);
+    this.#host.inboundMemory.add(delta);
   }
 
   /**

@@ -21,7 +21,7 @@ const DECODERS = {
 export type Coding = keyof typeof DECODERS;
 
 /** The supported codings, as a value for Accept-Encoding headers. */
-export const CODINGS = "gzip, deflate";
+export const ACCEPTED_CODINGS = "gzip, deflate";
 
 /**
  * Returns the coding that the header `field` names: "identity" if there is
@@ -49,7 +49,7 @@ function isCoding(name: string): name is Coding {
  * Returns the uncompressed size that the data declares, or 0 if the coding has
  * no such field. It is only a hint.
  */
-export function declaredSize(bytes: Uint8Array, coding: Coding): number {
+export function readDeclaredSize(bytes: Uint8Array, coding: Coding): number {
   return coding === "deflate" ? 0 : readGzipSize(bytes);
 }
 

@@ -20,11 +20,11 @@ import { isFieldValue } from "../../../core/field_text.ts";
 import { type HeaderList, INTERNAL_ERROR } from "../http2/mod.ts";
 import { getHeader, sendResponse, sendText, splitTarget } from "./response.ts";
 import {
+  ACCEPTED_CODINGS,
   type Coding,
-  CODINGS,
-  declaredSize,
   decode,
   parseCoding,
+  readDeclaredSize,
 } from "./content_coding.ts";
 import type {
   DecodeResult,
@@ -56,7 +56,7 @@ class RequestBody {
   ) {
     this.#bytesMax = options.bytesMax;
     this.#initialBytes = options.expectedBytes ?? INITIAL_BUFFER_BYTES;
-    this.#progress = { sinceMs: options.nowMs, bytes: 0 };
+    this.#progress = { startedMs: options.nowMs, bytes: 0 };
   }
 
   /** The allocated size of the buffer. */
@@ -118,9 +118,12 @@ const REQUEST_OVERHEAD_BYTES = 64 * 1024;
  * The challenge that every 401 response must carry (RFC 9110 section 15.5.2,
  * RFC 6750 section 3).
  */
-const CHALLENGE: HeaderList = [["www-authenticate", 'Bearer realm="proglog"']];
+const BEARER_CHALLENGE: HeaderList = [[
+  "www-authenticate",
+  'Bearer realm="proglog"',
+]];
 
-/** Options for `httpStreams`. */
+/** Options for `createHttpStreamOpener`. */
 export interface HttpOptions {
   /** Selects the handler and the body limit for each request. */
   readonly router: HttpRouter;
@@ -134,7 +137,7 @@ export interface HttpOptions {
    * decompressed, so that unauthenticated clients cannot cause much work with
    * little data.
    */
-  readonly identify?: (head: HttpHead) => void;
+  readonly authenticate?: (head: HttpHead) => void;
   /** Returns the value for the Date header. */
   readonly date: () => string;
   /**
@@ -150,7 +153,7 @@ export interface HttpOptions {
  * Returns the `openHttp` hook with which a `GrpcServer` serves non-gRPC
  * requests.
  */
-export function httpStreams(options: HttpOptions): OpenHttp {
+export function createHttpStreamOpener(options: HttpOptions): OpenHttp {
   return (host, request) => new HttpStream(host, options, request);
 }
 
@@ -214,8 +217,8 @@ class HttpStream implements ConnectionStream, HttpResponse {
     if (bodyBytesMax > 0 && length > bodyBytesMax) {
       return this.#reject(413, BODY_TOO_LARGE);
     }
-    const expected = getHeader(this.#head, "expect")?.toLowerCase();
-    if (expected !== "100-continue") return;
+    const expectation = getHeader(this.#head, "expect")?.toLowerCase();
+    if (expectation !== "100-continue") return;
     // Send 100 (Continue) even if the final response is already known. The HTTP
     // client of Java 17 hangs if it gets the final response instead.
     this.#host.session.sendContinue(this.streamId);
@@ -225,7 +228,7 @@ class HttpStream implements ConnectionStream, HttpResponse {
   onRequestEnd(): void {
     this.#isRequestDone = true;
     if (this.isClosed || this.#lifecycle.isRunning) return;
-    if (this.#host.inbound.isExhausted) return this.evict();
+    if (this.#host.inboundMemory.isExhausted) return this.evict();
     const body = this.#body.contents();
     if (body.length === 0) return this.#run(body);
     const coding = parseCoding(this.#head.headers, "content-encoding");
@@ -241,7 +244,7 @@ class HttpStream implements ConnectionStream, HttpResponse {
    */
   #authenticate(): string | undefined {
     try {
-      this.#options.identify?.(this.#head);
+      this.#options.authenticate?.(this.#head);
       return undefined;
     } catch (error) {
       return error instanceof Error ? error.message : String(error);
@@ -253,10 +256,12 @@ class HttpStream implements ConnectionStream, HttpResponse {
     this.#body.drop();
     if (decoded.ok) this.#run(decoded.bytes);
     else if (decoded.reason === "too_large") this.#reject(413, BODY_TOO_LARGE);
-    else {this.#reject(
+    else {
+      this.#reject(
         400,
         `The body is not valid ${coding} data, or is truncated`,
-      );}
+      );
+    }
   }
 
   async decode(
@@ -264,25 +269,25 @@ class HttpStream implements ConnectionStream, HttpResponse {
     coding: Coding,
     bytesMax: number,
   ): Promise<DecodeResult> {
-    const expectedBytes = declaredSize(bytes, coding);
+    const expectedBytes = readDeclaredSize(bytes, coding);
     const { nowMs } = this.#host;
     const decoded = new RequestBody({ bytesMax, nowMs, expectedBytes });
     this.#decoded = decoded;
-    let doneBytes = 0;
+    let decodedBytes = 0;
     const onChunk = (chunk: Uint8Array) => {
-      doneBytes += chunk.length;
+      decodedBytes += chunk.length;
       this.#options.onBytes?.(chunk.length);
       const isAdded = !this.isClosed && decoded.add(chunk) === "added";
       this.#updateHeldBytes();
       return isAdded;
     };
-    const end = await this.#host.inflater.enqueue({
+    const outcome = await this.#host.inflater.enqueue({
       run: () => decode(bytes, coding, onChunk),
       isWanted: () => !this.isClosed,
-      producedBytes: () => doneBytes,
+      producedBytes: () => decodedBytes,
     });
     if (this.failure !== undefined) throw this.failure;
-    if (end === "complete") {
+    if (outcome === "complete") {
       // Use a getter, so that the result does not refer to the buffer after
       // `#close`. The promise of a queued request is promoted to V8's old
       // generation, and would keep the buffer alive until the next full garbage
@@ -294,7 +299,10 @@ class HttpStream implements ConnectionStream, HttpResponse {
         },
       };
     }
-    return { ok: false, reason: end === "stopped" ? "too_large" : "corrupt" };
+    return {
+      ok: false,
+      reason: outcome === "stopped" ? "too_large" : "corrupt",
+    };
   }
 
   #run(body: Uint8Array): void {
@@ -356,7 +364,7 @@ class HttpStream implements ConnectionStream, HttpResponse {
   }
 
   reserveResponse(bytes: number): Promise<ResponseReservation> {
-    return this.#host.responses.reserve(this, bytes);
+    return this.#host.responseBudget.reserve(this, bytes);
   }
 
   start(status: number, headers: HeaderList): void {
@@ -366,10 +374,10 @@ class HttpStream implements ConnectionStream, HttpResponse {
       [":status", String(status)],
       ["date", date()],
       ...headers,
-      ...(status === 401 ? CHALLENGE : []),
+      ...(status === 401 ? BEARER_CHALLENGE : []),
       ...(responseHeaders?.(this.#head) ?? []),
     ];
-    checkValues(head);
+    assertValidHeaderValues(head);
     this.#isStarted = true;
     this.#host.session.sendHeaders(this.streamId, head, MORE_FOLLOWS);
     this.#host.wake();
@@ -416,10 +424,10 @@ class HttpStream implements ConnectionStream, HttpResponse {
       status: 415,
       headers: [
         ["content-type", "text/plain; charset=utf-8"],
-        ["accept-encoding", CODINGS],
+        ["accept-encoding", ACCEPTED_CODINGS],
       ],
       body: new TextEncoder().encode(
-        `Unsupported Content-Encoding: use ${CODINGS} or none\n`,
+        `Unsupported Content-Encoding: use ${ACCEPTED_CODINGS} or none\n`,
       ),
     });
   }
@@ -453,7 +461,7 @@ class HttpStream implements ConnectionStream, HttpResponse {
  * Throws if a header value is invalid. It runs before encoding, so that no
  * partial header block is sent.
  */
-function checkValues(headers: HeaderList): void {
+function assertValidHeaderValues(headers: HeaderList): void {
   const invalid = headers.find(([, value]) => !isFieldValue(value));
   if (invalid === undefined) return;
   throw new Error(`Invalid value for the response header ${invalid[0]}`);

@@ -14,30 +14,33 @@ export function getHeader(
 
 /** Splits a request target into its path and query. */
 export function splitTarget(target: string): { path: string; query: string } {
-  const at = target.indexOf("?");
-  return at === -1
-    ? { path: target, query: "" }
-    : { path: target.slice(0, at), query: target.slice(at + 1) };
+  const queryStart = target.indexOf("?");
+  return queryStart === -1 ? { path: target, query: "" } : {
+    path: target.slice(0, queryStart),
+    query: target.slice(queryStart + 1),
+  };
 }
 
 /**
  * The header that stops nginx from buffering a streamed response. nginx does
  * not forward it to the client.
  */
-export const UNBUFFERED: HeaderList = [["x-accel-buffering", "no"]];
+export const NO_BUFFERING_HEADERS: HeaderList = [["x-accel-buffering", "no"]];
 
 /**
  * Returns a function that formats the Date header (RFC 9110 section 6.6.1),
  * cached for each second.
  */
-export function httpDate(clock: Pick<Clock, "wallMs">): () => string {
-  let second = -1;
-  let text = "";
+export function createDateFormatter(
+  clock: Pick<Clock, "wallMs">,
+): () => string {
+  let cachedSecond = -1;
+  let cachedText = "";
   return () => {
-    const now = Math.floor(clock.wallMs() / 1_000);
-    if (now === second) return text;
-    second = now;
-    return text = new Date(now * 1_000).toUTCString();
+    const currentSecond = Math.floor(clock.wallMs() / 1_000);
+    if (currentSecond === cachedSecond) return cachedText;
+    cachedSecond = currentSecond;
+    return cachedText = new Date(currentSecond * 1_000).toUTCString();
   };
 }
 

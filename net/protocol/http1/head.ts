@@ -32,7 +32,7 @@ export const QUEUE_HIGH_BYTES = 256 * 1024;
  * connection is closed. The resulting time exceeds both the advertised timeout
  * and the 60 s for which proxies usually keep an idle connection.
  */
-export const IDLE_PINGS_MAX = 4;
+export const IDLE_CHECKS_MAX = 4;
 /** The idle timeout that the Keep-Alive header advertises. */
 export const ADVERTISED_IDLE_SECONDS = 75;
 
@@ -51,7 +51,7 @@ export interface RequestHead {
   /** The length of the body in bytes, or "chunked". */
   readonly body: "chunked" | number;
   /** Whether the connection must close after the response. */
-  readonly isLast: boolean;
+  readonly closesConnection: boolean;
 }
 
 /**
@@ -69,9 +69,9 @@ type HeadResult =
 const END_OF_HEAD = "\r\n\r\n";
 const REQUEST_LINE = /^([A-Z]{1,16}) ([!-~]+) HTTP\/(\d)\.(\d)$/;
 /** A field line: a token, a colon, and a value without control characters. */
-const FIELD = /^([!#$%&'*+.^_`|~0-9A-Za-z-]+):([\t -~\x80-\xff]*)$/;
+const FIELD_LINE = /^([!#$%&'*+.^_`|~0-9A-Za-z-]+):([\t -~\x80-\xff]*)$/;
 /** Fields that describe the connection and are not passed to handlers. */
-const HOP_BY_HOP = new Set([
+const HOP_BY_HOP_FIELDS = new Set([
   "connection",
   "host",
   "keep-alive",
@@ -105,7 +105,7 @@ export function parseHead(bytes: Uint8Array): HeadResult {
   }
   const fields: HeaderField[] = [];
   for (const line of lines.slice(1)) {
-    const [, name, value = ""] = FIELD.exec(line) ?? [];
+    const [, name, value = ""] = FIELD_LINE.exec(line) ?? [];
     if (name === undefined) return error(400, "Malformed header field");
     fields.push([name.toLowerCase(), trimBlanks(value)]);
   }
@@ -130,7 +130,7 @@ function buildHead(
     return error(400, "Exactly one Host header is required");
   }
   const encodings = getAll("transfer-encoding");
-  const body = bodyLength(encodings, getAll("content-length"));
+  const body = parseBodyLength(encodings, getAll("content-length"));
   // An HTTP/1.0 sender may have forwarded chunks without parsing them (RFC 9112
   // section 6.1).
   if (body === undefined || (isHttp10 && encodings.length > 0)) {
@@ -139,10 +139,10 @@ function buildHead(
       "Invalid or conflicting Content-Length or Transfer-Encoding",
     );
   }
-  const connection = getAll("connection").join(",").split(",");
+  const connectionOptions = getAll("connection").join(",").split(",");
   const authority = parsedTarget.authority ?? hosts[0];
-  const endToEnd = fields.filter(([name]) =>
-    !HOP_BY_HOP.has(name) && !(isHttp10 && name === "expect")
+  const endToEndFields = fields.filter(([name]) =>
+    !HOP_BY_HOP_FIELDS.has(name) && !(isHttp10 && name === "expect")
   );
   const head: RequestHead = {
     method,
@@ -151,11 +151,13 @@ function buildHead(
       [":method", method],
       [":path", parsedTarget.path],
       ...(authority === undefined ? [] : [[":authority", authority] as const]),
-      ...endToEnd,
+      ...endToEndFields,
     ],
     body,
-    isLast: isHttp10 ||
-      connection.some((option) => trimBlanks(option).toLowerCase() === "close"),
+    closesConnection: isHttp10 ||
+      connectionOptions.some((option) =>
+        trimBlanks(option).toLowerCase() === "close"
+      ),
   };
   return { ok: true, head };
 }
@@ -164,7 +166,7 @@ function buildHead(
  * Returns the body length, or undefined if it is ambiguous and could allow
  * request smuggling (RFC 9112 section 6.3).
  */
-function bodyLength(
+function parseBodyLength(
   encodings: readonly string[],
   lengths: readonly string[],
 ): "chunked" | number | undefined {

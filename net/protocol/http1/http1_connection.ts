@@ -13,7 +13,7 @@ import { EMPTY_BYTES } from "../../../core/bytes.ts";
 import type { HeaderList, Http2Event, ServerSession } from "../http2/types.ts";
 import {
   ADVERTISED_IDLE_SECONDS,
-  IDLE_PINGS_MAX,
+  IDLE_CHECKS_MAX,
   PIPELINED_BYTES_MAX,
   QUEUE_HIGH_BYTES,
   type RequestError,
@@ -57,9 +57,9 @@ export class Http1Connection implements ServerSession {
   /**
    * The number of consecutive keepalive checks that found the connection idle.
    */
-  #idlePings = 0;
+  #idleCheckCount = 0;
   /** Whether the connection closes after the current request. */
-  #isLast = false;
+  #closesAfterResponse = false;
   /** Whether the connection has stopped reading input and producing output. */
   #isClosed = false;
   readonly headerListMaxBytes = Infinity;
@@ -70,12 +70,14 @@ export class Http1Connection implements ServerSession {
   }
 
   receive(chunk: Uint8Array): readonly Http2Event[] {
-    this.#idlePings = 0;
+    this.#idleCheckCount = 0;
     if (!this.#isClosed) {
       this.#reader.push(chunk);
       this.#read();
       this.#reader.detachInput();
-      if (this.#reader.bufferedBytes > PIPELINED_BYTES_MAX) this.#end();
+      if (this.#reader.bufferedBytes > PIPELINED_BYTES_MAX) {
+        this.#closeWithError();
+      }
     }
     return this.takeEvents();
   }
@@ -86,18 +88,18 @@ export class Http1Connection implements ServerSession {
    */
   #read(): void {
     while (!this.#isClosed && this.#exchange?.isRequestDone !== true) {
-      if (this.#exchange === undefined && this.#isLast) return;
+      if (this.#exchange === undefined && this.#closesAfterResponse) return;
       const event = this.#reader.next();
       if (event === undefined) return;
       switch (event.kind) {
         case "head":
-          this.#begin(event.head);
+          this.#beginExchange(event.head);
           break;
         case "data":
           this.#emitData(event.bytes);
           break;
         case "end":
-          this.#requestEnded();
+          this.#finishRequest();
           break;
         case "error":
           this.#reject(event.error);
@@ -105,12 +107,12 @@ export class Http1Connection implements ServerSession {
     }
   }
 
-  #begin(head: RequestHead): void {
+  #beginExchange(head: RequestHead): void {
     if (isGrpc(head)) {
       return this.#reject({ status: 505, message: "gRPC requires HTTP/2" });
     }
     const id = ++this.#requestCount;
-    if (head.isLast) this.#isLast = true;
+    if (head.closesConnection) this.#closesAfterResponse = true;
     this.#exchange = {
       id,
       response: new ResponseWriter(head, (bytes) => this.#write(bytes)),
@@ -138,7 +140,7 @@ export class Http1Connection implements ServerSession {
     });
   }
 
-  #requestEnded(): void {
+  #finishRequest(): void {
     const exchange = this.#exchange;
     if (exchange === undefined) return;
     exchange.isRequestDone = true;
@@ -171,14 +173,14 @@ export class Http1Connection implements ServerSession {
         ["content-type", "text/plain"],
         ["content-length", `${body.length}`],
       ];
-      response.writeHead(headers, { endStream: false, isLast: true });
+      response.writeHead(headers, { endStream: false, closesConnection: true });
       response.writeBody(body);
     }
-    this.#end(message);
+    this.#closeWithError(message);
   }
 
   /** Closes the connection once the queued output is written. */
-  #end(message = "Too much pipelined data"): void {
+  #closeWithError(message = "Too much pipelined data"): void {
     this.#isClosed = true;
     this.#events.push({ kind: "connection_error", errorCode: 1, message });
   }
@@ -192,8 +194,11 @@ export class Http1Connection implements ServerSession {
     if (exchange === undefined || exchange.response.isStarted) return;
     // After an early response, close the connection instead of reading the rest
     // of the request.
-    if (!exchange.isRequestDone) this.#isLast = true;
-    exchange.response.writeHead(headers, { endStream, isLast: this.#isLast });
+    if (!exchange.isRequestDone) this.#closesAfterResponse = true;
+    exchange.response.writeHead(headers, {
+      endStream,
+      closesConnection: this.#closesAfterResponse,
+    });
     if (endStream) this.#finishResponse(exchange);
   }
 
@@ -241,15 +246,17 @@ export class Http1Connection implements ServerSession {
 
   /**
    * Counts a keepalive check. HTTP/1.1 has no pings, so the connection is
-   * closed after `IDLE_PINGS_MAX` idle checks.
+   * closed after `IDLE_CHECKS_MAX` idle checks.
    */
   ping(): void {
-    this.#idlePings = this.#exchange === undefined ? this.#idlePings + 1 : 0;
-    if (this.#idlePings >= IDLE_PINGS_MAX) this.#isClosed = true;
+    this.#idleCheckCount = this.#exchange === undefined
+      ? this.#idleCheckCount + 1
+      : 0;
+    if (this.#idleCheckCount >= IDLE_CHECKS_MAX) this.#isClosed = true;
   }
 
   goAway(): void {
-    this.#isLast = true;
+    this.#closesAfterResponse = true;
   }
 
   abort(message: string): void {
@@ -292,7 +299,8 @@ export class Http1Connection implements ServerSession {
   }
 
   get isDone(): boolean {
-    return this.#isClosed || (this.#isLast && this.#exchange === undefined);
+    return this.#isClosed ||
+      (this.#closesAfterResponse && this.#exchange === undefined);
   }
 
   #findOpenExchange(streamId: number): Exchange | undefined {
@@ -369,7 +377,10 @@ class ResponseWriter {
 
   writeHead(
     headers: HeaderList,
-    { endStream, isLast }: { endStream: boolean; isLast: boolean },
+    { endStream, closesConnection }: {
+      endStream: boolean;
+      closesConnection: boolean;
+    },
   ): void {
     const status = headers.find(([name]) => name === ":status")?.[1] ?? "500";
     const fields = headers.filter(([name]) => !name.startsWith(":"));
@@ -382,7 +393,7 @@ class ResponseWriter {
     else if (!hasLength && !forbidsBody && endStream) {
       fields.push(["content-length", "0"]);
     }
-    fields.push(...(isLast ? CLOSE_HEADERS : KEEP_ALIVE_HEADERS));
+    fields.push(...(closesConnection ? CLOSE_HEADERS : KEEP_ALIVE_HEADERS));
     const isEmpty = forbidsBody || endStream || method === "HEAD";
     this.#bodyMode = isEmpty ? "empty" : isChunked ? "chunked" : "plain";
     const lines = fields.map(([name, value]) => `${name}: ${value}\r\n`);

@@ -103,11 +103,11 @@ export class RequestReader {
     const end = findHeadEnd(this.#input);
     if (end === undefined) {
       return this.#input.length > HEAD_BYTES_MAX
-        ? this.#error(431, "The request headers are too large")
+        ? this.#errorEvent(431, "The request headers are too large")
         : undefined;
     }
     if (end > HEAD_BYTES_MAX) {
-      return this.#error(431, "The request headers are too large");
+      return this.#errorEvent(431, "The request headers are too large");
     }
     const result = parseHead(this.#take(end));
     if (!result.ok) return { kind: "error", error: result.error };
@@ -119,7 +119,7 @@ export class RequestReader {
 
   #readData(): RequestEvent | undefined {
     if (this.#remainingBytes === 0) {
-      if (this.#state === "length") return this.#end();
+      if (this.#state === "length") return this.#endRequest();
       this.#state = "chunk_end";
       return this.#readChunkEnd();
     }
@@ -136,7 +136,7 @@ export class RequestReader {
     if (typeof line !== "string") return line;
     // Chunk extensions are ignored.
     const size = /^([0-9a-fA-F]{1,8})(?:[ \t]*;.*)?$/.exec(line)?.[1];
-    if (size === undefined) return this.#error(400, "Invalid chunk size");
+    if (size === undefined) return this.#errorEvent(400, "Invalid chunk size");
     this.#remainingBytes = Number.parseInt(size, 16);
     this.#state = this.#remainingBytes === 0 ? "trailers" : "chunk";
     this.#trailerBytes = 0;
@@ -147,7 +147,7 @@ export class RequestReader {
     if (this.#input.length < 2) return undefined;
     const [first, second] = this.#take(2);
     if (first !== CR || second !== LF) {
-      return this.#error(400, "A chunk is longer than its declared size");
+      return this.#errorEvent(400, "A chunk is longer than its declared size");
     }
     this.#state = "chunk_size";
     return this.next();
@@ -161,15 +161,15 @@ export class RequestReader {
     for (;;) {
       const line = this.#readLine();
       if (typeof line !== "string") return line;
-      if (line === "") return this.#end();
+      if (line === "") return this.#endRequest();
       this.#trailerBytes += line.length;
       if (this.#trailerBytes > HEAD_BYTES_MAX) {
-        return this.#error(431, "The trailers are too long");
+        return this.#errorEvent(431, "The trailers are too long");
       }
     }
   }
 
-  #end(): RequestEvent {
+  #endRequest(): RequestEvent {
     this.#state = "head";
     return { kind: "end" };
   }
@@ -183,11 +183,11 @@ export class RequestReader {
     if (
       end > LINE_BYTES_MAX || (end < 0 && this.#input.length > LINE_BYTES_MAX)
     ) {
-      return this.#error(400, "A line is too long");
+      return this.#errorEvent(400, "A line is too long");
     }
     if (end < 0) return undefined;
     if (this.#input[end - 1] !== CR) {
-      return this.#error(400, "A line ends without a carriage return");
+      return this.#errorEvent(400, "A line ends without a carriage return");
     }
     return decodeLatin1(this.#take(end + 1)).slice(0, -2);
   }
@@ -198,7 +198,7 @@ export class RequestReader {
     return taken;
   }
 
-  #error(status: number, message: string): RequestEvent {
+  #errorEvent(status: number, message: string): RequestEvent {
     return { kind: "error", error: { status, message } };
   }
 }
@@ -208,11 +208,15 @@ export class RequestReader {
  * it has not arrived.
  */
 function findHeadEnd(bytes: Uint8Array): number | undefined {
-  for (let at = bytes.indexOf(LF); at >= 0; at = bytes.indexOf(LF, at + 1)) {
-    const next = bytes[at + 1];
-    if (next === CR && bytes[at + 2] === LF) return at + 3;
+  for (
+    let position = bytes.indexOf(LF);
+    position >= 0;
+    position = bytes.indexOf(LF, position + 1)
+  ) {
+    const next = bytes[position + 1];
+    if (next === CR && bytes[position + 2] === LF) return position + 3;
     // A bare line feed also ends the head, so that `parseHead` can reject it.
-    if (next === LF) return at + 2;
+    if (next === LF) return position + 2;
   }
   return undefined;
 }

@@ -6,12 +6,12 @@
  */
 import { assert } from "../../../core/assert.ts";
 import {
+  encodeU32s,
   END_STREAM,
   type FrameHeader,
   Output,
   PREFACE,
   readU32,
-  u32Bytes,
   writeGoAway,
   writePing,
   writeResetStream,
@@ -70,7 +70,7 @@ export class Connection
   readonly #limits: Http2Limits;
   readonly #peerSettings = initialPeerSettings();
   readonly #output = new Output();
-  readonly #floods: FloodGuard;
+  readonly #floodGuard: FloodGuard;
   readonly #decoder: HpackDecoder;
   readonly #reader: FrameReader;
   readonly #streams: StreamTable;
@@ -91,28 +91,28 @@ export class Connection
     const { limits, nowMs } = options;
     const output = this.#output;
     const peerSettings = this.#peerSettings;
-    const floods = new FloodGuard(limits, nowMs);
+    const floodGuard = new FloodGuard(limits, nowMs);
     this.#role = role;
     this.#limits = limits;
     this.#nowMs = nowMs;
-    this.#floods = floods;
+    this.#floodGuard = floodGuard;
     this.#decoder = new HpackDecoder({
       tableBytes: limits.headerTableBytes,
       listMaxBytes: limits.headerListMaxBytes,
       fieldsMax: limits.headerFieldsMax,
     });
-    this.#reader = new FrameReader(this, { role, limits, floods });
+    this.#reader = new FrameReader(this, { role, limits, floodGuard });
     this.#streams = new StreamTable(role, { limits, peerSettings });
     this.#windows = new ReceiveWindows(role, { limits, output });
     this.#writer = new FrameWriter(this, {
       limits,
       peerSettings,
       output,
-      floods,
+      floodGuard,
     });
     if (role === "client") output.add(PREFACE);
     writeSettings(output, encodeSettings(role, limits));
-    this.#windows.announce();
+    this.#windows.sendInitialUpdate();
   }
 
   // Http2Connection.
@@ -145,7 +145,7 @@ export class Connection
   receive(chunk: Uint8Array, nowMs: number): readonly Http2Event[] {
     if (this.#hasFailed) return this.takeEvents();
     this.#nowMs = nowMs;
-    this.#floods.tick(nowMs);
+    this.#floodGuard.tick(nowMs);
     const error = this.#reader.read(chunk);
     if (error !== undefined) this.#fail(error);
     else if (this.#output.bytes > this.#limits.pendingOutputMaxBytes) {
@@ -206,10 +206,10 @@ export class Connection
     return stream === undefined || this.#writer.hasCapacity(stream);
   }
 
-  sendableNow(streamId: number): number {
+  getSendableBytes(streamId: number): number {
     const stream = this.#streams.get(streamId);
     if (stream === undefined || this.#output.bytes > 0) return 0;
-    return this.#writer.sendableNow(stream);
+    return this.#writer.getSendableBytes(stream);
   }
 
   releaseCredit(streamId: number, bytes: number): void {
@@ -228,11 +228,11 @@ export class Connection
   ping(payload: number): void {
     assert(
       Number.isSafeInteger(payload) && payload >= 0,
-      "A ping payload must be an integer from 0 to 2^53 - 1",
+      "A ping payload must be an integer start 0 to 2^53 - 1",
     );
     if (this.#hasFailed) return;
     const high = Math.floor(payload / 2 ** 32);
-    writePing(this.#output, u32Bytes(high, payload % 2 ** 32), "request");
+    writePing(this.#output, encodeU32s(high, payload % 2 ** 32), "request");
   }
 
   goAway(errorCode: ErrorCode, debug = ""): void {
@@ -291,7 +291,7 @@ export class Connection
     }
     this.#dataStream = stream;
     if (length > 0 || (flags & END_STREAM) !== 0) return undefined;
-    return this.#floods.count("emptyData");
+    return this.#floodGuard.count("emptyData");
   }
 
   onDataPadding(bytes: number): void {
@@ -333,7 +333,7 @@ export class Connection
   #handleInactiveData(
     { streamId, length }: Readonly<FrameHeader>,
   ): ConnectionError | undefined {
-    switch (this.#streams.inactiveState(streamId)) {
+    switch (this.#streams.getInactiveState(streamId)) {
       case "idle":
         return idleStreamError("DATA");
       case "ended":
@@ -344,7 +344,7 @@ export class Connection
       case "reset_locally":
         // Thousands of small messages may have been in flight. They do not count as
         // a flood, because flow control already limits them.
-        return length > 0 ? undefined : this.#floods.count("ignoredFrames");
+        return length > 0 ? undefined : this.#floodGuard.count("ignoredFrames");
       default:
         return this.#streamError(streamId, STREAM_CLOSED);
     }
@@ -353,10 +353,10 @@ export class Connection
   // FrameHandler: HEADERS.
 
   onHeaderBlock(
-    { streamId, endStream, bytes, from, end }: HeaderBlock,
+    { streamId, endStream, bytes, start, end }: HeaderBlock,
   ): ConnectionError | undefined {
     // Decode even the blocks of refused streams, to keep the dynamic table in sync.
-    const decoded = this.#decoder.decode(bytes, from, end);
+    const decoded = this.#decoder.decode(bytes, start, end);
     if (decoded.kind === "malformed") {
       return connectionError(COMPRESSION_ERROR, decoded.message);
     }
@@ -384,7 +384,7 @@ export class Connection
     if (this.#goAwayStreamId !== undefined) {
       // The GOAWAY tells the client that this stream will not be processed.
       streams.ignore(streamId);
-      return this.#floods.count("ignoredFrames");
+      return this.#floodGuard.count("ignoredFrames");
     }
     if (streams.size >= this.#limits.concurrentStreamsMax) {
       return this.#streamError(streamId, REFUSED_STREAM);
@@ -408,9 +408,9 @@ export class Connection
 
   /** Handles a header block that cannot open its idle or closed stream. */
   #handleInactiveHeaders(streamId: number): ConnectionError | undefined {
-    switch (this.#streams.inactiveState(streamId)) {
+    switch (this.#streams.getInactiveState(streamId)) {
       case "reset_locally":
-        return this.#floods.count("ignoredFrames");
+        return this.#floodGuard.count("ignoredFrames");
       case "ended":
         return connectionError(
           STREAM_CLOSED,
@@ -420,7 +420,9 @@ export class Connection
         return this.#streamError(streamId, STREAM_CLOSED);
       case "forgotten":
         // On a client, this is the response to a request that was cancelled long ago.
-        if (this.#role === "client") return this.#floods.count("ignoredFrames");
+        if (this.#role === "client") {
+          return this.#floodGuard.count("ignoredFrames");
+        }
         return connectionError(PROTOCOL_ERROR, "Stream IDs must increase");
       case "idle":
         return idleStreamError("HEADERS");
@@ -448,7 +450,7 @@ export class Connection
       return this.#streamError(streamId, PROTOCOL_ERROR);
     }
     // gRPC does not use interim responses (RFC 9110 section 15.2).
-    if (isInterim) return this.#floods.count("ignoredFrames");
+    if (isInterim) return this.#floodGuard.count("ignoredFrames");
     if (kind === "response") {
       stream.hasReceivedHeaders = true;
       stream.remainingBodyBytes = expectedBodyBytes(stream, info);
@@ -483,12 +485,12 @@ export class Connection
     const stream = this.#streams.get(streamId);
     if (stream === undefined) {
       // The reset may have been sent while the end of the response was in flight.
-      return this.#floods.count("ignoredFrames") ??
+      return this.#floodGuard.count("ignoredFrames") ??
         this.#requireNotIdle(streamId, "RST_STREAM");
     }
     if (this.#isRapidReset(stream)) {
-      const flood = this.#floods.count("resets");
-      if (flood !== undefined) return flood;
+      const floodError = this.#floodGuard.count("resets");
+      if (floodError !== undefined) return floodError;
     }
     this.#closeStream(stream, "reset_by_peer");
     this.#events.push({ kind: "reset", streamId, errorCode });
@@ -505,8 +507,8 @@ export class Connection
   }
 
   onSettings(payload: Uint8Array): ConnectionError | undefined {
-    const flood = this.#floods.count("settings");
-    if (flood !== undefined) return flood;
+    const floodError = this.#floodGuard.count("settings");
+    if (floodError !== undefined) return floodError;
     const settings = this.#peerSettings;
     const previous = { ...settings };
     const isFirst = !this.#hasReceivedSettings;
@@ -545,28 +547,28 @@ export class Connection
   }
 
   onSettingsAck(): undefined {
-    this.#decoder.settingsAcknowledged();
+    this.#decoder.onSettingsAcknowledged();
   }
 
   onPing(payload: Uint8Array): ConnectionError | undefined {
-    const flood = this.#floods.count("pings");
-    if (flood === undefined) writePing(this.#output, payload, "ack");
-    return flood;
+    const floodError = this.#floodGuard.count("pings");
+    if (floodError === undefined) writePing(this.#output, payload, "ack");
+    return floodError;
   }
 
   onPingAck(bytes: Uint8Array): ConnectionError | undefined {
     const payload = readU32(bytes, 0) * 2 ** 32 + readU32(bytes, 4);
     // `ping` sends only safe integers, so any other value is unsolicited.
     if (!Number.isSafeInteger(payload)) {
-      return this.#floods.count("ignoredFrames");
+      return this.#floodGuard.count("ignoredFrames");
     }
     this.#events.push({ kind: "ping_acknowledged", payload });
     return undefined;
   }
 
   onGoAway(goAway: GoAway): ConnectionError | undefined {
-    const flood = this.#floods.count("settings");
-    if (flood !== undefined) return flood;
+    const floodError = this.#floodGuard.count("settings");
+    if (floodError !== undefined) return floodError;
     this.#hasReceivedGoAway = true;
     this.#events.push({ kind: "goaway", ...goAway });
     if (this.#role === "server") return undefined;
@@ -584,8 +586,8 @@ export class Connection
     streamId: number,
     increment: number,
   ): ConnectionError | undefined {
-    const flood = this.#floods.count("windowUpdates");
-    if (flood !== undefined) return flood;
+    const floodError = this.#floodGuard.count("windowUpdates");
+    if (floodError !== undefined) return floodError;
     if (streamId === 0) {
       if (increment === 0) {
         return connectionError(
@@ -644,7 +646,7 @@ export class Connection
       this.#closeStream(stream, "reset_locally");
       this.#events.push({ kind: "reset", streamId, errorCode });
     }
-    return this.#floods.count("resets");
+    return this.#floodGuard.count("resets");
   }
 
   /** Ends the connection with a GOAWAY for a connection error (section 5.4.1). */

@@ -66,13 +66,13 @@ export interface FrameHeader {
 export function readFrameHeader(
   bytes: Uint8Array,
   position: number,
-  into: FrameHeader,
+  target: FrameHeader,
 ): void {
-  into.length = bytes[position]! << 16 | bytes[position + 1]! << 8 |
+  target.length = bytes[position]! << 16 | bytes[position + 1]! << 8 |
     bytes[position + 2]!;
-  into.type = bytes[position + 3]!;
-  into.flags = bytes[position + 4]!;
-  into.streamId = (bytes[position + 5]! & 0x7f) << 24 |
+  target.type = bytes[position + 3]!;
+  target.flags = bytes[position + 4]!;
+  target.streamId = (bytes[position + 5]! & 0x7f) << 24 |
     bytes[position + 6]! << 16 | bytes[position + 7]! << 8 |
     bytes[position + 8]!;
 }
@@ -85,29 +85,29 @@ export function readU32(bytes: Uint8Array, position: number): number {
 
 /** Writes a big-endian unsigned 32-bit integer. */
 export function writeU32(
-  into: Uint8Array,
+  target: Uint8Array,
   position: number,
   value: number,
 ): void {
-  into[position] = value >>> 24;
-  into[position + 1] = value >>> 16;
-  into[position + 2] = value >>> 8;
-  into[position + 3] = value;
+  target[position] = value >>> 24;
+  target[position + 1] = value >>> 16;
+  target[position + 2] = value >>> 8;
+  target[position + 3] = value;
 }
 
 /**
  * The size of the first output chunk. Chunks start small, because most
  * connections send little.
  */
-const CHUNK_FIRST_BYTES = 1024;
-const CHUNK_BYTES = 64 * 1024;
+const INITIAL_CHUNK_BYTES = 1024;
+const CHUNK_MAX_BYTES = 64 * 1024;
 /**
  * Minimum free space for reusing a chunk after `take`, so that small batches
  * fit in one buffer.
  */
 const CHUNK_REUSE_MIN_BYTES = 16 * 1024;
 /** Maximum length at which a loop copies faster than `Uint8Array.set`. */
-const LOOPED_BYTES_MAX = 32;
+const LOOP_COPY_MAX_BYTES = 32;
 const NO_BUFFERS: readonly Uint8Array[] = [];
 
 /**
@@ -122,7 +122,7 @@ export class Output {
   /** The write position in `#chunk`. */
   #position = 0;
   /** The size of the next chunk to allocate. */
-  #chunkBytes = CHUNK_FIRST_BYTES;
+  #nextChunkBytes = INITIAL_CHUNK_BYTES;
   /** The start of the part of `#chunk` that is not in `#buffers` yet. */
   #start = 0;
   #buffers: Uint8Array[] = [];
@@ -135,8 +135,8 @@ export class Output {
   /** Starts a new chunk with at least `bytes` of contiguous space. */
   #grow(bytes: number): void {
     this.#flushChunk();
-    this.#chunk = new Uint8Array(Math.max(this.#chunkBytes, bytes));
-    this.#chunkBytes = Math.min(CHUNK_BYTES, 8 * this.#chunkBytes);
+    this.#chunk = new Uint8Array(Math.max(this.#nextChunkBytes, bytes));
+    this.#nextChunkBytes = Math.min(CHUNK_MAX_BYTES, 8 * this.#nextChunkBytes);
     this.#start = 0;
     this.#position = 0;
   }
@@ -177,7 +177,7 @@ export class Output {
     if (this.#chunk.length - this.#position < length) this.#grow(length);
     const chunk = this.#chunk;
     const position = this.#position;
-    if (length > LOOPED_BYTES_MAX) chunk.set(bytes, position);
+    if (length > LOOP_COPY_MAX_BYTES) chunk.set(bytes, position);
     else for (let i = 0; i < length; i++) chunk[position + i] = bytes[i]!;
     this.#position = position + length;
   }
@@ -229,7 +229,7 @@ export class SendQueue {
    * The index of the first buffer with unsent data; `#offset` is the position
    * within it.
    */
-  #next = 0;
+  #readIndex = 0;
   #offset = 0;
 
   /** Appends data, which must not change until it is written. */
@@ -274,7 +274,7 @@ export class SendQueue {
   ): void {
     let remaining = options.bytes;
     while (remaining > 0) {
-      const buffer = this.#buffers[this.#next]!;
+      const buffer = this.#buffers[this.#readIndex]!;
       const end = Math.min(buffer.length, this.#offset + remaining);
       remaining -= end - this.#offset;
       const payload = sliceView(buffer, this.#offset, end);
@@ -285,22 +285,22 @@ export class SendQueue {
   }
 
   #advance(): void {
-    this.#next += 1;
+    this.#readIndex += 1;
     this.#offset = 0;
-    if (this.#next === this.#buffers.length) {
+    if (this.#readIndex === this.#buffers.length) {
       this.#buffers.length = 0;
       this.#stopCoalescing();
-      this.#next = 0;
-    } else if (this.#next >= 64) {
-      this.#buffers.splice(0, this.#next);
-      this.#next = 0;
+      this.#readIndex = 0;
+    } else if (this.#readIndex >= 64) {
+      this.#buffers.splice(0, this.#readIndex);
+      this.#readIndex = 0;
     }
   }
 }
 
-function sliceView(bytes: Uint8Array, from: number, end: number): Uint8Array {
-  if (from === 0 && end === bytes.length) return bytes;
-  return bytes.subarray(from, end);
+function sliceView(bytes: Uint8Array, start: number, end: number): Uint8Array {
+  if (start === 0 && end === bytes.length) return bytes;
+  return bytes.subarray(start, end);
 }
 
 /** Writes a SETTINGS frame (RFC 9113 section 6.5). */
@@ -327,7 +327,7 @@ export function writeResetStream(
   errorCode: ErrorCode,
 ): void {
   output.writeFrameHeader({ length: 4, type: RST_STREAM, flags: 0, streamId });
-  output.add(u32Bytes(errorCode));
+  output.add(encodeU32s(errorCode));
 }
 
 /** Writes a WINDOW_UPDATE frame (section 6.9). Stream 0 is the connection. */
@@ -342,7 +342,7 @@ export function writeWindowUpdate(
     flags: 0,
     streamId,
   });
-  output.add(u32Bytes(increment));
+  output.add(encodeU32s(increment));
 }
 
 /** Writes a PING frame (section 6.7). `payload` must be eight bytes. */
@@ -364,12 +364,12 @@ export function writeGoAway(
   const debug = new TextEncoder().encode(goAway.debug);
   const length = 8 + debug.length;
   output.writeFrameHeader({ length, type: GOAWAY, flags: 0, streamId: 0 });
-  output.add(u32Bytes(goAway.lastStreamId, goAway.errorCode));
+  output.add(encodeU32s(goAway.lastStreamId, goAway.errorCode));
   output.add(debug);
 }
 
 /** Encodes the values as consecutive big-endian 32-bit integers. */
-export function u32Bytes(...values: readonly number[]): Uint8Array {
+export function encodeU32s(...values: readonly number[]): Uint8Array {
   const bytes = new Uint8Array(4 * values.length);
   values.forEach((value, index) => writeU32(bytes, 4 * index, value));
   return bytes;

@@ -39,12 +39,12 @@ import {
   PROTOCOL_ERROR,
 } from "./types.ts";
 
-/** A complete HPACK-encoded header block: the range `from` to `end` of `bytes`. */
+/** A complete HPACK-encoded header block: the range `start` to `end` of `bytes`. */
 export interface HeaderBlock {
   readonly streamId: number;
   readonly endStream: boolean;
   readonly bytes: Uint8Array;
-  readonly from: number;
+  readonly start: number;
   readonly end: number;
 }
 
@@ -104,7 +104,7 @@ const GOAWAY_MIN_BYTES = 8;
 export class FrameReader {
   readonly #handler: FrameHandler;
   readonly #limits: Http2Limits;
-  readonly #floods: FloodGuard;
+  readonly #floodGuard: FloodGuard;
   #remainingPrefaceBytes: number;
   #frameCount = 0;
 
@@ -131,11 +131,11 @@ export class FrameReader {
 
   constructor(
     handler: FrameHandler,
-    options: { role: Role; limits: Http2Limits; floods: FloodGuard },
+    options: { role: Role; limits: Http2Limits; floodGuard: FloodGuard },
   ) {
     this.#handler = handler;
     this.#limits = options.limits;
-    this.#floods = options.floods;
+    this.#floodGuard = options.floodGuard;
     this.#remainingPrefaceBytes = options.role === "server"
       ? PREFACE.length
       : 0;
@@ -221,23 +221,23 @@ export class FrameReader {
     }
     switch (header.type) {
       case DATA:
-        return requireStream(header) ?? this.#beginData(header);
+        return requireStreamId(header) ?? this.#beginData(header);
       case HEADERS:
-        return requireStream(header) ?? this.#checkBlockSize(header.length);
+        return requireStreamId(header) ?? this.#checkBlockSize(header.length);
       case CONTINUATION:
         return this.#beginContinuation(header);
       case SETTINGS:
-        return requireConnection(header) ?? this.#beginSettings(header);
+        return requireStreamIdZero(header) ?? this.#beginSettings(header);
       case PING:
-        return requireConnection(header) ?? requireSize(header, PING_BYTES);
+        return requireStreamIdZero(header) ?? requireSize(header, PING_BYTES);
       case GOAWAY:
         return this.#beginGoAway(header);
       case RST_STREAM:
-        return requireStream(header) ?? requireSize(header, RST_STREAM_BYTES);
+        return requireStreamId(header) ?? requireSize(header, RST_STREAM_BYTES);
       case WINDOW_UPDATE:
         return requireSize(header, WINDOW_UPDATE_BYTES);
       case PRIORITY:
-        return requireStream(header) ?? this.#beginPriority(header);
+        return requireStreamId(header) ?? this.#beginPriority(header);
       case PUSH_PROMISE:
         return connectionError(PROTOCOL_ERROR, "PUSH_PROMISE is not allowed");
       default:
@@ -247,7 +247,7 @@ export class FrameReader {
 
   #skipFrame(): ConnectionError | undefined {
     this.#keptBytes = 0;
-    return this.#floods.count("ignoredFrames");
+    return this.#floodGuard.count("ignoredFrames");
   }
 
   #beginSettings(header: Readonly<FrameHeader>): ConnectionError | undefined {
@@ -255,11 +255,11 @@ export class FrameReader {
     if (header.length % SETTING_BYTES !== 0 || (isAck && header.length > 0)) {
       return sizeError(header);
     }
-    const entries = header.length / SETTING_BYTES;
-    if (entries <= this.#limits.settingsPerFrameMax) return undefined;
+    const entryCount = header.length / SETTING_BYTES;
+    if (entryCount <= this.#limits.settingsPerFrameMax) return undefined;
     return connectionError(
       ENHANCE_YOUR_CALM,
-      `Too many SETTINGS entries: ${entries}`,
+      `Too many SETTINGS entries: ${entryCount}`,
     );
   }
 
@@ -269,13 +269,15 @@ export class FrameReader {
       header.length,
       GOAWAY_MIN_BYTES + this.#limits.goAwayDebugMaxBytes,
     );
-    return requireConnection(header);
+    return requireStreamIdZero(header);
   }
 
   /** Skips PRIORITY in any stream state, because it is deprecated (section 5.3.2). */
   #beginPriority(header: Readonly<FrameHeader>): ConnectionError | undefined {
-    const flood = this.#skipFrame();
-    if (flood !== undefined || header.length === PRIORITY_BYTES) return flood;
+    const floodError = this.#skipFrame();
+    if (floodError !== undefined || header.length === PRIORITY_BYTES) {
+      return floodError;
+    }
     return this.#handler.onInvalidPriority(header);
   }
 
@@ -334,39 +336,39 @@ export class FrameReader {
   }
 
   /**
-   * Parses the complete payload that starts at `from` and calls the handler.
+   * Parses the complete payload that starts at `start` and calls the handler.
    *
    *   RST_STREAM     error code (32)
    *   WINDOW_UPDATE  R (1), increment (31)
    *   PING           opaque data (64)
    *   GOAWAY         R (1), last stream ID (31), error code (32), debug data ...
    */
-  #dispatch(bytes: Uint8Array, from: number): ConnectionError | undefined {
+  #dispatch(bytes: Uint8Array, start: number): ConnectionError | undefined {
     const { type, flags, streamId } = this.#header;
     const handler = this.#handler;
-    const end = from + this.#keptBytes;
+    const end = start + this.#keptBytes;
     switch (type) {
       case HEADERS:
-        return this.#readHeadersFrame(bytes, from, end);
+        return this.#readHeadersFrame(bytes, start, end);
       case CONTINUATION:
-        return this.#readContinuation(bytes.slice(from, end));
+        return this.#readContinuation(bytes.slice(start, end));
       case SETTINGS:
         return (flags & ACK) !== 0
           ? handler.onSettingsAck()
-          : handler.onSettings(bytes.subarray(from, end));
+          : handler.onSettings(bytes.subarray(start, end));
       case PING:
         return (flags & ACK) !== 0
-          ? handler.onPingAck(bytes.subarray(from, end))
-          : handler.onPing(bytes.subarray(from, end));
+          ? handler.onPingAck(bytes.subarray(start, end))
+          : handler.onPing(bytes.subarray(start, end));
       case WINDOW_UPDATE:
-        return handler.onWindowUpdate(streamId, readU31(bytes, from));
+        return handler.onWindowUpdate(streamId, readU31(bytes, start));
       case RST_STREAM:
-        return handler.onResetStream(streamId, readU32(bytes, from));
+        return handler.onResetStream(streamId, readU32(bytes, start));
       case GOAWAY:
         return handler.onGoAway({
-          lastStreamId: readU31(bytes, from),
-          errorCode: readU32(bytes, from + 4),
-          debug: new TextDecoder().decode(bytes.subarray(from + 8, end)),
+          lastStreamId: readU31(bytes, start),
+          errorCode: readU32(bytes, start + 4),
+          debug: new TextDecoder().decode(bytes.subarray(start + 8, end)),
         });
       default:
         return undefined; // PRIORITY and unknown types
@@ -400,23 +402,23 @@ export class FrameReader {
   /** Reads the next piece of a DATA payload. An empty frame has one empty piece. */
   #readData(
     chunk: Uint8Array,
-    from: number,
+    start: number,
     end: number,
   ): ConnectionError | undefined {
     if (this.#expectsPadLength) {
       this.#expectsPadLength = false;
-      const error = this.#readPadLength(chunk[from]!);
+      const error = this.#readPadLength(chunk[start]!);
       if (error !== undefined) return error;
-      from += 1;
+      start += 1;
     }
-    const count = Math.min(this.#remainingDataBytes, end - from);
+    const count = Math.min(this.#remainingDataBytes, end - start);
     this.#remainingDataBytes -= count;
     const endStream = this.#isEndStreamPending &&
       this.#remainingDataBytes === 0;
     if (count === 0 && !endStream) return undefined;
     // Report END_STREAM only once, even if padding follows in another chunk.
     if (endStream) this.#isEndStreamPending = false;
-    const bytes = chunk.subarray(from, from + count);
+    const bytes = chunk.subarray(start, start + count);
     return this.#handler.onData({ bytes, endStream });
   }
 
@@ -432,7 +434,7 @@ export class FrameReader {
     if (this.#remainingDataBytes > 0 || this.#isEndStreamPending) {
       return undefined;
     }
-    return this.#floods.count("emptyData");
+    return this.#floodGuard.count("emptyData");
   }
 
   /**
@@ -450,22 +452,22 @@ export class FrameReader {
    */
   #readHeadersFrame(
     bytes: Uint8Array,
-    from: number,
+    start: number,
     end: number,
   ): ConnectionError | undefined {
     const { flags, streamId } = this.#header;
     if ((flags & PADDED) !== 0) {
-      if (from === end) {
+      if (start === end) {
         return connectionError(
           FRAME_SIZE_ERROR,
           "Padded HEADERS frame has no pad length",
         );
       }
-      end -= bytes[from]!;
-      from += 1;
+      end -= bytes[start]!;
+      start += 1;
     }
-    if ((flags & PRIORITY_FLAG) !== 0) from += PRIORITY_BYTES;
-    if (from > end) {
+    if ((flags & PRIORITY_FLAG) !== 0) start += PRIORITY_BYTES;
+    if (start > end) {
       return connectionError(
         PROTOCOL_ERROR,
         "Padding is longer than its HEADERS frame",
@@ -473,14 +475,14 @@ export class FrameReader {
     }
     const endStream = (flags & END_STREAM) !== 0;
     if ((flags & END_HEADERS) !== 0) {
-      const block = { streamId, endStream, bytes, from, end };
+      const block = { streamId, endStream, bytes, start, end };
       return this.#handler.onHeaderBlock(block);
     }
     this.#partialBlock = {
       streamId,
       endStream,
-      fragments: [bytes.slice(from, end)],
-      bytes: end - from,
+      fragments: [bytes.slice(start, end)],
+      bytes: end - start,
       continuations: 0,
     };
     return undefined;
@@ -494,7 +496,7 @@ export class FrameReader {
     this.#partialBlock = undefined;
     const { streamId, endStream } = partial;
     const bytes = concatBytes(partial.fragments);
-    const block = { streamId, endStream, bytes, from: 0, end: bytes.length };
+    const block = { streamId, endStream, bytes, start: 0, end: bytes.length };
     return this.#handler.onHeaderBlock(block);
   }
 }
@@ -504,7 +506,7 @@ function readU31(bytes: Uint8Array, position: number): number {
   return readU32(bytes, position) & STREAM_ID_MAX;
 }
 
-function requireConnection(
+function requireStreamIdZero(
   header: Readonly<FrameHeader>,
 ): ConnectionError | undefined {
   if (header.streamId === 0) return undefined;
@@ -514,7 +516,7 @@ function requireConnection(
   );
 }
 
-function requireStream(
+function requireStreamId(
   header: Readonly<FrameHeader>,
 ): ConnectionError | undefined {
   if (header.streamId !== 0) return undefined;

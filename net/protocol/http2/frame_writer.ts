@@ -38,7 +38,7 @@ export class FrameWriter {
   readonly #limits: Http2Limits;
   readonly #peerSettings: Readonly<PeerSettings>;
   readonly #output: Output;
-  readonly #floods: FloodGuard;
+  readonly #floodGuard: FloodGuard;
   readonly #encoder: HpackEncoder;
   /** The send window of the connection. */
   #sendableBytes = WINDOW_BYTES_DEFAULT;
@@ -53,13 +53,13 @@ export class FrameWriter {
     limits: Http2Limits;
     peerSettings: Readonly<PeerSettings>;
     output: Output;
-    floods: FloodGuard;
+    floodGuard: FloodGuard;
   }) {
     this.#listener = listener;
     this.#limits = options.limits;
     this.#peerSettings = options.peerSettings;
     this.#output = options.output;
-    this.#floods = options.floods;
+    this.#floodGuard = options.floodGuard;
     this.#encoder = new HpackEncoder({
       capacityMaxBytes: options.limits.encoderTableMaxBytes,
     });
@@ -83,22 +83,24 @@ export class FrameWriter {
       return;
     }
     stream.hasSentHeaders = true;
-    this.#floods.recordSentFrame(0);
+    this.#floodGuard.recordSentFrame(0);
     const block = this.#encoder.encode(headers);
     const { frameMaxBytes } = this.#peerSettings;
     // A block larger than the peer's frame size continues in CONTINUATION frames.
-    for (let from = 0; from < block.length; from += frameMaxBytes) {
-      const length = Math.min(frameMaxBytes, block.length - from);
-      const isLast = from + length === block.length;
-      const endFlag = from === 0 && endStream ? END_STREAM : 0;
+    for (let offset = 0; offset < block.length; offset += frameMaxBytes) {
+      const length = Math.min(frameMaxBytes, block.length - offset);
+      const isLast = offset + length === block.length;
+      const endFlag = offset === 0 && endStream ? END_STREAM : 0;
       this.#output.writeFrameHeader({
         length,
-        type: from === 0 ? HEADERS : CONTINUATION,
+        type: offset === 0 ? HEADERS : CONTINUATION,
         flags: (isLast ? END_HEADERS : 0) | endFlag,
         streamId: stream.id,
       });
-      const isOnly = length === block.length;
-      this.#output.add(isOnly ? block : block.subarray(from, from + length));
+      const isSingleFrame = length === block.length;
+      this.#output.add(
+        isSingleFrame ? block : block.subarray(offset, offset + length),
+      );
     }
     if (endStream) this.#endStream(stream);
   }
@@ -140,13 +142,13 @@ export class FrameWriter {
       stream.queuedBytes <= streamQueueHighBytes &&
       this.#queuedBytes <= connectionQueueHighBytes
     ) return true;
-    if (this.sendableNow(stream) > 0) return true;
+    if (this.getSendableBytes(stream) > 0) return true;
     this.#blocked.add(stream);
     return false;
   }
 
   /** Returns how much a stream can send without waiting for a window or its turn. */
-  sendableNow(stream: Stream): number {
+  getSendableBytes(stream: Stream): number {
     if (stream.queuedBytes > 0 || this.#ready.size > 0) return 0;
     return Math.max(0, Math.min(stream.sendableBytes, this.#sendableBytes));
   }
@@ -211,7 +213,7 @@ export class FrameWriter {
   ): void {
     this.#sendableBytes -= length;
     stream.sendableBytes -= length;
-    this.#floods.recordSentFrame(length);
+    this.#floodGuard.recordSentFrame(length);
     const flags = endStream ? END_STREAM : 0;
     const streamId = stream.id;
     this.#output.writeFrameHeader({ length, type: DATA, flags, streamId });
@@ -219,7 +221,7 @@ export class FrameWriter {
 
   #endStream(stream: Stream): void {
     stream.localState = "ended";
-    this.#floods.recordCompletedStream();
+    this.#floodGuard.recordCompletedStream();
     // If the peer has ended too, the stream is about to be removed anyway.
     if (!stream.hasRemoteEnded) this.#blocked.delete(stream);
     this.#listener.onEndStreamSent(stream);
@@ -237,10 +239,10 @@ export class FrameWriter {
       if (this.#sendableBytes <= 0) break;
       // A stream with more to send is added back at the end, where this loop visits it.
       this.#ready.delete(stream);
-      const isAlone = this.#ready.size === 0;
+      const isOnlyReadyStream = this.#ready.size === 0;
       this.#writeQueuedFrame(
         stream,
-        isAlone ? sentFrameMaxBytes : fairTurnBytes,
+        isOnlyReadyStream ? sentFrameMaxBytes : fairTurnBytes,
       );
     }
   }
@@ -278,7 +280,7 @@ export class FrameWriter {
       if (stream.queuedBytes > streamQueueLowBytes) continue;
       // The queues of stalled streams may never drain, so a stream that can send at
       // once does not wait for them.
-      if (isCongested && this.sendableNow(stream) === 0) continue;
+      if (isCongested && this.getSendableBytes(stream) === 0) continue;
       this.#blocked.delete(stream);
       this.#listener.onWritable(stream);
     }

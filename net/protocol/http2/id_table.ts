@@ -12,7 +12,7 @@ const RING_INITIAL_SIZE = 16;
 export class IdRing {
   readonly #sizeMax: number;
   #ids: Uint32Array;
-  #next = 0;
+  #writeIndex = 0;
 
   constructor(sizeMax: number) {
     this.#sizeMax = sizeMax;
@@ -21,9 +21,9 @@ export class IdRing {
 
   /** Adds an ID, overwriting the oldest one if the ring is full. */
   add(id: number): void {
-    if (this.#next === this.#ids.length) this.#growOrWrap();
-    this.#ids[this.#next] = id;
-    this.#next += 1;
+    if (this.#writeIndex === this.#ids.length) this.#growOrWrap();
+    this.#ids[this.#writeIndex] = id;
+    this.#writeIndex += 1;
   }
 
   /** Reports whether the ring contains an ID. Takes linear time. */
@@ -34,7 +34,7 @@ export class IdRing {
   #growOrWrap(): void {
     const size = Math.min(2 * this.#ids.length, this.#sizeMax);
     if (size <= this.#ids.length) {
-      this.#next = 0;
+      this.#writeIndex = 0;
       return;
     }
     const ids = new Uint32Array(size);
@@ -45,7 +45,7 @@ export class IdRing {
 
 const INITIAL_CAPACITY = 64;
 /** The ID that marks an empty slot. */
-const FREE = 0;
+const EMPTY_SLOT = 0;
 
 /**
  * A hash map for short-lived integer keys from 1 to 2^32 - 1, such as stream
@@ -92,21 +92,21 @@ export class IdTable<T> {
     this.#size -= 1;
     const mask = this.#ids.length - 1;
     for (let slot = (gap + 1) & mask;; slot = (slot + 1) & mask) {
-      const next = this.#ids[slot] ?? FREE;
-      if (next === FREE) break;
-      const distance = (slot - (next >>> 1)) & mask;
+      const slotId = this.#ids[slot] ?? EMPTY_SLOT;
+      if (slotId === EMPTY_SLOT) break;
+      const distance = (slot - (slotId >>> 1)) & mask;
       if (distance < ((slot - gap) & mask)) continue;
-      this.#ids[gap] = next;
+      this.#ids[gap] = slotId;
       this.#values[gap] = this.#values[slot];
       gap = slot;
     }
-    this.#ids[gap] = FREE;
+    this.#ids[gap] = EMPTY_SLOT;
     this.#values[gap] = undefined;
   }
 
   /** Removes all entries. */
   clear(): void {
-    this.#ids.fill(FREE);
+    this.#ids.fill(EMPTY_SLOT);
     this.#values.fill(undefined);
     this.#size = 0;
   }
@@ -123,7 +123,7 @@ export class IdTable<T> {
   #findSlot(id: number): number {
     const mask = this.#ids.length - 1;
     let slot = (id >>> 1) & mask;
-    while (this.#ids[slot] !== id && this.#ids[slot] !== FREE) {
+    while (this.#ids[slot] !== id && this.#ids[slot] !== EMPTY_SLOT) {
       slot = (slot + 1) & mask;
     }
     return slot;
@@ -134,10 +134,10 @@ export class IdTable<T> {
     this.#ids = new Uint32Array(ids.length * 2);
     this.#values = new Array(ids.length * 2).fill(undefined);
     for (const [slot, id] of ids.entries()) {
-      if (id === FREE) continue;
-      const moved = this.#findSlot(id);
-      this.#ids[moved] = id;
-      this.#values[moved] = values[slot];
+      if (id === EMPTY_SLOT) continue;
+      const newSlot = this.#findSlot(id);
+      this.#ids[newSlot] = id;
+      this.#values[newSlot] = values[slot];
     }
   }
 }

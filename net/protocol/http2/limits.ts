@@ -219,7 +219,7 @@ const WINDOW_UPDATES_PER_FRAME = 2;
  */
 export class FloodGuard {
   readonly #intervalMs: number;
-  readonly #maxima: Record<FloodKind, number>;
+  readonly #maxCounts: Record<FloodKind, number>;
   readonly #counts: Record<FloodKind, number> = zeroCounts();
   #intervalEndMs: number;
   #sentFrames = 0;
@@ -229,7 +229,7 @@ export class FloodGuard {
   constructor(limits: Http2Limits, nowMs: number) {
     this.#intervalMs = limits.floodIntervalMs;
     this.#intervalEndMs = nowMs + limits.floodIntervalMs;
-    this.#maxima = {
+    this.#maxCounts = {
       resets: limits.resetsPerIntervalMax,
       pings: limits.pingsPerIntervalMax,
       settings: limits.settingsPerIntervalMax,
@@ -263,7 +263,7 @@ export class FloodGuard {
   /** Counts one event, and returns a connection error if it exceeds the limit. */
   count(kind: FloodKind): ConnectionError | undefined {
     this.#counts[kind] += 1;
-    const allowed = this.#maxima[kind] + this.#extraAllowance(kind);
+    const allowed = this.#maxCounts[kind] + this.#extraAllowance(kind);
     if (this.#counts[kind] <= allowed) return undefined;
     return connectionError(
       ENHANCE_YOUR_CALM,

@@ -56,17 +56,17 @@ export function validateSection(headers: HeaderList): SectionInfo | undefined {
     ":status": undefined,
   };
   let contentLength: number | undefined;
-  let isRegularSeen = false;
+  let hasSeenRegularField = false;
   for (const field of headers) {
     const [name, value] = field;
     if (!isValidValue(value)) return undefined;
     if (name.charCodeAt(0) === 0x3a) {
-      if (isRegularSeen || !addPseudoField(pseudo, field, section)) {
+      if (hasSeenRegularField || !addPseudoField(pseudo, field, section)) {
         return undefined;
       }
       continue;
     }
-    isRegularSeen = true;
+    hasSeenRegularField = true;
     if (!isValidRegularField(field)) return undefined;
     if (name === "content-length") {
       const length = parseLength(value);
@@ -77,7 +77,9 @@ export function validateSection(headers: HeaderList): SectionInfo | undefined {
       contentLength = length;
     }
   }
-  if (section === "request" && !hasTarget(pseudo)) return undefined;
+  if (section === "request" && !hasRequiredPseudoFields(pseudo)) {
+    return undefined;
+  }
   const status = section === "response" ? parseStatus(pseudo[":status"]) : 0;
   if (status === undefined) return undefined;
   return { section, contentLength, status };
@@ -127,7 +129,7 @@ function parseStatus(text: string | undefined): number | undefined {
  * Reports whether a request has the pseudo-headers that its method requires
  * (sections 8.3.1 and 8.5).
  */
-function hasTarget(pseudo: Readonly<PseudoFields>): boolean {
+function hasRequiredPseudoFields(pseudo: Readonly<PseudoFields>): boolean {
   const method = pseudo[":method"];
   const scheme = pseudo[":scheme"];
   const path = pseudo[":path"];
@@ -143,7 +145,7 @@ function hasTarget(pseudo: Readonly<PseudoFields>): boolean {
  * The characters of a field name: tokens without uppercase letters (section
  * 8.2.1, RFC 9110 section 5.1).
  */
-const NAME_CHARACTERS = characterSet(
+const NAME_CHARACTERS = createCharacterSet(
   "!#$%&'*+-.^_`|~0123456789abcdefghijklmnopqrstuvwxyz",
 );
 
@@ -175,7 +177,7 @@ function parseLength(value: string): number | undefined {
   return Number(value);
 }
 
-function characterSet(characters: string): Uint8Array {
+function createCharacterSet(characters: string): Uint8Array {
   const set = new Uint8Array(256);
   for (const character of characters) set[character.charCodeAt(0)] = 1;
   return set;

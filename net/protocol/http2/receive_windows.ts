@@ -37,7 +37,7 @@ export class ReceiveWindows {
   }
 
   /** Raises the connection window from the protocol's default to the configured size. */
-  announce(): void {
+  sendInitialUpdate(): void {
     const increment = this.#limits.connectionWindowBytes - WINDOW_BYTES_DEFAULT;
     if (increment > 0) writeWindowUpdate(this.#output, 0, increment);
   }

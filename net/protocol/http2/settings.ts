@@ -82,10 +82,10 @@ export function encodeSettings(role: Role, limits: Http2Limits): Uint8Array {
   ];
   const payload = new Uint8Array(entries.length * SETTING_BYTES);
   entries.forEach(([identifier, value], index) => {
-    const at = index * SETTING_BYTES;
-    payload[at] = identifier >>> 8;
-    payload[at + 1] = identifier;
-    writeU32(payload, at + 2, value);
+    const offset = index * SETTING_BYTES;
+    payload[offset] = identifier >>> 8;
+    payload[offset + 1] = identifier;
+    writeU32(payload, offset + 2, value);
   });
   return payload;
 }
@@ -98,9 +98,9 @@ export function applySettings(
   settings: PeerSettings,
   { payload, sender }: { payload: Uint8Array; sender: Role },
 ): ConnectionError | undefined {
-  for (let at = 0; at < payload.length; at += SETTING_BYTES) {
-    const identifier = payload[at]! << 8 | payload[at + 1]!;
-    const value = readU32(payload, at + 2);
+  for (let offset = 0; offset < payload.length; offset += SETTING_BYTES) {
+    const identifier = payload[offset]! << 8 | payload[offset + 1]!;
+    const value = readU32(payload, offset + 2);
     const error = applySetting(settings, { identifier, value, sender });
     if (error !== undefined) return error;
   }

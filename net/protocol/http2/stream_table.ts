@@ -197,7 +197,7 @@ export class StreamTable {
   }
 
   /** Returns the state of an ID that has no open stream. */
-  inactiveState(id: number): InactiveState {
+  getInactiveState(id: number): InactiveState {
     if (this.isIdle(id)) return "idle";
     if (this.#closed.reset_locally.has(id)) return "reset_locally";
     if (this.#closed.ended.has(id)) return "ended";

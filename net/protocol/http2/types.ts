@@ -105,12 +105,12 @@ export type Http2Event =
  * `net/protocol/http1` both implement it.
  */
 export interface ServerSession
-  extends Omit<Http2Connection, "request" | "sendableNow"> {
+  extends Omit<Http2Connection, "request" | "getSendableBytes"> {
   /**
-   * See `Http2Connection.sendableNow`. Absent if the protocol has no flow
+   * See `Http2Connection.getSendableBytes`. Absent if the protocol has no flow
    * control.
    */
-  sendableNow?(streamId: number): number;
+  getSendableBytes?(streamId: number): number;
   /**
    * False if the protocol has no pings, so that silence does not indicate a
    * dead peer.
@@ -182,7 +182,7 @@ export interface Http2Connection {
    * Returns how many bytes a stream can send at once; 0 while other output is
    * pending.
    */
-  sendableNow(streamId: number): number;
+  getSendableBytes(streamId: number): number;
   /**
    * Returns flow-control credit for received bytes that the application has
    * consumed.

@@ -23,10 +23,10 @@ export class FrameQueue {
   /** The queued frames, each as a list of buffers. */
   #frames: Uint8Array[][] = [];
   /** The index in `#frames` of the next frame to send. */
-  #firstFrame = 0;
+  #frameIndex = 0;
   /** The index of the next buffer within the first frame. */
-  #firstPiece = 0;
-  #urgent: Uint8Array[] = [];
+  #pieceIndex = 0;
+  #urgentFrames: Uint8Array[] = [];
   #queuedBytes = 0;
 
   constructor(options: { queuedMaxBytes: number }) {
@@ -60,7 +60,7 @@ export class FrameQueue {
    * messages.
    */
   pushUrgent(frame: Uint8Array): void {
-    this.#urgent.push(frame);
+    this.#urgentFrames.push(frame);
     this.#queuedBytes += frame.length;
   }
 
@@ -72,12 +72,12 @@ export class FrameQueue {
     const taken: Uint8Array[] = [];
     let takenBytes = 0;
     for (let next = this.#peek(); next !== undefined; next = this.#peek()) {
-      const isLarge = next.length > BATCH_MAX_BYTES - takenBytes;
-      if (isLarge && taken.length > 0) break;
+      const exceedsBatch = next.length > BATCH_MAX_BYTES - takenBytes;
+      if (exceedsBatch && taken.length > 0) break;
       this.#advance(next);
       taken.push(next);
       takenBytes += next.length;
-      if (isLarge) break;
+      if (exceedsBatch) break;
     }
     return taken;
   }
@@ -85,33 +85,33 @@ export class FrameQueue {
   /** Discards everything, including the rest of a partly written frame. */
   clear(): void {
     this.#frames = [];
-    this.#firstFrame = 0;
-    this.#firstPiece = 0;
-    this.#urgent = [];
+    this.#frameIndex = 0;
+    this.#pieceIndex = 0;
+    this.#urgentFrames = [];
     this.#queuedBytes = 0;
   }
 
   #peek(): Uint8Array | undefined {
-    if (this.#firstPiece === 0 && this.#urgent.length > 0) {
-      return this.#urgent[0];
+    if (this.#pieceIndex === 0 && this.#urgentFrames.length > 0) {
+      return this.#urgentFrames[0];
     }
-    return this.#frames[this.#firstFrame]?.[this.#firstPiece];
+    return this.#frames[this.#frameIndex]?.[this.#pieceIndex];
   }
 
   #advance(piece: Uint8Array): void {
     this.#queuedBytes -= piece.length;
-    if (piece === this.#urgent[0]) {
-      this.#urgent.shift();
+    if (piece === this.#urgentFrames[0]) {
+      this.#urgentFrames.shift();
       return;
     }
-    this.#firstPiece += 1;
-    if (this.#firstPiece < (this.#frames[this.#firstFrame]?.length ?? 0)) {
+    this.#pieceIndex += 1;
+    if (this.#pieceIndex < (this.#frames[this.#frameIndex]?.length ?? 0)) {
       return;
     }
-    this.#firstPiece = 0;
-    this.#firstFrame += 1;
-    if (this.#firstFrame < 64 && this.#firstFrame < this.#frames.length) return;
-    this.#frames.splice(0, this.#firstFrame);
-    this.#firstFrame = 0;
+    this.#pieceIndex = 0;
+    this.#frameIndex += 1;
+    if (this.#frameIndex < 64 && this.#frameIndex < this.#frames.length) return;
+    this.#frames.splice(0, this.#frameIndex);
+    this.#frameIndex = 0;
   }
 }

@@ -2,13 +2,13 @@
  * The handshake on a peer connection. The certificate proves that the remote end is a
  * cluster node, and the hello says which one. The payload layouts are permanent:
  *
- *   hello    version u8 = 2 | lane u8 | cluster | from | to | start | address
+ *   hello    version u8 = 2 | lane u8 | cluster | from | to | process | address
  *   welcome  version u8 = 2 | cluster | from
  *
  * lane: 0 control, 1 bulk, 2 spare.
- * cluster, from, to, start, address: length u8, then UTF-8.
+ * cluster, from, to, process, address: length u8, then UTF-8.
  *
- * An empty cluster means that it is not known yet. start is a random process ID that
+ * An empty cluster means that it is not known yet. process is a random ID that
  * distinguishes two processes with the same node ID. address is the "host:port" of the
  * dialling node. The first five fields of the hello are the same in every version, so
  * a node can name the sender of a version that it cannot read.
@@ -35,7 +35,7 @@ export interface Hello {
   /** The ID of the node that it wants to reach. */
   readonly to: string;
   /** A random ID of the dialling process, which changes with each restart. */
-  readonly start: string;
+  readonly processId: string;
   /** The "host:port" at which the dialling node can be reached. */
   readonly address: string;
 }
@@ -55,7 +55,7 @@ export interface LocalNode {
   readonly id: string;
   readonly clusterId: () => string;
   /** A random ID of this process. */
-  readonly start: string;
+  readonly processId: string;
   /** Returns the "host:port" at which peers can reach this node. */
   readonly address: () => string;
 }
@@ -68,7 +68,7 @@ export function encodeHello(hello: Hello): Uint8Array {
   writer.text(hello.clusterId);
   writer.text(hello.from);
   writer.text(hello.to);
-  writer.text(hello.start);
+  writer.text(hello.processId);
   writer.text(hello.address);
   return writer.finish();
 }
@@ -88,7 +88,7 @@ export function decodeHello(bytes: Uint8Array): Hello {
     clusterId,
     from,
     to,
-    start: reader.text(),
+    processId: reader.text(),
     address: reader.text(),
   };
   reader.end();
@@ -102,10 +102,10 @@ export function decodeHello(bytes: Uint8Array): Hello {
 function versionMismatchError(
   { from, to, version }: Pick<Hello, "from" | "to"> & { version: number },
 ): ProglogError {
-  const older = version < VERSION ? from : to;
+  const outdatedNodeId = version < VERSION ? from : to;
   return new ProglogError(
     "corrupt",
-    `nodes ${from} and ${to} run incompatible versions: upgrade ${older}`,
+    `nodes ${from} and ${to} run incompatible versions: upgrade ${outdatedNodeId}`,
   );
 }
 
@@ -157,12 +157,15 @@ export function validateWelcome(
 }
 
 function validateClusterId(
-  theirs: string,
+  remoteClusterId: string,
   self: Pick<LocalNode, "clusterId" | "id">,
 ): string | undefined {
-  const ours = self.clusterId();
-  if (theirs === "" || ours === "" || theirs === ours) return undefined;
-  return `node ${self.id} belongs to cluster ${ours} and not to ${theirs}`;
+  const localClusterId = self.clusterId();
+  if (
+    remoteClusterId === "" || localClusterId === "" ||
+    remoteClusterId === localClusterId
+  ) return undefined;
+  return `node ${self.id} belongs to cluster ${localClusterId} and not to ${remoteClusterId}`;
 }
 
 /**
@@ -173,9 +176,10 @@ export function isFromForeignCluster(
   hello: Pick<Hello, "clusterId" | "to">,
   self: Pick<LocalNode, "id" | "clusterId">,
 ): boolean {
-  const ours = self.clusterId();
-  return hello.to !== self.id && hello.clusterId !== "" && ours !== "" &&
-    hello.clusterId !== ours;
+  const localClusterId = self.clusterId();
+  return hello.to !== self.id && hello.clusterId !== "" &&
+    localClusterId !== "" &&
+    hello.clusterId !== localClusterId;
 }
 
 function checkVersion(reader: ByteReader): void {

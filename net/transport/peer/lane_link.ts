@@ -20,11 +20,16 @@ import {
 } from "./hello.ts";
 import { HELLO_MAX_BYTES, type Lane, type LinkLimits } from "./link_limits.ts";
 import { FrameQueue, type SendOutcome } from "./frame_queue.ts";
-import { encodeFrame, type Frame, FrameReader, LEAVING } from "./peer_frame.ts";
+import {
+  encodeFrame,
+  type Frame,
+  FrameReader,
+  SHUTDOWN_PAYLOAD,
+} from "./peer_frame.ts";
 import type { OutputState, WireProtocol } from "../types.ts";
 
 /** The frame that announces this node's shutdown. */
-const LEAVE = encodeFrame("ping", Uint8Array.of(LEAVING));
+const LEAVE_FRAME = encodeFrame("ping", Uint8Array.of(SHUTDOWN_PAYLOAD));
 
 /** The dependencies that all lanes of a node share. */
 export interface LaneEnvironment {
@@ -111,7 +116,7 @@ export class LaneLink {
   /** Notifies the peer that this node is shutting down, if the lane is open. */
   leave(): void {
     if (this.#state !== "open") return;
-    this.#queue.pushUrgent(LEAVE);
+    this.#queue.pushUrgent(LEAVE_FRAME);
     this.#pump?.wake();
   }
 
@@ -249,7 +254,7 @@ export class LaneLink {
         clusterId,
         from: self.id,
         to: peerId,
-        start: self.start,
+        processId: self.processId,
         address: self.address(),
       },
       preamble,
@@ -279,7 +284,9 @@ export class LaneLink {
   #onFailed(reason: ProglogError): void {
     // A peer that was connected is most likely to return at the same address.
     const wasOpen = this.#state === "open";
-    const waitMs = wasOpen ? this.#redialDelayMs() : this.#backoffMs();
+    const waitMs = wasOpen
+      ? this.#computeRedialDelayMs()
+      : this.#computeBackoffMs();
     const hasExited = this.#hasLostConnection &&
       reason.details["kind"] === "refused";
     this.#hasLostConnection = wasOpen ||
@@ -315,22 +322,24 @@ export class LaneLink {
    * Returns the delay after losing a connection. It is 0, to detect quickly
    * that the peer has exited, unless the connection was short-lived.
    */
-  #redialDelayMs(): number {
+  #computeRedialDelayMs(): number {
     const openMs = this.#env.clock.monotonicMs() - this.#openedMs;
-    return openMs < this.#env.limits.backoffMaxMs ? this.#backoffMs() : 0;
+    return openMs < this.#env.limits.backoffMaxMs
+      ? this.#computeBackoffMs()
+      : 0;
   }
 
   /**
    * Returns the backoff, which doubles after each pass through the addresses.
    * Jitter keeps peers from reconnecting all at once.
    */
-  #backoffMs(): number {
-    const { backoffFirstMs, backoffMaxMs } = this.#env.limits;
+  #computeBackoffMs(): number {
+    const { backoffInitialMs, backoffMaxMs } = this.#env.limits;
     const rounds = Math.floor(
       this.#consecutiveFailures / this.#addresses.length,
     );
     return backoffMs(rounds, this.#env.random, {
-      initialMs: backoffFirstMs,
+      initialMs: backoffInitialMs,
       maxMs: backoffMaxMs,
       jitterFraction: 0.5,
     });

@@ -35,7 +35,7 @@ export type Lane = typeof LANES[number];
 /** The timeouts and queue limits of peer links. Tests use shorter timeouts. */
 export interface LinkLimits {
   /** Timeout for the TCP handshake. */
-  readonly reachTimeoutMs: number;
+  readonly tcpTimeoutMs: number;
   /**
    * Timeout for the TCP, TLS and peer handshakes together. It is long, because
    * retrying a handshake would add to the load of an overloaded peer.
@@ -45,7 +45,7 @@ export interface LinkLimits {
    * The first delay between attempts. It doubles up to `backoffMaxMs`, with
    * jitter.
    */
-  readonly backoffFirstMs: number;
+  readonly backoffInitialMs: number;
   /** Maximum delay between attempts. */
   readonly backoffMaxMs: number;
   /**
@@ -58,7 +58,7 @@ export interface LinkLimits {
 
 const MIB = 1024 * 1024;
 
-const CONTROL_PUMP: PumpLimits = {
+const CONTROL_PUMP_LIMITS: PumpLimits = {
   pauseReadingAboveBytes: Infinity,
   keepaliveIntervalMs: 2_000,
   keepaliveTimeoutMs: 2_000,
@@ -72,14 +72,14 @@ const IDLE_INTERVAL_MS = 10_000;
 
 /** The default limits of peer links. */
 export const LINK_LIMITS: LinkLimits = {
-  reachTimeoutMs: 2_000,
+  tcpTimeoutMs: 2_000,
   connectTimeoutMs: 10_000,
-  backoffFirstMs: 50,
+  backoffInitialMs: 50,
   backoffMaxMs: 1_000,
   queuedMaxBytes: { control: 4 * MIB, bulk: 80 * MIB, spare: MIB },
   pump: {
-    control: CONTROL_PUMP,
-    spare: { ...CONTROL_PUMP, idleIntervalMs: IDLE_INTERVAL_MS },
+    control: CONTROL_PUMP_LIMITS,
+    spare: { ...CONTROL_PUMP_LIMITS, idleIntervalMs: IDLE_INTERVAL_MS },
     // A ping may wait behind much buffered data, so the timeout is longer. It
     // is still short, because reconnecting is faster than TCP's exponential
     // backoff after packet loss.

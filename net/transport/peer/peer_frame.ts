@@ -26,10 +26,10 @@ const FRAME_HEADER_BYTES = 5;
  * The ping payload that announces a shutdown. Older versions treat it as an
  * ordinary ping.
  */
-export const LEAVING = 1;
+export const SHUTDOWN_PAYLOAD = 1;
 
 /** The frame kinds, indexed by their code on the wire. */
-const KINDS = [
+const FRAME_KINDS = [
   undefined,
   "hello",
   "welcome",
@@ -41,8 +41,8 @@ const KINDS = [
   "doubled",
 ] as const;
 
-/** The type of a frame. Its index in `KINDS` is its code on the wire. */
-export type FrameKind = Exclude<typeof KINDS[number], undefined>;
+/** The type of a frame. Its index in `FRAME_KINDS` is its code on the wire. */
+export type FrameKind = Exclude<typeof FRAME_KINDS[number], undefined>;
 
 /** A received frame. */
 export interface Frame {
@@ -54,18 +54,18 @@ export interface Frame {
   readonly payload: Uint8Array;
 }
 
-function frameHeader(kind: FrameKind, sizeBytes: number): Uint8Array {
+function encodeFrameHeader(kind: FrameKind, sizeBytes: number): Uint8Array {
   const header = new Uint8Array(FRAME_HEADER_BYTES);
   const view = new DataView(header.buffer);
   view.setUint32(0, sizeBytes);
-  view.setUint8(4, KINDS.indexOf(kind));
+  view.setUint8(4, FRAME_KINDS.indexOf(kind));
   return header;
 }
 
 /** Returns a new buffer with the header and payload of a frame. */
 export function encodeFrame(kind: FrameKind, payload: Uint8Array): Uint8Array {
   const frame = new Uint8Array(FRAME_HEADER_BYTES + payload.length);
-  frame.set(frameHeader(kind, payload.length));
+  frame.set(encodeFrameHeader(kind, payload.length));
   frame.set(payload, FRAME_HEADER_BYTES);
   return frame;
 }
@@ -93,56 +93,59 @@ export class FrameReader {
    * an invalid header.
    */
   push(chunk: Uint8Array, onFrame: (frame: Frame) => void): void {
-    for (let at = 0; at < chunk.length;) {
-      at = this.#partial === undefined
-        ? this.#readHeader(chunk, at, onFrame)
-        : this.#readPayload(chunk, at, onFrame);
+    for (let position = 0; position < chunk.length;) {
+      position = this.#partial === undefined
+        ? this.#readHeader(chunk, position, onFrame)
+        : this.#readPayload(chunk, position, onFrame);
     }
   }
 
   #readHeader(
     chunk: Uint8Array,
-    from: number,
+    start: number,
     onFrame: (frame: Frame) => void,
   ): number {
-    const wanted = FRAME_HEADER_BYTES - this.#headerLength;
-    const part = chunk.subarray(from, from + wanted);
+    const missingBytes = FRAME_HEADER_BYTES - this.#headerLength;
+    const part = chunk.subarray(start, start + missingBytes);
     this.#header.set(part, this.#headerLength);
     this.#headerLength += part.length;
-    const at = from + part.length;
-    if (this.#headerLength < FRAME_HEADER_BYTES) return at;
+    const position = start + part.length;
+    if (this.#headerLength < FRAME_HEADER_BYTES) return position;
     this.#headerLength = 0;
     const { kind, sizeBytes } = this.#parseHeader();
-    if (chunk.length - at >= sizeBytes) {
-      onFrame({ kind, payload: chunk.subarray(at, at + sizeBytes) });
-      return at + sizeBytes;
+    if (chunk.length - position >= sizeBytes) {
+      onFrame({
+        kind,
+        payload: chunk.subarray(position, position + sizeBytes),
+      });
+      return position + sizeBytes;
     }
     this.#partial = { kind, payload: new Uint8Array(sizeBytes), length: 0 };
-    return at;
+    return position;
   }
 
   #readPayload(
     chunk: Uint8Array,
-    from: number,
+    start: number,
     onFrame: (frame: Frame) => void,
   ): number {
     const partial = this.#partial;
-    if (partial === undefined) return from;
-    const wanted = partial.payload.length - partial.length;
-    const part = chunk.subarray(from, from + wanted);
+    if (partial === undefined) return start;
+    const missingBytes = partial.payload.length - partial.length;
+    const part = chunk.subarray(start, start + missingBytes);
     partial.payload.set(part, partial.length);
     partial.length += part.length;
     if (partial.length === partial.payload.length) {
       this.#partial = undefined;
       onFrame(partial);
     }
-    return from + part.length;
+    return start + part.length;
   }
 
   #parseHeader(): { kind: FrameKind; sizeBytes: number } {
     const view = new DataView(this.#header.buffer);
     const sizeBytes = view.getUint32(0);
-    const kind = KINDS[view.getUint8(4)];
+    const kind = FRAME_KINDS[view.getUint8(4)];
     if (kind === undefined) {
       throw corruptError(`unknown frame kind ${view.getUint8(4)}`);
     }
@@ -169,7 +172,7 @@ export class MessageAssembler {
   }
 
   /** Adds the payload of a "part" frame. */
-  part(payload: Uint8Array): void {
+  addPart(payload: Uint8Array): void {
     this.#add(payload);
   }
 
@@ -177,7 +180,7 @@ export class MessageAssembler {
    * Adds the payload of an "end" frame and returns the message. A single-frame
    * message is not copied.
    */
-  end(payload: Uint8Array): Uint8Array {
+  finish(payload: Uint8Array): Uint8Array {
     if (this.#parts.length === 0) return payload;
     this.#add(payload);
     const message = concatBytes(this.#parts);
@@ -205,17 +208,23 @@ export function* splitIntoFrames(
   pieces: readonly Uint8Array[],
 ): Generator<Uint8Array[]> {
   let remainingBytes = pieces.reduce((sum, { length }) => sum + length, 0);
-  let [at, from] = [0, 0];
+  let [pieceIndex, pieceOffset] = [0, 0];
   do {
     const sizeBytes = Math.min(remainingBytes, FRAME_PAYLOAD_MAX_BYTES);
     remainingBytes -= sizeBytes;
-    const frame = [frameHeader(remainingBytes > 0 ? "part" : "end", sizeBytes)];
-    for (let wanted = sizeBytes; wanted > 0;) {
-      const piece = pieces[at]?.subarray(from, from + wanted) ?? EMPTY_BYTES;
+    const frame = [
+      encodeFrameHeader(remainingBytes > 0 ? "part" : "end", sizeBytes),
+    ];
+    for (let missingBytes = sizeBytes; missingBytes > 0;) {
+      const piece =
+        pieces[pieceIndex]?.subarray(pieceOffset, pieceOffset + missingBytes) ??
+          EMPTY_BYTES;
       if (piece.length > 0) frame.push(piece);
-      wanted -= piece.length;
-      from += piece.length;
-      if (from === pieces[at]?.length) [at, from] = [at + 1, 0];
+      missingBytes -= piece.length;
+      pieceOffset += piece.length;
+      if (pieceOffset === pieces[pieceIndex]?.length) {
+        [pieceIndex, pieceOffset] = [pieceIndex + 1, 0];
+      }
     }
     yield frame;
   } while (remainingBytes > 0);

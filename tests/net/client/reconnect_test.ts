@@ -65,7 +65,7 @@ function setUp(reconnectTimeoutMs = Infinity) {
       ]);
       const pair = makeGrpcPair({
         methods,
-        statusOf,
+        mapError: statusOf,
         peer: CLIENT,
         world: time,
       });

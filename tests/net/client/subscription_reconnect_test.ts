@@ -70,7 +70,12 @@ function createScriptedClient(
   return new ProglogClient({
     addresses: ["a"],
     dial: () => {
-      const pair = makeGrpcPair({ methods, statusOf, peer: CLIENT, world });
+      const pair = makeGrpcPair({
+        methods,
+        mapError: statusOf,
+        peer: CLIENT,
+        world,
+      });
       const close = () => pair.clientWire.close(callFailedError());
       return Promise.resolve({ client: pair.client, close });
     },

@@ -30,7 +30,11 @@ function createFollower(method, handler) {
   const cluster = new MemoryCluster();
   cluster.node("a").dial = () => {
     const methods = new Map([[methodPath(method), handler]]);
-    const { client } = makeGrpcPair({ methods, statusOf, world: cluster.time });
+    const { client } = makeGrpcPair({
+      methods,
+      mapError: statusOf,
+      world: cluster.time,
+    });
     return Promise.resolve({ client, close: () => undefined });
   };
   return cluster.node("b");

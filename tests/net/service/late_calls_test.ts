@@ -124,7 +124,7 @@ Deno.test("withClockProbe() lets the leader detect that the first call on a conn
   });
   const pair = makeGrpcPair({
     methods,
-    statusOf,
+    mapError: statusOf,
     peer: { ...PEER },
     intercept: (call) => gate.admit(call),
   });

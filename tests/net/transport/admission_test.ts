@@ -6,7 +6,7 @@ import {
   toNetworkKey,
 } from "../../../net/transport/admission.ts";
 
-const LIMITS = { pendingMax: 4, admittedMax: 6, peersReserved: 2 };
+const LIMITS = { pendingMax: 4, admittedMax: 6, reservedPeerSlots: 2 };
 
 Deno.test("enter() evicts the oldest pending connection of the busiest address", () => {
   const admission = new Admission<string>(LIMITS);
@@ -46,7 +46,7 @@ Deno.test("admissionLimits() stays within the file descriptor limit", () => {
   assert.deepEqual(admissionLimits(1_048_576), {
     pendingMax: 2_560,
     admittedMax: 10_000,
-    peersReserved: 256,
+    reservedPeerSlots: 256,
   });
   for (const filesMax of [20_000, 4_096, 1_024, 160]) {
     const { pendingMax, admittedMax } = admissionLimits(filesMax);
@@ -86,7 +86,7 @@ Deno.test("admit() limits anonymous clients to half of the client slots", () => 
 });
 
 Deno.test("admit() limits one subject to a quarter of the client slots", () => {
-  const limits = { pendingMax: 4, admittedMax: 8_000, peersReserved: 0 };
+  const limits = { pendingMax: 4, admittedMax: 8_000, reservedPeerSlots: 0 };
   const admission = new Admission<number>(limits);
   for (let n = 0; n < 2_000; n++) {
     assert.equal(admission.admit(n, "client", "nobody"), undefined);

@@ -100,7 +100,7 @@ Deno.test("connect() applies the shorter timeout to the TCP handshake", async ()
       tls: undefined,
       protocol: PROTOCOL_RAFT,
       scheduler: time,
-      reachTimeoutMs: 2_000,
+      tcpTimeoutMs: 2_000,
       connectTimeoutMs: 10_000,
     });
     time.advance(2_000);
@@ -237,13 +237,13 @@ Deno.test("an outgoing connection closes when the server's CA is no longer trust
     ca: certificates.root.ca,
     clock: createClock(),
     scheduler: createScheduler(),
-    onEnded: (socket, reason) => socket.destroy(new Error(reason)),
+    onDistrusted: (socket, reason) => socket.destroy(new Error(reason)),
   });
   const ended = Promise.withResolvers<ProglogError>();
   const link = await dialGrpc({
     host: "127.0.0.1",
     port: server.port,
-    tls: { ...certificates.root, trusted },
+    tls: { ...certificates.root, trustMonitor: trusted },
     clock: createClock(),
     scheduler: createScheduler(),
     onClosed: ended.resolve,

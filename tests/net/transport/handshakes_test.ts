@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import {
-  Handshakes,
+  HandshakeLimiter,
   HANDSHAKES_MAX,
-  STALLED_MS,
-  WAITING_MAX,
+  STALL_TIMEOUT_MS,
+  WAITING_HANDSHAKES_MAX,
 } from "../../../net/transport/tls_server.ts";
 import { BATCH_MS } from "../../../net/transport/shared_timer.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
@@ -19,7 +19,7 @@ function newHandshakes() {
     socket: { remoteAddress: address },
     reject: () => void rejected.push(name),
   });
-  const handshakes = new Handshakes<ReturnType<typeof client>>(
+  const handshakes = new HandshakeLimiter<ReturnType<typeof client>>(
     time,
     ({ name }) => void started.push(name),
   );
@@ -33,7 +33,7 @@ function newHandshakes() {
   return { time, started, rejected, handshakes, enter, fill };
 }
 
-Deno.test("Handshakes starts the newest waiting connection when a slot becomes free", () => {
+Deno.test("HandshakeLimiter starts the newest waiting connection when a slot becomes free", () => {
   const { started, rejected, handshakes, enter, fill } = newHandshakes();
   const [first] = fill();
   const gone = ["old", "new", "gone"].map((name) => enter(name)).at(-1)!;
@@ -44,29 +44,29 @@ Deno.test("Handshakes starts the newest waiting connection when a slot becomes f
   assert.deepEqual(rejected, []);
 });
 
-Deno.test("Handshakes evicts a stalled handshake only if another connection is waiting", () => {
+Deno.test("HandshakeLimiter evicts a stalled handshake only if another connection is waiting", () => {
   const { time, started, rejected, enter, fill } = newHandshakes();
   fill();
-  time.advance(2 * STALLED_MS);
+  time.advance(2 * STALL_TIMEOUT_MS);
   assert.deepEqual(rejected, []);
   enter("late");
   assert.deepEqual(rejected, ["0"]);
   assert.equal(started.at(-1), "late");
 });
 
-Deno.test("Handshakes does not evict handshakes whose input arrived while the process was busy", () => {
+Deno.test("HandshakeLimiter does not evict handshakes whose input arrived while the process was busy", () => {
   const { time, rejected, handshakes, enter, fill } = newHandshakes();
   const all = fill();
   enter("waits");
   // Simulate input that is read after the timers of the same event loop turn.
-  time.after(STALLED_MS + BATCH_MS, () => {
+  time.after(STALL_TIMEOUT_MS + BATCH_MS, () => {
     for (const connection of all) handshakes.leave(connection);
   });
-  time.advance(2 * STALLED_MS);
+  time.advance(2 * STALL_TIMEOUT_MS);
   assert.deepEqual(rejected, []);
 });
 
-Deno.test("Handshakes shares its slots fairly among networks", () => {
+Deno.test("HandshakeLimiter shares its slots fairly among networks", () => {
   const { started, rejected, enter, fill } = newHandshakes();
   fill();
   enter("waits");
@@ -76,10 +76,10 @@ Deno.test("Handshakes shares its slots fairly among networks", () => {
   assert.deepEqual(rejected, others.map((_, n) => `${n}`), "the oldest");
 });
 
-Deno.test("Handshakes evicts the oldest waiting connection when the queue is full", () => {
+Deno.test("HandshakeLimiter evicts the oldest waiting connection when the queue is full", () => {
   const { rejected, enter, fill } = newHandshakes();
   fill();
-  for (let n = 0; n < WAITING_MAX; n++) enter(`waits ${n}`);
+  for (let n = 0; n < WAITING_HANDSHAKES_MAX; n++) enter(`waits ${n}`);
   assert.deepEqual(rejected, []);
   enter("one more");
   assert.deepEqual(rejected, ["waits 0"]);

@@ -9,7 +9,7 @@ import { BufferPool } from "../../../core/buffer_pool.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import {
   coalesceWrites,
-  LARGE_BYTES,
+  LARGE_WRITE_BYTES,
   SERVER_PUMP_LIMITS,
   SocketPump,
 } from "../../../net/transport/socket_pump.ts";
@@ -41,7 +41,9 @@ class DeferredSocket extends EventEmitter {
 }
 
 function pooledBuffer(buffers: BufferPool, value: number): Uint8Array {
-  const piece = buffers.take(2 * LARGE_BYTES).fill(value).subarray(HEADROOM);
+  const piece = buffers.take(2 * LARGE_WRITE_BYTES).fill(value).subarray(
+    HEADROOM,
+  );
   buffers.lend(piece);
   return piece;
 }
@@ -89,7 +91,7 @@ Deno.test("a pooled buffer is not reused until the socket has written it", async
 Deno.test("coalesceWrites() concatenates small buffers and does not copy large ones", () => {
   const buffers = new BufferPool();
   const small = new Uint8Array(5);
-  const large = new Uint8Array(LARGE_BYTES);
+  const large = new Uint8Array(LARGE_WRITE_BYTES);
   const lent = pooledBuffer(buffers, 7);
   const writes = coalesceWrites(
     [small, HEAD, lent, HEAD, large, small, small],
@@ -99,7 +101,7 @@ Deno.test("coalesceWrites() concatenates small buffers and does not copy large o
     5,
     3 + lent.length,
     3,
-    LARGE_BYTES,
+    LARGE_WRITE_BYTES,
     10,
   ]);
   assert.equal(writes[3], large);

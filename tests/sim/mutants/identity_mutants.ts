@@ -63,7 +63,7 @@ export const IDENTITY_MUTANTS: readonly Mutant[] = [
     name: "accept_links_with_duplicate_node_id",
     edits: [{
       file: "net/transport/peer/incoming_links.ts",
-      find: "  if (other === undefined) return undefined;",
+      find: "  if (duplicateLink === undefined) return undefined;",
       replace: "  if (links.length > 0) return undefined;",
     }],
     killers: [NODES, test("tests/net/transport/peer/peer_links_test.ts")],

@@ -125,7 +125,7 @@ export class SimLinks implements Links {
 
   leave(): void {
     if (this.#version === "older") return;
-    const { start, id } = this.#options.self;
+    const { processId: start, id } = this.#options.self;
     for (const { current, isDown } of this.#routes.values()) {
       if (isDown) continue;
       this.#wire.message(
@@ -140,14 +140,14 @@ export class SimLinks implements Links {
     const route = this.#routes.get(to);
     if (route === undefined || this.#isStopped) return "dropped";
     const { self } = this.#options;
-    const { id: from, start } = self;
+    const { id: from, processId: start } = self;
     const clusterId = self.clusterId();
     const hello: Hello = {
       lane: "control",
       clusterId,
       from,
       to,
-      start,
+      processId: start,
       address: self.address(),
     };
     const bytes = concatBytes(pieces);
@@ -212,7 +212,7 @@ export class SimLinks implements Links {
       this.#notifyOriginal(hello);
       return sender.#notifyDuplicate(duplicate, this.#instance);
     }
-    const { from, start } = hello;
+    const { from, processId: start } = hello;
     const known = this.#senders.get(from);
     const leftMs = known?.start === start ? known.leftMs : undefined;
     this.#senders.set(from, { start, instance: sender.#instance, leftMs });
@@ -237,7 +237,11 @@ export class SimLinks implements Links {
     const { start, instance: { address } } = known;
     const isOpen = this.#wire.isOpen(known.instance, this.#instance);
     const lastReceivedMs = isOpen ? 0 : -Infinity;
-    return findDuplicate(hello, [{ start, address, lastReceivedMs }], 0);
+    return findDuplicate(
+      hello,
+      [{ processId: start, address, lastReceivedMs }],
+      0,
+    );
   }
 
   /** Notifies the process that first used the node ID of the duplicate. */

@@ -107,36 +107,39 @@ export class HpackDecoder {
    * Applies the announced table size. If it is smaller, the next block must
    * start with a size update.
    */
-  settingsAcknowledged(): void {
+  onSettingsAcknowledged(): void {
     this.#tableMaxBytes = this.#limits.tableBytes;
   }
 
   /**
-   * Decodes the block from `from` to `end`. It must be called for every block,
+   * Decodes the block from `start` to `end`. It must be called for every block,
    * in order.
    */
-  decode(bytes: Uint8Array, from: number, end: number): DecodeResult {
-    if (end - from > CACHED_INPUT_MAX_BYTES) {
-      return this.#decodeBlock(bytes, from, end);
+  decode(bytes: Uint8Array, start: number, end: number): DecodeResult {
+    if (end - start > CACHED_INPUT_MAX_BYTES) {
+      return this.#decodeBlock(bytes, start, end);
     }
-    let hash = end - from;
-    for (let i = from; i < end; i++) hash = Math.imul(hash, 31) + bytes[i]! | 0;
+    let hash = end - start;
+    for (let i = start; i < end; i++) {
+      hash = Math.imul(hash, 31) + bytes[i]! | 0;
+    }
     const slot = (hash ^ (hash >>> 16)) & (CACHE_SLOTS - 1);
-    const known = this.#cache[slot];
+    const cached = this.#cache[slot];
     const generation = this.#table.generation;
-    const isSeen = known !== undefined && known.hash === hash;
+    const isSeen = cached !== undefined && cached.hash === hash;
     if (
-      isSeen && known.generation === generation &&
-      known.result !== undefined && equalsRange(known.bytes!, bytes, from, end)
-    ) return known.result;
-    const result = this.#decodeBlock(bytes, from, end);
+      isSeen && cached.generation === generation &&
+      cached.result !== undefined &&
+      equalsRange(cached.bytes!, bytes, start, end)
+    ) return cached.result;
+    const result = this.#decodeBlock(bytes, start, end);
     // Cache a block only when it repeats, to avoid copying blocks that differ
     // in every call.
     const shouldCache = isSeen && generation === this.#table.generation;
     this.#cache[slot] = {
       hash,
       generation,
-      bytes: shouldCache ? bytes.slice(from, end) : undefined,
+      bytes: shouldCache ? bytes.slice(start, end) : undefined,
       result: shouldCache ? result : undefined,
     };
     return result;
@@ -144,12 +147,12 @@ export class HpackDecoder {
 
   #decodeBlock(
     bytes: Uint8Array,
-    from: number,
+    start: number,
     end: number,
   ): DecodeResult {
     const cursor = this.#cursor;
     cursor.bytes = bytes;
-    cursor.position = from;
+    cursor.position = start;
     cursor.end = end;
     this.#errorMessage = "";
     const result = this.#readSizeUpdates() ? this.#readFields() : undefined;
@@ -199,16 +202,16 @@ export class HpackDecoder {
     return true;
   }
 
-  #readField(first: number): HeaderField | undefined {
-    if (first >= 0x80) {
-      return this.#fieldAt(readInteger(this.#cursor, 7));
+  #readField(firstByte: number): HeaderField | undefined {
+    if (firstByte >= 0x80) {
+      return this.#lookUpField(readInteger(this.#cursor, 7));
     }
-    if (first >= 0x40) {
+    if (firstByte >= 0x40) {
       const field = this.#readLiteral(6);
       if (field !== undefined) this.#table.add(field);
       return field;
     }
-    if (first >= 0x20) {
+    if (firstByte >= 0x20) {
       this.#fail("Table size update is not at the start of the block");
       return undefined;
     }
@@ -219,7 +222,7 @@ export class HpackDecoder {
    * Looks up an index. The value -1, which marks a malformed integer, fails
    * like any invalid index.
    */
-  #fieldAt(index: number): HeaderField | undefined {
+  #lookUpField(index: number): HeaderField | undefined {
     const field = index >= 1 && index <= STATIC_COUNT
       ? STATIC_FIELDS[index - 1]
       : this.#table.at(index);
@@ -233,7 +236,9 @@ export class HpackDecoder {
       this.#fail("Name index is truncated or too large");
       return undefined;
     }
-    const name = index === 0 ? this.#readString() : this.#fieldAt(index)?.[0];
+    const name = index === 0
+      ? this.#readString()
+      : this.#lookUpField(index)?.[0];
     if (name === undefined) return undefined;
     const value = this.#readString();
     return value === undefined ? undefined : [name, value];
@@ -248,21 +253,21 @@ export class HpackDecoder {
       this.#fail("String literal is truncated or too long");
       return undefined;
     }
-    const from = cursor.position;
+    const start = cursor.position;
     cursor.position += length;
     if (!isHuffman) {
-      return this.#strings.read(cursor.bytes, from, from + length);
+      return this.#strings.read(cursor.bytes, start, start + length);
     }
-    return this.#readHuffmanString(from, length);
+    return this.#readHuffmanString(start, length);
   }
 
-  #readHuffmanString(from: number, length: number): string | undefined {
+  #readHuffmanString(start: number, length: number): string | undefined {
     // The shortest code has five bits.
-    const maxBlockBytes = Math.ceil(length * 8 / 5);
-    if (this.#scratch.length < maxBlockBytes) {
-      this.#scratch = new Uint8Array(maxBlockBytes * 2);
+    const maxDecodedBytes = Math.ceil(length * 8 / 5);
+    if (this.#scratch.length < maxDecodedBytes) {
+      this.#scratch = new Uint8Array(maxDecodedBytes * 2);
     }
-    const range = { from, end: from + length };
+    const range = { start, end: start + length };
     const count = readHuffman(this.#cursor.bytes, range, this.#scratch);
     if (count < 0) {
       this.#fail("Invalid Huffman code");
@@ -278,14 +283,14 @@ export class HpackDecoder {
 }
 
 function equalsRange(
-  known: Uint8Array,
+  expected: Uint8Array,
   bytes: Uint8Array,
-  from: number,
+  start: number,
   end: number,
 ): boolean {
-  if (known.length !== end - from) return false;
-  for (let i = 0; i < known.length; i++) {
-    if (known[i] !== bytes[from + i]) return false;
+  if (expected.length !== end - start) return false;
+  for (let i = 0; i < expected.length; i++) {
+    if (expected[i] !== bytes[start + i]) return false;
   }
   return true;
 }
@@ -294,7 +299,7 @@ function equalsRange(
 const FIELD_OVERHEAD_MAX_BYTES = 16;
 const CACHED_LISTS_MAX = 64;
 const CACHED_OUTPUT_MAX_BYTES = 256;
-const RECENT_LISTS = 8;
+const RECENT_LISTS_MAX = 8;
 
 /**
  * The bit patterns of the representations in RFC 7541 sections 5.2 and 6.1 to
@@ -335,23 +340,25 @@ interface DynamicName {
 export class HpackEncoder {
   readonly #table: DynamicTable;
   readonly #capacityMaxBytes: number;
-  readonly #rule: IndexingRule;
+  readonly #indexingRule: IndexingRule;
   readonly #useHuffman: boolean;
   readonly #names = new Map<string, DynamicName>();
   readonly #cache = new Map<HeaderList, CachedList>();
   /** A ring of recently encoded lists, used to detect lists that repeat. */
-  readonly #recent: (HeaderList | undefined)[] = new Array(RECENT_LISTS).fill(
+  readonly #recentLists: (HeaderList | undefined)[] = new Array(
+    RECENT_LISTS_MAX,
+  ).fill(
     undefined,
   );
-  #recentNext = 0;
+  #nextRecentIndex = 0;
   /** The buffer for the block that is being encoded. */
   #scratch = new Uint8Array(0);
   /**
    * The pending size updates: the smallest size since the previous block, then
    * the final size (section 4.2).
    */
-  #smallestUpdate: number | undefined;
-  #lastUpdate: number | undefined;
+  #smallestPendingSize: number | undefined;
+  #finalPendingSize: number | undefined;
 
   constructor(
     options: {
@@ -369,7 +376,7 @@ export class HpackEncoder {
       (field, serial) => this.#onEvict(field[0], field[1], serial),
     );
     if (capacityBytes !== 4_096) this.#queueSizeUpdate(capacityBytes);
-    this.#rule = options.rule ?? grpcIndexing;
+    this.#indexingRule = options.rule ?? chooseGrpcIndexing;
     this.#useHuffman = options.text !== "plain";
   }
 
@@ -394,24 +401,24 @@ export class HpackEncoder {
    * be modified.
    */
   encode(headers: HeaderList): Uint8Array {
-    const known = this.#cache.get(headers);
-    if (known?.generation === this.#table.generation) return known.block;
+    const cached = this.#cache.get(headers);
+    if (cached?.generation === this.#table.generation) return cached.block;
 
     const bound = maxBlockBytes(headers);
     if (this.#scratch.length < bound) this.#scratch = new Uint8Array(bound);
-    const into = this.#scratch;
-    const start = this.#writeSizeUpdates(into, 0);
+    const target = this.#scratch;
+    const start = this.#writeSizeUpdates(target, 0);
     const { generation } = this.#table;
     let end = start;
     try {
       for (const [name, value] of headers) {
-        end = this.#writeField(name, value, into, end);
+        end = this.#writeField(name, value, target, end);
       }
     } catch (error) {
       this.#resetTable();
       throw error;
     }
-    const block = into.subarray(0, end);
+    const block = target.subarray(0, end);
     if (start === 0 && generation === this.#table.generation) {
       this.#addToCache(headers, block);
     }
@@ -431,92 +438,92 @@ export class HpackEncoder {
   }
 
   #queueSizeUpdate(capacityBytes: number): void {
-    this.#smallestUpdate = Math.min(
-      this.#smallestUpdate ?? capacityBytes,
+    this.#smallestPendingSize = Math.min(
+      this.#smallestPendingSize ?? capacityBytes,
       capacityBytes,
     );
-    this.#lastUpdate = capacityBytes;
+    this.#finalPendingSize = capacityBytes;
   }
 
-  #writeSizeUpdates(into: Uint8Array, position: number): number {
-    const last = this.#lastUpdate;
-    const smallest = this.#smallestUpdate;
+  #writeSizeUpdates(target: Uint8Array, position: number): number {
+    const last = this.#finalPendingSize;
+    const smallest = this.#smallestPendingSize;
     if (last === undefined || smallest === undefined) return position;
-    this.#lastUpdate = undefined;
-    this.#smallestUpdate = undefined;
+    this.#finalPendingSize = undefined;
+    this.#smallestPendingSize = undefined;
     if (smallest < last) {
-      position = writeInteger(into, position, SIZE_UPDATE, smallest);
+      position = writeInteger(target, position, SIZE_UPDATE, smallest);
     }
-    return writeInteger(into, position, SIZE_UPDATE, last);
+    return writeInteger(target, position, SIZE_UPDATE, last);
   }
 
   #writeField(
     name: string,
     value: string,
-    into: Uint8Array,
+    target: Uint8Array,
     position: number,
   ): number {
     const staticName = STATIC_NAMES.get(name);
-    const dynamic = this.#names.get(name);
+    const dynamicName = this.#names.get(name);
     const staticIndex = staticName?.valueIndexes.get(value);
     if (staticIndex !== undefined) {
-      into[position] = 0x80 | staticIndex;
+      target[position] = 0x80 | staticIndex;
       return position + 1;
     }
-    const serial = dynamic?.valueSerials.get(value);
+    const serial = dynamicName?.valueSerials.get(value);
     if (serial !== undefined) {
       const index = this.#table.indexOfSerial(serial);
-      return writeInteger(into, position, INDEXED, index);
+      return writeInteger(target, position, INDEXED, index);
     }
-    const indexing = this.#rule(name, {
+    const indexing = this.#indexingRule(name, {
       tableShare: fieldSizeBytes(name, value) / this.#table.capacityBytes,
-      isNameKnown: staticName !== undefined || dynamic !== undefined,
-      valueCount: dynamic?.valueSerials.size ?? 0,
+      isNameKnown: staticName !== undefined || dynamicName !== undefined,
+      valueCount: dynamicName?.valueSerials.size ?? 0,
     });
     const nameIndex = staticName !== undefined
       ? staticName.index
-      : dynamic !== undefined
-      ? this.#table.indexOfSerial(dynamic.newestSerial)
+      : dynamicName !== undefined
+      ? this.#table.indexOfSerial(dynamicName.newestSerial)
       : 0;
-    position = writeInteger(into, position, LITERALS[indexing], nameIndex);
-    if (nameIndex === 0) position = this.#writeString(name, into, position);
-    position = this.#writeString(value, into, position);
+    position = writeInteger(target, position, LITERALS[indexing], nameIndex);
+    if (nameIndex === 0) position = this.#writeString(name, target, position);
+    position = this.#writeString(value, target, position);
     if (indexing === "indexed") this.#add(name, value);
     return position;
   }
 
-  #writeString(text: string, into: Uint8Array, position: number): number {
-    const codedLength = this.#useHuffman ? huffmanLength(text) : 0;
-    if (codedLength <= text.length && this.#useHuffman) {
-      position = writeInteger(into, position, HUFFMAN_TEXT, codedLength);
-      return writeHuffman(into, position, text);
+  #writeString(text: string, target: Uint8Array, position: number): number {
+    const huffmanBytes = this.#useHuffman ? huffmanLength(text) : 0;
+    if (huffmanBytes <= text.length && this.#useHuffman) {
+      position = writeInteger(target, position, HUFFMAN_TEXT, huffmanBytes);
+      return writeHuffman(target, position, text);
     }
-    position = writeInteger(into, position, PLAIN_TEXT, text.length);
-    return writeLatin1(into, position, text);
+    position = writeInteger(target, position, PLAIN_TEXT, text.length);
+    return writeLatin1(target, position, text);
   }
 
   #add(name: string, value: string): void {
     const serial = this.#table.add([name, value]);
     if (serial === -1) return;
-    const known = this.#names.get(name);
-    if (known === undefined) {
+    const entries = this.#names.get(name);
+    if (entries === undefined) {
       this.#names.set(name, {
         newestSerial: serial,
         valueSerials: new Map([[value, serial]]),
       });
     } else {
-      known.newestSerial = serial;
-      known.valueSerials.set(value, serial);
+      entries.newestSerial = serial;
+      entries.valueSerials.set(value, serial);
     }
   }
 
   #onEvict(name: string, value: string, serial: number): void {
-    const known = this.#names.get(name);
-    if (known === undefined) return;
-    if (known.valueSerials.get(value) === serial) {
-      known.valueSerials.delete(value);
+    const entries = this.#names.get(name);
+    if (entries === undefined) return;
+    if (entries.valueSerials.get(value) === serial) {
+      entries.valueSerials.delete(value);
     }
-    if (known.valueSerials.size === 0) this.#names.delete(name);
+    if (entries.valueSerials.size === 0) this.#names.delete(name);
   }
 
   /**
@@ -525,9 +532,9 @@ export class HpackEncoder {
    */
   #addToCache(headers: HeaderList, block: Uint8Array): void {
     if (block.length > CACHED_OUTPUT_MAX_BYTES) return;
-    if (!this.#recent.includes(headers)) {
-      this.#recent[this.#recentNext] = headers;
-      this.#recentNext = (this.#recentNext + 1) % RECENT_LISTS;
+    if (!this.#recentLists.includes(headers)) {
+      this.#recentLists[this.#nextRecentIndex] = headers;
+      this.#nextRecentIndex = (this.#nextRecentIndex + 1) % RECENT_LISTS_MAX;
       return;
     }
     if (this.#cache.size >= CACHED_LISTS_MAX) this.#cache.clear();
@@ -608,7 +615,7 @@ const VALUES_PER_NAME_MAX = 16;
  * The default indexing rule: index fields that repeat across calls, and never
  * sensitive ones.
  */
-function grpcIndexing(
+function chooseGrpcIndexing(
   name: string,
   candidate: IndexingCandidate,
 ): Indexing {

@@ -56,23 +56,23 @@ export interface IntegerForm {
 
 /** Writes `value` at `position`; returns the position after it. */
 export function writeInteger(
-  into: Uint8Array,
+  target: Uint8Array,
   position: number,
   form: IntegerForm,
   value: number,
 ): number {
   const prefixMax = (1 << form.prefixBits) - 1;
   if (value < prefixMax) {
-    into[position] = form.pattern | value;
+    target[position] = form.pattern | value;
     return position + 1;
   }
-  into[position++] = form.pattern | prefixMax;
+  target[position++] = form.pattern | prefixMax;
   let rest = value - prefixMax;
   while (rest >= 0x80) {
-    into[position++] = (rest & 0x7f) | 0x80;
+    target[position++] = (rest & 0x7f) | 0x80;
     rest >>>= 7;
   }
-  into[position++] = rest;
+  target[position++] = rest;
   return position;
 }
 
@@ -88,17 +88,17 @@ const CACHED_LENGTH_MAX = 64;
  * an assertion.
  */
 export function writeLatin1(
-  into: Uint8Array,
+  target: Uint8Array,
   position: number,
   text: string,
 ): number {
-  let seen = 0;
+  let combinedCodes = 0;
   for (let i = 0; i < text.length; i++) {
     const code = text.charCodeAt(i);
-    seen |= code;
-    into[position + i] = code;
+    combinedCodes |= code;
+    target[position + i] = code;
   }
-  assert(seen <= 0xff, "Header text must be latin-1");
+  assert(combinedCodes <= 0xff, "Header text must be latin-1");
   return position + text.length;
 }
 
@@ -108,23 +108,23 @@ export function writeLatin1(
  */
 function readLatin1(
   bytes: Uint8Array,
-  from: number,
+  start: number,
   end: number,
 ): string {
   let text = "";
-  for (; from + 8 <= end; from += 8) {
+  for (; start + 8 <= end; start += 8) {
     text += String.fromCharCode(
-      bytes[from]!,
-      bytes[from + 1]!,
-      bytes[from + 2]!,
-      bytes[from + 3]!,
-      bytes[from + 4]!,
-      bytes[from + 5]!,
-      bytes[from + 6]!,
-      bytes[from + 7]!,
+      bytes[start]!,
+      bytes[start + 1]!,
+      bytes[start + 2]!,
+      bytes[start + 3]!,
+      bytes[start + 4]!,
+      bytes[start + 5]!,
+      bytes[start + 6]!,
+      bytes[start + 7]!,
     );
   }
-  for (; from < end; from++) text += String.fromCharCode(bytes[from]!);
+  for (; start < end; start++) text += String.fromCharCode(bytes[start]!);
   return text;
 }
 
@@ -133,26 +133,28 @@ function readLatin1(
  * decoder has its own.
  */
 export class StringReader {
-  readonly #texts: string[] = new Array(CACHE_SLOTS).fill("");
+  readonly #cache: string[] = new Array(CACHE_SLOTS).fill("");
 
-  /** Returns the string for the bytes from `from` to `end`. */
-  read(bytes: Uint8Array, from: number, end: number): string {
-    const length = end - from;
-    if (length > CACHED_LENGTH_MAX) return readLatin1(bytes, from, end);
+  /** Returns the string for the bytes from `start` to `end`. */
+  read(bytes: Uint8Array, start: number, end: number): string {
+    const length = end - start;
+    if (length > CACHED_LENGTH_MAX) return readLatin1(bytes, start, end);
     let hash = length;
-    for (let i = from; i < end; i++) hash = Math.imul(hash, 31) + bytes[i]! | 0;
-    const slot = (hash ^ (hash >>> 16)) & (CACHE_SLOTS - 1);
-    const known = this.#texts[slot]!;
-    if (known.length === length && matchesBytes(known, bytes, from)) {
-      return known;
+    for (let i = start; i < end; i++) {
+      hash = Math.imul(hash, 31) + bytes[i]! | 0;
     }
-    return this.#texts[slot] = readLatin1(bytes, from, end);
+    const slot = (hash ^ (hash >>> 16)) & (CACHE_SLOTS - 1);
+    const cached = this.#cache[slot]!;
+    if (cached.length === length && matchesBytes(cached, bytes, start)) {
+      return cached;
+    }
+    return this.#cache[slot] = readLatin1(bytes, start, end);
   }
 }
 
-function matchesBytes(text: string, bytes: Uint8Array, from: number): boolean {
+function matchesBytes(text: string, bytes: Uint8Array, start: number): boolean {
   for (let i = 0; i < text.length; i++) {
-    if (text.charCodeAt(i) !== bytes[from + i]) return false;
+    if (text.charCodeAt(i) !== bytes[start + i]) return false;
   }
   return true;
 }
@@ -186,7 +188,7 @@ const CODE_BITS = Uint8Array.of(
 const END_OF_STRING = 256;
 const CODE_BITS_MAX = 30;
 /** Maximum length of the codes that are decoded by a single table lookup. */
-const SHORT_BITS = 8;
+const SHORT_CODE_BITS = 8;
 
 interface HuffmanTables {
   /** The code of each symbol, aligned to the least significant bit. */
@@ -204,7 +206,7 @@ interface HuffmanTables {
    * A lookup table for the next eight bits: symbol * 16 + code length, or 0 if
    * the code is longer.
    */
-  readonly short: Uint16Array;
+  readonly shortCodes: Uint16Array;
 }
 
 const tables = deriveTables();
@@ -215,7 +217,7 @@ function deriveTables(): HuffmanTables {
   const firstCode = new Uint32Array(CODE_BITS_MAX + 1);
   const firstIndex = new Uint16Array(CODE_BITS_MAX + 1);
   const limitCode = new Uint32Array(CODE_BITS_MAX + 1);
-  const short = new Uint16Array(1 << SHORT_BITS);
+  const shortCodes = new Uint16Array(1 << SHORT_CODE_BITS);
   let code = 0;
   let index = 0;
   for (let bits = 1; bits <= CODE_BITS_MAX; bits++) {
@@ -224,9 +226,13 @@ function deriveTables(): HuffmanTables {
     firstIndex[bits] = index;
     for (let symbol = 0; symbol <= END_OF_STRING; symbol++) {
       if (CODE_BITS[symbol] !== bits) continue;
-      if (bits <= SHORT_BITS) {
-        const spare = SHORT_BITS - bits;
-        short.fill(symbol * 16 + bits, code << spare, (code + 1) << spare);
+      if (bits <= SHORT_CODE_BITS) {
+        const spareBits = SHORT_CODE_BITS - bits;
+        shortCodes.fill(
+          symbol * 16 + bits,
+          code << spareBits,
+          (code + 1) << spareBits,
+        );
       }
       symbols[index++] = symbol;
       codes[symbol] = code++;
@@ -234,7 +240,7 @@ function deriveTables(): HuffmanTables {
     limitCode[bits] = code;
   }
   assert(code === 2 ** CODE_BITS_MAX, "The Huffman code must be complete");
-  return { codes, symbols, firstCode, firstIndex, limitCode, short };
+  return { codes, symbols, firstCode, firstIndex, limitCode, shortCodes };
 }
 
 /**
@@ -243,13 +249,13 @@ function deriveTables(): HuffmanTables {
  */
 export function huffmanLength(text: string): number {
   let bits = 0;
-  let seen = 0;
+  let combinedCodes = 0;
   for (let i = 0; i < text.length; i++) {
     const code = text.charCodeAt(i);
-    seen |= code;
+    combinedCodes |= code;
     bits += CODE_BITS[code & 0xff]!;
   }
-  assert(seen <= 0xff, "Header text must be latin-1");
+  assert(combinedCodes <= 0xff, "Header text must be latin-1");
   return (bits + 7) >>> 3;
 }
 
@@ -258,7 +264,7 @@ export function huffmanLength(text: string): number {
  * position.
  */
 export function writeHuffman(
-  into: Uint8Array,
+  target: Uint8Array,
   position: number,
   text: string,
 ): number {
@@ -271,54 +277,56 @@ export function writeHuffman(
     const code = tables.codes[symbol]!;
     let bits = CODE_BITS[symbol]!;
     while (bits > 0) {
-      const step = Math.min(bits, 16);
-      bits -= step;
-      pending = (pending << step) | ((code >>> bits) & ((1 << step) - 1));
-      pendingBits += step;
+      const stepBits = Math.min(bits, 16);
+      bits -= stepBits;
+      pending = (pending << stepBits) |
+        ((code >>> bits) & ((1 << stepBits) - 1));
+      pendingBits += stepBits;
       while (pendingBits >= 8) {
         pendingBits -= 8;
-        into[position++] = pending >>> pendingBits;
+        target[position++] = pending >>> pendingBits;
       }
       pending &= (1 << pendingBits) - 1;
     }
   }
   if (pendingBits > 0) {
-    const spare = 8 - pendingBits;
-    into[position++] = (pending << spare) | ((1 << spare) - 1);
+    const spareBits = 8 - pendingBits;
+    target[position++] = (pending << spareBits) | ((1 << spareBits) - 1);
   }
   return position;
 }
 
 /**
- * Decodes a range of Huffman-encoded bytes. `into` must hold 8/5 of the input
+ * Decodes a range of Huffman-encoded bytes. `target` must hold 8/5 of the input
  * size. Returns the decoded length, or -1 if the input contains EOS or its
  * padding is not up to seven one bits (RFC 7541 section 5.2).
  */
 export function readHuffman(
   bytes: Uint8Array,
-  range: { from: number; end: number },
-  into: Uint8Array,
+  range: { start: number; end: number },
+  target: Uint8Array,
 ): number {
   const { end } = range;
   const endBit = end * 8;
-  let bit = range.from * 8;
+  let bit = range.start * 8;
   let count = 0;
   while (bit < endBit) {
-    const at = bit >>> 3;
-    const next = at + 1 < end ? bytes[at + 1]! : 0xff;
-    const window = (((bytes[at]! << 8) | next) >>> (8 - (bit & 7))) & 0xff;
-    const found = tables.short[window]!;
-    if (found !== 0 && (found & 15) <= endBit - bit) {
-      into[count++] = found >>> 4;
-      bit += found & 15;
-    } else if (endBit - bit < SHORT_BITS) {
+    const byteIndex = bit >>> 3;
+    const next = byteIndex + 1 < end ? bytes[byteIndex + 1]! : 0xff;
+    const window = (((bytes[byteIndex]! << 8) | next) >>> (8 - (bit & 7))) &
+      0xff;
+    const shortCode = tables.shortCodes[window]!;
+    if (shortCode !== 0 && (shortCode & 15) <= endBit - bit) {
+      target[count++] = shortCode >>> 4;
+      bit += shortCode & 15;
+    } else if (endBit - bit < SHORT_CODE_BITS) {
       return window === 0xff ? count : -1;
     } else {
       const longCode = findLongCode(bytes, { bit, endBit, window });
       if (longCode === undefined || longCode.symbol === END_OF_STRING) {
         return -1;
       }
-      into[count++] = longCode.symbol;
+      target[count++] = longCode.symbol;
       bit = longCode.bit;
     }
   }
@@ -331,12 +339,12 @@ export function readHuffman(
  */
 function findLongCode(
   bytes: Uint8Array,
-  start: { bit: number; endBit: number; window: number },
+  prefix: { bit: number; endBit: number; window: number },
 ): { symbol: number; bit: number } | undefined {
-  let code = start.window;
-  let bit = start.bit + SHORT_BITS;
-  for (let bits = SHORT_BITS + 1; bits <= CODE_BITS_MAX; bits++) {
-    if (bit >= start.endBit) return undefined;
+  let code = prefix.window;
+  let bit = prefix.bit + SHORT_CODE_BITS;
+  for (let bits = SHORT_CODE_BITS + 1; bits <= CODE_BITS_MAX; bits++) {
+    if (bit >= prefix.endBit) return undefined;
     code = code * 2 + ((bytes[bit >>> 3]! >>> (7 - (bit & 7))) & 1);
     bit += 1;
     if (code < tables.limitCode[bits]!) {

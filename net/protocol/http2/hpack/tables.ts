@@ -25,7 +25,7 @@ export class DynamicTable {
    */
   #ring: (HeaderField | undefined)[] = new Array(16).fill(undefined);
   /** The serial number of the next entry. */
-  #added = 0;
+  #nextSerial = 0;
   #count = 0;
   #sizeBytes = 0;
   #capacityBytes: number;
@@ -62,14 +62,14 @@ export class DynamicTable {
   at(index: number): HeaderField | undefined {
     const position = index - STATIC_COUNT;
     if (position < 1 || position > this.#count) return undefined;
-    return this.#ring[(this.#added - position) & (this.#ring.length - 1)];
+    return this.#ring[(this.#nextSerial - position) & (this.#ring.length - 1)];
   }
 
   /**
    * Returns the current HPACK index of the entry with the given serial number.
    */
   indexOfSerial(serial: number): number {
-    return STATIC_COUNT + this.#added - serial;
+    return STATIC_COUNT + this.#nextSerial - serial;
   }
 
   /**
@@ -83,7 +83,7 @@ export class DynamicTable {
     this.#evictTo(this.#capacityBytes - sizeBytes);
     if (sizeBytes > this.#capacityBytes) return -1;
     if (this.#count === this.#ring.length) this.#growRing();
-    const serial = this.#added++;
+    const serial = this.#nextSerial++;
     this.#ring[serial & (this.#ring.length - 1)] = field;
     this.#count += 1;
     this.#sizeBytes += sizeBytes;
@@ -99,7 +99,7 @@ export class DynamicTable {
 
   #evictTo(sizeBytes: number): void {
     while (this.#sizeBytes > sizeBytes && this.#count > 0) {
-      const serial = this.#added - this.#count;
+      const serial = this.#nextSerial - this.#count;
       const position = serial & (this.#ring.length - 1);
       const field = this.#ring[position]!;
       this.#ring[position] = undefined;
@@ -110,16 +110,16 @@ export class DynamicTable {
   }
 
   #growRing(): void {
-    const old = this.#ring;
-    const ring = new Array<HeaderField | undefined>(old.length * 2).fill(
+    const oldRing = this.#ring;
+    const ring = new Array<HeaderField | undefined>(oldRing.length * 2).fill(
       undefined,
     );
     for (
-      let serial = this.#added - this.#count;
-      serial < this.#added;
+      let serial = this.#nextSerial - this.#count;
+      serial < this.#nextSerial;
       serial++
     ) {
-      ring[serial & (ring.length - 1)] = old[serial & (old.length - 1)];
+      ring[serial & (ring.length - 1)] = oldRing[serial & (oldRing.length - 1)];
     }
     this.#ring = ring;
   }
@@ -213,10 +213,10 @@ function indexNames(): ReadonlyMap<string, StaticName> {
     { index: number; valueIndexes: Map<string, number> }
   >();
   STATIC_FIELDS.forEach(([name, value], position) => {
-    const known = names.get(name) ??
+    const entries = names.get(name) ??
       { index: position + 1, valueIndexes: new Map<string, number>() };
-    known.valueIndexes.set(value, position + 1);
-    names.set(name, known);
+    entries.valueIndexes.set(value, position + 1);
+    names.set(name, entries);
   });
   return names;
 }

@@ -65,7 +65,7 @@ async function longPoll(fenced?: ProglogError) {
 Deno.test("a long poll on a node that loses its leader ends with 204, and counts as one call", async () => {
   const { statuses, counts } = await longPoll();
   assert.deepEqual(statuses, [204]);
-  assert.deepEqual([counts.started, counts.ended[STATUS.OK]], [1, 1]);
+  assert.deepEqual([counts.started, counts.endedByCode[STATUS.OK]], [1, 1]);
 });
 
 Deno.test("a fenced node rejects a stream request", async () => {
@@ -73,5 +73,5 @@ Deno.test("a fenced node rejects a stream request", async () => {
     new ProglogError("unavailable", "The node is fenced"),
   );
   assert.deepEqual(statuses, [503]);
-  assert.equal(counts.ended[STATUS.UNAVAILABLE], 1);
+  assert.equal(counts.endedByCode[STATUS.UNAVAILABLE], 1);
 });

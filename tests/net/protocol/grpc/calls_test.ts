@@ -122,14 +122,14 @@ Deno.test("unary() rejects with INTERNAL and hides the cause of an unknown handl
   assert.match(String(logged[0]), /secret/);
 });
 
-Deno.test("the statusOf hook maps application errors to a status", async () => {
+Deno.test("the mapError hook maps application errors to a status", async () => {
   const pair = pairWith({
     kind: "unary",
     handle: () => {
       throw new ProglogError("not_leader", "try n2");
     },
   }, {
-    statusOf: (error) =>
+    mapError: (error) =>
       error instanceof ProglogError
         ? new StatusError(STATUS.FAILED_PRECONDITION, error.message)
         : undefined,

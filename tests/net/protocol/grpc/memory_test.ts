@@ -98,7 +98,7 @@ function makeServer(
     methods,
     clock: time,
     scheduler: time,
-    statusOf,
+    mapError: statusOf,
     messageSizeMaxBytes: 8 * MIB,
     ...options,
   });

@@ -5,12 +5,12 @@ import assert from "node:assert/strict";
 import {
   decodeMessage,
   encodeMessage,
+  encodeStatus,
   httpStatusToCode,
   readStatus,
   resetErrorToCode,
   STATUS,
   StatusError,
-  statusFields,
   statusName,
 } from "../../../../net/protocol/grpc/status.ts";
 import { fc } from "../../../support/property.ts";
@@ -33,7 +33,7 @@ Deno.test("decodeMessage() leaves invalid escapes unchanged", () => {
   assert.equal(decodeMessage("50% %zz %4"), "50% %zz %4");
 });
 
-Deno.test("readStatus() recovers the code, message and details from statusFields()", () => {
+Deno.test("readStatus() recovers the code, message and details from encodeStatus()", () => {
   fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 16 }),
@@ -41,7 +41,7 @@ Deno.test("readStatus() recovers the code, message and details from statusFields
       fc.option(fc.uint8Array(), { nil: undefined }),
       (code, message, details) => {
         const sent = new StatusError(code as 5, message, { details });
-        const status = readStatus(statusFields(sent));
+        const status = readStatus(encodeStatus(sent));
         assert.ok(status instanceof StatusError);
         assert.equal(status.code, code);
         assert.equal(status.message, message);
@@ -84,10 +84,10 @@ Deno.test("httpStatusToCode() and resetErrorToCode() follow the gRPC mapping tab
   assert.equal(statusName(resetErrorToCode(0x1)), "INTERNAL");
 });
 
-Deno.test("statusFields() truncates a long message and omits large details", () => {
+Deno.test("encodeStatus() truncates a long message and omits large details", () => {
   const message = "\x01".repeat(1 << 20);
   const details = new Uint8Array(1 << 20);
-  const fields = statusFields(
+  const fields = encodeStatus(
     new StatusError(STATUS.INTERNAL, message, { details }),
   );
   const bytes = fields.reduce(

@@ -6,12 +6,12 @@ import assert from "node:assert/strict";
 import { deflateSync, gzipSync } from "node:zlib";
 import { GrpcServer } from "../../../../net/protocol/grpc/server.ts";
 import {
+  createDateFormatter,
   getHeader,
-  httpDate,
   sendResponse,
   sendText,
 } from "../../../../net/protocol/http/response.ts";
-import { httpStreams } from "../../../../net/protocol/http/http_stream.ts";
+import { createHttpStreamOpener } from "../../../../net/protocol/http/http_stream.ts";
 import { Http1Connection } from "../../../../net/protocol/http1/http1_connection.ts";
 import {
   createClientConnection,
@@ -37,12 +37,12 @@ const DATE = "Tue, 14 Nov 2023 22:13:20 GMT";
 function serve() {
   const time = new VirtualTime();
   const errors: unknown[] = [];
-  const date = httpDate(time);
+  const date = createDateFormatter(time);
   const server = new GrpcServer({
     methods: new Map(),
     clock: time,
     scheduler: time,
-    openHttp: httpStreams({
+    openHttp: createHttpStreamOpener({
       router: ({ path }) => ({
         bodyBytesMax: path === "/nothing" ? 0 : BODY_MAX,
         handle: (body, response) => {
@@ -61,7 +61,7 @@ function serve() {
         },
       }),
       responseHeaders: () => [["x-every", "response"]],
-      identify: (head) => {
+      authenticate: (head) => {
         if (getHeader(head, "authorization") === "nobody") {
           throw new Error("Who are you?");
         }

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { Http1Connection } from "../../../../net/protocol/http1/http1_connection.ts";
 import {
   ADVERTISED_IDLE_SECONDS,
-  IDLE_PINGS_MAX,
+  IDLE_CHECKS_MAX,
 } from "../../../../net/protocol/http1/head.ts";
 import { SERVER_PUMP_LIMITS } from "../../../../net/transport/socket_pump.ts";
 import type { Http2Event } from "../../../../net/protocol/http2/types.ts";
@@ -275,12 +275,12 @@ Deno.test("Http1Connection keeps an idle connection longer than its advertised t
     output,
     new RegExp(`keep-alive: timeout=${ADVERTISED_IDLE_SECONDS}\r\n`),
   );
-  for (let ping = 1; ping < IDLE_PINGS_MAX; ping++) session.ping();
+  for (let ping = 1; ping < IDLE_CHECKS_MAX; ping++) session.ping();
   assert.equal(session.isDone, false);
   session.ping();
   assert.equal(session.isDone, true);
   // The response may have ended just before the first keepalive check.
-  const idleMs = (IDLE_PINGS_MAX - 1) * SERVER_PUMP_LIMITS.keepaliveIntervalMs;
+  const idleMs = (IDLE_CHECKS_MAX - 1) * SERVER_PUMP_LIMITS.keepaliveIntervalMs;
   assert.ok(idleMs > ADVERTISED_IDLE_SECONDS * 1_000);
 });
 

@@ -57,7 +57,12 @@ function makeLane(addresses = ["b:1"]) {
     dialResult: "socket",
   };
   const link = new LaneLink({
-    self: { id: "a", clusterId: () => "", start: "1", address: () => "a:1" },
+    self: {
+      id: "a",
+      clusterId: () => "",
+      processId: "1",
+      address: () => "a:1",
+    },
     onDuplicateId: () => undefined,
     dial: (address) => {
       dialled.push(address);

@@ -31,8 +31,8 @@ function read(chunks: readonly Uint8Array[]): (Uint8Array | "ping")[] {
   for (const chunk of chunks) {
     reader.push(chunk, ({ kind, payload }) => {
       if (kind === "ping") read.push("ping");
-      else if (kind === "part") assembler.part(payload);
-      else read.push(assembler.end(payload));
+      else if (kind === "part") assembler.addPart(payload);
+      else read.push(assembler.finish(payload));
     });
   }
   return read;
@@ -145,8 +145,8 @@ for (
 
 Deno.test("MessageAssembler rejects a message above the size limit", () => {
   const assembler = new MessageAssembler({ sizeMaxBytes: 10 });
-  assembler.part(patternBytes(6));
-  assert.throws(() => assembler.part(patternBytes(6)), { code: "corrupt" });
+  assembler.addPart(patternBytes(6));
+  assert.throws(() => assembler.addPart(patternBytes(6)), { code: "corrupt" });
 });
 
 Deno.test("FrameReader throws only `corrupt` for arbitrary input", () => {
@@ -168,7 +168,7 @@ Deno.test("decodeHello() reverses encodeHello() and rejects truncated input", ()
     clusterId: text,
     from: text,
     to: text,
-    start: text,
+    processId: text,
     address: text,
   }, { noNullPrototype: true });
   fc.assert(
@@ -189,7 +189,7 @@ Deno.test("decodeHello() names the node to upgrade if the versions differ", () =
     clusterId: "c",
     from: "a",
     to: "b",
-    start: "1",
+    processId: "1",
     address: "a:1",
   });
   for (const [version, older] of [[1, "a"], [200, "b"]] as const) {

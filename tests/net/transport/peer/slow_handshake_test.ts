@@ -27,7 +27,7 @@ Deno.test("a slow TLS handshake is awaited instead of restarted", async () => {
   const self = (id: string) => ({
     id,
     clusterId: () => "",
-    start: id,
+    processId: id,
     address: () => "",
   });
   const options = {
@@ -63,7 +63,7 @@ Deno.test("a slow TLS handshake is awaited instead of restarted", async () => {
   try {
     a.setPeers(new Map([["b", [`127.0.0.1:${relay.port}`]]]));
     await relay.arrived;
-    time.advance(LINK_LIMITS.reachTimeoutMs * 2);
+    time.advance(LINK_LIMITS.tcpTimeoutMs * 2);
     relay.release();
     await up.promise;
     assert.equal(relay.clients.length, LANES.length, "one connection per lane");

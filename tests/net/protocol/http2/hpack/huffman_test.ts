@@ -19,7 +19,7 @@ function encode(text: string): Uint8Array {
 
 function decode(bytes: Uint8Array): string | undefined {
   const into = new Uint8Array(Math.ceil(bytes.length * 8 / 5));
-  const count = readHuffman(bytes, { from: 0, end: bytes.length }, into);
+  const count = readHuffman(bytes, { start: 0, end: bytes.length }, into);
   if (count < 0) return undefined;
   return String.fromCharCode(...into.subarray(0, count));
 }

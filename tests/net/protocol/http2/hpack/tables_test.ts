@@ -179,7 +179,7 @@ Deno.test("decode() requires a size update once a smaller table size is acknowle
   const decoder = new HpackDecoder({ ...LIMITS, tableBytes: 0 });
   const get = fromHex("82");
   assert.equal(decoder.decode(get, 0, 1).kind, "list");
-  decoder.settingsAcknowledged();
+  decoder.onSettingsAcknowledged();
   assert.equal(decoder.decode(get, 0, 1).kind, "malformed");
   assert.deepEqual(decode(decoder, fromHex("2082")), [[":method", "GET"]]);
 });

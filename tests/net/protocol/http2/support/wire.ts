@@ -7,6 +7,7 @@ import {
   ACK,
   CONTINUATION,
   DATA,
+  encodeU32s as u32,
   END_HEADERS,
   FRAME_HEADER_BYTES,
   type FrameHeader,
@@ -19,7 +20,6 @@ import {
   readU32,
   RST_STREAM,
   SETTINGS,
-  u32Bytes as u32,
   WINDOW_UPDATE,
 } from "../../../../../net/protocol/http2/frame.ts";
 import type {

@@ -37,7 +37,7 @@ import { believeTornEntry } from "../../tests/sim/mutants/believe_torn_entry.ts"
         file: "core/log/recovery_scan.ts",
         find: `      if (step.kind === "damaged") {\n`,
         replace: `      if (step.kind === "damaged") {
-        if (segmentNumber === this.#found.length - 1 && believeTornEntry(active, step)) {
+        if (segmentNumber === this.#segments.length - 1 && believeTornEntry(active, step)) {
           scanner = scanTail(active);
           continue;
         }\n`,

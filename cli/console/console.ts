@@ -25,7 +25,7 @@ import type { HttpHead, HttpRoute } from "../../net/protocol/http/types.ts";
 import { Http1Connection } from "../../net/protocol/http1/http1_connection.ts";
 import { createClock, createScheduler } from "../../net/os/clock.ts";
 import { hostName } from "../../net/os/process.ts";
-import { statusOf } from "../../net/rpc/error_status.ts";
+import { tryToStatusError } from "../../net/rpc/error_status.ts";
 import { listen, listenerLimits } from "../../net/transport/listener.ts";
 import { PROTOCOL_HTTP1 } from "../../net/transport/types.ts";
 import { Authenticator } from "./authenticator.ts";
@@ -115,7 +115,7 @@ export async function startConsole(
     clock,
     scheduler,
     messageSizeMaxBytes: 16 * 1024 * 1024,
-    mapError: statusOf,
+    mapError: tryToStatusError,
   });
   const { port } = listener;
   const authenticator = new Authenticator({ host, port, isReadOnly });

@@ -5,8 +5,8 @@
 import { Command, type OptionsOf } from "./commander.ts";
 import { normalizeName } from "../../core/names.ts";
 import {
-  LIMITED,
-  type Limited,
+  LIMITED_RESOURCES,
+  type LimitedResource,
   type LimitRule,
 } from "../../net/service/limits/limit_rules.ts";
 import { listOption, valueOption } from "./options.ts";
@@ -39,9 +39,9 @@ export function limitOptions() {
 function parseLimitRule(text: string): Parsed<LimitRule> {
   const [, subject = "", name, amount = ""] = /^(.+):(\w+)=(.+)$/.exec(text) ??
     [];
-  const resource = LIMITED.find((candidate): candidate is Limited =>
-    candidate === name
-  );
+  const resource = LIMITED_RESOURCES.find((
+    candidate,
+  ): candidate is LimitedResource => candidate === name);
   if (resource === undefined) {
     const message =
       `Invalid limit "${text}": use a form such as *:requests=1000, alice:bytes=10MB or alice:connections=20`;
@@ -57,7 +57,7 @@ function parseLimitRule(text: string): Parsed<LimitRule> {
       ok: true,
       value: {
         subject: normalizeName(subject),
-        what: resource,
+        resource,
         max: max.value,
       },
     }

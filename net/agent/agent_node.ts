@@ -59,7 +59,7 @@ const SHUTDOWN_DELAY_MS = 100;
  * whole handshake. The second is long, because retrying does not help a busy
  * leader.
  */
-export const LEADER_REACH_TIMEOUT_MS = 2_000;
+export const LEADER_TCP_TIMEOUT_MS = 2_000;
 export const LEADER_CONNECT_TIMEOUT_MS = 10_000;
 /**
  * Short keepalives for connections to the leader. All callers of this node
@@ -82,7 +82,7 @@ export interface AgentNodeOptions extends NodeParts {
    * Called to shut the agent down after an operator has made it leave its
    * cluster.
    */
-  readonly onResigned: () => void;
+  readonly onLeftCluster: () => void;
   /** Connects to the leader with this node's peer certificate. */
   readonly dialLeader: Dial;
 }
@@ -99,11 +99,14 @@ export class AgentNode implements Node, LeaderFinder {
   constructor(options: AgentNodeOptions) {
     const { host, guard, groups } = options;
     this.#options = options;
-    const { groupZero: zero } = groups;
-    assert(zero !== undefined, "The node is served before its groups are open");
-    this.#replica = zero;
+    const { groupZero } = groups;
+    assert(
+      groupZero !== undefined,
+      "The node is served before its groups are open",
+    );
+    this.#replica = groupZero;
     this.guard = guard;
-    this.nodeId = zero.nodeId;
+    this.nodeId = groupZero.nodeId;
     const dial = withClockProbe(options.dialLeader, {
       clock: host.clock,
       timeoutMs: LEADER_CONNECT_TIMEOUT_MS,
@@ -111,7 +114,7 @@ export class AgentNode implements Node, LeaderFinder {
     this.#group = new Group({
       ...host,
       replica: groups.group,
-      log: zero.findLog,
+      log: groupZero.findLog,
       guard,
       leaders: this,
       transport: new GrpcTransport(dial),
@@ -126,7 +129,7 @@ export class AgentNode implements Node, LeaderFinder {
   }
 
   /** The reason why this node must not serve records, if it is fenced. */
-  get fenced(): ProglogError | undefined {
+  get fencedError(): ProglogError | undefined {
     return this.#replica.fencedError;
   }
 
@@ -141,7 +144,7 @@ export class AgentNode implements Node, LeaderFinder {
   }
 
   /** Returns the group of a log. One group holds all logs. */
-  groupFor(_log: string): Group {
+  getGroup(_log: string): Group {
     return this.#group;
   }
 
@@ -151,7 +154,7 @@ export class AgentNode implements Node, LeaderFinder {
    * try another one.
    */
   servers(): ServerInfo[] {
-    if (this.fenced !== undefined) return [];
+    if (this.fencedError !== undefined) return [];
     const status = this.#replica.status();
     const { gossip, cluster } = this.#options;
     const nodes = toNodeViews(gossip.members());
@@ -183,7 +186,7 @@ export class AgentNode implements Node, LeaderFinder {
     return address === undefined ? undefined : { kind: "remote", address };
   }
 
-  whyLeaderless(): string | undefined {
+  explainMissingLeader(): string | undefined {
     const { links, waitReason } = this.#options.cluster;
     if (waitReason !== undefined) {
       return `this agent is in no cluster yet: ${waitReason}`;
@@ -202,8 +205,8 @@ export class AgentNode implements Node, LeaderFinder {
    */
   #findAddress(nodeId: string): string | undefined {
     const { cluster, gossip } = this.#options;
-    const linked = cluster.links?.linkedAt(nodeId);
-    if (linked !== undefined) return linked;
+    const linkAddress = cluster.links?.linkedAt(nodeId);
+    if (linkAddress !== undefined) return linkAddress;
     return toNodeViews(gossip.members()).find(({ id, status }) =>
       id === nodeId && status === "alive"
     )?.rpcAddress;
@@ -218,7 +221,7 @@ export class AgentNode implements Node, LeaderFinder {
     return summarizeLiveness(toNodeViews(this.#options.gossip.members()));
   }
 
-  raft(log: string): GroupStatus | undefined {
+  raftStatus(log: string): GroupStatus | undefined {
     const status = this.#options.groups.findReplica(log)?.status();
     if (status === undefined) return undefined;
     return {
@@ -251,11 +254,11 @@ export class AgentNode implements Node, LeaderFinder {
   }
 
   shutDownAfterLeave(): void {
-    const { host, onResigned } = this.#options;
-    host.scheduler.after(SHUTDOWN_DELAY_MS, onResigned);
+    const { host, onLeftCluster } = this.#options;
+    host.scheduler.after(SHUTDOWN_DELAY_MS, onLeftCluster);
   }
 
-  gossipKey(
+  runKeyOperation(
     request: { operation: KeyOperation; key: string },
   ): Promise<KeyReport> {
     return this.#options.gossip.changeKey(request);

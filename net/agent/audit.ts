@@ -8,10 +8,10 @@ import { isProglogError, type ProglogError } from "../../core/errors.ts";
 import { SECOND_MS } from "../../core/time.ts";
 import { Admin } from "../rpc/gen/proglog/v1/admin_pb.ts";
 import { type DescMethod, fromBinary, toJson } from "../rpc/protobuf.ts";
-import { codecFor } from "../rpc/codecs.ts";
+import { getCodec } from "../rpc/codecs.ts";
 import {
-  type Change,
-  type ChangeLog,
+  type AuditedChange,
+  type AuditLog,
   isDenial,
 } from "../service/dispatcher.ts";
 import type { Call } from "../service/types.ts";
@@ -31,13 +31,13 @@ interface SubjectLine {
  * An audit line. `more` is the number of suppressed lines that it also stands
  * for.
  */
-type Counted<Line> = Line & { readonly more?: number };
+type CountedLine<Line> = Line & { readonly more?: number };
 
 /** The lines of one subject in the current second. */
-interface Window<Line> {
-  lines: number;
-  more: number;
-  last: Line;
+interface ThrottleWindow<Line> {
+  writtenCount: number;
+  suppressedCount: number;
+  lastSuppressed: Line;
 }
 
 /**
@@ -48,39 +48,47 @@ interface Window<Line> {
  */
 class SubjectThrottle<Line extends SubjectLine> {
   readonly #scheduler: Scheduler;
-  readonly #write: (line: Counted<Line>) => void;
-  readonly #bySubject = new Map<string, Window<Line>>();
-  #cancel: (() => void) | undefined;
+  readonly #write: (line: CountedLine<Line>) => void;
+  readonly #bySubject = new Map<string, ThrottleWindow<Line>>();
+  #cancelTimer: (() => void) | undefined;
 
-  constructor(scheduler: Scheduler, write: (line: Counted<Line>) => void) {
+  constructor(scheduler: Scheduler, write: (line: CountedLine<Line>) => void) {
     this.#scheduler = scheduler;
     this.#write = write;
   }
 
   add(line: Line): void {
-    this.#cancel ??= this.#scheduler.after(SECOND_MS, () => this.#endWindow());
+    this.#cancelTimer ??= this.#scheduler.after(
+      SECOND_MS,
+      () => this.#endWindow(),
+    );
     const { subject } = line;
     const window = this.#bySubject.get(subject) ??
-      { lines: 0, more: 0, last: line };
+      { writtenCount: 0, suppressedCount: 0, lastSuppressed: line };
     this.#bySubject.set(subject, window);
-    if (window.lines < LINES_PER_SECOND) {
-      window.lines += 1;
+    if (window.writtenCount < LINES_PER_SECOND) {
+      window.writtenCount += 1;
       return this.#write(line);
     }
-    window.more += 1;
-    window.last = line;
+    window.suppressedCount += 1;
+    window.lastSuppressed = line;
   }
 
   stop(): void {
-    this.#cancel?.();
+    this.#cancelTimer?.();
     this.#endWindow();
   }
 
   #endWindow(): void {
-    this.#cancel = undefined;
-    for (const { more, last } of this.#bySubject.values()) {
-      if (more === 1) this.#write(last);
-      if (more > 1) this.#write({ ...last, more: more - 1 });
+    this.#cancelTimer = undefined;
+    for (
+      const { suppressedCount, lastSuppressed } of this.#bySubject
+        .values()
+    ) {
+      if (suppressedCount === 1) this.#write(lastSuppressed);
+      if (suppressedCount > 1) {
+        this.#write({ ...lastSuppressed, more: suppressedCount - 1 });
+      }
     }
     this.#bySubject.clear();
   }
@@ -93,16 +101,16 @@ const TEXT_CHARS_MAX = 255;
 type AuditLine = LogFields & { readonly subject: string };
 
 /** Writes the audit log of an agent. */
-export class Audit implements ChangeLog {
+export class Audit implements AuditLog {
   readonly #host: Pick<Host, "logger" | "clock">;
   readonly #file: string | undefined;
-  readonly #denied: ThrottledLogger;
-  readonly #deniedInFile: SubjectThrottle<AuditLine>;
+  readonly #denialLogger: ThrottledLogger;
+  readonly #denialThrottle: SubjectThrottle<AuditLine>;
   /**
    * The rate limiter for failed changes. Any caller can cause those, for
    * example with an invalid name.
    */
-  readonly #failed: SubjectThrottle<AuditLine>;
+  readonly #failureThrottle: SubjectThrottle<AuditLine>;
   #isFileFailing = false;
 
   constructor(
@@ -112,31 +120,31 @@ export class Audit implements ChangeLog {
     const { scheduler } = host;
     this.#host = host;
     this.#file = file;
-    this.#deniedInFile = new SubjectThrottle(
+    this.#denialThrottle = new SubjectThrottle(
       scheduler,
-      (line) => this.#write("denied", line),
+      (line) => this.#writeToFile("denied", line),
     );
-    this.#failed = new SubjectThrottle(
+    this.#failureThrottle = new SubjectThrottle(
       scheduler,
       (line) => this.#writeChange(line),
     );
-    this.#denied = new ThrottledLogger(host);
+    this.#denialLogger = new ThrottledLogger(host);
   }
 
   /** Writes the pending counts, and cancels the timers. */
   stop(): void {
-    this.#denied.stop();
-    this.#deniedInFile.stop();
-    this.#failed.stop();
+    this.#denialLogger.stop();
+    this.#denialThrottle.stop();
+    this.#failureThrottle.stop();
   }
 
-  succeeded(change: Change): void {
+  succeeded(change: AuditedChange): void {
     this.#writeChange(toAuditLine(change, "done"));
   }
 
-  failed(change: Change, error: unknown): void {
+  failed(change: AuditedChange, error: unknown): void {
     const outcome = isProglogError(error) ? error.message : "failed";
-    this.#failed.add(toAuditLine(change, outcome));
+    this.#failureThrottle.add(toAuditLine(change, outcome));
   }
 
   /** Records a failed call if its caller was denied. */
@@ -144,13 +152,13 @@ export class Audit implements ChangeLog {
     if (!isDenial(error)) return;
     const { message } = error;
     const { address } = call.peer;
-    this.#denied.log({
+    this.#denialLogger.log({
       level: "warn",
       message: LOG_MESSAGES.denied,
       source: address,
       fields: { address, reason: message },
     });
-    this.#deniedInFile.add({
+    this.#denialThrottle.add({
       method: call.path,
       subject: call.peer.subject ?? "nobody",
       address,
@@ -160,10 +168,10 @@ export class Audit implements ChangeLog {
 
   #writeChange(line: AuditLine): void {
     this.#host.logger.info(LOG_MESSAGES.adminCall, line);
-    this.#write("act", line);
+    this.#writeToFile("act", line);
   }
 
-  #write(kind: "denied" | "act", fields: LogFields): void {
+  #writeToFile(kind: "denied" | "act", fields: LogFields): void {
     if (this.#file === undefined) return;
     const time = new Date(this.#host.clock.wallMs()).toISOString();
     const line = JSON.stringify({ time, kind, ...fields });
@@ -179,16 +187,16 @@ export class Audit implements ChangeLog {
   }
 }
 
-function toAuditLine(change: Change, outcome: string): AuditLine {
+function toAuditLine(change: AuditedChange, outcome: string): AuditLine {
   const { subject = "nobody", address } = change.call.peer;
   const act = auditName(change.method);
   return { act, ...requestFields(change), subject, address, outcome };
 }
 
 /** Returns the fields of a request in their protobuf JSON form, without a secret key. */
-function requestFields({ method, request }: Change): LogFields {
+function requestFields({ method, request }: AuditedChange): LogFields {
   if (request === undefined) return { request: "not readable" };
-  const bytes = codecFor(method).encodeRequest(request);
+  const bytes = getCodec(method).encodeRequest(request);
   const message = fromBinary(method.input, bytes);
   const { key: _, ...fields } = toJson(method.input, message) as LogFields;
   return bytes.length > REQUEST_BYTES_MAX ? abbreviate(fields) : fields;

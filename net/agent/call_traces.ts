@@ -35,7 +35,7 @@ export class CallTraces {
    * Returns the tracer of an agent, or undefined if tracing is off. `address`
    * returns the advertised "host:port".
    */
-  static of(
+  static create(
     options: AgentOptions,
     host: Host,
     address: () => string,

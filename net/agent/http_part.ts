@@ -33,7 +33,7 @@ export interface HttpPartOptions {
 export class HttpPart implements Part {
   readonly name = "http";
   readonly #options: HttpPartOptions;
-  #port: HttpPort | undefined;
+  #listener: HttpPort | undefined;
 
   constructor(options: HttpPartOptions) {
     this.#options = options;
@@ -41,14 +41,14 @@ export class HttpPart implements Part {
 
   /** The listening port, or undefined if the part is not listening. */
   get port(): number | undefined {
-    return this.#port?.port;
+    return this.#listener?.port;
   }
 
   async start(): Promise<void> {
     const { options: { httpAddress }, host } = this.#options;
     if (httpAddress === undefined) return;
     try {
-      this.#port = await HttpPort.open({
+      this.#listener = await HttpPort.open({
         ...httpAddress,
         scheduler: host.scheduler,
         handle: (request) => this.#respond(request),
@@ -66,14 +66,14 @@ export class HttpPart implements Part {
       );
       return;
     }
-    const { port } = this.#port;
+    const { port } = this.#listener;
     host.logger.info("health and metrics", {
       http_addr: formatEndpoint({ ...httpAddress, port }),
     });
   }
 
   async stop(): Promise<void> {
-    await this.#port?.close();
+    await this.#listener?.close();
   }
 
   #respond({ path, query, accept }: HttpRequest): HttpPortResponse {
@@ -82,9 +82,9 @@ export class HttpPart implements Part {
         case "/livez":
           return textResponse(200, "ok\n");
         case "/readyz":
-          return readyz(this.#options.checks(), query);
+          return readinessResponse(this.#options.checks(), query);
         case "/metrics":
-          return this.#metrics(accept);
+          return this.#metricsResponse(accept);
         default:
           return textResponse(
             404,
@@ -102,7 +102,7 @@ export class HttpPart implements Part {
     }
   }
 
-  #metrics(accept: string): HttpPortResponse {
+  #metricsResponse(accept: string): HttpPortResponse {
     const format = negotiateFormat(accept);
     const body = formatMetrics(this.#options.metrics, format);
     return { status: 200, type: CONTENT_TYPES[format], body };
@@ -113,7 +113,10 @@ export class HttpPart implements Part {
  * Returns the readiness response in the format of etcd and Kubernetes. It lists
  * all checks if the node is not ready or `verbose` is set.
  */
-function readyz(checks: readonly Check[], query: string): HttpPortResponse {
+function readinessResponse(
+  checks: readonly Check[],
+  query: string,
+): HttpPortResponse {
   const isServing = isReady(checks);
   const isVerbose = new URLSearchParams(query).has("verbose");
   if (isServing && !isVerbose) return textResponse(200, "ok\n");

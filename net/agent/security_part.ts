@@ -28,7 +28,7 @@ import { TrustedConnections } from "../transport/trusted_connections.ts";
 import { formatEndpoint } from "../../core/address.ts";
 import { createSecondAlignedScheduler } from "../../core/whole_second.ts";
 import type { AgentOptions } from "./agent_config.ts";
-import { AclGuard, type Guard, openGuard } from "../service/guard.ts";
+import { AclGuard, createAllowAllGuard, type Guard } from "../service/guard.ts";
 import type { Host } from "./host.ts";
 import type { Part } from "./parts.ts";
 import { X509Certificate } from "node:crypto";
@@ -51,7 +51,7 @@ export class SecurityPart implements Part {
   readonly #chainExpiries = new Map<CertificateUse, number>();
   readonly #leafExpiries = new Map<CertificateUse, number>();
   readonly #rotationListeners: ((material: TlsMaterial) => void)[] = [];
-  #guard: Guard = openGuard();
+  #guard: Guard = createAllowAllGuard();
   #tokens: TokenStore | undefined;
   #tls: TlsMaterial | undefined;
   #peerTls: DialMaterial | undefined;

@@ -61,7 +61,7 @@ const HANDWRITTEN_CODECS = new Map<ApiMethod, Codec<unknown, unknown>>([
 ]);
 
 /** Returns the codec of a method. methods.ts checks it against the operation's types. */
-export function codecFor<Request, Response>(
+export function getCodec<Request, Response>(
   method: ApiMethod,
 ): Codec<Request, Response> {
   const codec = HANDWRITTEN_CODECS.get(method) ?? plainCodec(method);

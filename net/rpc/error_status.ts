@@ -78,7 +78,7 @@ const CODES_BY_STATUS: ReadonlyMap<number, ErrorCode> = new Map([
 ]);
 
 /** Returns the status of a `ProglogError`, or undefined for any other error. */
-export function statusOf(error: unknown): StatusError | undefined {
+export function tryToStatusError(error: unknown): StatusError | undefined {
   return error instanceof ProglogError ? toStatusError(error) : undefined;
 }
 
@@ -122,9 +122,9 @@ export function toStatusError(error: ProglogError): StatusError {
  * retry delay.
  */
 function retryInfo({ details }: ProglogError) {
-  const afterMs = Number(details.retry_after_ms);
-  if (!(afterMs > 0)) return [];
-  const retryDelay = durationFromMs(Math.ceil(afterMs));
+  const retryAfterMs = Number(details.retry_after_ms);
+  if (!(retryAfterMs > 0)) return [];
+  const retryDelay = durationFromMs(Math.ceil(retryAfterMs));
   return [anyPack(RetryInfoSchema, create(RetryInfoSchema, { retryDelay }))];
 }
 
@@ -145,9 +145,10 @@ export function fromStatusError(status: StatusError): ProglogError {
   const hasResponse = status.outcome === "answered";
   // Without a response, the status means that the connection accepts no more
   // calls.
-  const isFull = !hasResponse && status.code === STATUS.RESOURCE_EXHAUSTED;
+  const isConnectionFull = !hasResponse &&
+    status.code === STATUS.RESOURCE_EXHAUSTED;
   const code = info?.code ??
-    (isFull ? "overloaded" : CODES_BY_STATUS.get(status.wireCode)) ??
+    (isConnectionFull ? "overloaded" : CODES_BY_STATUS.get(status.wireCode)) ??
     "unavailable";
   return new ProglogError(code, status.message, {
     details: info?.details ?? {},
@@ -192,18 +193,18 @@ interface ParsedErrorInfo {
 function parseErrorInfo(
   details: Uint8Array | undefined,
 ): ParsedErrorInfo | undefined {
-  for (const any of parseStatus(details)?.details ?? []) {
-    const info = anyUnpack(any, ErrorInfoSchema);
+  for (const detail of parseStatus(details)?.details ?? []) {
+    const info = anyUnpack(detail, ErrorInfoSchema);
     if (info?.domain !== ERROR_DOMAIN) continue;
     const code = info.reason.toLowerCase();
     if (!isErrorCode(code)) continue;
-    const { outcome, ...others } = info.metadata;
-    return { code, details: others, outcome: readOutcome(outcome) };
+    const { outcome, ...otherDetails } = info.metadata;
+    return { code, details: otherDetails, outcome: parseOutcome(outcome) };
   }
   return undefined;
 }
 
-function readOutcome(text: string | undefined): Outcome | undefined {
+function parseOutcome(text: string | undefined): Outcome | undefined {
   return text === "not_done" || text === "unknown" ? text : undefined;
 }
 

@@ -24,7 +24,7 @@ import type {
 } from "../service/leader_transport.ts";
 import { callerTraceContext } from "../service/trace_context.ts";
 import type { Codec } from "./codec.ts";
-import { codecFor } from "./codecs.ts";
+import { getCodec } from "./codecs.ts";
 import { asProglogError } from "./error_status.ts";
 import { Log } from "./gen/log/v1/log_pb.ts";
 import { methodPath } from "./protobuf.ts";
@@ -86,7 +86,7 @@ class GrpcConnection implements LeaderConnection {
     options: ForwardOptions,
   ): Promise<Response> {
     const path = methodPath(method);
-    const codec = codecFor<Request, Response>(method);
+    const codec = getCodec<Request, Response>(method);
     const span = options.call.trace?.begin("forward", {
       kind: "client",
       fields: {
@@ -117,7 +117,7 @@ class GrpcConnection implements LeaderConnection {
         methodPath(method),
         toCallOptions(options),
       );
-      return new GrpcStream(call, codecFor<Request, Response>(method));
+      return new GrpcStream(call, getCodec<Request, Response>(method));
     } catch (error) {
       throw asProglogError(error);
     }

@@ -51,13 +51,13 @@ export class HealthService {
       ["/grpc.health.v1.Health/Check", {
         kind: "unary",
         requestBytesMax: SMALL_REQUEST_BYTES_MAX,
-        handle: (request) => this.#check(parseService(request)),
+        handle: (request) => this.#check(parseServiceName(request)),
       }],
       ["/grpc.health.v1.Health/Watch", {
         kind: "server_stream",
         requestBytesMax: SMALL_REQUEST_BYTES_MAX,
         handle: (request, sink, call) =>
-          this.#watch(parseService(request), sink, call),
+          this.#watch(parseServiceName(request), sink, call),
       }],
     ];
   }
@@ -79,13 +79,13 @@ export class HealthService {
     this.#watchers.add(onChange);
     call.signal.addEventListener("abort", onChange, { once: true });
     try {
-      let sent: WireStatus | undefined;
+      let lastSentStatus: WireStatus | undefined;
       while (!call.signal.aborted) {
         const status = toWireStatus(this.#statuses.get(service));
-        if (status !== sent && !sink.send(encodeStatus(status))) {
+        if (status !== lastSentStatus && !sink.send(encodeStatus(status))) {
           await sink.drained();
         }
-        sent = status;
+        lastSentStatus = status;
         await change.promise;
         change = Promise.withResolvers();
       }
@@ -99,9 +99,9 @@ export class HealthService {
   }
 }
 
-function parseService(request: Uint8Array): string {
+function parseServiceName(request: Uint8Array): string {
   const { service } = decodeRequest(HealthCheckRequestSchema, request);
-  return service === "" ? service : parseName(service, { of: "service" });
+  return service === "" ? service : parseName(service, { kind: "service" });
 }
 
 function toWireStatus(status: ServingStatus | undefined): WireStatus {

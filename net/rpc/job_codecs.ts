@@ -149,7 +149,7 @@ function toJobMessage(job: AssignedJob): api.Job {
   message.offset = record.offset;
   message.attempt = job.attempt;
   message.epoch = BigInt(job.epoch);
-  message.redelivered = job.isRepeated;
+  message.redelivered = job.isRedelivered;
   message.appendTimeMs = BigInt(job.appendTimeMs);
   message.record = record;
   return message;

@@ -22,7 +22,7 @@ import { fromBase64, toBase64 } from "../../core/base64.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { DESCRIPTOR_SET_BASE64 } from "./gen/descriptor_set.ts";
 import { StatusSchema } from "./gen/google/rpc/status_pb.ts";
-import { checkElementCount, findRoundedNumber } from "./json_scanner.ts";
+import { checkElementCount, findImpreciseInteger } from "./json_scanner.ts";
 import { methodPath } from "./protobuf.ts";
 
 /**
@@ -49,20 +49,20 @@ export class JsonCodec {
    * not match the method's input.
    */
   encodeRequest(path: string, json: Uint8Array): Uint8Array {
-    const { input } = this.#method(path);
+    const { input } = this.#findMethod(path);
     checkElementCount(json, ELEMENTS_MAX);
     const text = new TextDecoder().decode(json).trim();
     try {
-      const registry = this.#files;
+      const registry = this.#descriptors;
       // An empty body, as curl sends it by default, is a request without
       // fields.
       const value: JsonValue = JSON.parse(text || "{}");
-      const rounded = LONG_NUMBER.test(text)
-        ? findRoundedNumber(json)
+      const impreciseNumber = LONG_NUMBER.test(text)
+        ? findImpreciseInteger(json)
         : undefined;
-      if (rounded !== undefined) {
+      if (impreciseNumber !== undefined) {
         throw new Error(
-          `write the number ${rounded} as a string: "${rounded}"`,
+          `write the number ${impreciseNumber} as a string: "${impreciseNumber}"`,
         );
       }
       this.#checkBytes(input, value, "");
@@ -117,9 +117,9 @@ export class JsonCodec {
 
   /** Converts a protobuf response to one line of JSON. */
   formatResponse(path: string, message: Uint8Array): string {
-    const { output } = this.#method(path);
+    const { output } = this.#findMethod(path);
     return toJsonString(output, fromBinary(output, message), {
-      registry: this.#files,
+      registry: this.#descriptors,
       // Default values are written too, so that offset 0 is visible in a
       // response.
       alwaysEmitImplicit: true,
@@ -127,13 +127,13 @@ export class JsonCodec {
   }
 
   /** Returns the details of a serialized `google.rpc.Status`. */
-  details(status: Uint8Array | undefined): JsonDetail[] {
+  decodeDetails(status: Uint8Array | undefined): JsonDetail[] {
     if (status === undefined) return [];
-    const registry = this.#files;
-    return fromBinary(StatusSchema, status).details.map((any) => {
-      const type = any.typeUrl.slice(any.typeUrl.lastIndexOf("/") + 1);
-      const value = toBase64(any.value).replace(/=+$/, "");
-      const message = anyUnpack(any, registry);
+    const registry = this.#descriptors;
+    return fromBinary(StatusSchema, status).details.map((detail) => {
+      const type = detail.typeUrl.slice(detail.typeUrl.lastIndexOf("/") + 1);
+      const value = toBase64(detail.value).replace(/=+$/, "");
+      const message = anyUnpack(detail, registry);
       const schema = registry.getMessage(type);
       return message === undefined || schema === undefined
         ? { type, value }
@@ -143,15 +143,17 @@ export class JsonCodec {
 
   /** Returns the path and kind of every method of log.v1 and proglog.v1. */
   methods(): { path: string; kind: DescMethod["methodKind"] }[] {
-    const services = [...this.#files].filter((item) => item.kind === "service");
+    const services = [...this.#descriptors].filter((item) =>
+      item.kind === "service"
+    );
     return services.filter(({ typeName }) => /^(log|proglog)\./.test(typeName))
       .flatMap(({ methods }) => methods)
       .map((method) => ({ path: methodPath(method), kind: method.methodKind }));
   }
 
-  #method(path: string): { input: DescMessage; output: DescMessage } {
+  #findMethod(path: string): { input: DescMessage; output: DescMessage } {
     const [, service = "", name = ""] = path.split("/");
-    const method = this.#files.getService(service)?.methods.find((item) =>
+    const method = this.#descriptors.getService(service)?.methods.find((item) =>
       item.name === name
     );
     if (method !== undefined) return method;
@@ -162,7 +164,7 @@ export class JsonCodec {
    * The descriptors. They are loaded on first use, since most nodes never
    * receive JSON.
    */
-  get #files(): FileRegistry {
+  get #descriptors(): FileRegistry {
     return this.#registry ??= createFileRegistry(
       fromBinary(FileDescriptorSetSchema, fromBase64(DESCRIPTOR_SET_BASE64)),
     );
@@ -176,7 +178,7 @@ const LONG_NUMBER = /\d{16}/;
 /** Matches standard and URL-safe base64, with or without padding. */
 const BASE64 = /^[A-Za-z0-9+/_-]*={0,2}$/;
 /** Maximum length of an input that an error message repeats. */
-const SHOWN_CHARS_MAX = 60;
+const ECHOED_CHARS_MAX = 60;
 
 function toArray(json: unknown): JsonValue[] {
   return Array.isArray(json) ? json : [];
@@ -184,14 +186,14 @@ function toArray(json: unknown): JsonValue[] {
 
 function isBase64(text: string): boolean {
   if (!BASE64.test(text)) return false;
-  const end = text.indexOf("=");
-  return (end < 0 ? text.length : end) % 4 !== 1;
+  const paddingStart = text.indexOf("=");
+  return (paddingStart < 0 ? text.length : paddingStart) % 4 !== 1;
 }
 
 function formatBase64Error(field: string, text: string): string {
-  const shown = text.length > SHOWN_CHARS_MAX ? "hello" : text;
-  const base64 = toBase64(new TextEncoder().encode(shown));
+  const example = text.length > ECHOED_CHARS_MAX ? "hello" : text;
+  const base64 = toBase64(new TextEncoder().encode(example));
   return `${field} is base64: for the text ${
-    JSON.stringify(shown)
+    JSON.stringify(example)
   } write "${base64}"`;
 }

@@ -7,9 +7,10 @@
  */
 import { ProglogError } from "../../core/errors.ts";
 
-const [QUOTE, ESCAPE, COMMA, ARRAY, OBJECT, ARRAY_END, OBJECT_END] = [
-  ...'"\\,[{]}',
-].map((character) => character.charCodeAt(0));
+const [QUOTE, ESCAPE, COMMA, ARRAY_START, OBJECT_START, ARRAY_END, OBJECT_END] =
+  [
+    ...'"\\,[{]}',
+  ].map((character) => character.charCodeAt(0));
 const SPACE = 0x20;
 
 /**
@@ -17,19 +18,21 @@ const SPACE = 0x20;
  * objects and commas.
  */
 export function checkElementCount(json: Uint8Array, countMax: number): void {
-  if (json.length <= countMax || !hasMoreElements(json, countMax)) return;
+  if (json.length <= countMax || !exceedsElementCount(json, countMax)) return;
   throw new ProglogError(
     "invalid_argument",
     `Cannot read more than ${countMax} JSON elements: send less at once`,
   );
 }
 
-function hasMoreElements(json: Uint8Array, countMax: number): boolean {
+function exceedsElementCount(json: Uint8Array, countMax: number): boolean {
   let count = 0;
-  for (let at = 0; at < json.length; at++) {
-    const byte = json[at];
-    if (byte === QUOTE) at = findStringEnd(json, at + 1);
-    else if (byte === COMMA || byte === ARRAY || byte === OBJECT) count += 1;
+  for (let position = 0; position < json.length; position++) {
+    const byte = json[position];
+    if (byte === QUOTE) position = findStringEnd(json, position + 1);
+    else if (byte === COMMA || byte === ARRAY_START || byte === OBJECT_START) {
+      count += 1;
+    }
     if (count > countMax) return true;
   }
   return false;
@@ -39,11 +42,11 @@ function hasMoreElements(json: Uint8Array, countMax: number): boolean {
  * Returns the position of the closing quote of the string whose content starts
  * at `at`.
  */
-function findStringEnd(json: Uint8Array, at: number): number {
-  while (at < json.length && json[at] !== QUOTE) {
-    at += json[at] === ESCAPE ? 2 : 1;
+function findStringEnd(json: Uint8Array, position: number): number {
+  while (position < json.length && json[position] !== QUOTE) {
+    position += json[position] === ESCAPE ? 2 : 1;
   }
-  return at;
+  return position;
 }
 
 /** The number of decimal digits that a JavaScript number always preserves. */
@@ -53,14 +56,14 @@ const DIGITS_MAX = 15;
  * Returns the first integer that parsing would round, or undefined if there is
  * none. `json` must be valid.
  */
-export function findRoundedNumber(json: Uint8Array): string | undefined {
-  for (let at = 0; at < json.length; at++) {
-    if (json[at] === QUOTE) at = findStringEnd(json, at + 1);
-    if (!isDigit(json[at])) continue;
-    const start = at;
-    while (isDigit(json[at])) at++;
-    if (at - start <= DIGITS_MAX) continue;
-    const number = String.fromCharCode(...json.subarray(start, at));
+export function findImpreciseInteger(json: Uint8Array): string | undefined {
+  for (let position = 0; position < json.length; position++) {
+    if (json[position] === QUOTE) position = findStringEnd(json, position + 1);
+    if (!isDigit(json[position])) continue;
+    const start = position;
+    while (isDigit(json[position])) position++;
+    if (position - start <= DIGITS_MAX) continue;
+    const number = String.fromCharCode(...json.subarray(start, position));
     if (String(BigInt(Number(number))) !== number) return number;
   }
   return undefined;
@@ -79,29 +82,29 @@ export function splitValues(json: Uint8Array): Uint8Array[] {
   const compact = json.slice();
   const values: Uint8Array[] = [];
   let [start, end] = [0, 0];
-  const endValue = () => {
+  const finishValue = () => {
     if (end > start) values.push(compact.subarray(start, end));
     start = end;
   };
   // The brackets of the outer array are at depth 0, and its elements at depth
   // 1.
-  const first = json.find((byte) => byte > SPACE);
-  let depth = first === ARRAY ? 0 : 1;
-  for (let at = 0; at < json.length; at++) {
-    const byte = json[at]!;
+  const firstToken = json.find((byte) => byte > SPACE);
+  let depth = firstToken === ARRAY_START ? 0 : 1;
+  for (let position = 0; position < json.length; position++) {
+    const byte = json[position]!;
     if (byte === QUOTE) {
-      const next = findStringEnd(json, at + 1) + 1;
-      compact.copyWithin(end, at, next);
-      end += next - at;
-      at = next - 1;
+      const stringEnd = findStringEnd(json, position + 1) + 1;
+      compact.copyWithin(end, position, stringEnd);
+      end += stringEnd - position;
+      position = stringEnd - 1;
       continue;
     }
     if (byte <= SPACE) continue;
     if (byte === ARRAY_END || byte === OBJECT_END) depth -= 1;
-    if (depth === 0 || (depth === 1 && byte === COMMA)) endValue();
+    if (depth === 0 || (depth === 1 && byte === COMMA)) finishValue();
     else compact[end++] = byte;
-    if (byte === ARRAY || byte === OBJECT) depth += 1;
+    if (byte === ARRAY_START || byte === OBJECT_START) depth += 1;
   }
-  endValue();
+  finishValue();
   return values;
 }

@@ -184,22 +184,31 @@ function tooManyRecordsError(): ProglogError {
 export function encodeProduceRequest(request: ProduceRequest): Uint8Array {
   const log = encodeText(request.log);
   const bytes = new Uint8Array(request.records.length + log.length + 56);
-  let at = writeField(bytes, 0, { tag: TAG_LOG, value: log });
+  let position = writeField(bytes, 0, { tag: TAG_LOG, value: log });
   if (request.producerId !== 0n) {
-    bytes[at] = TAG_PRODUCER_ID;
+    bytes[position] = TAG_PRODUCER_ID;
     const view = new DataView(bytes.buffer);
-    view.setBigUint64(at + 1, request.producerId, true);
-    at += 9;
+    view.setBigUint64(position + 1, request.producerId, true);
+    position += 9;
   }
-  at = writeNumber(bytes, at, { field: 13, value: request.sequence });
-  at = writeNumber(bytes, at, { field: 14, value: request.producerEpoch ?? 0 });
+  position = writeNumber(bytes, position, {
+    field: 13,
+    value: request.sequence,
+  });
+  position = writeNumber(bytes, position, {
+    field: 14,
+    value: request.producerEpoch ?? 0,
+  });
   if (request.expectNextOffset !== undefined) {
-    bytes[at] = TAG_EXPECT_NEXT_OFFSET;
-    at = writeVarint(bytes, at + 1, request.expectNextOffset);
+    bytes[position] = TAG_EXPECT_NEXT_OFFSET;
+    position = writeVarint(bytes, position + 1, request.expectNextOffset);
   }
-  at = writeNumber(bytes, at, { field: 16, value: request.expectLogId ?? 0 });
-  bytes.set(request.records, at);
-  return bytes.subarray(0, at + request.records.length);
+  position = writeNumber(bytes, position, {
+    field: 16,
+    value: request.expectLogId ?? 0,
+  });
+  bytes.set(request.records, position);
+  return bytes.subarray(0, position + request.records.length);
 }
 
 /**
@@ -288,19 +297,25 @@ export function decodeConsumeRequest(bytes: Uint8Array): FetchRequest {
 export function encodeConsumeRequest(request: FetchRequest): Uint8Array {
   const log = encodeText(request.log);
   const bytes = new Uint8Array(56 + log.length);
-  let at = writeNumber(bytes, 0, { field: 1, value: request.offset });
-  at = writeField(bytes, at, { tag: TAG_LOG, value: log });
+  let position = writeNumber(bytes, 0, { field: 1, value: request.offset });
+  position = writeField(bytes, position, { tag: TAG_LOG, value: log });
   const start = STARTS.indexOf(request.start);
   const consistency = CONSISTENCIES.indexOf(request.consistency);
   const allAppendTimes = request.appendTimes === "all" ? 1 : 0;
   const atEnd = request.stopsAtEnd ? AT_END_STOP : 0;
-  at = writeNumber(bytes, at, { field: 11, value: request.batchBytesMax });
-  at = writeNumber(bytes, at, { field: 12, value: atEnd });
-  at = writeNumber(bytes, at, { field: 13, value: start });
-  at = writeNumber(bytes, at, { field: 14, value: consistency });
-  at = writeNumber(bytes, at, { field: 15, value: allAppendTimes });
-  at = writeNumber(bytes, at, { field: 16, value: request.logId ?? 0 });
-  return bytes.subarray(0, at);
+  position = writeNumber(bytes, position, {
+    field: 11,
+    value: request.batchBytesMax,
+  });
+  position = writeNumber(bytes, position, { field: 12, value: atEnd });
+  position = writeNumber(bytes, position, { field: 13, value: start });
+  position = writeNumber(bytes, position, { field: 14, value: consistency });
+  position = writeNumber(bytes, position, { field: 15, value: allAppendTimes });
+  position = writeNumber(bytes, position, {
+    field: 16,
+    value: request.logId ?? 0,
+  });
+  return bytes.subarray(0, position);
 }
 
 /**
@@ -322,12 +337,24 @@ export function encodeConsumeHead(
   options: Omit<ConsumeBatch, "records">,
 ): Uint8Array {
   const bytes = new Uint8Array(CONSUME_HEAD_SIZE_MAX);
-  let at = writeNumber(bytes, 0, { field: 10, value: options.baseOffset });
-  at = writeNumber(bytes, at, { field: 12, value: options.count });
-  at = writeNumber(bytes, at, { field: 13, value: options.appendTimeMs });
-  at = writeNumber(bytes, at, { field: 14, value: options.nextOffset });
-  at = writeNumber(bytes, at, { field: 15, value: options.logId ?? 0 });
-  return bytes.subarray(0, at);
+  let position = writeNumber(bytes, 0, {
+    field: 10,
+    value: options.baseOffset,
+  });
+  position = writeNumber(bytes, position, { field: 12, value: options.count });
+  position = writeNumber(bytes, position, {
+    field: 13,
+    value: options.appendTimeMs,
+  });
+  position = writeNumber(bytes, position, {
+    field: 14,
+    value: options.nextOffset,
+  });
+  position = writeNumber(bytes, position, {
+    field: 15,
+    value: options.logId ?? 0,
+  });
+  return bytes.subarray(0, position);
 }
 
 /**
@@ -405,13 +432,13 @@ export function decodeConsumeBatch(bytes: Uint8Array): ConsumeBatch {
 function skipRecords(reader: WireReader, start: number): number {
   const { bytes } = reader;
   const tag = bytes[start];
-  let at = start;
+  let position = start;
   for (let count = 1;; count++) {
-    bytes[at] = TAG_RECORDS;
+    bytes[position] = TAG_RECORDS;
     skipBytes(reader, readVarint(reader));
-    at = reader.position;
-    if (bytes[at] !== tag || count > REQUEST_RECORDS_MAX) return count;
-    reader.position = at + 1;
+    position = reader.position;
+    if (bytes[position] !== tag || count > REQUEST_RECORDS_MAX) return count;
+    reader.position = position + 1;
   }
 }
 
@@ -426,12 +453,12 @@ export function joinRecords(parts: readonly Uint8Array[]): Uint8Array {
  */
 function writeNumber(
   bytes: Uint8Array,
-  at: number,
+  position: number,
   { field, value }: { readonly field: number; readonly value: number },
 ): number {
-  if (value === 0) return at;
-  const valueAt = writeVarint(bytes, at, field * 8 + WIRE_VARINT);
-  return writeVarint(bytes, valueAt, value);
+  if (value === 0) return position;
+  const valuePosition = writeVarint(bytes, position, field * 8 + WIRE_VARINT);
+  return writeVarint(bytes, valuePosition, value);
 }
 
 function encodeText(text: string): Uint8Array {

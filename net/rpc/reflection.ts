@@ -40,19 +40,19 @@ type Response = NonNullable<
 export function reflectionMethods(
   services: readonly string[],
 ): [path: string, handler: MethodHandler][] {
-  const names = ["v1", "v1alpha"].map((version) =>
+  const reflectionServices = ["v1", "v1alpha"].map((version) =>
     `grpc.reflection.${version}.ServerReflection`
   );
-  const all = [...services, ...names].sort();
+  const allServices = [...services, ...reflectionServices].sort();
   // The index is built on first use, because it would add 30 ms to start-up.
   let index: DescriptorIndex | undefined;
   const handle = (requests: AsyncIterable<Uint8Array>, sink: MessageSink) =>
     serveRequests(
-      { index: index ??= new DescriptorIndex(), services: all },
+      { index: index ??= new DescriptorIndex(), services: allServices },
       requests,
       sink,
     );
-  return names.map((
+  return reflectionServices.map((
     name,
   ) => [`/${name}/ServerReflectionInfo`, {
     kind: "bidi",
@@ -100,13 +100,13 @@ function respond(
       return filesResponse(index.filesBySymbol(request.value), request.value);
     case "allExtensionNumbersOfType":
       return index.filesBySymbol(request.value) === undefined
-        ? notFound(request.value)
+        ? notFoundResponse(request.value)
         : {
           case: "allExtensionNumbersResponse",
           value: { baseTypeName: request.value, extensionNumber: [] },
         };
     case "fileContainingExtension":
-      return notFound(
+      return notFoundResponse(
         `extension ${request.value.extensionNumber} of ${request.value.containingType}`,
       );
     case undefined:
@@ -115,17 +115,17 @@ function respond(
 }
 
 function filesResponse(
-  found: Uint8Array[] | undefined,
+  files: Uint8Array[] | undefined,
   name: string,
 ): Response {
-  if (found === undefined) return notFound(name);
+  if (files === undefined) return notFoundResponse(name);
   return {
     case: "fileDescriptorResponse",
-    value: { fileDescriptorProto: found },
+    value: { fileDescriptorProto: files },
   };
 }
 
-function notFound(name: string): Response {
+function notFoundResponse(name: string): Response {
   return errorResponse(STATUS.NOT_FOUND, `Unknown: ${quoteName(name)}`);
 }
 
@@ -165,15 +165,15 @@ class DescriptorIndex {
     return file === undefined ? undefined : this.#withImports(file);
   }
 
-  #withImports(first: FileDescriptorProto): Uint8Array[] {
-    const found = new Set([first]);
-    for (const file of found) {
+  #withImports(rootFile: FileDescriptorProto): Uint8Array[] {
+    const files = new Set([rootFile]);
+    for (const file of files) {
       for (const name of file.dependency) {
         const imported = this.#files.get(name);
-        if (imported !== undefined) found.add(imported);
+        if (imported !== undefined) files.add(imported);
       }
     }
-    return [...found].map((file) => toBinary(FileDescriptorProtoSchema, file));
+    return [...files].map((file) => toBinary(FileDescriptorProtoSchema, file));
   }
 }
 

@@ -44,7 +44,7 @@ export async function readBarrier(
     await log.readBarrier(consistency, signal);
   } catch (cause) {
     const reason = isProglogError(cause, "unavailable")
-      ? forwarder.leaders.whyLeaderless?.()
+      ? forwarder.leaders.explainMissingLeader?.()
       : undefined;
     if (reason === undefined) throw cause;
     throw new ProglogError(
@@ -66,15 +66,15 @@ export async function findLogAfterBarrier(
 ): Promise<ServedLog> {
   const existing = group.log(name);
   if (existing !== undefined) return existing;
-  await namesBarrier(group, signal);
+  await logNameBarrier(group, signal);
   if (group.replica.isHeld && group.log(name) === undefined) {
-    throw maybeHiddenError(name);
+    throw possiblyHiddenLogError(name);
   }
   return findLog(group, name, peer);
 }
 
 /** Resolves when this node has applied every acknowledged change to a log's name. */
-export async function namesBarrier(
+export async function logNameBarrier(
   group: Group,
   signal: AbortSignal,
 ): Promise<void> {
@@ -87,7 +87,7 @@ export async function namesBarrier(
 }
 
 /** Returns the error of a node that has skipped commands because of damage. */
-export function maybeHiddenError(name: string): ProglogError {
+export function possiblyHiddenLogError(name: string): ProglogError {
   return new ProglogError(
     "unavailable",
     `Cannot tell whether the log "${name}" exists: damaged entries on this node may hide it`,
@@ -138,14 +138,14 @@ export function noSuchLogError(
   name: string,
   caller: Caller,
 ): ProglogError {
-  const compared: string[] = [];
+  const candidates: string[] = [];
   const names = name.length > COMPARED_CHARS_MAX ? [] : replica.logs.names();
-  let seen = 0;
+  let visitedCount = 0;
   for (const existing of names) {
-    if (existing.length <= COMPARED_CHARS_MAX) compared.push(existing);
-    if (++seen === COMPARED_NAMES_MAX) break;
+    if (existing.length <= COMPARED_CHARS_MAX) candidates.push(existing);
+    if (++visitedCount === COMPARED_NAMES_MAX) break;
   }
-  const similar = findClosestMatch(name, compared);
+  const similar = findClosestMatch(name, candidates);
   const hint = similar !== undefined && isVisible(guard, similar, caller)
     ? `: did you mean "${similar}"?`
     : "";

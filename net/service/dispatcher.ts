@@ -72,7 +72,7 @@ export interface LeaderSpec<Request, Response>
 }
 
 /** A change that a caller requested. */
-export interface Change {
+export interface AuditedChange {
   readonly method: ApiMethod;
   readonly call: Call;
   /** Undefined if the request could not be decoded. */
@@ -88,10 +88,10 @@ export interface MalformedRequest {
 }
 
 /** Records the changes that callers request. */
-export interface ChangeLog {
-  succeeded(change: Change): void;
+export interface AuditLog {
+  succeeded(change: AuditedChange): void;
   /** Not called if the caller was denied: `CallObserver.rejected` reports that. */
-  failed(change: Change, error: unknown): void;
+  failed(change: AuditedChange, error: unknown): void;
 }
 
 /** The dependencies of a `Dispatcher`. */
@@ -99,7 +99,7 @@ export interface DispatcherOptions {
   readonly node: Node;
   readonly limits: SubjectLimits;
   readonly streams: OpenStreams;
-  readonly changes?: ChangeLog | undefined;
+  readonly auditLog?: AuditLog | undefined;
 }
 
 /** An `isAudited` for operations whose every request makes a change. */
@@ -201,13 +201,13 @@ export class Dispatcher {
     call: Call,
     { method, sizeBytes, error }: MalformedRequest,
   ): Promise<never> {
-    const { limits, changes } = this.#options;
+    const { limits, auditLog } = this.#options;
     const spec = this.#specs.get(method);
     assert(spec !== undefined, "The method has no operation");
     const account = this.#admit(spec, call);
     if (account !== undefined) await limits.admit(account, call, sizeBytes);
     if (spec.isAudited !== undefined) {
-      changes?.failed({ method, call, request: undefined }, error);
+      auditLog?.failed({ method, call, request: undefined }, error);
     }
     throw error;
   }
@@ -217,26 +217,26 @@ export class Dispatcher {
     spec: Pick<OperationSpec<never, never>, "isUnlimited" | "servesRecords">,
     call: Call,
   ): Account | undefined {
-    const fenced = spec.servesRecords ? this.node.fenced : undefined;
-    if (fenced !== undefined) throw fenced;
-    return spec.isUnlimited ? undefined : this.#options.limits.accountFor(call);
+    const fencedError = spec.servesRecords ? this.node.fencedError : undefined;
+    if (fencedError !== undefined) throw fencedError;
+    return spec.isUnlimited ? undefined : this.#options.limits.getAccount(call);
   }
 
   #audit<Request, Response>(
     { method, isAudited }: OperationSpec<Request, Response>,
     operation: UnaryOperation<Request, Response>,
   ): UnaryOperation<Request, Response> {
-    const { changes } = this.#options;
-    if (changes === undefined || isAudited === undefined) return operation;
+    const { auditLog } = this.#options;
+    if (auditLog === undefined || isAudited === undefined) return operation;
     return async (call, request) => {
       if (!isAudited(request)) return await operation(call, request);
       const change = { method, call, request };
       try {
         const response = await operation(call, request);
-        changes.succeeded(change);
+        auditLog.succeeded(change);
         return response;
       } catch (error) {
-        if (!isDenial(error)) changes.failed(change, error);
+        if (!isDenial(error)) auditLog.failed(change, error);
         throw error;
       }
     };
@@ -253,7 +253,7 @@ export function runOnLeader<Request, Response>(
   { call, request }: { readonly call: Call; readonly request: Request },
 ): Promise<Response> {
   const log = spec.authorize(call, request);
-  const group = node.groupFor(log);
+  const group = node.getGroup(log);
   return group.forwarder.unary(spec.method, call, {
     log,
     request,

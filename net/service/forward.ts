@@ -15,7 +15,7 @@ import type {
   LeaderConnection,
   LeaderTransport,
 } from "./leader_transport.ts";
-import { Retries, type RetryEnvironment } from "./retries.ts";
+import { type RetryEnvironment, RetryState } from "./retries.ts";
 
 /** Whether the leader is this node or another one. */
 export type LeaderLocation =
@@ -27,7 +27,7 @@ export interface LeaderFinder {
   /** Returns the location of the leader, or undefined if none is known. */
   leader(): LeaderLocation | undefined;
   /** Returns the reason why no election can succeed, if there is one. */
-  whyLeaderless?(): string | undefined;
+  explainMissingLeader?(): string | undefined;
   /** The ID of the node's cluster. Empty until it has joined one. */
   readonly clusterId?: string;
 }
@@ -52,9 +52,9 @@ export interface LeaderTask<Request, Response> {
 /** The location of a leader that is this node. */
 export const LOCAL_LEADER: LeaderLocation = { kind: "local" };
 /** How long requests to a former leader may continue while no leader is known. */
-const RETIRE_LEADERLESS_MS = 1_000;
+const LEADERLESS_DISCONNECT_DELAY_MS = 1_000;
 /** The same once a new leader is known: enough for responses in flight to arrive. */
-const RETIRE_REPLACED_MS = 250;
+const NEW_LEADER_DISCONNECT_DELAY_MS = 250;
 /**
  * How long an idle stream stays on a node without a leader. It loses nothing by moving
  * to another node, and an uncontested election takes less time.
@@ -62,7 +62,7 @@ const RETIRE_REPLACED_MS = 250;
 const STREAM_LEADERLESS_MAX_MS = 300;
 
 /** The scheduled closing of the connections to a former leader. */
-interface Retirement {
+interface PendingDisconnect {
   readonly atMs: number;
   readonly cancel: () => void;
 }
@@ -72,7 +72,7 @@ export class Forwarder {
   readonly leaders: LeaderFinder;
   readonly #options: ForwarderOptions;
   /** The pending retirements, by address. */
-  readonly #retirements = new Map<string, Retirement>();
+  readonly #pendingDisconnects = new Map<string, PendingDisconnect>();
   readonly #leaderlessListeners = new Set<() => void>();
   #leaderlessSinceMs: number | undefined;
   #cancelNotification: () => void = () => undefined;
@@ -92,7 +92,7 @@ export class Forwarder {
     call: ForwardedCall,
     task: LeaderTask<Request, Response>,
   ): Promise<Response> {
-    let retries: Retries | undefined;
+    let retries: RetryState | undefined;
     for (;;) {
       const { isForwarded } = call.peer;
       const leader = isForwarded ? LOCAL_LEADER : this.leaders.leader();
@@ -114,7 +114,7 @@ export class Forwarder {
       } catch (error) {
         if (isForwarded || !isProglogError(error)) throw error;
         retries ??= this.startRetries(call);
-        await retries.afterFailure(error, task.isRepeatable);
+        await retries.waitAfterFailure(error, task.isRepeatable);
         continue;
       }
       await this.waitForLeader(task.log, retries);
@@ -136,13 +136,13 @@ export class Forwarder {
   }
 
   /** Returns the retry state for a new request. */
-  startRetries(call: ForwardedCall): Retries {
-    return new Retries(this.#options, call);
+  startRetries(call: ForwardedCall): RetryState {
+    return new RetryState(this.#options, call);
   }
 
   /** Waits before the next check for a leader. Throws `not_leader` after a second. */
-  waitForLeader(log: string, retries: Retries): Promise<void> {
-    const reason = this.leaders.whyLeaderless?.();
+  waitForLeader(log: string, retries: RetryState): Promise<void> {
+    const reason = this.leaders.explainMissingLeader?.();
     const error = new ProglogError(
       "not_leader",
       `Cannot find a leader of log "${log}"${
@@ -153,7 +153,7 @@ export class Forwarder {
         outcome: "not_done",
       },
     );
-    return retries.whileLeaderless(error, this.#leaderlessSinceMs);
+    return retries.waitWhileLeaderless(error, this.#leaderlessSinceMs);
   }
 
   /**
@@ -163,17 +163,21 @@ export class Forwarder {
    */
   leaderChanged(): void {
     if (this.#isClosed) return;
-    const isKnown = this.leaders.leader() !== undefined;
-    if (isKnown) {
+    const hasLeader = this.leaders.leader() !== undefined;
+    if (hasLeader) {
       this.#leaderlessSinceMs = undefined;
       this.#cancelNotification();
     } else if (this.#leaderlessSinceMs === undefined) {
       this.#leaderlessSinceMs = this.#options.clock.monotonicMs();
       this.#scheduleNotification();
     }
-    const delayMs = isKnown ? RETIRE_REPLACED_MS : RETIRE_LEADERLESS_MS;
+    const delayMs = hasLeader
+      ? NEW_LEADER_DISCONNECT_DELAY_MS
+      : LEADERLESS_DISCONNECT_DELAY_MS;
     for (const address of this.#options.transport.addresses) {
-      if (!this.#isLeaderAt(address)) this.#retire(address, delayMs);
+      if (!this.#isLeaderAt(address)) {
+        this.#scheduleDisconnect(address, delayMs);
+      }
     }
   }
 
@@ -190,7 +194,7 @@ export class Forwarder {
   close(): void {
     this.#isClosed = true;
     this.#cancelNotification();
-    for (const { cancel } of this.#retirements.values()) cancel();
+    for (const { cancel } of this.#pendingDisconnects.values()) cancel();
     const reason = new ProglogError("unavailable", "This node is stopping");
     this.#options.transport.close(reason);
   }
@@ -215,20 +219,20 @@ export class Forwarder {
     });
   }
 
-  #retire(address: string, delayMs: number): void {
+  #scheduleDisconnect(address: string, delayMs: number): void {
     const { scheduler, clock, transport } = this.#options;
     const atMs = clock.monotonicMs() + delayMs;
-    const pending = this.#retirements.get(address);
+    const pending = this.#pendingDisconnects.get(address);
     // A partitioned node campaigns repeatedly. That must not postpone the retirement.
     if (pending !== undefined && pending.atMs <= atMs) return;
     pending?.cancel();
     const cancel = scheduler.after(delayMs, () => {
-      this.#retirements.delete(address);
+      this.#pendingDisconnects.delete(address);
       if (!this.#isLeaderAt(address)) {
         transport.drop(address, formerLeaderError(address));
       }
     });
-    this.#retirements.set(address, { atMs, cancel });
+    this.#pendingDisconnects.set(address, { atMs, cancel });
   }
 
   #isLeaderAt(address: string): boolean {

@@ -9,7 +9,7 @@ import {
 } from "../../core/call_headers.ts";
 import type { Clock } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
-import { LateCalls } from "./late_calls.ts";
+import { LateCallDetector } from "./late_calls.ts";
 import type { Caller, IncomingCall } from "./types.ts";
 
 /** The dependencies of a `Gate`. */
@@ -18,13 +18,13 @@ export interface GateOptions {
   readonly node: { readonly clusterId: string };
   readonly clock: Pick<Clock, "monotonicMs">;
   /** Authenticates clients without a certificate. Undefined if tokens are off. */
-  readonly tokens?: Tokens | undefined;
+  readonly tokens?: TokenStore | undefined;
   /** Called before the first call that sees a new cluster ID. */
   readonly onClusterId?: ((clusterId: string) => void) | undefined;
 }
 
 /** The bearer tokens that a node accepts. */
-interface Tokens {
+interface TokenStore {
   /** Returns the subject of a token, or undefined if it is unknown or has expired. */
   findSubject(token: string): string | undefined;
 }
@@ -32,7 +32,7 @@ interface Tokens {
 /** Checks each call once, before its operation runs. */
 export class Gate {
   readonly #options: GateOptions;
-  readonly #lateCalls = new LateCalls();
+  readonly #lateCalls = new LateCallDetector();
   #lastClusterId = "";
 
   constructor(options: GateOptions) {
@@ -52,12 +52,15 @@ export class Gate {
       this.#lastClusterId = clusterId;
       this.#options.onClusterId?.(clusterId);
     }
-    const named = call.header(CLUSTER_ID);
-    if (named !== undefined && named !== clusterId && clusterId !== "") {
+    const requestedClusterId = call.header(CLUSTER_ID);
+    if (
+      requestedClusterId !== undefined && requestedClusterId !== clusterId &&
+      clusterId !== ""
+    ) {
       throw new ProglogError(
         "wrong_cluster",
-        `Cannot serve cluster ${named} here: this is a node of cluster ${clusterId}`,
-        { details: { named, ours: clusterId } },
+        `Cannot serve cluster ${requestedClusterId} here: this is a node of cluster ${clusterId}`,
+        { details: { named: requestedClusterId, ours: clusterId } },
       );
     }
     return caller;
@@ -82,7 +85,7 @@ export class Gate {
  */
 export function authenticateToken(
   call: Pick<IncomingCall, "peer" | "header">,
-  tokens: Tokens,
+  tokens: TokenStore,
 ): Caller | undefined {
   if (call.peer.subject !== undefined) return undefined;
   const header = call.header("authorization");
@@ -107,8 +110,12 @@ export function authenticateToken(
 /** Returns the caller that a forwarding node names. Only nodes may name another one. */
 function forwardedCaller(call: IncomingCall): Caller {
   const { peer } = call;
-  const named = peer.role === "peer" ? call.header(ON_BEHALF_OF) : undefined;
-  const subject = named === undefined ? peer.subject : decodeSubject(named);
+  const encodedSubject = peer.role === "peer"
+    ? call.header(ON_BEHALF_OF)
+    : undefined;
+  const subject = encodedSubject === undefined
+    ? peer.subject
+    : decodeSubject(encodedSubject);
   return { ...peer, subject, isForwarded: true };
 }
 

@@ -111,7 +111,7 @@ export interface OwnedResource {
   /**
    * The resource as it appears in error messages, such as `cursor "billing"`.
    */
-  readonly what: string;
+  readonly description: string;
   /** The subject that created the resource. Empty if it is unknown. */
   readonly createdBy: string;
 }
@@ -124,7 +124,7 @@ export interface OwnedResource {
 export function authorizeOwner(
   guard: Guard,
   caller: Caller,
-  { log, what, createdBy }: OwnedResource,
+  { log, description, createdBy }: OwnedResource,
 ): void {
   if (createdBy === "" || createdBy === caller.subject) return;
   try {
@@ -133,7 +133,7 @@ export function authorizeOwner(
     if (!isProglogError(cause, "permission_denied")) throw cause;
     throw new ProglogError(
       "permission_denied",
-      `${caller.subject} is not permitted to change ${what} of log "${log}": ${createdBy} created it, and others need the permission admin`,
+      `${caller.subject} is not permitted to change ${description} of log "${log}": ${createdBy} created it, and others need the permission admin`,
       { cause },
     );
   }
@@ -143,7 +143,7 @@ export function authorizeOwner(
  * Returns a guard that permits everything. It is used with --insecure, where
  * callers have no identity.
  */
-export function openGuard(): Guard {
+export function createAllowAllGuard(): Guard {
   return { generation: 0, authorize: () => undefined };
 }
 
@@ -174,11 +174,11 @@ export function parseNewLogName(name: string): string {
  * Validates the name of a node, service, client or worker. Throws
  * `invalid_argument`.
  */
-export function parseName(name: string, options: { of: string }): string {
+export function parseName(name: string, options: { kind: string }): string {
   if (isPlainName(name)) return name;
   throw new ProglogError(
     "invalid_argument",
-    `Invalid ${options.of} name ${
+    `Invalid ${options.kind} name ${
       quoteName(name)
     }: expected up to ${NAME_CHARS_MAX} visible characters`,
   );

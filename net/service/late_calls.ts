@@ -15,19 +15,19 @@ const DRIFT_MAX = 2e-4;
  * How long calls may be late before the offset is measured again. Calls that a broken
  * link delayed arrive together, so a longer run means that a machine was suspended.
  */
-const LATE_MAX_MS = 2_000;
+const REMEASURE_AFTER_MS = 2_000;
 
 /** The measured offset between the clocks at the two ends of a connection. */
 interface ClockOffset {
   /** The smallest observed lead of the local clock, including the network delay. */
-  readonly aheadMs: number;
+  readonly localLeadMs: number;
   readonly measuredAtMs: number;
   /** The start of the current run of late calls, if there is one. */
   lateSinceMs: number | undefined;
 }
 
 /** Detects late calls from other nodes. */
-export class LateCalls {
+export class LateCallDetector {
   /** One offset per connection, keyed by the connection's own peer object. */
   readonly #offsets = new WeakMap<Caller, ClockOffset>();
 
@@ -38,17 +38,24 @@ export class LateCalls {
     const remoteDeadlineMs = Number(call.header(CALLER_DEADLINE) ?? NaN);
     if (!Number.isFinite(remoteDeadlineMs)) return;
     // `deadlineMs` is the arrival time plus the time that was left at the sender.
-    const aheadMs = deadlineMs - remoteDeadlineMs;
-    const measured = { aheadMs, measuredAtMs: nowMs, lateSinceMs: undefined };
+    const localLeadMs = deadlineMs - remoteDeadlineMs;
+    const measured = {
+      localLeadMs,
+      measuredAtMs: nowMs,
+      lateSinceMs: undefined,
+    };
     const offset = this.#offsets.get(peer) ?? measured;
-    const boundMs = offset.aheadMs + DRIFT_MAX * (nowMs - offset.measuredAtMs);
-    if (aheadMs <= boundMs) return void this.#offsets.set(peer, measured);
-    if (remoteDeadlineMs + boundMs > nowMs) {
+    const leadBoundMs = offset.localLeadMs +
+      DRIFT_MAX * (nowMs - offset.measuredAtMs);
+    if (localLeadMs <= leadBoundMs) {
+      return void this.#offsets.set(peer, measured);
+    }
+    if (remoteDeadlineMs + leadBoundMs > nowMs) {
       offset.lateSinceMs = undefined;
       return;
     }
     offset.lateSinceMs ??= nowMs;
-    if (nowMs - offset.lateSinceMs > LATE_MAX_MS) {
+    if (nowMs - offset.lateSinceMs > REMEASURE_AFTER_MS) {
       return void this.#offsets.set(peer, measured);
     }
     throw new ProglogError(

@@ -20,13 +20,13 @@ export interface Node {
   /** The ID of the node's cluster. Empty until it has joined one. */
   readonly clusterId: string;
   /** The reason why the node must not serve records, if it is fenced. */
-  readonly fenced: ProglogError | undefined;
+  readonly fencedError: ProglogError | undefined;
   readonly guard: Guard;
   /**
    * Returns the Raft group that holds a log, or would hold it if it existed.
    * `ANY_LOG` selects the group that holds the cluster's own state.
    */
-  groupFor(log: string): Group;
+  getGroup(log: string): Group;
   /** Returns the nodes that serve clients. */
   servers(): readonly ServerInfo[];
   /** Returns the members that gossip knows, and the time on the clock of `sinceMs`. */
@@ -35,7 +35,7 @@ export interface Node {
     readonly members: readonly MemberView[];
   };
   /** Returns the Raft status of a log's group, or undefined for an unknown log. */
-  raft(log: string): GroupStatus | undefined;
+  raftStatus(log: string): GroupStatus | undefined;
   /**
    * Transfers leadership and returns the new leader. `to` is a node name or ID, or
    * undefined for the most up-to-date follower. Rejects with `not_leader`,
@@ -57,7 +57,7 @@ export interface Node {
   /** Shuts the node down shortly. Called after it has left the cluster. */
   shutDownAfterLeave(): void;
   /** Runs a keyring operation. Rejects with `invalid_argument` without encryption. */
-  gossipKey(
+  runKeyOperation(
     request: { operation: KeyOperation; key: string },
   ): Promise<KeyReport>;
 }

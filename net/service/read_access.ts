@@ -4,7 +4,11 @@
  */
 import { ProglogError } from "../../core/errors.ts";
 import type { LogId } from "../../core/ids.ts";
-import { isVisible, maybeHiddenError, namesBarrier } from "./barriers.ts";
+import {
+  isVisible,
+  logNameBarrier,
+  possiblyHiddenLogError,
+} from "./barriers.ts";
 import type { Call, Caller } from "./types.ts";
 import type { Group } from "./group.ts";
 
@@ -69,10 +73,13 @@ export function checkLogId(
   if (id === undefined || replica.logs.findId(name) === id) return;
   const newName = replica.logs.get(id as LogId)?.name;
   const reason = newName === undefined ? "deleted" : "renamed";
-  const isShown = newName !== undefined && isVisible(guard, newName, caller);
+  const mayRevealNewName = newName !== undefined &&
+    isVisible(guard, newName, caller);
   throw new ProglogError(
     "not_found",
-    `The log "${name}" was ${reason}${isShown ? ` to "${newName}"` : ""}`,
+    `The log "${name}" was ${reason}${
+      mayRevealNewName ? ` to "${newName}"` : ""
+    }`,
     { details: { kind: "unknown_log", log: name, reason } },
   );
 }
@@ -84,7 +91,7 @@ export async function confirmLogId(
   { peer, signal }: Pick<Call, "peer" | "signal">,
 ): Promise<void> {
   if (group.replica.logs.findId(expected.name) === expected.id) return;
-  await namesBarrier(group, signal);
-  if (group.replica.isHeld) throw maybeHiddenError(expected.name);
+  await logNameBarrier(group, signal);
+  if (group.replica.isHeld) throw possiblyHiddenLogError(expected.name);
   checkLogId(group, expected, peer);
 }

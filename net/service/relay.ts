@@ -12,8 +12,8 @@ export interface OpenedStream<Request, Response> {
   readonly method: ApiMethod;
   /** The log that the stream reads. */
   readonly log: string;
-  readonly first: Request;
-  readonly rest: AsyncIterator<Request>;
+  readonly firstRequest: Request;
+  readonly remainingRequests: AsyncIterator<Request>;
   readonly sink: Sink<Response>;
 }
 
@@ -47,12 +47,12 @@ async function relay<Request, Response>(
   const { method, log, sink, address } = stream;
   // The leader sees only the subject, so only this node notices an expired token.
   const access = new ReadAccess(group, log, call);
-  const leader = await group.forwarder
+  const upstream = await group.forwarder
     .openStream<Request, Response>(method, call, address);
   await Promise.race([
-    copyResponses(leader, { sink, access }),
+    copyResponses(upstream, { sink, access }),
     // The end of the requests does not end the responses.
-    copyRequests(stream, leader).then(() => new Promise(() => undefined)),
+    copyRequests(stream, upstream).then(() => new Promise(() => undefined)),
   ]).catch((error) => {
     // A caller that ends its stream also cancels the relayed one. That is no failure.
     throw call.isClosed ? call.signal.reason : error;
@@ -60,16 +60,16 @@ async function relay<Request, Response>(
 }
 
 async function copyRequests<Request>(
-  { first, rest }: OpenedStream<Request, never>,
-  leader: ForwardedStream<Request, unknown>,
+  { firstRequest, remainingRequests }: OpenedStream<Request, never>,
+  upstream: ForwardedStream<Request, unknown>,
 ): Promise<void> {
-  leader.send(first);
+  upstream.send(firstRequest);
   for (;;) {
-    const { done, value } = await rest.next();
-    if (done) return leader.end();
-    if (leader.send(value)) continue;
+    const { done, value } = await remainingRequests.next();
+    if (done) return upstream.end();
+    if (upstream.send(value)) continue;
     try {
-      await leader.drained();
+      await upstream.drained();
     } catch {
       // The responses report the failure, after those that preceded it.
       return;
@@ -78,13 +78,13 @@ async function copyRequests<Request>(
 }
 
 async function copyResponses<Response>(
-  leader: ForwardedStream<never, Response>,
+  upstream: ForwardedStream<never, Response>,
   { sink, access }: {
     readonly sink: Sink<Response>;
     readonly access: ReadAccess;
   },
 ): Promise<void> {
-  for await (const response of leader.responses) {
+  for await (const response of upstream.responses) {
     access.check();
     if (!sink.send(response)) await sink.drained();
   }

@@ -83,9 +83,12 @@ export interface ServedLog {
  */
 export function readSingleRecord(
   log: Pick<ServedLog, "read">,
-  at: number,
+  recordOffset: number,
 ): RecordBatch | undefined {
-  const range = { offset: offset(at), endOffset: offset(at + 1) };
+  const range = {
+    offset: offset(recordOffset),
+    endOffset: offset(recordOffset + 1),
+  };
   return log.read({ ...range, bytesMax: 1, headroomBytes: 0 });
 }
 

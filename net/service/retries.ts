@@ -13,6 +13,7 @@ import {
   type Repeatable,
   toCallerError,
 } from "../../core/outcomes.ts";
+import { sleep } from "../../core/time.ts";
 import type { Call } from "./types.ts";
 
 /** The timeout for callers without a deadline. It starts after a first local attempt. */
@@ -33,12 +34,12 @@ export interface RetryEnvironment {
 }
 
 /** Tracks the attempts of one request, and backs off between them. */
-export class Retries {
+export class RetryState {
   /** When the last attempt must end, in monotonic milliseconds. */
   readonly deadlineMs: number;
   readonly #environment: RetryEnvironment;
   readonly #signal: AbortSignal;
-  #count = 0;
+  #attemptCount = 0;
   /** Whether an earlier attempt may have taken effect. */
   #mayBeApplied = false;
   #leaderlessSinceMs: number | undefined;
@@ -60,7 +61,7 @@ export class Retries {
   }
 
   /** Waits until the next attempt is due, or throws the error for the caller. */
-  async afterFailure(
+  async waitAfterFailure(
     error: ProglogError,
     isRepeatable: Repeatable,
   ): Promise<void> {
@@ -77,15 +78,17 @@ export class Retries {
   }
 
   /**
-   * Like `afterFailure`, when no leader is known. For a request that was in flight,
-   * the wait counts from `lostAtMs`, the time at which the leader was lost.
+   * Like `waitAfterFailure`, when no leader is known. For a request that was in flight,
+   * the wait counts from `leaderLostAtMs`, the time at which the leader was lost.
    */
-  async whileLeaderless(
+  async waitWhileLeaderless(
     error: ProglogError,
-    lostAtMs: number | undefined,
+    leaderLostAtMs: number | undefined,
   ): Promise<void> {
     const nowMs = this.#environment.clock.monotonicMs();
-    this.#leaderlessSinceMs ??= this.#mayBeApplied ? lostAtMs ?? nowMs : nowMs;
+    this.#leaderlessSinceMs ??= this.#mayBeApplied
+      ? leaderLostAtMs ?? nowMs
+      : nowMs;
     if (nowMs - this.#leaderlessSinceMs >= LEADERLESS_MAX_MS) {
       throw this.#finalError(error);
     }
@@ -94,11 +97,11 @@ export class Retries {
 
   async #backOff(error: ProglogError): Promise<void> {
     const { clock, random, scheduler } = this.#environment;
-    const pauseMs = backoffMs(this.#count++, random, BACKOFF);
-    const isLast = this.#signal.aborted ||
-      clock.monotonicMs() + pauseMs >= this.deadlineMs;
-    if (isLast) throw this.#finalError(error);
-    await new Promise<void>((resolve) => scheduler.after(pauseMs, resolve));
+    const delayMs = backoffMs(this.#attemptCount++, random, BACKOFF);
+    const mustGiveUp = this.#signal.aborted ||
+      clock.monotonicMs() + delayMs >= this.deadlineMs;
+    if (mustGiveUp) throw this.#finalError(error);
+    await sleep(scheduler, delayMs);
   }
 
   #finalError(error: ProglogError): ProglogError {

@@ -109,8 +109,8 @@ export class Service {
 
   /** Throws the reason why this node must not serve records, if it is fenced. */
   checkNotFenced(): void {
-    const { fenced } = this.#options.node;
-    if (fenced !== undefined) throw fenced;
+    const { fencedError } = this.#options.node;
+    if (fencedError !== undefined) throw fencedError;
   }
 
   /** Applies rate limits and audit to a request that could not be decoded, and throws. */

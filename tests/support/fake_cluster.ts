@@ -13,13 +13,13 @@ export type ClusterCalls = Pick<
   | "nodeId"
   | "clusterId"
   | "members"
-  | "raft"
+  | "raftStatus"
   | "transferLeader"
   | "removeNode"
   | "planStop"
   | "stepDown"
   | "shutDownAfterLeave"
-  | "gossipKey"
+  | "runKeyOperation"
 >;
 
 /**
@@ -37,13 +37,13 @@ export function fakeCluster(
     nodeId: `id-${name}`,
     clusterId: "",
     members: reject,
-    raft: () => undefined,
+    raftStatus: () => undefined,
     transferLeader: reject,
     removeNode: reject,
     planStop: reject,
     stepDown: reject,
     shutDownAfterLeave: reject,
-    gossipKey: reject,
+    runKeyOperation: reject,
     ...overrides,
   };
 }

@@ -6,7 +6,7 @@ import { ProglogError } from "../../core/errors.ts";
 import type { Action } from "../../core/actions.ts";
 import type { Node } from "../../net/service/node.ts";
 import { toGroupReplica } from "../../net/agent/group_part.ts";
-import { statusOf } from "../../net/rpc/error_status.ts";
+import { tryToStatusError } from "../../net/rpc/error_status.ts";
 import { Replica } from "../../core/replica/replica.ts";
 import { type GrpcPair, makeGrpcPair } from "./grpc_pair.ts";
 import { VirtualTime } from "./virtual_time.ts";
@@ -81,7 +81,7 @@ export async function makeLogService(
     ],
   };
   const methods = apiMethods(createTestService(node, timers));
-  const pair = makeGrpcPair({ methods, mapError: statusOf });
+  const pair = makeGrpcPair({ methods, mapError: tryToStatusError });
   return { pair, disk, log, time, policy };
 }
 

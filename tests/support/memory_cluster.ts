@@ -19,7 +19,7 @@ import type { RecordBatch } from "../../net/service/types.ts";
 import type { ServedLog } from "../../net/service/replica.ts";
 import type { CommittedReadRequest } from "../../core/log/record_run.ts";
 import { ANY_LOG, type Node } from "../../net/service/node.ts";
-import { statusOf } from "../../net/rpc/error_status.ts";
+import { tryToStatusError } from "../../net/rpc/error_status.ts";
 import { Waiters } from "../../core/replica/reader.ts";
 import { type ClusterCalls, fakeCluster } from "./fake_cluster.ts";
 import { makeGrpcPair } from "./grpc_pair.ts";
@@ -136,14 +136,14 @@ export class MemoryNode {
         log: (name) => this.unknownLog === name ? undefined : this.#log(),
         leaders: {
           leader: () => this.#locateLeader(),
-          whyLeaderless: () => this.missingVoters,
+          explainMissingLeader: () => this.missingVoters,
         },
         transport: new GrpcTransport((address) =>
           cluster.node(address).dial(PEER)
         ),
       }),
       servers: () => this.#servers(),
-      get fenced() {
+      get fencedError() {
         return fenced();
       },
     };
@@ -153,7 +153,7 @@ export class MemoryNode {
 
   /** The node's only group. */
   get group(): Group {
-    return this.backend.groupFor(ANY_LOG);
+    return this.backend.getGroup(ANY_LOG);
   }
 
   /** The gRPC handlers of the node. */
@@ -173,7 +173,7 @@ export class MemoryNode {
     );
     const pair = makeGrpcPair({
       methods,
-      mapError: statusOf,
+      mapError: tryToStatusError,
       peer,
       intercept: (call) => {
         const caller = this.service.admit(call);

@@ -5,7 +5,7 @@ import { Metadata } from "../../net/protocol/grpc/metadata.ts";
 import { GrpcTransport } from "../../net/rpc/grpc_transport.ts";
 import { LOCAL_LEADER } from "../../net/service/forward.ts";
 import { Group, type GroupOptions } from "../../net/service/group.ts";
-import { openGuard } from "../../net/service/guard.ts";
+import { createAllowAllGuard } from "../../net/service/guard.ts";
 import { OpenStreams } from "../../net/service/limits/open_streams.ts";
 import { SubjectLimits } from "../../net/service/limits/subject_limits.ts";
 import type { Node } from "../../net/service/node.ts";
@@ -49,7 +49,7 @@ export function createTestNode(
   const group = new Group({
     replica: fakeGroup(),
     log: () => undefined,
-    guard: openGuard(),
+    guard: createAllowAllGuard(),
     leaders: { leader: () => LOCAL_LEADER },
     transport: new GrpcTransport(noPeer),
     random: new SeededRandom(1),
@@ -57,9 +57,9 @@ export function createTestNode(
   });
   return {
     ...fakeCluster(name),
-    fenced: undefined,
+    fencedError: undefined,
     guard: group.guard,
-    groupFor: () => group,
+    getGroup: () => group,
     servers: () => [],
   };
 }

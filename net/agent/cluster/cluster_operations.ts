@@ -22,6 +22,7 @@ import {
   voterIds,
 } from "../../../core/raft/configuration.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
+import { sleep } from "../../../core/time.ts";
 import type { RemovalRequest } from "../../service/node.ts";
 import type { Host } from "../host.ts";
 
@@ -55,41 +56,41 @@ export async function transferLeader(
   to: string | undefined,
   host: Timers,
 ): Promise<{ id: string; name: string }> {
-  const { configuration, followers } = leaderStatus(replica);
-  const unfit = replica.getLessHealthyFollowers();
+  const { configuration, followers } = requireLeaderStatus(replica);
+  const unhealthyFollowers = replica.getLessHealthyFollowers();
   const target = to === undefined
-    ? mostUpToDateVoter(
-      followers.filter(({ id }) => !unfit.has(id)),
+    ? findMostUpToDateVoter(
+      followers.filter(({ id }) => !unhealthyFollowers.has(id)),
       configuration,
     )
     : findMember(configuration, to).id;
   if (target === undefined) {
-    throw invalidArgument(
+    throw invalidArgumentError(
       "Cannot transfer leadership: no other voter responds",
     );
   }
   await waitForContact(replica, target, host);
-  const report = replica.getLessHealthyFollowers().get(target);
+  const healthReport = replica.getLessHealthyFollowers().get(target);
   const prefix = `Cannot transfer leadership to node ${to ?? target}`;
-  if (report?.hasMissingRecords) {
+  if (healthReport?.hasMissingRecords) {
     throw new ProglogError(
       "unavailable",
       `${prefix}: it is still fetching records that it lacks`,
       { outcome: "not_done" },
     );
   }
-  if (report !== undefined) {
-    throw invalidArgument(`${prefix}: its disk is full`);
+  if (healthReport !== undefined) {
+    throw invalidArgumentError(`${prefix}: its disk is full`);
   }
   const outcome = await replica.transferLeadership(target);
   if (!outcome.ok && outcome.reason !== "already_leader") {
-    throw invalidArgument(`Cannot transfer leadership: ${outcome.reason}`);
+    throw invalidArgumentError(`Cannot transfer leadership: ${outcome.reason}`);
   }
   return await waitForLeader(replica, target, host);
 }
 
 /** Returns the most up-to-date voter among those that respond. */
-function mostUpToDateVoter(
+function findMostUpToDateVoter(
   followers: ReplicaStatus["followers"],
   configuration: ReplicaStatus["configuration"],
 ): string | undefined {
@@ -111,12 +112,12 @@ async function waitForContact(
   host: Timers,
 ): Promise<void> {
   if (target === replica.nodeId) return;
-  const sinceMs = host.clock.monotonicMs();
-  const isHeard = () =>
-    leaderStatus(replica).followers.some(({ id, silentMs }) =>
-      id === target && silentMs <= host.clock.monotonicMs() - sinceMs
+  const startMs = host.clock.monotonicMs();
+  const hasResponded = () =>
+    requireLeaderStatus(replica).followers.some(({ id, silentMs }) =>
+      id === target && silentMs <= host.clock.monotonicMs() - startMs
     );
-  if (await waitUntil(host, isHeard)) return;
+  if (await waitUntil(host, hasResponded)) return;
   throw new ProglogError(
     "unavailable",
     `Cannot transfer leadership to node ${target}: it did not respond for ${TRANSFER_TIMEOUT_MS} ms`,
@@ -147,12 +148,10 @@ async function waitUntil(
   { clock, scheduler }: Timers,
   condition: () => boolean,
 ): Promise<boolean> {
-  const endMs = clock.monotonicMs() + TRANSFER_TIMEOUT_MS;
+  const deadlineMs = clock.monotonicMs() + TRANSFER_TIMEOUT_MS;
   while (!condition()) {
-    if (clock.monotonicMs() > endMs) return false;
-    await new Promise<void>((resolve) =>
-      scheduler.after(TRANSFER_POLL_MS, resolve)
-    );
+    if (clock.monotonicMs() > deadlineMs) return false;
+    await sleep(scheduler, TRANSFER_POLL_MS);
   }
   return true;
 }
@@ -199,7 +198,7 @@ export async function removeNode(
   request: RemovalRequest,
   gossip: GossipLiveness,
 ): Promise<RemovalPlan> {
-  const status = leaderStatus(replica);
+  const status = requireLeaderStatus(replica);
   const member = findMember(status.configuration, request.node);
   const { living } = request;
   const plan = planRemoval({ ...status, peers: status.followers }, member, {
@@ -219,7 +218,7 @@ export async function removeNode(
   );
 }
 
-function leaderStatus(replica: Replica): ReplicaStatus {
+function requireLeaderStatus(replica: Replica): ReplicaStatus {
   const status = replica.status();
   if (status.role === "leader") return status;
   throw new ProglogError("not_leader", "Only the leader can do this", {
@@ -241,7 +240,7 @@ function findMember(
         `There is no node "${idOrName}" in the cluster`,
       );
     case "ambiguous":
-      throw invalidArgument(
+      throw invalidArgumentError(
         `Several nodes have had the name "${idOrName}": specify one by its ID: ${
           target.ids.join(", ")
         }`,
@@ -249,6 +248,6 @@ function findMember(
   }
 }
 
-function invalidArgument(message: string): ProglogError {
+function invalidArgumentError(message: string): ProglogError {
   return new ProglogError("invalid_argument", message);
 }

@@ -134,7 +134,7 @@ export function createLimitMetrics(
     help:
       "Calls rejected by a per-subject limit; * covers subjects without a limit of their own.",
     type: "counter",
-    read: read(({ refused }) => refused),
+    read: read(({ rejectedCount }) => rejectedCount),
   }, {
     name: "proglog_limit_wait_seconds_total",
     help: "Time that calls and streams were throttled by a per-subject limit.",

@@ -76,7 +76,7 @@ const CURSOR_METRICS: readonly (Omit<Metric, "read"> & {
     name: "proglog_consumer_lag_seconds",
     help: "Age of the oldest record that a cursor has not consumed.",
     type: "gauge",
-    read: ({ ms }) => ms / 1_000,
+    read: ({ ageMs }) => ageMs / 1_000,
   },
   {
     name: "proglog_consumer_time_to_loss_seconds",

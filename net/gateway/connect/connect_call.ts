@@ -7,8 +7,8 @@ import type {
 } from "../../protocol/grpc/types.ts";
 import { getHeader } from "../../protocol/http/response.ts";
 import type { HttpHead, HttpResponse } from "../../protocol/http/types.ts";
-import type { Codec } from "./formats.ts";
-import { BATCH_BYTES_MAX, RECORDS_MAX } from "./response_writer.ts";
+import type { MessageEncoding } from "./formats.ts";
+import { JSON_BATCH_BYTES_MAX, JSON_RECORDS_MAX } from "./response_writer.ts";
 
 /**
  * The stream slots that an HTTP stream takes. It needs the memory of four gRPC
@@ -41,7 +41,7 @@ export class ConnectCall implements InterceptedCall {
     options: {
       readonly deadlineMs: number | undefined;
       readonly signal: AbortSignal;
-      readonly codec: Codec;
+      readonly codec: MessageEncoding;
     },
   ) {
     this.#head = head;
@@ -51,8 +51,8 @@ export class ConnectCall implements InterceptedCall {
     this.signal = options.signal;
     if (options.codec === "json") {
       this.showsUnsetFields = true;
-      this.recordsMax = RECORDS_MAX;
-      this.batchBytesMax = BATCH_BYTES_MAX;
+      this.recordsMax = JSON_RECORDS_MAX;
+      this.batchBytesMax = JSON_BATCH_BYTES_MAX;
     }
     if (response.reserveResponse !== undefined) {
       this.reserveResponse = (bytes) => response.reserveResponse!(bytes);

@@ -53,7 +53,7 @@ export interface JsonError {
 
 /** Converts a status to a Connect error. */
 export function toJsonError(error: StatusError, codec: JsonCodec): JsonError {
-  const details = codec.details(error.details);
+  const details = codec.decodeDetails(error.details);
   const code = error.code === STATUS.CANCELLED
     ? "canceled"
     : statusName(error.code).toLowerCase();

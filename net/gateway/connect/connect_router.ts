@@ -22,17 +22,13 @@ import type {
   HttpRouter,
 } from "../../protocol/http/types.ts";
 import { JsonCodec } from "../../rpc/json_codec.ts";
-import {
-  fromWebText,
-  ResponseSlots,
-  ResponseWriter,
-} from "./response_writer.ts";
+import { fromWebText, ResponseWriter, TurnQueue } from "./response_writer.ts";
 import { ConnectCall } from "./connect_call.ts";
 import {
   findFormat,
   type Format,
   type Framing,
-  KNOWN_TYPES,
+  SUPPORTED_CONTENT_TYPES,
 } from "./formats.ts";
 
 /** The dependencies of the Connect router. */
@@ -44,12 +40,12 @@ export interface ConnectOptions extends CallHooks {
   readonly messageSizeMaxBytes: number;
 }
 
-type Callable = Exclude<CountedMethod, { kind: "bidi" }>;
+type SupportedMethod = Exclude<CountedMethod, { kind: "bidi" }>;
 
 /** Returns a router that maps each request to the method with its path. */
 export function connectRouter(options: ConnectOptions): HttpRouter {
   const codec = new JsonCodec();
-  const turns = new ResponseSlots(options.scheduler);
+  const turnQueue = new TurnQueue(options.scheduler);
   return (head) => {
     const method = options.methods().get(head.path);
     if (method === undefined) {
@@ -66,13 +62,13 @@ export function connectRouter(options: ConnectOptions): HttpRouter {
     }
     const format = findFormat(head, method.kind);
     if (format === undefined) return unsupportedTypeRoute(head);
-    return new ConnectMethod({
+    return new MethodRoute({
       ...options,
       head,
       method,
       format,
       codec,
-      turns,
+      turnQueue,
     });
   };
 }
@@ -82,7 +78,7 @@ function unsupportedTypeRoute(head: HttpHead): HttpRoute {
   return textRoute(
     415,
     `Cannot read content-type "${type.slice(0, 100)}" for ${head.path}`,
-    [["accept-post", KNOWN_TYPES]],
+    [["accept-post", SUPPORTED_CONTENT_TYPES]],
   );
 }
 
@@ -90,53 +86,55 @@ function unsupportedTypeRoute(head: HttpHead): HttpRoute {
  * For each framing, the header that names the request's compression and the one
  * that lists the supported codings.
  */
-const CODING_FIELDS: Readonly<Record<Framing, readonly [string, string]>> = {
+const CODING_HEADERS: Readonly<Record<Framing, readonly [string, string]>> = {
   unary: ["content-encoding", "accept-encoding"],
   lines: ["content-encoding", "accept-encoding"],
   connect_stream: ["connect-content-encoding", "connect-accept-encoding"],
   grpc_web: ["grpc-encoding", "grpc-accept-encoding"],
 };
 
-interface MethodOptions extends ConnectOptions {
+interface MethodRouteOptions extends ConnectOptions {
   readonly head: HttpHead;
-  readonly method: Callable;
+  readonly method: SupportedMethod;
   readonly format: Format;
   readonly codec: JsonCodec;
-  readonly turns: ResponseSlots;
+  readonly turnQueue: TurnQueue;
 }
 
 /** Runs one HTTP request as a call of a gRPC method. */
-class ConnectMethod implements HttpRoute {
-  readonly #options: MethodOptions;
+class MethodRoute implements HttpRoute {
+  readonly #options: MethodRouteOptions;
   readonly bodyBytesMax: number;
   readonly #coding: ReturnType<typeof parseCoding>;
 
-  constructor(options: MethodOptions) {
+  constructor(options: MethodRouteOptions) {
     this.#options = options;
     const { method, messageSizeMaxBytes, format, head } = options;
-    this.#coding = parseCoding(head.headers, CODING_FIELDS[format.form][0]);
+    this.#coding = parseCoding(head.headers, CODING_HEADERS[format.framing][0]);
     const messageBytesMax = Math.min(
       method.requestBytesMax ?? messageSizeMaxBytes,
       messageSizeMaxBytes,
     );
     // Base64 needs four bytes for every three. The extra KiB is for field names
     // and the envelope.
-    const growth = format.codec === "json" || format.isText ? 4 / 3 : 1;
+    const expansionFactor = format.codec === "json" || format.isBase64
+      ? 4 / 3
+      : 1;
     this.bodyBytesMax = this.#coding === "unknown"
       ? 0
-      : Math.ceil(messageBytesMax * growth) + 1024;
+      : Math.ceil(messageBytesMax * expansionFactor) + 1024;
   }
 
   async handle(body: Uint8Array, response: HttpResponse): Promise<void> {
-    const { head, method, format, codec, turns } = this.#options;
+    const { head, method, format, codec, turnQueue } = this.#options;
     const writer = new ResponseWriter({
       path: head.path,
       format,
       response,
       codec,
-      turns,
+      turnQueue,
       headers: this.#coding === "unknown"
-        ? [[CODING_FIELDS[format.form][1], ACCEPTED_CODINGS]]
+        ? [[CODING_HEADERS[format.framing][1], ACCEPTED_CODINGS]]
         : [],
       counts: method.counts,
     });
@@ -168,7 +166,7 @@ class ConnectMethod implements HttpRoute {
     const { method } = this.#options;
     const request = await this.#decodeRequest(body, response);
     if (method.kind === "unary") {
-      writer.answerOnce(await method.handle(request, call));
+      writer.sendUnary(await method.handle(request, call));
     } else {
       await method.handle(request, writer, call);
       writer.end(undefined);
@@ -181,11 +179,11 @@ class ConnectMethod implements HttpRoute {
   ): Promise<Uint8Array> {
     const { format, head, codec } = this.#options;
     if (this.#coding === "unknown") throw unknownCodingError(format);
-    const isFramed = format.form === "connect_stream" ||
-      format.form === "grpc_web";
+    const isFramed = format.framing === "connect_stream" ||
+      format.framing === "grpc_web";
     const message = isFramed
       ? await this.#readEnvelope(
-        format.isText ? fromWebText(body) : body,
+        format.isBase64 ? fromWebText(body) : body,
         response,
       )
       : body;
@@ -213,9 +211,13 @@ class ConnectMethod implements HttpRoute {
         "it is compressed, but no header names the encoding",
       );
     }
-    const plain = await response.decode(message, coding, this.bodyBytesMax);
-    if (plain.ok) return plain.bytes;
-    if (plain.reason === "corrupt") {
+    const decompressed = await response.decode(
+      message,
+      coding,
+      this.bodyBytesMax,
+    );
+    if (decompressed.ok) return decompressed.bytes;
+    if (decompressed.reason === "corrupt") {
       throw malformedError(`it is not valid ${coding}`);
     }
     throw new StatusError(
@@ -231,15 +233,15 @@ class ConnectMethod implements HttpRoute {
   #startDeadline(response: HttpResponse) {
     const { clock, scheduler, head } = this.#options;
     const timeoutMs = parseTimeoutHeader(head);
-    const abort = new AbortController();
+    const controller = new AbortController();
     const expired = Promise.withResolvers<never>();
-    const abortWith = (error: unknown) => abort.abort(error);
+    const abortWith = (error: unknown) => controller.abort(error);
     const onDisconnect = () => abortWith(response.signal.reason);
     if (response.signal.aborted) onDisconnect();
     else {response.signal.addEventListener("abort", onDisconnect, {
         once: true,
       });}
-    const stop = timeoutMs === undefined ? undefined : scheduler.after(
+    const cancelTimer = timeoutMs === undefined ? undefined : scheduler.after(
       timeoutMs,
       () => {
         const error = new StatusError(
@@ -254,11 +256,11 @@ class ConnectMethod implements HttpRoute {
       deadlineMs: timeoutMs === undefined
         ? undefined
         : clock.monotonicMs() + timeoutMs,
-      signal: abort.signal,
+      signal: controller.signal,
       expired: expired.promise,
       abortWith,
       cancel: () => {
-        stop?.();
+        cancelTimer?.();
         response.signal.removeEventListener("abort", onDisconnect);
       },
     };
@@ -272,23 +274,25 @@ function malformedError(reason: string): StatusError {
   );
 }
 
-function unknownCodingError({ form }: Format): StatusError {
+function unknownCodingError({ framing }: Format): StatusError {
   return new StatusError(
     STATUS.UNIMPLEMENTED,
     `Cannot read this ${
-      CODING_FIELDS[form][0]
+      CODING_HEADERS[framing][0]
     }: send ${ACCEPTED_CODINGS} or none`,
   );
 }
 
 /** Returns the timeout from the Connect or gRPC-Web header, in milliseconds. */
 function parseTimeoutHeader(head: HttpHead): number | undefined {
-  const connect = getHeader(head, "connect-timeout-ms");
-  if (connect !== undefined && /^\d{1,10}$/.test(connect)) {
-    return Math.min(Number(connect), TIMEOUT_MAX_MS);
+  const connectHeader = getHeader(head, "connect-timeout-ms");
+  if (connectHeader !== undefined && /^\d{1,10}$/.test(connectHeader)) {
+    return Math.min(Number(connectHeader), TIMEOUT_MAX_MS);
   }
-  const grpc = getHeader(head, "grpc-timeout");
-  const timeoutMs = grpc === undefined ? undefined : parseTimeout(grpc);
+  const grpcHeader = getHeader(head, "grpc-timeout");
+  const timeoutMs = grpcHeader === undefined
+    ? undefined
+    : parseTimeout(grpcHeader);
   return timeoutMs && Math.min(timeoutMs, TIMEOUT_MAX_MS);
 }
 

@@ -7,11 +7,11 @@ import { getHeader, textRoute } from "../../protocol/http/response.ts";
 import type { HttpHead, HttpRoute } from "../../protocol/http/types.ts";
 import type { HeaderList } from "../../protocol/http2/types.ts";
 
-const METHODS = "DELETE, GET, HEAD, OPTIONS, POST, PUT";
+const ALLOWED_METHODS = "DELETE, GET, HEAD, OPTIONS, POST, PUT";
 /** Keeps caches from serving one origin's response to another. */
-const VARY: HeaderList = [["vary", "origin"]];
-const PREFLIGHT: HeaderList = [
-  ["access-control-allow-methods", METHODS],
+const VARY_HEADERS: HeaderList = [["vary", "origin"]];
+const PREFLIGHT_HEADERS: HeaderList = [
+  ["access-control-allow-methods", ALLOWED_METHODS],
   [
     "access-control-allow-headers",
     [
@@ -38,14 +38,14 @@ export class Cors {
    * Returns the CORS headers of a response. Errors need them too: otherwise the
    * page sees a network error, and its client retries.
    */
-  headers(head: HttpHead): HeaderList {
+  responseHeaders(head: HttpHead): HeaderList {
     if (this.#origins.size === 0) return [];
     const origin = getHeader(head, "origin");
-    if (origin === undefined || !this.#origins.has(origin)) return VARY;
+    if (origin === undefined || !this.#origins.has(origin)) return VARY_HEADERS;
     return [
       ["access-control-allow-origin", origin],
       ["access-control-expose-headers", "*"],
-      ...VARY,
+      ...VARY_HEADERS,
     ];
   }
 
@@ -53,7 +53,7 @@ export class Cors {
    * Returns a 403 route for a page whose origin is not allowed, or undefined
    * for all other callers.
    */
-  refusal(head: HttpHead): HttpRoute | undefined {
+  checkOrigin(head: HttpHead): HttpRoute | undefined {
     const origin = getHeader(head, "origin");
     if (origin === undefined || this.#origins.has(origin)) return undefined;
     return textRoute(
@@ -66,13 +66,16 @@ export class Cors {
    * Returns the route for a preflight or any other OPTIONS request (RFC 9110
    * section 9.3.7), or undefined for other methods.
    */
-  options(head: HttpHead): HttpRoute | undefined {
+  routePreflight(head: HttpHead): HttpRoute | undefined {
     if (head.method !== "OPTIONS") return undefined;
     const isBrowser = getHeader(head, "origin") !== undefined;
     return {
       bodyBytesMax: 0,
       handle: (_, response) => {
-        response.start(204, isBrowser ? PREFLIGHT : [["allow", METHODS]]);
+        response.start(
+          204,
+          isBrowser ? PREFLIGHT_HEADERS : [["allow", ALLOWED_METHODS]],
+        );
         return Promise.resolve();
       },
     };

@@ -8,7 +8,7 @@ import type { HttpHead } from "../../protocol/http/types.ts";
 import { trimBlanks } from "../../../core/field_text.ts";
 
 /** The encoding of a message. */
-export type Codec = "json" | "proto";
+export type MessageEncoding = "json" | "proto";
 
 /** The framing of the messages in a body. */
 export type Framing =
@@ -27,8 +27,8 @@ export type Framing =
 
 /** The wire format of a call. */
 export interface Format {
-  readonly codec: Codec;
-  readonly form: Framing;
+  readonly codec: MessageEncoding;
+  readonly framing: Framing;
   /**
    * The content type of the response. Except for "lines", it is that of the
    * request.
@@ -38,25 +38,27 @@ export interface Format {
    * Whether both bodies are base64, for pages that can read a streamed response
    * only as text.
    */
-  readonly isText?: boolean;
+  readonly isBase64?: boolean;
 }
 
-const FORMATS: ReadonlyMap<string, readonly [Codec, Framing]> = new Map([
-  ["application/json", ["json", "unary"]],
-  ["application/proto", ["proto", "unary"]],
-  ["application/connect+json", ["json", "connect_stream"]],
-  ["application/connect+proto", ["proto", "connect_stream"]],
-  ["application/grpc-web", ["proto", "grpc_web"]],
-  ["application/grpc-web+proto", ["proto", "grpc_web"]],
-]);
+const FORMATS: ReadonlyMap<string, readonly [MessageEncoding, Framing]> =
+  new Map([
+    ["application/json", ["json", "unary"]],
+    ["application/proto", ["proto", "unary"]],
+    ["application/connect+json", ["json", "connect_stream"]],
+    ["application/connect+proto", ["proto", "connect_stream"]],
+    ["application/grpc-web", ["proto", "grpc_web"]],
+    ["application/grpc-web+proto", ["proto", "grpc_web"]],
+  ]);
 
-const WEB_TEXT = new Set([
+const WEB_TEXT_TYPES = new Set([
   "application/grpc-web-text",
   "application/grpc-web-text+proto",
 ]);
 
 /** The supported content types, as a header value. */
-export const KNOWN_TYPES = [...FORMATS.keys(), ...WEB_TEXT].join(", ");
+export const SUPPORTED_CONTENT_TYPES = [...FORMATS.keys(), ...WEB_TEXT_TYPES]
+  .join(", ");
 
 /**
  * Returns the format of a request, or undefined if its content type is unknown
@@ -67,19 +69,19 @@ export function findFormat(
   kind: "unary" | "server_stream",
 ): Format | undefined {
   const contentType = requestMediaType(head);
-  if (WEB_TEXT.has(contentType)) {
-    return { codec: "proto", form: "grpc_web", contentType, isText: true };
+  if (WEB_TEXT_TYPES.has(contentType)) {
+    return { codec: "proto", framing: "grpc_web", contentType, isBase64: true };
   }
-  const found = FORMATS.get(contentType);
-  if (found === undefined) return undefined;
-  const [codec, form] = found;
-  if (form === "grpc_web") return { codec, form, contentType };
+  const entry = FORMATS.get(contentType);
+  if (entry === undefined) return undefined;
+  const [codec, framing] = entry;
+  if (framing === "grpc_web") return { codec, framing, contentType };
   if (kind === "unary") {
-    return form === "unary" ? { codec, form, contentType } : undefined;
+    return framing === "unary" ? { codec, framing, contentType } : undefined;
   }
-  if (form === "connect_stream") return { codec, form, contentType };
+  if (framing === "connect_stream") return { codec, framing, contentType };
   return codec === "json"
-    ? { codec, form: "lines", contentType: "application/x-ndjson" }
+    ? { codec, framing: "lines", contentType: "application/x-ndjson" }
     : undefined;
 }
 
@@ -92,7 +94,7 @@ function requestMediaType(head: HttpHead): string {
   const value = getHeader(head, "content-type") ?? "";
   const type = trimBlanks(value.split(";")[0]!).toLowerCase();
   const isForm = type === "application/x-www-form-urlencoded";
-  const isNotBrowser = getHeader(head, "origin") === undefined &&
+  const isNonBrowserClient = getHeader(head, "origin") === undefined &&
     getHeader(head, "sec-fetch-site") === undefined;
-  return isForm && isNotBrowser ? "application/json" : type;
+  return isForm && isNonBrowserClient ? "application/json" : type;
 }

@@ -4,6 +4,7 @@
  */
 import { Buffer } from "node:buffer";
 import { unreachable } from "../../../core/assert.ts";
+import { sleep } from "../../../core/time.ts";
 import type { CallCounts } from "../../protocol/grpc/call_times.ts";
 import {
   frameMessage,
@@ -33,12 +34,12 @@ const FLAG_END_STREAM = 0x02;
 const FLAG_TRAILERS = 0x80;
 
 /** The dependencies of a `ResponseWriter`. */
-export interface ResponseOptions {
+export interface ResponseWriterOptions {
   readonly path: string;
   readonly format: Format;
   readonly response: HttpResponse;
   readonly codec: JsonCodec;
-  readonly turns: ResponseSlots;
+  readonly turnQueue: TurnQueue;
   readonly counts: Pick<CallCounts, "messagesSent">;
   /** Additional response headers. */
   readonly headers: HeaderList;
@@ -46,24 +47,24 @@ export interface ResponseOptions {
 
 /** Writes the HTTP response of one call. */
 export class ResponseWriter implements ThrottledSink {
-  readonly #options: ResponseOptions;
+  readonly #options: ResponseWriterOptions;
   #isStarted = false;
-  #turn: Promise<void> | undefined;
+  #pendingTurn: Promise<void> | undefined;
   /** The bytes of JSON written since the last yield to the event loop. */
-  #turnBytes = 0;
+  #bytesSinceYield = 0;
   /**
    * The error with which the call has ended. It is thrown to stop the handler.
    */
   #failure: StatusError | undefined;
 
-  constructor(options: ResponseOptions) {
+  constructor(options: ResponseWriterOptions) {
     this.#options = options;
   }
 
   /** Sends the response of a unary call, and ends the call. */
-  answerOnce(message: Uint8Array): void {
+  sendUnary(message: Uint8Array): void {
     const { format, response, headers } = this.#options;
-    if (format.form !== "unary") {
+    if (format.framing !== "unary") {
       this.send(message);
       return this.end(undefined);
     }
@@ -83,27 +84,27 @@ export class ResponseWriter implements ThrottledSink {
       return this.#sendHttpError(error);
     }
     this.#start();
-    switch (format.form) {
+    switch (format.framing) {
       case "connect_stream": {
         const end = error === undefined
           ? {}
           : { error: toJsonError(error, codec) };
-        this.#write(envelope(FLAG_END_STREAM, JSON.stringify(end)));
+        this.#write(encodeEnvelope(FLAG_END_STREAM, JSON.stringify(end)));
         break;
       }
       case "grpc_web":
-        this.#write(envelope(FLAG_TRAILERS, formatTrailers(error)));
+        this.#write(encodeEnvelope(FLAG_TRAILERS, formatTrailers(error)));
         break;
       case "lines":
         if (error === undefined) break;
         this.#write(
-          line(JSON.stringify({ error: toJsonError(error, codec) })),
+          encodeLine(JSON.stringify({ error: toJsonError(error, codec) })),
         );
         break;
       case "unary":
         break;
       default:
-        unreachable(format.form);
+        unreachable(format.framing);
     }
     response.end();
   }
@@ -116,13 +117,13 @@ export class ResponseWriter implements ThrottledSink {
     this.#start();
     const { format } = this.#options;
     const body = this.#encode(message);
-    const framed = format.form === "lines" ? body : frameMessage(body);
+    const framed = format.framing === "lines" ? body : frameMessage(body);
     const hasCapacity = this.#write(framed);
     if (format.codec !== "json") return hasCapacity;
-    this.#turnBytes += body.length;
-    if (this.#turnBytes < LARGE_BYTES) return hasCapacity;
-    this.#turnBytes = 0;
-    this.#turn = this.#options.turns.next();
+    this.#bytesSinceYield += body.length;
+    if (this.#bytesSinceYield < YIELD_THRESHOLD_BYTES) return hasCapacity;
+    this.#bytesSinceYield = 0;
+    this.#pendingTurn = this.#options.turnQueue.nextTurn();
     return false;
   }
 
@@ -142,17 +143,18 @@ export class ResponseWriter implements ThrottledSink {
 
   #write(bytes: Uint8Array): boolean {
     const { format, response } = this.#options;
-    return response.write(format.isText ? toWebText(bytes) : bytes);
+    return response.write(format.isBase64 ? toWebText(bytes) : bytes);
   }
 
   hasCapacity(): boolean {
     if (this.#failure !== undefined) throw this.#failure;
-    return this.#turn === undefined && this.#options.response.hasCapacity();
+    return this.#pendingTurn === undefined &&
+      this.#options.response.hasCapacity();
   }
 
   async drained(): Promise<void> {
-    await this.#turn;
-    this.#turn = undefined;
+    await this.#pendingTurn;
+    this.#pendingTurn = undefined;
     await this.#options.response.drained();
   }
 
@@ -182,20 +184,22 @@ export class ResponseWriter implements ThrottledSink {
     if (format.codec === "proto") return message;
     const json = codec.formatResponse(path, message);
     // The trailing newline puts a terminal's prompt on its own line.
-    return format.form === "connect_stream" ? utf8.encode(json) : line(json);
+    return format.framing === "connect_stream"
+      ? utf8.encode(json)
+      : encodeLine(json);
   }
 }
 
 /** Reports whether a format signals an early error through the HTTP status. */
-function usesHttpStatus({ form }: Format): boolean {
-  return form === "unary" || form === "lines";
+function usesHttpStatus({ framing }: Format): boolean {
+  return framing === "unary" || framing === "lines";
 }
 
-function line(text: string): Uint8Array {
+function encodeLine(text: string): Uint8Array {
   return utf8.encode(`${text}\n`);
 }
 
-function envelope(flags: number, text: string): Uint8Array {
+function encodeEnvelope(flags: number, text: string): Uint8Array {
   const framed = frameMessage(utf8.encode(text));
   framed[0] = flags;
   return framed;
@@ -239,26 +243,26 @@ export function fromWebText(text: Uint8Array): Uint8Array {
 const BASE64 = /^[A-Za-z0-9+/]+={0,2}$/;
 
 /** The amount of JSON after which a stream yields to the event loop. */
-const LARGE_BYTES = 16 * 1024;
+const YIELD_THRESHOLD_BYTES = 16 * 1024;
 /**
  * Maximum number of records in one JSON message. Each costs an object, however
  * small it is.
  */
-export const RECORDS_MAX = 1_000;
+export const JSON_RECORDS_MAX = 1_000;
 /**
  * Maximum size of the records in one JSON stream message, which takes about a
  * millisecond to encode.
  */
-export const BATCH_BYTES_MAX = 64 * 1024;
+export const JSON_BATCH_BYTES_MAX = 64 * 1024;
 
 /**
  * Schedules JSON encoding fairly. A large message blocks the event loop for
  * milliseconds, so the next one waits for a later turn and other work runs in
  * between.
  */
-export class ResponseSlots {
+export class TurnQueue {
   readonly #scheduler: Scheduler;
-  #last: Promise<void> = Promise.resolve();
+  #lastTurn: Promise<void> = Promise.resolve();
 
   constructor(scheduler: Scheduler) {
     this.#scheduler = scheduler;
@@ -267,9 +271,9 @@ export class ResponseSlots {
   /**
    * Resolves in a turn of the event loop of its own, after all earlier callers.
    */
-  next(): Promise<void> {
-    return this.#last = this.#last.then(() =>
-      new Promise((resolve) => this.#scheduler.after(0, resolve))
+  nextTurn(): Promise<void> {
+    return this.#lastTurn = this.#lastTurn.then(() =>
+      sleep(this.#scheduler, 0)
     );
   }
 }

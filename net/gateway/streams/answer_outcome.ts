@@ -10,17 +10,17 @@ import { isProglogError } from "../../../core/errors.ts";
 import { isLogName } from "../../../core/names.ts";
 import { sendResponse } from "../../protocol/http/response.ts";
 import { SECURITY_HEADERS } from "./headers.ts";
-import type { LiveOptions } from "./read.ts";
+import type { LiveReadOptions } from "./read.ts";
 import type { StreamInfo, StreamOutcome } from "./store.ts";
 import type { StreamRequest } from "./write.ts";
 
 const ERROR_STREAM_SUFFIX = ".error";
 const ERROR_STREAM_BYTES_MAX = 1024 * 1024;
 /** Twice the longest interval between the heartbeats of a writer. */
-const GRACE_MS_MAX = 10_000;
+const GRACE_PERIOD_MAX_MS = 10_000;
 
 /** The outcome of an answer that has lost records. */
-export const TRUNCATED = {
+export const TRUNCATED_OUTCOME = {
   status: "error",
   message:
     "The answer is incomplete: a trim, retention or a restore removed a part of it",
@@ -35,14 +35,14 @@ export async function findOutcome(
   if (stream.outcome !== undefined) return stream.outcome;
   // The outcome may have been removed together with the closing record.
   if (stream.lowestOffset >= stream.nextOffset && stream.lowestOffset > 0) {
-    return TRUNCATED;
+    return TRUNCATED_OUTCOME;
   }
   const errorName = errorStreamName(name);
   if (errorName === undefined) return { status: "done" };
-  const errors = await store.find(errorName, "use");
-  if (errors === undefined) return { status: "done" };
+  const errorStream = await store.find(errorName, "use");
+  if (errorStream === undefined) return { status: "done" };
   const messages = await store.read(errorName, {
-    from: errors.lowestOffset,
+    from: errorStream.lowestOffset,
     bytesMax: ERROR_STREAM_BYTES_MAX,
   });
   const message = new TextDecoder().decode(concatBytes(messages));
@@ -56,10 +56,10 @@ export function errorStreamName(name: string): string | undefined {
 }
 
 /** When and for how long the agent watches a silent writer. */
-export interface WriterWatch {
+export interface GracePeriod {
   /** The time until the grace period begins, or 0 if it has begun. */
   readonly startsInMs: number;
-  readonly graceMs: number;
+  readonly durationMs: number;
 }
 
 /**
@@ -69,15 +69,15 @@ export interface WriterWatch {
  * out in full, on a node that has a leader. An outage or a wrong clock can therefore
  * start the grace period early, but cannot end the answer of a live writer.
  */
-export function watchWriter(
+export function computeGracePeriod(
   stream: StreamInfo,
-  { clock }: LiveOptions,
-): WriterWatch | undefined {
+  { clock }: LiveReadOptions,
+): GracePeriod | undefined {
   const timeoutMs = stream.owner?.timeoutMs ?? 0;
   if (stream.isClosed || timeoutMs === 0) return undefined;
-  const graceMs = Math.min(timeoutMs / 3, GRACE_MS_MAX);
-  const startsMs = stream.writtenMs + timeoutMs - graceMs;
-  return { startsInMs: Math.max(0, startsMs - clock.wallMs()), graceMs };
+  const durationMs = Math.min(timeoutMs / 3, GRACE_PERIOD_MAX_MS);
+  const startsAtMs = stream.lastWriteMs + timeoutMs - durationMs;
+  return { startsInMs: Math.max(0, startsAtMs - clock.wallMs()), durationMs };
 }
 
 /**
@@ -97,7 +97,7 @@ export async function closeAbandoned(
   try {
     await store.append(name, {
       messages: [],
-      closes: true,
+      closesStream: true,
       outcome,
       generation,
       expectNextOffset: nextOffset,

@@ -12,20 +12,20 @@ import { isLogName, LOG_NAME_BYTES_MAX } from "../../../core/names.ts";
 import { sendResponse } from "../../protocol/http/response.ts";
 import {
   closeAbandoned,
+  computeGracePeriod,
   errorStreamName,
   findOutcome,
-  TRUNCATED,
-  watchWriter,
+  TRUNCATED_OUTCOME,
 } from "./answer_outcome.ts";
 import {
+  formatOffset,
   HttpError,
   isGeneration,
-  offsetToken,
   parseProducer,
   parseSettings,
   SECURITY_HEADERS,
 } from "./headers.ts";
-import { type LiveOptions, waitForChange } from "./read.ts";
+import { type LiveReadOptions, waitForChange } from "./read.ts";
 import type { StreamInfo, StreamOutcome } from "./store.ts";
 import { appendError, sendEmpty, type StreamRequest } from "./write.ts";
 
@@ -33,7 +33,7 @@ import { appendError, sendEmpty, type StreamRequest } from "./write.ts";
 export const ANSWER_SUFFIX = ":answer";
 
 /** The longest wait of a read. Clients derive their request timeout from it. */
-const POLL_MS = 10_000;
+const POLL_TIMEOUT_MS = 10_000;
 const READ_BYTES_MAX = 256 * 1024;
 const ERROR_BYTES_MAX = 16 * 1024;
 
@@ -55,20 +55,23 @@ export function parseAnswerName(path: string): string {
 /** Serves one request. Throws an `HttpError` or the error of a failed call. */
 export async function serveAnswer(
   streamRequest: StreamRequest,
-  live: LiveOptions,
+  liveOptions: LiveReadOptions,
 ): Promise<void> {
   const query = new URLSearchParams(streamRequest.head.query);
   const request = { ...streamRequest, query };
   try {
     switch (request.head.method) {
       case "PUT":
-        return await acquire(request);
+        return await acquireAnswer(request);
       case "POST":
-        return await write(request);
+        return await writeAnswer(request);
       case "GET":
-        return await (query.has("offset") ? read : describe)(request, live);
+        return await (query.has("offset") ? readAnswer : describeAnswer)(
+          request,
+          liveOptions,
+        );
       case "DELETE":
-        return await remove(request);
+        return await deleteAnswer(request);
       default:
         throw new HttpError(405, "The method is not allowed for an answer", [
           ["allow", "GET, POST, PUT, DELETE, OPTIONS"],
@@ -80,26 +83,30 @@ export async function serveAnswer(
 }
 
 /** Creates the answer. The status is 201 if it has the caller's generation. */
-async function acquire(request: AnswerRequest): Promise<void> {
+async function acquireAnswer(request: AnswerRequest): Promise<void> {
   const { store, name, head, query, response } = request;
   const generation = parseGeneration(request);
   const timeoutMs = parseNumber(query, "writer-timeout-ms");
   const owner = { generation, timeoutMs };
-  const current = await store.acquire(name, parseSettings(head), owner);
-  if (current === undefined) throw notAnAnswerError(name);
-  sendEmpty(response, current === generation ? 201 : 200, []);
+  const currentGeneration = await store.acquire(
+    name,
+    parseSettings(head),
+    owner,
+  );
+  if (currentGeneration === undefined) throw notAnAnswerError(name);
+  sendEmpty(response, currentGeneration === generation ? 201 : 200, []);
 }
 
 /** Appends a chunk or a heartbeat (an empty body), or stores the outcome. */
-async function write(request: AnswerRequest): Promise<void> {
+async function writeAnswer(request: AnswerRequest): Promise<void> {
   const { store, name, head, body, response } = request;
   const generation = parseGeneration(request);
   const outcome = parseOutcome(request);
   const producer = parseProducer(head);
-  const closes = outcome !== undefined;
+  const closesStream = outcome !== undefined;
   const result = await store.append(name, {
-    messages: closes || body.length === 0 ? [] : [body.slice()],
-    closes,
+    messages: closesStream || body.length === 0 ? [] : [body.slice()],
+    closesStream,
     outcome,
     generation,
     producer,
@@ -118,8 +125,8 @@ async function write(request: AnswerRequest): Promise<void> {
       // Acknowledged chunks are gone, so the answer can never be complete.
       await store.append(name, {
         messages: [],
-        closes: true,
-        outcome: TRUNCATED,
+        closesStream: true,
+        outcome: TRUNCATED_OUTCOME,
         generation,
       });
       throw truncatedError();
@@ -129,32 +136,35 @@ async function write(request: AnswerRequest): Promise<void> {
 }
 
 /** Responds with the generation and the status of the answer. */
-async function describe(
+async function describeAnswer(
   request: AnswerRequest,
-  live: LiveOptions,
+  liveOptions: LiveReadOptions,
 ): Promise<void> {
   let stream = await findAnswer(request);
   let outcome: StreamOutcome | undefined;
   const mayWait = request.query.get("wait") !== "false";
-  if (mayWait && watchWriter(stream, live)?.startsInMs === 0) {
-    outcome = await waitForWriter(request, stream, live);
+  if (mayWait && computeGracePeriod(stream, liveOptions)?.startsInMs === 0) {
+    outcome = await waitForWriter(request, stream, liveOptions);
     stream = await findAnswer(request);
   }
   outcome = stream.lowestOffset > 0
-    ? TRUNCATED
+    ? TRUNCATED_OUTCOME
     : await findOutcome(request, stream) ?? outcome;
   respond(request, { stream, nextOffset: stream.nextOffset, outcome });
 }
 
 /** Responds with the bytes from `offset` on, waiting for some if there are none. */
-async function read(request: AnswerRequest, live: LiveOptions): Promise<void> {
+async function readAnswer(
+  request: AnswerRequest,
+  liveOptions: LiveReadOptions,
+): Promise<void> {
   const { store, name, query, response } = request;
   const from = parseNumber(query, "offset");
   let stream = await findAnswer(request);
   const { id, generation } = stream;
   let outcome: StreamOutcome | undefined;
   if (from === stream.nextOffset && !stream.isClosed) {
-    outcome = await waitForWriter(request, stream, live);
+    outcome = await waitForWriter(request, stream, liveOptions);
     if (response.isClosed) return;
     stream = await findAnswer(request);
     if (stream.generation !== generation) throw supersededError();
@@ -165,11 +175,11 @@ async function read(request: AnswerRequest, live: LiveOptions): Promise<void> {
   if (from < stream.lowestOffset || from > stream.nextOffset) {
     throw truncatedError();
   }
-  const available = stream.nextOffset - from;
-  const messages = available === 0
+  const availableCount = stream.nextOffset - from;
+  const messages = availableCount === 0
     ? []
     : (await store.read(name, { from, bytesMax: READ_BYTES_MAX, id }))
-      .slice(0, stream.isClosed ? available : undefined);
+      .slice(0, stream.isClosed ? availableCount : undefined);
   const nextOffset = from + messages.length;
   if (nextOffset === stream.nextOffset) {
     outcome = await findOutcome(request, stream) ?? outcome;
@@ -184,7 +194,7 @@ async function read(request: AnswerRequest, live: LiveOptions): Promise<void> {
 }
 
 /** Deletes the answer, and the error stream that version 0.2.0 may have left. */
-async function remove(request: AnswerRequest): Promise<void> {
+async function deleteAnswer(request: AnswerRequest): Promise<void> {
   const { store, name, response } = request;
   const { id } = await findAnswer(request);
   // The answer goes first: without its error stream it would look complete.
@@ -201,17 +211,27 @@ async function remove(request: AnswerRequest): Promise<void> {
 async function waitForWriter(
   request: AnswerRequest,
   stream: StreamInfo,
-  live: LiveOptions,
+  liveOptions: LiveReadOptions,
 ): Promise<StreamOutcome | undefined> {
   const { nextOffset } = stream;
-  const watch = watchWriter(stream, live);
-  if (watch?.startsInMs !== 0) {
-    const waitMs = Math.min(POLL_MS, watch?.startsInMs ?? POLL_MS);
-    await waitForChange(request, nextOffset, waitMs, live);
+  const gracePeriod = computeGracePeriod(stream, liveOptions);
+  if (gracePeriod?.startsInMs !== 0) {
+    const waitMs = Math.min(
+      POLL_TIMEOUT_MS,
+      gracePeriod?.startsInMs ?? POLL_TIMEOUT_MS,
+    );
+    await waitForChange(request, nextOffset, waitMs, liveOptions);
     return undefined;
   }
-  const end = await waitForChange(request, nextOffset, watch.graceMs, live);
-  return end === "timeout" ? await closeAbandoned(request, stream) : undefined;
+  const waitResult = await waitForChange(
+    request,
+    nextOffset,
+    gracePeriod.durationMs,
+    liveOptions,
+  );
+  return waitResult === "timeout"
+    ? await closeAbandoned(request, stream)
+    : undefined;
 }
 
 /** Returns the answer. If the request names a generation, it must have that one. */
@@ -242,7 +262,7 @@ function respond(
       ...SECURITY_HEADERS,
       ["answer-generation", stream.generation],
       ["answer-status", outcome?.status ?? "streaming"],
-      ["stream-next-offset", offsetToken(nextOffset)],
+      ["stream-next-offset", formatOffset(nextOffset)],
     ],
     body: outcome?.status === "error"
       ? new TextEncoder().encode(outcome.message)
@@ -298,7 +318,7 @@ function supersededError(): HttpError {
 }
 
 function truncatedError(): HttpError {
-  return rejectionError(410, "truncated", TRUNCATED.message);
+  return rejectionError(410, "truncated", TRUNCATED_OUTCOME.message);
 }
 
 function notAnAnswerError(name: string): HttpError {

@@ -36,7 +36,7 @@ export interface AppendState {
 /** The state of a stream without appends. */
 export const INITIAL_STATE: AppendState = { producers: [] };
 
-const HEADER = "durable-stream";
+const STATE_HEADER = "durable-stream";
 /**
  * Maximum number of producers remembered. An evicted producer must start a new
  * epoch.
@@ -49,7 +49,7 @@ const PRODUCERS_MAX = 100;
  */
 export function findLastState(records: Uint8Array): AppendState | undefined {
   for (const { headers } of decodeRecords(records).reverse()) {
-    const header = headers.find(({ name }) => name === HEADER);
+    const header = headers.find(({ name }) => name === STATE_HEADER);
     const state = header === undefined ? undefined : decodeState(header.value);
     if (state !== undefined) return state;
   }
@@ -100,7 +100,7 @@ function encodeState(state: AppendState): RecordHeader {
       ? undefined
       : producers.map(({ id, epoch, sequence }) => [id, epoch, sequence]),
   });
-  return { name: HEADER, value: new TextEncoder().encode(text) };
+  return { name: STATE_HEADER, value: new TextEncoder().encode(text) };
 }
 
 /**
@@ -125,43 +125,48 @@ export function encodeAppend(
  * The decision on an append: store it with a new state, treat it as a duplicate
  * ("before"), or reject it.
  */
-export type Decision =
+export type AppendDecision =
   | { readonly kind: "append"; readonly state: AppendState }
   | { readonly kind: "before"; readonly producerSequence: number | undefined }
   | Exclude<AppendRejection, { readonly kind: "closed" | "not_found" }>
   | { readonly kind: "closed" };
 
 /** Decides an append that would start at `nextOffset`. */
-export function decide(
+export function decideAppend(
   state: AppendState,
   append: Append,
   nextOffset: number,
-): Decision {
-  const { producer, writerSequence, messages, closes } = append;
+): AppendDecision {
+  const { producer, writerSequence, messages, closesStream } = append;
   const isClosed = state.closedAt !== undefined;
   const rejection = producer && checkProducer(state, producer, isClosed);
   if (rejection !== undefined) return rejection;
   if (isClosed) {
     // Closing twice is harmless, unless it would replace an outcome.
-    return closes && messages.length === 0 && append.outcome === undefined
+    return closesStream && messages.length === 0 && append.outcome === undefined
       ? { kind: "before", producerSequence: undefined }
       : { kind: "closed" };
   }
   if ((append.expectNextOffset ?? nextOffset) !== nextOffset) {
     return { kind: "wrong_offset" };
   }
-  const last = state.writerSequence ?? "";
-  if (writerSequence !== undefined && writerSequence <= last) {
+  const lastWriterSequence = state.writerSequence ?? "";
+  if (writerSequence !== undefined && writerSequence <= lastWriterSequence) {
     return { kind: "old_writer_sequence" };
   }
-  const others = state.producers.filter(({ id }) => id !== producer?.id);
+  const otherProducers = state.producers.filter(({ id }) =>
+    id !== producer?.id
+  );
   return {
     kind: "append",
     state: {
-      closedAt: closes ? nextOffset + messages.length : undefined,
-      outcome: closes ? append.outcome : undefined,
+      closedAt: closesStream ? nextOffset + messages.length : undefined,
+      outcome: closesStream ? append.outcome : undefined,
       writerSequence: writerSequence ?? state.writerSequence,
-      producers: [...others, ...(producer === undefined ? [] : [producer])]
+      producers: [
+        ...otherProducers,
+        ...(producer === undefined ? [] : [producer]),
+      ]
         .slice(-PRODUCERS_MAX),
     },
   };
@@ -175,16 +180,20 @@ function checkProducer(
   { producers }: AppendState,
   { id, epoch, sequence }: ProducerSequence,
   isClosed: boolean,
-): Decision | undefined {
-  const known = producers.find((producer) => producer.id === id);
-  if (known !== undefined && epoch < known.epoch) {
-    return { kind: "old_epoch", epoch: known.epoch };
+): AppendDecision | undefined {
+  const previous = producers.find((producer) => producer.id === id);
+  if (previous !== undefined && epoch < previous.epoch) {
+    return { kind: "old_epoch", epoch: previous.epoch };
   }
-  const last = known?.epoch === epoch ? known.sequence : -1;
-  if (sequence <= last) return { kind: "before", producerSequence: last };
+  const lastSequence = previous?.epoch === epoch ? previous.sequence : -1;
+  if (sequence <= lastSequence) {
+    return { kind: "before", producerSequence: lastSequence };
+  }
   if (isClosed) return { kind: "closed" };
-  if (known !== undefined && last === -1 && sequence > 0) {
+  if (previous !== undefined && lastSequence === -1 && sequence > 0) {
     return { kind: "epoch_begins_late" };
   }
-  return sequence > last + 1 ? { kind: "gap", expected: last + 1 } : undefined;
+  return sequence > lastSequence + 1
+    ? { kind: "gap", expected: lastSequence + 1 }
+    : undefined;
 }

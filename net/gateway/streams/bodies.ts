@@ -8,7 +8,9 @@ import { checkElementCount, splitValues } from "../../rpc/json_scanner.ts";
 import { HttpError, isJson } from "./headers.ts";
 
 const utf8 = new TextEncoder();
-const [OPEN, COMMA, CLOSE] = ["[", ",", "]"].map((text) => utf8.encode(text));
+const [OPEN_BRACKET, COMMA, CLOSE_BRACKET] = ["[", ",", "]"].map((text) =>
+  utf8.encode(text)
+);
 
 /** Maximum number of JSON elements in one append. */
 const ELEMENTS_MAX = 20_000;
@@ -19,10 +21,10 @@ const ELEMENTS_MAX = 20_000;
  */
 export function splitBody(
   body: Uint8Array,
-  { contentType, empty }: {
+  { contentType, emptyArray }: {
     readonly contentType: string;
     /** Whether an empty JSON array is valid. */
-    readonly empty: "allowed" | "rejected";
+    readonly emptyArray: "allowed" | "rejected";
   },
 ): Uint8Array[] {
   if (body.length === 0) return [];
@@ -30,7 +32,7 @@ export function splitBody(
   checkElementCount(body, ELEMENTS_MAX);
   checkJson(body);
   const values = splitValues(body.subarray(byteOrderMarkLength(body)));
-  if (values.length === 0 && empty === "rejected") {
+  if (values.length === 0 && emptyArray === "rejected") {
     throw new HttpError(400, "Cannot append an empty array");
   }
   return values;
@@ -55,5 +57,5 @@ export function joinMessages(
   const parts = messages.flatMap((message, index) =>
     index === 0 ? [message] : [COMMA!, message]
   );
-  return concatBytes([OPEN!, ...parts, CLOSE!]);
+  return concatBytes([OPEN_BRACKET!, ...parts, CLOSE_BRACKET!]);
 }

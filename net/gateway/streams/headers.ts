@@ -30,7 +30,7 @@ const OFFSET_DIGITS = 16;
  * Returns the token of an offset. Tokens sort lexicographically in offset
  * order.
  */
-export function offsetToken(offset: number): string {
+export function formatOffset(offset: number): string {
   return String(offset).padStart(OFFSET_DIGITS, "0");
 }
 
@@ -52,7 +52,7 @@ export function parseOffset(text: string, stream: StreamInfo): number {
     throw new HttpError(
       410,
       `Cannot read from offset ${text}: trim or retention deleted the messages before ${
-        offsetToken(stream.lowestOffset)
+        formatOffset(stream.lowestOffset)
       }`,
     );
   }
@@ -65,7 +65,7 @@ export function parseOffset(text: string, stream: StreamInfo): number {
  */
 export function positionHeaders(stream: StreamInfo): HeaderField[] {
   return [
-    ["stream-next-offset", offsetToken(stream.nextOffset)],
+    ["stream-next-offset", formatOffset(stream.nextOffset)],
     ...closedHeader(stream.isClosed),
   ];
 }
@@ -93,7 +93,7 @@ export function parseSettings(head: HttpHead): StreamSettings {
       "Invalid Stream-TTL: expected a number of seconds",
     );
   }
-  if (expiresAt !== undefined && !isTime(expiresAt)) {
+  if (expiresAt !== undefined && !isRfc3339Time(expiresAt)) {
     throw new HttpError(
       400,
       "Invalid Stream-Expires-At: expected an RFC 3339 time",
@@ -110,30 +110,31 @@ export function parseSettings(head: HttpHead): StreamSettings {
   };
 }
 
-const TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)?$/i;
+const RFC3339_TIME =
+  /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)?$/i;
 
 /**
  * Reports whether a text is an RFC 3339 time. It accepts dates such as February
  * 30, which streams of earlier versions may have.
  */
-export function isTime(text: string): boolean {
-  return TIME.test(text) && !Number.isNaN(Date.parse(text));
+export function isRfc3339Time(text: string): boolean {
+  return RFC3339_TIME.test(text) && !Number.isNaN(Date.parse(text));
 }
 
 /** Reports whether two sets of settings are equivalent. */
 export function isSameSettings(a: StreamSettings, b: StreamSettings): boolean {
-  const [left, right] = [a, b].map(({ expiresAt }) =>
+  const [expiryA, expiryB] = [a, b].map(({ expiresAt }) =>
     expiresAt === undefined ? undefined : Date.parse(expiresAt)
   );
-  return isSameType(a.contentType, b.contentType) &&
-    a.ttlSeconds === b.ttlSeconds && left === right;
+  return isSameMediaType(a.contentType, b.contentType) &&
+    a.ttlSeconds === b.ttlSeconds && expiryA === expiryB;
 }
 
 /**
  * Reports whether two content types have the same media type, ignoring
  * parameters.
  */
-export function isSameType(a: string, b: string): boolean {
+export function isSameMediaType(a: string, b: string): boolean {
   return mediaType(a) === mediaType(b);
 }
 
@@ -155,7 +156,7 @@ export function parseContentType(head: HttpHead): string | undefined {
 }
 
 /** Reports whether a request closes its stream. */
-export function requestsClose(head: HttpHead): boolean {
+export function isCloseRequested(head: HttpHead): boolean {
   return getHeader(head, "stream-closed")?.toLowerCase() === "true";
 }
 
@@ -191,18 +192,18 @@ export function parseProducer(head: HttpHead): ProducerSequence | undefined {
  * Reports whether If-None-Match matches `etag` (RFC 9110 section 13.1.2). The
  * comparison is weak, since a compressing proxy may mark the tag as weak.
  */
-export function hasTag(head: HttpHead, etag: string): boolean {
-  const given = head.headers.filter(([name]) => name === "if-none-match")
+export function matchesIfNoneMatch(head: HttpHead, etag: string): boolean {
+  const headerValue = head.headers.filter(([name]) => name === "if-none-match")
     .map(([, value]) => value).join(",");
-  const tags: readonly string[] = given.match(/"[^"]*"/g) ?? [];
-  return given === "*" || tags.includes(etag);
+  const tags: readonly string[] = headerValue.match(/"[^"]*"/g) ?? [];
+  return headerValue === "*" || tags.includes(etag);
 }
 
 /** Sends an error as a plain-text response. */
-export function sendError(response: HttpResponse, rejection: HttpError): void {
+export function sendError(response: HttpResponse, error: HttpError): void {
   // The status is already sent. The client gets the error when it reconnects.
   if (response.isStarted) return response.end();
-  const { status, headers, message } = rejection;
+  const { status, headers, message } = error;
   sendResponse(response, {
     status,
     headers: [

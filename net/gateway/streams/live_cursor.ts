@@ -13,19 +13,19 @@ import type { StreamInfo } from "./store.ts";
 const EPOCH_MS = Date.UTC(2024, 9, 9);
 const INTERVAL_MS = 20_000;
 const COUNTER_LIMIT = 10 ** 8;
-const CURSOR = /^(8\d{6})(\d{8})$/;
+const CURSOR_PATTERN = /^(8\d{6})(\d{8})$/;
 
 /** Returns the cursor for a response. `given` is the cursor of the request. */
 export function nextCursor(
   stream: StreamInfo,
-  { given = "", nowMs }: {
-    readonly given: string | undefined;
+  { requestCursor = "", nowMs }: {
+    readonly requestCursor: string | undefined;
     readonly nowMs: number;
   },
 ): string {
   const interval = Math.max(0, Math.floor((nowMs - EPOCH_MS) / INTERVAL_MS));
-  const last = Number(CURSOR.exec(given)?.[2] ?? -1);
-  const counter = Math.max(interval, last + 1) % COUNTER_LIMIT;
+  const lastCounter = Number(CURSOR_PATTERN.exec(requestCursor)?.[2] ?? -1);
+  const counter = Math.max(interval, lastCounter + 1) % COUNTER_LIMIT;
   return `${cursorPrefix(stream)}${String(counter).padStart(8, "0")}`;
 }
 
@@ -34,7 +34,7 @@ export function isForOtherStream(
   cursor: string | undefined,
   stream: StreamInfo | undefined,
 ): boolean {
-  const prefix = CURSOR.exec(cursor ?? "")?.[1];
+  const prefix = CURSOR_PATTERN.exec(cursor ?? "")?.[1];
   if (prefix === undefined) return false;
   return stream === undefined || prefix !== cursorPrefix(stream);
 }

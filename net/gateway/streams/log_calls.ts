@@ -45,15 +45,19 @@ export function bindLogCalls(
   call: Call,
   clock: Pick<Clock, "monotonicMs">,
 ): LogCalls {
-  const timed = () =>
-    subcall(call, call.signal, clock.monotonicMs() + OPERATION_TIMEOUT_MS);
+  const createTimedCall = () =>
+    createSubcall(
+      call,
+      call.signal,
+      clock.monotonicMs() + OPERATION_TIMEOUT_MS,
+    );
   return {
-    create: (request) => logs.create(timed(), request),
-    describe: (request) => logs.describe(timed(), request),
-    alter: (request) => logs.alter(timed(), request),
-    delete: (request) => logs.delete(timed(), request),
-    produce: (request) => records.produce(timed(), request),
-    fetch: (request) => records.fetch(timed(), request),
+    create: (request) => logs.create(createTimedCall(), request),
+    describe: (request) => logs.describe(createTimedCall(), request),
+    alter: (request) => logs.alter(createTimedCall(), request),
+    delete: (request) => logs.delete(createTimedCall(), request),
+    produce: (request) => records.produce(createTimedCall(), request),
+    fetch: (request) => records.fetch(createTimedCall(), request),
     waitForRecord: (log, offset, signal) =>
       waitForRecord(records, call, { log, offset, signal }),
   };
@@ -68,10 +72,10 @@ async function waitForRecord(
     readonly signal: AbortSignal;
   },
 ): Promise<void> {
-  const arrived = new AbortController();
-  const call = subcall(
+  const recordArrived = new AbortController();
+  const call = createSubcall(
     parent,
-    AbortSignal.any([signal, arrived.signal]),
+    AbortSignal.any([signal, recordArrived.signal]),
     undefined,
   );
   try {
@@ -84,7 +88,7 @@ async function waitForRecord(
       consistency: "linearizable",
     }, {
       send: ({ batch }) => {
-        if (batch.count > 0) arrived.abort();
+        if (batch.count > 0) recordArrived.abort();
         return true;
       },
       hasCapacity: () => !call.isClosed,
@@ -99,7 +103,7 @@ async function waitForRecord(
 }
 
 /** Returns a call of the same caller with another signal and deadline. */
-function subcall(
+function createSubcall(
   call: Call,
   signal: AbortSignal,
   deadlineMs: number | undefined,

@@ -18,13 +18,13 @@ import type {
 } from "./store.ts";
 import {
   type AppendState,
-  decide,
+  decideAppend,
   encodeAppend,
   findLastState,
   INITIAL_STATE,
 } from "./append_state.ts";
 import { isFieldValue } from "../../../core/field_text.ts";
-import { isGeneration, isTime } from "./headers.ts";
+import { isGeneration, isRfc3339Time } from "./headers.ts";
 import type { LogInfo } from "../../service/logs/log_info.ts";
 import { batchRecords } from "../../service/records/record_batch.ts";
 import type { LogCalls } from "./log_calls.ts";
@@ -47,7 +47,7 @@ const LABELS = {
   generation: "stream.generation",
   writerTimeoutMs: "stream.writer-timeout-ms",
 } as const;
-const TYPE_DEFAULT = "application/octet-stream";
+const DEFAULT_CONTENT_TYPE = "application/octet-stream";
 
 /** Maximum number of attempts of an append or creation that loses races. */
 const ATTEMPTS_MAX = 50;
@@ -60,7 +60,7 @@ const SEARCH_READ_BYTES = 256 * 1024;
 const STEP_GROWTH = 16;
 
 /** A `StreamStore` for one caller. */
-export class LogStreams implements StreamStore {
+export class LogStreamStore implements StreamStore {
   readonly #calls: LogCalls;
   readonly #cache: StreamCache;
 
@@ -69,11 +69,11 @@ export class LogStreams implements StreamStore {
     this.#cache = cache;
   }
 
-  async create(name: string, settings: StreamSettings, first: Append) {
+  async create(name: string, settings: StreamSettings, firstAppend: Append) {
     const isNew = await this.#ensureStream(name, settings);
-    const { messages, closes } = first;
-    if (isNew && (messages.length > 0 || closes)) {
-      await this.append(name, first);
+    const { messages, closesStream } = firstAppend;
+    if (isNew && (messages.length > 0 || closesStream)) {
+      await this.append(name, firstAppend);
     }
     const stream = await this.find(name, "inspect");
     if (stream === undefined) throw deletedError(name);
@@ -92,8 +92,8 @@ export class LogStreams implements StreamStore {
     const log = await this.#describe(name, "inspect");
     if (log !== undefined) {
       if (findContentType(log) !== undefined) return false;
-      const from = { [LABELS.from]: `${log.nextOffset}` };
-      await this.#label(log, { ...labels, ...from });
+      const startLabel = { [LABELS.from]: `${log.nextOffset}` };
+      await this.#setLabels(log, { ...labels, ...startLabel });
       return false;
     }
     return await this.#createLog(name, labels);
@@ -181,36 +181,36 @@ export class LogStreams implements StreamStore {
     const state = await this.#readState(name, log);
     const producerSequence = append.producer?.sequence;
     if (await this.#wasAppended(name, pending)) {
-      await this.#labelClosed(log, state);
+      await this.#setClosedLabel(log, state);
       const stream = toStreamInfo(log, state);
       return { kind: "appended", when: "now", stream, producerSequence };
     }
     const nextOffset = log.nextOffset;
-    const decision = decide(state, append, nextOffset);
+    const decision = decideAppend(state, append, nextOffset);
     if (decision.kind === "closed") {
       return { kind: "closed", stream: toStreamInfo(log, state) };
     }
     if (decision.kind === "before") {
-      await this.#labelClosed(log, state);
+      await this.#setClosedLabel(log, state);
       const stream = toStreamInfo(log, state);
       return { ...decision, kind: "appended", when: "before", stream };
     }
     if (decision.kind !== "append") return decision;
-    const after = { ...decision.state, token };
-    const end = nextOffset + Math.max(append.messages.length, 1);
+    const newState = { ...decision.state, token };
+    const endOffset = nextOffset + Math.max(append.messages.length, 1);
     try {
-      await this.#produce(log, encodeAppend(append, after));
+      await this.#produce(log, encodeAppend(append, newState));
     } catch (error) {
       if (isProglogError(error, "conflict")) return undefined;
       if (isProglogError(error, "not_found")) return { kind: "not_found" };
       if (!isProglogError(error, "outcome_unknown")) throw error;
-      pending.unconfirmedOffset = end - 1;
+      pending.unconfirmedOffset = endOffset - 1;
       return undefined;
     }
-    this.#cache.set(name, { id: log.id, end, state: after });
-    const grown = { ...log, nextOffset: end };
-    await this.#labelClosed(grown, after);
-    const stream = toStreamInfo(grown, after);
+    this.#cache.set(name, { id: log.id, endOffset, state: newState });
+    const updatedLog = { ...log, nextOffset: endOffset };
+    await this.#setClosedLabel(updatedLog, newState);
+    const stream = toStreamInfo(updatedLog, newState);
     return { kind: "appended", when: "now", stream, producerSequence };
   }
 
@@ -222,7 +222,7 @@ export class LogStreams implements StreamStore {
     { unconfirmedOffset, token }: PendingAppend,
   ) {
     if (unconfirmedOffset === undefined) return false;
-    const records = await this.#consume(name, unconfirmedOffset, 1);
+    const records = await this.#fetchRecords(name, unconfirmedOffset, 1);
     return findLastState(records)?.token === token;
   }
 
@@ -231,13 +231,13 @@ export class LogStreams implements StreamStore {
     { from, bytesMax, id }: ReadRange,
   ): Promise<readonly Uint8Array[]> {
     const logId = id === undefined ? undefined : Number(id);
-    const records = await this.#consume(name, from, bytesMax, logId);
+    const records = await this.#fetchRecords(name, from, bytesMax, logId);
     const closedAt = findLastState(records)?.closedAt ?? Infinity;
     const count = Math.max(closedAt - from, 0);
     return decodeRecords(records).slice(0, count).map(({ value }) => value);
   }
 
-  changed(name: string, nextOffset: number, signal: AbortSignal) {
+  waitForChange(name: string, nextOffset: number, signal: AbortSignal) {
     return this.#calls.waitForRecord(name, nextOffset, signal);
   }
 
@@ -267,19 +267,19 @@ export class LogStreams implements StreamStore {
    */
   async #readState(name: string, log: LogInfo): Promise<AppendState> {
     if (findContentType(log) === undefined) return INITIAL_STATE;
-    const end = log.nextOffset;
+    const endOffset = log.nextOffset;
     const cached = this.#cache.get(name, log.id);
-    if (cached?.end === end) return cached.state;
-    const closedAt = numericLabel(log, LABELS.closed);
+    if (cached?.endOffset === endOffset) return cached.state;
+    const closedAt = parseNumericLabel(log, LABELS.closed);
     const from = Math.max(
       log.lowestOffset,
-      numericLabel(log, LABELS.from) ?? 0,
-      cached?.end ?? 0,
+      parseNumericLabel(log, LABELS.from) ?? 0,
+      cached?.endOffset ?? 0,
     );
-    const state = await this.#findLastState(name, { from, end }) ??
+    const state = await this.#findLastState(name, { from, endOffset }) ??
       cached?.state ??
       { ...INITIAL_STATE, closedAt };
-    this.#cache.set(name, { id: log.id, end, state });
+    this.#cache.set(name, { id: log.id, endOffset, state });
     return state;
   }
 
@@ -289,20 +289,24 @@ export class LogStreams implements StreamStore {
    */
   async #findLastState(
     name: string,
-    { from, end }: { readonly from: number; readonly end: number },
+    { from, endOffset }: { readonly from: number; readonly endOffset: number },
   ): Promise<AppendState | undefined> {
-    let stepEnd = end;
+    let stepEnd = endOffset;
     for (let step = 1; stepEnd > from; step *= STEP_GROWTH) {
       const stepStart = Math.max(from, stepEnd - step);
-      let last: AppendState | undefined;
-      for (let at = stepStart; at < stepEnd;) {
-        const records = await this.#consume(name, at, SEARCH_READ_BYTES);
+      let lastState: AppendState | undefined;
+      for (let offset = stepStart; offset < stepEnd;) {
+        const records = await this.#fetchRecords(
+          name,
+          offset,
+          SEARCH_READ_BYTES,
+        );
         // The log was trimmed or replaced since it was described.
         if (records.length === 0) break;
-        last = findLastState(records) ?? last;
-        at += decodeRecords(records).length;
+        lastState = findLastState(records) ?? lastState;
+        offset += decodeRecords(records).length;
       }
-      if (last !== undefined) return last;
+      if (lastState !== undefined) return lastState;
       stepEnd = stepStart;
     }
     return undefined;
@@ -311,7 +315,7 @@ export class LogStreams implements StreamStore {
   /**
    * Reads encoded records. The result is empty if the offset is out of range.
    */
-  async #consume(
+  async #fetchRecords(
     log: string,
     offset: number,
     batchBytesMax: number,
@@ -368,17 +372,20 @@ export class LogStreams implements StreamStore {
    * Records in a label that a stream is closed, so that it stays closed after
    * its last record is deleted.
    */
-  async #labelClosed(log: LogInfo, { closedAt }: AppendState) {
+  async #setClosedLabel(log: LogInfo, { closedAt }: AppendState) {
     if (closedAt === undefined || log.settings?.labels[LABELS.closed]) return;
     try {
-      await this.#label(log, { [LABELS.closed]: `${closedAt}` });
+      await this.#setLabels(log, { [LABELS.closed]: `${closedAt}` });
     } catch (error) {
       // The append has succeeded, even if the log was deleted right after it.
       if (!isProglogError(error, "not_found")) throw error;
     }
   }
 
-  async #label(log: LogInfo, labels: Record<string, string>): Promise<void> {
+  async #setLabels(
+    log: LogInfo,
+    labels: Record<string, string>,
+  ): Promise<void> {
     await this.#calls.alter({
       name: log.name,
       expectLogId: log.id,
@@ -424,7 +431,7 @@ function findOwner(log: LogInfo): StreamOwner | undefined {
   if (!isGeneration(generation)) return undefined;
   return {
     generation,
-    timeoutMs: numericLabel(log, LABELS.writerTimeoutMs) ?? 0,
+    timeoutMs: parseNumericLabel(log, LABELS.writerTimeoutMs) ?? 0,
   };
 }
 
@@ -459,9 +466,11 @@ function toStreamInfo(
   const expiresAt = log.settings?.labels[LABELS.expiresAt] ?? "";
   return {
     id: `${log.id}`,
-    contentType: type !== "" && isFieldValue(type) ? type : TYPE_DEFAULT,
-    ttlSeconds: numericLabel(log, LABELS.ttl),
-    expiresAt: isTime(expiresAt) ? expiresAt : undefined,
+    contentType: type !== "" && isFieldValue(type)
+      ? type
+      : DEFAULT_CONTENT_TYPE,
+    ttlSeconds: parseNumericLabel(log, LABELS.ttl),
+    expiresAt: isRfc3339Time(expiresAt) ? expiresAt : undefined,
     lowestOffset: log.lowestOffset,
     nextOffset: closedAt ?? log.nextOffset,
     isClosed: closedAt !== undefined,
@@ -469,11 +478,11 @@ function toStreamInfo(
     generation: findGeneration(log),
     owner: findOwner(log),
     outcome,
-    writtenMs: Math.max(log.createdMs, log.appendedMs),
+    lastWriteMs: Math.max(log.createdMs, log.appendedMs),
   };
 }
 
-function numericLabel(log: LogInfo, label: string): number | undefined {
+function parseNumericLabel(log: LogInfo, label: string): number | undefined {
   const text = log.settings?.labels[label] ?? "";
   return /^\d{1,15}$/.test(text) ? Number(text) : undefined;
 }

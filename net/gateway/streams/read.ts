@@ -10,30 +10,35 @@ import {
 import type { HeaderField } from "../../protocol/http2/types.ts";
 import { joinMessages } from "./bodies.ts";
 import { isForOtherStream, nextCursor } from "./live_cursor.ts";
-import { controlEvent, dataEvent, encodeMessages, isText } from "./sse.ts";
-import type { StreamInfo } from "./store.ts";
-import { TextChunks } from "./text_chunks.ts";
 import {
-  hasTag,
+  encodeControlEvent,
+  encodeDataEvent,
+  encodeMessages,
+  isText,
+} from "./sse.ts";
+import type { StreamInfo } from "./store.ts";
+import { ResumableTextDecoder } from "./text_decoder.ts";
+import {
   HttpError,
   isJson,
+  matchesIfNoneMatch,
   parseOffset,
   positionHeaders,
   SECURITY_HEADERS,
 } from "./headers.ts";
-import { notFound, sendEmpty, type StreamRequest } from "./write.ts";
+import { sendEmpty, streamNotFoundError, type StreamRequest } from "./write.ts";
 
 /** The timers and timeouts of live reads. */
-export interface LiveOptions {
+export interface LiveReadOptions {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   /** Maximum time that a long poll waits for a message. */
-  readonly pollMs: number;
+  readonly pollTimeoutMs: number;
   /**
    * Maximum duration of an event stream. The client then reconnects, possibly
    * to another server.
    */
-  readonly eventsMs: number;
+  readonly eventStreamMaxMs: number;
 }
 
 const READ_BYTES_MAX = 1024 * 1024;
@@ -43,7 +48,7 @@ export async function describeStream(
   { store, name, response }: StreamRequest,
 ): Promise<void> {
   const stream = await store.find(name, "inspect");
-  if (stream === undefined) throw notFound();
+  if (stream === undefined) throw streamNotFoundError();
   const { ttlSeconds, expiresAt } = stream;
   const expiryHeaders: HeaderField[] = [];
   if (ttlSeconds !== undefined) {
@@ -66,14 +71,14 @@ export async function describeStream(
 interface ReadPosition {
   readonly stream: StreamInfo;
   readonly from: number;
-  readonly isNow: boolean;
+  readonly startsAtEnd: boolean;
   readonly cursor: string | undefined;
 }
 
 /** Serves a GET request in the mode that its `live` parameter selects. */
 export async function readStream(
   request: StreamRequest,
-  live: LiveOptions,
+  liveOptions: LiveReadOptions,
 ): Promise<void> {
   const { store, name, head } = request;
   const query = new URLSearchParams(head.query);
@@ -90,44 +95,48 @@ export async function readStream(
   const cursor = query.get("cursor") ?? undefined;
   const isResumed = ![undefined, "-1", "now"].includes(offset);
   if (isResumed && isForOtherStream(cursor, stream)) throw streamGoneError();
-  if (stream === undefined) throw notFound();
+  if (stream === undefined) throw streamNotFoundError();
   const position = {
     stream,
     from: parseOffset(offset ?? "-1", stream),
-    isNow: offset === "now",
+    startsAtEnd: offset === "now",
     cursor,
   };
-  if (mode === null) return await catchUp(request, position);
-  if (mode === "long-poll") return await longPoll(request, position, live);
-  if (mode === "sse") return await sendEvents(request, position, live);
+  if (mode === null) return await serveCatchUp(request, position);
+  if (mode === "long-poll") {
+    return await serveLongPoll(request, position, liveOptions);
+  }
+  if (mode === "sse") {
+    return await serveEventStream(request, position, liveOptions);
+  }
   throw new HttpError(400, 'Invalid live mode: expected "long-poll" or "sse"');
 }
 
-async function catchUp(
+async function serveCatchUp(
   request: StreamRequest,
   position: ReadPosition,
   extraHeaders: readonly HeaderField[] = [],
 ): Promise<void> {
   const { store, name, head, response } = request;
-  const { stream, from, isNow } = position;
+  const { stream, from, startsAtEnd } = position;
   const range = { from, bytesMax: READ_BYTES_MAX, id: stream.id };
   const messages = await store.read(name, range);
   const nextOffset = from + messages.length;
   const isUpToDate = nextOffset >= stream.nextOffset;
   const isClosed = stream.isClosed && isUpToDate;
-  const end = isClosed ? ":closed" : "";
-  const etag = `"${stream.id}:${from}:${nextOffset}${end}"`;
+  const closedSuffix = isClosed ? ":closed" : "";
+  const etag = `"${stream.id}:${from}:${nextOffset}${closedSuffix}"`;
   const headers: HeaderField[] = [
     ...positionHeaders({ ...stream, nextOffset, isClosed }),
     ...(isUpToDate ? [["stream-up-to-date", "true"] as const] : []),
-    ...(isNow ? [] : [["etag", etag] as const]),
+    ...(startsAtEnd ? [] : [["etag", etag] as const]),
     [
       "cache-control",
-      isNow ? "no-store" : "private, max-age=0, must-revalidate",
+      startsAtEnd ? "no-store" : "private, max-age=0, must-revalidate",
     ],
     ...extraHeaders,
   ];
-  if (!isNow && hasTag(head, etag)) {
+  if (!startsAtEnd && matchesIfNoneMatch(head, etag)) {
     return sendEmpty(response, 304, headers);
   }
   sendResponse(response, {
@@ -141,23 +150,27 @@ async function catchUp(
   });
 }
 
-async function longPoll(
+async function serveLongPoll(
   request: StreamRequest,
   position: ReadPosition,
-  live: LiveOptions,
+  liveOptions: LiveReadOptions,
 ): Promise<void> {
   const { store, name, response } = request;
   const { from } = position;
   if (from >= position.stream.nextOffset && !position.stream.isClosed) {
-    await waitForChange(request, from, live.pollMs, live);
+    await waitForChange(request, from, liveOptions.pollTimeoutMs, liveOptions);
   }
   if (response.isClosed) return;
   const stream = await store.find(name, "inspect");
   if (stream?.id !== position.stream.id) throw streamGoneError();
-  const nowMs = live.clock.wallMs();
-  const cursor = nextCursor(stream, { given: position.cursor, nowMs });
+  const nowMs = liveOptions.clock.wallMs();
+  const cursor = nextCursor(stream, { requestCursor: position.cursor, nowMs });
   if (stream.nextOffset > from) {
-    return await catchUp(request, { ...position, stream, isNow: false }, [
+    return await serveCatchUp(request, {
+      ...position,
+      stream,
+      startsAtEnd: false,
+    }, [
       ["stream-cursor", cursor],
     ]);
   }
@@ -169,21 +182,22 @@ async function longPoll(
   ]);
 }
 
-async function sendEvents(
+async function serveEventStream(
   request: StreamRequest,
   position: ReadPosition,
-  live: LiveOptions,
+  liveOptions: LiveReadOptions,
 ): Promise<void> {
   const { store, name, response } = request;
   const { contentType, lowestOffset } = position.stream;
-  const chunks = isText(contentType) && !isJson(contentType)
-    ? await TextChunks.resume(store, {
+  const textDecoder = isText(contentType) && !isJson(contentType)
+    ? await ResumableTextDecoder.resume(store, {
       name,
       from: position.from,
       lowestOffset,
     })
     : undefined;
-  const untilMs = live.clock.monotonicMs() + live.eventsMs;
+  const deadlineMs = liveOptions.clock.monotonicMs() +
+    liveOptions.eventStreamMaxMs;
   response.start(200, [
     ["content-type", "text/event-stream"],
     ["cache-control", "no-cache"],
@@ -194,8 +208,11 @@ async function sendEvents(
       : [["stream-sse-data-encoding", "base64"] as const]),
   ]);
   const { id } = position.stream;
-  const nowMs = live.clock.wallMs();
-  const cursor = nextCursor(position.stream, { given: position.cursor, nowMs });
+  const nowMs = liveOptions.clock.wallMs();
+  const cursor = nextCursor(position.stream, {
+    requestCursor: position.cursor,
+    nowMs,
+  });
   let { from } = position;
   let stream: StreamInfo | undefined = position.stream;
   // If the stream or the next message is gone, the client's next request gets the error.
@@ -207,16 +224,18 @@ async function sendEvents(
     from += messages.length;
     const isUpToDate = from >= stream.nextOffset;
     const isClosed = isUpToDate && stream.isClosed;
-    const data = chunks?.decode(messages, { isLast: isClosed }) ??
+    const data = textDecoder?.decode(messages, { isLast: isClosed }) ??
       encodeMessages(messages, contentType);
-    if (data !== "") response.write(dataEvent(data));
+    if (data !== "") response.write(encodeDataEvent(data));
     response.write(
-      controlEvent({ nextOffset: from, cursor, isUpToDate, isClosed }),
+      encodeControlEvent({ nextOffset: from, cursor, isUpToDate, isClosed }),
     );
     await response.drained();
-    const remainingMs = untilMs - live.clock.monotonicMs();
+    const remainingMs = deadlineMs - liveOptions.clock.monotonicMs();
     if (isClosed || remainingMs <= 0) return;
-    if (isUpToDate) await waitForChange(request, from, remainingMs, live);
+    if (isUpToDate) {
+      await waitForChange(request, from, remainingMs, liveOptions);
+    }
     stream = await store.find(name, "inspect");
     if (from >= (stream?.nextOffset ?? 0) && stream?.isClosed !== true) return;
   }
@@ -234,14 +253,14 @@ export async function waitForChange(
   { store, name, response }: StreamRequest,
   from: number,
   timeoutMs: number,
-  { scheduler }: LiveOptions,
+  { scheduler }: LiveReadOptions,
 ): Promise<"timeout" | "woken"> {
   const controller = new AbortController();
   const abort = () => controller.abort();
   const cancel = scheduler.after(timeoutMs, abort);
   response.signal.addEventListener("abort", abort, { once: true });
   try {
-    await store.changed(name, from, controller.signal);
+    await store.waitForChange(name, from, controller.signal);
     return controller.signal.aborted && !response.isClosed
       ? "timeout"
       : "woken";

@@ -12,7 +12,7 @@ import type {
 } from "../../protocol/http/types.ts";
 import { serveErrorStream } from "./answer_outcome.ts";
 import { ANSWER_SUFFIX, parseAnswerName, serveAnswer } from "./answers.ts";
-import { describeStream, type LiveOptions, readStream } from "./read.ts";
+import { describeStream, type LiveReadOptions, readStream } from "./read.ts";
 import type { StreamStore } from "./store.ts";
 import { HttpError, sendError } from "./headers.ts";
 import {
@@ -23,10 +23,10 @@ import {
 } from "./write.ts";
 
 const STREAMS_PATH = "/v1/stream/";
-const METHODS = "GET, HEAD, POST, PUT, DELETE, OPTIONS";
+const ALLOWED_METHODS = "GET, HEAD, POST, PUT, DELETE, OPTIONS";
 
 /** The dependencies and limits of the stream routes. */
-export interface StreamsOptions extends LiveOptions {
+export interface StreamsOptions extends LiveReadOptions {
   /** Runs `serve` with the caller's view of the streams. Failures are `HttpError`s. */
   readonly withStore: (
     response: HttpResponse,
@@ -66,7 +66,7 @@ export function streamsRoute(
 
 async function serveStream(
   request: StreamRequest,
-  live: LiveOptions,
+  liveOptions: LiveReadOptions,
 ): Promise<void> {
   switch (request.head.method) {
     case "PUT":
@@ -76,24 +76,24 @@ async function serveStream(
     case "HEAD":
       return await describeStream(request);
     case "GET":
-      return await readStream(request, live);
+      return await readStream(request, liveOptions);
     case "DELETE":
       return await deleteStream(request);
     default:
       throw new HttpError(405, "The method is not allowed for a stream", [[
         "allow",
-        METHODS,
+        ALLOWED_METHODS,
       ]]);
   }
 }
 
 /** Matches the names that the protocol reserves for subscriptions. */
-const RESERVED = /^__ds(?:\/|$)/;
+const RESERVED_NAME = /^__ds(?:\/|$)/;
 
 function parseStreamName(path: string): string {
   try {
     const name = decodeURIComponent(path.slice(STREAMS_PATH.length));
-    if (RESERVED.test(name)) {
+    if (RESERVED_NAME.test(name)) {
       throw new HttpError(
         501,
         "This server does not support subscriptions: follow a stream with live=sse, or share its records through a cursor",

@@ -20,7 +20,7 @@ import { ANSWER_SUFFIX } from "./answers.ts";
 import { HttpError } from "./headers.ts";
 import { StreamCache } from "./stream_cache.ts";
 import { bindLogCalls } from "./log_calls.ts";
-import { LogStreams } from "./log_streams.ts";
+import { LogStreamStore } from "./log_streams.ts";
 import { streamsRoute } from "./router.ts";
 import type { StreamStore } from "./store.ts";
 
@@ -35,11 +35,11 @@ export interface StreamsRouterOptions extends CallHooks {
 }
 
 // Both waits are shorter than the idle timeout of common proxies, which is 60 s.
-const POLL_MS = 30_000;
-const EVENTS_MS = 50_000;
+const POLL_TIMEOUT_MS = 30_000;
+const EVENT_STREAM_MAX_MS = 50_000;
 
 /** The gRPC method that counts the requests of an HTTP method. The default is Describe. */
-const COUNTED_AS: Readonly<Record<string, string>> = {
+const METRICS_METHODS: Readonly<Record<string, string>> = {
   PUT: "/proglog.v1.Logs/Create",
   POST: "/log.v1.Log/Produce",
   GET: "/log.v1.Log/Consume",
@@ -54,8 +54,8 @@ export function streamsRouter(
   return (head) =>
     streamsRoute(head, {
       ...options,
-      pollMs: POLL_MS,
-      eventsMs: EVENTS_MS,
+      pollTimeoutMs: POLL_TIMEOUT_MS,
+      eventStreamMaxMs: EVENT_STREAM_MAX_MS,
       bodyBytesMax: options.messageSizeMaxBytes,
       withStore: (response, serve) =>
         runRequest(options, { head, response, cache }, serve),
@@ -73,7 +73,7 @@ async function runRequest(
   serve: (store: StreamStore) => Promise<void>,
 ): Promise<void> {
   const { service, clock } = options;
-  const method = options.methods().get(countedMethod(head));
+  const method = options.methods().get(selectMetricsMethod(head));
   assert(method !== undefined, "The server lacks a method of the API");
   const { signal } = response;
   const call = new ConnectCall(head, response, {
@@ -85,7 +85,10 @@ async function runRequest(
   try {
     await runCall(options, method, call, async () => {
       service.checkNotFenced();
-      const store = new LogStreams(bindLogCalls(service, call, clock), cache);
+      const store = new LogStreamStore(
+        bindLogCalls(service, call, clock),
+        cache,
+      );
       await serve(store).catch((error) => {
         // This is an ordinary response of the protocol, not a failed call.
         if (!(error instanceof HttpError)) throw error;
@@ -99,11 +102,11 @@ async function runRequest(
   if (rejection !== undefined) throw rejection;
 }
 
-function countedMethod({ method, path, query }: HttpHead): string {
+function selectMetricsMethod({ method, path, query }: HttpHead): string {
   // Requests that wait for records must not distort the latency of reads.
   const mayWait = query.includes("live=") || path.endsWith(ANSWER_SUFFIX);
   if (method === "GET" && mayWait) return "/log.v1.Log/ConsumeStream";
-  return COUNTED_AS[method] ?? "/proglog.v1.Logs/Describe";
+  return METRICS_METHODS[method] ?? "/proglog.v1.Logs/Describe";
 }
 
 function toHttpStatus(status: StatusError): number {

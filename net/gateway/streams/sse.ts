@@ -4,7 +4,7 @@
  */
 import { toBase64 } from "../../../core/base64.ts";
 import { joinMessages } from "./bodies.ts";
-import { isJson, mediaType, offsetToken } from "./headers.ts";
+import { formatOffset, isJson, mediaType } from "./headers.ts";
 
 const utf8 = new TextEncoder();
 
@@ -27,7 +27,7 @@ export function encodeMessages(
 }
 
 /** Returns a data event that carries `text`. */
-export function dataEvent(text: string): Uint8Array {
+export function encodeDataEvent(text: string): Uint8Array {
   // Split at every kind of line break, so that the data cannot inject an event.
   const lines = text.split(/\r\n|\r|\n/).map((line) =>
     `data:${protectLeadingSpace(line)}\n`
@@ -45,7 +45,7 @@ function protectLeadingSpace(line: string): string {
 }
 
 /** Returns a control event, which tells the reader where to resume. */
-export function controlEvent(state: {
+export function encodeControlEvent(state: {
   readonly nextOffset: number;
   readonly cursor: string;
   readonly isUpToDate: boolean;
@@ -53,7 +53,7 @@ export function controlEvent(state: {
 }): Uint8Array {
   const { nextOffset, cursor, isUpToDate, isClosed } = state;
   const control = {
-    streamNextOffset: offsetToken(nextOffset),
+    streamNextOffset: formatOffset(nextOffset),
     ...(isClosed ? { streamClosed: true } : { streamCursor: cursor }),
     ...(isUpToDate ? { upToDate: true } : {}),
   };

@@ -50,7 +50,7 @@ export interface StreamInfo extends StreamSettings {
    */
   readonly outcome: StreamOutcome | undefined;
   /** The time of the last append or of the creation, in milliseconds since 1970. */
-  readonly writtenMs: number;
+  readonly lastWriteMs: number;
 }
 
 /** The ID, epoch and sequence number of an idempotent producer's append. */
@@ -64,7 +64,7 @@ export interface ProducerSequence {
 export interface Append {
   readonly messages: readonly Uint8Array[];
   /** Whether the append closes the stream. */
-  readonly closes: boolean;
+  readonly closesStream: boolean;
   /**
    * The Stream-Seq header. It must be lexicographically greater than the
    * previous one.
@@ -81,7 +81,7 @@ export interface Append {
 }
 
 /** The result of a successful append. */
-export interface Appended {
+export interface AppendSuccess {
   readonly kind: "appended";
   /**
    * "before" if the append is a duplicate, or closes a stream that is already
@@ -102,7 +102,7 @@ export type AppendRejection =
   | { readonly kind: "gap"; readonly expected: number };
 
 /** The result of an append. */
-export type AppendResult = Appended | AppendRejection;
+export type AppendResult = AppendSuccess | AppendRejection;
 
 /** The part of a stream to read. */
 export interface ReadRange {
@@ -118,7 +118,7 @@ export interface StreamStore {
   create(
     name: string,
     settings: StreamSettings,
-    first: Append,
+    firstAppend: Append,
   ): Promise<
     { readonly kind: "created" | "exists"; readonly stream: StreamInfo }
   >;
@@ -153,7 +153,11 @@ export interface StreamStore {
    * Resolves when the stream has grown beyond `nextOffset`, is closed, or
    * `signal` aborts.
    */
-  changed(name: string, nextOffset: number, signal: AbortSignal): Promise<void>;
+  waitForChange(
+    name: string,
+    nextOffset: number,
+    signal: AbortSignal,
+  ): Promise<void>;
   /** Reports whether the stream with this `StreamInfo.id` still has the name. */
   exists(name: string, id: string): Promise<boolean>;
   /** Deletes a stream; if `id` is given, only the one with that `StreamInfo.id`. */

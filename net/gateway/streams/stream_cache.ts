@@ -9,7 +9,7 @@ interface CacheEntry {
   /** The ID of the log. Another log may take its name later. */
   readonly id: number;
   /** The end of the log when the state was read. */
-  readonly end: number;
+  readonly endOffset: number;
   readonly state: AppendState;
 }
 
@@ -44,11 +44,11 @@ export class StreamCache {
   }
 
   /** Runs `work` after all earlier work on the same stream has ended. */
-  async runExclusive<T>(name: string, work: () => Promise<T>): Promise<T> {
+  async runExclusive<T>(name: string, task: () => Promise<T>): Promise<T> {
     const previous = this.#locks.get(name);
     const current = (async () => {
       await previous?.catch(() => undefined);
-      return await work();
+      return await task();
     })();
     this.#locks.set(name, current);
     try {

@@ -10,13 +10,13 @@ import { splitBody } from "./bodies.ts";
 import type { AppendRejection, StreamStore } from "./store.ts";
 import {
   HttpError,
+  isCloseRequested,
+  isSameMediaType,
   isSameSettings,
-  isSameType,
   parseContentType,
   parseProducer,
   parseSettings,
   positionHeaders,
-  requestsClose,
   SECURITY_HEADERS,
 } from "./headers.ts";
 
@@ -36,10 +36,10 @@ export function sendEmpty(
   status: number,
   headers: HeaderList,
 ): void {
-  const length: HeaderList = status === 204 || status === 304
+  const lengthHeader: HeaderList = status === 204 || status === 304
     ? []
     : [["content-length", "0"]];
-  response.start(status, [...SECURITY_HEADERS, ...headers, ...length]);
+  response.start(status, [...SECURITY_HEADERS, ...headers, ...lengthHeader]);
 }
 
 /**
@@ -57,14 +57,15 @@ export async function createStream(
   }
   const settings = parseSettings(head);
   const { contentType } = settings;
-  const closes = requestsClose(head);
-  const messages = splitBody(body, { contentType, empty: "allowed" });
+  const closesStream = isCloseRequested(head);
+  const messages = splitBody(body, { contentType, emptyArray: "allowed" });
   const { kind, stream } = await store.create(name, settings, {
     messages,
-    closes,
+    closesStream,
   });
-  const isSame = isSameSettings(stream, settings) && stream.isClosed === closes;
-  if (kind === "exists" && !isSame) {
+  const matchesExisting = isSameSettings(stream, settings) &&
+    stream.isClosed === closesStream;
+  if (kind === "exists" && !matchesExisting) {
     throw new HttpError(
       409,
       "A stream with this name exists with different settings",
@@ -92,12 +93,12 @@ export async function appendToStream(
   { store, name, head, body, response }: StreamRequest,
 ): Promise<void> {
   const producer = parseProducer(head);
-  const closes = requestsClose(head);
-  if (body.length === 0 && !closes) {
+  const closesStream = isCloseRequested(head);
+  if (body.length === 0 && !closesStream) {
     throw new HttpError(400, "An append requires a body");
   }
   const stream = await store.find(name, "inspect");
-  if (stream === undefined) throw notFound();
+  if (stream === undefined) throw streamNotFoundError();
   const contentType = parseContentType(head);
   if (body.length > 0 && contentType === undefined) {
     throw new HttpError(
@@ -106,7 +107,7 @@ export async function appendToStream(
     );
   }
   const hasOtherType = body.length > 0 &&
-    !isSameType(contentType ?? "", stream.contentType);
+    !isSameMediaType(contentType ?? "", stream.contentType);
   if (hasOtherType && !stream.isClosed) {
     throw new HttpError(
       409,
@@ -116,18 +117,18 @@ export async function appendToStream(
   const result = await store.append(name, {
     messages: hasOtherType ? [] : splitBody(body, {
       contentType: stream.contentType,
-      empty: "rejected",
+      emptyArray: "rejected",
     }),
-    closes,
+    closesStream,
     writerSequence: getHeader(head, "stream-seq"),
     producer,
   });
   if (result.kind !== "appended") {
     throw appendError(result, producer?.sequence ?? 0);
   }
-  const isNew = producer !== undefined && result.when === "now" &&
+  const isNewProducerAppend = producer !== undefined && result.when === "now" &&
     body.length > 0;
-  sendEmpty(response, isNew ? 200 : 204, [
+  sendEmpty(response, isNewProducerAppend ? 200 : 204, [
     ...positionHeaders(result.stream),
     ...(producer === undefined ? [] : [
       ["producer-epoch", String(producer.epoch)],
@@ -139,11 +140,11 @@ export async function appendToStream(
 /** Returns the response to a rejected append whose Producer-Seq was `received`. */
 export function appendError(
   result: AppendRejection,
-  received: number,
+  receivedSequence: number,
 ): HttpError {
   switch (result.kind) {
     case "not_found":
-      return notFound();
+      return streamNotFoundError();
     case "closed":
       return new HttpError(
         409,
@@ -171,7 +172,7 @@ export function appendError(
     case "gap":
       return new HttpError(409, `Expected Producer-Seq ${result.expected}`, [
         ["producer-expected-seq", String(result.expected)],
-        ["producer-received-seq", String(received)],
+        ["producer-received-seq", String(receivedSequence)],
       ]);
     default:
       return unreachable(result);
@@ -182,11 +183,11 @@ export function appendError(
 export async function deleteStream(
   { store, name, response }: StreamRequest,
 ): Promise<void> {
-  if (await store.delete(name) === "not_found") throw notFound();
+  if (await store.delete(name) === "not_found") throw streamNotFoundError();
   sendEmpty(response, 204, []);
 }
 
 /** Returns the error for a stream that does not exist. */
-export function notFound(): HttpError {
+export function streamNotFoundError(): HttpError {
   return new HttpError(404, "There is no such stream");
 }

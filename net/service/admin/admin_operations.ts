@@ -65,9 +65,9 @@ export function adminOperations(
       dispatcher,
       { method: method.setLogLevel, isAudited: ({ level }) => level !== "" },
       (_, { level }: Plain<api.SetLogLevelRequest>) => {
-        const lines = requireLogLines(agent);
-        if (level !== "") lines.level = level;
-        return { level: lines.level };
+        const logLines = requireLogLines(agent);
+        if (level !== "") logLines.level = level;
+        return { level: logLines.level };
       },
     ),
     drain: adminOperation(

@@ -42,15 +42,19 @@ export function backupOperations(
     readState: dispatcher.stream(
       { method: method.readState, isUnlimited: true },
       async (call, _, sink) => {
-        const group = node.groupFor(authorizeAdmin(node, call));
+        const group = node.getGroup(authorizeAdmin(node, call));
         await catchUp(group, call);
         const { index, bytes } = group.replica.state();
         await send(sink, {
           origin: { clusterId: node.clusterId, index, version },
         });
-        for (let at = 0; at < bytes.length; at += STATE_PART_BYTES) {
+        for (
+          let position = 0;
+          position < bytes.length;
+          position += STATE_PART_BYTES
+        ) {
           await send(sink, {
-            bytes: bytes.subarray(at, at + STATE_PART_BYTES),
+            bytes: bytes.subarray(position, position + STATE_PART_BYTES),
           });
         }
       },
@@ -58,7 +62,7 @@ export function backupOperations(
     readRecords: dispatcher.stream(
       { method: method.readRecords, isUnlimited: true },
       async (call, { ranges }, sink) => {
-        const group = node.groupFor(authorizeAdmin(node, call));
+        const group = node.getGroup(authorizeAdmin(node, call));
         if (ranges.length > RANGES_MAX) throw tooManyRangesError();
         await catchUp(group, call);
         for (const range of ranges) {

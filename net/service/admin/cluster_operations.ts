@@ -72,7 +72,7 @@ export function clusterOperations(dispatcher: Dispatcher): ClusterOperations {
         isAudited: ({ operation }) => operation !== api.KeyOperation.LIST,
       },
       (_, { operation, key }: Plain<api.GossipKeyRequest>) =>
-        node.gossipKey({ operation: parseKeyOperation(operation), key }),
+        node.runKeyOperation({ operation: parseKeyOperation(operation), key }),
     ),
   };
 }
@@ -112,7 +112,7 @@ function transferSpec(
     isAudited: always,
     authorize: (call, { log, to }) => {
       const name = parseLogName(log);
-      if (to !== "") parseName(to, { of: "node" });
+      if (to !== "") parseName(to, { kind: "node" });
       node.guard.authorize(call.peer, name, "admin");
       return name;
     },
@@ -134,7 +134,7 @@ function removalSpec(
     isUnlimited: true,
     isAudited: unlessDryRun,
     authorize: (call, request) => {
-      parseName(request.node, { of: "node" });
+      parseName(request.node, { kind: "node" });
       return authorizeAdmin(node, call);
     },
     execute: async (_group, _call, request) => {
@@ -175,8 +175,8 @@ async function leave(
 }
 
 function parseKeyOperation(operation: api.KeyOperation): KeyOperation {
-  const known = KEY_OPERATIONS[operation];
-  if (known !== undefined) return known;
+  const keyOperation = KEY_OPERATIONS[operation];
+  if (keyOperation !== undefined) return keyOperation;
   throw new ProglogError(
     "invalid_argument",
     `Unknown key operation ${operation}`,

@@ -128,9 +128,9 @@ async function appendMissing(
 function toProposals(
   { baseOffset, appends, records }: Plain<api.LogRecords>,
 ): RestoredProposal[] {
-  const check = checkRecords(records);
-  const total = appends.reduce((sum, { count }) => sum + count, 0);
-  if (!check.ok || check.count !== total) {
+  const validation = checkRecords(records);
+  const expectedCount = appends.reduce((sum, { count }) => sum + count, 0);
+  if (!validation.ok || validation.count !== expectedCount) {
     throw new ProglogError(
       "invalid_argument",
       "Cannot append records of a backup: they are damaged",

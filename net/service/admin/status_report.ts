@@ -12,14 +12,14 @@ export function statusReport(
   node: Node,
   status: NodeStatus,
 ): Fields<api.GetStatusResponse> {
-  const { replica } = node.groupFor(ANY_LOG);
+  const { replica } = node.getGroup(ANY_LOG);
   return {
     ...status,
     retentionBytes: toApiLimit(replica.retention.bytesMax),
     retentionMs: toApiLimit(replica.retention.ageMaxMs),
     nodeId: node.nodeId,
     clusterId: node.clusterId,
-    logs: status.logs.map((log) => logReport(log, node.raft(log.name))),
+    logs: status.logs.map((log) => logReport(log, node.raftStatus(log.name))),
     featureLevel: featureLevelReport(replica),
   };
 }

@@ -13,7 +13,7 @@ import { findLogAfterBarrier } from "../barriers.ts";
 import { runOnLeader } from "../dispatcher.ts";
 import type { Group } from "../group.ts";
 import { parseLogName } from "../guard.ts";
-import { logView } from "../logs/log_plans.ts";
+import { withCursors } from "../logs/log_plans.ts";
 import type { Node } from "../node.ts";
 import { planReport } from "../plan_report.ts";
 import type { ServedLog } from "../replica.ts";
@@ -29,7 +29,7 @@ export async function trim(
   request: Plain<TrimRequest>,
 ): Promise<Fields<TrimResponse>> {
   const name = parseLogName(request.log);
-  let isReclaimed = false;
+  let ranLocally = false;
   const response = await runOnLeader(node, {
     method: Admin.method.trim,
     isRepeatable: "yes",
@@ -39,12 +39,12 @@ export async function trim(
     },
     execute: async (group) => {
       const response = await trimOnLeader(group, call, request);
-      isReclaimed = true;
+      ranLocally = true;
       return response;
     },
   }, { call, request });
-  if (isReclaimed || request.dryRun) return response;
-  const log = node.groupFor(name).log(DEFAULT_LOG);
+  if (ranLocally || request.dryRun) return response;
+  const log = node.getGroup(name).log(DEFAULT_LOG);
   return { ...response, removedBytes: await log?.reclaim() ?? 0 };
 }
 
@@ -67,7 +67,7 @@ async function trimOnLeader(
   }
   checkTrim(state, startOffset);
   const change = `delete the records of ${name} before ${startOffset}`;
-  const effect = planTrim(logView(group, state), { change, startOffset });
+  const effect = planTrim(withCursors(group, state), { change, startOffset });
   const plan = planReport(effect, request);
   if (request.dryRun) return { plan };
   const removedBytes = await log.trim(startOffset);

@@ -25,7 +25,7 @@ const COMMIT_INTERVAL_MS = 100;
  * Maximum encoded size of a commit without the cursor's name: four varints and
  * a length.
  */
-const COMMIT_BYTES = 40;
+const COMMIT_OVERHEAD_BYTES = 40;
 
 interface PendingCommit {
   commit: CursorCommit;
@@ -41,7 +41,7 @@ export class CommitQueue {
    * cannot overwrite the commit of the current one.
    */
   #pending = new Map<string, PendingCommit>();
-  #cancel: (() => void) | undefined;
+  #cancelFlush: (() => void) | undefined;
 
   constructor(options: { replica: GroupReplica; scheduler: Scheduler }) {
     this.#replica = options.replica;
@@ -63,7 +63,7 @@ export class CommitQueue {
       this.#pending.set(key, pending);
     }
     if (commit.offset > pending.commit.offset) pending.commit = commit;
-    this.#cancel ??= this.#scheduler.after(
+    this.#cancelFlush ??= this.#scheduler.after(
       COMMIT_INTERVAL_MS,
       () => this.flush(),
     );
@@ -75,16 +75,16 @@ export class CommitQueue {
    * proposal.
    */
   flush(): void {
-    this.#cancel?.();
-    this.#cancel = undefined;
+    this.#cancelFlush?.();
+    this.#cancelFlush = undefined;
     let batch: PendingCommit[] = [];
     let bytes = 0;
     for (const pending of this.#pending.values()) {
-      bytes += COMMIT_BYTES + pending.commit.name.length;
+      bytes += COMMIT_OVERHEAD_BYTES + pending.commit.name.length;
       if (bytes > COMMAND_BYTES_MAX) {
         this.#write(batch);
         batch = [];
-        bytes = COMMIT_BYTES + pending.commit.name.length;
+        bytes = COMMIT_OVERHEAD_BYTES + pending.commit.name.length;
       }
       batch.push(pending);
     }
@@ -94,7 +94,7 @@ export class CommitQueue {
 
   /** Cancels the scheduled flush. */
   close(): void {
-    this.#cancel?.();
+    this.#cancelFlush?.();
   }
 
   /**

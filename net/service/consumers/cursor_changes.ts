@@ -57,16 +57,16 @@ export async function putCursor(
   call: Call,
   request: Plain<PutCursorRequest>,
 ): Promise<CursorInfo> {
-  const open = openLog(group, request.log, call);
-  const ref = cursorRef(open, request.name);
-  const offset = resolvePosition(open, request);
+  const openedLog = openLog(group, request.log, call);
+  const ref = cursorRef(openedLog, request.name);
+  const offset = resolvePosition(openedLog, request);
   const { holdBytesMax } = request;
   // A hold lets a mere reader fill the disk.
-  if (holdBytesMax) group.guard.authorize(call.peer, open.name, "admin");
+  if (holdBytesMax) group.guard.authorize(call.peer, openedLog.name, "admin");
   const existing = group.replica.cursors.get(ref);
   // Without the hold, retention deletes what another reader has yet to process.
   if (holdBytesMax === 0 && existing?.holdBytesMax) {
-    authorizeCursorOwner(group, call, { open, cursor: existing });
+    authorizeCursorOwner(group, call, { openedLog, cursor: existing });
   }
   const createdBy = call.peer.subject;
   await changeCursor(group, {
@@ -76,7 +76,7 @@ export async function putCursor(
     holdBytesMax,
     createdBy,
   });
-  return describeCursor(group, open, request.name);
+  return describeCursor(group, openedLog, request.name);
 }
 
 /** Commits the position of a cursor. Throws `fenced` if another reader has the lease. */
@@ -85,15 +85,15 @@ export async function commitCursor(
   call: Call,
   { log, name, nextOffset: offset, epoch, durable }: CommitRequest,
 ): Promise<Record<never, never>> {
-  const open = openLog(group, log, call);
-  const cursor = requireCursor(group, open, name);
+  const openedLog = openLog(group, log, call);
+  const cursor = requireCursor(group, openedLog, name);
   checkNotQueue(group, cursor);
-  checkCommitOffset(open, offset);
+  checkCommitOffset(openedLog, offset);
   const isFenced = epoch !== cursor.epoch &&
     (epoch !== 0 || cursor.holder !== "");
   if (isFenced) throw commitError({ name, epoch }, "fenced");
   const { commits } = group.consumers;
-  const written = commits.add({ ...cursorRef(open, name), epoch, offset });
+  const written = commits.add({ ...cursorRef(openedLog, name), epoch, offset });
   if (durable) {
     commits.flush();
     await written;
@@ -107,13 +107,13 @@ export async function resetCursor(
   call: Call,
   request: Plain<ResetRequest>,
 ): Promise<Fields<ResetResponse>> {
-  const open = openLog(group, request.log, call);
-  const cursor = requireCursor(group, open, request.name);
-  authorizeCursorOwner(group, call, { open, cursor });
-  const offset = resolvePosition(open, request);
-  const plan = planCursorMove(open.state, cursor, offset);
+  const openedLog = openLog(group, request.log, call);
+  const cursor = requireCursor(group, openedLog, request.name);
+  authorizeCursorOwner(group, call, { openedLog, cursor });
+  const offset = resolvePosition(openedLog, request);
+  const plan = planCursorMove(openedLog.state, cursor, offset);
   if (!request.dryRun) {
-    const ref = cursorRef(open, request.name);
+    const ref = cursorRef(openedLog, request.name);
     await changeCursor(group, { kind: "reset", ...ref, offset });
   }
   return { plan: planReport(plan, request) };
@@ -125,12 +125,12 @@ export async function deleteCursor(
   call: Call,
   request: Plain<DeleteCursorRequest>,
 ): Promise<Fields<DeleteCursorResponse>> {
-  const open = openLog(group, request.log, call);
-  const cursor = requireCursor(group, open, request.name);
-  authorizeCursorOwner(group, call, { open, cursor });
-  const info = describeCursor(group, open, request.name);
-  const plan = planCursorDeletion(open.state, cursor);
-  const ref = cursorRef(open, request.name);
+  const openedLog = openLog(group, request.log, call);
+  const cursor = requireCursor(group, openedLog, request.name);
+  authorizeCursorOwner(group, call, { openedLog, cursor });
+  const info = describeCursor(group, openedLog, request.name);
+  const plan = planCursorDeletion(openedLog.state, cursor);
+  const ref = cursorRef(openedLog, request.name);
   if (!request.dryRun) await changeCursor(group, { kind: "delete", ...ref });
   return { cursor: info, plan: planReport(plan, request) };
 }
@@ -138,15 +138,15 @@ export async function deleteCursor(
 /** Returns the description of a cursor. Throws `not_found`. */
 export function describeCursor(
   group: Group,
-  open: OpenLog,
+  openedLog: OpenLog,
   name: string,
 ): CursorInfo {
-  const cursor = requireCursor(group, open, name);
+  const cursor = requireCursor(group, openedLog, name);
   const { consumers, replica } = group;
   const queue = replica.queues.get(cursor);
   const { countAboveFloor = 0 } = queue?.finished ?? {};
   const lag = computeLag({
-    ...open,
+    ...openedLog,
     cursor,
     queue,
     retention: replica.retention,
@@ -155,12 +155,12 @@ export function describeCursor(
   return {
     ...cursor,
     ...lag,
-    log: open.name,
+    log: openedLog.name,
     nextOffset: cursor.offset,
     waiting: consumers.leases.countWaiters(cursor),
     lagRecords: Math.max(0, lag.records - countAboveFloor),
     lagBytes: lag.bytes,
-    lagMs: lag.ms,
+    lagMs: lag.ageMs,
   };
 }
 
@@ -179,8 +179,8 @@ export async function changeCursor(
     executeCommand(replica, { section: CURSORS, bytes }),
     queue && executeCommand(replica, reopenCommand(queue)),
   ]);
-  leases.changed(command);
-  queues.changed(command);
+  leases.cursorChanged(command);
+  queues.cursorChanged(command);
 }
 
 /** Throws `conflict` if a cursor is a work queue. */
@@ -212,24 +212,31 @@ export function checkCommitOffset(
   );
 }
 
-function requireCursor(group: Group, open: OpenLog, name: string): CursorState {
-  const cursor = group.replica.cursors.get(cursorRef(open, name));
+function requireCursor(
+  group: Group,
+  openedLog: OpenLog,
+  name: string,
+): CursorState {
+  const cursor = group.replica.cursors.get(cursorRef(openedLog, name));
   if (cursor !== undefined) return cursor;
   throw new ProglogError(
     "not_found",
-    `There is no cursor "${name}" on log "${open.name}"`,
-    { details: { log: open.name, cursor: name } },
+    `There is no cursor "${name}" on log "${openedLog.name}"`,
+    { details: { log: openedLog.name, cursor: name } },
   );
 }
 
 function authorizeCursorOwner(
   { guard }: Group,
   call: Call,
-  { open, cursor }: { readonly open: OpenLog; readonly cursor: CursorState },
+  { openedLog, cursor }: {
+    readonly openedLog: OpenLog;
+    readonly cursor: CursorState;
+  },
 ): void {
   authorizeOwner(guard, call.peer, {
-    log: open.name,
-    what: `cursor "${cursor.name}"`,
+    log: openedLog.name,
+    description: `cursor "${cursor.name}"`,
     createdBy: cursor.createdBy,
   });
 }

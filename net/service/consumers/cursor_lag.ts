@@ -19,14 +19,14 @@ import {
 } from "../replica.ts";
 
 /** The period over which a log's append rate is measured. */
-const RATE_SPAN_MS = 5 * 60_000;
+const RATE_WINDOW_MS = 5 * 60_000;
 
 /** The unprocessed records of a cursor. */
 export interface LagStats {
   readonly records: number;
   readonly bytes: number;
   /** The age of the oldest unprocessed record. */
-  readonly ms: number;
+  readonly ageMs: number;
   /**
    * The estimated time until retention deletes an unprocessed record. Undefined
    * for never.
@@ -58,8 +58,8 @@ export function computeLag(input: LagInput): LagStats {
     ? from - cursor.offset
     : queue.deletedCount + queue.finished.countOpenBelow(lowestOffset);
   if (records === 0) {
-    const none = { records, bytes: 0, ms: 0, timeToLossMs: undefined };
-    return { ...none, lostRecords };
+    const noLag = { records, bytes: 0, ageMs: 0, timeToLossMs: undefined };
+    return { ...noLag, lostRecords };
   }
   const appendedMs = readSingleRecord(log, from)?.appendTimeMs ?? nowMs;
   const bytes = Math.round(records * averageRecordBytes(input.state));
@@ -67,8 +67,8 @@ export function computeLag(input: LagInput): LagStats {
   return {
     records,
     bytes,
-    ms: Math.max(0, nowMs - appendedMs),
-    timeToLossMs: timeToLoss(input, unread),
+    ageMs: Math.max(0, nowMs - appendedMs),
+    timeToLossMs: estimateTimeToLoss(input, unread),
     lostRecords,
   };
 }
@@ -77,36 +77,37 @@ export function computeLag(input: LagInput): LagStats {
  * Estimates the time until the age or size limit deletes the first unprocessed
  * record.
  */
-function timeToLoss(
+function estimateTimeToLoss(
   { queue, state, log, retention, nowMs }: LagInput,
   unread: { readonly appendedMs: number; readonly bytes: number },
 ): number | undefined {
   const { ageMaxMs, bytesMax } = effectiveLimits(state, retention);
   const isExemptFromAgeLimit = queue !== undefined &&
     unread.bytes < QUEUE_EXPIRED_BYTES_MAX;
-  const byAgeMs = isExemptFromAgeLimit
+  const untilAgeLimitMs = isExemptFromAgeLimit
     ? Infinity
     : unread.appendedMs + ageMaxMs - nowMs;
   const bytesLeft = Math.max(0, bytesMax - unread.bytes);
-  const byBytesMs = bytesMax === Infinity
+  const untilSizeLimitMs = bytesMax === Infinity
     ? Infinity
-    : bytesLeft / bytesPerMs({ state, log, nowMs });
-  const soonestMs = Math.max(0, Math.min(byAgeMs, byBytesMs));
+    : bytesLeft / estimateBytesPerMs({ state, log, nowMs });
+  const soonestMs = Math.max(0, Math.min(untilAgeLimitMs, untilSizeLimitMs));
   return Number.isFinite(soonestMs) ? Math.round(soonestMs) : undefined;
 }
 
-function bytesPerMs(
+function estimateBytesPerMs(
   { state, log, nowMs }: Pick<LagInput, "state" | "log" | "nowMs">,
 ): number {
-  const since = log.offsetAtTime(nowMs - RATE_SPAN_MS);
-  const records = log.nextOffset - since;
+  const windowStartOffset = log.offsetAtTime(nowMs - RATE_WINDOW_MS);
+  const records = log.nextOffset - windowStartOffset;
   if (records <= 0) return 0;
   // If the log is younger than the period, the rate is measured over its
   // lifetime.
-  const firstMs = readSingleRecord(log, since)?.appendTimeMs ?? nowMs;
-  const isYoung = since === log.lowestOffset;
-  const spanMs = isYoung
-    ? Math.min(RATE_SPAN_MS, nowMs - firstMs)
-    : RATE_SPAN_MS;
-  return records * averageRecordBytes(state) / Math.max(spanMs, 1_000);
+  const firstAppendMs =
+    readSingleRecord(log, windowStartOffset)?.appendTimeMs ?? nowMs;
+  const isShorterThanWindow = windowStartOffset === log.lowestOffset;
+  const windowMs = isShorterThanWindow
+    ? Math.min(RATE_WINDOW_MS, nowMs - firstAppendMs)
+    : RATE_WINDOW_MS;
+  return records * averageRecordBytes(state) / Math.max(windowMs, 1_000);
 }

@@ -45,7 +45,7 @@ export class LeaseWaiter {
   readonly cursor: CursorRef;
   readonly reader: Reader;
   readonly #granted = Promise.withResolvers<number>();
-  readonly #lost = Promise.withResolvers<never>();
+  readonly #ended = Promise.withResolvers<never>();
   /** The epoch of the lease, or 0 until it is granted. */
   epoch = 0;
   /** The time of the reader's last message, on the monotonic clock. */
@@ -57,7 +57,7 @@ export class LeaseWaiter {
     this.reader = reader;
     this.lastContactMs = nowMs;
     this.#granted.promise.catch(() => undefined);
-    this.#lost.promise.catch(() => undefined);
+    this.#ended.promise.catch(() => undefined);
   }
 
   /** Resolves with the epoch when the lease is granted. Rejects like `lost`. */
@@ -66,12 +66,12 @@ export class LeaseWaiter {
   }
 
   /** Rejects when the lease ends or can no longer be granted. */
-  get lost(): Promise<never> {
-    return this.#lost.promise;
+  get ended(): Promise<never> {
+    return this.#ended.promise;
   }
 
   /** Notifies the reader of the current holder, unless it knows already. */
-  waitFor(holder: string): void {
+  notifyHolder(holder: string): void {
     if (holder === this.#notifiedHolder) return;
     this.#notifiedHolder = holder;
     this.reader.onWaiting?.(holder);
@@ -86,7 +86,7 @@ export class LeaseWaiter {
   /** Ends the lease, or the wait for it, with an error. */
   end(reason: unknown): void {
     this.#granted.reject(reason);
-    this.#lost.reject(reason);
+    this.#ended.reject(reason);
   }
 }
 
@@ -96,10 +96,10 @@ interface WaitQueue {
   holder: LeaseWaiter | undefined;
   waiting: LeaseWaiter[];
   /** Whether a command that acquires or releases the lease is in flight. */
-  isBusy: boolean;
+  isCommandInFlight: boolean;
   /** The epoch of the last lease whose reader is known to be gone. */
   endedEpoch: number;
-  cancel: () => void;
+  cancelTimer: () => void;
 }
 
 /** The dependencies of `Leases`. */
@@ -144,7 +144,7 @@ export class Leases {
 
   #endAll(reason: ProglogError): void {
     for (const queue of this.#queues.values()) {
-      queue.cancel();
+      queue.cancelTimer();
       queue.holder?.end(reason);
       for (const waiter of queue.waiting) waiter.end(reason);
     }
@@ -161,7 +161,7 @@ export class Leases {
    */
   join(cursor: CursorRef, reader: Reader): LeaseWaiter {
     const waiter = new LeaseWaiter(cursor, reader, this.#nowMs);
-    const queue = this.#queueFor(cursor);
+    const queue = this.#getOrCreateQueue(cursor);
     queue.waiting.push(waiter);
     this.#advance(queue);
     return waiter;
@@ -179,12 +179,12 @@ export class Leases {
   /**
    * Must be called after a cursor was reset or deleted, which ends its lease.
    */
-  changed(cursor: CursorRef): void {
+  cursorChanged(cursor: CursorRef): void {
     const queue = this.#queues.get(toKey(cursor));
     if (queue !== undefined) this.#advance(queue);
   }
 
-  #queueFor(cursor: CursorRef): WaitQueue {
+  #getOrCreateQueue(cursor: CursorRef): WaitQueue {
     const key = toKey(cursor);
     const existing = this.#queues.get(key);
     if (existing !== undefined) return existing;
@@ -192,16 +192,16 @@ export class Leases {
       cursor,
       holder: undefined,
       waiting: [],
-      isBusy: false,
+      isCommandInFlight: false,
       endedEpoch: 0,
-      cancel: () => undefined,
+      cancelTimer: () => undefined,
     };
     this.#queues.set(key, queue);
     return queue;
   }
 
   #clearHolder(queue: WaitQueue, waiter: LeaseWaiter): void {
-    queue.cancel();
+    queue.cancelTimer();
     queue.holder = undefined;
     queue.endedEpoch = waiter.epoch;
   }
@@ -211,7 +211,9 @@ export class Leases {
    * cursor is in flight.
    */
   #advance(queue: WaitQueue): void {
-    if (queue.isBusy || this.#queues.get(toKey(queue.cursor)) !== queue) return;
+    if (
+      queue.isCommandInFlight || this.#queues.get(toKey(queue.cursor)) !== queue
+    ) return;
     const state = this.#options.replica.cursors.get(queue.cursor);
     this.#dropFenced(queue, state);
     if (state === undefined) {
@@ -222,12 +224,14 @@ export class Leases {
       return;
     }
     this.#dropReplaced(queue);
-    const next = queue.holder === undefined
-      ? this.#nextHolder(queue, state)
+    const nextHolder = queue.holder === undefined
+      ? this.#chooseNextHolder(queue, state)
       : undefined;
-    if (next !== undefined) return void this.#grant(queue, next, state);
+    if (nextHolder !== undefined) {
+      return void this.#grant(queue, nextHolder, state);
+    }
     // A waiting reader needs a response, or it would consider the server dead.
-    for (const waiter of queue.waiting) waiter.waitFor(state.holder);
+    for (const waiter of queue.waiting) waiter.notifyHolder(state.holder);
     if (queue.holder !== undefined || queue.waiting.length > 0) return;
     const isOrphaned = state.holder !== "" && state.epoch === queue.endedEpoch;
     if (isOrphaned) return void this.#release(queue);
@@ -267,19 +271,24 @@ export class Leases {
    * Returns the reader that gets the lease now, if any. If an earlier leader's
    * lease is still valid, schedules a check for its expiry.
    */
-  #nextHolder(queue: WaitQueue, state: CursorState): LeaseWaiter | undefined {
-    const [first] = queue.waiting;
-    if (first === undefined) return undefined;
-    if (state.holder === "" || state.epoch === queue.endedEpoch) return first;
-    const own = queue.waiting.find(({ reader }) =>
+  #chooseNextHolder(
+    queue: WaitQueue,
+    state: CursorState,
+  ): LeaseWaiter | undefined {
+    const [firstWaiter] = queue.waiting;
+    if (firstWaiter === undefined) return undefined;
+    if (state.holder === "" || state.epoch === queue.endedEpoch) {
+      return firstWaiter;
+    }
+    const previousHolder = queue.waiting.find(({ reader }) =>
       reader.clientId === state.holder
     );
-    if (own !== undefined) return own;
+    if (previousHolder !== undefined) return previousHolder;
     const remainingMs = (this.#leaderSinceMs ?? this.#nowMs) + state.leaseMs -
       this.#nowMs;
-    if (remainingMs <= 0) return first;
-    queue.cancel();
-    queue.cancel = this.#options.scheduler.after(
+    if (remainingMs <= 0) return firstWaiter;
+    queue.cancelTimer();
+    queue.cancelTimer = this.#options.scheduler.after(
       remainingMs,
       () => this.#advance(queue),
     );
@@ -296,7 +305,7 @@ export class Leases {
     const { cursor } = queue;
     const lease = { holder, leaseMs, expectedEpoch };
     await this.#execute(queue, { kind: "acquire", ...cursor, ...lease }, {
-      done: (response) => {
+      onSuccess: (response) => {
         const epoch = new ByteReader(response, "a lease").varint();
         if (this.#queues.get(toKey(cursor)) !== queue) return;
         // The reader's call may have ended while the command was in flight.
@@ -307,9 +316,9 @@ export class Leases {
         queue.holder = waiter;
         waiter.lastContactMs = this.#nowMs;
         waiter.grant(epoch);
-        this.#watch(queue, waiter);
+        this.#watchExpiry(queue, waiter);
       },
-      failed: (error) => {
+      onFailure: (error) => {
         queue.waiting = queue.waiting.filter((other) => other !== waiter);
         waiter.end(error);
       },
@@ -320,10 +329,10 @@ export class Leases {
     const epoch = queue.endedEpoch;
     const { cursor } = queue;
     await this.#execute(queue, { kind: "release", ...cursor, epoch }, {
-      done: () => undefined,
+      onSuccess: () => undefined,
       // The lease stays in the replicated state, so the next leader waits for
       // it to expire.
-      failed: () => void (queue.endedEpoch = 0),
+      onFailure: () => void (queue.endedEpoch = 0),
     });
   }
 
@@ -331,12 +340,12 @@ export class Leases {
     queue: WaitQueue,
     command: Parameters<typeof encodeCursorCommand>[0],
     handlers: {
-      readonly done: (response: Uint8Array) => void;
-      readonly failed: (error: unknown) => void;
+      readonly onSuccess: (response: Uint8Array) => void;
+      readonly onFailure: (error: unknown) => void;
     },
   ): Promise<void> {
     const { replica, commits } = this.#options;
-    queue.isBusy = true;
+    queue.isCommandInFlight = true;
     // The previous holder's commits must precede the next lease.
     commits.flush();
     try {
@@ -344,22 +353,22 @@ export class Leases {
       const bytes = encodeCursorCommand(command);
       const result = await replica.execute({ section: CURSORS, bytes });
       // A rejection means that the cursor has changed. The step below retries.
-      if (result.ok) handlers.done(result.response);
+      if (result.ok) handlers.onSuccess(result.response);
     } catch (error) {
-      handlers.failed(error);
+      handlers.onFailure(error);
     }
-    queue.isBusy = false;
+    queue.isCommandInFlight = false;
     this.#advance(queue);
   }
 
   /** Ends a lease when its reader has been silent for the lease duration. */
-  #watch(queue: WaitQueue, waiter: LeaseWaiter): void {
+  #watchExpiry(queue: WaitQueue, waiter: LeaseWaiter): void {
     const remainingMs = waiter.lastContactMs + waiter.reader.leaseMs -
       this.#nowMs;
     if (remainingMs > 0) {
-      queue.cancel = this.#options.scheduler.after(
+      queue.cancelTimer = this.#options.scheduler.after(
         remainingMs,
-        () => this.#watch(queue, waiter),
+        () => this.#watchExpiry(queue, waiter),
       );
       return;
     }

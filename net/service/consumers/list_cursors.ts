@@ -13,11 +13,11 @@ import type { Call } from "../types.ts";
 import { type CursorInfo, describeCursor } from "./cursor_changes.ts";
 import { openLog } from "./open_cursor.ts";
 
-const PAGE_MAX = 1_000;
+const PAGE_SIZE_MAX = 1_000;
 /** Number of matches at which they are sorted and cut to a page, to bound memory. */
-const MATCHES_MAX = 4 * PAGE_MAX;
+const MATCHES_MAX = 4 * PAGE_SIZE_MAX;
 /** Number of cursors that a scan visits before it starts to yield. */
-const UNINTERRUPTED_COUNT = 10;
+const YIELD_THRESHOLD_COUNT = 10;
 
 /** One page of cursors. */
 export interface CursorPage {
@@ -39,15 +39,15 @@ export async function listCursors(
   request: Plain<ListCursorsRequest>,
 ): Promise<CursorPage> {
   const { cursors, logs } = group.replica;
-  const limit = Math.min(request.limit || PAGE_MAX, PAGE_MAX);
-  const matches = await findFirst(group, call, {
+  const limit = Math.min(request.limit || PAGE_SIZE_MAX, PAGE_SIZE_MAX);
+  const matches = await findMatches(group, call, {
     ...request,
     limit: limit + 1,
   });
   const page = matches.slice(0, limit);
   const infos: CursorInfo[] = [];
   for (const { cursor } of page) {
-    await pauseIfDue(group, call, infos.length);
+    await yieldIfDue(group, call, infos.length);
     // The cursor may have been deleted, or its log renamed, during a pause.
     const log = logs.get(cursor.logId)?.name;
     if (log === undefined || cursors.get(cursor) === undefined) continue;
@@ -59,15 +59,15 @@ export async function listCursors(
 }
 
 /** Returns the first `limit` visible cursors after the page token, in order. */
-async function findFirst(
+async function findMatches(
   group: Group,
   call: Call,
-  { log: onlyLog, page, limit }: Plain<ListCursorsRequest>,
+  { log: logFilter, page, limit }: Plain<ListCursorsRequest>,
 ): Promise<Match[]> {
   const { cursors, logs } = group.replica;
-  const onlyId = onlyLog === undefined
+  const logIdFilter = logFilter === undefined
     ? undefined
-    : openLog(group, onlyLog, call).state.id;
+    : openLog(group, logFilter, call).state.id;
   // A log that the caller may not read has an empty name here.
   const names = new Map<LogId, string>();
   const visibleName = (id: LogId) => {
@@ -79,30 +79,32 @@ async function findFirst(
     return visible;
   };
   let matches: Match[] = [];
-  let visited = 0;
+  let visitedCount = 0;
   for (const cursor of cursors.values()) {
-    await pauseIfDue(group, call, visited++);
-    if (onlyId !== undefined && cursor.logId !== onlyId) continue;
+    await yieldIfDue(group, call, visitedCount++);
+    if (logIdFilter !== undefined && cursor.logId !== logIdFilter) continue;
     if (isInternal(cursor)) continue;
     const log = visibleName(cursor.logId);
     const key = `${log} ${cursor.name}`;
     if (log === "" || key <= page) continue;
     matches.push({ key, cursor });
-    if (matches.length === MATCHES_MAX) matches = smallest(matches, limit);
+    if (matches.length === MATCHES_MAX) {
+      matches = sortAndTruncate(matches, limit);
+    }
   }
-  return smallest(matches, limit);
+  return sortAndTruncate(matches, limit);
 }
 
-function smallest(matches: readonly Match[], count: number): Match[] {
+function sortAndTruncate(matches: readonly Match[], count: number): Match[] {
   return matches.toSorted((a, b) => a.key < b.key ? -1 : 1).slice(0, count);
 }
 
-async function pauseIfDue(
+async function yieldIfDue(
   { consumers: { timeSlicer } }: Group,
   call: Call,
-  visited: number,
+  visitedCount: number,
 ): Promise<void> {
-  const pause = visited > UNINTERRUPTED_COUNT
+  const pause = visitedCount > YIELD_THRESHOLD_COUNT
     ? timeSlicer.yieldIfDue()
     : undefined;
   if (pause === undefined) return;

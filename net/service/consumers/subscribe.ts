@@ -50,13 +50,13 @@ const LEASE_MS = { min: 1_000, default: 10_000, max: 300_000 };
 const BATCH_BYTES_DEFAULT = 64 * 1024;
 
 /** A change of a subscription's lease or committed offset. */
-type Notice = Pick<
+type StatusUpdate = Pick<
   Fields<SubscribeResponse>,
   "waiting" | "lease" | "committedOffset" | "logId"
 >;
 
 /** A response of a subscription. */
-export type SubscribeEvent = Notice | FetchResponse | Relayed;
+export type SubscribeEvent = StatusUpdate | FetchResponse | Relayed;
 
 type Request = Plain<SubscribeRequest>;
 type OpenRequest = Plain<SubscribeRequest_Open>;
@@ -70,11 +70,11 @@ export async function subscribe(
     readonly sink: Sink<SubscribeEvent>;
   },
 ): Promise<void> {
-  const rest = requests[Symbol.asyncIterator]();
-  const next = await rest.next();
+  const remainingRequests = requests[Symbol.asyncIterator]();
+  const next = await remainingRequests.next();
   if (next.done) return;
-  const first = next.value;
-  const { open } = first;
+  const firstRequest = next.value;
+  const { open } = firstRequest;
   if (open === undefined) {
     throw new ProglogError(
       "invalid_argument",
@@ -82,14 +82,22 @@ export async function subscribe(
     );
   }
   const name = authorizeRead(node, open.log, call);
-  const group = node.groupFor(name);
+  const group = node.getGroup(name);
   const method = Consumers.method.subscribe;
-  const stream = { method, log: name, first, rest, sink };
+  const stream = {
+    method,
+    log: name,
+    firstRequest,
+    remainingRequests,
+    sink,
+  };
   if (await routeStream(group, call, stream) === "relayed") return;
   checkLogId(group, { name, id: open.logId || undefined }, call.peer);
   const log = openLog(group, name, call);
   const cursor = await ensureCursor(group, call, { log, open });
-  await new Subscription({ group, log, open, cursor, sink, call }).run(rest);
+  await new Subscription({ group, log, open, cursor, sink, call }).run(
+    remainingRequests,
+  );
 }
 
 /** Returns the cursor that a request names, and creates it if necessary. */
@@ -136,7 +144,7 @@ class Subscription {
     const { group, log, call, cursor, open: { clientId, leaseMs } } = options;
     this.#access = new ReadAccess(group, log.name, call);
     this.#waiter = group.consumers.leases.join(cursor, {
-      clientId: parseName(clientId, { of: "client" }),
+      clientId: parseName(clientId, { kind: "client" }),
       subject: call.peer.subject,
       leaseMs: Math.min(
         Math.max(leaseMs || LEASE_MS.default, LEASE_MS.min),
@@ -152,7 +160,7 @@ class Subscription {
       await Promise.race([
         this.#receiveCommits(requests),
         this.#sendRecords(),
-        this.#waiter.lost,
+        this.#waiter.ended,
       ]);
     } catch (error) {
       // Deleting a log also deletes its cursors: report the log as the cause.
@@ -242,9 +250,9 @@ class Subscription {
     return from;
   }
 
-  #notify(notice: Notice): void {
+  #notify(update: StatusUpdate): void {
     const { sink, log: { log } } = this.#options;
-    if (!this.#isClosed) sink.send({ ...notice, logId: log.id });
+    if (!this.#isClosed) sink.send({ ...update, logId: log.id });
   }
 
   get #isClosed(): boolean {

@@ -4,9 +4,9 @@
  * The resources that can be limited: open connections, requests per second, and
  * bytes per second in both directions.
  */
-export const LIMITED = ["connections", "requests", "bytes"] as const;
+export const LIMITED_RESOURCES = ["connections", "requests", "bytes"] as const;
 /** A resource that can be limited. */
-export type Limited = typeof LIMITED[number];
+export type LimitedResource = typeof LIMITED_RESOURCES[number];
 
 /**
  * The subject of the default rules, which apply to subjects without their own.
@@ -17,7 +17,7 @@ export const DEFAULT_SUBJECT = "*";
 export interface LimitRule {
   /** The subject of a certificate or token, or `DEFAULT_SUBJECT`. */
   readonly subject: string;
-  readonly what: Limited;
+  readonly resource: LimitedResource;
   readonly max: number;
 }
 
@@ -28,9 +28,11 @@ export interface LimitRule {
 export function findLimit(
   rules: readonly LimitRule[],
   subject: string,
-  what: Limited,
+  resource: LimitedResource,
 ): number {
-  const maxFor = (name: string) =>
-    rules.findLast((rule) => rule.subject === name && rule.what === what)?.max;
-  return maxFor(subject) ?? maxFor(DEFAULT_SUBJECT) ?? Infinity;
+  const findMax = (name: string) =>
+    rules.findLast((rule) =>
+      rule.subject === name && rule.resource === resource
+    )?.max;
+  return findMax(subject) ?? findMax(DEFAULT_SUBJECT) ?? Infinity;
 }

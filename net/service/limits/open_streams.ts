@@ -7,7 +7,7 @@ import { STREAMS_MAX, STREAMS_PER_SUBJECT_MAX } from "../../../core/limits.ts";
 import type { Call } from "../types.ts";
 
 /** The retry delay that a rejection suggests. */
-const RETRY_MS = 1_000;
+const RETRY_DELAY_MS = 1_000;
 /** Approximate garbage that opening a stream produces, per slot. */
 const SLOT_GARBAGE_BYTES = 8 * 1024;
 
@@ -17,10 +17,12 @@ export class OpenStreams {
   readonly #slotsBySubject = new Map<string, number>();
   #slots = 0;
   // The errors are created once, so that rejecting a flood stays cheap.
-  readonly #subjectError = tooManyError(
+  readonly #subjectError = tooManyStreamsError(
     `the limit per subject is ${STREAMS_PER_SUBJECT_MAX}`,
   );
-  readonly #nodeError = tooManyError(`the limit per node is ${STREAMS_MAX}`);
+  readonly #nodeError = tooManyStreamsError(
+    `the limit per node is ${STREAMS_MAX}`,
+  );
   readonly #onGarbage: (bytes: number) => void;
 
   /** @param onGarbage Receives an estimate of the garbage that each attempt produces. */
@@ -46,25 +48,25 @@ export class OpenStreams {
   }
 
   #acquire(subject: string, slots: number): void {
-    const used = (this.#slotsBySubject.get(subject) ?? 0) + slots;
-    if (used > STREAMS_PER_SUBJECT_MAX) throw this.#subjectError;
+    const usedSlots = (this.#slotsBySubject.get(subject) ?? 0) + slots;
+    if (usedSlots > STREAMS_PER_SUBJECT_MAX) throw this.#subjectError;
     if (this.#slots + slots > STREAMS_MAX) throw this.#nodeError;
-    this.#slotsBySubject.set(subject, used);
+    this.#slotsBySubject.set(subject, usedSlots);
     this.#slots += slots;
   }
 
   #release(subject: string, slots: number): void {
-    const used = (this.#slotsBySubject.get(subject) ?? 0) - slots;
-    if (used > 0) this.#slotsBySubject.set(subject, used);
+    const usedSlots = (this.#slotsBySubject.get(subject) ?? 0) - slots;
+    if (usedSlots > 0) this.#slotsBySubject.set(subject, usedSlots);
     else this.#slotsBySubject.delete(subject);
     this.#slots -= slots;
   }
 }
 
-function tooManyError(limit: string): ProglogError {
+function tooManyStreamsError(limit: string): ProglogError {
   return new ProglogError(
     "overloaded",
     `Too many open streams on this node: ${limit}; try again later, or on another node`,
-    { outcome: "not_done", details: { retry_after_ms: RETRY_MS } },
+    { outcome: "not_done", details: { retry_after_ms: RETRY_DELAY_MS } },
   );
 }

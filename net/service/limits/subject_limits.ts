@@ -7,6 +7,7 @@
 import { RateLimiter } from "../../../core/rate_limiter.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { ProglogError } from "../../../core/errors.ts";
+import { sleep } from "../../../core/time.ts";
 import type { Call, Caller } from "../types.ts";
 import { DEFAULT_SUBJECT, findLimit, type LimitRule } from "./limit_rules.ts";
 
@@ -29,12 +30,12 @@ export interface Account {
    * The bytes of unary calls only. They are limited separately so that streams
    * cannot starve them.
    */
-  readonly bytes: RateLimiter;
+  readonly unaryBytes: RateLimiter;
   /**
    * The bytes of unary calls and streams together. Streams get what unary calls
    * leave.
    */
-  readonly allBytes: RateLimiter;
+  readonly totalBytes: RateLimiter;
   /**
    * The metrics of the account, shared by all subjects that have no rule of
    * their own.
@@ -44,7 +45,7 @@ export interface Account {
 
 /** The number of rejected requests and the total delay, for metrics. */
 export interface LimitCounts {
-  refused: number;
+  rejectedCount: number;
   waitedMs: number;
 }
 
@@ -91,13 +92,13 @@ export class SubjectLimits {
   }
 
   /** Registers a connection. Returns the function to call when it closes. */
-  connected(peer: Caller): () => void {
+  registerConnection(peer: Caller): () => void {
     const { subject = "" } = peer;
-    const open = this.#connections.get(subject) ?? new Set();
-    this.#connections.set(subject, open.add(peer));
+    const connections = this.#connections.get(subject) ?? new Set();
+    this.#connections.set(subject, connections.add(peer));
     return () => {
-      open.delete(peer);
-      if (open.size === 0) this.#connections.delete(subject);
+      connections.delete(peer);
+      if (connections.size === 0) this.#connections.delete(subject);
     };
   }
 
@@ -105,7 +106,7 @@ export class SubjectLimits {
    * Returns the account of a caller. Returns undefined if there are no rules,
    * or if the call comes from another node.
    */
-  accountFor({ peer }: Call): Account | undefined {
+  getAccount({ peer }: Call): Account | undefined {
     if (this.#rules.length === 0 || peer.role === "peer") return undefined;
     const { subject = "" } = peer;
     return this.#accounts.get(subject) ?? this.#openAccount(subject);
@@ -122,7 +123,7 @@ export class SubjectLimits {
   ): Promise<void> | undefined {
     if (this.#exceedsConnectionLimit(account, peer)) {
       throw overloadError(account, {
-        what: `${account.connectionsMax} connections`,
+        limit: `${account.connectionsMax} connections`,
         delayMs: CONNECTION_RETRY_MS,
       });
     }
@@ -130,12 +131,12 @@ export class SubjectLimits {
     const { requests } = account;
     const waitMs = Math.max(
       requests.waitMs(nowMs),
-      account.bytes.waitMs(nowMs),
+      account.unaryBytes.waitMs(nowMs),
     );
     if (waitMs > REQUEST_WAIT_MAX_MS) {
-      const what = requests.waitMs(nowMs) === waitMs ? "requests" : "bytes";
+      const resource = requests.waitMs(nowMs) === waitMs ? "requests" : "bytes";
       throw overloadError(account, {
-        what: `${what} per second`,
+        limit: `${resource} per second`,
         delayMs: waitMs,
       });
     }
@@ -145,9 +146,9 @@ export class SubjectLimits {
   }
 
   /** Charges the bytes of a unary request or response to an account. */
-  charge({ bytes, allBytes }: Account, count: number): void {
-    bytes.take(count, this.nowMs);
-    allBytes.take(count, this.nowMs);
+  charge({ unaryBytes, totalBytes }: Account, count: number): void {
+    unaryBytes.take(count, this.nowMs);
+    totalBytes.take(count, this.nowMs);
   }
 
   /**
@@ -161,7 +162,7 @@ export class SubjectLimits {
   ): Promise<void> | undefined {
     return this.#delay(
       account,
-      account.allBytes.take(bytes, this.nowMs),
+      account.totalBytes.take(bytes, this.nowMs),
       signal,
     );
   }
@@ -172,7 +173,7 @@ export class SubjectLimits {
    * evade the limit by opening new streams.
    */
   async waitForBacklog(account: Account, { signal }: Call): Promise<void> {
-    await this.#delay(account, account.allBytes.waitMs(this.nowMs), signal);
+    await this.#delay(account, account.totalBytes.waitMs(this.nowMs), signal);
   }
 
   #openAccount(subject: string): Account {
@@ -180,14 +181,14 @@ export class SubjectLimits {
     const name = rules.some((rule) => rule.subject === subject)
       ? subject
       : DEFAULT_SUBJECT;
-    const counts = this.#counts.get(name) ?? { refused: 0, waitedMs: 0 };
+    const counts = this.#counts.get(name) ?? { rejectedCount: 0, waitedMs: 0 };
     this.#counts.set(name, counts);
     const account = {
       subject,
       connectionsMax: findLimit(rules, subject, "connections"),
       requests: new RateLimiter(findLimit(rules, subject, "requests")),
-      bytes: new RateLimiter(findLimit(rules, subject, "bytes")),
-      allBytes: new RateLimiter(findLimit(rules, subject, "bytes")),
+      unaryBytes: new RateLimiter(findLimit(rules, subject, "bytes")),
+      totalBytes: new RateLimiter(findLimit(rules, subject, "bytes")),
       counts,
     };
     if (this.#accounts.size >= SUBJECTS_MAX) this.#evictIdle();
@@ -197,9 +198,9 @@ export class SubjectLimits {
 
   #evictIdle(): void {
     const { nowMs } = this;
-    for (const [subject, { requests, allBytes }] of this.#accounts) {
+    for (const [subject, { requests, totalBytes }] of this.#accounts) {
       const isIdle = requests.waitMs(nowMs) === 0 &&
-        allBytes.waitMs(nowMs) === 0;
+        totalBytes.waitMs(nowMs) === 0;
       if (isIdle) this.#accounts.delete(subject);
     }
   }
@@ -212,10 +213,12 @@ export class SubjectLimits {
     { subject, connectionsMax }: Account,
     peer: Caller,
   ): boolean {
-    const open = this.#connections.get(subject);
-    if (open === undefined || open.size <= connectionsMax) return false;
+    const connections = this.#connections.get(subject);
+    if (connections === undefined || connections.size <= connectionsMax) {
+      return false;
+    }
     let index = 0;
-    for (const connection of open) {
+    for (const connection of connections) {
       if (connection === peer) return index >= connectionsMax;
       index += 1;
     }
@@ -232,28 +235,20 @@ export class SubjectLimits {
   ): Promise<void> | undefined {
     if (waitMs === 0 || signal?.aborted) return undefined;
     counts.waitedMs += waitMs;
-    return new Promise((resolve) => {
-      const finish = () => {
-        cancel();
-        signal?.removeEventListener("abort", finish);
-        resolve();
-      };
-      const cancel = this.#options.scheduler.after(waitMs, finish);
-      signal?.addEventListener("abort", finish);
-    });
+    return sleep(this.#options.scheduler, waitMs, signal);
   }
 }
 
 function overloadError(
   { subject, counts }: Account,
-  { what, delayMs }: { readonly what: string; readonly delayMs: number },
+  { limit, delayMs }: { readonly limit: string; readonly delayMs: number },
 ): ProglogError {
-  counts.refused += 1;
+  counts.rejectedCount += 1;
   const retryAfterMs = Math.ceil(delayMs);
   const caller = subject === "" ? "An anonymous caller" : subject;
   return new ProglogError(
     "overloaded",
-    `${caller} is over its limit of ${what}: try again in ${retryAfterMs} ms`,
+    `${caller} is over its limit of ${limit}: try again in ${retryAfterMs} ms`,
     { outcome: "not_done", details: { retry_after_ms: retryAfterMs } },
   );
 }

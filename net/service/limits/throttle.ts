@@ -13,10 +13,10 @@ export interface Throttle {
 export async function* throttleRequests<T>(
   requests: RequestStream<T>,
   { limits, account }: Throttle,
-  sizeOf: (request: T) => number = () => 0,
+  getSize: (request: T) => number = () => 0,
 ): AsyncGenerator<T, void, undefined> {
   for await (const request of requests) {
-    const delay = limits.throttle(account, sizeOf(request));
+    const delay = limits.throttle(account, getSize(request));
     if (delay !== undefined) await delay;
     yield request;
   }
@@ -26,22 +26,22 @@ export async function* throttleRequests<T>(
 export class ThrottledSink<T> implements Sink<T> {
   readonly #sink: Sink<T>;
   readonly #throttle: Throttle;
-  readonly #sizeOf: (response: T) => number;
+  readonly #getSize: (response: T) => number;
   #delay: Promise<void> | undefined;
 
   constructor(
     sink: Sink<T>,
     throttle: Throttle,
-    sizeOf: (response: T) => number = () => 0,
+    getSize: (response: T) => number = () => 0,
   ) {
     this.#sink = sink;
     this.#throttle = throttle;
-    this.#sizeOf = sizeOf;
+    this.#getSize = getSize;
   }
 
   send(response: T): boolean {
     const { limits, account, call } = this.#throttle;
-    const bytes = this.#sizeOf(response);
+    const bytes = this.#getSize(response);
     const hasCapacity = this.#sink.send(response);
     this.#delay = limits.throttle(account, bytes, call.signal) ?? this.#delay;
     return hasCapacity && this.#delay === undefined;

@@ -13,11 +13,11 @@ import type { Call } from "../types.ts";
 import { isPermitted, VIEW_ACTIONS } from "./log_access.ts";
 import { describeLog, type LogInfo } from "./log_info.ts";
 
-const PAGE_MAX = 1_000;
+const PAGE_SIZE_MAX = 1_000;
 /** Maximum number of labels on a page, so that it fits into one message. */
 const PAGE_LABELS_MAX = 4_000;
 /** Number of logs that a scan visits before it starts to yield. */
-const UNINTERRUPTED_COUNT = 10;
+const YIELD_THRESHOLD_COUNT = 10;
 
 /** One page of logs. */
 export interface LogPage {
@@ -32,10 +32,10 @@ export async function listLogs(
   call: Call,
   request: Plain<ListLogsRequest>,
 ): Promise<LogPage> {
-  const limit = Math.min(request.limit || PAGE_MAX, PAGE_MAX);
+  const limit = Math.min(request.limit || PAGE_SIZE_MAX, PAGE_SIZE_MAX);
   if (request.order !== LogOrder.NAME) {
-    const top = await findTopLogs(group, call, { ...request, limit });
-    return { logs: top.map(describeLog), nextPage: "" };
+    const topLogs = await findTopLogs(group, call, { ...request, limit });
+    return { logs: topLogs.map(describeLog), nextPage: "" };
   }
   const logs: LogInfo[] = [];
   let labelCount = 0;
@@ -59,18 +59,18 @@ async function findTopLogs(
   const sortKey = order === LogOrder.SIZE
     ? ({ sizeBytes }: LogState) => sizeBytes
     : ({ appendedMs }: LogState) => appendedMs;
-  const top: LogState[] = [];
+  const topLogs: LogState[] = [];
   for await (const log of scanLogs(group, call, { prefix, page: "" })) {
     const key = sortKey(log);
-    const last = top.length < limit ? undefined : top.at(-1);
-    if (last !== undefined && sortKey(last) >= key) continue;
+    const lowestRanked = topLogs.length < limit ? undefined : topLogs.at(-1);
+    if (lowestRanked !== undefined && sortKey(lowestRanked) >= key) continue;
     if (!isVisible(group, call, log)) continue;
-    const index = top.findIndex((other) => sortKey(other) < key);
-    top.splice(index === -1 ? top.length : index, 0, log);
-    if (top.length > limit) top.pop();
+    const index = topLogs.findIndex((other) => sortKey(other) < key);
+    topLogs.splice(index === -1 ? topLogs.length : index, 0, log);
+    if (topLogs.length > limit) topLogs.pop();
   }
   let labelCount = 0;
-  return top.filter(({ labels }) =>
+  return topLogs.filter(({ labels }) =>
     (labelCount += labels.size) <= PAGE_LABELS_MAX
   );
 }
@@ -91,7 +91,7 @@ async function* scanLogs(
       if (log !== undefined) yield log;
       after = name;
       count += 1;
-      const pause = count > UNINTERRUPTED_COUNT
+      const pause = count > YIELD_THRESHOLD_COUNT
         ? timeSlicer.yieldIfDue()
         : undefined;
       if (pause === undefined) continue;

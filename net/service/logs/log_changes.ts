@@ -28,8 +28,8 @@ import {
   type LogSettings,
   toLogChange,
 } from "./log_info.ts";
-import { logView, planAlteration } from "./log_plans.ts";
-import { renameLog, renameMovedDeadLog } from "./rename_log.ts";
+import { planAlteration, withCursors } from "./log_plans.ts";
+import { completeDeadLetterLogRename, renameLog } from "./rename_log.ts";
 
 /** A request to create a log. */
 export interface CreateLogRequest {
@@ -86,9 +86,9 @@ export async function createLog(
   request: CreateLogRequest,
 ): Promise<LogInfo> {
   const name = parseNewLogName(request.name);
-  const former = findByName(group, name);
-  if (former !== undefined && isExpired(former, nowMs(group))) {
-    await execute(group, { kind: "delete", id: former.id });
+  const existing = findByName(group, name);
+  if (existing !== undefined && isExpired(existing, nowMs(group))) {
+    await execute(group, { kind: "delete", id: existing.id });
   }
   const result = await execute(group, {
     kind: "create",
@@ -143,31 +143,33 @@ export async function deleteLog(
   request: DeleteLogRequest,
 ): Promise<DeletedLog> {
   const log = requireLog(group, call, request);
-  const view = logView(group, log);
+  const view = withCursors(group, log);
   const plan = planDeletion(view);
   const response = { log: describeLog(log), plan: planReport(plan, request) };
   if (request.dryRun) return response;
   throwIfRejected(plan);
   await execute(group, { kind: "delete", id: log.id });
-  for (const cursor of view.cursors) group.consumers.leases.changed(cursor);
+  for (const cursor of view.cursors) {
+    group.consumers.leases.cursorChanged(cursor);
+  }
   return response;
 }
 
 /** Renames a log and its dead-letter log. Throws `not_found` or `already_exists`. */
-export async function moveLog(
+export async function handleRename(
   group: Group,
   call: Call,
   request: RenameLogRequest,
 ): Promise<LogInfo> {
-  const renaming = {
+  const renameOptions = {
     name: parseLogName(request.name),
     newName: parseNewLogName(request.newName),
     caller: call.peer,
   };
-  const movedId = await renameMovedDeadLog(group, renaming);
+  const movedId = await completeDeadLetterLogRename(group, renameOptions);
   if (movedId !== undefined) return describeById(group, movedId);
   const { id } = requireLog(group, call, request);
-  await renameLog(group, id, renaming);
+  await renameLog(group, id, renameOptions);
   return describeById(group, id);
 }
 

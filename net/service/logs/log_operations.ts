@@ -28,7 +28,7 @@ import {
   type DeleteLogRequest,
   type DescribeLogRequest,
   getLog,
-  moveLog,
+  handleRename,
   type RenameLogRequest,
 } from "./log_changes.ts";
 import type { LogInfo } from "./log_info.ts";
@@ -91,7 +91,7 @@ export function logOperations(dispatcher: Dispatcher): LogOperations {
         authorize(call, newName, ["create"]);
         return authorize(call, name, ["admin"]);
       },
-      execute: moveLog,
+      execute: handleRename,
     }),
   };
 }

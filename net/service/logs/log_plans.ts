@@ -24,7 +24,7 @@ import { isInternal } from "../../../core/cluster/dead_letter_log.ts";
 import type { Group } from "../group.ts";
 
 /** Returns a log with its cursors, except for internal ones. */
-export function logView(group: Group, log: LogState): LogWithCursors {
+export function withCursors(group: Group, log: LogState): LogWithCursors {
   const cursors = [...group.replica.cursors.values()]
     .filter((cursor) => cursor.logId === log.id && !isInternal(cursor));
   return { log, cursors };
@@ -48,31 +48,31 @@ const EXPIRY_IN_PAST: PlanRejection = {
 export async function planAlteration(
   group: Group,
   log: LogState,
-  requested: LogChange,
+  requestedChange: LogChange,
 ): Promise<Plan> {
   const change = `change the settings of log ${log.name}`;
-  const after = { ...log, ...applyLogChange(log, requested) };
+  const alteredLog = { ...log, ...applyLogChange(log, requestedChange) };
   const nowMs = group.consumers.clock.wallMs();
-  if (isExpired(after, nowMs) && !isExpired(log, nowMs)) {
+  if (isExpired(alteredLog, nowMs) && !isExpired(log, nowMs)) {
     return {
-      ...planDeletion(logView(group, log)),
+      ...planDeletion(withCursors(group, log)),
       change,
       rejection: EXPIRY_IN_PAST,
     };
   }
-  const { retentionBytes, retentionMs } = requested;
+  const { retentionBytes, retentionMs } = requestedChange;
   if (retentionBytes === undefined && retentionMs === undefined) {
     return { ...NO_EFFECT, change };
   }
-  const view = logView(group, log);
-  const records = group.log(log.name);
-  if (records === undefined) return { ...NO_EFFECT, change };
-  const startOffset = await computeStartOffset(view.log, {
-    limits: effectiveLimits(after, group.replica.retention),
+  const logWithCursors = withCursors(group, log);
+  const servedLog = group.log(log.name);
+  if (servedLog === undefined) return { ...NO_EFFECT, change };
+  const startOffset = await computeStartOffset(logWithCursors.log, {
+    limits: effectiveLimits(alteredLog, group.replica.retention),
     nowMs,
-    cursors: view.cursors,
+    cursors: logWithCursors.cursors,
     queues: group.replica.queues.listByLog(log.id),
-    records,
+    records: servedLog,
   });
-  return planTrim(view, { change, startOffset });
+  return planTrim(logWithCursors, { change, startOffset });
 }

@@ -30,7 +30,7 @@ import type { Group } from "../group.ts";
 const FORMER_NAME_LABEL = "dead.former-name";
 
 /** A request to rename a log. */
-export interface Renaming {
+export interface RenameOptions {
   readonly name: string;
   readonly newName: string;
   readonly caller: Caller;
@@ -44,49 +44,58 @@ export interface Renaming {
 export async function renameLog(
   group: Group,
   id: LogId,
-  renaming: Renaming,
+  options: RenameOptions,
 ): Promise<void> {
-  const rename = { kind: "rename", id, name: renaming.newName } as const;
-  const isValid = renaming.name !== DEFAULT_LOG &&
-    group.replica.logs.findId(renaming.newName) === undefined;
-  const deadLog = isValid ? findDeadLogToMove(group, id, renaming) : undefined;
-  if (deadLog === undefined) {
-    await execute(group, rename);
+  const command = { kind: "rename", id, name: options.newName } as const;
+  const canRename = options.name !== DEFAULT_LOG &&
+    group.replica.logs.findId(options.newName) === undefined;
+  const deadLetterLog = canRename
+    ? findDeadLetterLogToRename(group, id, options)
+    : undefined;
+  if (deadLetterLog === undefined) {
+    await execute(group, command);
     // The first dead letter may have created its log while the command was in
     // flight.
-    const created = findDeadLogToMove(group, id, renaming);
-    if (created !== undefined) await moveDeadLog(group, created, renaming);
+    const created = findDeadLetterLogToRename(group, id, options);
+    if (created !== undefined) {
+      await renameDeadLetterLog(group, created, options);
+    }
     return;
   }
   // Both are proposed in one turn, so that no dead letter can create the new
   // log in between.
-  const [renamed, moved] = await Promise.allSettled([
-    execute(group, rename),
-    moveDeadLog(group, deadLog, renaming),
+  const [logResult, deadLetterLogResult] = await Promise.allSettled([
+    execute(group, command),
+    renameDeadLetterLog(group, deadLetterLog, options),
   ]);
-  if (renamed.status === "rejected") {
-    if (isProglogError(renamed.reason, "already_exists")) {
-      await moveAndLabel(group, deadLog.id, { name: deadLog.name, label: "" });
+  if (logResult.status === "rejected") {
+    if (isProglogError(logResult.reason, "already_exists")) {
+      await renameAndLabel(group, deadLetterLog.id, {
+        name: deadLetterLog.name,
+        formerName: "",
+      });
     }
-    throw renamed.reason;
+    throw logResult.reason;
   }
-  if (moved.status === "rejected") throw moved.reason;
+  if (deadLetterLogResult.status === "rejected") {
+    throw deadLetterLogResult.reason;
+  }
 }
 
 /**
  * Completes a request to rename a dead-letter log that has already moved with
  * its log, and returns its ID. Returns undefined for any other request.
  */
-export async function renameMovedDeadLog(
+export async function completeDeadLetterLogRename(
   group: Group,
-  { name, newName, caller }: Renaming,
+  { name, newName, caller }: RenameOptions,
 ): Promise<LogId | undefined> {
   if (!name.endsWith(DEAD_LETTER_LOG_SUFFIX)) return undefined;
   const { logs } = group.replica;
-  const hasMoved = (log: LogState | undefined) =>
+  const hadRequestedName = (log: LogState | undefined) =>
     log?.labels.get(FORMER_NAME_LABEL) === name;
   const targetId = logs.findId(newName);
-  if (targetId !== undefined && hasMoved(logs.get(targetId))) {
+  if (targetId !== undefined && hadRequestedName(logs.get(targetId))) {
     await execute(group, labelCommand(targetId, ""));
     return targetId;
   }
@@ -94,9 +103,9 @@ export async function renameMovedDeadLog(
     return undefined;
   }
   for (const log of logs.labeledLogs()) {
-    if (hasMoved(log)) {
+    if (hadRequestedName(log)) {
       group.guard.authorize(caller, log.name, "admin");
-      await moveAndLabel(group, log.id, { name: newName, label: "" });
+      await renameAndLabel(group, log.id, { name: newName, formerName: "" });
       return log.id;
     }
     await group.consumers.timeSlicer.yieldIfDue();
@@ -107,21 +116,23 @@ export async function renameMovedDeadLog(
 /**
  * Returns the dead-letter log to rename together with a log, if there is one.
  */
-function findDeadLogToMove(
+function findDeadLetterLogToRename(
   group: Group,
   id: LogId,
-  { name, newName, caller }: Renaming,
+  { name, newName, caller }: RenameOptions,
 ): LogState | undefined {
   const { logs, queues } = group.replica;
-  const deadLog = findDeadLetterLog(logs, name);
-  if (deadLog === undefined || deadLog.id === id) return undefined;
+  const deadLetterLog = findDeadLetterLog(logs, name);
+  if (deadLetterLog === undefined || deadLetterLog.id === id) return undefined;
   if (findDeadLetterLog(logs, newName) !== undefined) return undefined;
   const hasQueue = [...queues.values()].some(({ logId }) => logId === id);
-  if (!hasQueue && !beginsWithLetter(group, deadLog)) return undefined;
+  if (!hasQueue && !startsWithDeadLetter(group, deadLetterLog)) {
+    return undefined;
+  }
   try {
-    group.guard.authorize(caller, deadLog.name, "admin");
+    group.guard.authorize(caller, deadLetterLog.name, "admin");
     group.guard.authorize(caller, deadLetterLogName(newName), "create");
-    return deadLog;
+    return deadLetterLog;
   } catch (error) {
     if (isProglogError(error, "permission_denied")) return undefined;
     throw error;
@@ -129,7 +140,10 @@ function findDeadLogToMove(
 }
 
 /** Reports whether the first record of a log is a dead letter. */
-export function beginsWithLetter(group: Group, { name }: LogState): boolean {
+export function startsWithDeadLetter(
+  group: Group,
+  { name }: LogState,
+): boolean {
   const log = group.log(name);
   const batch = log && readSingleRecord(log, log.lowestOffset);
   if (batch === undefined) return false;
@@ -137,23 +151,26 @@ export function beginsWithLetter(group: Group, { name }: LogState): boolean {
   return decodeLetterHead(record) !== undefined;
 }
 
-function moveDeadLog(
+function renameDeadLetterLog(
   group: Group,
-  deadLog: LogState,
-  { newName }: Renaming,
+  deadLetterLog: LogState,
+  { newName }: RenameOptions,
 ): Promise<void> {
   const name = deadLetterLogName(newName);
-  return moveAndLabel(group, deadLog.id, { name, label: deadLog.name });
+  return renameAndLabel(group, deadLetterLog.id, {
+    name,
+    formerName: deadLetterLog.name,
+  });
 }
 
-async function moveAndLabel(
+async function renameAndLabel(
   group: Group,
   id: LogId,
-  { name, label }: { readonly name: string; readonly label: string },
+  { name, formerName }: { readonly name: string; readonly formerName: string },
 ): Promise<void> {
   await execute(group, { kind: "rename", id, name });
   try {
-    await execute(group, labelCommand(id, label));
+    await execute(group, labelCommand(id, formerName));
   } catch (error) {
     // The log has no capacity for another label. The rename itself has succeeded.
     if (!isProglogError(error, "too_large")) throw error;

@@ -48,7 +48,7 @@ export class DeadLetterCounts {
    * Records beyond the read limit are attributed to the queue of the last dead
    * letter read, until later requests have read them.
    */
-  async addTo<Queue extends QueueName>(
+  async addCounts<Queue extends QueueName>(
     queues: readonly Queue[],
     signal: AbortSignal,
   ): Promise<(Queue & { deadLog: string; deadLetters: number })[]> {
@@ -58,17 +58,19 @@ export class DeadLetterCounts {
     }
     const budget = { bytes: READ_BYTES_MAX };
     const counted = [];
-    for (const [log, siblings] of Map.groupBy(queues, ({ log }) => log)) {
+    for (const [log, logQueues] of Map.groupBy(queues, ({ log }) => log)) {
       const state = findDeadLetterLog(logs, log);
-      const letters = state && new DeadLetterLog(this.#group, state, signal);
-      const tally = letters && await this.#update(letters, budget);
-      const unread = letters?.countUnresolvedFrom(tally?.end ?? 0) ?? 0;
-      const unreadOwner = siblings.find(({ name }) =>
+      const deadLetterLog = state &&
+        new DeadLetterLog(this.#group, state, signal);
+      const tally = deadLetterLog && await this.#update(deadLetterLog, budget);
+      const unreadCount = deadLetterLog?.countUnresolvedFrom(tally?.end ?? 0) ??
+        0;
+      const unreadQueue = logQueues.find(({ name }) =>
         name === tally?.lastQueue
-      ) ?? siblings[0];
-      for (const queue of siblings) {
+      ) ?? logQueues[0];
+      for (const queue of logQueues) {
         const deadLetters = (tally?.counts.get(queue.name) ?? 0) +
-          (queue === unreadOwner ? unread : 0);
+          (queue === unreadQueue ? unreadCount : 0);
         counted.push({ ...queue, deadLog: state?.name ?? "", deadLetters });
       }
     }
@@ -76,18 +78,18 @@ export class DeadLetterCounts {
   }
 
   async #update(
-    letters: DeadLetterLog,
+    deadLetterLog: DeadLetterLog,
     budget: { bytes: number },
   ): Promise<Tally> {
-    const from = letters.unresolvedFrom;
-    const version = `${from} ${letters.resolved?.countAboveFloor}`;
-    const cached = this.#tallies.get(letters.id);
+    const from = deadLetterLog.firstUnresolvedOffset;
+    const version = `${from} ${deadLetterLog.resolvedOffsets?.countAboveFloor}`;
+    const cached = this.#tallies.get(deadLetterLog.id);
     const existing = cached?.version === version ? cached : undefined;
     const counts = new Map(existing?.counts);
     let end = existing?.end ?? from;
     let lastQueue = existing?.lastQueue;
     try {
-      for await (const entry of letters.unresolved(end)) {
+      for await (const entry of deadLetterLog.scanUnresolved(end)) {
         end = entry.offset + 1;
         if (entry.letter !== undefined && isLogName(entry.letter.queue)) {
           lastQueue = entry.letter.queue;
@@ -107,7 +109,7 @@ export class DeadLetterCounts {
       if (!isProglogError(error)) throw error;
     }
     const tally = { version, end, counts, lastQueue };
-    this.#tallies.set(letters.id, tally);
+    this.#tallies.set(deadLetterLog.id, tally);
     return tally;
   }
 }

@@ -83,16 +83,16 @@ export class DeadLetterLog {
   }
 
   /** The offsets that were resolved individually. */
-  get resolved(): OffsetRuns | undefined {
+  get resolvedOffsets(): OffsetRuns | undefined {
     return this.#resolvedQueue?.finished;
   }
 
   /** The offset below which every dead letter is resolved or deleted. */
-  get unresolvedFrom(): number {
+  get firstUnresolvedOffset(): number {
     const ref = { logId: this.id, name: REQUEUE_CURSOR };
-    const requeued = this.#replica.cursors.get(ref)?.offset ?? 0;
-    const from = Math.max(this.log.lowestOffset, requeued);
-    return this.resolved?.nextOpenOffset(from) ?? from;
+    const cursorOffset = this.#replica.cursors.get(ref)?.offset ?? 0;
+    const from = Math.max(this.log.lowestOffset, cursorOffset);
+    return this.resolvedOffsets?.nextOpenOffset(from) ?? from;
   }
 
   /**
@@ -100,26 +100,27 @@ export class DeadLetterLog {
    * deleted.
    */
   isResolved(letterOffset: number): boolean {
-    return letterOffset < this.unresolvedFrom ||
-      this.resolved?.has(letterOffset) === true;
+    return letterOffset < this.firstUnresolvedOffset ||
+      this.resolvedOffsets?.has(letterOffset) === true;
   }
 
   /** Returns the number of unresolved records from an offset on. */
   countUnresolvedFrom(from: number): number {
-    const { resolved, log: { nextOffset } } = this;
+    const { resolvedOffsets, log: { nextOffset } } = this;
     if (from >= nextOffset) return 0;
-    if (resolved === undefined) return nextOffset - from;
-    return resolved.countOpenBelow(nextOffset) - resolved.countOpenBelow(from);
+    if (resolvedOffsets === undefined) return nextOffset - from;
+    return resolvedOffsets.countOpenBelow(nextOffset) -
+      resolvedOffsets.countOpenBelow(from);
   }
 
   /** Yields the unresolved records of a range. */
-  unresolved(from = 0, end: number = this.log.nextOffset) {
-    from = Math.max(from, this.unresolvedFrom);
-    return this.entries({ from, end, skip: this.resolved });
+  scanUnresolved(from = 0, end: number = this.log.nextOffset) {
+    from = Math.max(from, this.firstUnresolvedOffset);
+    return this.scan({ from, end, skip: this.resolvedOffsets });
   }
 
   /** Yields the records of a range, resolved or not. */
-  async *entries(
+  async *scan(
     range: ScanRange,
   ): AsyncGenerator<DeadLetterEntry, void, undefined> {
     for await (const scanned of scanRecords(this.log, range, this.#context)) {
@@ -132,17 +133,17 @@ export class DeadLetterLog {
   }
 
   /** Returns the dead letter that starts at an offset, if there is one. */
-  async letterAt(offset: number): Promise<StoredDeadLetter | undefined> {
+  async readLetter(offset: number): Promise<StoredDeadLetter | undefined> {
     const range = { from: offset, end: offset + 1 };
     if (offset >= this.log.nextOffset) return undefined;
-    const [entry] = await Array.fromAsync(this.entries(range));
+    const [entry] = await Array.fromAsync(this.scan(range));
     return entry?.letter;
   }
 
   /**
    * Returns the job of a dead letter, or undefined if its record was deleted.
    */
-  async jobOf(letter: StoredDeadLetter): Promise<NewRecord | undefined> {
+  async readJob(letter: StoredDeadLetter): Promise<NewRecord | undefined> {
     if (letter.job !== undefined) return letter.job;
     const parts = await this.#readParts(letter);
     return joinLetterParts(parts);

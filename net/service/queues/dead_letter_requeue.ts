@@ -23,13 +23,13 @@ import { changeCursor } from "../consumers/cursor_changes.ts";
 import { openLog } from "../consumers/open_cursor.ts";
 import { executeCommand } from "../replica.ts";
 import { parseLogName } from "../guard.ts";
-import { beginsWithLetter } from "../logs/rename_log.ts";
+import { startsWithDeadLetter } from "../logs/rename_log.ts";
 import type { Group } from "../group.ts";
 import type { PageRange } from "./job_inspector.ts";
 import { DeadLetterLog, type StoredDeadLetter } from "./dead_letter_log.ts";
 
 /** The size at which a batch of jobs is appended. */
-export const BATCH_BYTES = 1024 * 1024;
+export const BATCH_THRESHOLD_BYTES = 1024 * 1024;
 
 /**
  * Serializes the changes to each dead-letter log, so that no dead letter is
@@ -81,7 +81,7 @@ export class JobBatch {
 
   /** Whether the batch should be appended before more jobs are added. */
   get isFull(): boolean {
-    return this.#sizeBytes >= BATCH_BYTES;
+    return this.#sizeBytes >= BATCH_THRESHOLD_BYTES;
   }
 
   /** Adds a job, or returns why it cannot be appended. */
@@ -109,7 +109,7 @@ export class JobBatch {
 }
 
 /** The outcome of one RequeueLetters request. */
-export interface Requeued {
+export interface RequeueResult {
   readonly requeued: Record<string, number>;
   readonly skipped: number;
   readonly next: PageRange | undefined;
@@ -127,24 +127,28 @@ export async function requeueLetters(
     readonly call: Call;
     readonly locks: DeadLetterLocks;
   },
-): Promise<Requeued> {
-  const state = chooseLetterLog(group, openLog(group, log, call).state);
+): Promise<RequeueResult> {
+  const state = resolveDeadLetterLog(group, openLog(group, log, call).state);
   if (state === undefined) return { requeued: {}, skipped: 0, next: undefined };
   group.guard.authorize(call.peer, state.name, "consume");
-  const letters = new DeadLetterLog(group, state, call.signal);
-  const end = Math.min(range?.end ?? Infinity, letters.log.nextOffset);
+  const deadLetterLog = new DeadLetterLog(group, state, call.signal);
+  const end = Math.min(range?.end ?? Infinity, deadLetterLog.log.nextOffset);
   return await locks.run(
     state.id,
-    () => requeueBatch(group, { letters, end, call }),
+    () => requeueBatch(group, { deadLetterLog, end, call }),
   );
 }
 
 /**
  * Returns the log itself if it holds dead letters, or else its dead-letter log.
  */
-function chooseLetterLog(group: Group, log: LogState): LogState | undefined {
+function resolveDeadLetterLog(
+  group: Group,
+  log: LogState,
+): LogState | undefined {
   if (
-    log.name.endsWith(DEAD_LETTER_LOG_SUFFIX) || beginsWithLetter(group, log)
+    log.name.endsWith(DEAD_LETTER_LOG_SUFFIX) ||
+    startsWithDeadLetter(group, log)
   ) {
     return log;
   }
@@ -155,55 +159,58 @@ function chooseLetterLog(group: Group, log: LogState): LogState | undefined {
 
 async function requeueBatch(
   group: Group,
-  { letters, end, call }: {
-    readonly letters: DeadLetterLog;
+  { deadLetterLog, end, call }: {
+    readonly deadLetterLog: DeadLetterLog;
     readonly end: number;
     readonly call: Call;
   },
-): Promise<Requeued> {
-  const owner = findOwner(group, letters);
+): Promise<RequeueResult> {
+  const parentLog = findParentLog(group, deadLetterLog);
   let batch: JobBatch | undefined;
   let skipped = 0;
   let readBytes = 0;
   let from = end;
-  for await (const entry of letters.unresolved(0, end)) {
+  for await (const entry of deadLetterLog.scanUnresolved(0, end)) {
     const { letter } = entry;
-    const origin = letter && findOrigin(group, letter, owner);
-    const isOtherLog = batch && origin && origin !== batch.logName;
-    const isFull = batch?.isFull || readBytes >= BATCH_BYTES;
-    if (isOtherLog || (isFull && (letter || entry.isForeign))) {
+    const targetLog = letter && findTargetLog(group, letter, parentLog);
+    const targetsOtherLog = batch && targetLog && targetLog !== batch.logName;
+    const isFull = batch?.isFull || readBytes >= BATCH_THRESHOLD_BYTES;
+    if (targetsOtherLog || (isFull && (letter || entry.isForeign))) {
       from = entry.offset;
       break;
     }
     readBytes += entry.sizeBytes;
     if (entry.isForeign) skipped += 1;
-    if (letter === undefined || origin === undefined) continue;
-    batch ??= new JobBatch(group, origin, call);
-    const job = await letters.jobOf(letter);
-    const problem = batch.add(job);
+    if (letter === undefined || targetLog === undefined) continue;
+    batch ??= new JobBatch(group, targetLog, call);
+    const job = await deadLetterLog.readJob(letter);
+    const rejectionReason = batch.add(job);
     if (job === undefined) skipped += 1;
-    else if (problem !== undefined) {
+    else if (rejectionReason !== undefined) {
       // The cursor must not pass a job that a higher limit would let through.
-      if (batch.count === 0) throw requeueError(letter, problem);
+      if (batch.count === 0) throw requeueError(letter, rejectionReason);
       from = entry.offset;
       break;
     }
   }
   const requeued = batch?.count ? { [batch.logName]: batch.count } : {};
   await batch?.append();
-  await moveCursor(group, { letters, offset: from, call });
+  await moveCursor(group, { deadLetterLog, offset: from, call });
   return { requeued, skipped, next: from < end ? { from, end } : undefined };
 }
 
-function requeueError(letter: StoredDeadLetter, problem: string): ProglogError {
+function requeueError(
+  letter: StoredDeadLetter,
+  rejectionReason: string,
+): ProglogError {
   return new ProglogError(
     "too_large",
-    `Cannot requeue job ${letter.offset}: ${problem}. Raise the limit, or discard the job`,
+    `Cannot requeue job ${letter.offset}: ${rejectionReason}. Raise the limit, or discard the job`,
   );
 }
 
 /** Returns the log that a dead-letter log belongs to by its name, if it exists. */
-function findOwner(
+function findParentLog(
   group: Group,
   { name }: DeadLetterLog,
 ): LogState | undefined {
@@ -220,27 +227,27 @@ function findOwner(
  * stale after a rename, so that name is used only for dead letters that were
  * copied from another log.
  */
-function findOrigin(
+function findTargetLog(
   { replica: { logs, queues } }: Group,
   letter: StoredDeadLetter,
-  owner: LogState | undefined,
+  parentLog: LogState | undefined,
 ): string {
-  if (owner === undefined) return parseLogName(letter.log);
-  const isOwn = logs.findId(letter.log) === undefined ||
-    queues.get({ logId: owner.id, name: letter.queue }) !== undefined;
-  return isOwn ? owner.name : letter.log;
+  if (parentLog === undefined) return parseLogName(letter.log);
+  const belongsToParent = logs.findId(letter.log) === undefined ||
+    queues.get({ logId: parentLog.id, name: letter.queue }) !== undefined;
+  return belongsToParent ? parentLog.name : letter.log;
 }
 
 /** Advances the cursor with a reset, which also fences a reader of version 0.2.0. */
 async function moveCursor(
   group: Group,
-  { letters, offset, call }: {
-    readonly letters: DeadLetterLog;
+  { deadLetterLog, offset, call }: {
+    readonly deadLetterLog: DeadLetterLog;
     readonly offset: number;
     readonly call: Call;
   },
 ): Promise<void> {
-  const ref = { logId: letters.id, name: REQUEUE_CURSOR };
+  const ref = { logId: deadLetterLog.id, name: REQUEUE_CURSOR };
   const cursor = group.replica.cursors.get(ref);
   if (offset <= (cursor?.offset ?? 0)) return;
   if (cursor !== undefined) {

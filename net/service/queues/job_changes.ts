@@ -65,28 +65,31 @@ export class JobChange {
         !request.isLetter && inspector.isOpen(offset) ? "open" : "other",
     );
     if (open.length > 0 || action === "discard") this.#authorizeOwner();
-    const letters = other.length > 0 ? inspector.letters() : undefined;
-    if (letters === undefined) this.#skipMissing(other);
-    else await locks.run(letters.id, () => this.#changeDead(letters, other));
-    await this.#changeOpen(open);
+    const deadLetterLog = other.length > 0
+      ? inspector.openDeadLetterLog()
+      : undefined;
+    if (deadLetterLog === undefined) this.#skipMissing(other);
+    else {await locks.run(deadLetterLog.id, () =>
+        this.#changeDeadJobs(deadLetterLog, other));}
+    await this.#changeOpenJobs(open);
     return {
       changed: this.#changed,
       skipped: this.#skipped,
-      otherQueues: this.#otherQueues(),
+      otherQueues: this.#listOtherQueues(),
     };
   }
 
   #authorizeOwner(): void {
-    const { open, queue } = this.#inspector;
+    const { openedLog, queue } = this.#inspector;
     const { guard, replica } = this.#group;
     authorizeOwner(guard, this.#options.call.peer, {
-      log: open.name,
-      what: `queue "${queue.name}"`,
+      log: openedLog.name,
+      description: `queue "${queue.name}"`,
       createdBy: replica.cursors.get(queue)?.createdBy ?? "",
     });
   }
 
-  #otherQueues(): string[] {
+  #listOtherQueues(): string[] {
     const { logId, name } = this.#inspector.queue;
     return [...this.#group.replica.queues.values()]
       .filter((queue) => queue.logId === logId && queue.name !== name)
@@ -104,33 +107,35 @@ export class JobChange {
         offset,
         this.#options.request.isLetter
           ? "the queue has no unresolved dead letter at this offset"
-          : this.#inspector.whyNotOpen(offset),
+          : this.#inspector.explainNotOpen(offset),
       );
     }
   }
 
   /** Reports whether the request selects a job in this state, and skips it if not. */
-  #selects(offset: number, state: JobState): boolean {
-    const selected = this.#options.request.state;
-    if (selected === JobState.UNSPECIFIED || selected === state) return true;
+  #checkStateFilter(offset: number, state: JobState): boolean {
+    const requestedState = this.#options.request.state;
+    if (requestedState === JobState.UNSPECIFIED || requestedState === state) {
+      return true;
+    }
     this.#skip(offset, `it is ${JobState[state].toLowerCase()} now`);
     return false;
   }
 
-  async #changeOpen(offsets: readonly number[]): Promise<void> {
+  async #changeOpenJobs(offsets: readonly number[]): Promise<void> {
     const { request, action } = this.#options;
     const { queues, timeSlicer } = this.#group.consumers;
     const inspector = this.#inspector;
     const jobs: ChangedJob[] = [];
     for (const offset of offsets) {
       await timeSlicer.yieldIfDue();
-      const scanned = readRecord(inspector.open.log, offset);
+      const scanned = readRecord(inspector.openedLog.log, offset);
       if (scanned === undefined || !inspector.isOpen(offset)) {
         this.#skipMissing([offset]);
         continue;
       }
-      const { state, worker } = inspector.describeOpen(scanned);
-      if (!this.#selects(offset, state)) continue;
+      const { state, worker } = inspector.describeOpenJob(scanned);
+      if (!this.#checkStateFilter(offset, state)) continue;
       const isDue = state === JobState.READY || state === JobState.BLOCKED;
       const isNoOp = isDue && action === "retry";
       (isNoOp ? this.#changed : jobs).push({ offset, state, worker });
@@ -139,21 +144,22 @@ export class JobChange {
       this.#changed.push(...jobs);
       return;
     }
-    const discarded = request.drop ? "done" : "dead";
-    const outcome = action === "retry" ? "released" : discarded;
+    const discardOutcome = request.drop ? "done" : "dead";
+    const outcome = action === "retry" ? "released" : discardOutcome;
     const reason = request.reason || DEFAULT_REASON;
     const decision = { attempt: 0, epoch: 0, outcome, reason } as const;
-    const lost = await queues.open(inspector.currentQueue()).decide(
-      jobs.map(({ offset }) => ({ ...decision, offset })),
-    );
+    const rejectedOffsets = await queues.open(inspector.currentQueue())
+      .applyOperatorResults(
+        jobs.map(({ offset }) => ({ ...decision, offset })),
+      );
     for (const job of jobs) {
-      if (!lost.includes(job.offset)) this.#changed.push(job);
+      if (!rejectedOffsets.includes(job.offset)) this.#changed.push(job);
       else this.#skip(job.offset, "its state is changing; try again");
     }
   }
 
-  async #changeDead(
-    letters: DeadLetterLog,
+  async #changeDeadJobs(
+    deadLetterLog: DeadLetterLog,
     offsets: readonly number[],
   ): Promise<void> {
     const { request, action, call } = this.#options;
@@ -164,20 +170,24 @@ export class JobChange {
       if (request.dryRun) batch = undefined;
       else {
         await batch?.append();
-        await letters.resolve(pending);
+        await deadLetterLog.resolve(pending);
       }
       pending = [];
     };
-    for await (const letter of this.#findLetters(letters, missing)) {
+    for await (const letter of this.#findLetters(deadLetterLog, missing)) {
       const { offset, letterOffset } = letter;
-      const requested = request.isLetter ? letterOffset : offset;
-      missing.delete(requested);
-      if (!this.#selects(requested, JobState.DEAD)) continue;
+      const requestedOffset = request.isLetter ? letterOffset : offset;
+      missing.delete(requestedOffset);
+      if (!this.#checkStateFilter(requestedOffset, JobState.DEAD)) continue;
       if (action === "retry") {
-        batch ??= new JobBatch(this.#group, this.#inspector.open.name, call);
-        const problem = batch.add(await letters.jobOf(letter));
+        batch ??= new JobBatch(
+          this.#group,
+          this.#inspector.openedLog.name,
+          call,
+        );
+        const problem = batch.add(await deadLetterLog.readJob(letter));
         if (problem !== undefined) {
-          this.#skip(requested, problem);
+          this.#skip(requestedOffset, problem);
           continue;
         }
       }
@@ -198,14 +208,14 @@ export class JobChange {
    * still missing.
    */
   async *#findLetters(
-    letters: DeadLetterLog,
+    deadLetterLog: DeadLetterLog,
     missing: ReadonlySet<number>,
   ): AsyncGenerator<StoredDeadLetter> {
     const { isLetter } = this.#options.request;
     const from = isLetter ? Math.min(...missing) : 0;
-    const last = isLetter ? Math.max(...missing) : Infinity;
-    const end = Math.min(last + 1, letters.log.nextOffset);
-    for await (const { letter } of letters.unresolved(from, end)) {
+    const lastOffset = isLetter ? Math.max(...missing) : Infinity;
+    const end = Math.min(lastOffset + 1, deadLetterLog.log.nextOffset);
+    for await (const { letter } of deadLetterLog.scanUnresolved(from, end)) {
       if (letter?.queue !== this.#inspector.queue.name) continue;
       if (!missing.has(isLetter ? letter.letterOffset : letter.offset)) {
         continue;

@@ -24,7 +24,7 @@ import {
 /** Maximum number of bytes read for one page, even if the page is not full. */
 const PAGE_READ_BYTES_MAX = 4 * 1024 * 1024;
 /** Maximum assumed lag of a later leader's clock behind an earlier one's. */
-const CLOCK_SKEW_MS = 3_600_000;
+const CLOCK_SKEW_MAX_MS = 3_600_000;
 
 /** A job and its state. */
 export interface InspectedJob {
@@ -56,7 +56,7 @@ interface Visit {
 
 /** Reads the jobs of one queue for one caller. */
 export class JobInspector {
-  readonly open: OpenLog;
+  readonly openedLog: OpenLog;
   readonly queue: QueueState;
   readonly #group: Group;
   readonly #call: Call;
@@ -68,13 +68,15 @@ export class JobInspector {
     name: { readonly log: string; readonly queue: string },
     call: Call,
   ) {
-    this.open = openLog(group, name.log, call);
-    const queue = group.replica.queues.get(cursorRef(this.open, name.queue));
+    this.openedLog = openLog(group, name.log, call);
+    const queue = group.replica.queues.get(
+      cursorRef(this.openedLog, name.queue),
+    );
     if (queue === undefined || isInternal(queue)) {
       throw new ProglogError(
         "not_found",
-        `There is no queue "${name.queue}" on log "${this.open.name}"`,
-        { details: { log: this.open.name, queue: name.queue } },
+        `There is no queue "${name.queue}" on log "${this.openedLog.name}"`,
+        { details: { log: this.openedLog.name, queue: name.queue } },
       );
     }
     this.queue = queue;
@@ -96,8 +98,11 @@ export class JobInspector {
   }
 
   /** Returns the dead-letter log, if it exists. Throws `permission_denied`. */
-  letters(): DeadLetterLog | undefined {
-    const state = findDeadLetterLog(this.#group.replica.logs, this.open.name);
+  openDeadLetterLog(): DeadLetterLog | undefined {
+    const state = findDeadLetterLog(
+      this.#group.replica.logs,
+      this.openedLog.name,
+    );
     if (state === undefined) return undefined;
     this.#group.guard.authorize(this.#call.peer, state.name, "consume");
     return new DeadLetterLog(this.#group, state, this.#call.signal);
@@ -105,39 +110,42 @@ export class JobInspector {
 
   /** Reports whether a job exists and is neither done nor dead. */
   isOpen(offset: number): boolean {
-    const { lowestOffset, nextOffset } = this.open.log;
+    const { lowestOffset, nextOffset } = this.openedLog.log;
     const { finished, deadOffsets } = this.queue;
     return offset >= lowestOffset && offset < nextOffset &&
       !finished.has(offset) && !deadOffsets.has(offset);
   }
 
   /** Returns the job at an offset of the queue's log. Throws `not_found`. */
-  async job(offset: number): Promise<InspectedJob> {
-    const scanned = readRecord(this.open.log, offset);
+  async getJob(offset: number): Promise<InspectedJob> {
+    const scanned = readRecord(this.openedLog.log, offset);
     if (scanned !== undefined && this.isOpen(offset)) {
-      return this.describeOpen(scanned);
+      return this.describeOpenJob(scanned);
     }
     const deadJob = this.queue.dead.find((job) => job.offset === offset);
     if (deadJob !== undefined) {
-      return describeFinished(offset, scanned, deadJob);
+      return describeFinishedJob(offset, scanned, deadJob);
     }
-    const letters = this.letters();
-    const letter = letters && await this.#findLetter(letters, offset, scanned);
-    if (letters && letter) return await describeDead(letters, letter);
-    if (scanned !== undefined) return describeFinished(offset, scanned);
+    const deadLetterLog = this.openDeadLetterLog();
+    const letter = deadLetterLog &&
+      await this.#findLetter(deadLetterLog, offset, scanned);
+    if (deadLetterLog && letter) {
+      return await describeDeadJob(deadLetterLog, letter);
+    }
+    if (scanned !== undefined) return describeFinishedJob(offset, scanned);
     throw new ProglogError(
       "not_found",
-      `Cannot find job ${offset}: ${this.whyNotOpen(offset)}`,
+      `Cannot find job ${offset}: ${this.explainNotOpen(offset)}`,
       { details: { offset } },
     );
   }
 
   /** Returns the job of the dead letter at an offset. Throws `not_found`. */
-  async jobOfLetter(offset: number): Promise<InspectedJob> {
-    const letters = this.letters();
-    const letter = await letters?.letterAt(offset);
-    if (letters && letter?.queue === this.queue.name) {
-      return await describeDead(letters, letter);
+  async getJobByLetter(offset: number): Promise<InspectedJob> {
+    const deadLetterLog = this.openDeadLetterLog();
+    const letter = await deadLetterLog?.readLetter(offset);
+    if (deadLetterLog && letter?.queue === this.queue.name) {
+      return await describeDeadJob(deadLetterLog, letter);
     }
     throw new ProglogError(
       "not_found",
@@ -147,8 +155,8 @@ export class JobInspector {
   }
 
   /** Returns the reason why a job is not open, for use in a message. */
-  whyNotOpen(offset: number): string {
-    const { name, log: { lowestOffset, nextOffset } } = this.open;
+  explainNotOpen(offset: number): string {
+    const { name, log: { lowestOffset, nextOffset } } = this.openedLog;
     if (offset >= nextOffset) {
       return `the next offset of log "${name}" is ${nextOffset}`;
     }
@@ -165,20 +173,25 @@ export class JobInspector {
    * one.
    */
   async #findLetter(
-    letters: DeadLetterLog,
+    deadLetterLog: DeadLetterLog,
     offset: number,
     scanned: ScannedRecord | undefined,
   ): Promise<StoredDeadLetter | undefined> {
-    const sinceMs = (scanned?.appendTimeMs ?? 0) - CLOCK_SKEW_MS;
-    const since = letters.log.offsetAtTime(Math.max(0, sinceMs));
-    const from = Math.min(letters.unresolvedFrom, since);
+    const earliestMs = (scanned?.appendTimeMs ?? 0) - CLOCK_SKEW_MAX_MS;
+    const earliestOffset = deadLetterLog.log.offsetAtTime(
+      Math.max(0, earliestMs),
+    );
+    const from = Math.min(
+      deadLetterLog.firstUnresolvedOffset,
+      earliestOffset,
+    );
     let resolved: StoredDeadLetter | undefined;
-    const range = { from, end: letters.log.nextOffset };
-    for await (const { letter } of letters.entries(range)) {
+    const range = { from, end: deadLetterLog.log.nextOffset };
+    for await (const { letter } of deadLetterLog.scan(range)) {
       if (letter?.offset !== offset || letter.queue !== this.queue.name) {
         continue;
       }
-      if (!letters.isResolved(letter.letterOffset)) return letter;
+      if (!deadLetterLog.isResolved(letter.letterOffset)) return letter;
       resolved = letter;
     }
     return resolved;
@@ -188,25 +201,27 @@ export class JobInspector {
    * Describes an open job, including its live state if the leader has scanned
    * it.
    */
-  describeOpen({ offset, record, appendTimeMs }: ScannedRecord): InspectedJob {
+  describeOpenJob(
+    { offset, record, appendTimeMs }: ScannedRecord,
+  ): InspectedJob {
     const { queues, clock } = this.#group.consumers;
-    const live = queues.get(this.queue)?.describe(offset);
+    const liveStatus = queues.get(this.queue)?.describe(offset);
     const failure = this.queue.failed.get(offset);
     const attempts = failure?.attempts ?? 0;
     const dueMs = failure?.dueMs ?? parseNotBefore(record.headers);
     let state = JobState.READY;
-    if (live?.state === "running" || live?.state === "settling") {
+    if (liveStatus?.state === "running" || liveStatus?.state === "settling") {
       state = JobState.RUNNING;
     } else if (attempts > 0) state = JobState.RETRYING;
     else if (dueMs > clock.wallMs()) state = JobState.DELAYED;
-    else if (live?.state === "blocked") state = JobState.BLOCKED;
+    else if (liveStatus?.state === "blocked") state = JobState.BLOCKED;
     return {
       offset,
       state,
       attempts,
       reason: failure?.reason ?? "",
       dueMs: state === JobState.RUNNING ? 0 : dueMs,
-      worker: live?.worker ?? "",
+      worker: liveStatus?.worker ?? "",
       appendTimeMs,
       letter: undefined,
       record,
@@ -217,7 +232,7 @@ export class JobInspector {
    * Returns one page of jobs, each passed through `summarize` so that its record can
    * be freed, and the range of the next page if there is one.
    */
-  async page<Summary>(
+  async listPage<Summary>(
     { state, limit, range }: {
       readonly state: JobState;
       readonly limit: number;
@@ -225,12 +240,16 @@ export class JobInspector {
     },
     summarize: (job: InspectedJob) => Summary,
   ): Promise<{ jobs: Summary[]; next: PageRange | undefined }> {
-    const letters = state === JobState.DEAD ? this.letters() : undefined;
-    const log = state === JobState.DEAD ? letters?.log : this.open.log;
+    const deadLetterLog = state === JobState.DEAD
+      ? this.openDeadLetterLog()
+      : undefined;
+    const log = state === JobState.DEAD
+      ? deadLetterLog?.log
+      : this.openedLog.log;
     const { from, end } = range ?? { from: 0, end: log?.nextOffset ?? 0 };
-    const visits = letters === undefined
+    const visits = deadLetterLog === undefined
       ? this.#visitOpen(state, { from, end })
-      : this.#visitDead(letters, { from, end });
+      : this.#visitDead(deadLetterLog, { from, end });
     const jobs: Summary[] = [];
     let readBytes = 0;
     for await (const { offset, sizeBytes, job } of visits) {
@@ -244,25 +263,28 @@ export class JobInspector {
   }
 
   async *#visitOpen(state: JobState, range: PageRange): AsyncGenerator<Visit> {
-    for await (const scanned of this.#candidates(state, range)) {
+    for await (const scanned of this.#scanCandidates(state, range)) {
       const { offset, sizeBytes } = scanned;
-      const job = this.isOpen(offset) ? this.describeOpen(scanned) : undefined;
+      const job = this.isOpen(offset)
+        ? this.describeOpenJob(scanned)
+        : undefined;
       const matches = state === JobState.UNSPECIFIED || job?.state === state;
       yield { offset, sizeBytes, job: matches ? job : undefined };
     }
   }
 
   /** Yields the records that may be jobs in a state. */
-  async *#candidates(
+  async *#scanCandidates(
     state: JobState,
     { from, end }: PageRange,
   ): AsyncGenerator<ScannedRecord> {
-    const { log } = this.open;
+    const { log } = this.openedLog;
     const { finished: skip, failed } = this.queue;
     if (state !== JobState.RUNNING && state !== JobState.RETRYING) {
       return yield* scanRecords(log, { from, end, skip }, this.#context);
     }
-    const running = this.#group.consumers.queues.get(this.queue)?.running();
+    const running = this.#group.consumers.queues.get(this.queue)
+      ?.listRunningJobs();
     const offsets = Float64Array.from(
       state === JobState.RETRYING
         ? [...failed.keys()]
@@ -276,20 +298,20 @@ export class JobInspector {
   }
 
   async *#visitDead(
-    letters: DeadLetterLog,
+    deadLetterLog: DeadLetterLog,
     { from, end }: PageRange,
   ): AsyncGenerator<Visit> {
-    for await (const entry of letters.unresolved(from, end)) {
+    for await (const entry of deadLetterLog.scanUnresolved(from, end)) {
       const { offset, sizeBytes, letter } = entry;
       const job = letter?.queue === this.queue.name
-        ? await describeDead(letters, letter)
+        ? await describeDeadJob(deadLetterLog, letter)
         : undefined;
       yield { offset, sizeBytes, job };
     }
   }
 }
 
-async function describeDead(
+async function describeDeadJob(
   letters: DeadLetterLog,
   letter: StoredDeadLetter,
 ): Promise<InspectedJob> {
@@ -303,21 +325,21 @@ async function describeDead(
     worker: "",
     appendTimeMs,
     letter: letterOffset,
-    record: await letters.jobOf(letter),
+    record: await letters.readJob(letter),
   };
 }
 
 /** Describes a job that is done, or dead but still without a dead letter. */
-function describeFinished(
+function describeFinishedJob(
   offset: number,
   scanned: ScannedRecord | undefined,
-  death?: DeadJob,
+  deadJob?: DeadJob,
 ): InspectedJob {
   return {
     offset,
-    state: death === undefined ? JobState.DONE : JobState.DEAD,
-    attempts: death?.attempts ?? 0,
-    reason: death?.reason ?? "",
+    state: deadJob === undefined ? JobState.DONE : JobState.DEAD,
+    attempts: deadJob?.attempts ?? 0,
+    reason: deadJob?.reason ?? "",
     dueMs: 0,
     worker: "",
     appendTimeMs: scanned?.appendTimeMs ?? 0,

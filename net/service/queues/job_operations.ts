@@ -32,8 +32,8 @@ import {
 } from "./job_inspector.ts";
 import { DeadLetterLocks, requeueLetters } from "./dead_letter_requeue.ts";
 
-const PAGE_DEFAULT = 100;
-const PAGE_MAX = 1_000;
+const PAGE_SIZE_DEFAULT = 100;
+const PAGE_SIZE_MAX = 1_000;
 /** Maximum length of a key, value or reason in a listing. */
 const PREVIEW_BYTES = 256;
 
@@ -44,15 +44,15 @@ export interface JobOperations {
     Fields<ListJobsResponse>
   >;
   readonly getJob: UnaryOperation<Plain<GetJobRequest>, Fields<JobInfo>>;
-  readonly retryJobs: ChangeJobs;
-  readonly discardJobs: ChangeJobs;
+  readonly retryJobs: ChangeJobsOperation;
+  readonly discardJobs: ChangeJobsOperation;
   readonly requeueLetters: UnaryOperation<
     Plain<RequeueLettersRequest>,
     Fields<RequeueLettersResponse>
   >;
 }
 
-type ChangeJobs = UnaryOperation<
+type ChangeJobsOperation = UnaryOperation<
   Plain<ChangeJobsRequest>,
   Fields<ChangeJobsResponse>
 >;
@@ -63,7 +63,7 @@ export function jobOperations(dispatcher: Dispatcher): JobOperations {
   const locks = new DeadLetterLocks();
   const authorize = (call: Call, { log }: { readonly log: string }) =>
     authorizeRead(dispatcher.node, log, call);
-  const changeJobs = (action: "retry" | "discard"): ChangeJobs =>
+  const changeJobs = (action: "retry" | "discard"): ChangeJobsOperation =>
     dispatcher.onLeader<Plain<ChangeJobsRequest>, Fields<ChangeJobsResponse>>({
       method: action === "retry" ? method.retryJobs : method.discardJobs,
       isAudited: unlessDryRun,
@@ -96,9 +96,9 @@ export function jobOperations(dispatcher: Dispatcher): JobOperations {
         call,
         { log, page }: Plain<RequeueLettersRequest>,
       ) => {
-        const options = { log, range: parsePage(page), call, locks };
+        const options = { log, range: parsePageToken(page), call, locks };
         const { next, ...counts } = await requeueLetters(group, options);
-        return { ...counts, nextPage: formatPage(next) };
+        return { ...counts, nextPage: formatPageToken(next) };
       },
     }),
   };
@@ -111,8 +111,8 @@ async function getJob(
 ): Promise<Fields<JobInfo>> {
   const inspector = new JobInspector(group, request, call);
   const job = request.isLetter
-    ? await inspector.jobOfLetter(request.offset)
-    : await inspector.job(request.offset);
+    ? await inspector.getJobByLetter(request.offset)
+    : await inspector.getJob(request.offset);
   return { ...job, valueBytes: job.record?.value.length };
 }
 
@@ -128,11 +128,11 @@ async function listJobs(
       "Cannot list jobs in this state: only open and dead jobs can be listed",
     );
   }
-  const limit = Math.min(request.limit || PAGE_DEFAULT, PAGE_MAX);
-  const range = parsePage(request.page);
+  const limit = Math.min(request.limit || PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX);
+  const range = parsePageToken(request.page);
   const { jobs, next } = await new JobInspector(group, request, call)
-    .page({ state, limit, range }, summarize);
-  return { jobs, nextPage: formatPage(next) };
+    .listPage({ state, limit, range }, summarize);
+  return { jobs, nextPage: formatPageToken(next) };
 }
 
 function summarize(job: InspectedJob) {
@@ -152,12 +152,12 @@ function toPreview({ key, value }: NewRecord) {
   return { key: key && copy(key), value: copy(value) };
 }
 
-function formatPage(range: PageRange | undefined): string {
+function formatPageToken(range: PageRange | undefined): string {
   return range === undefined ? "" : `${range.from}-${range.end}`;
 }
 
 /** Parses a page token. Throws `invalid_argument`. */
-function parsePage(page: string): PageRange | undefined {
+function parsePageToken(page: string): PageRange | undefined {
   if (page === "") return undefined;
   const match = /^(\d{1,15})-(\d{1,15})$/.exec(page);
   if (match !== null) return { from: Number(match[1]), end: Number(match[2]) };

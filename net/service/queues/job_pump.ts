@@ -12,6 +12,7 @@ import type { Clock, Scheduler } from "../../../core/env.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { offset as toOffset } from "../../../core/ids.ts";
 import { QUEUE_WAITING_JOBS_MAX } from "../../../core/limits.ts";
+import { sleep } from "../../../core/time.ts";
 import { readSingleRecord, type ServedLog } from "../replica.ts";
 import { isUnreadable, JobScanner } from "./job_scanner.ts";
 import type { OutcomeWriter } from "./outcome_writer.ts";
@@ -29,13 +30,13 @@ const ASSIGNED_BYTES_MAX = 1024 * 1024;
 /** Maximum sleep, because the wall clock may jump. */
 const SLEEP_MAX_MS = 60_000;
 /** Delay before a record that was damaged or missing is read again. */
-const REREAD_MS = 1_000;
+const READ_RETRY_MS = 1_000;
 
 /** The dependencies of a `JobPump`. */
 export interface JobPumpOptions {
   readonly log: ServedLog;
   readonly state: QueueState;
-  readonly dispatch: JobDispatcher;
+  readonly dispatcher: JobDispatcher;
   readonly leases: WorkerLeases;
   readonly writer: OutcomeWriter;
   readonly clock: Clock;
@@ -43,7 +44,7 @@ export interface JobPumpOptions {
   /** Aborted when the queue has ended. */
   readonly signal: AbortSignal;
   /** Returns how much longer assignments are suspended, or 0. */
-  readonly holdBackMs: () => number;
+  readonly assignmentDelayMs: () => number;
   readonly onFailure: (cause: unknown) => void;
 }
 
@@ -55,20 +56,20 @@ export class JobPump {
    * The end of the log at takeover. A worker of an earlier leader may have
    * started the jobs below it.
    */
-  readonly #inheritedEnd: number;
+  readonly #takeoverEndOffset: number;
   #cancelTimer: () => void = () => undefined;
   #isWaitingForRecords = false;
   /** Whether the last scan met a record that cannot be read now. */
-  #isUnreadable = false;
+  #hasUnreadableRecord = false;
   /** The offset below which jobs have been reported as deleted. */
-  #deletedEnd = 0;
+  #reportedDeletedOffset = 0;
   /** The start of the log in the last turn. */
-  #seenStart = 0;
+  #lastLowestOffset = 0;
 
   constructor(options: JobPumpOptions) {
     this.#options = options;
     this.#scanner = new JobScanner(options);
-    this.#inheritedEnd = options.state.workers.size > 0
+    this.#takeoverEndOffset = options.state.workers.size > 0
       ? options.log.nextOffset
       : 0;
     options.signal.addEventListener("abort", () => this.#cancelTimer());
@@ -76,7 +77,7 @@ export class JobPump {
 
   /** Whether the limit on waiting jobs prevents later ones from being read. */
   get isAtLimit(): boolean {
-    return !this.#options.dispatch.hasReadyJob && !this.#isBelowLimit(1) &&
+    return !this.#options.dispatcher.hasReadyJob && !this.#isBelowLimit(1) &&
       !this.#scanner.isAtEnd;
   }
 
@@ -87,13 +88,15 @@ export class JobPump {
 
   /** Runs a turn soon if the log's start has moved, which nothing else signals. */
   wakeIfTrimmed(): void {
-    if (this.#options.log.lowestOffset !== this.#seenStart) this.wake();
+    if (this.#options.log.lowestOffset !== this.#lastLowestOffset) this.wake();
   }
 
   /** Resolves when a job is ready, or when there is nothing more to read. */
-  async scanned(): Promise<void> {
+  async waitForScan(): Promise<void> {
     this.run();
-    while (this.#needsScan && !this.#isUnreadable) await this.#pause();
+    while (this.#needsScan && !this.#hasUnreadableRecord) {
+      await this.#yieldToEventLoop();
+    }
   }
 
   /**
@@ -111,36 +114,38 @@ export class JobPump {
           "The leader cannot read the jobs now",
         );
       }
-      if (this.#scanner.nextOffset <= offset) await this.#pause();
+      if (this.#scanner.nextOffset <= offset) await this.#yieldToEventLoop();
     }
   }
 
   /** Runs one turn, and schedules the next. */
   run(): void {
-    const { dispatch, clock, signal, holdBackMs } = this.#options;
+    const { dispatcher, clock, signal, assignmentDelayMs } = this.#options;
     if (signal.aborted) return;
     const nowMs = clock.wallMs();
-    const waitMs = holdBackMs();
-    const isSwept = this.#dropDeleted({ mayReport: waitMs === 0 });
-    dispatch.advance(nowMs, MOVED_JOBS_MAX);
-    this.#isUnreadable = false;
-    let hasMoreWork = !isSwept;
+    const waitMs = assignmentDelayMs();
+    const isCleanupComplete = this.#dropDeleted({ mayReport: waitMs === 0 });
+    dispatcher.advance(nowMs, MOVED_JOBS_MAX);
+    this.#hasUnreadableRecord = false;
+    let hasMoreWork = !isCleanupComplete;
     for (let steps = 0;; steps++) {
-      if (isSwept && waitMs === 0 && !this.#assignJobs()) hasMoreWork = true;
+      if (isCleanupComplete && waitMs === 0 && !this.#assignJobs()) {
+        hasMoreWork = true;
+      }
       if (hasMoreWork || steps === SCAN_STEPS_MAX || !this.#needsScan) break;
-      this.#isUnreadable = this.#scanner.step(nowMs) === "unreadable";
-      if (this.#isUnreadable) break;
+      this.#hasUnreadableRecord = this.#scanner.step(nowMs) === "unreadable";
+      if (this.#hasUnreadableRecord) break;
     }
-    hasMoreWork ||= this.#needsScan && !this.#isUnreadable;
-    this.#sleep(hasMoreWork ? 0 : waitMs || SLEEP_MAX_MS);
+    hasMoreWork ||= this.#needsScan && !this.#hasUnreadableRecord;
+    this.#scheduleNextTurn(hasMoreWork ? 0 : waitMs || SLEEP_MAX_MS);
   }
 
   get #needsScan(): boolean {
-    return this.#wantsRecords && !this.#scanner.isAtEnd;
+    return this.#needsMoreJobs && !this.#scanner.isAtEnd;
   }
 
-  get #wantsRecords(): boolean {
-    return !this.#options.dispatch.hasReadyJob && this.#isBelowLimit(1);
+  get #needsMoreJobs(): boolean {
+    return !this.#options.dispatcher.hasReadyJob && this.#isBelowLimit(1);
   }
 
   /**
@@ -148,17 +153,17 @@ export class JobPump {
    * limit.
    */
   #isBelowLimit(factor: number): boolean {
-    const { openCount, runningCount } = this.#options.dispatch;
+    const { openCount, runningCount } = this.#options.dispatcher;
     return openCount - runningCount < factor * QUEUE_WAITING_JOBS_MAX;
   }
 
   /** Assigns the jobs that can start. Returns false if more work remains. */
   #assignJobs(): boolean {
-    const { dispatch } = this.#options;
+    const { dispatcher } = this.#options;
     const assigned = new Map<string, AssignedJob[]>();
     let [count, bytes] = [0, 0];
     for (; count < ASSIGNED_JOBS_MAX && bytes < ASSIGNED_BYTES_MAX; count++) {
-      const next = dispatch.next();
+      const next = dispatcher.next();
       if (next?.worker === undefined) break;
       const { worker } = next;
       const job = this.#read(next);
@@ -168,11 +173,11 @@ export class JobPump {
       if (jobs === undefined) assigned.set(worker, [job]);
       else jobs.push(job);
     }
-    let isDelivered = true;
+    let allDelivered = true;
     for (const [name, jobs] of assigned) {
-      isDelivered = this.#deliver(name, jobs) && isDelivered;
+      allDelivered = this.#deliver(name, jobs) && allDelivered;
     }
-    return isDelivered && count < ASSIGNED_JOBS_MAX &&
+    return allDelivered && count < ASSIGNED_JOBS_MAX &&
       bytes < ASSIGNED_BYTES_MAX;
   }
 
@@ -181,23 +186,23 @@ export class JobPump {
    * false.
    */
   #deliver(name: string, jobs: readonly AssignedJob[]): boolean {
-    const { dispatch, leases } = this.#options;
+    const { dispatcher, leases } = this.#options;
     const offsets = jobs.map(({ offset }) => offset);
     if (leases.getLink(name)?.deliver(jobs)) {
       leases.extend(name, offsets);
       return true;
     }
-    dispatch.join(name, 0);
+    dispatcher.join(name, 0);
     for (const offset of offsets) {
-      dispatch.settle(offset);
-      dispatch.release(offset);
+      dispatcher.settle(offset);
+      dispatcher.release(offset);
     }
     return false;
   }
 
   /** Reads a job's record. If it is damaged or missing here, the job is postponed. */
   #read(job: JobStatus): AssignedJob | undefined {
-    const { log, state, dispatch, clock } = this.#options;
+    const { log, state, dispatcher, clock } = this.#options;
     const { offset, attempt, attempts } = job;
     try {
       const batch = readSingleRecord(log, offset);
@@ -206,7 +211,7 @@ export class JobPump {
           offset,
           attempt,
           epoch: state.epoch,
-          isRepeated: offset < this.#inheritedEnd || job.lossCount > 0,
+          isRedelivered: offset < this.#takeoverEndOffset || job.lossCount > 0,
           appendTimeMs: batch.appendTimeMs,
           record: batch.buffer.subarray(batch.recordsStart),
         };
@@ -214,8 +219,11 @@ export class JobPump {
     } catch (error) {
       if (!isUnreadable(error)) throw error;
     }
-    dispatch.settle(offset);
-    dispatch.retry(offset, { attempts, dueMs: clock.wallMs() + REREAD_MS });
+    dispatcher.settle(offset);
+    dispatcher.retry(offset, {
+      attempts,
+      dueMs: clock.wallMs() + READ_RETRY_MS,
+    });
     return undefined;
   }
 
@@ -225,31 +233,33 @@ export class JobPump {
    * one turn.
    */
   #dropDeleted({ mayReport }: { readonly mayReport: boolean }): boolean {
-    const { log, state, dispatch, leases, writer } = this.#options;
-    const end = this.#seenStart = log.lowestOffset;
+    const { log, state, dispatcher, leases, writer } = this.#options;
+    const end = this.#lastLowestOffset = log.lowestOffset;
     const { floor } = state.finished;
-    if (end <= Math.max(floor, this.#deletedEnd)) return true;
+    if (end <= Math.max(floor, this.#reportedDeletedOffset)) return true;
     let [droppedCount, isInUse] = [0, false];
-    for (const job of dispatch.jobs()) {
+    for (const job of dispatcher.jobs()) {
       if (job.offset >= end) break;
       if (job.state === "running" || job.state === "settling") isInUse = true;
       else if (droppedCount++ === MOVED_JOBS_MAX) return false;
-      else dispatch.finish(job.offset);
+      else dispatcher.finish(job.offset);
     }
     // Nothing is written before the first worker joins, so that inspecting a
     // queue has no side effects.
     if (isInUse || !mayReport || !leases.hasHadWorker) return true;
-    this.#deletedEnd = end;
+    this.#reportedDeletedOffset = end;
     writer.write([{ kind: "deleted", offset: floor, count: end - floor }]);
     return true;
   }
 
-  #sleep(delayMaxMs: number): void {
-    const { log, dispatch, clock, signal, onFailure } = this.#options;
-    const dueInMs = Math.max(0, dispatch.nextDueMs - clock.wallMs());
-    const rereadMs = this.#isUnreadable ? REREAD_MS : SLEEP_MAX_MS;
-    this.#runAfter(Math.min(delayMaxMs, dueInMs, rereadMs));
-    if (this.#isWaitingForRecords || !this.#wantsRecords) return;
+  #scheduleNextTurn(delayMaxMs: number): void {
+    const { log, dispatcher, clock, signal, onFailure } = this.#options;
+    const dueInMs = Math.max(0, dispatcher.nextDueMs - clock.wallMs());
+    const readRetryMs = this.#hasUnreadableRecord
+      ? READ_RETRY_MS
+      : SLEEP_MAX_MS;
+    this.#runAfter(Math.min(delayMaxMs, dueInMs, readRetryMs));
+    if (this.#isWaitingForRecords || !this.#needsMoreJobs) return;
     if (!this.#scanner.isAtEnd) return;
     this.#isWaitingForRecords = true;
     log.whenReadable(toOffset(log.nextOffset), signal).then(() => {
@@ -272,9 +282,9 @@ export class JobPump {
   }
 
   /** Yields to the event loop. Throws if the queue has ended. */
-  async #pause(): Promise<void> {
+  async #yieldToEventLoop(): Promise<void> {
     const { scheduler, signal } = this.#options;
-    await new Promise<void>((resolve) => void scheduler.after(0, resolve));
+    await sleep(scheduler, 0);
     signal.throwIfAborted();
   }
 }

@@ -13,7 +13,7 @@ import type { ServedLog } from "../replica.ts";
 const STEP_BYTES_MAX = 256 * 1024;
 const STEP_RECORDS_MAX = 1_024;
 /** Steps start small, because most queues need only their first due job. */
-const STEP_RECORDS_FIRST = 64;
+const STEP_RECORDS_INITIAL = 64;
 /**
  * Maximum length of a key that is kept in full. Longer keys are hashed; a
  * collision only serializes two jobs.
@@ -30,14 +30,14 @@ export type ScanResult = "read" | "at_end" | "unreadable";
 export interface JobScannerOptions {
   readonly log: ServedLog;
   readonly state: QueueState;
-  readonly dispatch: JobDispatcher;
+  readonly dispatcher: JobDispatcher;
 }
 
 /** Tracks how far the log of one queue has been read. */
 export class JobScanner {
   readonly #options: JobScannerOptions;
   #nextOffset = 0;
-  #stepRecords = STEP_RECORDS_FIRST;
+  #recordsPerStep = STEP_RECORDS_INITIAL;
 
   constructor(options: JobScannerOptions) {
     this.#options = options;
@@ -61,7 +61,7 @@ export class JobScanner {
     if (this.isAtEnd) return "at_end";
     const batch = this.#read(this.nextOffset);
     if (batch === undefined) return "unreadable";
-    const { state, dispatch } = this.#options;
+    const { state, dispatcher } = this.#options;
     const { buffer, recordsStart } = batch;
     const cursor = new RecordCursor(buffer, {
       from: recordsStart,
@@ -73,9 +73,9 @@ export class JobScanner {
       const { attempts = 0, dueMs = readDueTime(cursor) } =
         state.failed.get(offset) ?? {};
       const key = state.isByKey ? readKey(cursor) : undefined;
-      dispatch.add({ offset, key, attempts, dueMs }, nowMs);
+      dispatcher.add({ offset, key, attempts, dueMs }, nowMs);
     }
-    this.#stepRecords = Math.min(STEP_RECORDS_MAX, 2 * this.#stepRecords);
+    this.#recordsPerStep = Math.min(STEP_RECORDS_MAX, 2 * this.#recordsPerStep);
     return "read";
   }
 
@@ -84,7 +84,9 @@ export class JobScanner {
     try {
       return log.read({
         offset: toOffset(from),
-        endOffset: toOffset(Math.min(log.nextOffset, from + this.#stepRecords)),
+        endOffset: toOffset(
+          Math.min(log.nextOffset, from + this.#recordsPerStep),
+        ),
         bytesMax: STEP_BYTES_MAX,
         headroomBytes: 0,
       });
@@ -106,11 +108,13 @@ function readKey(
 ): string | undefined {
   if (keyEnd === keyStart) return undefined;
   const key = bytes.subarray(keyStart, keyEnd);
-  if (key.length <= KEY_BYTES_MAX) return latin1(key);
-  return `${latin1(key.subarray(-KEY_BYTES_MAX))} ${key.length} ${crc32(key)}`;
+  if (key.length <= KEY_BYTES_MAX) return decodeLatin1(key);
+  return `${decodeLatin1(key.subarray(-KEY_BYTES_MAX))} ${key.length} ${
+    crc32(key)
+  }`;
 }
 
-function latin1(bytes: Uint8Array): string {
+function decodeLatin1(bytes: Uint8Array): string {
   return Reflect.apply(String.fromCharCode, undefined, bytes);
 }
 

@@ -25,13 +25,13 @@ import type { Clock, Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { QUEUE_LEASE_DEFAULT_MS } from "../../../core/limits.ts";
 import type { GroupReplica, ServedLog } from "../replica.ts";
-import { DeadLetterWriter } from "./dead_letters.ts";
+import { DeadLetterWriter } from "./dead_letter_writer.ts";
 import { JobPump } from "./job_pump.ts";
 import { OutcomeWriter, truncateReason } from "./outcome_writer.ts";
 import { WorkerLeases } from "./worker_leases.ts";
 import type { HeldJob, JobResult, WorkerLink } from "./worker_link.ts";
 
-const RETRY_MAX_MS = 3_600_000;
+const BACKOFF_MAX_MS = 3_600_000;
 
 /** The dependencies of a `LeaderQueue`. */
 export interface LeaderQueueOptions {
@@ -49,7 +49,7 @@ export interface LeaderQueueOptions {
    * The latest time, on the monotonic clock, at which an earlier leader may
    * have renewed a lease.
    */
-  readonly sinceMs: number;
+  readonly takeoverMs: number;
   /** Maximum size of a record. The default is `RECORD_BYTES_DEFAULT`. */
   readonly recordBytesMax?: number | undefined;
   readonly onEnd: () => void;
@@ -69,7 +69,7 @@ export interface JoinRequest {
 }
 
 /** The leader's decision on the jobs that a worker claims to hold. */
-export interface Claims {
+export interface ClaimResult {
   /** The jobs that the worker must stop. */
   readonly lost: number[];
   /** The jobs whose results are already committed. */
@@ -94,13 +94,13 @@ type WorkerCommand =
 export class LeaderQueue {
   readonly #options: LeaderQueueOptions;
   readonly #state: QueueState;
-  readonly #dispatch = new JobDispatcher();
+  readonly #dispatcher = new JobDispatcher();
   readonly #leases: WorkerLeases;
-  readonly #writer: OutcomeWriter;
+  readonly #outcomeWriter: OutcomeWriter;
   readonly #pump: JobPump;
-  readonly #letters: DeadLetterWriter;
+  readonly #deadLetterWriter: DeadLetterWriter;
   /** Workers that are being removed from the replicated state. */
-  readonly #leaving = new Set<string>();
+  readonly #leavingWorkers = new Set<string>();
   /** Whether all workers of earlier leaders have reconnected or expired. */
   #isRecovered = false;
   readonly #ended = new AbortController();
@@ -114,9 +114,9 @@ export class LeaderQueue {
       ...options,
       onWorkerExpired: (name, reason) => this.#expireWorker(name, reason),
       onJobsExpired: (name, offsets, reason) =>
-        this.#lose(name, offsets, reason),
+        this.#requeueLostJobs(name, offsets, reason),
     });
-    this.#writer = new OutcomeWriter({
+    this.#outcomeWriter = new OutcomeWriter({
       ...options,
       commit: (outcomes) => this.#execute({ kind: "settle", outcomes }),
       onCommitted: (outcomes) => this.#apply(outcomes),
@@ -124,24 +124,24 @@ export class LeaderQueue {
     });
     this.#pump = new JobPump({
       ...options,
-      dispatch: this.#dispatch,
+      dispatcher: this.#dispatcher,
       leases: this.#leases,
-      writer: this.#writer,
+      writer: this.#outcomeWriter,
       signal: this.#ended.signal,
-      holdBackMs: () => this.#holdBackMs(),
+      assignmentDelayMs: () => this.#assignmentDelayMs(),
       onFailure,
     });
-    this.#letters = new DeadLetterWriter({
+    this.#deadLetterWriter = new DeadLetterWriter({
       ...options,
       ref: { logId: state.logId, name: state.name },
       epoch: state.epoch,
-      letters: () => state.dead,
+      pendingJobs: () => state.dead,
       onWritten: (offset) => {
-        this.#dispatch.finish(offset);
+        this.#dispatcher.finish(offset);
         this.#pump.run();
       },
     });
-    this.#letters.writePending();
+    this.#deadLetterWriter.writePending();
   }
 
   /** Whether the queue has ended. */
@@ -161,7 +161,7 @@ export class LeaderQueue {
 
   /** Number of scanned jobs that are not due yet. */
   get delayedCount(): number {
-    return this.#dispatch.delayedCount;
+    return this.#dispatcher.delayedCount;
   }
 
   /** Whether the limit on waiting jobs prevents later ones from being read. */
@@ -171,7 +171,7 @@ export class LeaderQueue {
 
   /** The ready job with the lowest offset. */
   get firstReady(): JobStatus | undefined {
-    return this.#dispatch.firstReady;
+    return this.#dispatcher.firstReady;
   }
 
   /** Reports whether a worker is registered with this leader. */
@@ -181,38 +181,39 @@ export class LeaderQueue {
 
   /** Returns the state of a job; undefined if it is finished or not scanned yet. */
   describe(offset: number): JobStatus | undefined {
-    return this.#dispatch.get(offset);
+    return this.#dispatcher.get(offset);
   }
 
   /** Returns the jobs that one worker holds, or that all workers hold. */
-  running(name?: string): JobStatus[] {
+  listRunningJobs(name?: string): JobStatus[] {
     const names = name === undefined ? this.#state.workers.keys() : [name];
-    return [...names].flatMap((worker) => this.#dispatch.jobsHeldBy(worker));
+    return [...names].flatMap((worker) => this.#dispatcher.jobsHeldBy(worker));
   }
 
   /** Resolves when the next due job is known, or when there is nothing more to read. */
-  scanned(): Promise<void> {
-    return this.#pump.scanned();
+  waitForScan(): Promise<void> {
+    return this.#pump.waitForScan();
   }
 
   /** Registers a worker or renews it, and extends the leases of the jobs it may keep. */
-  async join(name: string, request: JoinRequest): Promise<Claims> {
+  async join(name: string, request: JoinRequest): Promise<ClaimResult> {
     const { holding, call } = request;
     const leaseMs = request.leaseMs ?? this.#leases.getLeaseMs(name) ??
       this.#state.workers.get(name) ?? QUEUE_LEASE_DEFAULT_MS;
     await this.#scanThrough(holding);
     while (
-      this.#state.workers.get(name) !== leaseMs || this.#leaving.has(name)
+      this.#state.workers.get(name) !== leaseMs ||
+      this.#leavingWorkers.has(name)
     ) {
       await this.#execute({ kind: "join", worker: name, leaseMs });
     }
     this.#ended.signal.throwIfAborted();
-    if (!this.hasWorker(name)) this.#dispatch.join(name, 0);
+    if (!this.hasWorker(name)) this.#dispatcher.join(name, 0);
     this.#leases.register(name, { leaseMs, link: call?.link });
-    if (call?.link.kind === "stream") this.#loseUnclaimed(name, holding);
-    const claims = this.#claim(name, holding);
-    if (call?.link.kind === "poll") this.#dispatch.grant(name, call.capacity);
-    else if (call !== undefined) this.#dispatch.join(name, call.capacity);
+    if (call?.link.kind === "stream") this.#requeueUnclaimedJobs(name, holding);
+    const claims = this.#resolveClaims(name, holding);
+    if (call?.link.kind === "poll") this.#dispatcher.grant(name, call.capacity);
+    else if (call !== undefined) this.#dispatcher.join(name, call.capacity);
     // The next turn is deferred, so that the caller can first tell the worker
     // which jobs it keeps.
     this.#pump.wake();
@@ -227,7 +228,10 @@ export class LeaderQueue {
 
   /** Extends the leases of all jobs of a worker, whether it knows of them or not. */
   extendAll(name: string): void {
-    this.#leases.extend(name, this.running(name).map(({ offset }) => offset));
+    this.#leases.extend(
+      name,
+      this.listRunningJobs(name).map(({ offset }) => offset),
+    );
   }
 
   /**
@@ -236,7 +240,7 @@ export class LeaderQueue {
    */
   setCapacity(name: string, link: WorkerLink, capacity: number): void {
     if (this.#leases.getLink(name) !== link) return;
-    this.#dispatch.join(name, capacity);
+    this.#dispatcher.join(name, capacity);
     if (capacity > 0) this.#pump.run();
   }
 
@@ -248,14 +252,14 @@ export class LeaderQueue {
   callEnded(
     name: string,
     link: WorkerLink,
-    how: "done" | "broken" | "unknown",
+    endReason: "done" | "broken" | "unknown",
   ): void {
     if (this.#leases.getLink(name) !== link) return;
-    this.#dispatch.join(name, 0);
-    if (how !== "done") return this.#leases.unlink(name, how);
-    for (const { offset } of this.running(name)) {
-      this.#dispatch.settle(offset);
-      this.#dispatch.release(offset);
+    this.#dispatcher.join(name, 0);
+    if (endReason !== "done") return this.#leases.unlink(name, endReason);
+    for (const { offset } of this.listRunningJobs(name)) {
+      this.#dispatcher.settle(offset);
+      this.#dispatcher.release(offset);
     }
     this.#leases.remove(name);
     this.#deregister(name);
@@ -269,7 +273,7 @@ export class LeaderQueue {
     const lost: number[] = [];
     const outcomes: Outcome[] = [];
     for (const result of results) {
-      const job = this.#dispatch.get(result.offset);
+      const job = this.#dispatcher.get(result.offset);
       if (job === undefined || !this.#mayReport(name, job, result)) {
         lost.push(result.offset);
         continue;
@@ -279,10 +283,10 @@ export class LeaderQueue {
         outcomes.push(this.#toOutcome(result, job.attempts));
         continue;
       }
-      this.#dispatch.join(name, 0);
-      this.#dispatch.release(job.offset);
+      this.#dispatcher.join(name, 0);
+      this.#dispatcher.release(job.offset);
     }
-    const written = this.#writer.write(outcomes);
+    const written = this.#outcomeWriter.write(outcomes);
     this.#pump.run();
     return { lost, written };
   }
@@ -292,12 +296,12 @@ export class LeaderQueue {
    * those that are not open. "released" makes a job due now. A worker that
    * holds one of the jobs loses it.
    */
-  async decide(results: readonly JobResult[]): Promise<number[]> {
+  async applyOperatorResults(results: readonly JobResult[]): Promise<number[]> {
     const lost: number[] = [];
     const outcomes: Outcome[] = [];
     for (const result of results) {
       const { offset } = result;
-      const job = this.#dispatch.get(offset);
+      const job = this.#dispatcher.get(offset);
       if (
         job === undefined ? !this.#isOpen(offset) : job.state === "settling"
       ) {
@@ -314,13 +318,13 @@ export class LeaderQueue {
           : this.#toOutcome(result, attempts),
       );
     }
-    await this.#writer.write(outcomes);
+    await this.#outcomeWriter.write(outcomes);
     return lost;
   }
 
   /** Commits outcomes from elsewhere, such as a backup. Restart the queue afterwards. */
   import(outcomes: readonly Outcome[]): Promise<void> {
-    return this.#writer.write(outcomes);
+    return this.#outcomeWriter.write(outcomes);
   }
 
   /**
@@ -338,18 +342,18 @@ export class LeaderQueue {
       ? reason
       : new ProglogError("unavailable", "The queue ended", { cause: reason });
     this.#ended.abort(error);
-    this.#letters.stop();
-    this.#writer.stop(error);
+    this.#deadLetterWriter.stop();
+    this.#outcomeWriter.stop(error);
     this.#leases.stop(error);
     this.#options.onEnd();
   }
 
   #scanThrough(jobs: readonly HeldJob[]): Promise<void> {
-    const open = jobs.filter((job) =>
+    const openJobs = jobs.filter((job) =>
       this.#isCurrentEpoch(job) && this.#isOpen(job.offset)
     );
     return this.#pump.scanThrough(
-      open.reduce((max, { offset }) => Math.max(max, offset), -1),
+      openJobs.reduce((max, { offset }) => Math.max(max, offset), -1),
     );
   }
 
@@ -368,15 +372,22 @@ export class LeaderQueue {
   }
 
   /** Takes back the jobs that a worker does not know of, as after a lost response. */
-  #loseUnclaimed(name: string, holding: readonly HeldJob[]): void {
+  #requeueUnclaimedJobs(name: string, holding: readonly HeldJob[]): void {
     const claimed = new Set(holding.map(({ offset }) => offset));
-    const offsets = this.running(name).map(({ offset }) => offset)
+    const offsets = this.listRunningJobs(name).map(({ offset }) => offset)
       .filter((offset) => !claimed.has(offset));
-    this.#dispatch.join(name, 0);
-    this.#lose(name, offsets, `worker ${name} reconnected without the job`);
+    this.#dispatcher.join(name, 0);
+    this.#requeueLostJobs(
+      name,
+      offsets,
+      `worker ${name} reconnected without the job`,
+    );
   }
 
-  #claim(name: string, holding: readonly HeldJob[]): Omit<Claims, "leaseMs"> {
+  #resolveClaims(
+    name: string,
+    holding: readonly HeldJob[],
+  ): Omit<ClaimResult, "leaseMs"> {
     const verdicts = {
       kept: [] as number[],
       lost: [] as number[],
@@ -401,7 +412,7 @@ export class LeaderQueue {
     const hasFailed =
       (this.#state.failed.get(offset)?.attempts ?? 0) >= attempt;
     if (hasFailed && !isRunning && outcome !== "done") return "settled";
-    return this.#dispatch.claim(name, job) ? "kept" : "lost";
+    return this.#dispatcher.claim(name, job) ? "kept" : "lost";
   }
 
   #mayReport(name: string, job: JobStatus, result: JobResult): boolean {
@@ -419,12 +430,12 @@ export class LeaderQueue {
    */
   #detach({ offset, worker }: JobStatus): void {
     if (worker !== undefined) this.#leases.release(worker, offset);
-    this.#dispatch.settle(offset);
+    this.#dispatcher.settle(offset);
   }
 
   /** Like `#detach`, but also notifies the worker that it has lost the job. */
   #revoke(offset: number): void {
-    const job = this.#dispatch.get(offset);
+    const job = this.#dispatcher.get(offset);
     if (job === undefined || job.state === "settling") return;
     const { worker } = job;
     this.#detach(job);
@@ -446,20 +457,24 @@ export class LeaderQueue {
     // The exponent is bounded, because 0 times Infinity is not a number.
     const backoffMs = Math.min(
       retryMs * 2 ** Math.min(attempts - 1, 32),
-      RETRY_MAX_MS,
+      BACKOFF_MAX_MS,
     );
     const dueMs = this.#options.clock.wallMs() + (retryAfterMs ?? backoffMs);
-    const safeMs = Math.min(Math.ceil(dueMs), Number.MAX_SAFE_INTEGER);
-    return { kind: "retry", offset, attempts, dueMs: safeMs, reason };
+    const clampedDueMs = Math.min(Math.ceil(dueMs), Number.MAX_SAFE_INTEGER);
+    return { kind: "retry", offset, attempts, dueMs: clampedDueMs, reason };
   }
 
   /** Returns jobs that a worker has lost to the queue. */
-  #lose(name: string, offsets: readonly number[], reason: string): void {
+  #requeueLostJobs(
+    name: string,
+    offsets: readonly number[],
+    reason: string,
+  ): void {
     const outcomes: Outcome[] = [];
-    const lost = this.#dispatch.markLost(name, offsets);
+    const lost = this.#dispatcher.markLost(name, offsets);
     for (const { job, countsAsAttempt } of lost) {
       const { offset, attempts } = job;
-      if (!countsAsAttempt) this.#dispatch.release(offset);
+      if (!countsAsAttempt) this.#dispatcher.release(offset);
       else {
         const failure = {
           offset,
@@ -470,21 +485,25 @@ export class LeaderQueue {
         outcomes.push(this.#toOutcome(failure, attempts));
       }
     }
-    this.#writer.write(outcomes);
+    this.#outcomeWriter.write(outcomes);
     this.#pump.wake();
   }
 
   #expireWorker(name: string, reason: string): void {
-    this.#lose(name, this.running(name).map(({ offset }) => offset), reason);
+    this.#requeueLostJobs(
+      name,
+      this.listRunningJobs(name).map(({ offset }) => offset),
+      reason,
+    );
     this.#deregister(name);
   }
 
   /** Removes a worker from the replicated state, so that the next leader does not wait. */
   #deregister(name: string): void {
-    this.#dispatch.leave(name);
-    this.#leaving.add(name);
+    this.#dispatcher.leave(name);
+    this.#leavingWorkers.add(name);
     this.#execute({ kind: "leave", worker: name })
-      .finally(() => this.#leaving.delete(name))
+      .finally(() => this.#leavingWorkers.delete(name))
       .then(() => this.#pump.run())
       .catch((error) => this.end(error));
   }
@@ -495,12 +514,12 @@ export class LeaderQueue {
       // the meantime.
       if (outcome.kind !== "deleted") this.#revoke(outcome.offset);
       // A dead job blocks its key until its dead letter is written.
-      if (outcome.kind === "done") this.#dispatch.finish(outcome.offset);
+      if (outcome.kind === "done") this.#dispatcher.finish(outcome.offset);
       if (outcome.kind === "retry") {
-        this.#dispatch.retry(outcome.offset, outcome);
+        this.#dispatcher.retry(outcome.offset, outcome);
       }
     }
-    this.#letters.writePending();
+    this.#deadLetterWriter.writePending();
     this.#pump.run();
   }
 
@@ -508,17 +527,17 @@ export class LeaderQueue {
    * Returns how long rule 2 still suspends assignments. After that, removes the
    * workers that have not reconnected.
    */
-  #holdBackMs(): number {
+  #assignmentDelayMs(): number {
     if (this.#isRecovered) return 0;
-    const { clock, sinceMs } = this.#options;
-    const absent = [...this.#state.workers]
+    const { clock, takeoverMs } = this.#options;
+    const absentWorkers = [...this.#state.workers]
       .filter(([name]) => !this.hasWorker(name));
-    const leasesMs = absent.map(([, leaseMs]) => leaseMs);
-    const waitMs = sinceMs + Math.max(-Infinity, ...leasesMs) -
+    const leaseDurationsMs = absentWorkers.map(([, leaseMs]) => leaseMs);
+    const waitMs = takeoverMs + Math.max(-Infinity, ...leaseDurationsMs) -
       clock.monotonicMs();
     if (waitMs > 0) return waitMs;
     this.#isRecovered = true;
-    for (const [name] of absent) this.#deregister(name);
+    for (const [name] of absentWorkers) this.#deregister(name);
     return 0;
   }
 

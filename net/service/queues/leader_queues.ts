@@ -27,12 +27,12 @@ export class LeaderQueues {
   readonly #options: LeaderQueuesOptions;
   readonly #queues = new Map<string, LeaderQueue>();
   /** Aborted when this node stops leading; undefined while it does not lead. */
-  #leading: AbortController | undefined;
+  #leadership: AbortController | undefined;
   /**
    * When this node became leader, or last ended a queue whose workers may still
    * hold jobs.
    */
-  #sinceMs = 0;
+  #takeoverMs = 0;
 
   constructor(options: LeaderQueuesOptions) {
     this.#options = options;
@@ -46,9 +46,9 @@ export class LeaderQueues {
       const message = "This agent is no longer the leader: connect again";
       return this.#endAll(new ProglogError("not_leader", message));
     }
-    if (this.#leading !== undefined) return;
-    this.#leading = new AbortController();
-    this.#sinceMs = clock.monotonicMs();
+    if (this.#leadership !== undefined) return;
+    this.#leadership = new AbortController();
+    this.#takeoverMs = clock.monotonicMs();
     for (const state of replica.queues.values()) {
       if (state.dead.length > 0) this.open(state);
     }
@@ -72,9 +72,11 @@ export class LeaderQueues {
     const queue = new LeaderQueue({
       ...{ state, replica, log, findLog, logName, clock, scheduler },
       recordBytesMax: this.#options.recordBytesMax,
-      sinceMs: this.#leading ? this.#sinceMs : clock.monotonicMs(),
+      takeoverMs: this.#leadership ? this.#takeoverMs : clock.monotonicMs(),
       onEnd: () => {
-        if (queue.state.workers.size > 0) this.#sinceMs = clock.monotonicMs();
+        if (queue.state.workers.size > 0) {
+          this.#takeoverMs = clock.monotonicMs();
+        }
         if (this.#queues.get(key) === queue) this.#queues.delete(key);
       },
     });
@@ -88,16 +90,16 @@ export class LeaderQueues {
    */
   async scanAll(): Promise<void> {
     const { replica, log } = this.#options;
-    const signal = this.#leading?.signal;
-    const closed = [...replica.queues.values()].filter((state) =>
+    const signal = this.#leadership?.signal;
+    const unopenedQueues = [...replica.queues.values()].filter((state) =>
       !this.get(state) && !isInternal(state)
     );
-    if (signal === undefined || closed.length === 0) return;
+    if (signal === undefined || unopenedQueues.length === 0) return;
     try {
       await log("default")?.readBarrier("leader", signal);
-      for (const ref of closed) {
+      for (const ref of unopenedQueues) {
         const state = replica.queues.get(ref);
-        if (state && !signal.aborted) await this.open(state).scanned();
+        if (state && !signal.aborted) await this.open(state).waitForScan();
       }
     } catch (error) {
       if (!isProglogError(error)) throw error;
@@ -111,7 +113,7 @@ export class LeaderQueues {
   }
 
   /** Must be called after a cursor was reset or deleted. */
-  changed(ref: CursorRef): void {
+  cursorChanged(ref: CursorRef): void {
     const { queues, cursors } = this.#options.replica;
     const queue = this.get(ref);
     if (queue === undefined || queue.state === queues.get(ref)) return;
@@ -134,8 +136,8 @@ export class LeaderQueues {
   }
 
   #endAll(reason: ProglogError): void {
-    this.#leading?.abort();
-    this.#leading = undefined;
+    this.#leadership?.abort();
+    this.#leadership = undefined;
     for (const queue of [...this.#queues.values()]) queue.end(reason);
   }
 }

@@ -28,15 +28,15 @@ export type QueueOptions = Plain<QueueOptionsMessage>;
 /** Returns the state of an existing queue. Throws `not_found`. */
 export function findQueue(
   group: Group,
-  open: OpenLog,
+  openedLog: OpenLog,
   name: string,
 ): QueueState {
-  const state = group.replica.queues.get(cursorRef(open, name));
+  const state = group.replica.queues.get(cursorRef(openedLog, name));
   if (state !== undefined) return state;
   throw new ProglogError(
     "not_found",
-    `There is no queue "${name}" on log "${open.name}"`,
-    { details: { log: open.name, queue: name } },
+    `There is no queue "${name}" on log "${openedLog.name}"`,
+    { details: { log: openedLog.name, queue: name } },
   );
 }
 
@@ -49,7 +49,7 @@ export function authorizeQueue(
   const createdBy = replica.cursors.get(state)?.createdBy ?? "";
   authorizeOwner(guard, call.peer, {
     log,
-    what: `queue "${state.name}"`,
+    description: `queue "${state.name}"`,
     createdBy,
   });
 }
@@ -71,32 +71,33 @@ export function requireOptions(
  */
 export async function openQueue(
   group: Group,
-  open: OpenLog,
+  openedLog: OpenLog,
   { options, call }: {
     readonly options: QueueOptions;
     readonly call: Call;
   },
 ): Promise<LeaderQueue> {
   const { replica, consumers } = group;
-  const ref = cursorRef(open, options.queue);
+  const ref = cursorRef(openedLog, options.queue);
   const existing = replica.queues.get(ref);
   const settings = parseSettings(options);
   const changes = existing === undefined
     ? []
     : changedSettings(existing, settings);
-  if (existing === undefined) checkCursorIsFree(group, open, options.queue);
-  else if (changes.length === 0) return consumers.queues.open(existing);
-  else authorizeQueue(group, open, { state: existing, call });
+  if (existing === undefined) {
+    checkCursorNotLeased(group, openedLog, options.queue);
+  } else if (changes.length === 0) return consumers.queues.open(existing);
+  else authorizeQueue(group, openedLog, { state: existing, call });
   const response = await executeCommand(replica, {
     section: QUEUES,
     bytes: encodeQueueCommand({
       ...{ kind: "open", ...ref, ...settings },
-      offset: existing === undefined ? resolvePosition(open, options) : 0,
+      offset: existing === undefined ? resolvePosition(openedLog, options) : 0,
       createdBy: call.peer.subject ?? "",
     }),
   });
   if (changes.includes("isByKey")) consumers.queues.restart(ref);
-  const state = findQueue(group, open, options.queue);
+  const state = findQueue(group, openedLog, options.queue);
   const epoch = new ByteReader(response, "an epoch").varint();
   if (state.epoch === epoch) return consumers.queues.open(state);
   throw new ProglogError(
@@ -131,7 +132,7 @@ function changedSettings(
   );
 }
 
-function checkCursorIsFree(
+function checkCursorNotLeased(
   group: Group,
   { state }: OpenLog,
   name: string,

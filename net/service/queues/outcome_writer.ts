@@ -16,9 +16,9 @@ import { COMMAND_BYTES_MAX } from "../../../core/limits.ts";
 import type { GroupReplica } from "../replica.ts";
 
 /** Upper bound of a command's size without its outcomes. */
-const COMMAND_HEAD_BYTES = 512;
+const COMMAND_OVERHEAD_BYTES = 512;
 /** Delay before the feature level is requested again after a rejection. */
-const RAISE_RETRY_MS = 5_000;
+const UPGRADE_RETRY_MS = 5_000;
 const REASON_BYTES_MAX = 255;
 
 /** The dependencies of an `OutcomeWriter`. */
@@ -35,12 +35,12 @@ export interface OutcomeWriterOptions {
 /** Batches and commits the outcomes of one queue. */
 export class OutcomeWriter {
   readonly #options: OutcomeWriterOptions;
-  #waiting: Outcome[] = [];
+  #pendingOutcomes: Outcome[] = [];
   /** Settles with the commit of `#waiting`. */
   #committed = createHandledDeferred();
   #isWriting = false;
   #failure: ProglogError | undefined;
-  #raiseAtMs = -Infinity;
+  #nextUpgradeAttemptMs = -Infinity;
 
   constructor(options: OutcomeWriterOptions) {
     this.#options = options;
@@ -51,7 +51,7 @@ export class OutcomeWriter {
     if (outcomes.length === 0) return Promise.resolve();
     const { promise } = this.#committed;
     if (this.#failure !== undefined) return promise;
-    for (const outcome of outcomes) this.#waiting.push(outcome);
+    for (const outcome of outcomes) this.#pendingOutcomes.push(outcome);
     if (!this.#isWriting) this.#run().catch(this.#options.onFailure);
     return promise;
   }
@@ -59,15 +59,15 @@ export class OutcomeWriter {
   /** Rejects all outcomes that are not in flight, and later ones. */
   stop(reason: ProglogError): void {
     this.#failure = reason;
-    this.#waiting = [];
+    this.#pendingOutcomes = [];
     this.#committed.reject(reason);
   }
 
   async #run(): Promise<void> {
     this.#isWriting = true;
-    while (this.#waiting.length > 0) {
-      const [outcomes, committed] = [this.#waiting, this.#committed];
-      this.#waiting = [];
+    while (this.#pendingOutcomes.length > 0) {
+      const [outcomes, committed] = [this.#pendingOutcomes, this.#committed];
+      this.#pendingOutcomes = [];
       this.#committed = createHandledDeferred();
       await this.#commit(outcomes).then(committed.resolve, committed.reject);
       // A worker must receive the confirmation of its result before it can get
@@ -82,7 +82,7 @@ export class OutcomeWriter {
     const isSupported = !outcomes.some(requiresJobHistory) ||
       await this.#enableHistory();
     const stored = isSupported ? outcomes : outcomes.map(withoutJobHistory);
-    for (const part of splitIntoCommands(mergeDone(stored))) {
+    for (const part of splitIntoCommands(mergeDoneOutcomes(stored))) {
       await this.#options.commit(part);
     }
   }
@@ -94,7 +94,7 @@ export class OutcomeWriter {
   async #enableHistory(): Promise<boolean> {
     const { replica, clock } = this.#options;
     if (replica.features.level >= FEATURES.jobHistory.level) return true;
-    if (clock.monotonicMs() < this.#raiseAtMs) return false;
+    if (clock.monotonicMs() < this.#nextUpgradeAttemptMs) return false;
     try {
       await replica.featureGate.require(FEATURES.jobHistory);
       return true;
@@ -102,7 +102,7 @@ export class OutcomeWriter {
       // A pinned level or an older member prevents the raise. Jobs continue
       // without history.
       if (!isProglogError(error)) throw error;
-      this.#raiseAtMs = clock.monotonicMs() + RAISE_RETRY_MS;
+      this.#nextUpgradeAttemptMs = clock.monotonicMs() + UPGRADE_RETRY_MS;
       return false;
     }
   }
@@ -124,7 +124,7 @@ function createHandledDeferred(): PromiseWithResolvers<void> {
 }
 
 /** Merges consecutive jobs that are done into one outcome. */
-function mergeDone(outcomes: readonly Outcome[]): Outcome[] {
+function mergeDoneOutcomes(outcomes: readonly Outcome[]): Outcome[] {
   const done = outcomes
     .flatMap((outcome) => outcome.kind === "done" ? outcome : [])
     .sort((a, b) => a.offset - b.offset);
@@ -141,13 +141,13 @@ function* splitIntoCommands(
   outcomes: readonly Outcome[],
 ): Generator<Outcome[]> {
   let part: Outcome[] = [];
-  let bytes = COMMAND_HEAD_BYTES;
+  let bytes = COMMAND_OVERHEAD_BYTES;
   for (const outcome of outcomes) {
     const size = outcomeBytesMax(outcome);
     if (bytes + size > COMMAND_BYTES_MAX) {
       yield part;
       part = [];
-      bytes = COMMAND_HEAD_BYTES;
+      bytes = COMMAND_OVERHEAD_BYTES;
     }
     part.push(outcome);
     bytes += size;

@@ -5,8 +5,8 @@ import { openLog } from "../consumers/open_cursor.ts";
 import { parseName } from "../guard.ts";
 import type { Group } from "../group.ts";
 import {
-  grantedCapacity,
-  grantedLease,
+  clampCapacity,
+  clampLeaseMs,
   type SettleJobsRequest,
   type TakeJobsRequest,
   type WorkerUpdate,
@@ -17,7 +17,7 @@ import {
   openQueue,
   requireOptions,
 } from "./open_queue.ts";
-import { accessCheck } from "./work_stream.ts";
+import { createAccessCheck } from "./work_stream.ts";
 import type { AssignedJob, WorkerLink } from "./worker_link.ts";
 
 const WAIT_MAX_MS = 60_000;
@@ -29,18 +29,18 @@ export async function takeJobs(
   request: TakeJobsRequest,
 ): Promise<WorkerUpdate> {
   const options = requireOptions(request);
-  const worker = parseName(request.worker, { of: "worker" });
+  const worker = parseName(request.worker, { kind: "worker" });
   const log = openLog(group, options.log, call);
   const queue = await openQueue(group, log, { options, call });
   const poll = new Poll(
-    accessCheck(group, { name: log.name, queue, call }),
+    createAccessCheck(group, { name: log.name, queue, call }),
     () => queue.callEnded(worker, poll, "unknown"),
   );
   const { holding } = request;
   const { lost, settled, leaseMs } = await queue.join(worker, {
     holding,
-    leaseMs: grantedLease(request.leaseMs),
-    call: { link: poll, capacity: grantedCapacity(request.count || 1) },
+    leaseMs: clampLeaseMs(request.leaseMs),
+    call: { link: poll, capacity: clampCapacity(request.count || 1) },
   });
   poll.lost.push(...lost, ...settled);
   const stop = (): void => void poll.deliver([]);
@@ -56,7 +56,7 @@ export async function takeJobs(
   try {
     if (call.signal.aborted) stop();
     // Even a request that does not wait gets the jobs that are due.
-    await Promise.race([queue.scanned(), poll.jobs]);
+    await Promise.race([queue.waitForScan(), poll.jobs]);
     cancelTimer = group.consumers.scheduler.after(waitMs, stop);
     return {
       jobs: await poll.jobs,
@@ -134,13 +134,13 @@ export async function settleJobs(
   const queue = group.consumers.queues.open(state);
   if (request.worker === "") {
     authorizeQueue(group, log, { state, call });
-    return { lost: await queue.decide(results), leaseMs: 0 };
+    return { lost: await queue.applyOperatorResults(results), leaseMs: 0 };
   }
-  const worker = parseName(request.worker, { of: "worker" });
+  const worker = parseName(request.worker, { kind: "worker" });
   const { holding = [] } = request;
   // A result claims its job only for a worker that may come from an earlier leader.
-  const isNew = !queue.hasWorker(worker);
-  const claimed = isNew ? [...holding, ...results] : holding;
+  const isNewWorker = !queue.hasWorker(worker);
+  const claimed = isNewWorker ? [...holding, ...results] : holding;
   const claims = await queue.join(worker, { holding: claimed });
   if (request.holding === undefined) queue.extendAll(worker);
   const settled = new Set(claims.settled);
@@ -149,9 +149,9 @@ export async function settleJobs(
     results.filter(({ offset }) => !settled.has(offset)),
   );
   await written;
-  const gone = new Set([...claims.lost, ...claims.settled]);
-  const lostHeld = holding.flatMap(({ offset }) =>
-    gone.has(offset) ? offset : []
+  const endedOffsets = new Set([...claims.lost, ...claims.settled]);
+  const lostHeldOffsets = holding.flatMap(({ offset }) =>
+    endedOffsets.has(offset) ? offset : []
   );
-  return { lost: [...lost, ...lostHeld], leaseMs: claims.leaseMs };
+  return { lost: [...lost, ...lostHeldOffsets], leaseMs: claims.leaseMs };
 }

@@ -38,7 +38,7 @@ import { truncateReason } from "./outcome_writer.ts";
 import { settleJobs, takeJobs } from "./poll.ts";
 import { computeQueueStats } from "./queue_stats.ts";
 import { retentionHeldMs } from "./retention_hold.ts";
-import { work } from "./work_stream.ts";
+import { serveWorkStream } from "./work_stream.ts";
 
 /** The operations on work queues. All of them run on the leader. */
 export interface QueueOperations extends JobOperations {
@@ -56,7 +56,7 @@ export interface QueueOperations extends JobOperations {
 export function queueOperations(dispatcher: Dispatcher): QueueOperations {
   const { node } = dispatcher;
   const { method } = Queues;
-  const letterCounts = new DeadLetterCounts(node.groupFor(ANY_LOG));
+  const deadLetterCounts = new DeadLetterCounts(node.getGroup(ANY_LOG));
   const authorize = (
     call: Call,
     { log }: { readonly log?: string | undefined },
@@ -69,7 +69,7 @@ export function queueOperations(dispatcher: Dispatcher): QueueOperations {
     ...jobOperations(dispatcher),
     work: dispatcher.duplex(
       { method: method.work, responseBytes },
-      (call, requests, sink) => work(node, call, { requests, sink }),
+      (call, requests, sink) => serveWorkStream(node, call, { requests, sink }),
     ),
     takeJobs: dispatcher.onLeader<TakeJobsRequest, WorkResponse>({
       method: method.takeJobs,
@@ -99,13 +99,15 @@ export function queueOperations(dispatcher: Dispatcher): QueueOperations {
         const queues = [];
         for (const state of [...group.replica.queues.values()]) {
           queues.push(
-            ...await describeQueue(group, state, { call, only: log }),
+            ...await describeQueue(group, state, { call, logFilter: log }),
           );
         }
         queues.sort((a, b) =>
           `${a.log} ${a.name}` < `${b.log} ${b.name}` ? -1 : 1
         );
-        return { queues: await letterCounts.addTo(queues, call.signal) };
+        return {
+          queues: await deadLetterCounts.addCounts(queues, call.signal),
+        };
       },
     }),
   };
@@ -154,11 +156,12 @@ function parseProgress(
     })),
   ];
   for (const outcome of outcomes) {
-    const last = outcome.offset + ("count" in outcome ? outcome.count - 1 : 0);
-    if (last < log.nextOffset) continue;
+    const lastOffset = outcome.offset +
+      ("count" in outcome ? outcome.count - 1 : 0);
+    if (lastOffset < log.nextOffset) continue;
     throw new ProglogError(
       "offset_out_of_range",
-      `Cannot import job ${last}: log "${name}" ends at ${log.nextOffset}`,
+      `Cannot import job ${lastOffset}: log "${name}" ends at ${log.nextOffset}`,
     );
   }
   return outcomes;
@@ -171,9 +174,9 @@ function parseProgress(
 async function describeQueue(
   group: Group,
   state: QueueState,
-  { call, only }: {
+  { call, logFilter }: {
     readonly call: Call;
-    readonly only: string | undefined;
+    readonly logFilter: string | undefined;
   },
 ) {
   const { replica, consumers: { queues, clock, timeSlicer } } = group;
@@ -181,31 +184,31 @@ async function describeQueue(
   await timeSlicer.yieldIfDue();
   const name = replica.logs.get(state.logId)?.name;
   if (name === undefined || replica.queues.get(state) !== state) return [];
-  if (only !== undefined && (only || "default") !== name) return [];
-  let open: OpenLog;
+  if (logFilter !== undefined && (logFilter || "default") !== name) return [];
+  let openedLog: OpenLog;
   try {
-    open = openLog(group, name, call);
+    openedLog = openLog(group, name, call);
   } catch (error) {
     if (isProglogError(error, "permission_denied")) return [];
     throw error;
   }
   const queue = queues.open(state);
-  await queue.scanned();
-  const facts = computeQueueStats({
+  await queue.waitForScan();
+  const stats = computeQueueStats({
     state,
-    log: open.log,
+    log: openedLog.log,
     queue,
     nowMs: clock.wallMs(),
   });
-  const { oldest } = facts;
+  const { oldest } = stats;
   return [{
     ...state,
-    ...facts,
+    ...stats,
     log: name,
     byKey: state.isByKey,
     retentionHeldMs: retentionHeldMs(replica, {
       state,
-      log: open.log,
+      log: openedLog.log,
       nowMs: clock.wallMs(),
     }),
     oldestOffset: oldest?.offset,

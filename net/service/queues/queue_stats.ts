@@ -10,7 +10,7 @@ import { readSingleRecord, type ServedLog } from "../replica.ts";
 import type { LeaderQueue } from "./leader_queue.ts";
 
 /** The inputs of `computeQueueStats`. */
-export interface QueueView {
+export interface QueueStatsInput {
   readonly state: QueueState;
   readonly log: ServedLog;
   /**
@@ -24,10 +24,10 @@ export interface QueueView {
  * Returns the statistics of a queue on the leader. Throws if the oldest job is
  * unreadable.
  */
-export function computeQueueStats(view: QueueView): QueueStats {
-  const { state, log, queue } = view;
+export function computeQueueStats(input: QueueStatsInput): QueueStats {
+  const { state, log, queue } = input;
   const { finished } = state;
-  const running = queue?.running().map(({ offset }) => offset) ?? [];
+  const running = queue?.listRunningJobs().map(({ offset }) => offset) ?? [];
   const trimmedCount = finished.countOpenBelow(log.lowestOffset);
   const open = Math.max(
     0,
@@ -35,7 +35,7 @@ export function computeQueueStats(view: QueueView): QueueStats {
   );
   // These jobs are deleted from the log, but may still complete or get a dead
   // letter.
-  const savedCount = [...running, ...state.deadOffsets]
+  const recoverableCount = [...running, ...state.deadOffsets]
     .filter((offset) => offset < log.lowestOffset && !finished.has(offset))
     .length;
   return {
@@ -45,9 +45,9 @@ export function computeQueueStats(view: QueueView): QueueStats {
     failed: state.failed.size,
     delayed: queue?.delayedCount ?? 0,
     dead: state.deadLetterCount,
-    deleted: state.deletedCount + trimmedCount - savedCount,
+    deleted: state.deletedCount + trimmedCount - recoverableCount,
     isAtLimit: queue?.isAtLimit ?? false,
-    oldest: open === 0 ? undefined : findOldest(view, running),
+    oldest: open === 0 ? undefined : findOldest(input, running),
   };
 }
 
@@ -56,10 +56,10 @@ export function computeQueueStats(view: QueueView): QueueStats {
  * and ready ones. A blocked job always follows one of those.
  */
 function findOldest(
-  view: QueueView,
+  input: QueueStatsInput,
   running: readonly number[],
 ): OldestJob | undefined {
-  const { state, log, queue, nowMs } = view;
+  const { state, log, queue, nowMs } = input;
   const findLowest = (offsets: Iterable<number>): number => {
     let lowest = Infinity;
     for (const offset of offsets) {
@@ -67,13 +67,13 @@ function findOldest(
     }
     return lowest;
   };
-  const due = [
+  const dueOffsets = [
     findLowest(running),
     findLowest(state.failed.keys()),
     queue?.firstReady?.offset ?? Infinity,
   ].filter((offset) => offset < Infinity);
-  const candidates = due.length > 0
-    ? due
+  const candidates = dueOffsets.length > 0
+    ? dueOffsets
     : [state.finished.nextOpenOffset(log.lowestOffset)];
   return candidates.map((offset) => ({
     offset,

@@ -1,7 +1,7 @@
 /** Measures how far a queue holds back the age limit of its log. */
 import { effectiveLimits } from "../../../core/cluster/retention.ts";
 import { type GroupReplica, readSingleRecord } from "../replica.ts";
-import type { QueueView } from "./queue_stats.ts";
+import type { QueueStatsInput } from "./queue_stats.ts";
 
 /**
  * Returns how long the first open job has been kept beyond the age limit, or 0. Throws
@@ -9,16 +9,16 @@ import type { QueueView } from "./queue_stats.ts";
  */
 export function retentionHeldMs(
   { logs, retention }: Pick<GroupReplica, "logs" | "retention">,
-  { state, log, nowMs }: Omit<QueueView, "queue">,
+  { state, log, nowMs }: Omit<QueueStatsInput, "queue">,
 ): number {
-  const settings = logs.get(state.logId);
-  const ageMaxMs = settings
-    ? effectiveLimits(settings, retention).ageMaxMs
+  const logState = logs.get(state.logId);
+  const ageMaxMs = logState
+    ? effectiveLimits(logState, retention).ageMaxMs
     : Infinity;
   if (ageMaxMs === Infinity) return 0;
-  const first = readSingleRecord(
+  const firstOpenJob = readSingleRecord(
     log,
     state.finished.nextOpenOffset(log.lowestOffset),
   );
-  return Math.max(0, nowMs - (first?.appendTimeMs ?? nowMs) - ageMaxMs);
+  return Math.max(0, nowMs - (firstOpenJob?.appendTimeMs ?? nowMs) - ageMaxMs);
 }

@@ -10,10 +10,10 @@ import { routeStream } from "../relay.ts";
 import type { Group } from "../group.ts";
 import { checkLogId, ReadAccess } from "../read_access.ts";
 import {
-  grantedCapacity,
-  grantedLease,
+  clampCapacity,
+  clampLeaseMs,
+  type OpenWorkRequest,
   type WorkerUpdate,
-  type WorkOpen,
   type WorkRequest,
   type WorkResponse,
 } from "./worker_messages.ts";
@@ -23,7 +23,7 @@ import { openQueue, requireOptions } from "./open_queue.ts";
 import type { AssignedJob, JobResult, WorkerLink } from "./worker_link.ts";
 
 /** Serves a worker at the leader, or relays its stream there. */
-export async function work(
+export async function serveWorkStream(
   node: Node,
   call: Call,
   { requests, sink }: {
@@ -31,15 +31,21 @@ export async function work(
     readonly sink: Sink<WorkResponse>;
   },
 ): Promise<void> {
-  const rest = requests[Symbol.asyncIterator]();
-  const next = await rest.next();
+  const remainingRequests = requests[Symbol.asyncIterator]();
+  const next = await remainingRequests.next();
   if (next.done) return;
-  const first = next.value;
-  const { open, capacity } = first;
+  const firstRequest = next.value;
+  const { open, capacity } = firstRequest;
   const options = requireOptions(open);
   const name = authorizeRead(node, options.log, call);
-  const group = node.groupFor(name);
-  const stream = { method: Queues.method.work, log: name, first, rest, sink };
+  const group = node.getGroup(name);
+  const stream = {
+    method: Queues.method.work,
+    log: name,
+    firstRequest,
+    remainingRequests,
+    sink,
+  };
   const route = await routeStream(group, call, stream);
   if (route === "relayed" || open === undefined) return;
   checkLogId(group, { name, id: open.logId || undefined }, call.peer);
@@ -49,16 +55,16 @@ export async function work(
     throw queueDeletedError(ref);
   }
   const queue = await openQueue(group, log, { options, call });
-  const checkAccess = accessCheck(group, { name, queue, call });
+  const checkAccess = createAccessCheck(group, { name, queue, call });
   await new WorkerCall({ queue, open, sink, call, checkAccess })
-    .run(rest, capacity ?? (open.capacity || 1));
+    .run(remainingRequests, capacity ?? (open.capacity || 1));
 }
 
 /**
  * Returns a function that throws once the caller may no longer read a queue's log
  * under `name`: `not_found` after a rename or deletion.
  */
-export function accessCheck(
+export function createAccessCheck(
   group: Group,
   { name, queue, call }: {
     readonly name: string;
@@ -83,7 +89,7 @@ export function accessCheck(
 
 interface WorkerCallOptions {
   readonly queue: LeaderQueue;
-  readonly open: WorkOpen;
+  readonly open: OpenWorkRequest;
   readonly sink: Sink<WorkResponse>;
   readonly call: Call;
   readonly checkAccess: () => void;
@@ -104,7 +110,7 @@ class WorkerCall implements WorkerLink {
 
   constructor(options: WorkerCallOptions) {
     this.#options = options;
-    this.#worker = parseName(options.open.worker, { of: "worker" });
+    this.#worker = parseName(options.open.worker, { kind: "worker" });
     this.#ended.promise.catch(() => undefined);
   }
 
@@ -113,13 +119,13 @@ class WorkerCall implements WorkerLink {
     capacity: number,
   ): Promise<void> {
     const { queue, open, call } = this.#options;
-    this.#capacity = grantedCapacity(capacity);
+    this.#capacity = clampCapacity(capacity);
     const { lost, settled, leaseMs } = await queue.join(this.#worker, {
       holding: open.holding,
-      leaseMs: grantedLease(open.leaseMs),
+      leaseMs: clampLeaseMs(open.leaseMs),
       call: { link: this, capacity: 0 },
     });
-    let isDone = false;
+    let endedCleanly = false;
     try {
       this.#send({
         ready: true,
@@ -129,22 +135,25 @@ class WorkerCall implements WorkerLink {
         settled,
       });
       this.#updateCapacity();
-      await Promise.race([this.#listen(messages), this.#ended.promise]);
-      isDone = !call.isClosed;
+      await Promise.race([
+        this.#receiveRequests(messages),
+        this.#ended.promise,
+      ]);
+      endedCleanly = !call.isClosed;
     } finally {
-      const broken = call.peer.isForwarded ? "unknown" : "broken";
+      const abortReason = call.peer.isForwarded ? "unknown" : "broken";
       const isDrained = this.#drainError !== undefined && this.#isIdle;
       queue.callEnded(
         this.#worker,
         this,
-        isDone || isDrained ? "done" : broken,
+        endedCleanly || isDrained ? "done" : abortReason,
       );
     }
   }
 
   deliver(jobs: readonly AssignedJob[]): boolean {
     const { sink } = this.#options;
-    if (!this.#hasAccess() || this.#options.call.isClosed) return false;
+    if (!this.#verifyAccess() || this.#options.call.isClosed) return false;
     if (this.#send({ jobs })) return true;
     this.#isThrottled = true;
     this.#updateCapacity();
@@ -160,7 +169,7 @@ class WorkerCall implements WorkerLink {
   }
 
   logChanged(): void {
-    this.#hasAccess();
+    this.#verifyAccess();
   }
 
   end(reason: ProglogError): void {
@@ -168,12 +177,12 @@ class WorkerCall implements WorkerLink {
   }
 
   /** Resolves when the worker has ended its side and all its results are confirmed. */
-  async #listen(messages: AsyncIterator<WorkRequest>): Promise<void> {
+  async #receiveRequests(messages: AsyncIterator<WorkRequest>): Promise<void> {
     for (;;) {
       const { done, value } = await messages.next();
       if (done) return await this.#confirmed;
       this.#receive(value);
-      this.#hasAccess();
+      this.#verifyAccess();
     }
   }
 
@@ -182,15 +191,15 @@ class WorkerCall implements WorkerLink {
     const { results } = request;
     queue.renew(this.#worker);
     const isStopping = results.some(({ outcome }) => outcome === "released");
-    const capacity = grantedCapacity(
+    const capacity = clampCapacity(
       request.capacity ?? (isStopping ? 0 : this.#capacity),
     );
-    const isChanged = capacity !== this.#capacity;
+    const hasCapacityChanged = capacity !== this.#capacity;
     this.#capacity = capacity;
-    if (isChanged && capacity === 0) this.#updateCapacity();
+    if (hasCapacityChanged && capacity === 0) this.#updateCapacity();
     if (results.length === 0) this.#send({});
     else this.#settle(results);
-    if (capacity > 0 && (isChanged || isStopping)) {
+    if (capacity > 0 && (hasCapacityChanged || isStopping)) {
       // The worker must receive the confirmation of a release before it gets
       // that job again.
       this.#confirmed.then(() => this.#updateCapacity(), () => undefined);
@@ -212,7 +221,7 @@ class WorkerCall implements WorkerLink {
   }
 
   /** Returns whether the worker may get jobs, and ends or drains the call if not. */
-  #hasAccess(): boolean {
+  #verifyAccess(): boolean {
     try {
       if (this.#drainError === undefined) this.#options.checkAccess();
     } catch (error) {
@@ -233,7 +242,7 @@ class WorkerCall implements WorkerLink {
   }
 
   get #isIdle(): boolean {
-    return this.#options.queue.running(this.#worker).length === 0;
+    return this.#options.queue.listRunningJobs(this.#worker).length === 0;
   }
 
   #updateCapacity(): void {

@@ -12,7 +12,7 @@ import type { WorkerLink } from "./worker_link.ts";
  * Grace period in which a worker with a broken connection can reconnect and
  * keep its jobs.
  */
-const RECLAIM_MS = 200;
+const RECONNECT_GRACE_MS = 200;
 
 /** The dependencies of `WorkerLeases`. */
 export interface WorkerLeasesOptions {
@@ -35,7 +35,7 @@ interface Worker {
   expiresMs: number;
   link: WorkerLink | undefined;
   /** When the lease of each polled job ends, by offset. */
-  readonly jobs: Map<number, number>;
+  readonly jobExpiries: Map<number, number>;
   cancelTimer: () => void;
 }
 
@@ -87,17 +87,17 @@ export class WorkerLeases {
         leaseMs,
         expiresMs: 0,
         link,
-        jobs: new Map(),
+        jobExpiries: new Map(),
         cancelTimer: () => undefined,
       };
     const previous = worker.link;
     worker.link = link ?? previous;
     worker.leaseMs = leaseMs;
-    if (link?.kind === "stream") worker.jobs.clear();
+    if (link?.kind === "stream") worker.jobExpiries.clear();
     this.#workers.set(name, worker);
     this.#hasHadWorker = true;
     this.renew(name);
-    this.#watch(worker);
+    this.#scheduleExpiryCheck(worker);
     if (previous !== worker.link) previous?.end(replacedError(name));
   }
 
@@ -112,25 +112,27 @@ export class WorkerLeases {
     const worker = this.#workers.get(name);
     if (worker === undefined || worker.link?.kind === "stream") return;
     const expiresMs = this.#nowMs + worker.leaseMs;
-    for (const offset of offsets) worker.jobs.set(offset, expiresMs);
+    for (const offset of offsets) worker.jobExpiries.set(offset, expiresMs);
   }
 
   /** Ends the lease of a job that the worker no longer holds. */
   release(name: string, offset: number): void {
-    this.#workers.get(name)?.jobs.delete(offset);
+    this.#workers.get(name)?.jobExpiries.delete(offset);
   }
 
   /**
    * Records the end of a worker's call. After a broken connection the worker
    * expires sooner.
    */
-  unlink(name: string, how: "broken" | "unknown"): void {
+  unlink(name: string, endReason: "broken" | "unknown"): void {
     const worker = this.#workers.get(name);
     if (worker === undefined) return;
     if (worker.link?.kind === "poll") this.renew(name);
     worker.link = undefined;
-    if (how === "broken") worker.expiresMs = this.#nowMs + RECLAIM_MS;
-    this.#watch(worker);
+    if (endReason === "broken") {
+      worker.expiresMs = this.#nowMs + RECONNECT_GRACE_MS;
+    }
+    this.#scheduleExpiryCheck(worker);
   }
 
   /** Removes a worker without notifying it. */
@@ -150,21 +152,23 @@ export class WorkerLeases {
    * Sets the timer for the earliest deadline. Renewals only postpone deadlines,
    * so they need not reset it.
    */
-  #watch(worker: Worker): void {
+  #scheduleExpiryCheck(worker: Worker): void {
     const isPolling = worker.link?.kind === "poll";
-    let nextMs = isPolling ? this.#nowMs + worker.leaseMs : worker.expiresMs;
-    for (const expiresMs of worker.jobs.values()) {
-      nextMs = Math.min(nextMs, expiresMs);
+    let nextDeadlineMs = isPolling
+      ? this.#nowMs + worker.leaseMs
+      : worker.expiresMs;
+    for (const expiresMs of worker.jobExpiries.values()) {
+      nextDeadlineMs = Math.min(nextDeadlineMs, expiresMs);
     }
     worker.cancelTimer();
     worker.cancelTimer = this.#options.scheduler.after(
-      Math.max(0, nextMs - this.#nowMs),
-      () => this.#check(worker),
+      Math.max(0, nextDeadlineMs - this.#nowMs),
+      () => this.#checkExpiry(worker),
     );
   }
 
-  #check(worker: Worker): void {
-    const { name, leaseMs, link, jobs } = worker;
+  #checkExpiry(worker: Worker): void {
+    const { name, leaseMs, link, jobExpiries } = worker;
     const nowMs = this.#nowMs;
     if (link?.kind !== "poll" && worker.expiresMs <= nowMs) {
       this.remove(name);
@@ -172,11 +176,11 @@ export class WorkerLeases {
       this.#options.onWorkerExpired(name, reason);
       return link?.end(expiredError(worker));
     }
-    const expired = [...jobs].flatMap(([offset, atMs]) =>
+    const expired = [...jobExpiries].flatMap(([offset, atMs]) =>
       atMs <= nowMs ? offset : []
     );
-    for (const offset of expired) jobs.delete(offset);
-    this.#watch(worker);
+    for (const offset of expired) jobExpiries.delete(offset);
+    this.#scheduleExpiryCheck(worker);
     if (expired.length === 0) return;
     const reason = `worker ${name} did not extend its lease of ${leaseMs} ms`;
     this.#options.onJobsExpired(name, expired, reason);

@@ -10,7 +10,7 @@ export interface AssignedJob {
   /** Epoch of the queue. */
   readonly epoch: number;
   /** Whether a worker may have started this attempt already. */
-  readonly isRepeated: boolean;
+  readonly isRedelivered: boolean;
   readonly appendTimeMs: number;
   /** The encoded record, with its tag and length. */
   readonly record: Uint8Array;

@@ -21,7 +21,7 @@ interface JoinRequest {
 }
 
 /** The first request of a work stream. */
-export interface WorkOpen extends JoinRequest {
+export interface OpenWorkRequest extends JoinRequest {
   readonly capacity: number;
   /** The ID that the log must have, or 0 for any. */
   readonly logId: number;
@@ -31,7 +31,7 @@ export interface WorkOpen extends JoinRequest {
 
 /** A request of a work stream. Without results, it is a heartbeat. */
 export interface WorkRequest {
-  readonly open?: WorkOpen | undefined;
+  readonly open?: OpenWorkRequest | undefined;
   /** How many jobs the worker can hold from now on, if that has changed. */
   readonly capacity?: number | undefined;
   /** Reading this throws `invalid_argument` if a result has no known outcome. */
@@ -74,13 +74,13 @@ export interface SettleJobsRequest {
 }
 
 /** Returns the lease that is granted for a requested one; 0 requests the default. */
-export function grantedLease(leaseMs: number): number {
+export function clampLeaseMs(leaseMs: number): number {
   const requested = leaseMs || QUEUE_LEASE_DEFAULT_MS;
   return Math.min(Math.max(requested, QUEUE_LEASE_MIN_MS), QUEUE_LEASE_MAX_MS);
 }
 
 /** Returns the capacity that is granted for a requested one. */
-export function grantedCapacity(count: number): number {
+export function clampCapacity(count: number): number {
   return Math.min(count, QUEUE_CAPACITY_MAX);
 }
 

@@ -33,7 +33,7 @@ export interface ReadableLog {
 }
 
 /** The range and size of one read. */
-export interface BatchRequest {
+export interface ReadBatchOptions {
   readonly from: Offset;
   readonly end: Offset;
   readonly bytesMax: number;
@@ -48,22 +48,25 @@ export async function fetchBatch(
   call: Call,
   request: FetchRequest,
 ): Promise<FetchResponse> {
-  const endMin = request.offset + 1;
-  const { log } = await openForReading(node, call, { request, endMin });
+  const requiredEndOffset = request.offset + 1;
+  const { log } = await openForReading(node, call, {
+    request,
+    requiredEndOffset,
+  });
   const bytesMax = request.batchBytesMax || 1;
   return await readWithReservation({ log, bytesMax, call }, (bytesMax) => {
     const from = resolveStart(log, request);
-    const read = readBatch(log, {
+    const chunk = readBatch(log, {
       ...request,
       bytesMax,
       from,
       end: NO_END,
       call,
     });
-    if (read === undefined) throw outOfRangeError(log, from);
-    const [batch = read] = request.batchBytesMax === 0
-      ? splitRecords(read)
-      : splitBatch(read, Infinity);
+    if (chunk === undefined) throw outOfRangeError(log, from);
+    const [batch = chunk] = request.batchBytesMax === 0
+      ? splitRecords(chunk)
+      : splitBatch(chunk, Infinity);
     return toResponse(log, batch);
   });
 }
@@ -77,25 +80,25 @@ export function toResponse(log: ServedLog, batch: RecordBatch): FetchResponse {
  * Authorizes a read and waits for its consistency level. A stream needs the barrier
  * only once, because all later records follow in log order.
  *
- * A local read also takes a barrier if the log ends before `endMin`: only then can a
+ * A local read also takes a barrier if the log ends before `requiredEndOffset`: only then can a
  * follower be sure that the offset is out of range, and that the log still exists.
  */
 export async function openForReading(
   node: Node,
   call: Call,
-  { request, endMin }: {
+  { request, requiredEndOffset }: {
     readonly request: FetchRequest;
-    readonly endMin: number;
+    readonly requiredEndOffset: number;
   },
 ): Promise<ReadableLog> {
   const name = parseLogName(request.log);
   node.guard.authorize(call.peer, name, "consume");
-  const group = node.groupFor(name);
+  const group = node.getGroup(name);
   const expected = { name, id: request.logId };
   if (request.logId !== undefined) await confirmLogId(group, expected, call);
   const log = await findLogAfterBarrier(group, name, call);
   const { consistency, start } = request;
-  const isBeyondEnd = start === "offset" && endMin > log.nextOffset;
+  const isBeyondEnd = start === "offset" && requiredEndOffset > log.nextOffset;
   if (consistency === "local" && !isBeyondEnd) return { group, name, log };
   const level = consistency === "local" ? "linearizable" : consistency;
   const { forwarder } = group;
@@ -158,7 +161,7 @@ export function resolveStart(
  */
 export function readBatch(
   log: ServedLog,
-  request: BatchRequest,
+  request: ReadBatchOptions,
 ): RecordBatch | undefined {
   const { bytesMax, from, end, appendTimes = "first" } = request;
   const { recordsMax = Infinity } = request.call;

@@ -36,7 +36,7 @@ export interface FetchChannel {
 }
 
 /** The state of one open stream. */
-interface Reader extends FetchChannel {
+interface StreamState extends FetchChannel {
   readonly log: ServedLog;
   readonly call: Call;
   readonly waiter: AppendWaiter;
@@ -49,19 +49,29 @@ export async function fetchStream(
   call: Call,
   { request, sink }: FetchChannel,
 ): Promise<void> {
-  const endMin = request.offset;
-  const opened = await openForReading(node, call, { request, endMin });
-  const waiter = new AppendWaiter(opened, call);
-  const access = new ReadAccess(opened.group, opened.name, call);
+  const requiredEndOffset = request.offset;
+  const readableLog = await openForReading(node, call, {
+    request,
+    requiredEndOffset,
+  });
+  const waiter = new AppendWaiter(readableLog, call);
+  const access = new ReadAccess(readableLog.group, readableLog.name, call);
   try {
-    await sendRecords({ log: opened.log, request, sink, call, waiter, access });
+    await sendRecords({
+      log: readableLog.log,
+      request,
+      sink,
+      call,
+      waiter,
+      access,
+    });
   } finally {
     waiter.close();
   }
 }
 
-async function sendRecords(reader: Reader): Promise<void> {
-  const { log, request, sink, call, waiter, access } = reader;
+async function sendRecords(stream: StreamState): Promise<void> {
+  const { log, request, sink, call, waiter, access } = stream;
   const batchBytesMax = Math.min(
     request.batchBytesMax,
     call.batchBytesMax ?? Infinity,
@@ -95,14 +105,14 @@ async function sendRecords(reader: Reader): Promise<void> {
       continue;
     }
     needsPosition = false;
-    await sendChunk(reader, chunk, batchBytesMax);
+    await sendChunk(stream, chunk, batchBytesMax);
     from = offset(chunk.baseOffset + chunk.count);
   }
 }
 
 /** Sends a chunk, and returns its buffer to the pool unless the sink has taken it. */
 async function sendChunk(
-  { log, sink, call }: Reader,
+  { log, sink, call }: StreamState,
   chunk: RecordBatch,
   bytesMax: number,
 ): Promise<void> {
@@ -129,18 +139,18 @@ export async function waitForCapacity(sink: Sink<never>): Promise<void> {
  * Such a node may be partitioned, and its streams would stall without an error.
  */
 class AppendWaiter {
-  readonly #opened: ReadableLog;
+  readonly #readableLog: ReadableLog;
   readonly #call: Call;
   readonly #interruption = new AbortController();
   readonly #unsubscribe: () => void;
   #isWaiting = false;
   #isLeaderless = false;
 
-  constructor(opened: ReadableLog, call: Call) {
-    this.#opened = opened;
+  constructor(readableLog: ReadableLog, call: Call) {
+    this.#readableLog = readableLog;
     this.#call = call;
     call.signal.addEventListener("abort", this.#interrupt, { once: true });
-    this.#unsubscribe = opened.group.forwarder.onLeaderless(() => {
+    this.#unsubscribe = readableLog.group.forwarder.onLeaderless(() => {
       if (!this.#isWaiting) return;
       this.#isLeaderless = true;
       this.#interrupt();
@@ -149,7 +159,7 @@ class AppendWaiter {
 
   /** Waits until an offset is readable. Throws `unavailable` if no leader is known. */
   async wait(from: Offset): Promise<"readable" | "closed"> {
-    const { log, name } = this.#opened;
+    const { log, name } = this.#readableLog;
     this.#isWaiting = true;
     await log.whenReadable(from, this.#interruption.signal);
     this.#isWaiting = false;

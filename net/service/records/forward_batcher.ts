@@ -19,7 +19,7 @@ import {
 } from "./produce_batch.ts";
 
 /** Number of batches in flight per caller and log at which further requests wait. */
-const IN_FLIGHT_MAX = 2;
+const BATCHES_IN_FLIGHT_MAX = 2;
 /** Maximum difference between deadlines in a batch. The earliest one applies to all. */
 const DEADLINE_SPREAD_MAX_MS = 10;
 
@@ -57,7 +57,7 @@ export class ForwardBatcher {
 
 /**
  * The requests of one caller to one log. A lone request is sent without delay. While
- * `IN_FLIGHT_MAX` batches are in flight, requests accumulate until a response arrives
+ * `BATCHES_IN_FLIGHT_MAX` batches are in flight, requests accumulate until a response arrives
  * or the batch is full.
  */
 class BatchQueue {
@@ -66,7 +66,7 @@ class BatchQueue {
   readonly #signal = new AbortController().signal;
   #queued: QueuedRequest[] = [];
   #queuedBytes = 0;
-  #inFlight = 0;
+  #inFlightCount = 0;
   #isScheduled = false;
 
   constructor(onIdle: () => void) {
@@ -78,9 +78,9 @@ class BatchQueue {
     const [first = request] = this.#queued;
     const bytes = request.records.records.length;
     const spreadMs = Math.abs(deadlineMs(request) - deadlineMs(first));
-    const startsBatch = spreadMs > DEADLINE_SPREAD_MAX_MS ||
+    const needsNewBatch = spreadMs > DEADLINE_SPREAD_MAX_MS ||
       this.#queuedBytes + bytes > PRODUCE_BATCH_BYTES_MAX;
-    if (startsBatch) this.#flush();
+    if (needsNewBatch) this.#flush();
     this.#queued.push(request);
     this.#queuedBytes += bytes;
     this.#schedule();
@@ -88,12 +88,14 @@ class BatchQueue {
 
   /** Flushes in a microtask, to include all requests that arrived together. */
   #schedule(): void {
-    if (this.#isScheduled || this.#inFlight >= IN_FLIGHT_MAX) return;
+    if (this.#isScheduled || this.#inFlightCount >= BATCHES_IN_FLIGHT_MAX) {
+      return;
+    }
     this.#isScheduled = true;
     queueMicrotask(() => {
       this.#isScheduled = false;
       if (this.#queued.length > 0) this.#flush();
-      else if (this.#inFlight === 0) this.#onIdle();
+      else if (this.#inFlightCount === 0) this.#onIdle();
     });
   }
 
@@ -105,17 +107,17 @@ class BatchQueue {
     });
     this.#queued = [];
     this.#queuedBytes = 0;
-    this.#inFlight += 1;
+    this.#inFlightCount += 1;
     try {
       if (requests.length > 0) await this.#sendBatch(requests);
     } catch (error) {
-      const retriesAlone = requests.length > 1 && isInvalidRequest(error);
+      const retryIndividually = requests.length > 1 && isInvalidRequest(error);
       for (const { call, task, resolve, reject } of requests) {
-        if (retriesAlone) resolve(forwardProduce(call, task));
+        if (retryIndividually) resolve(forwardProduce(call, task));
         else reject(error);
       }
     }
-    this.#inFlight -= 1;
+    this.#inFlightCount -= 1;
     this.#schedule();
   }
 

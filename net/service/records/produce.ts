@@ -35,7 +35,7 @@ export interface ValidatedRecords {
 }
 
 /** The arguments of `append`. */
-export interface Append {
+export interface AppendOptions {
   readonly log: string;
   readonly isRepeatable: Repeatable;
   /** A request is validated by `append`. */
@@ -54,7 +54,7 @@ export function authorizeProduce(
 ): ProduceTask {
   const log = parseLogName(request.log);
   node.guard.authorize(call.peer, log, "produce");
-  const group = node.groupFor(log);
+  const group = node.getGroup(log);
   const isRepeatable = request.producerId === 0n ? "no" : "yes";
   return {
     group,
@@ -70,7 +70,7 @@ export function authorizeProduce(
 export async function append(
   group: Group,
   call: CallContext,
-  { log: name, isRepeatable, records, trace }: Append,
+  { log: name, isRepeatable, records, trace }: AppendOptions,
 ): Promise<ProduceResponse> {
   try {
     // The caller would never learn that the records were appended.
@@ -117,24 +117,24 @@ export function cancelledError(): ProglogError {
 /** Validates the records of a request. Throws `invalid_argument` or `too_large`. */
 function toProposal(request: ProduceRequest, recordBytesMax: number): Proposal {
   const { records, producerId, expectNextOffset } = request;
-  const check = checkRecords(records);
-  if (!check.ok && check.reason === "server_field") {
+  const validation = checkRecords(records);
+  if (!validation.ok && validation.reason === "server_field") {
     const stripped = { ...request, records: stripServerFields(records) };
     return toProposal(stripped, recordBytesMax);
   }
-  if (!check.ok) {
+  if (!validation.ok) {
     throw new ProglogError(
       "invalid_argument",
-      `Cannot append the records: they are damaged at byte ${check.position} (${check.reason})`,
+      `Cannot append the records: they are damaged at byte ${validation.position} (${validation.reason})`,
     );
   }
-  if (check.longestBytes > recordBytesMax) {
+  if (validation.longestBytes > recordBytesMax) {
     throw new ProglogError(
       "too_large",
-      `Cannot append a record of ${check.longestBytes} bytes: the limit is ${recordBytesMax}`,
+      `Cannot append a record of ${validation.longestBytes} bytes: the limit is ${recordBytesMax}`,
     );
   }
-  if (check.count === 0) {
+  if (validation.count === 0) {
     throw new ProglogError(
       "invalid_argument",
       "Cannot append: the request has no record",
@@ -143,7 +143,7 @@ function toProposal(request: ProduceRequest, recordBytesMax: number): Proposal {
   const { producerEpoch: epoch = 0, sequence } = request;
   return {
     records,
-    count: check.count,
+    count: validation.count,
     ...(producerId !== 0n && { producer: { id: producerId, epoch, sequence } }),
     ...(expectNextOffset !== undefined &&
       { expectedOffset: expectNextOffset }),

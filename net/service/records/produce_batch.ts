@@ -27,10 +27,10 @@ export function batchableRecords(
   if (producerId !== 0n || expectNextOffset !== undefined) return undefined;
   if (request.expectLogId !== undefined) return undefined;
   if (records.length > PRODUCE_BATCH_BYTES_MAX) return undefined;
-  const check = checkRecords(records);
-  if (!check.ok || check.count === 0) return undefined;
-  if (check.longestBytes > group.recordBytesMax) return undefined;
-  return { records, count: check.count };
+  const validation = checkRecords(records);
+  if (!validation.ok || validation.count === 0) return undefined;
+  if (validation.longestBytes > group.recordBytesMax) return undefined;
+  return { records, count: validation.count };
 }
 
 /** The records of several requests, which are appended as one. */
@@ -90,10 +90,10 @@ export class ProduceBatch {
   /** Splits the response to the batch into one for each request. */
   splitResponse(response: ProduceResponse): ProduceResponse[] {
     if (this.size === 1) return [response];
-    let next = response.offset;
+    let nextOffset = response.offset;
     return this.#counts.map((count) => {
-      next += count;
-      return { offset: next - count, count };
+      nextOffset += count;
+      return { offset: nextOffset - count, count };
     });
   }
 }

@@ -19,11 +19,11 @@ import {
 import { Log } from "../../rpc/gen/log/v1/log_pb.ts";
 import type { Forwarder, LeaderTask } from "../forward.ts";
 import type { ForwardedCall, ForwardedStream } from "../leader_transport.ts";
-import type { Retries } from "../retries.ts";
+import type { RetryState } from "../retries.ts";
 import type { ProduceRequest, ProduceResponse, Sink } from "../types.ts";
 
 /** Number of completed requests after which the queue is compacted. */
-const COMPACT_AFTER = 1024;
+const COMPACTION_THRESHOLD = 1024;
 
 type Task = LeaderTask<ProduceRequest, ProduceResponse>;
 type ResponseSink = Pick<Sink<readonly ProduceResponse[]>, "send" | "drained">;
@@ -35,7 +35,7 @@ interface Batch {
 }
 
 /** A task whose response has not been sent yet. */
-interface Pending {
+interface PendingTask {
   readonly task: Task;
   /** The memory that it holds, including overhead. */
   readonly bytes: number;
@@ -54,7 +54,7 @@ interface Pending {
 
 /** The route to one leader, for as long as it works. */
 interface Session {
-  send(pending: Pending): void;
+  send(pending: PendingTask): void;
   /** Resolves when no more responses will come. All outcomes are set by then. */
   readonly ended: Promise<ProglogError>;
   close(): void;
@@ -75,7 +75,7 @@ export class ProducePipeline {
   readonly #call: ForwardedCall;
   readonly #sink: ResponseSink;
   readonly #bytesMax: number;
-  readonly #queue: Pending[] = [];
+  readonly #queue: PendingTask[] = [];
   #head = 0;
   #bytes = 0;
   #sentCount = 0;
@@ -83,7 +83,7 @@ export class ProducePipeline {
   /** Whether a request has failed. Earlier ones may still get their responses. */
   #isFailing = false;
   /** This node's rejection of the request that follows all queued ones. */
-  #rejection: { readonly cause: unknown } | undefined;
+  #localRejection: { readonly cause: unknown } | undefined;
   #failure: { readonly cause: unknown } | undefined;
   readonly #failed = Promise.withResolvers<never>();
   #wake: (() => void) | undefined;
@@ -114,7 +114,7 @@ export class ProducePipeline {
 
   /** Queues and starts a task of `bytes`, which is one request or a batch of them. */
   add(task: Task, bytes: number, batch?: Batch): void {
-    const pending: Pending = {
+    const pending: PendingTask = {
       task,
       bytes: bytes + (batch?.size ?? 1) * REQUEST_OVERHEAD_BYTES,
       batch,
@@ -134,7 +134,7 @@ export class ProducePipeline {
 
   /** Fails the stream with `cause` once all queued requests have their responses. */
   rejectNext(cause: unknown): void {
-    this.#rejection = { cause };
+    this.#localRejection = { cause };
     this.#sendReady();
   }
 
@@ -149,13 +149,13 @@ export class ProducePipeline {
       this.#isSinkFull = false;
     }
     while (
-      this.#isFailing || this.#rejection !== undefined ||
+      this.#isFailing || this.#localRejection !== undefined ||
       this.#bytes > this.#bytesMax
     ) await this.#waitForChange();
   }
 
   /** Resolves when the last response has been sent. Throws the first failure. */
-  async allSent(): Promise<void> {
+  async waitUntilAllSent(): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure.cause;
     while (this.#head < this.#queue.length) await this.#waitForChange();
   }
@@ -176,7 +176,9 @@ export class ProducePipeline {
     try {
       while (this.#failure === undefined) {
         const pending = this.#queue[this.#head];
-        const result = pending === undefined ? this.#rejection : pending.result;
+        const result = pending === undefined
+          ? this.#localRejection
+          : pending.result;
         if (result !== undefined && "cause" in result) {
           throw withRequestNumber(result.cause, this.#sentCount + 1);
         }
@@ -192,7 +194,9 @@ export class ProducePipeline {
       this.#failure = { cause };
       this.#failed.reject(cause);
     }
-    if (this.#head >= COMPACT_AFTER || this.#head === this.#queue.length) {
+    if (
+      this.#head >= COMPACTION_THRESHOLD || this.#head === this.#queue.length
+    ) {
       this.#queue.splice(0, this.#head);
       this.#head = 0;
     }
@@ -200,7 +204,7 @@ export class ProducePipeline {
   }
 
   /** Runs a request of a forwarded stream. The forwarding node does the retries. */
-  async #executeOnce(pending: Pending): Promise<void> {
+  async #executeOnce(pending: PendingTask): Promise<void> {
     try {
       const response = await pending.task.execute();
       pending.result = { kind: "response", response };
@@ -211,7 +215,7 @@ export class ProducePipeline {
     this.#sendReady();
   }
 
-  get #unanswered(): Pending[] {
+  get #outstanding(): PendingTask[] {
     return this.#queue.slice(this.#head)
       .filter(({ result }) => result === undefined);
   }
@@ -226,22 +230,22 @@ export class ProducePipeline {
     try {
       let retries = this.#forwarder.startRetries(this.#call);
       for (;;) {
-        const sentBefore = this.#sentCount;
+        const previousSentCount = this.#sentCount;
         const failure = await this.#runSession();
-        const [first] = this.#unanswered;
-        if (this.#isClosed || first === undefined) return;
+        const [oldest] = this.#outstanding;
+        if (this.#isClosed || oldest === undefined) return;
         // Progress restarts the timeout.
-        if (this.#sentCount > sentBefore) {
+        if (this.#sentCount > previousSentCount) {
           retries = this.#forwarder.startRetries(this.#call);
         }
         if (failure === undefined) {
-          await this.#forwarder.waitForLeader(first.task.log, retries);
+          await this.#forwarder.waitForLeader(oldest.task.log, retries);
         } else await this.#afterFailure(failure, retries);
         if (this.#isClosed) return;
       }
     } catch (error) {
       this.#isFailing = true;
-      for (const pending of this.#unanswered) {
+      for (const pending of this.#outstanding) {
         pending.result = { kind: "failure", cause: finalError(pending, error) };
       }
       this.#sendReady();
@@ -251,13 +255,13 @@ export class ProducePipeline {
   }
 
   /** Backs off after a session has failed, or throws if resending is unsafe. */
-  #afterFailure(error: ProglogError, retries: Retries): Promise<void> {
-    const open = this.#unanswered.filter(({ outcome }) =>
+  #afterFailure(error: ProglogError, retries: RetryState): Promise<void> {
+    const inDoubt = this.#outstanding.filter(({ outcome }) =>
       outcome === "unknown"
     );
-    const isUnsafe = open.some(({ task }) => task.isRepeatable === "no");
-    return retries.afterFailure(
-      withOutcome(error, open.length > 0 ? "unknown" : "not_done"),
+    const isUnsafe = inDoubt.some(({ task }) => task.isRepeatable === "no");
+    return retries.waitAfterFailure(
+      withOutcome(error, inDoubt.length > 0 ? "unknown" : "not_done"),
       isUnsafe ? "no" : "yes",
     );
   }
@@ -278,14 +282,14 @@ export class ProducePipeline {
     this.#session = session;
     // The call may have ended while the connection was being opened.
     if (this.#isClosed) session.close();
-    else this.#sendUnanswered(session);
+    else this.#sendOutstanding(session);
     const failure = await session.ended;
     this.#session = undefined;
     return failure;
   }
 
-  #sendUnanswered(session: Session): void {
-    for (const pending of this.#unanswered) {
+  #sendOutstanding(session: Session): void {
+    for (const pending of this.#outstanding) {
       pending.mayBeApplied ||= pending.outcome === "unknown";
       pending.rejection = undefined;
       session.send(pending);
@@ -297,7 +301,7 @@ export class ProducePipeline {
     const ended = Promise.withResolvers<ProglogError>();
     let firstError: ProglogError | undefined;
     let inFlight = 0;
-    const send = async (pending: Pending) => {
+    const send = async (pending: PendingTask) => {
       if (firstError !== undefined) return;
       pending.outcome = "unknown";
       inFlight += 1;
@@ -343,21 +347,23 @@ export class ProducePipeline {
     try {
       for await (const response of stream.responses) {
         responseCount += 1;
-        const first = this.#queue[this.#head];
-        if (first !== undefined) first.result = { kind: "response", response };
+        const oldest = this.#queue[this.#head];
+        if (oldest !== undefined) {
+          oldest.result = { kind: "response", response };
+        }
         this.#sendReady();
       }
       return streamEndedError();
     } catch (error) {
       if (!isProglogError(error)) throw error;
-      const first = this.#queue[this.#head];
+      const oldest = this.#queue[this.#head];
       if (stream.isUndelivered) {
-        for (const pending of this.#unanswered) pending.outcome = "not_done";
+        for (const pending of this.#outstanding) pending.outcome = "not_done";
       } else if (
-        first && Number(error.details["request"]) === responseCount + 1
+        oldest && Number(error.details["request"]) === responseCount + 1
       ) {
-        first.outcome = outcomeOf(error);
-        first.rejection = error;
+        oldest.outcome = outcomeOf(error);
+        oldest.rejection = error;
       }
       return error;
     }
@@ -366,7 +372,7 @@ export class ProducePipeline {
 
 /** Returns the error for one request after the retries have ended with `error`. */
 function finalError(
-  { task: { isRepeatable }, mayBeApplied, outcome, rejection }: Pending,
+  { task: { isRepeatable }, mayBeApplied, outcome, rejection }: PendingTask,
   error: unknown,
 ): unknown {
   if (!isProglogError(error)) return error;

@@ -33,7 +33,7 @@ export async function produceStream(
   { requests, sink }: ProduceChannel,
 ): Promise<void> {
   // The order of a stream holds across logs, so all of it goes to one leader.
-  const { forwarder } = node.groupFor(ANY_LOG);
+  const { forwarder } = node.getGroup(ANY_LOG);
   const bytesMax = STREAM_IN_FLIGHT_BYTES_MAX;
   const pipeline = new ProducePipeline(forwarder, call, { sink, bytesMax });
   const reader = new RequestReader(node, call, pipeline);
@@ -76,7 +76,7 @@ class RequestReader {
       this.#flush();
       this.#pipeline.rejectNext(error);
     }
-    await this.#pipeline.allSent();
+    await this.#pipeline.waitUntilAllSent();
   }
 
   #add(request: ProduceRequest): "batched" | "alone" {

@@ -32,8 +32,9 @@ export function* splitBatch(
   bytesMax: number,
 ): Generator<RecordBatch> {
   const { buffer, recordsStart, laterTimes = [] } = batch;
-  const isSmall = buffer.length - recordsStart <= bytesMax || batch.count === 1;
-  if (isSmall && laterTimes.length === 0) return yield batch;
+  const fitsInOneBatch = buffer.length - recordsStart <= bytesMax ||
+    batch.count === 1;
+  if (fitsInOneBatch && laterTimes.length === 0) return yield batch;
   const cursor = new RecordCursor(buffer, {
     from: recordsStart,
     end: buffer.length,
@@ -50,16 +51,16 @@ export function* splitBatch(
     return { baseOffset, count, appendTimeMs, buffer: copy, recordsStart };
   };
   for (let index = 0; cursor.next(); index++) {
-    const later = laterTimes[timeIndex];
-    const changesTime = later?.first === index;
-    if (count > 0 && (changesTime || cursor.end - start > bytesMax)) {
+    const timeChange = laterTimes[timeIndex];
+    const hasNewTime = timeChange?.first === index;
+    if (count > 0 && (hasNewTime || cursor.end - start > bytesMax)) {
       yield copyPart();
       baseOffset += count;
       start = end;
       count = 0;
     }
-    if (changesTime) {
-      appendTimeMs = later.appendTimeMs;
+    if (hasNewTime) {
+      appendTimeMs = timeChange.appendTimeMs;
       timeIndex += 1;
     }
     end = cursor.end;

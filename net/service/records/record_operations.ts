@@ -38,11 +38,11 @@ export function recordOperations(dispatcher: Dispatcher): RecordOperations {
   const { node } = dispatcher;
   const { method } = Log;
   const batcher = new ForwardBatcher();
-  const writes = { servesRecords: true, requestBytes: produceBytes };
-  const reads = { servesRecords: true, responseBytes: fetchedBytes };
+  const writeSpec = { servesRecords: true, requestBytes: produceBytes };
+  const readSpec = { servesRecords: true, responseBytes: fetchedBytes };
   return {
     produce: dispatcher.unary(
-      { ...writes, method: method.produce },
+      { ...writeSpec, method: method.produce },
       (call, request) => {
         const task = authorizeProduce(node, call, request);
         const leader = task.group.forwarder.leaders.leader();
@@ -53,15 +53,15 @@ export function recordOperations(dispatcher: Dispatcher): RecordOperations {
       },
     ),
     produceStream: dispatcher.duplex(
-      { ...writes, method: method.produceStream },
+      { ...writeSpec, method: method.produceStream },
       (call, requests, sink) => produceStream(node, call, { requests, sink }),
     ),
     fetch: dispatcher.unary(
-      { ...reads, method: method.consume },
+      { ...readSpec, method: method.consume },
       (call, request) => fetchBatch(node, call, request),
     ),
     fetchStream: dispatcher.stream(
-      { ...reads, method: method.consumeStream },
+      { ...readSpec, method: method.consumeStream },
       (call, request, sink) => fetchStream(node, call, { request, sink }),
     ),
   };

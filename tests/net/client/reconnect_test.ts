@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../core/errors.ts";
 import { ProglogClient } from "../../../net/client/client.ts";
-import { statusOf } from "../../../net/rpc/error_status.ts";
+import { tryToStatusError } from "../../../net/rpc/error_status.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { makeGrpcPair } from "../../support/grpc_pair.ts";
 import { CLIENT, MemoryCluster } from "../../support/memory_cluster.ts";
@@ -65,7 +65,7 @@ function setUp(reconnectTimeoutMs = Infinity) {
       ]);
       const pair = makeGrpcPair({
         methods,
-        mapError: statusOf,
+        mapError: tryToStatusError,
         peer: CLIENT,
         world: time,
       });

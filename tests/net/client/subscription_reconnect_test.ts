@@ -9,7 +9,7 @@ import type {
   MessageSink,
   MethodHandler,
 } from "../../../net/protocol/grpc/types.ts";
-import { statusOf } from "../../../net/rpc/error_status.ts";
+import { tryToStatusError } from "../../../net/rpc/error_status.ts";
 import {
   Consumers,
   SubscribeRequestSchema,
@@ -72,7 +72,7 @@ function createScriptedClient(
     dial: () => {
       const pair = makeGrpcPair({
         methods,
-        mapError: statusOf,
+        mapError: tryToStatusError,
         peer: CLIENT,
         world,
       });

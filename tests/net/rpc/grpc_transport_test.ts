@@ -3,7 +3,10 @@ import assert from "node:assert/strict";
 import { concatBytes } from "../../../core/bytes.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
-import { asProglogError, statusOf } from "../../../net/rpc/error_status.ts";
+import {
+  asProglogError,
+  tryToStatusError,
+} from "../../../net/rpc/error_status.ts";
 import { Log } from "../../../net/rpc/gen/log/v1/log_pb.ts";
 import { Consumers } from "../../../net/rpc/gen/proglog/v1/consumers_pb.ts";
 import { Logs } from "../../../net/rpc/gen/proglog/v1/logs_pb.ts";
@@ -32,7 +35,7 @@ function createFollower(method, handler) {
     const methods = new Map([[methodPath(method), handler]]);
     const { client } = makeGrpcPair({
       methods,
-      mapError: statusOf,
+      mapError: tryToStatusError,
       world: cluster.time,
     });
     return Promise.resolve({ client, close: () => undefined });

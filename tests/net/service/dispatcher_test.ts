@@ -121,14 +121,14 @@ Deno.test("every operation on a log checks the caller's permission", async () =>
   }
 });
 
-Deno.test("every operation on a log passes that log to groupFor()", async () => {
+Deno.test("every operation on a log passes that log to getGroup()", async () => {
   const timers = createTimers();
   const node = createTestNode("a", timers);
-  const groupFor = (log: string) => {
-    if (log !== LOG) return node.groupFor(log);
+  const getGroup = (log: string) => {
+    if (log !== LOG) return node.getGroup(log);
     throw new ProglogError("not_found", "Reached the group of the log");
   };
-  const service = createTestService({ ...node, groupFor }, timers);
+  const service = createTestService({ ...node, getGroup }, timers);
   for (const name of Object.keys(OPERATIONS)) {
     await assert.rejects(run(service, name), /Reached the group/, name);
   }
@@ -148,10 +148,10 @@ Deno.test("the table of these tests has every operation on records, logs, cursor
 
 Deno.test("a fenced node rejects only the operations that serve records or positions", async () => {
   const timers = createTimers();
-  const fenced = new ProglogError("unavailable", "The node is fenced");
+  const fencedError = new ProglogError("unavailable", "The node is fenced");
   const node = {
     ...createTestNode("a", { ...timers, guard: DENY_ALL }),
-    fenced,
+    fencedError,
   };
   const service = createTestService(node, timers);
   for (const name of Object.keys(OPERATIONS)) {
@@ -166,7 +166,11 @@ Deno.test("a fenced node rejects only the operations that serve records or posit
 
 Deno.test("a subject over its byte limit is rejected, except for operators' requests", async () => {
   const timers = createTimers();
-  const rules = [{ subject: DEFAULT_SUBJECT, what: "bytes", max: 10 }] as const;
+  const rules = [{
+    subject: DEFAULT_SUBJECT,
+    resource: "bytes",
+    max: 10,
+  }] as const;
   const limits = new SubjectLimits({ ...timers, rules });
   const cluster = new MemoryCluster();
   const service = createTestService(cluster.node("a").backend, {
@@ -186,7 +190,7 @@ Deno.test("a subject over its byte limit is rejected, except for operators' requ
 Deno.test("changes are audited, but not reads, dry runs or denied requests", async () => {
   const timers = createTimers();
   const lines: string[] = [];
-  const options = { ...timers, changes: recordChanges(lines) };
+  const options = { ...timers, auditLog: recordChanges(lines) };
   const node = {
     ...createTestNode("a", timers),
     transferLeader: () => Promise.resolve({ id: "id-b", name: "b" }),
@@ -205,10 +209,14 @@ Deno.test("changes are audited, but not reads, dry runs or denied requests", asy
 Deno.test("a malformed request is audited and rate-limited like any other of its method", async () => {
   const timers = createTimers();
   const lines: string[] = [];
-  const rules = [{ subject: DEFAULT_SUBJECT, what: "bytes", max: 10 }] as const;
+  const rules = [{
+    subject: DEFAULT_SUBJECT,
+    resource: "bytes",
+    max: 10,
+  }] as const;
   const methods = apiMethods(createTestService(createTestNode("a", timers), {
     ...timers,
-    changes: recordChanges(lines),
+    auditLog: recordChanges(lines),
     limits: new SubjectLimits({ ...timers, rules }),
   }));
   const send = ({ parent, name }) => {

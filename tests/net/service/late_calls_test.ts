@@ -5,14 +5,14 @@ import type {
   InterceptedCall,
   Peer,
 } from "../../../net/protocol/grpc/types.ts";
-import { statusOf } from "../../../net/rpc/error_status.ts";
+import { tryToStatusError } from "../../../net/rpc/error_status.ts";
 import { makeGrpcPair } from "../../support/grpc_pair.ts";
 import {
   forwardingMetadata,
   withClockProbe,
 } from "../../../net/rpc/grpc_transport.ts";
 import { Gate } from "../../../net/service/gate.ts";
-import { LateCalls } from "../../../net/service/late_calls.ts";
+import { LateCallDetector } from "../../../net/service/late_calls.ts";
 
 const PEER: Peer = { subject: "peer", role: "peer", address: "b:1" };
 const CLIENT: Peer = { subject: "root", role: "client", address: "c:1" };
@@ -25,7 +25,7 @@ const HOUR_MS = 3_600_000;
  * `transitMs`.
  */
 function deliver(
-  calls: LateCalls,
+  calls: LateCallDetector,
   { sentMs, transitMs, timeoutMs = 1_000, peer = PEER, driftMs = 0 }: {
     sentMs: number;
     transitMs: number;
@@ -47,8 +47,8 @@ function deliver(
 
 const TOO_LATE = { code: "deadline_exceeded", outcome: "not_done" };
 
-Deno.test("LateCalls rejects a call that arrives after its deadline", () => {
-  const calls = new LateCalls();
+Deno.test("LateCallDetector rejects a call that arrives after its deadline", () => {
+  const calls = new LateCallDetector();
   deliver(calls, { sentMs: 0, transitMs: 3 });
   deliver(calls, { sentMs: 100, transitMs: 1 });
   deliver(calls, { sentMs: 200, transitMs: 900 });
@@ -63,8 +63,8 @@ Deno.test("LateCalls rejects a call that arrives after its deadline", () => {
   deliver(calls, { sentMs: 2_000, transitMs: 2 });
 });
 
-Deno.test("LateCalls does not mistake clock drift for a late call", () => {
-  const calls = new LateCalls();
+Deno.test("LateCallDetector does not mistake clock drift for a late call", () => {
+  const calls = new LateCallDetector();
   for (let hour = 0; hour < 100; hour++) {
     const sentMs = hour * HOUR_MS;
     deliver(calls, {
@@ -82,8 +82,8 @@ Deno.test("LateCalls does not mistake clock drift for a late call", () => {
   }
 });
 
-Deno.test("LateCalls recovers after the sender's machine was suspended", () => {
-  const calls = new LateCalls();
+Deno.test("LateCallDetector recovers after the sender's machine was suspended", () => {
+  const calls = new LateCallDetector();
   deliver(calls, { sentMs: 0, transitMs: 1 });
   const driftMs = 30_000;
   assert.throws(
@@ -95,8 +95,8 @@ Deno.test("LateCalls recovers after the sender's machine was suspended", () => {
   deliver(calls, { ...later, sentMs: 2_030 });
 });
 
-Deno.test("LateCalls tracks each connection separately, and ignores clients and malformed deadlines", () => {
-  const calls = new LateCalls();
+Deno.test("LateCallDetector tracks each connection separately, and ignores clients and malformed deadlines", () => {
+  const calls = new LateCallDetector();
   deliver(calls, { sentMs: 0, transitMs: 1 });
   deliver(calls, { sentMs: 0, transitMs: 5_000, peer: { ...PEER } });
   deliver(calls, { sentMs: 0, transitMs: 1, peer: CLIENT });
@@ -124,7 +124,7 @@ Deno.test("withClockProbe() lets the leader detect that the first call on a conn
   });
   const pair = makeGrpcPair({
     methods,
-    mapError: statusOf,
+    mapError: tryToStatusError,
     peer: { ...PEER },
     intercept: (call) => gate.admit(call),
   });

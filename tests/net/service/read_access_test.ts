@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../core/errors.ts";
-import { openGuard } from "../../../net/service/guard.ts";
+import { createAllowAllGuard } from "../../../net/service/guard.ts";
 import {
   checkLogId,
   confirmLogId,
@@ -18,7 +18,10 @@ Deno.test("ReadAccess detects the deletion of a log that this node learned of af
     findId: (name: string) => ids.get(name),
     get: () => undefined,
   };
-  const group = { guard: openGuard(), replica: { logs } } as unknown as Group;
+  const group = {
+    guard: createAllowAllGuard(),
+    replica: { logs },
+  } as unknown as Group;
   const access = new ReadAccess(group, "new", createTestCall());
   ids.set("new", 7);
   logs.nameChangeCount += 1;

@@ -39,14 +39,15 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "net/service/records/produce_pipeline.ts",
-        find: "    this.#rejection = { cause };\n",
+        find: "    this.#localRejection = { cause };\n",
         replace:
-          "    this.#rejection = { cause };\n    this.#queue.length = 0;\n",
+          "    this.#localRejection = { cause };\n    this.#queue.length = 0;\n",
       },
       {
         file: "net/service/records/produce_pipeline.ts",
-        find: `first && Number(error.details["request"]) === responseCount + 1`,
-        replace: "first",
+        find:
+          `oldest && Number(error.details["request"]) === responseCount + 1`,
+        replace: "oldest",
       },
     ],
     killers: [

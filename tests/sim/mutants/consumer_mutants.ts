@@ -90,7 +90,7 @@ export const CONSUMER_MUTANTS: readonly Mutant[] = [
     edits: [{
       file: LEASES_FILE,
       find:
-        "    for (const waiter of queue.waiting) waiter.waitFor(state.holder);\n",
+        "    for (const waiter of queue.waiting) waiter.notifyHolder(state.holder);\n",
       replace: "",
     }],
     killers: [LEASES],

@@ -114,8 +114,8 @@ export const IDENTITY_MUTANTS: readonly Mutant[] = [
     edits: [{
       file: "net/service/gate.ts",
       find:
-        `    if (named !== undefined && named !== clusterId && clusterId !== "") {`,
-      replace: `    if (named === "") {`,
+        `requestedClusterId !== undefined && requestedClusterId !== clusterId`,
+      replace: `requestedClusterId === ""`,
     }],
     killers: [test("tests/net/client/routing_test.ts")],
   },

@@ -2,7 +2,7 @@
 import type { Mutant, TestKiller } from "./mutant.ts";
 
 const LEADER = "net/service/queues/leader_queue.ts";
-const LETTERS = "net/service/queues/dead_letters.ts";
+const LETTERS = "net/service/queues/dead_letter_writer.ts";
 
 const WORKERS: TestKiller = {
   kind: "test",
@@ -36,9 +36,9 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     edits: [{
       file: LETTERS,
       find:
-        "        await this.#append(letter);\n        await this.#confirm(letter);\n",
+        "        await this.#append(job);\n        await this.#confirm(job);\n",
       replace:
-        "        await this.#confirm(letter);\n        await this.#append(letter);\n",
+        "        await this.#confirm(job);\n        await this.#append(job);\n",
     }],
     killers: [WORKERS],
   },
@@ -46,8 +46,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     name: "write_a_dead_letter_again",
     edits: [{
       file: LETTERS,
-      find:
-        "        producer: { id, epoch: letter.letterNumber, sequence: 1 },\n",
+      find: "        producer: { id, epoch: job.letterNumber, sequence: 1 },\n",
       replace: "        ...(id === 0n && { producer: undefined }),\n",
     }],
     killers: [WORKERS],

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { ProglogError } from "../../../../core/errors.ts";
 import { serveAnswer } from "../../../../net/gateway/streams/answers.ts";
 import {
-  decide,
+  decideAppend,
   INITIAL_STATE,
 } from "../../../../net/gateway/streams/append_state.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
@@ -22,19 +22,19 @@ function setUp({ silentMs = 0 } = {}) {
     lowestOffset: 0,
     nextOffset: 0,
     isClosed: false,
-    writtenMs: time.wallMs() - silentMs,
+    lastWriteMs: time.wallMs() - silentMs,
   };
   let wake = () => {};
   const store = {
     find: () => Promise.resolve({ ...stream }),
     exists: () => Promise.resolve(true),
     read: () => Promise.resolve([new Uint8Array(0)]),
-    changed: (_name, _offset, signal) =>
+    waitForChange: (_name, _offset, signal) =>
       new Promise((resolve) =>
         signal.addEventListener("abort", wake = resolve)
       ),
     append(_name, append) {
-      const decision = decide(INITIAL_STATE, append, stream.nextOffset);
+      const decision = decideAppend(INITIAL_STATE, append, stream.nextOffset);
       if (decision.kind === "append") {
         Object.assign(stream, {
           isClosed: true,

@@ -9,7 +9,7 @@ import type {
 } from "../../../../net/protocol/http/types.ts";
 import { HttpError } from "../../../../net/gateway/streams/headers.ts";
 import { streamsRoute } from "../../../../net/gateway/streams/router.ts";
-import { dataEvent } from "../../../../net/gateway/streams/sse.ts";
+import { encodeDataEvent } from "../../../../net/gateway/streams/sse.ts";
 import type {
   StreamInfo,
   StreamStore,
@@ -27,7 +27,7 @@ const STREAM: StreamInfo = {
   generation: "",
   owner: undefined,
   outcome: undefined,
-  writtenMs: 0,
+  lastWriteMs: 0,
 };
 
 const HEAD: HttpHead = {
@@ -56,7 +56,7 @@ Deno.test("an error after the first event ends the response without a second sta
   const store: Partial<StreamStore> = {
     find: () => Promise.resolve(STREAM),
     read: () => Promise.resolve([]),
-    changed: () => Promise.reject(new HttpError(429, "Too many streams")),
+    waitForChange: () => Promise.reject(new HttpError(429, "Too many streams")),
   };
   const time = new VirtualTime();
   const route = streamsRoute(HEAD, {
@@ -64,16 +64,16 @@ Deno.test("an error after the first event ends the response without a second sta
     bodyBytesMax: 0,
     clock: time,
     scheduler: time,
-    pollMs: 1_000,
-    eventsMs: 1_000,
+    pollTimeoutMs: 1_000,
+    eventStreamMaxMs: 1_000,
   });
   await route?.handle(new Uint8Array(0), response);
   assert.deepEqual(sent, ["head 200", "event", "end"]);
 });
 
-Deno.test("dataEvent() keeps the spaces at the start of each line", () => {
+Deno.test("encodeDataEvent() keeps the spaces at the start of each line", () => {
   const text = " world\n  indented\n";
-  const event = dataEvent(text);
+  const event = encodeDataEvent(text);
   // Parse as browsers do: one space after the colon is not part of the value.
   const lines = new TextDecoder().decode(event).split("\n")
     .filter((line) => line.startsWith("data:"))
@@ -99,10 +99,10 @@ Deno.test("an event stream ends if a trim overtakes a slow reader", async () => 
   await streamsRoute(HEAD, {
     withStore: (_, serve) => serve(store as never),
     bodyBytesMax: 0,
-    pollMs: 1_000,
+    pollTimeoutMs: 1_000,
     clock: time,
     scheduler: time,
-    eventsMs: 1_000,
+    eventStreamMaxMs: 1_000,
   })?.handle(new Uint8Array(0), response as never);
   assert.deepEqual(sent, ["head 200", "event", "event"]);
 });

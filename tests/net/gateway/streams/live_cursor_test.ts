@@ -10,16 +10,19 @@ const nowMs = Date.UTC(2026, 0, 1);
 const [first, second] = [{ id: "7" }, { id: "1234567" }];
 
 Deno.test("nextCursor() grows with each request and with time, and fits a double", () => {
-  const one = nextCursor(second, { given: undefined, nowMs });
-  const two = nextCursor(second, { given: one, nowMs });
-  const later = nextCursor(second, { given: two, nowMs: nowMs + 60_000 });
+  const one = nextCursor(second, { requestCursor: undefined, nowMs });
+  const two = nextCursor(second, { requestCursor: one, nowMs });
+  const later = nextCursor(second, {
+    requestCursor: two,
+    nowMs: nowMs + 60_000,
+  });
   assert.deepEqual([two - one, later - one], [1, 3]);
   assert.ok(Number.isSafeInteger(Number(later)));
 });
 
 Deno.test("a cursor identifies its stream, also when its counter overflows", () => {
   for (const given of [undefined, "800000799999999"]) {
-    const cursor = nextCursor(first, { given, nowMs });
+    const cursor = nextCursor(first, { requestCursor: given, nowMs });
     assert.equal(isForOtherStream(cursor, first), false);
     assert.equal(isForOtherStream(cursor, second), true);
     assert.equal(isForOtherStream(cursor, undefined), true);

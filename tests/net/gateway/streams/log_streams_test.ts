@@ -1,5 +1,5 @@
 /**
- * Tests `LogStreams` against a real agent. tests/interop checks the protocol
+ * Tests `LogStreamStore` against a real agent. tests/interop checks the protocol
  * itself.
  */
 import assert from "node:assert/strict";
@@ -9,11 +9,11 @@ import type { GrpcClient } from "../../../../net/protocol/grpc/grpc_client.ts";
 import { createClock, createScheduler } from "../../../../net/os/clock.ts";
 import { asProglogError } from "../../../../net/rpc/error_status.ts";
 import { StreamCache } from "../../../../net/gateway/streams/stream_cache.ts";
-import { LogStreams } from "../../../../net/gateway/streams/log_streams.ts";
+import { LogStreamStore } from "../../../../net/gateway/streams/log_streams.ts";
 import { agentOptions, withAgent } from "../../../support/agent_in_process.ts";
 import { SeededRandom } from "../../../sim/world/random.ts";
 import type { LogCalls } from "../../../../net/gateway/streams/log_calls.ts";
-import { codecFor } from "../../../../net/rpc/codecs.ts";
+import { getCodec } from "../../../../net/rpc/codecs.ts";
 import { Log } from "../../../../net/rpc/gen/log/v1/log_pb.ts";
 import { Logs } from "../../../../net/rpc/gen/proglog/v1/logs_pb.ts";
 import {
@@ -23,7 +23,7 @@ import {
 import { methodPath } from "../../../../net/rpc/protobuf.ts";
 
 const TEXT = { contentType: "text/plain" };
-const NOTHING = { messages: [], closes: false };
+const NOTHING = { messages: [], closesStream: false };
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 const message = (text: string) => ({ ...NOTHING, messages: [bytes(text)] });
@@ -35,7 +35,7 @@ function callsOverGrpc(client: GrpcClient): LogCalls {
       throw asProglogError(error);
     });
   const bind = (method) => async (request) => {
-    const codec = codecFor<unknown, never>(method);
+    const codec = getCodec<unknown, never>(method);
     return codec.decodeResponse(
       await send(method, codec.encodeRequest(request)),
     );
@@ -84,7 +84,10 @@ async function withCalls(test: (calls: LogCalls) => Promise<void>) {
   }
 }
 
-async function readTexts(streams: LogStreams, name: string): Promise<string[]> {
+async function readTexts(
+  streams: LogStreamStore,
+  name: string,
+): Promise<string[]> {
   const texts: string[] = [];
   for (let from = 0;;) {
     const messages = await streams.read(name, { from, bytesMax: 1 << 20 });
@@ -107,7 +110,9 @@ Deno.test("appends through two nodes are stored once and in order despite lost r
         throw new ProglogError("outcome_unknown", "The response was lost");
       },
     };
-    const nodes = [1, 2].map(() => new LogStreams(lossy, new StreamCache()));
+    const nodes = [1, 2].map(() =>
+      new LogStreamStore(lossy, new StreamCache())
+    );
     await nodes[0]!.create("s", TEXT, NOTHING);
     await Promise.all(nodes.map(async (node, at) => {
       for (let n = 0; n < 15; n++) {
@@ -126,14 +131,14 @@ Deno.test("appends through two nodes are stored once and in order despite lost r
 Deno.test("concurrent appends never follow the close of a stream", () =>
   withCalls(async (calls) => {
     const [one, other] = [1, 2].map(() =>
-      new LogStreams(calls, new StreamCache())
-    ) as [LogStreams, LogStreams];
+      new LogStreamStore(calls, new StreamCache())
+    ) as [LogStreamStore, LogStreamStore];
     await one.create("s", TEXT, message("first"));
     const appends = Array.from(
       { length: 20 },
       (_, n) => other.append("s", message(`${n}`)),
     );
-    const end = await one.append("s", { messages: [], closes: true });
+    const end = await one.append("s", { messages: [], closesStream: true });
     const results = await Promise.all(appends);
     assert.equal(end.kind, "appended");
     const done = results.filter(({ kind }) => kind === "appended").length;
@@ -145,7 +150,7 @@ Deno.test("concurrent appends never follow the close of a stream", () =>
 
 Deno.test("a plain log accepts appends only after it is turned into a stream", () =>
   withCalls(async (calls) => {
-    const streams = new LogStreams(calls, new StreamCache());
+    const streams = new LogStreamStore(calls, new StreamCache());
     await assert.rejects(
       streams.append("default", message("x")),
       /not a stream yet: PUT makes it one/,
@@ -157,9 +162,9 @@ Deno.test("a plain log accepts appends only after it is turned into a stream", (
 
 Deno.test("a request does not modify a stream that replaces its target just before the write", (t) =>
   withCalls(async (calls) => {
-    const other = new LogStreams(calls, new StreamCache());
+    const other = new LogStreamStore(calls, new StreamCache());
     const owner = (generation: string) => ({ generation, timeoutMs: 0 });
-    const close = { messages: [], closes: true, generation: "old" };
+    const close = { messages: [], closesStream: true, generation: "old" };
     const cases = {
       "an append": [
         "produce",
@@ -187,7 +192,7 @@ Deno.test("a request does not modify a stream that replaces its target just befo
             return await calls[lastCall](body);
           },
         };
-        await request(new LogStreams(replacing, new StreamCache()));
+        await request(new LogStreamStore(replacing, new StreamCache()));
         const stream = await other.find("s", "inspect");
         await other.delete("s");
         assert.deepEqual(
@@ -200,7 +205,7 @@ Deno.test("a request does not modify a stream that replaces its target just befo
 
 Deno.test("find() returns if the stream is replaced while its last record is read", () =>
   withCalls(async (calls) => {
-    const other = new LogStreams(calls, new StreamCache());
+    const other = new LogStreamStore(calls, new StreamCache());
     await other.create("s", TEXT, message("x"));
     let readCount = 0;
     const replacing: LogCalls = {
@@ -214,7 +219,7 @@ Deno.test("find() returns if the stream is replaced while its last record is rea
         return await calls.fetch(request);
       },
     };
-    const stream = await new LogStreams(replacing, new StreamCache()).find(
+    const stream = await new LogStreamStore(replacing, new StreamCache()).find(
       "s",
       "inspect",
     );

@@ -19,10 +19,10 @@ import { VirtualTime } from "../../../support/virtual_time.ts";
  * Sends a long poll to a node on which waiting for records fails for lack of a leader.
  * Returns the HTTP statuses, and the metrics of ConsumeStream.
  */
-async function longPoll(fenced?: ProglogError) {
+async function longPoll(fencedError?: ProglogError) {
   const time = new VirtualTime();
   const timers = { clock: time, scheduler: time };
-  const node = { ...createTestNode("a", timers), fenced };
+  const node = { ...createTestNode("a", timers), fencedError };
   const service = createTestService(node, timers);
   const log = {
     name: "a",

@@ -1,6 +1,6 @@
 /** Server-sent events deliver intact text wherever the writer split it. */
 import assert from "node:assert/strict";
-import { offsetToken } from "../../../../net/gateway/streams/headers.ts";
+import { formatOffset } from "../../../../net/gateway/streams/headers.ts";
 import { streamsRoute } from "../../../../net/gateway/streams/router.ts";
 import { CLIENT } from "../../../support/memory_cluster.ts";
 import { fc } from "../../../support/property.ts";
@@ -22,7 +22,7 @@ async function receive(messages, { reconnects }) {
   };
   const time = new VirtualTime();
   let text = "";
-  let control = { streamNextOffset: offsetToken(0) };
+  let control = { streamNextOffset: formatOffset(0) };
   const write = (bytes) => {
     const [event, ...lines] = new TextDecoder().decode(bytes).slice(0, -2)
       .split("\n");
@@ -47,10 +47,10 @@ async function receive(messages, { reconnects }) {
             Promise.resolve(messages.slice(from, from + 1)),
         }),
       bodyBytesMax: 0,
-      pollMs: 1_000,
+      pollTimeoutMs: 1_000,
       clock: time,
       scheduler: time,
-      eventsMs: reconnects ? 0 : 1_000,
+      eventStreamMaxMs: reconnects ? 0 : 1_000,
     });
     const ignore = () => Promise.resolve();
     await route.handle(new Uint8Array(0), {

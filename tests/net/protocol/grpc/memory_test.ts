@@ -17,7 +17,7 @@ import {
   type Http2Connection,
   type Http2Event,
 } from "../../../../net/protocol/http2/mod.ts";
-import { statusOf } from "../../../../net/rpc/error_status.ts";
+import { tryToStatusError } from "../../../../net/rpc/error_status.ts";
 import { MemoryBudget } from "../../../../net/transport/memory_budget.ts";
 import type { WireProtocol } from "../../../../net/transport/types.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
@@ -98,7 +98,7 @@ function makeServer(
     methods,
     clock: time,
     scheduler: time,
-    mapError: statusOf,
+    mapError: tryToStatusError,
     messageSizeMaxBytes: 8 * MIB,
     ...options,
   });

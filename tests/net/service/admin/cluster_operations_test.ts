@@ -89,7 +89,7 @@ function recordingCluster(name: string, calls: string[]): ClusterCalls {
         sinceMs: 10_000,
       }],
     }),
-    raft: () => RAFT,
+    raftStatus: () => RAFT,
     transferLeader: ({ log, to }) => {
       calls.push(`${name} transfer ${log} ${to}`);
       return Promise.resolve({ id: "id-b", name: "b" });

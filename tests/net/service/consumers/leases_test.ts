@@ -71,7 +71,7 @@ Deno.test("a reconnecting reader takes over its lease, but another subject with 
   const other = consumers.leases.join(CURSOR, otherSubject);
   assert.equal(await leaseState(other.granted), "waits");
   const again = consumers.leases.join(CURSOR, team);
-  await assert.rejects(first.lost, { code: "fenced" });
+  await assert.rejects(first.ended, { code: "fenced" });
   assert.ok(await again.granted > first.epoch);
   assert.equal(await leaseState(other.granted), "waits");
   consumers.close();
@@ -89,7 +89,7 @@ Deno.test("a reader keeps its lease while it sends messages, and loses it when i
   }
   assert.equal(await leaseState(second.granted), "waits");
   time.advance(LEASE_MS + 1);
-  await assert.rejects(first.lost, (error) => isProglogError(error, "fenced"));
+  await assert.rejects(first.ended, (error) => isProglogError(error, "fenced"));
   await second.granted;
   consumers.close();
   await log.stop();

@@ -9,7 +9,7 @@ import { RetryInfoSchema } from "../../../../net/rpc/gen/google/rpc/error_detail
 import { StatusSchema } from "../../../../net/rpc/gen/google/rpc/status_pb.ts";
 import {
   DEFAULT_SUBJECT,
-  type Limited,
+  type LimitedResource,
 } from "../../../../net/service/limits/limit_rules.ts";
 import { SubjectLimits } from "../../../../net/service/limits/subject_limits.ts";
 import {
@@ -21,13 +21,13 @@ import { CLIENT } from "../../../support/memory_cluster.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
 
 async function withLimit(
-  [what, max]: [what: Limited, max: number],
+  [resource, max]: [resource: LimitedResource, max: number],
   test: (running: RunningAgent) => Promise<void>,
 ): Promise<void> {
   const directory = await Deno.makeTempDir({ prefix: "proglog_limits_" });
   try {
     const options = agentOptions(directory, { kind: "insecure" });
-    const limits = [{ subject: DEFAULT_SUBJECT, what, max }];
+    const limits = [{ subject: DEFAULT_SUBJECT, resource, max }];
     await withAgent({ ...options, limits }, test);
   } finally {
     await Deno.remove(directory, { recursive: true });
@@ -77,12 +77,12 @@ Deno.test("a request does not wait behind the throttled streams of its subject",
   const time = new VirtualTime();
   const rules = [{
     subject: DEFAULT_SUBJECT,
-    what: "bytes",
+    resource: "bytes",
     max: 1_000,
   }] as const;
   const limits = new SubjectLimits({ clock: time, scheduler: time, rules });
   const call = { peer: CLIENT } as ServerCall;
-  const account = limits.accountFor(call);
+  const account = limits.getAccount(call);
   assert.ok(account !== undefined);
   limits.throttle(account, 100_000);
   assert.notEqual(limits.throttle(account, 100), undefined);
@@ -98,7 +98,7 @@ Deno.test("a throttled stream that is cancelled leaves no timer behind", async (
       for (let n = 0; n < 3; n++) await client().produce("x".repeat(900_000));
       const limits = [{
         subject: DEFAULT_SUBJECT,
-        what: "bytes",
+        resource: "bytes",
         max: 1_000,
       }] as const;
       agent.reload({ logLevel: "info", limits });
@@ -116,13 +116,13 @@ Deno.test("waitForBacklog() returns when the stream is cancelled", async () => {
   const time = new VirtualTime();
   const rules = [{
     subject: DEFAULT_SUBJECT,
-    what: "bytes",
+    resource: "bytes",
     max: 1_000,
   }] as const;
   const limits = new SubjectLimits({ clock: time, scheduler: time, rules });
   const cancellation = new AbortController();
   const call = { peer: CLIENT, signal: cancellation.signal } as ServerCall;
-  const account = limits.accountFor(call);
+  const account = limits.getAccount(call);
   assert.ok(account !== undefined);
   limits.throttle(account, 100_000);
   const backlog = limits.waitForBacklog(account, call);

@@ -219,7 +219,7 @@ testQueue(
       capacity: 2,
       holding: [first.jobs[1]],
     });
-    assert.deepEqual([formatJobs(second), second.jobs[0].isRepeated], [
+    assert.deepEqual([formatJobs(second), second.jobs[0].isRedelivered], [
       ["0/1"],
       true,
     ]);
@@ -354,7 +354,7 @@ testQueue(
       outcome: "released",
     }];
     assert.deepEqual(
-      await fixture.time.settled(fixture.queue.decide(decisions)),
+      await fixture.time.settled(fixture.queue.applyOperatorResults(decisions)),
       [],
     );
     await fixture.time.run(100);
@@ -448,7 +448,7 @@ testQueue(
   async (fixture) => {
     await fixture.add(QUEUE_WAITING_JOBS_MAX + 5_000, { delayMs: 60_000 });
     const worker = await fixture.join("w");
-    await fixture.time.settled(fixture.queue.scanned());
+    await fixture.time.settled(fixture.queue.waitForScan());
     assert.equal(fixture.stats.isAtLimit, true);
     await fixture.time.run(61_000);
     assert.deepEqual([formatJobs(worker), fixture.stats.isAtLimit], [
@@ -464,7 +464,7 @@ testQueue(
     await fixture.add(1, { delayMs: DAY_MS });
     await fixture.add(3);
     await fixture.time.run(15_000);
-    await fixture.time.settled(fixture.queue.scanned());
+    await fixture.time.settled(fixture.queue.waitForScan());
     const { oldest, delayed } = fixture.stats;
     assert.deepEqual(
       [oldest.offset, Math.floor(oldest.ageMs / 1_000), delayed],

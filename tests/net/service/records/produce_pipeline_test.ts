@@ -16,7 +16,7 @@ const REJECTION = new ProglogError("too_large", "The record is too large");
 function createPipeline(sent: ProduceResponse[] = []): ProducePipeline {
   const time = new VirtualTime();
   const { forwarder } = createTestNode("a", { clock: time, scheduler: time })
-    .groupFor("default");
+    .getGroup("default");
   const sink = {
     send: (responses) => sent.push(...responses) > 0,
     drained: () => Promise.resolve(),

@@ -12,7 +12,7 @@ const PENDING_BYTES_MAX = 3;
 const LOOKBACK_MESSAGES_MAX = 8;
 
 /** A streaming UTF-8 decoder that can resume at any message. */
-export class TextChunks {
+export class ResumableTextDecoder {
   /** Without `ignoreBOM`, the runtime drops U+FEFF at the start of later chunks too. */
   readonly #decoder = new TextDecoder("utf-8", { ignoreBOM: true });
   #isAtStart = true;
@@ -31,16 +31,16 @@ export class TextChunks {
       readonly from: number;
       readonly lowestOffset: number;
     },
-  ): Promise<TextChunks> {
-    const first = Math.max(lowestOffset, from - LOOKBACK_MESSAGES_MAX);
+  ): Promise<ResumableTextDecoder> {
+    const lookbackStart = Math.max(lowestOffset, from - LOOKBACK_MESSAGES_MAX);
     let tail: Uint8Array = new Uint8Array(0);
-    for (let offset = from - 1; offset >= first; offset--) {
+    for (let offset = from - 1; offset >= lookbackStart; offset--) {
       const [message] = await store.read(name, { from: offset, bytesMax: 1 });
       if (message === undefined) break;
       tail = concatBytes([message.subarray(-PENDING_BYTES_MAX), tail]);
       if (tail.length >= PENDING_BYTES_MAX) break;
     }
-    return new TextChunks(tail);
+    return new ResumableTextDecoder(tail);
   }
 
   /** Returns the complete characters. With `isLast`, an incomplete one is U+FFFD. */
@@ -53,10 +53,11 @@ export class TextChunks {
     });
     if (text === "") return "";
     // Skip a byte order mark, and the LF of a CRLF that was sent as a line break.
-    const skipsFirst = (this.#isAtStart && text.startsWith("\ufeff")) ||
+    const skipsFirstCharacter =
+      (this.#isAtStart && text.startsWith("\ufeff")) ||
       (this.#endsWithCarriageReturn && text.startsWith("\n"));
     this.#isAtStart = false;
     this.#endsWithCarriageReturn = text.endsWith("\r");
-    return skipsFirst ? text.slice(1) : text;
+    return skipsFirstCharacter ? text.slice(1) : text;
   }
 }

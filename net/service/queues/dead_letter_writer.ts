@@ -25,8 +25,8 @@ import {
 import { readRecord } from "./record_scan.ts";
 
 /** The prefix of the queues' producer IDs. Clients use random IDs. */
-const PRODUCER_IDS = 0xdead_0000_0000_0000n;
-const RETRY_MS = 1_000;
+const PRODUCER_ID_PREFIX = 0xdead_0000_0000_0000n;
+const RETRY_DELAY_MS = 1_000;
 
 /** The dependencies of `DeadLetterWriter`. */
 export interface DeadLetterWriterOptions {
@@ -42,7 +42,7 @@ export interface DeadLetterWriterOptions {
   /**
    * Returns the dead jobs whose dead letters are still to be written, in order.
    */
-  readonly letters: () => readonly DeadJob[];
+  readonly pendingJobs: () => readonly DeadJob[];
   /** Called with the offset of a job once its dead letter is written. */
   readonly onWritten: (offset: number) => void;
 }
@@ -50,9 +50,9 @@ export interface DeadLetterWriterOptions {
 /** Writes the dead letters of one queue. */
 export class DeadLetterWriter {
   readonly #options: DeadLetterWriterOptions;
-  #isBusy = false;
+  #isWriting = false;
   #isStopped = false;
-  #cancel: () => void = () => undefined;
+  #cancelRetry: () => void = () => undefined;
 
   constructor(options: DeadLetterWriterOptions) {
     this.#options = options;
@@ -63,41 +63,44 @@ export class DeadLetterWriter {
    * failure.
    */
   async writePending(): Promise<void> {
-    if (this.#isBusy || this.#isStopped) return;
-    this.#isBusy = true;
+    if (this.#isWriting || this.#isStopped) return;
+    this.#isWriting = true;
     try {
       for (;;) {
-        const [letter] = this.#options.letters();
-        if (letter === undefined || this.#isStopped) break;
-        await this.#append(letter);
-        await this.#confirm(letter);
-        this.#options.onWritten(letter.offset);
+        const [job] = this.#options.pendingJobs();
+        if (job === undefined || this.#isStopped) break;
+        await this.#append(job);
+        await this.#confirm(job);
+        this.#options.onWritten(job.offset);
       }
     } catch (error) {
       if (!isProglogError(error)) throw error;
       // The job stays unfinished until a retry writes its dead letter.
       const retry = () => void this.writePending();
       if (!this.#isStopped) {
-        this.#cancel = this.#options.scheduler.after(RETRY_MS, retry);
+        this.#cancelRetry = this.#options.scheduler.after(
+          RETRY_DELAY_MS,
+          retry,
+        );
       }
     } finally {
-      this.#isBusy = false;
+      this.#isWriting = false;
     }
   }
 
   /** Stops writing, and cancels the retry. */
   stop(): void {
     this.#isStopped = true;
-    this.#cancel();
+    this.#cancelRetry();
   }
 
-  async #append(letter: DeadJob): Promise<void> {
-    const log = await this.#deadLog();
-    const id = PRODUCER_IDS | BigInt(this.#options.epoch);
+  async #append(job: DeadJob): Promise<void> {
+    const log = await this.#ensureDeadLetterLog();
+    const id = PRODUCER_ID_PREFIX | BigInt(this.#options.epoch);
     try {
       await log.propose({
-        ...this.#encode(letter),
-        producer: { id, epoch: letter.letterNumber, sequence: 1 },
+        ...this.#encode(job),
+        producer: { id, epoch: job.letterNumber, sequence: 1 },
       });
     } catch (error) {
       // "fenced" means that a later dead letter was appended, and therefore
@@ -114,7 +117,7 @@ export class DeadLetterWriter {
   }
 
   /** Returns the dead-letter log, and creates it if necessary. */
-  async #deadLog(): Promise<ServedLog> {
+  async #ensureDeadLetterLog(): Promise<ServedLog> {
     const { replica, logName, findLog, ref } = this.#options;
     // The queue's log may be renamed or deleted while the command is in flight.
     while (replica.logs.get(ref.logId) !== undefined) {

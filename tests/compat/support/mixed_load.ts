@@ -90,7 +90,8 @@ class Writer {
         this.acknowledged.push({ value, offset });
       }, (error) => this.failure ??= error);
       await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
-      await producer.waitForCapacity();
+      // Released clients have this method only under its old name.
+      await producer.room();
     }
     await producer.close();
   }

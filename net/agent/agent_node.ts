@@ -56,8 +56,8 @@ const SHUTDOWN_DELAY_MS = 100;
 
 /**
  * Timeouts for a connection to the leader: for reaching its host, and for the
- * whole handshake. The second is long, because retrying does not help a busy
- * leader.
+ * whole handshake. The handshake timeout is long, because retrying does not
+ * help a busy leader.
  */
 export const LEADER_TCP_TIMEOUT_MS = 2_000;
 export const LEADER_CONNECT_TIMEOUT_MS = 10_000;
@@ -128,7 +128,10 @@ export class AgentNode implements Node, LeaderFinder {
     return this.#options.identity.clusterId;
   }
 
-  /** The reason why this node must not serve records, if it is fenced. */
+  /**
+   * The error to reject requests with if this node is fenced, that is, barred
+   * from serving records.
+   */
   get fencedError(): ProglogError | undefined {
     return this.#replica.fencedError;
   }
@@ -149,9 +152,9 @@ export class AgentNode implements Node, LeaderFinder {
   }
 
   /**
-   * Returns the Raft members that a peer link or gossip can locate, including
-   * learners, which serve reads. A fenced node returns none, so that clients
-   * try another one.
+   * Returns the Raft members whose address is known from a peer connection or
+   * from gossip, including learners, which serve reads. A fenced node returns
+   * none, so that clients try another one.
    */
   servers(): ServerInfo[] {
     if (this.fencedError !== undefined) return [];
@@ -178,8 +181,8 @@ export class AgentNode implements Node, LeaderFinder {
       // request locally reports that error.
       return replica.stats.appendBlocked === "" ? undefined : LOCAL_LEADER;
     }
-    // This runs for every forwarded call, so the costly status is only a
-    // fallback.
+    // This runs for every forwarded call, so the expensive `status()` call is
+    // only a fallback.
     const address = this.#findAddress(leaderId) ??
       replica.status().configuration.members
         .find(({ id }) => id === leaderId)?.address;

@@ -28,8 +28,8 @@ interface SubjectLine {
 }
 
 /**
- * An audit line. `more` is the number of suppressed lines that it also stands
- * for.
+ * An audit line. The field `more`, which is part of the log format, is the
+ * number of additional lines that were suppressed.
  */
 type CountedLine<Line> = Line & { readonly more?: number };
 
@@ -96,6 +96,7 @@ class SubjectThrottle<Line extends SubjectLine> {
 
 /** Maximum encoded size of a request that is logged in full. */
 const REQUEST_BYTES_MAX = 2_000;
+/** Maximum length of a string field in an abbreviated request. */
 const TEXT_CHARS_MAX = 255;
 
 type AuditLine = LogFields & { readonly subject: string };
@@ -187,6 +188,10 @@ export class Audit implements AuditLog {
   }
 }
 
+/**
+ * Returns the line for a change. The field `act`, which is part of the log
+ * format, names the method.
+ */
 function toAuditLine(change: AuditedChange, outcome: string): AuditLine {
   const { subject = "nobody", address } = change.call.peer;
   const act = auditName(change.method);

@@ -1,7 +1,7 @@
 /**
  * The unauthenticated HTTP port, which serves only /livez, /readyz and
- * /metrics. It starts before and stops after all other parts, so that probes
- * can see the agent starting and stopping.
+ * /metrics. It starts before and stops after all other components of the agent,
+ * so that probes can see the agent starting and stopping.
  */
 import { formatEndpoint } from "../../core/address.ts";
 import { isProglogError } from "../../core/errors.ts";

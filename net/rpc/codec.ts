@@ -1,6 +1,7 @@
 /**
- * Codecs convert between protobuf messages and the typed requests and responses of the
- * service. This file has the generic one, which follows a method's descriptor.
+ * Codecs convert between protobuf messages and the typed requests and responses
+ * of the service. This file implements the generic codec, which is driven by a
+ * method's descriptor.
  */
 import {
   type DescMessage,
@@ -13,14 +14,17 @@ import { decodeResponse, encode, toPlain } from "./protobuf.ts";
 import type { Fields, Plain } from "./types.ts";
 
 /**
- * Maximum size of a request without records, after decompression. Generated code
- * decodes a request in one turn of the event loop.
+ * Maximum size of a request without records, after decompression. It is small
+ * because decoding blocks the event loop.
  */
 export const SMALL_REQUEST_BYTES_MAX = 64 * 1024;
 
-/** The codec of one method. A follower uses it in both directions, to forward. */
+/**
+ * The codec of one method. A server decodes requests and encodes responses. A
+ * follower that forwards a call to the leader also does the reverse.
+ */
 export interface Codec<Request, Response> {
-  /** Throws `invalid_argument` for a malformed message. */
+  /** Decodes a request. Throws `invalid_argument` if it is malformed. */
   decodeRequest(message: Uint8Array): Request;
   encodeRequest(request: Request): Uint8Array;
   decodeResponse(message: Uint8Array): Response;
@@ -34,7 +38,10 @@ export interface TypedMethod<I extends DescMessage, O extends DescMessage>
   readonly output: O;
 }
 
-/** The key under which a decoded value keeps its message. A copy of it has none. */
+/**
+ * The key of the property that holds a decoded value's original message. The
+ * property is not enumerable, so copies of the value do not have it.
+ */
 const SOURCE = Symbol("source");
 
 /** Returns a codec whose requests and responses have the fields of the messages. */

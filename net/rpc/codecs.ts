@@ -38,7 +38,10 @@ export const PRODUCE_CODEC: Codec<ProduceRequest, ProduceResponse> = {
     response.encoded ?? encodeProduceResponse(response),
 };
 
-/** The codec of Consumers.Subscribe. record_methods.ts encodes its records. */
+/**
+ * The codec of Consumers.Subscribe. It covers all responses except record
+ * batches, which record_methods.ts encodes.
+ */
 export const SUBSCRIBE_CODEC: Codec<
   Plain<SubscribeRequest>,
   Exclude<SubscribeEvent, FetchResponse>
@@ -60,7 +63,10 @@ const HANDWRITTEN_CODECS = new Map<ApiMethod, Codec<unknown, unknown>>([
   [Queues.method.settleJobs, SETTLE_JOBS_CODEC],
 ]);
 
-/** Returns the codec of a method. methods.ts checks it against the operation's types. */
+/**
+ * Returns the codec of a method. The type arguments are not checked here;
+ * methods.ts checks them when it binds the method to its operation.
+ */
 export function getCodec<Request, Response>(
   method: ApiMethod,
 ): Codec<Request, Response> {

@@ -1,7 +1,8 @@
 /**
- * Converts between `ProglogError` and gRPC statuses. A status carries the
- * details LocalizedMessage, as in the book, ErrorInfo with the exact error
- * code, and RetryInfo if there is a retry delay.
+ * Converts between `ProglogError` and gRPC statuses. A status carries up to
+ * three details: ErrorInfo with the exact error code, RetryInfo if there is a
+ * retry delay, and LocalizedMessage for clients written for the book
+ * "Distributed Services with Go".
  */
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { anyPack, anyUnpack, durationFromMs } from "@bufbuild/protobuf/wkt";
@@ -176,8 +177,8 @@ function unknownMethodError(path: string, cause: StatusError): ProglogError {
 }
 
 /**
- * Returns the text of LocalizedMessage. It matches the book's for an offset out
- * of range.
+ * Returns the text of LocalizedMessage. For an offset out of range, it is the
+ * text that the book's server sends.
  */
 function localizedMessage(error: ProglogError): string {
   if (error.code !== "offset_out_of_range") return error.message;

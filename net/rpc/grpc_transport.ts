@@ -1,6 +1,7 @@
 /**
- * Forwards requests to the leader as calls of the same gRPC method. Headers name the
- * original caller and its deadline, which the leader's gate (net/service/gate.ts) reads.
+ * Forwards requests to the leader as calls of the same gRPC method. Request
+ * headers carry the original caller and its deadline, which the leader checks
+ * in net/service/gate.ts.
  */
 import {
   CALLER_DEADLINE,
@@ -30,7 +31,10 @@ import { Log } from "./gen/log/v1/log_pb.ts";
 import { methodPath } from "./protobuf.ts";
 import type { ApiMethod } from "./types.ts";
 
-/** Calls per connection. It is below a server's stream limit, so that none queues. */
+/**
+ * Maximum number of concurrent calls per connection. It is below the server's
+ * stream limit, so that no call has to queue.
+ */
 const CALLS_PER_CONNECTION_MAX = 512;
 const CONNECTIONS_PER_LEADER_MAX = 8;
 
@@ -71,6 +75,7 @@ export class GrpcTransport implements LeaderTransport {
   }
 }
 
+/** A `LeaderConnection` over one gRPC client. */
 class GrpcConnection implements LeaderConnection {
   readonly #client: GrpcClient;
   readonly #address: string;
@@ -124,6 +129,7 @@ class GrpcConnection implements LeaderConnection {
   }
 }
 
+/** A `ForwardedStream` over a bidirectional gRPC call. */
 class GrpcStream<Request, Response>
   implements ForwardedStream<Request, Response> {
   readonly responses: AsyncIterable<Response> = this.#readResponses();
@@ -204,8 +210,9 @@ export function forwardingMetadata(
 }
 
 /**
- * Returns a `Dial` that starts each connection with a harmless call. The leader measures
- * the offset between the two clocks with it, and can then judge the first real call.
+ * Returns a `Dial` that starts each connection with a harmless call. The leader
+ * uses that call to measure the offset between the two clocks, so it can tell
+ * whether the first real call arrives after its deadline.
  */
 export function withClockProbe(
   dial: Dial,

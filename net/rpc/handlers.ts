@@ -48,7 +48,10 @@ export function unaryHandler<Request, Response>(
   };
 }
 
-/** Decodes the only request of a call, or rejects it as the service's policies require. */
+/**
+ * Decodes the request of a unary or server-streaming call. A malformed request
+ * is rejected, but still counts against rate limits and is audited.
+ */
 export async function decodeOrReject<Request>(
   service: Service,
   call: ServerCall,

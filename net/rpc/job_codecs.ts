@@ -2,8 +2,9 @@
  * The codecs of the methods that workers call. They convert each job and result by
  * hand, because they are on the hot path of a queue.
  *
- * Results are converted and validated only when the leader reads them. A follower does
- * not pay for that, and forwards outcomes that only a newer leader knows.
+ * Results are converted and validated only when the leader reads them. A
+ * follower thus avoids the cost, and can forward outcomes that only a newer
+ * leader understands.
  */
 import { ProglogError } from "../../core/errors.ts";
 import { decodeRecord } from "../../core/log/record_walk.ts";
@@ -30,7 +31,10 @@ import { HeaderSchema, RecordSchema } from "./gen/log/v1/log_pb.ts";
 import * as api from "./gen/proglog/v1/queues_pb.ts";
 import { create, toBinary, toPlain } from "./protobuf.ts";
 
-/** Maximum size of a request with results. Released workers do not cut their reasons. */
+/**
+ * Maximum size of a request with results. It is generous because released
+ * workers do not truncate their failure reasons.
+ */
 export const RESULTS_BYTES_MAX = 1024 * 1024;
 
 const OUTCOMES: Readonly<Record<number, JobResult["outcome"]>> = {
@@ -97,7 +101,9 @@ type ResponseSchema =
   | typeof api.TakeJobsResponseSchema
   | typeof api.SettleJobsResponseSchema;
 
-/** Returns a codec with which a follower relays both directions as they are. */
+/**
+ * Returns a codec that lets a follower relay requests and responses unchanged.
+ */
 function workerCodec<Request>(
   decode: (message: Uint8Array) => Request,
   schema: ResponseSchema,
@@ -115,7 +121,7 @@ function workerCodec<Request>(
   };
 }
 
-/** Encodes the fields of an update that the schema has. */
+/** Encodes an update. Fields that `schema` lacks are ignored. */
 function encodeUpdate(
   schema: ResponseSchema,
   update: WorkerUpdate,

@@ -1,7 +1,7 @@
 /**
  * Scans JSON at the byte level, for two purposes. It bounds the number of
  * elements before parsing, because each costs about a microsecond of the event
- * loop before the caller is authorized. And it extracts values exactly as they
+ * loop before the caller is authorized. It also extracts values exactly as they
  * were written, whereas `JSON.parse` rounds numbers, drops duplicate keys and
  * reorders keys.
  */
@@ -40,7 +40,7 @@ function exceedsElementCount(json: Uint8Array, countMax: number): boolean {
 
 /**
  * Returns the position of the closing quote of the string whose content starts
- * at `at`.
+ * at `position`.
  */
 function findStringEnd(json: Uint8Array, position: number): number {
   while (position < json.length && json[position] !== QUOTE) {

@@ -2,7 +2,9 @@
  * Hand-written codecs for the Produce and Consume messages of log.v1 (see
  * log.proto). They pass `records` through in the stored encoding, whereas
  * generated code would create an object per record. Tests compare them with the
- * generated code, which all other messages use.
+ * generated code, which all other messages use. "The book" below is
+ * "Distributed Services with Go", whose clients send and receive one record per
+ * message.
  */
 import {
   concatBytes,
@@ -48,8 +50,8 @@ const TAG_EXPECT_NEXT_OFFSET = 15 * 8 + WIRE_VARINT;
 export const CONSUME_HEAD_SIZE_MAX = 4 * (1 + 8) + (1 + 5);
 
 /**
- * Maximum size of a decoded log name. It exceeds the valid size, so that
- * `parseLogName` reports most overlong names.
+ * Maximum size of a decoded log name. It exceeds the valid size, so that most
+ * overlong names reach name validation and get its clearer error.
  */
 const LOG_TEXT_BYTES_MAX = 1_024;
 /**
@@ -64,6 +66,7 @@ const FIELDS_MAX = 129;
  */
 export const REQUEST_RECORDS_MAX = 150_000;
 
+/** The value of `at_end` that ends a stream at the end of the log. */
 const AT_END_STOP = 1;
 /** The values of the protobuf enum `Start`, indexed by number. */
 export const STARTS: readonly Start[] = [
@@ -319,8 +322,8 @@ export function encodeConsumeRequest(request: FetchRequest): Uint8Array {
 }
 
 /**
- * Writes the other fields of a ConsumeResponse into `buffer` just before
- * `recordsStart`, and returns the position at which the message starts.
+ * Writes all fields of a ConsumeResponse except `records` into `buffer` just
+ * before `recordsStart`, and returns the position at which the message starts.
  */
 export function prependConsumeHead(
   buffer: Uint8Array,

@@ -86,6 +86,7 @@ export function apiMethods(service: Service): Methods {
   ]);
 }
 
+/** Returns the handlers of the methods that queue workers call. */
 function workerMethods(service: Service): Method[] {
   const { queues } = service;
   const { method } = Queues;

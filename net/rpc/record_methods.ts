@@ -115,7 +115,10 @@ function subscribeHandler({ cursors }: Service): MethodHandler {
   };
 }
 
-/** Decodes a request. A single record that shows its append time needs the exact one. */
+/**
+ * Decodes a request. A JSON response with a single record shows its append
+ * time, so exact append times are requested in that case.
+ */
 function decodeFetchRequest(
   message: Uint8Array,
   call: ServerCall,
@@ -126,7 +129,10 @@ function decodeFetchRequest(
     : request;
 }
 
-/** Sends a batch without copying it. The connection returns a pooled buffer. */
+/**
+ * Sends a batch without copying it. If its buffer is pooled, the connection
+ * returns it to the pool after the write.
+ */
 function sendBatch(
   sink: MessageSink,
   response: FetchResponse,
@@ -140,7 +146,10 @@ function sendBatch(
   return sink.sendWithHeadroom(buffer, start);
 }
 
-/** Writes the other fields of a response before its records, and returns their start. */
+/**
+ * Writes a response's remaining fields in front of its records, and returns the
+ * position at which the message starts.
+ */
 function prependFields({ batch, nextOffset, logId }: FetchResponse): number {
   const { buffer, baseOffset, count, appendTimeMs, recordsStart } = batch;
   const fields = {
@@ -155,8 +164,9 @@ function prependFields({ batch, nextOffset, logId }: FetchResponse): number {
 }
 
 /**
- * Encodes a response in the book's form, which has only the record. In JSON the other
- * fields would show as zeros, so they are filled in there.
+ * Encodes a response in the single-record form, which has only the field
+ * `record`. In JSON the other fields would appear as zeros, so they are filled
+ * in for JSON calls.
  */
 function encodeSingleRecord(
   { batch, nextOffset, logId }: FetchResponse,

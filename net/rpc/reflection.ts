@@ -61,6 +61,7 @@ export function reflectionMethods(
   }]);
 }
 
+/** The descriptors and service names that reflection serves. */
 interface Catalog {
   readonly index: DescriptorIndex;
   readonly services: readonly string[];

@@ -15,7 +15,8 @@ import { toStatusError } from "./error_status.ts";
 export function serviceHooks(
   service: Service,
 ): Required<Pick<ServerHooks, "intercept" | "mapError" | "onCallEnd">> {
-  // The service reuses the errors with which it rejects floods. So does this cache.
+  // Under overload the service throws the same error objects repeatedly, so
+  // their statuses are cached.
   const statuses = new WeakMap<ProglogError, StatusError>();
   return {
     intercept: (call) => service.admit(call),
@@ -30,7 +31,10 @@ export function serviceHooks(
   };
 }
 
-/** Makes the streams of methods outside the service, such as health, use stream slots. */
+/**
+ * Wraps methods that are not part of the service, such as health checks, so
+ * that their streams count against the limit on open streams.
+ */
 export function withStreamSlots(service: Service, methods: Methods): Methods {
   const wrap = (method: MethodHandler): MethodHandler => {
     switch (method.kind) {

@@ -1,9 +1,9 @@
 /**
  * Read barriers and log lookups. A node's state may be stale: a follower lags,
  * a new leader has yet to apply what its predecessor committed, and a deposed
- * leader may not know that it was replaced. A node therefore waits at a barrier
- * before it serves the state of logs and cursors, or reports that one does not
- * exist.
+ * leader may not know that it was replaced. A node therefore waits until it has
+ * caught up (a read barrier) before it serves the state of logs and cursors, or
+ * reports that one does not exist.
  */
 import {
   isProglogError,
@@ -25,7 +25,9 @@ export async function leaderBarrier(
   group: Pick<Group, "log" | "replica">,
   { signal }: Pick<Call, "signal">,
 ): Promise<void> {
-  // Operators may inspect a fenced leader. It rejects changes, and the dispatcher rejects reads.
+  // A fenced leader, whose identity is in use elsewhere, skips the barrier so
+  // that operators can inspect it. Its changes and record reads are rejected
+  // separately.
   if (group.replica.isFencedLeader) return;
   await group.log(DEFAULT_LOG)?.readBarrier("leader", signal)
     .catch(throwNotDone);
@@ -86,7 +88,10 @@ export async function logNameBarrier(
   );
 }
 
-/** Returns the error of a node that has skipped commands because of damage. */
+/**
+ * Returns the error for an unknown log on a node that has skipped damaged
+ * entries, one of which may have created the log.
+ */
 export function possiblyHiddenLogError(name: string): ProglogError {
   return new ProglogError(
     "unavailable",
@@ -113,7 +118,7 @@ export function findLog(
   throw noSuchLogError(group, name, caller);
 }
 
-/** Returns the error for a request whose `expect_log_id` does not match. */
+/** Returns the error for a request that expects a different log ID. */
 export function wrongLogIdError(name: string, id: number): ProglogError {
   return new ProglogError(
     "not_found",

@@ -1,7 +1,9 @@
 /**
- * Builds the operations of the service from their specifications. Every operation, in
- * every protocol, passes through the same steps here: fencing, audit, stream slots,
- * rate limits, and, if it needs the leader, authorization and routing.
+ * Builds the operations of the service from their specifications. Every
+ * operation, in every protocol, passes through the same steps here: the check
+ * that the node is not fenced (barred from serving records), auditing, the
+ * limit on open streams, and rate limits. Operations that need the leader are
+ * also authorized and routed here.
  */
 import { assert } from "../../core/assert.ts";
 import { isProglogError } from "../../core/errors.ts";
@@ -46,7 +48,10 @@ export interface OperationSpec<Request, Response> {
   readonly method: ApiMethod;
   /** Whether the operation is exempt from the caller's rate limits. */
   readonly isUnlimited?: boolean;
-  /** Whether a fenced node rejects the operation. Operators may still inspect it. */
+  /**
+   * Whether the operation serves records or positions, and is therefore
+   * rejected by a fenced node. Other operations remain available to operators.
+   */
   readonly servesRecords?: boolean;
   /** Reports whether a request makes a change that belongs in the audit log. */
   readonly isAudited?: (request: Request) => boolean;
@@ -61,7 +66,7 @@ export interface LeaderSpec<Request, Response>
   extends OperationSpec<Request, Response> {
   /** Checks the caller's permission, and returns the log whose leader is needed. */
   readonly authorize: (call: Call, request: Request) => string;
-  /** Whether running the request twice has the same effect as once. Default "no". */
+  /** Whether the request is idempotent. The default is "no". */
   readonly isRepeatable?: Repeatable;
   /** Runs on the leader, once it has applied everything that was acknowledged. */
   readonly execute: (
@@ -75,7 +80,7 @@ export interface LeaderSpec<Request, Response>
 export interface AuditedChange {
   readonly method: ApiMethod;
   readonly call: Call;
-  /** Undefined if the request could not be decoded. */
+  /** The decoded request, or undefined if it was malformed. */
   readonly request: unknown;
 }
 
@@ -89,8 +94,12 @@ export interface MalformedRequest {
 
 /** Records the changes that callers request. */
 export interface AuditLog {
+  /** Records a change that succeeded. */
   succeeded(change: AuditedChange): void;
-  /** Not called if the caller was denied: `CallObserver.rejected` reports that. */
+  /**
+   * Records a failed change. It is not called for authorization failures, which
+   * `CallObserver.rejected` reports.
+   */
   failed(change: AuditedChange, error: unknown): void;
 }
 
@@ -102,12 +111,12 @@ export interface DispatcherOptions {
   readonly auditLog?: AuditLog | undefined;
 }
 
-/** An `isAudited` for operations whose every request makes a change. */
+/** Returns true. Use it as `isAudited` if every request makes a change. */
 export function always(): boolean {
   return true;
 }
 
-/** An `isAudited` for operations that have a dry run. */
+/** Reports whether a request is not a dry run. Use it as `isAudited`. */
 export function unlessDryRun(
   { dryRun }: { readonly dryRun?: boolean },
 ): boolean {
@@ -118,7 +127,7 @@ export function unlessDryRun(
 export class Dispatcher {
   readonly node: Node;
   readonly #options: DispatcherOptions;
-  /** The policies of the operations that have one request. */
+  /** The specifications of the unary and server-streaming operations. */
   readonly #specs = new Map<ApiMethod, OperationSpec<never, never>>();
 
   constructor(options: DispatcherOptions) {
@@ -212,7 +221,10 @@ export class Dispatcher {
     throw error;
   }
 
-  /** Applies fencing, and returns the account that pays for the call, if any. */
+  /**
+   * Throws if the node is fenced and the operation serves records. Otherwise
+   * returns the account that is charged for the call, if any.
+   */
   #admit(
     spec: Pick<OperationSpec<never, never>, "isUnlimited" | "servesRecords">,
     call: Call,

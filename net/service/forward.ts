@@ -22,7 +22,7 @@ export type LeaderLocation =
   | { readonly kind: "local" }
   | { readonly kind: "remote"; readonly address: string };
 
-/** A node's knowledge of the leader of a group. */
+/** Locates the leader of a group. */
 export interface LeaderFinder {
   /** Returns the location of the leader, or undefined if none is known. */
   leader(): LeaderLocation | undefined;
@@ -42,7 +42,7 @@ export interface ForwarderOptions extends RetryEnvironment {
 export interface LeaderTask<Request, Response> {
   /** The log that the request concerns, for error messages. */
   readonly log: string;
-  /** What a follower sends to the leader. */
+  /** The request that a follower sends to the leader. */
   readonly request: Request;
   readonly isRepeatable: Repeatable;
   /** Runs the request if this node is the leader. */
@@ -53,11 +53,15 @@ export interface LeaderTask<Request, Response> {
 export const LOCAL_LEADER: LeaderLocation = { kind: "local" };
 /** How long requests to a former leader may continue while no leader is known. */
 const LEADERLESS_DISCONNECT_DELAY_MS = 1_000;
-/** The same once a new leader is known: enough for responses in flight to arrive. */
+/**
+ * How long requests to a former leader may continue once a new leader is known.
+ * It is long enough for responses in flight to arrive.
+ */
 const NEW_LEADER_DISCONNECT_DELAY_MS = 250;
 /**
- * How long an idle stream stays on a node without a leader. It loses nothing by moving
- * to another node, and an uncontested election takes less time.
+ * Maximum time that an idle stream stays open on a node without a leader. An
+ * uncontested election takes less time, and an idle stream can move to another
+ * node at no cost.
  */
 const STREAM_LEADERLESS_MAX_MS = 300;
 
@@ -71,7 +75,7 @@ interface PendingDisconnect {
 export class Forwarder {
   readonly leaders: LeaderFinder;
   readonly #options: ForwarderOptions;
-  /** The pending retirements, by address. */
+  /** The scheduled disconnects, by address. */
   readonly #pendingDisconnects = new Map<string, PendingDisconnect>();
   readonly #leaderlessListeners = new Set<() => void>();
   #leaderlessSinceMs: number | undefined;
@@ -199,7 +203,10 @@ export class Forwarder {
     this.#options.transport.close(reason);
   }
 
-  /** Connects to the leader. A failure is `unavailable`, and nothing was sent. */
+  /**
+   * Connects to the leader. Throws `unavailable` with the outcome "not_done",
+   * because no request has been sent.
+   */
   async #connect(address: string): Promise<LeaderConnection> {
     try {
       return await this.#options.transport.connect(address);
@@ -223,7 +230,8 @@ export class Forwarder {
     const { scheduler, clock, transport } = this.#options;
     const atMs = clock.monotonicMs() + delayMs;
     const pending = this.#pendingDisconnects.get(address);
-    // A partitioned node campaigns repeatedly. That must not postpone the retirement.
+    // A partitioned node campaigns repeatedly. That must not postpone the
+    // disconnect.
     if (pending !== undefined && pending.atMs <= atMs) return;
     pending?.cancel();
     const cancel = scheduler.after(delayMs, () => {

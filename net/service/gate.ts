@@ -14,7 +14,10 @@ import type { Caller, IncomingCall } from "./types.ts";
 
 /** The dependencies of a `Gate`. */
 export interface GateOptions {
-  /** While its `clusterId` is empty, the node accepts calls for any cluster. */
+  /**
+   * The local node. While its `clusterId` is empty, calls for any cluster are
+   * accepted.
+   */
   readonly node: { readonly clusterId: string };
   readonly clock: Pick<Clock, "monotonicMs">;
   /** Authenticates clients without a certificate. Undefined if tokens are off. */
@@ -107,7 +110,10 @@ export function authenticateToken(
   return { ...call.peer, subject, isTokenExpired };
 }
 
-/** Returns the caller that a forwarding node names. Only nodes may name another one. */
+/**
+ * Returns the caller of a forwarded call. Only a peer with a node certificate
+ * may act on behalf of another subject.
+ */
 function forwardedCaller(call: IncomingCall): Caller {
   const { peer } = call;
   const encodedSubject = peer.role === "peer"

@@ -1,4 +1,4 @@
-/** One Raft group as the operations of the service use it. */
+/** Bundles the parts of one Raft group that the service's operations need. */
 import type { Clock, Random, Scheduler } from "../../core/env.ts";
 import { RECORD_BYTES_DEFAULT } from "../../core/limits.ts";
 import { ConsumerState } from "./consumers/consumer_state.ts";
@@ -25,7 +25,10 @@ export interface GroupOptions {
   readonly createsLogs?: boolean | undefined;
 }
 
-/** The local replica of a group, the route to its leader, and the leader's soft state. */
+/**
+ * The local replica of a group, the route to its leader, and the leader's
+ * in-memory state about consumers.
+ */
 export class Group {
   readonly replica: GroupReplica;
   /** Returns a log of the group, or undefined if it does not exist. */

@@ -1,6 +1,7 @@
 /**
- * Rejects forwarded calls that a healed link delivers after their deadline. Their
- * callers have already been told that the outcome is unknown, and may have moved on.
+ * Rejects forwarded calls that arrive after their deadline, as happens when an
+ * interrupted connection recovers. Their callers have already been told that
+ * the outcome is unknown, and may have moved on.
  *
  * A forwarding node sends each deadline as a time on its own monotonic clock. The
  * fastest call on a connection gives the offset between the two clocks.
@@ -12,8 +13,9 @@ import type { Caller, IncomingCall } from "./types.ts";
 /** Upper bound on the drift between two clocks, in milliseconds per millisecond. */
 const DRIFT_MAX = 2e-4;
 /**
- * How long calls may be late before the offset is measured again. Calls that a broken
- * link delayed arrive together, so a longer run means that a machine was suspended.
+ * How long calls may keep arriving late before the offset is measured again.
+ * Calls delayed by an interrupted connection arrive together, so a longer
+ * series means that a machine was suspended.
  */
 const REMEASURE_AFTER_MS = 2_000;
 
@@ -22,7 +24,7 @@ interface ClockOffset {
   /** The smallest observed lead of the local clock, including the network delay. */
   readonly localLeadMs: number;
   readonly measuredAtMs: number;
-  /** The start of the current run of late calls, if there is one. */
+  /** The start of the current series of late calls, if there is one. */
   lateSinceMs: number | undefined;
 }
 

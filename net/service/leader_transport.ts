@@ -6,7 +6,9 @@ import type { ProglogError } from "../../core/errors.ts";
 import type { ApiMethod } from "../rpc/types.ts";
 import type { Call } from "./types.ts";
 
-/** The parts of a call that forwarding needs. It may stand for a batch of calls. */
+/**
+ * The parts of a call that forwarding needs. It may represent a batch of calls.
+ */
 export type ForwardedCall = Pick<
   Call,
   "trace" | "peer" | "metadata" | "deadlineMs" | "signal"
@@ -15,9 +17,15 @@ export type ForwardedCall = Pick<
 /** The context of a forwarded request. */
 export interface ForwardOptions {
   readonly call: ForwardedCall;
-  /** The cluster that the receiver must belong to. Empty accepts any. */
+  /**
+   * The cluster that the receiver must belong to. If it is empty, any cluster
+   * is accepted.
+   */
   readonly clusterId: string;
-  /** When to stop waiting, in monotonic milliseconds. Undefined for never. */
+  /**
+   * When to stop waiting, in monotonic milliseconds. Undefined if there is no
+   * deadline.
+   */
   readonly deadlineMs: number | undefined;
 }
 

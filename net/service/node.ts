@@ -1,6 +1,7 @@
 /**
- * What the service needs from the node that it runs on: the Raft groups, and the
- * operations on the cluster. net/agent/agent_node.ts implements it.
+ * The interface between the service and the node that it runs on: the Raft
+ * groups, and the operations on the cluster. net/agent/agent_node.ts implements
+ * it.
  */
 import type { Plan } from "../../core/cluster/plan.ts";
 import type { RemovalPlan } from "../../core/cluster/removal.ts";
@@ -19,7 +20,10 @@ export interface Node {
   readonly nodeId: string;
   /** The ID of the node's cluster. Empty until it has joined one. */
   readonly clusterId: string;
-  /** The reason why the node must not serve records, if it is fenced. */
+  /**
+   * The error to reject requests with if the node is fenced, that is, barred
+   * from serving records. Undefined otherwise.
+   */
   readonly fencedError: ProglogError | undefined;
   readonly guard: Guard;
   /**
@@ -29,7 +33,10 @@ export interface Node {
   getGroup(log: string): Group;
   /** Returns the nodes that serve clients. */
   servers(): readonly ServerInfo[];
-  /** Returns the members that gossip knows, and the time on the clock of `sinceMs`. */
+  /**
+   * Returns the gossip members, and the current time on the monotonic clock
+   * that their timestamps use.
+   */
   members(): {
     readonly nowMs: number;
     readonly members: readonly MemberView[];
@@ -62,7 +69,10 @@ export interface Node {
   ): Promise<KeyReport>;
 }
 
-/** The log name in permissions and in routing for requests that concern no one log. */
+/**
+ * The log name that permissions and routing use for requests that do not
+ * concern a specific log.
+ */
 export const ANY_LOG = "*";
 
 /** A node as clients discover it. */
@@ -85,7 +95,11 @@ export interface GroupStatus extends ReplicaStatus {
 export interface RemovalRequest {
   /** The name or ID of the node. */
   readonly node: string;
+  /** "do" applies the removal, and "dry_run" only returns its plan. */
   readonly mode: "do" | "dry_run";
-  /** Whether a node that is still alive may be removed. */
+  /**
+   * The policy for a node that is still alive: "removed" removes it anyway, and
+   * "refused" rejects the request.
+   */
   readonly living: "refused" | "removed";
 }

@@ -1,13 +1,19 @@
-/** Converts the plan of a change to the form in which callers get it. */
+/**
+ * Converts the plan of a change, which describes its effects, to the API's
+ * message.
+ */
 import { canBeForced, type Plan } from "../../core/cluster/plan.ts";
 import type { VoterSet } from "../../core/cluster/voter_set.ts";
 import type * as api from "../rpc/gen/proglog/v1/plan_pb.ts";
 import type { Fields } from "../rpc/types.ts";
 
-/** What a change did or, in a dry run, would do. */
+/** The effects that a change had or, in a dry run, would have. */
 export type PlanReport = Fields<api.Plan>;
 
-/** Returns the report of a plan. */
+/**
+ * Returns the report of a plan. The field names, including `refusal` and
+ * `wayOut`, are those of plan.proto.
+ */
 export function planReport(
   plan: Plan,
   { dryRun }: { readonly dryRun?: boolean },

@@ -1,6 +1,6 @@
 /**
- * Checks that a reader still has access to its log, which may be renamed or
- * deleted, or lose its permissions, while a stream is open.
+ * Checks that a reader still has access to its log. While a stream is open, the
+ * log may be renamed or deleted, and the reader may lose its permission.
  */
 import { ProglogError } from "../../core/errors.ts";
 import type { LogId } from "../../core/ids.ts";
@@ -64,7 +64,7 @@ export interface ExpectedLog {
   readonly id: number | undefined;
 }
 
-/** Throws `not_found` with the cause if the expected log no longer has its name. */
+/** Throws `not_found` if the expected log was renamed or deleted. */
 export function checkLogId(
   { replica, guard }: Group,
   { name, id }: ExpectedLog,

@@ -51,10 +51,11 @@ async function relay<Request, Response>(
     .openStream<Request, Response>(method, call, address);
   await Promise.race([
     copyResponses(upstream, { sink, access }),
-    // The end of the requests does not end the responses.
+    // Responses may continue after the last request, so this never resolves.
     copyRequests(stream, upstream).then(() => new Promise(() => undefined)),
   ]).catch((error) => {
-    // A caller that ends its stream also cancels the relayed one. That is no failure.
+    // A caller that ends its stream also cancels the relayed one. That is not a
+    // failure.
     throw call.isClosed ? call.signal.reason : error;
   });
 }

@@ -99,13 +99,14 @@ export interface GroupReplica {
   /** Whether this node leads but must not act, because its identity is in use elsewhere. */
   readonly isFencedLeader: boolean;
   /**
-   * Whether damage forces this node to skip commands, so that its state may be
-   * stale.
+   * Whether this node is holding back from applying commands because of damaged
+   * entries. Its state may then be stale.
    */
   readonly isHeld: boolean;
   readonly logs: Logs;
   readonly cursors: Cursors;
   readonly queues: Queues;
+  /** The progress of restoring a backup into the cluster. */
   readonly restored: RestoreState;
   readonly features: FeatureState;
   /** Changes the feature level, at the leader (core/replica/feature_gate.ts). */
@@ -116,7 +117,7 @@ export interface GroupReplica {
   };
   /**
    * Returns the encoded state and the index of the last entry that it includes.
-   * Throws `unavailable` if damage hides part of it.
+   * Throws `unavailable` if damaged entries make the state incomplete.
    */
   state(): { readonly index: number; readonly bytes: Uint8Array };
   /**

@@ -18,7 +18,10 @@ import type { Call } from "./types.ts";
 
 /** The timeout for callers without a deadline. It starts after a first local attempt. */
 const TIMEOUT_DEFAULT_MS = 10_000;
-/** An election takes a few hundred milliseconds, and checking for its result is cheap. */
+/**
+ * The delays between attempts. They are short because an election takes a few
+ * hundred milliseconds, and checking for its result is cheap.
+ */
 const BACKOFF: Backoff = { initialMs: 5, maxMs: 50, jitterFraction: 0.5 };
 /**
  * How long a request waits for a leader: two election timeouts. After that, other

@@ -107,7 +107,7 @@ export class Service {
     this.#options.observer?.finished(call, status);
   }
 
-  /** Throws the reason why this node must not serve records, if it is fenced. */
+  /** Throws if this node is fenced, that is, barred from serving records. */
   checkNotFenced(): void {
     const { fencedError } = this.#options.node;
     if (fencedError !== undefined) throw fencedError;
@@ -118,7 +118,10 @@ export class Service {
     return this.#dispatcher.rejectMalformed(call, request);
   }
 
-  /** Runs a stream that is not an operation, such as a health watch, in a stream slot. */
+  /**
+   * Runs a stream that is not a service operation, such as a health watch, and
+   * counts it against the limit on open streams.
+   */
   runStream(call: Call, stream: () => Promise<void>): Promise<void> {
     return this.#options.streams.run(call, stream);
   }

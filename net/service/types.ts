@@ -10,7 +10,7 @@ import type { Trace } from "../../core/trace.ts";
 export interface Caller {
   /** The subject of the certificate or token. Undefined if there is neither. */
   readonly subject: string | undefined;
-  /** "peer" if the connection has the certificate of a node. */
+  /** The kind of caller: "peer" if the connection has a node certificate. */
   readonly role: "peer" | "client";
   /** The remote "host:port", for logs. */
   readonly address: string;
@@ -32,7 +32,10 @@ export interface Call {
   };
   /** The span of the request, if it is sampled. */
   trace?: Trace;
-  /** When the caller stops waiting, in monotonic milliseconds. Undefined for never. */
+  /**
+   * When the caller stops waiting, in monotonic milliseconds. Undefined if
+   * there is no deadline.
+   */
   readonly deadlineMs: number | undefined;
   /** Aborts on cancellation, at the deadline, or when the connection ends. */
   readonly signal: AbortSignal;
@@ -48,7 +51,10 @@ export interface Call {
   readonly recordsMax?: number;
   /** Maximum size of the records in one response of a stream. */
   readonly batchBytesMax?: number;
-  /** How many stream slots an open stream of this protocol takes. The default is 1. */
+  /**
+   * The weight of one stream of this protocol in the limit on open streams. The
+   * default is 1.
+   */
   readonly streamSlots?: number;
 }
 
@@ -91,7 +97,7 @@ export interface ProduceRequest {
   readonly sequence: number;
   /** If set, the append fails with `conflict` unless the log ends at this offset. */
   readonly expectNextOffset?: number | undefined;
-  /** The ID that the log must have. Undefined accepts any log. */
+  /** The ID that the log must have. If it is undefined, any log is accepted. */
   readonly expectLogId?: number | undefined;
   /** The gRPC message that the request came from, which a follower forwards as it is. */
   readonly encoded?: Uint8Array;
@@ -118,7 +124,10 @@ export type Start = "offset" | "earliest" | "latest" | "tail" | "time";
  */
 export type Consistency = "local" | "leader" | "linearizable";
 
-/** Which records need an exact append time. With "all", a batch ends where it changes. */
+/**
+ * Which records need an exact append time. With "all", a batch is split
+ * wherever the append time changes.
+ */
 export type AppendTimes = "first" | "all";
 
 /** A request to read records. */
@@ -132,9 +141,9 @@ export interface FetchRequest {
   /** Whether a stream ends at the end of the log instead of waiting for records. */
   readonly stopsAtEnd: boolean;
   readonly consistency: Consistency;
-  /** The default is "first". */
+  /** The records that need an exact append time. The default is "first". */
   readonly appendTimes?: AppendTimes;
-  /** The ID that the log must have. Undefined accepts any log. */
+  /** The ID that the log must have. If it is undefined, any log is accepted. */
   readonly logId?: number | undefined;
 }
 
@@ -154,9 +163,9 @@ export interface RecordBatch {
 /** Records that were read from a log. */
 export interface FetchResponse {
   /**
-   * The records. Unless one record per response was requested, the adapter may write
-   * its framing into the `HEADROOM_BYTES` before them. The first batch of a stream is
-   * empty if there are no records yet.
+   * The records. Unless one record per response was requested, the adapter may
+   * write its framing into the free space before `recordsStart`. The first
+   * batch of a stream is empty if there are no records yet.
    */
   readonly batch: RecordBatch;
   /** The offset after the last readable record of the log. */

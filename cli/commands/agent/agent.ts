@@ -154,7 +154,7 @@ function listenForSignals(
 
 /**
  * The options that can change without a restart, mapped to their fields in
- * LiveOptions.
+ * `ReloadableOptions`.
  */
 const RELOADABLE_OPTIONS: Readonly<Record<string, keyof ReloadableOptions>> = {
   "log-level": "logLevel",

@@ -29,10 +29,11 @@ import type { Host } from "../host.ts";
 const TRANSFER_TIMEOUT_MS = 5_000;
 const TRANSFER_POLL_MS = 20;
 
+/** The clock and scheduler that polling needs. */
 type Timers = Pick<Host, "clock" | "scheduler">;
 
 /**
- * Returns how many more voters may fail, as `remove --dry-run` counts it.
+ * Returns how many more voters may fail before the cluster loses its quorum.
  * Returns undefined on a follower.
  */
 export function computeFaultTolerance(

@@ -11,8 +11,8 @@ import type { MessageEncoding } from "./formats.ts";
 import { JSON_BATCH_BYTES_MAX, JSON_RECORDS_MAX } from "./response_writer.ts";
 
 /**
- * The stream slots that an HTTP stream takes. It needs the memory of four gRPC
- * streams.
+ * The number of slots that an HTTP stream counts against the node's limit on
+ * open streams. It needs as much memory as four gRPC streams.
  */
 const STREAM_SLOTS = 4;
 
@@ -67,6 +67,7 @@ export class ConnectCall implements InterceptedCall {
     return this.#metadata ??= Metadata.fromHeaders(this.#head.headers);
   }
 
+  /** Returns the value of a request header, or undefined if it is absent. */
   header(name: string): string | undefined {
     return getHeader(this.#head, name);
   }

@@ -34,8 +34,9 @@ const HTTP_STATUS: Readonly<Record<StatusCode, number>> = {
 };
 
 /**
- * Returns the HTTP status of an error. gRPC has one code for overload and for an
- * oversized request, but clients retry 429, so the latter gets 413.
+ * Returns the HTTP status of an error. gRPC uses RESOURCE_EXHAUSTED both for
+ * overload and for an oversized request. Clients retry on 429, so an oversized
+ * request maps to 413 instead.
  */
 export function grpcToHttpStatus(error: StatusError): number {
   const isTooLarge = error.code === STATUS.RESOURCE_EXHAUSTED &&

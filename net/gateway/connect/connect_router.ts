@@ -40,6 +40,7 @@ export interface ConnectOptions extends CallHooks {
   readonly messageSizeMaxBytes: number;
 }
 
+/** A method that can be called over HTTP: unary or server-streaming. */
 type SupportedMethod = Exclude<CountedMethod, { kind: "bidi" }>;
 
 /** Returns a router that maps each request to the method with its path. */
@@ -93,6 +94,7 @@ const CODING_HEADERS: Readonly<Record<Framing, readonly [string, string]>> = {
   grpc_web: ["grpc-encoding", "grpc-accept-encoding"],
 };
 
+/** The request and the dependencies of a `MethodRoute`. */
 interface MethodRouteOptions extends ConnectOptions {
   readonly head: HttpHead;
   readonly method: SupportedMethod;

@@ -10,6 +10,7 @@ import type { HeaderList } from "../../protocol/http2/types.ts";
 const ALLOWED_METHODS = "DELETE, GET, HEAD, OPTIONS, POST, PUT";
 /** Keeps caches from serving one origin's response to another. */
 const VARY_HEADERS: HeaderList = [["vary", "origin"]];
+/** The headers of the response to a CORS preflight request. */
 const PREFLIGHT_HEADERS: HeaderList = [
   ["access-control-allow-methods", ALLOWED_METHODS],
   [

@@ -51,6 +51,7 @@ const FORMATS: ReadonlyMap<string, readonly [MessageEncoding, Framing]> =
     ["application/grpc-web+proto", ["proto", "grpc_web"]],
   ]);
 
+/** The content types of base64-encoded gRPC-Web. */
 const WEB_TEXT_TYPES = new Set([
   "application/grpc-web-text",
   "application/grpc-web-text+proto",
@@ -86,9 +87,10 @@ export function findFormat(
 }
 
 /**
- * Returns the media type of a request. `curl -d` labels every body as a form,
- * so a form counts as JSON unless it comes from a browser: any page could
- * submit one with the user's certificate, but cannot omit its origin.
+ * Returns the media type of a request. `curl -d` labels every body as form
+ * data, so form data is treated as JSON. Browser requests are excluded, because
+ * any page could submit a form with the user's client certificate. A page
+ * cannot omit the headers that identify it as a browser.
  */
 function requestMediaType(head: HttpHead): string {
   const value = getHeader(head, "content-type") ?? "";

@@ -245,8 +245,8 @@ const BASE64 = /^[A-Za-z0-9+/]+={0,2}$/;
 /** The amount of JSON after which a stream yields to the event loop. */
 const YIELD_THRESHOLD_BYTES = 16 * 1024;
 /**
- * Maximum number of records in one JSON message. Each costs an object, however
- * small it is.
+ * Maximum number of records in one JSON message. Encoding allocates an object
+ * per record, however small the record is.
  */
 export const JSON_RECORDS_MAX = 1_000;
 /**
@@ -269,7 +269,7 @@ export class TurnQueue {
   }
 
   /**
-   * Resolves in a turn of the event loop of its own, after all earlier callers.
+   * Resolves in a separate turn of the event loop, after all earlier callers.
    */
   nextTurn(): Promise<void> {
     return this.#lastTurn = this.#lastTurn.then(() =>

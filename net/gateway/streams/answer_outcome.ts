@@ -1,9 +1,12 @@
 /**
- * Determines how a resumable answer ended, including answers whose writer died and
- * answers in the format of version 0.2.0.
+ * Determines how a resumable answer ended. A resumable answer is a stream with
+ * a single writer and a stored outcome, "done" or "error". This file also
+ * handles answers whose writer died, and answers in the format of version
+ * 0.2.0.
  *
- * The store of 0.2.0 keeps the error of the answer NAME in a second stream,
- * NAME.error. This file translates between the two formats in both directions.
+ * The client library of 0.2.0 keeps the error of the answer NAME in a second
+ * stream, NAME.error. This file translates between the two formats in both
+ * directions.
  */
 import { concatBytes } from "../../../core/bytes.ts";
 import { isProglogError } from "../../../core/errors.ts";
@@ -55,7 +58,9 @@ export function errorStreamName(name: string): string | undefined {
   return isLogName(errorName) ? errorName : undefined;
 }
 
-/** When and for how long the agent watches a silent writer. */
+/**
+ * The period during which a silent writer must write, or its answer is closed.
+ */
 export interface GracePeriod {
   /** The time until the grace period begins, or 0 if it has begun. */
   readonly startsInMs: number;
@@ -63,11 +68,13 @@ export interface GracePeriod {
 }
 
 /**
- * Returns the watch on the writer of an open answer, or undefined if there is none.
+ * Returns the grace period of an answer's writer, or undefined if the answer is
+ * closed or its writer has no timeout.
  *
- * The last part of the writer's timeout is a grace period, which a request must wait
- * out in full, on a node that has a leader. An outage or a wrong clock can therefore
- * start the grace period early, but cannot end the answer of a live writer.
+ * The grace period is the last part of the writer's timeout. A request must
+ * wait for its full duration, on a node that has a leader. An outage or a wrong
+ * clock can therefore start the grace period early, but cannot close the answer
+ * of a live writer.
  */
 export function computeGracePeriod(
   stream: StreamInfo,
@@ -110,9 +117,9 @@ export async function closeAbandoned(
 }
 
 /**
- * Serves a read of NAME.error from the outcome of the answer NAME, so that the store
- * of 0.2.0 does not take a failed answer for a complete one. Returns false, without
- * responding, for every other request.
+ * Serves a read of NAME.error from the outcome of the answer NAME, so that a
+ * client of 0.2.0 does not mistake a failed answer for a complete one. Returns
+ * false, without responding, for every other request.
  */
 export async function serveErrorStream(
   { store, name, head, response }: StreamRequest,

@@ -1,7 +1,9 @@
 /**
- * The HTTP protocol of resumable answers, at /v1/stream/NAME:answer. An answer is a
- * stream with one fenced writer and one stored outcome. docs/protocols.md lists the
- * requests, and net/client/resumable.ts is the client.
+ * The HTTP protocol of resumable answers, at /v1/stream/NAME:answer. An answer
+ * is a stream with a single writer and a stored outcome, "done" or "error". The
+ * writer is identified by a random token, the generation, and writes with any
+ * other generation are rejected. docs/protocols.md lists the requests, and
+ * net/client/resumable.ts is the client.
  *
  * The suffix is not valid in a log name, so an older agent rejects these requests
  * instead of executing them without their conditions.
@@ -29,10 +31,13 @@ import { type LiveReadOptions, waitForChange } from "./read.ts";
 import type { StreamInfo, StreamOutcome } from "./store.ts";
 import { appendError, sendEmpty, type StreamRequest } from "./write.ts";
 
-/** The end of the path of every request of this protocol. */
+/** The path suffix that marks a request as part of this protocol. */
 export const ANSWER_SUFFIX = ":answer";
 
-/** The longest wait of a read. Clients derive their request timeout from it. */
+/**
+ * Maximum time that a read waits for data. Clients derive their request timeout
+ * from it.
+ */
 const POLL_TIMEOUT_MS = 10_000;
 const READ_BYTES_MAX = 256 * 1024;
 const ERROR_BYTES_MAX = 16 * 1024;
@@ -153,7 +158,10 @@ async function describeAnswer(
   respond(request, { stream, nextOffset: stream.nextOffset, outcome });
 }
 
-/** Responds with the bytes from `offset` on, waiting for some if there are none. */
+/**
+ * Responds with the data from the requested offset on. At the end of an open
+ * answer, it first waits for the next write.
+ */
 async function readAnswer(
   request: AnswerRequest,
   liveOptions: LiveReadOptions,
@@ -169,7 +177,8 @@ async function readAnswer(
     stream = await findAnswer(request);
     if (stream.generation !== generation) throw supersededError();
   } else if (stream.isClosed) {
-    // Only a closed answer is kept alive by its readers. An open one must expire.
+    // Reads renew the time to live of a closed answer only, so that an
+    // abandoned open answer still expires.
     await store.find(name, "use");
   }
   if (from < stream.lowestOffset || from > stream.nextOffset) {
@@ -188,7 +197,8 @@ async function readAnswer(
   if (outcome !== undefined && !await store.exists(name, id)) {
     throw missingError();
   }
-  // The body holds either bytes or an error message, which the next read returns.
+  // The body holds either data or an error message, so the error is left for
+  // the next read.
   if (messages.length > 0 && outcome?.status === "error") outcome = undefined;
   respond(request, { stream, nextOffset, outcome, messages });
 }
@@ -197,7 +207,7 @@ async function readAnswer(
 async function deleteAnswer(request: AnswerRequest): Promise<void> {
   const { store, name, response } = request;
   const { id } = await findAnswer(request);
-  // The answer goes first: without its error stream it would look complete.
+  // Delete the answer first: without its error stream it would look complete.
   await store.delete(name, id);
   const errorName = errorStreamName(name);
   if (errorName !== undefined) await store.delete(errorName);
@@ -234,7 +244,10 @@ async function waitForWriter(
     : undefined;
 }
 
-/** Returns the answer. If the request names a generation, it must have that one. */
+/**
+ * Returns the answer. Throws an `HttpError` if it does not exist, or if its
+ * generation differs from the one in the request.
+ */
 async function findAnswer(request: AnswerRequest): Promise<StreamInfo> {
   const { store, name, query } = request;
   const stream = await store.find(name, "inspect");
@@ -300,7 +313,10 @@ function parseOutcome(
   );
 }
 
-/** Returns a response whose reason a client can tell from the errors of a proxy. */
+/**
+ * Returns an error with a reason header, which lets a client distinguish it
+ * from an error of a proxy.
+ */
 function rejectionError(
   status: number,
   reason: string,

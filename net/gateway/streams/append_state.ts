@@ -36,6 +36,7 @@ export interface AppendState {
 /** The state of a stream without appends. */
 export const INITIAL_STATE: AppendState = { producers: [] };
 
+/** The name of the record header that holds the append state. */
 const STATE_HEADER = "durable-stream";
 /**
  * Maximum number of producers remembered. An evicted producer must start a new
@@ -122,8 +123,8 @@ export function encodeAppend(
 }
 
 /**
- * The decision on an append: store it with a new state, treat it as a duplicate
- * ("before"), or reject it.
+ * The decision on an append: store it with a new state, acknowledge it without
+ * storing it because it was applied earlier (the kind "before"), or reject it.
  */
 export type AppendDecision =
   | { readonly kind: "append"; readonly state: AppendState }
@@ -131,7 +132,9 @@ export type AppendDecision =
   | Exclude<AppendRejection, { readonly kind: "closed" | "not_found" }>
   | { readonly kind: "closed" };
 
-/** Decides an append that would start at `nextOffset`. */
+/**
+ * Checks an append that would start at `nextOffset` against the stream's state.
+ */
 export function decideAppend(
   state: AppendState,
   append: Append,

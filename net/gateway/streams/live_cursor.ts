@@ -1,7 +1,8 @@
 /**
- * The cursor of live reads. Clients send the last one with each request, and it grows so
- * that no cache serves a response forever. It also identifies the stream: an offset
- * alone would be valid in another stream that has taken the same name.
+ * Generates and checks the cursor of live reads. A client echoes the latest
+ * cursor in each request, and the cursor increases so that no cache serves the
+ * same response forever. It also identifies the stream, because an offset alone
+ * would be equally valid in a new stream with the same name. The layout is:
  *
  *     8 | tag of the stream's ID, 6 digits | counter, 8 digits
  *
@@ -10,12 +11,17 @@
  */
 import type { StreamInfo } from "./store.ts";
 
+/** The time from which the counter counts intervals. */
 const EPOCH_MS = Date.UTC(2024, 9, 9);
+/** The interval at which the counter advances without requests. */
 const INTERVAL_MS = 20_000;
 const COUNTER_LIMIT = 10 ** 8;
 const CURSOR_PATTERN = /^(8\d{6})(\d{8})$/;
 
-/** Returns the cursor for a response. `given` is the cursor of the request. */
+/**
+ * Returns the cursor for a response. It is greater than `requestCursor` unless
+ * its counter wraps around.
+ */
 export function nextCursor(
   stream: StreamInfo,
   { requestCursor = "", nowMs }: {

@@ -1,4 +1,4 @@
-/** The operations of the service that HTTP streams use, bound to one caller. */
+/** Binds the service operations that HTTP streams use to one caller. */
 import type { Clock } from "../../../core/env.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import type {
@@ -20,7 +20,10 @@ import type {
 /** The timeout of one operation. An HTTP request has no deadline of its own. */
 const OPERATION_TIMEOUT_MS = 30_000;
 
-/** The operations on logs and records of one caller. They throw `ProglogError`. */
+/**
+ * The log and record operations, bound to one caller. They throw
+ * `ProglogError`.
+ */
 export interface LogCalls {
   create(request: CreateLogRequest): Promise<LogInfo>;
   describe(request: DescribeLogRequest): Promise<LogInfo>;
@@ -39,7 +42,7 @@ export interface LogCalls {
   ): Promise<void>;
 }
 
-/** Returns the operations for a call that has been admitted. */
+/** Returns the operations for an authenticated call. */
 export function bindLogCalls(
   { logs, records }: Pick<Service, "logs" | "records">,
   call: Call,
@@ -102,7 +105,7 @@ async function waitForRecord(
   }
 }
 
-/** Returns a call of the same caller with another signal and deadline. */
+/** Returns a copy of `call` with a different signal and deadline. */
 function createSubcall(
   call: Call,
   signal: AbortSignal,

@@ -49,7 +49,7 @@ const LABELS = {
 } as const;
 const DEFAULT_CONTENT_TYPE = "application/octet-stream";
 
-/** Maximum number of attempts of an append or creation that loses races. */
+/** Maximum number of attempts of an append or creation after conflicts. */
 const ATTEMPTS_MAX = 50;
 /** The size of one read in the search for the append state. */
 const SEARCH_READ_BYTES = 256 * 1024;
@@ -413,7 +413,7 @@ class PendingAppend {
   }
 }
 
-/** Returns the labels that store the settings of a stream. */
+/** Returns the log labels that store the settings of a stream. */
 function toLabels(settings: StreamSettings): Record<string, string> {
   const { contentType, ttlSeconds, expiresAt } = settings;
   return {

@@ -71,7 +71,9 @@ export async function describeStream(
 interface ReadPosition {
   readonly stream: StreamInfo;
   readonly from: number;
+  /** Whether the request has the offset "now". */
   readonly startsAtEnd: boolean;
+  /** The cursor that the client echoed from an earlier live response. */
   readonly cursor: string | undefined;
 }
 
@@ -112,6 +114,7 @@ export async function readStream(
   throw new HttpError(400, 'Invalid live mode: expected "long-poll" or "sse"');
 }
 
+/** Responds with the messages that are available now. */
 async function serveCatchUp(
   request: StreamRequest,
   position: ReadPosition,
@@ -150,6 +153,7 @@ async function serveCatchUp(
   });
 }
 
+/** Waits for new messages, and responds with them or with 204 on timeout. */
 async function serveLongPoll(
   request: StreamRequest,
   position: ReadPosition,
@@ -182,6 +186,9 @@ async function serveLongPoll(
   ]);
 }
 
+/**
+ * Sends messages as server-sent events until the stream closes or time is up.
+ */
 async function serveEventStream(
   request: StreamRequest,
   position: ReadPosition,

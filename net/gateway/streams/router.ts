@@ -2,7 +2,8 @@
  * Routes the requests of Durable Streams 1.0 under /v1/stream/NAME
  * (github.com/durable-streams, PROTOCOL.md). A stream is a log, and its
  * messages are records. Forks and subscriptions are not supported. Paths that
- * end in ":answer" belong to resumable answers (answers.ts).
+ * end in ":answer" belong to resumable answers: single-writer streams with a
+ * stored outcome (answers.ts).
  */
 import { isLogName } from "../../../core/names.ts";
 import type {
@@ -27,7 +28,10 @@ const ALLOWED_METHODS = "GET, HEAD, POST, PUT, DELETE, OPTIONS";
 
 /** The dependencies and limits of the stream routes. */
 export interface StreamsOptions extends LiveReadOptions {
-  /** Runs `serve` with the caller's view of the streams. Failures are `HttpError`s. */
+  /**
+   * Runs `serve` with a store that has the caller's permissions. It rejects
+   * with an `HttpError` if the request fails.
+   */
   readonly withStore: (
     response: HttpResponse,
     serve: (store: StreamStore) => Promise<void>,

@@ -38,7 +38,10 @@ export interface StreamsRouterOptions extends CallHooks {
 const POLL_TIMEOUT_MS = 30_000;
 const EVENT_STREAM_MAX_MS = 50_000;
 
-/** The gRPC method that counts the requests of an HTTP method. The default is Describe. */
+/**
+ * Maps each HTTP method to the gRPC method in whose metrics it is counted.
+ * Other methods are counted as Describe.
+ */
 const METRICS_METHODS: Readonly<Record<string, string>> = {
   PUT: "/proglog.v1.Logs/Create",
   POST: "/log.v1.Log/Produce",

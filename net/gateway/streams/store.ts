@@ -16,11 +16,17 @@ export interface StreamSettings {
   readonly expiresAt?: string | undefined;
 }
 
-/** The single writer of a resumable answer (answers.ts). */
+/**
+ * The single writer of a resumable answer, which is a stream that only its
+ * creator may append to and that ends with a stored outcome.
+ */
 export interface StreamOwner {
   /** The random token that the writer chose when it created the stream. */
   readonly generation: string;
-  /** How long the writer may be silent before it counts as dead; 0 is forever. */
+  /**
+   * How long the writer may be silent before it is considered dead. 0 disables
+   * the timeout.
+   */
   readonly timeoutMs: number;
 }
 
@@ -31,7 +37,10 @@ export type StreamOutcome =
 
 /** The settings and the current state of a stream. */
 export interface StreamInfo extends StreamSettings {
-  /** A unique ID, which also distinguishes successive streams of one name. */
+  /**
+   * A unique ID, which also distinguishes successive streams with the same
+   * name.
+   */
   readonly id: string;
   readonly lowestOffset: number;
   readonly nextOffset: number;
@@ -76,7 +85,7 @@ export interface Append {
   readonly generation?: string | undefined;
   /** The offset at which the stream must end before this append. */
   readonly expectNextOffset?: number | undefined;
-  /** Stored with the end of the stream if `closes` is set. */
+  /** The outcome to store if `closesStream` is set. */
   readonly outcome?: StreamOutcome | undefined;
 }
 
@@ -84,8 +93,8 @@ export interface Append {
 export interface AppendSuccess {
   readonly kind: "appended";
   /**
-   * "before" if the append is a duplicate, or closes a stream that is already
-   * closed.
+   * When the append took effect: "now", or "before" if it is a duplicate or
+   * closes a stream that is already closed.
    */
   readonly when: "now" | "before";
   readonly stream: StreamInfo;
@@ -108,7 +117,10 @@ export type AppendResult = AppendSuccess | AppendRejection;
 export interface ReadRange {
   readonly from: number;
   readonly bytesMax: number;
-  /** The `id` of the stream. Reading another stream of the name throws `not_found`. */
+  /**
+   * The expected ID of the stream. If the name now belongs to another stream,
+   * the read throws `not_found`.
+   */
   readonly id?: string;
 }
 

@@ -8,7 +8,7 @@ import type { AppendState } from "./append_state.ts";
 interface CacheEntry {
   /** The ID of the log. Another log may take its name later. */
   readonly id: number;
-  /** The end of the log when the state was read. */
+  /** The next offset of the log when the state was read. */
   readonly endOffset: number;
   readonly state: AppendState;
 }
@@ -43,7 +43,7 @@ export class StreamCache {
     }
   }
 
-  /** Runs `work` after all earlier work on the same stream has ended. */
+  /** Runs `task` after all earlier tasks on the same stream have settled. */
   async runExclusive<T>(name: string, task: () => Promise<T>): Promise<T> {
     const previous = this.#locks.get(name);
     const current = (async () => {

@@ -18,7 +18,10 @@ export class ResumableTextDecoder {
   #isAtStart = true;
   #endsWithCarriageReturn = false;
 
-  /** `preceding` has the last bytes before the first message, if there are any. */
+  /**
+   * Creates a decoder. `preceding` holds the bytes just before the first
+   * message, and is empty at the start of the stream.
+   */
   constructor(preceding: Uint8Array) {
     this.decode([preceding], { isLast: false });
   }
@@ -43,7 +46,10 @@ export class ResumableTextDecoder {
     return new ResumableTextDecoder(tail);
   }
 
-  /** Returns the complete characters. With `isLast`, an incomplete one is U+FFFD. */
+  /**
+   * Decodes messages and returns their complete characters. If `isLast` is set,
+   * a trailing incomplete character becomes U+FFFD.
+   */
   decode(
     messages: readonly Uint8Array[],
     { isLast }: { readonly isLast: boolean },

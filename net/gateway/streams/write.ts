@@ -137,7 +137,10 @@ export async function appendToStream(
   ]);
 }
 
-/** Returns the response to a rejected append whose Producer-Seq was `received`. */
+/**
+ * Returns the HTTP error for a rejected append. `receivedSequence` is the
+ * request's Producer-Seq header.
+ */
 export function appendError(
   result: AppendRejection,
   receivedSequence: number,

@@ -1,4 +1,4 @@
-/** The permission and the policies that the operations for operators share. */
+/** Authorization and defaults that all administrative operations share. */
 import type {
   Dispatcher,
   OperationSpec,
@@ -13,7 +13,10 @@ export function authorizeAdmin({ guard }: Node, call: Call): string {
   return ANY_LOG;
 }
 
-/** Returns an operation on the receiving node that needs "admin" and has no rate limit. */
+/**
+ * Returns an operation that runs on the receiving node, requires the permission
+ * "admin", and is exempt from rate limits.
+ */
 export function adminOperation<Request, Response>(
   dispatcher: Dispatcher,
   spec: OperationSpec<Request, Response>,

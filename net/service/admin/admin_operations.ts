@@ -116,6 +116,11 @@ function featureLevelOperations(
   };
 }
 
+/**
+ * Starts or ends draining, which prepares this node for a temporary stop. The
+ * response field `leadsStill`, named by admin.proto, is true if no other node
+ * could take over leadership.
+ */
 async function drain(
   node: Node,
   agent: AgentProcess,

@@ -1,8 +1,12 @@
-/** What operators read and change in the process of an agent. net/agent provides it. */
+/**
+ * The interface through which administrative operations inspect and control the
+ * agent's process. net/agent implements it. The field names of the status types
+ * match the messages in admin.proto.
+ */
 import type { Histogram } from "../../../core/histogram.ts";
 import type { DamagedRange } from "../../../core/log/damage.ts";
 
-/** The process behind a node. Tests may leave out the optional parts. */
+/** The process that runs a node. Tests may leave out the optional parts. */
 export interface AgentProcess {
   /** The version of the program. */
   readonly version: string;
@@ -18,7 +22,9 @@ export interface NodeStatus {
   readonly nodeName: string;
   readonly version: string;
   readonly uptimeMs: number;
+  /** The configured fsync policy. */
   readonly fsync: string;
+  /** Whether the node serves TLS. */
   readonly tls: boolean;
   readonly memoryBytes: number;
   readonly dataDirectory: string;
@@ -43,7 +49,10 @@ export interface LogStatus {
   readonly appendBlocked: string;
   /** The damaged ranges on this node. */
   readonly damage: readonly DamagedRange[];
-  /** The state that damage hides from this node. Empty if there is none. */
+  /**
+   * A description of the replicated state that this node cannot read because of
+   * damaged entries. Empty if there is none.
+   */
   readonly atRisk: string;
   /** The append time of the oldest record. 0 if it is unknown. */
   readonly oldestRecordMs: number;
@@ -91,7 +100,10 @@ export interface LogLines {
 
 /** Prepares a node for a temporary stop. */
 export interface NodeDrain {
-  /** Starts draining. Returns true if the node still leads because no other one can. */
+  /**
+   * Starts draining. Returns true if the node is still the leader because no
+   * other node can take over.
+   */
   begin(): Promise<boolean>;
   /** Returns the node to service. */
   end(): Promise<void>;

@@ -18,8 +18,11 @@ import type { Call, RecordBatch, Sink } from "../types.ts";
 import { authorizeAdmin } from "./admin_access.ts";
 import type { AgentProcess } from "./agent_process.ts";
 
+/** The size of one response with replicated state. */
 const STATE_PART_BYTES = 256 * 1024;
+/** The target size of one response with records. */
 const RECORDS_PART_BYTES = 512 * 1024;
+/** Maximum number of offset ranges in one request. */
 const RANGES_MAX = 1_000;
 
 /** The operations that read a backup. */
@@ -79,7 +82,10 @@ async function catchUp(group: Group, call: Call): Promise<void> {
   await log.readBarrier("linearizable", call.signal);
 }
 
-/** Sends a range of a log. It is found by ID, since it may be renamed or deleted. */
+/**
+ * Sends a range of a log. The log is looked up by ID before each read, because
+ * it may be renamed or deleted in the meantime.
+ */
 async function sendRange(
   group: Group,
   call: Call,

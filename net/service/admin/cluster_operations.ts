@@ -28,7 +28,9 @@ const KEY_OPERATIONS: Readonly<Record<number, KeyOperation>> = {
 
 /** The operations on a cluster. */
 export interface ClusterOperations {
-  /** Lists the servers. Any authenticated caller may, without a rate limit. */
+  /**
+   * Lists the servers. It needs no permission, and is exempt from rate limits.
+   */
   readonly servers: ApiOperation<unknown, GetServersResponse>;
   readonly members: ApiOperation<unknown, api.MembersResponse>;
   readonly transferLeader: ApiOperation<
@@ -80,7 +82,8 @@ export function clusterOperations(dispatcher: Dispatcher): ClusterOperations {
 function listServers(node: Node): Fields<GetServersResponse> {
   const servers = node.servers();
   return {
-    // A node that knows no server must not bind a client to its cluster.
+    // Clients remember the cluster ID, so a node that knows no servers sends
+    // none.
     clusterId: servers.length === 0 ? "" : node.clusterId,
     servers: servers.map(({ rpcAddress, ...server }) => ({
       ...server,
@@ -100,6 +103,7 @@ function listMembers(node: Node): Fields<api.MembersResponse> {
   };
 }
 
+/** Returns the specification of the TransferLeader operation. */
 function transferSpec(
   node: Node,
 ): LeaderSpec<
@@ -126,6 +130,7 @@ function transferSpec(
   };
 }
 
+/** Returns the specification of the RemoveNode operation. */
 function removalSpec(
   node: Node,
 ): LeaderSpec<Plain<api.RemoveNodeRequest>, Fields<api.RemoveNodeResponse>> {

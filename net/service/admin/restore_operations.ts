@@ -19,6 +19,7 @@ import { executeCommand, type ServedLog } from "../replica.ts";
 import type { Call } from "../types.ts";
 import { authorizeAdmin } from "./admin_access.ts";
 
+/** A proposal that must be appended at its original offset. */
 type RestoredProposal = Proposal & { readonly expectedOffset: number };
 
 /** The steps of a restore, in their order. All of them run on the leader. */
@@ -105,7 +106,7 @@ async function restoreRecords(
   return { nextOffset: log.nextOffset };
 }
 
-/** Proposes all missing records at once, so that they share a sync. */
+/** Proposes all missing records at once, so that they share one disk sync. */
 async function appendMissing(
   log: ServedLog,
   proposals: readonly RestoredProposal[],
@@ -124,7 +125,10 @@ async function appendMissing(
   }
 }
 
-/** Returns one proposal for each append time, since an entry has only one. */
+/**
+ * Returns one proposal for each append time, because a log entry has a single
+ * append time.
+ */
 function toProposals(
   { baseOffset, appends, records }: Plain<api.LogRecords>,
 ): RestoredProposal[] {

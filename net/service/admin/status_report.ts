@@ -24,7 +24,10 @@ export function statusReport(
   };
 }
 
-/** Returns the feature level of the cluster, and the highest that this node supports. */
+/**
+ * Returns the feature level of the cluster, and the highest level that this
+ * node supports.
+ */
 export function featureLevelReport(
   { features }: GroupReplica,
 ): Fields<api.FeatureLevel> {
@@ -53,6 +56,10 @@ function latencyReport({ bounds, counts }: Histogram): Fields<api.Durations> {
   return { boundsMs: bounds.map((seconds) => seconds * 1_000), counts };
 }
 
+/**
+ * Converts the status of a Raft group. The field `isDoubtful`, named by
+ * admin.proto, means that the node may have lost entries that it acknowledged.
+ */
 function raftReport(status: GroupStatus): Fields<api.RaftStatus> {
   const { configuration: { members }, followers, leaderId } = status;
   const leader = members.find(({ id }) => id === leaderId);

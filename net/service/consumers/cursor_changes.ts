@@ -51,7 +51,10 @@ export interface CommitRequest {
   readonly durable: boolean;
 }
 
-/** Creates a cursor if it does not exist, and sets how much retention it holds back. */
+/**
+ * Creates a cursor if it does not exist, and sets its retention hold: the
+ * number of unprocessed bytes that retention must keep for it.
+ */
 export async function putCursor(
   group: Group,
   call: Call,
@@ -61,10 +64,11 @@ export async function putCursor(
   const ref = cursorRef(openedLog, request.name);
   const offset = resolvePosition(openedLog, request);
   const { holdBytesMax } = request;
-  // A hold lets a mere reader fill the disk.
+  // A hold can fill the disk, so setting one requires "admin".
   if (holdBytesMax) group.guard.authorize(call.peer, openedLog.name, "admin");
   const existing = group.replica.cursors.get(ref);
-  // Without the hold, retention deletes what another reader has yet to process.
+  // Removing a hold lets retention delete records that the cursor's owner has
+  // not processed.
   if (holdBytesMax === 0 && existing?.holdBytesMax) {
     authorizeCursorOwner(group, call, { openedLog, cursor: existing });
   }
@@ -174,7 +178,7 @@ export async function changeCursor(
   const queue = command.kind === "reset"
     ? replica.queues.get(command)
     : undefined;
-  // A reset ends the cursor's queue. The very next entry creates it again.
+  // A reset removes the cursor's work queue, so the next entry recreates it.
   await Promise.all([
     executeCommand(replica, { section: CURSORS, bytes }),
     queue && executeCommand(replica, reopenCommand(queue)),

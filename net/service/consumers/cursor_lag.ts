@@ -29,7 +29,7 @@ export interface LagStats {
   readonly ageMs: number;
   /**
    * The estimated time until retention deletes an unprocessed record. Undefined
-   * for never.
+   * if no limit will be reached.
    */
   readonly timeToLossMs: number | undefined;
   /** The number of records that were deleted before they were processed. */
@@ -95,6 +95,7 @@ function estimateTimeToLoss(
   return Number.isFinite(soonestMs) ? Math.round(soonestMs) : undefined;
 }
 
+/** Estimates the recent append rate of a log, in bytes per millisecond. */
 function estimateBytesPerMs(
   { state, log, nowMs }: Pick<LagInput, "state" | "log" | "nowMs">,
 ): number {

@@ -66,7 +66,7 @@ export function cursorOperations(dispatcher: Dispatcher): CursorOperations {
     get: dispatcher.onLeader({
       ...repeatable,
       method: method.getCursor,
-      // A reader continues from the result, so it must not be stale.
+      // A reader resumes from the returned position, so it must not be stale.
       servesRecords: true,
       execute: (group, call, { log, name }: Plain<GetCursorRequest>) =>
         describeCursor(group, openLog(group, log, call), name),
@@ -98,6 +98,7 @@ export function cursorOperations(dispatcher: Dispatcher): CursorOperations {
   };
 }
 
+/** Returns the size of an event, for rate limiting. */
 function eventBytes(event: SubscribeEvent): number {
   if ("relayed" in event) return event.relayed.length;
   return "batch" in event ? fetchedBytes(event) : 0;

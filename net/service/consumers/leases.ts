@@ -60,7 +60,9 @@ export class LeaseWaiter {
     this.#ended.promise.catch(() => undefined);
   }
 
-  /** Resolves with the epoch when the lease is granted. Rejects like `lost`. */
+  /**
+   * Resolves with the epoch when the lease is granted. Rejects like `ended`.
+   */
   get granted(): Promise<number> {
     return this.#granted.promise;
   }
@@ -167,7 +169,10 @@ export class Leases {
     return waiter;
   }
 
-  /** Removes a reader whose call has ended, and passes its lease on. */
+  /**
+   * Removes a reader whose call has ended, and passes its lease to the next
+   * waiter.
+   */
   leave(waiter: LeaseWaiter): void {
     const queue = this.#queues.get(toKey(waiter.cursor));
     if (queue === undefined) return;
@@ -238,6 +243,7 @@ export class Leases {
     this.#queues.delete(toKey(queue.cursor));
   }
 
+  /** Ends the holder's call if its cursor was reset or deleted. */
   #dropFenced(queue: WaitQueue, state: CursorState | undefined): void {
     const { holder } = queue;
     if (holder === undefined || holder.epoch === state?.epoch) return;
@@ -352,7 +358,7 @@ export class Leases {
       // Encoding throws if the client ID has few characters but too many bytes.
       const bytes = encodeCursorCommand(command);
       const result = await replica.execute({ section: CURSORS, bytes });
-      // A rejection means that the cursor has changed. The step below retries.
+      // A rejection means that the cursor has changed. `#advance` retries.
       if (result.ok) handlers.onSuccess(result.response);
     } catch (error) {
       handlers.onFailure(error);

@@ -1,6 +1,6 @@
 /**
- * Lists the cursors that a caller may see, by log and name. There can be 100,000, so
- * the scan yields to the event loop.
+ * Lists the cursors that a caller may see, by log and name. There can be
+ * 100,000 cursors, so the scan yields to the event loop.
  */
 import type { CursorState } from "../../../core/cluster/cursors.ts";
 import { isInternal } from "../../../core/cluster/dead_letter_log.ts";
@@ -14,7 +14,10 @@ import { type CursorInfo, describeCursor } from "./cursor_changes.ts";
 import { openLog } from "./open_cursor.ts";
 
 const PAGE_SIZE_MAX = 1_000;
-/** Number of matches at which they are sorted and cut to a page, to bound memory. */
+/**
+ * Maximum number of buffered matches. When it is reached, they are sorted and
+ * truncated to one page, which bounds memory.
+ */
 const MATCHES_MAX = 4 * PAGE_SIZE_MAX;
 /** Number of cursors that a scan visits before it starts to yield. */
 const YIELD_THRESHOLD_COUNT = 10;

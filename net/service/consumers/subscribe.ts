@@ -1,6 +1,7 @@
 /**
- * A subscription: in one stream, a reader waits for the lease on its cursor, receives
- * the records from there on, and commits its progress. The leader serves it.
+ * Serves subscriptions on the leader. On a single stream, a reader waits for
+ * the lease on its cursor, receives the records from the cursor's position on,
+ * and commits its progress.
  */
 import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
@@ -46,6 +47,7 @@ import {
   resolvePosition,
 } from "./open_cursor.ts";
 
+/** The bounds and the default of a lease's duration. */
 const LEASE_MS = { min: 1_000, default: 10_000, max: 300_000 };
 const BATCH_BYTES_DEFAULT = 64 * 1024;
 
@@ -136,7 +138,7 @@ class Subscription {
   readonly #access: ReadAccess;
   /** Aborts when the subscription ends, which stops the wait for records. */
   readonly #closed = new AbortController();
-  /** The write of the latest commit. */
+  /** Resolves when the latest commit is durable. */
   #lastCommit: Promise<number> | undefined;
 
   constructor(options: SubscriptionOptions) {
@@ -199,7 +201,7 @@ class Subscription {
     const { commits } = group.consumers;
     const written = commits.add({ ...cursor, epoch, offset: nextOffset });
     if (durable) commits.flush();
-    // Commits that share a write share its confirmation.
+    // Commits in the same batch need only one confirmation.
     if (written === this.#lastCommit) return;
     this.#lastCommit = written;
     written.then(

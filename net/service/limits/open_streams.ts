@@ -1,6 +1,7 @@
 /**
- * Bounds the number of open streams on a node, since even an idle stream takes memory.
- * When all slots are taken, new streams are rejected and open ones continue.
+ * Bounds the number of open streams on a node, since even an idle stream takes
+ * memory. Each stream takes one or more slots, depending on its protocol. When
+ * all slots are taken, new streams are rejected and open ones continue.
  */
 import { ProglogError } from "../../../core/errors.ts";
 import { STREAMS_MAX, STREAMS_PER_SUBJECT_MAX } from "../../../core/limits.ts";
@@ -8,7 +9,10 @@ import type { Call } from "../types.ts";
 
 /** The retry delay that a rejection suggests. */
 const RETRY_DELAY_MS = 1_000;
-/** Approximate garbage that opening a stream produces, per slot. */
+/**
+ * The approximate number of bytes of garbage that opening a stream produces,
+ * per slot.
+ */
 const SLOT_GARBAGE_BYTES = 8 * 1024;
 
 /** Counts the stream slots that each subject uses. */
@@ -16,7 +20,7 @@ export class OpenStreams {
   /** The slots in use by each subject, including those of forwarded streams. */
   readonly #slotsBySubject = new Map<string, number>();
   #slots = 0;
-  // The errors are created once, so that rejecting a flood stays cheap.
+  // The errors are created once, so that rejections stay cheap under overload.
   readonly #subjectError = tooManyStreamsError(
     `the limit per subject is ${STREAMS_PER_SUBJECT_MAX}`,
   );
@@ -30,7 +34,10 @@ export class OpenStreams {
     this.#onGarbage = onGarbage;
   }
 
-  /** Runs a stream in the slots that it needs. Rejects with `overloaded` without them. */
+  /**
+   * Acquires slots, runs a stream, and releases them. Rejects with `overloaded`
+   * if not enough slots are free.
+   */
   async run(
     { peer: { subject = "" }, streamSlots = 1 }: Pick<
       Call,

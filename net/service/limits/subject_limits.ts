@@ -32,8 +32,8 @@ export interface Account {
    */
   readonly unaryBytes: RateLimiter;
   /**
-   * The bytes of unary calls and streams together. Streams get what unary calls
-   * leave.
+   * The bytes of unary calls and streams together. Streams may use the part of
+   * the limit that unary calls do not.
    */
   readonly totalBytes: RateLimiter;
   /**
@@ -75,7 +75,7 @@ export class SubjectLimits {
 
   /**
    * The metrics by subject. Only subjects named in rules are keys, so callers
-   * cannot add labels.
+   * cannot create new metric labels.
    */
   get counts(): ReadonlyMap<string, LimitCounts> {
     return this.#counts;
@@ -168,7 +168,7 @@ export class SubjectLimits {
   }
 
   /**
-   * Waits until the subject's earlier bytes are paid for, or the call ends. A
+   * Waits until the subject is within its byte rate again, or the call ends. A
    * stream sends its first message at once, so without this wait a client could
    * evade the limit by opening new streams.
    */
@@ -227,7 +227,10 @@ export class SubjectLimits {
     return false;
   }
 
-  /** Waits for `waitMs`, or until `signal` aborts. Undefined if there is no wait. */
+  /**
+   * Waits for `waitMs`, or until `signal` aborts. Returns undefined if no wait
+   * is needed.
+   */
   #delay(
     { counts }: Account,
     waitMs: number,

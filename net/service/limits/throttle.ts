@@ -1,15 +1,15 @@
-/** Slows the messages of a stream down to the byte rate that its subject is allowed. */
+/** Throttles the messages of a stream to its subject's byte rate limit. */
 import type { Call, RequestStream, Sink } from "../types.ts";
 import type { Account, SubjectLimits } from "./subject_limits.ts";
 
-/** The account that pays for the messages of a stream. */
+/** The account that is charged for the messages of a stream. */
 export interface Throttle {
   readonly limits: SubjectLimits;
   readonly account: Account;
   readonly call: Pick<Call, "signal">;
 }
 
-/** Yields each request once the account can pay for its bytes. */
+/** Yields each request as soon as the account's byte rate limit allows. */
 export async function* throttleRequests<T>(
   requests: RequestStream<T>,
   { limits, account }: Throttle,
@@ -22,7 +22,10 @@ export async function* throttleRequests<T>(
   }
 }
 
-/** A sink that sends each response at once, and delays the next one to pay for it. */
+/**
+ * A sink that sends each response at once, and delays the next one as the byte
+ * rate limit requires.
+ */
 export class ThrottledSink<T> implements Sink<T> {
   readonly #sink: Sink<T>;
   readonly #throttle: Throttle;

@@ -22,8 +22,8 @@ export class AutoCreator {
   }
 
   /**
-   * Returns the creation of a log to await, or undefined if the log exists or
-   * may not be created.
+   * Starts to create a log, and returns a promise that resolves when it exists.
+   * Returns undefined if the log already exists or may not be created.
    */
   ensure(name: string, caller: Caller): Promise<void> | undefined {
     const inFlight = this.#creations.get(name);
@@ -34,7 +34,7 @@ export class AutoCreator {
     const creation = this.#create(name, caller.subject ?? "");
     this.#creations.set(name, creation);
     // This callback runs before those of the waiting appends, so a later append
-    // finds the log and stays behind them.
+    // finds the log and cannot overtake them.
     const forget = () => void this.#creations.delete(name);
     creation.then(forget, forget);
     return creation;

@@ -1,6 +1,6 @@
 /**
- * Lists the logs that a caller may see. There can be 100,000, and each needs a policy
- * check, so the scan yields to the event loop.
+ * Lists the logs that a caller may see. There can be 100,000 logs, and each
+ * needs a policy check, so the scan yields to the event loop.
  */
 import type { LogState } from "../../../core/cluster/logs.ts";
 import {
@@ -26,7 +26,10 @@ export interface LogPage {
   readonly nextPage: string;
 }
 
-/** Returns one page of logs. Only the order by name has further pages. */
+/**
+ * Returns one page of logs. Only a listing that is ordered by name can have
+ * more than one page.
+ */
 export async function listLogs(
   group: Group,
   call: Call,

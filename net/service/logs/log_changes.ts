@@ -47,7 +47,10 @@ export interface DescribeLogRequest {
 /** A request to delete a log. */
 export interface DeleteLogRequest {
   readonly name: string;
-  /** The ID that the log must have. Undefined or 0 accepts any log. */
+  /**
+   * The ID that the log must have. If it is undefined or 0, any log is
+   * accepted.
+   */
   readonly expectLogId?: number;
   /** Whether to return the plan without applying it. */
   readonly dryRun?: boolean;
@@ -73,7 +76,7 @@ export interface AlteredLog extends LogInfo {
   readonly plan?: PlanReport | undefined;
 }
 
-/** A log as it was before its deletion, and the effect of that. */
+/** A log as it was before its deletion, and the effect of the deletion. */
 export interface DeletedLog {
   readonly log?: LogInfo | undefined;
   readonly plan?: PlanReport | undefined;

@@ -1,13 +1,19 @@
-/** The description of a log that callers get, and the settings that they may change. */
+/**
+ * Converts between the replicated state of a log and its description and
+ * settings in the API.
+ */
 import { visibleLabels } from "../../../core/cluster/feature_state.ts";
 import type { LogChange } from "../../../core/cluster/log_commands.ts";
 import type { LogState } from "../../../core/cluster/logs.ts";
 
-/** The settings of a log. A limit of 0 means none, and undefined the agent's default. */
+/**
+ * The settings of a log. A limit of 0 means none, and undefined means the
+ * agent's default.
+ */
 export interface LogSettings {
   readonly retentionBytes?: number | undefined;
   readonly retentionMs?: number | undefined;
-  /** In a request, an empty value removes the label. */
+  /** The labels of the log. In a request, an empty value removes the label. */
   readonly labels: Readonly<Record<string, string>>;
 }
 

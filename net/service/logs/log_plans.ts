@@ -1,6 +1,6 @@
 /**
- * Computes the effect of a change to a log. It runs on the leader, which has
- * the current offsets and cursors.
+ * Computes the plan of a change to a log: its effect on records and cursors. It
+ * runs on the leader, which has the current offsets and cursors.
  */
 import {
   computeStartOffset,
@@ -31,7 +31,7 @@ export function withCursors(group: Group, log: LogState): LogWithCursors {
 }
 
 /**
- * The rejection of an expiry in the past, which usually means seconds were
+ * Rejects an expiry time in the past, which usually means that seconds were
  * given instead of milliseconds.
  */
 const EXPIRY_IN_PAST: PlanRejection = {

@@ -1,8 +1,9 @@
 /**
  * Renames a log together with its dead-letter log.
  *
- * Version 0.2.0 left the dead-letter log behind, so scripts rename it themselves.
- * The label `FORMER_NAME_LABEL` lets such a request find the log that has moved.
+ * Version 0.2.0 did not rename the dead-letter log, so existing scripts rename
+ * it in a second request. The label `FORMER_NAME_LABEL` lets that request find
+ * the log under its new name.
  */
 import {
   DEAD_LETTER_LOG_SUFFIX,
@@ -25,7 +26,7 @@ import type { Group } from "../group.ts";
 
 /**
  * The label that holds a dead-letter log's name from before it was renamed with
- * its log. The key is permanent.
+ * its log. The key is stored on disk, and must not change.
  */
 const FORMER_NAME_LABEL = "dead.former-name";
 

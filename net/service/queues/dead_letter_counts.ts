@@ -1,6 +1,7 @@
 /**
- * Counts the unresolved dead letters of each queue. The queues of a log share
- * one dead-letter log, so the leader has to read it, and caches the result.
+ * Counts the unresolved dead letters of each queue: those that were neither
+ * retried nor discarded. The queues of a log share one dead-letter log, so the
+ * leader has to read that log to count them. It caches the result.
  */
 import { findDeadLetterLog } from "../../../core/cluster/dead_letter_log.ts";
 import { isProglogError } from "../../../core/errors.ts";
@@ -77,6 +78,10 @@ export class DeadLetterCounts {
     return counted;
   }
 
+  /**
+   * Counts the dead letters that were added since the cached tally, within the
+   * read budget.
+   */
   async #update(
     deadLetterLog: DeadLetterLog,
     budget: { bytes: number },

@@ -1,6 +1,6 @@
 /**
- * Reads a dead-letter log on the leader, and tracks which dead letters are
- * resolved.
+ * Reads a dead-letter log, which holds the jobs that failed permanently, on the
+ * leader, and tracks which dead letters are resolved.
  *
  * A dead letter is resolved once it was retried or discarded. This holds for
  * all offsets below the cursor `REQUEUE_CURSOR`, and for the finished offsets

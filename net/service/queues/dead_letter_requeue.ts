@@ -84,7 +84,10 @@ export class JobBatch {
     return this.#sizeBytes >= BATCH_THRESHOLD_BYTES;
   }
 
-  /** Adds a job, or returns why it cannot be appended. */
+  /**
+   * Adds a job and returns undefined, or returns the reason why it cannot be
+   * appended.
+   */
   add(job: NewRecord | undefined): string | undefined {
     if (job === undefined) return "its record was deleted";
     const record = encodeRecords([job]);
@@ -110,8 +113,11 @@ export class JobBatch {
 
 /** The outcome of one RequeueLetters request. */
 export interface RequeueResult {
+  /** The number of requeued jobs, by target log. */
   readonly requeued: Record<string, number>;
+  /** The number of records that were skipped because they contain no job. */
   readonly skipped: number;
+  /** The offsets that remain for the next request, if any. */
   readonly next: PageRange | undefined;
 }
 
@@ -187,7 +193,8 @@ async function requeueBatch(
     const rejectionReason = batch.add(job);
     if (job === undefined) skipped += 1;
     else if (rejectionReason !== undefined) {
-      // The cursor must not pass a job that a higher limit would let through.
+      // Do not skip an oversized job: it can be requeued once the limit is
+      // raised.
       if (batch.count === 0) throw requeueError(letter, rejectionReason);
       from = entry.offset;
       break;
@@ -238,7 +245,10 @@ function findTargetLog(
   return belongsToParent ? parentLog.name : letter.log;
 }
 
-/** Advances the cursor with a reset, which also fences a reader of version 0.2.0. */
+/**
+ * Advances the requeue cursor. It uses a reset, which also ends the lease of
+ * any 0.2.0 client that is reading from the cursor.
+ */
 async function moveCursor(
   group: Group,
   { deadLetterLog, offset, call }: {

@@ -1,8 +1,8 @@
 /**
  * Appends a dead letter for each dead job to the dead-letter log, exactly once.
  * Every queue has a producer ID and uses the dead letter's number as the
- * producer epoch, so one that an earlier leader appended is recognized as a
- * duplicate.
+ * producer epoch, so a dead letter that an earlier leader appended is
+ * recognized as a duplicate.
  */
 import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
 import {
@@ -109,6 +109,7 @@ export class DeadLetterWriter {
     }
   }
 
+  /** Records in the replicated state that a job's dead letter was written. */
   async #confirm({ letterNumber }: DeadJob): Promise<void> {
     const { replica, ref, epoch } = this.#options;
     const command = { kind: "buried", ...ref, epoch, letterNumber } as const;

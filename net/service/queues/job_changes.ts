@@ -16,13 +16,16 @@ import type { DeadLetterLog, StoredDeadLetter } from "./dead_letter_log.ts";
 import { type DeadLetterLocks, JobBatch } from "./dead_letter_requeue.ts";
 import { readRecord } from "./record_scan.ts";
 
+/** Maximum number of jobs in one request. */
 const JOBS_MAX = 1_000;
 const DEFAULT_REASON = "discarded by an operator";
 
+/** A changed job, with the fields of the response message. */
 interface ChangedJob {
   readonly offset: number;
   readonly state: JobState;
   readonly worker?: string;
+  /** The offset of the job's dead letter, if it has one. */
   readonly letter?: number;
 }
 
@@ -205,7 +208,7 @@ export class JobChange {
 
   /**
    * Yields one unresolved dead letter of the queue for each offset that is
-   * still missing.
+   * still in `missing`.
    */
   async *#findLetters(
     deadLetterLog: DeadLetterLog,

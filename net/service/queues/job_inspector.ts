@@ -88,7 +88,10 @@ export class JobInspector {
     };
   }
 
-  /** Returns the queue. Throws `conflict` if it was reset or deleted during the request. */
+  /**
+   * Returns the queue's state. Throws `conflict` if it was reset or deleted
+   * during the request.
+   */
   currentQueue(): QueueState {
     const { queue } = this;
     if (this.#group.replica.queues.get(queue) === queue) return queue;
@@ -154,7 +157,9 @@ export class JobInspector {
     );
   }
 
-  /** Returns the reason why a job is not open, for use in a message. */
+  /**
+   * Returns the reason why `isOpen` is false for a job, for use in a message.
+   */
   explainNotOpen(offset: number): string {
     const { name, log: { lowestOffset, nextOffset } } = this.openedLog;
     if (offset >= nextOffset) {

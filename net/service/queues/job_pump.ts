@@ -1,7 +1,8 @@
 /**
  * Moves the jobs of a queue from its log to the workers. It reads ahead until a
  * job is ready, assigns the jobs that can start, and sleeps until a record
- * arrives or a job is due. Each turn does a bounded amount of work.
+ * arrives or a job is due. It runs in turns, each of which does a bounded
+ * amount of work and then yields to the event loop.
  */
 import type {
   JobDispatcher,
@@ -53,17 +54,17 @@ export class JobPump {
   readonly #options: JobPumpOptions;
   readonly #scanner: JobScanner;
   /**
-   * The end of the log at takeover. A worker of an earlier leader may have
-   * started the jobs below it.
+   * The next offset of the log when this leader took over the queue. A worker
+   * of an earlier leader may have started the jobs below it.
    */
   readonly #takeoverEndOffset: number;
   #cancelTimer: () => void = () => undefined;
   #isWaitingForRecords = false;
-  /** Whether the last scan met a record that cannot be read now. */
+  /** Whether the last scan stopped at a damaged or missing record. */
   #hasUnreadableRecord = false;
   /** The offset below which jobs have been reported as deleted. */
   #reportedDeletedOffset = 0;
-  /** The start of the log in the last turn. */
+  /** The lowest offset of the log in the previous turn. */
   #lastLowestOffset = 0;
 
   constructor(options: JobPumpOptions) {
@@ -81,12 +82,15 @@ export class JobPump {
       !this.#scanner.isAtEnd;
   }
 
-  /** Runs a turn soon. */
+  /** Schedules a turn to run as soon as possible. */
   wake(): void {
     this.#runAfter(0);
   }
 
-  /** Runs a turn soon if the log's start has moved, which nothing else signals. */
+  /**
+   * Schedules a turn if the log's lowest offset has changed. There is no
+   * notification for that, so it must be polled.
+   */
   wakeIfTrimmed(): void {
     if (this.#options.log.lowestOffset !== this.#lastLowestOffset) this.wake();
   }

@@ -1,4 +1,7 @@
-/** Reads the open jobs of a queue from its log into the dispatcher, in small steps. */
+/**
+ * Reads the open (unfinished) jobs of a queue from its log into the dispatcher,
+ * in small steps.
+ */
 import type { JobDispatcher } from "../../../core/cluster/job_dispatcher.ts";
 import type { QueueState } from "../../../core/cluster/queues.ts";
 import { crc32 } from "../../../core/crc32.ts";
@@ -9,14 +12,14 @@ import { RecordCursor } from "../../../core/log/record_walk.ts";
 import type { RecordBatch } from "../types.ts";
 import type { ServedLog } from "../replica.ts";
 
-/** Maximum size of one step. */
+/** The limits on the bytes and records that one step reads. */
 const STEP_BYTES_MAX = 256 * 1024;
 const STEP_RECORDS_MAX = 1_024;
 /** Steps start small, because most queues need only their first due job. */
 const STEP_RECORDS_INITIAL = 64;
 /**
  * Maximum length of a key that is kept in full. Longer keys are hashed; a
- * collision only serializes two jobs.
+ * collision merely makes two unrelated jobs run one after the other.
  */
 const KEY_BYTES_MAX = 64;
 

@@ -8,7 +8,7 @@
  *    with the same key start.
  * 2. No job is assigned while a worker of an earlier leader may still hold
  *    jobs, that is, until each has reconnected or its lease has expired.
- * 3. Only a job's own failure uses an attempt (job_dispatcher.ts, rule 4).
+ * 3. Only a failure caused by the job itself counts as an attempt.
  * 4. A success is accepted after the lease has expired, unless another worker
  *    holds the job.
  */
@@ -52,6 +52,7 @@ export interface LeaderQueueOptions {
   readonly takeoverMs: number;
   /** Maximum size of a record. The default is `RECORD_BYTES_DEFAULT`. */
   readonly recordBytesMax?: number | undefined;
+  /** Called once when the queue ends. */
   readonly onEnd: () => void;
 }
 
@@ -62,8 +63,8 @@ export interface JoinRequest {
   /** The lease duration. The default is the worker's previous one. */
   readonly leaseMs?: number;
   /**
-   * The worker's open call. The capacity of a poll is in addition to the jobs
-   * that it holds.
+   * The worker's open call. For a poll, `capacity` does not include the jobs
+   * that the worker already holds.
    */
   readonly call?: { readonly link: WorkerLink; readonly capacity: number };
 }
@@ -322,7 +323,10 @@ export class LeaderQueue {
     return lost;
   }
 
-  /** Commits outcomes from elsewhere, such as a backup. Restart the queue afterwards. */
+  /**
+   * Commits imported outcomes, such as those from a backup. The caller must
+   * restart the queue afterwards.
+   */
   import(outcomes: readonly Outcome[]): Promise<void> {
     return this.#outcomeWriter.write(outcomes);
   }
@@ -400,6 +404,7 @@ export class LeaderQueue {
     return { lost: verdicts.lost, settled: verdicts.settled };
   }
 
+  /** Decides whether a worker keeps a job that it claims to hold. */
   #checkClaim(name: string, job: HeldJob): "kept" | "lost" | "settled" {
     if (!this.#isCurrentEpoch(job)) return "lost";
     const { offset, attempt, outcome } = job;
@@ -415,6 +420,7 @@ export class LeaderQueue {
     return this.#dispatcher.claim(name, job) ? "kept" : "lost";
   }
 
+  /** Reports whether a worker's result for a job is accepted. */
   #mayReport(name: string, job: JobStatus, result: JobResult): boolean {
     if (!this.#isCurrentEpoch(result) || job.state === "settling") return false;
     if (result.outcome !== "done") {
@@ -442,6 +448,10 @@ export class LeaderQueue {
     if (worker !== undefined) this.#leases.getLink(worker)?.revoke([offset]);
   }
 
+  /**
+   * Converts a result to the outcome to store, applying the attempt limit and
+   * backoff.
+   */
   #toOutcome(
     result: Omit<JobResult, "attempt" | "epoch">,
     attemptsBefore: number,
@@ -464,7 +474,7 @@ export class LeaderQueue {
     return { kind: "retry", offset, attempts, dueMs: clampedDueMs, reason };
   }
 
-  /** Returns jobs that a worker has lost to the queue. */
+  /** Puts the jobs that a worker has lost back into the queue. */
   #requeueLostJobs(
     name: string,
     offsets: readonly number[],
@@ -508,6 +518,7 @@ export class LeaderQueue {
       .catch((error) => this.end(error));
   }
 
+  /** Updates the in-memory state after outcomes were committed. */
   #apply(outcomes: readonly Outcome[]): void {
     for (const outcome of outcomes) {
       // A job that an operator decided may have been scanned and assigned in
@@ -524,8 +535,9 @@ export class LeaderQueue {
   }
 
   /**
-   * Returns how long rule 2 still suspends assignments. After that, removes the
-   * workers that have not reconnected.
+   * Returns how much longer assignments are suspended by rule 2 in the file
+   * header. Once that time has passed, it removes the workers that have not
+   * reconnected.
    */
   #assignmentDelayMs(): number {
     if (this.#isRecovered) return 0;
@@ -551,8 +563,8 @@ export class LeaderQueue {
     const bytes = encodeQueueCommand({ ...command, logId, name, epoch });
     const { replica } = this.#options;
     const result = await replica.execute({ section: QUEUES, bytes });
-    // The state is also replaced when it is rebuilt after a repair. Workers
-    // find out the details when they reconnect.
+    // The state is also replaced when it is rebuilt after a repair. Workers get
+    // the current state when they reconnect.
     if (replica.queues.get(this.#state) !== this.#state) {
       throw new ProglogError(
         "unavailable",

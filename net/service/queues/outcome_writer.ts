@@ -27,7 +27,10 @@ export interface OutcomeWriterOptions {
   readonly clock: Clock;
   /** Commits outcomes that fit into one command. */
   readonly commit: (outcomes: readonly Outcome[]) => Promise<void>;
-  /** Called with each committed batch, after its waiters have run. */
+  /**
+   * Called with each committed batch, after the callers of `write` have been
+   * notified.
+   */
   readonly onCommitted: (outcomes: readonly Outcome[]) => void;
   readonly onFailure: (cause: unknown) => void;
 }
@@ -36,7 +39,7 @@ export interface OutcomeWriterOptions {
 export class OutcomeWriter {
   readonly #options: OutcomeWriterOptions;
   #pendingOutcomes: Outcome[] = [];
-  /** Settles with the commit of `#waiting`. */
+  /** Settles with the commit of `#pendingOutcomes`. */
   #committed = createHandledDeferred();
   #isWriting = false;
   #failure: ProglogError | undefined;
@@ -99,8 +102,8 @@ export class OutcomeWriter {
       await replica.featureGate.require(FEATURES.jobHistory);
       return true;
     } catch (error) {
-      // A pinned level or an older member prevents the raise. Jobs continue
-      // without history.
+      // The level cannot be raised while it is pinned or a member runs an older
+      // version. Jobs continue without history.
       if (!isProglogError(error)) throw error;
       this.#nextUpgradeAttemptMs = clock.monotonicMs() + UPGRADE_RETRY_MS;
       return false;

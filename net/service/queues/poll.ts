@@ -20,6 +20,7 @@ import {
 import { createAccessCheck } from "./work_stream.ts";
 import type { AssignedJob, WorkerLink } from "./worker_link.ts";
 
+/** Maximum time that a poll waits for jobs. */
 const WAIT_MAX_MS = 60_000;
 
 /** Waits for jobs, and extends the leases of those that the worker still holds. */
@@ -138,7 +139,8 @@ export async function settleJobs(
   }
   const worker = parseName(request.worker, { kind: "worker" });
   const { holding = [] } = request;
-  // A result claims its job only for a worker that may come from an earlier leader.
+  // An unknown worker may have got its jobs from an earlier leader, so its
+  // results also count as claims to those jobs.
   const isNewWorker = !queue.hasWorker(worker);
   const claimed = isNewWorker ? [...holding, ...results] : holding;
   const claims = await queue.join(worker, { holding: claimed });

@@ -1,4 +1,6 @@
-/** Measures how far a queue holds back the age limit of its log. */
+/**
+ * Measures how long a queue's unfinished jobs have delayed age-based retention.
+ */
 import { effectiveLimits } from "../../../core/cluster/retention.ts";
 import { type GroupReplica, readSingleRecord } from "../replica.ts";
 import type { QueueStatsInput } from "./queue_stats.ts";

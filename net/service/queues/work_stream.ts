@@ -1,4 +1,4 @@
-/** The stream on which one worker receives jobs and sends results. */
+/** Serves the stream on which one worker receives jobs and sends results. */
 import { deferred } from "../../../core/deferred.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { Call, RequestStream, Sink } from "../types.ts";
@@ -95,6 +95,7 @@ interface WorkerCallOptions {
   readonly checkAccess: () => void;
 }
 
+/** The stream of one worker on the leader. */
 class WorkerCall implements WorkerLink {
   readonly kind = "stream";
   readonly #options: WorkerCallOptions;
@@ -103,7 +104,10 @@ class WorkerCall implements WorkerLink {
   #capacity = 0;
   /** Whether the worker reads more slowly than jobs are sent. */
   #isThrottled = false;
-  /** Set after a rename: the call ends with it once the running jobs are settled. */
+  /**
+   * The error that ends the call once its running jobs have finished. It is set
+   * when the log is renamed or deleted.
+   */
   #drainError: ProglogError | undefined;
   /** Resolves when all results so far are confirmed to the worker. */
   #confirmed: Promise<void> = Promise.resolve();
@@ -220,7 +224,10 @@ class WorkerCall implements WorkerLink {
     this.#confirmed.catch(this.#ended.reject);
   }
 
-  /** Returns whether the worker may get jobs, and ends or drains the call if not. */
+  /**
+   * Reports whether the worker may still get jobs. If not, it ends the call,
+   * either at once or when the running jobs have finished.
+   */
   #verifyAccess(): boolean {
     try {
       if (this.#drainError === undefined) this.#options.checkAccess();

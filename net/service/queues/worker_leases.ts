@@ -28,6 +28,7 @@ export interface WorkerLeasesOptions {
   ) => void;
 }
 
+/** A registered worker and its leases. */
 interface Worker {
   readonly name: string;
   leaseMs: number;

@@ -14,7 +14,7 @@ import type { AssignedJob, HeldJob, JobResult } from "./worker_link.ts";
 interface JoinRequest {
   readonly options?: Plain<QueueOptions> | undefined;
   readonly worker: string;
-  /** The requested lease, or 0 for the default. */
+  /** The requested lease duration, or 0 for the default. */
   readonly leaseMs: number;
   /** The jobs that the worker is still running. */
   readonly holding: readonly HeldJob[];
@@ -34,7 +34,10 @@ export interface WorkRequest {
   readonly open?: OpenWorkRequest | undefined;
   /** How many jobs the worker can hold from now on, if that has changed. */
   readonly capacity?: number | undefined;
-  /** Reading this throws `invalid_argument` if a result has no known outcome. */
+  /**
+   * The results of finished jobs. The getter throws `invalid_argument` if one
+   * has an unknown outcome.
+   */
   readonly results: readonly JobResult[];
 }
 
@@ -45,14 +48,17 @@ export interface WorkerUpdate {
   readonly lost?: readonly number[];
   /** The jobs whose results are durable. */
   readonly settled?: readonly number[];
-  /** The granted lease. */
+  /** The granted lease duration. */
   readonly leaseMs?: number;
   /** Set, with `logId`, in the first response of a stream. */
   readonly ready?: boolean;
   readonly logId?: number;
 }
 
-/** What a worker receives from the leader, directly or through a follower. */
+/**
+ * A response that a worker receives from the leader, directly or through a
+ * follower.
+ */
 export type WorkResponse = WorkerUpdate | Relayed;
 
 /** A request to wait for jobs. */
@@ -65,21 +71,30 @@ export interface TakeJobsRequest extends JoinRequest {
 export interface SettleJobsRequest {
   readonly log: string;
   readonly queue: string;
-  /** Empty if an operator decides the results. */
+  /** The name of the worker. Empty if the results come from an operator. */
   readonly worker: string;
-  /** Reading this throws `invalid_argument` if a result has no known outcome. */
+  /**
+   * The results of finished jobs. The getter throws `invalid_argument` if one
+   * has an unknown outcome.
+   */
   readonly results: readonly JobResult[];
-  /** The jobs whose leases to extend. Undefined extends all of the worker's. */
+  /**
+   * The jobs whose leases to extend. If it is undefined, all of the worker's
+   * leases are extended.
+   */
   readonly holding?: readonly HeldJob[] | undefined;
 }
 
-/** Returns the lease that is granted for a requested one; 0 requests the default. */
+/**
+ * Clamps a requested lease duration to the allowed range. 0 selects the
+ * default.
+ */
 export function clampLeaseMs(leaseMs: number): number {
   const requested = leaseMs || QUEUE_LEASE_DEFAULT_MS;
   return Math.min(Math.max(requested, QUEUE_LEASE_MIN_MS), QUEUE_LEASE_MAX_MS);
 }
 
-/** Returns the capacity that is granted for a requested one. */
+/** Clamps a requested capacity to the maximum. */
 export function clampCapacity(count: number): number {
   return Math.min(count, QUEUE_CAPACITY_MAX);
 }

@@ -1,7 +1,7 @@
 /**
- * Reads one batch of records from the local replica. The steps of a read, which
- * streams and backups share, are here too: authorization, the read barrier, the start
- * offset, and the reservation of memory for the response.
+ * Reads one batch of records from the local replica. It also exports the steps
+ * of a read that streams and backups share: authorization, the read barrier,
+ * the start offset, and the reservation of memory for the response.
  */
 import type { BufferPool } from "../../../core/buffer_pool.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
@@ -25,7 +25,10 @@ import { HEADROOM_BYTES, splitBatch, splitRecords } from "./record_batch.ts";
 /** An end offset that no log reaches. */
 export const NO_END = offset(Number.MAX_SAFE_INTEGER);
 
-/** A log that the caller may read, and that is as fresh as it requested. */
+/**
+ * A log that the caller may read, and that satisfies the requested consistency
+ * level.
+ */
 export interface ReadableLog {
   readonly group: Group;
   readonly name: string;
@@ -80,8 +83,9 @@ export function toResponse(log: ServedLog, batch: RecordBatch): FetchResponse {
  * Authorizes a read and waits for its consistency level. A stream needs the barrier
  * only once, because all later records follow in log order.
  *
- * A local read also takes a barrier if the log ends before `requiredEndOffset`: only then can a
- * follower be sure that the offset is out of range, and that the log still exists.
+ * A read with the level "local" also waits at a barrier if the log ends before
+ * `requiredEndOffset`: only then can a follower be sure that the offset is out
+ * of range, and that the log still exists.
  */
 export async function openForReading(
   node: Node,

@@ -26,7 +26,10 @@ import {
 } from "./fetch.ts";
 import { emptyBatch, splitBatch, splitRecords } from "./record_batch.ts";
 
-/** Minimum size of a read, so that an entry is verified once for many small responses. */
+/**
+ * Minimum size of a read, so that a log entry is verified once rather than for
+ * each small response.
+ */
 const CHUNK_BYTES_MIN = 64 * 1024;
 
 /** The request and the destination of a stream. */
@@ -129,7 +132,10 @@ async function sendChunk(
   if (!isPooled) call.buffers?.giveBack(chunk.buffer.buffer);
 }
 
-/** Waits in a loop, since streams that wake together compete for the same capacity. */
+/**
+ * Waits until a sink has capacity. It loops because streams that wake together
+ * compete for the same capacity.
+ */
 export async function waitForCapacity(sink: Sink<never>): Promise<void> {
   while (!sink.hasCapacity()) await sink.drained();
 }

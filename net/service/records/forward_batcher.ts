@@ -1,6 +1,7 @@
 /**
- * Batches unary produce requests on a follower. Small requests of one caller to one log
- * that wait at the same time are forwarded to the leader as one.
+ * Batches unary produce requests on a follower. Small concurrent requests from
+ * the same caller to the same log are forwarded to the leader as a single
+ * request.
  */
 import { isProglogError, outcomeOf } from "../../../core/errors.ts";
 import { Log } from "../../rpc/gen/log/v1/log_pb.ts";
@@ -38,7 +39,10 @@ interface QueuedRequest {
 export class ForwardBatcher {
   readonly #queues = new Map<string, BatchQueue>();
 
-  /** Queues a request and returns its response, or undefined if it must go alone. */
+  /**
+   * Queues a request and returns its response, or undefined if it cannot be
+   * batched.
+   */
   add(call: Call, task: ProduceTask): Promise<ProduceResponse> | undefined {
     const { subject = "", isForwarded } = call.peer;
     if (call.trace !== undefined || isForwarded) return undefined;
@@ -62,7 +66,10 @@ export class ForwardBatcher {
  */
 class BatchQueue {
   readonly #onIdle: () => void;
-  /** Never aborts: one cancelled request must not cancel the rest of its batch. */
+  /**
+   * A signal that never aborts, because one cancelled request must not cancel
+   * the rest of its batch.
+   */
   readonly #signal = new AbortController().signal;
   #queued: QueuedRequest[] = [];
   #queuedBytes = 0;
@@ -150,7 +157,10 @@ function deadlineMs({ call }: QueuedRequest): number {
   return call.deadlineMs ?? Infinity;
 }
 
-/** Reports whether one request may be at fault: the leader's limits may be stricter. */
+/**
+ * Reports whether a batch may have failed because of a single invalid request.
+ * That can happen if the leader's limits are stricter than this node's.
+ */
 function isInvalidRequest(error: unknown): boolean {
   return isProglogError(error) && outcomeOf(error) === "not_done" &&
     (error.code === "invalid_argument" || error.code === "too_large");

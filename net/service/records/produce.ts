@@ -19,7 +19,9 @@ import { parseLogName } from "../guard.ts";
 import type { Node } from "../node.ts";
 import type { Call, ProduceRequest, ProduceResponse } from "../types.ts";
 
-/** The parts of a call that an append needs. It may stand for a batch of calls. */
+/**
+ * The parts of a call that an append needs. It may represent a batch of calls.
+ */
 export type CallContext = Pick<Call, "peer" | "isClosed" | "signal">;
 
 /** An authorized append, with the group that runs it. */
@@ -38,7 +40,7 @@ export interface ValidatedRecords {
 export interface AppendOptions {
   readonly log: string;
   readonly isRepeatable: Repeatable;
-  /** A request is validated by `append`. */
+  /** The validated records, or a request that `append` must validate first. */
   readonly records: ProduceRequest | ValidatedRecords;
   readonly trace?: Trace | undefined;
 }

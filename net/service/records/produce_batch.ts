@@ -1,6 +1,6 @@
 /**
- * Combines small produce requests of one caller to one log, so that they cost one
- * proposal or one message to the leader.
+ * Combines small produce requests from the same caller to the same log, so that
+ * they need only one proposal or one message to the leader.
  */
 import { concatBytes } from "../../../core/bytes.ts";
 import { checkRecords } from "../../../core/log/record_walk.ts";
@@ -13,7 +13,10 @@ import {
   type ValidatedRecords,
 } from "./produce.ts";
 
-/** Maximum size of the records in a batch. A larger request gains nothing from one. */
+/**
+ * Maximum size of the records in a batch. Larger requests do not benefit from
+ * batching.
+ */
 export const PRODUCE_BATCH_BYTES_MAX = 64 * 1024;
 
 /**
@@ -51,7 +54,7 @@ export class ProduceBatch {
     return this.#counts.length;
   }
 
-  /** The size of their records. */
+  /** The total size of the records in the batch. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -87,7 +90,7 @@ export class ProduceBatch {
     };
   }
 
-  /** Splits the response to the batch into one for each request. */
+  /** Splits the batch's response into one response per request. */
   splitResponse(response: ProduceResponse): ProduceResponse[] {
     if (this.size === 1) return [response];
     let nextOffset = response.offset;

@@ -1,8 +1,9 @@
 /**
- * Pipelines the requests of one produce stream to the leader, which may be this node,
- * and returns the responses in request order. If the leader is lost, the unanswered
- * requests go to the next one, in order. A failure ends the stream after the responses
- * to all earlier requests, and identifies the request that failed.
+ * Pipelines the requests of one produce stream to the leader, which may be this
+ * node, and returns the responses in request order. If the leader is lost, the
+ * outstanding requests are resent to the next leader, in order. A failure ends
+ * the stream after the responses to all earlier requests, and identifies the
+ * request that failed.
  */
 import {
   isProglogError,
@@ -37,14 +38,17 @@ interface Batch {
 /** A task whose response has not been sent yet. */
 interface PendingTask {
   readonly task: Task;
-  /** The memory that it holds, including overhead. */
+  /** The memory that the task holds, including overhead. */
   readonly bytes: number;
   readonly batch: Batch | undefined;
   result:
     | { readonly kind: "response"; readonly response: ProduceResponse }
     | { readonly kind: "failure"; readonly cause: unknown }
     | undefined;
-  /** The outcome of the latest attempt. It is "unknown" while that is in flight. */
+  /**
+   * The outcome of the latest attempt. It is "unknown" while the attempt is in
+   * flight.
+   */
   outcome: Outcome;
   /** Whether an earlier attempt may have appended the records. */
   mayBeApplied: boolean;
@@ -52,7 +56,9 @@ interface PendingTask {
   rejection: ProglogError | undefined;
 }
 
-/** The route to one leader, for as long as it works. */
+/**
+ * A channel to one leader, local or remote. It lasts until its first failure.
+ */
 interface Session {
   send(pending: PendingTask): void;
   /** Resolves when no more responses will come. All outcomes are set by then. */
@@ -67,7 +73,7 @@ interface Session {
  * 1. From `#head` on, `#queue` holds the requests whose responses have not been sent,
  *    in order. The request at `#head` has no response yet.
  * 2. After a lost connection, requests are resent only if that is safe for all of them.
- * 3. A rejection by the leader concerns the first unanswered request. The outcome of
+ * 3. A rejection by the leader concerns the oldest outstanding request. The outcome of
  *    the later ones stays unknown.
  */
 export class ProducePipeline {
@@ -91,7 +97,10 @@ export class ProducePipeline {
   #isRunning = false;
   #isClosed = false;
 
-  /** @param bytesMax The size of unanswered requests at which `waitForCapacity` waits. */
+  /**
+   * @param bytesMax The total size of outstanding requests at which
+   * `waitForCapacity` waits.
+   */
   constructor(
     forwarder: Forwarder,
     call: ForwardedCall,
@@ -112,7 +121,10 @@ export class ProducePipeline {
     return this.#failed.promise;
   }
 
-  /** Queues and starts a task of `bytes`, which is one request or a batch of them. */
+  /**
+   * Queues and starts a task, which is one request or a batch of requests.
+   * `bytes` is its size.
+   */
   add(task: Task, bytes: number, batch?: Batch): void {
     const pending: PendingTask = {
       task,
@@ -139,8 +151,8 @@ export class ProducePipeline {
   }
 
   /**
-   * Resolves when another request may be added, which is never after a failed one.
-   * Throws the first failure.
+   * Resolves when another request may be added. After a request has failed, it
+   * rejects with the first failure instead.
    */
   async waitForCapacity(): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure.cause;
@@ -221,9 +233,9 @@ export class ProducePipeline {
   }
 
   /**
-   * Opens one session after another while requests are unanswered. It never rejects.
-   * `#isRunning` is cleared in the same turn that finds no work left, so a request
-   * that arrives right afterwards starts a new run.
+   * Opens one session after another while requests are outstanding. It never
+   * rejects. `#isRunning` is cleared in the same turn that finds no work left,
+   * so a request that arrives right afterwards starts a new run.
    */
   async #run(): Promise<void> {
     this.#isRunning = true;

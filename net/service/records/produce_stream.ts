@@ -1,6 +1,7 @@
 /**
- * A stream of produce requests, which get their responses in order. Requests that have
- * already arrived are appended together, and none waits for a later one.
+ * Serves a stream of produce requests, and responds to them in order. Requests
+ * that have already arrived are appended as one batch, but a request is never
+ * delayed to fill a batch.
  */
 import { isProglogError } from "../../../core/errors.ts";
 import { STREAM_IN_FLIGHT_BYTES_MAX } from "../../../core/limits.ts";
@@ -20,7 +21,10 @@ import { ProducePipeline } from "./produce_pipeline.ts";
 /** Maximum number of messages traced per stream. */
 const TRACED_MESSAGES_MAX = 100;
 
-/** The two directions of a produce stream. Responses are sent in runs. */
+/**
+ * The two directions of a produce stream. The sink takes several consecutive
+ * responses at once.
+ */
 export interface ProduceChannel {
   readonly requests: RequestStream<ProduceRequest>;
   readonly sink: Sink<readonly ProduceResponse[]>;
@@ -32,13 +36,14 @@ export async function produceStream(
   call: Call,
   { requests, sink }: ProduceChannel,
 ): Promise<void> {
-  // The order of a stream holds across logs, so all of it goes to one leader.
+  // A stream is ordered across logs, so all its requests go to the same leader.
   const { forwarder } = node.getGroup(ANY_LOG);
   const bytesMax = STREAM_IN_FLIGHT_BYTES_MAX;
   const pipeline = new ProducePipeline(forwarder, call, { sink, bytesMax });
   const reader = new RequestReader(node, call, pipeline);
   try {
-    // A client that waits for responses sends nothing, so a failure cannot wait for it.
+    // Report a failure at once: a client that is waiting for responses may send
+    // no further request.
     await Promise.race([reader.readAll(requests), pipeline.failed]);
   } finally {
     pipeline.close();

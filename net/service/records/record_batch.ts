@@ -1,4 +1,4 @@
-/** Splits a batch of records that was read at once into the batches of responses. */
+/** Splits the result of one read into smaller batches, one per response. */
 import { RecordCursor } from "../../../core/log/record_walk.ts";
 import type { RecordBatch } from "../types.ts";
 
@@ -24,8 +24,8 @@ export function emptyBatch(baseOffset: number): RecordBatch {
 }
 
 /**
- * Splits a batch where it would exceed `bytesMax` and at each of its `laterTimes`.
- * Yields the batch itself if it needs no split, and copies otherwise.
+ * Splits a batch wherever a part would exceed `bytesMax` or the append time
+ * changes. Yields the batch itself if it needs no split, and copies otherwise.
  */
 export function* splitBatch(
   batch: RecordBatch,

@@ -22,7 +22,10 @@ import { produceStream } from "./produce_stream.ts";
 export interface RecordOperations {
   /** Appends records, and resolves when they are committed. */
   readonly produce: UnaryOperation<ProduceRequest, ProduceResponse>;
-  /** Appends the records of many requests in order. Responses are sent in runs. */
+  /**
+   * Appends the records of many requests in order. Consecutive responses may be
+   * sent together.
+   */
   readonly produceStream: DuplexOperation<
     ProduceRequest,
     readonly ProduceResponse[]

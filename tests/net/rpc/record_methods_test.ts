@@ -1,5 +1,6 @@
-// Tests the methods of log.v1.Log on one node. "Reference" is the book's Go
-// server, whose tests and known defects some names cite.
+// Tests the methods of log.v1.Log on one node. "Reference" is the Go server of
+// the book "Distributed Services with Go". Some test names cite its tests and
+// known defects.
 
 import assert from "node:assert/strict";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";

@@ -98,7 +98,7 @@ const DENY_ALL = {
   },
 };
 
-/** Returns a change log that appends a line to `lines` for each change. */
+/** Returns an audit log that appends a line to `lines` for each change. */
 function recordChanges(lines: string[]) {
   return {
     succeeded: ({ method, call }) =>
@@ -134,7 +134,7 @@ Deno.test("every operation on a log passes that log to getGroup()", async () => 
   }
 });
 
-Deno.test("the table of these tests has every operation on records, logs, cursors and queues", () => {
+Deno.test("the test table covers every operation on records, logs, cursors and queues", () => {
   const timers = createTimers();
   const service = createTestService(createTestNode("a", timers), timers);
   const names = ["records", "logs", "cursors", "queues"].flatMap((area) =>

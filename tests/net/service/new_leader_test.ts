@@ -51,7 +51,8 @@ class Handlers {
       const id = up.sections.logs.findId(name);
       return id === undefined ? undefined : up.log(id);
     };
-    // As in an agent, a full node that knows no leader handles requests itself.
+    // As in an agent, a node with a full disk that knows no leader handles
+    // requests itself.
     const leader = () =>
       up.isLeader || up.stats.appendBlocked !== "" ? LOCAL_LEADER : undefined;
     const node = createTestNode(up.nodeId, {

@@ -21,8 +21,8 @@ Deno.test("nextCursor() grows with each request and with time, and fits a double
 });
 
 Deno.test("a cursor identifies its stream, also when its counter overflows", () => {
-  for (const given of [undefined, "800000799999999"]) {
-    const cursor = nextCursor(first, { requestCursor: given, nowMs });
+  for (const requestCursor of [undefined, "800000799999999"]) {
+    const cursor = nextCursor(first, { requestCursor, nowMs });
     assert.equal(isForOtherStream(cursor, first), false);
     assert.equal(isForOtherStream(cursor, second), true);
     assert.equal(isForOtherStream(cursor, undefined), true);

@@ -1,4 +1,7 @@
-/** Server-sent events deliver intact text wherever the writer split it. */
+/**
+ * Tests that server-sent events deliver intact text wherever the writer split
+ * it.
+ */
 import assert from "node:assert/strict";
 import { formatOffset } from "../../../../net/gateway/streams/headers.ts";
 import { streamsRoute } from "../../../../net/gateway/streams/router.ts";

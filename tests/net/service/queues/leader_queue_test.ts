@@ -295,7 +295,8 @@ testQueue(
     for (let restart = 0; fixture.state.finished.floor < 40; restart++) {
       assert.ok(restart < 20, "the queue makes no progress");
       const worker = await fixture.join(`w${restart}`, { capacity: 8 });
-      // Healthy jobs finish one by one, until a poisonous one has started.
+      // Healthy jobs finish one by one, until one that crashes its worker has
+      // started.
       while (
         worker.jobs.length > 0 &&
         !worker.jobs.some(({ offset }) => poison.includes(offset))

@@ -69,7 +69,7 @@ export async function findLogAfterBarrier(
   const existing = group.log(name);
   if (existing !== undefined) return existing;
   await logNameBarrier(group, signal);
-  if (group.replica.isHeld && group.log(name) === undefined) {
+  if (group.replica.isSkippingCommands && group.log(name) === undefined) {
     throw possiblyHiddenLogError(name);
   }
   return findLog(group, name, peer);

@@ -92,6 +92,8 @@ export async function confirmLogId(
 ): Promise<void> {
   if (group.replica.logs.findId(expected.name) === expected.id) return;
   await logNameBarrier(group, signal);
-  if (group.replica.isHeld) throw possiblyHiddenLogError(expected.name);
+  if (group.replica.isSkippingCommands) {
+    throw possiblyHiddenLogError(expected.name);
+  }
   checkLogId(group, expected, peer);
 }

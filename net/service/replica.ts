@@ -99,10 +99,10 @@ export interface GroupReplica {
   /** Whether this node leads but must not act, because its identity is in use elsewhere. */
   readonly isFencedLeader: boolean;
   /**
-   * Whether this node is holding back from applying commands because of damaged
-   * entries. Its state may then be stale.
+   * Whether damaged entries force this node to skip commands, so that its state
+   * may be stale.
    */
-  readonly isHeld: boolean;
+  readonly isSkippingCommands: boolean;
   readonly logs: Logs;
   readonly cursors: Cursors;
   readonly queues: Queues;

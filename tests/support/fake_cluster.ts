@@ -61,7 +61,7 @@ export function fakeGroup(): GroupReplica {
   return {
     isLeader: true,
     isFencedLeader: false,
-    isHeld: false,
+    isSkippingCommands: false,
     logs,
     cursors,
     queues,

@@ -1,0 +1,31 @@
+/**
+ * The result of a read that would have to wait for a device. Reads are
+ * synchronous, so such a read starts the I/O in the background and returns
+ * `Cold`. The caller waits and then repeats the read.
+ */
+
+/** A read that could not be served from memory or from the page cache. */
+export interface Cold {
+  /**
+   * Resolves when repeating the read makes progress, which may be another
+   * `Cold`. It never rejects: the repeated read reports any error.
+   */
+  readonly cold: Promise<void>;
+}
+
+/** Reports whether the result of a read is `Cold`. */
+export function isCold(result: unknown): result is Cold {
+  return typeof result === "object" && result !== null && "cold" in result;
+}
+
+/**
+ * Repeats `read` until it is not cold. Any state can change between two
+ * attempts, so `read` must check its preconditions each time.
+ */
+export async function whenWarm<T>(read: () => T | Cold): Promise<T> {
+  for (;;) {
+    const result = read();
+    if (!isCold(result)) return result;
+    await result.cold;
+  }
+}

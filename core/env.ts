@@ -52,7 +52,8 @@ export interface Random {
  *
  * Reads and writes are synchronous, which was measured to be 20 to 50 times
  * cheaper than asynchronous calls; only `sync` waits for the device. A read
- * that misses the page cache blocks the process for one disk access.
+ * that misses the page cache blocks the process for one disk access, unless
+ * it uses the optional `readCachedAt` and `readAtAsync` of `DiskFile`.
  */
 export interface Disk {
   /**
@@ -118,6 +119,16 @@ export interface DiskFile {
    * smaller only at the end of the file.
    */
   readAt(into: Uint8Array, position: number): number;
+  /**
+   * Reads as many leading bytes as are available without waiting for the
+   * device, and returns their number, which may be 0 anywhere in the file.
+   */
+  readCachedAt?(into: Uint8Array, position: number): number;
+  /**
+   * Reads like `readAt`, but in the background. The file must stay open until
+   * the promise settles. Without this method, all reads of the file block.
+   */
+  readAtAsync?(into: Uint8Array, position: number): Promise<number>;
   /**
    * Writes all of `bytes`, or throws `disk_full` or `disk_failed`. After an
    * error, any prefix of `bytes` may have been written.

@@ -38,6 +38,22 @@ export const LARGE_ENTRIES_CACHED_MAX = 64;
  * Maximum number of cached file positions at which sequential reads can resume.
  */
 export const READ_CURSORS_MAX = 256;
+/** Maximum number of background reads that one log runs at a time. */
+export const FETCHES_RUNNING_MAX = 32;
+/** Total size of the running background reads at which no more are started. */
+export const FETCH_BYTES_RUNNING_MAX = 4 * 1024 * 1024;
+/** Maximum number of background reads that wait for their turn. */
+export const FETCHES_QUEUED_MAX = 128;
+/** Maximum number of fetched blocks that one log caches. */
+export const BLOCKS_CACHED_MAX = 256;
+/** Maximum total size of the cached blocks. */
+export const BLOCK_BYTES_CACHED_MAX = 8 * 1024 * 1024;
+/** Maximum number of blocks that are kept for one repeated read. */
+export const BLOCKS_PER_READ_MAX = 256;
+/** Maximum total size of the blocks kept for one repeated read. */
+export const BLOCK_BYTES_PER_READ_MAX = 16 * 1024 * 1024;
+/** Maximum number of bytes that are fetched ahead of a sequential reader. */
+export const READ_AHEAD_BYTES_MAX = 1024 * 1024;
 
 // Proposals (core/replica).
 

@@ -51,6 +51,7 @@ function readBySector(
     try {
       file.readAt(sector, position + at);
     } catch (error) {
+      if (!isProglogError(error)) throw error;
       badSectorCount += 1;
       if (badSectorCount > BAD_SECTORS_MAX) throw error;
       sector.fill(0);

@@ -1,0 +1,330 @@
+/**
+ * A `Disk` whose synchronous reads can give up instead of waiting for the
+ * device. Inside `withoutBlocking`, a read that misses the page cache starts a
+ * background fetch and unwinds the stack; the caller repeats it later and finds
+ * the bytes in memory. Elsewhere, reads go straight to the file and may block.
+ *
+ * Code that reads these files must therefore change shared state only after its
+ * last read, and must rethrow errors that it does not know.
+ */
+import type { Cold } from "../cold_read.ts";
+import type { DirectoryEntry, Disk, DiskFile } from "../env.ts";
+import { isProglogError } from "../errors.ts";
+import {
+  BLOCK_BYTES_PER_READ_MAX,
+  BLOCKS_PER_READ_MAX,
+  READ_AHEAD_BYTES_MAX,
+} from "../limits.ts";
+import {
+  type Block,
+  BlockCache,
+  type BlockSource,
+  type FileRange,
+} from "./block_cache.ts";
+
+/** The unit in which devices are read. Fetches are aligned to it. */
+export const PAGE_BYTES = 4096;
+
+const WHOLE_FILE: FileRange = { start: 0, end: Infinity };
+
+/** A file of the log. Every `DiskFile` is one. */
+export interface LogFile extends DiskFile {
+  /**
+   * Reads like `DiskFile.readAt`. Inside `withoutBlocking`, it may stop after
+   * `bytesMin` bytes if the rest would have to wait for the device.
+   */
+  readAt(into: Uint8Array, position: number, bytesMin?: number): number;
+  /**
+   * Starts fetching a range that will be read soon. Returns false if too many
+   * fetches are running.
+   */
+  prefetch?(range: FileRange): boolean;
+}
+
+/** The state of one call of `withoutBlocking`. */
+interface Attempt {
+  /** The blocks that have supplied bytes. */
+  used: Set<Block> | undefined;
+  usedBytes: number;
+  /** The block that the attempt must wait for. */
+  awaited: Block | undefined;
+}
+
+/** The state that the files of one disk share. */
+interface SharedState {
+  readonly cache: BlockCache;
+  /** The value that unwinds a read. It is created once, as stacks are costly. */
+  readonly signal: Error;
+  attempt: Attempt | undefined;
+}
+
+/**
+ * Wraps the disk of one log. All changes to the log's files must go through it,
+ * because they invalidate fetched bytes.
+ */
+export class NonBlockingDisk implements Disk {
+  readonly #disk: Disk;
+  readonly #shared: SharedState = {
+    cache: new BlockCache(),
+    signal: new Error("The read would block"),
+    attempt: undefined,
+  };
+  /** The blocks by path. They outlive the handle that started them. */
+  readonly #blocks = new Map<string, Set<Block>>();
+
+  constructor(disk: Disk) {
+    this.#disk = disk;
+  }
+
+  /** Whether the caller runs inside `withoutBlocking`. */
+  get isNonBlocking(): boolean {
+    return this.#shared.attempt !== undefined;
+  }
+
+  /**
+   * Returns the result of `read`, or `Cold` if it would wait for the device.
+   * Calls may be nested.
+   */
+  withoutBlocking<T>(read: () => T): T | Cold {
+    const shared = this.#shared;
+    const outer = shared.attempt;
+    const attempt: Attempt = {
+      used: outer?.used,
+      usedBytes: outer?.usedBytes ?? 0,
+      awaited: undefined,
+    };
+    shared.attempt = attempt;
+    try {
+      const result = read();
+      if (attempt.awaited === undefined) return result;
+    } catch (error) {
+      if (attempt.awaited === undefined) throw error;
+    } finally {
+      shared.attempt = outer;
+      this.#endAttempt(attempt, outer);
+    }
+    return { cold: attempt.awaited.settled };
+  }
+
+  #endAttempt({ used, usedBytes, awaited }: Attempt, outer?: Attempt): void {
+    if (used === undefined) return;
+    if (outer !== undefined) Object.assign(outer, { used, usedBytes });
+    for (const block of used) {
+      if (awaited !== undefined) awaited.pinned.add(block);
+      else if (block.state === "failed") this.#shared.cache.discard(block);
+    }
+  }
+
+  /** Discards the fetched bytes of a file, so that it is read again. */
+  discardFetched(path: string): void {
+    const blocks = this.#blocks.get(path);
+    if (blocks) this.#shared.cache.invalidate(blocks, WHOLE_FILE);
+  }
+
+  /** Cancels or completes all fetches, so that closed files are released. */
+  stopFetches(): Promise<void> {
+    return this.#shared.cache.clear();
+  }
+
+  open(path: string, mode: Parameters<Disk["open"]>[1]): LogFile {
+    const file = this.#disk.open(path, mode);
+    if (file.readAtAsync === undefined) return file;
+    const blocks = this.#blocks.get(path) ?? new Set();
+    this.#blocks.set(path, blocks);
+    return new NonBlockingFile(file, blocks, this.#shared);
+  }
+
+  remove(path: string): void {
+    this.#forget(path);
+    this.#disk.remove(path);
+  }
+
+  rename(from: string, to: string): void {
+    this.#disk.rename(from, to);
+    const blocks = this.#blocks.get(from);
+    this.#blocks.delete(from);
+    this.#forget(to);
+    if (blocks !== undefined) this.#blocks.set(to, blocks);
+  }
+
+  #forget(path: string): void {
+    this.discardFetched(path);
+    this.#blocks.delete(path);
+  }
+
+  list(directory: string): DirectoryEntry[] {
+    return this.#disk.list(directory);
+  }
+  makeDirectory(path: string): void {
+    this.#disk.makeDirectory(path);
+  }
+  exists(path: string): boolean {
+    return this.#disk.exists(path);
+  }
+  syncDirectory(path: string): Promise<void> {
+    return this.#disk.syncDirectory(path);
+  }
+  lock(path: string): { release(): void } {
+    return this.#disk.lock(path);
+  }
+  freeBytes(path: string): number {
+    return this.#disk.freeBytes(path);
+  }
+}
+
+/** An open file of a `NonBlockingDisk`. */
+class NonBlockingFile implements LogFile, BlockSource {
+  readonly blocks: Set<Block>;
+  readonly #file: DiskFile;
+  readonly #shared: SharedState;
+  /** The number of pending fetches that need the descriptor. */
+  #retainCount = 0;
+  #isCloseDeferred = false;
+
+  constructor(file: DiskFile, blocks: Set<Block>, shared: SharedState) {
+    this.#file = file;
+    this.blocks = blocks;
+    this.#shared = shared;
+  }
+
+  readAt(into: Uint8Array, position: number, bytesMin = into.length): number {
+    const { attempt } = this.#shared;
+    if (attempt === undefined) return this.#file.readAt(into, position);
+    let count = 0;
+    while (count < into.length) {
+      const at = position + count;
+      const rest = count === 0 ? into : into.subarray(count);
+      const block = this.#find(at);
+      if (block?.state === "done") {
+        this.#use(block, attempt);
+        if (at >= block.end) break;
+        const length = Math.min(rest.length, block.end - at);
+        const from = at - block.start;
+        rest.set(block.bytes.subarray(from, from + length));
+        count += length;
+        continue;
+      }
+      const cachedCount = this.#file.readCachedAt?.(rest, at) ?? 0;
+      count += cachedCount;
+      if (cachedCount > 0) continue;
+      if (count >= bytesMin) break;
+      if (block?.state === "failed") this.#use(block, attempt);
+      // After a failed fetch, the file itself reports the error.
+      if (block?.state === "failed" || isOverBudget(attempt)) {
+        return count + this.#file.readAt(rest, at);
+      }
+      attempt.awaited ??= block ?? this.#request(at, rest.length, attempt);
+      throw this.#shared.signal;
+    }
+    return count;
+  }
+
+  /** Returns the block that covers `position`, preferring a completed one. */
+  #find(position: number): Block | undefined {
+    if (this.blocks.size === 0) return undefined;
+    let found: Block | undefined;
+    for (const block of this.blocks) {
+      if (!block.covers(position)) continue;
+      if (block.state === "done") return block;
+      if (found?.state !== "failed") found = block;
+    }
+    return found;
+  }
+
+  #use(block: Block, attempt: Attempt): void {
+    attempt.used ??= new Set();
+    if (attempt.used.has(block)) return;
+    attempt.used.add(block);
+    attempt.usedBytes += block.bytes.length;
+    this.#shared.cache.touch(block);
+  }
+
+  /**
+   * Fetches a missing range. If it continues a block that the attempt has used,
+   * it is made larger, so that a long scan is repeated only a few times.
+   */
+  #request(start: number, length: number, { used }: Attempt): Block {
+    const previous = this.#find(start - 1);
+    const aheadBytes = previous !== undefined && used?.has(previous)
+      ? Math.min(2 * previous.bytes.length, READ_AHEAD_BYTES_MAX)
+      : 0;
+    const end = start + Math.max(length, aheadBytes);
+    return this.#shared.cache.request(this, alignToPages({ start, end }), used);
+  }
+
+  prefetch({ start, end }: FileRange): boolean {
+    let at = start;
+    while (at < end) {
+      const block = this.#find(at);
+      if (block === undefined) {
+        const range = alignToPages({ start: at, end });
+        return this.#shared.cache.prefetch(this, range);
+      }
+      at = block.isAtFileEnd ? end : block.end;
+    }
+    return true;
+  }
+
+  async fetchInto(into: Uint8Array, position: number): Promise<number> {
+    return await this.#file.readAtAsync!(into, position);
+  }
+
+  retain(): void {
+    this.#retainCount += 1;
+  }
+
+  release(): void {
+    this.#retainCount -= 1;
+    if (this.#retainCount > 0 || !this.#isCloseDeferred) return;
+    this.#isCloseDeferred = false;
+    try {
+      this.#file.close();
+    } catch (error) {
+      // Durability rests on `sync`, so a failed close loses nothing.
+      if (!isProglogError(error)) throw error;
+    }
+  }
+
+  writeAt(bytes: Uint8Array, position: number): void {
+    if (this.blocks.size > 0) {
+      const range = { start: position, end: position + bytes.length };
+      this.#shared.cache.invalidate(this.blocks, range);
+    }
+    this.#file.writeAt(bytes, position);
+  }
+
+  truncate(size: number): void {
+    this.#shared.cache.invalidate(this.blocks, { start: size, end: Infinity });
+    this.#file.truncate(size);
+  }
+
+  size(): number {
+    return this.#file.size();
+  }
+
+  sync(): Promise<void> {
+    return this.#file.sync();
+  }
+
+  /** Closes the file as soon as no fetch needs its descriptor. */
+  close(): void {
+    if (this.#retainCount > 0) this.#isCloseDeferred = true;
+    else this.#file.close();
+  }
+}
+
+/**
+ * Reports whether an attempt needs more fetched data than may be kept for it.
+ * Such a read blocks, because repeating it would never complete.
+ */
+function isOverBudget({ used, usedBytes }: Attempt): boolean {
+  return usedBytes > BLOCK_BYTES_PER_READ_MAX ||
+    (used?.size ?? 0) >= BLOCKS_PER_READ_MAX;
+}
+
+function alignToPages({ start, end }: FileRange): FileRange {
+  return {
+    start: start - start % PAGE_BYTES,
+    end: Math.ceil(end / PAGE_BYTES) * PAGE_BYTES,
+  };
+}

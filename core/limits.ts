@@ -38,6 +38,15 @@ export const LARGE_ENTRIES_CACHED_MAX = 64;
  * Maximum number of cached file positions at which sequential reads can resume.
  */
 export const READ_CURSORS_MAX = 256;
+/** Maximum number of terms whose index ranges are cached. */
+export const TERMS_CACHED_MAX = 256;
+/**
+ * Maximum number of file reads in one non-blocking read of records, which bounds
+ * the time that it takes on the event loop.
+ */
+export const FILE_READS_PER_READ_MAX = 128;
+/** Maximum number of scattered entries that one reader fetches in parallel. */
+export const PREFETCHED_RUNS_MAX = 16;
 /** Maximum number of background reads that one log runs at a time. */
 export const FETCHES_RUNNING_MAX = 32;
 /** Total size of the running background reads at which no more are started. */

@@ -38,6 +38,8 @@ export class Block {
   bytes: Uint8Array = new Uint8Array(0);
   /** Whether the file ends at `end`. */
   isAtFileEnd = false;
+  /** Whether using the block starts a fetch of the range after it. */
+  triggersReadAhead = false;
   /** Whether the file has been written or truncated since the fetch began. */
   hasFileChanged = false;
   /** The earlier blocks that the waiting reads will need again. */
@@ -92,15 +94,14 @@ export class BlockCache {
   }
 
   /**
-   * Starts a fetch for which no read waits yet. Returns false, and does
+   * Starts a fetch for which no read waits yet. Returns undefined, and does
    * nothing, if that could delay other fetches.
    */
-  prefetch(source: BlockSource, range: FileRange): boolean {
+  prefetch(source: BlockSource, range: FileRange): Block | undefined {
     const hasRoom = this.#queue.length === 0 &&
       this.#running.size < FETCHES_RUNNING_MAX * 3 / 4 &&
       this.#runningBytes < FETCH_BYTES_RUNNING_MAX / 2;
-    if (hasRoom) this.request(source, range, undefined);
-    return hasRoom;
+    return hasRoom ? this.request(source, range, undefined) : undefined;
   }
 
   /** Marks a settled block as the most recently used. */

@@ -6,6 +6,7 @@
 import { allocateWindow, type ByteWindow, byteWindow } from "../bytes.ts";
 import type { BufferSource } from "../buffer_pool.ts";
 import type { DiskFile } from "../env.ts";
+import { PAGE_BYTES } from "./non_blocking_disk.ts";
 import { readTolerant } from "./tolerant_read.ts";
 import {
   canFollow,
@@ -61,6 +62,11 @@ export interface ScanRange {
    * the buffer is filled.
    */
   readonly readBytes?: number;
+  /**
+   * Whether the first entry is probably followed by unwanted ones, so that the
+   * first read should cover little more than that entry.
+   */
+  readonly isScattered?: boolean;
   /** The number of bytes to leave free at the start of the buffer. */
   readonly headroomBytes?: number;
   /**
@@ -70,7 +76,10 @@ export interface ScanRange {
   readonly buffers?: BufferSource | undefined;
 }
 
-/** Iterates over entries through a buffer, called the window. */
+/**
+ * Iterates over entries through a buffer, called the window. If a read of the
+ * file throws, the position is unchanged and the step can be repeated.
+ */
 export class EntryScanner {
   readonly #file: DiskFile;
   readonly #salt: number;
@@ -90,6 +99,11 @@ export class EntryScanner {
   #filledEnd: number;
   /** Whether the window contains zeros in place of unreadable sectors. */
   #hasBadSectors = false;
+  /** Whether the next entry is far from the previous one that was wanted. */
+  #isScattered: boolean;
+  /** The size of the last entry, as an estimate for the next one. */
+  #lastEntryBytes = 0;
+  #readCount = 0;
 
   constructor(file: DiskFile, range: ScanRange) {
     this.#file = file;
@@ -99,6 +113,7 @@ export class EntryScanner {
     this.#position = range.from;
     this.#windowPosition = range.from;
     this.#readBytes = range.readBytes ?? Infinity;
+    this.#isScattered = range.isScattered ?? false;
     this.#buffers = range.buffers;
     this.#headroomBytes = range.headroomBytes ?? 0;
     this.#filledEnd = this.#headroomBytes;
@@ -113,6 +128,16 @@ export class EntryScanner {
   /** The file position of the next entry. */
   get position(): number {
     return this.#position;
+  }
+
+  /** The number of file reads so far. */
+  get readCount(): number {
+    return this.#readCount;
+  }
+
+  /** Returns the buffer to its pool. Nothing may use it afterwards. */
+  releaseBuffer(): void {
+    this.#buffers?.giveBack(this.#window.bytes.buffer);
   }
 
   /**
@@ -152,15 +177,16 @@ export class EntryScanner {
     const entryBytes = typeof bufferedLength === "number" ? bufferedLength : 0;
     if (entryBytes > Math.min(freeBytes, lengthMax)) return false;
     this.#headroomBytes = keptBytes;
-    // Also read the following header, to learn whether that entry fits.
-    const bytesWithNextHeader = entryBytes + ENTRY_HEADER_BYTES;
     this.#fill(
-      Math.min(freeBytes, Math.max(bytesWithNextHeader, READ_MORE_BYTES)),
+      Math.max(entryBytes, ENTRY_HEADER_BYTES),
+      this.#chooseReadBytes(entryBytes, READ_MORE_BYTES),
     );
     const length = this.#peekLength();
     if (typeof length !== "number") return length !== "short";
     if (length > freeBytes) return false;
-    if (length > this.#filledEnd - this.#nextEntryAt) this.#fill(length);
+    if (length > this.#filledEnd - this.#nextEntryAt) {
+      this.#fill(length, this.#chooseReadBytes(length, 0));
+    }
     // A damaged header may claim more bytes than the file has.
     return length <= this.#filledEnd - this.#nextEntryAt;
   }
@@ -181,6 +207,7 @@ export class EntryScanner {
    * window's content.
    */
   skipTo(position: number, after: LogPoint): void {
+    this.#isScattered = position - this.#position >= PAGE_BYTES;
     this.#position = position;
     this.#point = after;
   }
@@ -243,6 +270,8 @@ export class EntryScanner {
     }
     this.#point = { index: header.index, term: header.term };
     this.#position = position + header.lengthBytes;
+    this.#isScattered = false;
+    this.#lastEntryBytes = header.lengthBytes;
     return { kind: "entry", header, position, window: this.#window, at };
   }
 
@@ -265,24 +294,45 @@ export class EntryScanner {
     if (this.#filledEnd - this.#nextEntryAt >= neededBytes) return;
     const freeBytes = this.#window.bytes.length - this.#headroomBytes;
     if (neededBytes > freeBytes) this.#window = this.#allocate(neededBytes);
-    this.#fill(Math.max(neededBytes, this.#readBytes));
+    this.#fill(
+      neededBytes,
+      this.#chooseReadBytes(neededBytes, this.#readBytes),
+    );
+  }
+
+  /**
+   * Returns how much to read for an entry of `entryBytes`. It includes the next
+   * header, which shows whether to go on. For a scattered entry, the read ends
+   * with the page, and otherwise it covers at least `bulkBytes`.
+   */
+  #chooseReadBytes(entryBytes: number, bulkBytes: number): number {
+    if (!this.#isScattered) {
+      return Math.max(entryBytes + ENTRY_HEADER_BYTES, bulkBytes);
+    }
+    const likelyBytes = Math.min(this.#lastEntryBytes, READ_MORE_BYTES);
+    const bytes = Math.max(entryBytes, likelyBytes) + ENTRY_HEADER_BYTES;
+    const end = Math.ceil((this.#position + bytes) / PAGE_BYTES) * PAGE_BYTES;
+    return end - this.#position;
   }
 
   /**
    * Reads up to `count` bytes from the current position, limited by the window
-   * size.
+   * size. A non-blocking read may stop after `neededBytes`.
    */
-  #fill(count: number): void {
+  #fill(neededBytes: number, count: number): void {
     const { bytes } = this.#window;
     const end = Math.min(
       bytes.length,
       this.#headroomBytes + Math.min(count, this.#end - this.#position),
     );
     this.#windowPosition = this.#position;
+    this.#filledEnd = this.#headroomBytes;
+    this.#readCount += 1;
     const result = readTolerant(
       this.#file,
       bytes.subarray(this.#headroomBytes, end),
       this.#position,
+      neededBytes,
     );
     this.#filledEnd = this.#headroomBytes + result.count;
     this.#hasBadSectors = result.hasBadSectors;

@@ -4,13 +4,13 @@
  * which no longer receive appends, are repaired. The caller supplies the
  * replacement entries, usually from another replica.
  */
-import type { Disk } from "../env.ts";
 import { isProglogError } from "../errors.ts";
 import type { LogIndex, LogPoint } from "../ids.ts";
 import type { DamagedRange } from "./damage.ts";
 import type { EntryHeader } from "./entry.ts";
 import type { LogReader } from "./log_reader.ts";
 import type { LogWriter } from "./log_writer.ts";
+import type { NonBlockingDisk } from "./non_blocking_disk.ts";
 import {
   checkReplacement,
   installRepairedCopy,
@@ -36,7 +36,7 @@ const NOT_SEALED: RepairOutcome = {
 
 /** The internals of a `Log` that repairs need. */
 export interface LogRepairerOptions {
-  readonly disk: Disk;
+  readonly disk: NonBlockingDisk;
   readonly directory: string;
   readonly segments: SegmentSet;
   readonly writer: LogWriter;
@@ -80,6 +80,11 @@ export class LogRepairer {
         limitIndex: getFirstIndex(segments.active.info),
       });
       if (entries === undefined) return { next: undefined, sizeBytes: 0 };
+      // The next pass must read the file again, not the bytes fetched for this one.
+      const segment = segments.findByIndex(startIndex);
+      if (entries.lastIndex === segments.getEndPoint(segment).index) {
+        segments.disk.discardFetched(segment.path);
+      }
       return {
         next: nextIndex(entries.lastIndex),
         sizeBytes: entries.bytes.length,

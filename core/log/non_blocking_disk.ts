@@ -25,6 +25,9 @@ import {
 /** The unit in which devices are read. Fetches are aligned to it. */
 export const PAGE_BYTES = 4096;
 
+/** The size from which a read is assumed to be part of a sequential scan. */
+const BULK_READ_BYTES = 64 * 1024;
+
 const WHOLE_FILE: FileRange = { start: 0, end: Infinity };
 
 /** A file of the log. Every `DiskFile` is one. */
@@ -35,10 +38,10 @@ export interface LogFile extends DiskFile {
    */
   readAt(into: Uint8Array, position: number, bytesMin?: number): number;
   /**
-   * Starts fetching a range that will be read soon. Returns false if too many
-   * fetches are running.
+   * Starts fetching a range that will be read soon, unless too many fetches are
+   * running. If a read is unwinding, its `Cold` also waits for this range.
    */
-  prefetch?(range: FileRange): boolean;
+  prefetch?(range: FileRange): void;
 }
 
 /** The state of one call of `withoutBlocking`. */
@@ -48,6 +51,8 @@ interface Attempt {
   usedBytes: number;
   /** The block that the attempt must wait for. */
   awaited: Block | undefined;
+  /** Further fetches that the attempt waits for, to get more out of a retry. */
+  prefetched: Promise<void>[] | undefined;
 }
 
 /** The state that the files of one disk share. */
@@ -55,6 +60,8 @@ interface SharedState {
   readonly cache: BlockCache;
   /** The value that unwinds a read. It is created once, as stacks are costly. */
   readonly signal: Error;
+  /** A buffer for testing whether one byte is in the page cache. */
+  readonly probe: Uint8Array;
   attempt: Attempt | undefined;
 }
 
@@ -67,6 +74,7 @@ export class NonBlockingDisk implements Disk {
   readonly #shared: SharedState = {
     cache: new BlockCache(),
     signal: new Error("The read would block"),
+    probe: new Uint8Array(1),
     attempt: undefined,
   };
   /** The blocks by path. They outlive the handle that started them. */
@@ -92,6 +100,7 @@ export class NonBlockingDisk implements Disk {
       used: outer?.used,
       usedBytes: outer?.usedBytes ?? 0,
       awaited: undefined,
+      prefetched: undefined,
     };
     shared.attempt = attempt;
     try {
@@ -103,7 +112,25 @@ export class NonBlockingDisk implements Disk {
       shared.attempt = outer;
       this.#endAttempt(attempt, outer);
     }
-    return { cold: attempt.awaited.settled };
+    const { awaited: { settled }, prefetched } = attempt;
+    if (prefetched === undefined) return { cold: settled };
+    return { cold: Promise.all([settled, ...prefetched]).then(() => {}) };
+  }
+
+  /** Whether the exception in flight is that of a read that would block. */
+  get isUnwinding(): boolean {
+    return this.#shared.attempt?.awaited !== undefined;
+  }
+
+  /**
+   * Lets `withoutBlocking` return a result although a read has unwound. The
+   * fetch continues.
+   */
+  stopUnwinding(): void {
+    const { attempt } = this.#shared;
+    if (attempt === undefined) return;
+    attempt.awaited = undefined;
+    attempt.prefetched = undefined;
   }
 
   #endAttempt({ used, usedBytes, awaited }: Attempt, outer?: Attempt): void {
@@ -207,7 +234,11 @@ class NonBlockingFile implements LogFile, BlockSource {
       const cachedCount = this.#file.readCachedAt?.(rest, at) ?? 0;
       count += cachedCount;
       if (cachedCount > 0) continue;
-      if (count >= bytesMin) break;
+      if (count >= bytesMin) {
+        const isBulk = rest.length >= BULK_READ_BYTES;
+        if (isBulk) this.#prefetch({ start: at, end: at + rest.length });
+        break;
+      }
       if (block?.state === "failed") this.#use(block, attempt);
       // After a failed fetch, the file itself reports the error.
       if (block?.state === "failed" || isOverBudget(attempt)) {
@@ -235,34 +266,55 @@ class NonBlockingFile implements LogFile, BlockSource {
     attempt.used ??= new Set();
     if (attempt.used.has(block)) return;
     attempt.used.add(block);
-    attempt.usedBytes += block.bytes.length;
+    // One large entry must not exhaust the budget.
+    attempt.usedBytes += Math.min(
+      block.bytes.length,
+      BLOCK_BYTES_PER_READ_MAX / 4,
+    );
     this.#shared.cache.touch(block);
+    if (block.triggersReadAhead) this.#readAhead(block);
   }
 
   /**
-   * Fetches a missing range. If it continues a block that the attempt has used,
-   * it is made larger, so that a long scan is repeated only a few times.
+   * Fetches a missing range. If it continues another block, the reader is
+   * sequential, so the size doubles and eventually read-ahead begins.
    */
   #request(start: number, length: number, { used }: Attempt): Block {
-    const previous = this.#find(start - 1);
-    const aheadBytes = previous !== undefined && used?.has(previous)
-      ? Math.min(2 * previous.bytes.length, READ_AHEAD_BYTES_MAX)
-      : 0;
-    const end = start + Math.max(length, aheadBytes);
-    return this.#shared.cache.request(this, alignToPages({ start, end }), used);
+    const previousBytes = this.#find(start - 1)?.bytes.length ?? 0;
+    const end = start + Math.max(length, nextBlockBytes(previousBytes));
+    const range = alignToPages({ start, end });
+    const block = this.#shared.cache.request(this, range, used);
+    if (previousBytes >= BULK_READ_BYTES) block.triggersReadAhead = true;
+    return block;
   }
 
-  prefetch({ start, end }: FileRange): boolean {
-    let at = start;
-    while (at < end) {
-      const block = this.#find(at);
-      if (block === undefined) {
-        const range = alignToPages({ start: at, end });
-        return this.#shared.cache.prefetch(this, range);
-      }
-      at = block.isAtFileEnd ? end : block.end;
-    }
-    return true;
+  #readAhead({ start, end, bytes }: Block): void {
+    const isFull = end === start + bytes.length;
+    if (!isFull) return;
+    const range = { start: end, end: end + nextBlockBytes(bytes.length) };
+    const next = this.#prefetch(range);
+    if (next !== undefined) next.triggersReadAhead = true;
+  }
+
+  prefetch(range: FileRange): void {
+    const block = this.#prefetch(range);
+    if (block?.state !== "pending") return;
+    const { attempt } = this.#shared;
+    if (attempt?.awaited === undefined) return;
+    (attempt.prefetched ??= []).push(block.settled);
+  }
+
+  /**
+   * Returns the block at the start of `range`, and starts fetching the range if
+   * there is none. Returns undefined if the page cache has the end of the range
+   * or too many fetches are running.
+   */
+  #prefetch(range: FileRange): Block | undefined {
+    const existing = this.#find(range.start);
+    if (existing !== undefined) return existing;
+    const { cache, probe } = this.#shared;
+    if (this.#file.readCachedAt?.(probe, range.end - 1) === 1) return undefined;
+    return cache.prefetch(this, alignToPages(range));
   }
 
   async fetchInto(into: Uint8Array, position: number): Promise<number> {
@@ -320,6 +372,10 @@ class NonBlockingFile implements LogFile, BlockSource {
 function isOverBudget({ used, usedBytes }: Attempt): boolean {
   return usedBytes > BLOCK_BYTES_PER_READ_MAX ||
     (used?.size ?? 0) >= BLOCKS_PER_READ_MAX;
+}
+
+function nextBlockBytes(previousBytes: number): number {
+  return Math.min(2 * previousBytes, READ_AHEAD_BYTES_MAX);
 }
 
 function alignToPages({ start, end }: FileRange): FileRange {

@@ -98,6 +98,7 @@ export function createScanner(
     /** The size of the read buffer. */
     readonly bufferBytes: number;
     readonly readBytes?: number | undefined;
+    readonly isScattered?: boolean;
     readonly headroomBytes?: number;
     readonly buffers?: BufferSource | undefined;
   },
@@ -109,6 +110,7 @@ export function createScanner(
     after,
     chunkBytes: options.bufferBytes,
     readBytes: options.readBytes ?? Infinity,
+    isScattered: options.isScattered ?? false,
     headroomBytes: options.headroomBytes ?? 0,
     buffers: options.buffers,
   });

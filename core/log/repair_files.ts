@@ -10,6 +10,7 @@ import { LOG_START, type LogIndex, type LogPoint } from "../ids.ts";
 import { scanSegment } from "./damage_scan.ts";
 import type { DamageAnchor, DamagedRange } from "./damage.ts";
 import { LOCK_FILE_NAME } from "./file_names.ts";
+import { NonBlockingDisk } from "./non_blocking_disk.ts";
 import {
   checkReplacement,
   installRepairedCopy,
@@ -150,7 +151,12 @@ async function repairRange(
   if (mode === "dry_run") return { range, outcome: "repairable", reason: "" };
   const { headers } = check;
   const replacement = { range, bytes, headers, durableIndex };
-  await writeRepairedCopy(disk, segment, replacement, () => Promise.resolve());
+  await writeRepairedCopy(
+    new NonBlockingDisk(disk),
+    segment,
+    replacement,
+    () => Promise.resolve(),
+  );
   await installRepairedCopy(disk, directory, segment);
   return { range, outcome: "repaired", reason: "" };
 }

@@ -4,8 +4,10 @@
  * position, for each run of consecutive entries of a log, so a scan can jump
  * from one run to the next.
  */
-import { pointBefore } from "./entry.ts";
+import { isCold } from "../cold_read.ts";
+import { ENTRY_HEADER_BYTES, pointBefore } from "./entry.ts";
 import { type LogId, NO_LOG } from "../ids.ts";
+import { PREFETCHED_RUNS_MAX } from "../limits.ts";
 import type { EntryScanner, ScanStep } from "./entry_scanner.ts";
 import type { RunSample } from "./segment_index.ts";
 import type { SegmentInfo } from "./segment.ts";
@@ -48,6 +50,37 @@ export function skipOtherLogs(
   } else {
     const end = segments.getEndPosition(segment);
     scanner.skipTo(end, segments.getEndPoint(segment));
+  }
+}
+
+/**
+ * Starts fetching the first entry of each of a log's next runs after `position`,
+ * so that a cold reader waits once for all of them. `entryBytes` is the
+ * expected size of an entry.
+ */
+export function prefetchRuns(
+  segments: SegmentSet,
+  { logId, segment, position, entryBytes }: {
+    readonly logId: LogId;
+    readonly segment: SegmentInfo;
+    readonly position: number;
+    readonly entryBytes: number;
+  },
+): void {
+  const positions = segments.disk.withoutBlocking(() => {
+    const { runs } = segments.getIndex(segment);
+    const found: number[] = [];
+    while (found.length < PREFETCHED_RUNS_MAX) {
+      const sample = runs.firstAfter(logId, found.at(-1) ?? position);
+      if (sample === undefined) break;
+      found.push(sample.position);
+    }
+    return found;
+  });
+  if (isCold(positions)) return;
+  const file = segments.getFile(segment);
+  for (const start of positions) {
+    file.prefetch?.({ start, end: start + entryBytes + ENTRY_HEADER_BYTES });
   }
 }
 

@@ -9,6 +9,8 @@ import type { LogIndex, LogPoint, Term } from "../ids.ts";
 import type { DamagedRange } from "./damage.ts";
 import { type EntryHeader, pointBefore } from "./entry.ts";
 import { EntryScanner } from "./entry_scanner.ts";
+import type { FileRange } from "./block_cache.ts";
+import type { LogFile } from "./non_blocking_disk.ts";
 import { type IndexSample, SegmentIndex } from "./segment_index.ts";
 import { SEGMENT_HEADER_BYTES, type SegmentHeader } from "./segment_header.ts";
 
@@ -155,27 +157,32 @@ const TAIL_BYTES = 64 * 1024;
  * Invariant: `#tail[0, #tailLength)` equals the bytes written at file position
  * `#tailPosition`.
  */
-export class TailCachedFile implements DiskFile {
+export class TailCachedFile implements LogFile {
   /**
    * The underlying file. Damage checks must read from it to bypass the cache.
    */
-  readonly uncached: DiskFile;
+  readonly uncached: LogFile;
   readonly #tail = new Uint8Array(2 * TAIL_BYTES);
   #tailPosition = 0;
   #tailLength = 0;
 
-  constructor(uncached: DiskFile) {
+  constructor(uncached: LogFile) {
     this.uncached = uncached;
   }
 
-  readAt(into: Uint8Array, position: number): number {
+  readAt(into: Uint8Array, position: number, bytesMin?: number): number {
     const at = position - this.#tailPosition;
     const end = at + into.length;
     if (at < 0 || end > this.#tailLength) {
-      return this.uncached.readAt(into, position);
+      return this.uncached.readAt(into, position, bytesMin);
     }
     into.set(this.#tail.subarray(at, end));
     return into.length;
+  }
+
+  prefetch(range: FileRange): void {
+    const isCached = this.#tailLength > 0 && range.start >= this.#tailPosition;
+    if (!isCached) this.uncached.prefetch?.(range);
   }
 
   writeAt(bytes: Uint8Array, position: number): void {

@@ -5,6 +5,7 @@
  * damaged range.
  */
 import { byteWindow } from "../bytes.ts";
+import { whenWarm } from "../cold_read.ts";
 import type { Disk, DiskFile } from "../env.ts";
 import type { LogPoint } from "../ids.ts";
 import { readTolerant } from "./tolerant_read.ts";
@@ -17,6 +18,7 @@ import {
 } from "./entry.ts";
 import { listLogFiles, logFilePath } from "./file_names.ts";
 import { describeFault } from "./log_errors.ts";
+import type { NonBlockingDisk } from "./non_blocking_disk.ts";
 import type { SegmentInfo } from "./segment.ts";
 import { encodeSegmentHeader } from "./segment_header.ts";
 
@@ -113,7 +115,7 @@ export interface Replacement {
  * is awaited between chunks so that other work can run.
  */
 export async function writeRepairedCopy(
-  disk: Disk,
+  disk: NonBlockingDisk,
   segment: SegmentInfo,
   replacement: Replacement,
   pause: () => Promise<void>,
@@ -124,7 +126,7 @@ export async function writeRepairedCopy(
     const target = disk.open(path, "create_or_existing");
     try {
       target.truncate(0);
-      await copyFile(source, target, segment.sizeBytes, pause);
+      await copyFile({ disk, source, target }, segment.sizeBytes, pause);
       // The copied header may also be damaged, so write it from memory.
       target.writeAt(encodeSegmentHeader(segment.header), 0);
       target.writeAt(
@@ -175,8 +177,11 @@ function repairedCopyPath({ path }: SegmentInfo): string {
 }
 
 async function copyFile(
-  source: DiskFile,
-  target: DiskFile,
+  { disk, source, target }: {
+    readonly disk: NonBlockingDisk;
+    readonly source: DiskFile;
+    readonly target: DiskFile;
+  },
   sizeBytes: number,
   pause: () => Promise<void>,
 ): Promise<void> {
@@ -186,7 +191,9 @@ async function copyFile(
       0,
       Math.min(chunk.length, sizeBytes - position),
     );
-    readTolerant(source, part, position);
+    await whenWarm(() =>
+      disk.withoutBlocking(() => readTolerant(source, part, position))
+    );
     target.writeAt(part, position);
     await pause();
   }

@@ -5,6 +5,7 @@
  */
 import type { DiskFile } from "../env.ts";
 import { isProglogError } from "../errors.ts";
+import type { LogFile } from "./non_blocking_disk.ts";
 
 const SECTOR_BYTES = 4096;
 /**
@@ -22,16 +23,18 @@ export interface TolerantReadResult {
 }
 
 /**
- * Reads like `DiskFile.readAt`, but fills unreadable sectors with zeros. Throws
+ * Reads like `LogFile.readAt`, but fills unreadable sectors with zeros. Throws
  * `disk_failed` if more than `BAD_SECTORS_MAX` sectors are unreadable.
  */
 export function readTolerant(
-  file: DiskFile,
+  file: LogFile,
   into: Uint8Array,
   position: number,
+  bytesMin: number = into.length,
 ): TolerantReadResult {
   try {
-    return { count: file.readAt(into, position), hasBadSectors: false };
+    const count = file.readAt(into, position, bytesMin);
+    return { count, hasBadSectors: false };
   } catch (error) {
     if (!isProglogError(error, "disk_failed")) throw error;
   }

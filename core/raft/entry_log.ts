@@ -29,6 +29,9 @@ const NOMINAL_ENTRY_BYTES = 128;
  */
 const TERM_RUNS_MAX = 64;
 
+/** Whether a lookup of a term may wait for the device. */
+type LookupMode = "wait" | "try";
+
 /** A write that was handed to the runtime in the `Ready` with this number. */
 interface PendingWrite {
   readonly readyNumber: number;
@@ -101,6 +104,19 @@ export class EntryLog {
    * outside the log or damage hides the term.
    */
   termAt(index: LogIndex): Term | undefined {
+    return this.#lookUpTerm(index, "wait");
+  }
+
+  /**
+   * Behaves like `termAt`, but also returns undefined while the entry is being
+   * read from the device. The leader uses it for the entries of a lagging
+   * follower, which must not delay the others.
+   */
+  tryTermAt(index: LogIndex): Term | undefined {
+    return this.#lookUpTerm(index, "try");
+  }
+
+  #lookUpTerm(index: LogIndex, mode: LookupMode): Term | undefined {
     const start = this.start;
     if (index === start.index) return start.term;
     if (index < start.index) return undefined;
@@ -109,19 +125,28 @@ export class EntryLog {
       const run = this.#termRuns[i]!;
       if (run.from <= index) return run.term;
     }
-    return this.#view.termAt(index);
+    const view = this.#view;
+    return mode === "try" && view.tryTermAt
+      ? view.tryTermAt(index)
+      : view.termAt(index);
   }
 
   /**
    * Returns the largest index up to `index` whose term is at most `termMax`.
+   * The result may be too large if a term is unavailable.
    */
-  lastIndexOfTerm(index: LogIndex, termMax: Term): LogIndex {
+  lastIndexOfTerm(
+    index: LogIndex,
+    termMax: Term,
+    mode: LookupMode = "wait",
+  ): LogIndex {
     let low: number = this.start.index;
     let high: number = Math.max(low, Math.min(index, this.#lastIndex));
     while (low < high) {
       const middle = Math.ceil((low + high) / 2);
-      if ((this.termAt(logIndex(middle)) ?? 0) <= termMax) low = middle;
-      else high = middle - 1;
+      if ((this.#lookUpTerm(logIndex(middle), mode) ?? 0) <= termMax) {
+        low = middle;
+      } else high = middle - 1;
     }
     return logIndex(low);
   }

@@ -98,13 +98,13 @@ export function checkCommittedEntry(
 
 /**
  * Returns the match index and term to send in a heartbeat. Both are 0 if the
- * leader no longer knows the term of that entry.
+ * term of that entry is not available.
  */
 export function getMatchPoint(
   state: RaftState,
   index: LogIndex,
 ): { matchIndex: LogIndex; matchTerm: Term } {
-  const matchTerm = state.entries.termAt(index);
+  const matchTerm = state.entries.tryTermAt(index);
   if (matchTerm !== undefined) return { matchIndex: index, matchTerm };
   return { matchIndex: logIndex(0), matchTerm: term(0) };
 }

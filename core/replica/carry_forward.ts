@@ -17,6 +17,7 @@ import { assert } from "../assert.ts";
 import { encodeLogCommand } from "../cluster/log_commands.ts";
 import { LOGS } from "../cluster/logs.ts";
 import type { Sections } from "../cluster/sections.ts";
+import { isCold } from "../cold_read.ts";
 import { isProglogError } from "../errors.ts";
 import { type LogIndex, logIndex } from "../ids.ts";
 import { decodeEntries, type Entry, ENTRY_HEADER_BYTES } from "../log/entry.ts";
@@ -228,14 +229,21 @@ export class CarryForward {
     const { log, proposals, sections, space, options } = this.#parts;
     if (!this.#parts.mayRun()) return false;
     const startedMs = options.clock.monotonicMs();
-    const rawEntries = log.entriesFrom({
-      from: this.#nextIndex,
-      bytesMax: this.#pauseFactor > 0
-        ? THROTTLED_BATCH_BYTES
-        : UNTHROTTLED_BATCH_BYTES,
-      countMax: Infinity,
-      limitIndex,
-    });
+    const rawEntries = log.withoutBlocking(() =>
+      log.entriesFrom({
+        from: this.#nextIndex,
+        bytesMax: this.#pauseFactor > 0
+          ? THROTTLED_BATCH_BYTES
+          : UNTHROTTLED_BATCH_BYTES,
+        countMax: Infinity,
+        limitIndex,
+      })
+    );
+    if (isCold(rawEntries)) {
+      // The caller checks its conditions again and repeats the batch.
+      await rawEntries.cold;
+      return true;
+    }
     if (rawEntries === undefined) return false;
     const decoded = decodeEntries(rawEntries.bytes);
     assert(decoded.ok, "The log returned entries that it did not validate");

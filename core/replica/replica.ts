@@ -134,6 +134,8 @@ export class Replica {
     this.leadership = leadership;
     const loop = new ReplicaLoop({ options, leadership, onFailure });
     this.#loop = loop;
+    recovered.view.onFetched = () => loop.wake();
+    loop.addTurnListener(() => recovered.view.trimCache());
     const onChange = () => this.#handleStorageChange();
     const commonParts = { ...recovered, options, loop, onChange, onFailure };
     const space = this.#space = new DiskSpace(commonParts);

@@ -1,4 +1,5 @@
 /** Computes a replica's status and statistics for operators and metrics. */
+import { isCold } from "../cold_read.ts";
 import type {
   FollowerStatus,
   ReplicaStatus,
@@ -178,17 +179,15 @@ function countRecordsFrom(
 }
 
 /**
- * Returns the entry at `index`, or undefined if it is unreadable. Damage must
- * not make a status request fail.
+ * Returns the entry at `index`, or undefined if it is unreadable or not in
+ * memory yet. A status request must neither fail nor wait for the device.
  */
 function tryReadEntry(log: Log, index: LogIndex): Entry | undefined {
   try {
-    const rawEntries = log.entriesFrom({
-      from: index,
-      bytesMax: 1,
-      countMax: 1,
-    });
-    const decoded = rawEntries === undefined
+    const rawEntries = log.withoutBlocking(() =>
+      log.entriesFrom({ from: index, bytesMax: 1, countMax: 1 })
+    );
+    const decoded = rawEntries === undefined || isCold(rawEntries)
       ? undefined
       : decodeEntries(rawEntries.bytes);
     return decoded?.ok ? decoded.entries[0] : undefined;

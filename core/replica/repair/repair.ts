@@ -8,6 +8,7 @@
  */
 import { EMPTY_BYTES } from "../../bytes.ts";
 import { type AppliedState, encodeState } from "../../cluster/applied_state.ts";
+import { type Cold, isCold } from "../../cold_read.ts";
 import type { DamagedRange } from "../../log/damage.ts";
 import type { Log } from "../../log/log.ts";
 import { voterIds } from "../../raft/configuration.ts";
@@ -50,6 +51,7 @@ export class Repair implements DamageRepair {
   readonly #repairer: Repairer;
   readonly #responder: RepairResponder;
   readonly #scrubber: Scrubber;
+  #isStopped = false;
 
   constructor(parts: RepairParts) {
     const { options, recovered, loop, installer } = parts;
@@ -151,6 +153,7 @@ export class Repair implements DamageRepair {
 
   /** Stops scrubbing and waits for the current repair round. */
   async stop(): Promise<void> {
+    this.#isStopped = true;
     this.#scrubber.stop();
     await this.#repairer.stop();
   }
@@ -182,10 +185,18 @@ export class Repair implements DamageRepair {
     if (message.kind === "entry_response") {
       return this.#repairer.receive(message);
     }
-    const response = this.#responder.respond(message);
-    if (response === undefined) return;
-    const { network } = this.#parts.options;
-    network.sendRepair(response.to, encodeRepairMessage(response));
+    if (this.#responder.admit()) this.#respond(message);
+  }
+
+  /** Sends the response to a request as soon as its entries are in memory. */
+  #respond(request: RepairRequest): void {
+    const { installer, options: { network }, onFailure } = this.#parts;
+    if (this.#isStopped || installer.isResetting) return;
+    const response = this.#responder.respond(request);
+    if (isCold(response)) {
+      this.#responder.waitFor(response)
+        .then(() => this.#respond(request)).catch(onFailure);
+    } else network.sendRepair(response.to, encodeRepairMessage(response));
   }
 }
 
@@ -218,6 +229,8 @@ export class RepairResponder {
   readonly #shareableBase: RepairResponderParts["deadBase"];
   #windowEndMs = 0;
   #responsesInWindow = 0;
+  /** The number of requests that are waiting for the device. */
+  #waitingCount = 0;
 
   constructor({ log, clock, deadBase }: RepairResponderParts) {
     this.#log = log;
@@ -225,19 +238,22 @@ export class RepairResponder {
     this.#shareableBase = deadBase;
   }
 
-  /**
-   * Returns the response to a request, or undefined if the rate limit is
-   * exceeded.
-   */
-  respond(request: RepairRequest): RepairResponse | undefined {
-    if (!this.#tryAcquire()) return undefined;
+  /** Returns the response to a request that `admit` has allowed. */
+  respond(request: RepairRequest): RepairResponse | Cold {
+    const content = this.#log.withoutBlocking(() =>
+      this.#buildContent(request)
+    );
+    if (isCold(content)) return content;
     const { group, from, to, id } = request;
     const envelope = { group, from: to, to: from, id };
-    return {
-      ...envelope,
-      kind: "entry_response",
-      ...this.#buildContent(request),
-    };
+    return { ...envelope, kind: "entry_response", ...content };
+  }
+
+  /** Waits until a request can be repeated, and counts it against the limit. */
+  async waitFor({ cold }: Cold): Promise<void> {
+    this.#waitingCount += 1;
+    await cold;
+    this.#waitingCount -= 1;
   }
 
   #buildContent(request: RepairRequest): ResponseContent {
@@ -272,14 +288,16 @@ export class RepairResponder {
       : { outcome: "entries", raw: rawEntries.bytes };
   }
 
-  #tryAcquire(): boolean {
+  /** Counts a request, and reports whether it is within the rate limit. */
+  admit(): boolean {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs >= this.#windowEndMs) {
       this.#windowEndMs = nowMs + RATE_LIMIT_WINDOW_MS;
       this.#responsesInWindow = 0;
     }
     this.#responsesInWindow += 1;
-    return this.#responsesInWindow <= RESPONSES_PER_WINDOW_MAX;
+    return this.#responsesInWindow + this.#waitingCount <=
+      RESPONSES_PER_WINDOW_MAX;
   }
 }
 

@@ -3,6 +3,7 @@
  * is detected while a peer still has an intact copy. The log records any damage
  * that the reads find.
  */
+import { type Cold, isCold } from "../../cold_read.ts";
 import type { Scheduler } from "../../env.ts";
 import { type LogIndex, logIndex } from "../../ids.ts";
 import type { Log } from "../../log/log.ts";
@@ -43,6 +44,7 @@ export interface ScrubberParts {
    * not be read.
    */
   readonly isResetting: () => boolean;
+  readonly onFailure: (cause: unknown) => void;
 }
 
 /** Scans the log for damage in the background. */
@@ -50,6 +52,9 @@ export class Scrubber {
   readonly #parts: ScrubberParts;
   /** The index of the next entry to read. */
   #nextIndex: LogIndex = logIndex(0);
+  /** What the current step may still read. */
+  #remainingBytes = 0;
+  #remainingReads = 0;
   #cancelTimer: (() => void) | undefined;
   #isStopped = false;
 
@@ -72,33 +77,43 @@ export class Scrubber {
     const { scrub, scheduler } = this.#parts;
     if (this.#isStopped || scrub === undefined) return;
     this.#cancelTimer = scheduler.after(delayMs, () => {
-      const isPassComplete = this.#step(scrub);
-      this.#schedule(isPassComplete ? scrub.pauseMs : 1_000 / STEPS_PER_SECOND);
+      this.#remainingBytes = Math.ceil(scrub.bytesPerSecond / STEPS_PER_SECOND);
+      this.#remainingReads = READS_PER_STEP_MAX;
+      this.#continueStep(scrub);
     });
+  }
+
+  /** Runs the current step to its end, and then schedules the next one. */
+  #continueStep(scrub: ScrubOptions): void {
+    if (this.#isStopped) return;
+    const result = this.#read();
+    if (isCold(result)) {
+      result.cold.then(() => this.#continueStep(scrub))
+        .catch(this.#parts.onFailure);
+    } else this.#schedule(result ? scrub.pauseMs : 1_000 / STEPS_PER_SECOND);
   }
 
   /**
    * Reads the next part of the log. Returns true if the pass is complete or the
    * log is unreadable.
    */
-  #step({ bytesPerSecond }: ScrubOptions): boolean {
+  #read(): boolean | Cold {
     const { log, isResetting } = this.#parts;
     if (isResetting()) return false;
     try {
-      let remainingBytes = Math.ceil(bytesPerSecond / STEPS_PER_SECOND);
       // Segments may be small, so one step can span several.
-      for (
-        let readCount = 0;
-        readCount < READS_PER_STEP_MAX && remainingBytes > 0;
-        readCount++
-      ) {
-        const result = log.repairer.scrub({
-          from: this.#nextIndex,
-          bytesMax: remainingBytes,
-        });
+      while (this.#remainingReads > 0 && this.#remainingBytes > 0) {
+        const result = log.withoutBlocking(() =>
+          log.repairer.scrub({
+            from: this.#nextIndex,
+            bytesMax: this.#remainingBytes,
+          })
+        );
+        if (isCold(result)) return result;
+        this.#remainingReads -= 1;
         this.#nextIndex = result.next ?? logIndex(0);
         if (result.next === undefined) return true;
-        remainingBytes -= result.sizeBytes;
+        this.#remainingBytes -= result.sizeBytes;
       }
       return false;
     } catch (error) {

@@ -179,8 +179,8 @@ export class UnreplayedRanges {
     ) {
       if (!this.#canContinue(replay)) replay = this.#createReplay();
       const to = logIndex(replay.at.index + ENTRIES_PER_YIELD);
-      replay.readTo(this.#parts.log, to);
-      await sleep(this.#parts.scheduler, 0);
+      const waiting = replay.readSome(this.#parts.log, to);
+      await (waiting?.cold ?? sleep(this.#parts.scheduler, 0));
     }
     await loop.call((raft) => {
       if (!this.#finishReplay(replay)) return;

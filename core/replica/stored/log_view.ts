@@ -5,6 +5,7 @@
  * earlier entries that are about to be dropped.
  */
 import { assert } from "../../assert.ts";
+import { isCold } from "../../cold_read.ts";
 import {
   type LogIndex,
   logIndex,
@@ -18,7 +19,7 @@ import type { LogView } from "../../raft/log_view.ts";
 import type { PendingEntries } from "./pending_entries.ts";
 
 /**
- * The number of recent reads that are cached, so that one read can serve all
+ * The number of recent reads that stay cached between turns of the loop, so that one read can serve all
  * followers.
  */
 const CACHED_READS_MAX = 4;
@@ -33,10 +34,14 @@ interface RawRange {
 
 /** The `LogView` of a replica. */
 export class ReplicaLogView implements LogView {
+  /** Called when data that Raft had to do without has been fetched. */
+  onFetched: () => void = () => {};
   readonly #log: Log;
   readonly #entries: PendingEntries;
   #start: LogPoint;
   #cachedReads: RawRange[] = [];
+  /** The indexes at which a read is waiting for the device. */
+  readonly #coldIndexes = new Set<LogIndex>();
 
   constructor(log: Log, base: AppliedState, entries: PendingEntries) {
     this.#log = log;
@@ -61,10 +66,20 @@ export class ReplicaLogView implements LogView {
     });
   }
 
+  tryTermAt(index: LogIndex): Term | undefined {
+    // The terms of the active segment are in memory.
+    if (index >= this.#log.activeIndex) return this.termAt(index);
+    return this.#readIfWarm(index, () => this.termAt(index));
+  }
+
   mayEndAt(last: LogPoint): boolean {
     return this.#log.repairer.mayEndAt(last);
   }
 
+  /**
+   * Implements `LogView.measure`. It also loads the entries, so that sending
+   * them does not wait for the device.
+   */
   measure(
     range: { from: LogIndex; to: LogIndex; bytesMax: number },
   ): { to: LogIndex; sizeBytes: number } {
@@ -75,13 +90,52 @@ export class ReplicaLogView implements LogView {
     );
     if (to < from) return emptyResult;
     const intactRange = { ...range, to };
+    if (this.#coldIndexes.has(from)) return emptyResult;
+    return this.#readIfWarm(from, () => this.#load(intactRange)) ?? emptyResult;
+  }
+
+  /** Reads a run into the cache and measures it, unless it is unreadable. */
+  #load(
+    range: { from: LogIndex; to: LogIndex; bytesMax: number },
+  ): { to: LogIndex; sizeBytes: number } | undefined {
+    const { from } = range;
     if (this.#entries.hasCachedSize(from)) {
-      return this.#entries.measure(intactRange);
+      const run = this.#entries.measure(range);
+      return tryRead(() => this.readRaw({ from, to: run.to })) && run;
     }
-    const run = tryRead(() => this.#readRange(intactRange));
-    if (run === undefined) return emptyResult;
-    this.#addToCache(run);
-    return { to: run.to, sizeBytes: run.sizeBytes };
+    const cached = this.#findCachedPrefix(range);
+    const run = cached !== undefined && cached.sizeBytes <= range.bytesMax
+      ? cached
+      : tryRead(() => this.#addToCache(this.#readRange(range)));
+    return run && { to: run.to, sizeBytes: run.sizeBytes };
+  }
+
+  /**
+   * Returns the result of a read at `index`. If it would block, returns
+   * undefined and calls `onFetched` when it can be repeated.
+   */
+  #readIfWarm<T>(index: LogIndex, read: () => T): T | undefined {
+    const result = this.#log.withoutBlocking(read);
+    if (!isCold(result)) return result;
+    if (this.#coldIndexes.has(index)) return undefined;
+    this.#coldIndexes.add(index);
+    result.cold.then(() => {
+      this.#coldIndexes.delete(index);
+      this.onFetched();
+    });
+    return undefined;
+  }
+
+  /** Returns the longest cached read that starts the range and lies within it. */
+  #findCachedPrefix(
+    { from, to }: { from: LogIndex; to: LogIndex },
+  ): RawRange | undefined {
+    let longest: RawRange | undefined;
+    for (const read of this.#cachedReads) {
+      const isPrefix = read.from === from && read.to <= to;
+      if (isPrefix && read.to > (longest?.to ?? 0)) longest = read;
+    }
+    return longest;
   }
 
   /**
@@ -90,15 +144,13 @@ export class ReplicaLogView implements LogView {
    */
   readRaw(range: { from: LogIndex; to: LogIndex }): readonly Uint8Array[] {
     const { from, to } = range;
-    const cached = this.#cachedReads.find((candidate) =>
-      candidate.from === from && candidate.to === to
-    );
-    if (cached !== undefined) return cached.parts;
+    const prefix = this.#findCachedPrefix(range);
+    if (prefix?.to === to) return prefix.parts;
     const written = this.#readFromWriteBuffer(from, to);
     if (written !== undefined) return this.#addToCache(written).parts;
-    const parts: Uint8Array[] = [];
-    let sizeBytes = 0;
-    for (let next = from; next <= to;) {
+    const parts = [...prefix?.parts ?? []];
+    let sizeBytes = prefix?.sizeBytes ?? 0;
+    for (let next = prefix ? logIndex(prefix.to + 1) : from; next <= to;) {
       const bytesMax = this.#entries.hasCachedSize(next)
         ? this.#entries.measure({ from: next, to, bytesMax: Infinity })
           .sizeBytes
@@ -122,6 +174,15 @@ export class ReplicaLogView implements LogView {
     const run = this.#entries.measure({ from, to, bytesMax: Infinity });
     const bytes = this.#log.lastWritten(run.sizeBytes);
     return bytes && { from, ...run, parts: [bytes] };
+  }
+
+  /**
+   * Shrinks the read cache. Must be called after each turn of the loop, when
+   * the measured entries have been sent.
+   */
+  trimCache(): void {
+    const excessCount = this.#cachedReads.length - CACHED_READS_MAX;
+    if (excessCount > 0) this.#cachedReads.splice(0, excessCount);
   }
 
   /** Clears the read cache. Must be called after a truncation or reset. */
@@ -160,7 +221,6 @@ export class ReplicaLogView implements LogView {
 
   #addToCache(read: RawRange): RawRange {
     this.#cachedReads.push(read);
-    if (this.#cachedReads.length > CACHED_READS_MAX) this.#cachedReads.shift();
     return read;
   }
 }

@@ -5,6 +5,7 @@
 import { assert } from "../../assert.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
 import type { Sections } from "../../cluster/sections.ts";
+import { type Cold, isCold } from "../../cold_read.ts";
 import { type LogIndex, logIndex, type LogPoint } from "../../ids.ts";
 import type { DamagedRange } from "../../log/damage.ts";
 import { decodeEntries, type Entry } from "../../log/entry.ts";
@@ -41,13 +42,16 @@ export function readEntries(
       from: next,
       countMax: endIndex - next + 1,
     });
-    if ("firstIndex" in result && "bytes" in result) {
-      const decoded = decodeEntries(result.bytes);
-      assert(decoded.ok, "The log returned entries that it did not validate");
-      for (const entry of decoded.entries) visitor.entry(entry);
-    } else visitor.damaged(result);
+    visit(result, visitor);
     next = logIndex(result.lastIndex + 1);
   }
+}
+
+function visit(result: EntryRange | DamagedRange, visitor: EntryVisitor): void {
+  if (!("bytes" in result)) return visitor.damaged(result);
+  const decoded = decodeEntries(result.bytes);
+  assert(decoded.ok, "The log returned entries that it did not validate");
+  for (const entry of decoded.entries) visitor.entry(entry);
 }
 
 /**
@@ -80,6 +84,10 @@ export class Replay {
   #hasStoppedAtDamage = false;
   readonly #canSkip: (range: DamagedRange) => boolean;
   #at: LogPoint;
+  readonly #visitor: EntryVisitor = {
+    entry: (entry) => this.#applyEntry(entry),
+    damaged: (range) => this.#handleDamage(range),
+  };
 
   /**
    * Resets `sections`, the replicated state machine, to `from` and takes
@@ -115,10 +123,21 @@ export class Replay {
    * contains it.
    */
   readTo(log: Log, to: LogIndex): void {
-    readEntries(log, { from: logIndex(this.#at.index + 1), to }, {
-      entry: (entry) => this.#applyEntry(entry),
-      damaged: (range) => this.#handleDamage(range),
-    });
+    readEntries(log, { from: logIndex(this.#at.index + 1), to }, this.#visitor);
+  }
+
+  /**
+   * Replays what one read of the log returns, up to `to` at most. If the read
+   * would block, it replays nothing and returns `Cold`.
+   */
+  readSome(log: Log, to: LogIndex): Cold | undefined {
+    const from = logIndex(this.#at.index + 1);
+    const result = log.withoutBlocking(() =>
+      readEntriesOrDamage(log, { from, countMax: to - from + 1 })
+    );
+    if (isCold(result)) return result;
+    visit(result, this.#visitor);
+    return undefined;
   }
 
   #applyEntry(entry: Entry): void {

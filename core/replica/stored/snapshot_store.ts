@@ -181,8 +181,8 @@ export class SnapshotStore {
     const replay = new Replay(this.#base, newSections(), canSkip);
     while (replay.at.index < index && !replay.hasStoppedAtDamage) {
       const to = Math.min(index, replay.at.index + ENTRIES_PER_YIELD);
-      replay.readTo(this.#options.log, logIndex(to));
-      await sleep(this.#options.scheduler, 0);
+      const waiting = replay.readSome(this.#options.log, logIndex(to));
+      await (waiting?.cold ?? sleep(this.#options.scheduler, 0));
     }
     return replay;
   }

@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { concatBytes } from "../../../../core/bytes.ts";
 import { logIndex, term } from "../../../../core/ids.ts";
+import type { RepairResponse } from "../../../../core/replica/repair/messages.ts";
 import { RepairResponder } from "../../../../core/replica/repair/repair.ts";
 import {
   decodeRepairMessage,
@@ -60,7 +61,7 @@ Deno.test("RepairResponder returns entries only to a peer whose log matches", as
     deadBase: () => undefined,
   });
   const outcomeOf = (change: Partial<RepairRequest>) =>
-    responder.respond({ ...REQUEST, ...change })?.outcome;
+    (responder.respond({ ...REQUEST, ...change }) as RepairResponse).outcome;
   const anchor = (index: number, inTerm: number) => ({
     anchor: { index: logIndex(index), term: term(inTerm) },
   });
@@ -81,7 +82,7 @@ Deno.test("RepairResponder limits the number of responses per second", async () 
     clock: time,
     deadBase: () => undefined,
   });
-  const isServed = () => responder.respond(REQUEST) !== undefined;
+  const isServed = () => responder.admit();
   const served = Array.from({ length: 100 }, isServed).filter(Boolean);
   assert.equal(served.length, 16);
   await time.run(1_000);

@@ -16,6 +16,7 @@ import type {
 } from "../../core/env.ts";
 import { parentDirectory } from "../../core/directories.ts";
 import { MemoryInode } from "./memory_inode.ts";
+import type { MemoryPageCache } from "./memory_page_cache.ts";
 
 /** The categories of disk operations, for `MemoryDisk.countedKinds`. */
 export type OperationKind = "read" | "write" | "sync";
@@ -53,6 +54,11 @@ export class MemoryDisk implements AllocatingDisk {
   openFiles = 0;
   /** A hook that each sync awaits before it takes effect. */
   beforeSync: () => Promise<void> = () => Promise.resolve();
+  /**
+   * The page cache of the files that are opened from now on. Without one, reads
+   * never wait, and files have no background reads.
+   */
+  pageCache: MemoryPageCache | undefined;
   readonly #directories = new Set<string>(ROOTS);
   readonly #durableDirectories = new Set<string>(ROOTS);
   readonly #live = new Map<string, MemoryInode>();
@@ -324,18 +330,44 @@ export class MemoryDisk implements AllocatingDisk {
       if (!isOpen) throw diskFailedError(action, path, "the file was closed");
       this.#count(kind, action, path);
     };
+    const read = (into: Uint8Array, position: number) => {
+      use("read", "read");
+      if (inode.isBrokenIn(position, position + into.length)) {
+        throw diskFailedError("read", path, "unreadable sector");
+      }
+      const length = inode.read(into, position);
+      this.bytesRead += length;
+      return length;
+    };
+    const { pageCache } = this;
+    let backgroundReadCount = 0;
+    const readAtAsync = async (into: Uint8Array, position: number) => {
+      backgroundReadCount += 1;
+      try {
+        // Reading first makes the result stale if the file changes meanwhile.
+        return read(into, position);
+      } finally {
+        await pageCache?.options.waitForDevice();
+        pageCache?.load({ inode, position, length: into.length });
+        backgroundReadCount -= 1;
+      }
+    };
+    const readCachedAt = (into: Uint8Array, position: number) => {
+      const range = { inode, position, length: into.length };
+      const length = pageCache?.countReadable(range) ?? 0;
+      const isReadable = length > 0 &&
+        !inode.isBrokenIn(position, position + length);
+      return isReadable ? read(into.subarray(0, length), position) : 0;
+    };
     return {
+      ...pageCache && { readAtAsync, readCachedAt },
       size: () => {
         use("read", "read size of");
         return inode.size;
       },
       readAt: (into, position) => {
-        use("read", "read");
-        if (inode.isBrokenIn(position, position + into.length)) {
-          throw diskFailedError("read", path, "unreadable sector");
-        }
-        const length = inode.read(into, position);
-        this.bytesRead += length;
+        const length = read(into, position);
+        pageCache?.recordBlockingRead(path, { inode, position, length });
         return length;
       },
       writeAt: (bytes, position) => {
@@ -344,6 +376,7 @@ export class MemoryDisk implements AllocatingDisk {
           throw diskFailedError("write", path, "the file was closed");
         }
         this.#write(path, inode, { bytes, position });
+        pageCache?.load({ inode, position, length: bytes.length });
       },
       truncate: (size) => {
         use("write", "truncate");
@@ -370,6 +403,9 @@ export class MemoryDisk implements AllocatingDisk {
         if (epoch !== this.#epoch) return;
         if (!isOpen) {
           throw diskFailedError("close", path, "the file is already closed");
+        }
+        if (backgroundReadCount > 0) {
+          throw new Error(`${path} was closed during a background read`);
         }
         isOpen = false;
         this.openFiles -= 1;

@@ -6,6 +6,8 @@
  */
 import {
   abortSignal,
+  type Bytes,
+  bytes,
   callback,
   type Checks,
   flag,
@@ -18,6 +20,7 @@ import {
 } from "../../core/arguments.ts";
 import { readOptions } from "../os/options.ts";
 import { ProglogError } from "../../core/errors.ts";
+import { selectByKey } from "../../core/log/key_filter.ts";
 import type { AppendTimes, Consistency, Start } from "../service/types.ts";
 import {
   APPEND_TIMES,
@@ -75,6 +78,12 @@ export interface ConsumeRange {
    */
   readonly appendTimes?: AppendTimes;
   /**
+   * Reads only the records with exactly this key; an empty key selects the records
+   * without one. The agent scans the range and sends only those records. With an agent
+   * before 0.3.0, the client filters them. Batches then have `offsetDeltas`.
+   */
+  readonly key?: Bytes;
+  /**
    * Called once with the start offset, before any record is yielded. Records
    * appended after this call are not missed.
    */
@@ -92,6 +101,7 @@ const RANGE_CHECKS = {
   consistency: optional(oneOf(CONSISTENCIES)),
   batchBytesMax: optional(wholeNumber),
   appendTimes: optional(oneOf(APPEND_TIMES)),
+  key: optional(bytes),
   onStart: optional(callback<(offset: number) => void>()),
   signal: optional(abortSignal),
 } satisfies Checks<ConsumeRange>;
@@ -115,6 +125,7 @@ export interface ConsumeOptions extends RetryEnvironment {
   readonly follow: boolean;
   readonly batchBytesMax: number;
   readonly appendTimes: AppendTimes;
+  readonly key?: Uint8Array | undefined;
   /** Time limit for the first response, including retries. */
   readonly timeoutMs: number;
   /** Time limit for each outage after the first response. */
@@ -170,7 +181,7 @@ export async function* consumeBatches(
     });
     try {
       for await (const response of responses) {
-        const batch = decodeConsumeBatch(response);
+        const batch = applyKey(decodeConsumeBatch(response), options.key);
         checkOrder(batch, progress);
         retry.recordSuccess();
         if (!progress.hasStarted) options.onStart?.(batch.baseOffset);
@@ -196,11 +207,28 @@ export async function* consumeBatches(
   }
 }
 
+/** Filters a batch by key, unless the agent has done so. */
+function applyKey(
+  batch: ConsumeBatch,
+  key: Uint8Array | undefined,
+): ConsumeBatch {
+  if (key === undefined || batch.resumeOffset !== undefined) return batch;
+  const { records, offsetDeltas } = selectByKey(batch.records, key);
+  const resumeOffset = batch.baseOffset + batch.count;
+  return {
+    ...batch,
+    records,
+    offsetDeltas,
+    resumeOffset,
+    count: offsetDeltas.length,
+  };
+}
+
 function advance(progress: ConsumerProgress, batch: ConsumeBatch): void {
   if (progress.endOffset === 0) progress.endOffset = batch.nextOffset;
   progress.logId ??= batch.logId;
   progress.start = "offset";
-  progress.offset = batch.baseOffset + batch.count;
+  progress.offset = batch.resumeOffset ?? batch.baseOffset + batch.count;
 }
 
 function encodeRequest(
@@ -214,6 +242,7 @@ function encodeRequest(
     logId,
     batchBytesMax: options.batchBytesMax,
     appendTimes: options.appendTimes,
+    key: options.key,
     stopsAtEnd: !options.follow,
     consistency: options.consistency,
   });

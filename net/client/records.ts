@@ -263,10 +263,13 @@ export function decodeJson<T = unknown>(
 export async function* flattenBatches(
   batches: AsyncIterable<ConsumeBatch>,
 ): AsyncGenerator<LogRecord, void, undefined> {
-  for await (const { baseOffset, appendTimeMs, records } of batches) {
-    let offset = baseOffset;
-    for (const record of decode(records)) {
-      yield { ...record, offset: offset++, appendTimeMs };
+  for await (const batch of batches) {
+    const { baseOffset, appendTimeMs, offsetDeltas } = batch;
+    let index = 0;
+    for (const record of decode(batch.records)) {
+      const offset = baseOffset + (offsetDeltas?.[index] ?? index);
+      index += 1;
+      yield { ...record, offset, appendTimeMs };
     }
   }
 }

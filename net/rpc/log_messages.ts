@@ -30,6 +30,7 @@ import type {
   FetchRequest,
   ProduceRequest,
   ProduceResponse,
+  Selection,
   Start,
 } from "../service/types.ts";
 import { writeField } from "../../core/log/record.ts";
@@ -44,6 +45,8 @@ export const TAG_RECORDS = 11 * 8 + WIRE_BYTES;
 /** Tag byte of `log`, field 10 of ProduceRequest and ConsumeRequest. */
 const TAG_LOG = 10 * 8 + WIRE_BYTES;
 const TAG_PRODUCER_ID = 12 * 8 + WIRE_FIXED64;
+const TAG_KEY = 17 * 8 + WIRE_BYTES;
+const TAG_OFFSET_DELTAS = 16 * 8 + WIRE_BYTES;
 const TAG_EXPECT_NEXT_OFFSET = 15 * 8 + WIRE_VARINT;
 
 /** Maximum number of bytes that `prependConsumeHead` writes. */
@@ -106,6 +109,13 @@ export interface ConsumeBatch {
   readonly logId?: number | undefined;
   /** The records in their stored encoding (core/log/record.ts). */
   readonly records: Uint8Array;
+  /**
+   * Set only when reading by `key`: the offset of each record, minus `baseOffset`.
+   * `baseOffset` is then the first offset that was examined.
+   */
+  readonly offsetDeltas?: readonly number[];
+  /** Set only when reading by `key`: the offset after the last record examined. */
+  readonly resumeOffset?: number;
 }
 
 /**
@@ -251,6 +261,7 @@ export function decodeConsumeRequest(bytes: Uint8Array): FetchRequest {
   let start = 0;
   let consistency = 0;
   let allAppendTimes = 0;
+  let key: Uint8Array | undefined;
   let logId = 0;
   while (reader.position < bytes.length) {
     const tag = readVarint(reader);
@@ -279,6 +290,12 @@ export function decodeConsumeRequest(bytes: Uint8Array): FetchRequest {
       case 16 * 8 + WIRE_VARINT:
         logId = readVarint(reader);
         break;
+      case TAG_KEY:
+        key = bytes.slice(
+          skipBytes(reader, readVarint(reader)),
+          reader.position,
+        );
+        break;
       default:
         skipField(reader, tag);
     }
@@ -292,6 +309,7 @@ export function decodeConsumeRequest(bytes: Uint8Array): FetchRequest {
     // An unknown level from a newer client is treated as the strictest one.
     consistency: CONSISTENCIES[consistency] ?? "linearizable",
     appendTimes: allAppendTimes === 0 ? "first" : "all",
+    ...(key !== undefined && { key }),
     ...(logId !== 0 && { logId }),
   };
 }
@@ -299,7 +317,7 @@ export function decodeConsumeRequest(bytes: Uint8Array): FetchRequest {
 /** Encodes a ConsumeRequest. */
 export function encodeConsumeRequest(request: FetchRequest): Uint8Array {
   const log = encodeText(request.log);
-  const bytes = new Uint8Array(56 + log.length);
+  const bytes = new Uint8Array(64 + log.length + (request.key?.length ?? 0));
   let position = writeNumber(bytes, 0, { field: 1, value: request.offset });
   position = writeField(bytes, position, { tag: TAG_LOG, value: log });
   const start = STARTS.indexOf(request.start);
@@ -318,6 +336,13 @@ export function encodeConsumeRequest(request: FetchRequest): Uint8Array {
     field: 16,
     value: request.logId ?? 0,
   });
+  if (request.key !== undefined) {
+    // An empty key is written too, because it differs from no filter.
+    position = writeVarint(bytes, position, TAG_KEY);
+    position = writeVarint(bytes, position, request.key.length);
+    bytes.set(request.key, position);
+    position += request.key.length;
+  }
   return bytes.subarray(0, position);
 }
 
@@ -360,6 +385,26 @@ export function encodeConsumeHead(
   return bytes.subarray(0, position);
 }
 
+/** Encodes the fields that a ConsumeResponse has if it was filtered by key. */
+export function encodeSelection(
+  { offsetDeltas, resumeOffset }: Selection,
+): Uint8Array {
+  const packedBytes = offsetDeltas.reduce(
+    (sum, delta) => sum + varintLength(delta),
+    0,
+  );
+  const bytes = new Uint8Array(packedBytes + 20);
+  let position = writeNumber(bytes, 0, { field: 17, value: resumeOffset });
+  if (packedBytes > 0) {
+    position = writeVarint(bytes, position, TAG_OFFSET_DELTAS);
+    position = writeVarint(bytes, position, packedBytes);
+    for (const delta of offsetDeltas) {
+      position = writeVarint(bytes, position, delta);
+    }
+  }
+  return bytes.subarray(0, position);
+}
+
 /**
  * Encodes a ConsumeResponse in the book's form: one `record` with its offset.
  * The input is the encoded Record message without an offset.
@@ -390,6 +435,8 @@ export function decodeConsumeBatch(bytes: Uint8Array): ConsumeBatch {
   let appendTimeMs = 0;
   let nextOffset = 0;
   let logId = 0;
+  let resumeOffset = 0;
+  const offsetDeltas: number[] = [];
   while (reader.position < bytes.length) {
     const start = reader.position;
     const tag = readVarint(reader);
@@ -413,6 +460,17 @@ export function decodeConsumeBatch(bytes: Uint8Array): ConsumeBatch {
       case 15 * 8 + WIRE_VARINT:
         logId = readVarint(reader);
         break;
+      case TAG_OFFSET_DELTAS: {
+        const end = readVarint(reader) + reader.position;
+        while (reader.position < end) offsetDeltas.push(readVarint(reader));
+        break;
+      }
+      case 16 * 8 + WIRE_VARINT:
+        offsetDeltas.push(readVarint(reader));
+        break;
+      case 17 * 8 + WIRE_VARINT:
+        resumeOffset = readVarint(reader);
+        break;
       default:
         skipField(reader, tag);
     }
@@ -424,6 +482,7 @@ export function decodeConsumeBatch(bytes: Uint8Array): ConsumeBatch {
     nextOffset,
     records: joinRecords(records),
     ...(logId !== 0 && { logId }),
+    ...(resumeOffset !== 0 && { offsetDeltas, resumeOffset }),
   };
 }
 

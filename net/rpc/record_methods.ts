@@ -11,8 +11,13 @@ import type {
   ServerCall,
 } from "../protocol/grpc/types.ts";
 import type { SubscribeEvent } from "../service/consumers/subscribe.ts";
+import { batchRecords } from "../service/records/record_batch.ts";
 import type { Service } from "../service/service.ts";
-import type { FetchRequest, FetchResponse } from "../service/types.ts";
+import type {
+  FetchRequest,
+  FetchResponse,
+  Selection,
+} from "../service/types.ts";
 import { SMALL_REQUEST_BYTES_MAX } from "./codec.ts";
 import { PRODUCE_CODEC, SUBSCRIBE_CODEC } from "./codecs.ts";
 import { Log } from "./gen/log/v1/log_pb.ts";
@@ -28,6 +33,7 @@ import {
   decodeConsumeRequest,
   encodeConsumeHead,
   encodeConsumeRecord,
+  encodeSelection,
   prependConsumeHead,
 } from "./log_messages.ts";
 import { methodPath } from "./protobuf.ts";
@@ -138,12 +144,26 @@ function sendBatch(
   response: FetchResponse,
   { buffers }: ServerCall,
 ): boolean {
+  if (response.selection !== undefined) {
+    return sink.send(encodeFiltered(response, response.selection));
+  }
   const { buffer } = response.batch;
   const start = prependFields(response);
   if (response.isPooled) {
     buffers?.lend(buffer.subarray(start - PREFIX_SIZE_BYTES));
   }
   return sink.sendWithHeadroom(buffer, start);
+}
+
+function encodeFiltered(
+  { batch, nextOffset, logId }: FetchResponse,
+  selection: Selection,
+): Uint8Array {
+  return concatBytes([
+    encodeConsumeHead({ ...batch, nextOffset, logId }),
+    batchRecords(batch),
+    encodeSelection(selection),
+  ]);
 }
 
 /**

@@ -145,6 +145,8 @@ export interface FetchRequest {
   readonly appendTimes?: AppendTimes;
   /** The ID that the log must have. If it is undefined, any log is accepted. */
   readonly logId?: number | undefined;
+  /** If set, a stream of batches returns only the records with this key. */
+  readonly key?: Uint8Array | undefined;
 }
 
 /** Consecutive records in their stored encoding. */
@@ -174,4 +176,16 @@ export interface FetchResponse {
   readonly logId: number | undefined;
   /** Whether the buffer is from `Call.buffers`, to which the adapter must return it. */
   readonly isPooled?: boolean;
+  /** Set if the request has a key. The batch then has gaps, and no headroom. */
+  readonly selection?: Selection;
+}
+
+/** The result of filtering the records from a batch's `baseOffset` on. */
+export interface Selection {
+  /** The offset of each record of the batch, minus `baseOffset`. */
+  readonly offsetDeltas: readonly number[];
+  /** The offset after the last record that was examined. */
+  readonly resumeOffset: number;
+  /** The size of the records that were read to produce the batch. */
+  readonly scannedBytes: number;
 }

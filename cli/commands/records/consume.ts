@@ -205,6 +205,9 @@ async function consume(command: ConsumeCommand): Promise<void> {
         reconnectTimeoutMs: readReconnectTimeoutMs(command),
         consistency: options.consistency,
         appendTimes: printer.appendTimes,
+        // --until stops at the first later record of any key, so it needs all of them.
+        ...(options.key !== undefined && options.until === undefined &&
+          { key: options.key }),
         signal: stop.signal,
       });
       for await (const batch of batches) {

@@ -96,12 +96,13 @@ export class Printer {
 
   *#selectedRecords(
     cursor: RecordCursor,
-    { baseOffset, appendTimeMs }: ConsumeBatch,
+    { baseOffset, appendTimeMs, offsetDeltas }: ConsumeBatch,
   ) {
     const { bytes } = cursor;
-    let offset = baseOffset - 1;
+    let index = -1;
     for (let steps; (steps = this.#advance(cursor)) > 0;) {
-      offset += steps;
+      index += steps;
+      const offset = baseOffset + (offsetDeltas?.[index] ?? index);
       const key = bytes.subarray(cursor.keyStart, cursor.keyEnd);
       const value = bytes.subarray(cursor.valueStart, cursor.valueEnd);
       yield { offset, appendTimeMs, key, value };

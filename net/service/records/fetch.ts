@@ -51,6 +51,7 @@ export async function fetchBatch(
   call: Call,
   request: FetchRequest,
 ): Promise<FetchResponse> {
+  if (request.key !== undefined) throw keyFilterError();
   const requiredEndOffset = request.offset + 1;
   const { log } = await openForReading(node, call, {
     request,
@@ -178,6 +179,14 @@ export function readBatch(
     buffers: request.buffers,
     appendTimes,
   });
+}
+
+/** Returns the error for a key in a request that cannot report skipped records. */
+export function keyFilterError(): ProglogError {
+  return new ProglogError(
+    "invalid_argument",
+    "Cannot filter by key: use ConsumeStream, and set batch_bytes_max",
+  );
 }
 
 function outOfRangeError(log: ServedLog, from: Offset): ProglogError {

@@ -5,6 +5,7 @@
  */
 import { ProglogError } from "../../../core/errors.ts";
 import { type Offset, offset } from "../../../core/ids.ts";
+import type { Group } from "../group.ts";
 import type { Node } from "../node.ts";
 import { ReadAccess } from "../read_access.ts";
 import type { ServedLog } from "../replica.ts";
@@ -16,6 +17,7 @@ import type {
   Sink,
 } from "../types.ts";
 import {
+  keyFilterError,
   NO_END,
   openForReading,
   type ReadableLog,
@@ -24,6 +26,7 @@ import {
   resolveStart,
   toResponse,
 } from "./fetch.ts";
+import { filterChunk } from "./filter_chunk.ts";
 import { emptyBatch, splitBatch, splitRecords } from "./record_batch.ts";
 
 /**
@@ -40,6 +43,7 @@ export interface FetchChannel {
 
 /** The state of one open stream. */
 interface StreamState extends FetchChannel {
+  readonly group: Group;
   readonly log: ServedLog;
   readonly call: Call;
   readonly waiter: AppendWaiter;
@@ -52,6 +56,9 @@ export async function fetchStream(
   call: Call,
   { request, sink }: FetchChannel,
 ): Promise<void> {
+  if (request.key !== undefined && request.batchBytesMax === 0) {
+    throw keyFilterError();
+  }
   const requiredEndOffset = request.offset;
   const readableLog = await openForReading(node, call, {
     request,
@@ -61,6 +68,7 @@ export async function fetchStream(
   const access = new ReadAccess(readableLog.group, readableLog.name, call);
   try {
     await sendRecords({
+      group: readableLog.group,
       log: readableLog.log,
       request,
       sink,
@@ -81,6 +89,11 @@ async function sendRecords(stream: StreamState): Promise<void> {
   );
   const end = request.stopsAtEnd ? log.nextOffset : NO_END;
   const bytesMax = Math.max(batchBytesMax, CHUNK_BYTES_MIN);
+  const { key } = request;
+  // The first selected record needs its own time, wherever it is in the chunk.
+  const appendTimes = key === undefined
+    ? request.appendTimes ?? "first"
+    : "all";
   let from = resolveStart(log, request);
   // A reader of batches learns its position even if there are no records yet.
   let needsPosition = batchBytesMax > 0;
@@ -92,7 +105,7 @@ async function sendRecords(stream: StreamState): Promise<void> {
       (bytesMax) => {
         access.check();
         return readBatch(log, {
-          ...request,
+          appendTimes,
           bytesMax,
           from,
           end,
@@ -108,7 +121,8 @@ async function sendRecords(stream: StreamState): Promise<void> {
       continue;
     }
     needsPosition = false;
-    await sendChunk(stream, chunk, batchBytesMax);
+    if (key === undefined) await sendChunk(stream, chunk, batchBytesMax);
+    else await sendFiltered(stream, chunk, key);
     from = offset(chunk.baseOffset + chunk.count);
   }
 }
@@ -133,7 +147,22 @@ async function sendChunk(
 }
 
 /**
- * Waits until a sink has capacity. It loops because streams that wake together
+ * Sends the records of a chunk that have a key, and returns its buffer to the pool. */
+async function sendFiltered(
+  { group, log, request, sink, call }: StreamState,
+  chunk: RecordBatch,
+  key: Uint8Array,
+): Promise<void> {
+  for (const { batch, selection } of filterChunk(chunk, key, request)) {
+    const response = { ...toResponse(log, batch), selection };
+    if (!sink.send(response)) await waitForCapacity(sink);
+  }
+  call.buffers?.giveBack(chunk.buffer.buffer);
+  // Responses without records cause no back-pressure, which otherwise ends the turn.
+  await group.consumers.timeSlicer.yieldIfDue();
+}
+
+/** Waits until a sink has capacity. It loops because streams that wake together
  * compete for the same capacity.
  */
 export async function waitForCapacity(sink: Sink<never>): Promise<void> {

@@ -70,9 +70,9 @@ export function recordOperations(dispatcher: Dispatcher): RecordOperations {
   };
 }
 
-/** Returns the size of the records in a response. */
-export function fetchedBytes({ batch }: FetchResponse): number {
-  return batch.buffer.length - batch.recordsStart;
+/** Returns the size of the records that were read for a response. */
+export function fetchedBytes({ batch, selection }: FetchResponse): number {
+  return selection?.scannedBytes ?? batch.buffer.length - batch.recordsStart;
 }
 
 function produceBytes({ encoded, records }: ProduceRequest): number {

@@ -1,0 +1,69 @@
+/** Turns the records that a stream has read into the responses of a key filter. */
+import { selectByKey } from "../../../core/log/key_filter.ts";
+import type { FetchRequest, RecordBatch, Selection } from "../types.ts";
+import { batchRecords } from "./record_batch.ts";
+import { skipRecords } from "../../../core/log/record_walk.ts";
+
+/** The selected records of a range of offsets. `baseOffset` is the start of the range. */
+export interface FilteredBatch {
+  readonly batch: RecordBatch;
+  readonly selection: Selection;
+}
+
+/**
+ * Yields batches that together cover all offsets of a chunk. There is one batch, unless
+ * the request needs exact append times: then there is one for each time that has a
+ * selected record. The chunk must have been read with all append times.
+ */
+export function* filterChunk(
+  chunk: RecordBatch,
+  key: Uint8Array,
+  { appendTimes }: Pick<FetchRequest, "appendTimes">,
+): Generator<FilteredBatch> {
+  const scanned = batchRecords(chunk);
+  const { records, offsetDeltas } = selectByKey(scanned, key);
+  const times = appendTimesAt(chunk, offsetDeltas);
+  let [first, position, startDelta] = [0, 0, 0];
+  do {
+    let end = appendTimes === "all" ? first : offsetDeltas.length;
+    while (end < offsetDeltas.length && times[end] === times[first]) end++;
+    const endPosition = skipRecords(records, position, end - first);
+    const endDelta = offsetDeltas[end] ?? chunk.count;
+    yield {
+      batch: {
+        baseOffset: chunk.baseOffset + startDelta,
+        count: end - first,
+        appendTimeMs: times[first] ?? 0,
+        buffer: records.subarray(position, endPosition),
+        recordsStart: 0,
+      },
+      selection: {
+        offsetDeltas: offsetDeltas.slice(first, end).map((delta) =>
+          delta - startDelta
+        ),
+        resumeOffset: chunk.baseOffset + endDelta,
+        scannedBytes: first === 0 ? scanned.length : 0,
+      },
+    };
+    [first, position, startDelta] = [end, endPosition, endDelta];
+  } while (first < offsetDeltas.length);
+}
+
+/** Returns the append times of the records at the given ascending indexes of a batch. */
+function appendTimesAt(
+  { appendTimeMs, laterTimes = [] }: RecordBatch,
+  indexes: readonly number[],
+): number[] {
+  let timeMs = appendTimeMs;
+  let next = 0;
+  return indexes.map((index) => {
+    for (
+      ;
+      next < laterTimes.length && laterTimes[next]!.first <= index;
+      next++
+    ) {
+      timeMs = laterTimes[next]!.appendTimeMs;
+    }
+    return timeMs;
+  });
+}

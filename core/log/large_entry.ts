@@ -145,7 +145,13 @@ export class LargeEntry {
     const sizeBytes = headroomBytes + end - from;
     const bytes = buffers?.take(sizeBytes) ?? new Uint8Array(sizeBytes);
     const chunkBytes = bytes.subarray(headroomBytes);
-    const length = file.readAt(chunkBytes, this.position + from);
+    let length: number;
+    try {
+      length = file.readAt(chunkBytes, this.position + from);
+    } catch (error) {
+      buffers?.giveBack(bytes.buffer);
+      throw error;
+    }
     if (
       length !== chunkBytes.length || !this.#verifyChunks(chunkBytes, chunk)
     ) {

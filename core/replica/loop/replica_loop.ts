@@ -38,13 +38,6 @@ interface QueuedCall {
   readonly reject: (reason: Error) => void;
 }
 
-/**
- * The commit latency below which only one batch is kept in flight. Requests
- * that arrive meanwhile share the next batch, which reduces the work on every
- * node. With a higher latency, batches are pipelined.
- */
-const PIPELINING_THRESHOLD_MS = 10;
-
 /** The options for constructing a `ReplicaLoop`. */
 export interface LoopOptions {
   readonly options: ReplicaEnvironment & { readonly memory: NodeMemory };
@@ -279,9 +272,10 @@ export class ReplicaLoop {
 
   /**
    * Submits queued entries to Raft. While an entry is in flight, only full
-   * batches are submitted; the others keep collecting requests. While several
-   * logs are being written, entries beyond `SHARED_SYNC_BYTES_MAX` wait for the
-   * next sync.
+   * batches are submitted; the others keep collecting requests. An entry is in
+   * flight until it is committed or, with pipelining, until this node has synced
+   * it. While several logs are being written, entries beyond
+   * `SHARED_SYNC_BYTES_MAX` wait for the next sync.
    */
   #propose(): void {
     const { requests: { proposals }, worker, pendingEntries } = this.#parts;
@@ -292,7 +286,7 @@ export class ReplicaLoop {
       this.#proposedBytes = 0;
     }
     const isInFlight = worker.syncer.isRunning ||
-      (proposals.lastCommitMs < PIPELINING_THRESHOLD_MS &&
+      (!proposals.pipelining.isEnabled &&
         pendingEntries.lastIndex > pendingEntries.applied.index);
     while (true) {
       const next = proposals.nextEntry;

@@ -35,6 +35,7 @@ import type { PendingEntries } from "../stored/pending_entries.ts";
 import type { Leadership, ReplicaOptions } from "../types.ts";
 import { EntryTraces } from "./entry_traces.ts";
 import { LimitChanges } from "./limit_changes.ts";
+import { PipeliningPolicy } from "./pipelining.ts";
 import { NEW_REQUEST, type ProducerCheckResult } from "./producers.ts";
 import { EntryQueue } from "./entry_queue.ts";
 import {
@@ -94,7 +95,7 @@ export class Proposals {
   readonly limitChanges = new LimitChanges();
   /** The distribution of the time from proposing a batch to committing it. */
   readonly commitSeconds = Histogram.ofSeconds();
-  #lastCommitMs = Infinity;
+  readonly pipelining = new PipeliningPolicy();
   /** The total size of the records proposed on this node, per log. */
   readonly proposedBytes = new BytesByLog();
   #pendingCount = 0;
@@ -114,11 +115,6 @@ export class Proposals {
   constructor(parts: ProposalsParts) {
     this.#parts = parts;
     this.traces = new EntryTraces(parts.options.clock);
-  }
-
-  /** The commit latency of the last batch. */
-  get lastCommitMs(): number {
-    return this.#lastCommitMs;
   }
 
   /** The number of requests that have not completed. */
@@ -419,8 +415,9 @@ export class Proposals {
     assert(proposals.usedBytes >= 0, "More bytes left the queue than entered");
     assert(this.#pendingCount >= 0, "A request was completed twice");
     if (outcome === "failed" || !(entry instanceof Batch)) return;
-    this.#lastCommitMs = clock.monotonicMs() - entry.proposedMs;
-    this.commitSeconds.observe(this.#lastCommitMs / 1_000);
+    const commitMs = clock.monotonicMs() - entry.proposedMs;
+    this.pipelining.recordCommit(commitMs);
+    this.commitSeconds.observe(commitMs / 1_000);
     memory.releaseBatch(entry);
   }
 }

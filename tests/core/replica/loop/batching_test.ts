@@ -64,3 +64,41 @@ Deno.test("the commit index is piggybacked on the next append, if there is one",
   assert.deepEqual(received, ["append", "append", "heartbeat"]);
   await world.stopAll();
 });
+
+Deno.test("a leader pipelines one entry per sync if commits are consistently slow", async () => {
+  const world = await ReplicaWorld.create(IDS);
+  const leader = await world.leader();
+  const setSyncMs = (syncMs: number) => {
+    for (const { disk } of world.nodes.values()) {
+      disk.beforeSync = () =>
+        new Promise((resolve) => world.time.after(syncMs, resolve));
+    }
+  };
+  /** Counts the entries written for 10 requests while nothing can commit. */
+  const countUncommitted = async () => {
+    setSyncMs(3);
+    const { lastIndex } = leader.replica.status();
+    world.filter = ({ kind }) => kind !== "append_accepted";
+    const results = [];
+    for (let i = 0; i < 10; i++) {
+      const records = encodeValues(["x"]);
+      results.push(leader.replica.propose({ records, count: 1 }));
+      await world.time.run(0.7);
+    }
+    const count = leader.replica.status().lastIndex - lastIndex;
+    world.filter = () => true;
+    await world.time.settled(Promise.all(results));
+    return count;
+  };
+  const commit = async (count: number, syncMs: number) => {
+    setSyncMs(syncMs);
+    for (let i = 0; i < count; i++) await world.produce(leader, ["x"]);
+  };
+  await commit(70, 3);
+  assert.equal(await countUncommitted(), 3);
+  // A single fast commit shows that the disks and the network are not slow.
+  await commit(5, 0);
+  await commit(40, 3);
+  assert.equal(await countUncommitted(), 1);
+  await world.stopAll();
+});

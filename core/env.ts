@@ -92,6 +92,12 @@ export interface Disk {
    * Infinity if the file system reports no size.
    */
   freeBytes(path: string): number;
+  /**
+   * Reports whether the file system of `path` is known to overwrite data in
+   * place, so that syncing an overwrite is cheaper than syncing an append.
+   * Without this method, it is assumed not to.
+   */
+  overwritesInPlace?(path: string): boolean;
 }
 
 /** A disk on which space can be reserved. */

@@ -197,6 +197,9 @@ export class NonBlockingDisk implements Disk {
   freeBytes(path: string): number {
     return this.#disk.freeBytes(path);
   }
+  overwritesInPlace(path: string): boolean {
+    return this.#disk.overwritesInPlace?.(path) ?? false;
+  }
 }
 
 /** An open file of a `NonBlockingDisk`. */

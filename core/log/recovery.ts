@@ -17,6 +17,8 @@
  *    acknowledged, and the log is truncated there.
  * 4. Entries not proven durable are rewritten and synced, because after a
  *    failed fsync the page cache may hold bytes that never reached the device.
+ * 5. Padding (see padding.ts) after the last entry is damage under rule 3, but
+ *    its truncation is not reported. In earlier segments it is removed first.
  */
 import type { Disk, DiskFile, Random } from "../env.ts";
 import { LOG_START, type LogIndex } from "../ids.ts";
@@ -29,12 +31,14 @@ import {
   type UnprovenEntry,
 } from "./recovery_scan.ts";
 import { removeUnfinishedRepairs } from "./segment_repair.ts";
+import { findPaddingStart } from "./padding.ts";
 import { finishReset } from "./reset.ts";
 import type { ActiveSegment, SegmentInfo } from "./segment.ts";
 import {
   createSegment,
   findSegments,
   type FoundSegment,
+  removeLeftoverPadding,
   removeSegment,
   repairHeaders,
 } from "./segment_files.ts";
@@ -47,7 +51,10 @@ import { findIntactEntries } from "./intact_entries.ts";
  * released API.
  */
 export interface RecoveryReport {
-  /** The size of the torn tail that was truncated, or 0 if there was none. */
+  /**
+   * The size of the torn tail that was truncated, excluding padding, or 0 if
+   * there was none.
+   */
   readonly cutBytes: number;
   /** Where and why the log was truncated, if it was. */
   readonly cut: {
@@ -103,6 +110,7 @@ export async function recoverSegments(
   removeUnfinishedRepairs(disk, directory);
   const segments = findSegments(disk, directory);
   const mendedHeaders = await repairHeaders(disk, segments);
+  await removeLeftoverPadding(disk, segments);
   const provenIndex = Math.max(
     context.durableIndexMin,
     findDurableIndex(disk, directory, segments),
@@ -319,12 +327,18 @@ async function truncateTornTail(
   const segmentsToRemove = segments.slice(
     damage.segmentNumber + (keepsFile ? 1 : 0),
   );
-  let cutBytes = keepsFile ? damagedSegment.sizeBytes - damage.position : 0;
+  const tail = { from: damage.position, end: damagedSegment.sizeBytes };
+  let cutBytes = keepsFile && active !== undefined
+    ? findPaddingStart(active.file, tail) - tail.from
+    : 0;
   for (const segment of segmentsToRemove.toReversed()) {
     cutBytes += segment.sizeBytes;
     await removeSegment(disk, directory, segment.firstIndex);
   }
   if (keepsFile) active?.file.truncate(damage.position);
+  if (cutBytes === 0 && segmentsToRemove.length === 0) {
+    return { cut: undefined, cutBytes };
+  }
   const { position, reason } = damage;
   return { cut: { file: damagedSegment.path, position, reason }, cutBytes };
 }

@@ -7,6 +7,7 @@ import { scanSegment } from "./damage_scan.ts";
 import { readTolerant } from "./tolerant_read.ts";
 import { listLogFiles, logFilePath } from "./file_names.ts";
 import { damagedRangeError } from "./log_errors.ts";
+import { isLeftoverPadding } from "./padding.ts";
 import { ActiveSegment, type SegmentInfo } from "./segment.ts";
 import {
   ANY_HEADER_BYTES_MAX,
@@ -24,7 +25,13 @@ import {
 export interface FoundSegment {
   readonly firstIndex: LogIndex;
   readonly path: string;
+  /** The size of the file, excluding any leftover padding. */
   readonly sizeBytes: number;
+  /**
+   * Whether the file still has padding although the next segment exists. A
+   * power loss during a roll can cause this.
+   */
+  readonly hasLeftoverPadding: boolean;
   /**
    * The header, or undefined if it is damaged and the next segment's header has
    * no backup copy of it.
@@ -50,6 +57,7 @@ export function findSegments(disk: Disk, directory: string): FoundSegment[] {
         firstIndex,
         path,
         sizeBytes,
+        hasLeftoverPadding: false,
         header: matchesName ? header : undefined,
         isHeaderDamaged: !matchesName,
       };
@@ -64,8 +72,48 @@ export function findSegments(disk: Disk, directory: string): FoundSegment[] {
         next: segments[i + 1],
       });
     if (header === undefined) throwIfOtherVersion(disk, segment.path);
-    return { ...segment, header };
+    const next = segments[i + 1]?.header;
+    return excludeLeftoverPadding(disk, { ...segment, header }, next);
   });
+}
+
+/**
+ * Reduces a segment's size to the one in the next segment's header, if only
+ * padding lies beyond it.
+ */
+function excludeLeftoverPadding(
+  disk: Disk,
+  segment: FoundSegment,
+  next: SegmentHeader | undefined,
+): FoundSegment {
+  if (next?.previousFirstIndex !== segment.firstIndex) return segment;
+  const excess = { from: next.previousSizeBytes, end: segment.sizeBytes };
+  if (excess.end <= excess.from) return segment;
+  const file = disk.open(segment.path, "existing");
+  try {
+    return isLeftoverPadding(file, excess)
+      ? { ...segment, sizeBytes: excess.from, hasLeftoverPadding: true }
+      : segment;
+  } finally {
+    file.close();
+  }
+}
+
+/** Durably truncates the leftover padding that `findSegments` found. */
+export async function removeLeftoverPadding(
+  disk: Disk,
+  segments: readonly FoundSegment[],
+): Promise<void> {
+  for (const { path, sizeBytes, hasLeftoverPadding } of segments) {
+    if (!hasLeftoverPadding) continue;
+    const file = disk.open(path, "existing");
+    try {
+      file.truncate(sizeBytes);
+      await file.sync();
+    } finally {
+      file.close();
+    }
+  }
 }
 
 /**

@@ -8,6 +8,7 @@ import { ProglogError } from "../errors.ts";
 import { type Entry, toEntry } from "./entry.ts";
 import { EntryScanner } from "./entry_scanner.ts";
 import { describeFault } from "./log_errors.ts";
+import { findPaddingStart } from "./padding.ts";
 import { checkRecords } from "./record_walk.ts";
 import { findSegments, type FoundSegment } from "./segment_files.ts";
 import { SEGMENT_HEADER_BYTES, type SegmentHeader } from "./segment_header.ts";
@@ -58,13 +59,16 @@ export function* walkLog(
   const segments = allSegments.slice(Math.max(0, firstSegmentNumber));
   let previousEnd: LogPoint | undefined = undefined;
   for (const segment of segments) {
-    previousEnd = yield* walkSegment(disk, segment, previousEnd);
+    const isLast = segment === segments.at(-1);
+    previousEnd = yield* walkSegment(disk, { ...segment, isLast }, previousEnd);
   }
 }
 
 function* walkSegment(
   disk: Disk,
-  { path, header, sizeBytes, isHeaderDamaged }: FoundSegment,
+  { path, header, sizeBytes, isHeaderDamaged, isLast }: FoundSegment & {
+    readonly isLast: boolean;
+  },
   previousEnd: LogPoint | undefined,
 ): Generator<LogFinding, LogPoint | undefined> {
   const file = path;
@@ -83,19 +87,24 @@ function* walkSegment(
       `it starts after index ${start.index}, but the previous segment ends at ${previousEnd.index}`;
     yield { kind: "damage", file, position: 0, reason };
   }
-  return yield* walkEntries(disk, { path, header, sizeBytes });
+  return yield* walkEntries(disk, { path, header, sizeBytes, isLast });
 }
 
 function* walkEntries(
   disk: Disk,
-  { path, header, sizeBytes }: {
+  { path, header, sizeBytes, isLast }: {
     readonly path: string;
     readonly header: SegmentHeader;
     readonly sizeBytes: number;
+    readonly isLast: boolean;
   },
 ): Generator<LogFinding, LogPoint | undefined> {
   const file = disk.open(path, "existing");
   try {
+    // Find the padding first, because a running agent keeps overwriting it.
+    const paddingStart = isLast
+      ? findPaddingStart(file, { from: SEGMENT_HEADER_BYTES, end: sizeBytes })
+      : sizeBytes;
     const scanner = new EntryScanner(file, {
       salt: header.salt,
       from: SEGMENT_HEADER_BYTES,
@@ -103,6 +112,7 @@ function* walkEntries(
       after: header.start,
     });
     while (true) {
+      if (scanner.position >= paddingStart) return scanner.point;
       const step = scanner.next();
       if (step.kind === "end") return scanner.point;
       const { position } = step;

@@ -43,6 +43,8 @@ export class MemoryDisk implements AllocatingDisk {
    * Whether overwrites and truncations need free space, as on btrfs and ZFS.
    */
   copiesOnWrite = false;
+  /** Whether the disk reports in-place overwrites, so that logs are padded. */
+  allowsPadding = false;
   /** The operation that brings `operationCount` to this value fails. */
   failOperation = Infinity;
   /** Total number of bytes read from files. */
@@ -182,6 +184,10 @@ export class MemoryDisk implements AllocatingDisk {
     return this.capacityBytes - this.#usedBytes();
   }
 
+  overwritesInPlace(_path: string): boolean {
+    return this.allowsPadding && !this.copiesOnWrite;
+  }
+
   /** Sets the capacity so that `bytes` are free. */
   setFreeBytes(bytes: number): void {
     this.capacityBytes = this.#usedBytes() + bytes;
@@ -257,6 +263,7 @@ export class MemoryDisk implements AllocatingDisk {
    */
   clone(): MemoryDisk {
     const copy = new MemoryDisk();
+    copy.allowsPadding = this.allowsPadding;
     for (const directory of this.#directories) {
       copy.#directories.add(directory);
       copy.#durableDirectories.add(directory);

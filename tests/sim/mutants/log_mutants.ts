@@ -6,7 +6,39 @@ const TRUNCATE_CRASH: TestKiller = {
   file: "tests/core/log/truncate_crash_test.ts",
 };
 
+const PADDING: TestKiller = {
+  kind: "test",
+  file: "tests/core/log/padding_test.ts",
+};
+
 export const LOG_MUTANTS: readonly Mutant[] = [
+  {
+    name: "sealed_segment_keeps_padding",
+    edits: [{
+      file: "core/log/log_writer.ts",
+      find: "    this.removePadding();\n",
+      replace: "",
+    }],
+    killers: [PADDING],
+  },
+  {
+    name: "padding_written_during_truncation",
+    edits: [{
+      file: "core/log/log_writer.ts",
+      find: "this.#unsyncedBytes > 0 && ",
+      replace: "",
+    }],
+    killers: [PADDING],
+  },
+  {
+    name: "any_excess_counts_as_padding",
+    edits: [{
+      file: "core/log/padding.ts",
+      find: "byte === PADDING_BYTE || byte === 0",
+      replace: "byte >= 0",
+    }],
+    killers: [PADDING],
+  },
   {
     name: "directory_names_not_synced",
     edits: [{

@@ -185,6 +185,7 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
       section: this.commands.section,
       reserveBytes: this.#localFaults.reserveBytes,
     });
+    node.disk.allowsPadding = this.#options.seed % 2 === 0;
     this.nodes.set(id, node);
     this.addHost(clockSkew, {
       name: id,

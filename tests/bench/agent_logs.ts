@@ -3,6 +3,7 @@
  * Measures the throughput of one client with 256 requests in flight, spread
  * over 1 to 1,000 logs on real agents with mutual TLS.
  */
+import assert from "node:assert/strict";
 import { createClient, RecordBuilder } from "../../net/client/mod.ts";
 import { Cluster } from "../e2e/support/cluster.ts";
 import { Workspace } from "../e2e/support/process.ts";
@@ -42,6 +43,7 @@ export function benchAgents(nodes: number, seconds: number): Promise<void> {
     const builder = new RecordBuilder();
     builder.add({ value: new Uint8Array(128).fill(0x61) });
     const batch = builder.take();
+    let acknowledged = 0;
     const rateOver = async (logs: number) => {
       const endMs = performance.now() + seconds * 1_000;
       let count = 0;
@@ -51,6 +53,7 @@ export function benchAgents(nodes: number, seconds: number): Promise<void> {
           count += 1;
         }
       });
+      acknowledged += count;
       return count / seconds;
     };
     await rateOver(1);
@@ -60,6 +63,9 @@ export function benchAgents(nodes: number, seconds: number): Promise<void> {
         sums.set(logs, (sums.get(logs) ?? 0) + await rateOver(logs));
       }
     }
+    let stored = 0;
+    for await (const log of client.logs.list()) stored += log.nextOffset;
+    assert.equal(stored, acknowledged, "records stored");
     console.log(
       `${nodes} agent(s), mutual TLS: ${CREATED_COUNT} logs created in ${
         (tookMs / 1_000).toFixed(1)

@@ -4,9 +4,9 @@
  * throughput, latency, failover, catch-up and idle CPU use.
  *
  * Usage: `deno task bench:cluster [--quick] [NAME...]`, where the names are the
- * keys of `FIGURES`. "consume" reads the records that "stream" writes.
+ * keys of `BENCHMARKS`. "consume" reads the records that "stream" writes.
  */
-import { parseLoad } from "./load_json.ts";
+import { type Latency, type Load, runJson, runLoad } from "./cli_load.ts";
 import { readFileSync } from "node:fs";
 import { Cluster } from "../e2e/support/cluster.ts";
 import { until, Workspace } from "../e2e/support/process.ts";
@@ -34,18 +34,6 @@ const CATCH_UP_MAX_MS = 120_000;
 const IDLE_SECONDS = 20;
 const TICKS_PER_SECOND = 100;
 
-interface LoadJson {
-  readonly recordsPerSecond: number;
-  readonly megabytesPerSecond: number;
-  readonly latency?: Latency;
-  readonly acknowledged?: Latency;
-}
-
-interface Latency {
-  readonly p50Ms: number;
-  readonly p99Ms: number;
-}
-
 const BENCHMARKS: Record<string, (cluster: Cluster) => Promise<void>> = {
   unary: (cluster) =>
     benchLoad(cluster, "unary Produce 128 B, 64 in flight, three nodes", [
@@ -64,11 +52,11 @@ const BENCHMARKS: Record<string, (cluster: Cluster) => Promise<void>> = {
       "--records",
       small,
     ]);
-    const size = ["--size", "1KiB", "--records", large];
     await benchLoad(cluster, "ProduceStream 1 KiB, three nodes", [
       "stream",
-      ...size,
-    ]);
+      "--records",
+      large,
+    ], { sizeBytes: 1024 });
   },
   consume: async (cluster) => {
     const records = isQuick ? "300000" : "1500000";
@@ -77,7 +65,7 @@ const BENCHMARKS: Record<string, (cluster: Cluster) => Promise<void>> = {
       "consume",
       "--records",
       records,
-    ], cluster.agent(follower).address);
+    ], { connection: cluster.agent(follower).address });
   },
   latency: (cluster) =>
     benchLoad(cluster, "produce to live consumer, 1,000/s, three nodes", [
@@ -100,11 +88,16 @@ async function benchLoad(
   cluster: Cluster,
   name: string,
   args: readonly string[],
-  addresses = cluster.addresses,
+  { connection = cluster.addresses, sizeBytes }: {
+    readonly connection?: readonly string[];
+    readonly sizeBytes?: number;
+  } = {},
 ): Promise<void> {
-  const runs: LoadJson[] = [];
+  const runs: Load[] = [];
   for (let n = 0; n < RUNS; n++) {
-    runs.push(await runBench(cluster, args, addresses));
+    runs.push(
+      await runLoad(cluster.workspace, { args, connection, sizeBytes }),
+    );
   }
   if (name.includes("1 KiB")) {
     record(name, "MB/s", runs.map((run) => run.megabytesPerSecond));
@@ -125,19 +118,6 @@ async function benchLoad(
       rates.join(", ")
     })  ${middle?.megabytesPerSecond.toFixed(1)} MB/s${times}`,
   );
-}
-
-async function runBench(
-  cluster: Cluster,
-  args: readonly string[],
-  addresses: readonly string[],
-): Promise<LoadJson> {
-  const { code, stdout, stderr } = await cluster.workspace.run(
-    ["bench", ...args, "--json", ...addresses],
-    { env: { PROGLOG_LOG: "default", PROGLOG_YES: "true" } },
-  );
-  if (code !== 0) throw new Error(stderr);
-  return parseLoad(stdout);
 }
 
 /** Measures the CPU use of each idle agent. */
@@ -163,11 +143,10 @@ async function benchFailover(cluster: Cluster): Promise<void> {
   const gapsMs: number[] = [];
   for (let n = 0; n < FAILOVERS; n++) {
     const leader = await cluster.leader();
-    const running = runBench(
-      cluster,
-      ["failover", "--timeout", "20s"],
-      cluster.addresses,
-    ) as Promise<unknown> as Promise<{ readonly gapMs: number }>;
+    const running = runJson<{ readonly gapMs: number }>(
+      cluster.workspace,
+      ["bench", "failover", "--timeout", "20s", ...cluster.addresses],
+    );
     await new Promise((resolve) => setTimeout(resolve, 1_500));
     await cluster.agent(leader).stop("SIGKILL");
     gapsMs.push(Math.round((await running).gapMs));
@@ -192,12 +171,19 @@ async function benchCatchUp(cluster: Cluster): Promise<void> {
   await cluster.agent(name).stop("SIGKILL");
   const survivors = cluster.others(name)
     .flatMap((other) => cluster.agent(other).address);
-  const records = ["--size", "1KiB", "--records", `${CATCH_UP_RECORDS}`];
-  await runBench(cluster, ["stream", ...records], survivors);
-  const writes = ["latency", "--rate", "1000", "--duration"];
-  const undisturbed = await runBench(cluster, [...writes, "8s"], survivors);
+  await runLoad(cluster.workspace, {
+    args: ["stream", "--records", `${CATCH_UP_RECORDS}`],
+    connection: survivors,
+    sizeBytes: 1024,
+  });
+  const write = () =>
+    runLoad(cluster.workspace, {
+      args: ["latency", "--rate", "1000", "--duration", "8s"],
+      connection: survivors,
+    });
+  const undisturbed = await write();
   const startedMs = performance.now();
-  const disturbed = runBench(cluster, [...writes, "8s"], survivors);
+  const disturbed = write();
   await cluster.launch(name);
   await until("the follower has caught up", async () => {
     const leader = await cluster.logStatus(await cluster.leader());
@@ -224,7 +210,7 @@ async function benchCatchUp(cluster: Cluster): Promise<void> {
   ]);
 }
 
-function ackLatency({ acknowledged }: LoadJson): Latency {
+function ackLatency({ acknowledged }: Load): Latency {
   if (acknowledged === undefined) throw new Error("The result has no latency");
   return acknowledged;
 }

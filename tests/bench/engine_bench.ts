@@ -7,6 +7,7 @@
  * `--open-gib` sets the size of the log to open, and defaults to 1.
  */
 
+import assert from "node:assert/strict";
 import * as os from "node:os";
 import process from "node:process";
 import { DEFAULT_LOG_ID, logIndex, offset, term } from "../../core/ids.ts";
@@ -108,6 +109,8 @@ async function benchAppendEach(): Promise<void> {
     await log.sync();
   }
   const seconds = (performance.now() - start) / 1_000;
+  assert.equal(log.lastIndex, entries, "entries appended");
+  assert.ok(log.sizeBytes >= entries * batch.length, "bytes appended");
   report("append+sync, 1 entry per sync", {
     records: entries * RECORDS_PER_ENTRY,
     bytes: log.sizeBytes,
@@ -135,6 +138,8 @@ function benchRead(
     next = offset(next + run.count);
   }
   const seconds = (performance.now() - start) / 1_000;
+  assert.equal(next, APPEND_ENTRIES * RECORDS_PER_ENTRY, "records read");
+  assert.equal(bytes, APPEND_ENTRIES * batch.length, "bytes read");
   report(name, { records: next, bytes, seconds });
 }
 
@@ -147,6 +152,7 @@ function benchWalk(): void {
     if (check.ok) records += check.count;
   }
   const seconds = (performance.now() - start) / 1_000;
+  assert.equal(records, rounds * RECORDS_PER_ENTRY, "records checked");
   report("check records", { records, bytes: rounds * batch.length, seconds });
 }
 

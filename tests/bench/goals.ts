@@ -1,155 +1,160 @@
+// deno-lint-ignore-file no-console
 /**
- * Defines the rows of the table in docs/performance.md and the goal for each. Goals
- * appear only in the tables that are printed to the terminal.
+ * Measures the performance goals, and prints whether each is met: `deno task
+ * bench:goals [--out FILE] [--rounds N] [--scale X] [ROW...]`. A missed goal does
+ * not change the exit code; a failed row does.
  */
+import {
+  type ContenderName,
+  contendersOf,
+  PEER_ROWS,
+  type RowName,
+} from "./compare/peer_rows.ts";
+import {
+  buildCurrent,
+  measurementName,
+  type Metric,
+  parseOptions,
+  Runner,
+} from "./compare/runner.ts";
+import {
+  findMeasurement,
+  formatMeasurement,
+  formatRatios,
+  median,
+  ratios,
+  type Results,
+} from "./results.ts";
+import { withRig } from "./rig/rig.ts";
 
-/**
- * A target for a measurement: an absolute bound, or a ratio to another system.
- */
-export type Goal =
-  | { readonly kind: "at_least" | "at_most"; readonly value: number }
-  /**
-   * At least `factor` times as good as `peer` in the same row, or in the row
-   * `name`.
-   */
-  | {
-    readonly kind: "times";
-    readonly factor: number;
-    readonly peer: string;
-    readonly name?: string;
-  };
-
-/** One row of a results table. */
-export interface TableRow {
-  /** The name under which the measurement is recorded. */
-  readonly name: string;
-  /** The label in the table. Defaults to `name`. */
-  readonly label?: string;
-  readonly goals: readonly Goal[];
-  /** Which run to report. Defaults to the median. */
-  readonly statistic?: "worst";
+/** A bound on a value, or on its ratio to the value of another contender. */
+interface Goal {
+  readonly row: RowName;
+  readonly label: string;
+  readonly metric: Metric;
+  /** Defaults to proglog. */
+  readonly subject?: ContenderName;
+  readonly relativeTo?: ContenderName;
+  readonly bound: readonly ["at least" | "at most", number];
 }
 
-/** The rows that share one setup. */
-export interface Section {
-  /** The cluster size and client, shown in the first column. */
-  readonly title: string;
-  readonly rows: readonly TableRow[];
-}
+const GOALS: readonly Goal[] = [{
+  row: "cloud-many",
+  label: "64 HTTP writers, cloud, against gRPC",
+  metric: "records_per_s",
+  subject: "proglog over HTTP",
+  relativeTo: "proglog",
+  bound: ["at least", 0.5],
+}, {
+  row: "cloud-many",
+  label: "64 writes in flight, cloud, against NATS",
+  metric: "records_per_s",
+  relativeTo: "NATS",
+  bound: ["at least", 1.3],
+}, {
+  row: "fan-out",
+  label: "CPU per SSE delivery, 1,000 readers, against gRPC",
+  metric: "cpu_us_per_record",
+  subject: "proglog over HTTP",
+  relativeTo: "proglog",
+  bound: ["at most", 2],
+}, {
+  row: "volume",
+  label: "one write in flight, slow volume, against NATS",
+  metric: "records_per_s",
+  relativeTo: "NATS",
+  bound: ["at least", 2],
+}, {
+  row: "huge",
+  label: "stream of 1 MiB records, against NATS",
+  metric: "megabytes_per_s",
+  relativeTo: "NATS",
+  bound: ["at least", 0.9],
+}, {
+  row: "huge",
+  label: "stream of 1 MiB records, peak memory",
+  metric: "peak_memory_in_mb",
+  bound: ["at most", 250],
+}, {
+  row: "cold",
+  label: "writer's p99 with a cold reader, against without",
+  metric: "p99_ms",
+  subject: "proglog with a reader",
+  relativeTo: "proglog",
+  bound: ["at most", 4],
+}, {
+  row: "cold",
+  label: "elections with a cold reader, worst burst",
+  metric: "elections",
+  subject: "proglog with a reader",
+  bound: ["at most", 0],
+}, {
+  row: "many-logs",
+  label: "read one of 10,000 logs, 5 million records, CPU",
+  metric: "cpu_ms",
+  bound: ["at most", 30],
+}, {
+  row: "many-logs",
+  label: "read one of 10,000 logs, peak memory",
+  metric: "peak_memory_in_mb",
+  bound: ["at most", 300],
+}, {
+  row: "many-logs-50m",
+  label: "read one of 10,000 logs, 50 million records, CPU",
+  metric: "cpu_ms",
+  bound: ["at most", 300],
+}];
 
-const UNARY_ROUND_ROBIN = "three nodes: unary 128 B, 64 in flight, round robin";
+const ROWS = [...new Set(GOALS.map(({ row }) => row))];
+/** This row writes 8 GB, so it runs only when it is named. */
+const OPTIONAL_ROW = "many-logs-50m";
 
-/** All rows, in the order of the page. */
-export const SECTIONS: readonly Section[] = [
-  {
-    title: "1 node, client in Go",
-    rows: [
-      peerRow("one node: unary 128 B, 1 in flight", [times(0.9, "Redis")]),
-      peerRow("one node: unary 128 B, 64 in flight", [
-        times(1.5, "Redis"),
-        times(1.3, "NATS"),
-      ]),
-      peerRow("one node: unary 128 B, 256 in flight", [
-        times(2, "Redis"),
-        times(1.3, "NATS"),
-      ]),
-      ...liveLatencyRows("one node", { p50Ms: 0.35, p99Ms: 1 }),
-      peerRow("one node: stream, 128 B", [atLeast(2_500_000)]),
-      peerRow("one node: stream, one record per message", [atLeast(400_000)]),
-      peerRow("one node: read back, 128 B", []),
-      peerRow("one node: read back, 1024 B", []),
-      peerRow("one node: memory after 128 B", [atMost(150)]),
-    ],
-  },
-  {
-    title: "3 nodes, client in Go",
-    rows: [
-      peerRow(UNARY_ROUND_ROBIN, [times(1.2, "NATS")]),
-      peerRow("three nodes: unary 128 B, 64 in flight, at the leader", [
-        { ...times(1.5, "NATS"), name: UNARY_ROUND_ROBIN },
-      ]),
-      ...liveLatencyRows("three nodes", { p50Ms: 0.8, p99Ms: 2.5 }),
-      peerRow("three nodes: produce to live consumer, 1,000/s, servers", [
-        atMost(0.6),
-      ]),
-      peerRow("three nodes: stream, 128 B", [atLeast(1_000_000)]),
-    ],
-  },
-  {
-    title: "1 node, own client",
-    rows: [
-      ownClientRow("unary Produce 128 B, 1 in flight", []),
-      ownClientRow("unary Produce 128 B, 64 in flight", []),
-      ownClientRow("unary Produce 128 B, 256 in flight", []),
-      ownClientRow("produce to live consumer, 1,000/s, p50", []),
-      ownClientRow("produce to live consumer, 1,000/s, p99", []),
-      ownClientRow("ProduceStream 128 B records", []),
-      ownClientRow("ProduceStream 1 KiB records", []),
-      ownClientRow("ConsumeStream 128 B records", [atLeast(6_000_000)]),
-      ownClientRow("ConsumeStream 1 KiB records", [atLeast(900)]),
-      ownClientRow("ConsumeStream 128 B records, no TLS", [
-        atLeast(10_000_000),
-      ]),
-      ownClientRow("ConsumeStream 1 KiB records, no TLS", [atLeast(1_300)]),
-      ownClientRow("memory after 1,000,000 records in and out", [atMost(150)]),
-      ownClientRow("peak memory", [atMost(200)]),
-      ownClientRow("idle memory", [atMost(60)]),
-      ownClientRow("start to the first acknowledgement", [atMost(250)]),
-    ],
-  },
-  {
-    title: "3 nodes, own client",
-    rows: [
-      ownClientRow("unary Produce 128 B, 64 in flight, three nodes", []),
-      ownClientRow("ProduceStream 128 B, three nodes", []),
-      ownClientRow("ProduceStream 1 KiB, three nodes", []),
-      ownClientRow("ConsumeStream 128 B from a follower", []),
-      ownClientRow("produce to live consumer, 1,000/s, three nodes, p50", []),
-      ownClientRow("produce to live consumer, 1,000/s, three nodes, p99", []),
-      ownClientRow("kill -9 of the leader, longest gap", [atMost(150)]),
-      {
-        ...ownClientRow("kill -9 of the leader, longest gap", [atMost(400)]),
-        label: "kill -9 of the leader, worst run",
-        statistic: "worst",
-      },
-      ownClientRow("idle CPU per node", [atMost(0.5)]),
-      ownClientRow("a follower 1 GB behind catches up", [atLeast(100)]),
-      ownClientRow("write p99 during catch-up, ratio to baseline", [atMost(3)]),
-    ],
-  },
-];
+const options = parseOptions(ROWS);
+await withRig(buildCurrent, async (rig, program) => {
+  const runner = new Runner(rig, options);
+  const contenders = contendersOf(program);
+  const selected = ROWS.filter((name) =>
+    options.names.length === 0
+      ? name !== OPTIONAL_ROW
+      : options.names.includes(name)
+  );
+  console.log("| work | medians | ratio (range) | goal | met |");
+  console.log("| --- | --- | --- | --- | --- |");
+  for (const name of selected) {
+    await runner.measure(name, PEER_ROWS[name], contenders(PEER_ROWS[name]));
+    for (const goal of GOALS.filter(({ row }) => row === name)) {
+      const cells = evaluate(goal, runner.recorder.results);
+      console.log(`| ${goal.label} | ${cells.join(" | ")} |`);
+    }
+  }
+  await runner.close();
+});
 
-function atLeast(value: number): Goal {
-  return { kind: "at_least", value };
-}
-
-function atMost(value: number): Goal {
-  return { kind: "at_most", value };
-}
-
-function times(factor: number, peer: string): Goal & { kind: "times" } {
-  return { kind: "times", factor, peer };
-}
-
-function peerRow(name: string, goals: readonly Goal[]): TableRow {
-  return { name, label: name.replace(/^\w+ nodes?: /, ""), goals };
-}
-
-function ownClientRow(text: string, goals: readonly Goal[]): TableRow {
-  return {
-    name: `own client: ${text}`,
-    label: text.replace(", three nodes", ""),
-    goals,
-  };
-}
-
-function liveLatencyRows(
-  nodes: string,
-  { p50Ms, p99Ms }: { readonly p50Ms: number; readonly p99Ms: number },
-): TableRow[] {
-  const name = `${nodes}: produce to live consumer, 1,000/s`;
+/** Returns the medians, the ratio, the bound and the verdict of a goal. */
+function evaluate(goal: Goal, results: Results): string[] {
+  const { subject = "proglog", relativeTo, bound: [relation, limit] } = goal;
+  const name = measurementName(goal.row, goal.metric);
+  const ours = findMeasurement(results, { name, system: subject });
+  const theirs = relativeTo &&
+    findMeasurement(results, { name, system: relativeTo });
+  const bound = `${relation} ${limit}`;
+  if (ours === undefined || (relativeTo && theirs === undefined)) {
+    return ["failed", "", bound, "unknown"];
+  }
+  const verdict = (value: number) =>
+    (relation === "at least" ? value >= limit : value <= limit) ? "yes" : "NO";
+  if (theirs === undefined) {
+    const runs = goal.metric === "elections"
+      ? [Math.max(...ours.runs)]
+      : ours.runs;
+    const text = formatMeasurement({ ...ours, runs });
+    return [text, "", bound, verdict(median(runs))];
+  }
+  const perRound = ratios(ours, theirs);
   return [
-    peerRow(`${name}, p50`, [atMost(p50Ms)]),
-    peerRow(`${name}, p99`, [atMost(p99Ms)]),
+    `${formatMeasurement(ours)}, ${formatMeasurement(theirs)}`,
+    formatRatios(perRound),
+    bound,
+    verdict(median(perRound)),
   ];
 }

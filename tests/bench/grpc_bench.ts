@@ -5,6 +5,7 @@
  *
  * Usage: `deno run -A tests/bench/grpc_bench.ts`
  */
+import assert from "node:assert/strict";
 import { join } from "node:path";
 import { dialGrpc, type GrpcLink } from "../../net/protocol/grpc/dial.ts";
 import { createClock, createScheduler } from "../../net/os/clock.ts";
@@ -115,7 +116,10 @@ async function load(
   let left = calls;
   const startedMs = performance.now();
   const worker = async () => {
-    while (left-- > 0) await client.unary("/test.v1.Echo/Unary", PAYLOAD);
+    while (left-- > 0) {
+      const echo = await client.unary("/test.v1.Echo/Unary", PAYLOAD);
+      assert.equal(echo.length, PAYLOAD.length, "bytes echoed");
+    }
   };
   await Promise.all(Array.from({ length: inFlight }, worker));
   return calls / (performance.now() - startedMs) * 1_000;

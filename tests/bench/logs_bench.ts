@@ -12,6 +12,7 @@
  * Compare rates only within one run. On a shared machine, use the rates per CPU
  * second.
  */
+import assert from "node:assert/strict";
 import * as os from "node:os";
 import process from "node:process";
 import { ByteReader } from "../../core/byte_codec.ts";
@@ -208,6 +209,12 @@ async function produceRate(
   const records = encodeRecords([{ value: VALUE }]);
   const startMs = performance.now();
   const endMs = startMs + seconds * 1_000;
+  const countStored = () =>
+    ids.reduce(
+      (sum, id) => sum + (replica.sections.logs.nextOffset(id) ?? 0),
+      0,
+    );
+  const storedBefore = countStored();
   const before = process.cpuUsage();
   let count = 0;
   const produce = async (): Promise<void> => {
@@ -218,6 +225,7 @@ async function produceRate(
   };
   await Promise.all(Array.from({ length: IN_FLIGHT }, produce));
   const { user, system } = process.cpuUsage(before);
+  assert.equal(countStored() - storedBefore, count, "records committed");
   return {
     perSecond: count / (performance.now() - startMs) * 1_000,
     perCpuSecond: count / (user + system) * 1e6,
@@ -303,7 +311,9 @@ async function benchScan(logCount: number): Promise<void> {
   console.log(
     `open ${gib} GiB of ${logCount} interleaved logs: ${tookMs.toFixed(0)} ms`,
   );
-  const rates = [7, 500, 993].map((id) => scanRate(reopened, id as LogId));
+  const written = { count: rounds * perEntry, bytes: rounds * records.length };
+  const rates = [7, 500, 993]
+    .map((id) => scanRate(reopened, id as LogId, written));
   console.log(
     `read one of ${logCount} interleaved logs, ${perEntry} records per entry: ` +
       rates.map(formatCount).join(", ") + " records/s",
@@ -366,14 +376,22 @@ function toRecord(value: Uint8Array) {
   return { value };
 }
 
-function scanRate(log: Log, logId: LogId): number {
+function scanRate(
+  log: Log,
+  logId: LogId,
+  written: { readonly count: number; readonly bytes: number },
+): number {
+  let bytes = 0;
   const startMs = performance.now();
   let next = offset(0);
   while (true) {
     const run = log.records.read({ logId, offset: next, bytesMax: MIB });
-    if (!run.ok) return next / (performance.now() - startMs) * 1_000;
+    if (!run.ok) break;
     next = offset(run.baseOffset + run.count);
+    bytes += run.records.length;
   }
+  assert.deepEqual({ count: next, bytes }, written);
+  return next / (performance.now() - startMs) * 1_000;
 }
 
 function heapBytes(): number {

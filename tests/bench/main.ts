@@ -1,7 +1,7 @@
 // deno-lint-ignore-file no-console
 /**
- * Runs the single-node benchmarks of docs/performance.md through `proglog
- * bench`, with one local agent, mutual TLS and synced writes.
+ * Benchmarks one node through `proglog bench` and the TypeScript client,
+ * with one local agent, mutual TLS and synced writes.
  *
  * Usage: `deno task bench [NAME...]`, where the names are the keys of
  * `BENCHES`. The name `legs` runs legs.ts instead.
@@ -14,7 +14,7 @@
  */
 import { benchAgainst } from "./against.ts";
 import { benchLegs } from "./legs.ts";
-import { parseLoad } from "./load_json.ts";
+import { type Load, runLoad } from "./cli_load.ts";
 import { cpus, totalmem } from "node:os";
 import { readFileSync } from "node:fs";
 import { Workspace } from "../e2e/support/process.ts";
@@ -28,12 +28,8 @@ import {
 interface Row {
   readonly name: string;
   readonly args: readonly string[];
-}
-
-interface LoadResult {
-  readonly recordsPerSecond: number;
-  readonly megabytesPerSecond: number;
-  readonly latency?: { p50Ms: number; p99Ms: number };
+  /** The size of the records. Defaults to 128. */
+  readonly sizeBytes?: number;
 }
 
 if (positionalArgs(Deno.args).includes("legs")) {
@@ -41,7 +37,7 @@ if (positionalArgs(Deno.args).includes("legs")) {
   Deno.exit();
 }
 if (Deno.args.includes("--against")) {
-  await benchAgainst(Deno.args);
+  await benchAgainst();
   Deno.exit();
 }
 const recorder = new Recorder(Deno.args);
@@ -67,8 +63,16 @@ const LATENCY: Row = {
 const BENCHES: Record<string, (workspace: Workspace) => Promise<void>> = {
   unary: (workspace) => benchRows(workspace, [...PRODUCE, LATENCY]),
   stream: async (workspace) => {
-    await benchStream(workspace, { size: "128 B", records: smallRecordCount });
-    await benchStream(workspace, { size: "1 KiB", records: largeRecordCount });
+    await benchStream(workspace, {
+      size: "128 B",
+      sizeBytes: 128,
+      records: smallRecordCount,
+    });
+    await benchStream(workspace, {
+      size: "1 KiB",
+      sizeBytes: 1024,
+      records: largeRecordCount,
+    });
   },
   memory: (workspace) => benchMemory(workspace, 1),
   start: benchStart,
@@ -100,18 +104,19 @@ async function benchRows(
  */
 async function benchStream(
   workspace: Workspace,
-  options: { size: string; records: string },
+  options: { size: string; sizeBytes: number; records: string },
 ): Promise<void> {
-  const { size, records } = options;
-  const bytes = size.replaceAll(" ", "");
-  const agent = await startAgent(workspace, `stream-${bytes}`);
+  const { size, sizeBytes, records } = options;
+  const agent = await startAgent(workspace, `stream-${sizeBytes}`);
   await benchRow(workspace, agent.address, {
     name: `ProduceStream ${size} records`,
-    args: ["stream", "--size", bytes, "--records", records],
+    args: ["stream", "--records", records],
+    sizeBytes,
   });
   await benchRow(workspace, agent.address, {
     name: `ConsumeStream ${size} records`,
     args: ["consume", "--records", records],
+    sizeBytes,
   });
   await agent.stop("SIGTERM");
 }
@@ -127,7 +132,9 @@ async function benchMemory(
   const restMb: number[] = [];
   for (let n = 0; n < millions; n++) {
     for (const command of [["stream"], ["consume", "--offset", `${n}000000`]]) {
-      await load(workspace, agent.address, [...command, "--records", MILLION]);
+      await load(workspace, agent.address, {
+        args: [...command, "--records", MILLION],
+      });
     }
     restMb.push(readMemoryMb(agent.pid, "VmRSS"));
     const peakMb = readMemoryMb(agent.pid, "VmHWM");
@@ -154,30 +161,23 @@ async function benchRow(
   address: readonly string[],
   row: Row,
 ): Promise<void> {
-  const runs: LoadResult[] = [];
+  const runs: Load[] = [];
   for (let n = 0; n < RUNS; n++) {
-    runs.push(await load(workspace, address, row.args));
+    runs.push(await load(workspace, address, row));
   }
   report(row.name, runs);
 }
 
-async function load(
+function load(
   workspace: Workspace,
   address: readonly string[],
-  args: readonly string[],
-): Promise<LoadResult> {
-  const { code, stdout, stderr } = await workspace.run([
-    "bench",
-    ...args,
-    "--json",
-    ...(isInsecure ? ["--insecure"] : []),
-    ...address,
-  ], { env: { PROGLOG_LOG: "default", PROGLOG_YES: "true" } });
-  if (code !== 0) throw new Error(stderr);
-  return parseLoad(stdout);
+  { args, sizeBytes }: Omit<Row, "name">,
+): Promise<Load> {
+  const connection = [...address, ...isInsecure ? ["--insecure"] : []];
+  return runLoad(workspace, { args, connection, sizeBytes });
 }
 
-function report(name: string, runs: readonly LoadResult[]): void {
+function report(name: string, runs: readonly Load[]): void {
   const tls = isInsecure ? ", no TLS" : "";
   const add = (suffix: string, unit: Measurement["unit"], values: number[]) =>
     recorder.add({

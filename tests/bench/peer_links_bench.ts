@@ -5,6 +5,7 @@
  *
  * Usage: `deno run -A tests/bench/peer_links_bench.ts`
  */
+import assert from "node:assert/strict";
 import { readIdentity } from "../../certs/subject.ts";
 import { createClock, createScheduler } from "../../net/os/clock.ts";
 import { createRandom } from "../../net/os/random.ts";
@@ -25,7 +26,7 @@ const LARGE = new Uint8Array(1024 * 1024);
 async function open(
   id: string,
   certificates: TestCertificates | undefined,
-  onMessage: (links: PeerLinks) => void,
+  onMessage: (links: PeerLinks, bytes: Uint8Array) => void,
 ) {
   const up = Promise.withResolvers<void>();
   const scheduler = createScheduler();
@@ -35,7 +36,7 @@ async function open(
     clock: createClock(),
     scheduler,
     random: createRandom(),
-    onMessage: () => onMessage(links),
+    onMessage: (_, bytes) => onMessage(links, bytes),
     onPeerExited: () => undefined,
     onLinkState: (_, state) => state === "up" ? up.resolve() : undefined,
     onNotice: () => undefined,
@@ -55,11 +56,15 @@ async function open(
 
 async function measure(certificates: TestCertificates | undefined) {
   let onResponse = () => {};
+  let receivedBytes = 0;
   const a = await open("a", certificates, () => onResponse());
   const b = await open(
     "b",
     certificates,
-    (links) => links.send("a", [SMALL], "control"),
+    (links, bytes) => {
+      receivedBytes += bytes.length;
+      links.send("a", [SMALL], "control");
+    },
   );
   a.links.setPeers(new Map([["b", [`127.0.0.1:${b.listener.port}`]]]));
   b.links.setPeers(new Map([["a", [`127.0.0.1:${a.listener.port}`]]]));
@@ -95,6 +100,9 @@ async function measure(certificates: TestCertificates | undefined) {
     links.stop();
     await listener.close({ drainMs: 0 });
   }
+  const sentBytes = (ROUND_TRIPS + LARGE_COUNT) * SMALL.length +
+    LARGE_COUNT * LARGE.length;
+  assert.equal(receivedBytes, sentBytes, "bytes received");
   const at = (share: number) =>
     roundTripsMs[Math.floor(ROUND_TRIPS * share)]?.toFixed(3);
   const megabytes = LARGE_COUNT * LARGE.length / 1e6;

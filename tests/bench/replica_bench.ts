@@ -6,6 +6,7 @@
  *
  * Usage: `deno run -A tests/bench/replica_bench.ts [--dir DIR] [--seconds N]`
  */
+import assert from "node:assert/strict";
 import * as os from "node:os";
 import { setImmediate } from "node:timers";
 import { concatBytes } from "../../core/bytes.ts";
@@ -123,6 +124,8 @@ async function measure(
     }
   };
   await Promise.all(Array.from({ length: inFlight }, produce));
+  assert.equal(leader.nextOffset, count * recordCount, "records committed");
+  assert.ok(leader.stats.sizeBytes >= count * records.length, "bytes stored");
   return count / (performance.now() - startMs) * 1_000;
 }
 

@@ -10,27 +10,36 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 /** One measurement of one system. */
 export interface Measurement {
   readonly name: string;
-  /** The system that was measured: proglog, or a peer with its version. */
+  /** The system that was measured: proglog or a peer. */
   readonly system: string;
-  readonly unit: "/s" | "MB/s" | "ms" | "MB" | "x" | "cores" | "% of a core";
+  readonly unit:
+    | "/s"
+    | "MB/s"
+    | "ms"
+    | "µs"
+    | "MB"
+    | "x"
+    | "% of a core"
+    | "elections";
   /** The value of each run, in order. */
   readonly runs: readonly number[];
 }
 
-/**
- * Returns the short name of a peer, marked "unsynced" if it acknowledges writes
- * before syncing them.
- */
-export function peerName({ system }: Measurement): string {
-  const [name = ""] = system.split(" ");
-  return system.includes("page cache") ? `${name} unsynced` : name;
+/** A row that could not be measured for one system. */
+export interface Failure {
+  readonly name: string;
+  readonly system: string;
+  readonly error: string;
 }
 
 /** The contents of a results file. */
 export interface Results {
   readonly date: string;
   readonly machine: string;
+  /** The names and versions of the compared systems. */
+  versions?: string[];
   figures: Measurement[];
+  failures?: Failure[];
 }
 
 /** The common options that take a value. */
@@ -45,8 +54,7 @@ export function positionalArgs(args: readonly string[]): string[] {
 
 /**
  * Runs the named benchmarks, or the default ones if none is named. A failing
- * benchmark is reported and retried once. If it fails again, the exit code is
- * set and the others still run.
+ * benchmark is reported and sets the exit code, and the others still run.
  */
 export async function runNamed<T>(
   benches: Readonly<Record<string, T>>,
@@ -67,22 +75,12 @@ export async function runNamed<T>(
   }
   for (const [name, bench] of Object.entries(benches)) {
     if (names.length === 0 ? !isDefault(name) : !names.includes(name)) continue;
-    const isDone = await succeeds(name, () => run(bench)) ||
-      await succeeds(name, () => run(bench));
-    if (!isDone) Deno.exitCode = 1;
-  }
-}
-
-async function succeeds(
-  name: string,
-  run: () => Promise<void>,
-): Promise<boolean> {
-  try {
-    await run();
-    return true;
-  } catch (error) {
-    console.error(`${name} failed: ${error}`);
-    return false;
+    try {
+      await run(bench);
+    } catch (error) {
+      console.error(`${name} failed: ${error}`);
+      Deno.exitCode = 1;
+    }
   }
 }
 
@@ -114,12 +112,41 @@ export class Recorder {
       };
   }
 
+  /** Everything that has been recorded. */
+  get results(): Results {
+    return this.#results;
+  }
+
+  /** Removes the measurements named "ROW: ..." and the failures of a row. */
+  forget(row: string): void {
+    const { figures, failures = [] } = this.#results;
+    this.#results.figures = figures
+      .filter(({ name }) => !name.startsWith(`${row}: `));
+    this.#results.failures = failures.filter(({ name }) => name !== row);
+  }
+
+  /** Adds the name and version of a system. */
+  addVersion(version: string): void {
+    const { versions = [] } = this.#results;
+    this.#results.versions = [...new Set([...versions, version])];
+  }
+
+  /** Adds a failure. */
+  addFailure(failure: Failure): void {
+    (this.#results.failures ??= []).push(failure);
+    this.#save();
+  }
+
   /** Adds a measurement, replacing any with the same name and system. */
   add(measurement: Measurement): void {
     this.#results.figures = [
       ...this.#results.figures.filter((other) => !isSame(other, measurement)),
       measurement,
     ];
+    this.#save();
+  }
+
+  #save(): void {
     if (this.#file === undefined) return;
     writeFileSync(this.#file, JSON.stringify(this.#results, undefined, 1));
   }
@@ -168,25 +195,51 @@ export function isRate({ unit }: Measurement): boolean {
   return unit === "/s" || unit === "MB/s";
 }
 
-/** Formats the median of a measurement with its unit. */
+/** Formats the median of a measurement to three digits, with its unit. */
 export function formatMeasurement(measurement: Measurement): string {
   const value = median(measurement.runs);
-  const digits = value >= 100 ? 0 : value >= 10 ? 1 : 2;
-  const text = Number(value.toFixed(digits)).toLocaleString("en");
+  const text = value.toLocaleString("en", { maximumSignificantDigits: 3 });
   return measurement.unit === "/s"
     ? `${text}/s`
     : `${text} ${measurement.unit}`;
 }
 
-/**
- * Returns the median, taking the upper one of an even count, or NaN if there
- * are no values.
- */
+/** Returns the median, or NaN if there are no values. */
 export function median(values: readonly number[]): number {
-  return values.toSorted((a, b) => a - b)[values.length >> 1] ?? NaN;
+  const sorted = values.toSorted((a, b) => a - b);
+  const lower = sorted[(sorted.length - 1) >> 1] ?? NaN;
+  return (lower + (sorted[sorted.length >> 1] ?? NaN)) / 2;
 }
 
-function isSame(left: Measurement, right: Measurement): boolean {
+/** Returns the ratio of two measurements in each run. */
+export function ratios(
+  numerator: Measurement,
+  denominator: Measurement,
+): number[] {
+  return numerator.runs.map((value, n) => value / (denominator.runs[n] ?? NaN));
+}
+
+/** Formats the median and the range of ratios. */
+export function formatRatios(values: readonly number[]): string {
+  const [middle, least, most] = [
+    median(values),
+    Math.min(...values),
+    Math.max(...values),
+  ].map((value) => value.toFixed(2));
+  return `**${middle}** (${least} to ${most})`;
+}
+
+type MeasurementKey = Pick<Measurement, "name" | "system">;
+
+/** Returns a measurement, or undefined if the results lack it. */
+export function findMeasurement(
+  { figures }: Results,
+  key: MeasurementKey,
+): Measurement | undefined {
+  return figures.find((measurement) => isSame(measurement, key));
+}
+
+function isSame(left: MeasurementKey, right: MeasurementKey): boolean {
   return left.name === right.name && left.system === right.system;
 }
 

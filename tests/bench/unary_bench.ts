@@ -6,6 +6,7 @@
  *
  * Usage: `deno run -A tests/bench/unary_bench.ts [--calls N] [PART...]`
  */
+import assert from "node:assert/strict";
 import { parseArgs } from "node:util";
 import process from "node:process";
 import { GrpcServer } from "../../net/protocol/grpc/server.ts";
@@ -104,7 +105,9 @@ async function measure(
   wire.receive(greeting, clock.monotonicMs());
   wire.takeOutput();
   const before = process.cpuUsage();
-  for (let count = 0; count < calls; count += BATCH) {
+  const firstOffset = replica?.nextOffset ?? 0;
+  let count = 0;
+  for (; count < calls; count += BATCH) {
     wire.receive(batch, clock.monotonicMs());
     while (wire.callCount > 0) await Promise.resolve();
     wire.takeOutput();
@@ -112,5 +115,8 @@ async function measure(
     wire.receive(windowUpdate(BATCH * 200), clock.monotonicMs());
   }
   const { user, system } = process.cpuUsage(before);
-  return (user + system) / calls;
+  if (replica !== undefined) {
+    assert.equal(replica.nextOffset - firstOffset, count, "records appended");
+  }
+  return (user + system) / count;
 }

@@ -1,0 +1,103 @@
+/** The setups and workloads from which the comparisons build their rows. */
+import { fillManyLogs } from "./many_logs.ts";
+import type { Row } from "./runner.ts";
+import type { Setup } from "./systems.ts";
+
+export const ONE_NODE: Setup = { nodes: 1 };
+export const THREE_NODES: Setup = { nodes: 3 };
+export const CLOUD: Setup = { nodes: 3, syncMs: 3, roundTripMs: 2 };
+export const SLOW_VOLUME: Setup = { nodes: 1, volumeMs: 1 };
+
+/** The window and the batch size with which a log is filled. */
+const FILL_FLAGS = "-in-flight 4000 -batch 500";
+
+/**
+ * Returns a row that runs a workload of the Go client on an empty log. `load` is
+ * the workload followed by its flags.
+ */
+export function timed(setup: Setup, load: string, durationMs: number): Row {
+  return {
+    setup,
+    burst: ({ deployment, flags, scale }) =>
+      deployment.load(
+        `${load} -duration ${durationMs * scale}ms ${flags}`.trim(),
+      ),
+  };
+}
+
+/** Returns a row that reads a log of its own from the page cache. */
+export function readBack(
+  { sizeBytes, records }: {
+    readonly sizeBytes: number;
+    readonly records: number;
+  },
+): Row {
+  const data = (scale: number) =>
+    `-size ${sizeBytes} -records ${Math.ceil(records * scale)}`;
+  return {
+    setup: { nodes: 1, skipsSyncs: true },
+    isExclusive: true,
+    prepare: ({ deployment, scale }) =>
+      deployment.load(`fill -log stored ${data(scale)} ${FILL_FLAGS}`),
+    burst: ({ deployment, scale }) =>
+      deployment.load(`read -log stored0 ${data(scale)}`),
+  };
+}
+
+/** The contender's flag that adds the reader in {@link coldReader}. */
+export const WITH_READER = "-log";
+
+/**
+ * Returns a row that measures a writer at 200 records per second, while a reader
+ * reads one of 200 interleaved logs from the slow volume. It counts elections.
+ */
+export function coldReader(): Row {
+  const logs = 200;
+  const records = (scale: number) => `-records ${Math.ceil(2_000 * scale)}`;
+  return {
+    setup: { nodes: 3, syncMs: 1, roundTripMs: 1, volumeMs: 1 },
+    isExclusive: true,
+    prepare: ({ deployment, scale }) =>
+      deployment.load(
+        `fill -log sparse -logs ${logs} ${records(scale)} -in-flight 2000`,
+      ),
+    burst: async ({ rig, deployment, flags, round, scale }) => {
+      await rig.evictVolume();
+      const [term, reads] = [await deployment.term(), rig.volumeReadCount];
+      // Each round reads another log, which the agent cannot have cached.
+      const reader = flags === WITH_READER
+        ? ` -log sparse${round * 37 % logs} ${records(scale)}`
+        : "";
+      const report = await deployment.load(
+        `paced -rate 200 -duration ${2_500 * scale}ms${reader}`,
+      );
+      if (flags === WITH_READER && rig.volumeReadCount === reads) {
+        throw new Error("The reader was not cold: the volume served no read");
+      }
+      return { ...report, elections: await deployment.term() - term };
+    },
+  };
+}
+
+/** Returns a row that reads one of 10,000 interleaved logs from the page cache. */
+export function manyLogs(totalRecords: number): Row {
+  const logs = 10_000;
+  const perLog = (scale: number) => Math.ceil(totalRecords * scale / logs);
+  return {
+    setup: ONE_NODE,
+    isExclusive: true,
+    prepare: async ({ deployment, scale }) => {
+      await deployment.stop();
+      await fillManyLogs(deployment.dataDirectory, {
+        prefix: "many",
+        logs,
+        recordsPerLog: perLog(scale),
+      });
+      await deployment.start();
+    },
+    burst: ({ deployment, round, scale }) =>
+      deployment.load(
+        `read -log many${(round + 1) * 1_237 % logs} -records ${perLog(scale)}`,
+      ),
+  };
+}

@@ -1,0 +1,81 @@
+/** Tests that the README and docs/performance.md publish the same figures. */
+import assert from "node:assert/strict";
+import { type Measurement, readResults, type Results } from "../results.ts";
+import { drawChart } from "./chart.ts";
+import {
+  CHART,
+  DOCUMENTS,
+  formatHeadline,
+  formatPage,
+  PUBLISHED_RESULTS,
+  replaceFigures,
+} from "./documents.ts";
+import { selectTables } from "./tables.ts";
+
+const ROOT = new URL("../../../", import.meta.url).pathname;
+const read = (path: string) => Deno.readTextFileSync(ROOT + path);
+
+/** Removes the differences that `deno fmt` makes. */
+const normalize = (text: string) => text.replace(/\s+|-{3,}/g, "");
+
+function measure(
+  name: string,
+  unit: Measurement["unit"],
+  runs: Record<string, number[]>,
+): Measurement[] {
+  return Object.entries(runs)
+    .map(([system, runs]) => ({ name, unit, system, runs }));
+}
+
+const RESULTS: Results = {
+  date: "2026-12-26",
+  machine: "one",
+  figures: [
+    ...measure("many: records_per_s", "/s", {
+      proglog: [90_000, 20_000, 30_049],
+      NATS: [5_000, 6_000, 7_000],
+      Redis: [40_000, 50_000, 60_000],
+    }),
+    ...measure("live: p50_ms", "ms", { proglog: [2], NATS: [1], Redis: [3] }),
+  ],
+};
+
+Deno.test("the README, the performance page and its chart show the published results", () => {
+  const results = readResults(ROOT + PUBLISHED_RESULTS);
+  for (const [path, format] of Object.entries(DOCUMENTS)) {
+    const expected = replaceFigures(read(path), format(results));
+    assert.equal(normalize(read(path)), normalize(expected), path);
+  }
+  const tables = selectTables(results);
+  const chart = read("docs/performance.md").includes("performance.svg")
+    ? read(CHART)
+    : drawChart([]);
+  assert.equal(normalize(chart), normalize(drawChart(tables)));
+});
+
+Deno.test("every rate in the README is also on the performance page", () => {
+  const page = read("docs/performance.md");
+  const rates = read("README.md").match(/\d[\d,.]*( MB)?\/s\b/g) ?? [];
+  assert.deepEqual(rates.filter((rate) => !page.includes(rate)), []);
+});
+
+Deno.test("formatPage() shows medians and marks the best rate and the best time", () => {
+  assert.deepEqual(formatPage(RESULTS).split("\n").slice(-2), [
+    "| 64 writers | 30,000/s | 6,000/s | **50,000/s** |",
+    "| p50 to a live reader | 2 ms | **1 ms** | 3 ms |",
+  ]);
+});
+
+Deno.test("formatHeadline() repeats the page's figures and names where each peer is ahead", () => {
+  assert.deepEqual(formatHeadline(RESULTS).split("\n"), [
+    "- One node, 64 writers: 30,000/s (NATS 6,000/s, Redis 50,000/s).",
+    "- NATS is ahead in these rows. Loopback: p50 to a live reader.",
+    "- Redis is ahead in these rows. Loopback: 64 writers.",
+  ]);
+});
+
+Deno.test("selectTables() omits a row that failed for a peer", () => {
+  const failures = [{ name: "many", system: "Redis", error: "refused" }];
+  const [table] = selectTables({ ...RESULTS, failures });
+  assert.deepEqual(table?.lines.map(({ row }) => row), ["live"]);
+});

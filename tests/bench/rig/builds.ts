@@ -1,0 +1,100 @@
+/**
+ * Builds the load client, the simulators and earlier versions of proglog. Each
+ * is built once for each version of its sources, and kept in
+ * ~/.cache/proglog-bench, or in the directory that `PROGLOG_BENCH_CACHE` names.
+ */
+import { createHash } from "node:crypto";
+import { cpSync, existsSync, readdirSync, readFileSync } from "node:fs";
+import { homedir } from "node:os";
+import { join } from "node:path";
+import { run } from "./processes.ts";
+
+const ROOT = new URL("../../..", import.meta.url).pathname;
+const CLIENT_SOURCES = join(ROOT, "tests/bench/client");
+const PROTOS = join(ROOT, "net/rpc/proto");
+const LOG_PROTO = "log/v1/log.proto";
+const CLIENT_PACKAGES = "golang-go protobuf-compiler protoc-gen-go-1-3 " +
+  "golang-google-grpc-dev golang-goprotobuf-dev " +
+  "golang-github-nats-io-go-nats-dev";
+
+/** Returns the path of the Go client in tests/bench/client. */
+export function buildClient(): Promise<string> {
+  const sources = readdirSync(CLIENT_SOURCES).sort()
+    .map((name) => join(CLIENT_SOURCES, name));
+  const name = `client-${hashFiles([...sources, join(PROTOS, LOG_PROTO)])}`;
+  return cached(name, CLIENT_PACKAGES, async (output, directory) => {
+    const target = join(directory, "src/client");
+    cpSync(CLIENT_SOURCES, target, { recursive: true });
+    const out = `--go_out=plugins=grpc,paths=source_relative:${directory}`;
+    await run(["protoc", "-I", PROTOS, out, LOG_PROTO]);
+    await Deno.rename(join(directory, "log/v1"), join(target, "logv1"));
+    await run(["go", "build", "-o", output, "client"], {
+      env: { GO111MODULE: "off", GOPATH: `${directory}:/usr/share/gocode` },
+    });
+  });
+}
+
+/** Returns the path of one of the C programs in this directory. */
+export function buildSimulator(
+  name: "slow_disk" | "slow_network" | "slow_sync",
+): Promise<string> {
+  const source = join(ROOT, `tests/bench/rig/${name}.c`);
+  const hash = hashFiles([source, join(ROOT, "tests/bench/rig/delay.h")]);
+  const [packages, libraries] = name === "slow_disk"
+    ? ["gcc libc6-dev libfuse3-dev", ["-lfuse3"]]
+    : ["gcc libc6-dev", []];
+  return cached(`${name}-${hash}`, packages, async (output) => {
+    await run(["gcc", "-O2", "-o", output, source, ...libraries]);
+  });
+}
+
+/** Returns the path of the executable that a commit's build script produces. */
+export async function buildCommit(commit: string): Promise<string> {
+  const git = (...args: string[]) => run(["git", ...args], { cwd: ROOT });
+  const hash = await git("rev-parse", "--verify", `${commit}^{commit}`);
+  return await cached(`proglog-${hash}`, "git", async (output, cwd) => {
+    await git("archive", "--output", join(cwd, "sources.tar"), hash);
+    await run(["tar", "-xf", "sources.tar"], { cwd });
+    // Up to version 0.2.0, the build script is scripts/compile.ts.
+    const script = existsSync(join(cwd, "scripts/compile.ts"))
+      ? "scripts/compile.ts"
+      : "scripts/release/compile.ts";
+    await run([Deno.execPath(), "run", "-A", script, "--output", output], {
+      cwd,
+    });
+  });
+}
+
+/**
+ * Returns the path of a cached file. If it is missing, `build` creates it in a
+ * temporary directory. `packages` lists the Debian packages that the build needs.
+ */
+async function cached(
+  name: string,
+  packages: string,
+  build: (output: string, directory: string) => Promise<void>,
+): Promise<string> {
+  const cache = Deno.env.get("PROGLOG_BENCH_CACHE") ??
+    join(homedir(), ".cache/proglog-bench");
+  const path = join(cache, name);
+  if (existsSync(path)) return path;
+  await Deno.mkdir(cache, { recursive: true });
+  const directory = await Deno.makeTempDir({ dir: cache });
+  try {
+    await build(join(directory, name), directory);
+    await Deno.rename(join(directory, name), path);
+    return path;
+  } catch (cause) {
+    throw new Error(
+      `Cannot build ${name}, which needs the Debian packages ${packages}: ${cause}`,
+    );
+  } finally {
+    await Deno.remove(directory, { recursive: true });
+  }
+}
+
+function hashFiles(paths: readonly string[]): string {
+  const hash = createHash("sha256");
+  for (const path of paths) hash.update(readFileSync(path));
+  return hash.digest("hex").slice(0, 16);
+}

@@ -19,9 +19,24 @@ export const SEGMENT_BYTES_DEFAULT = 256 * 1024 * 1024;
 /** Distance in bytes between two samples of a segment's sparse index. */
 export const INDEX_INTERVAL_BYTES = 16 * 1024;
 /**
- * Maximum number of cached index samples of sealed segments, at 32 bytes each.
+ * The number of index samples at which a segment is rolled, whatever its size.
+ * It bounds the active segment's index in memory, at about 40 bytes per sample,
+ * and the time to write it. Only small entries of alternating logs reach it.
+ */
+export const SEGMENT_SAMPLES_MAX = 250_000;
+/**
+ * Maximum number of samples in the indexes of sealed segments that are kept in
+ * memory, because they were rebuilt or could not be written.
  */
 export const INDEX_SAMPLES_CACHED_MAX = 1_000_000;
+/** Maximum number of cached blocks of index files, at 4 KiB each. */
+export const INDEX_BLOCKS_CACHED_MAX = 4_096;
+/** Maximum number of index files kept open. */
+export const INDEX_FILES_OPEN_MAX = 16;
+/** Maximum number of logs for which segments without records are remembered. */
+export const LOGS_WITH_GAPS_MAX = 4_096;
+/** Maximum number of such ranges of segments that are remembered per log. */
+export const GAPS_PER_LOG_MAX = 16;
 /**
  * Maximum number of cached log sizes, at 100 bytes each. There is one per log
  * and sealed segment.

@@ -8,7 +8,7 @@ import { ENTRY_HEADER_BYTES, pointBefore } from "./entry.ts";
 import { EntryScanner } from "./entry_scanner.ts";
 import type { SegmentInfo } from "./segment.ts";
 import { SEGMENT_HEADER_BYTES } from "./segment_header.ts";
-import type { IndexSample, SegmentIndex } from "./segment_index.ts";
+import type { IndexSample, IndexSearch } from "./index_search.ts";
 import type { SegmentSet } from "./segment_set.ts";
 
 /**
@@ -54,7 +54,7 @@ export function resolveCursor(
 export function findReadStart(
   segments: SegmentSet,
   segment: SegmentInfo,
-  selectSample: (index: SegmentIndex) => IndexSample | undefined,
+  selectSample: (index: IndexSearch) => IndexSample | undefined,
 ): ReadStart {
   const sample = selectSample(segments.getIndex(segment));
   if (sample === undefined) return startAtSegment(segment);

@@ -9,7 +9,7 @@ import { ENTRY_HEADER_BYTES, pointBefore } from "./entry.ts";
 import { type LogId, NO_LOG } from "../ids.ts";
 import { PREFETCHED_RUNS_MAX } from "../limits.ts";
 import type { EntryScanner, ScanStep } from "./entry_scanner.ts";
-import type { RunSample } from "./segment_index.ts";
+import type { RunSample } from "./index_search.ts";
 import type { SegmentInfo } from "./segment.ts";
 import type { SegmentSet } from "./segment_set.ts";
 
@@ -27,8 +27,9 @@ export interface LogScanState {
 
 /**
  * If the next entry belongs to another log, moves the scanner to this log's
- * next run or to the end of the segment. The entry's log ID is unverified, so
- * the scanner moves only if the index agrees.
+ * next run or to the end of the segment. The entry's log ID may be damaged, so
+ * the scanner moves only if the entry's checksum or the index confirms it. The
+ * checksum comes first, because the other log's samples are rarely cached.
  */
 export function skipOtherLogs(
   segments: SegmentSet,
@@ -41,8 +42,10 @@ export function skipOtherLogs(
   const { nextLogId, position } = scanner;
   if (nextLogId === NO_LOG || nextLogId === state.logId) return;
   const { runs } = segments.getIndex(segment);
-  const lastRunPosition = runs.floorPosition(state.logId, position);
-  if (runs.floorPosition(nextLogId, position) <= lastRunPosition) return;
+  const isOtherLog = isNextEntryIntact(scanner) ||
+    runs.floorPosition(nextLogId, position) >
+      runs.floorPosition(state.logId, position);
+  if (!isOtherLog) return;
   const sample = runs.firstAfter(state.logId, position - 1);
   state.sample = sample;
   if (sample !== undefined) {
@@ -51,6 +54,14 @@ export function skipOtherLogs(
     const end = segments.getEndPosition(segment);
     scanner.skipTo(end, segments.getEndPoint(segment));
   }
+}
+
+/** Reports whether the next entry is already buffered and is intact. */
+function isNextEntryIntact(scanner: EntryScanner): boolean {
+  const { position, point } = scanner;
+  const step = scanner.nextInWindow();
+  scanner.skipTo(position, point);
+  return step?.kind === "entry";
 }
 
 /**

@@ -11,7 +11,8 @@ import { type EntryHeader, pointBefore } from "./entry.ts";
 import { EntryScanner } from "./entry_scanner.ts";
 import type { FileRange } from "./block_cache.ts";
 import type { LogFile } from "./non_blocking_disk.ts";
-import { type IndexSample, SegmentIndex } from "./segment_index.ts";
+import type { IndexSample } from "./index_search.ts";
+import { SegmentIndex } from "./segment_index.ts";
 import { SEGMENT_HEADER_BYTES, type SegmentHeader } from "./segment_header.ts";
 
 /** The path, header and size of a segment. */
@@ -112,7 +113,7 @@ export class ActiveSegment {
    */
   rewindTo(index: LogIndex): void {
     const end = this.#endPosition;
-    const sample = this.index.floorByIndex(index - 1 as LogIndex);
+    const sample = this.index.search.floorByIndex(index - 1 as LogIndex);
     this.index.truncateFrom(sample?.index ?? 0 as LogIndex);
     this.#termStarts = this.#termStarts.filter((start) =>
       sample !== undefined && start.index <= sample.index

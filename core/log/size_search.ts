@@ -7,7 +7,7 @@
 import type { LogId, Offset } from "../ids.ts";
 import { INDEX_INTERVAL_BYTES } from "../limits.ts";
 import type { EntryHeader } from "./entry.ts";
-import type { IndexRange, LogRuns, RunSample } from "./segment_index.ts";
+import type { IndexRange, RunSample, RunSearch } from "./index_search.ts";
 import { createScanner, startAtSample } from "./read_cursor.ts";
 import {
   type LogScanState,
@@ -141,7 +141,7 @@ function scanUntil(
   segment: SegmentInfo,
   query: {
     readonly logId: LogId;
-    readonly selectSample: (runs: LogRuns) => RunSample | undefined;
+    readonly selectSample: (runs: RunSearch) => RunSample | undefined;
     readonly isTarget: (header: EntryHeader, bytesBefore: number) => boolean;
   },
 ): ScanStop {

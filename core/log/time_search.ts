@@ -6,7 +6,7 @@
  */
 import type { LogId, Offset } from "../ids.ts";
 import { INDEX_INTERVAL_BYTES } from "../limits.ts";
-import type { IndexRange } from "./segment_index.ts";
+import type { IndexRange } from "./index_search.ts";
 import { createScanner, findReadStart } from "./read_cursor.ts";
 import {
   type LogScanState,

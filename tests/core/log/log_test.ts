@@ -464,7 +464,7 @@ Deno.test("Log keeps a bounded number of files open", async () => {
   appendNumberedEntries(log, 200);
   await log.sync();
   assert.equal(readValues(log).length, 200);
-  assert.ok(disk.openFiles < 70, `${disk.openFiles} open`);
+  assert.ok(disk.openFiles < 86, `${disk.openFiles} open`);
   await log.close();
   assert.equal(disk.openFiles, 0);
 });

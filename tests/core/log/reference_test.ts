@@ -6,6 +6,7 @@
 
 import assert from "node:assert/strict";
 import { DEFAULT_LOG_ID, logIndex, offset } from "../../../core/ids.ts";
+import { verifyBody } from "../../../core/log/index_format.ts";
 import { SegmentIndex } from "../../../core/log/segment_index.ts";
 import { decodeEntries } from "../../../core/log/entry.ts";
 import { decodeRecords } from "../../../core/log/record_walk.ts";
@@ -52,7 +53,7 @@ Deno.test("TestStoreClose", async () => {
 Deno.test("TestIndex", () => {
   const index = new SegmentIndex();
   const floor = (from: SegmentIndex | undefined, at: number) =>
-    from?.runs.floor(DEFAULT_LOG_ID, offset(at));
+    from?.search.runs.floor(DEFAULT_LOG_ID, offset(at));
   assert.equal(floor(index, 0), undefined);
   const header = (at: number) => ({
     lengthBytes: 70_000,
@@ -73,10 +74,11 @@ Deno.test("TestIndex", () => {
   assert.equal(floor(index, 1)?.position, 70_072);
   assert.equal(floor(index, 2)?.position, 70_072);
   const coverage = { salt: 3, segmentSizeBytes: 140_072 };
-  const reopened = SegmentIndex.decode(index.encode(coverage), coverage);
+  const { bytes } = index.encode(coverage);
+  const reopened = SegmentIndex.decode(verifyBody(bytes, coverage)!);
   assert.equal(floor(reopened, 9)?.offset, 1);
   const other = { salt: 4, segmentSizeBytes: 140_072 };
-  assert.equal(SegmentIndex.decode(index.encode(coverage), other), undefined);
+  assert.equal(verifyBody(bytes, other), undefined);
 });
 
 Deno.test("TestSegment", async () => {

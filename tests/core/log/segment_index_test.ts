@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { byteWindow } from "../../../core/bytes.ts";
 import type { LogId, LogIndex, Offset, Term } from "../../../core/ids.ts";
 import type { EntryHeader } from "../../../core/log/entry.ts";
+import { NO_RUNS, RunSearch } from "../../../core/log/index_search.ts";
 import { LogRuns } from "../../../core/log/segment_index.ts";
 
 function entry(index: number, logId: number, baseOffset: number): EntryHeader {
@@ -27,6 +28,10 @@ function createRuns(...entries: readonly EntryHeader[]): LogRuns {
   return runs;
 }
 
+function search(runs: LogRuns) {
+  return new RunSearch((lookup) => lookup({ samples: NO_RUNS, runs }));
+}
+
 const ENTRIES = [entry(1, 1, 10), entry(2, 1, 15), entry(3, 2, 0)];
 
 Deno.test("LogRuns tracks end offsets and preserves them when encoded", () => {
@@ -40,9 +45,9 @@ Deno.test("LogRuns tracks end offsets and preserves them when encoded", () => {
 
 Deno.test("LogRuns inherits the end offsets of damaged entries from an older index", () => {
   const rebuilt = createRuns(entry(1, 1, 10));
-  rebuilt.inheritEndOffsets(createRuns(...ENTRIES));
+  rebuilt.inheritEndOffsets(createRuns(...ENTRIES).endOffsets);
   assert.deepEqual([...rebuilt.endOffsets ?? []], [[1, 20], [2, 5]]);
-  assert.equal(rebuilt.first(2 as LogId), undefined);
+  assert.equal(search(rebuilt).first(2 as LogId), undefined);
   rebuilt.inheritEndOffsets(undefined);
   assert.equal(rebuilt.endOffsets, undefined);
 });
@@ -61,9 +66,9 @@ Deno.test("LogRuns keeps each log's size through encoding and truncation", () =>
     runs.addEntry(it, it.index * 100);
   }
   const logSizes = (source: LogRuns) =>
-    [1, 2].map((id) => source.getLogBytes(id as LogId));
+    [1, 2].map((id) => search(source).getLogBytes(id as LogId));
   assert.deepEqual(logSizes(runs), [200, 100]);
-  assert.equal(runs.floorBySize(1 as LogId, 150)?.offset, 15);
+  assert.equal(search(runs).floorBySize(1 as LogId, 150)?.offset, 15);
   const window = byteWindow(new Uint8Array(runs.sizeBytes));
   runs.encode(window, 0);
   assert.deepEqual(logSizes(LogRuns.decode(window, 0)), [200, 100]);
@@ -91,9 +96,9 @@ Deno.test("LogRuns estimates the sizes that a version 4 index lacks", () => {
   const runs = LogRuns.decode(window, 0, "without_sizes");
   runs.estimateSizes(1_000);
   assert.deepEqual([...runs.endOffsets ?? []], [[1, 20], [2, 5]]);
-  assert.equal(runs.getLogBytes(1 as LogId), 200 + 600);
-  assert.equal(runs.getLogBytes(2 as LogId), 100);
-  assert.deepEqual(runs.first(1 as LogId, { fromIndex: 3 }), {
+  assert.equal(search(runs).getLogBytes(1 as LogId), 200 + 600);
+  assert.equal(search(runs).getLogBytes(2 as LogId), 100);
+  assert.deepEqual(search(runs).first(1 as LogId, { fromIndex: 3 }), {
     offset: 15,
     index: 3,
     position: 400,

@@ -11,7 +11,39 @@ const PADDING: TestKiller = {
   file: "tests/core/log/padding_test.ts",
 };
 
+const INDEX_FILE: TestKiller = {
+  kind: "test",
+  file: "tests/core/log/index_file_test.ts",
+};
+
 export const LOG_MUTANTS: readonly Mutant[] = [
+  {
+    name: "trust_damaged_index_block",
+    edits: [{
+      file: "core/log/index_file.ts",
+      find: `checksum !== view.getUint32(length)`,
+      replace: `checksum < 0`,
+    }],
+    killers: [INDEX_FILE],
+  },
+  {
+    name: "trust_index_block_of_earlier_file",
+    edits: [{
+      file: "core/log/index_format.ts",
+      find: `(digest ^ blockNumber) >>> 0`,
+      replace: `blockNumber`,
+    }],
+    killers: [INDEX_FILE],
+  },
+  {
+    name: "keep_log_gaps_after_truncation",
+    edits: [{
+      file: "core/log/segment_set.ts",
+      find: `this.#release(segment);\n    this.#gaps.clear();`,
+      replace: `this.#release(segment);`,
+    }],
+    killers: [INDEX_FILE],
+  },
   {
     name: "sealed_segment_keeps_padding",
     edits: [{

@@ -1,0 +1,176 @@
+/**
+ * The indexes of a log's sealed segments. It opens, converts and writes their
+ * files, and bounds the open files and the memory that they use. Rebuilding an
+ * index from its segment is left to `SegmentSet`.
+ */
+import type { Disk, DiskFile } from "../env.ts";
+import { isProglogError } from "../errors.ts";
+import type { LogIndex } from "../ids.ts";
+import { INDEX_FILES_OPEN_MAX, INDEX_SAMPLES_CACHED_MAX } from "../limits.ts";
+import { logFilePath } from "./file_names.ts";
+import {
+  IndexBlockCache,
+  IndexDamage,
+  IndexFile,
+  readIndexBytes,
+} from "./index_file.ts";
+import {
+  CRC_AT,
+  encodeTrailer,
+  type IndexBody,
+  type SegmentIdentity,
+  verifyBody,
+} from "./index_format.ts";
+import type { IndexTables } from "./index_search.ts";
+import { LruCache } from "./lru_cache.ts";
+import { getFirstIndex, type SegmentInfo } from "./segment.ts";
+import { SegmentIndex } from "./segment_index.ts";
+
+/** Provides the index of each sealed segment, from its file or from memory. */
+export class IndexStore {
+  readonly #disk: Disk;
+  readonly #directory: string;
+  readonly #blocks = new IndexBlockCache();
+  /** The files whose footers have been read. Each is a small descriptor. */
+  readonly #indexFiles = new Map<LogIndex, IndexFile>();
+  readonly #openFiles = new LruCache<LogIndex, DiskFile>(
+    INDEX_FILES_OPEN_MAX,
+    (file) => file.close(),
+  );
+  /** The indexes that were rebuilt, or whose files could not be written. */
+  readonly #inMemory = new LruCache<LogIndex, SegmentIndex>(
+    INDEX_SAMPLES_CACHED_MAX,
+    () => {},
+    (index) => index.sampleCount,
+  );
+
+  constructor(disk: Disk, directory: string) {
+    this.#disk = disk;
+    this.#directory = directory;
+  }
+
+  /**
+   * Runs `lookup` on a segment's index. Returns undefined if the index is
+   * missing, or if a part that `lookup` reads is damaged.
+   */
+  tryLookup<T>(
+    segment: SegmentInfo,
+    lookup: (tables: IndexTables) => T,
+  ): { readonly result: T } | undefined {
+    const key = getFirstIndex(segment);
+    try {
+      const tables = this.#inMemory.get(key) ?? this.#indexFiles.get(key) ??
+        this.#open(segment) ?? this.#convert(segment);
+      return { result: lookup(tables) };
+    } catch (error) {
+      if (!(error instanceof IndexDamage)) throw error;
+      return undefined;
+    }
+  }
+
+  /** Uses `index` instead of the segment's file, until it is evicted. */
+  keepInMemory(segment: SegmentInfo, index: SegmentIndex): void {
+    this.#inMemory.set(getFirstIndex(segment), index);
+  }
+
+  /**
+   * Writes a segment's index file without syncing it. Returns false after a
+   * disk error, which is harmless because an unusable file is rebuilt.
+   */
+  save(segment: SegmentInfo, index: SegmentIndex): boolean {
+    const body = index.encode(toSegmentIdentity(segment));
+    return this.#write(segment, (file) => {
+      file.writeAt(body.bytes, 0);
+      appendTrailer(file, body);
+    });
+  }
+
+  /** Forgets a segment's index and closes its file. */
+  evict(segment: SegmentInfo): void {
+    this.#inMemory.delete(getFirstIndex(segment));
+    this.#closeFile(segment);
+  }
+
+  /** Closes all files. */
+  close(): void {
+    this.#openFiles.clear();
+  }
+
+  #open(segment: SegmentInfo): IndexFile | undefined {
+    const indexFile = IndexFile.open(
+      { getFile: () => this.#getFile(segment), cache: this.#blocks },
+      toSegmentIdentity(segment),
+    );
+    if (indexFile) this.#indexFiles.set(getFirstIndex(segment), indexFile);
+    return indexFile;
+  }
+
+  /**
+   * Adds the trailer to a file of an earlier release. If the file cannot be
+   * written, the index is decoded into memory instead.
+   */
+  #convert(segment: SegmentInfo): IndexTables {
+    const file = this.#getFile(segment);
+    const bytes = new Uint8Array(file.size());
+    readIndexBytes(file, bytes, 0);
+    const body = verifyBody(bytes, toSegmentIdentity(segment));
+    if (body === undefined) throw new IndexDamage("The body is invalid");
+    const isWritten = body.hasSizes
+      ? this.#write(segment, (file) => appendTrailer(file, body))
+      : this.save(segment, SegmentIndex.decode(body));
+    const indexFile = isWritten ? this.#open(segment) : undefined;
+    if (indexFile !== undefined) return indexFile;
+    const index = SegmentIndex.decode(body);
+    this.keepInMemory(segment, index);
+    return index;
+  }
+
+  #getFile(segment: SegmentInfo): DiskFile {
+    const key = getFirstIndex(segment);
+    const cachedFile = this.#openFiles.get(key);
+    if (cachedFile !== undefined) return cachedFile;
+    const path = this.#getPath(segment);
+    if (!this.#disk.exists(path)) throw new IndexDamage("The file is missing");
+    const file = this.#disk.open(path, "existing");
+    this.#openFiles.set(key, file);
+    return file;
+  }
+
+  #write(segment: SegmentInfo, write: (file: DiskFile) => void): boolean {
+    try {
+      this.#closeFile(segment);
+      const path = this.#getPath(segment);
+      const file = this.#disk.open(path, "create_or_existing");
+      try {
+        write(file);
+      } finally {
+        file.close();
+      }
+      return true;
+    } catch (error) {
+      if (!isProglogError(error)) throw error;
+      return false;
+    }
+  }
+
+  #closeFile(segment: SegmentInfo): void {
+    this.#indexFiles.delete(getFirstIndex(segment));
+    this.#openFiles.delete(getFirstIndex(segment));
+  }
+
+  #getPath(segment: SegmentInfo): string {
+    return logFilePath(this.#directory, "index", getFirstIndex(segment));
+  }
+}
+
+/** Completes a file that holds `body`. The body stays valid if a write fails. */
+function appendTrailer(file: DiskFile, body: IndexBody): void {
+  const { trailer, crc } = encodeTrailer(body);
+  file.writeAt(trailer, body.bytes.length);
+  file.truncate(body.bytes.length + trailer.length);
+  file.writeAt(crc, CRC_AT);
+}
+
+function toSegmentIdentity(segment: SegmentInfo): SegmentIdentity {
+  return { salt: segment.header.salt, segmentSizeBytes: segment.sizeBytes };
+}

@@ -230,22 +230,32 @@ export class JobDispatcher {
     }
   }
 
+  /** Returns the job that `next` would assign, without assigning it. */
+  peek(): JobStatus | undefined {
+    return this.#findAssignment()?.job;
+  }
+
   /**
    * Assigns the next job to a worker and returns it. Returns undefined if no
    * job can start now.
    */
   next(): JobStatus | undefined {
+    const assignment = this.#findAssignment();
+    return assignment && this.#assign(assignment.job, assignment.worker);
+  }
+
+  #findAssignment(): { job: Job; worker: Worker } | undefined {
     const isolated = this.#isolated.first;
     // Drain the least busy worker so that it can run the isolated job alone.
     const drainingWorker = isolated && this.#findLeastBusyWorker();
     if (isolated && drainingWorker?.running.size === 0) {
-      return this.#assign(isolated, drainingWorker);
+      return { job: isolated, worker: drainingWorker };
     }
     for (const worker of this.#availableWorkers) {
       if (worker === drainingWorker) continue;
       const suspect = worker.suspect ? undefined : this.#suspects.first;
       const job = suspect ?? this.#ready.first;
-      if (job !== undefined) return this.#assign(job, worker);
+      if (job !== undefined) return { job, worker };
       if (this.#suspects.size === 0) break;
     }
     return undefined;

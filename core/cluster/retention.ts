@@ -24,7 +24,7 @@ export interface RetentionLimits {
 /** Searches the records of one log by time and by size. */
 export interface RecordSearch {
   /** Returns the offset of the first record appended at or after `timeMs`. */
-  offsetAtTime(timeMs: number): number;
+  offsetAtTime(timeMs: number): number | Promise<number>;
   /**
    * Returns the first offset of the newest entries that total at least `bytes`,
    * or the start of the log if it is smaller.
@@ -76,7 +76,7 @@ export async function computeStartOffset(
 ): Promise<number> {
   const ageLimitOffset = ageMaxMs === Infinity
     ? log.startOffset
-    : retainOpenJobs(log, records.offsetAtTime(nowMs - ageMaxMs), queues);
+    : retainOpenJobs(log, await records.offsetAtTime(nowMs - ageMaxMs), queues);
   // The size in the state is an estimate, so it only decides whether to search.
   const sizeLimitOffset = log.sizeBytes <= bytesMax
     ? log.startOffset

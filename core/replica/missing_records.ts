@@ -11,6 +11,7 @@
  */
 import type { Logs } from "../cluster/logs.ts";
 import type { Sections } from "../cluster/sections.ts";
+import { whenWarm } from "../cold_read.ts";
 import { type LogId, logIndex, offset } from "../ids.ts";
 import type { Log } from "../log/log.ts";
 import { TimeSlicer } from "../time_slicer.ts";
@@ -121,18 +122,24 @@ export class MissingRecords {
    * missing.
    */
   async #search(): Promise<void> {
-    const { options, installer } = this.#parts;
+    const { options, installer, log } = this.#parts;
     const searchNumber = this.#searchNumber;
     const nameChangeCount = this.#logs.nameChangeCount;
     const candidates = this.#logs.scanNonEmptyLogs(({ firstIndex }) =>
       firstIndex <= this.#baseIndex
     );
+    // A snapshot installation starts a new search when it completes.
+    const isAbandoned = () =>
+      searchNumber !== this.#searchNumber || installer.isResetting;
     let gap: RecordGap | undefined;
     for (const id of candidates) {
       await this.#slicer.yieldIfDue();
-      // A snapshot installation starts a new search when it completes.
-      if (searchNumber !== this.#searchNumber || installer.isResetting) return;
-      gap = id === undefined ? undefined : this.#findFirstGap(id);
+      gap = await whenWarm(() =>
+        id === undefined || isAbandoned()
+          ? undefined
+          : log.withoutBlocking(() => this.#findFirstGap(id))
+      );
+      if (isAbandoned()) return;
       if (gap !== undefined) break;
     }
     this.#gap = gap;

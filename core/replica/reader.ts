@@ -1,12 +1,14 @@
 /**
  * Reads committed records and waits for new ones. The replicated state defines
  * the bounds of each log. A record within those bounds that this node lacks is
- * reported as `unavailable`, never as deleted.
+ * reported as `unavailable`, never as deleted. No read waits for the device: it
+ * returns `Cold` instead.
  *
  * A record is live from its commit until it is trimmed or its log is deleted.
  */
 import type { Sections } from "../cluster/sections.ts";
 import type { Logs } from "../cluster/logs.ts";
+import { type Cold, isCold } from "../cold_read.ts";
 import type { Clock, Scheduler } from "../env.ts";
 import { type LogId, logIndex, type Offset, offset } from "../ids.ts";
 import { ProglogError } from "../errors.ts";
@@ -37,6 +39,15 @@ export interface NewestRecords {
   readonly offset: Offset;
   /** The size on disk, including entry headers. */
   readonly bytes: number;
+}
+
+/** The result of searching one segment for the newest records of a log. */
+interface SearchedPart {
+  /** The size of the log's records in the segment. */
+  readonly bytes: number;
+  readonly segmentFirstIndex: number;
+  /** The start of the suffix, if the segment holds enough bytes. */
+  readonly offset: Offset | undefined;
 }
 
 /** Serves reads of committed records for all logs of a replica. */
@@ -80,11 +91,15 @@ export class ReplicaReader {
   }
 
   /**
-   * Returns committed records starting at `request.offset`, or undefined if the
-   * offset is outside the log. Throws `unavailable` if this node lacks the
-   * record, and `corrupt` if it is damaged.
+   * Returns committed records starting at `request.offset`, undefined if the
+   * offset is outside the log, or `Cold`. Throws `unavailable` if this node
+   * lacks the record, and `corrupt` if it is damaged.
    */
   read(logId: LogId, request: CommittedReadRequest) {
+    return this.#parts.log.withoutBlocking(() => this.#read(logId, request));
+  }
+
+  #read(logId: LogId, request: CommittedReadRequest) {
     if (request.offset < this.lowestOffset(logId)) return undefined;
     const { log, sections } = this.#parts;
     const location = sections.logs.locate(logId, request.offset);
@@ -94,7 +109,7 @@ export class ReplicaReader {
     if (location === undefined || request.offset >= limitOffset) {
       return undefined;
     }
-    if (this.isResetting) throw this.#unavailableError(logId, request.offset);
+    this.#checkFilesAreOpen(logId, request.offset);
     const query = {
       logId,
       offset: request.offset,
@@ -125,6 +140,12 @@ export class ReplicaReader {
     const buffer = new Uint8Array(records.buffer, 0, close);
     const range = { buffer, recordsStart };
     return { baseOffset, count, appendTimeMs, laterTimes, term, ...range };
+  }
+
+  /** Throws if the replica has stopped or is installing a snapshot. */
+  #checkFilesAreOpen(logId: LogId, recordOffset: Offset): void {
+    if (this.#closeError !== undefined) throw this.#closeError;
+    if (this.isResetting) throw this.#unavailableError(logId, recordOffset);
   }
 
   /**
@@ -159,17 +180,22 @@ export class ReplicaReader {
   }
 
   /**
-   * Returns the offset of the first record appended at or after a time. Throws
-   * `unavailable` if that may be a record which this node lacks.
+   * Returns the offset of the first record appended at or after a time, or
+   * `Cold`. Throws `unavailable` if that may be a record which this node lacks.
    */
-  offsetAtTime(logId: LogId, timeMs: number): Offset {
+  offsetAtTime(logId: LogId, timeMs: number): Offset | Cold {
+    const { log } = this.#parts;
+    return log.withoutBlocking(() => this.#offsetAtTime(logId, timeMs));
+  }
+
+  #offsetAtTime(logId: LogId, timeMs: number): Offset {
     const { log, clock, sections, missing } = this.#parts;
     const [startOffset, close] = [
       this.lowestOffset(logId),
       this.nextOffset(logId),
     ];
     if (startOffset === close) return close;
-    if (this.isResetting) throw this.#unavailableError(logId, startOffset);
+    this.#checkFilesAreOpen(logId, startOffset);
     const spans = iterateRecordSpans(sections.logs, logId);
     const timeQuery = {
       logId,
@@ -190,8 +216,8 @@ export class ReplicaReader {
 
   /**
    * Returns the shortest suffix of a log that has at least `bytesMin` bytes, or
-   * the entire log if it is smaller. Scans backward and yields to other work
-   * periodically. Records that this node lacks count as empty, so the returned
+   * the entire log if it is smaller. Scans backward, yields to other work
+   * periodically, and waits for cold reads. Records that this node lacks count as empty, so the returned
    * offset is never too high.
    */
   async newest(logId: LogId, bytesMin: number): Promise<NewestRecords> {
@@ -200,14 +226,25 @@ export class ReplicaReader {
       ? []
       : [...iterateRecordSpans(sections.logs, logId)];
     let bytes = 0;
-    for (const location of spans.reverse()) {
-      for (const part of log.records.partsNewestFirst(location)) {
-        // The files may have been closed while this function yielded.
+    for (const span of spans.reverse()) {
+      let { limitIndex = Infinity } = span;
+      // Segments may be dropped, replaced or closed during each wait.
+      while (limitIndex > Math.max(span.fromIndex ?? 0, log.firstIndex)) {
         if (this.#closeError !== undefined) throw this.#closeError;
-        if (bytes + part.bytes >= bytesMin) {
-          return { offset: part.newest(bytesMin - bytes), bytes: bytesMin };
+        if (this.isResetting) break;
+        const part = log.withoutBlocking(() =>
+          searchNewestPart(log, { ...span, limitIndex }, bytesMin - bytes)
+        );
+        if (isCold(part)) {
+          await part.cold;
+          continue;
+        }
+        if (part === undefined) break;
+        if (part.offset !== undefined) {
+          return { offset: part.offset, bytes: bytesMin };
         }
         bytes += part.bytes;
+        limitIndex = part.segmentFirstIndex;
         await this.#slicer.yieldIfDue();
       }
     }
@@ -251,6 +288,19 @@ export class ReplicaReader {
     this.#closeError ??= reason;
     for (const waiters of [...this.#waiting.values()]) waiters.close(reason);
   }
+}
+
+/** Searches the newest segment of `span` for a suffix of `bytesMin` bytes. */
+function searchNewestPart(
+  log: Log,
+  span: RecordSpan,
+  bytesMin: number,
+): SearchedPart | undefined {
+  const [part] = log.records.partsNewestFirst(span);
+  if (part === undefined) return undefined;
+  const { bytes, segmentFirstIndex } = part;
+  const offset = bytes >= bytesMin ? part.newest(bytesMin) : undefined;
+  return { bytes, segmentFirstIndex, offset };
 }
 
 /**

@@ -7,6 +7,7 @@ import type { Accepted, Proposal } from "../cluster/proposal.ts";
 import type { Command, CommandResult } from "../cluster/replicated_state.ts";
 import type { ReplicaStatus } from "../cluster/replica_status.ts";
 import type { Sections } from "../cluster/sections.ts";
+import type { Cold } from "../cold_read.ts";
 import { isProglogError, type ProglogError } from "../errors.ts";
 import { DEFAULT_LOG_ID, type LogId, type Offset } from "../ids.ts";
 import { DEFAULT_LOG } from "../names.ts";
@@ -297,7 +298,7 @@ export class Replica {
   }
 
   /** Returns the offset of the first record appended at or after `timeMs`. */
-  offsetAtTime(timeMs: number): Offset {
+  offsetAtTime(timeMs: number): Offset | Cold {
     return this.#reader.offsetAtTime(DEFAULT_LOG_ID, timeMs);
   }
 

@@ -1,5 +1,6 @@
 /** A handle to one log of a replica, used by request handlers. */
 import type { Accepted, Proposal } from "../cluster/proposal.ts";
+import type { Cold } from "../cold_read.ts";
 import type { LogId, Offset } from "../ids.ts";
 import type { CommittedReadRequest } from "../log/record_run.ts";
 import type { NewestRecords, ReplicaReader } from "./reader.ts";
@@ -55,7 +56,7 @@ export class ReplicaLog {
   }
 
   /** Returns the offset of the first record appended at or after `timeMs`. */
-  offsetAtTime(timeMs: number): Offset {
+  offsetAtTime(timeMs: number): Offset | Cold {
     return this.#reader.offsetAtTime(this.#id, timeMs);
   }
 

@@ -16,6 +16,7 @@ import {
   type RetentionLimits,
 } from "../cluster/retention.ts";
 import type { Sections } from "../cluster/sections.ts";
+import { type Cold, isCold, whenWarm } from "../cold_read.ts";
 import type { Clock } from "../env.ts";
 import { isProglogError, ProglogError } from "../errors.ts";
 import { type LogId, logIndex, type Offset, offset } from "../ids.ts";
@@ -120,14 +121,18 @@ export class Retention {
    */
   async trim(logId: LogId, before: Offset): Promise<number> {
     const { sections, loop: { leadership }, reclaimer } = this.#parts;
-    if (this.#isStopped) throw stoppingError();
-    const log = sections.logs.get(logId);
-    // Only the leader knows the end of the log. On other nodes the proposal
-    // fails anyway.
-    if (leadership.role === "leader" && log !== undefined) {
-      checkTrim(log, before);
+    for (;;) {
+      if (this.#isStopped) throw stoppingError();
+      const log = sections.logs.get(logId);
+      // Only the leader knows the end of the log. On other nodes the proposal
+      // fails anyway.
+      if (leadership.role === "leader" && log !== undefined) {
+        checkTrim(log, before);
+      }
+      const applied = this.#proposeTrim({ id: logId, startOffset: before });
+      await (isCold(applied) ? applied.cold : applied);
+      if (!isCold(applied)) break;
     }
-    await this.#proposeTrim({ id: logId, startOffset: before });
     const bytes = await reclaimer.reclaimAfterTrim();
     await this.#correctSize(logId).catch(ignoreRejection);
     return bytes;
@@ -228,9 +233,9 @@ export class Retention {
     const { id, startOffset } = log;
     const limits = effectiveLimits(log, this.#limits);
     this.#lastAgeCheckMs.set(id, this.#checkStartedMs);
-    const offsetAtTime = (timeMs: number): number => {
+    const offsetAtTime = async (timeMs: number): Promise<number> => {
       try {
-        return reader.offsetAtTime(id, timeMs);
+        return await whenWarm(() => reader.offsetAtTime(id, timeMs));
       } catch (error) {
         // Records whose age is unknown are kept.
         if (isProglogError(error, "unavailable")) return startOffset;
@@ -262,7 +267,12 @@ export class Retention {
       const log = logs.get(id);
       if (log === undefined || toOffset <= log.startOffset) return;
       if (!isCurrent(id)) return;
-      await this.#proposeTrim(expiry);
+      const applied = this.#proposeTrim(expiry);
+      // The limits may change during the wait, so the checks are repeated.
+      if (isCold(applied)) {
+        return await applied.cold.then(() => trimLog(expiry));
+      }
+      await applied;
       const { name, startOffset: fromOffset, nextOffset } = log;
       const hasOwnLimit = log.retentionBytes !== undefined ||
         log.retentionMs !== undefined;
@@ -284,10 +294,13 @@ export class Retention {
 
   /**
    * Proposes a trim before returning, and resolves when it is applied on this
-   * node.
+   * node. If it returns `Cold`, it has proposed nothing.
    */
-  #proposeTrim({ id, startOffset }: Expiry): Promise<void> {
-    const firstIndex = this.#findFirstLiveIndex(id, startOffset);
+  #proposeTrim({ id, startOffset }: Expiry): Promise<void> | Cold {
+    const firstIndex = this.#parts.log.withoutBlocking(() =>
+      this.#findFirstLiveIndex(id, startOffset)
+    );
+    if (isCold(firstIndex)) return firstIndex;
     return this.#execute({ kind: "trim", id, startOffset, firstIndex });
   }
 
@@ -322,8 +335,10 @@ export class Retention {
   async #correctSize(id: LogId): Promise<void> {
     const { sections: { logs, isSuspended }, reader, missing } = this.#parts;
     if (missing.mayExist || isSuspended) return;
-    const { sizeBytes = 0 } = logs.get(id) ?? {};
+    const { sizeBytes = 0, startOffset } = logs.get(id) ?? {};
     const { bytes } = await reader.newest(id, Infinity);
+    // A trim during the search invalidates it, and makes its own correction.
+    if (logs.get(id)?.startOffset !== startOffset) return;
     const deltaBytes = bytes - sizeBytes;
     if (Math.abs(deltaBytes) <= SIZE_ESTIMATE_TOLERANCE * bytes) return;
     await this.#execute({ kind: "adjust_size", id, deltaBytes });

@@ -1,7 +1,10 @@
 /** Builds the status of this node, as shown by `proglog status`. */
 import process from "node:process";
+import { isCold } from "../../core/cold_read.ts";
+import type { Scheduler } from "../../core/env.ts";
 import { isProglogError } from "../../core/errors.ts";
 import { DEFAULT_LOG } from "../../core/names.ts";
+import { sleep } from "../../core/time.ts";
 import type { NodeStatus } from "../service/admin/agent_process.ts";
 import { readSingleRecord } from "../service/replica.ts";
 import { formatFsync } from "../../core/replica/fsync.ts";
@@ -11,6 +14,9 @@ import type { Host } from "./host.ts";
 import type { GroupPart } from "./group_part.ts";
 import type { Replica } from "../../core/replica/replica.ts";
 import type { Check } from "./readiness.ts";
+
+/** Maximum time that a status request waits for the device. */
+const COLD_READ_WAIT_MAX_MS = 500;
 
 /** The parts of the agent from which the status is read. */
 export interface StatusSources {
@@ -26,8 +32,14 @@ export interface StatusSources {
 }
 
 /** Returns the current status of this node and its replicas. */
-export function getNodeStatus(sources: StatusSources): NodeStatus {
+export async function getNodeStatus(
+  sources: StatusSources,
+): Promise<NodeStatus> {
   const { options, host, groups } = sources;
+  const replicas = [...groups.set.replicas];
+  const oldestTimesMs = await Promise.all(
+    replicas.map((replica) => readOldestAppendTimeMs(replica, host.scheduler)),
+  );
   const freeBytes = host.disk.freeBytes(options.dataDirectory);
   return {
     nodeName: options.nodeName,
@@ -42,24 +54,37 @@ export function getNodeStatus(sources: StatusSources): NodeStatus {
       problem === undefined ? [] : [{ name, problem }]
     ),
     certificateEndsMs: sources.certificateExpiryMs ?? 0,
-    logs: [...groups.set.replicas].map((replica) => ({
+    logs: replicas.map((replica, index) => ({
       name: DEFAULT_LOG,
       ...replica.stats,
-      oldestRecordMs: readOldestAppendTimeMs(replica),
+      oldestRecordMs: oldestTimesMs[index] ?? 0,
       ledForMs: groups.leaderTenureMs,
     })),
   };
 }
 
 /**
- * Returns the append time of the oldest record. Returns 0 if there is none or
- * it is corrupt, so that a status request still succeeds.
+ * Returns the append time of the oldest record, or 0 if it is unknown. A status
+ * request must succeed even if the record is corrupt or the device has stalled.
  */
-function readOldestAppendTimeMs(replica: Replica): number {
+export async function readOldestAppendTimeMs(
+  replica: Pick<Replica, "read" | "lowestOffset">,
+  scheduler: Scheduler,
+): Promise<number> {
+  const finished = new AbortController();
+  let timeout: Promise<"timeout"> | undefined;
   try {
-    return readSingleRecord(replica, replica.lowestOffset)?.appendTimeMs ?? 0;
+    for (;;) {
+      const batch = readSingleRecord(replica, replica.lowestOffset);
+      if (!isCold(batch)) return batch?.appendTimeMs ?? 0;
+      timeout ??= sleep(scheduler, COLD_READ_WAIT_MAX_MS, finished.signal)
+        .then(() => "timeout");
+      if (await Promise.race([timeout, batch.cold]) === "timeout") return 0;
+    }
   } catch (error) {
     if (!isProglogError(error)) throw error;
     return 0;
+  } finally {
+    finished.abort();
   }
 }

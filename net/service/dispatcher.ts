@@ -6,10 +6,12 @@
  * also authorized and routed here.
  */
 import { assert } from "../../core/assert.ts";
+import { type Cold, isCold } from "../../core/cold_read.ts";
 import { isProglogError } from "../../core/errors.ts";
 import type { Repeatable } from "../../core/outcomes.ts";
 import type { ApiMethod, Fields, Plain } from "../rpc/types.ts";
 import { leaderBarrier } from "./barriers.ts";
+import { waitForRead } from "./cold_reads.ts";
 import type { Group } from "./group.ts";
 import type { OpenStreams } from "./limits/open_streams.ts";
 import type { Account, SubjectLimits } from "./limits/subject_limits.ts";
@@ -68,12 +70,16 @@ export interface LeaderSpec<Request, Response>
   readonly authorize: (call: Call, request: Request) => string;
   /** Whether the request is idempotent. The default is "no". */
   readonly isRepeatable?: Repeatable;
-  /** Runs on the leader, once it has applied everything that was acknowledged. */
+  /**
+   * Runs on the leader, once it has applied everything that was acknowledged. It may
+   * return `Cold` before it has changed anything. The request then waits, and starts
+   * again with its authorization.
+   */
   readonly execute: (
     group: Group,
     call: Call,
     request: Request,
-  ) => Response | Promise<Response>;
+  ) => Response | Cold | Promise<Response | Cold>;
 }
 
 /** A change that a caller requested. */
@@ -271,8 +277,13 @@ export function runOnLeader<Request, Response>(
     request,
     isRepeatable: spec.isRepeatable ?? "no",
     execute: async () => {
-      await leaderBarrier(group, call);
-      return await spec.execute(group, call, request);
+      for (;;) {
+        await leaderBarrier(group, call);
+        const response = await spec.execute(group, call, request);
+        if (!isCold(response)) return response;
+        await waitForRead(response, call.signal);
+        spec.authorize(call, request);
+      }
     },
   });
 }

@@ -6,6 +6,7 @@ import { Forwarder, type LeaderFinder } from "./forward.ts";
 import type { Guard } from "./guard.ts";
 import type { LeaderTransport } from "./leader_transport.ts";
 import { AutoCreator } from "./logs/auto_create.ts";
+import { CatchUpPacer } from "./records/catch_up_pacer.ts";
 import type { GroupReplica, ServedLog } from "./replica.ts";
 
 /** The dependencies and settings of a `Group`. */
@@ -40,6 +41,7 @@ export class Group {
   readonly autoCreator: AutoCreator | undefined;
   readonly consumers: ConsumerState;
   readonly forwarder: Forwarder;
+  readonly catchUpPacer: CatchUpPacer;
 
   constructor(options: GroupOptions) {
     this.replica = options.replica;
@@ -51,6 +53,7 @@ export class Group {
       : undefined;
     this.consumers = new ConsumerState(options);
     this.forwarder = new Forwarder(options);
+    this.catchUpPacer = new CatchUpPacer(options);
   }
 
   /** Must be called whenever the group's leader may have changed. */
@@ -63,5 +66,6 @@ export class Group {
   close(): void {
     this.consumers.close();
     this.forwarder.close();
+    this.catchUpPacer.close();
   }
 }

@@ -14,6 +14,7 @@ import type {
   CommandResult,
 } from "../../core/cluster/replicated_state.ts";
 import type { RestoreState } from "../../core/cluster/restore_state.ts";
+import type { Cold } from "../../core/cold_read.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { type LogId, type Offset, offset } from "../../core/ids.ts";
 import type { CommittedReadRequest } from "../../core/log/record_run.ts";
@@ -34,16 +35,17 @@ export interface ServedLog {
    */
   propose(proposal: Proposal): Promise<Accepted>;
   /**
-   * Returns the records from an offset on, or undefined if it is outside the
-   * log. Throws `unavailable` if this node lacks the record, or `corrupt`.
+   * Returns the records from an offset on, undefined if it is outside the log,
+   * or `Cold` if the read would wait for the device. Throws `unavailable` if
+   * this node lacks the record, or `corrupt`.
    */
-  read(request: CommittedReadRequest): RecordBatch | undefined;
+  read(request: CommittedReadRequest): RecordBatch | undefined | Cold;
   /**
-   * Returns the offset of the first record appended at or after a time, or
-   * `nextOffset` if there is none. Throws `unavailable` if this node lacks
-   * records that the search needs.
+   * Returns the offset of the first record appended at or after a time,
+   * `nextOffset` if there is none, or `Cold`. Throws `unavailable` if this node
+   * lacks records that the search needs.
    */
-  offsetAtTime(timeMs: number): Offset;
+  offsetAtTime(timeMs: number): Offset | Cold;
   /**
    * Returns the offset from which the newest entries occupy at least `bytes` on
    * disk, or the start of the log if it is smaller.
@@ -78,13 +80,13 @@ export interface ServedLog {
 }
 
 /**
- * Returns one record, or undefined if the offset is outside the log. Throws
- * like `ServedLog.read`.
+ * Returns one record, undefined if the offset is outside the log, or `Cold`.
+ * Throws like `ServedLog.read`.
  */
 export function readSingleRecord(
   log: Pick<ServedLog, "read">,
   recordOffset: number,
-): RecordBatch | undefined {
+): RecordBatch | undefined | Cold {
   const range = {
     offset: offset(recordOffset),
     endOffset: offset(recordOffset + 1),

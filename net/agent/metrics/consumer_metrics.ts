@@ -3,26 +3,38 @@
  * and how soon retention will delete unprocessed records. Only the leader
  * exports them, so that sums across nodes are correct.
  */
-import type { QueueStats } from "../../../core/cluster/queue_stats.ts";
+import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
 import { isInternal } from "../../../core/cluster/dead_letter_log.ts";
+import { type Cold, isCold } from "../../../core/cold_read.ts";
 import type { Clock } from "../../../core/env.ts";
-import { isProglogError } from "../../../core/errors.ts";
 import {
   computeLag,
-  type LagStats,
+  countLag,
+  type LagCounts,
+  type LagInput,
+  type LagTimes,
 } from "../../service/consumers/cursor_lag.ts";
 import type { LeaderQueues } from "../../service/queues/leader_queues.ts";
-import { computeQueueStats } from "../../service/queues/queue_stats.ts";
+import {
+  computeQueueStats,
+  countJobs,
+  type JobCounts,
+  type QueueStatsInput,
+} from "../../service/queues/queue_stats.ts";
 import { retentionHeldMs } from "../../service/queues/retention_hold.ts";
 import type { Metric } from "../../telemetry/metrics.ts";
 import type { GroupPart } from "../group_part.ts";
+import { LastKnown } from "./last_known.ts";
 
 /**
  * Maximum number of cursors with metrics. Clients create cursors, so the number
  * of series must be bounded.
  */
 const CURSORS_MAX = 200;
-interface CursorLag extends LagStats {
+
+interface CursorLag extends LagCounts {
+  /** Undefined until the records at the cursor have been read. */
+  readonly times: LagTimes | undefined;
   readonly log: string;
   readonly cursor: string;
   readonly nextOffset: number;
@@ -39,11 +51,12 @@ export function createConsumerMetrics(
   sources: ConsumerSources,
 ): readonly Metric[] {
   let cached: readonly CursorLag[] | undefined;
+  const lastTimes = new LastKnown<LagTimes>();
   const getLags = () => {
     // A scrape reads all metrics synchronously, so cache the result until the
     // next microtask.
     if (cached === undefined) queueMicrotask(() => cached = undefined);
-    cached ??= collectCursorLags(sources);
+    cached ??= collectCursorLags(sources, lastTimes);
     return cached;
   };
   return CURSOR_METRICS.map((metric) => ({
@@ -76,15 +89,14 @@ const CURSOR_METRICS: readonly (Omit<Metric, "read"> & {
     name: "proglog_consumer_lag_seconds",
     help: "Age of the oldest record that a cursor has not consumed.",
     type: "gauge",
-    read: ({ ageMs }) => ageMs / 1_000,
+    read: ({ times }) => toSeconds(times?.ageMs),
   },
   {
     name: "proglog_consumer_time_to_loss_seconds",
     help:
       "Time until retention deletes a record that a cursor has not consumed; absent if none is at risk.",
     type: "gauge",
-    read: ({ timeToLossMs }) =>
-      timeToLossMs === undefined ? undefined : timeToLossMs / 1_000,
+    read: ({ times }) => toSeconds(times?.timeToLossMs),
   },
   {
     name: "proglog_consumer_lost_records",
@@ -100,26 +112,43 @@ const CURSOR_METRICS: readonly (Omit<Metric, "read"> & {
   },
 ];
 
-function collectCursorLags({ clock, groups }: ConsumerSources): CursorLag[] {
-  const { groupZero } = groups;
-  if (!groupZero?.isLeader) return [];
-  const { cursors, queues, logs, retention } = groups.group;
-  const nowMs = clock.wallMs();
-  return [...cursors.values()].slice(0, CURSORS_MAX).flatMap((cursor) => {
-    const state = logs.get(cursor.logId);
-    if (state === undefined || isInternal(cursor)) return [];
-    try {
-      const log = groupZero.log(cursor.logId);
-      const queue = queues.get(cursor);
-      const lag = computeLag({ cursor, queue, state, log, retention, nowMs });
-      const labels = { log: state.name, cursor: cursor.name };
-      return [{ ...lag, ...labels, nextOffset: cursor.offset }];
-    } catch (error) {
-      // The record at the cursor is corrupt, which `proglog status` reports.
-      if (!isProglogError(error)) throw error;
-      return [];
-    }
+function collectCursorLags(
+  sources: ConsumerSources,
+  lastTimes: LastKnown<LagTimes>,
+): CursorLag[] {
+  const { groups } = sources;
+  lastTimes.beginScrape();
+  if (!groups.groupZero?.isLeader) return [];
+  const exported = [...groups.group.cursors.values()].slice(0, CURSORS_MAX);
+  return exported.flatMap((cursor) => {
+    const input = findLagInput(sources, cursor);
+    if (input === undefined || isInternal(cursor)) return [];
+    const times = lastTimes.get(toKey(cursor), () => {
+      const current = findLagInput(sources, cursor);
+      return current && computeLag(current);
+    });
+    const labels = { log: input.state.name, cursor: cursor.name };
+    return [{
+      ...countLag(input),
+      times,
+      ...labels,
+      nextOffset: cursor.offset,
+    }];
   });
+}
+
+/** Returns the current state of a cursor and its log, if both exist. */
+function findLagInput(
+  { clock, groups: { group, groupZero } }: ConsumerSources,
+  ref: CursorRef,
+): LagInput | undefined {
+  const { cursors, queues, logs, retention } = group;
+  const cursor = cursors.get(ref);
+  const state = logs.get(ref.logId);
+  const log = groupZero?.log(ref.logId);
+  if (!cursor || !state || !log) return undefined;
+  const queue = queues.get(ref);
+  return { cursor, queue, state, log, retention, nowMs: clock.wallMs() };
 }
 
 /**
@@ -128,10 +157,17 @@ function collectCursorLags({ clock, groups }: ConsumerSources): CursorLag[] {
  */
 const QUEUES_MAX = 200;
 
-interface NamedQueueStats extends QueueStats {
+/** The statistics of a queue that are computed from records. */
+interface QueueTimes {
+  readonly oldestMs: number;
+  readonly retentionHeldMs: number;
+}
+
+interface NamedQueueStats extends JobCounts {
   readonly log: string;
   readonly queue: string;
-  readonly retentionHeldMs: number;
+  /** Undefined until the oldest jobs have been read. */
+  readonly times: QueueTimes | undefined;
 }
 
 /** The state from which queue metrics are read. */
@@ -144,24 +180,26 @@ export interface QueueSources {
 /** Returns the backlog and failure metrics of work queues. */
 export function createQueueMetrics(sources: QueueSources): readonly Metric[] {
   let cached: readonly NamedQueueStats[] | undefined;
+  const lastTimes = new LastKnown<QueueTimes>();
   const stats = () => {
     // A scrape reads all metrics synchronously, so cache the result until the
     // next microtask.
     if (cached === undefined) queueMicrotask(() => cached = undefined);
-    return cached ??= collectQueueStats(sources);
+    return cached ??= collectQueueStats(sources, lastTimes);
   };
   return QUEUE_METRICS.map((metric) => ({
     ...metric,
     read: () =>
-      stats().map((queue) => ({
-        labels: { log: queue.log, queue: queue.queue },
-        value: metric.read(queue),
-      })),
+      stats().flatMap((stats) => {
+        const value = metric.read(stats);
+        const { log, queue } = stats;
+        return value === undefined ? [] : [{ labels: { log, queue }, value }];
+      }),
   }));
 }
 
 const QUEUE_METRICS: readonly (Omit<Metric, "read"> & {
-  readonly read: (queue: NamedQueueStats) => number;
+  readonly read: (queue: NamedQueueStats) => number | undefined;
 })[] = [
   {
     name: "proglog_queue_open_jobs",
@@ -191,7 +229,7 @@ const QUEUE_METRICS: readonly (Omit<Metric, "read"> & {
     name: "proglog_queue_oldest_job_seconds",
     help: "Age of the oldest job that is due or has failed; 0 without one.",
     type: "gauge",
-    read: ({ oldest }) => (oldest?.ageMs ?? 0) / 1_000,
+    read: ({ times }) => toSeconds(times?.oldestMs),
   },
   {
     name: "proglog_queue_delayed_jobs",
@@ -223,39 +261,64 @@ const QUEUE_METRICS: readonly (Omit<Metric, "read"> & {
     help:
       "How long the first open job has been kept beyond the age limit of its log.",
     type: "gauge",
-    read: ({ retentionHeldMs }) => retentionHeldMs / 1_000,
+    read: ({ times }) => toSeconds(times?.retentionHeldMs),
   },
 ];
 
 function collectQueueStats(
-  { clock, groups, queues }: QueueSources,
+  sources: QueueSources,
+  lastTimes: LastKnown<QueueTimes>,
 ): NamedQueueStats[] {
-  const { groupZero } = groups;
-  if (!groupZero?.isLeader) return [];
+  const { groups, queues } = sources;
+  lastTimes.beginScrape();
+  if (!groups.groupZero?.isLeader) return [];
   const { group } = groups;
-  const nowMs = clock.wallMs();
   // Start scanning queues without workers, so that the next scrape has their
   // complete statistics.
   queues()?.scanAll();
   const exportedQueues = [...group.queues.values()].slice(0, QUEUES_MAX);
   return exportedQueues.flatMap((state) => {
     const name = group.logs.get(state.logId)?.name;
-    if (name === undefined || isInternal(state)) return [];
-    try {
-      const log = groupZero.log(state.logId);
-      const queue = queues()?.get(state);
-      const stats = computeQueueStats({ state, log, queue, nowMs });
-      const heldMs = retentionHeldMs(group, { state, log, nowMs });
-      return [{
-        ...stats,
-        log: name,
-        queue: state.name,
-        retentionHeldMs: heldMs,
-      }];
-    } catch (error) {
-      // The oldest job is corrupt, which `proglog status` reports.
-      if (!isProglogError(error)) throw error;
+    const input = findQueueInput(sources, state);
+    if (name === undefined || input === undefined || isInternal(state)) {
       return [];
     }
+    const times = lastTimes.get(
+      toKey(state),
+      () => readQueueTimes(sources, state),
+    );
+    return [{ ...countJobs(input), log: name, queue: state.name, times }];
   });
+}
+
+/** Returns the current state of a queue, if it exists. */
+function findQueueInput(
+  { clock, groups: { group, groupZero }, queues }: QueueSources,
+  ref: CursorRef,
+): QueueStatsInput | undefined {
+  const state = group.queues.get(ref);
+  const log = groupZero?.log(ref.logId);
+  if (state === undefined || log === undefined) return undefined;
+  return { state, log, queue: queues()?.get(state), nowMs: clock.wallMs() };
+}
+
+function readQueueTimes(
+  sources: QueueSources,
+  ref: CursorRef,
+): QueueTimes | undefined | Cold {
+  const input = findQueueInput(sources, ref);
+  if (input === undefined) return undefined;
+  const stats = computeQueueStats(input);
+  if (isCold(stats)) return stats;
+  const heldMs = retentionHeldMs(sources.groups.group, input);
+  if (isCold(heldMs)) return heldMs;
+  return { oldestMs: stats.oldest?.ageMs ?? 0, retentionHeldMs: heldMs };
+}
+
+function toKey({ logId, name }: CursorRef): string {
+  return `${logId} ${name}`;
+}
+
+function toSeconds(ms: number | undefined): number | undefined {
+  return ms === undefined ? undefined : ms / 1_000;
 }

@@ -52,7 +52,7 @@ export function adminOperations(
     status: adminOperation(
       dispatcher,
       { method: method.getStatus },
-      () => statusReport(node, agent.status()),
+      async () => statusReport(node, await agent.status()),
     ),
     events: adminOperation(dispatcher, { method: method.getEvents }, () => ({
       nowMs: Date.now(),
@@ -126,7 +126,7 @@ async function drain(
   agent: AgentProcess,
   { end, dryRun }: Plain<api.DrainRequest>,
 ): Promise<Fields<api.DrainResponse>> {
-  const { nodeName } = agent.status();
+  const { nodeName } = await agent.status();
   // The plan describes the stop that the operator has yet to perform.
   const plan = planReport(node.planStop(), { dryRun: true });
   if (end) {

@@ -10,7 +10,7 @@ import type { DamagedRange } from "../../../core/log/damage.ts";
 export interface AgentProcess {
   /** The version of the program. */
   readonly version: string;
-  readonly status: () => NodeStatus;
+  readonly status: () => NodeStatus | Promise<NodeStatus>;
   readonly logLines?: LogLines;
   /** Returns the samples of the past hour, oldest first. */
   readonly rates?: () => readonly RateSample[];

@@ -11,6 +11,7 @@ import type { Fields, Plain } from "../../rpc/types.ts";
 import { findLog } from "../barriers.ts";
 import type { Dispatcher, StreamOperation } from "../dispatcher.ts";
 import type { Group } from "../group.ts";
+import type { Node } from "../node.ts";
 import { readWithReservation } from "../records/fetch.ts";
 import { waitForCapacity } from "../records/fetch_stream.ts";
 import { batchRecords } from "../records/record_batch.ts";
@@ -69,7 +70,7 @@ export function backupOperations(
         if (ranges.length > RANGES_MAX) throw tooManyRangesError();
         await catchUp(group, call);
         for (const range of ranges) {
-          await sendRange(group, call, { range, sink });
+          await sendRange(group, call, { node, range, sink });
         }
       },
     ),
@@ -89,7 +90,8 @@ async function catchUp(group: Group, call: Call): Promise<void> {
 async function sendRange(
   group: Group,
   call: Call,
-  { range, sink }: {
+  { node, range, sink }: {
+    readonly node: Node;
     readonly range: Plain<api.ReadRecordsRequest_Range>;
     readonly sink: Sink<Fields<api.LogRecords>>;
   },
@@ -107,11 +109,15 @@ async function sendRange(
     const request = { offset: from, endOffset: end, headroomBytes: 0 };
     const batch = await readWithReservation(
       { log, bytesMax: RECORDS_PART_BYTES, call },
-      (bytesMax) => log.read({ ...request, bytesMax, appendTimes: "all" }),
+      (bytesMax) => {
+        authorizeAdmin(node, call);
+        return log.read({ ...request, bytesMax, appendTimes: "all" });
+      },
     );
     if (batch === undefined) {
-      if (from >= log.lowestOffset) throw laggingError();
-      // Retention deleted the records while the read was waiting.
+      const exists = group.replica.logs.get(logId as LogId) !== undefined;
+      if (exists && from >= log.lowestOffset) throw laggingError();
+      // The records or their log were deleted while the read was waiting.
       continue;
     }
     await send(sink, { logId, ...toLogRecords(batch) });

@@ -1,5 +1,6 @@
 /** Deletes the oldest records of a log on an operator's request. */
 import { checkTrim, planTrim } from "../../../core/cluster/plan_records.ts";
+import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { type Offset, offset } from "../../../core/ids.ts";
 import { DEFAULT_LOG } from "../../../core/names.ts";
@@ -39,7 +40,7 @@ export async function trim(
     },
     execute: async (group) => {
       const response = await trimOnLeader(group, call, request);
-      ranLocally = true;
+      ranLocally = !isCold(response);
       return response;
     },
   }, { call, request });
@@ -52,10 +53,11 @@ async function trimOnLeader(
   group: Group,
   call: Call,
   request: Plain<TrimRequest>,
-): Promise<Fields<TrimResponse>> {
+): Promise<Fields<TrimResponse> | Cold> {
   const name = parseLogName(request.log);
   const log = await findLogAfterBarrier(group, name, call);
   const startOffset = resolveTrimOffset(group, log, request);
+  if (isCold(startOffset)) return startOffset;
   const { logs } = group.replica;
   const id = logs.findId(name);
   const state = id === undefined ? undefined : logs.get(id);
@@ -82,7 +84,7 @@ function resolveTrimOffset(
   { consumers: { clock } }: Group,
   log: ServedLog,
   { beforeOffset, beforeTimeMs }: Plain<TrimRequest>,
-): Offset {
+): Offset | Cold {
   if (beforeTimeMs === undefined) return offset(beforeOffset);
   if (beforeTimeMs <= clock.wallMs() + CLOCK_SKEW_MAX_MS) {
     return log.offsetAtTime(beforeTimeMs);

@@ -12,6 +12,7 @@ import {
 import { encodeQueueCommand } from "../../../core/cluster/queue_commands.ts";
 import { QUEUES, type QueueState } from "../../../core/cluster/queues.ts";
 import type { Command } from "../../../core/cluster/replicated_state.ts";
+import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type {
   Cursor,
@@ -22,6 +23,7 @@ import type {
   ResetResponse,
 } from "../../rpc/gen/proglog/v1/consumers_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
+import { repeatOnLeader } from "../cold_reads.ts";
 import type { Group } from "../group.ts";
 import { authorizeOwner } from "../guard.ts";
 import { planReport } from "../plan_report.ts";
@@ -59,10 +61,11 @@ export async function putCursor(
   group: Group,
   call: Call,
   request: Plain<PutCursorRequest>,
-): Promise<CursorInfo> {
+): Promise<CursorInfo | Cold> {
   const openedLog = openLog(group, request.log, call);
   const ref = cursorRef(openedLog, request.name);
   const offset = resolvePosition(openedLog, request);
+  if (isCold(offset)) return offset;
   const { holdBytesMax } = request;
   // A hold can fill the disk, so setting one requires "admin".
   if (holdBytesMax) group.guard.authorize(call.peer, openedLog.name, "admin");
@@ -80,7 +83,15 @@ export async function putCursor(
     holdBytesMax,
     createdBy,
   });
-  return describeCursor(group, openedLog, request.name);
+  const info = describeCursor(group, openedLog, request.name);
+  if (!isCold(info)) return info;
+  // The cursor has changed, so only its description is repeated.
+  return await repeatOnLeader(
+    group,
+    call,
+    () =>
+      describeCursor(group, openLog(group, request.log, call), request.name),
+  );
 }
 
 /** Commits the position of a cursor. Throws `fenced` if another reader has the lease. */
@@ -110,11 +121,12 @@ export async function resetCursor(
   group: Group,
   call: Call,
   request: Plain<ResetRequest>,
-): Promise<Fields<ResetResponse>> {
+): Promise<Fields<ResetResponse> | Cold> {
   const openedLog = openLog(group, request.log, call);
   const cursor = requireCursor(group, openedLog, request.name);
   authorizeCursorOwner(group, call, { openedLog, cursor });
   const offset = resolvePosition(openedLog, request);
+  if (isCold(offset)) return offset;
   const plan = planCursorMove(openedLog.state, cursor, offset);
   if (!request.dryRun) {
     const ref = cursorRef(openedLog, request.name);
@@ -128,23 +140,24 @@ export async function deleteCursor(
   group: Group,
   call: Call,
   request: Plain<DeleteCursorRequest>,
-): Promise<Fields<DeleteCursorResponse>> {
+): Promise<Fields<DeleteCursorResponse> | Cold> {
   const openedLog = openLog(group, request.log, call);
   const cursor = requireCursor(group, openedLog, request.name);
   authorizeCursorOwner(group, call, { openedLog, cursor });
   const info = describeCursor(group, openedLog, request.name);
+  if (isCold(info)) return info;
   const plan = planCursorDeletion(openedLog.state, cursor);
   const ref = cursorRef(openedLog, request.name);
   if (!request.dryRun) await changeCursor(group, { kind: "delete", ...ref });
   return { cursor: info, plan: planReport(plan, request) };
 }
 
-/** Returns the description of a cursor. Throws `not_found`. */
+/** Returns the description of a cursor, or `Cold`. Throws `not_found`. */
 export function describeCursor(
   group: Group,
   openedLog: OpenLog,
   name: string,
-): CursorInfo {
+): CursorInfo | Cold {
   const cursor = requireCursor(group, openedLog, name);
   const { consumers, replica } = group;
   const queue = replica.queues.get(cursor);
@@ -156,6 +169,7 @@ export function describeCursor(
     retention: replica.retention,
     nowMs: consumers.clock.wallMs(),
   });
+  if (isCold(lag)) return lag;
   return {
     ...cursor,
     ...lag,

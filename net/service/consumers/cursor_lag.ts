@@ -10,7 +10,7 @@ import {
 } from "../../../core/cluster/retention.ts";
 import type { LogState } from "../../../core/cluster/logs.ts";
 import type { QueueState } from "../../../core/cluster/queues.ts";
-import { offset } from "../../../core/ids.ts";
+import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { QUEUE_EXPIRED_BYTES_MAX } from "../../../core/limits.ts";
 import {
   type GroupReplica,
@@ -21,10 +21,16 @@ import {
 /** The period over which a log's append rate is measured. */
 const RATE_WINDOW_MS = 5 * 60_000;
 
-/** The unprocessed records of a cursor. */
-export interface LagStats {
+/** The part of a cursor's lag that follows from the replicated state. */
+export interface LagCounts {
   readonly records: number;
   readonly bytes: number;
+  /** The number of records that were deleted before they were processed. */
+  readonly lostRecords: number;
+}
+
+/** The part of a cursor's lag that is computed from records. */
+export interface LagTimes {
   /** The age of the oldest unprocessed record. */
   readonly ageMs: number;
   /**
@@ -32,9 +38,10 @@ export interface LagStats {
    * if no limit will be reached.
    */
   readonly timeToLossMs: number | undefined;
-  /** The number of records that were deleted before they were processed. */
-  readonly lostRecords: number;
 }
+
+/** The unprocessed records of a cursor. */
+export type LagStats = LagCounts & LagTimes;
 
 /** The inputs of `computeLag`. */
 export interface LagInput {
@@ -48,29 +55,37 @@ export interface LagInput {
   readonly nowMs: number;
 }
 
-/** Returns the lag of a cursor. */
-export function computeLag(input: LagInput): LagStats {
-  const { cursor, queue, log, nowMs } = input;
+/** Returns the lag of a cursor, or `Cold`. */
+export function computeLag(input: LagInput): LagStats | Cold {
+  const { cursor, log, nowMs } = input;
+  const counts = countLag(input);
+  if (counts.records === 0) {
+    return { ...counts, ageMs: 0, timeToLossMs: undefined };
+  }
+  const first = readSingleRecord(
+    log,
+    Math.max(cursor.offset, log.lowestOffset),
+  );
+  if (isCold(first)) return first;
+  const appendedMs = first?.appendTimeMs ?? nowMs;
+  const timeToLossMs = estimateTimeToLoss(input, {
+    appendedMs,
+    bytes: counts.bytes,
+  });
+  if (isCold(timeToLossMs)) return timeToLossMs;
+  return { ...counts, ageMs: Math.max(0, nowMs - appendedMs), timeToLossMs };
+}
+
+/** Returns the size of a cursor's lag. It reads no records. */
+export function countLag({ cursor, queue, state, log }: LagInput): LagCounts {
   const { lowestOffset, nextOffset } = log;
-  const from = offset(Math.max(cursor.offset, lowestOffset));
+  const from = Math.max(cursor.offset, lowestOffset);
   const records = Math.max(0, nextOffset - from);
   const lostRecords = queue === undefined
     ? from - cursor.offset
     : queue.deletedCount + queue.finished.countOpenBelow(lowestOffset);
-  if (records === 0) {
-    const noLag = { records, bytes: 0, ageMs: 0, timeToLossMs: undefined };
-    return { ...noLag, lostRecords };
-  }
-  const appendedMs = readSingleRecord(log, from)?.appendTimeMs ?? nowMs;
-  const bytes = Math.round(records * averageRecordBytes(input.state));
-  const unread = { appendedMs, bytes };
-  return {
-    records,
-    bytes,
-    ageMs: Math.max(0, nowMs - appendedMs),
-    timeToLossMs: estimateTimeToLoss(input, unread),
-    lostRecords,
-  };
+  const bytes = Math.round(records * averageRecordBytes(state));
+  return { records, bytes, lostRecords };
 }
 
 /**
@@ -80,7 +95,7 @@ export function computeLag(input: LagInput): LagStats {
 function estimateTimeToLoss(
   { queue, state, log, retention, nowMs }: LagInput,
   unread: { readonly appendedMs: number; readonly bytes: number },
-): number | undefined {
+): number | undefined | Cold {
   const { ageMaxMs, bytesMax } = effectiveLimits(state, retention);
   const isExemptFromAgeLimit = queue !== undefined &&
     unread.bytes < QUEUE_EXPIRED_BYTES_MAX;
@@ -88,9 +103,11 @@ function estimateTimeToLoss(
     ? Infinity
     : unread.appendedMs + ageMaxMs - nowMs;
   const bytesLeft = Math.max(0, bytesMax - unread.bytes);
-  const untilSizeLimitMs = bytesMax === Infinity
-    ? Infinity
-    : bytesLeft / estimateBytesPerMs({ state, log, nowMs });
+  const rate = bytesMax === Infinity
+    ? 0
+    : estimateBytesPerMs({ state, log, nowMs });
+  if (isCold(rate)) return rate;
+  const untilSizeLimitMs = bytesLeft / rate;
   const soonestMs = Math.max(0, Math.min(untilAgeLimitMs, untilSizeLimitMs));
   return Number.isFinite(soonestMs) ? Math.round(soonestMs) : undefined;
 }
@@ -98,14 +115,16 @@ function estimateTimeToLoss(
 /** Estimates the recent append rate of a log, in bytes per millisecond. */
 function estimateBytesPerMs(
   { state, log, nowMs }: Pick<LagInput, "state" | "log" | "nowMs">,
-): number {
+): number | Cold {
   const windowStartOffset = log.offsetAtTime(nowMs - RATE_WINDOW_MS);
+  if (isCold(windowStartOffset)) return windowStartOffset;
   const records = log.nextOffset - windowStartOffset;
   if (records <= 0) return 0;
+  const first = readSingleRecord(log, windowStartOffset);
+  if (isCold(first)) return first;
   // If the log is younger than the period, the rate is measured over its
   // lifetime.
-  const firstAppendMs =
-    readSingleRecord(log, windowStartOffset)?.appendTimeMs ?? nowMs;
+  const firstAppendMs = first?.appendTimeMs ?? nowMs;
   const isShorterThanWindow = windowStartOffset === log.lowestOffset;
   const windowMs = isShorterThanWindow
     ? Math.min(RATE_WINDOW_MS, nowMs - firstAppendMs)

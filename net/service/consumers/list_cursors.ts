@@ -7,6 +7,7 @@ import { isInternal } from "../../../core/cluster/dead_letter_log.ts";
 import type { LogId } from "../../../core/ids.ts";
 import type { ListCursorsRequest } from "../../rpc/gen/proglog/v1/consumers_pb.ts";
 import type { Plain } from "../../rpc/types.ts";
+import { leaderContext, readWhenWarm } from "../cold_reads.ts";
 import type { Group } from "../group.ts";
 import { isPermitted } from "../logs/log_access.ts";
 import type { Call } from "../types.ts";
@@ -49,13 +50,17 @@ export async function listCursors(
   });
   const page = matches.slice(0, limit);
   const infos: CursorInfo[] = [];
+  const context = leaderContext(group, call);
   for (const { cursor } of page) {
     await yieldIfDue(group, call, infos.length);
-    // The cursor may have been deleted, or its log renamed, during a pause.
-    const log = logs.get(cursor.logId)?.name;
-    if (log === undefined || cursors.get(cursor) === undefined) continue;
-    if (!mayRead(group, call, log)) continue;
-    infos.push(describeCursor(group, openLog(group, log, call), cursor.name));
+    const info = await readWhenWarm(context, () => {
+      // The cursor may have been deleted, or its log renamed, during a wait.
+      const log = logs.get(cursor.logId)?.name;
+      if (log === undefined || cursors.get(cursor) === undefined) return;
+      if (!mayRead(group, call, log)) return;
+      return describeCursor(group, openLog(group, log, call), cursor.name);
+    });
+    if (info !== undefined) infos.push(info);
   }
   const hasMore = matches.length > limit;
   return { cursors: infos, nextPage: hasMore ? page.at(-1)?.key ?? "" : "" };

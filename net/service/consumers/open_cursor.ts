@@ -4,6 +4,7 @@
  */
 import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
 import type { LogState } from "../../../core/cluster/logs.ts";
+import type { Cold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { isLogName, quoteName } from "../../../core/names.ts";
 import type { Call, Start } from "../types.ts";
@@ -77,13 +78,13 @@ export function cursorRef(
 }
 
 /**
- * Returns the offset that a request selects for a cursor. A deleted offset
- * becomes the start of the log.
+ * Returns the offset that a request selects for a cursor, or `Cold`. A deleted
+ * offset becomes the start of the log.
  */
 export function resolvePosition(
   { log }: OpenLog,
   position: { readonly start: ApiStart; readonly offset: number },
-): number {
+): number | Cold {
   const start = STARTS[position.start] ?? "offset";
   const offset = start === "offset"
     ? Math.max(position.offset, log.lowestOffset)

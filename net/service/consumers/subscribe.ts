@@ -4,6 +4,7 @@
  * and commits its progress.
  */
 import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
+import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { type Offset, offset } from "../../../core/ids.ts";
 import {
@@ -14,6 +15,7 @@ import {
   type SubscribeResponse,
 } from "../../rpc/gen/proglog/v1/consumers_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
+import { repeatOnLeader } from "../cold_reads.ts";
 import type { Group } from "../group.ts";
 import { parseName } from "../guard.ts";
 import type { Node } from "../node.ts";
@@ -94,9 +96,12 @@ export async function subscribe(
     sink,
   };
   if (await routeStream(group, call, stream) === "relayed") return;
-  checkLogId(group, { name, id: open.logId || undefined }, call.peer);
-  const log = openLog(group, name, call);
-  const cursor = await ensureCursor(group, call, { log, open });
+  const { log, cursor } = await repeatOnLeader(group, call, async () => {
+    checkLogId(group, { name, id: open.logId || undefined }, call.peer);
+    const log = openLog(group, name, call);
+    const cursor = await ensureCursor(group, call, { log, open });
+    return isCold(cursor) ? cursor : { log, cursor };
+  });
   await new Subscription({ group, log, open, cursor, sink, call }).run(
     remainingRequests,
   );
@@ -107,15 +112,17 @@ async function ensureCursor(
   group: Group,
   call: Call,
   { log, open }: { readonly log: OpenLog; readonly open: OpenRequest },
-): Promise<CursorRef> {
+): Promise<CursorRef | Cold> {
   const ref = cursorRef(log, open.cursor);
   checkNotQueue(group, ref);
   if (group.replica.cursors.get(ref) !== undefined) return ref;
   if (open.mustExist) throw noSuchCursorError(ref);
+  const offset = resolvePosition(log, open);
+  if (isCold(offset)) return offset;
   await changeCursor(group, {
     kind: "put",
     ...ref,
-    offset: resolvePosition(log, open),
+    offset,
     holdBytesMax: undefined,
     createdBy: call.peer.subject,
   });
@@ -211,25 +218,31 @@ class Subscription {
   }
 
   async #sendRecords(): Promise<void> {
-    const { log: { log }, sink, call, open } = this.#options;
+    const { group, log: { log }, sink, call, open } = this.#options;
     let from = this.#announceLease(await this.#waiter.granted);
     const bytesMax = open.batchBytesMax || BATCH_BYTES_DEFAULT;
     const appendTimes = open.allAppendTimes ? "all" : "first";
+    // A reader that was woken by an append is not paced, to keep its latency low.
+    let isTailing = false;
     while (!this.#isClosed) {
       const chunk = await readWithReservation(
         { log, bytesMax, call },
         (bytesMax) => {
+          if (this.#isClosed) return undefined;
           this.#access.check();
-          return readBatch(log, {
-            from,
-            end: NO_END,
-            bytesMax,
-            call,
-            appendTimes,
-          });
+          const isCatchingUp = !isTailing && from < log.nextOffset;
+          return (isCatchingUp && group.catchUpPacer.deferIfDue()) ||
+            readBatch(log, {
+              from,
+              end: NO_END,
+              bytesMax,
+              call,
+              appendTimes,
+            });
         },
       );
       if (this.#isClosed) return;
+      isTailing = chunk === undefined;
       if (chunk === undefined) {
         await log.whenReadable(from, this.#closed.signal);
         continue;

@@ -14,6 +14,7 @@ import {
 import { LOGS, type LogState } from "../../../core/cluster/logs.ts";
 import { throwIfRejected } from "../../../core/cluster/plan.ts";
 import { planDeletion } from "../../../core/cluster/plan_records.ts";
+import type { Cold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { noSuchLogError, wrongLogIdError } from "../barriers.ts";
@@ -131,7 +132,7 @@ export async function alterLog(
     ...(request.defaultMs && { retentionMs: "default" }),
   };
   checkLabels(log, change);
-  const plan = await planAlteration(group, log, change);
+  const plan = await planAlteration(group, call, log, change);
   if (!request.dryRun) {
     throwIfRejected(plan);
     await execute(group, { kind: "alter", id: log.id, change });
@@ -163,7 +164,7 @@ export async function handleRename(
   group: Group,
   call: Call,
   request: RenameLogRequest,
-): Promise<LogInfo> {
+): Promise<LogInfo | Cold> {
   const renameOptions = {
     name: parseLogName(request.name),
     newName: parseNewLogName(request.newName),
@@ -172,8 +173,8 @@ export async function handleRename(
   const movedId = await completeDeadLetterLogRename(group, renameOptions);
   if (movedId !== undefined) return describeById(group, movedId);
   const { id } = requireLog(group, call, request);
-  await renameLog(group, id, renameOptions);
-  return describeById(group, id);
+  const cold = await renameLog(group, id, renameOptions);
+  return cold ?? describeById(group, id);
 }
 
 /** Returns a log. Throws `not_found` if it is missing, has expired or has another ID. */

@@ -21,7 +21,9 @@ import {
   planTrim,
 } from "../../../core/cluster/plan_records.ts";
 import { isInternal } from "../../../core/cluster/dead_letter_log.ts";
+import { leaderContext, readWhenWarm } from "../cold_reads.ts";
 import type { Group } from "../group.ts";
+import type { Call } from "../types.ts";
 
 /** Returns a log with its cursors, except for internal ones. */
 export function withCursors(group: Group, log: LogState): LogWithCursors {
@@ -47,6 +49,7 @@ const EXPIRY_IN_PAST: PlanRejection = {
  */
 export async function planAlteration(
   group: Group,
+  call: Call,
   log: LogState,
   requestedChange: LogChange,
 ): Promise<Plan> {
@@ -72,7 +75,14 @@ export async function planAlteration(
     nowMs,
     cursors: logWithCursors.cursors,
     queues: group.replica.queues.listByLog(log.id),
-    records: servedLog,
+    records: {
+      offsetAtTime: (timeMs) =>
+        readWhenWarm(
+          leaderContext(group, call),
+          () => servedLog.offsetAtTime(timeMs),
+        ),
+      newest: (bytes) => servedLog.newest(bytes),
+    },
   });
   return planTrim(logWithCursors, { change, startOffset });
 }

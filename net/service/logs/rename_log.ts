@@ -15,6 +15,7 @@ import {
   type LogCommand,
 } from "../../../core/cluster/log_commands.ts";
 import { LOGS, type LogState } from "../../../core/cluster/logs.ts";
+import { type Cold, isCold, whenWarm } from "../../../core/cold_read.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { decodeLetterHead } from "../../../core/log/dead_letter.ts";
@@ -40,28 +41,31 @@ export interface RenameOptions {
 /**
  * Renames a log. Its dead-letter log is renamed too, unless the new name is
  * taken or the caller lacks the permission. Throws the error of the rename
- * command.
+ * command. If it returns `Cold`, it has changed nothing.
  */
 export async function renameLog(
   group: Group,
   id: LogId,
   options: RenameOptions,
-): Promise<void> {
+): Promise<Cold | undefined> {
   const command = { kind: "rename", id, name: options.newName } as const;
   const canRename = options.name !== DEFAULT_LOG &&
     group.replica.logs.findId(options.newName) === undefined;
   const deadLetterLog = canRename
     ? findDeadLetterLogToRename(group, id, options)
     : undefined;
+  if (isCold(deadLetterLog)) return deadLetterLog;
   if (deadLetterLog === undefined) {
     await execute(group, command);
     // The first dead letter may have created its log while the command was in
     // flight.
-    const created = findDeadLetterLogToRename(group, id, options);
+    const created = await whenWarm(() =>
+      findDeadLetterLogToRename(group, id, options)
+    );
     if (created !== undefined) {
       await renameDeadLetterLog(group, created, options);
     }
-    return;
+    return undefined;
   }
   // Both are proposed in one turn, so that no dead letter can create the new
   // log in between.
@@ -81,6 +85,7 @@ export async function renameLog(
   if (deadLetterLogResult.status === "rejected") {
     throw deadLetterLogResult.reason;
   }
+  return undefined;
 }
 
 /**
@@ -121,15 +126,15 @@ function findDeadLetterLogToRename(
   group: Group,
   id: LogId,
   { name, newName, caller }: RenameOptions,
-): LogState | undefined {
+): LogState | undefined | Cold {
   const { logs, queues } = group.replica;
   const deadLetterLog = findDeadLetterLog(logs, name);
   if (deadLetterLog === undefined || deadLetterLog.id === id) return undefined;
   if (findDeadLetterLog(logs, newName) !== undefined) return undefined;
   const hasQueue = [...queues.values()].some(({ logId }) => logId === id);
-  if (!hasQueue && !startsWithDeadLetter(group, deadLetterLog)) {
-    return undefined;
-  }
+  const hasDeadLetters = hasQueue || startsWithDeadLetter(group, deadLetterLog);
+  if (isCold(hasDeadLetters)) return hasDeadLetters;
+  if (!hasDeadLetters) return undefined;
   try {
     group.guard.authorize(caller, deadLetterLog.name, "admin");
     group.guard.authorize(caller, deadLetterLogName(newName), "create");
@@ -140,13 +145,14 @@ function findDeadLetterLogToRename(
   }
 }
 
-/** Reports whether the first record of a log is a dead letter. */
+/** Reports whether the first record of a log is a dead letter, or returns `Cold`. */
 export function startsWithDeadLetter(
   group: Group,
   { name }: LogState,
-): boolean {
+): boolean | Cold {
   const log = group.log(name);
   const batch = log && readSingleRecord(log, log.lowestOffset);
+  if (isCold(batch)) return batch;
   if (batch === undefined) return false;
   const record = decodeRecord(batch.buffer, batch.recordsStart);
   return decodeLetterHead(record) !== undefined;

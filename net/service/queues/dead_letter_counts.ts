@@ -62,7 +62,7 @@ export class DeadLetterCounts {
     for (const [log, logQueues] of Map.groupBy(queues, ({ log }) => log)) {
       const state = findDeadLetterLog(logs, log);
       const deadLetterLog = state &&
-        new DeadLetterLog(this.#group, state, signal);
+        new DeadLetterLog(this.#group, state, { signal });
       const tally = deadLetterLog && await this.#update(deadLetterLog, budget);
       const unreadCount = deadLetterLog?.countUnresolvedFrom(tally?.end ?? 0) ??
         0;

@@ -27,6 +27,7 @@ import {
   type LetterHead,
 } from "../../../core/log/dead_letter.ts";
 import type { NewRecord } from "../../../core/log/record.ts";
+import type { ReadContext } from "../cold_reads.ts";
 import {
   executeCommand,
   type GroupReplica,
@@ -65,7 +66,7 @@ export class DeadLetterLog {
   readonly #createdBy: string;
   readonly #context: ScanContext;
 
-  constructor(group: Group, state: LogState, signal: AbortSignal) {
+  constructor(group: Group, state: LogState, context: ReadContext) {
     const log = group.log(state.name);
     if (log === undefined) {
       throw new ProglogError("not_found", `Log "${state.name}" was deleted`);
@@ -75,7 +76,7 @@ export class DeadLetterLog {
     this.log = log;
     this.#replica = group.replica;
     this.#createdBy = state.createdBy;
-    this.#context = { timeSlicer: group.consumers.timeSlicer, signal };
+    this.#context = { ...context, timeSlicer: group.consumers.timeSlicer };
   }
 
   get #resolvedQueue() {

@@ -14,10 +14,12 @@ import {
   REQUEUE_CURSOR,
 } from "../../../core/cluster/dead_letter_log.ts";
 import type { LogState } from "../../../core/cluster/logs.ts";
+import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { encodeRecords, type NewRecord } from "../../../core/log/record.ts";
 import { concatBytes } from "../../../core/bytes.ts";
+import { leaderAccessContext } from "../cold_reads.ts";
 import type { Call } from "../types.ts";
 import { changeCursor } from "../consumers/cursor_changes.ts";
 import { openLog } from "../consumers/open_cursor.ts";
@@ -133,11 +135,13 @@ export async function requeueLetters(
     readonly call: Call;
     readonly locks: DeadLetterLocks;
   },
-): Promise<RequeueResult> {
+): Promise<RequeueResult | Cold> {
   const state = resolveDeadLetterLog(group, openLog(group, log, call).state);
+  if (isCold(state)) return state;
   if (state === undefined) return { requeued: {}, skipped: 0, next: undefined };
   group.guard.authorize(call.peer, state.name, "consume");
-  const deadLetterLog = new DeadLetterLog(group, state, call.signal);
+  const context = leaderAccessContext(group, state.name, call);
+  const deadLetterLog = new DeadLetterLog(group, state, context);
   const end = Math.min(range?.end ?? Infinity, deadLetterLog.log.nextOffset);
   return await locks.run(
     state.id,
@@ -151,13 +155,11 @@ export async function requeueLetters(
 function resolveDeadLetterLog(
   group: Group,
   log: LogState,
-): LogState | undefined {
-  if (
-    log.name.endsWith(DEAD_LETTER_LOG_SUFFIX) ||
-    startsWithDeadLetter(group, log)
-  ) {
-    return log;
-  }
+): LogState | undefined | Cold {
+  const hasDeadLetters = log.name.endsWith(DEAD_LETTER_LOG_SUFFIX) ||
+    startsWithDeadLetter(group, log);
+  if (isCold(hasDeadLetters)) return hasDeadLetters;
+  if (hasDeadLetters) return log;
   const { logs, queues } = group.replica;
   const hasQueue = [...queues.values()].some(({ logId }) => logId === log.id);
   return findDeadLetterLog(logs, log.name) ?? (hasQueue ? undefined : log);

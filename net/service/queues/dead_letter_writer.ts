@@ -13,10 +13,12 @@ import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
 import { LOGS } from "../../../core/cluster/logs.ts";
 import { encodeQueueCommand } from "../../../core/cluster/queue_commands.ts";
 import { type DeadJob, QUEUES } from "../../../core/cluster/queues.ts";
+import { isCold } from "../../../core/cold_read.ts";
 import type { Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { RECORD_BYTES_DEFAULT } from "../../../core/limits.ts";
 import { encodeLetter } from "../../../core/log/dead_letter.ts";
+import type { NewRecord } from "../../../core/log/record.ts";
 import {
   executeCommand,
   type GroupReplica,
@@ -95,17 +97,32 @@ export class DeadLetterWriter {
   }
 
   async #append(job: DeadJob): Promise<void> {
-    const log = await this.#ensureDeadLetterLog();
+    const { log, record } = await this.#prepare(job);
     const id = PRODUCER_ID_PREFIX | BigInt(this.#options.epoch);
     try {
       await log.propose({
-        ...this.#encode(job),
+        ...this.#encode(job, record),
         producer: { id, epoch: job.letterNumber, sequence: 1 },
       });
     } catch (error) {
       // "fenced" means that a later dead letter was appended, and therefore
       // this one too.
       if (!isProglogError(error, "fenced")) throw error;
+    }
+  }
+
+  /** Returns the dead-letter log, and the job's record unless it was deleted. */
+  async #prepare(
+    { offset }: DeadJob,
+  ): Promise<{ log: ServedLog; record: NewRecord | undefined }> {
+    for (;;) {
+      const log = await this.#ensureDeadLetterLog();
+      const scanned = readRecord(this.#options.log, offset);
+      if (!isCold(scanned)) return { log, record: scanned?.record };
+      await scanned.cold;
+      if (this.#isStopped) {
+        throw new ProglogError("unavailable", "The queue ended");
+      }
     }
   }
 
@@ -140,12 +157,17 @@ export class DeadLetterWriter {
     );
   }
 
-  #encode({ offset, attempts, reason }: DeadJob) {
-    const { log, logName, ref, recordBytesMax } = this.#options;
-    return encodeLetter(
-      readRecord(log, offset)?.record,
-      { log: logName(), queue: ref.name, offset, attempts, reason },
-      recordBytesMax ?? RECORD_BYTES_DEFAULT,
-    );
+  #encode(
+    { offset, attempts, reason }: DeadJob,
+    record: NewRecord | undefined,
+  ) {
+    const { logName, ref, recordBytesMax } = this.#options;
+    return encodeLetter(record, {
+      log: logName(),
+      queue: ref.name,
+      offset,
+      attempts,
+      reason,
+    }, recordBytesMax ?? RECORD_BYTES_DEFAULT);
   }
 }

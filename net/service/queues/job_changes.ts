@@ -3,6 +3,7 @@
  */
 import { isInternal } from "../../../core/cluster/dead_letter_log.ts";
 import { ProglogError } from "../../../core/errors.ts";
+import { parseNotBefore } from "../../../core/log/job_headers.ts";
 import type { Call } from "../types.ts";
 import {
   type ChangeJobsRequest,
@@ -14,7 +15,6 @@ import type { Group } from "../group.ts";
 import { JobInspector } from "./job_inspector.ts";
 import type { DeadLetterLog, StoredDeadLetter } from "./dead_letter_log.ts";
 import { type DeadLetterLocks, JobBatch } from "./dead_letter_requeue.ts";
-import { readRecord } from "./record_scan.ts";
 
 /** Maximum number of jobs in one request. */
 const JOBS_MAX = 1_000;
@@ -129,15 +129,21 @@ export class JobChange {
     const { request, action } = this.#options;
     const { queues, timeSlicer } = this.#group.consumers;
     const inspector = this.#inspector;
-    const jobs: ChangedJob[] = [];
+    // All records are read first, so that no job changes its state between its
+    // selection and the decision.
+    const notBeforeTimesMs = new Map<number, number | undefined>();
     for (const offset of offsets) {
       await timeSlicer.yieldIfDue();
-      const scanned = readRecord(inspector.openedLog.log, offset);
-      if (scanned === undefined || !inspector.isOpen(offset)) {
+      const headers = (await inspector.read(offset))?.record.headers;
+      notBeforeTimesMs.set(offset, headers && parseNotBefore(headers));
+    }
+    const jobs: ChangedJob[] = [];
+    for (const [offset, notBeforeMs] of notBeforeTimesMs) {
+      if (notBeforeMs === undefined || !inspector.isOpen(offset)) {
         this.#skipMissing([offset]);
         continue;
       }
-      const { state, worker } = inspector.describeOpenJob(scanned);
+      const { state, worker } = inspector.statusOf({ offset, notBeforeMs });
       if (!this.#checkStateFilter(offset, state)) continue;
       const isDue = state === JobState.READY || state === JobState.BLOCKED;
       const isNoOp = isDue && action === "retry";

@@ -9,6 +9,7 @@ import type { DeadJob, QueueState } from "../../../core/cluster/queues.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { parseNotBefore } from "../../../core/log/job_headers.ts";
 import type { NewRecord } from "../../../core/log/record.ts";
+import { leaderAccessContext, readWhenWarm } from "../cold_reads.ts";
 import type { Call } from "../types.ts";
 import { cursorRef, type OpenLog, openLog } from "../consumers/open_cursor.ts";
 import { JobState } from "../../rpc/gen/proglog/v1/queues_pb.ts";
@@ -82,14 +83,27 @@ export class JobInspector {
     this.queue = queue;
     this.#group = group;
     this.#call = call;
+    const access = leaderAccessContext(group, this.openedLog.name, call);
     this.#context = {
       timeSlicer: group.consumers.timeSlicer,
       signal: call.signal,
+      recheck: () => {
+        access.recheck();
+        this.currentQueue();
+      },
     };
   }
 
   /**
-   * Returns the queue's state. Throws `conflict` if it was reset or deleted
+   * Returns a record of the queue's log, or undefined if the log does not have it. */
+  read(offset: number): Promise<ScannedRecord | undefined> {
+    return readWhenWarm(
+      this.#context,
+      () => readRecord(this.openedLog.log, offset),
+    );
+  }
+
+  /** Returns the queue's state. Throws `conflict` if it was reset or deleted
    * during the request.
    */
   currentQueue(): QueueState {
@@ -108,7 +122,11 @@ export class JobInspector {
     );
     if (state === undefined) return undefined;
     this.#group.guard.authorize(this.#call.peer, state.name, "consume");
-    return new DeadLetterLog(this.#group, state, this.#call.signal);
+    return new DeadLetterLog(
+      this.#group,
+      state,
+      leaderAccessContext(this.#group, state.name, this.#call),
+    );
   }
 
   /** Reports whether a job exists and is neither done nor dead. */
@@ -121,9 +139,9 @@ export class JobInspector {
 
   /** Returns the job at an offset of the queue's log. Throws `not_found`. */
   async getJob(offset: number): Promise<InspectedJob> {
-    const scanned = readRecord(this.openedLog.log, offset);
+    const scanned = await this.read(offset);
     if (scanned !== undefined && this.isOpen(offset)) {
-      return this.describeOpenJob(scanned);
+      return this.#describeOpenJob(scanned);
     }
     const deadJob = this.queue.dead.find((job) => job.offset === offset);
     if (deadJob !== undefined) {
@@ -183,8 +201,9 @@ export class JobInspector {
     scanned: ScannedRecord | undefined,
   ): Promise<StoredDeadLetter | undefined> {
     const earliestMs = (scanned?.appendTimeMs ?? 0) - CLOCK_SKEW_MAX_MS;
-    const earliestOffset = deadLetterLog.log.offsetAtTime(
-      Math.max(0, earliestMs),
+    const earliestOffset = await readWhenWarm(
+      this.#context,
+      () => deadLetterLog.log.offsetAtTime(Math.max(0, earliestMs)),
     );
     const from = Math.min(
       deadLetterLog.firstUnresolvedOffset,
@@ -206,14 +225,28 @@ export class JobInspector {
    * Describes an open job, including its live state if the leader has scanned
    * it.
    */
-  describeOpenJob(
+  #describeOpenJob(
     { offset, record, appendTimeMs }: ScannedRecord,
   ): InspectedJob {
+    const status = this.statusOf({
+      offset,
+      notBeforeMs: parseNotBefore(record.headers),
+    });
+    return { ...status, appendTimeMs, letter: undefined, record };
+  }
+
+  /** Returns the current status of an open job, given its earliest start time. */
+  statusOf(
+    { offset, notBeforeMs }: {
+      readonly offset: number;
+      readonly notBeforeMs: number;
+    },
+  ): Omit<InspectedJob, "appendTimeMs" | "letter" | "record"> {
     const { queues, clock } = this.#group.consumers;
     const liveStatus = queues.get(this.queue)?.describe(offset);
     const failure = this.queue.failed.get(offset);
     const attempts = failure?.attempts ?? 0;
-    const dueMs = failure?.dueMs ?? parseNotBefore(record.headers);
+    const dueMs = failure?.dueMs ?? notBeforeMs;
     let state = JobState.READY;
     if (liveStatus?.state === "running" || liveStatus?.state === "settling") {
       state = JobState.RUNNING;
@@ -227,9 +260,6 @@ export class JobInspector {
       reason: failure?.reason ?? "",
       dueMs: state === JobState.RUNNING ? 0 : dueMs,
       worker: liveStatus?.worker ?? "",
-      appendTimeMs,
-      letter: undefined,
-      record,
     };
   }
 
@@ -271,7 +301,7 @@ export class JobInspector {
     for await (const scanned of this.#scanCandidates(state, range)) {
       const { offset, sizeBytes } = scanned;
       const job = this.isOpen(offset)
-        ? this.describeOpenJob(scanned)
+        ? this.#describeOpenJob(scanned)
         : undefined;
       const matches = state === JobState.UNSPECIFIED || job?.state === state;
       yield { offset, sizeBytes, job: matches ? job : undefined };
@@ -297,7 +327,7 @@ export class JobInspector {
     ).filter((offset) => offset >= from && offset < end).sort();
     for (const offset of offsets) {
       await this.#context.timeSlicer.yieldIfDue();
-      const scanned = readRecord(log, offset);
+      const scanned = await this.read(offset);
       if (scanned !== undefined) yield scanned;
     }
   }

@@ -1,4 +1,5 @@
 /** The operations with which an operator inspects and repairs jobs. */
+import { isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { NewRecord } from "../../../core/log/record.ts";
 import { quoteName } from "../../../core/names.ts";
@@ -97,7 +98,9 @@ export function jobOperations(dispatcher: Dispatcher): JobOperations {
         { log, page }: Plain<RequeueLettersRequest>,
       ) => {
         const options = { log, range: parsePageToken(page), call, locks };
-        const { next, ...counts } = await requeueLetters(group, options);
+        const result = await requeueLetters(group, options);
+        if (isCold(result)) return result;
+        const { next, ...counts } = result;
         return { ...counts, nextPage: formatPageToken(next) };
       },
     }),

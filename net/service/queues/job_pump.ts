@@ -3,18 +3,25 @@
  * job is ready, assigns the jobs that can start, and sleeps until a record
  * arrives or a job is due. It runs in turns, each of which does a bounded
  * amount of work and then yields to the event loop.
+ *
+ * A job is assigned only after its record has been read. While a read is cold,
+ * no other job is assigned, so jobs start in the same order as with warm reads.
  */
+import { assert } from "../../../core/assert.ts";
 import type {
   JobDispatcher,
   JobStatus,
 } from "../../../core/cluster/job_dispatcher.ts";
 import type { QueueState } from "../../../core/cluster/queues.ts";
+import { type Cold, isCold } from "../../../core/cold_read.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { offset as toOffset } from "../../../core/ids.ts";
 import { QUEUE_WAITING_JOBS_MAX } from "../../../core/limits.ts";
 import { sleep } from "../../../core/time.ts";
+import { waitForRead } from "../cold_reads.ts";
 import { readSingleRecord, type ServedLog } from "../replica.ts";
+import type { RecordBatch } from "../types.ts";
 import { isUnreadable, JobScanner } from "./job_scanner.ts";
 import type { OutcomeWriter } from "./outcome_writer.ts";
 import type { WorkerLeases } from "./worker_leases.ts";
@@ -62,6 +69,8 @@ export class JobPump {
   #isWaitingForRecords = false;
   /** Whether the last scan stopped at a damaged or missing record. */
   #hasUnreadableRecord = false;
+  /** The cold read after which the next turn runs, if there is one. */
+  #coldRead: Cold | undefined;
   /** The offset below which jobs have been reported as deleted. */
   #reportedDeletedOffset = 0;
   /** The lowest offset of the log in the previous turn. */
@@ -99,7 +108,19 @@ export class JobPump {
   async waitForScan(): Promise<void> {
     this.run();
     while (this.#needsScan && !this.#hasUnreadableRecord) {
-      await this.#yieldToEventLoop();
+      await this.#pause(this.#coldRead);
+    }
+  }
+
+  /**
+   * Resolves when the jobs that can start have been assigned, or when
+   * `isWaiting` returns false.
+   */
+  async waitForAssignments(isWaiting: () => boolean): Promise<void> {
+    await this.waitForScan();
+    while (this.#coldRead !== undefined && isWaiting()) {
+      await this.#pause(this.#coldRead);
+      await this.waitForScan();
     }
   }
 
@@ -118,7 +139,8 @@ export class JobPump {
           "The leader cannot read the jobs now",
         );
       }
-      if (this.#scanner.nextOffset <= offset) await this.#yieldToEventLoop();
+      if (this.#scanner.nextOffset > offset) return;
+      await this.#pause(isCold(result) ? result : undefined);
     }
   }
 
@@ -132,15 +154,19 @@ export class JobPump {
     dispatcher.advance(nowMs, MOVED_JOBS_MAX);
     this.#hasUnreadableRecord = false;
     let hasMoreWork = !isCleanupComplete;
-    for (let steps = 0;; steps++) {
+    for (let steps = 0; this.#coldRead === undefined; steps++) {
       if (isCleanupComplete && waitMs === 0 && !this.#assignJobs()) {
         hasMoreWork = true;
       }
       if (hasMoreWork || steps === SCAN_STEPS_MAX || !this.#needsScan) break;
-      this.#hasUnreadableRecord = this.#scanner.step(nowMs) === "unreadable";
+      if (this.#coldRead !== undefined) break;
+      const result = this.#scanner.step(nowMs);
+      if (isCold(result)) this.#runWhenWarm(result);
+      this.#hasUnreadableRecord = result === "unreadable";
       if (this.#hasUnreadableRecord) break;
     }
-    hasMoreWork ||= this.#needsScan && !this.#hasUnreadableRecord;
+    hasMoreWork ||= this.#needsScan && !this.#hasUnreadableRecord &&
+      this.#coldRead === undefined;
     this.#scheduleNextTurn(hasMoreWork ? 0 : waitMs || SLEEP_MAX_MS);
   }
 
@@ -167,11 +193,21 @@ export class JobPump {
     const assigned = new Map<string, AssignedJob[]>();
     let [count, bytes] = [0, 0];
     for (; count < ASSIGNED_JOBS_MAX && bytes < ASSIGNED_BYTES_MAX; count++) {
+      const candidate = dispatcher.peek();
+      if (candidate === undefined) break;
+      const batch = this.#read(candidate.offset);
+      if (isCold(batch)) {
+        this.#runWhenWarm(batch);
+        break;
+      }
       const next = dispatcher.next();
-      if (next?.worker === undefined) break;
+      assert(next === candidate && next.worker !== undefined, "Wrong next job");
+      if (batch === undefined) {
+        this.#postpone(next);
+        continue;
+      }
       const { worker } = next;
-      const job = this.#read(next);
-      if (job === undefined) continue;
+      const job = this.#toAssignedJob(next, batch);
       bytes += job.record.length;
       const jobs = assigned.get(worker);
       if (jobs === undefined) assigned.set(worker, [job]);
@@ -204,31 +240,36 @@ export class JobPump {
     return false;
   }
 
-  /** Reads a job's record. If it is damaged or missing here, the job is postponed. */
-  #read(job: JobStatus): AssignedJob | undefined {
-    const { log, state, dispatcher, clock } = this.#options;
-    const { offset, attempt, attempts } = job;
+  /** Reads a job's record. Returns undefined if it is damaged or missing here. */
+  #read(offset: number): RecordBatch | undefined | Cold {
     try {
-      const batch = readSingleRecord(log, offset);
-      if (batch !== undefined) {
-        return {
-          offset,
-          attempt,
-          epoch: state.epoch,
-          isRedelivered: offset < this.#takeoverEndOffset || job.lossCount > 0,
-          appendTimeMs: batch.appendTimeMs,
-          record: batch.buffer.subarray(batch.recordsStart),
-        };
-      }
+      return readSingleRecord(this.#options.log, offset);
     } catch (error) {
       if (!isUnreadable(error)) throw error;
+      return undefined;
     }
+  }
+
+  #toAssignedJob(job: JobStatus, batch: RecordBatch): AssignedJob {
+    const { offset, attempt } = job;
+    return {
+      offset,
+      attempt,
+      epoch: this.#options.state.epoch,
+      isRedelivered: offset < this.#takeoverEndOffset || job.lossCount > 0,
+      appendTimeMs: batch.appendTimeMs,
+      record: batch.buffer.subarray(batch.recordsStart),
+    };
+  }
+
+  /** Takes back a job whose record is unreadable, without using an attempt. */
+  #postpone({ offset, attempts }: JobStatus): void {
+    const { dispatcher, clock } = this.#options;
     dispatcher.settle(offset);
     dispatcher.retry(offset, {
       attempts,
       dueMs: clock.wallMs() + READ_RETRY_MS,
     });
-    return undefined;
   }
 
   /**
@@ -272,6 +313,15 @@ export class JobPump {
     }).catch(onFailure);
   }
 
+  /** Suspends all reads until a cold one can be repeated, and then runs a turn. */
+  #runWhenWarm(read: Cold): void {
+    this.#coldRead = read;
+    read.cold.then(() => {
+      this.#coldRead = undefined;
+      this.run();
+    }).catch(this.#options.onFailure);
+  }
+
   #runAfter(delayMs: number): void {
     const { scheduler, signal, onFailure } = this.#options;
     this.#cancelTimer();
@@ -285,10 +335,15 @@ export class JobPump {
     });
   }
 
-  /** Yields to the event loop. Throws if the queue has ended. */
-  async #yieldToEventLoop(): Promise<void> {
+  /**
+   * Waits for a cold read, or else yields to the event loop. Throws if the queue
+   * has ended.
+   */
+  async #pause(read: Cold | undefined): Promise<void> {
     const { scheduler, signal } = this.#options;
-    await sleep(scheduler, 0);
+    await (read === undefined
+      ? sleep(scheduler, 0)
+      : waitForRead(read, signal));
     signal.throwIfAborted();
   }
 }

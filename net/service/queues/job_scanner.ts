@@ -4,6 +4,7 @@
  */
 import type { JobDispatcher } from "../../../core/cluster/job_dispatcher.ts";
 import type { QueueState } from "../../../core/cluster/queues.ts";
+import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { crc32 } from "../../../core/crc32.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { offset as toOffset } from "../../../core/ids.ts";
@@ -25,9 +26,9 @@ const KEY_BYTES_MAX = 64;
 
 /**
  * The result of a step. "unreadable" means that the next record is damaged or
- * missing on this node.
+ * missing on this node. After `Cold`, the step must be repeated.
  */
-export type ScanResult = "read" | "at_end" | "unreadable";
+export type ScanResult = "read" | "at_end" | "unreadable" | Cold;
 
 /** The dependencies of a `JobScanner`. */
 export interface JobScannerOptions {
@@ -63,6 +64,7 @@ export class JobScanner {
   step(nowMs: number): ScanResult {
     if (this.isAtEnd) return "at_end";
     const batch = this.#read(this.nextOffset);
+    if (isCold(batch)) return batch;
     if (batch === undefined) return "unreadable";
     const { state, dispatcher } = this.#options;
     const { buffer, recordsStart } = batch;
@@ -82,7 +84,7 @@ export class JobScanner {
     return "read";
   }
 
-  #read(from: number): RecordBatch | undefined {
+  #read(from: number): RecordBatch | undefined | Cold {
     const { log } = this.#options;
     try {
       return log.read({

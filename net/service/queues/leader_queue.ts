@@ -196,6 +196,13 @@ export class LeaderQueue {
     return this.#pump.waitForScan();
   }
 
+  /** Resolves when a worker's call has ended or has been offered the jobs that are due. */
+  waitForOffer(name: string, link: WorkerLink): Promise<void> {
+    return this.#pump.waitForAssignments(() =>
+      this.#leases.getLink(name) === link
+    );
+  }
+
   /** Registers a worker or renews it, and extends the leases of the jobs it may keep. */
   async join(name: string, request: JoinRequest): Promise<ClaimResult> {
     const { holding, call } = request;

@@ -8,6 +8,7 @@ import {
   type QueueSettings,
 } from "../../../core/cluster/queue_commands.ts";
 import { QUEUES, type QueueState } from "../../../core/cluster/queues.ts";
+import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { Call } from "../types.ts";
 import {
@@ -67,7 +68,7 @@ export function requireOptions(
 
 /**
  * Opens a queue, after creating it or changing its settings to match the
- * options.
+ * options. If it returns `Cold`, it has changed nothing.
  */
 export async function openQueue(
   group: Group,
@@ -76,7 +77,7 @@ export async function openQueue(
     readonly options: QueueOptions;
     readonly call: Call;
   },
-): Promise<LeaderQueue> {
+): Promise<LeaderQueue | Cold> {
   const { replica, consumers } = group;
   const ref = cursorRef(openedLog, options.queue);
   const existing = replica.queues.get(ref);
@@ -88,11 +89,15 @@ export async function openQueue(
     checkCursorNotLeased(group, openedLog, options.queue);
   } else if (changes.length === 0) return consumers.queues.open(existing);
   else authorizeQueue(group, openedLog, { state: existing, call });
+  const offset = existing === undefined
+    ? resolvePosition(openedLog, options)
+    : 0;
+  if (isCold(offset)) return offset;
   const response = await executeCommand(replica, {
     section: QUEUES,
     bytes: encodeQueueCommand({
       ...{ kind: "open", ...ref, ...settings },
-      offset: existing === undefined ? resolvePosition(openedLog, options) : 0,
+      offset,
       createdBy: call.peer.subject ?? "",
     }),
   });

@@ -1,4 +1,5 @@
 /** Serves workers that poll for jobs with unary requests, on the leader. */
+import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { deferred } from "../../../core/deferred.ts";
 import type { Call } from "../types.ts";
 import { openLog } from "../consumers/open_cursor.ts";
@@ -28,11 +29,12 @@ export async function takeJobs(
   group: Group,
   call: Call,
   request: TakeJobsRequest,
-): Promise<WorkerUpdate> {
+): Promise<WorkerUpdate | Cold> {
   const options = requireOptions(request);
   const worker = parseName(request.worker, { kind: "worker" });
   const log = openLog(group, options.log, call);
   const queue = await openQueue(group, log, { options, call });
+  if (isCold(queue)) return queue;
   const poll = new Poll(
     createAccessCheck(group, { name: log.name, queue, call }),
     () => queue.callEnded(worker, poll, "unknown"),
@@ -57,7 +59,7 @@ export async function takeJobs(
   try {
     if (call.signal.aborted) stop();
     // Even a request that does not wait gets the jobs that are due.
-    await Promise.race([queue.waitForScan(), poll.jobs]);
+    await Promise.race([queue.waitForOffer(worker, poll), poll.jobs]);
     cancelTimer = group.consumers.scheduler.after(waitMs, stop);
     return {
       jobs: await poll.jobs,

@@ -2,7 +2,9 @@
 import { isInternal } from "../../../core/cluster/dead_letter_log.ts";
 import type { Outcome } from "../../../core/cluster/queue_commands.ts";
 import type { QueueState } from "../../../core/cluster/queues.ts";
+import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { leaderContext, readWhenWarm } from "../cold_reads.ts";
 import type { Call } from "../types.ts";
 import {
   authorizeRead,
@@ -36,7 +38,7 @@ import { DeadLetterCounts } from "./dead_letter_counts.ts";
 import { authorizeQueue, openQueue, requireOptions } from "./open_queue.ts";
 import { truncateReason } from "./outcome_writer.ts";
 import { settleJobs, takeJobs } from "./poll.ts";
-import { computeQueueStats } from "./queue_stats.ts";
+import { computeQueueStats, type QueueStatsInput } from "./queue_stats.ts";
 import { retentionHeldMs } from "./retention_hold.ts";
 import { serveWorkStream } from "./work_stream.ts";
 
@@ -118,7 +120,7 @@ async function putQueue(
   group: Group,
   call: Call,
   request: Plain<PutQueueRequest>,
-): Promise<Record<never, never>> {
+): Promise<Record<never, never> | Cold> {
   const options = requireOptions(request);
   const log = openLog(group, options.log, call);
   const outcomes = parseProgress(request, log);
@@ -127,6 +129,7 @@ async function putQueue(
     authorizeQueue(group, log, { state: existing, call });
   }
   const queue = await openQueue(group, log, { options, call });
+  if (isCold(queue)) return queue;
   if (outcomes.length === 0) return {};
   await queue.import(outcomes);
   group.consumers.queues.restart(queue.state);
@@ -179,41 +182,64 @@ async function describeQueue(
     readonly logFilter: string | undefined;
   },
 ) {
-  const { replica, consumers: { queues, clock, timeSlicer } } = group;
+  const { consumers: { queues, clock, timeSlicer } } = group;
   if (isInternal(state)) return [];
   await timeSlicer.yieldIfDue();
-  const name = replica.logs.get(state.logId)?.name;
-  if (name === undefined || replica.queues.get(state) !== state) return [];
-  if (logFilter !== undefined && (logFilter || "default") !== name) return [];
-  let openedLog: OpenLog;
+  if (findListedLog(group, state, { call, logFilter }) === undefined) return [];
+  const queue = queues.open(state);
+  await queue.waitForScan().catch((error) => {
+    // A queue that was deleted or reset during its scan is left out.
+    if (group.replica.queues.get(state) === state) throw error;
+  });
+  return await readWhenWarm(leaderContext(group, call), () => {
+    const openedLog = findListedLog(group, state, { call, logFilter });
+    if (openedLog === undefined) return [];
+    const input = { state, log: openedLog.log, queue, nowMs: clock.wallMs() };
+    const description = describeWithStats(group, input);
+    return isCold(description)
+      ? description
+      : [{ ...description, log: openedLog.name }];
+  });
+}
+
+/** Returns the log of a queue, or undefined if the listing omits the queue. */
+function findListedLog(
+  group: Group,
+  state: QueueState,
+  { call, logFilter }: {
+    readonly call: Call;
+    readonly logFilter: string | undefined;
+  },
+): OpenLog | undefined {
+  const { logs, queues } = group.replica;
+  const name = logs.get(state.logId)?.name;
+  if (name === undefined || queues.get(state) !== state) return undefined;
+  if (logFilter !== undefined && (logFilter || "default") !== name) {
+    return undefined;
+  }
   try {
-    openedLog = openLog(group, name, call);
+    return openLog(group, name, call);
   } catch (error) {
-    if (isProglogError(error, "permission_denied")) return [];
+    if (isProglogError(error, "permission_denied")) return undefined;
     throw error;
   }
-  const queue = queues.open(state);
-  await queue.waitForScan();
-  const stats = computeQueueStats({
-    state,
-    log: openedLog.log,
-    queue,
-    nowMs: clock.wallMs(),
-  });
+}
+
+/** Returns the settings and statistics of a queue, or `Cold`. */
+function describeWithStats({ replica }: Group, input: QueueStatsInput) {
+  const stats = computeQueueStats(input);
+  if (isCold(stats)) return stats;
+  const heldMs = retentionHeldMs(replica, input);
+  if (isCold(heldMs)) return heldMs;
   const { oldest } = stats;
-  return [{
-    ...state,
+  return {
+    ...input.state,
     ...stats,
-    log: name,
-    byKey: state.isByKey,
-    retentionHeldMs: retentionHeldMs(replica, {
-      state,
-      log: openedLog.log,
-      nowMs: clock.wallMs(),
-    }),
+    byKey: input.state.isByKey,
+    retentionHeldMs: heldMs,
     oldestOffset: oldest?.offset,
     oldestAttempts: oldest?.attempts,
     oldestMs: oldest?.ageMs,
     oldestWorker: oldest?.worker,
-  }];
+  };
 }

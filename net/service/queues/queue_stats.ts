@@ -4,6 +4,7 @@ import type {
   QueueStats,
 } from "../../../core/cluster/queue_stats.ts";
 import type { QueueState } from "../../../core/cluster/queues.ts";
+import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { parseNotBefore } from "../../../core/log/job_headers.ts";
 import { decodeRecord } from "../../../core/log/record_walk.ts";
 import { readSingleRecord, type ServedLog } from "../replica.ts";
@@ -21,11 +22,20 @@ export interface QueueStatsInput {
 }
 
 /**
- * Returns the statistics of a queue on the leader. Throws if the oldest job is
- * unreadable.
+ * Returns the statistics of a queue on the leader, or `Cold`. Throws if the
+ * oldest job is unreadable.
  */
-export function computeQueueStats(input: QueueStatsInput): QueueStats {
-  const { state, log, queue } = input;
+export function computeQueueStats(input: QueueStatsInput): QueueStats | Cold {
+  const counts = countJobs(input);
+  const oldest = counts.open === 0 ? undefined : findOldest(input);
+  return isCold(oldest) ? oldest : { ...counts, oldest };
+}
+
+/** The statistics of a queue that do not depend on its records. */
+export type JobCounts = Omit<QueueStats, "oldest">;
+
+/** Returns the numbers of jobs and workers of a queue. It reads no records. */
+export function countJobs({ state, log, queue }: QueueStatsInput): JobCounts {
   const { finished } = state;
   const running = queue?.listRunningJobs().map(({ offset }) => offset) ?? [];
   const trimmedCount = finished.countOpenBelow(log.lowestOffset);
@@ -47,7 +57,6 @@ export function computeQueueStats(input: QueueStatsInput): QueueStats {
     dead: state.deadLetterCount,
     deleted: state.deletedCount + trimmedCount - recoverableCount,
     isAtLimit: queue?.isAtLimit ?? false,
-    oldest: open === 0 ? undefined : findOldest(input, running),
   };
 }
 
@@ -55,11 +64,9 @@ export function computeQueueStats(input: QueueStatsInput): QueueStats {
  * Returns the job that has been due longest, among the first running, failed
  * and ready ones. A blocked job always follows one of those.
  */
-function findOldest(
-  input: QueueStatsInput,
-  running: readonly number[],
-): OldestJob | undefined {
+function findOldest(input: QueueStatsInput): OldestJob | undefined | Cold {
   const { state, log, queue, nowMs } = input;
+  const running = queue?.listRunningJobs().map(({ offset }) => offset) ?? [];
   const findLowest = (offsets: Iterable<number>): number => {
     let lowest = Infinity;
     for (const offset of offsets) {
@@ -75,17 +82,26 @@ function findOldest(
   const candidates = dueOffsets.length > 0
     ? dueOffsets
     : [state.finished.nextOpenOffset(log.lowestOffset)];
-  return candidates.map((offset) => ({
-    offset,
-    attempts: state.failed.get(offset)?.attempts ?? 0,
-    ageMs: Math.max(0, nowMs - (readDueTime(log, offset) ?? nowMs)),
-    worker: queue?.describe(offset)?.worker,
-  })).sort((a, b) => b.ageMs - a.ageMs || a.offset - b.offset)[0];
+  const jobs: OldestJob[] = [];
+  for (const offset of candidates) {
+    const dueMs = readDueTime(log, offset);
+    if (isCold(dueMs)) return dueMs;
+    jobs.push({
+      offset,
+      attempts: state.failed.get(offset)?.attempts ?? 0,
+      ageMs: Math.max(0, nowMs - (dueMs ?? nowMs)),
+      worker: queue?.describe(offset)?.worker,
+    });
+  }
+  return jobs.sort((a, b) => b.ageMs - a.ageMs || a.offset - b.offset)[0];
 }
 
-function readDueTime(log: ServedLog, offset: number): number | undefined {
+function readDueTime(
+  log: ServedLog,
+  offset: number,
+): number | undefined | Cold {
   const batch = readSingleRecord(log, offset);
-  if (batch === undefined) return undefined;
+  if (batch === undefined || isCold(batch)) return batch;
   const { headers } = decodeRecord(batch.buffer, batch.recordsStart);
   return Math.max(batch.appendTimeMs, parseNotBefore(headers));
 }

@@ -1,5 +1,6 @@
 /** Reads the records of a log for inspection, without holding up the event loop. */
 import type { OffsetRuns } from "../../../core/cluster/offset_runs.ts";
+import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { offset as toOffset } from "../../../core/ids.ts";
 import {
   type DecodedRecord,
@@ -7,6 +8,7 @@ import {
   RecordCursor,
 } from "../../../core/log/record_walk.ts";
 import type { TimeSlicer } from "../../../core/time_slicer.ts";
+import { type ReadContext, waitForRead } from "../cold_reads.ts";
 import { readSingleRecord, type ServedLog } from "../replica.ts";
 
 /** The size of one read. A larger record is read alone. */
@@ -22,9 +24,8 @@ export interface ScannedRecord {
 }
 
 /** Throttles and cancels a scan. */
-export interface ScanContext {
+export interface ScanContext extends ReadContext {
   readonly timeSlicer: Pick<TimeSlicer, "yieldIfDue">;
-  readonly signal: AbortSignal;
 }
 
 /** The offsets that a scan visits: from `from` up to `end`, except those in `skip`. */
@@ -34,13 +35,13 @@ export interface ScanRange {
   readonly skip?: OffsetRuns | undefined;
 }
 
-/** Returns one record, or undefined if the log does not have it. */
+/** Returns one record, undefined if the log does not have it, or `Cold`. */
 export function readRecord(
   log: ServedLog,
   offset: number,
-): ScannedRecord | undefined {
+): ScannedRecord | undefined | Cold {
   const batch = readSingleRecord(log, offset);
-  if (batch === undefined) return undefined;
+  if (batch === undefined || isCold(batch)) return batch;
   const { buffer, recordsStart, appendTimeMs } = batch;
   const record = decodeRecord(buffer, recordsStart);
   const sizeBytes = buffer.length - recordsStart;
@@ -54,7 +55,7 @@ export function readRecord(
 export async function* scanRecords(
   log: ServedLog,
   { from, end, skip }: ScanRange,
-  { timeSlicer, signal }: ScanContext,
+  { timeSlicer, signal, recheck }: ScanContext,
 ): AsyncGenerator<ScannedRecord, void, undefined> {
   for (let offset = from;;) {
     offset = Math.max(offset, log.lowestOffset);
@@ -67,6 +68,11 @@ export async function* scanRecords(
       headroomBytes: 0,
       appendTimes: "all",
     });
+    if (isCold(batch)) {
+      await waitForRead(batch, signal);
+      recheck?.();
+      continue;
+    }
     if (batch === undefined) return;
     const { buffer, recordsStart } = batch;
     const range = { from: recordsStart, end: buffer.length };

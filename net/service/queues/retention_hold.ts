@@ -2,6 +2,7 @@
  * Measures how long a queue's unfinished jobs have delayed age-based retention.
  */
 import { effectiveLimits } from "../../../core/cluster/retention.ts";
+import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { type GroupReplica, readSingleRecord } from "../replica.ts";
 import type { QueueStatsInput } from "./queue_stats.ts";
 
@@ -12,7 +13,7 @@ import type { QueueStatsInput } from "./queue_stats.ts";
 export function retentionHeldMs(
   { logs, retention }: Pick<GroupReplica, "logs" | "retention">,
   { state, log, nowMs }: Omit<QueueStatsInput, "queue">,
-): number {
+): number | Cold {
   const logState = logs.get(state.logId);
   const ageMaxMs = logState
     ? effectiveLimits(logState, retention).ageMaxMs
@@ -22,5 +23,6 @@ export function retentionHeldMs(
     log,
     state.finished.nextOpenOffset(log.lowestOffset),
   );
+  if (isCold(firstOpenJob)) return firstOpenJob;
   return Math.max(0, nowMs - (firstOpenJob?.appendTimeMs ?? nowMs) - ageMaxMs);
 }

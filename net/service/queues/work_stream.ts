@@ -1,6 +1,7 @@
 /** Serves the stream on which one worker receives jobs and sends results. */
 import { deferred } from "../../../core/deferred.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { repeatOnLeader } from "../cold_reads.ts";
 import type { Call, RequestStream, Sink } from "../types.ts";
 import { authorizeRead, cursorRef, openLog } from "../consumers/open_cursor.ts";
 import { Queues } from "../../rpc/gen/proglog/v1/queues_pb.ts";
@@ -48,13 +49,15 @@ export async function serveWorkStream(
   };
   const route = await routeStream(group, call, stream);
   if (route === "relayed" || open === undefined) return;
-  checkLogId(group, { name, id: open.logId || undefined }, call.peer);
-  const log = openLog(group, name, call);
-  const ref = cursorRef(log, options.queue);
-  if (open.isResuming && group.replica.cursors.get(ref) === undefined) {
-    throw queueDeletedError(ref);
-  }
-  const queue = await openQueue(group, log, { options, call });
+  const queue = await repeatOnLeader(group, call, () => {
+    checkLogId(group, { name, id: open.logId || undefined }, call.peer);
+    const log = openLog(group, name, call);
+    const ref = cursorRef(log, options.queue);
+    if (open.isResuming && group.replica.cursors.get(ref) === undefined) {
+      throw queueDeletedError(ref);
+    }
+    return openQueue(group, log, { options, call });
+  });
   const checkAccess = createAccessCheck(group, { name, queue, call });
   await new WorkerCall({ queue, open, sink, call, checkAccess })
     .run(remainingRequests, capacity ?? (open.capacity || 1));

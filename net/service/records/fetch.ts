@@ -4,14 +4,16 @@
  * the start offset, and the reservation of memory for the response.
  */
 import type { BufferPool } from "../../../core/buffer_pool.ts";
+import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { type Offset, offset } from "../../../core/ids.ts";
 import { CONSUME_BATCH_BYTES_MAX } from "../../../core/limits.ts";
 import { findLog, findLogAfterBarrier, readBarrier } from "../barriers.ts";
+import { waitForRead } from "../cold_reads.ts";
 import type { Group } from "../group.ts";
 import { parseLogName } from "../guard.ts";
 import type { Node } from "../node.ts";
-import { checkLogId, confirmLogId } from "../read_access.ts";
+import { checkLogId, confirmLogId, ReadAccess } from "../read_access.ts";
 import type { ServedLog } from "../replica.ts";
 import type {
   AppendTimes,
@@ -53,13 +55,17 @@ export async function fetchBatch(
 ): Promise<FetchResponse> {
   if (request.key !== undefined) throw keyFilterError();
   const requiredEndOffset = request.offset + 1;
-  const { log } = await openForReading(node, call, {
+  const opened = await openForReading(node, call, {
     request,
     requiredEndOffset,
   });
+  const { group, name, log } = opened;
+  const access = new ReadAccess(group, name, call);
   const bytesMax = request.batchBytesMax || 1;
   return await readWithReservation({ log, bytesMax, call }, (bytesMax) => {
+    access.check();
     const from = resolveStart(log, request);
+    if (isCold(from)) return from;
     const chunk = readBatch(log, {
       ...request,
       bytesMax,
@@ -67,6 +73,7 @@ export async function fetchBatch(
       end: NO_END,
       call,
     });
+    if (isCold(chunk)) return chunk;
     if (chunk === undefined) throw outOfRangeError(log, from);
     const [batch = chunk] = request.batchBytesMax === 0
       ? splitRecords(chunk)
@@ -114,34 +121,45 @@ export async function openForReading(
 
 /**
  * Calls `read` once memory for the response is reserved, with the size that it may
- * read. If the data is corrupt, `read` is called again after a repair.
+ * read. `read` is called again after a cold read, and once after a repair of corrupt
+ * data. The memory is released while waiting, so that other readers can use it.
  */
 export async function readWithReservation<T>(
   { log, bytesMax, call }: {
     readonly log: ServedLog;
     readonly bytesMax: number;
-    readonly call: Pick<Call, "reserveResponse">;
+    readonly call: Pick<Call, "reserveResponse" | "signal">;
   },
-  read: (bytesMax: number) => T,
+  read: (bytesMax: number) => T | Cold,
 ): Promise<T> {
   const bytes = Math.min(bytesMax, CONSUME_BATCH_BYTES_MAX);
-  const reservation = await call.reserveResponse?.(bytes);
-  try {
-    return read(reservation?.bytes ?? bytes);
-  } catch (error) {
-    if (!isProglogError(error, "corrupt")) throw error;
-    await log.repairDamage();
-    return read(reservation?.bytes ?? bytes);
-  } finally {
-    reservation?.release();
+  let isRepairAttempted = false;
+  for (;;) {
+    const reservation = await call.reserveResponse?.(bytes);
+    let cold: Cold | undefined;
+    try {
+      const result = read(reservation?.bytes ?? bytes);
+      if (!isCold(result)) return result;
+      cold = result;
+    } catch (error) {
+      if (isRepairAttempted || !isProglogError(error, "corrupt")) throw error;
+      isRepairAttempted = true;
+    } finally {
+      reservation?.release();
+    }
+    if (cold === undefined) await log.repairDamage();
+    else await waitForRead(cold, call.signal);
   }
 }
 
-/** Returns the offset at which a read starts. Throws `offset_out_of_range`. */
+/**
+ * Returns the offset at which a read starts. Only a search by time can be `Cold`.
+ * Throws `offset_out_of_range`.
+ */
 export function resolveStart(
   log: ServedLog,
   request: Pick<FetchRequest, "start" | "offset">,
-): Offset {
+): Offset | Cold {
   const { lowestOffset, nextOffset } = log;
   switch (request.start) {
     case "earliest":
@@ -161,13 +179,13 @@ export function resolveStart(
 }
 
 /**
- * Reads records, or returns undefined at the end of the log. Throws
+ * Returns records, undefined at the end of the log, or `Cold`. Throws
  * `offset_out_of_range` if the first one has been deleted.
  */
 export function readBatch(
   log: ServedLog,
   request: ReadBatchOptions,
-): RecordBatch | undefined {
+): RecordBatch | undefined | Cold {
   const { bytesMax, from, end, appendTimes = "first" } = request;
   const { recordsMax = Infinity } = request.call;
   if (from < log.lowestOffset) throw outOfRangeError(log, from);

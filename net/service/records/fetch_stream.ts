@@ -3,8 +3,10 @@
  * splits each into responses of the requested size, and then waits for appends. A
  * stalled reader holds one chunk, plus what its connection has queued.
  */
+import { isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { type Offset, offset } from "../../../core/ids.ts";
+import { readWhenWarm } from "../cold_reads.ts";
 import type { Group } from "../group.ts";
 import type { Node } from "../node.ts";
 import { ReadAccess } from "../read_access.ts";
@@ -82,7 +84,7 @@ export async function fetchStream(
 }
 
 async function sendRecords(stream: StreamState): Promise<void> {
-  const { log, request, sink, call, waiter, access } = stream;
+  const { group, log, request, sink, call, waiter, access } = stream;
   const batchBytesMax = Math.min(
     request.batchBytesMax,
     call.batchBytesMax ?? Infinity,
@@ -94,7 +96,15 @@ async function sendRecords(stream: StreamState): Promise<void> {
   const appendTimes = key === undefined
     ? request.appendTimes ?? "first"
     : "all";
-  let from = resolveStart(log, request);
+  const start = resolveStart(log, request);
+  const context = { signal: call.signal, recheck: () => access.check() };
+  let from = isCold(start)
+    ? await readWhenWarm(context, () => resolveStart(log, request))
+    : start;
+  // Until the first response, a relative start moves past deleted records.
+  let isStartRelative = request.start !== "offset";
+  // A stream that was woken by an append is not paced, to keep its latency low.
+  let isTailing = false;
   // A reader of batches learns its position even if there are no records yet.
   let needsPosition = batchBytesMax > 0;
   while (from < end) {
@@ -104,16 +114,22 @@ async function sendRecords(stream: StreamState): Promise<void> {
       { log, bytesMax, call },
       (bytesMax) => {
         access.check();
-        return readBatch(log, {
-          appendTimes,
-          bytesMax,
-          from,
-          end,
-          call,
-          buffers,
-        });
+        if (isStartRelative) from = offset(Math.max(from, log.lowestOffset));
+        const isCatchingUp = !isTailing && from < log.nextOffset;
+        return (isCatchingUp && group.catchUpPacer.deferIfDue()) ||
+          readBatch(log, {
+            appendTimes,
+            bytesMax,
+            from,
+            end,
+            call,
+            buffers,
+          });
       },
     );
+    if (from >= end) return;
+    isStartRelative = false;
+    isTailing = chunk === undefined;
     if (chunk === undefined) {
       if (needsPosition) sink.send(toResponse(log, emptyBatch(from)));
       needsPosition = false;

@@ -6,6 +6,7 @@
 import assert from "node:assert/strict";
 import { type LogId, offset } from "../../../core/ids.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
+import { assertWarm } from "../../support/cold_reads.ts";
 import {
   createLog,
   encodeValues,
@@ -113,12 +114,14 @@ Deno.test("carried records keep their append time and can be found by it", async
   assert.ok(log !== undefined);
   const { replica } = leader;
   const timeOf = (at: number) =>
-    replica.log(log).read({
-      offset: offset(at),
-      bytesMax: 1,
-      endOffset: offset(at + 1),
-      headroomBytes: 0,
-    })?.appendTimeMs ?? 0;
+    assertWarm(
+      replica.log(log).read({
+        offset: offset(at),
+        bytesMax: 1,
+        endOffset: offset(at + 1),
+        headroomBytes: 0,
+      }),
+    )?.appendTimeMs ?? 0;
   await world.time.run(10_000);
   await produce(world, leader, { id: log, value: `${log}:7`, sequence: 7 });
   const times = [0, 3, 6].map(timeOf);

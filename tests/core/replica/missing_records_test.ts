@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { offset } from "../../../core/ids.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
+import { assertWarm } from "../../support/cold_reads.ts";
 import { flipEntry } from "./support/damage.ts";
 import {
   createLog,
@@ -35,7 +36,7 @@ async function createFilledCluster(
 
 function readAt(log: Pick<Replica, "read">, at: number) {
   const range = { offset: offset(at), endOffset: offset(at + 1) };
-  return log.read({ ...range, bytesMax: 1, headroomBytes: 0 });
+  return assertWarm(log.read({ ...range, bytesMax: 1, headroomBytes: 0 }));
 }
 
 async function untilComplete(world: ReplicaWorld, values = VALUES) {

@@ -17,6 +17,7 @@ import { Sections } from "../../../core/cluster/sections.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID, type LogId, offset } from "../../../core/ids.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
+import { assertWarm } from "../../support/cold_reads.ts";
 import {
   encodeValues,
   readValues,
@@ -169,14 +170,14 @@ Deno.test("read() returns the append time of every entry on request", async () =
   await world.time.settled(Promise.all(all));
   const range = { offset: offset(3), endOffset: offset(99), bytesMax: 9_999 };
   const request = { ...range, headroomBytes: 0 };
-  const run = replica.read({ ...request, appendTimes: "all" });
+  const run = assertWarm(replica.read({ ...request, appendTimes: "all" }));
   assert.equal(run?.count, 5);
   assert.equal(run.appendTimeMs, 7);
   assert.deepEqual(run.laterTimes, [
     { first: 2, appendTimeMs: 8 },
     { first: 3, appendTimeMs: 6 },
   ]);
-  assert.deepEqual(replica.read(request)?.laterTimes, []);
+  assert.deepEqual(assertWarm(replica.read(request))?.laterTimes, []);
   await world.stopAll();
 });
 

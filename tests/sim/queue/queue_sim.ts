@@ -1,6 +1,7 @@
 /**
  * A deterministic simulator for one work queue. Workers crash, hang, and report
- * results late or twice, and the leader changes while commands are in flight.
+ * results late or twice, reads are cold at random, and the leader changes while
+ * commands are in flight.
  * The queue, its replicated state and the log are production code.
  */
 import assert from "node:assert/strict";
@@ -16,6 +17,7 @@ import type { GroupReplica, ServedLog } from "../../../net/service/replica.ts";
 import type { LeaderQueue } from "../../../net/service/queues/leader_queue.ts";
 import { LeaderQueues } from "../../../net/service/queues/leader_queues.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
+import { assertWarm, withColdReads } from "../../support/cold_reads.ts";
 import { makeLogService } from "../../support/log_service.ts";
 import type { VirtualTime } from "../../support/virtual_time.ts";
 import { SeededRandom } from "../world/random.ts";
@@ -35,7 +37,7 @@ const EVENTS_MAX = 40;
 
 /** The number of times that each kind of event occurred in a run. */
 export type Coverage = Record<
-  "leaders" | "crashes" | "hangs" | "lostResponses" | "letters",
+  "leaders" | "crashes" | "hangs" | "lostResponses" | "letters" | "coldReads",
   number
 >;
 
@@ -70,6 +72,7 @@ export class QueueSim {
     hangs: 0,
     lostResponses: 0,
     letters: 0,
+    coldReads: 0,
   };
   readonly #log: Replica;
   /** The worker that is running a job, by job key. */
@@ -226,7 +229,7 @@ export class QueueSim {
       log: (name) => {
         const id = sections.logs.findId(name);
         if (id === undefined) return undefined;
-        const log = this.#log.log(id);
+        const log = withColdReads(this.#log.log(id), () => this.#missCache());
         return Object.create(log, {
           lowestOffset: { get: () => log.lowestOffset },
           nextOffset: { get: () => log.nextOffset },
@@ -241,6 +244,14 @@ export class QueueSim {
       clock: this.time,
       scheduler: this.time,
     });
+  }
+
+  /** Makes one read in five cold. A few wait long enough for a leader change. */
+  #missCache(): Promise<void> | undefined {
+    if (this.random.below(5) > 0) return undefined;
+    this.coverage.coldReads += 1;
+    const delayMs = this.random.below(this.random.below(20) === 0 ? 500 : 10);
+    return new Promise((resolve) => this.time.after(delayMs, resolve));
   }
 
   #group(term: number): GroupReplica {
@@ -310,10 +321,10 @@ export class QueueSim {
     const log = this.#log.log(id);
     const letters: number[] = [];
     for (let next = 0; next < log.nextOffset;) {
-      const batch = log.read({
+      const batch = assertWarm(log.read({
         ...{ offset: offsetOf(next), endOffset: log.nextOffset },
         ...{ bytesMax: 1_000_000, headroomBytes: 0 },
-      });
+      }));
       assert.ok(batch);
       const bytes = batch.buffer.subarray(batch.recordsStart);
       for (const { headers } of decodeRecords(bytes)) {

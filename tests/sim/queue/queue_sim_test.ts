@@ -13,6 +13,7 @@ Deno.test("a queue finishes every job and runs one job per key at a time, despit
     hangs: 0,
     lostResponses: 0,
     letters: 0,
+    coldReads: 0,
   };
   for (let seed = SEED; seed < SEED + SEEDS; seed++) {
     const coverage = await runQueueSeed(seed);

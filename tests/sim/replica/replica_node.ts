@@ -26,6 +26,7 @@ import type {
   BootstrapMember,
   ReplicaOptions,
 } from "../../../core/replica/types.ts";
+import { assertWarm } from "../../support/cold_reads.ts";
 import { MemoryDisk } from "../../support/memory_disk.ts";
 import { fail } from "../world/fail.ts";
 import { SIM_RAFT_CONFIG } from "../world/options.ts";
@@ -380,12 +381,12 @@ export function* readValues(
   from: number,
 ): Generator<{ offset: number; value: string }> {
   for (let next = from; next < replica.nextOffset;) {
-    const batch = replica.read({
+    const batch = assertWarm(replica.read({
       offset: offset(next),
       bytesMax: READ_BYTES,
       endOffset: offset(Number.MAX_SAFE_INTEGER),
       headroomBytes: 0,
-    });
+    }));
     if (batch === undefined) {
       return fail(
         `No gaps: a read at offset ${next} returned nothing before the end of the log`,

@@ -30,6 +30,7 @@ import type {
   ReplicaOptions,
 } from "../../../../core/replica/types.ts";
 import { Reserve } from "../../../../core/reserve.ts";
+import { assertWarm } from "../../../support/cold_reads.ts";
 import { deleteLocally } from "../../../support/local_deletion.ts";
 import { MemoryDisk } from "../../../support/memory_disk.ts";
 import { SeededRandom } from "../../../sim/world/random.ts";
@@ -377,12 +378,12 @@ export function readValues(
 ): string[] {
   const values: string[] = [];
   for (let next = replica.lowestOffset; next < replica.nextOffset;) {
-    const batch = replica.read({
+    const batch = assertWarm(replica.read({
       offset: next,
       bytesMax: 1_000,
       endOffset: offset(Number.MAX_SAFE_INTEGER),
       headroomBytes: 0,
-    });
+    }));
     if (batch === undefined) throw new Error(`Nothing at offset ${next}`);
     if (batch.baseOffset !== next) throw new Error(`Got ${batch.baseOffset}`);
     const records = decodeRecords(batch.buffer.subarray(batch.recordsStart));

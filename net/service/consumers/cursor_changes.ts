@@ -23,9 +23,9 @@ import type {
   ResetResponse,
 } from "../../rpc/gen/proglog/v1/consumers_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
-import { repeatOnLeader } from "../cold_reads.ts";
 import type { Group } from "../group.ts";
 import { authorizeOwner } from "../guard.ts";
+import { repeatOnLeader } from "../leader_reads.ts";
 import { planReport } from "../plan_report.ts";
 import { executeCommand } from "../replica.ts";
 import type { Call } from "../types.ts";

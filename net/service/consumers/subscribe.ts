@@ -15,9 +15,9 @@ import {
   type SubscribeResponse,
 } from "../../rpc/gen/proglog/v1/consumers_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
-import { repeatOnLeader } from "../cold_reads.ts";
 import type { Group } from "../group.ts";
 import { parseName } from "../guard.ts";
+import { repeatOnLeader } from "../leader_reads.ts";
 import type { Node } from "../node.ts";
 import { checkLogId, ReadAccess } from "../read_access.ts";
 import {

@@ -21,8 +21,9 @@ import {
   planTrim,
 } from "../../../core/cluster/plan_records.ts";
 import { isInternal } from "../../../core/cluster/dead_letter_log.ts";
-import { leaderContext, readWhenWarm } from "../cold_reads.ts";
+import { readWhenWarm } from "../cold_reads.ts";
 import type { Group } from "../group.ts";
+import { leaderContext } from "../leader_reads.ts";
 import type { Call } from "../types.ts";
 
 /** Returns a log with its cursors, except for internal ones. */

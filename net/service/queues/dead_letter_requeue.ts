@@ -19,7 +19,7 @@ import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { encodeRecords, type NewRecord } from "../../../core/log/record.ts";
 import { concatBytes } from "../../../core/bytes.ts";
-import { leaderAccessContext } from "../cold_reads.ts";
+import { leaderAccessContext } from "../leader_reads.ts";
 import type { Call } from "../types.ts";
 import { changeCursor } from "../consumers/cursor_changes.ts";
 import { openLog } from "../consumers/open_cursor.ts";

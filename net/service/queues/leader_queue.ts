@@ -105,6 +105,9 @@ export class LeaderQueue {
   /** Whether all workers of earlier leaders have reconnected or expired. */
   #isRecovered = false;
   readonly #ended = new AbortController();
+  /** The order in which the streams of workers were opened. */
+  readonly #streamNumbers = new WeakMap<WorkerLink, number>();
+  #streamCount = 0;
 
   constructor(options: LeaderQueueOptions) {
     const { state } = options;
@@ -208,6 +211,9 @@ export class LeaderQueue {
     const { holding, call } = request;
     const leaseMs = request.leaseMs ?? this.#leases.getLeaseMs(name) ??
       this.#state.workers.get(name) ?? QUEUE_LEASE_DEFAULT_MS;
+    if (call?.link.kind === "stream") {
+      this.#streamNumbers.set(call.link, ++this.#streamCount);
+    }
     await this.#scanThrough(holding);
     while (
       this.#state.workers.get(name) !== leaseMs ||
@@ -216,6 +222,7 @@ export class LeaderQueue {
       await this.#execute({ kind: "join", worker: name, leaseMs });
     }
     this.#ended.signal.throwIfAborted();
+    if (call !== undefined) this.#checkNotSuperseded(name, call.link);
     if (!this.hasWorker(name)) this.#dispatcher.join(name, 0);
     this.#leases.register(name, { leaseMs, link: call?.link });
     if (call?.link.kind === "stream") this.#requeueUnclaimedJobs(name, holding);
@@ -357,6 +364,17 @@ export class LeaderQueue {
     this.#outcomeWriter.stop(error);
     this.#leases.stop(error);
     this.#options.onEnd();
+  }
+
+  /**
+   * Throws `unavailable` if the worker has reconnected while the join of `link`
+   * was waiting for a scan.
+   */
+  #checkNotSuperseded(name: string, link: WorkerLink): void {
+    const current = this.#leases.getLink(name);
+    const currentNumber = (current && this.#streamNumbers.get(current)) ?? 0;
+    if (currentNumber <= (this.#streamNumbers.get(link) ?? Infinity)) return;
+    throw new ProglogError("unavailable", `Worker "${name}" has reconnected`);
   }
 
   #scanThrough(jobs: readonly HeldJob[]): Promise<void> {

@@ -4,7 +4,8 @@ import type { Outcome } from "../../../core/cluster/queue_commands.ts";
 import type { QueueState } from "../../../core/cluster/queues.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
-import { leaderContext, readWhenWarm } from "../cold_reads.ts";
+import { readWhenWarm } from "../cold_reads.ts";
+import { leaderContext } from "../leader_reads.ts";
 import type { Call } from "../types.ts";
 import {
   authorizeRead,

@@ -1,7 +1,7 @@
 /** Serves the stream on which one worker receives jobs and sends results. */
 import { deferred } from "../../../core/deferred.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
-import { repeatOnLeader } from "../cold_reads.ts";
+import { repeatOnLeader } from "../leader_reads.ts";
 import type { Call, RequestStream, Sink } from "../types.ts";
 import { authorizeRead, cursorRef, openLog } from "../consumers/open_cursor.ts";
 import { Queues } from "../../rpc/gen/proglog/v1/queues_pb.ts";

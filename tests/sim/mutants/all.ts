@@ -1,5 +1,6 @@
 /** Collects the mutants of all subsystems. */
 import { CLIENT_MUTANTS } from "./client_mutants.ts";
+import { COLD_WAIT_MUTANTS } from "./cold_wait_mutants.ts";
 import { CONSUMER_MUTANTS } from "./consumer_mutants.ts";
 import { DELETION_MUTANTS } from "./deletion_mutants.ts";
 import { FEATURE_LEVEL_MUTANTS } from "./feature_level_mutants.ts";
@@ -30,5 +31,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...DELETION_MUTANTS,
   ...RESTORE_MUTANTS,
   ...QUEUE_MUTANTS,
+  ...COLD_WAIT_MUTANTS,
   ...FEATURE_LEVEL_MUTANTS,
 ];

@@ -26,6 +26,8 @@ export class SimWorker {
   readonly #name: string;
   readonly #jobs = new Map<number, HeldJob>();
   #link: WorkerLink | undefined;
+  /** The last link whose join has completed. */
+  #joinedLink: WorkerLink | undefined;
   #queue: LeaderQueue | undefined;
   /**
    * The time at which the lease expires and other workers may get this worker's
@@ -74,13 +76,18 @@ export class SimWorker {
     return Math.max(0, this.#hangsUntilMs - this.#sim.time.monotonicMs());
   }
 
+  /** Whether the leader reads this worker's messages, which it does after the join. */
+  get #isJoined(): boolean {
+    return this.#link !== undefined && this.#link === this.#joinedLink;
+  }
+
   /** Sends periodic heartbeats, which extend the lease. */
   #heartbeat(): void {
     if (this.#isDead) return;
     const { time } = this.#sim;
     const nowMs = time.monotonicMs();
     if (nowMs >= this.#leaseEndMs) this.#loseAll();
-    if (this.#silentMs === 0 && this.#link !== undefined) {
+    if (this.#silentMs === 0 && this.#isJoined) {
       this.#queue?.renew(this.#name);
       this.#extendLease(time.monotonicMs());
     }
@@ -125,6 +132,8 @@ export class SimWorker {
         `${this.#name} joins with ${holding.map(({ offset }) => offset)}: ` +
           `lost ${lost}, settled ${settled}`,
       );
+      if (this.#link !== link) return;
+      this.#joinedLink = link;
       for (const offset of lost) this.#sim.lost(offset);
       for (const offset of [...lost, ...settled]) this.#forget(offset);
       this.#extendLease(sentMs);
@@ -198,7 +207,7 @@ export class SimWorker {
   }
 
   #send(result: JobResult): void {
-    if (this.#isDead || this.#link === undefined) return;
+    if (this.#isDead || !this.#isJoined) return;
     if (this.#silentMs > 0) {
       this.#sim.time.after(this.#silentMs, () => this.#send(result));
       return;

@@ -1,0 +1,406 @@
+/** Tests requests whose reads are cold, and state changes during their waits. */
+import assert from "node:assert/strict";
+import { deferred } from "../../../core/deferred.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import { encodeRecords } from "../../../core/log/record.ts";
+import { toGroupReplica } from "../../../net/agent/group_part.ts";
+import { createConsumerMetrics } from "../../../net/agent/metrics/consumer_metrics.ts";
+import { readOldestAppendTimeMs } from "../../../net/agent/node_status.ts";
+import { Start } from "../../../net/rpc/gen/log/v1/log_pb.ts";
+import { JobState } from "../../../net/rpc/gen/proglog/v1/queues_pb.ts";
+import { CATCH_UP_TURN_MS } from "../../../net/service/records/catch_up_pacer.ts";
+import { SeededRandom } from "../../sim/world/random.ts";
+import { withColdReads } from "../../support/cold_reads.ts";
+import { makeLogService } from "../../support/log_service.ts";
+import { MemoryDisk } from "../../support/memory_disk.ts";
+import { MemoryPageCache } from "../../support/memory_page_cache.ts";
+import { SEED } from "../../support/seed.ts";
+import {
+  createTestCall,
+  createTestNode,
+  createTestService,
+} from "../../support/test_service.ts";
+import { settle } from "../../support/virtual_time.ts";
+
+const LOG = "events";
+const RECORD_COUNT = 10;
+const FETCH = {
+  log: LOG,
+  start: "offset",
+  offset: 0,
+  batchBytesMax: 1_000,
+  stopsAtEnd: true,
+  consistency: "local",
+};
+const TAKE = {
+  options: { log: LOG, queue: "q", start: Start.EARLIEST, offset: 0 },
+  worker: "w",
+  holding: [],
+  leaseMs: 0,
+  count: 1,
+  waitMs: 0,
+};
+const CURSOR = { log: LOG, name: "c", start: Start.TIME, offset: 1 };
+
+/** A service with one log of ten records, whose reads a test can make cold. */
+async function createFixture(disk) {
+  const { log: replica, time, policy } = await makeLogService(disk);
+  const limits = { bytesMax: undefined, ageMaxMs: undefined };
+  const f = {
+    replica,
+    time,
+    policy,
+    isLeader: true,
+    /** The processor time that reads have used. */
+    busyMs: 0,
+    intercept: (): Promise<void> | undefined => undefined,
+    /** Makes all reads cold until the returned function is called. */
+    stall() {
+      const device = deferred<void>();
+      f.intercept = () => device.promise;
+      return () => {
+        f.intercept = () => undefined;
+        device.resolve();
+      };
+    },
+    findLog(name) {
+      const log = replica.findLog(name);
+      if (log === undefined) return undefined;
+      const readBarrier = () =>
+        f.isLeader
+          ? Promise.resolve()
+          : Promise.reject(new ProglogError("not_leader", "Replaced"));
+      return new Proxy(withColdReads(log, () => f.intercept()), {
+        get: (target, key) => key === "readBarrier" ? readBarrier : target[key],
+      });
+    },
+    /** Starts an operation, as a request that is not retried. */
+    start(operation, request, { sink = {}, ...overrides } = {}) {
+      const peer = { ...createTestCall().peer, isForwarded: true as const };
+      const call = createTestCall({ peer, ...overrides });
+      const response = operation(call, request, sink);
+      response.catch(() => undefined);
+      return response;
+    },
+    run: (operation, request) =>
+      time.settled<never>(f.start(operation, request)),
+    /** Returns the offsets that a stream receives. */
+    async stream(request = {}, overrides = {}) {
+      const offsets: number[] = [];
+      const send = ({ batch: { baseOffset, count } }) => {
+        for (let n = 0; n < count; n++) offsets.push(baseOffset + n);
+        return true;
+      };
+      const sink = { send, hasCapacity: () => true };
+      const { fetchStream } = service.records;
+      await f.start(fetchStream, { ...FETCH, ...request }, {
+        sink,
+        ...overrides,
+      });
+      return offsets;
+    },
+    trim: (before) => time.settled(replica.findLog(LOG)!.trim(before)),
+    depose() {
+      f.isLeader = false;
+      group.leaderChanged();
+    },
+  };
+  const clock = {
+    wallMs: () => time.wallMs(),
+    monotonicMs: () => time.monotonicMs() + f.busyMs,
+  };
+  const node = createTestNode("one", {
+    clock,
+    scheduler: time,
+    replica: Object.create(toGroupReplica(replica, limits), {
+      isLeader: { get: () => f.isLeader },
+    }),
+    log: f.findLog,
+    guard: policy,
+  });
+  const group = node.getGroup(LOG);
+  const service = createTestService(node, { clock, scheduler: time });
+  await f.run(service.logs.create, { name: LOG });
+  for (let n = 0; n < RECORD_COUNT; n++) {
+    const records = encodeRecords([{ value: new Uint8Array(500).fill(n) }]);
+    await time.settled(replica.findLog(LOG)!.propose({ records, count: 1 }));
+  }
+  return Object.assign(f, { group, service });
+}
+
+function testCold(name, test, createDisk = () => new MemoryDisk()) {
+  Deno.test(name, async () => {
+    const disk = createDisk();
+    const f = await createFixture(disk);
+    try {
+      await test(f, f.service, disk);
+    } finally {
+      f.group.close();
+      await f.time.settled(f.replica.stop());
+    }
+  });
+}
+
+const range = (from, end) =>
+  Array.from({ length: end - from }, (_, n) => from + n);
+
+const REQUESTS = {
+  fetch: (f) => f.start(f.service.records.fetch, FETCH),
+  fetchStream: (f) => f.stream(),
+  "fetchStream by time": (f) => f.stream({ start: "time", offset: 1 }),
+  putCursor: (f) => f.start(f.service.cursors.put, CURSOR),
+  getJob: (f) =>
+    f.start(f.service.queues.getJob, { log: LOG, queue: "q", offset: 0 }),
+  listJobs: (f) =>
+    f.start(f.service.queues.listJobs, {
+      log: LOG,
+      queue: "q",
+      state: 0,
+      page: "",
+    }),
+  takeJobs: (f) => f.start(f.service.queues.takeJobs, TAKE),
+};
+const CHANGES = {
+  "the log is deleted": {
+    code: "not_found",
+    apply: (f) => f.run(f.service.logs.delete, { name: LOG }),
+  },
+  "the log is renamed": {
+    code: "not_found",
+    apply: (f) => f.run(f.service.logs.rename, { name: LOG, newName: "other" }),
+  },
+  "the permission is revoked": {
+    code: "permission_denied",
+    apply: (f) => f.policy.forbid("consume"),
+  },
+  "the leader changes": { code: "not_leader", apply: (f) => f.depose() },
+};
+
+for (const [name, request] of Object.entries(REQUESTS)) {
+  for (const [change, { code, apply }] of Object.entries(CHANGES)) {
+    // Any node serves records.
+    if (name.startsWith("fetch") && code === "not_leader") continue;
+    testCold(
+      `${name} fails if ${change} during a cold read`,
+      async (f, { queues }) => {
+        await f.run(queues.put, { ...TAKE, finished: [], failed: [] });
+        const resume = f.stall();
+        const rejected = assert.rejects(request(f), { code });
+        await f.time.run(100);
+        await apply(f);
+        resume();
+        await f.time.settled(rejected);
+      },
+    );
+  }
+}
+
+testCold(
+  "fetchStream reports a trim during a cold read, unless its start is relative",
+  async (f) => {
+    const resume = f.stall();
+    const rejected = assert.rejects(f.stream(), {
+      code: "offset_out_of_range",
+    });
+    const earliest = f.stream({ start: "earliest" });
+    await f.trim(4);
+    resume();
+    await f.time.settled(rejected);
+    assert.deepEqual(await f.time.settled(earliest), range(4, RECORD_COUNT));
+  },
+);
+
+testCold(
+  "fetchStream holds no reservation during a cold read, and can be cancelled",
+  async (f) => {
+    f.stall();
+    const counts = { reserved: 0, released: 0 };
+    const reserveResponse = (bytes) => {
+      counts.reserved += 1;
+      return Promise.resolve({ bytes, release: () => counts.released += 1 });
+    };
+    const abort = new AbortController();
+    const stream = f.stream({}, { reserveResponse, signal: abort.signal });
+    await settle();
+    assert.deepEqual(counts, { reserved: 1, released: 1 });
+    abort.abort(new Error("Cancelled"));
+    await assert.rejects(stream, { message: "Cancelled" });
+  },
+);
+
+testCold(
+  "fetchStream shares one time budget per turn with other warm streams",
+  async (f) => {
+    f.intercept = () => void (f.busyMs += 1);
+    const streams = Promise.all(
+      range(0, 100).map(() => f.stream({}, { recordsMax: 1 })),
+    );
+    await settle();
+    assert.equal(f.busyMs, CATCH_UP_TURN_MS);
+    let [previousMs, turnMaxMs] = [f.busyMs, 0];
+    await f.time.until(() => {
+      turnMaxMs = Math.max(turnMaxMs, f.busyMs - previousMs);
+      previousMs = f.busyMs;
+      return f.busyMs === 100 * RECORD_COUNT;
+    });
+    assert.equal(turnMaxMs, CATCH_UP_TURN_MS);
+    for (const offsets of await streams) {
+      assert.deepEqual(offsets, range(0, RECORD_COUNT));
+    }
+  },
+);
+
+testCold(
+  "takeJobs returns all jobs in order without a wait time if reads are cold at random",
+  async (f, { queues }) => {
+    const random = new SeededRandom(SEED);
+    f.intercept = () =>
+      random.chance(0.6)
+        ? new Promise<void>((resolve) => f.time.after(5, resolve))
+        : undefined;
+    for (let n = 0; n < RECORD_COUNT; n++) {
+      const { jobs } = await f.run(queues.takeJobs, TAKE);
+      assert.deepEqual(jobs.map((job) => [job.offset, job.attempt]), [[n, 1]]);
+    }
+    const { queues: [queue] } = await f.run(queues.list, {});
+    assert.deepEqual([queue.running, queue.oldestOffset], [RECORD_COUNT, 0]);
+  },
+);
+
+testCold(
+  "takeJobs skips the jobs that are trimmed during a cold read",
+  async (f, { queues }) => {
+    await f.run(queues.takeJobs, TAKE);
+    const resume = f.stall();
+    const taking = f.start(queues.takeJobs, TAKE);
+    await f.trim(4);
+    resume();
+    const { jobs } = await f.time.settled(taking);
+    assert.deepEqual(jobs.map(({ offset }) => offset), [4]);
+  },
+);
+
+testCold(
+  "a dead letter keeps its job's record after a cold read",
+  async (f, { queues }) => {
+    const { jobs: [job] } = await f.run(queues.takeJobs, TAKE);
+    const resume = f.stall();
+    const results = [{ ...job, outcome: "dead" }];
+    await f.run(queues.settleJobs, {
+      log: LOG,
+      queue: "q",
+      worker: "w",
+      results,
+    });
+    await f.time.run(100);
+    resume();
+    await f.time.run(100);
+    const dead = await f.run(queues.getJob, {
+      log: LOG,
+      queue: "q",
+      offset: 0,
+    });
+    assert.deepEqual([dead.state, dead.letter, dead.valueBytes], [
+      JobState.DEAD,
+      0,
+      500,
+    ]);
+  },
+);
+
+testCold(
+  "a scrape reports current counts and the last known age during a cold read",
+  async (f, { cursors }) => {
+    await f.run(cursors.put, CURSOR);
+    const groupZero = { isLeader: true, log: () => f.findLog(LOG) };
+    const groups = { groupZero, group: f.group.replica };
+    const metrics = createConsumerMetrics({ clock: f.time, groups } as never);
+    const scrape = async () => {
+      await settle();
+      return ["records", "seconds"].map((unit) => {
+        const metric = metrics.find(({ name }) =>
+          name.endsWith(`lag_${unit}`)
+        )!;
+        return [...metric.read()].map(({ value }) => Math.floor(Number(value)));
+      });
+    };
+    await f.time.run(2_000);
+    const resume = f.stall();
+    assert.deepEqual(await scrape(), [[10], []]);
+    resume();
+    await f.trim(4);
+    f.stall();
+    assert.deepEqual(await scrape(), [[6], [2]]);
+    await f.trim(RECORD_COUNT);
+    assert.deepEqual(await scrape(), [[0], [0]]);
+  },
+);
+
+testCold(
+  "readOldestAppendTimeMs() waits for a cold read, but not for a stalled device",
+  async (f) => {
+    const read = () => readOldestAppendTimeMs(f.findLog(LOG), f.time);
+    const resume = f.stall();
+    assert.equal(await f.time.settled(read()), 0);
+    const reading = read();
+    resume();
+    assert.ok(await reading > 0);
+  },
+);
+
+function createColdDisk() {
+  const disk = new MemoryDisk();
+  disk.pageCache = new MemoryPageCache({
+    pageBytes: 512,
+    isOpaque: false,
+    waitForDevice: settle,
+    onBlockingRead: (path) => assert.doesNotMatch(path, /\.(segment|index)$/),
+  });
+  return disk;
+}
+
+testCold(
+  "ReplicaReader finds the newest bytes of several segments without blocking",
+  async (f, _, disk) => {
+    const log = f.replica.findLog(LOG);
+    const records = encodeRecords([{ value: new Uint8Array(100_000) }]);
+    for (let n = 0; n < 30; n++) {
+      await f.time.settled(log.propose({ records, count: 1 }));
+    }
+    disk.pageCache.evict();
+    const { offset } = await f.time.settled(log.newest(2_450_000), 1_000_000);
+    assert.equal(offset, RECORD_COUNT + 30 - 25);
+  },
+  createColdDisk,
+);
+
+testCold(
+  "fetch fails if the replica stops during a cold read",
+  async (f, { records }) => {
+    const resume = f.stall();
+    const fetching = f.start(records.fetch, FETCH);
+    await f.time.settled(f.replica.stop());
+    resume();
+    await assert.rejects(fetching, { code: "unavailable" });
+  },
+);
+
+testCold(
+  "a stream that waited for a cold scan does not replace the worker's later stream",
+  async (f, { queues }) => {
+    const resume = f.stall();
+    await f.run(queues.put, { ...TAKE, finished: [], failed: [] });
+    const [state] = f.group.replica.queues.values();
+    const queue = f.group.consumers.queues.open(state);
+    const ended: string[] = [];
+    const join = (name, holding) => {
+      const link = { kind: "stream", end: () => ended.push(name) };
+      return queue.join("w", { holding, call: { link, capacity: 0 } });
+    };
+    const earlier = join("earlier", [{ offset: 0, attempt: 1, epoch: 0 }]);
+    await f.time.settled(join("later", []));
+    resume();
+    await assert.rejects(f.time.settled(earlier), { code: "unavailable" });
+    assert.deepEqual(ended, []);
+  },
+);

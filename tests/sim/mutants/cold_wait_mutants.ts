@@ -1,0 +1,34 @@
+/** Mutants of the requests and queues that wait for cold reads. */
+import type { Mutant } from "./mutant.ts";
+
+function mutant(
+  name: string,
+  file: string,
+  edit: { readonly find: string; readonly replace: string },
+): Mutant {
+  return {
+    name,
+    edits: [{ file: `net/service/${file}`, ...edit }],
+    killers: [{ kind: "test", file: "tests/net/service/cold_reads_test.ts" }],
+  };
+}
+
+export const COLD_WAIT_MUTANTS: readonly Mutant[] = [
+  mutant("skip_checks_after_a_cold_read", "cold_reads.ts", {
+    find: "    context.recheck?.();\n",
+    replace: "",
+  }),
+  mutant("end_a_scan_at_a_cold_read", "queues/record_scan.ts", {
+    find: "      await waitForRead(batch, signal);\n",
+    replace: "      if (isCold(batch)) return;\n",
+  }),
+  mutant("treat_a_cold_dead_job_as_deleted", "queues/dead_letter_writer.ts", {
+    find: "      await scanned.cold;\n",
+    replace: "      if (isCold(scanned)) return { log, record: undefined };\n",
+  }),
+  mutant("let_a_stale_stream_replace_a_later_one", "queues/leader_queue.ts", {
+    find:
+      "    if (call !== undefined) this.#checkNotSuperseded(name, call.link);\n",
+    replace: "",
+  }),
+];

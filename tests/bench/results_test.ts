@@ -1,6 +1,11 @@
 /** Tests the comparison of two benchmark runs. */
 import assert from "node:assert/strict";
-import { describeChanges, type Measurement, type Results } from "./results.ts";
+import {
+  describeChanges,
+  type Measurement,
+  median,
+  type Results,
+} from "./results.ts";
 
 function createResults(
   values: Record<string, [number, Measurement["unit"]]>,
@@ -31,4 +36,9 @@ Deno.test("changes() lists slowdowns first, for both rates and times, and omits 
     "SLOWER 0.50 x  latency: 1 ms -> 2 ms",
     "faster 1.50 x  unary: 1,000/s -> 1,500/s",
   ]);
+});
+
+Deno.test("median() of an even count does not favor the higher value", () => {
+  assert.equal(median([4, 1, 2, 100]), 3);
+  assert.equal(median([4, 1, 2]), 2);
 });

@@ -103,6 +103,7 @@ async function measure(
   );
   const { greeting, batch } = recordProduces(BATCH);
   wire.receive(greeting, clock.monotonicMs());
+  while (wire.callCount > 0) await Promise.resolve();
   wire.takeOutput();
   const before = process.cpuUsage();
   const firstOffset = replica?.nextOffset ?? 0;

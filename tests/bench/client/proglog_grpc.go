@@ -128,6 +128,8 @@ func (d *grpcDriver) Stream(value []byte, next func() string) error {
 func (d *grpcDriver) Read(log string, visit func([]byte)) error {
 	call, err := d.writers[0].ConsumeStream(context.Background(), &pb.ConsumeRequest{
 		Log: log, Start: pb.Start_START_EARLIEST, AtEnd: pb.AtEnd_AT_END_STOP, BatchBytesMax: readBatchBytes,
+		// The node may have lost its leadership, and may lack the latest records.
+		Consistency: pb.Consistency_CONSISTENCY_LINEARIZABLE,
 	})
 	if err != nil {
 		return err

@@ -36,10 +36,13 @@ export function formatPage(results: Results): string {
   const tables = selectTables(results);
   if (tables.length === 0) return NO_FIGURES;
   const { date, machine, versions = [] } = results;
+  const burstsMin = Math.min(
+    ...tables.flatMap(({ lines }) => lines.map(({ ours }) => ours.runs.length)),
+  );
   return [
     `Measured on ${date.slice(0, 10)} with ${
       versions.join(", ")
-    }; ${machine}. The best figure of a comparison is bold.`,
+    }; ${machine}. Each figure is the median of at least ${burstsMin} bursts, and the best of a comparison is bold.`,
     "![The factor by which proglog or a peer is ahead in each row of the tables below](images/performance.svg)",
     ...tables.map(formatTable),
   ].join("\n\n");

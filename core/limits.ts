@@ -206,3 +206,7 @@ export const STREAMS_MAX = 6_144;
  * cannot starve the others. It equals the limit per connection.
  */
 export const STREAMS_PER_SUBJECT_MAX = 4_096;
+/** Maximum number of live readers of HTTP streams per node. */
+export const LIVE_READERS_MAX = 12_288;
+/** Maximum number of live readers of HTTP streams per subject. */
+export const LIVE_READERS_PER_SUBJECT_MAX = 10_240;

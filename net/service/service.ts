@@ -3,6 +3,7 @@
  * and HTTP streams are adapters: they decode a request, call `admit`, run operations,
  * call `finish`, and encode the result. Records stay opaque bytes throughout.
  */
+import type { Scheduler } from "../../core/env.ts";
 import type { ProglogError } from "../../core/errors.ts";
 import {
   type AdminOperations,
@@ -31,6 +32,7 @@ import {
   type MalformedRequest,
 } from "./dispatcher.ts";
 import { Gate, type GateOptions } from "./gate.ts";
+import type { LiveReaders } from "./limits/live_readers.ts";
 import { type LogOperations, logOperations } from "./logs/log_operations.ts";
 import {
   type QueueOperations,
@@ -56,6 +58,8 @@ export interface CallObserver {
 export interface ServiceOptions
   extends DispatcherOptions, Omit<GateOptions, "node"> {
   readonly process: AgentProcess;
+  readonly scheduler: Scheduler;
+  readonly liveReaders: LiveReaders;
   readonly observer?: CallObserver | undefined;
 }
 
@@ -69,13 +73,15 @@ export class Service {
   readonly backups: BackupOperations;
   readonly cluster: ClusterOperations;
   readonly restores: RestoreOperations;
+  /** The limits within which adapters run `records.follow`. */
+  readonly liveReaders: LiveReaders;
   readonly #options: ServiceOptions;
   readonly #dispatcher: Dispatcher;
   readonly #gate: Gate;
 
   constructor(options: ServiceOptions) {
     const dispatcher = new Dispatcher(options);
-    this.records = recordOperations(dispatcher);
+    this.records = recordOperations(dispatcher, options.scheduler);
     this.logs = logOperations(dispatcher);
     this.cursors = cursorOperations(dispatcher);
     this.queues = queueOperations(dispatcher);
@@ -83,6 +89,7 @@ export class Service {
     this.backups = backupOperations(dispatcher, options.process);
     this.cluster = clusterOperations(dispatcher);
     this.restores = restoreOperations(dispatcher);
+    this.liveReaders = options.liveReaders;
     this.#options = options;
     this.#dispatcher = dispatcher;
     this.#gate = new Gate(options);

@@ -4,6 +4,8 @@
  * the oldest one from the busiest network is evicted, so unauthenticated
  * clients cannot lock others out. Some slots are reserved for peers (other
  * cluster nodes), and no certificate subject may take all client slots.
+ * Over HTTP/1.1 a live reader occupies a connection, so each reader raises the
+ * limits by one, as far as the file limit allows.
  */
 
 /** The connection limits of a port. */
@@ -16,7 +18,12 @@ export interface AdmissionLimits {
   readonly admittedMax: number;
   /** The part of `admittedMax` that only peers may use. */
   readonly reservedPeerSlots: number;
+  /** Maximum number of connections that live readers add to `admittedMax`. */
+  readonly readerSlots?: number;
 }
+
+/** Returns the number of live readers of a subject, or of all subjects. */
+export type ReaderCounter = (subject?: string) => number;
 
 /**
  * The class of an admitted connection. An "anonymous" client has no
@@ -52,6 +59,7 @@ export function admissionLimits(filesMax: number): AdmissionLimits {
   return {
     pendingMax,
     admittedMax,
+    readerSlots: available - pendingMax - admittedMax,
     reservedPeerSlots: Math.min(
       PEERS_RESERVED_MAX,
       Math.floor(admittedMax / 4),
@@ -65,6 +73,8 @@ export function admissionLimits(filesMax: number): AdmissionLimits {
  */
 const SUBJECT_SHARE = 1 / 4;
 const SUBJECT_SLOTS_MIN = 1_000;
+/** The fraction of the client and reader slots to which readers can raise a share. */
+const SHARE_WITH_READERS_MAX = 3 / 4;
 
 interface AdmittedConnection {
   readonly kind: ConnectionClass;
@@ -81,6 +91,7 @@ interface AdmittedConnection {
  */
 export class Admission<Connection> {
   readonly #limits: AdmissionLimits;
+  readonly #countReaders: ReaderCounter;
   /** The pending connections by network, each set in order of arrival. */
   readonly #pendingByNetwork = new Map<string, Set<Connection>>();
   /** The network of each pending connection. */
@@ -94,7 +105,8 @@ export class Admission<Connection> {
     peer: 0,
   };
 
-  constructor(limits: AdmissionLimits) {
+  constructor(limits: AdmissionLimits, countReaders: ReaderCounter = () => 0) {
+    this.#countReaders = countReaders;
     this.#limits = limits;
   }
 
@@ -129,22 +141,30 @@ export class Admission<Connection> {
     subject?: string,
   ): string | undefined {
     this.leave(connection);
-    const { admittedMax, reservedPeerSlots } = this.#limits;
+    const { admittedMax, reservedPeerSlots, readerSlots = 0 } = this.#limits;
+    const extraSlots = Math.min(this.#countReaders(), readerSlots);
     const { anonymous, client } = this.#counts;
     const clientsMax = admittedMax - reservedPeerSlots;
-    if (kind !== "peer" && anonymous + client >= clientsMax) {
-      return `reached the limit of ${clientsMax} client connections`;
+    if (kind !== "peer" && anonymous + client >= clientsMax + extraSlots) {
+      return `reached the limit of ${
+        clientsMax + extraSlots
+      } client connections`;
     }
-    const anonymousMax = Math.floor(clientsMax / 2);
+    const anonymousMax = this.#raiseShare(Math.floor(clientsMax / 2));
     if (kind === "anonymous" && anonymous >= anonymousMax) {
       return `reached the limit of ${anonymousMax} connections without a certificate`;
     }
-    if (this.#admitted.size >= admittedMax) {
+    // The connections of readers that have ended must not keep peers out.
+    const clients = Math.min(anonymous + client, clientsMax);
+    if (clients + this.#counts.peer >= admittedMax) {
       return `reached the limit of ${this.#admitted.size} connections`;
     }
     const clientSubject = kind === "client" ? subject : undefined;
     const share = Math.floor(clientsMax * SUBJECT_SHARE);
-    const subjectMax = Math.max(SUBJECT_SLOTS_MIN, share);
+    const subjectMax = this.#raiseShare(
+      Math.max(SUBJECT_SLOTS_MIN, share),
+      subject,
+    );
     if (this.#getSubjectCount(clientSubject) >= subjectMax) {
       return `reached the limit of ${subjectMax} connections for subject ${clientSubject}`;
     }
@@ -157,6 +177,15 @@ export class Admission<Connection> {
       );
     }
     return undefined;
+  }
+
+  /** Returns a share plus one slot for each reader of a subject, or of all subjects. */
+  #raiseShare(share: number, subject?: string): number {
+    const { admittedMax, reservedPeerSlots, readerSlots = 0 } = this.#limits;
+    const slots = admittedMax - reservedPeerSlots + readerSlots;
+    const raisedMax = Math.floor(slots * SHARE_WITH_READERS_MAX);
+    const raised = Math.min(share + this.#countReaders(subject), raisedMax);
+    return Math.max(share, raised);
   }
 
   #getSubjectCount(subject: string | undefined): number {

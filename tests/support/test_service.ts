@@ -6,6 +6,7 @@ import { GrpcTransport } from "../../net/rpc/grpc_transport.ts";
 import { LOCAL_LEADER } from "../../net/service/forward.ts";
 import { Group, type GroupOptions } from "../../net/service/group.ts";
 import { createAllowAllGuard } from "../../net/service/guard.ts";
+import { LiveReaders } from "../../net/service/limits/live_readers.ts";
 import { OpenStreams } from "../../net/service/limits/open_streams.ts";
 import { SubjectLimits } from "../../net/service/limits/subject_limits.ts";
 import type { Node } from "../../net/service/node.ts";
@@ -35,6 +36,7 @@ export function createTestService(
     },
     limits: new SubjectLimits({ ...options, rules: [] }),
     streams: new OpenStreams(),
+    liveReaders: new LiveReaders(options.scheduler),
     ...options,
   });
 }

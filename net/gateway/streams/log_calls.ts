@@ -8,6 +8,7 @@ import type {
   DescribeLogRequest,
 } from "../../service/logs/log_changes.ts";
 import type { LogInfo } from "../../service/logs/log_info.ts";
+import type { FollowRequest } from "../../service/records/follow.ts";
 import type { Service } from "../../service/service.ts";
 import type {
   Call,
@@ -15,6 +16,7 @@ import type {
   FetchResponse,
   ProduceRequest,
   ProduceResponse,
+  Sink,
 } from "../../service/types.ts";
 
 /** The timeout of one operation. An HTTP request has no deadline of its own. */
@@ -31,6 +33,12 @@ export interface LogCalls {
   delete(request: DeleteLogRequest): Promise<unknown>;
   produce(request: ProduceRequest): Promise<ProduceResponse>;
   fetch(request: FetchRequest): Promise<FetchResponse>;
+  /** Sends records until `signal` aborts. */
+  follow(
+    request: FollowRequest,
+    sink: Sink<FetchResponse>,
+    signal: AbortSignal,
+  ): Promise<void>;
   /**
    * Resolves when the log has a record at `offset`. It also resolves if `signal` aborts,
    * the log is deleted, or this node loses its leader and may be falling behind.
@@ -61,10 +69,19 @@ export function bindLogCalls(
     delete: (request) => logs.delete(createTimedCall(), request),
     produce: (request) => records.produce(createTimedCall(), request),
     fetch: (request) => records.fetch(createTimedCall(), request),
+    follow: (request, sink, signal) =>
+      records.follow(createSubcall(call, signal, undefined), request, sink),
     waitForRecord: (log, offset, signal) =>
       waitForRecord(records, call, { log, offset, signal }),
   };
 }
+
+/** The sink of a reader that only waits. */
+const UNUSED_SINK: Sink<FetchResponse> = {
+  send: () => true,
+  hasCapacity: () => true,
+  drained: () => Promise.resolve(),
+};
 
 async function waitForRecord(
   records: Service["records"],
@@ -75,28 +92,9 @@ async function waitForRecord(
     readonly signal: AbortSignal;
   },
 ): Promise<void> {
-  const recordArrived = new AbortController();
-  const call = createSubcall(
-    parent,
-    AbortSignal.any([signal, recordArrived.signal]),
-    undefined,
-  );
+  const call = createSubcall(parent, signal, undefined);
   try {
-    await records.fetchStream(call, {
-      log,
-      offset,
-      batchBytesMax: 1,
-      stopsAtEnd: false,
-      start: "offset",
-      consistency: "linearizable",
-    }, {
-      send: ({ batch }) => {
-        if (batch.count > 0) recordArrived.abort();
-        return true;
-      },
-      hasCapacity: () => !call.isClosed,
-      drained: () => Promise.reject(call.signal.reason),
-    });
+    await records.follow(call, { log, offset, onlyWaits: true }, UNUSED_SINK);
   } catch (error) {
     // The caller checks the stream again, which also waits for the next leader.
     const needsCheck = isProglogError(error, "not_found") ||
@@ -111,7 +109,7 @@ function createSubcall(
   signal: AbortSignal,
   deadlineMs: number | undefined,
 ): Call {
-  const { peer, path, trace, reserveResponse, streamSlots } = call;
+  const { peer, path, trace, reserveResponse } = call;
   return {
     peer,
     path,
@@ -125,6 +123,7 @@ function createSubcall(
     },
     ...(trace && { trace }),
     ...(reserveResponse && { reserveResponse }),
-    ...(streamSlots && { streamSlots }),
+    // A request that waits has the slot of a live reader instead.
+    streamSlots: 0,
   };
 }

@@ -10,6 +10,7 @@ import { LIFETIME_LABELS } from "../../../core/cluster/log_lifetime.ts";
 import type {
   Append,
   AppendResult,
+  FollowRange,
   ReadRange,
   StreamInfo,
   StreamOwner,
@@ -27,6 +28,7 @@ import { isFieldValue } from "../../../core/field_text.ts";
 import { isGeneration, isRfc3339Time } from "./headers.ts";
 import type { LogInfo } from "../../service/logs/log_info.ts";
 import { batchRecords } from "../../service/records/record_batch.ts";
+import type { FetchResponse, Sink } from "../../service/types.ts";
 import type { LogCalls } from "./log_calls.ts";
 import type { StreamCache } from "./stream_cache.ts";
 
@@ -239,6 +241,11 @@ export class LogStreamStore implements StreamStore {
 
   waitForChange(name: string, nextOffset: number, signal: AbortSignal) {
     return this.#calls.waitForRecord(name, nextOffset, signal);
+  }
+
+  follow(name: string, range: FollowRange, sink: Sink<FetchResponse>) {
+    const request = { log: name, logId: Number(range.id), offset: range.from };
+    return this.#calls.follow(request, sink, range.signal);
   }
 
   async exists(name: string, id: string): Promise<boolean> {

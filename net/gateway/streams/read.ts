@@ -3,24 +3,14 @@
  * server-sent events (Durable Streams 1.0, sections 5.4 to 5.7).
  */
 import type { Clock, Scheduler } from "../../../core/env.ts";
-import {
-  NO_BUFFERING_HEADERS,
-  sendResponse,
-} from "../../protocol/http/response.ts";
+import { sendResponse } from "../../protocol/http/response.ts";
 import type { HeaderField } from "../../protocol/http2/types.ts";
 import { joinMessages } from "./bodies.ts";
+import { serveEventStream } from "./event_stream.ts";
 import { isForOtherStream, nextCursor } from "./live_cursor.ts";
-import {
-  encodeControlEvent,
-  encodeDataEvent,
-  encodeMessages,
-  isText,
-} from "./sse.ts";
 import type { StreamInfo } from "./store.ts";
-import { ResumableTextDecoder } from "./text_decoder.ts";
 import {
   HttpError,
-  isJson,
   matchesIfNoneMatch,
   parseOffset,
   positionHeaders,
@@ -109,7 +99,11 @@ export async function readStream(
     return await serveLongPoll(request, position, liveOptions);
   }
   if (mode === "sse") {
-    return await serveEventStream(request, position, liveOptions);
+    const nowMs = liveOptions.clock.wallMs();
+    return await serveEventStream(request, {
+      ...position,
+      cursor: nextCursor(stream, { requestCursor: cursor, nowMs }),
+    }, liveOptions);
   }
   throw new HttpError(400, 'Invalid live mode: expected "long-poll" or "sse"');
 }
@@ -184,68 +178,6 @@ async function serveLongPoll(
     ["stream-cursor", cursor],
     ["cache-control", "no-store"],
   ]);
-}
-
-/**
- * Sends messages as server-sent events until the stream closes or time is up.
- */
-async function serveEventStream(
-  request: StreamRequest,
-  position: ReadPosition,
-  liveOptions: LiveReadOptions,
-): Promise<void> {
-  const { store, name, response } = request;
-  const { contentType, lowestOffset } = position.stream;
-  const textDecoder = isText(contentType) && !isJson(contentType)
-    ? await ResumableTextDecoder.resume(store, {
-      name,
-      from: position.from,
-      lowestOffset,
-    })
-    : undefined;
-  const deadlineMs = liveOptions.clock.monotonicMs() +
-    liveOptions.eventStreamMaxMs;
-  response.start(200, [
-    ["content-type", "text/event-stream"],
-    ["cache-control", "no-cache"],
-    ...NO_BUFFERING_HEADERS,
-    ...SECURITY_HEADERS,
-    ...(isText(contentType)
-      ? []
-      : [["stream-sse-data-encoding", "base64"] as const]),
-  ]);
-  const { id } = position.stream;
-  const nowMs = liveOptions.clock.wallMs();
-  const cursor = nextCursor(position.stream, {
-    requestCursor: position.cursor,
-    nowMs,
-  });
-  let { from } = position;
-  let stream: StreamInfo | undefined = position.stream;
-  // If the stream or the next message is gone, the client's next request gets the error.
-  while (
-    stream?.id === id && from >= stream.lowestOffset && !response.isClosed
-  ) {
-    const range = { from, bytesMax: READ_BYTES_MAX, id };
-    const messages = await store.read(name, range);
-    from += messages.length;
-    const isUpToDate = from >= stream.nextOffset;
-    const isClosed = isUpToDate && stream.isClosed;
-    const data = textDecoder?.decode(messages, { isLast: isClosed }) ??
-      encodeMessages(messages, contentType);
-    if (data !== "") response.write(encodeDataEvent(data));
-    response.write(
-      encodeControlEvent({ nextOffset: from, cursor, isUpToDate, isClosed }),
-    );
-    await response.drained();
-    const remainingMs = deadlineMs - liveOptions.clock.monotonicMs();
-    if (isClosed || remainingMs <= 0) return;
-    if (isUpToDate) {
-      await waitForChange(request, from, remainingMs, liveOptions);
-    }
-    stream = await store.find(name, "inspect");
-    if (from >= (stream?.nextOffset ?? 0) && stream?.isClosed !== true) return;
-  }
 }
 
 function streamGoneError(): HttpError {

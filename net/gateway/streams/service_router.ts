@@ -13,6 +13,7 @@ import type {
   HttpResponse,
   HttpRoute,
 } from "../../protocol/http/types.ts";
+import type { HeaderList } from "../../protocol/http2/types.ts";
 import type { Service } from "../../service/service.ts";
 import { ConnectCall } from "../connect/connect_call.ts";
 import { grpcToHttpStatus } from "../connect/connect_errors.ts";
@@ -92,7 +93,10 @@ async function runRequest(
         bindLogCalls(service, call, clock),
         cache,
       );
-      await serve(store).catch((error) => {
+      const served = isLiveRead(head)
+        ? runLiveRead(service, { call, response }, () => serve(store))
+        : serve(store);
+      await served.catch((error) => {
         // This is an ordinary response of the protocol, not a failed call.
         if (!(error instanceof HttpError)) throw error;
         rejection = error;
@@ -100,15 +104,45 @@ async function runRequest(
     });
   } catch (error) {
     if (!(error instanceof StatusError)) throw error;
-    rejection = new HttpError(toHttpStatus(error), error.message);
+    rejection = new HttpError(
+      toHttpStatus(error),
+      error.message,
+      retryHeaders(error),
+    );
   }
   if (rejection !== undefined) throw rejection;
 }
 
-function selectMetricsMethod({ method, path, query }: HttpHead): string {
+/** Reports whether a request may wait for messages. */
+function isLiveRead({ method, path, query }: HttpHead): boolean {
+  return method === "GET" &&
+    (path.endsWith(ANSWER_SUFFIX) || new URLSearchParams(query).has("live"));
+}
+
+/** Runs a request within the limits of live readers, which then account for its memory. */
+function runLiveRead(
+  service: Service,
+  { call, response }: {
+    readonly call: ConnectCall;
+    readonly response: HttpResponse;
+  },
+  read: () => Promise<void>,
+): Promise<void> {
+  response.releaseRequestOverhead?.();
+  return service.liveReaders.run(call, read);
+}
+
+/** Returns the Retry-After header for an error that suggests a delay. */
+function retryHeaders({ cause }: StatusError): HeaderList {
+  if (!isProglogError(cause, "overloaded")) return [];
+  const delayMs = Number(cause.details.retry_after_ms ?? 0);
+  return [["retry-after", String(Math.max(1, Math.ceil(delayMs / 1_000)))]];
+}
+
+function selectMetricsMethod(head: HttpHead): string {
+  const { method } = head;
   // Requests that wait for records must not distort the latency of reads.
-  const mayWait = query.includes("live=") || path.endsWith(ANSWER_SUFFIX);
-  if (method === "GET" && mayWait) return "/log.v1.Log/ConsumeStream";
+  if (isLiveRead(head)) return "/log.v1.Log/ConsumeStream";
   return METRICS_METHODS[method] ?? "/proglog.v1.Logs/Describe";
 }
 

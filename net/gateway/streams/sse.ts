@@ -3,6 +3,7 @@
  * control event with the next offset.
  */
 import { toBase64 } from "../../../core/base64.ts";
+import { concatBytes } from "../../../core/bytes.ts";
 import { joinMessages } from "./bodies.ts";
 import { formatOffset, isJson, mediaType } from "./headers.ts";
 
@@ -19,11 +20,11 @@ export function isText(contentType: string): boolean {
 /** Returns the data of an event for the messages of a JSON or a binary stream. */
 export function encodeMessages(
   messages: readonly Uint8Array[],
-  contentType: string,
+  format: "json" | "base64",
 ): string {
   if (messages.length === 0) return "";
-  const body = joinMessages(messages, contentType);
-  return isJson(contentType) ? new TextDecoder().decode(body) : toBase64(body);
+  if (format === "base64") return toBase64(concatBytes(messages));
+  return new TextDecoder().decode(joinMessages(messages, "application/json"));
 }
 
 /** Returns a data event that carries `text`. */

@@ -3,6 +3,7 @@
  * its messages. Every change is durable when its promise resolves, and `append`
  * checks all its conditions atomically.
  */
+import type { FetchResponse, Sink } from "../../service/types.ts";
 
 /** The settings that a stream is created with. */
 export interface StreamSettings {
@@ -124,6 +125,14 @@ export interface ReadRange {
   readonly id?: string;
 }
 
+/** The stream and the position that a reader follows, and the signal that stops it. */
+export interface FollowRange {
+  readonly from: number;
+  /** The `id` of the stream. Following another stream of the name throws `not_found`. */
+  readonly id: string;
+  readonly signal: AbortSignal;
+}
+
 /** The streams that one caller can access. */
 export interface StreamStore {
   /** Creates a stream with its first append, or returns the existing stream. */
@@ -169,6 +178,12 @@ export interface StreamStore {
     name: string,
     nextOffset: number,
     signal: AbortSignal,
+  ): Promise<void>;
+  /** Sends the stream's records, as `RecordOperations.follow` does. */
+  follow(
+    name: string,
+    range: FollowRange,
+    sink: Sink<FetchResponse>,
   ): Promise<void>;
   /** Reports whether the stream with this `StreamInfo.id` still has the name. */
   exists(name: string, id: string): Promise<boolean>;

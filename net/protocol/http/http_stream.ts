@@ -367,6 +367,12 @@ class HttpStream implements ConnectionStream, HttpResponse {
     return this.#host.responseBudget.reserve(this, bytes);
   }
 
+  releaseRequestOverhead(): void {
+    this.#lifecycle.setHeldBytes(
+      this.#body.heldBytes + (this.#decoded?.heldBytes ?? 0),
+    );
+  }
+
   start(status: number, headers: HeaderList): void {
     if (this.isClosed) return;
     const { date, responseHeaders } = this.#options;

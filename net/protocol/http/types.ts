@@ -36,6 +36,11 @@ export interface HttpResponse {
    */
   readonly reserveResponse?: (bytes: number) => Promise<ResponseReservation>;
   /**
+   * Stops charging the fixed cost of this request to the memory budget for requests. A
+   * long-lived handler calls it if another limit bounds the number of its requests.
+   */
+  releaseRequestOverhead?(): void;
+  /**
    * Decompresses part of the request, up to `bytesMax`. The result counts
    * against the memory budget for requests.
    */

@@ -226,7 +226,8 @@ class AppendWaiter {
   readonly #interrupt = (): void => this.#interruption.abort();
 }
 
-function leaderlessError(log: string): ProglogError {
+/** Returns the error that ends a waiting reader on a node without a leader. */
+export function leaderlessError(log: string): ProglogError {
   return new ProglogError(
     "unavailable",
     `Cannot follow log "${log}" here: no leader is known; another agent may know one`,

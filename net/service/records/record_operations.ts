@@ -1,4 +1,5 @@
 /** The operations that append and read records. */
+import type { Scheduler } from "../../../core/env.ts";
 import { Log } from "../../rpc/gen/log/v1/log_pb.ts";
 import type {
   Dispatcher,
@@ -14,7 +15,9 @@ import type {
 } from "../types.ts";
 import { fetchBatch } from "./fetch.ts";
 import { fetchStream } from "./fetch_stream.ts";
+import { follow, type FollowRequest } from "./follow.ts";
 import { ForwardBatcher, forwardProduce } from "./forward_batcher.ts";
+import { LogTails } from "./log_tails.ts";
 import { authorizeProduce } from "./produce.ts";
 import { produceStream } from "./produce_stream.ts";
 
@@ -34,12 +37,18 @@ export interface RecordOperations {
   readonly fetch: UnaryOperation<FetchRequest, FetchResponse>;
   /** Reads batches, and waits for new records at the end of the log. */
   readonly fetchStream: StreamOperation<FetchRequest, FetchResponse>;
+  /** Like `fetchStream`, but readers share their batches, which must not be modified. */
+  readonly follow: StreamOperation<FollowRequest, FetchResponse>;
 }
 
 /** Returns the operations on records. */
-export function recordOperations(dispatcher: Dispatcher): RecordOperations {
+export function recordOperations(
+  dispatcher: Dispatcher,
+  scheduler: Scheduler,
+): RecordOperations {
   const { node } = dispatcher;
   const { method } = Log;
+  const tails = new LogTails(node, scheduler);
   const batcher = new ForwardBatcher();
   const writeSpec = { servesRecords: true, requestBytes: produceBytes };
   const readSpec = { servesRecords: true, responseBytes: fetchedBytes };
@@ -62,6 +71,10 @@ export function recordOperations(dispatcher: Dispatcher): RecordOperations {
     fetch: dispatcher.unary(
       { ...readSpec, method: method.consume },
       (call, request) => fetchBatch(node, call, request),
+    ),
+    follow: dispatcher.stream(
+      { ...readSpec, method: method.consumeStream },
+      (call, request, sink) => follow(node, call, { request, sink, tails }),
     ),
     fetchStream: dispatcher.stream(
       { ...readSpec, method: method.consumeStream },

@@ -46,6 +46,7 @@ Deno.test("admissionLimits() stays within the file descriptor limit", () => {
   assert.deepEqual(admissionLimits(1_048_576), {
     pendingMax: 2_560,
     admittedMax: 10_000,
+    readerSlots: 1_035_504,
     reservedPeerSlots: 256,
   });
   for (const filesMax of [20_000, 4_096, 1_024, 160]) {
@@ -98,4 +99,25 @@ Deno.test("admit() limits one subject to a quarter of the client slots", () => {
   assert.equal(admission.admit(2_001, "client", "root"), undefined);
   admission.leave(7);
   assert.equal(admission.admit(2_002, "client", "nobody"), undefined);
+});
+
+Deno.test("admit() allows one more connection for each live reader", () => {
+  const limits = {
+    pendingMax: 4,
+    admittedMax: 10_000,
+    reservedPeerSlots: 256,
+    readerSlots: 6_928,
+  };
+  let readers = 0;
+  const admission = new Admission<number>(
+    limits,
+    (subject = "web") => subject === "web" ? readers : 0,
+  );
+  for (; readers < 10_240; readers++) {
+    assert.equal(admission.admit(readers, "client", "web"), undefined);
+  }
+  assert.equal(admission.admit(-1, "client", "root"), undefined);
+  readers = 0;
+  assert.match(admission.admit(-2, "client", "web") ?? "", /limit of 9744/);
+  assert.equal(admission.admit(-3, "peer"), undefined);
 });

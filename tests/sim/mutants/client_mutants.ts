@@ -13,6 +13,15 @@ const LARGE_ENTRY = test("tests/core/log/large_entry_test.ts");
 
 export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
+    name: "share_batch_without_access_check",
+    edits: [{
+      file: "net/service/records/follow.ts",
+      find: "    this.#check();\n    const cached",
+      replace: "    const cached",
+    }],
+    killers: [test("tests/net/gateway/streams/live_readers_test.ts")],
+  },
+  {
     name: "reuse_buffer_before_write_completes",
     edits: [{
       file: "net/transport/socket_pump.ts",

@@ -14,6 +14,7 @@ import type {
   StreamInfo,
   StreamStore,
 } from "../../../../net/gateway/streams/store.ts";
+import { emptyBatch } from "../../../../net/service/records/record_batch.ts";
 import { CLIENT } from "../../../support/memory_cluster.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
 
@@ -56,7 +57,10 @@ Deno.test("an error after the first event ends the response without a second sta
   const store: Partial<StreamStore> = {
     find: () => Promise.resolve(STREAM),
     read: () => Promise.resolve([]),
-    waitForChange: () => Promise.reject(new HttpError(429, "Too many streams")),
+    follow: (_name, _range, sink) => {
+      sink.send({ batch: emptyBatch(0), nextOffset: 0, logId: 1 });
+      return Promise.reject(new HttpError(403, "The permission was revoked"));
+    },
   };
   const time = new VirtualTime();
   const route = streamsRoute(HEAD, {
@@ -79,30 +83,4 @@ Deno.test("encodeDataEvent() keeps the spaces at the start of each line", () => 
     .filter((line) => line.startsWith("data:"))
     .map((line) => line.slice("data:".length).replace(/^ /, ""));
   assert.equal(lines.join("\n"), text);
-});
-
-Deno.test("an event stream ends if a trim overtakes a slow reader", async () => {
-  const sent: string[] = [];
-  let lowestOffset = 0;
-  const response = {
-    isClosed: false,
-    signal: new AbortController().signal,
-    start: (status) => void sent.push(`head ${status}`),
-    write: () => assert.ok(sent.push("event") < 10, "The response never ends"),
-    drained: () => Promise.resolve(lowestOffset = 50),
-  };
-  const store = {
-    find: () => Promise.resolve({ ...STREAM, lowestOffset, nextOffset: 100 }),
-    read: () => Promise.resolve(lowestOffset > 0 ? [] : [Uint8Array.of(97)]),
-  };
-  const time = new VirtualTime();
-  await streamsRoute(HEAD, {
-    withStore: (_, serve) => serve(store as never),
-    bodyBytesMax: 0,
-    pollTimeoutMs: 1_000,
-    clock: time,
-    scheduler: time,
-    eventStreamMaxMs: 1_000,
-  })?.handle(new Uint8Array(0), response as never);
-  assert.deepEqual(sent, ["head 200", "event", "event"]);
 });

@@ -56,6 +56,7 @@ function callsOverGrpc(client: GrpcClient): LogCalls {
         logId,
       };
     },
+    follow: () => Promise.reject(new Error("These tests never wait")),
     waitForRecord: () => Promise.reject(new Error("These tests never wait")),
   };
 }

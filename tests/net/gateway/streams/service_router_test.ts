@@ -33,7 +33,7 @@ async function longPoll(fencedError?: ProglogError) {
   };
   Object.assign(service.logs, { describe: () => Promise.resolve(log) });
   Object.assign(service.records, {
-    fetchStream: () =>
+    follow: () =>
       Promise.reject(new ProglogError("unavailable", "No leader is known")),
   });
   const counts = new CallCounts(new TurnClock(time));

@@ -3,6 +3,7 @@
  * it.
  */
 import assert from "node:assert/strict";
+import { encodeRecords } from "../../../../core/log/record.ts";
 import { formatOffset } from "../../../../net/gateway/streams/headers.ts";
 import { streamsRoute } from "../../../../net/gateway/streams/router.ts";
 import { CLIENT } from "../../../support/memory_cluster.ts";
@@ -48,16 +49,34 @@ async function receive(messages, { reconnects }) {
           find: () => Promise.resolve(stream),
           read: (_, { from }) =>
             Promise.resolve(messages.slice(from, from + 1)),
+          follow: (_, { from, signal }, sink) => {
+            do {
+              const buffer = encodeRecords([{ value: messages[from] }]);
+              sink.send({
+                batch: {
+                  baseOffset: from++,
+                  count: 1,
+                  appendTimeMs: 0,
+                  buffer,
+                  recordsStart: 0,
+                },
+                nextOffset: messages.length,
+                logId: 1,
+              });
+            } while (!signal.aborted && !reconnects);
+            return Promise.resolve();
+          },
         }),
       bodyBytesMax: 0,
       pollTimeoutMs: 1_000,
       clock: time,
       scheduler: time,
-      eventStreamMaxMs: reconnects ? 0 : 1_000,
+      eventStreamMaxMs: 1_000,
     });
     const ignore = () => Promise.resolve();
     await route.handle(new Uint8Array(0), {
       write,
+      signal: new AbortController().signal,
       start: ignore,
       drained: ignore,
       end: ignore,

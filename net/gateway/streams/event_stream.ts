@@ -1,0 +1,253 @@
+/**
+ * Serves a stream as server-sent events (Durable Streams 1.0, section 5.7). The service
+ * gives readers at the same position the same batch, which is encoded once for all.
+ */
+import { EMPTY_BYTES, equalBytes } from "../../../core/bytes.ts";
+import { isProglogError } from "../../../core/errors.ts";
+import { decodeRecords } from "../../../core/log/record_walk.ts";
+import { NO_BUFFERING_HEADERS } from "../../protocol/http/response.ts";
+import type { HttpResponse } from "../../protocol/http/types.ts";
+import { batchRecords } from "../../service/records/record_batch.ts";
+import type { FetchResponse, RecordBatch, Sink } from "../../service/types.ts";
+import { findLastState } from "./append_state.ts";
+import { HttpError, isJson, SECURITY_HEADERS } from "./headers.ts";
+import type { LiveReadOptions } from "./read.ts";
+import {
+  encodeControlEvent,
+  encodeDataEvent,
+  encodeMessages,
+  isText,
+} from "./sse.ts";
+import type { StreamInfo } from "./store.ts";
+import { decodeText, lastBytes, readPrecedingBytes } from "./text_decoder.ts";
+import type { StreamRequest } from "./write.ts";
+
+/** Where an event stream starts. */
+export interface EventStreamStart {
+  readonly stream: StreamInfo;
+  readonly from: number;
+  /** The cursor that the control events carry. */
+  readonly cursor: string;
+}
+
+/** Sends events until the stream is closed, its time is up, or the client leaves. */
+export async function serveEventStream(
+  { store, name, response }: StreamRequest,
+  start: EventStreamStart,
+  options: LiveReadOptions,
+): Promise<void> {
+  const { id, contentType, lowestOffset } = start.stream;
+  // A trim may have deleted the closing record, which lies beyond the last message.
+  const from = Math.max(start.from, lowestOffset);
+  const preceding = selectFormat(contentType) === "text"
+    ? await readPrecedingBytes(store, { name, from, lowestOffset })
+    : EMPTY_BYTES;
+  if (response.isClosed) return;
+  const sink = new EventSink(response, { ...start, preceding }, options);
+  try {
+    await store.follow(name, { from, id, signal: sink.signal }, sink);
+  } catch (error) {
+    const isTrimmed = isProglogError(error, "offset_out_of_range");
+    if (isTrimmed && !response.isStarted) throw trimmedError();
+    // The client reconnects, and then gets the error if it persists.
+    const isExpected = isTrimmed || isProglogError(error, "not_found") ||
+      isProglogError(error, "unavailable");
+    if (sink.signal.aborted || (isExpected && response.isStarted)) return;
+    throw error;
+  } finally {
+    sink.close();
+  }
+}
+
+/** How the messages of a stream appear in a data event. */
+type Format = "text" | "json" | "base64";
+
+/** Everything besides the batch that determines a data event. */
+interface EncodingContext {
+  readonly format: Format;
+  /** The last bytes of a text stream before the batch. */
+  readonly preceding: Uint8Array;
+  /** The offset after the last message, if the stream was closed before the request. */
+  readonly closedAt: number | undefined;
+  /** Whether the batch's own append state may close the stream. */
+  readonly readsState: boolean;
+}
+
+/** The events for one batch. */
+interface EncodedBatch {
+  readonly context: EncodingContext;
+  /** The data event. Empty if the batch has no complete character or message. */
+  readonly data: Uint8Array;
+  /** The `preceding` bytes of the next batch. */
+  readonly lastBytes: Uint8Array;
+  readonly nextOffset: number;
+  readonly isClosed: boolean;
+  /** Whether a record of the batch claims to close the stream. */
+  readonly hasClosingRecord: boolean;
+  /** The control events of readers that are up to date, by cursor. */
+  readonly controls: Map<string, Uint8Array>;
+}
+
+/** Bounds `EncodedBatch.controls`, whose keys clients can choose. */
+const CONTROLS_MAX = 8;
+
+/**
+ * The latest encoding of each batch. An entry lives as long as its batch, and is used
+ * only in an equal context, so it never changes what a reader receives.
+ */
+const encodings = new WeakMap<RecordBatch, EncodedBatch>();
+
+/** Writes batches to a response as events. The first batch starts the response. */
+class EventSink implements Sink<FetchResponse> {
+  readonly #response: HttpResponse;
+  readonly #start: EventStreamStart;
+  readonly #options: LiveReadOptions;
+  readonly #format: Format;
+  readonly #controller = new AbortController();
+  #preceding: Uint8Array;
+  #cancelTimer: (() => void) | undefined;
+
+  constructor(
+    response: HttpResponse,
+    start: EventStreamStart & { readonly preceding: Uint8Array },
+    options: LiveReadOptions,
+  ) {
+    this.#response = response;
+    this.#start = start;
+    this.#options = options;
+    this.#format = selectFormat(start.stream.contentType);
+    this.#preceding = start.preceding;
+    response.signal.addEventListener("abort", this.close);
+  }
+
+  /** Aborts when the response must end. */
+  get signal(): AbortSignal {
+    return this.#controller.signal;
+  }
+
+  send({ batch, nextOffset }: FetchResponse): boolean {
+    const { stream, cursor } = this.#start;
+    if (this.#cancelTimer === undefined) this.#startResponse();
+    const isNew = batch.baseOffset + batch.count > stream.nextOffset;
+    const encoded = encodeOnce(batch, {
+      format: this.#format,
+      preceding: this.#preceding,
+      closedAt: stream.isClosed ? stream.nextOffset : undefined,
+      readsState: stream.isStream && isNew,
+    });
+    this.#preceding = encoded.lastBytes;
+    const isUpToDate = encoded.isClosed || encoded.nextOffset >= nextOffset;
+    if (encoded.data.length > 0) this.#response.write(encoded.data);
+    const control = encodeControl(encoded, { cursor, isUpToDate });
+    const hasCapacity = this.#response.write(control);
+    // A plain log may have become a stream, which the next request finds out.
+    const mayBeClosed = isNew && encoded.hasClosingRecord;
+    if (encoded.isClosed || mayBeClosed) this.close();
+    return hasCapacity;
+  }
+
+  hasCapacity(): boolean {
+    return this.#response.hasCapacity();
+  }
+
+  drained(): Promise<void> {
+    return this.#response.drained();
+  }
+
+  /** Stops the reader. */
+  readonly close = (): void => {
+    this.#cancelTimer?.();
+    this.#response.signal.removeEventListener("abort", this.close);
+    // Without a reason, the runtime would create an exception with a stack trace.
+    this.#controller.abort("closed");
+  };
+
+  #startResponse(): void {
+    const { scheduler, eventStreamMaxMs } = this.#options;
+    this.#cancelTimer = scheduler.after(eventStreamMaxMs, this.close);
+    this.#response.start(200, [
+      ["content-type", "text/event-stream"],
+      ["cache-control", "no-cache"],
+      ...NO_BUFFERING_HEADERS,
+      ...SECURITY_HEADERS,
+      ...(this.#format === "base64"
+        ? [["stream-sse-data-encoding", "base64"] as const]
+        : []),
+    ]);
+  }
+}
+
+function selectFormat(contentType: string): Format {
+  if (isJson(contentType)) return "json";
+  return isText(contentType) ? "text" : "base64";
+}
+
+function encodeOnce(
+  batch: RecordBatch,
+  context: EncodingContext,
+): EncodedBatch {
+  const cached = encodings.get(batch);
+  if (cached && isSameContext(cached.context, context)) return cached;
+  const encoded = encodeBatch(batch, context);
+  encodings.set(batch, encoded);
+  return encoded;
+}
+
+function isSameContext(a: EncodingContext, b: EncodingContext): boolean {
+  return a.format === b.format && a.closedAt === b.closedAt &&
+    a.readsState === b.readsState && equalBytes(a.preceding, b.preceding);
+}
+
+function encodeBatch(
+  batch: RecordBatch,
+  context: EncodingContext,
+): EncodedBatch {
+  const { format, preceding, readsState } = context;
+  const records = batchRecords(batch);
+  const closedInBatchAt = findLastState(records)?.closedAt;
+  const closedAt = context.closedAt ??
+    (readsState ? closedInBatchAt : undefined) ?? Infinity;
+  const messages = decodeRecords(records)
+    .slice(0, Math.max(closedAt - batch.baseOffset, 0))
+    .map(({ value }) => value);
+  const nextOffset = batch.baseOffset + messages.length;
+  const isClosed = nextOffset >= closedAt;
+  const text = format === "text"
+    ? decodeText(messages, { preceding, isLast: isClosed })
+    : encodeMessages(messages, format);
+  return {
+    context,
+    data: text === "" ? EMPTY_BYTES : encodeDataEvent(text),
+    lastBytes: format === "text" ? lastBytes(preceding, messages) : preceding,
+    nextOffset,
+    isClosed,
+    hasClosingRecord: closedInBatchAt !== undefined && closedAt === Infinity,
+    controls: new Map(),
+  };
+}
+
+function encodeControl(
+  { nextOffset, isClosed, controls }: EncodedBatch,
+  { cursor, isUpToDate }: {
+    readonly cursor: string;
+    readonly isUpToDate: boolean;
+  },
+): Uint8Array {
+  const cached = isUpToDate ? controls.get(cursor) : undefined;
+  if (cached !== undefined) return cached;
+  const event = encodeControlEvent({
+    nextOffset,
+    cursor,
+    isUpToDate,
+    isClosed,
+  });
+  if (isUpToDate && controls.size < CONTROLS_MAX) controls.set(cursor, event);
+  return event;
+}
+
+function trimmedError(): HttpError {
+  return new HttpError(
+    410,
+    "Cannot read from the offset: trim or retention deleted its message",
+  );
+}

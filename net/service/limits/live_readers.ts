@@ -1,0 +1,86 @@
+/**
+ * Bounds the live readers of HTTP streams on a node: server-sent events, long polls and
+ * reads of resumable answers. They share their reads (records/log_tails.ts), so they
+ * have higher limits than other streams.
+ */
+import type { Scheduler } from "../../../core/env.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import {
+  LIVE_READERS_MAX,
+  LIVE_READERS_PER_SUBJECT_MAX,
+} from "../../../core/limits.ts";
+import type { Call } from "../types.ts";
+import { TurnBudget } from "./turn_budget.ts";
+
+/** The retry delay that a rejection suggests. */
+const RETRY_MS = 1_000;
+/** Maximum number of readers that start in one turn. Each sends a request to the leader. */
+const STARTS_PER_TURN_MAX = 32;
+
+/** The maximum numbers of live readers. */
+export interface LiveReaderLimits {
+  readonly perNode: number;
+  readonly perSubject: number;
+}
+
+const DEFAULT_LIMITS: LiveReaderLimits = {
+  perNode: LIVE_READERS_MAX,
+  perSubject: LIVE_READERS_PER_SUBJECT_MAX,
+};
+
+/** Counts the live readers of each subject, and paces their start. */
+export class LiveReaders {
+  readonly #limits: LiveReaderLimits;
+  readonly #starts: TurnBudget;
+  readonly #countBySubject = new Map<string, number>();
+  // The errors are created once, so that rejecting a flood stays cheap.
+  readonly #subjectError: ProglogError;
+  readonly #nodeError: ProglogError;
+  #count = 0;
+
+  constructor(scheduler: Scheduler, limits: LiveReaderLimits = DEFAULT_LIMITS) {
+    this.#limits = limits;
+    this.#starts = new TurnBudget(scheduler, STARTS_PER_TURN_MAX);
+    this.#subjectError = tooManyError(`per subject is ${limits.perSubject}`);
+    this.#nodeError = tooManyError(`per node is ${limits.perNode}`);
+  }
+
+  /** Returns the number of readers of a subject, or of all subjects. */
+  count(subject?: string): number {
+    if (subject === undefined) return this.#count;
+    return this.#countBySubject.get(subject) ?? 0;
+  }
+
+  /** Runs a reader, possibly in a later turn. Rejects with `overloaded` over a limit. */
+  async run(
+    call: Pick<Call, "peer" | "isClosed">,
+    read: () => Promise<void>,
+  ): Promise<void> {
+    const { subject = "" } = call.peer;
+    const { perNode, perSubject } = this.#limits;
+    if (this.count(subject) >= perSubject) throw this.#subjectError;
+    if (this.#count >= perNode) throw this.#nodeError;
+    this.#add(subject, 1);
+    try {
+      await this.#starts.take(1);
+      if (!call.isClosed) await read();
+    } finally {
+      this.#add(subject, -1);
+    }
+  }
+
+  #add(subject: string, delta: number): void {
+    const count = this.count(subject) + delta;
+    if (count > 0) this.#countBySubject.set(subject, count);
+    else this.#countBySubject.delete(subject);
+    this.#count += delta;
+  }
+}
+
+function tooManyError(limit: string): ProglogError {
+  return new ProglogError(
+    "overloaded",
+    `Too many live readers on this node: the limit ${limit}; try again later, or on another node`,
+    { outcome: "not_done", details: { retry_after_ms: RETRY_MS } },
+  );
+}

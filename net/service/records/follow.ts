@@ -1,0 +1,192 @@
+/**
+ * Follows a log through its shared tail. Readers at the same position receive the same
+ * batch object, so an adapter can encode it once. A reader that is behind or slow reads
+ * at its own pace, and nothing is queued for it.
+ */
+import { isCold } from "../../../core/cold_read.ts";
+import { type Offset, offset } from "../../../core/ids.ts";
+import type { Node } from "../node.ts";
+import { checkLogId, ReadAccess } from "../read_access.ts";
+import type { Call, FetchResponse, RecordBatch, Sink } from "../types.ts";
+import {
+  openForReading,
+  type ReadableLog,
+  readBatch,
+  readWithReservation,
+  resolveStart,
+} from "./fetch.ts";
+import { waitForCapacity } from "./fetch_stream.ts";
+import type { LogTail, LogTails, TailWaiter } from "./log_tails.ts";
+import { emptyBatch } from "./record_batch.ts";
+
+/** The target size of a batch. */
+const BATCH_BYTES_MAX = 256 * 1024;
+
+/** A request to follow a log. */
+export interface FollowRequest {
+  readonly log: string;
+  /** The ID that the log must have. Undefined accepts any log. */
+  readonly logId?: number | undefined;
+  readonly offset: number;
+  /** Whether to end, without reading or sending, once there is a record at `offset`. */
+  readonly onlyWaits?: boolean;
+}
+
+/** The request and the destination of a follower, and the tails of its node. */
+export interface FollowOptions {
+  readonly request: FollowRequest;
+  readonly sink: Sink<FetchResponse>;
+  readonly tails: LogTails;
+}
+
+/**
+ * Sends records until the call ends. The first batch is empty if there are none yet.
+ * Throws like `fetchStream`.
+ */
+export async function follow(
+  node: Node,
+  call: Call,
+  { request, sink, tails }: FollowOptions,
+): Promise<void> {
+  const opened = await openForReading(node, call, {
+    request: {
+      ...request,
+      start: "offset",
+      batchBytesMax: BATCH_BYTES_MAX,
+      stopsAtEnd: false,
+      consistency: "linearizable",
+    },
+    requiredEndOffset: request.offset,
+  });
+  // The policy may have changed during the barrier.
+  node.guard.authorize(call.peer, opened.name, "consume");
+  const expected = { name: opened.name, id: opened.log.id };
+  checkLogId(opened.group, expected, call.peer);
+  const tail = tails.join(opened);
+  const from = offset(request.offset);
+  const reader = new TailReader({ node, call, opened, tail }, from);
+  call.signal.addEventListener("abort", reader.cancelWait);
+  try {
+    await (request.onlyWaits ? reader.waitForRecord() : reader.send(sink));
+  } finally {
+    call.signal.removeEventListener("abort", reader.cancelWait);
+    tails.leave(tail);
+  }
+}
+
+/** What a `TailReader` reads, and for whom. */
+interface ReaderContext {
+  readonly node: Node;
+  readonly call: Call;
+  readonly opened: ReadableLog;
+  readonly tail: LogTail;
+}
+
+/** The position and the access of one reader. */
+class TailReader implements TailWaiter {
+  from: Offset;
+  readonly #context: ReaderContext;
+  readonly #access: ReadAccess;
+  /** The end of the log at the barrier, which the tail may not have reached yet. */
+  readonly #initialEnd: Offset;
+  #wait: PromiseWithResolvers<void> | undefined;
+
+  constructor(context: ReaderContext, from: Offset) {
+    const { group, name, log } = context.opened;
+    this.from = from;
+    this.#context = context;
+    this.#access = new ReadAccess(group, name, context.call);
+    this.#initialEnd = log.nextOffset;
+  }
+
+  /** Resolves when there is a record at `from`, or the call has ended. */
+  async waitForRecord(): Promise<void> {
+    const { call, opened: { log } } = this.#context;
+    this.#check();
+    while (!call.isClosed && this.from >= log.nextOffset) {
+      await this.#waitAtTail();
+      this.#check();
+    }
+  }
+
+  /** Sends batches until the call ends. */
+  async send(sink: Sink<FetchResponse>): Promise<void> {
+    const { call, tail, opened: { log } } = this.#context;
+    this.#check();
+    if (this.from >= this.#end) sink.send(this.#respond(emptyBatch(this.from)));
+    let hasTurn = false;
+    while (!call.isClosed) {
+      if (this.from >= this.#end) {
+        this.#check();
+        await this.#waitAtTail();
+        hasTurn = true;
+      } else if (!sink.hasCapacity()) {
+        await waitForCapacity(sink);
+        hasTurn = false;
+      } else if (!hasTurn) {
+        await tail.takeTurn(this.from);
+        hasTurn = true;
+      } else {
+        const cached = tail.findBatch(this.from);
+        const bytesMax = cached?.buffer.length ?? BATCH_BYTES_MAX;
+        this.#deliver(
+          await readWithReservation({ log, bytesMax, call }, this.#read),
+          sink,
+        );
+        hasTurn = false;
+      }
+    }
+  }
+
+  wake(failure?: unknown): void {
+    if (failure === undefined) this.#wait?.resolve();
+    else this.#wait?.reject(failure);
+  }
+
+  /** Ends the current wait, after the call has ended. */
+  readonly cancelWait = (): void => {
+    if (this.#context.tail.removeWaiter(this)) this.wake();
+  };
+
+  get #end(): Offset {
+    return offset(Math.max(this.#context.tail.end, this.#initialEnd));
+  }
+
+  #waitAtTail(): Promise<void> {
+    this.#wait = Promise.withResolvers();
+    this.#context.tail.addWaiter(this);
+    return this.#wait.promise;
+  }
+
+  /** Returns the next batch, from the tail's cache if it fits. */
+  readonly #read = (bytesMax: number) => {
+    const { call, tail, opened: { log } } = this.#context;
+    const { from } = this;
+    this.#check();
+    const cached = tail.findBatch(from);
+    if (cached !== undefined && cached.buffer.length <= bytesMax) return cached;
+    // A full batch, with its headroom, is slightly larger than the target.
+    if (cached !== undefined && bytesMax >= BATCH_BYTES_MAX) return cached;
+    const batch = readBatch(log, { from, end: this.#end, bytesMax, call });
+    if (batch !== undefined && !isCold(batch)) tail.shareBatch(batch);
+    return batch;
+  };
+
+  #deliver(batch: RecordBatch | undefined, sink: Sink<FetchResponse>): void {
+    if (batch === undefined || this.#context.call.isClosed) return;
+    this.from = offset(batch.baseOffset + batch.count);
+    sink.send(this.#respond(batch));
+  }
+
+  #respond(batch: RecordBatch): FetchResponse {
+    return { batch, nextOffset: this.#end, logId: this.#context.opened.log.id };
+  }
+
+  /** Throws if the node is fenced, access is lost, or the next record was deleted. */
+  #check(): void {
+    const { node: { fencedError }, opened: { log } } = this.#context;
+    if (fencedError !== undefined) throw fencedError;
+    this.#access.check();
+    resolveStart(log, { start: "offset", offset: this.from });
+  }
+}

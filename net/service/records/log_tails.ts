@@ -1,0 +1,244 @@
+/**
+ * Lets the readers of a log share their wait and their reads. A tail waits for appends
+ * once, wakes its readers a few at a time, and caches the batches that they read. It
+ * belongs to no caller: each reader checks its own access and keeps its own position.
+ */
+import type { Scheduler } from "../../../core/env.ts";
+import { type Offset, offset } from "../../../core/ids.ts";
+import { TurnBudget } from "../limits/turn_budget.ts";
+import type { Node } from "../node.ts";
+import type { RecordBatch } from "../types.ts";
+import type { ReadableLog } from "./fetch.ts";
+import { leaderlessError } from "./fetch_stream.ts";
+
+/** The work of one turn of the event loop, in deliveries of a small cached batch. */
+const DELIVERIES_PER_TURN_MAX = 256;
+/** The size that counts as one more delivery. */
+const DELIVERY_BYTES = 8 * 1024;
+/** The cost of a delivery that needs a read of its own. */
+const READ_COST = 8;
+/** Bounds on the cached batches of all tails. The newest batch is always kept. */
+const CACHE_BYTES_MAX = 4 * 1024 * 1024;
+const CACHE_BATCHES_MAX = 1_024;
+/** The interval at which waiting readers notice a lost permission or a fenced node. */
+const ACCESS_CHECK_INTERVAL_MS = 1_000;
+
+/** A reader that waits at a tail. */
+export interface TailWaiter {
+  /** The offset of the next record that the reader needs. */
+  readonly from: Offset;
+  /** Ends the wait. `failure` is the error that the reader must end with, if any. */
+  wake(failure?: unknown): void;
+}
+
+/** The tails of a node. A tail exists while it has readers. */
+export class LogTails {
+  readonly #node: Node;
+  readonly #scheduler: Scheduler;
+  readonly #shared: SharedResources;
+  /** The tails by log ID and name, since the readers of a former name must end. */
+  readonly #tails = new Map<string, LogTail>();
+  #guardGeneration = 0;
+  #cancelCheck: (() => void) | undefined;
+
+  constructor(node: Node, scheduler: Scheduler) {
+    this.#node = node;
+    this.#scheduler = scheduler;
+    this.#shared = {
+      budget: new TurnBudget(scheduler, DELIVERIES_PER_TURN_MAX),
+      cache: new BatchCache(),
+    };
+  }
+
+  /** Adds a reader to the tail of a log. The reader must call `leave` when it ends. */
+  join(opened: ReadableLog): LogTail {
+    const key = `${opened.log.id}:${opened.name}`;
+    const tail = this.#tails.get(key) ?? new LogTail(key, opened, this.#shared);
+    this.#tails.set(key, tail);
+    tail.readerCount += 1;
+    if (this.#cancelCheck === undefined) {
+      this.#guardGeneration = this.#node.guard.generation;
+      this.#scheduleCheck();
+    }
+    return tail;
+  }
+
+  /** Removes a reader, and closes the tail if it was the last one. */
+  leave(tail: LogTail): void {
+    tail.readerCount -= 1;
+    if (tail.readerCount > 0) return;
+    tail.close();
+    this.#tails.delete(tail.key);
+    if (this.#tails.size > 0) return;
+    this.#cancelCheck?.();
+    this.#cancelCheck = undefined;
+  }
+
+  #scheduleCheck(): void {
+    this.#cancelCheck = this.#scheduler.after(ACCESS_CHECK_INTERVAL_MS, () => {
+      const { guard: { generation }, fencedError } = this.#node;
+      if (generation !== this.#guardGeneration || fencedError !== undefined) {
+        for (const tail of this.#tails.values()) tail.interrupt();
+      }
+      this.#guardGeneration = generation;
+      this.#scheduleCheck();
+    });
+  }
+}
+
+/** The limits that all tails of a node share. */
+interface SharedResources {
+  readonly budget: TurnBudget;
+  readonly cache: BatchCache;
+}
+
+/**
+ * The end of one log, as its readers see it. It advances in rounds: a round publishes
+ * the new end and wakes every waiting reader. Records that arrive during a round form
+ * one batch in the next, so the work per reader does not grow with the rate of appends.
+ */
+export class LogTail {
+  readonly key: string;
+  /** The number of readers, waiting or not. `LogTails` maintains it. */
+  readerCount = 0;
+  readonly #opened: ReadableLog;
+  readonly #shared: SharedResources;
+  /** The ID in the table of names, where the default log has one too. */
+  readonly #logId: number | undefined;
+  /** The cached batches by their first offset. */
+  readonly #batches = new Map<number, RecordBatch>();
+  readonly #unsubscribe: () => void;
+  #waiters = new Set<TailWaiter>();
+  #end: Offset;
+  #interruption = new AbortController();
+  #isLeaderless = false;
+  #isRunning = false;
+
+  constructor(key: string, opened: ReadableLog, shared: SharedResources) {
+    const { group, name, log } = opened;
+    this.key = key;
+    this.#opened = opened;
+    this.#shared = shared;
+    this.#logId = group.replica.logs.findId(name);
+    this.#end = log.nextOffset;
+    // A node without a leader may be partitioned, and its readers would stall.
+    this.#unsubscribe = group.forwarder.onLeaderless(() => {
+      if (this.#waiters.size === 0) return;
+      this.#isLeaderless = true;
+      this.interrupt();
+    });
+  }
+
+  /** The offset up to which readers read, so that they all need the same batches. */
+  get end(): Offset {
+    return this.#end;
+  }
+
+  /** Returns the cached batch that starts at an offset, if there is one. */
+  findBatch(from: Offset): RecordBatch | undefined {
+    return this.#batches.get(from);
+  }
+
+  /** Offers a batch to the other readers. It must not be modified afterwards. */
+  shareBatch(batch: RecordBatch): void {
+    if (this.readerCount === 1 || this.#batches.has(batch.baseOffset)) return;
+    this.#shared.cache.add(batch, this.#batches);
+  }
+
+  /** Charges one delivery to the turn. Returns the promise to await first, if any. */
+  takeTurn(from: Offset): Promise<void> | undefined {
+    const bytes = this.findBatch(from)?.buffer.length;
+    const cost = bytes === undefined ? READ_COST : 1 + bytes / DELIVERY_BYTES;
+    return this.#shared.budget.take(cost);
+  }
+
+  /** Wakes a reader in the next round, with its next delivery charged to the turn. */
+  addWaiter(waiter: TailWaiter): void {
+    this.#waiters.add(waiter);
+    // `#run` passes its errors to the waiters.
+    if (!this.#isRunning) void this.#run();
+  }
+
+  /** Cancels a wait. Returns false if the current round is about to end it. */
+  removeWaiter(waiter: TailWaiter): boolean {
+    return this.#waiters.delete(waiter);
+  }
+
+  /** Starts a round without new records, so that the readers check their access. */
+  interrupt(): void {
+    this.#interruption.abort("interrupted");
+  }
+
+  /** Ends the wait for appends, and drops the cached batches. */
+  close(): void {
+    this.#unsubscribe();
+    this.interrupt();
+    for (const batch of this.#batches.values()) {
+      this.#shared.cache.delete(batch);
+    }
+  }
+
+  async #run(): Promise<void> {
+    this.#isRunning = true;
+    while (this.#waiters.size > 0) {
+      const failure = await this.#waitForChange();
+      const waiters = this.#waiters;
+      this.#waiters = new Set();
+      for (const waiter of waiters) {
+        const turn = this.takeTurn(waiter.from);
+        if (turn !== undefined) await turn;
+        waiter.wake(failure);
+      }
+    }
+    this.#isRunning = false;
+  }
+
+  /** Waits for a change and advances the end. Returns the error for the waiters, if any. */
+  async #waitForChange(): Promise<unknown> {
+    const { group, name, log } = this.#opened;
+    try {
+      // The replica reports a rename or deletion only to those that are waiting.
+      if (group.replica.logs.findId(name) === this.#logId) {
+        await log.whenReadable(this.#end, this.#interruption.signal);
+      }
+      this.#end = offset(Math.max(this.#end, log.nextOffset));
+      return this.#isLeaderless ? leaderlessError(name) : undefined;
+    } catch (error) {
+      return error;
+    } finally {
+      this.#isLeaderless = false;
+      if (this.#interruption.signal.aborted) {
+        this.#interruption = new AbortController();
+      }
+    }
+  }
+}
+
+/** Bounds the batches that all tails cache, by evicting the oldest. */
+class BatchCache {
+  /** The batches, oldest first, with the index of the tail that each is in. */
+  readonly #indexes = new Map<RecordBatch, Map<number, RecordBatch>>();
+  #bytes = 0;
+
+  add(batch: RecordBatch, index: Map<number, RecordBatch>): void {
+    this.#bytes += retainedBytes(batch);
+    for (const oldest of this.#indexes.keys()) {
+      const hasSpace = this.#bytes <= CACHE_BYTES_MAX &&
+        this.#indexes.size < CACHE_BATCHES_MAX;
+      if (hasSpace) break;
+      this.delete(oldest);
+    }
+    this.#indexes.set(batch, index.set(batch.baseOffset, batch));
+  }
+
+  delete(batch: RecordBatch): void {
+    this.#indexes.get(batch)?.delete(batch.baseOffset);
+    this.#indexes.delete(batch);
+    this.#bytes -= retainedBytes(batch);
+  }
+}
+
+/** Returns the memory that a batch keeps alive, which may exceed its records. */
+function retainedBytes({ buffer }: RecordBatch): number {
+  return buffer.buffer.byteLength;
+}

@@ -182,7 +182,7 @@ export class Dispatcher {
     return (call, request, sink) =>
       streams.run(call, async () => {
         const account = this.#admit(spec, call);
-        if (account === undefined) return await execute(call, request, sink);
+        if (account === undefined) return execute(call, request, sink);
         await limits.admit(account, call, spec.requestBytes?.(request) ?? 0);
         await limits.waitForBacklog(account, call);
         const throttle = { limits, account, call };

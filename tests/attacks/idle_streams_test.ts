@@ -4,6 +4,7 @@
  * blocks through flow control.
  */
 import assert from "node:assert/strict";
+import { LIVE_READERS_PER_SUBJECT_MAX } from "../../core/limits.ts";
 import {
   concat,
   field,
@@ -19,6 +20,8 @@ import { MEMORY_MAX_MB, pause, withVictim } from "./support/victim.ts";
 const CONNECTIONS = 30;
 const STREAMS_PER_CONNECTION = 4_096;
 const BATCH_SIZE = 512;
+/** The memory of all live readers of one subject, at the documented 20 KB each. */
+const LIVE_READERS_MB = Math.ceil(LIVE_READERS_PER_SUBJECT_MAX * 0.02);
 
 /**
  * A SETTINGS payload that sets INITIAL_WINDOW_SIZE to 0, which blocks all
@@ -77,7 +80,8 @@ for (
   const [name, call] of Object.entries({ CONSUME, WATCH, EVENTS, JSON_RECORDS })
 ) {
   const count = CONNECTIONS * STREAMS_PER_CONNECTION;
-  Deno.test(`an agent stays below ${MEMORY_MAX_MB} MB with ${count} idle streams: ${name}`, () =>
+  const maxMb = MEMORY_MAX_MB + (call === EVENTS ? LIVE_READERS_MB : 0);
+  Deno.test(`an agent stays below ${maxMb} MB with ${count} idle streams: ${name}`, () =>
     withVictim(async (victim) => {
       const open: RawH2[] = [];
       const { residentMb } = await victim.measure(async () => {
@@ -90,7 +94,7 @@ for (
       });
       console.log(`${residentMb.toFixed(0)} MB`);
       for (const raw of open) raw.close();
-      assert.ok(residentMb < MEMORY_MAX_MB, `${residentMb} MB`);
+      assert.ok(residentMb < maxMb, `${residentMb} MB`);
     }));
 }
 

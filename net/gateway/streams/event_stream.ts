@@ -3,6 +3,7 @@
  * gives readers at the same position the same batch, which is encoded once for all.
  */
 import { EMPTY_BYTES, equalBytes } from "../../../core/bytes.ts";
+import type { Scheduler } from "../../../core/env.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { decodeRecords } from "../../../core/log/record_walk.ts";
 import { NO_BUFFERING_HEADERS } from "../../protocol/http/response.ts";
@@ -11,7 +12,6 @@ import { batchRecords } from "../../service/records/record_batch.ts";
 import type { FetchResponse, RecordBatch, Sink } from "../../service/types.ts";
 import { findLastState } from "./append_state.ts";
 import { HttpError, isJson, SECURITY_HEADERS } from "./headers.ts";
-import type { LiveReadOptions } from "./read.ts";
 import {
   encodeControlEvent,
   encodeDataEvent,
@@ -21,6 +21,16 @@ import {
 import type { StreamInfo } from "./store.ts";
 import { decodeText, lastBytes, readPrecedingBytes } from "./text_decoder.ts";
 import type { StreamRequest } from "./write.ts";
+
+/** The timer that ends an event stream. */
+export interface EventStreamOptions {
+  readonly scheduler: Scheduler;
+  /**
+   * Maximum duration of an event stream. The client then reconnects, possibly
+   * to another server.
+   */
+  readonly eventStreamMaxMs: number;
+}
 
 /** Where an event stream starts. */
 export interface EventStreamStart {
@@ -34,7 +44,7 @@ export interface EventStreamStart {
 export async function serveEventStream(
   { store, name, response }: StreamRequest,
   start: EventStreamStart,
-  options: LiveReadOptions,
+  options: EventStreamOptions,
 ): Promise<void> {
   const { id, contentType, lowestOffset } = start.stream;
   // A trim may have deleted the closing record, which lies beyond the last message.
@@ -101,7 +111,7 @@ const encodings = new WeakMap<RecordBatch, EncodedBatch>();
 class EventSink implements Sink<FetchResponse> {
   readonly #response: HttpResponse;
   readonly #start: EventStreamStart;
-  readonly #options: LiveReadOptions;
+  readonly #options: EventStreamOptions;
   readonly #format: Format;
   readonly #controller = new AbortController();
   #preceding: Uint8Array;
@@ -110,7 +120,7 @@ class EventSink implements Sink<FetchResponse> {
   constructor(
     response: HttpResponse,
     start: EventStreamStart & { readonly preceding: Uint8Array },
-    options: LiveReadOptions,
+    options: EventStreamOptions,
   ) {
     this.#response = response;
     this.#start = start;

@@ -2,11 +2,11 @@
  * Serves HEAD and GET requests for a stream: catch-up reads, long polls and
  * server-sent events (Durable Streams 1.0, sections 5.4 to 5.7).
  */
-import type { Clock, Scheduler } from "../../../core/env.ts";
+import type { Clock } from "../../../core/env.ts";
 import { sendResponse } from "../../protocol/http/response.ts";
 import type { HeaderField } from "../../protocol/http2/types.ts";
 import { joinMessages } from "./bodies.ts";
-import { serveEventStream } from "./event_stream.ts";
+import { type EventStreamOptions, serveEventStream } from "./event_stream.ts";
 import { isForOtherStream, nextCursor } from "./live_cursor.ts";
 import type { StreamInfo } from "./store.ts";
 import {
@@ -19,16 +19,10 @@ import {
 import { sendEmpty, streamNotFoundError, type StreamRequest } from "./write.ts";
 
 /** The timers and timeouts of live reads. */
-export interface LiveReadOptions {
+export interface LiveReadOptions extends EventStreamOptions {
   readonly clock: Clock;
-  readonly scheduler: Scheduler;
   /** Maximum time that a long poll waits for a message. */
   readonly pollTimeoutMs: number;
-  /**
-   * Maximum duration of an event stream. The client then reconnects, possibly
-   * to another server.
-   */
-  readonly eventStreamMaxMs: number;
 }
 
 const READ_BYTES_MAX = 1024 * 1024;
@@ -100,7 +94,8 @@ export async function readStream(
   }
   if (mode === "sse") {
     const nowMs = liveOptions.clock.wallMs();
-    return await serveEventStream(request, {
+    // Without `await`, this call takes no memory while the stream is open.
+    return serveEventStream(request, {
       ...position,
       cursor: nextCursor(stream, { requestCursor: cursor, nowMs }),
     }, liveOptions);

@@ -57,7 +57,7 @@ export function streamsRoute(
           const request = { store, name, head, body, response };
           if (isAnswer) await serveAnswer(request, options);
           else if (!await serveErrorStream(request)) {
-            await serveStream(request, options);
+            return serveStream(request, options);
           }
         });
       } catch (error) {
@@ -80,7 +80,7 @@ async function serveStream(
     case "HEAD":
       return await describeStream(request);
     case "GET":
-      return await readStream(request, liveOptions);
+      return readStream(request, liveOptions);
     case "DELETE":
       return await deleteStream(request);
     default:

@@ -87,16 +87,14 @@ async function runRequest(
   });
   let rejection: HttpError | undefined;
   try {
-    await runCall(options, method, call, async () => {
+    await runCall(options, method, call, () => {
       service.checkNotFenced();
-      const store = new LogStreamStore(
-        bindLogCalls(service, call, clock),
-        cache,
-      );
+      const run = () =>
+        serve(new LogStreamStore(bindLogCalls(service, call, clock), cache));
       const served = isLiveRead(head)
-        ? runLiveRead(service, { call, response }, () => serve(store))
-        : serve(store);
-      await served.catch((error) => {
+        ? runLiveRead(service, { call, response }, run)
+        : run();
+      return served.catch((error) => {
         // This is an ordinary response of the protocol, not a failed call.
         if (!(error instanceof HttpError)) throw error;
         rejection = error;
@@ -104,11 +102,7 @@ async function runRequest(
     });
   } catch (error) {
     if (!(error instanceof StatusError)) throw error;
-    rejection = new HttpError(
-      toHttpStatus(error),
-      error.message,
-      retryHeaders(error),
-    );
+    rejection = toHttpError(error);
   }
   if (rejection !== undefined) throw rejection;
 }
@@ -130,6 +124,16 @@ function runLiveRead(
 ): Promise<void> {
   response.releaseRequestOverhead?.();
   return service.liveReaders.run(call, read);
+}
+
+/** The service reuses the errors with which it rejects floods. So does this cache. */
+const httpErrors = new WeakMap<StatusError, HttpError>();
+
+function toHttpError(status: StatusError): HttpError {
+  const error = httpErrors.get(status) ??
+    new HttpError(toHttpStatus(status), status.message, retryHeaders(status));
+  httpErrors.set(status, error);
+  return error;
 }
 
 /** Returns the Retry-After header for an error that suggests a delay. */

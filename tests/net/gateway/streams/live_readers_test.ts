@@ -149,7 +149,7 @@ function createNode(
     liveReaders: new LiveReaders(time, { perNode, perSubject }),
     limits: new SubjectLimits({
       ...timers,
-      rules: [{ subject: "slow", what: "bytes", max: slowBytesMax }],
+      rules: [{ subject: "slow", resource: "bytes", max: slowBytesMax }],
     }),
   });
   const settings = { labels: { "stream.type": "text/plain" } };

@@ -1,14 +1,15 @@
 /**
- * The result of a read that would have to wait for a device. Reads are
- * synchronous, so such a read starts the I/O in the background and returns
- * `Cold`. The caller waits and then repeats the read.
+ * Defines the result of a cold read, which is a read that would have to wait
+ * for the disk. Reads are synchronous, so such a read starts the I/O in the
+ * background and returns `Cold`. The caller waits and then repeats the read.
  */
 
 /** A read that could not be served from memory or from the page cache. */
 export interface Cold {
   /**
-   * Resolves when repeating the read makes progress, which may be another
-   * `Cold`. It never rejects: the repeated read reports any error.
+   * Resolves when the read should be repeated. The repeated read makes
+   * progress, but may return another `Cold`. The promise never rejects: the
+   * repeated read reports any error.
    */
   readonly cold: Promise<void>;
 }

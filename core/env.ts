@@ -26,8 +26,8 @@ export interface Scheduler {
   /** Runs `callback` after `delayMs`; the returned function cancels it. */
   after(delayMs: number, callback: () => void): () => void;
   /**
-   * Hints that the process is awake, so that deferred timers that are already
-   * due can run now and save a wake-up.
+   * Hints that the process is awake, so that timers that are due but were
+   * delayed for coalescing can run now and save a wake-up.
    */
   catchUp?(): void;
 }
@@ -94,8 +94,8 @@ export interface Disk {
   freeBytes(path: string): number;
   /**
    * Reports whether the file system of `path` is known to overwrite data in
-   * place, so that syncing an overwrite is cheaper than syncing an append.
-   * Without this method, it is assumed not to.
+   * place, so that syncing an overwrite is cheaper than syncing an append. If
+   * this method is absent, the result is assumed to be false.
    */
   overwritesInPlace?(path: string): boolean;
 }

@@ -52,8 +52,8 @@ export class ProglogError extends Error {
   readonly outcome: Outcome | undefined;
 
   /**
-   * Creates an error. `message` states the action, reason and value, with no
-   * final period.
+   * Creates an error. `message` should state the failed action, the reason and
+   * the offending value, without a final period.
    */
   constructor(
     code: ErrorCode,

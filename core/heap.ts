@@ -39,36 +39,36 @@ export class Heap<T extends HeapItem> {
   }
 
   #siftUp(item: T, from: number): void {
-    let at = from;
-    while (at > 0) {
-      const parentAt = (at - 1) >>> 1;
-      const parent = this.#items[parentAt];
+    let index = from;
+    while (index > 0) {
+      const parentIndex = (index - 1) >>> 1;
+      const parent = this.#items[parentIndex];
       if (parent === undefined || !this.#isBefore(item, parent)) break;
-      this.#put(parent, at);
-      at = parentAt;
+      this.#placeAt(parent, index);
+      index = parentIndex;
     }
-    this.#put(item, at);
+    this.#placeAt(item, index);
   }
 
   #siftDown(item: T): void {
-    let at = item.heapIndex;
+    let index = item.heapIndex;
     for (;;) {
-      const left = this.#items[2 * at + 1];
+      const left = this.#items[2 * index + 1];
       if (left === undefined) break;
-      const right = this.#items[2 * at + 2];
+      const right = this.#items[2 * index + 2];
       const child = right !== undefined && this.#isBefore(right, left)
         ? right
         : left;
       if (!this.#isBefore(child, item)) break;
-      const childAt = child.heapIndex;
-      this.#put(child, at);
-      at = childAt;
+      const childIndex = child.heapIndex;
+      this.#placeAt(child, index);
+      index = childIndex;
     }
-    this.#put(item, at);
+    this.#placeAt(item, index);
   }
 
-  #put(item: T, at: number): void {
-    this.#items[at] = item;
-    item.heapIndex = at;
+  #placeAt(item: T, index: number): void {
+    this.#items[index] = item;
+    item.heapIndex = index;
   }
 }

@@ -43,8 +43,8 @@ export function term(value: number): Term {
 }
 
 /**
- * A position in the Raft log, identified by the index and term of the entry
- * just before it.
+ * A position between two entries of the Raft log, identified by the index and
+ * term of the preceding entry.
  */
 export interface LogPoint {
   readonly index: LogIndex;

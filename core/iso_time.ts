@@ -6,9 +6,11 @@ const ISO_TIME =
 
 /** A parsed time. */
 export interface IsoTime {
-  /** Milliseconds since the epoch, possibly with a fraction. */
+  /** Milliseconds since the Unix epoch, possibly with a fraction. */
   readonly timeMs: number;
-  /** False if the text has no time zone. The time is then in UTC. */
+  /**
+   * Whether the text specifies a time zone. If not, it is interpreted as UTC.
+   */
   readonly hasZone: boolean;
 }
 

@@ -5,7 +5,8 @@
  */
 import { DAY_MS, HOUR_MS } from "./time.ts";
 
-// Log engine (core/log).
+// Log engine (core/log), which stores the Raft log in segments. Its entries
+// hold the records of many named logs.
 
 /**
  * Maximum size of an entry, including its header. A larger length on disk
@@ -19,27 +20,31 @@ export const SEGMENT_BYTES_DEFAULT = 256 * 1024 * 1024;
 /** Distance in bytes between two samples of a segment's sparse index. */
 export const INDEX_INTERVAL_BYTES = 16 * 1024;
 /**
- * The number of index samples at which a segment is rolled, whatever its size.
- * It bounds the active segment's index in memory, at about 40 bytes per sample,
- * and the time to write it. Only small entries of alternating logs reach it.
+ * The number of index samples at which a segment is rolled, regardless of its
+ * size. It bounds the active segment's index in memory, at about 40 bytes per
+ * sample, and the time to write it. The limit is reached only when small
+ * entries of different named logs are interleaved.
  */
 export const SEGMENT_SAMPLES_MAX = 250_000;
 /**
- * Maximum number of samples in the indexes of sealed segments that are kept in
- * memory, because they were rebuilt or could not be written.
+ * Maximum total number of samples in the in-memory indexes of sealed segments.
+ * Such an index is kept in memory if it was rebuilt or could not be written.
  */
 export const INDEX_SAMPLES_CACHED_MAX = 1_000_000;
 /** Maximum number of cached blocks of index files, at 4 KiB each. */
 export const INDEX_BLOCKS_CACHED_MAX = 4_096;
 /** Maximum number of index files kept open. */
 export const INDEX_FILES_OPEN_MAX = 16;
-/** Maximum number of logs for which segments without records are remembered. */
+/**
+ * Maximum number of named logs whose gaps are cached. A gap is a range of
+ * sealed segments that holds no records of the log.
+ */
 export const LOGS_WITH_GAPS_MAX = 4_096;
-/** Maximum number of such ranges of segments that are remembered per log. */
+/** Maximum number of cached gaps per named log. */
 export const GAPS_PER_LOG_MAX = 16;
 /**
- * Maximum number of cached log sizes, at 100 bytes each. There is one per log
- * and sealed segment.
+ * Maximum number of cached sizes of named logs, at 100 bytes each. There is one
+ * per named log and sealed segment.
  */
 export const LOG_SIZES_CACHED_MAX = 100_000;
 /** Maximum number of sealed segment files kept open. */
@@ -62,19 +67,24 @@ export const TERMS_CACHED_MAX = 256;
 export const FILE_READS_PER_READ_MAX = 128;
 /** Maximum number of scattered entries that one reader fetches in parallel. */
 export const PREFETCHED_RUNS_MAX = 16;
-/** Maximum number of background reads that one log runs at a time. */
+/** Maximum number of concurrent background reads per Raft log. */
 export const FETCHES_RUNNING_MAX = 32;
 /** Total size of the running background reads at which no more are started. */
 export const FETCH_BYTES_RUNNING_MAX = 4 * 1024 * 1024;
-/** Maximum number of background reads that wait for their turn. */
+/** Maximum number of queued background reads. */
 export const FETCHES_QUEUED_MAX = 128;
-/** Maximum number of fetched blocks that one log caches. */
+/**
+ * Maximum number of blocks from background reads that are cached per Raft log.
+ */
 export const BLOCKS_CACHED_MAX = 256;
 /** Maximum total size of the cached blocks. */
 export const BLOCK_BYTES_CACHED_MAX = 8 * 1024 * 1024;
-/** Maximum number of blocks that are kept for one repeated read. */
+/**
+ * Maximum number of blocks retained for a read that is retried after a cache
+ * miss.
+ */
 export const BLOCKS_PER_READ_MAX = 256;
-/** Maximum total size of the blocks kept for one repeated read. */
+/** Maximum total size of the blocks retained for one such read. */
 export const BLOCK_BYTES_PER_READ_MAX = 16 * 1024 * 1024;
 /** Maximum number of bytes that are fetched ahead of a sequential reader. */
 export const READ_AHEAD_BYTES_MAX = 1024 * 1024;
@@ -104,8 +114,8 @@ export const REQUEST_OVERHEAD_BYTES = 256;
  */
 export const PENDING_BYTES_MAX = 128 * 1024 * 1024;
 /**
- * Maximum pending bytes of one log once half of `PENDING_BYTES_MAX` is in use,
- * so that one log cannot starve the others.
+ * Maximum pending bytes of one named log once half of `PENDING_BYTES_MAX` is in
+ * use, so that one log cannot starve the others.
  */
 export const LOG_PENDING_BYTES_MAX = 32 * 1024 * 1024;
 /**
@@ -122,7 +132,7 @@ export const MESSAGE_BYTES_MAX = 64 * 1024 * 1024;
  * must not have more requests than this in flight.
  */
 export const PRODUCER_RECENT_COUNT = 128;
-/** A producer that is idle for longer than this is expired. */
+/** Idle time after which a producer is evicted. */
 export const PRODUCER_AGE_MAX_MS = 7 * DAY_MS;
 /**
  * Maximum number of tracked producers. The one that has been idle longest is

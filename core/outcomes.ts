@@ -33,7 +33,8 @@ const RETRIED_BY: Readonly<Partial<Record<ErrorCode, readonly Sender[]>>> = {
   unavailable: ["client", "node"],
   // The address now belongs to another cluster, so the server list is stale.
   wrong_cluster: ["client", "node"],
-  // Only the client knows how long it is willing to wait for free capacity.
+  // Only the client retries these, because only it knows how long it is willing
+  // to wait for free capacity.
   disk_full: ["client"],
   overloaded: ["client"],
 };
@@ -60,9 +61,9 @@ export function isRetriable(
  */
 export function isSafeToRepeat(
   error: ProglogError,
-  isRepeatable: Repeatable,
+  repeatable: Repeatable,
 ): boolean {
-  return isRepeatable === "yes" || outcomeOf(error) === "not_done";
+  return repeatable === "yes" || outcomeOf(error) === "not_done";
 }
 
 /**
@@ -81,10 +82,10 @@ export function leaderConnectionLostError(cause: ProglogError): ProglogError {
  */
 export function toCallerError(
   error: ProglogError,
-  isRepeatable: Repeatable,
+  repeatable: Repeatable,
 ): ProglogError {
   if (error.code !== "unavailable") return error;
-  if (isSafeToRepeat(error, isRepeatable)) return error;
+  if (isSafeToRepeat(error, repeatable)) return error;
   const { message, details } = error;
   const outcome = "unknown";
   const options = { details, outcome, cause: error } as const;

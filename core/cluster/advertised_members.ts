@@ -19,13 +19,13 @@ export interface AdvertisedMember {
 export function listAdvertisedMembers(
   configuration: Configuration,
   nodes: readonly NodeView[],
-  { clusterId, linkedAt }: {
+  { clusterId, getConnectedAddress }: {
     readonly clusterId: string;
     /**
      * Returns the address of a working connection to a node. It is more
      * reliable than gossip.
      */
-    readonly linkedAt: (id: NodeId) => string | undefined;
+    readonly getConnectedAddress: (id: NodeId) => string | undefined;
   },
 ): AdvertisedMember[] {
   const claims = collectClaims(nodes, { conflictedNames: new Set() });
@@ -33,7 +33,7 @@ export function listAdvertisedMembers(
     node.clusterId === "" || clusterId === "" || node.clusterId === clusterId;
   const alive = nodes.filter(({ status }) => status === "alive");
   return configuration.members.flatMap((member) => {
-    const connectedAddress = linkedAt(member.id);
+    const connectedAddress = getConnectedAddress(member.id);
     if (connectedAddress !== undefined) {
       return [{ member, address: connectedAddress }];
     }

@@ -53,9 +53,11 @@ export const SNAPSHOT_REASONS = [
  */
 export interface AppliedState {
   /**
-   * The reason why the snapshot was taken. After "trimmed", the log may still
-   * contain entries up to `lastIncluded`, which must be dropped. After "reset",
-   * the log must restart after `lastIncluded` if it has not done so yet.
+   * Why the snapshot was taken. "trimmed" and "reset" mark a base snapshot.
+   * After "trimmed", the log may still contain entries up to `lastIncluded`,
+   * which must be dropped. After "reset", the log must restart after
+   * `lastIncluded` if it has not done so yet. A "checkpoint" leaves the log
+   * unchanged.
    */
   readonly reason: "trimmed" | "reset" | "checkpoint";
   /** The last entry that the snapshot includes. */

@@ -1,7 +1,8 @@
 /**
  * Defines the name of a log's dead-letter log, which stores the jobs that
- * failed permanently, and the names of the two cursors that track which of
- * those jobs an operator has resolved. All names are permanent.
+ * failed permanently (dead letters). It also names the cursor and the internal
+ * queue that track which dead letters an operator has resolved. The names are
+ * stored and must never change.
  */
 import { crc32 } from "../crc32.ts";
 import { isLogName, LOG_NAME_BYTES_MAX } from "../names.ts";
@@ -25,7 +26,7 @@ export const REQUEUE_CURSOR = "requeue";
 export const RESOLVED_QUEUE = "proglog.resolved";
 
 /** Reports whether a cursor or queue is internal. */
-export function isInternal({ name }: Pick<CursorRef, "name">): boolean {
+export function isInternalCursor({ name }: Pick<CursorRef, "name">): boolean {
   return name === RESOLVED_QUEUE;
 }
 

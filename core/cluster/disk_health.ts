@@ -1,8 +1,9 @@
 /**
- * Decides whether a node's disk is healthy enough for the node to lead: it must
- * have free space, and its syncs must not have been slow for ten seconds. A
- * leader with an unhealthy disk transfers leadership, just as it would on an
- * operator's request, so a false positive cannot cause data loss.
+ * Decides whether a node's disk is healthy enough for the node to be the
+ * leader. A disk is unhealthy if it is low on space or its syncs have been slow
+ * for ten seconds. A leader with an unhealthy disk transfers leadership, just
+ * as it would at an operator's request, so a false positive cannot cause data
+ * loss.
  */
 
 /**
@@ -18,7 +19,7 @@ export type DiskProblem = "slow" | "low";
 const SLOW_SYNC_THRESHOLD_MS = 200;
 /** Time for which syncs must stay slow, or fast, before the state changes. */
 const STREAK_DURATION_MIN_MS = 10_000;
-/** Minimum number of syncs within that time. */
+/** Minimum number of syncs in a streak before the state changes. */
 const STREAK_SYNCS_MIN = 5;
 /**
  * Hysteresis: the low-space state clears only at 10% above the threshold, so
@@ -35,7 +36,7 @@ export interface DiskSample {
   /** Number of syncs since the node started. */
   readonly syncCount: number;
   /** Duration of the most recent sync. */
-  readonly lastSyncMs: number;
+  readonly lastSyncDurationMs: number;
 }
 
 /** Tracks the health of one disk over successive samples. */
@@ -64,9 +65,13 @@ export class DiskHealth {
   }
 
   /** Updates the slow state. A sample without new syncs is ignored. */
-  #updateSyncStreak({ nowMs, syncCount, lastSyncMs }: DiskSample): void {
+  #updateSyncStreak(
+    { nowMs, syncCount, lastSyncDurationMs }: DiskSample,
+  ): void {
     if (syncCount === this.#lastSyncCount) return;
-    const speed = lastSyncMs >= SLOW_SYNC_THRESHOLD_MS ? "slow" : "fast";
+    const speed = lastSyncDurationMs >= SLOW_SYNC_THRESHOLD_MS
+      ? "slow"
+      : "fast";
     if (speed !== this.#streak) {
       this.#streak = speed;
       this.#streakStartMs = nowMs;

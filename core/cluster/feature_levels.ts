@@ -1,8 +1,9 @@
 /**
  * Defines the feature levels and the rules for changing a cluster's level. A
- * level determines which commands a node must be able to apply. It rises when a
- * feature is first used and never falls. feature_state.ts stores the level, and
- * the leader enforces the rules in core/replica/feature_gate.ts.
+ * level determines which commands a node must be able to apply. It is raised
+ * when a feature is first used and never decreases. An operator can pin the
+ * level, which sets an upper limit on it. feature_state.ts stores the level,
+ * and core/replica/feature_gate.ts enforces the rules on the leader.
  */
 import { ProglogError } from "../errors.ts";
 import { QUEUES } from "./queues.ts";
@@ -76,8 +77,8 @@ export function checkLevelIncrease(
   );
   if (outdated.length > 0) {
     const verbForm = outdated.length === 1 ? "runs" : "run";
-    // The error is retryable, so a worker started during a rolling upgrade
-    // waits until it is complete.
+    // The error is retryable, so a queue worker that starts during a rolling
+    // upgrade waits for the upgrade to complete.
     return new ProglogError(
       "unavailable",
       `${action}: ${
@@ -126,8 +127,8 @@ export function checkPin(
 }
 
 /**
- * Returns a phrase that follows a node's name and explains why the node is too
- * old.
+ * Returns the explanation of why a node is too old, worded to follow the node's
+ * name in a message.
  */
 export function describeUnsupportedLevel(
   supportedLevel: number,

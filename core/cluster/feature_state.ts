@@ -175,10 +175,10 @@ export function isUnsupportedLevelError(error: unknown): boolean {
 }
 
 /**
- * Returns the command that raises the level. Any version that is too old stops
- * when it applies the command. For level 2, the command addresses a queue that
- * cannot exist: 0.2.0 rejects it without effect, and 0.1.0 does not know its
- * section.
+ * Returns the command that raises the level. A node whose version is too old
+ * stops when it applies the command. For level 2, the command addresses a queue
+ * that cannot exist: version 0.2.0 rejects it without effect, and version 0.1.0
+ * stops because it does not know the queues section.
  */
 export function createRaiseLevelCommand(target: LevelVersion): Command {
   if (target.level === FEATURES.queues.level) {

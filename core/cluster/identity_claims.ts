@@ -16,7 +16,7 @@ export interface Claims {
   findNode(id: NodeId): NodeView | undefined;
   /** Reports whether the node with this ID is part of a conflict. */
   isConflicted(id: NodeId): boolean;
-  /** A report for the operator about each conflict. */
+  /** One finding per conflict, to be reported to the operator. */
   readonly findings: readonly Finding[];
 }
 

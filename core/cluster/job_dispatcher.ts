@@ -51,13 +51,13 @@ export interface JobStatus extends Omit<UnfinishedJob, "key"> {
   readonly worker: string | undefined;
   /** The worker that holds or most recently held the job. */
   readonly lastWorker: string | undefined;
-  /** The attempt number that was reported to that worker. */
+  /** The attempt number that was sent to `lastWorker`, starting at 1. */
   readonly attempt: number;
-  /** Number of consecutive times that the job was lost with its worker. */
+  /** Number of consecutive times that a worker lost the job (rule 4). */
   readonly lossCount: number;
 }
 
-/** A job that was lost with its worker. */
+/** A job whose worker disconnected or stopped reporting it. */
 export interface LostJob {
   readonly job: JobStatus;
   /** Whether the loss counts as a failed attempt (rule 4). */
@@ -93,8 +93,11 @@ export class JobDispatcher {
   readonly #workers = new Map<string, Worker>();
   /** The workers that can accept a job, in round-robin order. */
   readonly #availableWorkers = new Set<Worker>();
+  /** The ready jobs that have not been lost. */
   readonly #ready = new Heap<Job>(hasLowerOffset);
+  /** The ready jobs that were lost once. */
   readonly #suspects = new Heap<Job>(hasLowerOffset);
+  /** The ready jobs that were lost repeatedly and must run alone. */
   readonly #isolated = new Heap<Job>(hasLowerOffset);
   readonly #delayed = new Heap<Job>(isDueEarlier);
   readonly #retrying = new Heap<Job>(isDueEarlier);
@@ -106,7 +109,7 @@ export class JobDispatcher {
   #runningCount = 0;
 
   /** Number of jobs that were added and are not finished. */
-  get openCount(): number {
+  get unfinishedCount(): number {
     return this.#jobs.size;
   }
 
@@ -120,7 +123,10 @@ export class JobDispatcher {
     return this.#delayed.size;
   }
 
-  /** Whether there is a ready job that any available worker could take. */
+  /**
+   * Whether a job that is not a suspect is ready, so that any available worker
+   * could take it.
+   */
   get hasReadyJob(): boolean {
     return this.#ready.size > 0;
   }
@@ -172,8 +178,8 @@ export class JobDispatcher {
   }
 
   /**
-   * Allows a worker to take `count` more jobs and no others until its next
-   * `join`.
+   * Allows a worker to take exactly `count` more jobs. This replaces its
+   * capacity until the next call to `join`.
    */
   grant(name: string, count: number): void {
     const worker = this.#workers.get(name);
@@ -217,7 +223,7 @@ export class JobDispatcher {
   }
 
   /** Activates up to `countMax` delayed or retrying jobs that are due. */
-  advance(nowMs: number, countMax: number): void {
+  activateDueJobs(nowMs: number, countMax: number): void {
     let remaining = countMax;
     for (const heap of [this.#retrying, this.#delayed]) {
       for (
@@ -239,7 +245,7 @@ export class JobDispatcher {
    * Assigns the next job to a worker and returns it. Returns undefined if no
    * job can start now.
    */
-  next(): JobStatus | undefined {
+  assignNext(): JobStatus | undefined {
     const assignment = this.#findAssignment();
     return assignment && this.#assign(assignment.job, assignment.worker);
   }
@@ -337,9 +343,9 @@ export class JobDispatcher {
     if (job === undefined) return;
     this.#setState(job, "settling");
     this.#jobs.delete(offset);
-    const next = job.list?.first === job ? job.next : undefined;
+    const assignNext = job.list?.first === job ? job.next : undefined;
     this.#jobsByKey.remove(job);
-    if (next?.state === "blocked") this.#setState(next, "ready");
+    if (assignNext?.state === "blocked") this.#setState(assignNext, "ready");
   }
 
   /**

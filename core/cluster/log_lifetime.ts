@@ -23,8 +23,9 @@ const WRITER_LABEL_PREFIXES: readonly string[] = ["stream.", "copy."];
 const EXPIRY_LABELS: readonly string[] = Object.values(LIFETIME_LABELS);
 
 /**
- * Reports whether permission to write to a log suffices to set this label. The
- * expiry labels are excluded, because they cause the log to be deleted.
+ * Reports whether a client needs only write permission on a log to set this
+ * label. The expiry labels are excluded, because they cause the log to be
+ * deleted.
  */
 export function isWriterLabel(label: string): boolean {
   return !EXPIRY_LABELS.includes(label) &&
@@ -41,7 +42,7 @@ export function isExpired(log: LogUsage, nowMs: number): boolean {
   const expiresAtMs = log.labels.get(LIFETIME_LABELS.expiresAtMs);
   if (expiresAtMs !== undefined) return nowMs >= Number(expiresAtMs);
   const ttlMs = parseTtlMs(log);
-  return ttlMs !== undefined && nowMs >= lastUseMs(log) + ttlMs;
+  return ttlMs !== undefined && nowMs >= lastUsedAtMs(log) + ttlMs;
 }
 
 /**
@@ -51,7 +52,7 @@ export function isExpired(log: LogUsage, nowMs: number): boolean {
 export function shouldRecordUse(log: LogUsage, nowMs: number): boolean {
   const ttlMs = parseTtlMs(log);
   return ttlMs !== undefined &&
-    nowMs > lastUseMs(log) + ttlMs * REFRESH_FRACTION;
+    nowMs > lastUsedAtMs(log) + ttlMs * REFRESH_FRACTION;
 }
 
 function parseTtlMs({ labels }: LogUsage): number | undefined {
@@ -59,7 +60,7 @@ function parseTtlMs({ labels }: LogUsage): number | undefined {
   return ttlSeconds === undefined ? undefined : Number(ttlSeconds) * 1_000;
 }
 
-function lastUseMs({ labels, createdMs, appendedMs }: LogUsage): number {
+function lastUsedAtMs({ labels, createdMs, appendedMs }: LogUsage): number {
   const lastReadMs = Number(labels.get(LIFETIME_LABELS.lastUsedAtMs) ?? 0);
   return Math.max(createdMs, appendedMs, lastReadMs);
 }

@@ -69,7 +69,10 @@ export function checkLabelLimits(
   after: LogSettings,
   { before, table }: {
     readonly before: LogSettings;
-    /** The total length of the labels of all logs. */
+    /**
+     * The log table. `labelChars` is the total length of the labels of all
+     * logs.
+     */
     readonly table: { readonly labelChars: number };
   },
 ): string | undefined {

@@ -1,12 +1,13 @@
 /**
- * Stores the metadata of a Raft group's logs, and tracks which entries contain
- * each log's records. The table is columnar and uses typed arrays, so a log
- * costs about 150 bytes of memory regardless of its length.
+ * Stores the metadata of the named logs of a Raft group, and tracks which Raft
+ * entries contain each log's records. A record is live until it is trimmed. The
+ * table is columnar and uses typed arrays, so a log costs about 150 bytes of
+ * memory regardless of its length.
  *
  * Invariants:
  * 1. Rows are sorted by log ID, and IDs are never reused.
  * 2. A row without a name is the tombstone of a deleted log. Tombstones are
- *    compacted away once they outnumber the live rows.
+ *    compacted away once they outnumber the other rows.
  */
 import type { ByteReader, ByteWriter } from "../byte_codec.ts";
 import type { LogId } from "../ids.ts";
@@ -95,8 +96,8 @@ export class LogTable {
 
   /** Returns the row of a log, or undefined if the log does not exist. */
   findRow(id: number): number | undefined {
-    // Binary search. The row is at most id - 1, and exactly that until a
-    // compaction, so probe it first.
+    // Binary search. The row is at most id - 1, and equals id - 1 until the
+    // first compaction, so probe that row first.
     let high = Math.min(id, this.#names.length) - 1;
     let low = 0;
     for (let row = high; low <= high; row = (low + high) >>> 1) {
@@ -176,9 +177,9 @@ export class LogTable {
   }
 
   /**
-   * Returns the settings object of `otherRow` if it is equal to `settings`.
-   * This saves memory, because logs created in sequence usually have the same
-   * settings.
+   * Returns the settings object of `otherRow` if it is equal to `settings`, and
+   * `settings` otherwise. Sharing saves memory, because logs created in
+   * sequence usually have the same settings.
    */
   #intern(settings: LogSettings, otherRow: number): LogSettings {
     const other = this.#settings[otherRow] ?? DEFAULT_LOG_SETTINGS;
@@ -331,8 +332,8 @@ export class RecordLocations {
   }
 
   /**
-   * Records that an entry contains records of the log in a row. Call it before
-   * updating the log's next offset in the table.
+   * Registers an entry that contains records of the log in a row. Call it
+   * before updating the log's next offset in the table.
    */
   addEntry(row: number, entry: EntryRecords): void {
     const { index, offset, endOffset } = entry;
@@ -395,10 +396,16 @@ export class RecordLocations {
     const [first, ...others] = extents;
     if (first === undefined) return this.#setExtents(row, []);
     const trimmed = { ...first, offset: Math.max(first.offset, start) };
-    this.#setExtents(row, [withFirstIndex(trimmed, firstIndex), ...others]);
+    this.#setExtents(row, [
+      withRaisedFirstIndex(trimmed, firstIndex),
+      ...others,
+    ]);
   }
 
-  /** Records that no entry before `index` contains live records of any log. */
+  /**
+   * Raises the first index of every log to `index`, because no earlier entry
+   * contains live records.
+   */
   raiseFirstIndex(index: number): void {
     const table = this.#table;
     for (const row of table.rows()) {
@@ -406,7 +413,7 @@ export class RecordLocations {
       const extents = this.#getExtents(row);
       this.#setExtents(
         row,
-        extents.map((extent) => withFirstIndex(extent, index)),
+        extents.map((extent) => withRaisedFirstIndex(extent, index)),
       );
     }
   }
@@ -447,8 +454,8 @@ export class RecordLocations {
   }
 
   /**
-   * Stores a log's extents. If the log is in order again, only the table
-   * describes it.
+   * Stores a log's extents. If its entries are in offset order again, the
+   * extents are discarded, because the table's first and last index suffice.
    */
   #setExtents(row: number, extents: Extent[]): void {
     const table = this.#table;
@@ -526,7 +533,7 @@ function isEmpty(table: LogTable, row: number): boolean {
  * Returns the extent with its first index raised to `index`, but not past its
  * last index.
  */
-function withFirstIndex(extent: Extent, index: number): Extent {
+function withRaisedFirstIndex(extent: Extent, index: number): Extent {
   const firstIndex = Math.min(index, extent.lastIndex);
   return { ...extent, firstIndex: Math.max(extent.firstIndex, firstIndex) };
 }

@@ -1,7 +1,9 @@
 /**
  * The logs section of the replicated state. It stores the name, offset range
- * and settings of each log. It is changed by commands (log_commands.ts) and by
- * every entry that contains records.
+ * and settings of each named log. It is changed by commands (log_commands.ts)
+ * and by every Raft entry that contains records. A record is live until it is
+ * trimmed. An entry is "carried" if it is a copy of older live records, made so
+ * that the entries that held them can be deleted.
  *
  * Invariants:
  * 1. Log IDs are never reused. The log `default` has ID 1 and always exists.
@@ -51,6 +53,7 @@ export interface LogState extends LogSettings {
   readonly sizeBytes: number;
   /** The latest append time of the log's entries, or 0 if there are none. */
   readonly appendedMs: number;
+  /** Time at which the log was created. */
   readonly createdMs: number;
 }
 
@@ -94,9 +97,10 @@ export class Logs implements ReplicatedState {
   }
 
   /**
-   * The index of the first entry with records of an unknown log. Logs can be
-   * unknown because commands are skipped after a damaged entry. It is 0 if the
-   * damaged entry itself created such a log, and Infinity if there is none.
+   * The index of the first entry with records of an unknown log, or Infinity if
+   * there is no such entry. A log can be unknown because commands are skipped
+   * after a damaged entry. The index is 0 if the damaged entry itself created
+   * the log.
    */
   get firstUnknownLogIndex(): number {
     return this.#isCreateCommandLost ? 0 : this.#firstUnknownIndex;
@@ -128,8 +132,8 @@ export class Logs implements ReplicatedState {
   }
 
   /**
-   * Raises a log's next offset to at least `next`, so that the offsets of lost
-   * records are not reused.
+   * Raises a log's next offset to at least `minNextOffset`, so that the offsets
+   * of lost records are not reused.
    */
   raiseNextOffset(id: LogId, minNextOffset: number): void {
     const table = this.#table;
@@ -172,7 +176,7 @@ export class Logs implements ReplicatedState {
    * Empties every log and restarts it at the offset that `getStart` returns, so
    * that a restore can append its records again.
    */
-  emptyAll(getStart: (log: LogState) => number): void {
+  resetAllLogs(getStart: (log: LogState) => number): void {
     for (const id of this.ids()) {
       const [row, log] = [this.#table.findRow(id), this.get(id)];
       if (row !== undefined && log !== undefined) {

@@ -26,8 +26,8 @@ export const TAG_FEATURE_LEVEL = "feature_level";
 /** A proglog node as seen through gossip. */
 export interface NodeView {
   /**
-   * The node's name, which is unique in gossip. The most recent claim to a name
-   * wins.
+   * The node's name, which is unique in gossip. If two nodes announce the same
+   * name, gossip keeps the most recent one.
    */
   readonly name: string;
   /** The node's ID. It is not unique if a data directory was copied. */

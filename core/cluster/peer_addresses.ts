@@ -1,8 +1,8 @@
 /**
  * Decides which peers a node dials, and at which addresses. While gossip
- * reports a node as alive, its gossip address is tried first, because the Raft
+ * reports a peer as alive, its gossip address is tried first, because the Raft
  * configuration may predate a restart. Otherwise the configured address comes
- * first, because the node may have come back elsewhere.
+ * first, because the gossip address may be stale.
  *
  * A node dials all members. It also dials every live node that has
  * authenticated to it as a peer, because the leader may be a member that it
@@ -70,8 +70,8 @@ function memberAddresses(
 
 /**
  * Returns the addresses of live nodes that have a member's name but belong to
- * another cluster. Such a node rejects the connection, but the handshake tells
- * it that its name belongs to a member of this cluster.
+ * another cluster. Such a node rejects the connection, but learns from the
+ * handshake that its name belongs to a member of this cluster.
  */
 function foreignNodeAddresses(
   nodes: readonly NodeView[],

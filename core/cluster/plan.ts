@@ -2,7 +2,7 @@
  * Defines plans. A plan describes the effect of a destructive change before it
  * is made: how the voters change, which records are deleted and which cursors
  * move, or why the change is rejected. removal.ts and plan_records.ts create
- * plans, and every destructive call returns one.
+ * plans, and every destructive API call returns one.
  */
 import { ProglogError } from "../errors.ts";
 import type { VoterSet } from "./voter_set.ts";
@@ -30,7 +30,11 @@ export interface Plan {
   readonly remarks: readonly string[];
 }
 
-/** The machine-readable reason for rejecting a change. */
+/**
+ * The machine-readable reason for rejecting a change. "would_cost_quorum" means
+ * that the remaining voters would have no quorum, "is_alive" that the node is
+ * still running, and "is_default" that the log is the default log.
+ */
 export type RejectionReason =
   | "no_quorum"
   | "last_voter"
@@ -38,7 +42,7 @@ export type RejectionReason =
   | "is_alive"
   | "change_pending"
   | "is_default"
-  | "would_end_it";
+  | "expiry_in_past";
 
 /** Explains why a change is rejected. */
 export interface PlanRejection {

@@ -1,7 +1,7 @@
 /**
- * Computes plans, which describe the effect of a destructive change before it
- * is made, for trimming a log, deleting a log, and moving or deleting a cursor.
- * Sizes are estimated from the average record size.
+ * Computes the plans for trimming a log, deleting a log, and moving or deleting
+ * a cursor. A plan describes the effect of a destructive change before it is
+ * made. Sizes are estimated from the average record size.
  */
 import type { CursorState } from "./cursors.ts";
 import { averageRecordBytes } from "./retention.ts";

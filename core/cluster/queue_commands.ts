@@ -34,7 +34,11 @@ export interface QueueSettings {
   readonly isByKey: boolean;
 }
 
-/** The outcome of one job, or of `count` consecutive jobs. */
+/**
+ * The outcome of one job, or of `count` consecutive jobs. "dead" means that the
+ * job has failed permanently. A "settle" command stores outcomes in the
+ * replicated state.
+ */
 export type Outcome =
   | {
     /**
@@ -86,8 +90,8 @@ export type QueueCommand =
   }
   | QueueEpochRef & {
     /**
-     * Confirms that the dead letters up to `letterNumber` are in the
-     * dead-letter log.
+     * Confirms that the queue's dead letters (permanently failed jobs) up to
+     * sequence number `letterNumber` have been appended to the dead-letter log.
      */
     readonly kind: "buried";
     readonly letterNumber: number;
@@ -180,10 +184,10 @@ export function decodeQueueCommand(bytes: Uint8Array): QueueCommand {
 }
 
 /**
- * Returns the log ID of an `open` command, or undefined for other commands,
- * which are not decoded. Throws `corrupt` if the command is malformed.
+ * Returns the log ID of an `open` command, or undefined for any other command.
+ * Throws `corrupt` if an `open` command is malformed.
  */
-export function findOpenedQueueLog(bytes: Uint8Array): LogId | undefined {
+export function findOpenedQueueLogId(bytes: Uint8Array): LogId | undefined {
   const isOpen = KINDS[(bytes[0] ?? 0) - 1] === "open";
   return isOpen ? decodeQueueCommand(bytes).logId : undefined;
 }

@@ -28,8 +28,8 @@ export interface QueueStats {
    */
   readonly deleted: number;
   /**
-   * Whether so many jobs are delayed, failed or blocked that later jobs are not
-   * being dispatched.
+   * Whether dispatch of later jobs is paused because too many jobs are delayed,
+   * waiting for a retry, or waiting for an earlier job with the same key.
    */
   readonly isAtLimit: boolean;
   /**

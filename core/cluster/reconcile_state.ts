@@ -1,7 +1,8 @@
 /**
  * Maintains the state that reconcile.ts keeps between calls: how long members
- * have been absent, how often a node was recently added or moved, the largest
- * size of the cluster, and which nodes were removed while running.
+ * have been absent, how often each node was recently added or readdressed, the
+ * highest number of voters, and which nodes were expelled (removed while
+ * running).
  */
 import {
   type ConfigurationChange,

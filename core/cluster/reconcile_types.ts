@@ -21,18 +21,17 @@ export interface ReconcileConfig {
   /** Minimum time without Raft contact before a member is removed. */
   readonly noContactThresholdMs: number;
   /**
-   * Minimum time for which a member must have been alive when it is removed to
-   * count as expelled, which prevents it from being added again. It stays
-   * expelled until it leaves gossip or has had the status "failed" for this
-   * long.
+   * Minimum time that a member must have been alive before its removal to count
+   * as expelled. An expelled node is not added again until it leaves gossip or
+   * has had the status "failed" for this long.
    */
   readonly expulsionThresholdMs: number;
   /**
-   * Delay before a node is added or moved a second time. It doubles with each
-   * change.
+   * Delay before a node is added or readdressed a second time. It doubles with
+   * each change.
    */
   readonly initialDampingDelayMs: number;
-  /** Upper limit of that delay. */
+  /** Maximum delay between two additions or address changes of a node. */
   readonly maxDampingDelayMs: number;
 }
 
@@ -58,12 +57,12 @@ export interface PeerConnections {
    */
   isAuthenticated(id: NodeId): boolean;
   /** Returns the "host:port" of a working connection to the node, if any. */
-  linkedAt(id: NodeId): string | undefined;
+  getConnectedAddress(id: NodeId): string | undefined;
   /**
    * Returns the time at which the node announced its shutdown, or undefined if
    * it has not or has since returned.
    */
-  leftMs(id: NodeId): number | undefined;
+  leftAtMs(id: NodeId): number | undefined;
 }
 
 /** The local node's view of gossip, Raft and its peer connections. */
@@ -96,11 +95,11 @@ export interface ReconcileInput {
 
 /** The state that is carried from one call of `reconcile` to the next. */
 export interface ReconcileState {
-  /** The time since which each absent member has not been alive. */
+  /** The time at which each absent member stopped being alive in gossip. */
   readonly absentSinceMs: ReadonlyMap<NodeId, number>;
   /**
-   * The number of recent additions and moves of each node, and the time of the
-   * last one.
+   * The number of recent additions and address changes of each node, and the
+   * time of the last one.
    */
   readonly changes: ReadonlyMap<NodeId, { count: number; lastMs: number }>;
   /**
@@ -122,6 +121,14 @@ export interface ReconcileState {
  * cause persists.
  */
 export interface Finding {
+  /**
+   * The type of condition. The values are logged and must not change. "kept"
+   * means that an absent voter is not removed because too few voters would
+   * remain. "would_cost_quorum" means that a removal would leave no quorum.
+   * "left" and "failed" describe an absent member that is not yet due for
+   * removal. "expelled" means that a removed node is still running, and
+   * "too_old" that a node does not support the feature level.
+   */
   readonly kind:
     | "name_conflict"
     | "address_conflict"
@@ -135,8 +142,12 @@ export interface Finding {
     | "expelled"
     | "not_authenticated"
     | "too_old";
-  /** Name of the node. */
+  /**
+   * Name of the affected node, or empty if the finding concerns the whole
+   * cluster.
+   */
   readonly node: string;
+  /** The message for the operator. */
   readonly text: string;
   /**
    * The ID of the node that was denied membership, if it must be notified of

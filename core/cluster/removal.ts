@@ -53,8 +53,8 @@ export function findRemovalTarget(
 }
 
 /**
- * Minimum number of voters after an automatic removal. Only an operator can go
- * lower.
+ * Minimum number of voters after an automatic removal. Only an operator can
+ * reduce the cluster further.
  */
 const AUTOMATIC_VOTERS_MIN = 3;
 

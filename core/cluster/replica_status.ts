@@ -4,8 +4,8 @@ import type { PeerStatus, RaftStatus } from "../raft/status.ts";
 /** The replication progress of a follower, as seen by the leader. */
 export interface FollowerStatus extends PeerStatus {
   /**
-   * Number of records that the follower is missing, counting only the log of
-   * the first missing record.
+   * Number of records that the follower is missing. Only the named log that
+   * contains the first missing record is counted.
    */
   readonly lagRecords: number;
   /** Approximate size of all entries that the follower is missing. */
@@ -13,8 +13,8 @@ export interface FollowerStatus extends PeerStatus {
   /** Age of the oldest missing entry, or 0 if the follower is up to date. */
   readonly lagMs: number;
   /**
-   * Describes unrepaired damage in the leader's log that blocks replication to
-   * the follower, if any.
+   * A description of the unrepaired damage in the leader's Raft log that blocks
+   * replication to the follower, if any.
    */
   readonly blockedBy: string | undefined;
 }
@@ -23,6 +23,6 @@ export interface FollowerStatus extends PeerStatus {
 export interface ReplicaStatus extends Omit<RaftStatus, "peers"> {
   /** The status of each follower. Empty unless this node is the leader. */
   readonly followers: readonly FollowerStatus[];
-  /** Duration of the most recent sync of the log. */
+  /** Duration of the most recent sync of the Raft log. */
   readonly lastSyncMs: number;
 }

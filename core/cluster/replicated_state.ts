@@ -69,6 +69,7 @@ export interface CommittedEntry {
   readonly sizeBytes: number;
   /** The append time on the leader's clock, or 0 if the entry is damaged. */
   readonly appendTimeMs: number;
+  /** The requests of idempotent producers whose records are in the entry. */
   readonly marks: readonly ProducerMark[];
   readonly command: Command | undefined;
 }

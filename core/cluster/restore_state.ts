@@ -58,6 +58,10 @@ export interface RestoreTarget {
   readonly install: (state: Uint8Array) => void;
 }
 
+/**
+ * The phases of a restore, indexed by their stored code. The backup's state is
+ * uploaded during "loading", and its records are appended during "open".
+ */
 const PHASES = ["none", "loading", "open", "ended"] as const;
 const KINDS = ["part", "begin", "end"] as const;
 
@@ -68,8 +72,8 @@ export class RestoreState implements ReplicatedState {
   #backupId = "";
   #restoredEpochMax = 0;
   /**
-   * The parts of the backup's state received so far. They are concatenated only
-   * once.
+   * The parts of the backup's state received so far. They are kept separate to
+   * avoid copying the state each time a part arrives.
    */
   #parts: Uint8Array[] = [];
   #loadedBytes = 0;
@@ -110,8 +114,8 @@ export class RestoreState implements ReplicatedState {
   }
 
   /**
-   * For a command that begins a restore, returns the state that it would install,
-   * or why it would be rejected. Returns undefined for other commands.
+   * For a command that begins a restore, returns the state that it would
+   * install, or its rejection. Returns undefined for other commands.
    */
   preview(
     bytes: Uint8Array,

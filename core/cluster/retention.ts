@@ -7,11 +7,11 @@ import { isProglogError } from "../errors.ts";
 import type { LogId } from "../ids.ts";
 import { decodeCursorCommand } from "./cursor_commands.ts";
 import { CURSORS, type CursorState } from "./cursors.ts";
-import { isInternal } from "./dead_letter_log.ts";
+import { isInternalCursor } from "./dead_letter_log.ts";
 import type { LogSettings } from "./log_settings.ts";
 import { type LogState, tryDecodeLogCommand } from "./logs.ts";
 import { QUEUE_EXPIRED_BYTES_MAX } from "../limits.ts";
-import { findOpenedQueueLog } from "./queue_commands.ts";
+import { findOpenedQueueLogId } from "./queue_commands.ts";
 import { QUEUES, type QueueState } from "./queues.ts";
 import type { Command } from "./replicated_state.ts";
 
@@ -26,8 +26,9 @@ export interface RecordSearch {
   /** Returns the offset of the first record appended at or after `timeMs`. */
   offsetAtTime(timeMs: number): number | Promise<number>;
   /**
-   * Returns the first offset of the newest entries that total at least `bytes`,
-   * or the start of the log if it is smaller.
+   * Returns the offset at which the newest `bytes` bytes of the log start,
+   * rounded down to an entry boundary. Returns the log's start offset if the
+   * log is smaller than that.
    */
   newest(bytes: number): Promise<{ readonly offset: number }>;
 }
@@ -76,8 +77,12 @@ export async function computeStartOffset(
 ): Promise<number> {
   const ageLimitOffset = ageMaxMs === Infinity
     ? log.startOffset
-    : retainOpenJobs(log, await records.offsetAtTime(nowMs - ageMaxMs), queues);
-  // The size in the state is an estimate, so it only decides whether to search.
+    : retainUnfinishedJobs(
+      log,
+      await records.offsetAtTime(nowMs - ageMaxMs),
+      queues,
+    );
+  // `log.sizeBytes` is an estimate, so use it only to decide whether to search.
   const sizeLimitOffset = log.sizeBytes <= bytesMax
     ? log.startOffset
     : (await records.newest(bytesMax)).offset;
@@ -92,17 +97,18 @@ export async function computeStartOffset(
 
 /**
  * Lowers the start offset given by the age limit to the first unfinished job.
- * The distance is bounded, because any consumer can create a queue and abandon
- * it.
+ * At most `QUEUE_EXPIRED_BYTES_MAX` of expired records are retained, because
+ * any consumer can create a queue and abandon it.
  */
-function retainOpenJobs(
+function retainUnfinishedJobs(
   log: LogState,
   ageLimitOffset: number,
   queues: readonly QueueState[],
 ): number {
-  const firstOpenOffsets = queues.filter((queue) => !isInternal(queue)).map((
-    { finished },
-  ) => finished.nextOpenOffset(log.startOffset));
+  const firstOpenOffsets = queues.filter((queue) => !isInternalCursor(queue))
+    .map((
+      { finished },
+    ) => finished.nextOpenOffset(log.startOffset));
   const retainedCountMax = Math.floor(
     QUEUE_EXPIRED_BYTES_MAX / averageRecordBytes(log),
   );
@@ -121,7 +127,7 @@ export function findLogWithChangedLimits(encoded: Command): LogId | undefined {
   const logCommand = tryDecodeLogCommand(encoded);
   if (logCommand?.kind === "alter") return logCommand.id;
   try {
-    if (encoded.section === QUEUES) return findOpenedQueueLog(encoded.bytes);
+    if (encoded.section === QUEUES) return findOpenedQueueLogId(encoded.bytes);
     if (encoded.section !== CURSORS) return undefined;
     const command = decodeCursorCommand(encoded.bytes);
     const mayRetainMore = command.kind === "reset" ||

@@ -31,7 +31,7 @@ import type { HardState } from "../raft/ready.ts";
 
 /** Size of a slot. */
 export const SLOT_BYTES = 1024;
-/** Size of the hint. */
+/** Size of the commit index hint. */
 export const HINT_BYTES = 16;
 /** The magic number and current format version of a slot. */
 export const SLOT_MAGIC = 0x706c7602;
@@ -54,7 +54,8 @@ const FLAG_UNSYNCED = 2;
 /** The contents of a slot: Raft's hard state and the ID of the local node. */
 export interface Slot extends HardState {
   /**
-   * A counter that increases with each write and identifies the newest slot.
+   * A counter that increases with each write. The state file has two slots, and
+   * the one with the higher generation is current.
    */
   readonly generation: number;
   readonly nodeId: NodeId;

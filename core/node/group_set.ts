@@ -15,8 +15,8 @@ import {
 import type { Replica } from "../replica/replica.ts";
 
 /**
- * The ID of the group that every cluster has. Its members are the cluster's
- * members.
+ * The ID of group 0, the Raft group that every cluster has. Its configuration
+ * defines the membership of the cluster.
  */
 export const GROUP_ZERO = "0";
 
@@ -25,8 +25,9 @@ export interface GroupSetOptions {
   /** Opens the replica of a group. */
   readonly open: (group: string) => Promise<Replica>;
   /**
-   * Called when a message is dropped because its group is not on this node or
-   * its message type was added in a newer version of proglog.
+   * Called when a message is dropped because its group is not on this node
+   * ("other_group") or its type was added in a newer version of proglog
+   * ("later_version").
    */
   readonly onUndeliverable: (
     from: NodeId,

@@ -57,17 +57,17 @@ export function inspectNode(disk: Disk, directory: string): Survivor {
       `Cannot find a node in ${directory}: it is not an agent's data directory`,
     );
   }
-  const release = lockIfPresent(disk, directory);
+  const unlock = lockIfPresent(disk, directory);
   try {
     return { ...identity, directory, ...inspectGroup(disk, directory) };
   } finally {
-    release();
+    unlock();
   }
 }
 
 /**
- * Locks a directory and returns a function that unlocks it. If there is no lock
- * file, as in a copy, none is created.
+ * Locks a directory and returns a function that unlocks it. A directory without
+ * a lock file, such as a copy, is not locked or modified.
  */
 function lockIfPresent(disk: Disk, directory: string): () => void {
   const path = `${directory}/lock`;
@@ -149,8 +149,8 @@ function loadNewestState(disk: Disk, directory: string): AppliedState {
       (checkpoint?.lastIncluded.index ?? 0) > base.lastIncluded.index;
     return checkpoint !== undefined && isNewer ? checkpoint : base;
   } catch (error) {
-    // The checkpoint only shortens the replay. Replaying from the base, the
-    // state at the start of the log, gives the same result.
+    // The checkpoint only shortens the replay. Replaying from the base snapshot
+    // gives the same result.
     if (isProglogError(error, "corrupt")) return base;
     throw error;
   }

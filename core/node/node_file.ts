@@ -142,7 +142,7 @@ function throwIfFormat1({ disk, directory }: DataDirectory): void {
   const logDirectory = `${directory}/${FORMAT_1_LOG_DIRECTORY}/log`;
   const isFormat1 = disk.exists(logDirectory) &&
     !disk.exists(`${directory}/${NODE_FILE_NAME}`);
-  // Listing the segments throws the version error.
+  // `findSegments` throws the version error when it finds a format 1 segment.
   if (isFormat1) findSegments(disk, logDirectory);
 }
 

@@ -57,7 +57,9 @@ export interface UpgradeOptions {
   readonly random: Random;
   /** The format 1 data directory. */
   readonly from: string;
-  /** The destination: either `from` or a directory that holds no node. */
+  /**
+   * The destination: either `from` or a directory that holds no node's data.
+   */
   readonly to: string;
   /** Called once with the total size of the old segments. */
   readonly onBegin: (sizeBytes: number) => void;
@@ -70,7 +72,8 @@ export interface UpgradeOptions {
 /** The outcome of an upgrade and the amount of data copied. */
 export interface UpgradeResult {
   /**
-   * The outcome is "done_before" if the directory had already been upgraded.
+   * "upgraded" if this call converted the directory, or "done_before" if it had
+   * already been upgraded.
    */
   readonly outcome: "upgraded" | "done_before";
   readonly entryCount: number;
@@ -147,7 +150,7 @@ async function upgradeLocked(
   );
   removeNewFiles(disk, to);
   try {
-    const raftState = readOldState(disk, oldDirectory);
+    const raftState = readOldRaftState(disk, oldDirectory);
     const counts = await writeGroup(options, { oldDirectory, raftState });
     for (const name of UNCHANGED_FILES) {
       if (from === to || !disk.exists(`${from}/${name}`)) continue;
@@ -188,7 +191,7 @@ function groupDirectory(directory: string): string {
   return `${directory}/groups/${GROUP_ZERO}`;
 }
 
-function readOldState(disk: Disk, oldDirectory: string): StoredState {
+function readOldRaftState(disk: Disk, oldDirectory: string): StoredState {
   const raftState = StateFile.read(disk, oldDirectory);
   if (raftState !== undefined) return raftState;
   throw corruptError(
@@ -241,7 +244,7 @@ async function writeGroup(
   if (base !== undefined) {
     await saveState(disk, { directory: group, name: BASE_FILE_NAME }, base);
   }
-  await writeState(disk, group, raftState);
+  await writeRaftState(disk, group, raftState);
   return counts;
 }
 
@@ -286,7 +289,7 @@ async function copyEntries(
   return counts;
 }
 
-async function writeState(
+async function writeRaftState(
   disk: Disk,
   directory: string,
   { nodeId, hardState, commitHint }: StoredState,
@@ -303,8 +306,8 @@ async function writeState(
 }
 
 /**
- * A read-only view of a format 1 log that applies that version's crash recovery
- * rules.
+ * A read-only view of a format 1 log. It applies the crash recovery rules of
+ * that format.
  */
 class Format1Log {
   readonly #disk: Disk;
@@ -312,7 +315,10 @@ class Format1Log {
   readonly #paths: readonly string[];
   /** The total size of the segment files. */
   readonly sizeBytes: number;
-  /** The highest index known to be durable. The log must reach it. */
+  /**
+   * The highest index known to be durable. A log that ends before it is
+   * corrupt.
+   */
   #durableIndex: number;
 
   constructor(disk: Disk, directory: string, commitHint: number) {

@@ -33,8 +33,8 @@ export function stepCandidate(
 }
 
 /**
- * Counts a granted pre-vote. Such a response carries the term that the
- * pre-candidate asked about, which is one more than its current term.
+ * Counts a granted pre-vote. Such a response carries the term of the proposed
+ * election, which is one more than the pre-candidate's current term.
  */
 export function stepPreVoteGranted(
   state: RaftState,

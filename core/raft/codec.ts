@@ -144,8 +144,8 @@ export function decodeMessage(
 }
 
 /**
- * The votes, indexed by their wire value, which must not change. A "doubtful"
- * vote is granted by a node that may have lost entries.
+ * The votes, indexed by their wire value, which must not change. "doubtful" is
+ * a vote granted by a node that may have lost acknowledged entries.
  */
 const VOTES = [
   "refused",
@@ -403,7 +403,8 @@ function readSnapshot(reader: ByteReader, envelope: Envelope): Snapshot {
 }
 
 /**
- * Reads the optional `commitNews` flag that follows a message's fixed fields.
+ * Reads the optional flag that lets the leader defer commit notifications. It
+ * follows the fixed fields of a message.
  */
 function readCommitPreference(
   bytes: Uint8Array,

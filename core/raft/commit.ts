@@ -80,8 +80,8 @@ export function confirmReads(state: RaftState, role: LeaderRole): void {
 }
 
 /**
- * Moves the confirmed reads whose index has been applied to the output for the
- * runtime.
+ * Reports the confirmed reads whose index has been applied, by moving them to
+ * `state.output`.
  */
 export function releaseReads(state: RaftState): void {
   const { readsAwaitingApply } = state;

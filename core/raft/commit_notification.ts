@@ -8,8 +8,9 @@
 import { createEnvelope, type RaftState, sendAfterPersist } from "./state.ts";
 
 /**
- * Returns the fields that state this follower's preference in a response.
- * `commitNews: "later"` allows the leader to defer commit notifications.
+ * Returns the response fields that carry this follower's notification
+ * preference. `commitNews: "later"` allows the leader to defer commit
+ * notifications.
  */
 export function getCommitPreference(
   state: RaftState,
@@ -34,8 +35,9 @@ export function awaitCommits(state: RaftState): void {
   const isAlreadyRequested = areCommitsAwaited(state);
   state.lastCommitWaitMs = state.nowMs;
   if (isAlreadyRequested || state.leaderId === undefined) return;
-  // Queue this behind any acknowledgements that are waiting for a sync, because
-  // they carry the opposite preference.
+  // Queue this response behind any acknowledgements that are waiting for a
+  // sync. They still allow deferred notifications, and would otherwise override
+  // it.
   sendAfterPersist(state, {
     ...createEnvelope(state, state.leaderId),
     kind: "heartbeat_response",

@@ -163,7 +163,7 @@ export class AgentNode implements Node, LeaderFinder {
     const nodes = toNodeViews(gossip.members());
     return listAdvertisedMembers(status.configuration, nodes, {
       clusterId: this.clusterId,
-      linkedAt: (id) => cluster.links?.linkedAt(id),
+      getConnectedAddress: (id) => cluster.links?.getConnectedAddress(id),
     })
       .map(({ member, address }) => ({
         id: member.name,
@@ -195,7 +195,7 @@ export class AgentNode implements Node, LeaderFinder {
       return `this agent is in no cluster yet: ${waitReason}`;
     }
     const isReachable = (id: string) =>
-      id === this.nodeId || links?.linkedAt(id) !== undefined;
+      id === this.nodeId || links?.getConnectedAddress(id) !== undefined;
     return describeMissingQuorum(
       this.#replica.status().configuration,
       isReachable,
@@ -208,7 +208,7 @@ export class AgentNode implements Node, LeaderFinder {
    */
   #findAddress(nodeId: string): string | undefined {
     const { cluster, gossip } = this.#options;
-    const linkAddress = cluster.links?.linkedAt(nodeId);
+    const linkAddress = cluster.links?.getConnectedAddress(nodeId);
     if (linkAddress !== undefined) return linkAddress;
     return toNodeViews(gossip.members()).find(({ id, status }) =>
       id === nodeId && status === "alive"

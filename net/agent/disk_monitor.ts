@@ -179,7 +179,7 @@ export class DiskMonitor implements Part {
       freeBytes,
       freeBytesMin: requiredFreeBytes,
       syncCount: counts.reduce((sum, count) => sum + count, 0),
-      lastSyncMs: replica.status().lastSyncMs,
+      lastSyncDurationMs: replica.status().lastSyncMs,
     });
     this.#options.appendGate.error = problem === "low"
       ? lowSpaceError({ freeBytes, requiredFreeBytes })

@@ -84,7 +84,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<void> {
   const { client, contents: { head, sections, logs } } = options;
   const { backupId } = head;
   const firstOffsets = new Map(logs.map((log) => [log.id, log.firstOffset]));
-  sections.logs.emptyAll(({ id, nextOffset }) =>
+  sections.logs.resetAllLogs(({ id, nextOffset }) =>
     firstOffsets.get(id) ?? nextOffset
   );
   // The restored state replaces the state of the target cluster, so copy the

@@ -4,7 +4,7 @@
  * exports them, so that sums across nodes are correct.
  */
 import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
-import { isInternal } from "../../../core/cluster/dead_letter_log.ts";
+import { isInternalCursor } from "../../../core/cluster/dead_letter_log.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import type { Clock } from "../../../core/env.ts";
 import {
@@ -122,7 +122,7 @@ function collectCursorLags(
   const exported = [...groups.group.cursors.values()].slice(0, CURSORS_MAX);
   return exported.flatMap((cursor) => {
     const input = findLagInput(sources, cursor);
-    if (input === undefined || isInternal(cursor)) return [];
+    if (input === undefined || isInternalCursor(cursor)) return [];
     const times = lastTimes.get(toKey(cursor), () => {
       const current = findLagInput(sources, cursor);
       return current && computeLag(current);
@@ -280,7 +280,7 @@ function collectQueueStats(
   return exportedQueues.flatMap((state) => {
     const name = group.logs.get(state.logId)?.name;
     const input = findQueueInput(sources, state);
-    if (name === undefined || input === undefined || isInternal(state)) {
+    if (name === undefined || input === undefined || isInternalCursor(state)) {
       return [];
     }
     const times = lastTimes.get(

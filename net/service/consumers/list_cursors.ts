@@ -3,7 +3,7 @@
  * 100,000 cursors, so the scan yields to the event loop.
  */
 import type { CursorState } from "../../../core/cluster/cursors.ts";
-import { isInternal } from "../../../core/cluster/dead_letter_log.ts";
+import { isInternalCursor } from "../../../core/cluster/dead_letter_log.ts";
 import type { LogId } from "../../../core/ids.ts";
 import type { ListCursorsRequest } from "../../rpc/gen/proglog/v1/consumers_pb.ts";
 import type { Plain } from "../../rpc/types.ts";
@@ -92,7 +92,7 @@ async function findMatches(
   for (const cursor of cursors.values()) {
     await yieldIfDue(group, call, visitedCount++);
     if (logIdFilter !== undefined && cursor.logId !== logIdFilter) continue;
-    if (isInternal(cursor)) continue;
+    if (isInternalCursor(cursor)) continue;
     const log = visibleName(cursor.logId);
     const key = `${log} ${cursor.name}`;
     if (log === "" || key <= page) continue;

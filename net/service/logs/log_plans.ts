@@ -20,7 +20,7 @@ import {
   planDeletion,
   planTrim,
 } from "../../../core/cluster/plan_records.ts";
-import { isInternal } from "../../../core/cluster/dead_letter_log.ts";
+import { isInternalCursor } from "../../../core/cluster/dead_letter_log.ts";
 import { readWhenWarm } from "../cold_reads.ts";
 import type { Group } from "../group.ts";
 import { leaderContext } from "../leader_reads.ts";
@@ -29,7 +29,7 @@ import type { Call } from "../types.ts";
 /** Returns a log with its cursors, except for internal ones. */
 export function withCursors(group: Group, log: LogState): LogWithCursors {
   const cursors = [...group.replica.cursors.values()]
-    .filter((cursor) => cursor.logId === log.id && !isInternal(cursor));
+    .filter((cursor) => cursor.logId === log.id && !isInternalCursor(cursor));
   return { log, cursors };
 }
 
@@ -38,7 +38,7 @@ export function withCursors(group: Group, log: LogState): LogWithCursors {
  * given instead of milliseconds.
  */
 const EXPIRY_IN_PAST: PlanRejection = {
-  reason: "would_end_it",
+  reason: "expiry_in_past",
   explanation:
     "the log would already have expired, and all its records would be deleted",
   remedy: "specify a time in the future, or delete the log",

@@ -1,7 +1,7 @@
 /**
  * Retries and discards jobs on an operator's request. It runs on the leader.
  */
-import { isInternal } from "../../../core/cluster/dead_letter_log.ts";
+import { isInternalCursor } from "../../../core/cluster/dead_letter_log.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { parseNotBefore } from "../../../core/log/job_headers.ts";
 import type { Call } from "../types.ts";
@@ -96,7 +96,7 @@ export class JobChange {
     const { logId, name } = this.#inspector.queue;
     return [...this.#group.replica.queues.values()]
       .filter((queue) => queue.logId === logId && queue.name !== name)
-      .filter((queue) => !isInternal(queue))
+      .filter((queue) => !isInternalCursor(queue))
       .map(({ name }) => name).sort();
   }
 

@@ -3,7 +3,7 @@
  */
 import {
   findDeadLetterLog,
-  isInternal,
+  isInternalCursor,
 } from "../../../core/cluster/dead_letter_log.ts";
 import type { DeadJob, QueueState } from "../../../core/cluster/queues.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -74,7 +74,7 @@ export class JobInspector {
     const queue = group.replica.queues.get(
       cursorRef(this.openedLog, name.queue),
     );
-    if (queue === undefined || isInternal(queue)) {
+    if (queue === undefined || isInternalCursor(queue)) {
       throw new ProglogError(
         "not_found",
         `There is no queue "${name.queue}" on log "${this.openedLog.name}"`,

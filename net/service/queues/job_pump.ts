@@ -151,7 +151,7 @@ export class JobPump {
     const nowMs = clock.wallMs();
     const waitMs = assignmentDelayMs();
     const isCleanupComplete = this.#dropDeleted({ mayReport: waitMs === 0 });
-    dispatcher.advance(nowMs, MOVED_JOBS_MAX);
+    dispatcher.activateDueJobs(nowMs, MOVED_JOBS_MAX);
     this.#hasUnreadableRecord = false;
     let hasMoreWork = !isCleanupComplete;
     for (let steps = 0; this.#coldRead === undefined; steps++) {
@@ -183,8 +183,8 @@ export class JobPump {
    * limit.
    */
   #isBelowLimit(factor: number): boolean {
-    const { openCount, runningCount } = this.#options.dispatcher;
-    return openCount - runningCount < factor * QUEUE_WAITING_JOBS_MAX;
+    const { unfinishedCount, runningCount } = this.#options.dispatcher;
+    return unfinishedCount - runningCount < factor * QUEUE_WAITING_JOBS_MAX;
   }
 
   /** Assigns the jobs that can start. Returns false if more work remains. */
@@ -200,7 +200,7 @@ export class JobPump {
         this.#runWhenWarm(batch);
         break;
       }
-      const next = dispatcher.next();
+      const next = dispatcher.assignNext();
       assert(next === candidate && next.worker !== undefined, "Wrong next job");
       if (batch === undefined) {
         this.#postpone(next);

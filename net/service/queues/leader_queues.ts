@@ -3,7 +3,7 @@
  * on first use.
  */
 import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
-import { isInternal } from "../../../core/cluster/dead_letter_log.ts";
+import { isInternalCursor } from "../../../core/cluster/dead_letter_log.ts";
 import type { QueueState } from "../../../core/cluster/queues.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
@@ -92,7 +92,7 @@ export class LeaderQueues {
     const { replica, log } = this.#options;
     const signal = this.#leadership?.signal;
     const unopenedQueues = [...replica.queues.values()].filter((state) =>
-      !this.get(state) && !isInternal(state)
+      !this.get(state) && !isInternalCursor(state)
     );
     if (signal === undefined || unopenedQueues.length === 0) return;
     try {

@@ -1,5 +1,5 @@
 /** The operations on work queues. They need the permission "consume" on the log. */
-import { isInternal } from "../../../core/cluster/dead_letter_log.ts";
+import { isInternalCursor } from "../../../core/cluster/dead_letter_log.ts";
 import type { Outcome } from "../../../core/cluster/queue_commands.ts";
 import type { QueueState } from "../../../core/cluster/queues.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
@@ -184,7 +184,7 @@ async function describeQueue(
   },
 ) {
   const { consumers: { queues, clock, timeSlicer } } = group;
-  if (isInternal(state)) return [];
+  if (isInternalCursor(state)) return [];
   await timeSlicer.yieldIfDue();
   if (findListedLog(group, state, { call, logFilter }) === undefined) return [];
   const queue = queues.open(state);

@@ -64,7 +64,7 @@ for (const [name, nodes, expect] of ROWS) {
   Deno.test(`listAdvertisedMembers() ${name}`, () => {
     const served = listAdvertisedMembers(MEMBERS, nodes, {
       clusterId: "c1",
-      linkedAt: () => undefined,
+      getConnectedAddress: () => undefined,
     });
     const found = served.map(({ member, address }) =>
       `${member.id} ${address}`
@@ -81,7 +81,7 @@ Deno.test("listAdvertisedMembers() prefers the address of a peer connection to g
   ];
   const served = listAdvertisedMembers(MEMBERS, nodes, {
     clusterId: "c1",
-    linkedAt: (id) => id === "b" ? "b:1" : undefined,
+    getConnectedAddress: (id) => id === "b" ? "b:1" : undefined,
   });
   assert.deepEqual(served.map(({ address }) => address), ["a:1", "b:1"]);
 });

@@ -23,7 +23,7 @@ function runSamples(
       freeBytes: freeMiB * MIB,
       freeBytesMin: 100 * MIB,
       syncCount,
-      lastSyncMs: syncMs,
+      lastSyncDurationMs: syncMs,
     });
   });
 }

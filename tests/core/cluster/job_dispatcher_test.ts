@@ -25,9 +25,9 @@ function createDispatch({ isByKey = false, keys = [], capacity = 1 }: {
 /** Assigns all jobs that can start now, and returns each as "worker offset". */
 function assignAll(jobs: JobDispatcher, nowMs = NOW): string[] {
   const out: string[] = [];
-  jobs.advance(nowMs, Infinity);
+  jobs.activateDueJobs(nowMs, Infinity);
   for (;;) {
-    const next = jobs.next();
+    const next = jobs.assignNext();
     if (next === undefined) return out;
     out.push(`${next.worker} ${next.offset}`);
   }
@@ -144,8 +144,11 @@ Deno.test("JobDispatcher activates delayed jobs in due order, a bounded number a
   jobs.join("a", Infinity);
   const expected = [...dueTimes].sort((a, b) => a[1] - b[1] || a[0] - b[0]);
   for (const [offset] of expected) {
-    jobs.advance(Infinity, 1);
-    assert.deepEqual([jobs.next()?.offset, jobs.next()], [offset, undefined]);
+    jobs.activateDueJobs(Infinity, 1);
+    assert.deepEqual([jobs.assignNext()?.offset, jobs.assignNext()], [
+      offset,
+      undefined,
+    ]);
   }
 });
 
@@ -208,9 +211,9 @@ function runSeed(seed: number): void {
         break;
       }
       case 3:
-        jobs.advance(nowMs, 3);
+        jobs.activateDueJobs(nowMs, 3);
         for (;;) {
-          const job = jobs.next();
+          const job = jobs.assignNext();
           if (job === undefined) break;
           assert.ok(!running.has(job.offset) && !settling.has(job.offset));
           if (isByKey) {
@@ -247,6 +250,6 @@ function runSeed(seed: number): void {
       }
     }
   }
-  assert.equal(jobs.openCount, 0);
+  assert.equal(jobs.unfinishedCount, 0);
   assert.equal(new Set(finished).size, count);
 }

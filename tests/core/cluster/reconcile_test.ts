@@ -80,7 +80,7 @@ interface Row {
   /**
    * Addresses of peer connections that differ from the gossip address, by ID.
    */
-  readonly linkedAt?: Readonly<Record<string, string>>;
+  readonly getConnectedAddress?: Readonly<Record<string, string>>;
   /** Names of the nodes whose leave is reported only by gossip. */
   readonly leftByGossipOnly?: readonly string[];
   readonly expect: string;
@@ -425,7 +425,7 @@ const ROWS: readonly Row[] = [
     name: "does not move a member that is connected at its old address",
     gossip: [node("a"), node("b", { rpcAddress: "evil:9" }), node("c")],
     members: ABC,
-    linkedAt: { "id-b": "b:1" },
+    getConnectedAddress: { "id-b": "b:1" },
     expect: "none",
   },
   {
@@ -433,7 +433,7 @@ const ROWS: readonly Row[] = [
     gossip: [node("a"), node("b", { rpcAddress: "evil:9" }), node("c")],
     members: ABC,
     silent: ["b"],
-    linkedAt: { "id-b": "" },
+    getConnectedAddress: { "id-b": "" },
     expect: "none",
   },
   {
@@ -451,7 +451,7 @@ const ROWS: readonly Row[] = [
     name: "updates the leader's own address",
     gossip: [node("a", { rpcAddress: "a:9" }), node("b"), node("c")],
     members: ABC,
-    linkedAt: { "id-a": "" },
+    getConnectedAddress: { "id-a": "" },
     expect: "readdress id-a a:9",
   },
   {
@@ -623,10 +623,10 @@ function toInput(row: Omit<Row, "name" | "expect">): ReconcileInput {
     peers: {
       isAuthenticated: (id) =>
         !(row.unauthenticated ?? []).includes(id.replace("id-", "")),
-      linkedAt: (id) =>
-        row.linkedAt?.[id] ??
+      getConnectedAddress: (id) =>
+        row.getConnectedAddress?.[id] ??
           row.gossip.find((it) => it.id === id)?.rpcAddress,
-      leftMs: (id) =>
+      leftAtMs: (id) =>
         row.gossip.find((it) =>
           it.id === id && !(row.leftByGossipOnly ?? []).includes(it.name) &&
           (it.status === "leaving" || it.status === "left")

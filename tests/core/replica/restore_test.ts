@@ -75,7 +75,7 @@ async function createBackup() {
   sections.reset(replica.sections.encode());
   await world.stopAll();
   sections.retainLogs(() => true);
-  sections.logs.emptyAll(({ id }) => id === DEFAULT_LOG_ID ? 2 : 0);
+  sections.logs.resetAllLogs(({ id }) => id === DEFAULT_LOG_ID ? 2 : 0);
   return { state: sections.encode(), epoch, index };
 }
 

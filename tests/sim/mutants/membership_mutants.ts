@@ -25,9 +25,9 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
     name: "trust_leave_reported_by_gossip",
     edits: [{
       file: "core/cluster/reconcile.ts",
-      find: "  const leftMs = context.peers.leftMs(member.id);\n",
+      find: "  const leftAtMs = context.peers.leftAtMs(member.id);\n",
       replace:
-        '  const leftMs = node?.status === "left" ? node.sinceMs : undefined;\n',
+        '  const leftAtMs = node?.status === "left" ? node.sinceMs : undefined;\n',
     }],
     killers: [RECONCILE, test("tests/sim/node/membership_test.ts")],
   },

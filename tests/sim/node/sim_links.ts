@@ -26,7 +26,7 @@ interface Sender {
   readonly start: string;
   readonly instance: ProcessInstance;
   /** The time at which the process announced that it is leaving. */
-  readonly leftMs: number | undefined;
+  readonly leftAtMs: number | undefined;
 }
 
 /** The addresses of one peer. */
@@ -83,7 +83,7 @@ export class SimLinks implements Links {
     return true;
   }
 
-  linkedAt(id: string): string | undefined {
+  getConnectedAddress(id: string): string | undefined {
     const route = this.#routes.get(id);
     if (route === undefined || route.isDown) return undefined;
     return this.#lastAddresses.get(id) === route.current
@@ -119,8 +119,8 @@ export class SimLinks implements Links {
     }
   }
 
-  leftMs(id: string): number | undefined {
-    return this.#senders.get(id)?.leftMs;
+  leftAtMs(id: string): number | undefined {
+    return this.#senders.get(id)?.leftAtMs;
   }
 
   leave(): void {
@@ -214,8 +214,8 @@ export class SimLinks implements Links {
     }
     const { from, processId: start } = hello;
     const known = this.#senders.get(from);
-    const leftMs = known?.start === start ? known.leftMs : undefined;
-    this.#senders.set(from, { start, instance: sender.#instance, leftMs });
+    const leftAtMs = known?.start === start ? known.leftAtMs : undefined;
+    this.#senders.set(from, { start, instance: sender.#instance, leftAtMs });
     this.#updateAddress(hello);
     onMessage(hello.from, bytes);
   }
@@ -223,8 +223,8 @@ export class SimLinks implements Links {
   #recordLeave(from: string, start: string): void {
     const known = this.#senders.get(from);
     if (known?.start !== start || this.#version === "older") return;
-    const leftMs = this.#options.clock.monotonicMs();
-    this.#senders.set(from, { ...known, leftMs });
+    const leftAtMs = this.#options.clock.monotonicMs();
+    this.#senders.set(from, { ...known, leftAtMs });
   }
 
   /**

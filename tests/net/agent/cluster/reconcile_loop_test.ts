@@ -81,8 +81,8 @@ function newLoop() {
     setRejected: () => undefined,
     peers: {
       isAuthenticated: () => true,
-      linkedAt: () => undefined,
-      leftMs: (id) => id === "d" ? -3_600_000 : undefined,
+      getConnectedAddress: () => undefined,
+      leftAtMs: (id) => id === "d" ? -3_600_000 : undefined,
     },
     failedReapMs: undefined,
     leftGraceMs: undefined,

@@ -58,6 +58,8 @@ export const LARGE_ENTRIES_CACHED_MAX = 64;
  * Maximum number of cached file positions at which sequential reads can resume.
  */
 export const READ_CURSORS_MAX = 256;
+/** The number of bytes that a background rebuild of an index scans at a time. */
+export const INDEX_REBUILD_STEP_BYTES = 1024 * 1024;
 /** Maximum number of terms whose index ranges are cached. */
 export const TERMS_CACHED_MAX = 256;
 /**

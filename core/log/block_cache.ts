@@ -38,6 +38,8 @@ export class Block {
   bytes: Uint8Array = new Uint8Array(0);
   /** Whether the file ends at `end`. */
   isAtFileEnd = false;
+  /** Whether a read that used the block has completed. */
+  hasServed = false;
   /** Whether using the block starts a fetch of the range after it. */
   triggersReadAhead = false;
   /** Whether the file has been written or truncated since the fetch began. */
@@ -66,6 +68,8 @@ export class Block {
 /** Runs the fetches of one log and caches the blocks. */
 export class BlockCache {
   readonly #queue: Block[] = [];
+  /** The last block of the queue when it became full, until it settles. */
+  #barrier: Block | undefined;
   readonly #running = new Set<Block>();
   #runningBytes = 0;
   /** The settled blocks, least recently used first. */
@@ -73,24 +77,44 @@ export class BlockCache {
   #cachedBytes = 0;
 
   /**
-   * Starts or queues a fetch. `pinned` holds the blocks that the read has used
-   * so far. If the queue is full, it returns another block to wait for.
+   * Starts or queues a fetch, in order of arrival. Returns undefined if the
+   * queue is full; the read must then wait for `drained`.
    */
-  request(
-    source: BlockSource,
-    range: FileRange,
-    pinned: ReadonlySet<Block> | undefined,
-  ): Block {
-    const last = this.#queue[FETCHES_QUEUED_MAX - 1];
-    if (last !== undefined && pinned === undefined) return last;
-    const block = new Block(source, range);
-    source.blocks.add(block);
-    source.retain();
-    // Reads that pin memory go first, so that few of them exist at a time.
-    if (pinned === undefined) this.#queue.push(block);
-    else this.#queue.unshift(block);
+  request(source: BlockSource, range: FileRange): Block | undefined {
+    this.#barrier ??= this.#queue[FETCHES_QUEUED_MAX - 1];
+    if (this.#barrier !== undefined) return undefined;
+    const block = createBlock(source, range);
+    this.#queue.push(block);
     this.#startQueued();
     return block;
+  }
+
+  /**
+   * Starts a fetch before all queued ones. It is for a read that already holds
+   * blocks, so that few reads pin memory at a time.
+   */
+  requestFirst(source: BlockSource, range: FileRange): Block {
+    const block = createBlock(source, range);
+    this.#queue.unshift(block);
+    this.#startQueued();
+    return block;
+  }
+
+  /**
+   * Resolves when a full queue accepts requests again. It accepts none before,
+   * so that the reads that have waited longest are repeated first.
+   */
+  get drained(): Promise<void> {
+    return this.#barrier?.settled ?? Promise.resolve();
+  }
+
+  /** Cancels a fetch unless it has started. */
+  cancel(block: Block): void {
+    const at = this.#queue.indexOf(block);
+    if (at < 0) return;
+    this.#queue.splice(at, 1);
+    this.discard(block);
+    this.#settle(block, "failed");
   }
 
   /**
@@ -101,7 +125,7 @@ export class BlockCache {
     const hasRoom = this.#queue.length === 0 &&
       this.#running.size < FETCHES_RUNNING_MAX * 3 / 4 &&
       this.#runningBytes < FETCH_BYTES_RUNNING_MAX / 2;
-    return hasRoom ? this.request(source, range, undefined) : undefined;
+    return hasRoom ? this.request(source, range) : undefined;
   }
 
   /** Marks a settled block as the most recently used. */
@@ -172,6 +196,7 @@ export class BlockCache {
 
   #settle(block: Block, state: "done" | "failed"): void {
     block.state = state;
+    if (block === this.#barrier) this.#barrier = undefined;
     const needed = new Set([...block.pinned, block]);
     block.pinned.clear();
     for (const other of needed) this.#insert(other);
@@ -200,4 +225,11 @@ export class BlockCache {
     block.source.blocks.delete(block);
     if (this.#cached.delete(block)) this.#cachedBytes -= block.bytes.length;
   }
+}
+
+function createBlock(source: BlockSource, range: FileRange): Block {
+  const block = new Block(source, range);
+  source.blocks.add(block);
+  source.retain();
+  return block;
 }

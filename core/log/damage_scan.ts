@@ -31,6 +31,12 @@ export interface SegmentToScan {
   readonly endPoint: LogPoint;
 }
 
+/** The position at which a scan resumes, and the entry before it. */
+export interface ScanStart {
+  readonly position: number;
+  readonly after: LogPoint;
+}
+
 /** An intact entry or a damaged range. */
 export type SegmentStep =
   | Extract<ScanStep, { kind: "entry" }>
@@ -38,17 +44,18 @@ export type SegmentStep =
 
 /**
  * Yields every entry and damaged range of a segment. An entry's bytes are valid
- * only until the next step.
+ * only until the next step. `start` resumes an earlier scan.
  */
 export function* scanSegment(
   source: SegmentToScan,
+  start?: ScanStart,
 ): Generator<SegmentStep, void> {
   const { file, segment, end } = source;
   const scanner = new EntryScanner(file, {
     salt: segment.header.salt,
-    from: SEGMENT_HEADER_BYTES,
+    from: start?.position ?? SEGMENT_HEADER_BYTES,
     end,
-    after: segment.header.start,
+    after: start?.after ?? segment.header.start,
   });
   while (true) {
     const step = scanner.next();

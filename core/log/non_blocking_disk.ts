@@ -7,6 +7,7 @@
  * Code that reads these files must therefore change shared state only after its
  * last read, and must rethrow errors that it does not know.
  */
+import { assert } from "../assert.ts";
 import type { Cold } from "../cold_read.ts";
 import type { DirectoryEntry, Disk, DiskFile } from "../env.ts";
 import { isProglogError } from "../errors.ts";
@@ -42,15 +43,25 @@ export interface LogFile extends DiskFile {
    * running. If a read is unwinding, its `Cold` also waits for this range.
    */
   prefetch?(range: FileRange): void;
+  /**
+   * Fetches a range even if it is in the page cache, so that a long scan yields
+   * to the event loop between ranges. It never rejects.
+   */
+  load?(range: FileRange): Promise<void>;
 }
+
+/** What a read waits for, and the blocks that are kept for it meanwhile. */
+type Wait = Pick<Block, "settled"> & Partial<Pick<Block, "pinned">>;
 
 /** The state of one call of `withoutBlocking`. */
 interface Attempt {
   /** The blocks that have supplied bytes. */
   used: Set<Block> | undefined;
   usedBytes: number;
-  /** The block that the attempt must wait for. */
-  awaited: Block | undefined;
+  /** The block or other work that the attempt must wait for. */
+  awaited: Wait | undefined;
+  /** The block whose fetch the attempt has requested. */
+  requested: Block | undefined;
   /** Further fetches that the attempt waits for, to get more out of a retry. */
   prefetched: Promise<void>[] | undefined;
 }
@@ -100,6 +111,7 @@ export class NonBlockingDisk implements Disk {
       used: outer?.used,
       usedBytes: outer?.usedBytes ?? 0,
       awaited: undefined,
+      requested: undefined,
       prefetched: undefined,
     };
     shared.attempt = attempt;
@@ -117,6 +129,17 @@ export class NonBlockingDisk implements Disk {
     return { cold: Promise.all([settled, ...prefetched]).then(() => {}) };
   }
 
+  /**
+   * Aborts the current call of `withoutBlocking`, which returns a `Cold` that
+   * waits for `settled`. The promise must not reject.
+   */
+  unwindUntil(settled: Promise<void>): never {
+    const { attempt, signal } = this.#shared;
+    assert(attempt !== undefined, "Cannot unwind a read that may block");
+    attempt.awaited ??= { settled };
+    throw signal;
+  }
+
   /** Whether the exception in flight is that of a read that would block. */
   get isUnwinding(): boolean {
     return this.#shared.attempt?.awaited !== undefined;
@@ -124,11 +147,13 @@ export class NonBlockingDisk implements Disk {
 
   /**
    * Lets `withoutBlocking` return a result although a read has unwound. The
-   * fetch continues.
+   * fetch continues only if it has started, so that it overtakes no other read.
    */
   stopUnwinding(): void {
-    const { attempt } = this.#shared;
+    const { attempt, cache } = this.#shared;
     if (attempt === undefined) return;
+    if (attempt.requested !== undefined) cache.cancel(attempt.requested);
+    attempt.requested = undefined;
     attempt.awaited = undefined;
     attempt.prefetched = undefined;
   }
@@ -137,8 +162,10 @@ export class NonBlockingDisk implements Disk {
     if (used === undefined) return;
     if (outer !== undefined) Object.assign(outer, { used, usedBytes });
     for (const block of used) {
-      if (awaited !== undefined) awaited.pinned.add(block);
+      if (awaited !== undefined) awaited.pinned?.add(block);
+      else if (outer !== undefined) return;
       else if (block.state === "failed") this.#shared.cache.discard(block);
+      else block.hasServed = true;
     }
   }
 
@@ -282,12 +309,18 @@ class NonBlockingFile implements LogFile, BlockSource {
    * Fetches a missing range. If it continues another block, the reader is
    * sequential, so the size doubles and eventually read-ahead begins.
    */
-  #request(start: number, length: number, { used }: Attempt): Block {
+  #request(start: number, length: number, attempt: Attempt): Wait {
+    const { cache } = this.#shared;
     const previousBytes = this.#find(start - 1)?.bytes.length ?? 0;
     const end = start + Math.max(length, nextBlockBytes(previousBytes));
     const range = alignToPages({ start, end });
-    const block = this.#shared.cache.request(this, range, used);
-    if (previousBytes >= BULK_READ_BYTES) block.triggersReadAhead = true;
+    const isRepeated = attempt.used?.values().some((used) => !used.hasServed);
+    const block = isRepeated
+      ? cache.requestFirst(this, range)
+      : cache.request(this, range);
+    if (block === undefined) return { settled: cache.drained };
+    block.triggersReadAhead = previousBytes >= BULK_READ_BYTES;
+    attempt.requested = block;
     return block;
   }
 
@@ -318,6 +351,11 @@ class NonBlockingFile implements LogFile, BlockSource {
     const { cache, probe } = this.#shared;
     if (this.#file.readCachedAt?.(probe, range.end - 1) === 1) return undefined;
     return cache.prefetch(this, alignToPages(range));
+  }
+
+  load(range: FileRange): Promise<void> {
+    const { cache } = this.#shared;
+    return cache.request(this, alignToPages(range))?.settled ?? cache.drained;
   }
 
   async fetchInto(into: Uint8Array, position: number): Promise<number> {

@@ -240,3 +240,55 @@ Deno.test("NonBlockingDisk completes a read that needs more than it may cache", 
   assert.equal(await whenWarm(() => disk.withoutBlocking(scan)), 20 * MIB);
   assert.ok(device.reads < 20, `${device.reads} device reads`);
 });
+
+Deno.test("withoutBlocking() serves a new reader while many others stream", async () => {
+  const { disk, pageCache } = createColdDisk({ isOpaque: true });
+  const shape = { logCount: 200, recordCount: 6, valueBytes: 12 * KIB };
+  const log = await openLog(disk, shape);
+  pageCache.evict();
+  let finishedCount = 0;
+  const streams = Array.from(
+    { length: 199 },
+    (_, n) => readAll(log, n + 2, shape).then(() => finishedCount += 1),
+  );
+  const request = { logId: 1 as never, offset: offset(3), bytesMax: 1 };
+  await whenWarm(() => log.withoutBlocking(() => log.records.read(request)));
+  assert.equal(finishedCount, 0);
+  await Promise.all(streams);
+  await log.close();
+});
+
+/** Reopens a log of one large sealed segment without its index file. */
+async function openWithoutIndex(disk, shape) {
+  const written = await openLog(disk, shape);
+  await written.repairer.seal();
+  await written.close();
+  disk.remove(disk.paths().find((path) => path.endsWith(".index")));
+  return await openLog(disk, { ...shape, recordCount: 0 });
+}
+
+Deno.test("withoutBlocking() rebuilds a missing index once, in the background", async () => {
+  const { disk, device, pageCache } = createColdDisk();
+  const shape = { logCount: 50, recordCount: 4, valueBytes: 30 * KIB };
+  const log = await openWithoutIndex(disk, shape);
+  pageCache.evict();
+  disk.bytesRead = device.blockingReads = 0;
+  await Promise.all([readAll(log, 1, shape), readAll(log, 2, shape)]);
+  assert.equal(device.blockingReads, 0);
+  assert.ok(disk.bytesRead < 1.5 * log.sizeBytes, `${disk.bytesRead} bytes`);
+  await log.close();
+});
+
+Deno.test("dropBefore() cancels the rebuild of a dropped segment's index", async () => {
+  const { disk } = createColdDisk();
+  const shape = { logCount: 50, recordCount: 1, valueBytes: 30 * KIB };
+  const log = await openWithoutIndex(disk, shape);
+  const request = { logId: 1 as never, offset: offset(0), bytesMax: 1 };
+  const result = log.withoutBlocking(() => log.records.read(request));
+  assert.ok(isCold(result));
+  assert.equal(await log.dropBefore(logIndex(51)), 1);
+  await result.cold;
+  assert.deepEqual(disk.paths().filter((path) => path.endsWith(".index")), []);
+  await log.close();
+  assert.equal(disk.openFiles, 0);
+});

@@ -1,5 +1,6 @@
 /** The gRPC API: binds each method of the protos to an operation of the service. */
 import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
+import { MESSAGE_BYTES_MAX } from "../../core/limits.ts";
 import type { Methods } from "../protocol/grpc/types.ts";
 import type { StreamOperation, UnaryOperation } from "../service/dispatcher.ts";
 import type { Service } from "../service/service.ts";
@@ -42,6 +43,11 @@ export function apiMethods(service: Service): Methods {
     binder.unary(Logs.method.alter, logs.alter),
     binder.unary(Logs.method.delete, logs.delete),
     binder.unary(Logs.method.rename, logs.rename),
+    binder.unary(
+      Logs.method.appendToStream,
+      service.streams.append,
+      MESSAGE_BYTES_MAX,
+    ),
 
     binder.unary(Consumers.method.putCursor, cursors.put),
     binder.unary(Consumers.method.getCursor, cursors.get),

@@ -42,6 +42,10 @@ import {
   type RecordOperations,
   recordOperations,
 } from "./records/record_operations.ts";
+import {
+  type StreamOperations,
+  streamOperations,
+} from "./streams/stream_operations.ts";
 import type { Call, Caller, IncomingCall } from "./types.ts";
 
 /** Receives the start and end of every call, for traces, metrics and logs. */
@@ -67,6 +71,7 @@ export interface ServiceOptions
 export class Service {
   readonly records: RecordOperations;
   readonly logs: LogOperations;
+  readonly streams: StreamOperations;
   readonly cursors: CursorOperations;
   readonly queues: QueueOperations;
   readonly admin: AdminOperations;
@@ -83,6 +88,7 @@ export class Service {
     const dispatcher = new Dispatcher(options);
     this.records = recordOperations(dispatcher, options.scheduler);
     this.logs = logOperations(dispatcher);
+    this.streams = streamOperations(dispatcher);
     this.cursors = cursorOperations(dispatcher);
     this.queues = queueOperations(dispatcher);
     this.admin = adminOperations(dispatcher, options.process);

@@ -111,8 +111,12 @@ export async function closeAbandoned(
     });
     return undefined;
   } catch (error) {
-    if (isProglogError(error, "permission_denied")) return outcome;
-    throw error;
+    if (!isProglogError(error, "permission_denied")) throw error;
+    // The append was denied before its conditions were checked.
+    const stream = await store.find(name, "inspect");
+    const isUnchanged = stream?.generation === generation &&
+      stream.nextOffset === nextOffset && !stream.isClosed;
+    return isUnchanged ? outcome : undefined;
   }
 }
 

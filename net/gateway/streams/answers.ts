@@ -12,6 +12,7 @@ import { concatBytes } from "../../../core/bytes.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { isLogName, LOG_NAME_BYTES_MAX } from "../../../core/names.ts";
 import { sendResponse } from "../../protocol/http/response.ts";
+import { isGeneration } from "../../service/streams/stream_labels.ts";
 import {
   closeAbandoned,
   computeGracePeriod,
@@ -22,7 +23,6 @@ import {
 import {
   formatOffset,
   HttpError,
-  isGeneration,
   parseProducer,
   parseSettings,
   SECURITY_HEADERS,

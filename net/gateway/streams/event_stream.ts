@@ -10,7 +10,7 @@ import { NO_BUFFERING_HEADERS } from "../../protocol/http/response.ts";
 import type { HttpResponse } from "../../protocol/http/types.ts";
 import { batchRecords } from "../../service/records/record_batch.ts";
 import type { FetchResponse, RecordBatch, Sink } from "../../service/types.ts";
-import { findLastState } from "./append_state.ts";
+import { findLastState } from "../../service/streams/append_state.ts";
 import { HttpError, isJson, SECURITY_HEADERS } from "./headers.ts";
 import {
   encodeControlEvent,

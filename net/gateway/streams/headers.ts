@@ -2,9 +2,17 @@
 import { getHeader, sendResponse } from "../../protocol/http/response.ts";
 import type { HttpHead, HttpResponse } from "../../protocol/http/types.ts";
 import { checkDate } from "../../../core/calendar.ts";
-import { trimBlanks } from "../../../core/field_text.ts";
+import {
+  isSameMediaType,
+  mediaType,
+} from "../../service/streams/stream_labels.ts";
 import type { HeaderField, HeaderList } from "../../protocol/http2/types.ts";
-import type { ProducerSequence, StreamInfo, StreamSettings } from "./store.ts";
+import type {
+  ProducerSequence,
+  StreamEnd,
+  StreamInfo,
+  StreamSettings,
+} from "./store.ts";
 
 /** An error that is sent to the client as an HTTP response. */
 export class HttpError extends Error {
@@ -63,7 +71,7 @@ export function parseOffset(text: string, stream: StreamInfo): number {
  * Returns the headers that report a stream's next offset and whether it is
  * closed.
  */
-export function positionHeaders(stream: StreamInfo): HeaderField[] {
+export function positionHeaders(stream: StreamEnd): HeaderField[] {
   return [
     ["stream-next-offset", formatOffset(stream.nextOffset)],
     ...closedHeader(stream.isClosed),
@@ -130,19 +138,6 @@ export function isSameSettings(a: StreamSettings, b: StreamSettings): boolean {
     a.ttlSeconds === b.ttlSeconds && expiryA === expiryB;
 }
 
-/**
- * Reports whether two content types have the same media type, ignoring
- * parameters.
- */
-export function isSameMediaType(a: string, b: string): boolean {
-  return mediaType(a) === mediaType(b);
-}
-
-/** Returns a content type in lower case, without parameters. */
-export function mediaType(contentType: string): string {
-  return trimBlanks(contentType.split(";")[0]!).toLowerCase();
-}
-
 /** Reports whether a content type is JSON. */
 export function isJson(contentType: string): boolean {
   return mediaType(contentType) === "application/json";
@@ -158,11 +153,6 @@ export function parseContentType(head: HttpHead): string | undefined {
 /** Reports whether a request closes its stream. */
 export function isCloseRequested(head: HttpHead): boolean {
   return getHeader(head, "stream-closed")?.toLowerCase() === "true";
-}
-
-/** Reports whether `text` is a valid generation token of a resumable answer. */
-export function isGeneration(text: string): boolean {
-  return /^[0-9a-z]{1,64}$/.test(text);
 }
 
 /**

@@ -9,6 +9,13 @@ import type {
 } from "../../service/logs/log_changes.ts";
 import type { LogInfo } from "../../service/logs/log_info.ts";
 import type { FollowRequest } from "../../service/records/follow.ts";
+import { batchRecords } from "../../service/records/record_batch.ts";
+import type { RecordReader } from "../../service/streams/state_search.ts";
+import type {
+  LogPosition,
+  StreamAppendRequest,
+  StreamAppendResponse,
+} from "../../service/streams/types.ts";
 import type { Service } from "../../service/service.ts";
 import type {
   Call,
@@ -32,6 +39,9 @@ export interface LogCalls {
   alter(request: AlterLogRequest): Promise<unknown>;
   delete(request: DeleteLogRequest): Promise<unknown>;
   produce(request: ProduceRequest): Promise<ProduceResponse>;
+  append(request: StreamAppendRequest): Promise<StreamAppendResponse>;
+  /** Returns the end of a log on this node, which may lag, if the node knows the log. */
+  localEnd(log: string): LogPosition | undefined;
   fetch(request: FetchRequest): Promise<FetchResponse>;
   /** Sends records until `signal` aborts. */
   follow(
@@ -52,7 +62,7 @@ export interface LogCalls {
 
 /** Returns the operations for an authenticated call. */
 export function bindLogCalls(
-  { logs, records }: Pick<Service, "logs" | "records">,
+  { logs, records, streams }: Pick<Service, "logs" | "records" | "streams">,
   call: Call,
   clock: Pick<Clock, "monotonicMs">,
 ): LogCalls {
@@ -68,6 +78,8 @@ export function bindLogCalls(
     alter: (request) => logs.alter(createTimedCall(), request),
     delete: (request) => logs.delete(createTimedCall(), request),
     produce: (request) => records.produce(createTimedCall(), request),
+    append: (request) => streams.append(createTimedCall(), request),
+    localEnd: streams.localEnd,
     fetch: (request) => records.fetch(createTimedCall(), request),
     follow: (request, sink, signal) =>
       records.follow(createSubcall(call, signal, undefined), request, sink),
@@ -126,4 +138,42 @@ function createSubcall(
     // A request that waits has the slot of a live reader instead.
     streamSlots: 0,
   };
+}
+
+/** Describes a log, or returns undefined if it does not exist. */
+export async function findLog(
+  calls: LogCalls,
+  request: DescribeLogRequest,
+): Promise<LogInfo | undefined> {
+  try {
+    return await calls.describe(request);
+  } catch (error) {
+    if (isProglogError(error, "not_found")) return undefined;
+    throw error;
+  }
+}
+
+/** Reads encoded records. The result is empty if the offset is out of range. */
+export async function readRecords(
+  calls: LogCalls,
+  range: Pick<FetchRequest, "log" | "logId" | "offset" | "batchBytesMax">,
+): Promise<Uint8Array> {
+  try {
+    const { batch } = await calls.fetch({
+      ...range,
+      stopsAtEnd: true,
+      start: "offset",
+      consistency: "linearizable",
+    });
+    return batchRecords(batch);
+  } catch (error) {
+    if (isProglogError(error, "offset_out_of_range")) return new Uint8Array(0);
+    throw error;
+  }
+}
+
+/** Returns a reader of the log that has a name. */
+export function recordReader(calls: LogCalls, log: string): RecordReader {
+  return ({ from, bytesMax }) =>
+    readRecords(calls, { log, offset: from, batchBytesMax: bytesMax });
 }

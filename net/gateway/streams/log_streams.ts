@@ -1,12 +1,10 @@
 /**
  * Stores streams in logs, through the same operations that clients use. Any
- * node can therefore serve a stream, with the caller's permissions. Appends use
- * optimistic concurrency: each names the offset that it expects, and retries
- * after a conflict.
+ * node can therefore serve a stream, with the caller's permissions.
+ * stream_writer.ts implements the appends.
  */
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { decodeRecords } from "../../../core/log/record_walk.ts";
-import { LIFETIME_LABELS } from "../../../core/cluster/log_lifetime.ts";
 import type {
   Append,
   AppendResult,
@@ -17,49 +15,33 @@ import type {
   StreamSettings,
   StreamStore,
 } from "./store.ts";
+import type { LogInfo } from "../../service/logs/log_info.ts";
 import {
   type AppendState,
-  decideAppend,
-  encodeAppend,
   findLastState,
-  INITIAL_STATE,
-} from "./append_state.ts";
-import { isFieldValue } from "../../../core/field_text.ts";
-import { isGeneration, isRfc3339Time } from "./headers.ts";
-import type { LogInfo } from "../../service/logs/log_info.ts";
-import { batchRecords } from "../../service/records/record_batch.ts";
+} from "../../service/streams/append_state.ts";
+import { readState } from "../../service/streams/state_search.ts";
+import {
+  findContentType,
+  findGeneration,
+  findOwner,
+  LABELS,
+  parseNumericLabel,
+  servedContentType,
+} from "../../service/streams/stream_labels.ts";
 import type { FetchResponse, Sink } from "../../service/types.ts";
-import type { LogCalls } from "./log_calls.ts";
+import { isRfc3339Time } from "./headers.ts";
+import {
+  findLog,
+  type LogCalls,
+  readRecords,
+  recordReader,
+} from "./log_calls.ts";
 import type { StreamCache } from "./stream_cache.ts";
+import { StreamWriter } from "./stream_writer.ts";
 
-/** The labels of a log that hold the settings and state of its stream. */
-const LABELS = {
-  ...LIFETIME_LABELS,
-  type: "stream.type",
-  /** The expiry time exactly as the client sent it. */
-  expiresAt: "stream.expires-at",
-  /**
-   * The offset after the last message of a closed stream. It outlives the
-   * closing record.
-   */
-  closed: "stream.closed",
-  /** The offset at which an existing log became a stream. */
-  from: "stream.from",
-  /** The fields of `StreamOwner`. */
-  generation: "stream.generation",
-  writerTimeoutMs: "stream.writer-timeout-ms",
-} as const;
-const DEFAULT_CONTENT_TYPE = "application/octet-stream";
-
-/** Maximum number of attempts of an append or creation after conflicts. */
+/** Maximum number of attempts of a creation that loses races. */
 const ATTEMPTS_MAX = 50;
-/** The size of one read in the search for the append state. */
-const SEARCH_READ_BYTES = 256 * 1024;
-/**
- * The factor by which each step of the backward search grows. The first step
- * reads one record.
- */
-const STEP_GROWTH = 16;
 
 /** A `StreamStore` for one caller. */
 export class LogStreamStore implements StreamStore {
@@ -153,79 +135,7 @@ export class LogStreamStore implements StreamStore {
   }
 
   append(name: string, append: Append): Promise<AppendResult> {
-    const pending = new PendingAppend(append);
-    return this.#cache.runExclusive(name, async () => {
-      for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-        const result = await this.#tryAppend(name, pending);
-        if (result !== undefined) return result;
-      }
-      throw new ProglogError(
-        "overloaded",
-        `Cannot append to "${name}": too many concurrent appends`,
-        { outcome: "not_done" },
-      );
-    });
-  }
-
-  /**
-   * Makes one attempt. Returns undefined after a conflict or an unknown
-   * outcome, which need a retry.
-   */
-  async #tryAppend(
-    name: string,
-    pending: PendingAppend,
-  ): Promise<AppendResult | undefined> {
-    const { append, token } = pending;
-    const log = await this.#describe(name, "inspect");
-    if (log === undefined) return { kind: "not_found" };
-    if (!isWritable(log, append)) return { kind: "wrong_generation" };
-    if (findContentType(log) === undefined) throw notAStreamError(name);
-    const state = await this.#readState(name, log);
-    const producerSequence = append.producer?.sequence;
-    if (await this.#wasAppended(name, pending)) {
-      await this.#setClosedLabel(log, state);
-      const stream = toStreamInfo(log, state);
-      return { kind: "appended", when: "now", stream, producerSequence };
-    }
-    const nextOffset = log.nextOffset;
-    const decision = decideAppend(state, append, nextOffset);
-    if (decision.kind === "closed") {
-      return { kind: "closed", stream: toStreamInfo(log, state) };
-    }
-    if (decision.kind === "before") {
-      await this.#setClosedLabel(log, state);
-      const stream = toStreamInfo(log, state);
-      return { ...decision, kind: "appended", when: "before", stream };
-    }
-    if (decision.kind !== "append") return decision;
-    const newState = { ...decision.state, token };
-    const endOffset = nextOffset + Math.max(append.messages.length, 1);
-    try {
-      await this.#produce(log, encodeAppend(append, newState));
-    } catch (error) {
-      if (isProglogError(error, "conflict")) return undefined;
-      if (isProglogError(error, "not_found")) return { kind: "not_found" };
-      if (!isProglogError(error, "outcome_unknown")) throw error;
-      pending.unconfirmedOffset = endOffset - 1;
-      return undefined;
-    }
-    this.#cache.set(name, { id: log.id, endOffset, state: newState });
-    const updatedLog = { ...log, nextOffset: endOffset };
-    await this.#setClosedLabel(updatedLog, newState);
-    const stream = toStreamInfo(updatedLog, newState);
-    return { kind: "appended", when: "now", stream, producerSequence };
-  }
-
-  /**
-   * Reports whether an earlier attempt with an unknown outcome has succeeded.
-   */
-  async #wasAppended(
-    name: string,
-    { unconfirmedOffset, token }: PendingAppend,
-  ) {
-    if (unconfirmedOffset === undefined) return false;
-    const records = await this.#fetchRecords(name, unconfirmedOffset, 1);
-    return findLastState(records)?.token === token;
+    return new StreamWriter(this.#calls, this.#cache).append(name, append);
   }
 
   async read(
@@ -233,7 +143,12 @@ export class LogStreamStore implements StreamStore {
     { from, bytesMax, id }: ReadRange,
   ): Promise<readonly Uint8Array[]> {
     const logId = id === undefined ? undefined : Number(id);
-    const records = await this.#fetchRecords(name, from, bytesMax, logId);
+    const records = await readRecords(this.#calls, {
+      log: name,
+      logId,
+      offset: from,
+      batchBytesMax: bytesMax,
+    });
     const closedAt = findLastState(records)?.closedAt ?? Infinity;
     const count = Math.max(closedAt - from, 0);
     return decodeRecords(records).slice(0, count).map(({ value }) => value);
@@ -268,125 +183,19 @@ export class LogStreamStore implements StreamStore {
     }
   }
 
-  /**
-   * Returns the append state of a stream. A cached state is valid until the log
-   * grows.
-   */
-  async #readState(name: string, log: LogInfo): Promise<AppendState> {
-    if (findContentType(log) === undefined) return INITIAL_STATE;
-    const endOffset = log.nextOffset;
-    const cached = this.#cache.get(name, log.id);
-    if (cached?.endOffset === endOffset) return cached.state;
-    const closedAt = parseNumericLabel(log, LABELS.closed);
-    const from = Math.max(
-      log.lowestOffset,
-      parseNumericLabel(log, LABELS.from) ?? 0,
-      cached?.endOffset ?? 0,
-    );
-    const state = await this.#findLastState(name, { from, endOffset }) ??
-      cached?.state ??
-      { ...INITIAL_STATE, closedAt };
-    this.#cache.set(name, { id: log.id, endOffset, state });
+  /** Returns whether and how a stream has ended. A cached state is valid until the log grows. */
+  async #readState(name: string, log: LogInfo): Promise<StreamClosure> {
+    const cached = this.#cache.closures.get(name, log.id);
+    const state = await readState(log, recordReader(this.#calls, name), cached);
+    this.#cache.closures.set(name, { id: log.id, end: log.nextOffset, state });
     return state;
   }
 
-  /**
-   * Searches backward for the latest append state. It is in the last record
-   * unless a gRPC client has appended since.
-   */
-  async #findLastState(
-    name: string,
-    { from, endOffset }: { readonly from: number; readonly endOffset: number },
-  ): Promise<AppendState | undefined> {
-    let stepEnd = endOffset;
-    for (let step = 1; stepEnd > from; step *= STEP_GROWTH) {
-      const stepStart = Math.max(from, stepEnd - step);
-      let lastState: AppendState | undefined;
-      for (let offset = stepStart; offset < stepEnd;) {
-        const records = await this.#fetchRecords(
-          name,
-          offset,
-          SEARCH_READ_BYTES,
-        );
-        // The log was trimmed or replaced since it was described.
-        if (records.length === 0) break;
-        lastState = findLastState(records) ?? lastState;
-        offset += decodeRecords(records).length;
-      }
-      if (lastState !== undefined) return lastState;
-      stepEnd = stepStart;
-    }
-    return undefined;
-  }
-
-  /**
-   * Reads encoded records. The result is empty if the offset is out of range.
-   */
-  async #fetchRecords(
-    log: string,
-    offset: number,
-    batchBytesMax: number,
-    logId?: number,
-  ): Promise<Uint8Array> {
-    const request = {
-      log,
-      logId,
-      offset,
-      batchBytesMax,
-      stopsAtEnd: true,
-      start: "offset",
-      consistency: "linearizable",
-    } as const;
-    try {
-      return batchRecords((await this.#calls.fetch(request)).batch);
-    } catch (error) {
-      if (isProglogError(error, "offset_out_of_range")) {
-        return new Uint8Array(0);
-      }
-      throw error;
-    }
-  }
-
-  /**
-   * Appends records only if the log still has the ID and the next offset in
-   * `log`.
-   */
-  async #produce(log: LogInfo, records: Uint8Array): Promise<void> {
-    await this.#calls.produce({
-      log: log.name,
-      records,
-      producerId: 0n,
-      sequence: 0,
-      expectNextOffset: log.nextOffset,
-      expectLogId: log.id,
-    });
-  }
-
-  async #describe(
+  #describe(
     name: string,
     purpose: "inspect" | "use",
   ): Promise<LogInfo | undefined> {
-    try {
-      const use = purpose === "use";
-      return await this.#calls.describe({ name, use });
-    } catch (error) {
-      if (isProglogError(error, "not_found")) return undefined;
-      throw error;
-    }
-  }
-
-  /**
-   * Records in a label that a stream is closed, so that it stays closed after
-   * its last record is deleted.
-   */
-  async #setClosedLabel(log: LogInfo, { closedAt }: AppendState) {
-    if (closedAt === undefined || log.settings?.labels[LABELS.closed]) return;
-    try {
-      await this.#setLabels(log, { [LABELS.closed]: `${closedAt}` });
-    } catch (error) {
-      // The append has succeeded, even if the log was deleted right after it.
-      if (!isProglogError(error, "not_found")) throw error;
-    }
+    return findLog(this.#calls, { name, use: purpose === "use" });
   }
 
   async #setLabels(
@@ -401,24 +210,8 @@ export class LogStreamStore implements StreamStore {
   }
 }
 
-/** An append in progress, across its attempts. */
-class PendingAppend {
-  readonly append: Append;
-  /**
-   * A random ID that is stored with the records, to recognize them after a lost
-   * response.
-   */
-  readonly token = crypto.randomUUID().slice(-12);
-  /**
-   * The offset that the last record has if an attempt with an unknown outcome
-   * succeeded.
-   */
-  unconfirmedOffset: number | undefined;
-
-  constructor(append: Append) {
-    this.append = append;
-  }
-}
+/** The part of the append state that readers need. */
+type StreamClosure = Pick<AppendState, "closedAt" | "outcome">;
 
 /** Returns the log labels that store the settings of a stream. */
 function toLabels(settings: StreamSettings): Record<string, string> {
@@ -433,49 +226,18 @@ function toLabels(settings: StreamSettings): Record<string, string> {
   };
 }
 
-function findOwner(log: LogInfo): StreamOwner | undefined {
-  const generation = log.settings?.labels[LABELS.generation] ?? "";
-  if (!isGeneration(generation)) return undefined;
-  return {
-    generation,
-    timeoutMs: parseNumericLabel(log, LABELS.writerTimeoutMs) ?? 0,
-  };
-}
-
-function findGeneration(log: LogInfo): string {
-  return findOwner(log)?.generation ?? `log${log.id}`;
-}
-
-/** Reports whether an append names the generation that the stream requires. */
-function isWritable(log: LogInfo, { generation }: Append): boolean {
-  return generation === undefined
-    ? findOwner(log) === undefined
-    : generation === findGeneration(log);
-}
-
-/**
- * Returns the content type of a stream, or undefined if the log is not a
- * stream.
- */
-function findContentType({ settings }: LogInfo): string | undefined {
-  return settings?.labels[LABELS.type];
-}
-
 /**
  * Describes a log as a stream. Any caller that may create a log can write its
  * labels, so one that is not a valid header value is ignored.
  */
 function toStreamInfo(
   log: LogInfo,
-  { closedAt, outcome }: AppendState,
+  { closedAt, outcome }: StreamClosure,
 ): StreamInfo {
-  const type = findContentType(log) ?? "";
   const expiresAt = log.settings?.labels[LABELS.expiresAt] ?? "";
   return {
     id: `${log.id}`,
-    contentType: type !== "" && isFieldValue(type)
-      ? type
-      : DEFAULT_CONTENT_TYPE,
+    contentType: servedContentType(log),
     ttlSeconds: parseNumericLabel(log, LABELS.ttl),
     expiresAt: isRfc3339Time(expiresAt) ? expiresAt : undefined,
     lowestOffset: log.lowestOffset,
@@ -487,18 +249,6 @@ function toStreamInfo(
     outcome,
     lastWriteMs: Math.max(log.createdMs, log.appendedMs),
   };
-}
-
-function parseNumericLabel(log: LogInfo, label: string): number | undefined {
-  const text = log.settings?.labels[label] ?? "";
-  return /^\d{1,15}$/.test(text) ? Number(text) : undefined;
-}
-
-function notAStreamError(name: string): ProglogError {
-  return new ProglogError(
-    "invalid_argument",
-    `The log "${name}" is not a stream yet: PUT makes it one, with a Content-Type`,
-  );
 }
 
 function deletedError(name: string): ProglogError {

@@ -4,8 +4,9 @@
  */
 import { toBase64 } from "../../../core/base64.ts";
 import { concatBytes } from "../../../core/bytes.ts";
+import { mediaType } from "../../service/streams/stream_labels.ts";
 import { joinMessages } from "./bodies.ts";
-import { formatOffset, isJson, mediaType } from "./headers.ts";
+import { formatOffset, isJson } from "./headers.ts";
 
 const utf8 = new TextEncoder();
 

@@ -4,6 +4,14 @@
  * checks all its conditions atomically.
  */
 import type { FetchResponse, Sink } from "../../service/types.ts";
+import type {
+  AppendConditions,
+  ProducerSequence,
+  StreamOutcome,
+  StreamOwner,
+} from "../../service/streams/types.ts";
+
+export type { ProducerSequence, StreamOutcome, StreamOwner };
 
 /** The settings that a stream is created with. */
 export interface StreamSettings {
@@ -16,25 +24,6 @@ export interface StreamSettings {
    */
   readonly expiresAt?: string | undefined;
 }
-
-/**
- * The single writer of a resumable answer, which is a stream that only its
- * creator may append to and that ends with a stored outcome.
- */
-export interface StreamOwner {
-  /** The random token that the writer chose when it created the stream. */
-  readonly generation: string;
-  /**
-   * How long the writer may be silent before it is considered dead. 0 disables
-   * the timeout.
-   */
-  readonly timeoutMs: number;
-}
-
-/** How a resumable answer ended. */
-export type StreamOutcome =
-  | { readonly status: "done" }
-  | { readonly status: "error"; readonly message: string };
 
 /** The settings and the current state of a stream. */
 export interface StreamInfo extends StreamSettings {
@@ -63,32 +52,13 @@ export interface StreamInfo extends StreamSettings {
   readonly lastWriteMs: number;
 }
 
-/** The ID, epoch and sequence number of an idempotent producer's append. */
-export interface ProducerSequence {
-  readonly id: string;
-  readonly epoch: number;
-  readonly sequence: number;
+/** The messages and the conditions of one append. */
+export interface Append extends AppendConditions {
+  readonly messages: readonly Uint8Array[];
 }
 
-/** The messages and the conditions of one append. */
-export interface Append {
-  readonly messages: readonly Uint8Array[];
-  /** Whether the append closes the stream. */
-  readonly closesStream: boolean;
-  /**
-   * The Stream-Seq header. It must be lexicographically greater than the
-   * previous one.
-   */
-  readonly writerSequence?: string | undefined;
-  /** The producer's sequence number. A repeated one is appended only once. */
-  readonly producer?: ProducerSequence | undefined;
-  /** The generation that the stream must have. Required if it has an owner. */
-  readonly generation?: string | undefined;
-  /** The offset at which the stream must end before this append. */
-  readonly expectNextOffset?: number | undefined;
-  /** The outcome to store if `closesStream` is set. */
-  readonly outcome?: StreamOutcome | undefined;
-}
+/** The end of a stream. */
+export type StreamEnd = Pick<StreamInfo, "nextOffset" | "isClosed">;
 
 /** The result of a successful append. */
 export interface AppendSuccess {
@@ -98,7 +68,7 @@ export interface AppendSuccess {
    * closes a stream that is already closed.
    */
   readonly when: "now" | "before";
-  readonly stream: StreamInfo;
+  readonly stream: StreamEnd;
   /** The highest sequence number of the producer's epoch. */
   readonly producerSequence: number | undefined;
 }
@@ -107,7 +77,11 @@ export interface AppendSuccess {
 export type AppendRejection =
   | { readonly kind: "not_found" | "old_writer_sequence" | "epoch_begins_late" }
   | { readonly kind: "wrong_generation" | "wrong_offset" }
-  | { readonly kind: "closed"; readonly stream: StreamInfo }
+  | { readonly kind: "closed"; readonly stream: StreamEnd }
+  | {
+    readonly kind: "wrong_type";
+    readonly stream: StreamEnd & Pick<StreamInfo, "contentType">;
+  }
   | { readonly kind: "old_epoch"; readonly epoch: number }
   | { readonly kind: "gap"; readonly expected: number };
 

@@ -6,12 +6,12 @@ import { unreachable } from "../../../core/assert.ts";
 import { getHeader } from "../../protocol/http/response.ts";
 import type { HttpHead, HttpResponse } from "../../protocol/http/types.ts";
 import type { HeaderList } from "../../protocol/http2/types.ts";
+import { isSameMediaType } from "../../service/streams/stream_labels.ts";
 import { splitBody } from "./bodies.ts";
 import type { AppendRejection, StreamStore } from "./store.ts";
 import {
   HttpError,
   isCloseRequested,
-  isSameMediaType,
   isSameSettings,
   parseContentType,
   parseProducer,
@@ -89,40 +89,24 @@ function requestUrl(head: HttpHead): string {
 /**
  * Serves a POST request, which appends messages, closes the stream, or both.
  */
-export async function appendToStream(
-  { store, name, head, body, response }: StreamRequest,
-): Promise<void> {
+export async function appendToStream(request: StreamRequest): Promise<void> {
+  const { store, name, head, body, response } = request;
   const producer = parseProducer(head);
   const closesStream = isCloseRequested(head);
   if (body.length === 0 && !closesStream) {
     throw new HttpError(400, "An append requires a body");
   }
-  const stream = await store.find(name, "inspect");
-  if (stream === undefined) throw streamNotFoundError();
-  const contentType = parseContentType(head);
-  if (body.length > 0 && contentType === undefined) {
-    throw new HttpError(
-      400,
-      "An append requires the Content-Type of its stream",
-    );
-  }
-  const hasOtherType = body.length > 0 &&
-    !isSameMediaType(contentType ?? "", stream.contentType);
-  if (hasOtherType && !stream.isClosed) {
-    throw new HttpError(
-      409,
-      `The Content-Type does not match the stream's, which is ${stream.contentType}`,
-    );
-  }
-  const result = await store.append(name, {
-    messages: hasOtherType ? [] : splitBody(body, {
-      contentType: stream.contentType,
-      emptyArray: "rejected",
-    }),
-    closesStream,
-    writerSequence: getHeader(head, "stream-seq"),
-    producer,
+  const writerSequence = getHeader(head, "stream-seq");
+  const conditions = { closesStream, writerSequence, producer };
+  let result = await store.append(name, {
+    ...conditions,
+    messages: await parseMessages(request),
+    contentType: body.length > 0 ? parseContentType(head) : undefined,
   });
+  if (result.kind === "wrong_type" && result.stream.isClosed) {
+    // The response for a closed stream does not depend on the body.
+    result = await store.append(name, { ...conditions, messages: [] });
+  }
   if (result.kind !== "appended") {
     throw appendError(result, producer?.sequence ?? 0);
   }
@@ -135,6 +119,38 @@ export async function appendToStream(
       ["producer-seq", String(result.producerSequence ?? producer.sequence)],
     ] as const),
   ]);
+}
+
+/**
+ * Splits the body of an append by its own content type, which the store compares with
+ * the stream's. Only an invalid request needs to look up the stream, because a missing
+ * stream and a wrong type take precedence over an invalid body.
+ */
+async function parseMessages(
+  { store, name, head, body }: StreamRequest,
+): Promise<Uint8Array[]> {
+  if (body.length === 0) return [];
+  const contentType = parseContentType(head);
+  try {
+    if (contentType === undefined) {
+      throw new HttpError(
+        400,
+        "An append requires the Content-Type of its stream",
+      );
+    }
+    return splitBody(body, { contentType, emptyArray: "rejected" });
+  } catch (error) {
+    const stream = await store.find(name, "inspect");
+    if (stream === undefined) throw streamNotFoundError();
+    if (
+      contentType === undefined ||
+      isSameMediaType(contentType, stream.contentType)
+    ) {
+      throw error;
+    }
+    if (stream.isClosed) return [];
+    throw appendError({ kind: "wrong_type", stream }, 0);
+  }
 }
 
 /**
@@ -153,6 +169,11 @@ export function appendError(
         409,
         "The stream is closed",
         positionHeaders(result.stream),
+      );
+    case "wrong_type":
+      return new HttpError(
+        409,
+        `The Content-Type does not match the stream's, which is ${result.stream.contentType}`,
       );
     case "wrong_generation":
       return new HttpError(

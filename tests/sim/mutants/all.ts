@@ -15,6 +15,7 @@ import { RAFT_MUTANTS } from "./raft_mutants.ts";
 import { REPAIR_MUTANTS } from "./repair_mutants.ts";
 import { REPLICA_MUTANTS } from "./replica_mutants.ts";
 import { RESTORE_MUTANTS } from "./restore_mutants.ts";
+import { STREAM_MUTANTS } from "./stream_mutants.ts";
 
 /** All mutants. */
 export const MUTANTS: readonly Mutant[] = [
@@ -32,5 +33,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...RESTORE_MUTANTS,
   ...QUEUE_MUTANTS,
   ...COLD_WAIT_MUTANTS,
+  ...STREAM_MUTANTS,
   ...FEATURE_LEVEL_MUTANTS,
 ];

@@ -8,7 +8,7 @@ import { serveAnswer } from "../../../../net/gateway/streams/answers.ts";
 import {
   decideAppend,
   INITIAL_STATE,
-} from "../../../../net/gateway/streams/append_state.ts";
+} from "../../../../net/service/streams/append_state.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
 
 /** Returns an open answer with a writer timeout of 30 s, in a simulated store. */
@@ -34,8 +34,11 @@ function setUp({ silentMs = 0 } = {}) {
         signal.addEventListener("abort", wake = resolve)
       ),
     append(_name, append) {
-      const decision = decideAppend(INITIAL_STATE, append, stream.nextOffset);
-      if (decision.kind === "append") {
+      const decision = decideAppend(INITIAL_STATE, {
+        ...append,
+        messageCount: 0,
+      }, stream.nextOffset);
+      if (decision.result === "accepted") {
         Object.assign(stream, {
           isClosed: true,
           outcome: decision.state.outcome,
@@ -108,6 +111,15 @@ Deno.test("a reader that may not write also learns of a dead writer", async () =
   store.append = () =>
     Promise.reject(new ProglogError("permission_denied", "read only"));
   assert.equal(await read(), "error");
+});
+
+Deno.test("a reader that may not write does not report a writer that returns at the last moment", async () => {
+  const { stream, store, read } = setUp({ silentMs: 25_000 });
+  store.append = () => {
+    stream.nextOffset += 1;
+    return Promise.reject(new ProglogError("permission_denied", "read only"));
+  };
+  assert.equal(await read(), "streaming");
 });
 
 Deno.test("a read is rejected if the answer is replaced while its outcome is looked up", async () => {

@@ -46,6 +46,8 @@ function callsOverGrpc(client: GrpcClient): LogCalls {
     alter: bind(Logs.method.alter),
     delete: bind(Logs.method.delete),
     produce: bind(Log.method.produce),
+    append: bind(Logs.method.appendToStream),
+    localEnd: () => undefined,
     fetch: async (request) => {
       const { records, nextOffset, logId, ...batch } = decodeConsumeBatch(
         await send(Log.method.consume, encodeConsumeRequest(request)),
@@ -59,6 +61,14 @@ function callsOverGrpc(client: GrpcClient): LogCalls {
     follow: () => Promise.reject(new Error("These tests never wait")),
     waitForRecord: () => Promise.reject(new Error("These tests never wait")),
   };
+}
+
+/** Returns the operations of an agent whose version lacks `append`. */
+function withOlderLeader(calls: LogCalls): LogCalls {
+  const error = new ProglogError("not_found", "No such call", {
+    details: { kind: "older_agent" },
+  });
+  return { ...calls, append: () => Promise.reject(error) };
 }
 
 async function withCalls(test: (calls: LogCalls) => Promise<void>) {
@@ -98,11 +108,11 @@ async function readTexts(
   }
 }
 
-Deno.test("appends through two nodes are stored once and in order despite lost responses", () =>
+Deno.test("with an older leader, appends through two nodes are stored once and in order despite lost responses", () =>
   withCalls(async (calls) => {
     const random = new SeededRandom(5);
     const lossy: LogCalls = {
-      ...calls,
+      ...withOlderLeader(calls),
       produce: async (request) => {
         const isLost = random.chance(0.3);
         const isDone = random.chance(0.5);
@@ -186,7 +196,7 @@ Deno.test("a request does not modify a stream that replaces its target just befo
       await t.step(name, async () => {
         await other.acquire("s", TEXT, owner("old"));
         const replacing: LogCalls = {
-          ...calls,
+          ...lastCall === "produce" ? withOlderLeader(calls) : calls,
           [lastCall]: async (body) => {
             await other.delete("s");
             await other.acquire("s", TEXT, owner("new"));

@@ -1,25 +1,25 @@
 /**
  * The append state of a stream, and the rules that decide an append. Each
- * append stores the new state in a header of its last record, so the state is
- * durable with the records and is the same on every node and after every
- * restart.
+ * batch of appends stores the new state in a header of its last record, so the
+ * state is durable with the records and is the same on every node and after
+ * every restart.
  */
 import { decodeRecords } from "../../../core/log/record_walk.ts";
-import { encodeRecords, type RecordHeader } from "../../../core/log/record.ts";
+import type { RecordHeader } from "../../../core/log/record.ts";
 import type {
-  Append,
-  AppendRejection,
+  AppendConditions,
   ProducerSequence,
+  StreamAppendResponse,
   StreamOutcome,
-} from "./store.ts";
+} from "./types.ts";
 
 /** The state that the next append to a stream is checked against. */
 export interface AppendState {
   /**
-   * The ID of the append that stored this state, to recognize it after a lost
-   * response.
+   * The tokens of the appends that stored this state, to recognize them after a
+   * lost response.
    */
-  readonly token?: string | undefined;
+  readonly tokens?: readonly string[];
   /** The offset after the last message, if the stream is closed. */
   readonly closedAt?: number | undefined;
   /** How a resumable answer ended; set only together with `closedAt`. */
@@ -50,11 +50,18 @@ const PRODUCERS_MAX = 100;
  */
 export function findLastState(records: Uint8Array): AppendState | undefined {
   for (const { headers } of decodeRecords(records).reverse()) {
-    const header = headers.find(({ name }) => name === STATE_HEADER);
-    const state = header === undefined ? undefined : decodeState(header.value);
+    const state = findState(headers);
     if (state !== undefined) return state;
   }
   return undefined;
+}
+
+/** Returns the append state in the headers of a record, if there is one. */
+export function findState(
+  headers: readonly RecordHeader[],
+): AppendState | undefined {
+  const header = headers.find(({ name }) => name === STATE_HEADER);
+  return header && decodeState(header.value);
 }
 
 /**
@@ -63,11 +70,11 @@ export function findLastState(records: Uint8Array): AppendState | undefined {
  */
 function decodeState(value: Uint8Array): AppendState | undefined {
   try {
-    const { token, closed, outcome, seq, producers = [] } = JSON.parse(
+    const { token, earlier, closed, outcome, seq, producers = [] } = JSON.parse(
       new TextDecoder().decode(value),
     );
     return {
-      token: typeof token === "string" ? token : undefined,
+      tokens: [earlier, token].flat().filter((one) => typeof one === "string"),
       closedAt: Number.isSafeInteger(closed) ? closed : undefined,
       outcome: parseOutcome(outcome),
       writerSequence: typeof seq === "string" ? seq : undefined,
@@ -82,7 +89,8 @@ function decodeState(value: Uint8Array): AppendState | undefined {
   }
 }
 
-function parseOutcome(
+/** Returns the outcome that a value describes, or undefined if it is none. */
+export function parseOutcome(
   value: { readonly status?: unknown; readonly message?: unknown } | undefined,
 ): StreamOutcome | undefined {
   if (value?.status === "done") return { status: "done" };
@@ -90,10 +98,15 @@ function parseOutcome(
   return { status: "error", message: String(value.message) };
 }
 
-function encodeState(state: AppendState): RecordHeader {
-  const { token, closedAt, outcome, writerSequence, producers } = state;
+/**
+ * Returns the header that stores a state. Version 0.2.0 reads only one token, and
+ * ignores the field with the earlier tokens of a batch.
+ */
+export function encodeState(state: AppendState): RecordHeader {
+  const { tokens = [], closedAt, outcome, writerSequence, producers } = state;
   const text = JSON.stringify({
-    token,
+    token: tokens.at(-1),
+    earlier: tokens.length > 1 ? tokens.slice(0, -1) : undefined,
     closed: closedAt,
     outcome,
     seq: writerSequence,
@@ -104,66 +117,48 @@ function encodeState(state: AppendState): RecordHeader {
   return { name: STATE_HEADER, value: new TextEncoder().encode(text) };
 }
 
-/**
- * Encodes an append as records, with `state` in the last one. Closing without a
- * message needs an empty record, which lies beyond the end of the stream.
- */
-export function encodeAppend(
-  { messages }: Append,
-  state: AppendState,
-): Uint8Array {
-  const values = messages.length === 0 ? [new Uint8Array(0)] : messages;
-  return encodeRecords(
-    values.map((value, index) =>
-      index === values.length - 1
-        ? { value, headers: [encodeState(state)] }
-        : { value }
-    ),
-  );
-}
-
-/**
- * The decision on an append: store it with a new state, acknowledge it without
- * storing it because it was applied earlier (the kind "before"), or reject it.
- */
+/** The decision on an append: the state after it, or why it stores nothing. */
 export type AppendDecision =
-  | { readonly kind: "append"; readonly state: AppendState }
-  | { readonly kind: "before"; readonly producerSequence: number | undefined }
-  | Exclude<AppendRejection, { readonly kind: "closed" | "not_found" }>
-  | { readonly kind: "closed" };
+  | { readonly result: "accepted"; readonly state: AppendState }
+  | Pick<StreamAppendResponse, "result" | "producerEpoch" | "producerSequence">;
+
+/** An append as the rules see it. */
+export interface CountedAppend extends AppendConditions {
+  readonly messageCount: number;
+}
 
 /**
  * Checks an append that would start at `nextOffset` against the stream's state.
  */
 export function decideAppend(
   state: AppendState,
-  append: Append,
+  append: CountedAppend,
   nextOffset: number,
 ): AppendDecision {
-  const { producer, writerSequence, messages, closesStream } = append;
+  const { producer, writerSequence, messageCount, closesStream } = append;
   const isClosed = state.closedAt !== undefined;
   const rejection = producer && checkProducer(state, producer, isClosed);
   if (rejection !== undefined) return rejection;
   if (isClosed) {
     // Closing twice is harmless, unless it would replace an outcome.
-    return closesStream && messages.length === 0 && append.outcome === undefined
-      ? { kind: "before", producerSequence: undefined }
-      : { kind: "closed" };
+    return closesStream && messageCount === 0 && append.outcome === undefined
+      ? { result: "duplicate" }
+      : { result: "closed" };
   }
   if ((append.expectNextOffset ?? nextOffset) !== nextOffset) {
-    return { kind: "wrong_offset" };
+    return { result: "wrong_offset" };
   }
   const lastWriterSequence = state.writerSequence ?? "";
   if (writerSequence !== undefined && writerSequence <= lastWriterSequence) {
-    return { kind: "old_writer_sequence" };
+    return { result: "old_writer_sequence" };
   }
   const otherProducers = state.producers.filter(({ id }) =>
     id !== producer?.id
   );
   return {
-    kind: "append",
+    result: "accepted",
     state: {
-      closedAt: closesStream ? nextOffset + messages.length : undefined,
+      closedAt: closesStream ? nextOffset + messageCount : undefined,
       outcome: closesStream ? append.outcome : undefined,
       writerSequence: writerSequence ?? state.writerSequence,
       producers: [
@@ -186,17 +181,17 @@ function checkProducer(
 ): AppendDecision | undefined {
   const previous = producers.find((producer) => producer.id === id);
   if (previous !== undefined && epoch < previous.epoch) {
-    return { kind: "old_epoch", epoch: previous.epoch };
+    return { result: "old_epoch", producerEpoch: previous.epoch };
   }
   const lastSequence = previous?.epoch === epoch ? previous.sequence : -1;
   if (sequence <= lastSequence) {
-    return { kind: "before", producerSequence: lastSequence };
+    return { result: "duplicate", producerSequence: lastSequence };
   }
-  if (isClosed) return { kind: "closed" };
+  if (isClosed) return { result: "closed" };
   if (previous !== undefined && lastSequence === -1 && sequence > 0) {
-    return { kind: "epoch_begins_late" };
+    return { result: "epoch_begins_late" };
   }
   return sequence > lastSequence + 1
-    ? { kind: "gap", expected: lastSequence + 1 }
+    ? { result: "gap", producerSequence: lastSequence + 1 }
     : undefined;
 }

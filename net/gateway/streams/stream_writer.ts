@@ -1,0 +1,187 @@
+/**
+ * Appends to a stream exactly once. The leader decides each attempt
+ * (net/service/streams/stream_appender.ts). If its response is lost, the attempt is
+ * repeated with the same token, which the leader looks for in the log.
+ */
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { encodeRecords } from "../../../core/log/record.ts";
+import { LABELS } from "../../service/streams/stream_labels.ts";
+import type {
+  StreamAppendRequest,
+  StreamAppendResponse,
+} from "../../service/streams/types.ts";
+import { appendByProduce } from "./append_fallback.ts";
+import type { LogCalls } from "./log_calls.ts";
+import type { Append, AppendResult } from "./store.ts";
+import type { StreamCache } from "./stream_cache.ts";
+
+/** Maximum number of attempts of an append. */
+const ATTEMPTS_MAX = 50;
+
+/** The appends of one caller. */
+export class StreamWriter {
+  readonly #calls: LogCalls;
+  readonly #cache: StreamCache;
+
+  constructor(calls: LogCalls, cache: StreamCache) {
+    this.#calls = calls;
+    this.#cache = cache;
+  }
+
+  /** Appends messages if all conditions hold. */
+  async append(name: string, append: Append): Promise<AppendResult> {
+    const { messages, ...conditions } = append;
+    const response = await this.#sendUntilDecided({
+      ...conditions,
+      name,
+      records: encodeRecords(messages.map((value) => ({ value }))),
+      token: crypto.randomUUID().slice(-12),
+      since: this.#calls.localEnd(name),
+      isRetry: false,
+    });
+    const { result, logId: id, nextOffset: end, closedAt } = response;
+    if (
+      result === "appended" && (append.closesStream || closedAt === undefined)
+    ) {
+      // The next read on this node then needs no record to learn the state.
+      const outcome = append.closesStream ? append.outcome : undefined;
+      const state = { closedAt, outcome, producers: [] };
+      this.#cache.closures.set(name, { id, end, state });
+    }
+    if (result === "appended" || result === "duplicate") {
+      await this.#labelClosed(name, response);
+    }
+    return toResult(name, append, response);
+  }
+
+  /** Repeats a request until its result is known and is not "stale". */
+  async #sendUntilDecided(
+    first: StreamAppendRequest,
+  ): Promise<StreamAppendResponse> {
+    let request = first;
+    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+      let response;
+      try {
+        response = await this.#send(request);
+      } catch (error) {
+        if (!isProglogError(error)) throw error;
+        if (error.code !== "outcome_unknown") {
+          // The rejection of this attempt does not undo an earlier one.
+          throw request.isRetry ? unknownError(request, error.message) : error;
+        }
+        // An attempt without a position cannot have been stored.
+        request = { ...request, isRetry: request.since !== undefined };
+        continue;
+      }
+      if (response.result !== "stale") return response;
+      if (request.isRetry) {
+        throw unknownError(
+          request,
+          "the log has since been trimmed or replaced, or has grown too much",
+        );
+      }
+      const since = { logId: response.logId, offset: response.nextOffset };
+      request = { ...request, since };
+    }
+    const reason = `${ATTEMPTS_MAX} attempts had no result`;
+    if (request.isRetry) throw unknownError(request, reason);
+    throw new ProglogError(
+      "overloaded",
+      `Cannot append to "${request.name}" now: ${reason}`,
+      { outcome: "not_done" },
+    );
+  }
+
+  async #send(request: StreamAppendRequest): Promise<StreamAppendResponse> {
+    try {
+      return await this.#calls.append(request);
+    } catch (error) {
+      if (!isProglogError(error) || error.details["kind"] !== "older_agent") {
+        throw error;
+      }
+      return await appendByProduce(this.#calls, this.#cache, request);
+    }
+  }
+
+  /**
+   * Records in a label that a stream is closed, so that it stays closed after its last
+   * record is deleted.
+   */
+  async #labelClosed(
+    name: string,
+    { logId, closedAt, hasClosedLabel }: StreamAppendResponse,
+  ): Promise<void> {
+    if (closedAt === undefined || hasClosedLabel) return;
+    try {
+      await this.#calls.alter({
+        name,
+        expectLogId: logId,
+        settings: { labels: { [LABELS.closed]: `${closedAt}` } },
+      });
+    } catch (error) {
+      // The append has succeeded, even if the log was deleted right after it.
+      if (!isProglogError(error, "not_found")) throw error;
+    }
+  }
+}
+
+function toResult(
+  name: string,
+  { producer }: Append,
+  response: StreamAppendResponse,
+): AppendResult {
+  const { result, closedAt, producerSequence } = response;
+  const stream = {
+    nextOffset: closedAt ?? response.nextOffset,
+    isClosed: closedAt !== undefined,
+  };
+  switch (result) {
+    case "appended":
+      return {
+        kind: result,
+        when: "now",
+        stream,
+        producerSequence: producer?.sequence,
+      };
+    case "duplicate":
+      return { kind: "appended", when: "before", stream, producerSequence };
+    case "closed":
+      return { kind: result, stream };
+    case "wrong_type":
+      return {
+        kind: result,
+        stream: { ...stream, contentType: response.contentType ?? "" },
+      };
+    case "old_epoch":
+      return { kind: result, epoch: response.producerEpoch ?? 0 };
+    case "gap":
+      return { kind: result, expected: producerSequence ?? 0 };
+    case "not_found":
+    case "wrong_generation":
+    case "wrong_offset":
+    case "old_writer_sequence":
+    case "epoch_begins_late":
+      return { kind: result };
+    case "not_a_stream":
+      throw new ProglogError(
+        "invalid_argument",
+        `The log "${name}" is not a stream yet: PUT makes it one, with a Content-Type`,
+      );
+    default:
+      throw unknownError(
+        { name },
+        `the leader responded with the unknown result "${result}"`,
+      );
+  }
+}
+
+function unknownError(
+  { name }: Pick<StreamAppendRequest, "name">,
+  reason: string,
+): ProglogError {
+  return new ProglogError(
+    "outcome_unknown",
+    `Cannot tell whether the append to "${name}" was stored: ${reason}`,
+    { outcome: "unknown" },
+  );
+}

@@ -1,0 +1,189 @@
+/**
+ * Decides a batch of appends to one stream, and encodes the accepted ones as one
+ * proposal. A proposal is atomic, so only its last record needs the state header, which
+ * has several kilobytes if the stream has many producers.
+ */
+import { concatBytes } from "../../../core/bytes.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import { encodeRecords } from "../../../core/log/record.ts";
+import {
+  checkRecords,
+  decodeRecords,
+  skipRecords,
+} from "../../../core/log/record_walk.ts";
+import type { LogInfo } from "../logs/log_info.ts";
+import {
+  type AppendDecision,
+  type AppendState,
+  type CountedAppend,
+  decideAppend,
+  encodeState,
+  parseOutcome,
+} from "./append_state.ts";
+import {
+  findContentType,
+  isSameMediaType,
+  isWritable,
+  LABELS,
+  servedContentType,
+} from "./stream_labels.ts";
+import type { StreamAppendRequest, StreamAppendResponse } from "./types.ts";
+
+/** The response for a stream that does not exist. */
+export const NOT_FOUND: StreamAppendResponse = {
+  result: "not_found",
+  logId: 0,
+  nextOffset: 0,
+};
+
+/**
+ * The record of an append without messages. If the append closes the stream, the record
+ * lies beyond its end.
+ */
+const EMPTY_RECORD = encodeRecords([{ value: new Uint8Array(0) }]);
+
+/** A request that has passed validation. */
+export type ValidAppend = StreamAppendRequest & CountedAppend;
+
+/** Validates a request. Throws `invalid_argument` or `too_large`. */
+export function validateAppend(
+  request: StreamAppendRequest,
+  recordBytesMax: number,
+): ValidAppend {
+  const check = checkRecords(request.records);
+  if (!check.ok) {
+    throw invalidError(
+      `its records are damaged at byte ${check.position} (${check.reason})`,
+    );
+  }
+  if (check.longestBytes > recordBytesMax) {
+    throw recordTooLargeError(check.longestBytes, recordBytesMax);
+  }
+  if (!/^[0-9A-Za-z]{12}$/.test(request.token)) {
+    throw invalidError("its token must have 12 letters or digits");
+  }
+  const outcome = parseOutcome(request.outcome);
+  if (outcome === undefined && request.outcome !== undefined) {
+    throw invalidError('the status of its outcome must be "done" or "error"');
+  }
+  return { ...request, outcome, messageCount: check.count };
+}
+
+function invalidError(reason: string): ProglogError {
+  return new ProglogError("invalid_argument", `Invalid append: ${reason}`);
+}
+
+/** Returns the error for a record that exceeds the limit of the agent. */
+export function recordTooLargeError(
+  bytes: number,
+  bytesMax: number,
+): ProglogError {
+  return new ProglogError(
+    "too_large",
+    `Cannot append a record of ${bytes} bytes: the limit is ${bytesMax}`,
+  );
+}
+
+/** The committed state of a stream, against which a batch is decided. */
+export interface StreamSnapshot {
+  readonly log: LogInfo;
+  /** The append state at `log.nextOffset`. */
+  readonly state: AppendState;
+  /** The offset from which `isStored` knows the tokens of the batch's appends. */
+  readonly tokensFrom: number;
+  readonly isStored: (token: string) => boolean;
+}
+
+/** The records of a batch, and the state after them. */
+export interface EncodedBatch {
+  readonly records: Uint8Array;
+  readonly count: number;
+  /** The size of the last record, which includes the state header. */
+  readonly lastRecordBytes: number;
+  readonly state: AppendState;
+}
+
+/**
+ * The appends to a stream that are decided together, each against the state that the
+ * earlier ones leave. The responses are valid only once the records are committed at
+ * the end of the snapshot or, if there are none, the snapshot is known to be current.
+ */
+export class AppendBatch {
+  readonly #snapshot: StreamSnapshot;
+  readonly #accepted: ValidAppend[] = [];
+  readonly #tokens = new Set<string>();
+  #state: AppendState;
+  #nextOffset: number;
+
+  constructor(snapshot: StreamSnapshot) {
+    this.#snapshot = snapshot;
+    this.#state = snapshot.state;
+    this.#nextOffset = snapshot.log.nextOffset;
+  }
+
+  /** Decides an append, and adds its records to the batch if it is accepted. */
+  add(append: ValidAppend): StreamAppendResponse {
+    const decision = this.#decide(append);
+    if (decision.result !== "accepted") return this.#respond(decision);
+    this.#accepted.push(append);
+    this.#tokens.add(append.token);
+    this.#state = decision.state;
+    this.#nextOffset += Math.max(append.messageCount, 1);
+    return this.#respond({ result: "appended" });
+  }
+
+  #decide(append: ValidAppend): AppendDecision {
+    const { log, tokensFrom, isStored } = this.#snapshot;
+    const { since, token, contentType } = append;
+    if (since?.logId !== log.id) return { result: "stale" };
+    if (isStored(token) || this.#tokens.has(token)) {
+      return { result: "appended" };
+    }
+    // Another attempt may be stored among the records that were not searched.
+    if (since.offset < tokensFrom) return { result: "stale" };
+    const hasOtherType = contentType !== undefined &&
+      !isSameMediaType(contentType, servedContentType(log));
+    if (hasOtherType) return { result: "wrong_type" };
+    if (!isWritable(log, append.generation)) {
+      return { result: "wrong_generation" };
+    }
+    if (findContentType(log) === undefined) return { result: "not_a_stream" };
+    return decideAppend(this.#state, append, this.#nextOffset);
+  }
+
+  #respond(
+    decision: Exclude<AppendDecision, { readonly result: "accepted" }>,
+  ): StreamAppendResponse {
+    const { log } = this.#snapshot;
+    return {
+      ...decision,
+      logId: log.id,
+      nextOffset: this.#nextOffset,
+      closedAt: this.#state.closedAt,
+      hasClosedLabel: Boolean(log.settings?.labels[LABELS.closed]),
+      contentType: decision.result === "wrong_type"
+        ? servedContentType(log)
+        : "",
+    };
+  }
+
+  /** Returns the records of the accepted appends, or undefined if there are none. */
+  encode(): EncodedBatch | undefined {
+    const parts = this.#accepted.map(({ records, messageCount }) =>
+      messageCount === 0 ? EMPTY_RECORD : records
+    );
+    const tail = parts.pop();
+    if (tail === undefined) return undefined;
+    const { messageCount } = this.#accepted.at(-1)!;
+    const lastStart = skipRecords(tail, 0, Math.max(messageCount - 1, 0));
+    const { value } = decodeRecords(tail.subarray(lastStart))[0]!;
+    const state = { ...this.#state, tokens: [...this.#tokens] };
+    const last = encodeRecords([{ value, headers: [encodeState(state)] }]);
+    return {
+      records: concatBytes([...parts, tail.subarray(0, lastStart), last]),
+      count: this.#nextOffset - this.#snapshot.log.nextOffset,
+      lastRecordBytes: last.length,
+      state,
+    };
+  }
+}

@@ -1,0 +1,29 @@
+/** A bounded cache of what is known about recently used streams. */
+
+const ENTRIES_MAX = 1_000;
+
+/** An LRU cache with one entry per stream. */
+export class StateCache<Entry> {
+  /** The entries by stream name, least recently updated first. */
+  readonly #entries = new Map<string, Entry & { readonly id: number }>();
+
+  /**
+   * Returns the entry of a stream if it belongs to the log with this ID. Another log
+   * may have taken the name since the entry was stored.
+   */
+  get(name: string, id: number): Entry | undefined {
+    const entry = this.#entries.get(name);
+    return entry?.id === id ? entry : undefined;
+  }
+
+  /** Stores the entry of a stream, and evicts the oldest one if the cache is full. */
+  set(name: string, entry: Entry & { readonly id: number }): void {
+    this.#entries.delete(name);
+    this.#entries.set(name, entry);
+    if (this.#entries.size <= ENTRIES_MAX) return;
+    for (const oldest of this.#entries.keys()) {
+      this.#entries.delete(oldest);
+      break;
+    }
+  }
+}

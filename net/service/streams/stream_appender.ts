@@ -1,0 +1,311 @@
+/**
+ * Runs the appends to Durable Streams on the leader, with group commit. Each stream has
+ * at most one batch in flight, and the appends that arrive meanwhile form the next one.
+ *
+ * A batch is decided against the local, committed state of the stream, and proposed
+ * with the end of that state as its expected offset. Its commit proves that the state
+ * was current, so it needs no read barrier. A batch that stores nothing has no such
+ * proof, and is decided again after a barrier. No response is sent before either.
+ */
+import { isExpired } from "../../../core/cluster/log_lifetime.ts";
+import type { Scheduler } from "../../../core/env.ts";
+import {
+  isProglogError,
+  ProglogError,
+  withOutcome,
+} from "../../../core/errors.ts";
+import { offset } from "../../../core/ids.ts";
+import { REQUEST_OVERHEAD_BYTES } from "../../../core/limits.ts";
+import { toCallerError } from "../../../core/outcomes.ts";
+import { sleep } from "../../../core/time.ts";
+import type { Trace } from "../../../core/trace.ts";
+import { leaderBarrier } from "../barriers.ts";
+import type { Group } from "../group.ts";
+import { describeLog, type LogInfo } from "../logs/log_info.ts";
+import { cancelledError } from "../records/produce.ts";
+import { batchRecords } from "../records/record_batch.ts";
+import { readWithReservation } from "../records/fetch.ts";
+import type { ServedLog } from "../replica.ts";
+import type { Call } from "../types.ts";
+import {
+  AppendBatch,
+  type EncodedBatch,
+  NOT_FOUND,
+  recordTooLargeError,
+  type ValidAppend,
+  validateAppend,
+} from "./append_batch.ts";
+import { StateCache } from "./state_cache.ts";
+import type { RecordReader } from "./state_search.ts";
+import { findContentType } from "./stream_labels.ts";
+import { StreamTail } from "./stream_tail.ts";
+import type { StreamAppendRequest, StreamAppendResponse } from "./types.ts";
+
+/** Maximum number of appends that wait for one stream. */
+export const STREAM_QUEUE_APPENDS_MAX = 4_096;
+/** Maximum size of the appends in progress on all streams. One append always fits. */
+export const STREAM_QUEUES_BYTES_MAX = 64 * 1024 * 1024;
+/** The limits of a batch. A larger append forms a batch of its own. */
+const BATCH_APPENDS_MAX = 512;
+const BATCH_BYTES_MAX = 1024 * 1024;
+/** Maximum number of attempts of a batch that loses races with other producers. */
+const ATTEMPTS_MAX = 50;
+/** Maximum wait for the records of another producer, which may never be committed. */
+const CONFLICT_WAIT_MAX_MS = 100;
+/** The bytes that a search reads before it lets other work run. */
+const SEARCH_TURN_BYTES = 256 * 1024;
+
+/** An append that has no response yet. */
+interface Waiter {
+  readonly append: ValidAppend;
+  readonly call: Pick<Call, "isClosed">;
+  readonly trace: Trace | undefined;
+  /** The memory that it holds, including overhead. */
+  readonly bytes: number;
+  readonly resolve: (response: StreamAppendResponse) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/** The decisions on a batch, which are not confirmed yet. */
+interface Plan {
+  readonly responses: readonly StreamAppendResponse[];
+  /** Undefined if no append was accepted. */
+  readonly write?:
+    | (EncodedBatch & { readonly log: LogInfo; readonly tail: StreamTail })
+    | undefined;
+}
+
+/** The queues of appends to the streams of one group. */
+export class StreamAppender {
+  readonly #group: Group;
+  /** The waiting appends of each stream that has a batch in progress. */
+  readonly #queues = new Map<string, Waiter[]>();
+  readonly #tails = new StateCache<StreamTail>();
+  /** Never aborts: one cancelled request must not cancel the rest of its batch. */
+  readonly #signal = new AbortController().signal;
+  #bytes = 0;
+
+  constructor(group: Group) {
+    this.#group = group;
+  }
+
+  /**
+   * Runs an authorized request. Throws `overloaded` if a queue is full, `not_leader`
+   * on a follower, and `outcome_unknown` if the records may still be committed.
+   */
+  async append(
+    request: StreamAppendRequest,
+    { call, trace }: Pick<Waiter, "call" | "trace">,
+  ): Promise<StreamAppendResponse> {
+    const append = validateAppend(request, this.#group.recordBytesMax);
+    const { name } = append;
+    const bytes = append.records.length + REQUEST_OVERHEAD_BYTES;
+    const queue = this.#queues.get(name) ?? [];
+    this.#checkCapacity(name, queue, bytes);
+    this.#bytes += bytes;
+    try {
+      return await new Promise((resolve, reject) => {
+        queue.push({ append, call, trace, bytes, resolve, reject });
+        if (!this.#queues.has(name)) this.#drain(name, queue);
+      });
+    } finally {
+      this.#bytes -= bytes;
+    }
+  }
+
+  #checkCapacity(name: string, queue: readonly Waiter[], bytes: number): void {
+    if (queue.length >= STREAM_QUEUE_APPENDS_MAX) {
+      throw overloadedError(
+        name,
+        `${queue.length} appends are already queued for it`,
+      );
+    }
+    if (this.#bytes > 0 && this.#bytes + bytes > STREAM_QUEUES_BYTES_MAX) {
+      throw overloadedError(
+        name,
+        `${this.#bytes} bytes are already queued for streams`,
+      );
+    }
+  }
+
+  /** Runs batches until the queue is empty. It never rejects. */
+  async #drain(name: string, queue: Waiter[]): Promise<void> {
+    this.#queues.set(name, queue);
+    // Requests that arrived together join the first batch.
+    await Promise.resolve();
+    while (queue.length > 0) await this.#settle(name, takeBatch(queue));
+    this.#queues.delete(name);
+  }
+
+  /** Runs a batch and completes its requests. It never rejects. */
+  async #settle(name: string, batch: readonly Waiter[]): Promise<void> {
+    try {
+      await this.#run(name, batch);
+    } catch (error) {
+      if (batch.length > 1 && isProglogError(error, "too_large")) {
+        // The state header made the last record too large. The others are not at fault.
+        for (const waiter of batch) await this.#settle(name, [waiter]);
+      } else for (const { reject } of batch) reject(error);
+    }
+  }
+
+  async #run(name: string, batch: readonly Waiter[]): Promise<void> {
+    let isCurrent = false;
+    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+      const waiters = withoutCancelled(batch);
+      if (waiters.length === 0) return;
+      const { responses, write } = await this.#plan(name, waiters);
+      if (write !== undefined) {
+        if (!await this.#commit(write, waiters)) continue;
+      } else if (!isCurrent && !responses.every(isHint)) {
+        await leaderBarrier(this.#group, { signal: this.#signal });
+        isCurrent = true;
+        continue;
+      }
+      return waiters.forEach(({ resolve }, at) => resolve(responses[at]!));
+    }
+    throw overloadedError(name, "other producers keep appending to its log");
+  }
+
+  /** Decides a batch against the state that this node has applied. */
+  async #plan(name: string, waiters: readonly Waiter[]): Promise<Plan> {
+    const log = this.#describe(name);
+    if (log === undefined) return { responses: waiters.map(() => NOT_FOUND) };
+    const read = localReader(
+      this.#group.log(name)!,
+      { scheduler: this.#group.consumers.scheduler, signal: this.#signal },
+    );
+    const tail = await StreamTail.load(
+      log,
+      read,
+      this.#tails.get(name, log.id),
+    );
+    if (findContentType(log) !== undefined) this.#tails.set(name, tail);
+    const appends = waiters.map(({ append }) => append);
+    const batch = new AppendBatch(await tail.snapshot(log, read, appends));
+    const responses = appends.map((append) => batch.add(append));
+    const encoded = batch.encode();
+    return { responses, write: encoded && { ...encoded, log, tail } };
+  }
+
+  #describe(name: string): LogInfo | undefined {
+    const { replica: { logs }, consumers: { clock } } = this.#group;
+    const id = logs.findId(name);
+    const log = id === undefined ? undefined : logs.get(id);
+    if (log === undefined || isExpired(log, clock.wallMs())) return undefined;
+    return describeLog(log);
+  }
+
+  /** Commits a batch. Returns false if its log has changed, so that nothing was stored. */
+  async #commit(
+    write: NonNullable<Plan["write"]>,
+    waiters: readonly Waiter[],
+  ): Promise<boolean> {
+    const { log: { name, id, nextOffset }, records, count, tail } = write;
+    const { replica, recordBytesMax } = this.#group;
+    if (write.lastRecordBytes > recordBytesMax) {
+      throw recordTooLargeError(write.lastRecordBytes, recordBytesMax);
+    }
+    if (replica.logs.findId(name) !== id) return false;
+    const log = this.#group.log(name)!;
+    const trace = waiters.find(({ trace }) => trace !== undefined)?.trace;
+    try {
+      await log.propose({
+        records,
+        count,
+        expectedOffset: nextOffset,
+        ...(trace && { trace }),
+      });
+    } catch (error) {
+      if (!isProglogError(error)) throw error;
+      if (error.code === "conflict") await this.#waitForRecord(log, nextOffset);
+      else if (error.code !== "not_found") throw toCallerError(error, "no");
+      return false;
+    }
+    tail.advance(count, write.state);
+    tail.prune(oldestPosition(this.#queues.get(name) ?? []));
+    return true;
+  }
+
+  async #waitForRecord(log: ServedLog, at: number): Promise<void> {
+    const timeout = new AbortController();
+    const { scheduler } = this.#group.consumers;
+    const cancel = scheduler.after(CONFLICT_WAIT_MAX_MS, () => timeout.abort());
+    await log.whenReadable(offset(at), timeout.signal)
+      .catch(throwNotDone).finally(cancel);
+  }
+}
+
+/** Removes the next batch from the front of a queue. */
+function takeBatch(queue: Waiter[]): Waiter[] {
+  let count = 0;
+  let total = 0;
+  for (const { bytes } of queue) {
+    total += bytes;
+    if (count === BATCH_APPENDS_MAX || (count > 0 && total > BATCH_BYTES_MAX)) {
+      break;
+    }
+    count += 1;
+  }
+  return queue.splice(0, count);
+}
+
+/** Rejects the requests whose callers have left, and returns the others. */
+function withoutCancelled(batch: readonly Waiter[]): readonly Waiter[] {
+  return batch.filter(({ call, reject }) => {
+    if (call.isClosed) reject(cancelledError());
+    return !call.isClosed;
+  });
+}
+
+/** Reports whether a response only suggests a position, which need not be current. */
+function isHint({ result }: StreamAppendResponse): boolean {
+  return result === "stale";
+}
+
+/** Returns the lowest offset from which a waiting append's token will be sought. */
+function oldestPosition(queue: readonly Waiter[]): number {
+  return queue.reduce(
+    (oldest, { append }) => Math.min(oldest, append.since?.offset ?? Infinity),
+    Infinity,
+  );
+}
+
+/** Returns a reader of the local replica that does not hold up the event loop. */
+function localReader(
+  log: ServedLog,
+  { scheduler, signal }: {
+    readonly scheduler: Scheduler;
+    readonly signal: AbortSignal;
+  },
+): RecordReader {
+  let turnBytes = 0;
+  return async ({ from, end, bytesMax }) => {
+    if (turnBytes >= SEARCH_TURN_BYTES) {
+      await sleep(scheduler, 0);
+      turnBytes = 0;
+    }
+    const range = { offset: offset(from), endOffset: offset(end) };
+    const batch = await readWithReservation(
+      { log, bytesMax, call: { signal } },
+      (bytesMax) => log.read({ ...range, bytesMax, headroomBytes: 0 }),
+    ).catch(throwNotDone);
+    const records = batch === undefined
+      ? new Uint8Array(0)
+      : batchRecords(batch);
+    turnBytes += records.length;
+    return records;
+  };
+}
+
+function throwNotDone(error: unknown): never {
+  throw isProglogError(error) ? withOutcome(error, "not_done") : error;
+}
+
+function overloadedError(name: string, reason: string): ProglogError {
+  return new ProglogError(
+    "overloaded",
+    `Cannot append to "${name}" now: ${reason}`,
+    { outcome: "not_done" },
+  );
+}

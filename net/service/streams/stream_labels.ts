@@ -1,0 +1,93 @@
+/** Reads the settings of a stream from the labels of its log. */
+import { LIFETIME_LABELS } from "../../../core/cluster/log_lifetime.ts";
+import { isFieldValue, trimBlanks } from "../../../core/field_text.ts";
+import type { LogInfo } from "../logs/log_info.ts";
+import type { StreamOwner } from "./types.ts";
+
+/** The labels of a log that hold the settings and state of its stream. */
+export const LABELS = {
+  ...LIFETIME_LABELS,
+  type: "stream.type",
+  /** The expiry time exactly as the client sent it. */
+  expiresAt: "stream.expires-at",
+  /**
+   * The offset after the last message of a closed stream. It outlives the
+   * closing record.
+   */
+  closed: "stream.closed",
+  /** The offset at which an existing log became a stream. */
+  from: "stream.from",
+  /** The fields of `StreamOwner`. */
+  generation: "stream.generation",
+  writerTimeoutMs: "stream.writer-timeout-ms",
+} as const;
+const DEFAULT_CONTENT_TYPE = "application/octet-stream";
+
+/** Returns the writer of a resumable answer, or undefined for any other log. */
+export function findOwner(log: LogInfo): StreamOwner | undefined {
+  const generation = log.settings?.labels[LABELS.generation] ?? "";
+  if (!isGeneration(generation)) return undefined;
+  return {
+    generation,
+    timeoutMs: parseNumericLabel(log, LABELS.writerTimeoutMs) ?? 0,
+  };
+}
+
+/** Returns the owner's token, or a token derived from the ID if there is no owner. */
+export function findGeneration(log: LogInfo): string {
+  return findOwner(log)?.generation ?? `log${log.id}`;
+}
+
+/** Reports whether an append names the generation that the stream requires. */
+export function isWritable(
+  log: LogInfo,
+  generation: string | undefined,
+): boolean {
+  return generation === undefined
+    ? findOwner(log) === undefined
+    : generation === findGeneration(log);
+}
+
+/**
+ * Returns the content type of a stream, or undefined if the log is not a
+ * stream.
+ */
+export function findContentType({ settings }: LogInfo): string | undefined {
+  return settings?.labels[LABELS.type];
+}
+
+/**
+ * Returns the content type with which a log is served. Any caller that may create a log
+ * can write its labels, so one that is not a valid header value is ignored.
+ */
+export function servedContentType(log: LogInfo): string {
+  const type = findContentType(log) ?? "";
+  return type !== "" && isFieldValue(type) ? type : DEFAULT_CONTENT_TYPE;
+}
+
+/** Returns the value of a label, or undefined if it is not a whole number. */
+export function parseNumericLabel(
+  log: LogInfo,
+  label: string,
+): number | undefined {
+  const text = log.settings?.labels[label] ?? "";
+  return /^\d{1,15}$/.test(text) ? Number(text) : undefined;
+}
+
+/**
+ * Reports whether two content types have the same media type, ignoring
+ * parameters.
+ */
+export function isSameMediaType(a: string, b: string): boolean {
+  return mediaType(a) === mediaType(b);
+}
+
+/** Returns a content type in lower case, without parameters. */
+export function mediaType(contentType: string): string {
+  return trimBlanks(contentType.split(";")[0]!).toLowerCase();
+}
+
+/** Reports whether `text` is a valid generation token of a resumable answer. */
+export function isGeneration(text: string): boolean {
+  return /^[0-9a-z]{1,64}$/.test(text);
+}

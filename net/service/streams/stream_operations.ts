@@ -1,0 +1,71 @@
+/** The operations that serve the appends of Durable Streams. */
+import { Logs } from "../../rpc/gen/proglog/v1/logs_pb.ts";
+import type { Dispatcher, UnaryOperation } from "../dispatcher.ts";
+import type { Group } from "../group.ts";
+import { parseLogName } from "../guard.ts";
+import { StreamAppender } from "./stream_appender.ts";
+import type {
+  LogPosition,
+  StreamAppendRequest,
+  StreamAppendResponse,
+} from "./types.ts";
+
+/** The operations on streams. */
+export interface StreamOperations {
+  /**
+   * Makes one attempt to append, on the leader. After `outcome_unknown`, the caller may
+   * repeat the request as a retry. If the leader runs a version without this operation,
+   * it throws `not_found` with the kind "older_agent".
+   */
+  readonly append: UnaryOperation<StreamAppendRequest, StreamAppendResponse>;
+  /**
+   * Returns the end of a log on this node, which may lag, or undefined if the node does
+   * not know the log. It checks no permission, so the result is not for clients.
+   */
+  readonly localEnd: (name: string) => LogPosition | undefined;
+}
+
+/** Returns the operations on streams. */
+export function streamOperations(dispatcher: Dispatcher): StreamOperations {
+  const { node } = dispatcher;
+  const method = Logs.method.appendToStream;
+  const appenders = new Map<Group, StreamAppender>();
+  const getAppender = (group: Group): StreamAppender => {
+    if (!appenders.has(group)) appenders.set(group, new StreamAppender(group));
+    return appenders.get(group)!;
+  };
+  return {
+    append: dispatcher.unary<StreamAppendRequest, StreamAppendResponse>(
+      {
+        method,
+        servesRecords: true,
+        requestBytes: ({ records }) => records.length,
+      },
+      (call, request) => {
+        const log = parseLogName(request.name);
+        node.guard.authorize(call.peer, log, "produce");
+        const group = node.getGroup(log);
+        return group.forwarder.unary(method, call, {
+          log,
+          request,
+          isRepeatable: "no",
+          execute: async (trace) => {
+            const named = { ...request, name: log };
+            const response = await getAppender(group).append(named, {
+              call,
+              trace,
+            });
+            trace?.annotate({ fields: { "proglog.log": log } });
+            return response;
+          },
+        });
+      },
+    ),
+    localEnd: (name) => {
+      const { logs } = node.getGroup(name).replica;
+      const logId = logs.findId(name);
+      if (logId === undefined) return undefined;
+      return { logId, offset: logs.nextOffset(logId) ?? 0 };
+    },
+  };
+}

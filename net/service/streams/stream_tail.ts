@@ -1,0 +1,100 @@
+/**
+ * What the leader remembers about the end of a stream: its append state, and the tokens
+ * of its latest appends. Both derive from committed records only, so they stay valid
+ * across leader changes.
+ */
+import type { LogInfo } from "../logs/log_info.ts";
+import type { StreamSnapshot, ValidAppend } from "./append_batch.ts";
+import type { AppendState } from "./append_state.ts";
+import { findTokens, readState, type RecordReader } from "./state_search.ts";
+
+/** Number of tokens that are kept for requests that have not arrived yet. */
+const TOKENS_KEPT = 256;
+/**
+ * Maximum number of records that are searched for the token of a first attempt. Beyond
+ * it, another attempt with a newer position is cheaper.
+ */
+const FIRST_SEARCH_RECORDS_MAX = 1_000;
+/** The same for a retry, whose outcome otherwise stays unknown. */
+const RETRY_SEARCH_RECORDS_MAX = 1_000_000;
+
+/** The end of one stream. */
+export class StreamTail {
+  /** The ID of the log. */
+  readonly id: number;
+  #end: number;
+  #state: AppendState;
+  /** The end offset of the batch of each token, oldest first. */
+  readonly #tokens = new Map<string, number>();
+  /** The offset from which `#tokens` is complete. */
+  #tokensFrom: number;
+
+  private constructor(log: LogInfo, state: AppendState) {
+    this.id = log.id;
+    this.#end = log.nextOffset;
+    this.#state = state;
+    this.#tokensFrom = log.nextOffset;
+  }
+
+  /** Returns the tail of a log. That is `known`, unless others have appended since. */
+  static async load(
+    log: LogInfo,
+    read: RecordReader,
+    known: StreamTail | undefined,
+  ): Promise<StreamTail> {
+    if (known === undefined) {
+      return new StreamTail(log, await readState(log, read, undefined));
+    }
+    if (known.#end === log.nextOffset) return known;
+    const earlier = { end: known.#end, state: known.#state };
+    return new StreamTail(log, await readState(log, read, earlier));
+  }
+
+  /**
+   * Returns the snapshot that decides `appends`. It reads records only if one of them
+   * began before the oldest token in memory.
+   */
+  async snapshot(
+    log: LogInfo,
+    read: RecordReader,
+    appends: readonly ValidAppend[],
+  ): Promise<StreamSnapshot> {
+    const end = this.#tokensFrom;
+    let from = end;
+    for (const { since, isRetry } of appends) {
+      if (since?.logId !== log.id || since.offset < log.lowestOffset) continue;
+      const recordsMax = isRetry
+        ? RETRY_SEARCH_RECORDS_MAX
+        : FIRST_SEARCH_RECORDS_MAX;
+      if (end - since.offset <= recordsMax) from = Math.min(from, since.offset);
+    }
+    const found = from === end ? undefined : await findTokens(
+      read,
+      { from, end },
+      new Set(appends.map(({ token }) => token)),
+    );
+    return {
+      log,
+      state: this.#state,
+      tokensFrom: found === undefined ? end : from,
+      isStored: (token) =>
+        this.#tokens.has(token) || found?.has(token) === true,
+    };
+  }
+
+  /** Adds a committed batch of `count` records, whose last one has `state`. */
+  advance(count: number, state: AppendState): void {
+    this.#end += count;
+    this.#state = state;
+    for (const token of state.tokens ?? []) this.#tokens.set(token, this.#end);
+  }
+
+  /** Forgets old tokens, except those that are stored at or after `neededFrom`. */
+  prune(neededFrom: number): void {
+    for (const [token, end] of this.#tokens) {
+      if (this.#tokens.size <= TOKENS_KEPT || end > neededFrom) return;
+      this.#tokens.delete(token);
+      this.#tokensFrom = end;
+    }
+  }
+}

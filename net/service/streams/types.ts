@@ -1,0 +1,111 @@
+/** The types of appends to Durable Streams, which the service shares with the gateway. */
+
+/**
+ * The single writer of a resumable answer, which is a stream that only its
+ * creator may append to and that ends with a stored outcome.
+ */
+export interface StreamOwner {
+  /** The random token that the writer chose when it created the stream. */
+  readonly generation: string;
+  /**
+   * How long the writer may be silent before it is considered dead. 0 disables
+   * the timeout.
+   */
+  readonly timeoutMs: number;
+}
+
+/** How a resumable answer ended. */
+export type StreamOutcome =
+  | { readonly status: "done" }
+  | { readonly status: "error"; readonly message: string };
+
+/** The ID, epoch and sequence number of an idempotent producer's append. */
+export interface ProducerSequence {
+  readonly id: string;
+  readonly epoch: number;
+  readonly sequence: number;
+}
+
+/** The conditions of an append, and its effects other than its messages. */
+export interface AppendConditions {
+  /** Whether the append closes the stream. */
+  readonly closesStream: boolean;
+  /** The content type that the stream must have, apart from its parameters. */
+  readonly contentType?: string | undefined;
+  /**
+   * The Stream-Seq header. It must be lexicographically greater than the
+   * previous one.
+   */
+  readonly writerSequence?: string | undefined;
+  /** The producer's sequence number. A repeated one is appended only once. */
+  readonly producer?: ProducerSequence | undefined;
+  /** The generation that the stream must have. Required if it has an owner. */
+  readonly generation?: string | undefined;
+  /** The offset at which the stream must end before this append. */
+  readonly expectNextOffset?: number | undefined;
+  /** Stored with the end of the stream if `closesStream` is set. */
+  readonly outcome?: StreamOutcome | undefined;
+}
+
+/** An offset in the log with an ID. */
+export interface LogPosition {
+  readonly logId: number;
+  readonly offset: number;
+}
+
+/** One attempt to append to a stream. */
+export interface StreamAppendRequest extends Omit<AppendConditions, "outcome"> {
+  readonly name: string;
+  /** The messages as encoded records (core/log/record.ts). It may be empty. */
+  readonly records: Uint8Array;
+  /**
+   * A random ID that is stored with the records. All attempts of an append have the
+   * same token and `since`, and at most one of them is stored.
+   */
+  readonly token: string;
+  /** An end that the log had before the first attempt. The token is sought from there. */
+  readonly since?: LogPosition | undefined;
+  /** Whether an earlier attempt may have been stored. */
+  readonly isRetry: boolean;
+  readonly outcome?:
+    | { readonly status: string; readonly message?: string }
+    | undefined;
+}
+
+/**
+ * The result of an attempt. Only "appended" means that the messages are stored, by this
+ * attempt or an earlier one. "stale" means that `since` is missing, too old or of
+ * another log; the response then has a newer position.
+ */
+export type StreamAppendResult =
+  | "appended"
+  | "duplicate"
+  | "stale"
+  | "not_found"
+  | "not_a_stream"
+  | "wrong_type"
+  | "wrong_generation"
+  | "wrong_offset"
+  | "closed"
+  | "old_writer_sequence"
+  | "old_epoch"
+  | "epoch_begins_late"
+  | "gap";
+
+/** The result of an attempt, and the state of the stream after it. */
+export interface StreamAppendResponse {
+  readonly result: StreamAppendResult;
+  readonly logId: number;
+  /** The end of the log, which may lie beyond `closedAt`. */
+  readonly nextOffset: number;
+  /** The offset after the last message, if the stream is closed. */
+  readonly closedAt?: number | undefined;
+  /** Whether a label of the log already records that the stream is closed. */
+  readonly hasClosedLabel?: boolean;
+  /** With "wrong_type": the content type of the stream. */
+  readonly contentType?: string;
+  /** With "old_epoch": the producer's current epoch. */
+  readonly producerEpoch?: number;
+  /** With "duplicate": the producer's last sequence number. With "gap": the expected one. */
+  readonly producerSequence?: number | undefined;
+}

@@ -1,0 +1,64 @@
+/** Mutants of the appends to HTTP streams. */
+import type { Mutant, TestKiller } from "./mutant.ts";
+
+const APPENDS: TestKiller = {
+  kind: "test",
+  file: "tests/net/service/streams/stream_appender_test.ts",
+};
+
+export const STREAM_MUTANTS: readonly Mutant[] = [
+  {
+    name: "reject_stream_append_without_barrier",
+    edits: [{
+      file: "net/service/streams/stream_appender.ts",
+      find: "let isCurrent = false;",
+      replace: "let isCurrent = true;",
+    }],
+    killers: [APPENDS],
+  },
+  {
+    name: "propose_stream_batch_at_any_offset",
+    edits: [{
+      file: "net/service/streams/stream_appender.ts",
+      find: "        expectedOffset: nextOffset,\n",
+      replace: "",
+    }],
+    killers: [APPENDS],
+  },
+  {
+    name: "ignore_stored_append_token",
+    edits: [{
+      file: "net/service/streams/append_batch.ts",
+      find: "isStored(token) || this.#tokens.has(token)",
+      replace: "this.#tokens.has(token)",
+    }],
+    killers: [APPENDS],
+  },
+  {
+    name: "append_despite_unsearched_records",
+    edits: [{
+      file: "net/service/streams/append_batch.ts",
+      find: "since.offset < tokensFrom",
+      replace: "false",
+    }],
+    killers: [APPENDS],
+  },
+  {
+    name: "append_retry_to_replaced_log",
+    edits: [{
+      file: "net/service/streams/append_batch.ts",
+      find: "since?.logId !== log.id",
+      replace: "since === undefined",
+    }],
+    killers: [APPENDS],
+  },
+  {
+    name: "trust_pruned_append_tokens",
+    edits: [{
+      file: "net/service/streams/stream_tail.ts",
+      find: "      this.#tokensFrom = end;\n",
+      replace: "",
+    }],
+    killers: [APPENDS],
+  },
+];

@@ -368,8 +368,13 @@ class HttpStream implements ConnectionStream, HttpResponse {
   }
 
   releaseRequestOverhead(): void {
+    // The client chooses the size of the headers, so they remain charged.
+    const headerBytes = this.#head.headers.reduce(
+      (sum, [name, value]) => sum + name.length + value.length,
+      0,
+    );
     this.#lifecycle.setHeldBytes(
-      this.#body.heldBytes + (this.#decoded?.heldBytes ?? 0),
+      headerBytes + this.#body.heldBytes + (this.#decoded?.heldBytes ?? 0),
     );
   }
 

@@ -1,5 +1,7 @@
 /** Tests requests whose reads are cold, and state changes during their waits. */
 import assert from "node:assert/strict";
+import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
+import { LOGS } from "../../../core/cluster/logs.ts";
 import { deferred } from "../../../core/deferred.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
@@ -402,5 +404,55 @@ testCold(
     resume();
     await assert.rejects(f.time.settled(earlier), { code: "unavailable" });
     assert.deepEqual(ended, []);
+  },
+);
+
+testCold(
+  "retention deletes nothing if its limit is removed during a cold read",
+  async (f, _, disk) => {
+    const log = f.replica.findLog(LOG);
+    const setAgeLimit = (retentionMs) => {
+      const change = { retentionMs };
+      const bytes = encodeLogCommand({ kind: "alter", id: log.id, change });
+      return f.time.settled(f.replica.execute({ section: LOGS, bytes }));
+    };
+    // A recent record makes the search by time read the segment, and a large one
+    // empties the cache of the newest bytes.
+    await f.time.run(3_000);
+    const records = encodeRecords([{ value: new Uint8Array(200_000) }]);
+    await f.time.settled(log.propose({ records, count: 1 }));
+    await setAgeLimit(3_000);
+    const device = deferred<void>();
+    let isWaiting = false;
+    disk.pageCache.options.waitForDevice = () => {
+      isWaiting = true;
+      return device.promise;
+    };
+    disk.pageCache.evict();
+    await f.time.until(() => isWaiting);
+    await setAgeLimit(Infinity);
+    device.resolve();
+    await f.time.run(10_000);
+    assert.equal(log.lowestOffset, 0);
+    await setAgeLimit(3_000);
+    await f.time.until(() => log.lowestOffset === log.nextOffset);
+  },
+  createColdDisk,
+);
+
+testCold(
+  "a backup skips a log that is deleted during a cold read",
+  async (f, { backups, logs }) => {
+    const resume = f.stall();
+    const logId = f.replica.findLog(LOG).id;
+    const ranges = [{ logId, fromOffset: 0, endOffset: RECORD_COUNT }];
+    const sent: unknown[] = [];
+    const sink = { send: (part) => sent.push(part), hasCapacity: () => true };
+    const reading = f.start(backups.readRecords, { ranges }, { sink });
+    await f.time.run(100);
+    await f.run(logs.delete, { name: LOG });
+    resume();
+    await f.time.settled(reading);
+    assert.deepEqual(sent, []);
   },
 );

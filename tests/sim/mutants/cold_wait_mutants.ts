@@ -14,6 +14,15 @@ function mutant(
 }
 
 export const COLD_WAIT_MUTANTS: readonly Mutant[] = [
+  {
+    name: "trim_by_a_limit_that_changed_during_a_cold_read",
+    edits: [{
+      file: "core/replica/retention.ts",
+      find: "      if (!isCurrent(id)) return;\n",
+      replace: "",
+    }],
+    killers: [{ kind: "test", file: "tests/net/service/cold_reads_test.ts" }],
+  },
   mutant("skip_checks_after_a_cold_read", "cold_reads.ts", {
     find: "    context.recheck?.();\n",
     replace: "",

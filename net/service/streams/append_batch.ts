@@ -69,6 +69,20 @@ export function validateAppend(
   return { ...request, outcome, messageCount: check.count };
 }
 
+/** Returns the approximate size of a request's records and texts. */
+export function appendBytes(request: StreamAppendRequest): number {
+  const { records, contentType, writerSequence, generation } = request;
+  const { producer, outcome } = request;
+  return [
+    contentType,
+    writerSequence,
+    generation,
+    producer?.id,
+    outcome?.message,
+  ]
+    .reduce((sum, text) => sum + (text?.length ?? 0), records.length);
+}
+
 function invalidError(reason: string): ProglogError {
   return new ProglogError("invalid_argument", `Invalid append: ${reason}`);
 }

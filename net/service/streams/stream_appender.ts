@@ -29,6 +29,7 @@ import type { ServedLog } from "../replica.ts";
 import type { Call } from "../types.ts";
 import {
   AppendBatch,
+  appendBytes,
   type EncodedBatch,
   NOT_FOUND,
   recordTooLargeError,
@@ -99,7 +100,7 @@ export class StreamAppender {
   ): Promise<StreamAppendResponse> {
     const append = validateAppend(request, this.#group.recordBytesMax);
     const { name } = append;
-    const bytes = append.records.length + REQUEST_OVERHEAD_BYTES;
+    const bytes = appendBytes(append) + REQUEST_OVERHEAD_BYTES;
     const queue = this.#queues.get(name) ?? [];
     this.#checkCapacity(name, queue, bytes);
     this.#bytes += bytes;

@@ -3,6 +3,7 @@ import { Logs } from "../../rpc/gen/proglog/v1/logs_pb.ts";
 import type { Dispatcher, UnaryOperation } from "../dispatcher.ts";
 import type { Group } from "../group.ts";
 import { parseLogName } from "../guard.ts";
+import { appendBytes } from "./append_batch.ts";
 import { StreamAppender } from "./stream_appender.ts";
 import type {
   LogPosition,
@@ -39,7 +40,7 @@ export function streamOperations(dispatcher: Dispatcher): StreamOperations {
       {
         method,
         servesRecords: true,
-        requestBytes: ({ records }) => records.length,
+        requestBytes: appendBytes,
       },
       (call, request) => {
         const log = parseLogName(request.name);

@@ -3,7 +3,10 @@ import assert from "node:assert/strict";
 import { ProglogError } from "../../../../core/errors.ts";
 import { offset } from "../../../../core/ids.ts";
 import { encodeRecords } from "../../../../core/log/record.ts";
-import { STREAM_QUEUE_APPENDS_MAX } from "../../../../net/service/streams/stream_appender.ts";
+import {
+  STREAM_QUEUE_APPENDS_MAX,
+  STREAM_QUEUES_BYTES_MAX,
+} from "../../../../net/service/streams/stream_appender.ts";
 import {
   encodeValues,
   executeOnLogs,
@@ -263,6 +266,24 @@ Deno.test("a full queue rejects further appends, and stores those that it holds"
   });
   await time.settled(Promise.all(appends));
   assert.equal(cluster.log(leader.id).nextOffset, STREAM_QUEUE_APPENDS_MAX);
+});
+
+Deno.test("the memory limit of the queues includes the conditions of an append", async () => {
+  const { cluster, time, leader } = await StreamCluster.start();
+  const store = cluster.store(leader.id);
+  const append = {
+    ...texts("x"),
+    generation: "g".repeat(STREAM_QUEUES_BYTES_MAX / 2),
+  };
+  const results = range(2).map(() => summarize(store.append("s", append)));
+  assert.deepEqual(await time.settled(Promise.all(results)), [
+    "wrong_generation",
+    "overloaded",
+  ]);
+  assert.equal(
+    await time.settled(summarize(store.append("s", append))),
+    "wrong_generation",
+  );
 });
 
 Deno.test("acknowledged appends are stored once and in order despite leader changes and lost messages", async () => {

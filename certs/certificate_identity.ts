@@ -119,8 +119,8 @@ function unwrapSingle(
 }
 
 /**
- * Returns the common names in a Name, which is a SEQUENCE OF SET OF SEQUENCE {
- * type, value }.
+ * Returns the common names in an X.509 Name; undefined if it is malformed. A
+ * Name is a SEQUENCE of SETs of (type, value) pairs.
  */
 function readCommonNames(subject: DerValue): string[] | undefined {
   const attributes = readChildren(readChildren([subject]));
@@ -215,8 +215,8 @@ export interface DerValue {
 }
 
 /**
- * Maximum size of a length field. Three bytes allow 16 MiB, far more than any
- * certificate.
+ * Maximum number of bytes that encode a length in the long form. Three bytes
+ * allow 16 MiB, far more than any certificate needs.
  */
 const LENGTH_BYTES_MAX = 3;
 /** The bit that marks a length as having the long form. */
@@ -234,12 +234,14 @@ export function readDer(bytes: Uint8Array): DerValue[] | undefined {
   let position = 0;
   while (position < bytes.length) {
     const header = readHeader(bytes, position);
-    if (header === undefined || header.end > bytes.length) return undefined;
+    if (header === undefined || header.contentEnd > bytes.length) {
+      return undefined;
+    }
     values.push({
       tag: header.tag,
-      content: bytes.subarray(header.start, header.end),
+      content: bytes.subarray(header.contentStart, header.contentEnd),
     });
-    position = header.end;
+    position = header.contentEnd;
   }
   return values;
 }
@@ -248,9 +250,9 @@ export function readDer(bytes: Uint8Array): DerValue[] | undefined {
 interface DerHeader {
   readonly tag: number;
   /** The position at which the content starts. */
-  readonly start: number;
+  readonly contentStart: number;
   /** The position after the last byte of the content. */
-  readonly end: number;
+  readonly contentEnd: number;
 }
 
 /**
@@ -266,7 +268,11 @@ function readHeader(
   if (tag === undefined || firstLengthByte === undefined) return undefined;
   if ((tag & MULTI_OCTET_TAG) === MULTI_OCTET_TAG) return undefined;
   if (firstLengthByte < LONG_FORM_FLAG) {
-    return { tag, start: position + 2, end: position + 2 + firstLengthByte };
+    return {
+      tag,
+      contentStart: position + 2,
+      contentEnd: position + 2 + firstLengthByte,
+    };
   }
   const lengthByteCount = firstLengthByte - LONG_FORM_FLAG;
   if (lengthByteCount === 0 || lengthByteCount > LENGTH_BYTES_MAX) {
@@ -279,5 +285,5 @@ function readHeader(
     length = length * 256 + byte;
   }
   const start = position + 2 + lengthByteCount;
-  return { tag, start, end: start + length };
+  return { tag, contentStart: start, contentEnd: start + length };
 }

@@ -10,8 +10,8 @@ import {
 import { readIdentity } from "./subject.ts";
 
 /**
- * A summary of one certificate file. Its keys appear in the JSON output of the
- * command line.
+ * A summary of one certificate file. The field names are part of the CLI's JSON
+ * output.
  */
 export interface CertificateDescription {
   readonly file: string;
@@ -33,8 +33,8 @@ export interface CertificateDescription {
   /** The serial number in hexadecimal. */
   readonly serial: string;
   /**
-   * The subject of an intermediate CA that expires before the certificate does,
-   * if any. The name of this key is fixed by the JSON output.
+   * The subject of the intermediate CA that expires first, if it expires before
+   * the certificate does.
    */
   readonly endsFirst?: string;
 }

@@ -6,9 +6,9 @@ import { DAY_MS } from "../core/time.ts";
 import { PEER_URI } from "./subject.ts";
 import {
   type CertificatePurpose,
+  type CertificateWithKey,
   createCertificate,
   type Issuer,
-  type KeyedCertificate,
 } from "./x509.ts";
 
 /**
@@ -26,9 +26,9 @@ const CA_VALIDITY_DAYS_MIN = 3650;
  */
 export function createCa(
   { nowMs, days }: { readonly nowMs: number; readonly days: number },
-): KeyedCertificate & { readonly notAfterMs: number } {
+): CertificateWithKey & { readonly notAfterMs: number } {
   const notAfterMs = nowMs + Math.max(days, CA_VALIDITY_DAYS_MIN) * DAY_MS;
-  const keyPair = createCertificate({
+  const ca = createCertificate({
     commonName: "proglog CA",
     use: { kind: "ca" },
     hosts: [],
@@ -36,7 +36,7 @@ export function createCa(
     notBeforeMs: nowMs - CLOCK_SKEW_MS,
     notAfterMs,
   });
-  return { ...keyPair, notAfterMs };
+  return { ...ca, notAfterMs };
 }
 
 /** Describes a leaf certificate to issue. */
@@ -58,7 +58,7 @@ export interface LeafRequest {
 export function issueLeaf(
   request: LeafRequest,
   issuer: Issuer,
-): KeyedCertificate {
+): CertificateWithKey {
   const use: CertificatePurpose = {
     kind: "leaf",
     server: request.role !== "client",

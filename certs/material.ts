@@ -135,7 +135,7 @@ export function formatName(name: string): string {
 
 /**
  * Returns the reason why the remote endpoint would reject a certificate, as a
- * phrase such as "has expired on ...". Returns undefined if the certificate is
+ * phrase such as "expired on ...". Returns undefined if the certificate is
  * usable.
  */
 export function findRejectionReason(
@@ -145,7 +145,7 @@ export function findRejectionReason(
   const validFromMs = Date.parse(certificate.validFrom);
   const validUntilMs = Date.parse(certificate.validTo);
   if (nowMs >= validUntilMs) {
-    return `has expired on ${formatIsoTime(validUntilMs)}`;
+    return `expired on ${formatIsoTime(validUntilMs)}`;
   }
   if (nowMs < validFromMs) {
     return `is not valid before ${formatIsoTime(validFromMs)}`;

@@ -24,7 +24,8 @@ export type Identity =
   | { readonly ok: false; readonly message: string };
 
 /**
- * The result of `TLSSocket.getPeerCertificate()`, which is empty if no
+ * The certificate of the remote end of a TLS connection, whether a client or an
+ * agent, as returned by `TLSSocket.getPeerCertificate()`. It is empty if no
  * certificate was presented.
  */
 export interface PeerCertificate {

@@ -64,7 +64,7 @@ export interface CertificateRequest {
 }
 
 /** A certificate and its private key, both in PEM. */
-export interface KeyedCertificate {
+export interface CertificateWithKey {
   readonly certificatePem: string;
   readonly keyPem: string;
 }
@@ -82,21 +82,21 @@ export interface Issuer {
 export function createCertificate(
   request: CertificateRequest,
   issuer?: Issuer,
-): KeyedCertificate {
+): CertificateWithKey {
   const keyPair = generateKeyPairSync("ec", { namedCurve: "P-256" });
   const keyPem = keyPair.privateKey.export({ type: "pkcs8", format: "pem" });
   const signer = issuer === undefined
-    ? { name: encodeName(request), key: keyPair.privateKey }
+    ? { name: encodeName(request), privateKey: keyPair.privateKey }
     : {
       name: readSubject(issuer.certificatePem),
-      key: createPrivateKey(issuer.keyPem),
+      privateKey: createPrivateKey(issuer.keyPem),
     };
   const tbsCertificate = encodeTbsCertificate(
     request,
     keyPair.publicKey,
     signer,
   );
-  const signature = sign("sha256", toDer(tbsCertificate), signer.key);
+  const signature = sign("sha256", toDer(tbsCertificate), signer.privateKey);
   const certificate = sequence([
     tbsCertificate,
     sequence([objectId(ECDSA_WITH_SHA256)]),
@@ -114,7 +114,7 @@ export function createCertificate(
 /** The distinguished name and the private key of the issuer. */
 interface Signer {
   readonly name: Asn1;
-  readonly key: KeyObject;
+  readonly privateKey: KeyObject;
 }
 
 /** Builds the TBSCertificate (RFC 5280 section 4.1). */
@@ -132,14 +132,14 @@ function encodeTbsCertificate(
     sequence([encodeTime(request.notBeforeMs), encodeTime(request.notAfterMs)]),
     encodeName(request),
     fromDer(exportSpki(publicKey).toString("latin1")),
-    encodeExtensions(request, publicKey, createPublicKey(signer.key)),
+    encodeExtensions(request, publicKey, createPublicKey(signer.privateKey)),
   ]);
 }
 
 function encodeExtensions(
   request: CertificateRequest,
   publicKey: KeyObject,
-  signerKey: KeyObject,
+  signerPublicKey: KeyObject,
 ): Asn1 {
   const certificate = forge.pki.createCertificate();
   certificate.setExtensions([
@@ -154,7 +154,7 @@ function encodeExtensions(
     {
       id: OID.authorityKeyIdentifier,
       value: toDer(sequence([
-        implicitTag(0, computeKeyIdentifier(signerKey)),
+        implicitTag(0, computeKeyIdentifier(signerPublicKey)),
       ])).toString("latin1"),
     },
   ]);
@@ -237,8 +237,9 @@ function encodeName(request: CertificateRequest): Asn1 {
 }
 
 /**
- * Returns the subject of a certificate unchanged, because an issuer name must
- * match it exactly (RFC 5280 section 4.1.2.4).
+ * Returns the subject of a certificate in its original encoding, because the
+ * issuer name of the certificates that it signs must match it exactly (RFC 5280
+ * section 4.1.2.4).
  */
 function readSubject(certificatePem: string): Asn1 {
   const body = forge.pem.decode(certificatePem)[0]?.body ?? "";

@@ -16,7 +16,7 @@ import {
   isValidHost,
   VALIDITY_DAYS_DEFAULT,
 } from "../../certs/validation.ts";
-import type { Issuer, KeyedCertificate } from "../../certs/x509.ts";
+import type { CertificateWithKey, Issuer } from "../../certs/x509.ts";
 import { DAY_MS } from "../../core/time.ts";
 import { makePrivateDirectory, writeAtomically } from "../os/files.ts";
 import { hostName } from "../os/process.ts";
@@ -111,7 +111,7 @@ function planFiles(options: InitOptions): PlannedFile[] {
 export function planKeyPairFiles(
   directory: string,
   names: { certificate: string; key: string },
-  issued: { pair: KeyedCertificate; notAfterMs: number },
+  issued: { pair: CertificateWithKey; notAfterMs: number },
 ): PlannedFile[] {
   return [
     {

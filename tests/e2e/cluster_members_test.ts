@@ -19,7 +19,7 @@ Deno.test("leadership can be transferred and a disk replaced under load", async 
         for (const name of [...cluster.names].reverse()) {
           await load.untilAcknowledged(20);
           const output = await cluster.run("transfer-leader", "--to", name);
-          assert.equal(output, `${name} leads now\n`);
+          assert.equal(output, `${name} is now the leader\n`);
           assert.equal(await cluster.leader(), name);
         }
       },

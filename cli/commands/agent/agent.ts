@@ -69,40 +69,41 @@ async function runAgent(
     format: requestedOptions.logFormat,
   });
   const isDataDirSet = optionSource(command, "dataDir") !== "default";
-  const { directory: dataDirectory, warnings: dataWarnings } = isDataDirSet
-    ? { directory: requestedOptions.dataDirectory, warnings: [] }
-    : chooseDataDirectory(environment);
+  const { directory: dataDirectory, warnings: dataDirectoryWarnings } =
+    isDataDirSet
+      ? { directory: requestedOptions.dataDirectory, warnings: [] }
+      : chooseDataDirectory(environment);
   const warnings = [
     ...command.opts().startupWarnings ?? [],
-    ...dataWarnings,
+    ...dataDirectoryWarnings,
     ...zeroRetentionWarnings(command.opts()),
     ...literalPathWarnings(command, environment),
   ];
   for (const warning of warnings) logger.warn(warning);
-  let reload = () =>
+  let handleReloadSignal = () =>
     logger.warn("ignoring the reload signal: the agent is still starting");
-  using signals = listenForSignals(() => reload());
+  using signals = listenForSignals(() => handleReloadSignal());
   const { stopSignal } = signals;
-  const addressSelection = resolveAgentAddresses({
+  const pendingOptions = resolveAgentAddresses({
     ...requestedOptions,
     dataDirectory,
   }, {
     command,
     logger,
   });
-  const options = await Promise.race([addressSelection, stopSignal]);
+  const options = await Promise.race([pendingOptions, stopSignal]);
   if (typeof options === "string") {
     return logger.info("stopped", { cause: options });
   }
   const agent = await Agent.start(options, logger).catch((error) => {
     throw withStartHint(error, options);
   });
-  reload = () => reloadSettings(command, { agent, logger });
+  handleReloadSignal = () => reloadSettings(command, { agent, logger });
   const unregister = registerLocalAgent(options, agent, logger);
   try {
     const { failure, leftCluster } = agent;
-    // A failure rejects here and skips the graceful stop, during which the
-    // agent could acknowledge further writes and then lose them.
+    // If the agent fails, this throws and skips the graceful stop, during which
+    // the agent could acknowledge further writes and then lose them.
     const cause = await Promise.race([stopSignal, failure, leftCluster]);
     logger.info(LOG_MESSAGES.stopping, { cause });
   } finally {
@@ -138,8 +139,9 @@ function registerLocalAgent(
 }
 
 /**
- * Listens for stop and reload signals. SIGHUP means reload, unless stderr is a
- * terminal: then the terminal was closed, and the agent stops.
+ * Listens for stop and reload signals. SIGHUP triggers a reload, unless stderr
+ * is a terminal, in which case it means that the terminal was closed and is
+ * treated as a stop signal.
  */
 function listenForSignals(
   onReload: () => void,

@@ -8,7 +8,7 @@ import { valueOption } from "../../options/options.ts";
 import { parseWholeNumber } from "../../text/units.ts";
 
 /** Declares the logging, audit and tracing options. */
-export function logOptions() {
+export function observabilityOptions() {
   return new Command()
     .addOption(
       new Option("--log-level <level>", "minimum level to log").choices(
@@ -41,13 +41,15 @@ export function logOptions() {
     );
 }
 
-type LogValues = OptionsOf<typeof logOptions>;
+type ObservabilityValues = OptionsOf<typeof observabilityOptions>;
 
 /**
  * Returns the tracing configuration, or undefined if --otlp-endpoint is not
  * set.
  */
-export function toTraceOptions(values: LogValues): AgentOptions["traces"] {
+export function toTraceOptions(
+  values: ObservabilityValues,
+): AgentOptions["traces"] {
   const { otlpEndpoint: endpoint, tracePercent } = values;
   return endpoint === undefined
     ? undefined

@@ -29,7 +29,7 @@ import {
   SECURITY_FILES,
 } from "../../../net/auth/security_files.ts";
 import type { FsyncPolicy } from "../../../core/replica/fsync.ts";
-import { logOptions, toTraceOptions } from "./agent_log_options.ts";
+import { observabilityOptions, toTraceOptions } from "./agent_log_options.ts";
 import { defaultDataDirectory } from "../../options/data_directory.ts";
 import {
   agentRetentionLimit,
@@ -70,7 +70,7 @@ export function addAgentOptions(
   const withSecurity = addOptions(withMembership, securityOptions(env));
   const withStorage = addOptions(withSecurity, storageOptions());
   const withLimits = addOptions(withStorage, limitOptions());
-  return addOptions(withLimits, logOptions());
+  return addOptions(withLimits, observabilityOptions());
 }
 
 /** The values of the options that addAgentOptions declares. */

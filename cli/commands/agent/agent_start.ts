@@ -47,8 +47,8 @@ export function resolveAgentAddresses(
 }
 
 /**
- * Adds the `kind` detail to a start-up error, which selects the hint that is
- * printed after its message. Other errors are returned unchanged.
+ * Sets the `kind` detail of a common start-up error. The CLI uses it to select
+ * the hint that follows the error message. Other errors are returned unchanged.
  */
 export function withStartHint(error: unknown, options: AgentOptions): unknown {
   if (!isProglogError(error)) return error;
@@ -66,7 +66,8 @@ export function withStartHint(error: unknown, options: AgentOptions): unknown {
     return withDetails({ kind: "foreign_address" });
   }
   if (options.joinSeeds.length === 0) return error;
-  // New certificates from `certs init` would have a different CA than the cluster.
+  // A joining node needs its own hint: the usual one, to run `certs init`,
+  // would create a CA that the cluster does not trust.
   if (
     code === "not_found" &&
     /^(certificate|gossip_key)$/.test(`${details["kind"]}`)

@@ -58,8 +58,8 @@ function showCommand(): AnyCommand {
         toRow(targetCommand, option)
       );
       if (json) return printJson(rows);
-      const lines = rows.map(({ name, value, from }) => [name, value, from]);
-      const tableLines = formatTable([["SETTING", "VALUE", "FROM"], ...lines]);
+      const cells = rows.map(({ name, value, from }) => [name, value, from]);
+      const tableLines = formatTable([["SETTING", "VALUE", "FROM"], ...cells]);
       for (const line of tableLines) printLine(line);
     });
 }
@@ -68,7 +68,10 @@ function showCommand(): AnyCommand {
 interface SettingRow {
   readonly name: string;
   readonly value: string;
-  /** The source of the value: a variable name, "config file" or "default". */
+  /**
+   * The source of the value: the name of an environment variable, "config file"
+   * or "default".
+   */
   readonly from: string;
 }
 
@@ -126,29 +129,33 @@ function schemaCommand(): AnyCommand {
 
 /** Returns the JSON Schema (draft 2020-12) of the config file. */
 export function buildConfigSchema(program: AnyCommand): unknown {
-  const options = Map.groupBy(
+  const optionsByName = Map.groupBy(
     collectOptions(program),
     (option) => option.name(),
   );
   const properties = Object.fromEntries(
-    [...options].sort(([a], [b]) => a < b ? -1 : 1)
+    [...optionsByName].sort(([a], [b]) => a < b ? -1 : 1)
       .map(([name, sameNameOptions]) => [name, {
         ...sameNameOptions.map(toSchemaProperty).at(-1),
         ...findCommonDefault(sameNameOptions),
       }]),
   );
-  const settings = { type: "object", properties, additionalProperties: false };
+  const settingsSchema = {
+    type: "object",
+    properties,
+    additionalProperties: false,
+  };
   return {
     $schema: "https://json-schema.org/draft/2020-12/schema",
     title: "proglog's config file",
-    ...settings,
+    ...settingsSchema,
     properties: {
       ...properties,
       contexts: {
         description:
           "named sets of options for clusters and users, selected with --context",
         type: "object",
-        additionalProperties: { ...settings },
+        additionalProperties: { ...settingsSchema },
       },
     },
   };

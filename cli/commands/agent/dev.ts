@@ -84,18 +84,18 @@ async function runDev(options: DevOptions): Promise<void> {
   const nodes = Array.from(
     { length: NODE_COUNT },
     (_, index) =>
-      new DevNode(index + 1, () => buildAgentCommand(options, index + 1)),
+      new DevNode(index + 1, () => buildAgentSpec(options, index + 1)),
   );
   const client = createDevClient(options);
   try {
     const startResult = await Promise.race([
       waitUntilReady(client, startedMs),
-      ...nodes.map(({ number, ended }) => ended.then(() => number)),
+      ...nodes.map(({ number, exited }) => exited.then(() => number)),
       interrupted,
     ]);
     if (startResult === "interrupted") return;
     if (startResult !== "ready") {
-      throw startError(startResult, { ...options, nodes });
+      throw reportStartFailure(startResult, { ...options, nodes });
     }
     printInstructions(options);
     await superviseNodes(nodes, { client, interrupted });
@@ -125,9 +125,10 @@ function checkDirectoryOwnership(directory: string): void {
 }
 
 /**
- * Returns the command line and environment of agent number `n`, counted from 1.
+ * Returns the command line and environment of an agent. `nodeNumber` counts
+ * from 1.
  */
-function buildAgentCommand(
+function buildAgentSpec(
   { directory, basePort, logLevel }: DevOptions,
   nodeNumber: number,
 ): AgentProcessSpec {
@@ -161,15 +162,15 @@ function buildAgentCommand(
 }
 
 /**
- * Returns the HTTP port of agent `n`. HTTP ports follow the RPC and gossip
- * ports of all nodes.
+ * Returns the HTTP port of an agent. The HTTP ports come after the RPC and
+ * gossip ports of all nodes.
  */
 function httpPort(basePort: number, nodeNumber: number): number {
   return basePort + 2 * NODE_COUNT + nodeNumber - 1;
 }
 
 /**
- * Returns the --join arguments for agent `n`: the gossip addresses of the other
+ * Returns the --join arguments of an agent: the gossip addresses of the other
  * agents.
  */
 function joinArguments(basePort: number, nodeNumber: number): string[] {
@@ -182,7 +183,7 @@ function joinArguments(basePort: number, nodeNumber: number): string[] {
  * Prints the relevant logs and returns the error for a failed start. `failure`
  * is the number of the agent that exited, or "timeout".
  */
-function startError(
+function reportStartFailure(
   failure: number | "timeout",
   options: DevOptions & { readonly nodes: readonly DevNode[] },
 ): ProglogError {
@@ -211,8 +212,9 @@ async function waitUntilReady(
     const hasLeader = servers.some(({ isLeader }) => isLeader);
     if (servers.length === NODE_COUNT && hasLeader) {
       const { uptimeMs } = await client.status();
-      // An agent that started before us belongs to another `proglog dev` on the
-      // same ports, and ours are about to exit.
+      // An agent that started before this command belongs to another `proglog
+      // dev` on the same ports. In that case our own agents fail to bind, and
+      // exit.
       if (Number(uptimeMs) <= performance.now() - startedMs) return "ready";
     }
     await pause(POLL_INTERVAL_MS);
@@ -221,15 +223,15 @@ async function waitUntilReady(
 }
 
 function createDevClient(options: DevOptions): ProglogClient {
-  const ports = [0, 2, 4].map((index) => options.basePort + index);
+  const ports = [0, 2, 4].map((offset) => options.basePort + offset);
   return createClient({
     addrs: ports.map((port) => `127.0.0.1:${port}`),
-    tls: clientFiles(options),
+    tls: clientTlsFiles(options),
     timeoutMs: 1_000,
   });
 }
 
-function clientFiles({ directory }: DevOptions) {
+function clientTlsFiles({ directory }: DevOptions) {
   const path = (name: string) => join(directory, "config", name);
   const { rootClient, ca } = SECURITY_FILES;
   return {

@@ -25,17 +25,18 @@ const POLL_INTERVAL_MS = 100;
 /** An agent process that can be killed and restarted. */
 export class DevNode {
   /**
-   * The number of the node, counted from 1. It is also the key that toggles it.
+   * The number of the node, counted from 1. Pressing this digit kills or
+   * restarts the node.
    */
   readonly number: number;
-  readonly #buildCommand: () => AgentProcessSpec;
+  readonly #buildSpec: () => AgentProcessSpec;
   #process: ChildProcess;
   #logLines: string[] = [];
   #state: "running" | "killed" | "exited" = "running";
 
-  constructor(number: number, buildCommand: () => AgentProcessSpec) {
+  constructor(number: number, buildSpec: () => AgentProcessSpec) {
     this.number = number;
-    this.#buildCommand = buildCommand;
+    this.#buildSpec = buildSpec;
     this.#process = this.#start();
   }
 
@@ -44,7 +45,7 @@ export class DevNode {
   }
 
   /** Resolves when the current process exits. */
-  get ended(): Promise<void> {
+  get exited(): Promise<void> {
     return this.#process.exited;
   }
 
@@ -53,7 +54,7 @@ export class DevNode {
   }
 
   #start(): ChildProcess {
-    const { command, env, showsLog } = this.#buildCommand();
+    const { command, env, showsLog } = this.#buildSpec();
     this.#state = "running";
     const process = startProcess(command, {
       env,
@@ -94,8 +95,8 @@ export class DevNode {
    * Waits for the process to exit, and reports an unexpected exit unless the
    * session has ended.
    */
-  async watch(isStopped: () => boolean): Promise<void> {
-    await this.ended;
+  async reportUnexpectedExit(isStopped: () => boolean): Promise<void> {
+    await this.exited;
     if (isStopped() || this.#state !== "exited") return;
     this.flushLog();
     const restartHint = isTerminal("stdin")
@@ -110,7 +111,7 @@ export class DevNode {
   async stop(): Promise<void> {
     this.#state = "killed";
     this.#process.kill();
-    await this.ended;
+    await this.exited;
   }
 }
 
@@ -128,7 +129,7 @@ export async function superviseNodes(
 ): Promise<void> {
   const quit = Promise.withResolvers<void>();
   let isStopped = false;
-  const watch = (node: DevNode) => node.watch(() => isStopped);
+  const watch = (node: DevNode) => node.reportUnexpectedExit(() => isStopped);
   const leaderWatcher = new LeaderWatcher(client, nodes);
   const toggle = (node: DevNode | undefined) => {
     if (node === undefined) return;
@@ -147,8 +148,8 @@ export async function superviseNodes(
     else if (key === "l") toggle(leaderWatcher.leader);
     else toggle(nodes.find(({ number }) => `${number}` === key));
   });
-  const allEnded = Promise.all(nodes.map(watch));
-  const exitConditions = isTerminal("stdin") ? [] : [allEnded];
+  const allExited = Promise.all(nodes.map(watch));
+  const exitConditions = isTerminal("stdin") ? [] : [allExited];
   try {
     await Promise.race([
       interrupted,
@@ -167,8 +168,11 @@ export class LeaderWatcher {
   readonly #client: Pick<ProglogClient, "status">;
   readonly #nodes: readonly DevNode[];
   #leader: DevNode | undefined;
-  /** The last time at which the current leader was seen leading. */
-  #lastSeenLeadingMs = 0;
+  /**
+   * The start of the election time that is reported with the next leader: when
+   * a running leader was last seen, or when a node was last killed or started.
+   */
+  #electionStartMs = 0;
   readonly #nowMs: () => number;
 
   constructor(
@@ -191,7 +195,7 @@ export class LeaderWatcher {
    * started.
    */
   resetElectionTimer(): void {
-    this.#lastSeenLeadingMs = this.#nowMs();
+    this.#electionStartMs = this.#nowMs();
   }
 
   /** Prints leader changes until the session ends. */
@@ -211,9 +215,9 @@ export class LeaderWatcher {
     // failure.
     if (!leader?.isRunning) return undefined;
     const previous = this.#leader;
-    const seconds = (this.#nowMs() - this.#lastSeenLeadingMs) / 1000;
+    const seconds = (this.#nowMs() - this.#electionStartMs) / 1000;
     this.#leader = leader;
-    this.#lastSeenLeadingMs = this.#nowMs();
+    this.#electionStartMs = this.#nowMs();
     if (leader === previous) return undefined;
     const elapsedSuffix = previous ? `, after ${seconds.toFixed(1)} s` : "";
     return `${leader.name} leads${elapsedSuffix}`;

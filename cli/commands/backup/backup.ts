@@ -128,7 +128,7 @@ async function runBackup(
   let progress: Progress | undefined;
   try {
     const summary = await withClient(options, (client) => {
-      const backup: BackupOptions = {
+      const backupOptions: BackupOptions = {
         client,
         patterns,
         throttle: new Throttle(throttleOptions),
@@ -136,14 +136,16 @@ async function runBackup(
         onBegin: (count) => progress = new Progress("records", count),
         onRecords: (count) => progress?.add(count),
       };
-      if (path === STDIO_PATH) return writeBackup(backup, STANDARD_OUTPUT);
-      const existing = force ? "replaced" : "refused";
+      if (path === STDIO_PATH) {
+        return writeBackup(backupOptions, STANDARD_OUTPUT);
+      }
+      const ifExists = force ? "replace" : "fail";
       const target = resolveTarget(path);
       return takeBackup({
-        ...backup,
+        ...backupOptions,
         disk: createDisk(),
         path: target.path,
-        existing,
+        ifExists,
         onWritten: (temporaryPath) => copyPermissions(target, temporaryPath),
       });
     });
@@ -186,7 +188,10 @@ function printSummary(
   }
 }
 
-/** An open backup: `disk.open(path)` returns its content any number of times. */
+/**
+ * An opened backup. It can be read repeatedly through `disk.open(path)`, even
+ * if it came from a pipe.
+ */
 export interface BackupInput extends Disposable {
   readonly disk: BackupDisk;
   /** The backup's name in messages. */

@@ -38,13 +38,13 @@ export interface BackupDisk {
 
 /** Writes the blocks of a backup in order. */
 export class BackupWriter {
-  readonly #file: BackupOutput;
+  readonly #output: BackupOutput;
   #position = 0;
   #blockNumber = 0;
   #records = new ByteWriter();
 
   constructor(file: BackupOutput) {
-    this.#file = file;
+    this.#output = file;
   }
 
   /** The number of bytes written so far. */
@@ -80,7 +80,7 @@ export class BackupWriter {
       contentBytes: content.length,
     } as const;
     const block = encodeBlock(header, isSmaller ? compressed : content);
-    this.#file.writeAt(block, this.#position);
+    this.#output.writeAt(block, this.#position);
     this.#position += block.length;
     this.#blockNumber += 1;
   }
@@ -112,8 +112,8 @@ export function checkBackupPrefix(prefix: Uint8Array, path: string): void {
 }
 
 /**
- * Yields the verified blocks of a backup in order. Throws `corrupt` with the
- * file name and position.
+ * Yields the verified blocks of a backup in order. Throws `corrupt`, with the
+ * file name and position, if a block is damaged.
  */
 export async function* readBlocks(
   file: Pick<DiskFile, "size" | "readAt">,
@@ -126,10 +126,10 @@ export async function* readBlocks(
       damageError({ path, position, reason });
     const headerBytes = new Uint8Array(BLOCK_HEADER_BYTES);
     file.readAt(headerBytes, position);
-    const found = detectOtherVersion(headerBytes, BACKUP_MAGIC);
-    if (found !== undefined && number === 0) {
+    const otherVersion = detectOtherVersion(headerBytes, BACKUP_MAGIC);
+    if (otherVersion !== undefined && number === 0) {
       throw unsupportedVersionError(path, {
-        version: found,
+        version: otherVersion,
         magic: BACKUP_MAGIC,
       });
     }
@@ -163,10 +163,10 @@ async function decodeContent(
   { codec, contentBytes }: BlockHeader,
   block: Uint8Array,
 ): Promise<Uint8Array | undefined> {
-  const compressed = block.subarray(BLOCK_HEADER_BYTES);
-  if (codec === "none") return compressed;
+  const payload = block.subarray(BLOCK_HEADER_BYTES);
+  if (codec === "none") return payload;
   try {
-    const content = await decompress(compressed, { bytesMax: BLOCK_BYTES_MAX });
+    const content = await decompress(payload, { bytesMax: BLOCK_BYTES_MAX });
     return content.length === contentBytes ? content : undefined;
   } catch (error) {
     // The caller reports the damage; the decompressor's message is not needed.

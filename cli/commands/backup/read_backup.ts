@@ -1,6 +1,6 @@
 /**
- * Reads and validates a backup: every block, every record, and that the records
- * of each log match the saved cluster state.
+ * Reads and validates a backup. It checks every block and every record, and
+ * that the records of each log match the saved cluster state.
  */
 import { concatBytes } from "../../../core/bytes.ts";
 import {
@@ -97,7 +97,7 @@ export async function* readBackupRecords(
 /** Validates the blocks of a backup in order, and collects its contents. */
 class BackupValidator {
   #head: BackupHead | undefined;
-  readonly #stateParts: Uint8Array[] = [];
+  readonly #stateChunks: Uint8Array[] = [];
   #sections: Sections | undefined;
   readonly #progress = new Map<LogId, LogProgress>();
   #recordCount = 0;
@@ -110,7 +110,7 @@ class BackupValidator {
     if (kind === "head") this.#head = decodeHead(content);
     else if (this.#head === undefined) {
       throw corruptError("the head block is missing");
-    } else if (kind === "state") this.#stateParts.push(content);
+    } else if (kind === "state") this.#stateChunks.push(content);
     else if (kind === "records") {
       for (const batch of decodeBatches(content)) this.#addRecords(batch);
     } else this.#addEnd(content);
@@ -119,9 +119,9 @@ class BackupValidator {
   get #state(): Sections {
     if (this.#sections === undefined) {
       this.#sections = new Sections({});
-      this.#sections.reset(concatBytes(this.#stateParts));
-      // Backups of earlier versions contain the internal labels that store the
-      // feature level and its pin. Reset them.
+      this.#sections.reset(concatBytes(this.#stateChunks));
+      // Backups written by earlier versions include the internal labels that
+      // store the feature level and its pin, so reset those labels.
       this.#sections.features.resetLabels({ pin: undefined });
     }
     return this.#sections;

@@ -63,7 +63,7 @@ function declareRestoreCommand() {
         listOption(
           "--log <name[=new-name]>",
           "restore only these logs, as new logs, into a running cluster",
-          parseLogNames,
+          parseLogNameMapping,
         ),
       ),
     )
@@ -130,30 +130,30 @@ async function restoreAll(
 async function restoreSelected(
   options: ClientOptions,
   { disk, path, contents, isDryRun }: RestoreInput,
-  names: readonly LogNames[],
+  names: readonly LogNameMapping[],
 ): Promise<void> {
-  const choices = names.map(({ from, to }) => {
+  const selections = names.map(({ from, to }) => {
     const log = contents.logs.find(({ name }) => name === from);
     if (log === undefined) throw notInBackupError(from);
     return { log, name: to };
   });
-  const recordCount = countRecords(choices.map(({ log }) => log));
+  const recordCount = countRecords(selections.map(({ log }) => log));
   await withClient(options, async (client) => {
-    await checkTargetNames({ client, contents }, choices);
+    await checkTargetNames({ client, contents }, selections);
     if (isDryRun) return;
     await withProgress(
       recordCount,
       (onRecords) =>
-        restoreLogs({ client, disk, path, contents, choices, onRecords }),
+        restoreLogs({ client, disk, path, contents, selections, onRecords }),
     );
   });
   if (options.json) {
     const { backupId, index } = contents.head;
-    const counts = { logs: choices.length, records: recordCount };
+    const counts = { logs: selections.length, records: recordCount };
     printJson({ restored: !isDryRun, backup_id: backupId, index, ...counts });
     return;
   }
-  for (const { log, name } of choices) {
+  for (const { log, name } of selections) {
     const { firstOffset } = log;
     const count = countRecords([log]);
     const offsetNote = firstOffset === 0
@@ -188,13 +188,13 @@ function countRecords(logs: readonly BackupLog[]): number {
 }
 
 /** The name of a log in the backup, and its new name. */
-interface LogNames {
+interface LogNameMapping {
   readonly from: string;
   readonly to: string;
 }
 
 /** Parses "NAME" or "NAME=NEW-NAME". Log names cannot contain "=". */
-function parseLogNames(text: string): Parsed<LogNames> {
+function parseLogNameMapping(text: string): Parsed<LogNameMapping> {
   const [from = "", to = from, ...extraParts] = text.split("=");
   const isValid = extraParts.length === 0 && isLogName(from) && isLogName(to);
   return isValid ? { ok: true, value: { from, to } } : {

@@ -33,10 +33,11 @@ export interface RestoreOptions {
 }
 
 /**
- * Checks that the backup can be restored into the cluster. Returns "in_progress" if a
- * restore of the same backup is in progress. Throws `already_exists` if the
- * cluster is in use, and `invalid_argument` if it is pinned below the feature
- * level of the backup.
+ * Checks that the backup can be restored into the cluster. Returns "unused" for
+ * an empty cluster, and "in_progress" if a restore of the same backup has
+ * begun. Throws `already_exists` if the cluster is in use, and
+ * `invalid_argument` if its feature level is pinned below the one that the
+ * backup requires.
  */
 export async function checkTarget(
   client: ProglogClient,
@@ -71,10 +72,10 @@ async function readState(client: ProglogClient): Promise<Sections> {
 }
 
 function describeConflict(
-  { isInProgress: isOpen, backup }: RestoreState,
+  { isInProgress, backup }: RestoreState,
   backupId: string,
 ): string {
-  if (isOpen) return `another backup, ${backup}, is being restored`;
+  if (isInProgress) return `another backup, ${backup}, is being restored`;
   if (backup === backupId) return "it was already restored to this cluster";
   return "the cluster already has logs, records or cursors";
 }

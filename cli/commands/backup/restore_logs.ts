@@ -28,7 +28,7 @@ import {
 import { restoreQueues } from "./restore_queues.ts";
 
 /** A log in the backup, and the name to restore it under. */
-export interface LogChoice {
+export interface LogSelection {
   readonly log: BackupLog;
   readonly name: string;
 }
@@ -39,11 +39,11 @@ export interface RestoreLogsOptions {
   readonly disk: BackupDisk;
   readonly path: string;
   readonly contents: BackupContents;
-  readonly choices: readonly LogChoice[];
+  readonly selections: readonly LogSelection[];
   readonly onRecords: (count: number) => void;
 }
 
-type Target = Pick<RestoreLogsOptions, "client" | "contents">;
+type RestoreContext = Pick<RestoreLogsOptions, "client" | "contents">;
 
 /**
  * Checks that the target names are distinct and available. Throws
@@ -51,11 +51,11 @@ type Target = Pick<RestoreLogsOptions, "client" | "contents">;
  * created that log.
  */
 export async function checkTargetNames(
-  { client, contents }: Target,
-  choices: readonly LogChoice[],
+  { client, contents }: RestoreContext,
+  selections: readonly LogSelection[],
 ): Promise<void> {
   const names = new Set<string>();
-  for (const { log, name } of choices) {
+  for (const { log, name } of selections) {
     if (names.has(name)) {
       throw new ProglogError(
         "invalid_argument",
@@ -72,39 +72,40 @@ export async function checkTargetNames(
 
 /** Restores the chosen logs with their records, cursors and work queues. */
 export async function restoreLogs(options: RestoreLogsOptions): Promise<void> {
-  const { client, disk, path, contents, choices, onRecords } = options;
+  const { client, disk, path, contents, selections, onRecords } = options;
   // One log of the backup may be restored under several names.
   const targets = new Map<LogId, CopyTarget[]>();
-  for (const choice of choices) {
-    const existingTargets = targets.get(choice.log.id) ?? [];
-    targets.set(choice.log.id, [
+  for (const selection of selections) {
+    const existingTargets = targets.get(selection.log.id) ?? [];
+    targets.set(selection.log.id, [
       ...existingTargets,
-      await openRestoreTarget(options, choice),
+      await openRestoreTarget(options, selection),
     ]);
   }
   for await (const batch of readBackupRecords(disk, path)) {
     for (const target of targets.get(batch.logId) ?? []) {
-      if (batchEndOffset(batch) > target.next) {
+      if (batchEndOffset(batch) > target.nextSourceOffset) {
         await target.append(splitByAppendTime(batch));
       }
       onRecords(batchEndOffset(batch) - batch.baseOffset);
     }
   }
-  for (const choice of choices) {
-    await restoreCursors(options, choice);
-    await restoreQueues(client, { ...choice, sections: contents.sections });
-    const label = positionLabel(toSourceId(contents, choice.log));
-    await client.logs.alter(choice.name, { labels: { [label]: "" } });
+  for (const selection of selections) {
+    await restoreCursors(options, selection);
+    await restoreQueues(client, { ...selection, sections: contents.sections });
+    const label = positionLabel(toSourceId(contents, selection.log));
+    await client.logs.alter(selection.name, { labels: { [label]: "" } });
   }
 }
 
 /**
  * Opens the target log, creating it if necessary. A new log gets a label that
- * stores the progress of the restore, by which a later run recognizes it.
+ * stores the progress of the restore. A later run uses this label to recognize
+ * the log and resume.
  */
 async function openRestoreTarget(
-  { client, contents }: Target,
-  { log, name }: LogChoice,
+  { client, contents }: RestoreContext,
+  { log, name }: LogSelection,
 ): Promise<CopyTarget> {
   const source = toSourceId(contents, log);
   const { retentionBytes = "default", retentionMs = "default" } = log;
@@ -128,7 +129,7 @@ async function openRestoreTarget(
   return await CopyTarget.resume({ ...side, info }, position);
 }
 
-function nameTakenError({ log, name }: LogChoice): ProglogError {
+function nameTakenError({ log, name }: LogSelection): ProglogError {
   return new ProglogError(
     "already_exists",
     `Cannot restore log "${log.name}" as "${name}": a log with this name already exists`,
@@ -137,8 +138,8 @@ function nameTakenError({ log, name }: LogChoice): ProglogError {
 }
 
 async function restoreCursors(
-  { client, contents }: Target,
-  { log, name }: LogChoice,
+  { client, contents }: RestoreContext,
+  { log, name }: LogSelection,
 ): Promise<void> {
   for (const cursor of contents.sections.cursors.values()) {
     if (cursor.logId !== log.id) continue;

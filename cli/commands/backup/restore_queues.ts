@@ -5,7 +5,8 @@ import type { ProglogClient } from "../../../net/client/mod.ts";
 import type { BackupLog } from "./read_backup.ts";
 
 /**
- * Maximum number of finished ranges, and of failed jobs, in one import request.
+ * Maximum number of finished ranges in one import request. The same limit
+ * applies separately to failed jobs.
  */
 const ITEMS_PER_REQUEST = 150;
 

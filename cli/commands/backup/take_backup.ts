@@ -1,7 +1,7 @@
 /**
  * Takes a backup of a running cluster: first a snapshot of its replicated state
- * at one log index, then the records that the snapshot refers to, read from any
- * available agent.
+ * at one Raft index, then the records that the snapshot refers to, read from
+ * any available agent.
  */
 import { dirname } from "node:path";
 import {
@@ -37,11 +37,11 @@ export interface BackupOptions {
 }
 
 /** The destination of {@link takeBackup}. */
-export interface BackupFile {
+export interface BackupDestination {
   readonly disk: Disk;
   readonly path: string;
   /** What to do if the file already exists. By default, the backup fails. */
-  readonly existing?: "refused" | "replaced";
+  readonly ifExists?: "fail" | "replace";
   /** Called with the complete temporary file, before it is synced and renamed. */
   readonly onWritten?: (temporaryPath: string) => void;
 }
@@ -49,6 +49,7 @@ export interface BackupFile {
 /** Statistics of a finished backup. */
 export interface BackupSummary {
   readonly clusterId: string;
+  /** The Raft index at which the cluster state was captured. */
   readonly index: number;
   readonly logCount: number;
   readonly recordCount: number;
@@ -66,10 +67,10 @@ export interface BackupSummary {
  * synced.
  */
 export async function takeBackup(
-  options: BackupOptions & BackupFile,
+  options: BackupOptions & BackupDestination,
 ): Promise<BackupSummary> {
-  const { disk, path, existing = "refused" } = options;
-  if (existing === "refused" && disk.exists(path)) {
+  const { disk, path, ifExists = "fail" } = options;
+  if (ifExists === "fail" && disk.exists(path)) {
     throw new ProglogError(
       "already_exists",
       `Cannot write the backup to ${path}: the file exists`,

@@ -17,9 +17,10 @@ export interface ThrottleOptions {
 export class Throttle {
   readonly #options: ThrottleOptions;
   /**
-   * The monotonic time at which the bytes consumed so far are within the rate.
+   * The monotonic time until which the caller must wait for the bytes consumed
+   * so far to stay within the rate limit.
    */
-  #dueMs = 0;
+  #resumeAtMs = 0;
 
   constructor(options: ThrottleOptions) {
     this.#options = options;
@@ -31,8 +32,9 @@ export class Throttle {
   async consume(bytes: number): Promise<void> {
     const { clock, scheduler, bytesPerSecond } = this.#options;
     const nowMs = clock.monotonicMs();
-    this.#dueMs = Math.max(this.#dueMs, nowMs) + 1_000 * bytes / bytesPerSecond;
-    const waitMs = this.#dueMs - nowMs;
+    this.#resumeAtMs = Math.max(this.#resumeAtMs, nowMs) +
+      1_000 * bytes / bytesPerSecond;
+    const waitMs = this.#resumeAtMs - nowMs;
     if (waitMs < 1) return;
     await sleep(scheduler, waitMs);
   }

@@ -47,12 +47,12 @@ import { exitProcess, onSignal } from "../../../net/os/process.ts";
 
 /** A command with the client options, --log and, if it appends, --yes. */
 type BenchCommand = CommandWith<
-  ClientValues & Partial<OptionsOf<typeof logOptions>>
+  ClientValues & Partial<OptionsOf<typeof targetLogOptions>>
 >;
 
 interface Workload {
   /** The number of records, if it is known in advance. */
-  readonly records?: number;
+  readonly recordCount?: number;
   readonly run: (env: LoadEnvironment) => Promise<LoadResult>;
 }
 
@@ -85,7 +85,7 @@ function produceCommand(): AnyCommand {
       ),
     )
     .addOption(durationOption());
-  return addOptions(command, logOptions()).action((
+  return addOptions(command, targetLogOptions()).action((
     { size, inFlight, duration },
     cmd,
   ) =>
@@ -110,12 +110,12 @@ function streamCommand(): AnyCommand {
     .addOption(
       countOption("--batch <n>", "records per request").default(1_000),
     );
-  return addOptions(command, logOptions()).action((
+  return addOptions(command, targetLogOptions()).action((
     { size, records, batch },
     cmd,
   ) =>
     runWorkload(cmd, {
-      records,
+      recordCount: records,
       run: (env) =>
         benchmarkStream(env, {
           sizeBytes: size,
@@ -139,7 +139,7 @@ function consumeCommand(): AnyCommand {
     .option("--log <name>", "log to read", "default")
     .action(({ offset, records }, cmd) =>
       runWorkload(cmd, {
-        records,
+        recordCount: records,
         run: (env) => benchmarkConsume(env, { offset, records }),
       })
     );
@@ -152,7 +152,7 @@ function latencyCommand(): AnyCommand {
     .addOption(sizeOption())
     .addOption(countOption("--rate <n>", "records per second").default(1_000))
     .addOption(durationOption());
-  return addOptions(command, logOptions()).action((
+  return addOptions(command, targetLogOptions()).action((
     { size, rate, duration },
     cmd,
   ) =>
@@ -235,7 +235,7 @@ function failoverCommand(): AnyCommand {
       "measure the longest gap between acknowledgements during a failure",
     examples: ["proglog bench failover --duration 10s"],
   });
-  return addOptions(addClientOptions(command), logOptions())
+  return addOptions(addClientOptions(command), targetLogOptions())
     .addOption(durationOption().default(6_000, "6s"))
     .action(async (_, cmd) => {
       const options = readClientOptions(cmd);
@@ -263,7 +263,7 @@ async function measure(
   target: Pick<LoadEnvironment, "client" | "log">,
   workload: Workload,
 ): Promise<LoadResult> {
-  const progress = new Progress("records", workload.records);
+  const progress = new Progress("records", workload.recordCount);
   try {
     return await workload.run({
       ...target,
@@ -305,7 +305,7 @@ function formatLatencyRow(name: string, latency: LatencySummary): string {
 }
 
 /** Declares the options that select the log which a workload appends to. */
-function logOptions() {
+function targetLogOptions() {
   return new Command()
     .option(
       "--log <name>",

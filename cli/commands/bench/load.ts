@@ -65,23 +65,26 @@ async function runProduce(env: LoadEnvironment, options: {
   const { client, clock, log } = env;
   const record = encodeRecord(options.sizeBytes);
   const latencies = new Latencies();
-  let records = 0;
+  let recordCount = 0;
   const startedMs = clock.monotonicMs();
   const endMs = startedMs + options.durationMs;
-  const worker = async () => {
+  const runWorker = async () => {
     for (let sentMs = clock.monotonicMs(); sentMs < endMs;) {
       await client.produce({ records: record, count: 1 }, { log });
       const nowMs = clock.monotonicMs();
       latencies.add(nowMs - sentMs);
-      records += 1;
-      if (records % 1_000 === 0) env.onProgress(1_000);
+      recordCount += 1;
+      if (recordCount % 1_000 === 0) env.onProgress(1_000);
       sentMs = nowMs;
     }
   };
-  await Promise.all(Array.from({ length: options.inFlight }, worker));
+  await Promise.all(Array.from({ length: options.inFlight }, runWorker));
   const elapsedMs = clock.monotonicMs() - startedMs;
   const latency = latencies.summary();
-  return { ...computeRates(records, elapsedMs, options.sizeBytes), latency };
+  return {
+    ...computeRates(recordCount, elapsedMs, options.sizeBytes),
+    latency,
+  };
 }
 
 /** Measures ProduceStream with `recordsPerBatch` records per request. */
@@ -95,22 +98,22 @@ export async function benchmarkStream(env: LoadEnvironment, options: {
   const value = createPayload(options.sizeBytes);
   const range = { start: 0, end: value.length };
   const builder = new RecordBuilder();
-  let acknowledged = 0;
+  let ackedCount = 0;
   const startedMs = clock.monotonicMs();
   for (let sent = 0; sent < options.records;) {
     const count = Math.min(options.recordsPerBatch, options.records - sent);
     for (let n = 0; n < count; n++) builder.addValue(value, range);
     sent += count;
     producer.send(builder.take()).then((accepted) => {
-      acknowledged += accepted.count;
+      ackedCount += accepted.count;
       env.onProgress(accepted.count);
     }, () => undefined); // `close` rethrows the error.
     await producer.waitForCapacity();
   }
   await producer.close();
   const elapsedMs = clock.monotonicMs() - startedMs;
-  expectCount(acknowledged, options.records);
-  return computeRates(acknowledged, elapsedMs, options.sizeBytes);
+  expectCount(ackedCount, options.records);
+  return computeRates(ackedCount, elapsedMs, options.sizeBytes);
 }
 
 /** Measures ConsumeStream from `offset`, decoding each record. */
@@ -122,11 +125,11 @@ export async function benchmarkConsume(env: LoadEnvironment, options: {
   const { offset } = options;
   // Offset 0 means the start of the log, even if retention has deleted that
   // record.
-  const start = offset === 0 ? "earliest" : "offset";
+  const startMode = offset === 0 ? "earliest" : "offset";
   let records = 0;
   let bytes = 0;
   const startedMs = clock.monotonicMs();
-  for await (const batch of client.consume({ log, start, offset })) {
+  for await (const batch of client.consume({ log, start: startMode, offset })) {
     const cursor = new RecordCursor(batch.records);
     while (cursor.next()) bytes += cursor.valueEnd - cursor.valueStart;
     records += batch.count;
@@ -149,7 +152,7 @@ export async function benchmarkLatency(env: LoadEnvironment, options: {
 }): Promise<LoadResult> {
   const { client, clock, log } = env;
   const total = Math.floor(options.ratePerSecond * options.durationMs / 1000);
-  const sentMs = new Float64Array(total);
+  const sendTimesMs = new Float64Array(total);
   const firstResponse = await client.produce(
     singleRecordBatch(options.sizeBytes),
     {
@@ -157,20 +160,24 @@ export async function benchmarkLatency(env: LoadEnvironment, options: {
     },
   );
   const firstOffset = firstResponse.offset + 1;
-  const deliveryLatency = measureDelivery(env, { firstOffset, total, sentMs });
+  const deliveryLatency = measureDelivery(env, {
+    firstOffset,
+    total,
+    sentMs: sendTimesMs,
+  });
   const startedMs = clock.monotonicMs();
   const requests: Promise<void>[] = [];
-  const acknowledged = new Latencies();
+  const ackLatencies = new Latencies();
   const send = async () => {
     const requestStartMs = clock.monotonicMs();
     await client.produce(singleRecordBatch(options.sizeBytes), { log });
-    acknowledged.add(clock.monotonicMs() - requestStartMs);
+    ackLatencies.add(clock.monotonicMs() - requestStartMs);
   };
   for (let sent = 0; sent < total;) {
     const dueCount = (clock.monotonicMs() - startedMs) * options.ratePerSecond /
       1000;
     for (; sent < Math.min(dueCount, total); sent++) {
-      sentMs[sent] = clock.monotonicMs();
+      sendTimesMs[sent] = clock.monotonicMs();
       requests.push(send());
     }
     await sleep(env.scheduler, 0.5);
@@ -181,12 +188,13 @@ export async function benchmarkLatency(env: LoadEnvironment, options: {
   return {
     ...computeRates(total, elapsedMs, options.sizeBytes),
     latency,
-    acknowledged: acknowledged.summary(),
+    acknowledged: ackLatencies.summary(),
   };
 }
 
 /** The result of {@link benchmarkFailover}. */
 export interface FailoverResult {
+  /** The number of acknowledged requests. */
   readonly acknowledged: number;
   /** The longest time without an acknowledgement. */
   readonly gapMs: number;
@@ -230,8 +238,8 @@ async function measureDelivery(env: LoadEnvironment, expected: {
 }): Promise<LatencySummary> {
   const { firstOffset, total, sentMs } = expected;
   const latencies = new Latencies();
-  const range = { log: env.log, offset: firstOffset, follow: true };
-  for await (const batch of env.client.consume(range)) {
+  const request = { log: env.log, offset: firstOffset, follow: true };
+  for await (const batch of env.client.consume(request)) {
     const nowMs = env.clock.monotonicMs();
     for (let n = 0; n < batch.count; n++) {
       latencies.add(

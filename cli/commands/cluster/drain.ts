@@ -1,5 +1,5 @@
 /**
- * `proglog drain`: prepares an agent for a short downtime. It gives up
+ * `proglog drain`: prepares an agent for a short downtime. The agent gives up
  * leadership and fails its readiness check, so that load balancers stop sending
  * it requests.
  */
@@ -52,7 +52,7 @@ export function drainCommand(): AnyCommand {
       for (const remark of plan.remarks) printNotice(remark);
       if (isStillLeader) {
         printNotice(
-          "no other node can lead now: stopping this one interrupts writes",
+          "no other node can take over as leader: stopping this one interrupts writes",
         );
       }
     });

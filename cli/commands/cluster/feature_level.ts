@@ -120,7 +120,9 @@ async function warnIfUnenforced(client: ProglogClient): Promise<void> {
     .map(({ name }) => name).sort();
   if (names.length === 0) return;
   printNotice(
-    `version 0.2.0 ignores the pin while it leads: upgrade ${names.join(", ")}`,
+    `version 0.2.0 ignores the pin while it is the leader: upgrade ${
+      names.join(", ")
+    }`,
   );
 }
 

@@ -36,10 +36,10 @@ async function showMembers(
   { watch }: { readonly watch: boolean },
 ): Promise<void> {
   await withClient(options, async (client) => {
-    let previousState = "";
+    let previousFingerprint = "";
     do {
       const members = await client.members();
-      const state = JSON.stringify(
+      const fingerprint = JSON.stringify(
         members.map(({ name, address, status, tags }) => [
           name,
           address,
@@ -47,14 +47,14 @@ async function showMembers(
           tags,
         ]),
       );
-      if (state !== previousState) {
+      if (fingerprint !== previousFingerprint) {
         const lines = options.json
           ? [toSafeJson(membersToJson(members))]
           : formatMembersTable(members).map(escapeInvisible);
         if (watch && !options.json) lines.push("");
         writeOut(lines.map((line) => `${line}\n`).join(""));
       }
-      previousState = state;
+      previousFingerprint = fingerprint;
       if (watch) await pause(WATCH_INTERVAL_MS);
     } while (watch);
   });

@@ -21,7 +21,7 @@ export function serversCommand(): AnyCommand {
   });
   return addClientOptions(command).action(async (_, cmd) => {
     const options = readClientOptions(cmd);
-    const { servers, gossipState } = await withClient(
+    const { servers, getGossipState } = await withClient(
       options,
       fetchServers,
     );
@@ -31,7 +31,7 @@ export function serversCommand(): AnyCommand {
           id: server.id,
           rpc_addr: server.rpcAddr,
           is_leader: server.isLeader,
-          state: gossipState(server.id) ?? null,
+          state: getGossipState(server.id) ?? null,
         })),
       });
       return;
@@ -42,7 +42,7 @@ export function serversCommand(): AnyCommand {
       printNotice("no leader: `proglog health` lists the missing nodes");
     }
     for (const server of servers) {
-      const state = gossipState(server.id) ?? ALIVE;
+      const state = getGossipState(server.id) ?? ALIVE;
       const cells = [
         server.id,
         server.rpcAddr,
@@ -70,5 +70,5 @@ async function fetchServers(client: ProglogClient) {
     }),
   ]);
   const states = new Map(members.map(({ name, status }) => [name, status]));
-  return { servers, gossipState: (id: string) => states.get(id) };
+  return { servers, getGossipState: (id: string) => states.get(id) };
 }

@@ -34,6 +34,6 @@ export function transferLeaderCommand(): AnyCommand {
       if (options.json) {
         const { leaderId: id, leaderName: name } = leader;
         printJson({ leader: { id, name } });
-      } else printLine(`${leader.leaderName} leads now`);
+      } else printLine(`${leader.leaderName} is now the leader`);
     });
 }

@@ -1,7 +1,8 @@
 /**
- * Encodes the records that a copy appends to its target. Each record keeps its
- * contents and gets a timestamp, and the last record of an append carries a
- * checkpoint header with the copy's position.
+ * Encodes the records that `proglog copy` appends to its target log. Each
+ * record keeps its contents and gets a timestamp if it has none. The last
+ * record of each append carries a checkpoint header with the position reached
+ * in the source.
  */
 import { ByteWriter } from "../../../core/byte_codec.ts";
 import { concatBytes, EMPTY_BYTES } from "../../../core/bytes.ts";
@@ -30,8 +31,8 @@ export interface CopiedRecords extends EncodedRecords {
 }
 
 /**
- * Encodes batches for an append at `targetOffset`. A record without a timestamp gets
- * its append time in the source.
+ * Encodes batches for an append at `targetOffset`. A record without a timestamp
+ * gets one: the time at which it was appended to the source.
  */
 export function encodeCopiedRecords(
   batches: readonly ConsumeBatch[],

@@ -85,11 +85,11 @@ async function copy(command: CopyCommand): Promise<void> {
     remoteLogs[0] ?? { options: readClientOptions(command), log: from },
     remoteLogs[1] ?? { options: readClientOptions(command), log: to },
   ];
-  const starCounts = [source, target].map(({ log }) =>
+  const wildcardCounts = [source, target].map(({ log }) =>
     log.split("*").length - 1
   );
-  const isPattern = Math.max(...starCounts) > 0;
-  if (isPattern && starCounts.some((count) => count !== 1)) {
+  const isPattern = Math.max(...wildcardCounts) > 0;
+  if (isPattern && wildcardCounts.some((count) => count !== 1)) {
     command.error(
       "to copy several logs, --from and --to must each contain exactly one *",
     );
@@ -97,8 +97,11 @@ async function copy(command: CopyCommand): Promise<void> {
   [from, to].forEach((text, n) => {
     if (remoteLogs[n] === undefined) warnOfSimilarContext(command, text);
   });
-  const stop = new AbortController();
-  const unlisten = onSignal(["SIGINT", "SIGTERM"], () => stop.abort());
+  const stopController = new AbortController();
+  const unlisten = onSignal(
+    ["SIGINT", "SIGTERM"],
+    () => stopController.abort(),
+  );
   try {
     const report = await withClient(
       source.options,
@@ -107,7 +110,7 @@ async function copy(command: CopyCommand): Promise<void> {
           return copyBetween(command, {
             source: { ...source, client: sourceClient },
             target: { ...target, client: targetClient },
-            signal: stop.signal,
+            signal: stopController.signal,
           });
         }),
     );
@@ -131,7 +134,10 @@ interface CopySides {
   readonly signal: AbortSignal;
 }
 
-/** The options that a single copy and a copy by pattern share. */
+/**
+ * The options shared by copying one log and copying all logs that match a
+ * pattern.
+ */
 type CommonOptions = Omit<CopyOptions, "source" | "target" | "onBegin">;
 
 /** The minimum time between two messages about an outage. */
@@ -150,7 +156,7 @@ async function copyBetween(
   rejectSelfCopy(source, target);
   const clock = createClock();
   let progress = new Progress("records");
-  let copied = 0;
+  let copiedCount = 0;
   let nextRetryMessageMs = 0;
   const commonOptions: CommonOptions = {
     start: readStart(command),
@@ -166,7 +172,7 @@ async function copyBetween(
       printNotice(`${message}. Retrying until the cluster is available`);
     },
     onCopied: (records, bytes) => {
-      copied += records;
+      copiedCount += records;
       progress.add(records, bytes);
     },
   };
@@ -180,10 +186,10 @@ async function copyBetween(
         ...names,
         next_offset: next,
       }));
-      const text = copied > 0
+      const text = copiedCount > 0
         ? `Copied ${progress.summary} of ${logs.length} logs`
         : `Nothing new: ${to} has all of ${from}, ${logs.length} logs`;
-      return { json: { copied, logs }, text: text + targetNote };
+      return { json: { copied: copiedCount, logs }, text: text + targetNote };
     }
     const next = await copyLog({
       ...commonOptions,
@@ -197,10 +203,13 @@ async function copyBetween(
         progress = new Progress("records", follow ? undefined : end - next);
       },
     });
-    const text = copied > 0
+    const text = copiedCount > 0
       ? `Copied ${progress.summary}, up to offset ${next - 1}`
       : `Nothing new: ${to} has all of ${from}`;
-    return { json: { copied, next_offset: next }, text: text + targetNote };
+    return {
+      json: { copied: copiedCount, next_offset: next },
+      text: text + targetNote,
+    };
   } finally {
     progress.stop();
   }
@@ -208,10 +217,10 @@ async function copyBetween(
 
 /** Returns the value of --offset, or undefined if it is not set. */
 function readStart(command: CopyCommand): CopyOptions["start"] {
-  const source = optionSource(command, "offset");
-  if (source === "default") return undefined;
-  if (source !== "cli") {
-    const origin = source === "env"
+  const valueSource = optionSource(command, "offset");
+  if (valueSource === "default") return undefined;
+  if (valueSource !== "cli") {
+    const origin = valueSource === "env"
       ? "PROGLOG_OFFSET"
       : "the config key offset";
     printNotice(`${origin} sets where a new copy begins`);

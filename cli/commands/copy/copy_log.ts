@@ -24,15 +24,21 @@ export interface CopyOptions extends OutageOptions {
   readonly target: CopySide;
   /** Where a new copy begins; by default at the oldest record. */
   readonly start?: CursorPosition | undefined;
-  /** Whether to wait for new records, and for clusters that are unavailable. */
+  /**
+   * Whether to keep waiting for new records, and to retry while a cluster is
+   * unavailable.
+   */
   readonly follow: boolean;
   readonly clock: Clock;
-  /** Returns how often an idle mirror checks that both logs exist; default 5 s. */
-  readonly idleCheckMs?: () => number;
+  /**
+   * Returns the interval at which an idle mirror checks that both logs still
+   * exist. The default is 5 s.
+   */
+  readonly getIdleCheckIntervalMs?: () => number;
   /** Called once, when the offset at which the copy starts is known. */
   readonly onBegin: (range: CopyRange) => void;
   readonly onCopied: (count: number, bytes: number) => void;
-  /** Receives events that the user should know about, such as lost records. */
+  /** Called with a warning for the user, such as one about lost records. */
   readonly onWarning?: (message: string) => void;
 }
 
@@ -40,20 +46,20 @@ export interface CopyOptions extends OutageOptions {
 export interface CopyRange {
   /** The first source offset that is not yet copied. */
   readonly next: number;
-  /** The end of the source when the copy began. */
+  /** The end offset of the source when the copy began. */
   readonly end: number;
   /** The number of records that were deleted before they were copied. */
   readonly lostCount: number;
 }
 
 /** The approximate size of one append. */
-const APPEND_BYTES = 512 * 1024;
+const APPEND_BYTES_TARGET = 512 * 1024;
 /** How long a batch waits for more batches to share its append. */
 const LINGER_MS = 2;
 /** How often a busy copy saves its position in a label of the target log. */
 const SAVE_INTERVAL_MS = 60_000;
-/** The default of `CopyOptions.idleCheckMs`. */
-export const IDLE_CHECK_MS = 5_000;
+/** The default interval between idle checks. */
+export const IDLE_CHECK_INTERVAL_MS = 5_000;
 
 /**
  * Copies a log and returns the first source offset that is not copied. Throws
@@ -68,13 +74,13 @@ export async function copyLog(options: CopyOptions): Promise<number> {
       ? clusterReplacedError(error)
       : error;
   }
-  return copy.next;
+  return copy.nextSourceOffset;
 }
 
 /** A copy of one log. It keeps its state across retries. */
 class LogCopy {
   readonly #options: CopyOptions;
-  #sourceId: number | undefined;
+  #sourceLogId: number | undefined;
   #target: CopyTarget | undefined;
   #hasBegun = false;
 
@@ -82,8 +88,8 @@ class LogCopy {
     this.#options = options;
   }
 
-  get next(): number {
-    return this.#target?.next ?? 0;
+  get nextSourceOffset(): number {
+    return this.#target?.nextSourceOffset ?? 0;
   }
 
   /**
@@ -95,7 +101,7 @@ class LogCopy {
     await this.#target?.refresh();
     const target = this.#target ??= await this.#open();
     do await this.#checkRange(target); while (
-      await this.#transfer(target) === "moved"
+      await this.#transfer(target) === "position_changed"
     );
     await target.savePosition();
   }
@@ -107,17 +113,17 @@ class LogCopy {
       source: { ...source, info, clusterId: source.clusterId() ?? "unnamed" },
       target,
       start,
-      warn: (message) => onWarning?.(message),
+      onWarning: (message) => onWarning?.(message),
     });
   }
 
   async #describeSource(): Promise<LogInfo> {
     const { source } = this.#options;
-    const id = this.#sourceId;
+    const id = this.#sourceLogId;
     const info = id === undefined
       ? await source.client.logs.describe(source.log)
       : await describeSameLog(source, { role: "source", id });
-    this.#sourceId = info.id;
+    this.#sourceLogId = info.id;
     return info;
   }
 
@@ -125,10 +131,10 @@ class LogCopy {
   async #checkRange(target: CopyTarget): Promise<void> {
     const { source: { log }, onBegin, onWarning } = this.#options;
     const { lowestOffset, nextOffset } = await this.#describeSource();
-    if (target.next > nextOffset) {
-      throw sourceTooShortError(log, target.next, nextOffset);
+    if (target.nextSourceOffset > nextOffset) {
+      throw sourceTooShortError(log, target.nextSourceOffset, nextOffset);
     }
-    const lostCount = Math.max(lowestOffset - target.next, 0);
+    const lostCount = Math.max(lowestOffset - target.nextSourceOffset, 0);
     if (lostCount > 0) {
       const records = lostCount === 1 ? "1 record" : `${lostCount} records`;
       onWarning?.(
@@ -138,14 +144,15 @@ class LogCopy {
     }
     if (this.#hasBegun) return;
     this.#hasBegun = true;
-    onBegin({ next: target.next, end: nextOffset, lostCount });
+    onBegin({ next: target.nextSourceOffset, end: nextOffset, lostCount });
   }
 
   /**
-   * Copies records from the current position. Returns "moved" if a trim or a
-   * concurrent copy changed the position, so that reading must restart there.
+   * Copies records from the current position. Returns "end" when there is
+   * nothing more to read, or "position_changed" if a trim or a concurrent copy
+   * changed the position, so that reading must restart there.
    */
-  async #transfer(target: CopyTarget): Promise<"end" | "moved"> {
+  async #transfer(target: CopyTarget): Promise<"end" | "position_changed"> {
     try {
       return await this.#appendAll(target);
     } catch (error) {
@@ -154,10 +161,10 @@ class LogCopy {
       if (isTransient(error)) throw error;
       // The error may be caused by a deleted or renamed log. If so, report that
       // instead.
-      const { lowestOffset } = await this.#checkLogs(target);
+      const { lowestOffset } = await this.#checkLogIds(target);
       const isTrimmed = code === "offset_out_of_range" &&
-        lowestOffset > target.next;
-      if (isTrimmed) return "moved";
+        lowestOffset > target.nextSourceOffset;
+      if (isTrimmed) return "position_changed";
       throw error;
     }
   }
@@ -166,13 +173,13 @@ class LogCopy {
    * Appends batches from the source until it ends, and saves the position
    * periodically and when idle.
    */
-  async #appendAll(target: CopyTarget): Promise<"end" | "moved"> {
+  async #appendAll(target: CopyTarget): Promise<"end" | "position_changed"> {
     const options = this.#options;
     const { source: { client, log }, follow, clock } = options;
     const readController = new AbortController();
     const batches = client.consume({
       log,
-      offset: target.next,
+      offset: target.nextSourceOffset,
       follow,
       signal: AbortSignal.any([options.signal, readController.signal]),
       consistency: "linearizable",
@@ -183,9 +190,11 @@ class LogCopy {
       for await (const group of groupBatches(batches, options)) {
         // Check after the read, to be sure that the name still referred to the
         // original source log when the records were read.
-        await this.#checkLogs(target);
+        await this.#checkLogIds(target);
         if (group.length > 0) {
-          if (await target.append(group) === "moved") return "moved";
+          if (await target.append(group) === "position_changed") {
+            return "position_changed";
+          }
           options.onCopied(countRecords(group), countBytes(group));
           if (clock.monotonicMs() - lastSavedMs < SAVE_INTERVAL_MS) continue;
         }
@@ -199,7 +208,7 @@ class LogCopy {
   }
 
   /** Verifies that both names still refer to the same logs, and describes the source. */
-  async #checkLogs(target: CopyTarget): Promise<LogInfo> {
+  async #checkLogIds(target: CopyTarget): Promise<LogInfo> {
     const checks = [this.#describeSource(), target.describe()] as const;
     await Promise.allSettled(checks);
     const [source] = await Promise.all(checks);
@@ -210,7 +219,10 @@ class LogCopy {
 /** Groups batches that arrive close together. Yields an empty group while idle. */
 async function* groupBatches(
   batches: AsyncGenerator<ConsumeBatch>,
-  { scheduler, idleCheckMs }: Pick<CopyOptions, "scheduler" | "idleCheckMs">,
+  { scheduler, getIdleCheckIntervalMs }: Pick<
+    CopyOptions,
+    "scheduler" | "getIdleCheckIntervalMs"
+  >,
 ): AsyncGenerator<ConsumeBatch[], void, undefined> {
   let wake = (): void => undefined;
   let isReady = false;
@@ -237,8 +249,8 @@ async function* groupBatches(
   };
   for (let pendingRead = startRead();;) {
     const group: ConsumeBatch[] = [];
-    let timeoutMs = idleCheckMs?.() ?? IDLE_CHECK_MS;
-    for (let bytes = 0; bytes < APPEND_BYTES; timeoutMs = LINGER_MS) {
+    let timeoutMs = getIdleCheckIntervalMs?.() ?? IDLE_CHECK_INTERVAL_MS;
+    for (let bytes = 0; bytes < APPEND_BYTES_TARGET; timeoutMs = LINGER_MS) {
       if (!await waitUntilReady(timeoutMs)) break;
       const { done, value } = await pendingRead;
       if (done && group.length === 0) return;

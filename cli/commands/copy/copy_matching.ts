@@ -10,7 +10,7 @@ import {
   clusterReplacedError,
   copyLog,
   type CopyOptions,
-  IDLE_CHECK_MS,
+  IDLE_CHECK_INTERVAL_MS,
 } from "./copy_log.ts";
 import { retryOutages } from "./outages.ts";
 
@@ -26,8 +26,8 @@ export interface CopyMatchingOptions
 interface PatternSide {
   readonly client: ProglogClient;
   /**
-   * A name pattern with one "*". The text that it matches in a source name
-   * replaces it in the target name.
+   * A name pattern with one "*". The text that "*" matches in a source name is
+   * substituted for "*" in the target pattern.
    */
   readonly log: string;
 }
@@ -57,9 +57,9 @@ const LIST_INTERVAL_MS = 5_000;
 const IDLE_CHECK_MS_PER_LOG = 50;
 
 /**
- * Copies the matching logs and returns the results by name. If a log is deleted or
- * renamed, only its copy ends; any other permanent error ends all copies. Without
- * `follow`, throws `not_found` if no log matches.
+ * Copies the matching logs and returns the results, sorted by source name. If a
+ * log is deleted or renamed, only its copy ends; any other permanent error ends
+ * all copies. Without `follow`, throws `not_found` if no log matches.
  */
 export async function copyMatching(
   options: CopyMatchingOptions,
@@ -93,7 +93,10 @@ class CopyGroup {
     this.#options = { ...options, signal };
   }
 
-  /** Starts a copy for each match, and with `follow` for each later match. */
+  /**
+   * Starts a copy of each matching log. With `follow`, it keeps polling for new
+   * matches.
+   */
   async run(): Promise<void> {
     const options = this.#options;
     const { source, follow, signal, listIntervalMs, onWarning } = options;
@@ -142,13 +145,19 @@ class CopyGroup {
     await Promise.all(Array.from({ length: CONCURRENCY }, runWorker));
   }
 
-  /** Resolves when the copy has ended, or with `follow` when it has begun. */
+  /**
+   * Starts one copy. The promise resolves when the copy has ended or, with
+   * `follow`, as soon as it has begun.
+   */
   #start({ from, to }: LogPair, start: CopyOptions["start"]): Promise<void> {
     const { source: { client }, target, follow, onWarning } = this.#options;
     const { promise, resolve } = Promise.withResolvers<void>();
     const copy = copyLog({
-      idleCheckMs: () =>
-        Math.max(IDLE_CHECK_MS, this.#running.size * IDLE_CHECK_MS_PER_LOG),
+      getIdleCheckIntervalMs: () =>
+        Math.max(
+          IDLE_CHECK_INTERVAL_MS,
+          this.#running.size * IDLE_CHECK_MS_PER_LOG,
+        ),
       ...this.#options,
       start,
       source: { client, log: from, clusterId: () => client.clusterId },
@@ -192,7 +201,9 @@ async function listMatches(
   return pairs;
 }
 
-/** Returns the text that the star matches, or undefined if the name does not match. */
+/**
+ * Returns the text that "*" matches, or undefined if the name does not match.
+ */
 function matchWildcard(pattern: string, name: string): string | undefined {
   const [prefix = "", suffix = ""] = pattern.split(WILDCARD);
   const isMatch = name.length >= prefix.length + suffix.length &&

@@ -31,8 +31,9 @@ export async function findLog(
 }
 
 /**
- * Describes a log and verifies its ID. Requests address logs by name, and a rename
- * or a deletion can give the name to another log. Throws `not_found`.
+ * Describes a log, and throws `not_found` unless it exists and has the given
+ * ID. Requests address logs by name, and after a rename or a deletion the name
+ * may refer to another log.
  */
 export async function describeSameLog(
   side: CopySide,

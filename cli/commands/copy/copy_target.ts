@@ -1,12 +1,12 @@
 /**
- * The target log of a copy. It also stores the copy's position in the source
- * log: in a header of the last record of each batch, and periodically in a
- * label. An append succeeds only if the target ends at the expected offset. A
- * killed copy therefore resumes at the right record, and two concurrent copies
- * append each record only once.
+ * The target log of a copy. The target also stores the copy's position in the
+ * source log: in a checkpoint header on the last record of each append, and
+ * periodically in a label. An append succeeds only if the target ends at the
+ * expected offset. A killed copy therefore resumes at the right record, and two
+ * concurrent copies append each record only once.
  *
  * Invariant: below `#endOffset`, the target contains exactly the source records
- * below `#next`.
+ * below `#nextSourceOffset`.
  */
 import {
   isProglogError,
@@ -29,7 +29,7 @@ export interface CopyPosition {
   /** Identifies the source log: "CLUSTER_ID.LOG_ID". */
   readonly source: string;
   /** The first source offset that is not copied. */
-  readonly next: number;
+  readonly nextSourceOffset: number;
   /** The end offset of the target when the position was stored. */
   readonly endOffset: number;
   /** The creation time of the source log. Versions before 0.3.0 do not store it. */
@@ -39,8 +39,8 @@ export interface CopyPosition {
 type DescribedTarget = CopySide & { readonly info: LogInfo };
 
 /**
- * The growth factor of the window in which the end of the target is searched
- * for a checkpoint. The first window is one record.
+ * The factor by which the search window grows when the end of the target is
+ * searched for a checkpoint. The first window is one record.
  */
 const SEARCH_WINDOW_GROWTH = 16;
 /** Maximum number of consecutive appends with an unknown outcome. */
@@ -51,7 +51,7 @@ const UNKNOWN_OUTCOMES_MAX = 3;
  */
 const POSITION_LABEL_PREFIX = "copy.";
 
-/** Returns the name of the label with the position of a source. */
+/** Returns the name of the label that stores the position for a source ID. */
 export function positionLabel(source: string): string {
   return `${POSITION_LABEL_PREFIX}${source}`;
 }
@@ -68,7 +68,7 @@ export function readPositions({ labels }: LogInfo): CopyPosition[] {
       const [next = 0, endOffset = 0, createdMs] = text.split(" ").map(Number);
       return {
         source: label.slice(POSITION_LABEL_PREFIX.length),
-        next,
+        nextSourceOffset: next,
         endOffset,
         createdMs,
       };
@@ -78,24 +78,24 @@ export function readPositions({ labels }: LogInfo): CopyPosition[] {
 /** Appends the records of one source to a log, each exactly once. */
 export class CopyTarget {
   readonly #target: DescribedTarget;
-  readonly #source: string;
-  readonly #createdMs: number | undefined;
+  readonly #sourceId: string;
+  readonly #sourceCreatedMs: number | undefined;
   #endOffset: number;
-  #next: number;
+  #nextSourceOffset: number;
   /** The value of the position label, if this object wrote it. */
   #savedLabelValue: string | undefined;
   /**
-   * The end offset of the HTTP stream in the target, from when its closing
-   * record is copied until the offset is saved in a label.
+   * The end offset of the HTTP stream in the target. It is set when the record
+   * that closes the stream is copied, and cleared once it is saved in a label.
    */
   #streamEnd: number | undefined;
 
   private constructor(side: DescribedTarget, position: CopyPosition) {
     this.#target = side;
-    this.#source = position.source;
-    this.#createdMs = position.createdMs;
+    this.#sourceId = position.source;
+    this.#sourceCreatedMs = position.createdMs;
     this.#endOffset = position.endOffset;
-    this.#next = position.next;
+    this.#nextSourceOffset = position.nextSourceOffset;
   }
 
   /** Starts a new copy at the end of the target, and stores its position. */
@@ -120,8 +120,8 @@ export class CopyTarget {
   }
 
   /** The first source offset that is not copied. */
-  get next(): number {
-    return this.#next;
+  get nextSourceOffset(): number {
+    return this.#nextSourceOffset;
   }
 
   /** The last known end offset of the target. */
@@ -136,29 +136,34 @@ export class CopyTarget {
   }
 
   /**
-   * Reads the position from the target again. Throws `not_found` if records that
-   * may have contained it were deleted.
+   * Reads the position from the target again. Throws `not_found` if the records
+   * that may have held the latest checkpoint were deleted.
    */
   async refresh(): Promise<void> {
     if (await this.#findPosition() !== "lost") return;
-    throw lostPositionError(this.#target.log, positionLabel(this.#source));
+    throw lostPositionError(this.#target.log, positionLabel(this.#sourceId));
   }
 
   /** Moves the position past source records that no longer exist. */
-  async skipTo(next: number): Promise<void> {
-    this.#next = next;
+  async skipTo(nextSourceOffset: number): Promise<void> {
+    this.#nextSourceOffset = nextSourceOffset;
     await this.savePosition();
   }
 
-  /** Appends batches. Returns "moved" if a concurrent copy has advanced `next`. */
-  async append(batches: readonly ConsumeBatch[]): Promise<"done" | "moved"> {
+  /**
+   * Appends batches. Returns "position_changed" if a concurrent copy has
+   * advanced the position, so that the caller must read from there instead.
+   */
+  async append(
+    batches: readonly ConsumeBatch[],
+  ): Promise<"appended" | "position_changed"> {
     const { client, log } = this.#target;
-    const previousNext = this.#next;
+    const previousNext = this.#nextSourceOffset;
     const lastBatch = batches.at(-1);
     const nextOffset = lastBatch === undefined
       ? previousNext
       : lastBatch.baseOffset + lastBatch.count;
-    const checkpoint = { source: this.#source, nextOffset };
+    const checkpoint = { source: this.#sourceId, nextOffset };
     let hasCheckpoint = true;
     for (let unknownOutcomeCount = 0;;) {
       const expectNextOffset = this.#endOffset;
@@ -169,7 +174,7 @@ export class CopyTarget {
           { log, expectNextOffset },
         );
         this.#endOffset = accepted.offset + accepted.count;
-        this.#next = nextOffset;
+        this.#nextSourceOffset = nextOffset;
         this.#streamEnd ??= copied.streamEnd;
         break;
       } catch (error) {
@@ -185,13 +190,13 @@ export class CopyTarget {
         ) throw error;
       }
       await this.#findPosition();
-      if (this.#next === nextOffset) return "done";
-      if (this.#next !== previousNext) return "moved";
+      if (this.#nextSourceOffset === nextOffset) return "appended";
+      if (this.#nextSourceOffset !== previousNext) return "position_changed";
     }
     if (!hasCheckpoint || this.#streamEnd !== undefined) {
       await this.savePosition();
     }
-    return "done";
+    return "appended";
   }
 
   /**
@@ -200,15 +205,20 @@ export class CopyTarget {
    */
   async savePosition(): Promise<void> {
     const { client, log } = this.#target;
-    const position = [this.#next, this.#endOffset, this.#createdMs ?? []]
+    const position = [
+      this.#nextSourceOffset,
+      this.#endOffset,
+      this.#sourceCreatedMs ?? [],
+    ]
       .flat().join(" ");
     if (position === this.#savedLabelValue) return;
-    // The position must not end up on another log that has taken the name.
+    // Check the log's ID first, so that the label is not written to another log
+    // that now has this name.
     await this.describe();
     const streamEnd = this.#streamEnd;
     await client.logs.alter(log, {
       labels: {
-        [positionLabel(this.#source)]: position,
+        [positionLabel(this.#sourceId)]: position,
         ...(streamEnd !== undefined && { [CLOSED_LABEL]: `${streamEnd}` }),
       },
     });
@@ -226,11 +236,11 @@ export class CopyTarget {
     const searchStart = Math.max(this.#endOffset, lowestOffset);
     for (let count = 1;; count *= SEARCH_WINDOW_GROWTH) {
       const start = Math.max(searchStart, nextOffset - count);
-      const { next, endOffset } = await this.#scanFrom(start);
-      if (next === undefined && start > searchStart) continue;
+      const { nextSourceOffset, endOffset } = await this.#scanFrom(start);
+      if (nextSourceOffset === undefined && start > searchStart) continue;
       this.#endOffset = endOffset;
-      this.#next = next ?? this.#next;
-      if (next !== undefined) return "found";
+      this.#nextSourceOffset = nextSourceOffset ?? this.#nextSourceOffset;
+      if (nextSourceOffset !== undefined) return "found";
       return isTrimmed ? "lost" : "none";
     }
   }
@@ -242,13 +252,14 @@ export class CopyTarget {
   async #scanFrom(start: number) {
     const { client, log } = this.#target;
     let endOffset = start;
-    let next: number | undefined;
+    let nextSourceOffset: number | undefined;
     const range = { log, offset: start, consistency: "linearizable" } as const;
     for await (const { baseOffset, count, records } of client.consume(range)) {
       endOffset = baseOffset + count;
-      next = findCheckpoint(records, this.#source) ?? next;
+      nextSourceOffset = findCheckpoint(records, this.#sourceId) ??
+        nextSourceOffset;
     }
-    return { endOffset, next };
+    return { endOffset, nextSourceOffset };
   }
 }
 

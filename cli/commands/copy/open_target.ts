@@ -8,12 +8,12 @@ import { type DescribedSide, findRestoredPosition } from "./restored_source.ts";
 import { streamLabels } from "./stream_metadata.ts";
 
 /** The arguments of {@link openTarget}. */
-export interface OpenOptions {
+export interface OpenTargetOptions {
   readonly source: DescribedSide & { readonly clusterId: string };
   readonly target: CopySide;
   /** Where a new copy begins, if the user chose an offset. */
   readonly start: CursorPosition | undefined;
-  readonly warn: (message: string) => void;
+  readonly onWarning: (message: string) => void;
 }
 
 /**
@@ -23,8 +23,10 @@ export interface OpenOptions {
 const USER_LABELS_MAX = LOG_LABELS_MAX - 6;
 
 /** Opens the target log, and creates it if it does not exist. */
-export async function openTarget(options: OpenOptions): Promise<CopyTarget> {
-  const { source, start, warn } = options;
+export async function openTarget(
+  options: OpenTargetOptions,
+): Promise<CopyTarget> {
+  const { source, start, onWarning } = options;
   const { id, createdMs } = source.info;
   const identity = { source: `${source.clusterId}.${id}`, createdMs };
   const info = await findLog(options.target) ?? await createTarget(options);
@@ -38,8 +40,7 @@ export async function openTarget(options: OpenOptions): Promise<CopyTarget> {
   }
   const restoredOffset = await findRestoredPosition(source, target).catch(
     (error) => {
-      // The user resolves a conflict with a restored source by choosing a start
-      // offset.
+      // An explicit start offset overrides a conflict with a restored source.
       if (start === undefined || !isProglogError(error, "conflict")) {
         throw error;
       }
@@ -47,7 +48,7 @@ export async function openTarget(options: OpenOptions): Promise<CopyTarget> {
     },
   );
   if (restoredOffset === undefined && positions.length > 0) {
-    warn(
+    onWarning(
       `${target.log} has records from another source log; those of ${source.log} follow them`,
     );
   }
@@ -56,19 +57,27 @@ export async function openTarget(options: OpenOptions): Promise<CopyTarget> {
   if (info.nextOffset === 0 && Object.keys(labels).length > 0) {
     await target.client.logs.alter(target.log, { labels });
   }
-  return await CopyTarget.start(target, { ...identity, next });
+  return await CopyTarget.start(target, {
+    ...identity,
+    nextSourceOffset: next,
+  });
 }
 
-/** Creates the target with the user's labels. Expiry and retention are not copied. */
+/**
+ * Creates the target with the user-defined labels of the source. Expiry and
+ * retention are not copied.
+ */
 async function createTarget(
-  { source, target: { client, log }, warn }: OpenOptions,
+  { source, target: { client, log }, onWarning }: OpenTargetOptions,
 ): Promise<LogInfo> {
   const labels = Object.entries(source.info.labels).filter(([label]) =>
     !isPositionLabel(label) && !label.startsWith("stream.")
   );
   const omittedLabels = labels.splice(USER_LABELS_MAX).map(([label]) => label);
   if (omittedLabels.length > 0) {
-    warn(`${log} has too many labels: omitted ${omittedLabels.join(", ")}`);
+    onWarning(
+      `${log} has too many labels: omitted ${omittedLabels.join(", ")}`,
+    );
   }
   try {
     return await client.logs.create(log, {

@@ -20,9 +20,10 @@ export interface DescribedSide extends CopySide {
 }
 
 /**
- * Returns the source offset at which to continue, or undefined if the target has
- * no records of this log from another cluster. Throws `conflict` if the target has
- * records that the restored source lacks, because its offsets may have been reused.
+ * Returns the source offset at which to continue, or undefined if the target
+ * has no records of this log from another cluster. Throws `conflict` if the
+ * target has records that the restored source lacks, because the source may
+ * have reused their offsets.
  */
 export async function findRestoredPosition(
   source: DescribedSide,
@@ -35,16 +36,21 @@ export async function findRestoredPosition(
     .filter((position) =>
       position.createdMs === undefined || position.createdMs === createdMs
     )
-    .sort((a, b) => b.endOffset - a.endOffset || b.next - a.next);
+    .sort((a, b) =>
+      b.endOffset - a.endOffset || b.nextSourceOffset - a.nextSourceOffset
+    );
   if (latest === undefined) return undefined;
-  const { next, endOffset } = await CopyTarget.resume(target, latest);
-  const isSameLog = latest.createdMs !== undefined;
-  if (isSameLog && next <= lowestOffset) return next;
+  const { nextSourceOffset: next, endOffset } = await CopyTarget.resume(
+    target,
+    latest,
+  );
+  const isKnownSameLog = latest.createdMs !== undefined;
+  if (isKnownSameLog && next <= lowestOffset) return next;
   const original = await readRecord(source, next - 1);
   const copy = await readRecord(target, endOffset - 1);
   if (original && copy && isCopyOf(copy, original)) return next;
-  // Without a creation time, the equal ID may be a coincidence.
-  if (!isSameLog) return undefined;
+  // Without a creation time, the matching log ID may be a coincidence.
+  if (!isKnownSameLog) return undefined;
   throw new ProglogError(
     "conflict",
     `Cannot continue the copy of "${source.log}": it was restored from a backup, and its record at offset ${

@@ -1,12 +1,16 @@
 /**
- * Translates the metadata of an HTTP stream (net/gateway/streams) for a copy of its log.
- * The metadata contains offsets, and a record may have another offset in the copy.
+ * Translates the metadata of an HTTP stream (net/gateway/streams) when its log
+ * is copied. The metadata contains offsets, and a record may have a different
+ * offset in the target log.
  */
 import type { RecordHeader } from "../../../core/log/record.ts";
 
 type Labels = Readonly<Record<string, string>>;
 
-/** The header with the state of a stream, as JSON. `closed` is its end offset. */
+/**
+ * The record header that holds the state of a stream as JSON. Its `closed`
+ * field is the end offset of a closed stream.
+ */
 const STATE_HEADER = "durable-stream";
 const TYPE_LABEL = "stream.type";
 const FROM_LABEL = "stream.from";
@@ -20,11 +24,14 @@ export const CLOSED_LABEL = "stream.closed";
  * Returns the stream labels for an empty target log, or no labels if the source
  * is not a stream. `firstOffset` is the source offset that becomes offset 0.
  */
-export function streamLabels(source: Labels, firstOffset: number): Labels {
-  const type = source[TYPE_LABEL];
+export function streamLabels(
+  sourceLabels: Labels,
+  firstOffset: number,
+): Labels {
+  const type = sourceLabels[TYPE_LABEL];
   if (type === undefined) return {};
-  const from = Number(source[FROM_LABEL]) - firstOffset;
-  const end = Number(source[CLOSED_LABEL]) - firstOffset;
+  const from = Number(sourceLabels[FROM_LABEL]) - firstOffset;
+  const end = Number(sourceLabels[CLOSED_LABEL]) - firstOffset;
   return {
     [TYPE_LABEL]: type,
     ...(from > 0 && { [FROM_LABEL]: `${from}` }),
@@ -34,7 +41,10 @@ export function streamLabels(source: Labels, firstOffset: number): Labels {
   };
 }
 
-/** Reports whether a label contains an offset of its log. */
+/**
+ * Reports whether the value of a label is an offset, which is valid only in the
+ * log that has the label.
+ */
 export function isOffsetLabel(label: string): boolean {
   return label === FROM_LABEL || label === CLOSED_LABEL;
 }

@@ -58,8 +58,8 @@ export function completionScript(program: AnyCommand, shell: Shell): string {
 }
 
 /**
- * The completion candidates after a command. `path` is "" for the root, or a
- * command such as "certs init".
+ * The words that can follow a command. `path` is "" for the root, or a command
+ * such as "certs init".
  */
 interface CommandCandidates {
   readonly path: string;
@@ -102,7 +102,7 @@ function collectCandidates(
 }
 
 function generateBashScript(commands: readonly CommandCandidates[]): string {
-  const cases = commands.map(({ path, subcommands, options }) => {
+  const commandCases = commands.map(({ path, subcommands, options }) => {
     const words = [...subcommands, ...options].map(({ word }) => word).join(
       " ",
     );
@@ -128,7 +128,7 @@ function generateBashScript(commands: readonly CommandCandidates[]): string {
     case "$longer" in ${paths}) path="$longer" ;; esac
   done
   case "$path" in
-${cases.join("\n")}
+${commandCases.join("\n")}
   esac
   case "$path \${COMP_WORDS[COMP_CWORD-1]}" in
 ${values.join("\n")}

@@ -27,7 +27,7 @@ const NAMES_MAX = 1_000;
  * Matches client certificate files, except hidden ones such as macOS's
  * "._alice-client.pem".
  */
-const CLIENT_CERTIFICATE = /^([^.].*)-client\.pem$/;
+const CLIENT_CERTIFICATE_PATTERN = /^([^.].*)-client\.pem$/;
 
 /** The functions that list candidates, by option name. */
 const CANDIDATE_LISTERS: Readonly<
@@ -108,7 +108,7 @@ function listContexts(program: AnyCommand): string[] {
 
 function listUsers(): string[] {
   return createDisk().list(configDirectory(environment))
-    .flatMap(({ name }) => CLIENT_CERTIFICATE.exec(name)?.[1] ?? []);
+    .flatMap(({ name }) => CLIENT_CERTIFICATE_PATTERN.exec(name)?.[1] ?? []);
 }
 
 /**

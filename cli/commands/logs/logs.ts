@@ -129,8 +129,8 @@ function isEmpty(
 
 /**
  * Returns a plan of what the current retention limits would delete. The request
- * repeats the log's limits, so that it also works on agents of earlier
- * versions, before an upgrade.
+ * restates the log's current limits, so that it also works against agents of
+ * earlier versions.
  */
 async function previewRetention(logs: Logs, name: string): Promise<AlteredLog> {
   const { retentionBytes, retentionMs } = await logs.describe(name);
@@ -277,7 +277,7 @@ function formatLogDetails(log: LogInfo): string[] {
     ["log", `${log.name} (number ${log.id})`],
     ["offsets", `${formatOffsets(log)}, ${formatSize(log.sizeBytes)}`],
     ["keeps", formatRetention(log)],
-    ["made", created],
+    ["created", created],
     ...(labels === "" ? [] : [["labels", labels]]),
   ]);
 }

@@ -33,7 +33,7 @@ import { futureTimeError, parseTime } from "../../text/times.ts";
 import { type Parsed, parseWholeNumber } from "../../text/units.ts";
 
 /** The result from one server, with the field names of the JSON output. */
-interface TrimmedServer {
+interface ServerTrimResult {
   readonly id: string;
   readonly rpc_addr: string;
   readonly lowest_offset: number;
@@ -96,9 +96,9 @@ async function trimAllServers(
   options: ClientOptions,
   request: Pick<TrimOptions, "log" | "before">,
 ): Promise<void> {
-  const trimmed: TrimmedServer[] = [];
+  const trimmed: ServerTrimResult[] = [];
   let plan: Plan | undefined;
-  const failed: string[] = [];
+  const failedIds: string[] = [];
   const servers = await client.servers();
   for (const { id, rpcAddr } of servers) {
     const addrs = servers.length === 1 ? options.addrs : [rpcAddr];
@@ -118,21 +118,21 @@ async function trimAllServers(
     } catch (error) {
       if (!isProglogError(error)) throw error;
       if (PERMANENT_ERRORS.has(error.code)) throw error;
-      failed.push(id);
+      failedIds.push(id);
       printNotice(`${id}: ${error.message}`);
     }
   }
-  const extraFields = { servers: trimmed, failed };
+  const extraFields = { servers: trimmed, failed: failedIds };
   if (plan !== undefined) printPlan(plan, { ...options, extraFields });
   else if (options.json) printJson(extraFields);
   if (!options.json) {
     for (const server of trimmed) printLine(formatResult(server));
   }
-  if (failed.length === 0) return;
+  if (failedIds.length === 0) return;
   throw new ProglogError(
     "unavailable",
     `Not trimmed on ${
-      failed.join(", ")
+      failedIds.join(", ")
     }: run the command again when they are reachable`,
   );
 }
@@ -159,6 +159,6 @@ export function parseBefore(
     : futureTimeError(time.value);
 }
 
-function formatResult(server: TrimmedServer): string {
+function formatResult(server: ServerTrimResult): string {
   return `${server.id} starts at ${server.lowest_offset}, freed ${server.removed_bytes} bytes`;
 }

@@ -97,7 +97,8 @@ function checkPin({ featureLevel }: ClusterSnapshot): Finding[] {
 
 /**
  * Reports a node whose version does not support the cluster's feature level.
- * Any other problem of such a node is a consequence.
+ * The other checks are skipped for such a node, since their findings would have
+ * the same cause.
  */
 function checkVersion(
   { name, supportedLevel }: NodeSnapshot,
@@ -130,7 +131,8 @@ function checkNode(
     const stateNote = node.state === "failed" || node.state === "left"
       ? ` (${node.state} for ${formatDuration(node.sinceMs)})`
       : "";
-    // A node that was rolled back too far stops before it can announce its version.
+    // The node may have been downgraded below the cluster's feature level. It
+    // then exits before it can announce its version, so name the minimum.
     const versionNote = featureLevel !== undefined && featureLevel.level > 1
       ? ` with version ${featureLevel.minVersion} or later`
       : "";

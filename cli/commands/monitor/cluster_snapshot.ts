@@ -29,7 +29,10 @@ export interface NodeSnapshot {
   readonly state: string;
   /** How long the node has been in that state, in milliseconds. */
   readonly sinceMs: number;
-  /** The highest feature level that it supports; undefined if gossip does not know it. */
+  /**
+   * The highest feature level that the node supports; undefined if gossip has
+   * no record of the node.
+   */
   readonly supportedLevel: number | undefined;
   /**
    * The replication progress reported by the leader; undefined for the leader
@@ -187,7 +190,8 @@ type KnownNode = Pick<
 
 /**
  * Returns the Raft members and the joining nodes, sorted by name. Addresses
- * come from gossip where possible, because they are more recent there.
+ * come from gossip where possible, because they are more recent than those in
+ * the Raft configuration.
  */
 function listKnownNodes(
   { clusterId, nodeId, nodeName, logs }: GetStatusResponse,

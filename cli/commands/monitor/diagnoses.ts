@@ -27,7 +27,10 @@ export interface Diagnosis {
   readonly observation: string;
   /** How to fix the problem; undefined if the check passed. */
   readonly remedy?: string | undefined;
-  /** Whether it reports a past event, which does not affect the exit code. */
+  /**
+   * Whether the diagnosis reports a past event, which does not affect the exit
+   * code.
+   */
   readonly isHistorical?: boolean;
 }
 
@@ -111,27 +114,31 @@ function computePercentiles(values: readonly number[]): (number | undefined)[] {
 
 /**
  * Checks the version and clock of each node, and that its gossip and RPC ports
- * are reachable. `options.gossip` maps node IDs to gossip addresses.
+ * are reachable. `options.gossipAddresses` is keyed by node ID.
  */
 export async function checkNodes(
   snapshot: ClusterSnapshot,
-  options: ClientOptions & { readonly gossip: ReadonlyMap<string, string> },
+  options: ClientOptions & {
+    readonly gossipAddresses: ReadonlyMap<string, string>;
+  },
 ): Promise<Diagnosis[]> {
-  const versions = formatVersions(snapshot);
+  const mixedVersions = formatVersions(snapshot);
   const version = snapshot.nodes.find(({ status }) => status)?.status?.version;
   const nodeDiagnoses = await Promise.all(snapshot.nodes.map(async (node) => [
     await checkClock(node, options),
     await checkPort(
       `the gossip port of ${node.name}`,
-      options.gossip.get(node.id),
+      options.gossipAddresses.get(node.id),
     ),
     await checkPort(`the RPC port of ${node.name}`, node.address),
     node.status === undefined ? await checkHandshake(node, options) : undefined,
   ]));
   return [
     {
-      observation: `the nodes run version ${versions ?? version ?? "unknown"}`,
-      remedy: versions === undefined
+      observation: `the nodes run version ${
+        mixedVersions ?? version ?? "unknown"
+      }`,
+      remedy: mixedVersions === undefined
         ? undefined
         : "Finish the upgrade: mixed versions are meant to be temporary",
     },

@@ -70,17 +70,24 @@ async function checkCluster(
   try {
     const snapshot = await takeClusterSnapshot(options);
     const members = await withClient(options, (client) => client.members());
-    const gossip = new Map(
+    const gossipAddresses = new Map(
       members.map(({ tags, address }) => [tags["node_id"] ?? "", address]),
     );
-    const nodeDiagnoses = await checkNodes(snapshot, { ...options, gossip });
-    const findings = findProblems(snapshot, Date.now()).map((finding) => ({
+    const nodeDiagnoses = await checkNodes(snapshot, {
+      ...options,
+      gossipAddresses,
+    });
+    const healthDiagnoses = findProblems(snapshot, Date.now()).map((
+      finding,
+    ) => ({
       observation: `${
         finding.node === "" ? "the cluster" : finding.node
       }: ${finding.problem}`,
       remedy: finding.remedy,
     }));
-    const queues = (await checkQueues(snapshot, options)).map((finding) => ({
+    const queueDiagnoses = (await checkQueues(snapshot, options)).map((
+      finding,
+    ) => ({
       observation: `${finding.subject}: ${finding.problem}`,
       remedy: finding.remedy,
       isHistorical: finding.kind === "deleted_jobs",
@@ -91,8 +98,8 @@ async function checkCluster(
       clusterDiagnoses: [
         ...nodeDiagnoses,
         ...grpcDiagnoses,
-        ...findings,
-        ...queues,
+        ...healthDiagnoses,
+        ...queueDiagnoses,
       ],
     };
   } catch (error) {

@@ -1,7 +1,7 @@
 /**
  * `proglog explain`: reports the probable causes of leader changes, rejected
- * writes and stalls, based on the recent log events that each node keeps in
- * memory.
+ * writes and stalls, based on the recent diagnostic messages (events) that each
+ * node keeps in memory.
  */
 import { DAY_MS } from "../../../core/time.ts";
 import type { AnyCommand } from "../../options/commander.ts";

@@ -195,7 +195,7 @@ for (
       "server",
       "server",
       400,
-      /has expired on \d{4}-/,
+      /expired on \d{4}-/,
     ],
     [
       "rejects a certificate that is not valid yet",
@@ -209,7 +209,7 @@ for (
       "root-client",
       "client",
       400,
-      /has expired on/,
+      /expired on/,
     ],
     [
       "rejects a client certificate for a peer",

@@ -45,7 +45,7 @@ function startMirror(
     signal: stop.signal,
     clock: createClock(),
     scheduler: createScheduler(),
-    idleCheckMs: () => 20,
+    getIdleCheckIntervalMs: () => 20,
     listIntervalMs: 20,
     onBegin: () => {},
     onCopied: () => {},

@@ -52,7 +52,7 @@ testWith(
           timeoutMs: 2_000,
           clusterId: undefined,
           json: false,
-          gossip: new Map(),
+          gossipAddresses: new Map(),
         });
         const texts = found.map(({ observation }) => observation);
         assert.ok(

@@ -353,6 +353,9 @@ export class MemoryDisk implements AllocatingDisk {
       try {
         // Reading first makes the result stale if the file changes meanwhile.
         return read(into, position);
+      } catch (error) {
+        pageCache?.failedFiles.add(inode);
+        throw error;
       } finally {
         await pageCache?.options.waitForDevice();
         pageCache?.load({ inode, position, length: into.length });

@@ -29,6 +29,11 @@ export class MemoryPageCache {
   readonly options: PageCacheOptions;
   /** Whether every page counts as resident, as it must for a checker's reads. */
   isBypassed = false;
+  /**
+   * The files in which a background read has failed. Their blocking reads are
+   * not reported, because that is how a reader learns of the error.
+   */
+  readonly failedFiles = new Set<MemoryInode>();
   readonly #resident = new Map<MemoryInode, Set<number>>();
 
   constructor(options: PageCacheOptions) {
@@ -66,7 +71,7 @@ export class MemoryPageCache {
     const { inode, position, length } = range;
     const existingBytes = Math.min(length, inode.size - position);
     if (this.#countResident(range) >= existingBytes) return;
-    this.options.onBlockingRead(path);
+    if (!this.failedFiles.has(inode)) this.options.onBlockingRead(path);
     this.load(range);
   }
 

@@ -10,6 +10,8 @@ import { Network } from "../world/network.ts";
 import { SeededRandom } from "../world/random.ts";
 import type { Trace } from "../world/trace.ts";
 import { World } from "../world/world.ts";
+import { ColdReads } from "../world/cold_reads.ts";
+import { NODE_REGRESSIONS } from "./regressions.ts";
 import { MembershipChecker } from "./membership_checker.ts";
 import type { NodeSimOptions } from "./options.ts";
 import { renderFields } from "./sim_logger.ts";
@@ -68,6 +70,7 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
    * can inject faults at critical moments.
    */
   onCriticalEvent: ((node: SimNode) => void) | undefined;
+  readonly #coldReads: ColdReads;
   readonly #options: NodeSimOptions;
   readonly #wire: Wire;
   readonly #members: MembershipChecker;
@@ -78,6 +81,12 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
   constructor(options: NodeSimOptions, trace: Trace) {
     super(options.seed ^ 0x90de, trace);
     this.#options = options;
+    this.#coldReads = new ColdReads({
+      seed: options.seed,
+      regressions: NODE_REGRESSIONS,
+      evictEveryMs: 500,
+      observer: this,
+    });
     this.network = new Network({
       events: this.events,
       random: this.random.fork(),
@@ -124,7 +133,10 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
       name,
       random,
       send: () => {},
-      boot: (machine) => node.boot(machine, (work) => host.run(work)),
+      boot: (machine) => {
+        this.#coldReads.attach(node.disk, machine);
+        return node.boot(machine, (work) => host.run(work));
+      },
       powerLoss: () => node.powerLoss(random),
     });
     this.nodes.set(name, node);

@@ -19,6 +19,7 @@ import { fail } from "../world/fail.ts";
 import type { SimOptions } from "../world/options.ts";
 import { SeededRandom } from "../world/random.ts";
 import { HistoryChecker } from "../world/history_checker.ts";
+import { isColdAt, whileWarm } from "../world/cold_reads.ts";
 import { checkRecords } from "./replica_checks.ts";
 import type { ReplicaCluster } from "./replica_cluster.ts";
 import { readValues, type ReplicaNode } from "./replica_node.ts";
@@ -123,7 +124,7 @@ export class ExtraLogs {
         fail(`Logs: ${node.id} has the deleted log ${name}`);
       }
       if (log !== undefined) {
-        checkRecords(history, { id: node.id, replica: log });
+        checkRecords(history, { id: node.id, disk: node.disk, replica: log });
       } else if (history.knownEnd > 0 && deletion === "none") {
         fail(`Logs: ${node.id} has no log ${name}`);
       }
@@ -217,7 +218,10 @@ export class ExtraLogs {
     const { lowestOffset, nextOffset: end } = log;
     history.deletions.checkStart(lowestOffset, { end, node: node.id });
     try {
-      for (const record of readValues(log, lowestOffset)) {
+      if (isColdAt(node.disk, log, lowestOffset)) return;
+      for (
+        const record of whileWarm(node.disk, readValues(log, lowestOffset))
+      ) {
         if (!record.value.startsWith(`${name}:`)) {
           fail(`Logs: ${node.id} has ${record.value} in ${name}`);
         }

@@ -10,6 +10,7 @@ import type { Replica } from "../../../core/replica/replica.ts";
 import type { MemoryDisk } from "../../support/memory_disk.ts";
 import { fail } from "../world/fail.ts";
 import { SeededRandom } from "../world/random.ts";
+import { whileWarm } from "../world/cold_reads.ts";
 import { readValues } from "./replica_node.ts";
 import type { HistoryChecker } from "../world/history_checker.ts";
 
@@ -27,6 +28,7 @@ export function checkRecords(
   history: HistoryChecker,
   node: {
     readonly id: string;
+    readonly disk: MemoryDisk;
     readonly replica:
       | Pick<Replica, "lowestOffset" | "nextOffset" | "read">
       | undefined;
@@ -36,7 +38,9 @@ export function checkRecords(
   if (replica === undefined) return fail(`Convergence: ${node.id} is not up`);
   const { lowestOffset, nextOffset } = replica;
   const values = new Map<number, string>();
-  for (const record of readValues(replica, lowestOffset)) {
+  for (
+    const record of whileWarm(node.disk, readValues(replica, lowestOffset))
+  ) {
     history.recordRead(record, node.id);
     values.set(record.offset, record.value);
   }

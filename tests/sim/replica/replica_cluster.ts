@@ -6,6 +6,8 @@ import type { Outgoing } from "../../../core/raft/messages.ts";
 import type { RaftEvent } from "../../../core/raft/ready.ts";
 import type { BootstrapMember } from "../../../core/replica/types.ts";
 import { renderEvent } from "../../core/raft/support/render.ts";
+import { ColdReads } from "../world/cold_reads.ts";
+import { REPLICA_REGRESSIONS } from "./regressions.ts";
 import { ElectionChecker } from "../world/election_checker.ts";
 import { Network } from "../world/network.ts";
 import { createVersionedSend } from "../world/newer_version.ts";
@@ -55,6 +57,7 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
    */
   hasBitRot = false;
   readonly #elections = new ElectionChecker();
+  readonly #coldReads: ColdReads;
   readonly #options: SimOptions;
   readonly #localFaults: LocalFaults;
 
@@ -66,6 +69,12 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
     const { options } = setup;
     super(options.seed ^ 0x7e511ca, setup.trace);
     this.#options = options;
+    this.#coldReads = new ColdReads({
+      seed: options.seed,
+      regressions: REPLICA_REGRESSIONS,
+      evictEveryMs: 50,
+      observer: this,
+    });
     this.#localFaults = setup.localFaults;
     this.limits = {
       bytesMax: setup.localFaults.retention.bytesMax ?? Infinity,
@@ -195,7 +204,10 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
         this.#options,
         (to, bytes) => this.network.send({ from: id, to }, bytes),
       ),
-      boot: (machine) => node.boot(machine),
+      boot: (machine) => {
+        this.#coldReads.attach(node.disk, machine);
+        return node.boot(machine);
+      },
       powerLoss: () => node.powerLoss(random),
       killed: () => node.killed(),
     });

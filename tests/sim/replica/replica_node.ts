@@ -28,6 +28,7 @@ import type {
 } from "../../../core/replica/types.ts";
 import { assertWarm } from "../../support/cold_reads.ts";
 import { MemoryDisk } from "../../support/memory_disk.ts";
+import { isColdAt, whileWarm } from "../world/cold_reads.ts";
 import { fail } from "../world/fail.ts";
 import { SIM_RAFT_CONFIG } from "../world/options.ts";
 import {
@@ -251,7 +252,8 @@ export class ReplicaNode {
     if (replica === undefined) return;
     this.#readTo = Math.max(this.#readTo, replica.lowestOffset);
     try {
-      yield* readValues(replica, this.#readTo);
+      if (isColdAt(this.disk, replica, this.#readTo)) return;
+      yield* whileWarm(this.disk, readValues(replica, this.#readTo));
     } catch (error) {
       if (isProglogError(error, "unavailable")) return;
       if (!isDamageError(error)) throw error;

@@ -16,6 +16,11 @@ const INDEX_FILE: TestKiller = {
   file: "tests/core/log/index_file_test.ts",
 };
 
+const COLD_READ: TestKiller = {
+  kind: "test",
+  file: "tests/core/log/cold_read_test.ts",
+};
+
 export const LOG_MUTANTS: readonly Mutant[] = [
   {
     name: "trust_damaged_index_block",
@@ -70,6 +75,33 @@ export const LOG_MUTANTS: readonly Mutant[] = [
       replace: "byte >= 0",
     }],
     killers: [PADDING],
+  },
+  {
+    name: "write_keeps_fetched_bytes",
+    edits: [{
+      file: "core/log/non_blocking_disk.ts",
+      find: "      this.#shared.cache.invalidate(this.blocks, range);\n",
+      replace: "",
+    }],
+    killers: [COLD_READ],
+  },
+  {
+    name: "close_during_fetch",
+    edits: [{
+      file: "core/log/non_blocking_disk.ts",
+      find: "if (this.#retainCount > 0) this.#isCloseDeferred = true;",
+      replace: "if (this.#retainCount < 0) this.#isCloseDeferred = true;",
+    }],
+    killers: [COLD_READ],
+  },
+  {
+    name: "catch_up_blocks",
+    edits: [{
+      file: "core/replica/stored/log_view.ts",
+      find: "this.#log.withoutBlocking(read);",
+      replace: "read();",
+    }],
+    killers: [{ kind: "seeds", simulator: "replica", seedsMax: 50 }],
   },
   {
     name: "directory_names_not_synced",

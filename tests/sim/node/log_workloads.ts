@@ -203,7 +203,8 @@ export class ConsumerWorkload {
 export async function readRepeatedly(machine: ClientMachine): Promise<void> {
   while (machine.world.isSafetyPhase) {
     await machine.pause(READ_PAUSE_MAX_MS);
-    await readOnce(machine);
+    // The client is closed soon after the safety phase.
+    if (machine.world.isSafetyPhase) await readOnce(machine);
   }
 }
 

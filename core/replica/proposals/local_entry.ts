@@ -162,7 +162,7 @@ export class Batch extends LocalEntry {
   #logId = NO_LOG;
   #originalTimeMs: number | undefined;
   #baseOffset = offset(0);
-  /** The reusable buffer. Its first `#payloadBytes` bytes are the records. */
+  /** The reusable buffer into which records are copied. */
   #buffer = new Uint8Array(INITIAL_CAPACITY_BYTES);
   #payloadBytes = 0;
   #recordCount = 0;
@@ -262,8 +262,14 @@ export class Batch extends LocalEntry {
       this.#traced = [...this.#traced, { request: trace, queue }];
     }
     const newSize = this.#payloadBytes + records.length;
-    if (newSize > this.#buffer.length) this.#growTo(newSize);
-    this.#buffer.set(records, this.#payloadBytes);
+    if (proposal.isImmutable && records.length > BATCH_BYTES_TARGET) {
+      // No other request fits in the batch, so the records need no copy.
+      assert(this.#payloadBytes === 0, "A batch exceeds its target size");
+      this.#records = records;
+    } else {
+      if (newSize > this.#buffer.length) this.#growTo(newSize);
+      this.#buffer.set(records, this.#payloadBytes);
+    }
     this.#payloadBytes = newSize;
     this.#recordCount += count;
     if (producer !== undefined) {
@@ -291,7 +297,9 @@ export class Batch extends LocalEntry {
 
   override seal(point: LogPoint, monotonicMs: number, wallMs: number): void {
     super.seal(point, monotonicMs, wallMs);
-    this.#records = this.#buffer.subarray(0, this.#payloadBytes);
+    if (this.#records === EMPTY_BYTES) {
+      this.#records = this.#buffer.subarray(0, this.#payloadBytes);
+    }
     this.#meta = this.#marks.length === 0
       ? EMPTY_BYTES
       : encodeMarks(this.#marks);
@@ -331,6 +339,7 @@ export class Batch extends LocalEntry {
   /** Resets an applied batch for reuse, keeping its buffer. */
   clear(): void {
     this.unseal();
+    this.#records = EMPTY_BYTES;
     this.#payloadBytes = 0;
     this.#meta = undefined;
     this.#recordCount = 0;

@@ -10,6 +10,7 @@
  * A message that arrives within one chunk is returned as a view, without a copy.
  */
 import { deferred } from "../../../core/deferred.ts";
+import { allocateReleasable } from "../../../core/releasable_bytes.ts";
 import type { HeaderList, ServerSession } from "../http2/mod.ts";
 import type { CallCounts } from "./call_times.ts";
 import {
@@ -219,7 +220,7 @@ class PartialMessage {
       INITIAL_BUFFER_BYTES,
       GROWTH_FACTOR * minBytes,
     );
-    const grown = new Uint8Array(
+    const grown = allocateReleasable(
       Math.max(minBytes, Math.min(preferredBytes, maxBytes)),
     );
     grown.set(this.bytes.subarray(0, this.size));

@@ -145,6 +145,7 @@ function toProposal(request: ProduceRequest, recordBytesMax: number): Proposal {
   const { producerEpoch: epoch = 0, sequence } = request;
   return {
     records,
+    isImmutable: true,
     count: validation.count,
     ...(producerId !== 0n && { producer: { id: producerId, epoch, sequence } }),
     ...(expectNextOffset !== undefined &&

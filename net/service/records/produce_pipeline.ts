@@ -17,6 +17,7 @@ import {
   leaderConnectionLostError,
   toCallerError,
 } from "../../../core/outcomes.ts";
+import { releaseBytes } from "../../../core/releasable_bytes.ts";
 import { Log } from "../../rpc/gen/log/v1/log_pb.ts";
 import type { Forwarder, LeaderTask } from "../forward.ts";
 import type { ForwardedCall, ForwardedStream } from "../leader_transport.ts";
@@ -52,6 +53,8 @@ interface PendingTask {
   outcome: Outcome;
   /** Whether an earlier attempt may have appended the records. */
   mayBeApplied: boolean;
+  /** Whether a session has ended without a response to the task. */
+  isRetried: boolean;
   /** The leader's rejection of the latest attempt, if any. */
   rejection: ProglogError | undefined;
 }
@@ -133,6 +136,7 @@ export class ProducePipeline {
       result: undefined,
       outcome: "not_done",
       mayBeApplied: false,
+      isRetried: false,
       rejection: undefined,
     };
     this.#queue.push(pending);
@@ -198,6 +202,8 @@ export class ProducePipeline {
         const { result: { response }, batch } = pending;
         const responses = batch?.splitResponse(response) ?? [response];
         if (!this.#sink.send(responses)) this.#isSinkFull = true;
+        // A failed attempt may have left the records in a send queue or an entry.
+        if (!pending.isRetried) releaseBytes(pending.task.request.records);
         this.#bytes -= pending.bytes;
         this.#head += 1;
         this.#sentCount += responses.length;
@@ -297,6 +303,7 @@ export class ProducePipeline {
     else this.#sendOutstanding(session);
     const failure = await session.ended;
     this.#session = undefined;
+    for (const pending of this.#outstanding) pending.isRetried = true;
     return failure;
   }
 

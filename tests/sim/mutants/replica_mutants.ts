@@ -22,6 +22,18 @@ function test(name: string): TestKiller {
 
 export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
+    name: "retried_request_is_freed",
+    edits: [{
+      file: "net/service/records/produce_pipeline.ts",
+      find: "if (!pending.isRetried) releaseBytes(",
+      replace: "releaseBytes(",
+    }],
+    killers: [{
+      kind: "test",
+      file: "tests/net/service/records/produce_pipeline_test.ts",
+    }],
+  },
+  {
     name: "apply_twice",
     edits: [{
       file: "core/replica/stored/pending_entries.ts",

@@ -102,3 +102,22 @@ Deno.test("a leader pipelines one entry per sync if commits are consistently slo
   assert.equal(await countUncommitted(), 1);
   await world.stopAll();
 });
+
+Deno.test("large immutable records may change once they are committed", async () => {
+  const world = await ReplicaWorld.create(IDS);
+  const leader = await world.leader();
+  world.isolate(world.getFollowers(leader)[0]!.id);
+  const values = ["a".repeat(300_000), "b", "c".repeat(300_000), "d"];
+  for (const value of values) {
+    const records = encodeValues([value]);
+    const proposal = { records, count: 1, isImmutable: true };
+    await world.time.settled(leader.replica.propose(proposal));
+    records.fill(0);
+  }
+  world.heal();
+  await world.converge();
+  for (const { replica } of world.nodes.values()) {
+    assert.deepEqual(readValues(replica), values);
+  }
+  await world.stopAll();
+});

@@ -1,6 +1,7 @@
 /** Tests the back-pressure and the order of failures in a produce stream on the leader. */
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../../core/errors.ts";
+import { allocateReleasable } from "../../../../core/releasable_bytes.ts";
 import { ProducePipeline } from "../../../../net/service/records/produce_pipeline.ts";
 import type { ProduceResponse } from "../../../../net/service/types.ts";
 import {
@@ -13,8 +14,10 @@ const RESPONSE = { offset: 7, count: 1 };
 const REJECTION = new ProglogError("too_large", "The record is too large");
 
 /** Returns a pipeline on the leader that appends its responses to `sent`. */
-function createPipeline(sent: ProduceResponse[] = []): ProducePipeline {
-  const time = new VirtualTime();
+function createPipeline(
+  sent: ProduceResponse[] = [],
+  time = new VirtualTime(),
+): ProducePipeline {
   const { forwarder } = createTestNode("a", { clock: time, scheduler: time })
     .getGroup("default");
   const sink = {
@@ -81,4 +84,29 @@ Deno.test("the number of a failed request counts every request of an earlier bat
   pipeline.add(createTask(Promise.resolve(RESPONSE)), 3, batch);
   pipeline.rejectNext(REJECTION);
   await assert.rejects(pipeline.failed, { details: { request: 4 } });
+});
+
+Deno.test("a large request is freed after its response, unless it was retried", async () => {
+  const size = 200_000;
+  const cases = [
+    { records: allocateReleasable(size), failures: 0, expectedSize: 0 },
+    { records: allocateReleasable(size), failures: 1, expectedSize: size },
+    { records: new Uint8Array(size), failures: 0, expectedSize: size },
+  ];
+  for (const { records, failures, expectedSize } of cases) {
+    const time = new VirtualTime();
+    const pipeline = createPipeline([], time);
+    const task = createTask(Promise.resolve(RESPONSE));
+    const sizes: number[] = [];
+    const execute = () =>
+      sizes.push(records.length) > failures ? task.execute() : Promise.reject(
+        new ProglogError("unavailable", "No quorum", { outcome: "unknown" }),
+      );
+    const request = { ...task.request, records };
+    pipeline.add({ ...task, request, execute }, size);
+    await time.settled(pipeline.waitUntilAllSent());
+    assert.deepEqual(sizes, Array(failures + 1).fill(size));
+    assert.equal(records.length, expectedSize);
+    pipeline.close();
+  }
 });

@@ -16,16 +16,16 @@ const RUNTIMES = new Map<Target, Uint8Array>([
   ["linux-arm64", new TextEncoder().encode("another")],
 ]);
 const REBUILD_SCRIPT =
-  `import { release } from "${ROOT}/scripts/release/release.ts";
+  `import { buildRelease } from "${ROOT}/scripts/release/release.ts";
 const bytesOf = (text) => new TextEncoder().encode(text);
 const runtimes = new Map([
   ["linux-amd64", bytesOf("one")],
   ["linux-arm64", bytesOf("another")],
 ]);
-await release({ directory: Deno.args[0], runtimes });
+await buildRelease({ directory: Deno.args[0], runtimes });
 `;
 
-Deno.test("release() is reproducible, lists every artifact in SHA256SUMS, and includes an SBOM", async () => {
+Deno.test("buildRelease() is reproducible, lists every artifact in SHA256SUMS, and includes an SBOM", async () => {
   const root = Deno.makeTempDirSync({ prefix: "proglog_release_" });
   try {
     const [first, second] = ["first", "second"].map((name) => join(root, name));

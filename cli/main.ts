@@ -46,16 +46,16 @@ import { isCommandName, loadCommands } from "./commands.ts";
 /**
  * Commands that inspect other commands, and therefore need all of them loaded.
  */
-const NEEDS_ALL_COMMANDS = ["completion", "config"];
+const INTROSPECTING_COMMANDS = ["completion", "config"];
 /**
- * The client command that takes its addresses from --from and --to instead of
- * the local agent.
+ * The name of the only client command that takes its addresses from --from and
+ * --to, and so never defaults to the local agent.
  */
 const COPY_COMMAND = "copy";
 
 /**
- * Builds the command tree. If `only` is given, the tree contains just that
- * command, or no command if the name is unknown.
+ * Builds the command tree. If `commandName` is given, the tree contains only
+ * that command, or no command if the name is unknown.
  */
 export async function buildProgram(commandName?: string): Promise<AnyCommand> {
   const program = new Command("proglog")
@@ -121,8 +121,8 @@ async function startTrace(
 }
 
 /**
- * Parses `args` and runs the command. `before` is called just before its
- * action.
+ * Parses `args`, runs the command and returns its exit code. `beforeAction` is
+ * called before the command's action.
  */
 async function runCommand(
   args: readonly string[],
@@ -140,7 +140,7 @@ async function runCommand(
     program.hook("preAction", (_, command) => beforeAction(command));
     program.hook(
       "preAction",
-      (_, command) => warnOfMisspelledVariables(program, command),
+      (_, command) => warnAboutMisspelledVariables(program, command),
     );
     await program.parseAsync(argv, { from: "user" });
     return EXIT.ok;
@@ -159,7 +159,7 @@ async function runCommand(
  * Warns about misspelled environment variables. An agent writes the warnings to
  * its log instead, and `completion` omits them because its stderr is not shown.
  */
-async function warnOfMisspelledVariables(
+async function warnAboutMisspelledVariables(
   program: AnyCommand,
   command: CommandWith<StartupWarnings>,
 ): Promise<void> {
@@ -189,12 +189,13 @@ async function findVariableWarnings(program: AnyCommand): Promise<string[]> {
 function selectCommandToLoad(argv: readonly string[]): string | undefined {
   const [firstArg] = argv;
   if (firstArg === "--version" || firstArg === "-v") return firstArg;
-  if (!isCommandName(firstArg) || NEEDS_ALL_COMMANDS.includes(firstArg)) {
+  if (!isCommandName(firstArg) || INTROSPECTING_COMMANDS.includes(firstArg)) {
     return undefined;
   }
-  const hasConfigFlag = argv.some((word) => word.startsWith("--config-file")) ||
+  const isConfigFileSet =
+    argv.some((word) => word.startsWith("--config-file")) ||
     (environment("PROGLOG_CONFIG_FILE") ?? "") !== "";
-  return hasConfigFlag || hasDefaultConfigFile(environment)
+  return isConfigFileSet || hasDefaultConfigFile(environment)
     ? undefined
     : firstArg;
 }

@@ -24,8 +24,8 @@ export type Bytes = string | ArrayBufferLike | ArrayBufferView;
 const utf8Encoder = new TextEncoder();
 
 /**
- * Validates an argument and returns it in canonical form, or throws
- * `invalid_argument`.
+ * A function that validates an argument and returns it in canonical form, or
+ * throws `invalid_argument`.
  */
 export type Check<T> = (value: unknown, name: string) => T;
 
@@ -178,7 +178,8 @@ export function listOf<T>(check: Check<T>): Check<T[]> {
 }
 
 /**
- * Returns a check for an object whose values all pass `check`, such as labels.
+ * Returns a check for a string-keyed object, such as a set of labels, whose
+ * values all pass `check`.
  */
 export function mapOf<T>(check: Check<T>): Check<Record<string, T>> {
   return (value, name) => {
@@ -192,13 +193,14 @@ export function mapOf<T>(check: Check<T>): Check<Record<string, T>> {
 /** Configures how `parseOptions` treats an options argument. */
 export interface OptionsPolicy<Option extends string = string>
   extends UnknownOptionPolicy<Option> {
-  /** The argument's name in errors; default "options". */
+  /** The argument's name in error messages. Defaults to "options". */
   readonly name?: string;
 }
 
 /**
- * Returns the checked options in `value`, which may be undefined or null if no
- * option is required. Calls `warn` for each unknown option that it ignores.
+ * Validates the options object `value` and returns the result. `value` may be
+ * undefined or null if no option is required. Calls `policy.warn` for each
+ * unknown option that is ignored.
  */
 export function parseOptions<C extends OptionChecks>(
   value: unknown,

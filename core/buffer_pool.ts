@@ -55,10 +55,10 @@ export class BufferPool {
   }
 
   /**
-   * Hands a buffer over to a socket that will write `bytes` in order. The
-   * buffer returns to the pool once `markWritten` reports the last byte. The
-   * caller must hold no other view of the buffer; the bytes before `bytes` may
-   * be overwritten.
+   * Lends a buffer to a socket that will write `bytes` in order. The buffer
+   * returns to the pool once `markWritten` reports the last byte. The caller
+   * must hold no other view of the buffer, because `prepend` may overwrite the
+   * space before `bytes`.
    */
   lend({ buffer, byteOffset, length }: Uint8Array): void {
     if (!this.#inUse.has(buffer)) return;
@@ -67,8 +67,8 @@ export class BufferPool {
 
   /**
    * Copies `head` into the space before `bytes` and returns both as one view.
-   * Returns undefined unless `bytes` starts a lent range and `head` fits before
-   * it.
+   * Returns undefined unless `bytes` is at the start of a lent range and `head`
+   * fits before it.
    */
   prepend(head: Uint8Array, bytes: Uint8Array): Uint8Array | undefined {
     const { buffer, byteOffset, length } = bytes;
@@ -81,7 +81,7 @@ export class BufferPool {
 
   /**
    * Records that the socket has finished writing `bytes` and everything before
-   * it. Releases the buffer if `bytes` ends its lent range.
+   * it. Releases the buffer if `bytes` is at the end of its lent range.
    */
   markWritten({ buffer, byteOffset, length }: Uint8Array): void {
     if (this.#inUse.get(buffer)?.end !== byteOffset + length) return;

@@ -6,7 +6,7 @@
 import { readU64, writeU64 } from "./bytes.ts";
 import { ProglogError } from "./errors.ts";
 
-const TEXT_SIZE_MAX_BYTES = 255;
+const TEXT_BYTES_MAX = 255;
 const VARINT_BYTES_MAX = 8;
 
 const utf8Decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
@@ -71,17 +71,17 @@ export class ByteWriter {
    * it exceeds 255 bytes.
    */
   text(value: string): void {
-    this.#ensureCapacity(1 + TEXT_SIZE_MAX_BYTES);
+    this.#ensureCapacity(1 + TEXT_BYTES_MAX);
     const start = this.#length + 1;
     if (this.#tryWriteAscii(value, start)) return;
-    const target = this.#bytes.subarray(start, start + TEXT_SIZE_MAX_BYTES);
+    const target = this.#bytes.subarray(start, start + TEXT_BYTES_MAX);
     const { read, written } = utf8Encoder.encodeInto(value, target);
     if (read < value.length) {
       throw new ProglogError(
         "too_large",
         `Cannot encode "${
           value.slice(0, 32)
-        }...": it is longer than ${TEXT_SIZE_MAX_BYTES} bytes`,
+        }...": it is longer than ${TEXT_BYTES_MAX} bytes`,
       );
     }
     this.#bytes[this.#length] = written;
@@ -106,7 +106,7 @@ export class ByteWriter {
    */
   #tryWriteAscii(value: string, start: number): boolean {
     const { length } = value;
-    if (length > TEXT_SIZE_MAX_BYTES) return false;
+    if (length > TEXT_BYTES_MAX) return false;
     const bytes = this.#bytes;
     for (let at = 0; at < length; at++) {
       const code = value.charCodeAt(at);

@@ -1,12 +1,15 @@
 /**
- * The names of proglog's own request and response headers. They are permanent.
+ * The names of proglog's own request and response headers. They are part of the
+ * wire protocol and must not change.
  */
 
 /**
  * The ID of the cluster that a request is meant for, or that sent a response.
  */
 export const CLUSTER_ID = "proglog-cluster-id";
-/** Marks a request that a node has forwarded. It is never forwarded again. */
+/**
+ * Marks a request that a node has forwarded, so that it is not forwarded again.
+ */
 export const FORWARDED = "proglog-forwarded";
 /** The percent-encoded identity of the client whose request a node forwards. */
 export const ON_BEHALF_OF = "proglog-on-behalf-of";

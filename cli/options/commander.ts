@@ -38,15 +38,19 @@ export type CommandWith<Values extends OptionValues> = Command<
 /** A command whose options are unknown. Reading one by name is a type error. */
 export type AnyCommand = CommandWith<Record<never, never>>;
 
-/** The option values of the command that the function `Declare` returns. */
+/**
+ * The type of the option values of the command returned by a function of type
+ * `Declare`.
+ */
 export type OptionsOf<Declare extends (...args: never[]) => AnyCommand> =
   ReturnType<ReturnType<Declare>["opts"]>;
 
 /**
  * Adds the options of `group` to `command`, and returns `command`.
  *
- * Use it instead of chaining declarations on a command of a generic type. The type of
- * such a chain grows exponentially, and an incremental `deno check` hangs on it.
+ * Use it instead of chaining declarations on a command of a generic type. The
+ * type of such a chain grows exponentially, which makes an incremental `deno
+ * check` hang.
  */
 export function addOptions<
   Args extends unknown[],

@@ -14,7 +14,10 @@ import {
 
 export { stateDirectory };
 
-/** Entries whose presence identifies a data directory of any version. */
+/**
+ * The names of the directory entries that identify a data directory of any
+ * version.
+ */
 const DATA_MARKERS = ["node", "groups", "logs"];
 
 /**

@@ -53,8 +53,8 @@ export function isKubernetesServiceVariable(
 
 /**
  * Returns overrides that set every proglog setting in `variables` to "", which
- * counts as unset. Used to keep the user's settings away from child agents that
- * are configured entirely by flags.
+ * counts as unset. They prevent child agents, which are configured entirely by
+ * flags, from inheriting the user's settings.
  */
 export function blankSettings(
   variables: Readonly<Record<string, string>>,
@@ -67,7 +67,7 @@ export function blankSettings(
 
 /**
  * Returns the unknown PROGLOG_ variables that resemble a known one, each with
- * the probably intended name.
+ * the name that was probably intended.
  */
 export function findMisspelledVariables(
   variables: Readonly<Record<string, string>>,

@@ -53,7 +53,10 @@ export const HELP_CONFIGURATION: HelpConfiguration = {
   /** Returns the description of an option, omitting "(default: false)". */
   optionDescription: (option) =>
     new Help().optionDescription(option).replace(/ \(default: false\)$/, ""),
-  /** With fewer columns available, a description is printed below its term. */
+  /**
+   * The minimum width of the description column. If less is available, each
+   * description is printed below its term.
+   */
   minWidthToWrap: 24,
   formatItem(term, termWidth, description, helper) {
     const { helpWidth = 80, minWidthToWrap } = helper;

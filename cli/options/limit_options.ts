@@ -75,13 +75,13 @@ function parseLimitRule(text: string): Parsed<LimitRule> {
 export function agentRetentionOptions() {
   const suffix =
     " (default for logs without their own limit); none or 0: no limit";
-  return retentionOptions(suffix, parseLimit);
+  return retentionOptions(suffix, parseRetentionLimit);
 }
 
 /** Declares the retention options of a single log. */
 export function logRetentionOptions() {
   const suffix = "; none: no limit; default: use the agent's setting";
-  return retentionOptions(suffix, parseLogLimit);
+  return retentionOptions(suffix, parseLogRetentionLimit);
 }
 
 function retentionOptions<Limit>(
@@ -109,7 +109,7 @@ function retentionOptions<Limit>(
 }
 
 /** Parses a retention limit. "none" becomes Infinity. */
-function parseLimit(
+function parseRetentionLimit(
   text: string,
   parse: (text: string) => Parsed<number>,
 ): Parsed<number> {
@@ -120,12 +120,12 @@ function parseLimit(
  * Parses the retention limit of one log. 0 is rejected as ambiguous: it could
  * mean "keep nothing" or "no limit".
  */
-function parseLogLimit(
+function parseLogRetentionLimit(
   text: string,
   parse: (text: string) => Parsed<number>,
 ): Parsed<number | "default"> {
   if (text === "default") return { ok: true, value: text };
-  const parsed = parseLimit(text, parse);
+  const parsed = parseRetentionLimit(text, parse);
   if (!parsed.ok || parsed.value > 0) return parsed;
   const message =
     `A limit of "${text}" would keep no records: use none for no limit`;

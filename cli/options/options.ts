@@ -108,11 +108,11 @@ export function isCommandLineOnly(option: Option): boolean {
   return "isCommandLineOnly" in option;
 }
 
-const REPEATABLE = "(repeatable)";
+const REPEATABLE_SUFFIX = "(repeatable)";
 
 /** Reports whether an option may be given more than once. */
 export function isRepeatable({ description }: Option): boolean {
-  return description.endsWith(REPEATABLE);
+  return description.endsWith(REPEATABLE_SUFFIX);
 }
 
 function collectingOption<Flags extends string, T>(
@@ -123,10 +123,12 @@ function collectingOption<Flags extends string, T>(
   // Collect the values here: Commander passes the default as `previous`, and it
   // must be replaced, not extended.
   const values: T[] = [];
-  return new Option(flags, `${description} ${REPEATABLE}`).argParser((text) => {
-    values.push(...parseValues(text));
-    return [...values];
-  });
+  return new Option(flags, `${description} ${REPEATABLE_SUFFIX}`).argParser(
+    (text) => {
+      values.push(...parseValues(text));
+      return [...values];
+    },
+  );
 }
 
 /** Returns a parsed value, or throws a usage error. */
@@ -147,6 +149,7 @@ export interface ClientOptions {
    * responds is used.
    */
   readonly clusterId: string | undefined;
+  /** Whether to print JSON instead of text. */
   readonly json: boolean;
   /** Whether to suppress the warnings about slow or unreachable agents. */
   readonly isQuiet?: boolean;
@@ -270,8 +273,9 @@ export function readClientOptions(command: ClientCommand): ClientOptions {
 }
 
 /**
- * Returns how long a running command reconnects during an outage: --timeout if it was
- * set by a flag, a variable or a config file, else Infinity.
+ * Returns how long a running command keeps trying to reconnect during an
+ * outage: --timeout if it was set explicitly (by a flag, an environment
+ * variable or a config file), and Infinity otherwise.
  */
 export function readReconnectTimeoutMs(command: ClientCommand): number {
   const isDefault = optionSource(command, "timeout") === "default";

@@ -48,11 +48,18 @@ export interface SettingsSources {
   readonly knownKeys: ReadonlySet<string>;
 }
 
-/** A command that may have the options that select a config file and a context. */
+/**
+ * A command that may have --config-file and --context. A context is a named
+ * section of the config file.
+ */
 type ConfigurableCommand = CommandWith<
   Pick<ClientValues, "configFile" | "context">
 >;
 
+/**
+ * The text of a value, or an unquoted YAML scalar such as 1e3 that can be read
+ * in more than one way.
+ */
 type SettingText = string | AmbiguousScalar;
 
 /** The unparsed value of an option from the environment or the config file. */
@@ -151,7 +158,10 @@ function readContext(
   }
 }
 
-/** Returns the names of all options in a tree of commands that a file may set. */
+/**
+ * Returns the names of all configurable options of a command and its
+ * subcommands.
+ */
 export function collectOptionNames(command: AnyCommand): Set<string> {
   const directNames = configurableOptions(command).map((option) =>
     option.name()
@@ -186,7 +196,7 @@ function readFromEnvironment(
   // Leading quotes are always a mistake.
   const isAlwaysInvalid = option.parseArg === undefined ||
     /^\s*["']/.test(text);
-  const problem = shellSyntax && !isExistingPath(option, text, shellSyntax)
+  const problem = shellSyntax && !isUsableLiteralPath(option, text, shellSyntax)
     ? formatShellProblem(text, shellSyntax, `${name}=`)
     : undefined;
   if (problem !== undefined && isAlwaysInvalid) {
@@ -212,11 +222,13 @@ function formatShellProblem(
 }
 
 /**
- * Reports whether an unexpanded path is usable as it stands. Version 0.1.0 created
- * directories such as `./~/data`, and an upgraded agent must still find its data
- * there. If the intended path exists too, either one may be out of date.
+ * Reports whether a path with unexpanded shell syntax should be used literally,
+ * because it exists and the intended path does not. Version 0.1.0 created
+ * directories such as `./~/data`, and an upgraded agent must still find its
+ * data there. If both paths exist, either may be out of date, so the path is
+ * rejected.
  */
-function isExistingPath(
+function isUsableLiteralPath(
   option: Option,
   value: string,
   { intended }: ShellSyntax,
@@ -267,7 +279,7 @@ function rejectShellSyntax(command: AnyCommand, env: Environment): void {
 }
 
 /**
- * Returns the problem with a path or node name that is empty or contains
+ * Returns an error message if a path or node name is empty or contains
  * unexpanded shell syntax. Such a path would silently start the node with an
  * empty directory, and such a name could be identical on several nodes.
  */
@@ -280,7 +292,9 @@ function checkPathOrName(
   if (!isPathOrName || typeof value !== "string") return undefined;
   if (value === "") return "is empty";
   const shellSyntax = findShellSyntax(value, { env, comments: "impossible" });
-  if (shellSyntax === undefined || isExistingPath(option, value, shellSyntax)) {
+  if (
+    shellSyntax === undefined || isUsableLiteralPath(option, value, shellSyntax)
+  ) {
     return undefined;
   }
   return formatShellProblem(value, shellSyntax);

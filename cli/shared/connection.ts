@@ -11,8 +11,7 @@ import { printNotice } from "../terminal/output.ts";
 /** How long a command waits before it prints a warning. */
 const WARNING_DELAY_MS = 1_000;
 /**
- * The minimum time between two errors for the second to be reported as a new
- * outage.
+ * How long no error must occur before the next one is reported as a new outage.
  */
 const NEW_OUTAGE_AFTER_MS = 60_000;
 
@@ -34,10 +33,10 @@ export async function withClient<T>(
     // anything for a long time.
     ...(!isQuiet && isTerminal("stderr") && {
       onDial: () =>
-        warningTimer ??= setTimeout(warnOfNoResponse, WARNING_DELAY_MS),
+        warningTimer ??= setTimeout(warnIfNoResponse, WARNING_DELAY_MS),
     }),
   });
-  const warnOfNoResponse = () => {
+  const warnIfNoResponse = () => {
     if (client.clusterId !== undefined) return;
     printNotice(`no response from ${addrs.join(", ")} yet`);
   };
@@ -54,17 +53,17 @@ export async function withClient<T>(
  * after errors have persisted for `delayMs`.
  */
 function createOutageReporter(delayMs: number): (error: ProglogError) => void {
-  let firstErrorMs = -Infinity;
-  let lastErrorMs = -Infinity;
+  let firstErrorAtMs = -Infinity;
+  let lastErrorAtMs = -Infinity;
   let isReported = false;
   return ({ message }) => {
     const nowMs = performance.now();
-    // Retries back off, so only a long gap between errors means that the outage
-    // has ended.
-    if (nowMs - lastErrorMs > 5 * delayMs) firstErrorMs = nowMs;
-    if (nowMs - lastErrorMs > NEW_OUTAGE_AFTER_MS) isReported = false;
-    lastErrorMs = nowMs;
-    if (isReported || nowMs - firstErrorMs < delayMs) return;
+    // Retries back off, so gaps between errors are normal. Restart the delay
+    // only after a long gap.
+    if (nowMs - lastErrorAtMs > 5 * delayMs) firstErrorAtMs = nowMs;
+    if (nowMs - lastErrorAtMs > NEW_OUTAGE_AFTER_MS) isReported = false;
+    lastErrorAtMs = nowMs;
+    if (isReported || nowMs - firstErrorAtMs < delayMs) return;
     isReported = true;
     printNotice(`${message}. Retrying`);
   };

@@ -7,9 +7,10 @@
 import type { ProcessInfo } from "../../net/os/process_table.ts";
 
 /**
- * Reports whether a person typed this command. `ancestry` is this process followed
- * by its ancestors, and `args` are its arguments. If nothing is known about the
- * process, the result is true, because a prompt is the safer mistake.
+ * Reports whether a user typed this command. `ancestry` is this process
+ * followed by its ancestors, and `args` are its arguments. Returns true if
+ * nothing is known about the process, because an unneeded prompt is safer than
+ * a missing one.
  */
 export function isInteractiveCommand(
   ancestry: Iterable<ProcessInfo>,
@@ -29,16 +30,17 @@ export function isInteractiveCommand(
 }
 
 /**
- * Reports whether `parent` only passes the command on, as `npx`, `deno task`,
- * `sudo` and wrapper scripts do. Its command line then ends with the same arguments.
+ * Reports whether `parent` merely launches the command, as `npx`, `deno task`,
+ * `sudo` and wrapper scripts do. A launcher's command line ends with the same
+ * arguments.
  */
 function isLauncher(
   parent: ProcessInfo,
   child: ProcessInfo,
   args: readonly string[],
 ): boolean {
-  // A parent that allocates a new terminal for its child is treated as a user.
-  // The exception is sudo, which also does so in scripts.
+  // A parent that allocates a new terminal for its child is not a launcher. The
+  // exception is sudo, which allocates one even when run from a script.
   if (parent.terminal !== child.terminal && programName(parent) !== "sudo") {
     return false;
   }

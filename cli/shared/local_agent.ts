@@ -38,7 +38,8 @@ export async function useLocalAgent(
 }
 
 /**
- * Uses the agent's client certificate files, unless the user has chosen any.
+ * Sets the command's TLS files to the local agent's client certificate files,
+ * unless the user has set any of those options.
  */
 function useCertificates(
   command: ClientCommand,

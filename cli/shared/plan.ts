@@ -66,12 +66,16 @@ function dryRunOptions() {
   );
 }
 
-/** Returns the mode that --dry-run selects. */
+/**
+ * Returns "dry_run" if --dry-run is set, and "do" (apply the change) otherwise.
+ */
 export function readMode(command: CommandWith<DryRunValues>): Mode {
   return command.opts().dryRun ? "dry_run" : "do";
 }
 
-/** Prompts the user for confirmation. Tests replace it. */
+/**
+ * An interface for prompting the user, so that tests can supply the replies.
+ */
 export interface Prompter {
   /** Whether a user is present to respond. */
   readonly isInteractive: boolean;
@@ -117,12 +121,15 @@ export async function confirmPlan(
   });
 }
 
-/** A plan, and whether it needs confirmation although it deletes no records. */
+/**
+ * A plan to be confirmed. `isDestructive` requires confirmation even if the
+ * plan deletes no records.
+ */
 export type ConfirmablePlan = Plan & { readonly isDestructive?: boolean };
 
 /**
- * Reports whether a plan needs confirmation. Rewinding a cursor does not: it
- * only repeats records.
+ * Reports whether a plan needs confirmation. Rewinding a cursor needs none,
+ * because it only causes records to be delivered again.
  */
 function needsConfirmation(
   { records, voters, cursors, isDestructive = false }: ConfirmablePlan,

@@ -9,11 +9,14 @@ import type { ClientOptions } from "../options/options.ts";
 import { formatCount, listQueues } from "./queue_table.ts";
 
 /**
- * The age at which a due job is reported. It matches the threshold of the
- * Prometheus alert ProglogQueueBehind.
+ * Maximum time that a job may be overdue before it is reported as a problem.
+ * The Prometheus alert ProglogQueueBehind uses the same threshold.
  */
 const JOB_AGE_MAX_MS = 15 * 60_000;
-/** How long a check waits for the list, so that a slow leader does not stall it. */
+/**
+ * The timeout for listing the queues, so that a slow leader does not stall the
+ * check.
+ */
 const LIST_TIMEOUT_MS = 5_000;
 
 /** A problem of a work queue. */
@@ -25,7 +28,7 @@ export interface QueueFinding {
     | "dead_letters"
     | "old_job"
     | "unknown";
-  /** For example "queue mail of log jobs". */
+  /** The affected queue, such as "queue mail of log jobs". */
   readonly subject: string;
   readonly problem: string;
   readonly remedy: string;

@@ -38,7 +38,8 @@ const HEADINGS = [
 const OPTIONAL_COLUMNS = ["DELAYED", "WORKERS", "RUNNING", "OLDEST JOB", "LOG"];
 
 /**
- * Formats queues as a table, starting with the queue that has the oldest job.
+ * Formats queues as a table, sorted by the age of their oldest job, oldest
+ * first.
  */
 export function formatQueueTable(
   queues: readonly QueueInfo[],
@@ -77,8 +78,8 @@ export function formatCount(count: number, noun: string): string {
 }
 
 /**
- * Returns the worker count, such as "2 workers", if the cursor belongs to a
- * queue.
+ * Formats the worker count of the queue that owns a cursor, such as "2
+ * workers". Returns undefined if the cursor does not belong to a queue.
  */
 export function formatWorkerCount(
   queues: readonly QueueInfo[],

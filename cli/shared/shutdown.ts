@@ -1,6 +1,7 @@
 /**
- * Staged shutdown for `work --exec` and `consume --exec`: successive signals
- * stop new commands, terminate running ones, and finally kill them.
+ * Staged shutdown for `work --exec` and `consume --exec`. The first signal
+ * prevents new commands from starting, the second terminates the running ones,
+ * and the third kills them.
  */
 import { formatDuration } from "../../core/units.ts";
 import { onSignal, type Signal } from "../../net/os/process.ts";
@@ -31,7 +32,10 @@ export interface Shutdown {
 /** Configures `listenForShutdown`. */
 export interface ShutdownOptions {
   readonly signals: readonly Signal[];
-  /** Whether the process runs commands, and so reports each stage on stderr. */
+  /**
+   * Whether the process runs --exec commands. If so, each stage is reported on
+   * stderr.
+   */
   readonly runsCommands: boolean;
 }
 
@@ -54,11 +58,11 @@ export function listenForShutdown(
     ],
     [kill, "killing running commands"],
   ];
-  let lastSignalMs = -Infinity;
+  let lastSignalAtMs = -Infinity;
   const unlisten = onSignal(signals, (signal) => {
     if (signal === "SIGHUP" && stop.signal.aborted) return;
-    if (performance.now() - lastSignalMs < DUPLICATE_SIGNAL_WINDOW_MS) return;
-    lastSignalMs = performance.now();
+    if (performance.now() - lastSignalAtMs < DUPLICATE_SIGNAL_WINDOW_MS) return;
+    lastSignalAtMs = performance.now();
     const stage = stages.shift();
     if (stage === undefined) return;
     const [controller, message] = stage;

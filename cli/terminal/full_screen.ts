@@ -1,7 +1,7 @@
 /**
  * A full-screen terminal view that refreshes periodically and reads single
- * keys. It uses the alternate screen, and restores the terminal however the
- * command ends.
+ * keys. It uses the alternate screen, and restores the terminal on exit,
+ * including after an error or a signal.
  */
 import { isProglogError } from "../../core/errors.ts";
 import { onSignal } from "../../net/os/process.ts";
@@ -51,7 +51,7 @@ export class FullScreen {
   static async show(options: FullScreenOptions): Promise<void> {
     const screen = new FullScreen(options);
     const ended = Promise.withResolvers<void>();
-    const stopListeners = [
+    const unsubscribeFunctions = [
       onSignal(["SIGHUP", "SIGINT", "SIGTERM"], () => ended.resolve()),
       onSignal(["SIGWINCH"], () => screen.#redraw()),
       listenToKeys((key) => {
@@ -65,7 +65,7 @@ export class FullScreen {
       await screen.#run(ended.promise);
     } finally {
       writeOut(LEAVE_SCREEN);
-      for (const stop of stopListeners) stop();
+      for (const unsubscribe of unsubscribeFunctions) unsubscribe();
     }
   }
 

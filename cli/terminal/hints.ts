@@ -32,7 +32,7 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
     "Use --force to replace all of them; certificates signed by the old CA will stop working",
   "backup already_exists":
     "Choose another name, or replace the file with --force",
-  backup_log: "List its logs with `proglog backup verify FILE`",
+  backup_log: "List the logs in the backup with `proglog backup verify FILE`",
   backup: "Use another backup: this one is incomplete",
   client_certificate:
     "Copy root-client.pem and root-client-key.pem from the machine that has ca-key.pem, or create others there with `proglog certs issue NAME` and add --as NAME",

@@ -8,7 +8,9 @@ import { isTerminal } from "../../net/os/terminal.ts";
 import { printLine } from "./output.ts";
 import { wrapText } from "../text/table.ts";
 
-/** ANSI SGR codes by style name. "bar" is reverse video. */
+/**
+ * ANSI SGR codes by style name. "bar" is reverse video, used for title bars.
+ */
 const COLORS = {
   red: 31,
   green: 32,

@@ -19,7 +19,8 @@ import { findHint } from "./hints.ts";
 export const EXIT = { ok: 0, failed: 1, usage: 2, needsAttention: 3 } as const;
 
 /**
- * Thrown to exit with a code after the command has already printed its result.
+ * An error that sets the exit code without printing a message. A command throws
+ * it after printing its own result.
  */
 export class ExitError extends Error {
   readonly exitCode: number;
@@ -69,8 +70,8 @@ export function toSafeJson(value: unknown): string {
 }
 
 /**
- * Converts a message to plain JSON data: keys become snake_case, bigints become
- * numbers, and protobuf's `$` fields are dropped.
+ * Converts a protobuf message or other object to plain JSON data: keys become
+ * snake_case, bigints become numbers, and protobuf's `$` fields are dropped.
  */
 export function toPlainJson(message: unknown): unknown {
   if (typeof message === "bigint") return Number(message);

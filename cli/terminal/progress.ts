@@ -14,8 +14,8 @@ const BAR_CHARACTERS = 20;
 const numberFormat = new Intl.NumberFormat("en");
 
 /**
- * A minimal stream for cli-progress. Writing to `process.stderr` directly fails
- * if it is non-blocking.
+ * A minimal stderr stream for cli-progress. Writing to `process.stderr`
+ * directly fails if the descriptor is non-blocking.
  */
 const STDERR = {
   isTTY: true,
@@ -50,17 +50,17 @@ export class Progress {
     this.#bar = new cliProgress.SingleBar({
       format: total === undefined
         ? `{count} ${unit}, {rate}, {duration_formatted}`
-        : `{bar} {percentage} % of {all}, {rate}, {eta_formatted} left`,
+        : `{bar} {percentage} % of {totalText}, {rate}, {eta_formatted} left`,
       barsize: BAR_CHARACTERS,
       fps: UPDATES_PER_SECOND,
       stream: STDERR,
       clearOnComplete: true,
       hideCursor: true,
     });
-    const all = this.#measuresInput
+    const totalText = this.#measuresInput
       ? formatSize(size)
       : `${numberFormat.format(size)} ${unit}`;
-    this.#bar.start(size, 0, { all, count: "0", rate: "0/s" });
+    this.#bar.start(size, 0, { totalText, count: "0", rate: "0/s" });
   }
 
   /**

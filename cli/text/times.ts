@@ -7,14 +7,17 @@ import { type Parsed, parseDurationMs } from "./units.ts";
  * as "2026-01-31T08:00:00.000+01:00".
  */
 export function formatLocalTime(ms: number): string {
-  const minutes = -new Date(ms).getTimezoneOffset();
-  const local = new Date(ms + minutes * 60_000).toISOString().slice(0, -1);
-  if (minutes === 0) return `${local}Z`;
+  const offsetMinutes = -new Date(ms).getTimezoneOffset();
+  const local = new Date(ms + offsetMinutes * 60_000).toISOString().slice(
+    0,
+    -1,
+  );
+  if (offsetMinutes === 0) return `${local}Z`;
   const pad2 = (count: number) => `${Math.floor(count)}`.padStart(2, "0");
-  const offsetMinutes = Math.abs(minutes);
-  return `${local}${minutes < 0 ? "-" : "+"}${pad2(offsetMinutes / 60)}:${
-    pad2(offsetMinutes % 60)
-  }`;
+  const absoluteMinutes = Math.abs(offsetMinutes);
+  return `${local}${offsetMinutes < 0 ? "-" : "+"}${
+    pad2(absoluteMinutes / 60)
+  }:${pad2(absoluteMinutes % 60)}`;
 }
 
 /** Like {@link formatLocalTime}, but without fractional seconds. */
@@ -34,7 +37,7 @@ export function formatUtcSeconds(ms: number): string {
  * Parses a point in time and returns it as Unix milliseconds. Accepts "1h"
  * (ago), "08:30" (today), "2026-01-31", "2026-01-31 08:30", ISO 8601, and
  * common log file formats. A time without a zone is local, even if it is only a
- * date. `formatError` is the message for text in none of these forms.
+ * date. `invalidFormatMessage` is the error for text in none of these forms.
  */
 export function parseTime(
   text: string,
@@ -55,7 +58,8 @@ export function parseTime(
     ? Date.parse(dateTime)
     : NaN;
   if (!(ms >= 0)) return { ok: false, message: invalidFormatMessage };
-  // A date alone means the start of that day, even if the day has no midnight.
+  // A date alone means the start of that day, even if a daylight saving time
+  // change skips midnight.
   const problem = checkDate(dateTime) ??
     (normalized.includes(":") ? checkSkippedTime(dateTime, ms) : undefined);
   return problem === undefined
@@ -63,7 +67,10 @@ export function parseTime(
     : { ok: false, message: problem };
 }
 
-/** Detects a local time that a change to daylight saving time skips. */
+/**
+ * Returns an error message if `text` is a local time that does not exist
+ * because the clocks skip it for daylight saving time.
+ */
 function checkSkippedTime(text: string, ms: number): string | undefined {
   const isLocal = /T[\d:.]+$/.test(text);
   const wallClockMs = ms - new Date(ms).getTimezoneOffset() * 60_000;

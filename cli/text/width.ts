@@ -9,9 +9,10 @@ import { loadStringWidth } from "./load_string_width.cjs";
 const ELLIPSIS = "…";
 
 /**
- * Matches text that needs no lookup: ASCII, and the ellipsis and sparkline
- * blocks that the CLI adds itself. They are escaped because the bundler leaves
- * regular expressions as they are, and an all-ASCII bundle loads faster.
+ * Matches text in which every character is one column wide: ASCII, and the
+ * ellipsis and sparkline blocks that the CLI adds itself. The non-ASCII
+ * characters are escaped because the bundler does not escape regular
+ * expressions, and an all-ASCII bundle loads faster.
  */
 const SINGLE_WIDTH = /^[\p{ASCII}\u2026\u2581-\u2588]*$/u;
 

@@ -11,10 +11,11 @@ export interface AdvertisedMember {
 }
 
 /**
- * Returns the members to advertise. A member's address is that of a working
- * peer connection, or else its gossip address if it is alive, or else its
- * configured address. A member whose address now belongs to another node is
- * omitted, because clients would reach the wrong node.
+ * Returns the members to advertise. Each member's address is, in order of
+ * preference, that of a working peer connection, the RPC address that it
+ * announces in gossip while it is alive, or its configured address. A member
+ * whose address now belongs to another node is omitted, because clients would
+ * reach the wrong node.
  */
 export function listAdvertisedMembers(
   configuration: Configuration,

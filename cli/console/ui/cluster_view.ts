@@ -42,7 +42,7 @@ export function ClusterView({ cluster }: { readonly cluster: Cluster }) {
     <h2 class="visually-hidden">Cluster</h2>
     ${failure !== "" && html`<p class="notice bad" role="alert">${failure}</p>`}
     <div class="notices">
-      <${QueueNotices} queues=${queues} excludedKind="deleted" />
+      <${QueueNotices} queues=${queues} excludedKind="deleted_jobs" />
     </div>
     <section class="charts" aria-label="Past hour">
       <${Chart} title="Appended" times=${times} formatValue=${formatShortCount}

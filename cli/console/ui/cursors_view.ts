@@ -13,7 +13,7 @@ import { formatBytes, formatCount, formatDuration } from "./format.ts";
 
 const ROWS_MAX = 200;
 
-interface OpenDialog {
+interface CursorDialog {
   readonly action: "reset" | "delete";
   readonly cursor: Cursor;
 }
@@ -21,7 +21,7 @@ interface OpenDialog {
 /** Renders the Cursors page. The cursors of work queues are left out. */
 export function CursorsView() {
   const [search, setSearch] = useState("");
-  const [openDialog, setOpenDialog] = useState<OpenDialog>();
+  const [openDialog, setOpenDialog] = useState<CursorDialog>();
   const { data: allCursors, failure } = useCursors(openDialog);
   const { data: queues } = useQueues();
   const belongsToQueue = createQueueCursorMatcher(queues);
@@ -59,7 +59,7 @@ const EMPTY_STATE = html`<div class="card empty">
     <code>proglog consume --cursor NAME</code> creates one.</p>
 </div>`;
 
-function renderDialog({ action, cursor }: OpenDialog, onClose: () => void) {
+function renderDialog({ action, cursor }: CursorDialog, onClose: () => void) {
   const { log, name } = cursor;
   return action === "reset"
     ? html`<${ResetDialog} cursor=${cursor} onClose=${onClose} />`
@@ -73,7 +73,7 @@ function renderDialog({ action, cursor }: OpenDialog, onClose: () => void) {
 
 function renderTable(
   cursors: readonly Cursor[],
-  onOpen: (dialog: OpenDialog) => void,
+  onOpen: (dialog: CursorDialog) => void,
 ) {
   return html`
     <section class="card" aria-label="Cursors">
@@ -103,7 +103,7 @@ function renderTable(
 
 interface RowProps {
   readonly cursor: Cursor;
-  readonly onOpen: (dialog: OpenDialog) => void;
+  readonly onOpen: (dialog: CursorDialog) => void;
 }
 
 function CursorRow({ cursor, onOpen }: RowProps) {

@@ -13,19 +13,23 @@ const HIDDEN_MESSAGES: ReadonlySet<string> = new Set(["member update"]);
  */
 const MERGE_WINDOW_MS = 5_000;
 
-/** One line of the event list. */
+/**
+ * An event as shown on the History page, merged across the nodes that logged
+ * it.
+ */
 export interface EventLine {
   /** The time at which the first node logged the event. */
   readonly time: string;
   readonly text: string;
+  /** The nodes that logged the event. */
   readonly nodes: readonly string[];
   /** The original log line of the first node. */
   readonly raw: string;
 }
 
 /**
- * Returns the lines for a list of events, in the same order, with duplicates
- * merged.
+ * Converts events to display lines, preserving their order and merging
+ * duplicates.
  */
 export function toEventLines(events: readonly LogEvent[]): EventLine[] {
   const lines: EventLine[] = [];
@@ -127,8 +131,8 @@ function stripCheckNames(problem: unknown): string {
 }
 
 /**
- * How to describe an administrative call: its verb in two tenses, and its
- * object.
+ * The wording of an administrative call: its verb in two tenses, and a function
+ * that formats the object of the verb.
  */
 type CallDescription = readonly [verb: string, past: string, object: Formatter];
 

@@ -43,9 +43,12 @@ export function summarizeHealth(
       : `; unreachable: ${unreachableNames}`;
     return { kind: "bad", text: `No leader: writes are blocked${suffix}` };
   }
-  const blockedLog = logs.find((log) => log.appendBlocked || log.atRisk);
-  if (blockedLog !== undefined) {
-    return { kind: "bad", text: blockedLog.appendBlocked || blockedLog.atRisk };
+  const unhealthyLog = logs.find((log) => log.appendBlocked || log.atRisk);
+  if (unhealthyLog !== undefined) {
+    return {
+      kind: "bad",
+      text: unhealthyLog.appendBlocked || unhealthyLog.atRisk,
+    };
   }
   const toleratedFailures = logs[0]?.raft?.faultToleranceLeft ?? 0;
   const tolerance = formatTolerance(toleratedFailures);
@@ -55,8 +58,8 @@ export function summarizeHealth(
       text: `${unreachableNames} unreachable; ${tolerance}`,
     };
   }
-  // A node that has just started connects to the leader before the console can
-  // reach it.
+  // A node that has just started may connect to the leader before the console
+  // can reach it, so it has no status but is not unreachable.
   const pendingNames = joinNames(
     nodes.filter(({ status }) => status === undefined),
   );

@@ -1,4 +1,4 @@
-/** The calls with which the page lists and changes the jobs of a queue. */
+/** API calls that list, retry and discard the jobs of a work queue. */
 import { call } from "./api.ts";
 import type { Job, JobChanges, Queue } from "./messages.ts";
 import type { Tab } from "./queue_list.ts";
@@ -9,8 +9,8 @@ export type QueueName = Pick<Queue, "log" | "name">;
 /** The number of jobs on one page. */
 export const JOBS_PER_PAGE = 50;
 /**
- * Maximum number of requests made to fill one page. A response may contain no
- * jobs even though more follow.
+ * Maximum number of requests made to fill one page. Several may be needed,
+ * because the server can return an empty response before the end of the list.
  */
 const REQUESTS_PER_PAGE_MAX = 8;
 const JOBS_PER_REQUEST = 500;
@@ -23,7 +23,10 @@ const JOB_STATE_BY_TAB: Readonly<Record<Tab, string>> = {
   dead: "JOB_STATE_DEAD",
 };
 
-/** A page of jobs. `nextPage` is empty on the last page. */
+/**
+ * A page of jobs. `nextPage` is the token of the next page, or empty if this is
+ * the last.
+ */
 export interface JobPage {
   readonly jobs: readonly Job[];
   readonly nextPage: string;
@@ -34,7 +37,7 @@ export interface JobSelection {
   readonly offsets: readonly string[];
   /**
    * Whether the offsets refer to the dead-letter log, which holds permanently
-   * failed jobs. The name is that of the request field.
+   * failed jobs. It is sent as the request field `is_letter`.
    */
   readonly isLetter: boolean;
   /**
@@ -57,7 +60,10 @@ export function formatJobState({ state }: Job): string {
   return state.replace("JOB_STATE_", "").toLowerCase();
 }
 
-/** Fetches one page of the jobs in a tab. */
+/**
+ * Fetches one page of the jobs in a tab. `page` is the page token, which is
+ * empty for the first page.
+ */
 export async function listJobs(
   { log, name: queue }: QueueName,
   { tab, page, limit = JOBS_PER_PAGE }: {
@@ -87,7 +93,10 @@ export async function listJobs(
   return { jobs, nextPage };
 }
 
-/** Fetches a job with its complete record. */
+/**
+ * Fetches a job with its complete record. A dead job is identified by `letter`,
+ * its offset in the dead-letter log.
+ */
 export function getJob(
   { log, name: queue }: QueueName,
   { offset, letter }: Pick<Job, "offset" | "letter">,
@@ -101,11 +110,11 @@ export function getJob(
 }
 
 /** Returns a selection that contains a single job. */
-export function selectJob({ offset, letter, state }: Job): JobSelection {
+export function toJobSelection({ offset, letter, state }: Job): JobSelection {
   return { offsets: [letter ?? offset], isLetter: letter !== undefined, state };
 }
 
-/** Selects all jobs of a tab. */
+/** Fetches the offsets of all jobs in a tab and returns them as a selection. */
 export async function selectAllJobs(
   queue: QueueName,
   tab: Tab,
@@ -125,8 +134,9 @@ export async function selectAllJobs(
 }
 
 /**
- * Retries or discards jobs. Returns the number that changed, and the reason for
- * each one skipped.
+ * Retries or discards jobs. Returns the number of jobs changed and the reason
+ * why each other job was skipped. If `drop` is set, discarded jobs are not
+ * written to the dead-letter log.
  */
 export async function changeJobs(
   { log, name: queue }: QueueName,

@@ -7,7 +7,7 @@ import {
   type JobSelection,
   type QueueName,
   selectAllJobs,
-  selectJob,
+  toJobSelection,
 } from "./job_api.ts";
 import type { Job } from "./messages.ts";
 import type { Tab } from "./queue_list.ts";
@@ -28,8 +28,8 @@ export interface ActionResult {
 
 interface Props extends JobRequest {
   readonly queue: QueueName;
-  /** The other queues of the same log. */
-  readonly siblings: readonly string[];
+  /** The names of the other queues that consume the same log. */
+  readonly otherQueues: readonly string[];
   readonly onClose: (result: ActionResult | undefined) => void;
 }
 
@@ -37,13 +37,13 @@ interface Props extends JobRequest {
  * Describes the effect of a job action, and applies it when the user confirms.
  */
 export function JobDialog(props: Props) {
-  const { action, target, queue, siblings, onClose } = props;
+  const { action, target, queue, otherQueues, onClose } = props;
   const dialog = useRef<HTMLDialogElement>(null);
   const result = useRef<ActionResult | undefined>(undefined);
   const isWholeTab = typeof target === "string";
   const state = isWholeTab ? target : formatJobState(target);
   const [selection, setSelection] = useState<JobSelection | undefined>(
-    isWholeTab ? undefined : selectJob(target),
+    isWholeTab ? undefined : toJobSelection(target),
   );
   const [drop, setDrop] = useState(false);
   const [failure, setFailure] = useState("");
@@ -79,10 +79,10 @@ export function JobDialog(props: Props) {
       <form onSubmit=${handleSubmit}>
         <h2 id="job-title">${label} ${subject}</h2>
         <p>${describeEffect({ action, state, drop, log: queue.log })}</p>
-        ${action === "retry" && state === "dead" && siblings.length > 0 &&
+        ${action === "retry" && state === "dead" && otherQueues.length > 0 &&
           html`
             <p
-              class="warn">The log's other queues also run an appended job: ${siblings
+              class="warn">The log's other queues will also run the appended job: ${otherQueues
                 .join(", ")}.</p>
           `}
         ${action === "discard" && state !== "dead" && html`
@@ -111,7 +111,7 @@ function describeEffect({ action, state, drop, log }: {
   if (state === "dead") {
     return action === "retry"
       ? `A dead job is appended to ${log} at a new offset, and starts with no failed attempts.`
-      : "A discarded letter leaves this list, and no retry returns it. It stays readable in the dead-letter log.";
+      : "A discarded dead letter is removed from this list and can no longer be retried. It stays readable in the dead-letter log.";
   }
   const abortNote = state === "running" ? "The worker aborts the job. " : "";
   if (action === "retry") {
@@ -137,9 +137,9 @@ function summarizeResult(
   }
   const skippedNote = skipped.length === 0
     ? ""
-    : ` Skipped ${pluralize(skipped.length, "job")}; the first because ${
+    : ` Skipped ${pluralize(skipped.length, "job")} (first reason: ${
       skipped[0]
-    }.`;
+    }).`;
   return {
     kind: skipped.length === 0 ? "good" : "bad",
     text: `${pastTense} ${pluralize(changed, "job")}.${skippedNote}`,

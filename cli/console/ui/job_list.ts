@@ -11,6 +11,10 @@ import { Row } from "./rows.ts";
 import { html, isReadOnly } from "./view.ts";
 import { errorMessage, formatDuration, pluralize } from "./format.ts";
 
+/**
+ * The CSS class of each job state's badge. The classes are shared with the node
+ * role badges, after which they are named.
+ */
 const STATE_CLASSES: Readonly<Record<string, string>> = {
   running: "leader",
   retrying: "drained",

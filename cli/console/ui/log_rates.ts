@@ -6,12 +6,15 @@ import type { LogInfo } from "./messages.ts";
 /** Maximum number of rates kept for each log. */
 const RATES_MAX = 30;
 /**
- * The number of recent rates that are averaged for sorting, so that rows do not
- * jump around.
+ * The number of recent rates that are averaged for sorting, which keeps the row
+ * order stable between polls.
  */
 const AVERAGE_WINDOW_SIZE = 5;
 
-/** A sort order of the log table. */
+/**
+ * The sort order of the log table. "appended" sorts by the time of the last
+ * append.
+ */
 export type LogOrder = "name" | "rate" | "size" | "appended";
 
 /** The result of one poll of the logs, with their recent rates. */
@@ -62,8 +65,10 @@ export function sortLogs(
         return Number(appendedMs);
     }
   };
-  const rows = logs.map((log) => ({ log, value: getSortKey(log) }));
-  rows.sort((a, b) => b.value - a.value || (a.log.name < b.log.name ? -1 : 1));
+  const rows = logs.map((log) => ({ log, sortKey: getSortKey(log) }));
+  rows.sort((a, b) =>
+    b.sortKey - a.sortKey || (a.log.name < b.log.name ? -1 : 1)
+  );
   return rows.map(({ log }) => log);
 }
 

@@ -69,14 +69,14 @@ export function useLogs(
 interface Props {
   readonly snapshot: LogsSnapshot;
   readonly order: LogOrder;
-  readonly onOrder: (order: LogOrder) => void;
+  readonly onOrderChange: (order: LogOrder) => void;
   readonly rowsMax: number;
   readonly defaults: RetentionDefaults | undefined;
 }
 
 /** Renders the table of logs. Clicking a column header sorts by that column. */
 export function LogTable(
-  { snapshot, order, onOrder, rowsMax, defaults }: Props,
+  { snapshot, order, onOrderChange, rowsMax, defaults }: Props,
 ) {
   const renderHeader = (column: LogOrder, name: string, className = "number") =>
     html`
@@ -86,10 +86,10 @@ export function LogTable(
           : column === "name"
           ? "ascending"
           : "descending"}><button class="sort" onClick=${() =>
-          onOrder(column)}>${name}</button></th>
+          onOrderChange(column)}>${name}</button></th>
     `;
-  // The page renders on every poll of the cluster, so memoize the rows, of
-  // which there can be hundreds.
+  // Memoize the rows: there can be hundreds, and the page is rendered again on
+  // every cluster poll.
   const rows = useMemo(
     () =>
       sortLogs(snapshot, order).slice(0, rowsMax).map((log) =>

@@ -18,6 +18,7 @@ const INITIAL_ROWS = 100;
 /** Maximum number of rows. A larger table is slow to render. */
 const ROWS_MAX = 300;
 
+/** The phrase that completes "The first 100 ..." for each sort order. */
 const ORDER_LABELS: Readonly<Record<LogOrder, string>> = {
   name: "by name",
   rate: "with the latest records",
@@ -52,7 +53,7 @@ export function LogsView(
         </div>
       `
       : snapshot !== undefined && html`
-        <${LogTable} snapshot=${snapshot} order=${order} onOrder=${setOrder}
+        <${LogTable} snapshot=${snapshot} order=${order} onOrderChange=${setOrder}
           rowsMax=${limit} defaults=${defaults} />
       `}
     ${snapshot?.hasMore &&
@@ -105,7 +106,7 @@ function CreateLogDialog({ name: initialName, onClose }: CreateLogDialogProps) {
             onInput=${(event: Event) =>
               setName(getInputValue(event))} /></label>
         <p class="quiet">Use letters, digits and ._-, with / as a separator, as in
-          orders/eu. The oldest records are deleted beyond a limit, such as 10GB or 7d:</p>
+          orders/eu. The oldest records are deleted when the log exceeds a limit, such as 10GB or 7d:</p>
         <${RetentionFields} text=${limits} onChange=${setLimits} />
         ${failure !== "" && html`<p class="bad" role="alert">${failure}</p>`}
         <p class="actions">

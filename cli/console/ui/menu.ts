@@ -8,7 +8,9 @@ interface Props {
   readonly items: readonly (readonly [name: string, action: () => void])[];
 }
 
-/** Renders a menu button and its items. A read-only console renders nothing. */
+/**
+ * Renders a menu button and its items, or nothing if the console is read-only.
+ */
 export function Menu({ label, items }: Props) {
   const id = useId();
   if (isReadOnly()) return null;

@@ -37,6 +37,7 @@ type Json<T> = T extends bigint | Uint8Array ? string
   : T extends object
     ? { readonly [Name in keyof T as FieldName<Name>]: Json<T[Name]> }
   : T;
+/** Excludes protobuf's internal fields, whose names start with "$". */
 type FieldName<Name> = Name extends `$${string}` ? never : Name;
 
 // The JSON forms of the messages that the page uses.
@@ -59,7 +60,7 @@ export type AffectedCursor = Json<AffectedCursorMessage>;
 export type Batch = Json<ConsumeResponse>;
 export type WireRecord = Json<LogRecord>;
 
-/** A log line of a node. */
+/** A structured line from a node's diagnostic log. */
 export interface LogEvent {
   readonly time: string;
   readonly node: string;

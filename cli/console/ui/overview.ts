@@ -15,8 +15,8 @@ import { formatDuration, pluralize } from "./format.ts";
 
 const ROWS_MAX = 6;
 /**
- * The number of logs to fetch. The busiest of them are identified by their
- * append rates, which are known after two polls.
+ * The number of logs to fetch. It exceeds `ROWS_MAX` because the server cannot
+ * sort by append rate, which the page computes from successive polls.
  */
 const LOG_FETCH_LIMIT = 100;
 
@@ -53,7 +53,7 @@ export function BusyLogs({ cluster }: Props) {
   });
   if (snapshot === undefined) return html`<p class="card empty">${failure}</p>`;
   return html`
-    <${LogTable} snapshot=${snapshot} order=${order} onOrder=${setOrder}
+    <${LogTable} snapshot=${snapshot} order=${order} onOrderChange=${setOrder}
       rowsMax=${ROWS_MAX} defaults=${cluster.leader} />
   `;
 }

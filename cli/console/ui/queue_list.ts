@@ -1,5 +1,6 @@
 /**
- * Polls the work queues and detects their problems, for use by several views.
+ * Work queue helpers that several views share: polling, links and problem
+ * detection.
  */
 import { call, CallError } from "./api.ts";
 import type { Queue } from "./messages.ts";
@@ -43,8 +44,8 @@ function isUnsupportedCallError(error: unknown): boolean {
 }
 
 /**
- * Sorts queues with problems first, then by name, so that rows do not move when
- * counts change.
+ * Orders queues with problems first, then by log and name, so that rows do not
+ * move when counts change.
  */
 function compareByUrgency(a: Queue, b: Queue): number {
   const hasProblem = (queue: Queue) => Number(findProblems(queue).length > 0);
@@ -83,9 +84,14 @@ export function createQueueCursorMatcher(queues: readonly Queue[] = []) {
 
 /** A problem with a queue that needs an operator's attention. */
 export interface Problem {
-  readonly kind: "dead" | "old" | "limit" | "retention" | "deleted";
+  readonly kind:
+    | "dead_letters"
+    | "old_job"
+    | "at_limit"
+    | "holds_retention"
+    | "deleted_jobs";
   /**
-   * A description that follows the queue's name, such as "has 2 dead letters".
+   * The text displayed after the queue's name, such as "has 2 dead letters".
    */
   readonly text: string;
   readonly remedy: string;
@@ -102,13 +108,14 @@ export function findProblems(queue: Queue): Problem[] {
   const ageMs = Number(queue.oldestMs);
   const problems: (Problem | false)[] = [
     queue.isAtLimit && {
-      kind: "limit",
+      kind: "at_limit",
       text: "is at its limit of delayed, failed and blocked jobs",
-      remedy: "Later jobs wait. Move long delays to a log of their own.",
+      remedy:
+        "Later jobs are not dispatched. Move jobs with long delays to a separate log.",
       target: "open",
     },
     ageMs > JOB_AGE_MAX_MS && {
-      kind: "old",
+      kind: "old_job",
       text: `has a job that has been due for ${formatDuration(ageMs)}`,
       remedy: workers === 0
         ? "No worker is connected. Start one."
@@ -116,7 +123,7 @@ export function findProblems(queue: Queue): Problem[] {
       target: Number(oldestOffset),
     },
     workers === 0 && heldMs > 0 && {
-      kind: "retention",
+      kind: "holds_retention",
       text: `has no workers and holds back retention by ${
         formatDuration(heldMs)
       }`,
@@ -124,13 +131,13 @@ export function findProblems(queue: Queue): Problem[] {
       target: "open",
     },
     deadLetterCount > 0 && {
-      kind: "dead",
+      kind: "dead_letters",
       text: `has ${pluralize(deadLetterCount, "dead letter")}`,
       remedy: "Read the reasons, then retry or discard the jobs.",
       target: "dead",
     },
     deletedCount > 0 && {
-      kind: "deleted",
+      kind: "deleted_jobs",
       text: `lost ${
         pluralize(deletedCount, "open job")
       } to a trim or retention`,

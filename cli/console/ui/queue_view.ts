@@ -28,7 +28,7 @@ export function QueueView({ path }: { readonly path: string }) {
   const [log = "", name = "", target = ""] = path.split(":");
   const [result, setResult] = useState<ActionResult & { path: string }>();
   const [request, setRequest] = useState<JobRequest>();
-  const [dialog, setDialog] = useState<"reset" | "delete">();
+  const [dialogKind, setDialogKind] = useState<"reset" | "delete">();
   const { data: queues, failure } = useQueues(result);
   const logQueues = queues?.filter((queue) => queue.log === log) ?? [];
   const queue = logQueues.find((queue) => queue.name === name);
@@ -51,8 +51,8 @@ export function QueueView({ path }: { readonly path: string }) {
       </div>
       ${queue !== undefined && html`
         <${Menu} label="Actions for ${name}" items=${[
-          ["Reset…", () => setDialog("reset")],
-          ["Delete…", () => setDialog("delete")],
+          ["Reset…", () => setDialogKind("reset")],
+          ["Delete…", () => setDialogKind("delete")],
         ]} />
       `}
     </div>
@@ -60,7 +60,7 @@ export function QueueView({ path }: { readonly path: string }) {
     ${queues !== undefined && queue === undefined &&
       html`<p class="card empty">There is no queue ${name} on log ${log}.</p>`}
     ${queue !== undefined && html`
-      <${QueueNotices} queues=${[queue]} excludedKind="dead" />
+      <${QueueNotices} queues=${[queue]} excludedKind="dead_letters" />
       <${Toolbar} queue=${queue} tab=${tab} onRequest=${setRequest} />
       ${result?.path === path &&
         html`<p class=${result.kind} role="status">${result.text}</p>`}
@@ -69,12 +69,12 @@ export function QueueView({ path }: { readonly path: string }) {
         reloadKey=${result} onRequest=${setRequest} />
       ${request !== undefined && html`
         <${JobDialog} ...${request} queue=${queue} onClose=${handleJobDialogClose}
-          siblings=${logQueues.filter((other) => other !== queue).map((
+          otherQueues=${logQueues.filter((other) => other !== queue).map((
             { name },
           ) => name)} />
       `}
-      ${dialog !== undefined &&
-        renderQueueDialog(dialog, queue, () => setDialog(undefined))}
+      ${dialogKind !== undefined &&
+        renderQueueDialog(dialogKind, queue, () => setDialogKind(undefined))}
     `}
   `;
 }

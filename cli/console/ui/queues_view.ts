@@ -1,7 +1,4 @@
-/**
- * The Queues page, and the queue table and notices, which also appear on the
- * Cluster page.
- */
+/** The Queues page. Its table and notices are also used on the Cluster page. */
 import { useState } from "preact/hooks";
 import type { Queue } from "./messages.ts";
 import {
@@ -32,7 +29,7 @@ export function QueuesView() {
         onInput=${(event: Event) => setFilter(getInputValue(event))} />
     </div>
     ${failure !== "" && html`<p class="notice bad" role="alert">${failure}</p>`}
-    <${QueueNotices} queues=${matching} excludedKind="dead" />
+    <${QueueNotices} queues=${matching} excludedKind="dead_letters" />
     ${queues?.length === 0
       ? EMPTY_STATE
       : html`<${QueueTable} queues=${matching.slice(0, ROWS_MAX)} />`}

@@ -52,11 +52,11 @@ export function computeSample(
       ? []
       : [{ node, ...computeCounterDeltas(previousMeasures, measures) }];
   });
-  const sum = (field: "records" | "read") =>
+  const sumRates = (field: "records" | "read") =>
     nodeDeltas.reduce((total, delta) => total + delta[field], 0) / seconds;
   // Every node writes every entry, so count only the leader's bytes.
   const leader = nodeDeltas.find(({ node }) => isLeader(node));
-  const commits = mergeCounts(nodeDeltas.map(({ commits }) => commits));
+  const commits = mergeHistograms(nodeDeltas.map(({ commits }) => commits));
   const syncs = nodeDeltas.map(({ syncs }) => syncs)
     .sort((a, b) =>
       (estimateQuantile(b, 0.99) ?? 0) - (estimateQuantile(a, 0.99) ?? 0)
@@ -64,9 +64,9 @@ export function computeSample(
     EMPTY_BUCKETS;
   return {
     atMs: current.atMs,
-    recordsPerS: sum("records"),
+    recordsPerS: sumRates("records"),
     writtenBytesPerS: (leader?.written ?? 0) / seconds,
-    readBytesPerS: sum("read"),
+    readBytesPerS: sumRates("read"),
     commitP50Ms: estimateQuantile(commits, 0.5),
     commitP99Ms: estimateQuantile(commits, 0.99),
     syncP50Ms: estimateQuantile(syncs, 0.5),
@@ -74,7 +74,10 @@ export function computeSample(
   };
 }
 
-/** The nodes' sampling interval. They all sample at multiples of it. */
+/**
+ * The interval at which nodes take samples. Sample times are aligned to
+ * multiples of it on all nodes.
+ */
 const SAMPLE_INTERVAL_MS = 10_000;
 
 /** Merges the samples of all nodes into cluster-wide samples, oldest first. */
@@ -96,7 +99,7 @@ function mergeConcurrentSamples(
 ): Sample {
   const toRateGetter = (field: Counter) => (sample: RateSample) =>
     Number(sample[field]) * 1_000 / sample.intervalMs;
-  const sum = (field: Counter) =>
+  const sumRates = (field: Counter) =>
     samples.map(toRateGetter(field)).reduce((total, value) => total + value, 0);
   const findMaxSample = (getValue: (sample: RateSample) => number) =>
     samples.reduce((a, b) => getValue(b) > getValue(a) ? b : a);
@@ -104,9 +107,9 @@ function mergeConcurrentSamples(
   const slowest = findMaxSample(({ syncP99Ms }) => syncP99Ms);
   return {
     atMs,
-    recordsPerS: sum("proposedRecords"),
+    recordsPerS: sumRates("proposedRecords"),
     writtenBytesPerS: toRateGetter("writtenBytes")(leader),
-    readBytesPerS: sum("readBytes"),
+    readBytesPerS: sumRates("readBytes"),
     commitP50Ms: leader.commitP50Ms || undefined,
     commitP99Ms: leader.commitP99Ms || undefined,
     syncP50Ms: slowest.syncP50Ms || undefined,
@@ -116,7 +119,7 @@ function mergeConcurrentSamples(
 
 type Counter = "proposedRecords" | "writtenBytes" | "readBytes";
 
-/** Reports whether a node is the leader of any group. */
+/** Reports whether a node is the leader of any Raft group. */
 export function isLeader(status: NodeStatus): boolean {
   return status.logs.some(({ raft }) => raft?.isLeader);
 }
@@ -126,18 +129,18 @@ function getMeasures({ logs }: NodeStatus): LogMeasures | undefined {
 }
 
 /**
- * Returns the increase of a node's counters. A counter that has decreased was
- * reset by a restart.
+ * Returns the increase in each of a node's counters. A counter that has
+ * decreased is assumed to have been reset by a restart.
  */
 function computeCounterDeltas(previous: LogMeasures, current: LogMeasures) {
   const getIncrease = (
     field: "proposedRecords" | "writtenBytes" | "readBytes",
   ) => {
-    const [previousNode, value] = [
+    const [previousValue, value] = [
       Number(previous[field]),
       Number(current[field]),
     ];
-    return value < previousNode ? value : value - previousNode;
+    return value < previousValue ? value : value - previousValue;
   };
   return {
     records: getIncrease("proposedRecords"),
@@ -167,7 +170,7 @@ function subtractHistograms(
 
 const EMPTY_BUCKETS: BucketCounts = { bounds: [], counts: [] };
 
-function mergeCounts(histograms: readonly BucketCounts[]): BucketCounts {
+function mergeHistograms(histograms: readonly BucketCounts[]): BucketCounts {
   const [first, ...others] = histograms;
   if (first === undefined) return EMPTY_BUCKETS;
   const counts = first.counts.map((value, index) =>

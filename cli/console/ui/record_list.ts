@@ -8,10 +8,13 @@ import type { ComponentChild } from "preact";
 interface Props {
   readonly rows: readonly Row[];
   readonly format: ValueFormat;
+  /** Called when the user expands or collapses a record. */
   readonly onOpen: () => void;
 }
 
-/** The functions that find the list item to focus, keyed by the pressed key. */
+/**
+ * Maps each navigation key to a function that returns the list item to focus.
+ */
 const FOCUS_TARGETS: Readonly<
   Record<string, (list: Element, item: Element) => unknown>
 > = {

@@ -87,7 +87,8 @@ async function readNewest(
     timer = 0;
     onProgress({ rows, scannedCount, state: { kind } });
   };
-  // An empty log sends no batch, so leave the loading state on a timer.
+  // The server sends no batch for an empty log, so use a timer to move from
+  // "reading" to "live".
   timer = setTimeout(() => publish("live"), RENDER_INTERVAL_MS);
   const tailCount = filter === undefined
     ? LIVE_ROWS_MAX

@@ -14,14 +14,16 @@ import { createFilter, type Filter, type ValueFormat } from "./rows.ts";
 import { getInputValue, html } from "./view.ts";
 import { formatCount, formatTimeForInput, pluralize } from "./format.ts";
 
-/** The debounce delay between the last input and the query. */
+/** The delay between the last edit of the form and running the query. */
 const DEBOUNCE_MS = 350;
 
 interface Form {
   readonly from: StartPosition["kind"];
   readonly offset: string;
   readonly time: string;
+  /** The text to search for in keys and values. */
   readonly search: string;
+  /** The source of the JavaScript filter. */
   readonly code: string;
 }
 
@@ -181,11 +183,11 @@ function renderEmptyState({ scannedCount, state }: ReadProgress, log: string) {
   return scannedCount > 0
     ? html`
       <p>No record matches.</p>
-      <p class="quiet">The page has read ${pluralize(
+      <p class="quiet">Searched ${pluralize(
         scannedCount,
         "record",
-      )}: begin
-        earlier, or use a wider filter.</p>
+      )}. Start
+        earlier, or use a broader filter.</p>
     `
     : html`
       <p>There is nothing here yet.</p>

@@ -19,8 +19,9 @@ export interface RetentionText {
 export const EMPTY_RETENTION: RetentionText = { size: "", age: "" };
 
 /**
- * Converts the form input to the retention fields of a Logs.Alter request.
- * Returns undefined if a field is invalid.
+ * Converts the form input to the retention fields of a Logs.Alter request, in
+ * which `defaultBytes` and `defaultMs` reset a limit to its default. Returns
+ * undefined if a field is invalid.
  */
 export function parseRetention({ size, age }: RetentionText) {
   const sizeBytes = parseQuantity(size, SIZE_UNITS);

@@ -7,10 +7,10 @@ import type { Batch, WireRecord } from "./messages.ts";
  */
 export type ValueFormat = "auto" | "json" | "text" | "hex";
 
-/** Reports whether a record should be shown. */
+/** A predicate that reports whether a record should be shown. */
 export type Filter = (row: Row) => boolean;
 
-const LINE_CHARS_MAX = 400;
+const PREVIEW_BYTES_MAX = 400;
 const utf8Decoder = new TextDecoder();
 
 /**
@@ -61,7 +61,7 @@ export class Row {
 
   /** Returns a one-line preview of the value. */
   preview(format: ValueFormat): string {
-    const chunk = this.#value.subarray(0, LINE_CHARS_MAX);
+    const chunk = this.#value.subarray(0, PREVIEW_BYTES_MAX);
     return this.#usesHex(format)
       ? formatHexLine(chunk.subarray(0, 64))
       : utf8Decoder.decode(chunk);
@@ -93,8 +93,8 @@ export function toRows(batch: Batch): Row[] {
 
 /**
  * Creates a filter. `search` must occur in the key or value, ignoring case.
- * `code` is a JavaScript expression or function. Throws a `SyntaxError` if it
- * is invalid.
+ * `code` is a JavaScript expression or function. Throws a `SyntaxError` if
+ * `code` cannot be parsed.
  */
 export function createFilter(
   { search, code }: { readonly search: string; readonly code: string },
@@ -112,8 +112,8 @@ export function createFilter(
     const { text, key } = row;
     if (!`${key}\n${text}`.toLowerCase().includes(needle)) return false;
     if (predicate === undefined) return true;
-    // An expression that throws, for example on a missing field, does not
-    // match.
+    // If the expression throws, for example on a missing field, the record does
+    // not match.
     try {
       return Boolean(predicate(row, tryParseJson(text) ?? {}, text, key));
     } catch (_) {
@@ -127,11 +127,11 @@ export function createFilter(
  * depth.
  */
 const PRETTY_CHARS_MAX = 100_000;
-const DEPTH_MAX = 100;
+const PRETTY_DEPTH_MAX = 100;
 
 function prettyPrint(text: string): string {
   const json = text.length > PRETTY_CHARS_MAX ? undefined : tryParseJson(text);
-  return json === undefined || exceedsDepth(json, DEPTH_MAX)
+  return json === undefined || exceedsDepth(json, PRETTY_DEPTH_MAX)
     ? text
     : indentJson(text);
 }
@@ -184,7 +184,7 @@ function tryParseJson(text: string): unknown {
  * characters.
  */
 function isText(bytes: Uint8Array): boolean {
-  const chunk = bytes.subarray(0, LINE_CHARS_MAX);
+  const chunk = bytes.subarray(0, PREVIEW_BYTES_MAX);
   if (chunk.some((byte) => byte < 9 || byte > 13 && byte < 32)) return false;
   try {
     // Streaming mode tolerates a character that is cut off at the end.

@@ -85,8 +85,8 @@ export class Reserve {
 
   /**
    * Reclaims as much of the released space as possible, before other writes can
-   * use it. This takes more than one step only if `release` had to remove the
-   * file.
+   * use it. This takes more than one allocation only if `release` had to remove
+   * the file.
    */
   reclaim(): void {
     while (this.#grow(this.#releasedBytes));

@@ -1,8 +1,8 @@
 /**
  * Detects shell syntax in values that no shell has processed, such as those
- * from Docker env files, container arguments or `--flag=value`. A path such as
- * `"/data"` or `~/data` is never meant literally, but the program would create
- * it.
+ * from Docker env files, container arguments or `--flag=value`. Without this
+ * check, a path such as `"/data"` or `~/data` would be taken literally,
+ * creating a directory with a quote or tilde in its name.
  */
 
 /** Unprocessed shell syntax found in a value. */

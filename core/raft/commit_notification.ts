@@ -33,7 +33,7 @@ export function areCommitsAwaited(state: RaftState): boolean {
  */
 export function awaitCommits(state: RaftState): void {
   const isAlreadyRequested = areCommitsAwaited(state);
-  state.lastCommitWaitMs = state.nowMs;
+  state.lastCommitWaitAtMs = state.nowMs;
   if (isAlreadyRequested || state.leaderId === undefined) return;
   // Queue this response behind any acknowledgements that are waiting for a
   // sync. They still allow deferred notifications, and would otherwise override
@@ -49,7 +49,7 @@ export function awaitCommits(state: RaftState): void {
 
 /** Reports whether a caller on this node has recently waited for a commit. */
 function hasRecentWaiter(
-  { nowMs, lastCommitWaitMs, config }: RaftState,
+  { nowMs, lastCommitWaitAtMs, config }: RaftState,
 ): boolean {
-  return nowMs - lastCommitWaitMs < config.commitsAwaitedForMs;
+  return nowMs - lastCommitWaitAtMs < config.commitsAwaitedForMs;
 }

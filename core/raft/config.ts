@@ -43,9 +43,9 @@ export interface RaftConfig {
   /** Maximum number of unacknowledged appends to one follower. */
   readonly inflightAppendsMax: number;
   /**
-   * Maximum size of the entries that are retransmitted out of band, that is, on
-   * a second connection beside the ordered one, when the appends to a follower
-   * have stalled.
+   * Maximum size of the entries in one out-of-band retransmission. When the
+   * appends to a follower stall, the leader resends the oldest entries on a
+   * second connection, "beside" the ordered one.
    */
   readonly besideBytesMax: number;
   /**

@@ -67,7 +67,8 @@ export function readConfiguration(reader: ByteReader): Configuration {
 }
 
 function readMember(reader: ByteReader): Member {
-  const role = ROLES[reader.u8()] ?? reader.fail("a role is unknown");
+  const role = ROLES[reader.u8()] ??
+    reader.fail("a member has an unknown role");
   const id = reader.text();
   if (id === "") reader.fail("a member has no id");
   return { role, id, name: reader.text(), address: reader.text() };

@@ -46,7 +46,7 @@ export function tickElection(state: RaftState): void {
  */
 export function handlePeerExit(state: RaftState, id: NodeId): void {
   if (state.role.kind !== "follower" || state.leaderId !== id) return;
-  state.leaderExitedMs = state.nowMs;
+  state.leaderExitedAtMs = state.nowMs;
   const delayMaxMs = state.config.takeOverTimeoutMs / 2;
   const delayMs = state.random.nextU32() % delayMaxMs;
   state.electionDeadlineMs = Math.min(
@@ -61,9 +61,9 @@ export function handlePeerExit(state: RaftState, id: NodeId): void {
  * healthier nodes campaign first, or has a stalled or unwritable disk.
  */
 export function mayCampaign(state: RaftState): boolean {
-  const { oldestPendingWriteMs } = state.entries;
-  const isStalled = oldestPendingWriteMs !== undefined &&
-    state.nowMs - oldestPendingWriteMs > state.config.diskStallMaxMs;
+  const { oldestPendingWriteAtMs } = state.entries;
+  const isStalled = oldestPendingWriteAtMs !== undefined &&
+    state.nowMs - oldestPendingWriteAtMs > state.config.diskStallMaxMs;
   return isEligible(state) && !isStalled && !state.isWriteBlocked &&
     !state.isRetired && !isAbstaining(state) && !isDeferringToOthers(state);
 }
@@ -75,20 +75,20 @@ export function mayCampaign(state: RaftState): boolean {
 const LAST_RESORT_ELECTION_TIMEOUTS = 4;
 
 /**
- * Reports whether this node is a last resort that is still waiting for other
+ * Reports whether this is a last-resort node that is still waiting for other
  * nodes to campaign.
  */
 function isDeferringToOthers(state: RaftState): boolean {
   if (!state.isLastResort || isOnlyVoter(state)) return false;
   const {
-    startedMs,
-    leaderContactMs,
-    leadershipEndedMs,
+    startedAtMs,
+    leaderContactAtMs,
+    leadershipEndedAtMs,
     nowMs,
     config,
   } = state;
   const leaderlessMs = nowMs -
-    Math.max(startedMs, leaderContactMs, leadershipEndedMs);
+    Math.max(startedAtMs, leaderContactAtMs, leadershipEndedAtMs);
   return leaderlessMs <
     LAST_RESORT_ELECTION_TIMEOUTS * config.electionTimeoutMs;
 }
@@ -123,9 +123,9 @@ export function unretire(state: RaftState): void {
 
 /**
  * Reports whether the configuration allows this node to campaign. A voter whose
- * removal is not yet committed may still campaign: the others may lack that
- * entry, which can make it the only electable node (dissertation, section
- * 4.2.2). Its own vote does not count.
+ * removal is not yet committed may still campaign, because it may be the only
+ * electable node if the others lack that entry (dissertation, section 4.2.2).
+ * Its own vote does not count.
  */
 function isEligible(state: RaftState): boolean {
   if (isVoter(state)) return true;
@@ -263,8 +263,8 @@ export function handleVoteRequest(
  */
 function hasRecentLeaderContact(state: RaftState): boolean {
   if (state.role.kind === "leader") return true;
-  if (state.leaderExitedMs !== undefined) return false;
-  const sinceContactMs = state.nowMs - state.leaderContactMs;
+  if (state.leaderExitedAtMs !== undefined) return false;
+  const sinceContactMs = state.nowMs - state.leaderContactAtMs;
   return sinceContactMs < state.config.electionTimeoutMs;
 }
 

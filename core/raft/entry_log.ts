@@ -29,7 +29,10 @@ const NOMINAL_ENTRY_BYTES = 128;
  */
 const TERM_RUNS_MAX = 64;
 
-/** Whether a lookup of a term may wait for the device. */
+/**
+ * Whether a term lookup blocks on a disk read ("wait") or returns undefined
+ * instead ("try").
+ */
 type LookupMode = "wait" | "try";
 
 /** A write that was handed to the runtime in the `Ready` with this number. */
@@ -101,7 +104,7 @@ export class EntryLog {
 
   /**
    * Returns the term of the entry at `index`, or undefined if the index is
-   * outside the log or damage hides the term.
+   * outside the log or the term is unknown because the entry is damaged.
    */
   termAt(index: LogIndex): Term | undefined {
     return this.#lookUpTerm(index, "wait");
@@ -109,8 +112,8 @@ export class EntryLog {
 
   /**
    * Behaves like `termAt`, but also returns undefined while the entry is being
-   * read from the device. The leader uses it for the entries of a lagging
-   * follower, which must not delay the others.
+   * read from disk. The leader uses it so that reads for a lagging follower do
+   * not delay the other followers.
    */
   tryTermAt(index: LogIndex): Term | undefined {
     return this.#lookUpTerm(index, "try");
@@ -135,7 +138,7 @@ export class EntryLog {
    * Returns the largest index up to `index` whose term is at most `termMax`.
    * The result may be too large if a term is unavailable.
    */
-  lastIndexOfTerm(
+  lastIndexWithTermAtMost(
     index: LogIndex,
     termMax: Term,
     mode: LookupMode = "wait",
@@ -172,7 +175,7 @@ export class EntryLog {
 
   /**
    * Reports whether the runtime can remove the entries at and after `index`. It
-   * cannot while damage hides where they begin.
+   * cannot if their position in the file is unknown because of damage.
    */
   mayTruncateFrom(index: LogIndex): boolean {
     if (index > this.#writtenIndex) return true;
@@ -309,7 +312,7 @@ export class EntryLog {
    * The time at which the oldest write that is not yet durable was handed to
    * the runtime.
    */
-  get oldestPendingWriteMs(): number | undefined {
+  get oldestPendingWriteAtMs(): number | undefined {
     return this.#pendingWrites[0]?.startedAtMs;
   }
 

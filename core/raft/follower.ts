@@ -79,8 +79,8 @@ function recordLeaderContact(
     return false;
   }
   setLeader(state, from);
-  state.leaderContactMs = state.nowMs;
-  state.leaderExitedMs = undefined;
+  state.leaderContactAtMs = state.nowMs;
+  state.leaderExitedAtMs = undefined;
   resetElectionTimer(state);
   return true;
 }
@@ -121,7 +121,8 @@ function receiveAppend(state: RaftState, append: Append): void {
     if (index > state.commitIndex) break;
     checkCommittedEntry(state, { index, term, from });
   }
-  // The message is old, or the leader does not know this node's progress yet.
+  // If all entries are already committed, the message is stale or the leader
+  // does not know this node's progress yet.
   const lastEntryIndex = logIndex(prevIndex + entries.length);
   if (lastEntryIndex <= state.commitIndex) {
     return acceptAppend(state, append, lastEntryIndex);
@@ -256,7 +257,7 @@ function acceptAppend(
  */
 function rejectAppend(state: RaftState, append: Append): void {
   const { prevIndex, prevTerm } = append;
-  const hintIndex = state.entries.lastIndexOfTerm(prevIndex, prevTerm);
+  const hintIndex = state.entries.lastIndexWithTermAtMost(prevIndex, prevTerm);
   send(state, {
     ...createEnvelope(state, append.from),
     kind: "append_rejected",

@@ -78,8 +78,8 @@ export function rollBackConfiguration(state: RaftState, from: LogIndex): void {
 }
 
 /**
- * Replaces the configurations up to `upTo`, after the repair of damaged entries
- * that may have hidden membership changes.
+ * Replaces the configurations up to `upTo`. It is called after the repair of
+ * damaged entries, which may have contained membership changes.
  */
 export function restoreConfigurations(
   state: RaftState,
@@ -130,8 +130,8 @@ export function stepDown(state: RaftState, reason: StepDownReason): void {
 }
 
 /**
- * Steps down and tells the most up-to-date voter to campaign immediately, so
- * that the cluster need not wait for an election timeout.
+ * Steps down and sends TimeoutNow to the most up-to-date voter, which campaigns
+ * immediately instead of waiting for an election timeout.
  */
 export function transferAndStepDown(
   state: RaftState,

@@ -29,22 +29,22 @@ export interface LogView {
    */
   termAt(index: LogIndex): Term | undefined;
   /**
-   * Behaves like `termAt`, but also returns undefined if it would wait for a
-   * device. The runtime then calls Raft again when the term is available. If the
+   * Behaves like `termAt`, but returns undefined instead of blocking on a disk
+   * read. The runtime then calls Raft again when the term is available. If the
    * method is absent, `termAt` is used.
    */
   tryTermAt?(index: LogIndex): Term | undefined;
   /**
    * Reports whether the entries after `last` can be truncated now. They cannot
-   * while damage hides where they begin. If the method is absent, truncation is
-   * always allowed.
+   * if their position in the file is unknown because of damage. If the method
+   * is absent, truncation is always allowed.
    */
   mayEndAt?(last: LogPoint): boolean;
   /**
    * Returns the last index and total size of the longest run of entries within
    * `from..to` that fits in `bytesMax`. The run has at least one entry, however
-   * large. If the entry at `from` is damaged or is still being read from the
-   * device, the run is empty and ends at `from - 1`.
+   * large. If the entry at `from` is damaged or is still being read from disk,
+   * the run is empty and ends at `from - 1`.
    */
   measure(
     range: { from: LogIndex; to: LogIndex; bytesMax: number },

@@ -1,9 +1,10 @@
 /**
  * Protects against followers that lose entries after acknowledging them,
  * because of an unsynced or faulty disk or a data directory restored from an
- * old copy. Acknowledgements commit entries, so such a follower must not count
- * as having them. Each heartbeat carries the follower's match index and term,
- * which the follower checks against its log.
+ * old copy. The commit index depends on acknowledgements, so the leader must
+ * stop counting such a follower as a replica of those entries. Each heartbeat
+ * carries the follower's match index and term, which the follower checks
+ * against its log.
  *
  * A node that may have lost entries is in the "doubtful" state, as opposed to
  * "whole". Its vote, even for itself, counts only in a unanimous election, so
@@ -60,7 +61,7 @@ export function checkCaughtUp(state: RaftState, heartbeat: Heartbeat): void {
 export function getSupportingVote(state: RaftState): Exclude<Vote, "refused"> {
   if (state.integrity === "whole") return "granted";
   const leaderlessMs = state.nowMs -
-    Math.max(state.startedMs, state.leaderContactMs);
+    Math.max(state.startedAtMs, state.leaderContactAtMs);
   return leaderlessMs >= state.config.doubtMaxMs ? "granted" : "doubtful";
 }
 

@@ -98,7 +98,7 @@ function isCaughtUp(state: RaftState, role: LeaderRole, id: string): boolean {
   const progress = role.progress.get(id);
   if (member === undefined || progress === undefined) return false;
   const lag = state.entries.lastIndex - progress.matchIndex;
-  const silentMs = state.nowMs - progress.lastContactMs;
+  const silentMs = state.nowMs - progress.lastContactAtMs;
   return progress.state === "replicate" && progress.matchIndex > 0 &&
     lag <= state.config.promoteLagEntriesMax &&
     silentMs < state.config.electionTimeoutMs &&

@@ -146,8 +146,8 @@ export interface StorageReport {
    */
   readonly baseIndex: LogIndex;
   /**
-   * Whether entries up to `baseIndex` hold records that have not been deleted,
-   * and that the sender is therefore missing.
+   * Whether the sender is missing records: the entries up to `baseIndex`, which
+   * it no longer has, hold records that have not been deleted.
    */
   readonly hasMissingRecords: boolean;
 }
@@ -184,8 +184,8 @@ export interface HeartbeatResponse extends FollowerResponse {
   /** The index of the sender's last entry. */
   readonly lastIndex: LogIndex;
   /**
-   * Whether the sender still has the entries up to the heartbeat's
-   * `matchIndex`.
+   * Whether the sender still has ("kept") or no longer has ("lost") the entries
+   * that it acknowledged, up to the heartbeat's `matchIndex`.
    */
   readonly acknowledged: "kept" | "lost";
 }
@@ -231,7 +231,7 @@ export interface SnapshotResponse extends Envelope {
   readonly position: number;
 }
 
-/** Tells the target of a leadership transfer to campaign immediately. */
+/** Instructs the target of a leadership transfer to campaign immediately. */
 export interface TimeoutNow extends Envelope {
   readonly kind: "timeout_now";
 }
@@ -242,7 +242,10 @@ export interface ReadRequest extends Envelope {
   readonly context: number;
 }
 
-/** Returns the index that a follower must apply before it serves a read. */
+/**
+ * The response to a `ReadRequest`, with the index that the follower must apply
+ * before it serves the read.
+ */
 export interface ReadResponse extends Envelope {
   readonly kind: "read_response";
   readonly context: number;

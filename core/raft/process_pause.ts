@@ -1,10 +1,10 @@
 /**
- * Guards timeouts against pauses of this process. After a pause, on an
- * overloaded machine for example, silence from peers proves nothing because
- * their messages may be waiting in socket buffers. The node therefore gets a
- * grace period of one heartbeat interval before it acts on a timeout. It never
- * gets two grace periods in a row, so that a leader is elected even if all
- * nodes are always late. A sole voter needs no grace period.
+ * Prevents spurious timeouts after a pause of this process, on an overloaded
+ * machine for example. Messages from peers may then be waiting in socket
+ * buffers, so the node gets a grace period of one heartbeat interval before it
+ * acts on a timeout. It never gets two grace periods in a row, so that a leader
+ * is elected even if every node's timers always fire late. A sole voter needs
+ * no grace period.
  */
 import { isOnlyVoter, type RaftState } from "./state.ts";
 

@@ -34,7 +34,7 @@ export class Progress {
    * The time of the last message from the follower in this term, or the time at
    * which tracking began.
    */
-  lastContactMs: number;
+  lastContactAtMs: number;
   /** Whether the follower has sent any message in this term. */
   hasResponded = false;
   /** The latest heartbeat round that the follower has acknowledged. */
@@ -45,7 +45,7 @@ export class Progress {
    */
   outstandingSinceMs: number | undefined;
   /** The time of the last out-of-band retransmission. */
-  lastRetransmitMs = -Infinity;
+  lastRetransmitAtMs = -Infinity;
   /**
    * The snapshot being sent and the number of bytes that the follower has. Set
    * only in the snapshot state.
@@ -68,16 +68,16 @@ export class Progress {
   #inflight: InflightAppend[] = [];
   #inflightBytes = 0;
   /** The time at which the last append was sent. */
-  #lastSentMs = 0;
+  #lastSentAtMs = 0;
   /**
-   * The time at which the match index last advanced or the window became
-   * non-empty.
+   * The time at which the match index last advanced, or an append was sent
+   * while none was in flight.
    */
-  #lastProgressMs = 0;
+  #lastProgressAtMs = 0;
 
   constructor(options: { nextIndex: LogIndex; nowMs: number }) {
     this.nextIndex = options.nextIndex;
-    this.lastContactMs = options.nowMs;
+    this.lastContactAtMs = options.nowMs;
   }
 
   /** The total size of the unacknowledged appends. */
@@ -94,8 +94,8 @@ export class Progress {
    * The time at which the newest in-flight append was sent, or undefined if
    * none is in flight.
    */
-  get inflightSentMs(): number | undefined {
-    return this.#inflight.length > 0 ? this.#lastSentMs : undefined;
+  get inflightSentAtMs(): number | undefined {
+    return this.#inflight.length > 0 ? this.#lastSentAtMs : undefined;
   }
 
   /**
@@ -103,7 +103,7 @@ export class Progress {
    * undefined if none is in flight.
    */
   get stalledSinceMs(): number | undefined {
-    return this.#inflight.length > 0 ? this.#lastProgressMs : undefined;
+    return this.#inflight.length > 0 ? this.#lastProgressAtMs : undefined;
   }
 
   /** Enters the probe state and resumes after the match index. */
@@ -130,10 +130,10 @@ export class Progress {
   /** Records that the entries up to `append.lastIndex` were sent. */
   recordSent(append: InflightAppend & { nowMs: number }): void {
     this.nextIndex = logIndex(append.lastIndex + 1);
-    if (this.#inflight.length === 0) this.#lastProgressMs = append.nowMs;
+    if (this.#inflight.length === 0) this.#lastProgressAtMs = append.nowMs;
     this.#inflight.push(append);
     this.#inflightBytes += append.sizeBytes;
-    this.#lastSentMs = append.nowMs;
+    this.#lastSentAtMs = append.nowMs;
   }
 
   /**
@@ -146,7 +146,7 @@ export class Progress {
     if (this.nextIndex <= matchIndex) this.nextIndex = logIndex(matchIndex + 1);
     if (matchIndex <= this.matchIndex) return false;
     this.matchIndex = matchIndex;
-    this.#lastProgressMs = nowMs;
+    this.#lastProgressAtMs = nowMs;
     if (matchIndex >= (this.lostIndex ?? Infinity)) this.lostIndex = undefined;
     return true;
   }

@@ -67,7 +67,7 @@ export interface LeaderRole {
    */
   lateResponseTimesMs: readonly number[];
   /** The time at which this process last resumed after a pause. */
-  resumedMs: number;
+  resumedAtMs: number;
   /** The leadership transfer in progress, if any. */
   transfer: { readonly to: NodeId; readonly deadlineMs: number } | undefined;
 }
@@ -85,11 +85,11 @@ export interface UncommittedEntry {
  */
 export interface CatchUpThrottle {
   /** The time of the last client write. */
-  lastWriteMs: number;
+  lastWriteAtMs: number;
   /** The bytes written by clients since the last catch-up append. */
   writtenBytes: number;
   /** The time of the last catch-up append. */
-  lastSentMs: number;
+  lastSentAtMs: number;
   /**
    * The time at which a throttled append may be sent, or Infinity if none is
    * waiting.
@@ -131,21 +131,22 @@ export interface RaftState {
   readonly entries: EntryLog;
   readonly configurations: ConfigurationHistory;
   output: Output;
-  readonly startedMs: number;
+  readonly startedAtMs: number;
   nowMs: number;
   term: Term;
   votedFor: NodeId | undefined;
   /** Whether this node may have lost entries that it acknowledged. */
   integrity: LogIntegrity;
   /**
-   * The term and last index of the leader that this node must catch up with
-   * after losing entries. See lost_entries.ts.
+   * The leader's term and last index at first contact. A node that may have
+   * lost entries must catch up to this index. See lost_entries.ts.
    */
   catchUpTarget: { readonly term: Term; readonly index: LogIndex } | undefined;
   /** Whether the hard state has changed since the last `Ready`. */
   isHardStateDirty: boolean;
   /**
-   * Whether the runtime cannot write, in which case this node must not lead.
+   * Whether the runtime cannot write to the log, in which case this node must
+   * not be the leader.
    */
   isWriteBlocked: boolean;
   /** Whether this node is shutting down, in which case it must not campaign. */
@@ -157,18 +158,18 @@ export interface RaftState {
    */
   isLastResort: boolean;
   /** The time at which this node last stopped being the leader. */
-  leadershipEndedMs: number;
+  leadershipEndedAtMs: number;
   leaderId: NodeId | undefined;
   /**
    * The time of the last message from a leader. Vote requests are ignored for
    * one election timeout after it.
    */
-  leaderContactMs: number;
+  leaderContactAtMs: number;
   /**
    * The time at which the leader's process was found to have exited. Cleared on
    * the next message from a leader.
    */
-  leaderExitedMs: number | undefined;
+  leaderExitedAtMs: number | undefined;
   electionDeadlineMs: number;
   /**
    * The time until which this node lets others campaign first, after it
@@ -185,7 +186,7 @@ export interface RaftState {
   reportedCommitIndex: LogIndex;
   appliedIndex: LogIndex;
   /** The last time at which a caller on this node was waiting for a commit. */
-  lastCommitWaitMs: number;
+  lastCommitWaitAtMs: number;
   role: Role;
   /** Confirmed reads that are waiting for their index to be applied. */
   readonly readsAwaitingApply: { context: number; index: LogIndex }[];
@@ -299,11 +300,11 @@ export function isBackingOff(state: RaftState): boolean {
 function resetCandidacyTimer(state: RaftState): void {
   const { electionTimeoutMs, heartbeatIntervalMs, takeOverTimeoutMs } =
     state.config;
-  const sinceLeaderExitMs = state.nowMs - (state.leaderExitedMs ?? -Infinity);
+  const sinceLeaderExitMs = state.nowMs - (state.leaderExitedAtMs ?? -Infinity);
   // A longer time without a leader suggests that no majority is available, so
   // fast retries would not help.
   const isTakingOver = sinceLeaderExitMs < electionTimeoutMs;
-  const sinceContactMs = state.nowMs - state.leaderContactMs;
+  const sinceContactMs = state.nowMs - state.leaderContactAtMs;
   const isFirstElection = state.role.kind === "candidate" &&
     sinceContactMs < 2 * electionTimeoutMs;
   const timeoutMs = isFirstElection ? heartbeatIntervalMs : electionTimeoutMs;
@@ -326,7 +327,7 @@ export function becomeFollower(
 ): void {
   const { role } = state;
   if (role.kind === "leader") {
-    state.leadershipEndedMs = state.nowMs;
+    state.leadershipEndedAtMs = state.nowMs;
     if (target.term > state.term) {
       emit(state, { kind: "stepped_down", reason: "higher_term" });
     }
@@ -376,14 +377,14 @@ export function becomeLeader(state: RaftState): LeaderRole {
     uncommitted: [],
     uncommittedBytes: 0,
     throttle: {
-      lastWriteMs: -Infinity,
+      lastWriteAtMs: -Infinity,
       writtenBytes: 0,
-      lastSentMs: -Infinity,
+      lastSentAtMs: -Infinity,
       dueMs: Infinity,
     },
     heartbeatDueMs: state.nowMs,
     lateResponseTimesMs: [],
-    resumedMs: -Infinity,
+    resumedAtMs: -Infinity,
     transfer: undefined,
   };
   changeRole(state, role);
@@ -405,7 +406,7 @@ export interface PendingRead {
   readonly from: NodeId;
 }
 
-/** A read request with its read index. */
+/** A read request and the read index assigned to it. */
 export interface ConfirmedRead extends PendingRead {
   readonly index: LogIndex;
 }
@@ -447,8 +448,9 @@ class ReadQueue {
   }
 
   /**
-   * Starts a round. If the commit index is known, the queued reads join the
-   * round with `index` as their read index.
+   * Starts a round. The queued reads join it with `index` as their read index.
+   * If `index` is undefined, because the commit index is not known yet, they
+   * stay queued.
    */
   begin(index: LogIndex | undefined): void {
     this.#round++;

@@ -81,7 +81,7 @@ function getPeerStatuses(state: RaftState): PeerStatus[] {
     id,
     state: progress.state,
     matchIndex: progress.matchIndex,
-    silentMs: state.nowMs - progress.lastContactMs,
+    silentMs: state.nowMs - progress.lastContactAtMs,
     isHeard: progress.hasResponded,
     lostIndex: progress.lostIndex,
   }));

@@ -1,7 +1,8 @@
 /**
  * Leadership transfer (Raft dissertation, section 3.10). The leader stops
- * accepting proposals, waits until the target has the entire log, and tells it
- * to campaign. The transfer is aborted after one election timeout.
+ * accepting proposals, waits until the target has the entire log, and sends it
+ * TimeoutNow, which makes it campaign. The transfer is aborted after one
+ * election timeout.
  */
 import { findMember, type NodeId } from "./configuration.ts";
 import {
@@ -40,7 +41,7 @@ export function startTransfer(
   return { ok: true };
 }
 
-/** Tells the transfer target to campaign if it has the entire log. */
+/** Sends TimeoutNow to the transfer target if it has the entire log. */
 export function continueTransfer(state: RaftState, role: LeaderRole): void {
   if (role.transfer === undefined) return;
   const { to } = role.transfer;

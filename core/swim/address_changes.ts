@@ -1,14 +1,14 @@
 /**
- * Handles claims that a known member is alive at a different address. Either
- * the member has moved, or two nodes have the same name, or the claim is stale.
- * Messages sent in response are rate limited, because they can trigger further
- * such claims.
+ * Handles claims (gossiped statements about a member) that a known member is
+ * alive at a different address. Either the member has moved, or two nodes have
+ * the same name, or the claim is stale. Messages sent in response are rate
+ * limited, because they can trigger further such claims.
  */
 import { equalBytes } from "../bytes.ts";
 import { type Alive, encodeAlive } from "./wire/swim_messages.ts";
 import type { Endpoint } from "../address.ts";
 import { type Member, toEndpoint } from "./members.ts";
-import { sendParts } from "./send.ts";
+import { sendPacket } from "./send.ts";
 import { isGone, resolveTakeover } from "./precedence.ts";
 import type { SwimState } from "./swim_state.ts";
 
@@ -35,9 +35,9 @@ export function resolveAddressChange(
 }
 
 /**
- * Reports whether the member may move. The same node must have a higher
- * incarnation. A different node may take the name only after its owner has left
- * or has been dead for long enough.
+ * Reports whether to accept the new address. A claim from the same node needs a
+ * higher incarnation. A different node may take the name only after its owner
+ * has left or has been dead for long enough.
  */
 function canMove(
   state: SwimState,
@@ -74,8 +74,8 @@ function resolveLocalClaim(
     return "refute";
   }
   reportConflict(state, localMember, { alive, identity: "same" });
-  // Rate limit refutations, or two copies would flood the cluster by refuting
-  // each other.
+  // Rate limit refutations. Otherwise two processes with the same identity
+  // would flood the cluster by refuting each other.
   if (state.nowMs - localMember.conflictNotifiedAtMs < deadNodeReclaimMs) {
     return "ignore";
   }
@@ -94,8 +94,8 @@ function reportConflict(
 
 /**
  * Reports whether a notification about this member may be sent now, and if so
- * records the time. At most one is allowed per probe interval, because it may
- * be echoed back.
+ * records the time. At most one is allowed per probe interval, because its
+ * receiver may respond with another conflicting claim.
  */
 function tryReserveNotification(state: SwimState, known: Member): boolean {
   const { probeIntervalMs } = state.config.timings;
@@ -120,7 +120,7 @@ function notifyOwner(
   const source = isSameNode ? { ...known, node: known.name } : alive;
   const { node, incarnation, address, port, meta, versions } = source;
   const claim = { node, incarnation, address, port, meta, versions };
-  sendParts(state, to, [encodeAlive(claim)]);
+  sendPacket(state, to, [encodeAlive(claim)]);
 }
 
 /**

@@ -131,7 +131,7 @@ function refute(state: SwimState, accusedIncarnation: number): void {
  */
 export function announceAlive(state: SwimState): void {
   const localMember = getLocalMember(state);
-  const meta = state.delegate.meta();
+  const meta = state.delegate.getMeta();
   const hasChanged = !equalBytes(localMember.meta, meta);
   localMember.meta = meta;
   localMember.incarnation = state.incarnation;

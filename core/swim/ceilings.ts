@@ -2,8 +2,8 @@
  * Computes upper limits for incarnations and Lamport times. These counters only
  * increase and the highest value wins, so a forged maximum could never be
  * overridden. Values above a ceiling that rises with the wall clock are
- * therefore rejected. The ceiling is roughly the same on all nodes, whenever
- * they started. It is slightly higher for alive claims, so any accepted
+ * therefore rejected. The ceiling is roughly the same on all nodes, regardless
+ * of when they started. It is slightly higher for alive claims, so any accepted
  * accusation (a suspect or dead claim) can be refuted immediately.
  */
 
@@ -18,8 +18,8 @@ const EPOCH_MS = 1_577_836_800_000;
  */
 const CEILING_MIN = 2 ** 20;
 /**
- * Allowance for clock skew, and for a refutation being one above the
- * accusation.
+ * The margin added to a ceiling. It allows for clock skew, and for a
+ * refutation, whose incarnation is one higher than that of the accusation.
  */
 const SKEW_ALLOWANCE_MS = 60_000;
 

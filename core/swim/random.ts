@@ -17,7 +17,7 @@ export function shuffle<T>(random: Random, items: T[]): void {
 /**
  * Returns up to `count` distinct random items that satisfy `predicate`. The
  * number of draws is bounded, so the cost does not depend on the list's length,
- * but fewer items may be returned than exist.
+ * but the result may be short even if enough items qualify.
  */
 export function pickRandom<T>(
   random: Random,

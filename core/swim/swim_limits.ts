@@ -13,8 +13,9 @@ export const PACKET_MESSAGES_MAX = 1024;
 /** Maximum nesting depth of compound and compressed messages. */
 export const PACKET_NESTING_MAX = 4;
 /**
- * Maximum number of parts in an outgoing compound message. Before 0.2.4,
- * memberlist doubles the count in 8 bits, which overflows above 127.
+ * Maximum number of messages in an outgoing compound message. Versions of
+ * memberlist before 0.2.4 double the count in 8-bit arithmetic, which overflows
+ * above 127.
  */
 export const COMPOUND_PARTS_SENT_MAX = 127;
 

@@ -24,7 +24,7 @@ export interface SwimConfig {
   readonly streamCompression: "lzw" | "none";
 }
 
-/** The I/O that the core requests. The host must perform it in order. */
+/** The I/O that the core requests. The caller must perform it in order. */
 export interface Work {
   readonly packets: OutgoingPacket[];
   readonly streams: StreamWork[];
@@ -61,7 +61,7 @@ export type StreamWork =
  */
 export interface SwimDelegate {
   /** Returns the local node's metadata. */
-  meta(): Uint8Array;
+  getMeta(): Uint8Array;
   /**
    * Reports whether two metadata values identify the same node, which may have
    * moved.
@@ -70,7 +70,7 @@ export interface SwimDelegate {
   /** Reports whether the delegate has messages to gossip. */
   hasBroadcasts(): boolean;
   /** Returns the delegate's messages that fit in a packet. */
-  broadcasts(budget: {
+  takeBroadcasts(budget: {
     overheadBytes: number;
     limitBytes: number;
     countMax: number;
@@ -78,7 +78,7 @@ export interface SwimDelegate {
   /** Receives an application message. */
   onMessage(payload: Uint8Array): void;
   /** Returns the delegate's state for a push/pull. */
-  localState(): Uint8Array;
+  getLocalState(): Uint8Array;
   /**
    * Merges a peer's state. `isOurJoin` is true if this node started the
    * exchange to join the peer.
@@ -91,20 +91,20 @@ export interface SwimDelegate {
   /** Called when a member's address or metadata changes. */
   onUpdate(member: Member): void;
   /**
-   * Reports a conflicting claim to a member's name. `identity` is "same" if
-   * both have the same node identity.
+   * Called when two nodes claim the same name. `identity` is "same" if they
+   * also have the same node identity.
    */
   onConflict(
     conflict: { known: Member; claimed: Endpoint; identity: "same" | "other" },
   ): void;
   /** Called when a push/pull that this node started has finished. */
-  onExchange(exchange: Exchange): void;
+  onPushPullDone(result: PushPullResult): void;
   /** Receives a diagnostic message for the log. */
   onNotice(notice: string): void;
 }
 
 /** The result of a push/pull that this node started. */
-export interface Exchange {
+export interface PushPullResult {
   readonly to: Endpoint;
   readonly isJoin: boolean;
   readonly failure: string | undefined;

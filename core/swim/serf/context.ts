@@ -34,7 +34,10 @@ export interface SerfTimings {
    * member is kept.
    */
   readonly recentIntentTimeoutMs: number;
-  /** Maximum time that a leave waits for each of its broadcasts to be sent. */
+  /**
+   * Maximum time that a graceful leave waits for each of its broadcasts to be
+   * sent.
+   */
   readonly broadcastTimeoutMs: number;
   /** Time for which a node keeps responding after it has left. */
   readonly leavePropagateDelayMs: number;
@@ -71,7 +74,11 @@ export interface RecentIntent {
   readonly receivedAtMs: number;
 }
 
-/** The progress of the local node's graceful leave (leave.ts). */
+/**
+ * The phase of the local node's graceful leave. In "intent" it broadcasts
+ * Serf's leave intent, in "dead" it broadcasts memberlist's dead message, and
+ * in "propagating" it waits for both to spread. See leave.ts.
+ */
 export type LeavePhase =
   | { readonly kind: "none" }
   | { readonly kind: "intent"; readonly deadlineMs: number }
@@ -124,7 +131,10 @@ export interface SerfContext {
   tagMatcher: TagMatcher | undefined;
   tags: Tags;
   events: GossipEvent[];
-  /** The start and count of the current rate limit window for notices. */
+  /**
+   * The start of the current rate limit window, and the number of notices in
+   * it.
+   */
   readonly notices: { sinceMs: number; count: number };
   nowMs: number;
   /** The offset from `nowMs` to wall-clock time, measured at startup. */

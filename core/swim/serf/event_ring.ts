@@ -50,11 +50,11 @@ export class RecentUserEvents {
   /** Adds an event and evicts the oldest ones that exceed the size limit. */
   add(event: StoredEvent): void {
     this.#events.push(event);
-    this.#totalBytes += storedBytes(event);
+    this.#totalBytes += storedSizeBytes(event);
     while (this.#totalBytes > RECENT_EVENTS_BYTES_MAX) {
       const oldest = this.#events.shift();
       if (oldest === undefined) return;
-      this.#totalBytes -= storedBytes(oldest);
+      this.#totalBytes -= storedSizeBytes(oldest);
     }
   }
 
@@ -73,6 +73,6 @@ export class RecentUserEvents {
  * Returns the size of an event plus a fixed overhead, so that empty events also
  * count.
  */
-function storedBytes({ name, payload }: StoredEvent): number {
+function storedSizeBytes({ name, payload }: StoredEvent): number {
   return 64 + name.length + payload.length;
 }

@@ -26,7 +26,7 @@ export function tickLeave(context: SerfContext): void {
     const deadlineMs = nowMs + timings.broadcastTimeoutMs;
     context.leave = { kind: "dead", deadlineMs };
   } else if (leave.kind === "dead") {
-    const isBroadcastComplete = !swim.isGossiping(name);
+    const isBroadcastComplete = !swim.hasQueuedBroadcast(name);
     if (!isBroadcastComplete && !hasNoPeers && leave.deadlineMs > nowMs) return;
     const delayMs = hasNoPeers ? 0 : timings.leavePropagateDelayMs;
     context.leave = { kind: "propagating", deadlineMs: nowMs + delayMs };
@@ -38,8 +38,8 @@ export function tickLeave(context: SerfContext): void {
 }
 
 /**
- * Returns the deadline of the current phase. A phase can end earlier, on the
- * tick of a gossip round.
+ * Returns the deadline of the current phase. A broadcast phase ends earlier if
+ * a gossip round completes its broadcast.
  */
 export function leaveDeadlineMs(context: SerfContext): number {
   const { leave } = context;

@@ -67,7 +67,7 @@ function reconnect(context: SerfContext): void {
   });
   if (member === undefined) return;
   emitNotice(context, `Trying to reconnect to failed member ${member.name}`);
-  context.swim.exchange(member.endpoint, { isJoin: false }, context.nowMs);
+  context.swim.startPushPull(member.endpoint, { isJoin: false }, context.nowMs);
 }
 
 function isGone(member: SerfMember): boolean {

@@ -107,7 +107,7 @@ export function resumeDeferredQueries(context: SerfContext): void {
 
 /**
  * Delivers a query if the local node passes its filters. A query with a tag
- * filter is deferred until the caller has supplied a tag matcher.
+ * filter is deferred until `Serf.setTagMatcher` has been called.
  */
 function filterQuery(context: SerfContext, query: Omit<Query, "kind">): void {
   const { tagMatcher, deferredQueries } = context;
@@ -225,7 +225,7 @@ function sendResponse(
   if (bytes.length > QUERY_RESPONSE_BYTES_MAX) {
     return { ok: false, reason: "too_large" };
   }
-  context.swim.sendUser(query.replyTo, bytes, context.nowMs);
+  context.swim.sendUserMessage(query.replyTo, bytes, context.nowMs);
   relayResponse(context, query, bytes);
   return { ok: true };
 }
@@ -259,7 +259,7 @@ function relayResponse(
     },
   );
   for (const relayMember of relayMembers) {
-    context.swim.sendUser(relayMember.endpoint, relay, context.nowMs);
+    context.swim.sendUserMessage(relayMember.endpoint, relay, context.nowMs);
   }
 }
 

@@ -1,8 +1,8 @@
 /**
  * Evaluates the filters that restrict a Serf query to some nodes. A filter is
- * either byte 0 and an array of node names, or byte 1 and `{Tag, Expr}`, a tag
- * name and a regular expression for its value. The host supplies the regular
- * expression engine as a `TagMatcher`.
+ * either type byte 0 followed by an array of node names, or type byte 1
+ * followed by `{Tag, Expr}`, a tag name and a regular expression for its value.
+ * The application supplies the regular expression engine as a `TagMatcher`.
  */
 import { assert } from "../../assert.ts";
 import { MsgpackReader } from "../wire/msgpack_reader.ts";

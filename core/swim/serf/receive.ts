@@ -27,7 +27,7 @@ export function receiveMessage(
 ): void {
   const message = decodeSerfMessage(payload);
   if (message === undefined) {
-    return emitNotice(context, `Dropped a serf message of type ${payload[0]}`);
+    return emitNotice(context, `Dropped a Serf message of type ${payload[0]}`);
   }
   switch (message.kind) {
     case "join":
@@ -69,7 +69,7 @@ function forwardRelay(context: SerfContext, relay: Relay): void {
   const address = formatEndpoint(to);
   for (const member of context.members.values()) {
     if (formatEndpoint(member.endpoint) !== address) continue;
-    context.swim.sendUser(to, relay.message, context.nowMs);
+    context.swim.sendUserMessage(to, relay.message, context.nowMs);
     return;
   }
 }

@@ -134,7 +134,7 @@ export class Serf {
    */
   join(to: Endpoint, nowMs: number): void {
     this.#context.nowMs = nowMs;
-    this.#swim.exchange(to, { isJoin: true }, nowMs);
+    this.#swim.startPushPull(to, { isJoin: true }, nowMs);
   }
 
   /** Starts a graceful leave. A `left` event reports its completion. */
@@ -196,7 +196,7 @@ export class Serf {
 
   /**
    * Whether queries are waiting for `setTagMatcher`. Tag filters are rare, so
-   * the host can postpone loading a matcher until this is true.
+   * the caller can postpone loading a matcher until this is true.
    */
   get needsTagMatcher(): boolean {
     return this.#context.deferredQueries.length > 0;
@@ -236,16 +236,16 @@ export class Serf {
 
   #createDelegate(): SwimDelegate {
     return {
-      meta: () => encodeTags(this.#context.tags)!,
+      getMeta: () => encodeTags(this.#context.tags)!,
       isSameNode: (known, claimed) => {
         const identity = findIdentity(this.#context, known);
         return identity !== undefined &&
           identity === findIdentity(this.#context, claimed);
       },
       hasBroadcasts: () => hasBroadcasts(this.#context),
-      broadcasts: (budget) => takeBroadcasts(this.#context, budget),
+      takeBroadcasts: (budget) => takeBroadcasts(this.#context, budget),
       onMessage: (payload) => receiveMessage(this.#context, payload),
-      localState: () => encodeLocalSerfState(this.#context),
+      getLocalState: () => encodeLocalSerfState(this.#context),
       mergeRemoteState: (bytes, options) =>
         mergeRemoteSerfState(this.#context, bytes, options),
       onJoin: (member) => handleMemberJoin(this.#context, member),
@@ -260,7 +260,7 @@ export class Serf {
           claimed,
           identity,
         }),
-      onExchange: ({ to, isJoin, failure }) => {
+      onPushPullDone: ({ to, isJoin, failure }) => {
         if (!isJoin) return;
         if (failure === undefined) announceJoin(this.#context);
         this.#context.events.push({ kind: "join_attempt", to, failure });

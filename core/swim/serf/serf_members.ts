@@ -1,7 +1,7 @@
 /**
  * Maintains Serf's member list. A member's status (alive, leaving, left or
- * failed) follows from memberlist's notifications and from intents, the join
- * and leave announcements that members broadcast.
+ * failed) follows from the notifications of the SWIM layer (memberlist) and
+ * from intents, the join and leave announcements that members broadcast.
  */
 import { MEMBERS_MAX, RECENT_INTENTS_MAX } from "../swim_limits.ts";
 import type { Member } from "../members.ts";

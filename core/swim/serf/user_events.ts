@@ -27,7 +27,7 @@ export function sendUserEvent(
   context: SerfContext,
   event: { name: string; payload: Uint8Array; canCoalesce: boolean },
 ): SendOutcome {
-  if (eventBytes(event) > USER_EVENT_BYTES_MAX) {
+  if (eventSizeBytes(event) > USER_EVENT_BYTES_MAX) {
     return { ok: false, reason: "too_large" };
   }
   const lamportTime = context.eventClock.time;
@@ -50,7 +50,7 @@ export function applyUserEvent(
   if (!checkLamportTime(context, lamportTime)) return "stop";
   context.eventClock.witness(lamportTime);
   if (lamportTime < context.minEventLamportTime) return "stop";
-  if (eventBytes(event) > USER_EVENT_RECEIVED_BYTES_MAX) return "stop";
+  if (eventSizeBytes(event) > USER_EVENT_RECEIVED_BYTES_MAX) return "stop";
   const key = eventKey(event);
   const currentTime = context.eventClock.time;
   if (!context.eventRing.addIfNew(key, lamportTime, currentTime)) return "stop";
@@ -83,7 +83,7 @@ function eventKey({ name, payload }: EventContent): string {
     .join("/");
 }
 
-function eventBytes({ name, payload }: EventContent): number {
+function eventSizeBytes({ name, payload }: EventContent): number {
   return textEncoder.encode(name).length + payload.length;
 }
 

@@ -13,8 +13,8 @@ import { MESSAGE_TYPE } from "./swim_messages.ts";
 
 /** Size of the type and count bytes. */
 export const COMPOUND_HEADER_BYTES = 2;
-/** Size of each part's length field. */
-export const COMPOUND_PART_BYTES = 2;
+/** Size of the length field of each part (contained message). */
+export const COMPOUND_LENGTH_FIELD_BYTES = 2;
 
 /** Encodes up to COMPOUND_PARTS_SENT_MAX messages as one compound message. */
 export function encodeCompound(parts: readonly Uint8Array[]): Uint8Array {
@@ -23,7 +23,7 @@ export function encodeCompound(parts: readonly Uint8Array[]): Uint8Array {
     `Cannot encode a compound of ${parts.length} parts`,
   );
   const headerBytes = COMPOUND_HEADER_BYTES +
-    COMPOUND_PART_BYTES * parts.length;
+    COMPOUND_LENGTH_FIELD_BYTES * parts.length;
   const size = parts.reduce((sum, part) => sum + part.length, headerBytes);
   const bytes = new Uint8Array(size);
   bytes[0] = MESSAGE_TYPE.compound;
@@ -45,7 +45,7 @@ export function encodeCompound(parts: readonly Uint8Array[]): Uint8Array {
 export function decodeCompound(bytes: Uint8Array): Uint8Array[] {
   const count = bytes[1] ?? 0;
   const parts: Uint8Array[] = [];
-  let position = COMPOUND_HEADER_BYTES + COMPOUND_PART_BYTES * count;
+  let position = COMPOUND_HEADER_BYTES + COMPOUND_LENGTH_FIELD_BYTES * count;
   for (let i = 0; i < count; i++) {
     const highByte = bytes[2 + 2 * i] ?? 0;
     const length = (highByte << 8) | (bytes[3 + 2 * i] ?? 0);

@@ -1,7 +1,7 @@
 /**
  * Encodes and checks the optional label that separates the traffic of different
- * clusters. It precedes all other data as byte 244, a one-byte length and the
- * label.
+ * clusters. Its header precedes all other data and consists of type byte 244, a
+ * one-byte length and the label.
  */
 import { assert } from "../../assert.ts";
 import { EMPTY_BYTES, equalBytes } from "../../bytes.ts";

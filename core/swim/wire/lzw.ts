@@ -137,7 +137,7 @@ class Decoder {
 
   /**
    * Pushes the string for `code` onto the stack, last byte first, and returns
-   * the new height.
+   * the new stack depth.
    */
   #pushString(code: number, initialDepth: number): number {
     let depth = initialDepth;

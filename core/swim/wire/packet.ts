@@ -57,7 +57,7 @@ export interface DecodedPacket {
 /**
  * Returns the number of bytes that the label and encryption add to a packet.
  */
-export function envelopeBytes(envelope: Envelope): number {
+export function envelopeOverheadBytes(envelope: Envelope): number {
   const labelBytes = envelope.label.length === 0
     ? 0
     : 2 + envelope.label.length;
@@ -164,7 +164,8 @@ function collectCompressed(
 const CHECKSUM_BYTES = 5;
 
 /**
- * Prefixes a message with byte 12 and its CRC-32 (IEEE) as a big-endian u32.
+ * Prefixes a message with type byte 12 and the message's CRC-32 (IEEE) as a
+ * big-endian u32.
  */
 export function addChecksum(message: Uint8Array): Uint8Array {
   const bytes = new Uint8Array(CHECKSUM_BYTES + message.length);

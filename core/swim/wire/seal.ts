@@ -3,7 +3,7 @@
  * itself.
  *
  *   packet   | version | nonce 12B | ciphertext | tag 16B |
- *   stream   | 0x0a | u32 BE length of the blob | blob as above |
+ *   stream   | 0x0a | length u32 BE | encrypted message as above |
  *
  * The associated data is the label, preceded in streams by the five header
  * bytes.
@@ -50,7 +50,7 @@ export function sealPacket(
   message: Uint8Array,
   options: { cipher: Cipher; label: Uint8Array },
 ): Uint8Array {
-  return sealBlob(message, options.cipher, options.label);
+  return encryptMessage(message, options.cipher, options.label);
 }
 
 /**
@@ -58,10 +58,10 @@ export function sealPacket(
  * authentication.
  */
 export function openSealedPacket(
-  blob: Uint8Array,
+  encrypted: Uint8Array,
   options: { cipher: Cipher; label: Uint8Array },
 ): Uint8Array | undefined {
-  return openBlob(blob, options.cipher, options.label);
+  return decryptMessage(encrypted, options.cipher, options.label);
 }
 
 /** Encrypts a stream message and adds its length header. */
@@ -78,7 +78,7 @@ export function sealStream(
   const associatedData = concatBytes([header, options.label]);
   return concatBytes([
     header,
-    sealBlob(message, options.cipher, associatedData),
+    encryptMessage(message, options.cipher, associatedData),
   ]);
 }
 
@@ -105,7 +105,7 @@ export function openSealedStream(
   const end = STREAM_HEADER_BYTES + length;
   if (bytes.length < end) return { kind: "incomplete" };
   const header = bytes.subarray(0, STREAM_HEADER_BYTES);
-  const message = openBlob(
+  const message = decryptMessage(
     bytes.subarray(STREAM_HEADER_BYTES, end),
     options.cipher,
     concatBytes([header, options.label]),
@@ -114,7 +114,7 @@ export function openSealedStream(
   return { kind: "rejected", reason: "no key opens the message" };
 }
 
-function sealBlob(
+function encryptMessage(
   message: Uint8Array,
   cipher: Cipher,
   associatedData: Uint8Array,
@@ -124,19 +124,19 @@ function sealBlob(
   return concatBytes([Uint8Array.of(SEAL_VERSION_UNPADDED), nonce, sealed]);
 }
 
-function openBlob(
-  blob: Uint8Array,
+function decryptMessage(
+  encrypted: Uint8Array,
   cipher: Cipher,
   associatedData: Uint8Array,
 ): Uint8Array | undefined {
-  const version = blob[0];
+  const version = encrypted[0];
   if (version !== SEAL_VERSION_UNPADDED && version !== SEAL_VERSION_PADDED) {
     return undefined;
   }
-  if (blob.length < NONCE_END + TAG_BYTES) return undefined;
+  if (encrypted.length < NONCE_END + TAG_BYTES) return undefined;
   const plaintext = cipher.open({
-    nonce: blob.subarray(1, NONCE_END),
-    bytes: blob.subarray(NONCE_END),
+    nonce: encrypted.subarray(1, NONCE_END),
+    bytes: encrypted.subarray(NONCE_END),
     associatedData,
   });
   if (plaintext === undefined || version === SEAL_VERSION_UNPADDED) {

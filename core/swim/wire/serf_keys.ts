@@ -45,7 +45,7 @@ export interface KeyReport {
   }[];
   /**
    * For "list", each key with the number of members that have it installed and
-   * as primary key.
+   * the number that use it as their primary key.
    */
   readonly keys: readonly {
     readonly key: string;

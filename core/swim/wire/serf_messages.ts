@@ -218,7 +218,10 @@ function writeRecentEvents(writer: MsgpackWriter, slot: RecentEvents): void {
   writer.text("LTime").integer(slot.lamportTime);
 }
 
-/** The member that a node knows under a disputed name. */
+/**
+ * The response to a name conflict query: the member that the responder has
+ * recorded under the disputed name.
+ */
 export interface ConflictResponse {
   readonly name: string;
   readonly address: Uint8Array;

@@ -16,9 +16,9 @@ interface Leader {
 
 function newLeader(): Leader {
   const throttle = {
-    lastWriteMs: -Infinity,
+    lastWriteAtMs: -Infinity,
     writtenBytes: 0,
-    lastSentMs: -Infinity,
+    lastSentAtMs: -Infinity,
     dueMs: Infinity,
   };
   return { throttle, uncommitted: [] };
@@ -31,9 +31,9 @@ function write(leader: Leader, sizeBytes: number, proposedAtMs: number): void {
   leader.uncommitted.push({
     index: logIndex(1),
     sizeBytes,
-    proposedAtMs: proposedAtMs,
+    proposedAtMs,
   });
-  leader.throttle.lastWriteMs = proposedAtMs;
+  leader.throttle.lastWriteAtMs = proposedAtMs;
   leader.throttle.writtenBytes += sizeBytes;
 }
 

@@ -101,12 +101,12 @@ Deno.test("measure() spans written and unwritten entries", () => {
   );
 });
 
-Deno.test("lastIndexOfTerm() finds the last entry at or below a term", () => {
+Deno.test("lastIndexWithTermAtMost() finds the last entry at or below a term", () => {
   const view = new MemoryLog();
   const log = new EntryLog(view);
   for (const entryTerm of [1, 1, 2, 2, 4]) append(log, entryTerm);
   const last = (index: number, termMax: number): number =>
-    log.lastIndexOfTerm(logIndex(index), term(termMax));
+    log.lastIndexWithTermAtMost(logIndex(index), term(termMax));
   assert.equal(last(5, 4), 5);
   assert.equal(last(5, 3), 4);
   assert.equal(last(9, 1), 2);
@@ -179,7 +179,7 @@ Deno.test("isHardStateDurable depends on the last hard state, not on later entri
   assert.equal(log.isHardStateDurable, false);
   log.markPersisted(1);
   assert.equal(log.isHardStateDurable, true);
-  assert.equal(log.oldestPendingWriteMs, 0);
+  assert.equal(log.oldestPendingWriteAtMs, 0);
   log.markPersisted(2);
-  assert.equal(log.oldestPendingWriteMs, undefined);
+  assert.equal(log.oldestPendingWriteAtMs, undefined);
 });

@@ -10,14 +10,14 @@ import {
 Deno.test("isLate() counts silence but not process pauses", () => {
   const silence = {
     nowMs: 1_000,
-    lastContactMs: 900,
-    resumedMs: -Infinity,
+    lastContactAtMs: 900,
+    resumedAtMs: -Infinity,
     heartbeatIntervalMs: 200,
   };
   assert.equal(isLate(silence), false);
-  assert.equal(isLate({ ...silence, lastContactMs: 500 }), true);
+  assert.equal(isLate({ ...silence, lastContactAtMs: 500 }), true);
   assert.equal(
-    isLate({ ...silence, lastContactMs: 500, resumedMs: 950 }),
+    isLate({ ...silence, lastContactAtMs: 500, resumedAtMs: 950 }),
     false,
   );
 });

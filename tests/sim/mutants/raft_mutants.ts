@@ -71,8 +71,8 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: "do_not_throttle_catch_up",
     edits: [{
       file: "core/raft/replication.ts",
-      find: "  const dueMs = lastSentMs + CATCH_UP_PAUSE_MS;\n",
-      replace: "  const dueMs = lastSentMs;\n",
+      find: "  const dueMs = lastSentAtMs + CATCH_UP_PAUSE_MS;\n",
+      replace: "  const dueMs = lastSentAtMs;\n",
     }],
     killers: [CATCH_UP],
   },
@@ -153,7 +153,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: "wait_for_exited_leader",
     edits: [{
       file: "core/raft/election.ts",
-      find: "  if (state.leaderExitedMs !== undefined) return false;\n",
+      find: "  if (state.leaderExitedAtMs !== undefined) return false;\n",
       replace: "",
     }],
     killers: [SCENARIOS],
@@ -171,7 +171,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: "keep_exit_flag_after_leader_contact",
     edits: [{
       file: "core/raft/follower.ts",
-      find: "  state.leaderExitedMs = undefined;\n",
+      find: "  state.leaderExitedAtMs = undefined;\n",
       replace: "",
     }],
     killers: [SCENARIOS],
@@ -204,7 +204,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
       find: "  role.reads.add({ context: read.context, from: read.from });",
       replace: `  const heardMs = getQuorumValue(
     getVoters(state),
-    (id) => id === state.id ? state.nowMs : role.progress.get(id)?.lastContactMs ?? 0,
+    (id) => id === state.id ? state.nowMs : role.progress.get(id)?.lastContactAtMs ?? 0,
   );
   const isLeased = state.nowMs - heardMs < state.config.electionTimeoutMs / 2 &&
     state.entries.termAt(state.commitIndex) === state.term;

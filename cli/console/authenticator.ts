@@ -28,7 +28,10 @@ export interface AuthenticatorOptions {
 
 /** Checks the host, origin, login token and session cookie of each request. */
 export class Authenticator {
-  /** The token in the login link. */
+  /**
+   * The token in the login link. It is distinct from the token in the session
+   * cookie.
+   */
   readonly token = createToken();
   readonly #sessionToken = createToken();
   readonly #isReadOnly: boolean;

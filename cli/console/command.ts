@@ -43,10 +43,10 @@ export function consoleCommand(): AnyCommand {
       "reject all changes; the link can then be used more than once",
       false,
     )
-    .action(async (_, self) => {
-      const options = readClientOptions(self);
+    .action(async (_, cmd) => {
+      const options = readClientOptions(cmd);
       const { addrs, tls, timeoutMs, clusterId } = options;
-      const { listen: host, port, readOnly: isReadOnly } = self.opts();
+      const { listen: host, port, readOnly: isReadOnly } = cmd.opts();
       const server = await startConsole({
         connect: { addrs, tls, timeoutMs, clusterId },
         host,

@@ -137,7 +137,8 @@ export async function startConsole(
   };
 }
 
-interface RouteTable {
+/** The authenticator, and the routes of the pages by path. */
+interface PageRouting {
   readonly authenticator: Authenticator;
   readonly pages: ReadonlyMap<string, HttpRoute>;
 }
@@ -148,7 +149,7 @@ interface RouteTable {
  */
 function routeRequest(
   head: HttpHead,
-  { authenticator, pages }: RouteTable,
+  { authenticator, pages }: PageRouting,
 ): HttpRoute | undefined {
   const auth = authenticator.check(head);
   if (auth.kind === "rejected") {
@@ -182,8 +183,8 @@ function createExplainRoute(explain: () => Promise<string>): HttpRoute {
 }
 
 /**
- * Returns the address for the login link. A wildcard address is replaced by the
- * host name, to which a browser can connect.
+ * Returns the address for the login link. A browser cannot connect to a
+ * wildcard address, so the host name is used in its place.
  */
 function formatBrowserAddress({ host, port }: Endpoint): string {
   const isWildcard = host === "0.0.0.0" || host === "::";

@@ -18,7 +18,7 @@ export interface Explanation {
   readonly evidence: readonly TimelineEvent[];
 }
 
-/** A term and the node that led in it. */
+/** A Raft term and its leader. */
 interface LeaderTerm {
   readonly leader: string;
   readonly term: number;
@@ -26,11 +26,11 @@ interface LeaderTerm {
   readonly timeMs: number;
 }
 
-/** How long before an election an event may have caused it. */
+/** How far before an election to search for the events that caused it. */
 const LOOKBACK_MS = 30_000;
 /**
- * How long after an election evidence may appear, since a stalled process logs
- * only when it resumes.
+ * How far after an election to search for evidence. A stalled process logs the
+ * stall only when it resumes.
  */
 const LOOKAHEAD_MS = 30_000;
 const SLOW_SYNC_THRESHOLD_MS = 500;
@@ -39,14 +39,14 @@ const SLOW_SYNC_THRESHOLD_MS = 500;
  * election.
  */
 const TOLERANCE_MS = 5_000;
-/** Log messages of the gossip layer. */
+/** The messages that the gossip layer logs when a member's state changes. */
 const MEMBER_FAILED = "member failed";
 const MEMBER_LEFT = "member leave";
 const MEMBER_GONE_MESSAGES: ReadonlySet<string> = new Set([
   MEMBER_FAILED,
   MEMBER_LEFT,
 ]);
-const MEMBER_ALIVE_MESSAGES: ReadonlySet<string> = new Set([
+const MEMBER_SEEN_RUNNING_MESSAGES: ReadonlySet<string> = new Set([
   "member join",
   "member update",
   MEMBER_LEFT,
@@ -69,7 +69,7 @@ export function explain(timeline: Timeline): Explanation[] {
     const previous = terms[n - 1];
     return previous === undefined
       ? []
-      : [explainChange(previous, term, timeline)];
+      : [explainLeaderChange(previous, term, timeline)];
   });
   const explained = new Set(changes.flatMap(({ evidence }) => evidence));
   const stalls = explainStalls(timeline.events).filter(({ evidence }) =>
@@ -80,8 +80,8 @@ export function explain(timeline: Timeline): Explanation[] {
 }
 
 /**
- * Returns the leader of each term, in order. Several nodes report the same
- * election.
+ * Returns the leader of each term, in term order. Several nodes log the same
+ * election; the earliest event is used.
  */
 function findLeaderTerms(events: readonly TimelineEvent[]): LeaderTerm[] {
   const byTerm = new Map<number, LeaderTerm>();
@@ -112,7 +112,7 @@ function mapNodeNames(events: readonly TimelineEvent[]): Map<unknown, string> {
   return names;
 }
 
-function explainChange(
+function explainLeaderChange(
   previous: LeaderTerm,
   current: LeaderTerm,
   timeline: Timeline,
@@ -161,8 +161,8 @@ function detectDeliberateChange(
     message === LOG_MESSAGES.adminCall &&
     timeMs <= current.timeMs + TOLERANCE_MS
   );
-  // A transfer is logged on completion, so one closer to the previous election
-  // caused that election instead.
+  // A transfer is logged when it completes. Ignore one that is closer in time
+  // to the previous election, because it caused that election.
   const transfer = adminEvents.find(({ fields, timeMs }) =>
     fields["act"] === "TransferLeader" &&
     Math.abs(timeMs - current.timeMs) <= Math.abs(timeMs - previous.timeMs)
@@ -200,7 +200,7 @@ function detectDeliberateChange(
 
 /**
  * Detects that the old leader was killed, crashed or lost power. Its own events
- * are lost in that case.
+ * are then lost, so the evidence comes from the other nodes.
  */
 function detectCrash(
   { previous, current, nearbyEvents, timeline }: LeaderChange,
@@ -243,13 +243,13 @@ function hasExited(
   return !timeline.events.some(({ message, fields, timeMs }) =>
     timeMs > current.timeMs + TOLERANCE_MS && timeMs < startedMs &&
     (message === LOG_MESSAGES.leaderChanged && fields["leader"] === node ||
-      MEMBER_ALIVE_MESSAGES.has(message) && fields["member"] === node)
+      MEMBER_SEEN_RUNNING_MESSAGES.has(message) && fields["member"] === node)
   );
 }
 
 /**
- * Detects that the old leader's events from that time are no longer available,
- * in which case no cause is guessed.
+ * Detects that the old leader's events from the time of the election are no
+ * longer available, so that the cause cannot be determined.
  */
 function detectMissingEvents(
   { previous, current, timeline }: LeaderChange,
@@ -288,8 +288,8 @@ function detectLostMajority(
 }
 
 /**
- * Finds those of `nodes` that were down or stalled when the old leader stepped
- * down.
+ * Finds the members of `nodes` that were down or stalled when the old leader
+ * stepped down.
  */
 function findUnavailableNodes(
   change: LeaderChange,
@@ -301,7 +301,8 @@ function findUnavailableNodes(
     timeMs <= current.timeMs
   );
   const atMs = stepDownEvent?.timeMs ?? current.timeMs;
-  // A node that gossip reports as gone only later may still have voted.
+  // Ignore departures that gossip reported well after the election: such a node
+  // may still have voted.
   const isGone = ({ message, fields, timeMs }: TimelineEvent, node: string) =>
     MEMBER_GONE_MESSAGES.has(message) && fields["member"] === node &&
     timeMs <= current.timeMs + TOLERANCE_MS;
@@ -463,8 +464,9 @@ function attributeToNetwork(change: LeaderChange): CauseWithEvidence {
 }
 
 /**
- * Returns one explanation for each period in which a node rejected appends.
- * Changes in other checks repeat the problem in the log, and are ignored.
+ * Returns one explanation for each period in which a node rejected appends. A
+ * node logs the disk problem again whenever another readiness check changes;
+ * those repetitions are ignored.
  */
 function explainRejectedAppends(
   events: readonly TimelineEvent[],

@@ -35,8 +35,11 @@ const PROXY_VARIABLES = ["grpc_proxy", "https_proxy", "http_proxy"];
  */
 const PLACEHOLDER_SERVER_NAME = "proglog.invalid";
 
-/** Whether to honor the proxy variables, or to bypass the proxy. */
-type Route = "default" | "direct";
+/**
+ * How a probe connects: "default" honors the proxy variables, and "direct"
+ * bypasses the proxy.
+ */
+type ProxyMode = "default" | "direct";
 
 /**
  * Calls each configured address with grpc-js, using the user's certificates and
@@ -93,7 +96,7 @@ async function checkAddress(
 async function probe(
   address: string,
   { tls, timeoutMs }: ClientOptions,
-  route: Route,
+  proxyMode: ProxyMode,
 ): Promise<string | undefined> {
   const { default: grpc } = await import("@grpc/grpc-js");
   // The library would otherwise print connection errors to stderr.
@@ -110,7 +113,7 @@ async function probe(
         { checkServerIdentity: (_, peer) => checkServerIdentity(host, peer) },
       );
     client = new grpc.Client(address, credentials, {
-      "grpc.enable_http_proxy": route === "direct" ? 0 : 1,
+      "grpc.enable_http_proxy": proxyMode === "direct" ? 0 : 1,
       // Skip the DNS lookup of TXT records, which only adds delay.
       "grpc.service_config_disable_resolution": 1,
       ...(isIP(host) !== 0 &&

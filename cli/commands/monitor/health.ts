@@ -34,6 +34,7 @@ import { type Line, pause, printLines } from "../../terminal/lines.ts";
 import { watch } from "./watch.ts";
 
 const POLL_INTERVAL_MS = 250;
+/** Maximum number of queue problems in the text output. */
 const QUEUE_FINDINGS_MAX = 10;
 const DEFAULT_HTTP_ADDRESS = { host: "127.0.0.1", port: 8402 };
 
@@ -48,7 +49,10 @@ interface Health {
   readonly findings: readonly Finding[];
   /** Problems of work queues. They do not affect the status of the cluster. */
   readonly queues?: readonly QueueFinding[];
-  /** The snapshot behind the result; undefined if no agent responded. */
+  /**
+   * The snapshot from which the result was computed; undefined if no agent
+   * responded.
+   */
   readonly snapshot: ClusterSnapshot | undefined;
 }
 
@@ -134,8 +138,8 @@ async function checkLiveness(
 
 /**
  * Polls until the cluster is healthy or --timeout expires. The local agent is
- * looked up in each round, because it registers its address and certificates
- * only once it has started.
+ * looked up before each attempt, because it registers its address and
+ * certificates only once it has started.
  */
 async function waitUntilHealthy(command: ClientCommand): Promise<Health> {
   const deadlineMs = performance.now() + command.opts().timeout;

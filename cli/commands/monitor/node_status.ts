@@ -86,8 +86,8 @@ function formatTolerance({ faultToleranceLeft }: RaftStatus): string {
 }
 
 /**
- * Formats one replica. Replication lag is shown only on the leader, since other
- * nodes do not know it.
+ * Formats the status line of one replica. Replication lag is shown only on the
+ * leader, since other nodes do not know it.
  */
 function formatReplica(raft: RaftStatus, replica: ReplicaStatus): string {
   const { name, address, role, state, lagRecords, lagMs, silentMs } = replica;

@@ -58,7 +58,7 @@ export function statusCommand(): AnyCommand {
     .option("--watch", "show every change until Ctrl-C", false)
     .action(async (node: string | undefined, _, cmd) => {
       const options = readClientOptions(cmd);
-      const show = async (options: ClientOptions, rows: number) => {
+      const render = async (options: ClientOptions, rows: number) => {
         const snapshot = await takeClusterSnapshot(options);
         const optionsWithAllNodes = withNodeAddresses(options, snapshot);
         return {
@@ -71,8 +71,8 @@ export function statusCommand(): AnyCommand {
         };
       };
       try {
-        if (cmd.opts().watch) await watch(options, show);
-        else printLines((await show(options, Infinity)).lines);
+        if (cmd.opts().watch) await watch(options, render);
+        else printLines((await render(options, Infinity)).lines);
       } catch (error) {
         const isLocal = optionSource(cmd, "addr") === "default";
         if (isLocal && isProglogError(error, "unavailable")) {
@@ -110,8 +110,8 @@ async function renderStatus(
 }
 
 /**
- * Returns the first logs by name, at most LOGS_MAX + 1. Without a leader,
- * returns those in the contacted node's status.
+ * Returns up to `LOGS_MAX + 1` logs in name order. If there is no leader,
+ * returns the logs listed in the contacted node's status.
  */
 async function fetchLogs(
   { leader, logs }: ClusterSnapshot,
@@ -218,7 +218,10 @@ function formatOverview(
   ];
 }
 
-/** Formats the queues with the oldest jobs, preceded by a blank line. */
+/**
+ * Formats a blank line and a table of the `QUEUES_MAX` queues that have the
+ * oldest jobs.
+ */
 function formatQueueSection(
   queues: readonly QueueInfo[],
   width: number,
@@ -268,8 +271,9 @@ function formatHeadlines(
   );
   const reachable = voters.filter(({ status }) => status !== undefined).length;
   const { term = 0n, faultToleranceLeft = 0 } = log?.raft ?? {};
-  // Prefer the leader's count, so that it agrees with the fault tolerance. Our
-  // own view may differ briefly when a node starts or stops.
+  // Derive the count from the leader's fault tolerance, so that the two figures
+  // agree. The number of nodes that this client reached may differ briefly when
+  // a node starts or stops.
   const upCount = leader === undefined
     ? reachable
     : faultToleranceLeft + majority(voters.length);
@@ -296,6 +300,10 @@ function formatHeadlines(
   ];
 }
 
+/**
+ * Formats a row of the node table. A node is shown as "silent" if it did not
+ * respond, although gossip does not report it as down.
+ */
 function formatNodeRow(node: NodeSnapshot, nowMs: number): string[] {
   const { name, address, role, state, sinceMs, status } = node;
   const identity = [name, address, role];

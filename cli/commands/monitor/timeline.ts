@@ -39,9 +39,9 @@ export async function readTimeline(
       (client) => client.events(),
     );
     if (response === undefined) return [];
-    const aheadMs = Number(response.nowMs) - (sentMs + Date.now()) / 2;
+    const clockSkewMs = Number(response.nowMs) - (sentMs + Date.now()) / 2;
     return response.events.map((event) => ({
-      timeMs: Number(event.timeMs) - aheadMs,
+      timeMs: Number(event.timeMs) - clockSkewMs,
       node: name,
       message: event.message,
       fields: replaceIdsWithNames(JSON.parse(event.fields), names),

@@ -31,10 +31,11 @@ import { parseDurationMs } from "../../text/units.ts";
 import { type Line, pause, printLines } from "../../terminal/lines.ts";
 
 const FOOTER = " q quit  sort logs by: r rate s size n name";
-/** The screen size assumed for a pipe, large enough to show everything. */
-const PIPE_SIZE = { columns: 200, rows: 1_000 };
+/** The screen size assumed when stdout is not a terminal. */
+const NON_TERMINAL_SIZE = { columns: 200, rows: 1_000 };
 /** How long to wait for a response before showing a node as unreachable. */
 const TIMEOUT_MS = 3_000;
+/** Maximum number of past rates kept for the sparkline. */
 const HISTORY_MAX = 500;
 
 /** Creates the `proglog top` command. */
@@ -85,7 +86,7 @@ class TopMonitor {
     await pause(this.#intervalMs);
     const view = this.#addSample(await takeSample(this.#options));
     if (this.#options.json) printJson(viewToJson(view));
-    else printLines(renderTop(view, PIPE_SIZE));
+    else printLines(renderTop(view, NON_TERMINAL_SIZE));
   }
 
   /** Shows the view full-screen until the user quits. */

@@ -50,13 +50,16 @@ export interface NodeActivity {
   /** The latency of disk syncs. */
   readonly syncs: Latency;
   /**
-   * The time until a write is on a majority of nodes. Only the leader measures
-   * it.
+   * The commit latency: the time until a write is stored on a majority of
+   * nodes. Only the leader measures it.
    */
   readonly commits: Latency;
 }
 
-/** Latency percentiles for one interval; undefined if it had no samples. */
+/**
+ * Latency percentiles for one interval. They are undefined if no operation was
+ * measured in it.
+ */
 export interface Latency {
   readonly p50Ms: number | undefined;
   readonly p99Ms: number | undefined;

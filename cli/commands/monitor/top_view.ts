@@ -55,12 +55,12 @@ export function renderTop(
   const cursors = formatCursorRows(view);
   // Reserve up to a third of the rows for cursors. They also get any rows that
   // the logs leave unused.
-  const logsMax = Math.max(
+  const logLinesMax = Math.max(
     remainingRows - Math.min(cursors.length, remainingRows / 3),
     3,
   );
   const logs = formatSection([LOG_HEADINGS, ...formatLogRows(view)], {
-    linesMax: Math.floor(logsMax),
+    linesMax: Math.floor(logLinesMax),
     rightAligned: NUMERIC_LOG_COLUMNS,
     width: columns,
     optional: OPTIONAL_LOG_COLUMNS,
@@ -304,8 +304,9 @@ function formatCursorRows(
 }
 
 /**
- * Formats a table in at most `linesMax` lines, preceded by a blank line.
- * Returns nothing if no data row is shown.
+ * Formats a blank line and a table, in at most `linesMax` lines. The first row
+ * holds the headings. Returns no lines if there is no data row, or no room for
+ * one.
  */
 function formatSection(
   rows: readonly (readonly string[])[],

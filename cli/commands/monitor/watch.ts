@@ -22,13 +22,16 @@ const TIMEOUT_MS = 3_000;
 /** One rendering of the watched output. */
 export interface WatchView {
   readonly lines: readonly Line[];
-  /** The snapshot behind the lines; undefined if no agent responded. */
+  /**
+   * The snapshot from which the lines were rendered; undefined if no agent
+   * responded.
+   */
   readonly snapshot: ClusterSnapshot | undefined;
 }
 
 /**
- * Calls `show` every second and displays the result until the user quits.
- * `show` receives the number of rows available.
+ * Calls `render` every second and displays the result until the user quits.
+ * `render` receives the number of terminal rows available.
  */
 export async function watch(
   options: ClientOptions,

@@ -150,12 +150,13 @@ function findLogDirectories(directory: string): string[] {
   ];
 }
 
-/** Writes one line without its line break. */
+/** A function that prints one line. `line` does not include the line break. */
 type WriteLine = (line: string) => void;
 
 /**
- * Checks every byte of the log in `directory` and writes one JSON object.
- * Returns whether it is undamaged. Throws `not_found` and `corrupt`.
+ * Checks every byte of the log in `directory`, writes a JSON report, and
+ * returns whether the log is intact. Throws `not_found` or `corrupt` if the log
+ * cannot be read.
  */
 function verifyLog(directory: string, write: WriteLine): boolean {
   const summary = verifyLogFiles(createDisk(), directory);
@@ -212,9 +213,9 @@ interface UpgradeReport extends UpgradeResult {
 }
 
 /**
- * Creates the `log upgrade` command, which converts format 1 data to the
- * current format. The old files are left unchanged, so the older version can
- * still open them.
+ * Creates the `log upgrade` command, which converts a data directory from the
+ * legacy format 1 to the current format. The old files are left unchanged, so
+ * the older version can still open them.
  */
 function upgradeCommand(): AnyCommand {
   return declareUpgradeCommand().action(upgrade);

@@ -1,8 +1,8 @@
 /**
  * `proglog recover DIR...`: recovers a cluster that has permanently lost its
- * majority. It compares the surviving data directories and, with --yes, turns
- * the most up-to-date one into a new single-node cluster. Their agents must be
- * stopped.
+ * majority. It compares the data directories of the surviving agents, which
+ * must be stopped. With --yes, it turns the most up-to-date directory into a
+ * new single-node cluster.
  */
 import type { AnyCommand } from "../../options/commander.ts";
 import type { Configuration } from "../../../core/raft/configuration.ts";
@@ -109,7 +109,7 @@ function listVoterNames({ members }: Configuration): string[] {
     .sort();
 }
 
-function getNodeName({ nodeId, configuration }: Survivor): string {
+function nodeName({ nodeId, configuration }: Survivor): string {
   return configuration.members.find(({ id }) => id === nodeId)?.name ?? nodeId;
 }
 
@@ -122,19 +122,19 @@ function* formatSurvivors(
   yield* formatTable([
     ["NODE", "TERM", "LAST ENTRY", "COMMITTED", "DIRECTORY"],
     ...survivors.map((survivor) => [
-      getNodeName(survivor),
+      nodeName(survivor),
       `${survivor.term}`,
       `${survivor.lastEntry.index} of term ${survivor.lastEntry.term}`,
-      `${survivor.committedIndex} at least`,
+      `at least ${survivor.committedIndex}`,
       survivor.directory,
     ]),
   ]);
   for (const { directory, damage } of survivors) {
     if (damage !== undefined) {
-      yield `${directory}: read up to damage in ${damage}`;
+      yield `${directory}: stopped reading at damage in ${damage}`;
     }
   }
-  yield `${getNodeName(mostUpToDate)} has the most entries, with these logs:`;
+  yield `${nodeName(mostUpToDate)} has the most entries, with these logs:`;
   yield* formatTable([
     ["LOG", "OFFSETS", "RECORDS"],
     ...listLogs(mostUpToDate).map(
@@ -156,10 +156,10 @@ function listLogs({ sections: { logs } }: Survivor) {
 
 function* formatResult(
   { directory }: Survivor,
-  { clusterId, backupDirectory: copies }: ForceNewClusterResult,
+  { clusterId, backupDirectory }: ForceNewClusterResult,
 ) {
   yield `${directory} is now the single-node cluster ${clusterId}`;
-  yield `copies of the changed files: ${copies}`;
+  yield `copies of the changed files: ${backupDirectory}`;
   yield "start its agent as before, then start the others with empty data directories and --join";
 }
 
@@ -174,7 +174,7 @@ function survivorsToJson(
     is_majority: isMajority,
     furthest: mostUpToDate.directory,
     nodes: survivors.map((survivor) => ({
-      name: getNodeName(survivor),
+      name: nodeName(survivor),
       node_id: survivor.nodeId,
       directory: survivor.directory,
       term: survivor.term,
@@ -193,7 +193,12 @@ function survivorsToJson(
 
 function resultToJson(
   { directory }: Survivor,
-  { nodeId, clusterId, backupDirectory: copies }: ForceNewClusterResult,
+  { nodeId, clusterId, backupDirectory }: ForceNewClusterResult,
 ) {
-  return { directory, node_id: nodeId, cluster_id: clusterId, copies };
+  return {
+    directory,
+    node_id: nodeId,
+    cluster_id: clusterId,
+    copies: backupDirectory,
+  };
 }

@@ -25,7 +25,7 @@ import type { Shutdown } from "../../shared/shutdown.ts";
 
 const STDOUT_FD = 1;
 /** The exit statuses after SIGHUP, SIGINT and SIGTERM. */
-const STOP_SIGNAL_CODES = [129, 130, 143];
+const STOP_SIGNAL_EXIT_CODES = [129, 130, 143];
 
 /** Configures a `JobRunner`. */
 export interface JobRunnerOptions {
@@ -35,7 +35,7 @@ export interface JobRunnerOptions {
   readonly shutdown: Shutdown;
 }
 
-/** How the command of one job ended. */
+/** The result of running the command for one job. */
 interface CommandResult extends ShellResult {
   readonly hasTimedOut: boolean;
 }
@@ -52,7 +52,10 @@ export class JobRunner {
     this.#options = options;
   }
 
-  /** Aborted when the worker must stop. Its reason is the error to exit with. */
+  /**
+   * A signal that is aborted when an error requires the worker to stop. The
+   * abort reason is that error.
+   */
   get failure(): AbortSignal {
     return this.#failure.signal;
   }
@@ -70,8 +73,8 @@ export class JobRunner {
   }
 
   async #process(job: Job): Promise<void> {
-    // Wait for the commands of lost jobs to exit. The queue replaces a lost job
-    // immediately, possibly with the same job.
+    // Wait for the commands of lost jobs to exit. The queue delivers a
+    // replacement for a lost job immediately, and it may be the same job again.
     const lostJobs = [...this.#running].filter(([{ signal }]) =>
       signal.aborted
     );
@@ -86,15 +89,16 @@ export class JobRunner {
       await this.#reportResult(job, await this.#runCommand(job));
     } catch (error) {
       if (!isProglogError(error)) throw error;
-      // The worker stops first, so that it does not get the released job again.
+      // Stop the worker before releasing the job, so that it does not receive
+      // the job again.
       this.#failure.abort(error);
       ignoreConfirmation(job.release());
     }
   }
 
   /**
-   * Waits until the caller may start a command, which one caller may do per
-   * turn of the event loop. Starting a process blocks, and 1,000 starts in a
+   * Waits until the caller may start a command. At most one command starts per
+   * turn of the event loop: spawning a process blocks, and 1,000 spawns in a
    * row would delay the worker's heartbeat until its lease expires.
    */
   #waitForTurn(): Promise<void> {
@@ -112,7 +116,7 @@ export class JobRunner {
       this.#hasSucceeded = true;
       return ignoreConfirmation(job.done());
     }
-    await this.#checkWorkerFault(job, result);
+    await this.#throwIfWorkerAtFault(job, result);
     await failAttempt(
       job,
       `the command ${describeExit(result)}`,
@@ -151,16 +155,21 @@ export class JobRunner {
   }
 
   /**
-   * Reports whether this worker ended the command, or a supervisor did while stopping
-   * the worker. By default systemd signals every process of a service.
+   * Reports whether the command was terminated by this worker, or by a
+   * supervisor that is stopping the worker. By default, systemd signals every
+   * process of a service.
    */
   #wasInterrupted({ wasTerminated, code }: ShellResult): boolean {
     return wasTerminated ||
-      (this.#options.shutdown.stop.aborted && STOP_SIGNAL_CODES.includes(code));
+      (this.#options.shutdown.stop.aborted &&
+        STOP_SIGNAL_EXIT_CODES.includes(code));
   }
 
   /** Throws if the command failed for a reason that would fail every job. */
-  async #checkWorkerFault({ offset }: Job, result: ShellResult): Promise<void> {
+  async #throwIfWorkerAtFault(
+    { offset }: Job,
+    result: ShellResult,
+  ): Promise<void> {
     const exitDescription = `${
       describeExit(result)
     } for job ${offset}, which returns to the queue`;
@@ -184,9 +193,9 @@ export class JobRunner {
 }
 
 /**
- * Ignores the confirmation of a job result. The worker awaits it and warns if
- * the job was lost; awaiting it here too would keep the worker from stopping
- * during an outage.
+ * Discards the promise for the server's confirmation of a job result. The
+ * client's worker already awaits it, and warns if the job was lost. Awaiting it
+ * here as well would prevent the worker from stopping during an outage.
  */
 function ignoreConfirmation(confirmation: Promise<void>): void {
   confirmation.catch(() => undefined);
@@ -208,8 +217,8 @@ async function failAttempt(
 }
 
 /**
- * Warns if a job's delay header was ignored. Producers that use HTTP or gRPC
- * directly get no such warning.
+ * Warns if a job's delay header was ignored. The worker reports this because
+ * producers that use HTTP or gRPC directly are not warned.
  */
 function warnOfIgnoredDelay({ offset, headers }: Job): void {
   const warning = checkNotBefore(headers);

@@ -1,6 +1,7 @@
 /**
  * `proglog queues retry` and `proglog queues discard`: change the state of
- * selected jobs, with a plan and a confirmation prompt.
+ * selected jobs. A destructive change is first shown as a plan (the result of a
+ * dry run), which the user must confirm.
  */
 import {
   type AnyCommand,
@@ -33,10 +34,10 @@ import {
   readMode,
 } from "../../shared/plan.ts";
 import {
-  chooseQueue,
   defineJobCommand,
   letterOption,
   parseOffset,
+  resolveQueue,
 } from "./queue_jobs.ts";
 import { formatCount } from "../../shared/queue_table.ts";
 
@@ -50,7 +51,7 @@ interface JobAction {
     selection: JobSelection,
     mode: Mode,
   ): Promise<JobChanges>;
-  /** Returns the lines that describe the effects of the change in the plan. */
+  /** Returns the lines of the plan that describe the effects of the change. */
   describeEffects(changes: JobChanges, log: string): string[];
 }
 
@@ -120,6 +121,7 @@ function defineChangeCommand(
 
 type ChangeCommand = CommandWith<OptionsOf<typeof defineChangeCommand>>;
 
+/** The log and the job offsets given on the command line. */
 interface Target {
   readonly log: string;
   readonly offsets: readonly number[];
@@ -135,7 +137,8 @@ async function changeJobs(
     command.error("specify either job offsets or --all <state>");
   }
   const options = readClientOptions(command);
-  // The selection is made once, so that only the jobs that were confirmed change.
+  // Select the jobs only once, so that the change applies to exactly the jobs
+  // that the user confirmed.
   const selection = await withClient(
     options,
     (client) => selectJobs(client, command, target),
@@ -169,7 +172,7 @@ async function selectJobs(
   target: Target,
 ): Promise<JobSelection & { readonly log: string }> {
   const values = command.opts();
-  const { log, queue } = await chooseQueue(client, target.log, values.queue);
+  const { log, queue } = await resolveQueue(client, target.log, values.queue);
   const state = values.all as UnfinishedJobState | undefined;
   if (state === undefined) {
     return { log, queue, offsets: target.offsets, isLetter: values.letter };

@@ -22,8 +22,8 @@ import { elideEnd } from "../../text/width.ts";
 
 /** Maximum number of bytes of a value that `show` prints without --json. */
 const SHOWN_BYTES_MAX = 4_096;
-const VALUE_COLUMN_MAX = 40;
-const REASON_COLUMN_MIN = 24;
+const VALUE_WIDTH_MAX = 40;
+const REASON_WIDTH_MIN = 24;
 
 /** Declares a subcommand that works on the jobs of one queue. */
 export function defineJobCommand(
@@ -60,8 +60,11 @@ export function parseOffset(text: string): number {
   return unwrapParsed(parseWholeNumber(text.replace(/^#/, ""), range));
 }
 
-/** Returns the named queue of a log, or its only one. Throws if there is no such queue. */
-export async function chooseQueue(
+/**
+ * Returns the queue `name` of a log, or the log's only queue if `name` is
+ * undefined. Throws if there is no such queue, or if the choice is ambiguous.
+ */
+export async function resolveQueue(
   client: ProglogClient,
   log: string,
   name: string | undefined,
@@ -101,7 +104,7 @@ export function formatJobTable(
     WHEN: formatJobTime(job, nowMs),
     WORKER: escapeInvisible(job.worker ?? ""),
     LETTER: `${job.letter ?? ""}`,
-    VALUE: elideEnd(formatPreview(job), VALUE_COLUMN_MAX),
+    VALUE: elideEnd(formatPreview(job), VALUE_WIDTH_MAX),
     REASON: escapeInvisible(job.reason ?? ""),
   }));
   type Heading = keyof typeof rows[number];
@@ -120,15 +123,15 @@ export function formatJobTable(
         )
       ),
     ], { width, optional });
-  // Drop other columns until the start of the reason fits, then give the reason
-  // all remaining width.
+  // Drop optional columns until the REASON column fits at its minimum width,
+  // then give it all the remaining width.
   const optional = ["LETTER", "VALUE", "WORKER", "WHEN"];
   const [head = "", ...narrowRows] = formatWithReasonWidth(
-    REASON_COLUMN_MIN,
+    REASON_WIDTH_MIN,
     optional,
   );
   if (!headings.includes("REASON")) return [head, ...narrowRows];
-  const reasonMax = Math.max(width - head.indexOf("REASON"), REASON_COLUMN_MIN);
+  const reasonMax = Math.max(width - head.indexOf("REASON"), REASON_WIDTH_MIN);
   return formatWithReasonWidth(
     reasonMax,
     optional.filter((name) => !head.includes(name)),

@@ -23,13 +23,13 @@ import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
 import { discardCommand, retryCommand } from "./queue_changes.ts";
 import { findQueueProblems } from "../../shared/queue_findings.ts";
 import {
-  chooseQueue,
   defineJobCommand,
   formatJobDetails,
   formatJobTable,
   jobToJson,
   letterOption,
   parseOffset,
+  resolveQueue,
 } from "./queue_jobs.ts";
 import { formatQueueTable, queueToJson } from "../../shared/queue_table.ts";
 import { parseWholeNumber } from "../../text/units.ts";
@@ -137,7 +137,7 @@ function showCommand(): AnyCommand {
     .action(async (log: string, offset: number, values, cmd) => {
       const options = readClientOptions(cmd);
       await withClient(options, async (client) => {
-        const info = await chooseQueue(client, log, values.queue);
+        const info = await resolveQueue(client, log, values.queue);
         const queueId = { log: info.log, queue: info.queue };
         const isLetter = values.letter;
         const job = await client.queues.job({ ...queueId, offset, isLetter });
@@ -166,15 +166,22 @@ interface Listing {
 
 async function listJobs(
   client: ProglogClient,
-  { states, limit, ...name }: {
+  { states, limit, ...requested }: {
     readonly log: string;
     readonly queue: string | undefined;
-    /** The states to list; an undefined element selects all open jobs. */
+    /**
+     * The states to list. An undefined element selects all open jobs: those
+     * that are neither done nor dead.
+     */
     readonly states: readonly (UnfinishedJobState | undefined)[];
     readonly limit: number;
   },
 ): Promise<Listing> {
-  const { log, queue } = await chooseQueue(client, name.log, name.queue);
+  const { log, queue } = await resolveQueue(
+    client,
+    requested.log,
+    requested.queue,
+  );
   const jobs: JobInfo[] = [];
   let isTruncated = false;
   for (const state of states) {

@@ -1,7 +1,7 @@
 /**
  * `proglog work LOG --requeue`: appends dead letters to their original logs.
- * The leader normally does this. For agents of version 0.2.0 the client does
- * it, using the same cursor.
+ * The leader normally does this. Agents of version 0.2.0 cannot, so the client
+ * then does it, and tracks its progress in the same cursor as the leader would.
  */
 import {
   DEAD_LETTER_LOG_SUFFIX,
@@ -19,8 +19,9 @@ import { printNotice } from "../../terminal/output.ts";
 import { formatRecordCount } from "../../text/units.ts";
 
 /**
- * Requeues all unresolved dead letters. `log` is a dead-letter log or the log
- * that it belongs to. Returns the number of jobs appended, by log name.
+ * Requeues all dead letters that have not been retried or discarded. `log`
+ * names either the dead-letter log or the original log. Returns the number of
+ * jobs appended, by log name.
  */
 export async function requeue(
   client: ProglogClient,

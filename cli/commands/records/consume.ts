@@ -185,8 +185,8 @@ async function consume(command: ConsumeCommand): Promise<void> {
     );
   }
   const stop = new AbortController();
-  const unlisten = onSignal(["SIGINT"], () => stop.abort());
-  const unwatch = options.follow
+  const removeSignalHandler = onSignal(["SIGINT"], () => stop.abort());
+  const stopWatchingStdout = options.follow
     ? onStdoutClosed(() => stop.abort())
     : () => undefined;
   const sinceMs = options.since;
@@ -205,15 +205,16 @@ async function consume(command: ConsumeCommand): Promise<void> {
         reconnectTimeoutMs: readReconnectTimeoutMs(command),
         consistency: options.consistency,
         appendTimes: printer.appendTimes,
-        // --until stops at the first later record of any key, so it needs all of them.
+        // With --until, filter by key on the client: the first later record
+        // ends the read, whatever its key.
         ...(options.key !== undefined && options.until === undefined &&
           { key: options.key }),
         signal: stop.signal,
       });
       for await (const batch of batches) {
-        const printedBefore = printer.printed;
+        const printedBefore = printer.printedCount;
         const isFinished = printer.print(batch);
-        progress?.add(printer.printed - printedBefore);
+        progress?.add(printer.printedCount - printedBefore);
         if (isFinished) return;
       }
     });
@@ -222,8 +223,8 @@ async function consume(command: ConsumeCommand): Promise<void> {
   } finally {
     progress?.stop();
     cancelStopTimer();
-    unwatch();
-    unlisten();
+    stopWatchingStdout();
+    removeSignalHandler();
   }
 }
 

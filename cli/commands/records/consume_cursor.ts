@@ -1,8 +1,8 @@
 /**
  * `proglog consume --cursor NAME`: resumes from a stored cursor, and
  * acknowledges records only after they were printed or their --exec command
- * succeeded. If another consumer holds the cursor, it waits and then takes
- * over.
+ * succeeded. If another consumer holds the cursor's lease, this one waits until
+ * the lease is released.
  */
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type {
@@ -64,7 +64,7 @@ interface CursorOptions {
  * command fails.
  */
 export async function consumeFromCursor(
-  connection: ClientOptions,
+  clientOptions: ClientOptions,
   options: CursorOptions,
   printer: Printer,
 ): Promise<void> {
@@ -106,7 +106,7 @@ export async function consumeFromCursor(
     },
   };
   await withClient(
-    connection,
+    clientOptions,
     (client) => consumeUntilStopped(client, subscribeOptions, task),
   );
 }
@@ -220,8 +220,8 @@ class AckBatcher {
   }
 
   /**
-   * Records that `count` records before `nextOffset` were processed, and
-   * acknowledges them if due.
+   * Marks the `count` records before `nextOffset` as processed, and sends an
+   * acknowledgement if one is due.
    */
   markProcessed(nextOffset: number, count: number): void {
     this.#nextOffset = nextOffset;

@@ -54,7 +54,8 @@ export async function* execForBatch(
     firstRecord.next();
     const slice = (start: number, end: number) => records.subarray(start, end);
     const nextOffset = baseOffset + count;
-    // Not detached: the command may prompt on the terminal, as psql does.
+    // Do not detach the command from the terminal: it may prompt for input, as
+    // psql does.
     const result = await runShell(command, {
       ...(shutdown && { terminate: shutdown.terminate, kill: shutdown.kill }),
       input: batchCountMax === undefined

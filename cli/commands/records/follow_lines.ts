@@ -46,7 +46,10 @@ export interface LineBatch {
  */
 export type ReadResult = LineBatch | "skipped" | "idle";
 
-/** Reads the complete lines of a rotating file, and advances its positions. */
+/**
+ * Reads complete lines from a followed file and its rotated copies, and
+ * advances the read position in each.
+ */
 export class LineReader {
   readonly #source: RotatingFile;
   readonly #options: LineReaderOptions;
@@ -62,7 +65,10 @@ export class LineReader {
     this.#options = options;
   }
 
-  /** Reads one batch. Throws `invalid_argument` if the log file is not text. */
+  /**
+   * Reads the next batch. Throws `invalid_argument` if the followed file is not
+   * text.
+   */
   next(): ReadResult {
     const incomplete = new Map<number, string>();
     for (const file of this.#source.listUnreadFiles()) {
@@ -96,8 +102,9 @@ export class LineReader {
   }
 
   /**
-   * Detects the layout of a file. Returns undefined for a rotated file that is
-   * not text, so that it is skipped instead of blocking newer files.
+   * Detects the layout (byte order mark and line delimiter) of a file from its
+   * first bytes. Returns undefined for a rotated file that is not text, so that
+   * it is skipped instead of blocking newer files.
    */
   #detectLayout({ state }: UnreadFile, start: Uint8Array): Layout | undefined {
     try {
@@ -163,7 +170,8 @@ export class LineReader {
         `skipped the line at byte ${position} of ${path}: it is longer than ${LINE_BYTES_MAX} bytes`,
       );
     }
-    // The last bytes may be the start of a delimiter.
+    // Leave the last bytes unread, because they may be the start of a
+    // delimiter.
     const keptBytes = (this.#options.delimiter?.length ?? 1) - 1;
     file.advance(bytes.subarray(0, bytes.length - keptBytes), "skipped");
     return "skipped";

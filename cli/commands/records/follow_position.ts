@@ -1,8 +1,8 @@
 /**
- * The position file of `produce --follow`, which records how far a file has
- * been appended to a log. It is written before each batch is sent and contains
- * that batch. After a crash, the next process resends the batch with the same
- * producer ID and epoch, so the log appends it only once.
+ * The position file of `produce --follow`, which records how much of the
+ * followed file has been appended to a log. It is written before each batch is
+ * sent, and contains that batch. After a crash, the next process resends the
+ * batch with the same producer ID and epoch, so the log appends it only once.
  */
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
@@ -38,20 +38,24 @@ import {
 
 const FILE_MODE = 0o600;
 /**
- * Maximum length of the name prefix, leaving space for the hash and a temporary
- * suffix within 255 bytes.
+ * Maximum length of the prefix of a position file's name. It leaves room for
+ * the hash and a temporary suffix within the limit of 255 bytes.
  */
-const NAME_BYTES_MAX = 221;
+const NAME_PREFIX_BYTES_MAX = 221;
+/** Maximum number of spans in `FollowState.history`. */
 const HISTORY_MAX = 64;
 
-/** The locked position file of one target. Changes are durable after `save`. */
+/**
+ * The position file of one `FollowTarget`, locked while it is open. Changes are
+ * durable only after `save`.
+ */
 export class PositionFile {
   readonly #directory: string;
   readonly #path: string;
   readonly #target: FollowTarget;
   readonly #lock: FileLock;
   #state: FollowState;
-  /** The text that was written last. */
+  /** The contents of the file as of the last `save`. */
   #savedText: string | undefined;
 
   /**
@@ -96,9 +100,10 @@ export class PositionFile {
   }
 
   /**
-   * Returns the states of the same file for other logs and clusters that were
-   * saved after this one, newest first. Format version 1 does not store the
-   * path, so such a state may belong to another file with the same name.
+   * Returns the states that were saved for the same followed file with another
+   * log or cluster, and more recently than this state, newest first. Format
+   * version 1 does not store the path, so a version 1 state may belong to
+   * another file with the same name.
    */
   findNewerStates(): FollowState[] {
     const { file } = this.#target;
@@ -155,7 +160,7 @@ export class PositionFile {
     };
   }
 
-  /** Records that `batch`, the pending batch, is in the log. */
+  /** Marks `batch`, which must be the pending batch, as appended to the log. */
   acknowledge(batch: EncodedRecords, { offset, count }: Accepted): void {
     const value = decodeRecords(batch.records).at(-1)?.value;
     const lastRecord = value &&
@@ -164,14 +169,20 @@ export class PositionFile {
     this.dropPending();
   }
 
-  /** Drops the pending batch. The next deferred part, if there is one, takes its place. */
+  /**
+   * Drops the pending batch. If `splitPending` has deferred any batches, the
+   * first of them becomes pending.
+   */
   dropPending(): void {
     const { epoch, deferred: [pending, ...deferred] } = this.#state;
     const epochs = pending && { epoch: epoch + 1, previousEpoch: epoch };
     this.#state = { ...this.#state, ...epochs, pending, deferred };
   }
 
-  /** Keeps the first half of `batch`, the pending batch, and defers the second half. */
+  /**
+   * Splits `batch`, which must be the pending batch, in two. The first half
+   * stays pending, and the second half is deferred.
+   */
   splitPending(batch: EncodedRecords): void {
     const records = decodeRecords(batch.records);
     const middle = Math.ceil(records.length / 2);
@@ -185,8 +196,8 @@ export class PositionFile {
         return encodeBatch(builder.take());
       }) as [StoredBatch, StoredBatch];
     const deferred = [secondHalf, ...this.#state.deferred];
-    // Each part raises the epoch by one instead of by its size in bytes, so the
-    // history can no longer map epochs to positions.
+    // A deferred batch raises the epoch by one instead of by its size in bytes,
+    // so the history can no longer map epochs to positions.
     this.#state = { ...this.#state, pending, deferred, history: [] };
   }
 
@@ -264,7 +275,7 @@ function positionFileName({ file, log, clusterId }: FollowTarget): string {
 
 function fileNamePrefix(file: string): string {
   const name = basename(file);
-  const buffer = new Uint8Array(NAME_BYTES_MAX);
+  const buffer = new Uint8Array(NAME_PREFIX_BYTES_MAX);
   return name.slice(0, new TextEncoder().encodeInto(name, buffer).read);
 }
 

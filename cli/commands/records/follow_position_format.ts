@@ -1,9 +1,10 @@
 /**
  * The JSON format of the position file of `produce --follow`.
  *
- * Version 1, which has no `version` field, holds `producerId`, `epoch`, `pending`, and
- * the position in one file as `place`. Version 2 adds fields and keeps those four, so
- * 0.2.0 can read it. When 0.2.0 appends a batch, it writes version 1 again.
+ * Format version 1, which has no `version` field, holds `producerId`, `epoch`,
+ * `pending`, and the position in one file as `place`. Format version 2 adds
+ * fields and keeps those four, so proglog 0.2.0 can read it. When proglog 0.2.0
+ * appends a batch, it rewrites the file in format version 1.
  */
 import { Buffer } from "node:buffer";
 import { ProglogError } from "../../../core/errors.ts";
@@ -23,7 +24,7 @@ export interface FollowTarget {
   readonly clusterId: string;
 }
 
-/** Encoded records in base64. */
+/** A batch as stored in the position file, with its records in base64. */
 export interface StoredBatch {
   readonly records: string;
   readonly count: number;
@@ -66,9 +67,15 @@ export interface FollowState {
   readonly rotation: RotationState;
   /** The last batch, until it is acknowledged. */
   readonly pending?: StoredBatch | undefined;
-  /** The remaining parts of a batch that was too large for one request. */
+  /**
+   * The batches to send after `pending`. They result from splitting a batch
+   * that was too large for one request.
+   */
   readonly deferred: readonly StoredBatch[];
-  /** The most recent spans, the oldest first. */
+  /**
+   * The most recently sent byte ranges, oldest first. They map an epoch back to
+   * a position in a file.
+   */
   readonly history: readonly AppendedSpan[];
   /** The offset and the hash of the last acknowledged record. */
   readonly lastRecord?:
@@ -96,9 +103,9 @@ export function encodeState(state: FollowState): string {
 }
 
 /**
- * Returns the position from which version 0.2.0 resumes. That version reads all
- * later files from their start, so the position is in the newest partly read
- * file, or in the next file if that one is finished.
+ * Returns the position from which proglog 0.2.0 resumes. That release reads all
+ * later files from their start, so the position is in the newest file that has
+ * been started, or in the next file if that one has been read to its end.
  */
 function toLegacyPosition({ files }: RotationState): LegacyPosition {
   const lastStartedIndex = files.findLastIndex(({ position }) => position > 0);
@@ -109,8 +116,9 @@ function toLegacyPosition({ files }: RotationState): LegacyPosition {
 }
 
 /**
- * Reads a position file of the followed `file`. Throws `corrupt` if it is damaged, and
- * `invalid_argument` if a newer version wrote it.
+ * Reads the position file at `path`, which tracks the followed `file`. Throws
+ * `corrupt` if it is damaged, and `invalid_argument` if it has a newer format
+ * version.
  */
 export function readState(
   path: string,

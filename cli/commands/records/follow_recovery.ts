@@ -1,7 +1,7 @@
 /**
- * Finds the position of a followed file in a log that was restored, copied or
- * renamed. Such a log has no position file of its own, so the position file of
- * the original log is used.
+ * Finds where to resume a followed file when the destination log was restored,
+ * copied or renamed. Such a log has no position file of its own, so the
+ * position file of the original log is used.
  *
  * A log stores the last epoch of each producer, and keeps it across backups and
  * renames. The epoch grows with the bytes read from the file, so it shows which
@@ -72,19 +72,20 @@ function belongsToFile(
   return stats !== undefined && rotation.files[0]?.id === toFileInfo(stats).id;
 }
 
-interface RecoveryQuery {
+interface LogAndState {
   readonly log: string;
   readonly state: FollowState;
 }
 
 /**
- * Returns the last epoch of the producer of `state` in the log, or undefined if the log
- * does not know the producer. The request is always rejected: as fenced if the producer
- * is known, else as out of order. It needs only the permission to produce.
+ * Returns the last epoch that the log has stored for the producer of `state`,
+ * or undefined if the log does not know the producer. It sends a produce
+ * request that is always rejected: with `fenced` if the producer is known, and
+ * otherwise with `out_of_order`. This needs only the permission to produce.
  */
 async function probeLastEpoch(
   client: ProglogClient,
-  { log, state }: RecoveryQuery,
+  { log, state }: LogAndState,
 ): Promise<number | undefined> {
   const builder = new RecordBuilder();
   builder.add("probe");
@@ -107,10 +108,12 @@ async function probeLastEpoch(
   return undefined;
 }
 
-/** Reports whether the log has the last acknowledged record of `state` at its offset. */
+/**
+ * Reports whether the log contains `state.lastRecord` at the recorded offset.
+ */
 async function hasLastRecord(
   client: ProglogClient,
-  { log, state: { lastRecord } }: RecoveryQuery,
+  { log, state: { lastRecord } }: LogAndState,
 ): Promise<boolean> {
   if (lastRecord === undefined) return false;
   const { offset, digest } = lastRecord;
@@ -128,8 +131,9 @@ async function hasLastRecord(
 }
 
 /**
- * Returns the state after the batch with `epoch`. `isExact` is false if the history does
- * not reach back that far, or if a file in it is no longer tracked.
+ * Rewinds `state` to just after the batch that was sent with `epoch`. `isExact`
+ * is false if the history does not reach back that far, or refers to a file
+ * that is no longer tracked.
  */
 function rewind(
   state: FollowState,

@@ -137,8 +137,8 @@ export class LineSplitter {
   }
 
   /**
-   * Completes the buffered line with `tail`, and strips the last `delimiterBytes`
-   * bytes, which are the delimiter.
+   * Completes the buffered line with `tail`, which ends in a delimiter of
+   * `delimiterBytes` bytes. The returned line excludes the delimiter.
    */
   #completePartial(tail: Uint8Array, delimiterBytes: number): Line {
     const bytes = concatBytes([...this.#partial, tail]);
@@ -151,9 +151,9 @@ export class LineSplitter {
   }
 
   #toLine(bytes: Uint8Array, start: number, end: number): Line {
-    const endsWithReturn = this.#isText && end > start &&
+    const endsWithCarriageReturn = this.#isText && end > start &&
       bytes[end - 1] === CARRIAGE_RETURN;
-    return { bytes, start, end: endsWithReturn ? end - 1 : end };
+    return { bytes, start, end: endsWithCarriageReturn ? end - 1 : end };
   }
 
   #appendPartial(bytes: Uint8Array): void {

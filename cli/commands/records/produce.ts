@@ -147,7 +147,10 @@ async function follow(
     command.error("--follow cannot be combined with values");
   }
   const stop = new AbortController();
-  const unlisten = onSignal(["SIGINT", "SIGTERM"], () => stop.abort());
+  const removeSignalHandler = onSignal(
+    ["SIGINT", "SIGTERM"],
+    () => stop.abort(),
+  );
   try {
     await withClient(
       readClientOptions(command),
@@ -166,7 +169,7 @@ async function follow(
         }),
     );
   } finally {
-    unlisten();
+    removeSignalHandler();
   }
 }
 

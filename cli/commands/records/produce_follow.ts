@@ -1,6 +1,7 @@
 /**
- * `proglog produce --follow FILE` appends each line of a log file once and in order,
- * across rotations of the file, outages of the cluster and restarts of this process.
+ * `proglog produce --follow FILE`: appends each line of a file to a log exactly
+ * once and in order, across rotations of the file, outages of the cluster and
+ * restarts of this process.
  */
 import { resolve } from "node:path";
 import type { Clock, Scheduler } from "../../../core/env.ts";
@@ -38,10 +39,11 @@ export interface FollowOptions extends LineFormat {
   readonly batchCountMax: number;
   /** The line delimiter; undefined for text lines. */
   readonly delimiter: Uint8Array | undefined;
-  /** How long the agents may be unreachable at the start. */
+  /** How long to retry at startup if no agent is reachable. */
   readonly timeoutMs: number;
-  /** Stops the follower without an error. */
+  /** A signal that stops the follower without an error. */
   readonly signal: AbortSignal;
+  /** Called for each acknowledged batch, in order. */
   readonly report: (accepted: Accepted) => void;
 }
 
@@ -49,7 +51,7 @@ export interface FollowOptions extends LineFormat {
 export interface FollowEnvironment {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
-  /** The parent of the directory of position files. */
+  /** The directory under which the directory of position files is created. */
   readonly stateDirectory: string;
   readonly warn: (message: string) => void;
 }
@@ -127,7 +129,8 @@ class Follower {
       while (!context.signal.aborted) {
         this.#source.poll();
         const pending = this.#position.pending ?? this.#nextBatch();
-        // Skipped bytes need no save: after a crash they are skipped again.
+        // Do not save after skipping bytes: after a crash, they are simply
+        // skipped again.
         if (pending !== "skipped") this.#save();
         if (typeof pending === "object") await this.#send(pending);
         else {
@@ -160,8 +163,8 @@ class Follower {
       const sent = producer.send(batch);
       return (await Promise.all([sent, producer.close()]))[0];
     };
-    // Keep polling during an outage. This opens each new file, so its lines
-    // stay readable even if a rotation deletes it.
+    // Keep polling during an outage. A poll opens each new file, so its lines
+    // stay readable even if a later rotation deletes it.
     const whileWaiting = () => {
       this.#source.poll();
       this.#save();
@@ -187,8 +190,9 @@ class Follower {
   }
 
   /**
-   * Returns a more specific error if the cluster was replaced or the log
-   * disappeared since the start.
+   * Returns a more specific error if the cluster was replaced, or the log was
+   * deleted or renamed, while the follower was running. Otherwise returns
+   * `error`.
    */
   #explainError(error: ProglogError): ProglogError {
     const { code, details } = error;
@@ -253,7 +257,8 @@ async function retry<T>(
       return await awaitWithStopGrace(context, call(), whileWaiting);
     } catch (error) {
       if (!isProglogError(error) || !isTransient(error)) throw error;
-      // The client itself reports unreachable agents.
+      // Warn only about a full disk: the client already warns about unreachable
+      // agents.
       if (error.code === "disk_full" && !isReported) {
         context.warn(`${error.message}. Retrying`);
         isReported = true;
@@ -284,21 +289,21 @@ async function awaitWithStopGrace<T>(
   call: Promise<T>,
   whileWaiting?: () => void,
 ): Promise<T | undefined> {
-  const abandoned = Promise.withResolvers<undefined>();
+  const interruption = Promise.withResolvers<undefined>();
   let graceMs = STOP_GRACE_MS;
   const tick = () => {
     if (signal.aborted) graceMs -= POLL_INTERVAL_MS;
-    if (graceMs <= 0) return abandoned.resolve(undefined);
+    if (graceMs <= 0) return interruption.resolve(undefined);
     cancel = scheduler.after(POLL_INTERVAL_MS, tick);
     try {
       whileWaiting?.();
     } catch (error) {
-      abandoned.reject(error);
+      interruption.reject(error);
     }
   };
   let cancel = scheduler.after(POLL_INTERVAL_MS, tick);
   try {
-    return await Promise.race([call, abandoned.promise]);
+    return await Promise.race([call, interruption.promise]);
   } finally {
     cancel();
   }

@@ -36,7 +36,7 @@ const BATCH_BYTES = 256 * 1024;
 export const LINE_BYTES_MAX = PROPOSAL_BYTES_MAX;
 
 /** Configures a {@link ProduceJob}. */
-export interface JobOptions extends LineFormat {
+export interface ProduceJobOptions extends LineFormat {
   /** The line delimiter; undefined for text lines (see text_input.ts). */
   readonly delimiter: Uint8Array | undefined;
   readonly batchCountMax: number;
@@ -54,7 +54,7 @@ type JobProducer = Pick<Producer, "send" | "waitForCapacity" | "close">;
  */
 export class ProduceJob {
   readonly #producer: JobProducer;
-  readonly #options: JobOptions;
+  readonly #options: ProduceJobOptions;
   readonly #builder = new RecordBuilder();
   #inFlightCount = 0;
   /** Resolves when the most recent request has succeeded or failed. */
@@ -77,12 +77,12 @@ export class ProduceJob {
   /** The first error from `report`. It does not stop the appends. */
   #reportFailure: unknown;
   /**
-   * The outcome of failed requests: "unknown" if any of them may have been
-   * appended.
+   * The combined outcome of the failed requests: "unknown" if any of them may
+   * have been appended, and "not_done" otherwise.
    */
   #outcome: Outcome = "not_done";
 
-  constructor(producer: JobProducer, options: JobOptions) {
+  constructor(producer: JobProducer, options: ProduceJobOptions) {
     this.#producer = producer;
     this.#options = options;
   }
@@ -103,7 +103,7 @@ export class ProduceJob {
         : json.read(value, this.#lineNumber + 1);
       if (record !== undefined) this.#add(record);
       this.#lineNumber += 1;
-      if (this.#isFull()) await this.#sendAndWait();
+      if (this.#isFull()) await this.#sendAndWaitForCapacity();
     }
     this.#options.json?.end();
   }
@@ -119,8 +119,7 @@ export class ProduceJob {
     } catch (error) {
       failure = error;
     }
-    // Even after an invalid line, wait for the batches that are already in
-    // flight.
+    // Wait for the batches that are in flight, even if a line was invalid.
     await this.finish().catch((error) => failure ??= error);
     if (failure === undefined) return;
     const advice = this.#outcome === "unknown"
@@ -170,7 +169,7 @@ export class ProduceJob {
     for (const line of lines) {
       const length = line.end - line.start;
       if (length > BATCH_BYTES) {
-        await this.#sendAndWait();
+        await this.#sendAndWaitForCapacity();
         // Wait for earlier requests first. If this line were rejected as too
         // large, they would fail with it, and the error could not name the
         // line.
@@ -178,7 +177,7 @@ export class ProduceJob {
       }
       this.#longestLineBytes = Math.max(this.#longestLineBytes, length);
       this.#addLine(line);
-      if (this.#isFull()) await this.#sendAndWait();
+      if (this.#isFull()) await this.#sendAndWaitForCapacity();
     }
   }
 
@@ -235,7 +234,7 @@ export class ProduceJob {
       this.#builder.size >= BATCH_BYTES;
   }
 
-  async #sendAndWait(): Promise<void> {
+  async #sendAndWaitForCapacity(): Promise<void> {
     this.#send();
     await this.#producer.waitForCapacity();
   }
@@ -244,7 +243,7 @@ export class ProduceJob {
     if (this.#builder.count === 0) return;
     this.#inFlightCount += 1;
     // The lines of an incomplete JSON object are not part of this batch.
-    const openLine = this.#options.json?.openLine;
+    const openLine = this.#options.json?.incompleteObjectLine;
     const lastLine = openLine === undefined ? this.#lineNumber : openLine - 1;
     const bytes = this.#builder.size;
     const longestBytes = this.#longestLineBytes;
@@ -262,7 +261,8 @@ export class ProduceJob {
       this.#report(acknowledgement);
       this.#options.progress?.add(count, bytes);
     }, (error) => {
-      // `finish` throws the error, once for all requests.
+      // Only record the outcome here. `finish` throws one error for all failed
+      // requests.
       if (isProglogError(error) && outcomeOf(error) === "unknown") {
         this.#outcome = "unknown";
       }
@@ -271,8 +271,8 @@ export class ProduceJob {
 }
 
 /**
- * Returns the advice for a failure after which unacknowledged lines may be in
- * the log.
+ * Returns advice on how to resume after a failure in which unacknowledged lines
+ * may have been appended.
  */
 function formatUnknownOutcomeAdvice(acknowledgedLine: number): string {
   const acknowledgedText = acknowledgedLine === 0
@@ -284,8 +284,8 @@ function formatUnknownOutcomeAdvice(acknowledgedLine: number): string {
 }
 
 /**
- * Returns the advice for a failure after which exactly `acknowledgedLine` lines are in
- * the log.
+ * Returns advice on how to resume after a failure that left exactly the first
+ * `acknowledgedLine` lines in the log.
  */
 function formatResumeAdvice(
   acknowledgedLine: number,

@@ -1,6 +1,7 @@
 /**
- * The options of `proglog produce` that shape records (keys, headers, delays,
- * files and delimiters), and the conversion of an input line to a record.
+ * The options of `proglog produce` that determine the contents of records
+ * (keys, headers, delays, files and delimiters), and the conversion of an input
+ * line to a record.
  */
 import { Command, type OptionsOf } from "../../options/commander.ts";
 import { equalBytes } from "../../../core/bytes.ts";
@@ -15,7 +16,7 @@ import { type Parsed, parseDurationMs } from "../../text/units.ts";
 
 const utf8 = new TextEncoder();
 
-/** Declares the options that shape records. */
+/** Declares the options that determine the contents of records. */
 export function recordOptions() {
   return new Command()
     .option("--key <text>", "key for every record")
@@ -44,14 +45,14 @@ export function recordOptions() {
       valueOption(
         "--key-separator <text>",
         "split each line at this text into key and value; quotes and spaces are kept",
-        parseBytes,
+        parseSeparator,
       ).conflicts(["key", "jsonInput", "jsonBase64"]),
     )
     .addOption(
       valueOption(
         "--delimiter <text>",
         "record delimiter on stdin, such as \\0; all other bytes are kept (default: \\n or \\r\\n for text)",
-        parseBytes,
+        parseSeparator,
       ),
     );
 }
@@ -87,7 +88,7 @@ export function addLine(
   const record = json !== undefined
     ? json.read(value, number)
     : keySeparator !== undefined
-    ? splitAtKey(keySeparator, value)
+    ? splitKeyAndValue(keySeparator, value)
     : { value };
   if (record === undefined) return;
   builder.add(common === undefined ? record : { ...record, ...common });
@@ -109,8 +110,8 @@ export function toCommonFields(
 }
 
 /**
- * Adds the header for --delay. It is a getter, so each record's delay starts
- * when the record is read.
+ * Returns `common` with the header for --delay added. `headers` is a getter, so
+ * that each record's delay starts when the record is read.
  */
 function withDelay(common: CommonFields, delayMs: number): CommonFields {
   return {
@@ -131,7 +132,7 @@ function parseHeader(text: string): Parsed<RecordHeader> {
 }
 
 /** Parses a non-empty byte string that may contain backslash escapes. */
-function parseBytes(text: string): Parsed<Uint8Array> {
+function parseSeparator(text: string): Parsed<Uint8Array> {
   const value = utf8.encode(unescapeText(text));
   return value.length > 0
     ? { ok: true, value }
@@ -142,7 +143,7 @@ function parseBytes(text: string): Parsed<Uint8Array> {
  * Splits a line into key and value at the first separator. Without a separator,
  * the whole line is the value.
  */
-function splitAtKey(separator: Uint8Array, line: Uint8Array): NewRecord {
+function splitKeyAndValue(separator: Uint8Array, line: Uint8Array): NewRecord {
   const [firstByte = 0] = separator;
   let index = line.indexOf(firstByte);
   while (index >= 0) {

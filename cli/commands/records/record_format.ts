@@ -15,27 +15,28 @@ export interface FormattableRecord {
   readonly headers: () => readonly RecordHeader[];
 }
 
+/** A function that renders one field or literal of a format string. */
 type PartRenderer = (record: FormattableRecord) => Uint8Array;
 
 const utf8 = new TextEncoder();
-const text =
-  (write: (record: FormattableRecord) => string): PartRenderer => (record) =>
-    utf8.encode(write(record));
+const textField =
+  (format: (record: FormattableRecord) => string): PartRenderer => (record) =>
+    utf8.encode(format(record));
 
 const FIELDS: Readonly<Record<string, PartRenderer>> = {
-  o: text(({ offset }) => `${offset}`),
-  t: text(({ appendTimeMs }) => formatLocalTime(appendTimeMs)),
-  T: text(({ appendTimeMs }) => `${appendTimeMs}`),
+  o: textField(({ offset }) => `${offset}`),
+  t: textField(({ appendTimeMs }) => formatLocalTime(appendTimeMs)),
+  T: textField(({ appendTimeMs }) => `${appendTimeMs}`),
   k: ({ key }) => key,
   v: ({ value }) => value,
   s: ({ value }) => value,
-  S: text(({ value }) => `${value.length}`),
-  h: text(({ headers }) =>
+  S: textField(({ value }) => `${value.length}`),
+  h: textField(({ headers }) =>
     headers().map(({ name, value }) =>
       `${name}=${new TextDecoder().decode(value)}`
     ).join(",")
   ),
-  "%": text(() => "%"),
+  "%": textField(() => "%"),
 };
 
 const ESCAPES: Readonly<Record<string, string>> = {
@@ -47,20 +48,20 @@ const ESCAPES: Readonly<Record<string, string>> = {
 };
 
 /** Converts records to output bytes. */
-export interface RecordWriter {
+export interface RecordFormatter {
   /** Returns the output for one record, as chunks to be written in order. */
-  write(record: FormattableRecord): Uint8Array[];
+  format(record: FormattableRecord): Uint8Array[];
 }
 
 /** A parsed format string. */
-export class RecordFormat implements RecordWriter {
+export class RecordFormat implements RecordFormatter {
   readonly #parts: readonly PartRenderer[];
 
   constructor(parts: readonly PartRenderer[]) {
     this.#parts = parts;
   }
 
-  write(record: FormattableRecord): Uint8Array[] {
+  format(record: FormattableRecord): Uint8Array[] {
     return this.#parts.map((part) => part(record));
   }
 }

@@ -72,11 +72,14 @@ export interface JsonRecordParserOptions {
    * Whether "value" and "key" are base64, as builds before 0.1.0 printed them.
    */
   readonly isBase64?: boolean;
-  /** Reports input that is valid but probably a mistake, once for each kind. */
+  /**
+   * Called for input that is valid but probably a mistake, once for each kind
+   * of mistake.
+   */
   readonly warn: (message: string) => void;
 }
 
-/** An indented object whose closing brace has not been read yet. */
+/** A multi-line object whose closing brace has not been read yet. */
 interface OpenObject {
   readonly firstLine: number;
   readonly lines: Uint8Array[];
@@ -100,14 +103,17 @@ export class JsonRecordParser {
     this.#warn = warn;
   }
 
-  /** The first line of the object that is still incomplete, if there is one. */
-  get openLine(): number | undefined {
+  /**
+   * The number of the line on which the current incomplete object starts;
+   * undefined if there is no such object.
+   */
+  get incompleteObjectLine(): number | undefined {
     return this.#openObject?.firstLine;
   }
 
   /**
-   * Returns the record that this line completes, if any. Throws
-   * `invalid_argument` with the line number.
+   * Parses one line, and returns the record that it completes, if any. Throws
+   * `invalid_argument` with the line number if the input is invalid.
    */
   read(line: Uint8Array, lineNumber: number): NewRecord | undefined {
     if (this.#openObject === undefined) {
@@ -142,8 +148,8 @@ export class JsonRecordParser {
     const fields = reader.parseFields(json);
     const record = reader.toRecord(fields);
     // Only the output of `consume` has an offset.
-    if ("offset" in fields) this.#checkBase64(fields, source);
-    else this.#checkSeconds(record, source);
+    if ("offset" in fields) this.#warnIfBase64(fields, source);
+    else this.#warnIfTimestampInSeconds(record, source);
     return record;
   }
 
@@ -151,16 +157,19 @@ export class JsonRecordParser {
    * Warns once if the input looks like the output of a build before 0.1.0:
    * base64 values and no append_time_ms.
    */
-  #checkBase64(fields: Fields, { line }: InputLocation): void {
+  #warnIfBase64(fields: Fields, { line }: InputLocation): void {
     if (this.#hasCheckedBase64) return;
     this.#hasCheckedBase64 = true;
-    if ("append_time_ms" in fields || !isEncodedText(fields["value"])) return;
+    if ("append_time_ms" in fields || !isBase64OfText(fields["value"])) return;
     this.#warn(
       `the value on line ${line} looks like base64 and is stored as written; --json-base64 decodes it`,
     );
   }
 
-  #checkSeconds({ timestampMs = 0 }: NewRecord, { line }: InputLocation): void {
+  #warnIfTimestampInSeconds(
+    { timestampMs = 0 }: NewRecord,
+    { line }: InputLocation,
+  ): void {
     const isSeconds = timestampMs >= UNIX_SECONDS_RANGE.from &&
       timestampMs < UNIX_SECONDS_RANGE.end;
     if (!isSeconds || this.#hasWarnedOfSeconds) return;
@@ -185,8 +194,11 @@ function isBraceLine(line: Uint8Array, brace: number): boolean {
   return line[0] === brace && isBlank(line.subarray(1));
 }
 
-/** Reports whether `value` is base64 of printable text. A word such as "paid" is not. */
-function isEncodedText(value: unknown): boolean {
+/**
+ * Reports whether `value` is the base64 encoding of printable text. A word such
+ * as "paid" is valid base64, but does not decode to printable text.
+ */
+function isBase64OfText(value: unknown): boolean {
   if (typeof value !== "string" || !/^[A-Za-z\d+/]+={0,2}$/.test(value)) {
     return false;
   }
@@ -332,7 +344,10 @@ class ObjectReader {
   }
 }
 
-/** Unix times in seconds from 2001 to 2286. As milliseconds they fall in 1970. */
+/**
+ * The range of Unix times in seconds from 2001 to 2286. Read as milliseconds,
+ * these values fall in 1970.
+ */
 const UNIX_SECONDS_RANGE = { from: 1e9, end: 1e10 } as const;
 
 /** Returns the likely reason why a line is not valid JSON. */

@@ -6,12 +6,12 @@ import { concatBytes, equalBytes } from "../../../core/bytes.ts";
 import { RecordCursor } from "../../../core/log/record_walk.ts";
 import type { AppendTimes, ConsumeBatch } from "../../../net/client/mod.ts";
 import { writeOut } from "../../terminal/output.ts";
-import type { RecordWriter } from "./record_format.ts";
+import type { RecordFormatter } from "./record_format.ts";
 import { recordToJson } from "./record_json.ts";
 
 /** Configures a {@link Printer}. */
 export interface PrintOptions {
-  readonly format: "lines" | "raw" | "json" | RecordWriter;
+  readonly format: "lines" | "raw" | "json" | RecordFormatter;
   /** Maximum number of records to print. */
   readonly countMax: number;
   /** If set, only records with this key are printed. */
@@ -38,13 +38,13 @@ export class Printer {
   }
 
   /** The number of records printed so far. */
-  get printed(): number {
+  get printedCount(): number {
     return this.#printedCount;
   }
 
   /**
-   * Which append times the server must send: all of them if they are printed or
-   * filtered on.
+   * The append times to request from the server: "all" if they are printed or
+   * compared with `untilMs`.
    */
   get appendTimes(): AppendTimes {
     const printsTime = this.#format === "json" ||
@@ -82,14 +82,14 @@ export class Printer {
   }
 
   #renderWith(
-    writer: RecordWriter,
+    formatter: RecordFormatter,
     cursor: RecordCursor,
     batch: ConsumeBatch,
   ): Uint8Array {
     const pieces: Uint8Array[] = [];
     const headers = () => cursor.headers();
     for (const record of this.#selectedRecords(cursor, batch)) {
-      pieces.push(...writer.write({ ...record, headers }));
+      pieces.push(...formatter.format({ ...record, headers }));
     }
     return concatBytes(pieces);
   }
@@ -110,8 +110,8 @@ export class Printer {
   }
 
   /**
-   * Advances to the next record to print. Returns the number of records
-   * advanced, or 0 if there is none.
+   * Advances `cursor` to the next record to print. Returns the number of
+   * records that it moved by, or 0 if no record is left to print.
    */
   #advance(cursor: RecordCursor): number {
     if (this.#remainingCount === 0) return 0;

@@ -3,7 +3,7 @@
  * print on a terminal.
  */
 import { escapeInvisible } from "../../../core/names.ts";
-import type { FormattableRecord, RecordWriter } from "./record_format.ts";
+import type { FormattableRecord, RecordFormatter } from "./record_format.ts";
 import { formatLocalTime } from "../../text/times.ts";
 import { alignLeft, elideEnd } from "../../text/width.ts";
 
@@ -16,7 +16,7 @@ const KEY_WIDTH = 12;
  * layout shows.
  */
 const DATE_TIME_RANGE = { start: 0, end: 23 } as const;
-/** The part that the narrow layout shows: the time of day. */
+/** The part of the timestamp that the narrow layout shows: the time of day. */
 const TIME_OF_DAY_RANGE = { start: 11, end: 19 } as const;
 /**
  * Minimum terminal width for the wide layout. The narrow one omits the key and
@@ -25,20 +25,22 @@ const TIME_OF_DAY_RANGE = { start: 11, end: 19 } as const;
 const WIDE_LAYOUT_COLUMNS_MIN = 60;
 
 /**
- * Formats each record as a table row, truncated to `columns`. Pass Infinity for
- * no limit.
+ * Formats each record as a table row, truncated to `width` characters. Pass
+ * Infinity for no limit.
  */
-export class RecordTable implements RecordWriter {
-  readonly #columns: number;
+export class RecordTable implements RecordFormatter {
+  readonly #width: number;
   readonly #isWide: boolean;
   #hasPrintedHeadings = false;
 
-  constructor(columns: number) {
-    this.#columns = columns;
-    this.#isWide = columns >= WIDE_LAYOUT_COLUMNS_MIN;
+  constructor(width: number) {
+    this.#width = width;
+    this.#isWide = width >= WIDE_LAYOUT_COLUMNS_MIN;
   }
 
-  write({ offset, appendTimeMs, key, value }: FormattableRecord): Uint8Array[] {
+  format(
+    { offset, appendTimeMs, key, value }: FormattableRecord,
+  ): Uint8Array[] {
     const { start, end } = this.#isWide ? DATE_TIME_RANGE : TIME_OF_DAY_RANGE;
     const row = this.#formatRow({
       offset: `${offset}`,
@@ -65,18 +67,18 @@ export class RecordTable implements RecordWriter {
         time.padEnd(TIME_OF_DAY_RANGE.end - TIME_OF_DAY_RANGE.start),
       ];
     const row = [...cells, value].join("  ");
-    return `${elideEnd(row, this.#columns).trimEnd()}\n`;
+    return `${elideEnd(row, this.#width).trimEnd()}\n`;
   }
 }
 
 const HEADINGS = { offset: "OFFSET", time: "TIME", key: "KEY", value: "VALUE" };
 
 /**
- * Prints each value on its own line, escaping all control characters except
- * newline and tab.
+ * A formatter that puts each value on its own line, and escapes all control
+ * characters except newline and tab.
  */
-export const SAFE_LINES: RecordWriter = {
-  write: ({ value }) => {
+export const SAFE_LINES: RecordFormatter = {
+  format: ({ value }) => {
     const parts = decoder.decode(value).split(/([\n\t])/);
     const escaped = parts.map((part) =>
       /^[\n\t]$/.test(part) ? part : escapeInvisible(part)

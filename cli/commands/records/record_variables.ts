@@ -3,8 +3,9 @@ import { isUtf8 } from "node:buffer";
 import { warnOnce } from "../../../net/os/options.ts";
 
 /**
- * Maximum key length. Linux limits a variable to 128 KiB, and each invalid byte
- * is replaced with a three-byte character.
+ * Maximum length of a key in PROGLOG_RECORD_KEY. Linux limits a variable to 128
+ * KiB, and decoding replaces each invalid UTF-8 byte with a three-byte
+ * character.
  */
 const KEY_BYTES_MAX = 32 * 1024;
 
@@ -17,7 +18,7 @@ export interface CommandRecord {
   readonly key: Uint8Array;
 }
 
-/** Returns the variables for a record. */
+/** Returns the environment variables that describe `record`. */
 export function recordVariables(record: CommandRecord): Record<string, string> {
   return {
     // The names contain RECORD because PROGLOG_OFFSET would set --offset for

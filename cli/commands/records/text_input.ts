@@ -15,7 +15,7 @@ import { type Line, LineSplitter } from "./line_splitter.ts";
 const NEWLINE = 10;
 const CARRIAGE_RETURN = 13;
 
-/** Number of bytes at the start of a file that are enough for `detectLayout`. */
+/** The number of bytes from the start of a file that `detectLayout` needs. */
 export const LAYOUT_PREFIX_BYTES = 8 * 1024;
 /** The advice for input whose lines end in CR alone. */
 export const NO_NEWLINE_ADVICE = "use --delimiter '\\r' to split it";
@@ -29,7 +29,7 @@ export interface Input {
   readonly splitter: LineSplitter;
 }
 
-/** How the bytes of an input become lines. */
+/** Describes how to split the bytes of an input into lines. */
 export interface Layout {
   /** Length of the byte order mark, which is not part of the first line. */
   readonly bomBytes: number;

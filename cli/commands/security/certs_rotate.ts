@@ -1,7 +1,7 @@
 /**
  * `proglog certs rotate-ca`: replaces the CA and the gossip key in three steps,
- * one per run. Each step first verifies that every server has the files from
- * the previous one.
+ * one per run. The second and third steps first verify that every server has
+ * the files written by the previous step.
  */
 import type { AnyCommand } from "../../options/commander.ts";
 import { ProglogError } from "../../../core/errors.ts";

@@ -1,7 +1,7 @@
 /**
  * `proglog gossip keys`: lists and rotates the gossip encryption keys on all
- * nodes, without a restart. To rotate, add a new key, use it, and remove the
- * old one.
+ * nodes, without a restart. A rotation consists of `add` and `use` with the new
+ * key, followed by `remove` with the old one.
  */
 import { Buffer } from "node:buffer";
 import type { AnyCommand } from "../../options/commander.ts";
@@ -18,7 +18,7 @@ import {
 } from "../../options/options.ts";
 import { printJson, printLine, printNotice } from "../../terminal/output.ts";
 
-const STDIN = "-";
+const STDIN_ARGUMENT = "-";
 const KEY_HELP = "32 bytes in base64; - reads the key from stdin";
 
 /** The definition of a `gossip keys` subcommand. */
@@ -26,7 +26,11 @@ interface KeySubcommand {
   readonly name: string;
   readonly summary: string;
   readonly operation: KeyOperation;
-  readonly key: "none" | "given" | "given_or_new";
+  /**
+   * Whether the subcommand takes a key argument. If an optional key is omitted,
+   * a new one is generated.
+   */
+  readonly keyArgument: "none" | "required" | "optional";
 }
 
 const SUBCOMMANDS: readonly KeySubcommand[] = [
@@ -34,25 +38,25 @@ const SUBCOMMANDS: readonly KeySubcommand[] = [
     name: "list",
     summary: "list the keys, and how many nodes have and use each",
     operation: KeyOperation.LIST,
-    key: "none",
+    keyArgument: "none",
   },
   {
     name: "add",
     summary: "install a key on all nodes; generates one if none is given",
     operation: KeyOperation.INSTALL,
-    key: "given_or_new",
+    keyArgument: "optional",
   },
   {
     name: "use",
     summary: "make an installed key the primary encryption key on all nodes",
     operation: KeyOperation.USE,
-    key: "given",
+    keyArgument: "required",
   },
   {
     name: "remove",
     summary: "remove an unused key from all nodes",
     operation: KeyOperation.REMOVE,
-    key: "given",
+    keyArgument: "required",
   },
 ];
 
@@ -78,12 +82,14 @@ function keyCommand(subcommand: KeySubcommand): AnyCommand {
     summary,
     examples: [
       `proglog gossip keys ${name}${
-        subcommand.key === "given" ? " - < file" : ""
+        subcommand.keyArgument === "required" ? " - < file" : ""
       }`,
     ],
   });
-  if (subcommand.key === "given") command.argument("<key>", KEY_HELP);
-  if (subcommand.key === "given_or_new") {
+  if (subcommand.keyArgument === "required") {
+    command.argument("<key>", KEY_HELP);
+  }
+  if (subcommand.keyArgument === "optional") {
     command.argument("[key]", KEY_HELP);
   }
   const clientCommand = addClientOptions(command);
@@ -99,14 +105,14 @@ async function readKey(
   command: AnyCommand,
 ): Promise<string> {
   const [argument] = command.args;
-  if (argument === STDIN) {
+  if (argument === STDIN_ARGUMENT) {
     const decoded = readUtf8(await new Response(standardInput()).bytes());
     return decoded.ok
       ? decoded.text.trim()
       : command.error(`cannot read the key from stdin: ${decoded.problem}`);
   }
   if (argument !== undefined) return argument;
-  return subcommand.key === "given_or_new" ? newGossipKey() : "";
+  return subcommand.keyArgument === "optional" ? newGossipKey() : "";
 }
 
 async function runKeyOperation(
@@ -116,7 +122,7 @@ async function runKeyOperation(
   const options = readClientOptions(command);
   const key = await readKey(subcommand, command);
   const { length } = Buffer.from(key, "base64");
-  if (subcommand.key !== "none" && ![16, 24, 32].includes(length)) {
+  if (subcommand.keyArgument !== "none" && ![16, 24, 32].includes(length)) {
     command.error(
       `invalid key: expected 16, 24 or 32 bytes in base64, got ${length}`,
     );

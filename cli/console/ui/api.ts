@@ -1,6 +1,6 @@
 /**
- * The page's RPC client. Calls go as JSON to the console server, which forwards
- * them to the cluster with the user's credentials.
+ * The page's RPC client. It sends calls as JSON to the console server, which
+ * forwards them to the cluster with the user's credentials.
  */
 import type { Batch } from "./messages.ts";
 
@@ -84,9 +84,9 @@ async function* streamBatches(
 const RECONNECT_DELAY_MS = 1_000;
 
 /**
- * Yields record batches, and resumes after the last record if the connection is
- * lost, as it is during a leader change. All records of a batch have the same
- * append time.
+ * Yields record batches. If the connection is lost, for example during a leader
+ * change, it reconnects and resumes after the last record. All records of a
+ * batch have the same append time.
  */
 export async function* streamWithResume(
   request: object,

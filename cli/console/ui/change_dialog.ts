@@ -43,6 +43,10 @@ interface Props extends Change {
   readonly children?: ComponentChildren;
 }
 
+/**
+ * The state of the dry run. Its result is a plan, which lists the effects of
+ * the change.
+ */
 type Preview =
   | { readonly kind: "loading" }
   | { readonly kind: "plan"; readonly plan: Plan }
@@ -67,8 +71,8 @@ export function ChangeDialog(props: Props) {
   const requestKey = JSON.stringify(request);
   useEffect(() => dialog.current?.showModal(), []);
   useEffect(() => {
-    // Discard the previous plan, which must not be used to confirm this
-    // request.
+    // Discard the plan of the previous request, so that the user cannot confirm
+    // this request based on it.
     setPreview({ kind: "loading" });
     if (request === undefined) return;
     let isStale = false;

@@ -8,11 +8,14 @@ import { computeAxisMax, findClippedPeak } from "./chart_scale.ts";
 import { html } from "./view.ts";
 
 const HEIGHT = 108;
-/** The time span of the x axis, which grows with the available data. */
+/**
+ * The limits of the time span of the x axis, in seconds. The span grows with
+ * the available data.
+ */
 const SPAN_S = { min: 60, max: 3_600 };
 /**
- * The candidate intervals between x axis labels. At least two labels always
- * fit.
+ * The candidate intervals between x axis labels, in seconds. They are chosen so
+ * that at least two labels always fit.
  */
 const TIME_STEPS_S = [10, 30, 60, 120, 300, 600, 1_200];
 /** Minimum width of an x axis label, in pixels. */
@@ -23,12 +26,12 @@ export interface ChartProps {
   readonly title: string;
   /** The sample times, in seconds since the Unix epoch. */
   readonly times: readonly number[];
-  readonly lines: readonly Line[];
+  readonly lines: readonly Series[];
   readonly formatValue: (value: number) => string;
 }
 
 /** One series of a chart. */
-export interface Line {
+export interface Series {
   readonly name: string;
   /** The value at each sample time, or undefined if there is no measurement. */
   readonly values: readonly (number | undefined)[];
@@ -73,7 +76,7 @@ export function Chart({ title, times, lines, formatValue }: ChartProps) {
   }, []);
   useEffect(() => plot.current?.setData(data.current));
   const index = hoveredIndex ?? times.length - 1;
-  const formatCurrentValue = ({ values }: Line) =>
+  const formatCurrentValue = ({ values }: Series) =>
     values[index] === undefined ? "–" : formatValue(values[index]);
   const peak = findClippedPeak(data.current);
   const sinceLabel = times[0] === undefined

@@ -14,8 +14,7 @@ const SPIKE_FRACTION = 0.05;
 /** A spike is clipped if it is at least this many times the typical value. */
 const SPIKE_FACTOR = 4;
 /**
- * The length of the most recent period, in seconds, in which samples are never
- * clipped.
+ * Samples from this many seconds before the latest sample are never clipped.
  */
 const RECENT_PERIOD_S = 60;
 

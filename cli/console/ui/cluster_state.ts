@@ -25,8 +25,8 @@ const POLL_INTERVAL_MS = 2_000;
 const NODE_TIMEOUT_MS = 1_500;
 const HISTORY_MS = 3_600_000;
 /**
- * Maximum time between two polls. After a longer gap, the missing samples are
- * fetched from the nodes.
+ * The longest gap between two polls from which a sample is still computed.
+ * After a longer gap, the missing samples are fetched from the nodes.
  */
 const POLL_GAP_MAX_MS = 20_000;
 
@@ -64,7 +64,8 @@ const EMPTY_CLUSTER: Cluster = {
 };
 
 /**
- * Returns the state of the cluster. Polling pauses while the page is hidden.
+ * A hook that polls the cluster and returns its latest state. Polling pauses
+ * while the page is hidden.
  */
 export function useCluster(): Cluster {
   const [cluster, setCluster] = useState(EMPTY_CLUSTER);

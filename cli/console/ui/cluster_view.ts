@@ -128,7 +128,7 @@ function NodeTable({ nodes, onAction }: NodeTableProps) {
         <tbody>${nodes.map((node) =>
           html`
             <${NodeRow} key=${node.server.id} node=${node}
-              onAction=${onAction} onConfirm=${setPending} />
+              onAction=${onAction} onRequestConfirmation=${setPending} />
           `
         )}</tbody>
       </table>
@@ -163,10 +163,11 @@ function toChange({ action, node }: PendingChange): Change {
 
 interface RowProps extends Pick<NodeTableProps, "onAction"> {
   readonly node: Node;
-  readonly onConfirm: (pending: PendingChange) => void;
+  /** Opens the confirmation dialog for a destructive change. */
+  readonly onRequestConfirmation: (pending: PendingChange) => void;
 }
 
-function NodeRow({ node, onAction, onConfirm }: RowProps) {
+function NodeRow({ node, onAction, onRequestConfirmation }: RowProps) {
   const { server, status, replica, isUnreachable } = node;
   const { id } = server;
   const isDrained = status?.failedChecks.some(({ name }) =>
@@ -180,7 +181,7 @@ function NodeRow({ node, onAction, onConfirm }: RowProps) {
     ? "leader"
     : replica?.role ?? "follower";
   const items: [string, () => void][] = [
-    ["Remove…", () => onConfirm({ action: "remove", node })],
+    ["Remove…", () => onRequestConfirmation({ action: "remove", node })],
   ];
   if (isDrained) {
     const endDrainAction = {
@@ -190,7 +191,10 @@ function NodeRow({ node, onAction, onConfirm }: RowProps) {
     };
     items.unshift(["Return to service", () => onAction(endDrainAction)]);
   } else if (status !== undefined) {
-    items.unshift(["Drain…", () => onConfirm({ action: "drain", node })]);
+    items.unshift([
+      "Drain…",
+      () => onRequestConfirmation({ action: "drain", node }),
+    ]);
     const transferAction = {
       method: TRANSFER_LEADER_METHOD,
       request: { to: id },

@@ -11,8 +11,8 @@ import { formatCount, formatDuration } from "./format.ts";
 const POLL_INTERVAL_MS = 3_000;
 
 /**
- * Returns all cursors, the most urgent first. A new value of `reloadKey`
- * triggers an immediate poll.
+ * A hook that polls all cursors, the most urgent first. A new value of
+ * `reloadKey` triggers an immediate poll.
  */
 export function useCursors(reloadKey?: unknown): PollState<readonly Cursor[]> {
   const load = async () => (await listCursors()).sort(compareByUrgency);

@@ -18,7 +18,7 @@ const RECORD = {
 function write(format: string): string {
   const parsed = parseFormat(format);
   assert.ok(parsed.ok);
-  return parsed.value.write(RECORD)
+  return parsed.value.format(RECORD)
     .map((piece) => new TextDecoder("latin1").decode(piece)).join("");
 }
 

@@ -15,7 +15,7 @@ const SYSTEM_NAMES: ReadonlySet<string> = new Set([
 
 /**
  * Reports whether `name` is a well-known system file, a hidden file, or an
- * editor backup such as "closed~" or "#closed#".
+ * editor backup such as "notes~" or "#notes#".
  */
 export function isSystemName(name: string): boolean {
   return name.startsWith(".") || name.endsWith("~") || /^#.+#$/.test(name) ||

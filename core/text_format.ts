@@ -12,7 +12,7 @@ export interface FileFormat {
    * Returns a shell command that writes the file to standard output as UTF-8
    * text.
    */
-  readonly convert: (file: string) => string;
+  readonly convertCommand: (file: string) => string;
 }
 
 /**
@@ -22,16 +22,20 @@ export interface FileFormat {
 const FORMATS: readonly (FileFormat & {
   readonly signature: readonly (number | undefined)[];
 })[] = [
-  { name: "gzip", signature: [0x1f, 0x8b], convert: (file) => `zcat ${file}` },
+  {
+    name: "gzip",
+    signature: [0x1f, 0x8b],
+    convertCommand: (file) => `zcat ${file}`,
+  },
   {
     name: "zstd",
     signature: [0x28, 0xb5, 0x2f, 0xfd],
-    convert: (file) => `zstdcat ${file}`,
+    convertCommand: (file) => `zstdcat ${file}`,
   },
   {
     name: "xz",
     signature: [0xfd, 0x37, 0x7a, 0x58, 0x5a],
-    convert: (file) => `xzcat ${file}`,
+    convertCommand: (file) => `xzcat ${file}`,
   },
   {
     name: "bzip2",
@@ -48,22 +52,22 @@ const FORMATS: readonly (FileFormat & {
       0x53,
       0x59,
     ],
-    convert: (file) => `bzcat ${file}`,
+    convertCommand: (file) => `bzcat ${file}`,
   },
   {
     name: "zip",
     signature: [0x50, 0x4b, 3, 4],
-    convert: (file) => `unzip -p ${file}`,
+    convertCommand: (file) => `unzip -p ${file}`,
   },
   {
     name: "UTF-16",
     signature: [0xff, 0xfe],
-    convert: (file) => `iconv -f UTF-16 -t UTF-8 ${file}`,
+    convertCommand: (file) => `iconv -f UTF-16 -t UTF-8 ${file}`,
   },
   {
     name: "UTF-16",
     signature: [0xfe, 0xff],
-    convert: (file) => `iconv -f UTF-16 -t UTF-8 ${file}`,
+    convertCommand: (file) => `iconv -f UTF-16 -t UTF-8 ${file}`,
   },
 ];
 
@@ -89,18 +93,18 @@ const UTF8_BOM = [0xef, 0xbb, 0xbf];
 
 /** The number of leading bytes searched for NUL, as in git. */
 const BINARY_CHECK_BYTES = 8_000;
-const NEWLINE = 10;
+const [LF, CR] = [0x0a, 0x0d];
 
 /**
  * Reports whether the first bytes of a file look binary, that is, have a NUL
- * byte inside a line. NUL bytes before a line are allowed: they appear when a
- * log file is truncated while a program is writing to it.
+ * byte inside a line. NUL bytes at the start of a line are allowed: they appear
+ * when a log file is truncated while a program is writing to it.
  */
 export function isBinary(prefix: Uint8Array): boolean {
-  let lastNonZeroByte = NEWLINE;
+  let lastNonZeroByte = LF;
   for (const byte of prefix.subarray(0, BINARY_CHECK_BYTES)) {
     if (byte !== 0) lastNonZeroByte = byte;
-    else if (lastNonZeroByte !== NEWLINE) return true;
+    else if (lastNonZeroByte !== LF) return true;
   }
   return false;
 }
@@ -133,9 +137,9 @@ export function readUtf8(bytes: Uint8Array): Utf8Result {
     const problem = `its format is ${format.name}, not UTF-8 text`;
     return { ok: false, problem, remedy: conversionRemedy(format) };
   }
-  const zeroAt = bytes.indexOf(0);
-  if (zeroAt >= 0) {
-    const line = lineNumberAt(bytes, zeroAt);
+  const nulIndex = bytes.indexOf(0);
+  if (nulIndex >= 0) {
+    const line = lineNumberAt(bytes, nulIndex);
     const problem = `line ${line} has a zero byte, which is not valid in text`;
     return { ok: false, problem, remedy: () => "remove it" };
   }
@@ -161,7 +165,10 @@ function detectUtf16WithoutBom(bytes: Uint8Array): FileFormat | undefined {
     return undefined;
   }
   const name = isLittleEndian ? "UTF-16LE" : "UTF-16BE";
-  return { name, convert: (file) => `iconv -f ${name} -t UTF-8 ${file}` };
+  return {
+    name,
+    convertCommand: (file) => `iconv -f ${name} -t UTF-8 ${file}`,
+  };
 }
 
 /**
@@ -181,14 +188,16 @@ function describeInvalidUtf8(bytes: Uint8Array): Utf8Result {
     ok: false,
     problem: `${problem} but probably Windows-1252`,
     remedy: conversionRemedy({
-      convert: (file) => `iconv -f WINDOWS-1252 -t UTF-8 ${file}`,
+      convertCommand: (file) => `iconv -f WINDOWS-1252 -t UTF-8 ${file}`,
     }),
   };
 }
 
-function conversionRemedy({ convert }: Pick<FileFormat, "convert">) {
+function conversionRemedy(
+  { convertCommand }: Pick<FileFormat, "convertCommand">,
+) {
   return (file: string) =>
-    `write its text to another file with \`${convert(file)}\``;
+    `write its text to another file with \`${convertCommand(file)}\``;
 }
 
 function isUtf8(bytes: Uint8Array): boolean {
@@ -200,8 +209,6 @@ function isUtf8(bytes: Uint8Array): boolean {
     throw error;
   }
 }
-
-const [LF, CR] = [0x0a, 0x0d];
 
 function splitLines(bytes: Uint8Array): Uint8Array[] {
   const lines: Uint8Array[] = [];

@@ -10,7 +10,7 @@ const PERIOD_MS = 10;
 /** The part of each period during which scans may run. */
 const WORK_MS = 5;
 
-/** Tells long-running scans when to yield. */
+/** Decides when long-running scans must yield to the event loop. */
 export class TimeSlicer {
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #scheduler: Scheduler;
@@ -27,8 +27,8 @@ export class TimeSlicer {
 
   /**
    * Returns a promise for the start of the next time slice, or undefined if the
-   * current slice has time left. State may change while the caller waits, so it
-   * must be checked again.
+   * current slice has time left. After waiting, the caller must recheck any
+   * state that may have changed.
    */
   yieldIfDue(): Promise<void> | undefined {
     const elapsedInPeriodMs = this.#clock.monotonicMs() % PERIOD_MS;

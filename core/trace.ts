@@ -1,7 +1,7 @@
 /**
  * The span interface used by instrumented code, and parsing of W3C Trace
- * Context headers. Only traced requests have a span; net/telemetry implements
- * it.
+ * Context headers. Only traced requests have a span. The implementation is in
+ * net/telemetry.
  */
 import { parseEndpoint } from "./address.ts";
 
@@ -22,7 +22,7 @@ export interface TraceOptions {
   readonly startMs?: number;
 }
 
-/** A span of a distributed trace. */
+/** One span of a distributed trace. Child spans are started from it. */
 export interface Trace {
   /** The W3C `traceparent` header to propagate, or "" if there is no span. */
   readonly traceparent: string;
@@ -50,14 +50,15 @@ export interface TraceContext {
 }
 
 /**
- * Version "ff" is invalid. Versions after "00" may append fields after a dash.
+ * Matches a `traceparent` header. Version "ff" is invalid, and versions after
+ * "00" may append fields after a dash.
  */
 const TRACEPARENT =
   /^(?!ff)([\da-f]{2})-(?!0{32})([\da-f]{32})-(?!0{16})([\da-f]{16})-([\da-f]{2})(-.*)?$/;
 const SAMPLED_FLAG = 1;
 /**
- * Printable ASCII, up to the 512 characters that vendors are expected to
- * propagate.
+ * Matches a `tracestate` header: printable ASCII, up to the 512 characters that
+ * vendors are expected to propagate.
  */
 const TRACESTATE = /^[ -~]{1,512}$/;
 

@@ -13,8 +13,9 @@ export interface UnknownOptionPolicy<Option extends string = string> {
   /** The function's name in messages, such as "logs.create()". */
   readonly call: string;
   /**
-   * Properties that cause no warning: the fields of a result that callers pass
-   * back, or "all" if the argument is a data object and not a set of options.
+   * The additional properties that are accepted without a warning, such as the
+   * fields of a result that callers pass back. Use "all" if the argument is a
+   * data object and not a set of options; then only likely typos are reported.
    */
   readonly extras?: readonly string[] | "all";
   /** Options whose default is unsafe. A misspelling of one is an error. */

@@ -19,7 +19,7 @@ const VARINT_BYTES_MAX = 10;
 
 const decoder = new TextDecoder("utf-8", { fatal: true });
 
-/** A position in a message. */
+/** A cursor over the bytes of an encoded message. */
 export interface WireReader {
   readonly bytes: Uint8Array;
   /** The index of the next byte to read. */

@@ -115,8 +115,8 @@ export interface AgentOptions {
    */
   readonly segmentAgeMaxMs: number | undefined;
   /**
-   * The size limit of each log that has no limit of its own. Undefined means no
-   * limit.
+   * The size limit of each commit log that has no limit of its own. Undefined
+   * means no limit.
    */
   readonly retentionBytes: number | undefined;
   /**
@@ -142,8 +142,8 @@ export interface AgentOptions {
   /** Maximum size of a message from a client. */
   readonly messageBytesMax: number;
   /**
-   * Maximum size of a record. Note that clients accept messages of up to 4 MiB
-   * by default.
+   * Maximum size of a record. Clients accept messages of up to 4 MiB by
+   * default.
    */
   readonly recordBytesMax: number;
   /**
@@ -155,7 +155,7 @@ export interface AgentOptions {
   readonly limits?: readonly LimitRule[] | undefined;
   /**
    * The file to which denied calls and administrative calls are appended, in
-   * addition to the log.
+   * addition to the agent's diagnostic log.
    */
   readonly auditFile: string | undefined;
   /**

@@ -1,7 +1,7 @@
 /**
- * Implements the service's `Node` for an agent: its Raft group, server
- * discovery, the location of the leader, and the operations on the cluster. It
- * has no sockets, so the simulator uses it too.
+ * Implements the service's `Node` interface for an agent. It gives access to
+ * the Raft group, lists the servers, locates the leader and runs cluster
+ * operations. It opens no sockets itself, so the simulator uses it too.
  */
 import { assert } from "../../core/assert.ts";
 import {
@@ -54,16 +54,17 @@ import {
  */
 const SHUTDOWN_DELAY_MS = 100;
 
-/**
- * Timeouts for a connection to the leader: for reaching its host, and for the
- * whole handshake. The handshake timeout is long, because retrying does not
- * help a busy leader.
- */
+/** The timeout for opening a TCP connection to the leader. */
 export const LEADER_TCP_TIMEOUT_MS = 2_000;
+/**
+ * The timeout for the whole handshake with the leader. It is long because
+ * retrying does not help if the leader is busy.
+ */
 export const LEADER_CONNECT_TIMEOUT_MS = 10_000;
 /**
- * Short keepalives for connections to the leader. All callers of this node
- * share them, so a stalled one must be replaced quickly.
+ * The limits for connections to the leader. Keepalives are short because all
+ * callers of this node share these connections, so a stalled one must be
+ * replaced quickly.
  */
 export const LEADER_PUMP_LIMITS: PumpLimits = {
   ...CLIENT_PUMP_LIMITS,
@@ -87,7 +88,10 @@ export interface AgentNodeOptions extends NodeParts {
   readonly dialLeader: Dial;
 }
 
-/** The node of an agent. Its groups must be open before it is constructed. */
+/**
+ * An agent's implementation of `Node`. The Raft groups must be open before it
+ * is constructed.
+ */
 export class AgentNode implements Node, LeaderFinder {
   readonly guard: Guard;
   readonly nodeId: string;
@@ -172,6 +176,10 @@ export class AgentNode implements Node, LeaderFinder {
       }));
   }
 
+  /**
+   * Returns where to send calls for the leader, or undefined if that is
+   * unknown.
+   */
   leader(): LeaderLocation | undefined {
     const replica = this.#replica;
     const { leaderId } = replica.leadership;
@@ -203,8 +211,8 @@ export class AgentNode implements Node, LeaderFinder {
   }
 
   /**
-   * Returns the address of a node's peer link, or else its gossip address if it
-   * is alive.
+   * Returns the RPC address of a node: that of its peer link, or else the one
+   * that it advertises through gossip, if it is alive.
    */
   #findAddress(nodeId: string): string | undefined {
     const { cluster, gossip } = this.#options;
@@ -215,6 +223,7 @@ export class AgentNode implements Node, LeaderFinder {
     )?.rpcAddress;
   }
 
+  /** Returns the gossip members and the current monotonic time. */
   members() {
     const { host, gossip } = this.#options;
     return { nowMs: host.clock.monotonicMs(), members: gossip.members() };

@@ -23,7 +23,10 @@ import type { Part } from "./parts.ts";
 export interface RpcServerPart extends Part {
   /** The "host:port" address at which clients and peers reach this node. */
   readonly address: string;
-  /** Notifies the part that a log has a new leader or has lost its leader. */
+  /**
+   * Notifies the part that a Raft group has a new leader or has lost its
+   * leader.
+   */
   leaderChanged(): void;
 }
 
@@ -45,7 +48,7 @@ export interface NodeEnvironment<Rpc extends RpcServerPart>
 }
 
 /** An assembled node that has not been started. */
-export interface Node<Rpc extends RpcServerPart> extends NodeParts {
+export interface AssembledNode<Rpc extends RpcServerPart> extends NodeParts {
   readonly rpc: Rpc;
   /** All parts, in start order. */
   readonly parts: readonly Part[];
@@ -56,7 +59,7 @@ export function assembleNode<Rpc extends RpcServerPart>(
   options: AgentOptions,
   host: Host,
   environment: NodeEnvironment<Rpc>,
-): Node<Rpc> {
+): AssembledNode<Rpc> {
   const identity = new IdentityPart(options, host);
   const groups: GroupPart = new GroupPart({
     options,
@@ -104,7 +107,7 @@ export function assembleNode<Rpc extends RpcServerPart>(
   const parts = [
     identity,
     groups,
-    cluster.peers,
+    cluster.peerLinksPart,
     rpc,
     gossip,
     cluster,
@@ -115,7 +118,7 @@ export function assembleNode<Rpc extends RpcServerPart>(
 
 /**
  * Minimum interval between duplicates of one kind of message to one peer.
- * Acknowledgements can be very frequent.
+ * Without it, frequent acknowledgements would flood the spare connection.
  */
 const DUPLICATE_INTERVAL_MS = 100;
 /** Maximum number of send times that `DuplicateThrottle` remembers. */

@@ -23,7 +23,7 @@ import type { Scheduler } from "../../core/env.ts";
 
 const LINES_PER_SECOND = 10;
 
-interface SubjectLine {
+interface LineWithSubject {
   readonly subject: string;
 }
 
@@ -33,7 +33,7 @@ interface SubjectLine {
  */
 type CountedLine<Line> = Line & { readonly more?: number };
 
-/** The lines of one subject in the current second. */
+/** The line counts of one subject (caller identity) in the current second. */
 interface ThrottleWindow<Line> {
   writtenCount: number;
   suppressedCount: number;
@@ -42,11 +42,11 @@ interface ThrottleWindow<Line> {
 
 /**
  * Rate-limits audit lines, so that a caller without permissions cannot fill the
- * disk. Each subject gets up to `LINES_PER_SECOND` lines per second, then one
- * that counts the rest. The limit is per subject so that a flood cannot hide
- * the lines of others.
+ * disk. Each subject (caller identity) gets up to `LINES_PER_SECOND` lines per
+ * second, followed by one line that counts the suppressed ones. The limit is
+ * per subject so that a flood cannot hide the lines of others.
  */
-class SubjectThrottle<Line extends SubjectLine> {
+class SubjectThrottle<Line extends LineWithSubject> {
   readonly #scheduler: Scheduler;
   readonly #write: (line: CountedLine<Line>) => void;
   readonly #bySubject = new Map<string, ThrottleWindow<Line>>();
@@ -132,7 +132,7 @@ export class Audit implements AuditLog {
     this.#denialLogger = new ThrottledLogger(host);
   }
 
-  /** Writes the pending counts, and cancels the timers. */
+  /** Writes the counts of suppressed lines and cancels the timers. */
   stop(): void {
     this.#denialLogger.stop();
     this.#denialThrottle.stop();
@@ -172,6 +172,10 @@ export class Audit implements AuditLog {
     this.#writeToFile("act", line);
   }
 
+  /**
+   * Appends a line to the audit file, if there is one. In the file format, the
+   * kind "act" marks a requested change.
+   */
   #writeToFile(kind: "denied" | "act", fields: LogFields): void {
     if (this.#file === undefined) return;
     const time = new Date(this.#host.clock.wallMs()).toISOString();
@@ -194,11 +198,14 @@ export class Audit implements AuditLog {
  */
 function toAuditLine(change: AuditedChange, outcome: string): AuditLine {
   const { subject = "nobody", address } = change.call.peer;
-  const act = auditName(change.method);
+  const act = formatMethodName(change.method);
   return { act, ...requestFields(change), subject, address, outcome };
 }
 
-/** Returns the fields of a request in their protobuf JSON form, without a secret key. */
+/**
+ * Returns the fields of a request in their protobuf JSON form, except `key`,
+ * which is secret.
+ */
 function requestFields({ method, request }: AuditedChange): LogFields {
   if (request === undefined) return { request: "not readable" };
   const bytes = getCodec(method).encodeRequest(request);
@@ -223,6 +230,6 @@ function abbreviate(fields: LogFields): LogFields {
  * Returns the name of a method in the audit log, such as "Trim" or
  * "Logs.Create".
  */
-function auditName({ parent, name }: DescMethod): string {
+function formatMethodName({ parent, name }: DescMethod): string {
   return parent === Admin ? name : `${parent.name}.${name}`;
 }

@@ -5,13 +5,13 @@ import type { Audit } from "./audit.ts";
 import type { CallTraces } from "./call_traces.ts";
 import type { Host } from "./host.ts";
 
-/** The destinations of a call observer. */
+/** The dependencies of `createCallObserver`. */
 export interface CallObserverOptions {
   readonly host: Pick<Host, "logger" | "events">;
-  /** The current log level. */
+  /** The logger's settings, from which the current level is read. */
   readonly settings: RootLogger["settings"];
   readonly audit: Audit;
-  /** Undefined if tracing is off. */
+  /** The call tracer, or undefined if tracing is off. */
   readonly traces: CallTraces | undefined;
 }
 

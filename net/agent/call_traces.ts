@@ -29,7 +29,7 @@ export class CallTraces {
   readonly #tracer: Tracer;
   readonly #exporter: OtlpExporter;
 
-  readonly #address: () => string;
+  readonly #getAddress: () => string;
 
   /**
    * Returns the tracer of an agent, or undefined if tracing is off. `address`
@@ -55,7 +55,7 @@ export class CallTraces {
       readonly address: () => string;
     },
   ) {
-    this.#address = options.address;
+    this.#getAddress = options.address;
     this.#exporter = new OtlpExporter({
       endpoint: options.endpoint,
       scheduler: host.scheduler,
@@ -94,7 +94,7 @@ export class CallTraces {
       attributes: {
         "rpc.system.name": "grpc",
         "rpc.method": call.path.slice(1),
-        ...serverFields(this.#address()),
+        ...serverFields(this.#getAddress()),
       },
     });
     if (span !== undefined) call.trace = span;

@@ -1,10 +1,11 @@
 /**
  * Monitors the free space and sync latency of the node's disk.
  *
- * When space is low, the node rejects new records while it can still write
- * trims, deletions and replicated entries. If the disk stays full or slow, a
- * leader transfers leadership to a voter with a healthier disk, which it learns
- * about from gossip tags. Both conditions clear automatically.
+ * When space is low, the node rejects new records early, so that it still has
+ * room for trims, deletions and replicated entries. If the disk stays full or
+ * slow, a leader transfers leadership to a voter with a healthier disk. Nodes
+ * advertise their disk problems in gossip tags. Both conditions clear
+ * automatically.
  */
 import {
   DiskHealth,
@@ -39,7 +40,10 @@ const TAG_DISK = "disk";
  */
 const FREE_BYTES_MIN_DEFAULT = 256 * 1024 * 1024;
 const FREE_FRACTION_MIN_DEFAULT = 1 / 20;
-/** Minimum number of bytes written between two early checks. */
+/**
+ * Minimum number of bytes that must be written before a check runs ahead of
+ * schedule.
+ */
 const UNCHECKED_BYTES_MIN = 256 * 1024;
 /** Disk problems in order of increasing severity. */
 const PROBLEMS_BY_SEVERITY: readonly DiskProblem[] = ["slow", "low"];
@@ -89,7 +93,7 @@ export class DiskMonitor implements Part {
   #freeBytesMin: number | undefined;
   #problem: DiskProblem | undefined;
   #isTransferring = false;
-  #nextTransferMs = -Infinity;
+  #nextTransferAtMs = -Infinity;
   /** Bytes that may be written before the free space is checked again. */
   #uncheckedBytesLeft = Infinity;
   #cancelTimer: () => void = () => undefined;
@@ -207,7 +211,7 @@ export class DiskMonitor implements Part {
   ): Promise<void> {
     const { host: { clock, logger }, members, isDraining } = this.#options;
     if (this.#isTransferring || isDraining()) return;
-    if (clock.monotonicMs() < this.#nextTransferMs) return;
+    if (clock.monotonicMs() < this.#nextTransferAtMs) return;
     const excludedIds = findUnsuitableNodes(members(), problem);
     const isCandidate = ({ id, role }: { id: string; role: string }) =>
       role === "voter" && id !== replica.nodeId && !excludedIds.has(id);
@@ -219,7 +223,7 @@ export class DiskMonitor implements Part {
       if (outcome === "transferred") {
         logger.info(LOG_MESSAGES.transferredForDisk, { disk: problem });
       } else if (outcome === "timed_out") {
-        this.#nextTransferMs = clock.monotonicMs() + TRANSFER_BACKOFF_MS;
+        this.#nextTransferAtMs = clock.monotonicMs() + TRANSFER_BACKOFF_MS;
       }
       if (!isDraining()) await replica.resumeCampaigning();
     } catch (error) {

@@ -43,12 +43,12 @@ const REJOIN_INTERVAL_MS = 2_000;
  * The number of rejoin intervals between contacts with the seeds when no member
  * is missing.
  */
-const SEED_ROUND_INTERVALS = 15;
+const INTERVALS_PER_SEED_ROUND = 15;
 /**
  * The number of rejoin intervals between contacts with the seeds while the node
  * is not in a cluster yet.
  */
-const SEED_ROUND_INTERVALS_WAITING = 2;
+const INTERVALS_PER_SEED_ROUND_WHILE_WAITING = 2;
 
 /** The dependencies of a `GossipPart`. */
 export interface GossipPartOptions {
@@ -234,41 +234,42 @@ export class GossipPart implements Part {
   }
 
   /**
-   * Contacts seeds and missing members, and schedules the next round.
+   * Contacts seeds and missing members, and schedules the next attempt. `tick`
+   * counts the rejoin intervals since the start.
    *
    * This continues for the life of the agent: the seed that responded may
    * itself have been isolated, members may return at other addresses, and this
    * node may be the only one that knows their previous addresses.
    */
-  #rejoin(node: GossipNode, round: number): void {
+  #rejoin(node: GossipNode, tick: number): void {
     if (this.#isStopping) return;
     const { options, missingAddresses, isWaiting } = this.#options;
     const missingRpcAddresses = missingAddresses();
-    const seedInterval = isWaiting()
-      ? SEED_ROUND_INTERVALS_WAITING
-      : SEED_ROUND_INTERVALS;
-    const hasNoLivePeers = node.members().every(({ name, status }) =>
+    const intervalsPerSeedRound = isWaiting()
+      ? INTERVALS_PER_SEED_ROUND_WHILE_WAITING
+      : INTERVALS_PER_SEED_ROUND;
+    const isAlone = node.members().every(({ name, status }) =>
       name === options.nodeName || status !== "alive"
     );
-    if (!hasNoLivePeers) {
+    if (!isAlone) {
       this.joinProgress.checkReachable(
         this.#options.tags()[TAG_RPC_ADDRESS] ?? "",
       );
     }
-    if (missingRpcAddresses.length > 0 || hasNoLivePeers) {
+    if (missingRpcAddresses.length > 0 || isAlone) {
       const guessedAddresses = this.#guessGossipAddresses(missingRpcAddresses);
       this.#contactSeeds(node, [...this.#listSeeds(), ...guessedAddresses]);
-    } else if (round % seedInterval === 0) {
+    } else if (tick % intervalsPerSeedRound === 0) {
       this.#contactSeeds(node, options.joinSeeds);
     }
-    this.#scheduleRejoin(node, round + 1);
+    this.#scheduleRejoin(node, tick + 1);
   }
 
-  #scheduleRejoin(node: GossipNode, round: number): void {
+  #scheduleRejoin(node: GossipNode, tick: number): void {
     const { clock, scheduler } = this.#options.host;
     this.#cancelRejoin = scheduler.after(
       alignDelayToSecond(clock.wallMs(), REJOIN_INTERVAL_MS),
-      () => this.#rejoin(node, round),
+      () => this.#rejoin(node, tick),
     );
   }
 

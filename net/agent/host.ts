@@ -1,6 +1,6 @@
 /**
- * Defines the services that all parts of an agent share, and creates them for a
- * real machine.
+ * Defines the services that all subsystems of an agent share, and creates them
+ * for a real machine.
  */
 import { CoalescingScheduler } from "../../core/coalescing_scheduler.ts";
 import type { Clock, Disk, Random, Scheduler } from "../../core/env.ts";

@@ -1,6 +1,6 @@
 /**
  * The unauthenticated HTTP port, which serves only /livez, /readyz and
- * /metrics. It starts before and stops after all other components of the agent,
+ * /metrics. It starts before and stops after all other subsystems of the agent,
  * so that probes can see the agent starting and stopping.
  */
 import { formatEndpoint } from "../../core/address.ts";
@@ -29,7 +29,7 @@ export interface HttpPartOptions {
   readonly metrics: readonly Metric[];
 }
 
-/** The part of an agent that serves health probes and metrics. */
+/** The agent subsystem that serves health probes and metrics. */
 export class HttpPart implements Part {
   readonly name = "http";
   readonly #options: HttpPartOptions;

@@ -1,7 +1,7 @@
 /**
  * Loads the node and cluster IDs from the node file in the data directory. This
- * part starts before the Raft groups and stops after them, because it holds the
- * lock on the directory.
+ * part (agent subsystem) starts before the Raft groups and stops after them,
+ * because it holds the lock on the directory.
  */
 import { NodeFile } from "../../core/node/node_file.ts";
 import type { AgentOptions } from "./agent_config.ts";

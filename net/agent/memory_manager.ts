@@ -1,9 +1,10 @@
 /**
  * Keeps the resident memory of an agent close to the size of its live data.
  *
- * Socket traffic leaves garbage buffers that V8 would collect only after 64 MB.
- * Collecting them earlier lets new buffers reuse the same pages. When the agent
- * becomes idle, free pages are returned to the operating system.
+ * Socket traffic leaves garbage buffers that V8 would collect only after 64 MB
+ * of them have accumulated. Collecting them earlier lets new buffers reuse the
+ * same pages. When the agent becomes idle, free pages are returned to the
+ * operating system.
  *
  * An idle agent never forces a full collection: with no request objects alive,
  * V8 would discard the code that it optimized for them.
@@ -33,7 +34,7 @@ export class MemoryManager implements Part {
   readonly #scheduler: Scheduler;
   readonly #growthMonitor: GrowthMonitor;
   #bytesSinceCollection = 0;
-  #bytesSinceWake = 0;
+  #bytesSinceMonitorWake = 0;
   #bytesSinceIdleCheck = 0;
   /**
    * Cancels the idle timer. It is set only while the agent is busy, so that an
@@ -59,9 +60,9 @@ export class MemoryManager implements Part {
 
   /** Records bytes sent or received on a socket. */
   readonly recordTraffic = (bytes: number): void => {
-    this.#bytesSinceWake += bytes;
-    if (this.#bytesSinceWake >= ACTIVITY_THRESHOLD_BYTES) {
-      this.#bytesSinceWake = 0;
+    this.#bytesSinceMonitorWake += bytes;
+    if (this.#bytesSinceMonitorWake >= ACTIVITY_THRESHOLD_BYTES) {
+      this.#bytesSinceMonitorWake = 0;
       this.#growthMonitor.wake();
     }
     this.#bytesSinceIdleCheck += bytes;
@@ -112,8 +113,9 @@ type MonitoredMemory = Pick<
  * Starts incremental collections while a large process keeps growing.
  *
  * V8 would let garbage grow to the size of the live data, and it underestimates
- * the memory held by sockets, buffers and TLS. Each collection requires further
- * growth, so a process of stable size triggers none.
+ * the memory held by sockets, buffers and TLS. A collection starts only if the
+ * process has grown since the previous one, so a process of stable size
+ * triggers none.
  */
 export class GrowthMonitor {
   readonly #memory: MonitoredMemory;

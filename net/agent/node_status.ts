@@ -15,10 +15,10 @@ import type { GroupPart } from "./group_part.ts";
 import type { Replica } from "../../core/replica/replica.ts";
 import type { Check } from "./readiness.ts";
 
-/** Maximum time that a status request waits for the device. */
+/** Maximum time that a status request waits for a read from disk. */
 const COLD_READ_WAIT_MAX_MS = 500;
 
-/** The parts of the agent from which the status is read. */
+/** The agent state from which the status is read. */
 export interface StatusSources {
   readonly options: AgentOptions;
   readonly host: Host;
@@ -65,7 +65,7 @@ export async function getNodeStatus(
 
 /**
  * Returns the append time of the oldest record, or 0 if it is unknown. A status
- * request must succeed even if the record is corrupt or the device has stalled.
+ * request must succeed even if the record is corrupt or the disk has stalled.
  */
 export async function readOldestAppendTimeMs(
   replica: Pick<Replica, "read" | "lowestOffset">,

@@ -1,6 +1,6 @@
 /**
- * Writes Raft events to the log. Repeated attempts at one election produce a
- * single line.
+ * Writes Raft events to the agent's diagnostic log. Repeated attempts at one
+ * election produce a single line.
  */
 import type { Configuration, NodeId } from "../../core/raft/configuration.ts";
 import { getStepDownReason, type RaftEvent } from "../../core/raft/ready.ts";
@@ -31,9 +31,9 @@ export class RaftEventLogger {
   /** The number of ignored messages, keyed by reason and sender. */
   readonly #ignoredCounts = new Map<string, number>();
 
-  constructor(logger: Logger, view: () => RaftView | undefined) {
+  constructor(logger: Logger, getView: () => RaftView | undefined) {
     this.#logger = logger;
-    this.#getView = view;
+    this.#getView = getView;
   }
 
   /** Logs an event at the level that suits its kind. */
@@ -67,7 +67,7 @@ export class RaftEventLogger {
       case "message_ignored":
         return this.#logIgnoredMessage(event.from, event.reason);
       default:
-        return this.#logEntryLoss(event);
+        return this.#logEntryLossOrRecovery(event);
     }
   }
 
@@ -103,7 +103,7 @@ export class RaftEventLogger {
     return members.find((member) => member.id === id)?.name ?? id;
   }
 
-  #logEntryLoss(event: RaftEvent): void {
+  #logEntryLossOrRecovery(event: RaftEvent): void {
     const logger = this.#logger;
     switch (event.kind) {
       case "forgot":

@@ -1,7 +1,7 @@
 /**
  * Runs the health checks that decide whether this node should receive calls.
- * The HTTP probes and the gRPC health service report the result. This part
- * starts last and stops first.
+ * The HTTP health endpoints and the gRPC health service report the result. This
+ * subsystem starts last and stops first.
  *
  * A failure that can affect all nodes at once, such as a full disk or a lost
  * quorum, does not make a node unready: the load balancer would then have no
@@ -78,7 +78,7 @@ export class Readiness implements Part {
   readonly #options: ReadinessOptions;
   #phase: "starting" | "running" | "stopping" = "starting";
   /** The time of the last successful probe. */
-  #lastProbeMs = -Infinity;
+  #lastProbeSuccessAtMs = -Infinity;
   #publishedIsReady = false;
   /** The most recently logged summary of failing checks. */
   #loggedSummary = "";
@@ -115,22 +115,22 @@ export class Readiness implements Part {
         "started",
         this.#phase === "starting" ? "not yet" : undefined,
       ),
-      requiredCheck("not_draining", this.#drainReason()),
+      requiredCheck("not_draining", this.#describeDrain()),
       requiredCheck("not_fenced", replica.fencedError?.message),
       advisoryCheck("disk_writable", appendBlocked || undefined),
       advisoryCheck("records_complete", gap && describeGap(gap)),
       advisoryCheck(
         "leader_known",
         replica.leadership.leaderId === undefined
-          ? this.#noLeaderReason()
+          ? this.#describeMissingLeader()
           : undefined,
       ),
       {
         name: "caught_up",
         problem: this.#describeStaleness(),
-        affectsReadiness: this.#isBehindPeers,
+        affectsReadiness: this.#doesStalenessAffectReadiness,
       },
-      requiredCheck("certificate_valid", this.#certificateProblem()),
+      requiredCheck("certificate_valid", this.#describeCertificateProblem()),
     ];
   }
 
@@ -198,12 +198,12 @@ export class Readiness implements Part {
     const replica = this.#options.replica();
     if (replica === undefined || this.#isProbing) return;
     const sinceProbeMs = this.#options.host.clock.monotonicMs() -
-      this.#lastProbeMs;
+      this.#lastProbeSuccessAtMs;
     if (sinceProbeMs < PROBE_INTERVAL_MS) return;
     this.#isProbing = true;
     try {
       await replica.readBarrier("linearizable");
-      this.#lastProbeMs = this.#options.host.clock.monotonicMs();
+      this.#lastProbeSuccessAtMs = this.#options.host.clock.monotonicMs();
       this.#publish();
     } catch (error) {
       // The failure shows up as growing staleness.
@@ -213,12 +213,12 @@ export class Readiness implements Part {
     }
   }
 
-  #noLeaderReason(): string {
+  #describeMissingLeader(): string {
     const reason = this.#options.waitReason();
     return reason === undefined ? "no leader" : `in no cluster: ${reason}`;
   }
 
-  #drainReason(): string | undefined {
+  #describeDrain(): string | undefined {
     if (this.#phase === "stopping") return "the agent is stopping";
     return this.#options.isDraining()
       ? "the node is drained; run `proglog drain --end` to resume"
@@ -227,12 +227,13 @@ export class Readiness implements Part {
 
   /**
    * Whether staleness should make this node unready: either it has not caught
-   * up since it started, or another live node is not stale.
+   * up since it started, or it has been stale for longer than
+   * `FAILURE_DETECTION_MS` while another live node is not.
    */
-  get #isBehindPeers(): boolean {
-    if (this.#lastProbeMs === -Infinity) return true;
+  get #doesStalenessAffectReadiness(): boolean {
+    if (this.#lastProbeSuccessAtMs === -Infinity) return true;
     const staleForMs = this.#options.host.clock.monotonicMs() -
-      this.#lastProbeMs;
+      this.#lastProbeSuccessAtMs;
     return staleForMs > FAILURE_DETECTION_MS &&
       this.#options.members().some(({ name, status, tags }) =>
         name !== this.#options.nodeName && status === "alive" &&
@@ -242,16 +243,16 @@ export class Readiness implements Part {
 
   #describeStaleness(): string | undefined {
     const sinceProbeMs = this.#options.host.clock.monotonicMs() -
-      this.#lastProbeMs;
+      this.#lastProbeSuccessAtMs;
     if (sinceProbeMs <= STALE_THRESHOLD_MS) return undefined;
-    return this.#lastProbeMs === -Infinity
+    return this.#lastProbeSuccessAtMs === -Infinity
       ? "no linearizable read has succeeded yet"
       : `no linearizable read has succeeded for ${
         Math.round(sinceProbeMs / 1_000)
       } s`;
   }
 
-  #certificateProblem(): string | undefined {
+  #describeCertificateProblem(): string | undefined {
     const { host, certificateExpiryMs } = this.#options;
     const expiryMs = certificateExpiryMs();
     return expiryMs === undefined || expiryMs > host.clock.wallMs()

@@ -42,7 +42,9 @@ interface Watch {
   stop(): void;
 }
 
-/** Provides the current TLS material and access control to the other parts. */
+/**
+ * Provides the current TLS material and access control to the other subsystems.
+ */
 export class SecurityPart implements Part {
   readonly name = "security";
   readonly #options: AgentOptions;
@@ -62,8 +64,8 @@ export class SecurityPart implements Part {
   }
 
   /**
-   * The earliest expiry time in each certificate chain, including its CAs. The
-   * map is empty without TLS.
+   * The earliest expiry time in each certificate chain, including its CAs,
+   * keyed by the certificate's use. The map is empty without TLS.
    */
   get chainExpiries(): ReadonlyMap<CertificateUse, number> {
     return this.#chainExpiries;

@@ -35,17 +35,17 @@ export class StallMonitor implements Part {
   /** A histogram of how late timers fired, beyond their permitted slack. */
   readonly lagSeconds = Histogram.ofSeconds();
   readonly #host: Pick<Host, "clock" | "scheduler" | "logger">;
-  readonly #replicas: () => Iterable<Replica>;
+  readonly #getReplicas: () => Iterable<Replica>;
   #cancelTimer: ReturnType<Scheduler["after"]> = () => undefined;
   #reportedSlowSyncCount = 0;
-  #lastWarningMs = -Infinity;
+  #lastWarningAtMs = -Infinity;
 
   constructor(
     host: Pick<Host, "clock" | "scheduler" | "logger">,
     replicas: () => Iterable<Replica>,
   ) {
     this.#host = host;
-    this.#replicas = replicas;
+    this.#getReplicas = replicas;
   }
 
   start(): Promise<void> {
@@ -78,23 +78,26 @@ export class StallMonitor implements Part {
 
   #checkSyncs(nowMs: number): void {
     let count = 0;
-    let lastSyncMs = 0;
-    for (const replica of this.#replicas()) {
+    let lastSyncDurationMs = 0;
+    for (const replica of this.#getReplicas()) {
       count += countAbove(
         replica.stats.measures.syncSeconds,
         SLOW_SYNC_THRESHOLD_S,
       );
-      lastSyncMs = Math.max(lastSyncMs, replica.status().lastSyncMs);
+      lastSyncDurationMs = Math.max(
+        lastSyncDurationMs,
+        replica.status().lastSyncMs,
+      );
     }
     const newCount = count - this.#reportedSlowSyncCount;
-    if (newCount <= 0 || nowMs - this.#lastWarningMs < WARNING_INTERVAL_MS) {
+    if (newCount <= 0 || nowMs - this.#lastWarningAtMs < WARNING_INTERVAL_MS) {
       return;
     }
     this.#reportedSlowSyncCount = count;
-    this.#lastWarningMs = nowMs;
+    this.#lastWarningAtMs = nowMs;
     this.#host.logger.warn(LOG_MESSAGES.slowSyncs, {
       count: newCount,
-      last_ms: Math.round(lastSyncMs),
+      last_ms: Math.round(lastSyncDurationMs),
     });
   }
 }

@@ -86,6 +86,10 @@ export class ThrottledLogger {
     });
   }
 
+  /**
+   * Starts a new minute. Logs the last suppressed line of each window, with the
+   * number of other suppressed lines in `left_out`, and drops idle windows.
+   */
   #rotateWindows(): void {
     for (const [key, { suppressedCount, lastLine }] of this.#windows) {
       if (suppressedCount === 0) {

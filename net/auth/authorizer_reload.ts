@@ -46,7 +46,7 @@ export function watchAcl(options: {
     onSettled: async () => {
       const result = await reload(files, authorizer);
       onReload(result);
-      return result.ok ? "done" : "repeat";
+      return result.ok ? "done" : "retry";
     },
   });
 }

@@ -57,15 +57,15 @@ const COPIED_FILES = [
  * for an invalid host or validity.
  */
 export function writeBundle(options: BundleOptions): WrittenFile[] {
-  const { directory, out } = options;
+  const { directory: caDirectory, out: outputDirectory } = options;
   const nowMs = options.nowMs ?? Date.now();
   const days = checkDays(options.validityDays ?? VALIDITY_DAYS_DEFAULT);
   const notAfterMs = nowMs + days * DAY_MS;
   const hosts = collectHosts(options.hosts);
-  const issuer = readCa(directory);
+  const issuer = readCa(caDirectory);
   const files: PlannedFile[] = COPIED_FILES.map(([name, mode, read]) => ({
-    path: join(out, name),
-    text: read(join(directory, name), { noun: "file", kind: "certificate" }),
+    path: join(outputDirectory, name),
+    text: read(join(caDirectory, name), { noun: "file", kind: "certificate" }),
     mode,
   }));
   for (const role of ["server", "peer"] as const) {
@@ -74,14 +74,14 @@ export function writeBundle(options: BundleOptions): WrittenFile[] {
       issuer,
     );
     files.push(
-      ...planKeyPairFiles(out, SECURITY_FILES[role], {
+      ...planKeyPairFiles(outputDirectory, SECURITY_FILES[role], {
         pair: keyPair,
         notAfterMs,
       }),
     );
   }
-  if (options.existing !== "replace") checkNoneExist(out, files);
-  makePrivateDirectory(out);
+  if (options.existing !== "replace") checkNoneExist(outputDirectory, files);
+  makePrivateDirectory(outputDirectory);
   writeAtomically(...files);
   return files.map(toWrittenFile);
 }

@@ -46,16 +46,16 @@ export function watchCertificate(options: CertificateWatchOptions): Watch {
 }
 
 /**
- * Loads the files and notifies the caller. Returns "repeat" if loading should
+ * Loads the files and notifies the caller. Returns "retry" if loading should
  * be retried later.
  */
-function reload(options: CertificateWatchOptions): "done" | "repeat" {
+function reload(options: CertificateWatchOptions): "done" | "retry" {
   try {
     const { files, use, clock } = options;
     options.onChange(readOwnCertificate(files, { use, nowMs: clock.wallMs() }));
     return "done";
   } catch (error) {
     options.onError(error instanceof Error ? error : new Error(String(error)));
-    return "repeat";
+    return "retry";
   }
 }

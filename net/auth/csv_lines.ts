@@ -38,8 +38,9 @@ export function parseCsv(text: string): CsvLine[] {
   return text.split("\n").flatMap((line, index) => {
     const content = line.trim();
     const fields = COMMENT.test(content) ? [] : splitFields(content);
-    const isComment = fields?.length === 0 || fields?.[0]?.startsWith("#");
-    return isComment ? [] : [{ number: index + 1, fields }];
+    const isBlankOrComment = fields?.length === 0 ||
+      fields?.[0]?.startsWith("#");
+    return isBlankOrComment ? [] : [{ number: index + 1, fields }];
   });
 }
 

@@ -20,11 +20,11 @@ export interface FileWatchOptions {
   /** The polling interval. Defaults to 2 seconds. */
   readonly pollMs?: number;
   /**
-   * Called when the files have changed and were then identical in two
-   * consecutive polls. It must not reject. It returns "repeat" if the files are
-   * unusable, and is then called again every few minutes.
+   * Called after a change, once the files are identical in two consecutive
+   * polls. It must not reject. It returns "retry" if the files are unusable,
+   * and is then called again every few minutes.
    */
-  readonly onSettled: () => Promise<"done" | "repeat">;
+  readonly onSettled: () => Promise<"done" | "retry">;
 }
 
 /** A running file watch. */
@@ -53,7 +53,7 @@ export function watchFiles(options: FileWatchOptions): Watch {
     ) {
       handledSignature = currentSignature;
       const outcome = await options.onSettled();
-      pollsUntilRetry = outcome === "repeat" ? RETRY_INTERVAL_POLLS : Infinity;
+      pollsUntilRetry = outcome === "retry" ? RETRY_INTERVAL_POLLS : Infinity;
     }
     if (!isStopped) cancelTimer = scheduler.after(pollMs, poll);
   }
@@ -66,6 +66,7 @@ export function watchFiles(options: FileWatchOptions): Watch {
   };
 }
 
+/** Returns a string that changes whenever one of the files changes. */
 function computeSignature(paths: readonly string[]): string {
   return paths.map(fileSignature).join("|");
 }

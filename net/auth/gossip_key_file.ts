@@ -44,9 +44,9 @@ function parseKeys(text: string, path: string): string[] {
 
 function parseKeyring(json: string, path: string): string[] {
   const keys = parseJson(json, path);
-  const isList = Array.isArray(keys) &&
+  const isStringArray = Array.isArray(keys) &&
     keys.every((key) => typeof key === "string");
-  if (isList) return keys;
+  if (isStringArray) return keys;
   throw invalidKeysError(path, "it is not a list of keys");
 }
 

@@ -249,7 +249,7 @@ export class TokenStore {
       onSettled: () => {
         const change = this.#reload(path);
         onReload(change);
-        return Promise.resolve(change.kind === "loaded" ? "done" : "repeat");
+        return Promise.resolve(change.kind === "loaded" ? "done" : "retry");
       },
     });
   }

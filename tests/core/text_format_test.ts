@@ -15,13 +15,13 @@ const utf8 = new TextEncoder();
 Deno.test("detectFileFormat() identifies compressed and UTF-16 files and suggests a command", () => {
   const gzip = detectFileFormat(gzipSync("a line\n"));
   assert.equal(gzip?.name, "gzip");
-  assert.equal(gzip?.convert("access.log.gz"), "zcat access.log.gz");
+  assert.equal(gzip?.convertCommand("access.log.gz"), "zcat access.log.gz");
   assert.equal(
     detectFileFormat(Uint8Array.of(0xff, 0xfe, 97, 0))?.name,
     "UTF-16",
   );
   const bzip2 = utf8.encode("BZh91AY&SY");
-  assert.equal(detectFileFormat(bzip2)?.convert("a.bz2"), "bzcat a.bz2");
+  assert.equal(detectFileFormat(bzip2)?.convertCommand("a.bz2"), "bzcat a.bz2");
   for (const text of ["", "P", "BZh9 ok", "a line\n", "\ufeffa line\n"]) {
     assert.equal(detectFileFormat(utf8.encode(text)), undefined, text);
   }

@@ -90,7 +90,7 @@ function rejectNonTextFormat(prefix: Uint8Array): void {
   throw new ProglogError(
     "invalid_argument",
     `Cannot read lines of text from ${format.name}: use \`${
-      format.convert("FILE")
+      format.convertCommand("FILE")
     } | proglog produce\``,
     { details: { kind: "no_text" } },
   );

@@ -1,7 +1,8 @@
 /**
  * Buffers the bytes of a stream until its single message is complete, and
  * removes the label, encryption and compression. It accepts at most
- * `STREAM_BYTES_MAX` bytes, and reports every error with a reason.
+ * `STREAM_BYTES_MAX` bytes. Invalid input produces a "rejected" result, not an
+ * exception.
  */
 import { STREAM_BYTES_MAX, STREAM_STRUCT_BYTES_MAX } from "../swim_limits.ts";
 import { readCompressed } from "./compress.ts";
@@ -37,7 +38,7 @@ export class StreamReader {
    * The layer to decode next. Only the side that opened the stream sends a
    * label.
    */
-  #stage: "label" | "seal" | "message";
+  #stage: "label" | "encryption" | "message";
   #buffer: Uint8Array<ArrayBuffer> = new Uint8Array(0);
   #length = 0;
   #pushPullDecoder: PushPullDecoder | undefined;
@@ -45,10 +46,10 @@ export class StreamReader {
 
   constructor(envelope: Envelope, side: "dialled_by_peer" | "dialled_by_us") {
     this.#envelope = envelope;
-    this.#stage = side === "dialled_by_peer" ? "label" : "seal";
+    this.#stage = side === "dialled_by_peer" ? "label" : "encryption";
   }
 
-  /** The size of the receive buffer. */
+  /** The allocated size of the receive buffer, including unused capacity. */
   get bufferedBytes(): number {
     return this.#buffer.length;
   }
@@ -75,10 +76,10 @@ export class StreamReader {
       this.#replaceBuffer(
         this.#receivedBytes().subarray(labelCheck.headerBytes),
       );
-      this.#stage = "seal";
+      this.#stage = "encryption";
     }
     if (this.#length === 0) return INCOMPLETE;
-    if (this.#stage === "seal") return this.#decrypt();
+    if (this.#stage === "encryption") return this.#decrypt();
     return this.#readMessage();
   }
 
@@ -155,7 +156,7 @@ export class StreamReader {
       if (reader.text() === "UserMsgLen") length = reader.unsigned(2 ** 32);
       else reader.skip();
     }
-    if (!reader.ok) return this.#handleFailure(reader);
+    if (!reader.ok) return this.#rejectOrAwaitMore(reader);
     if (length > STREAM_BYTES_MAX) {
       return rejectStream(`user message of ${length} bytes is too large`);
     }
@@ -172,10 +173,10 @@ export class StreamReader {
     const message = read(reader);
     return reader.ok
       ? { kind: "message", message }
-      : this.#handleFailure(reader);
+      : this.#rejectOrAwaitMore(reader);
   }
 
-  #handleFailure(reader: MsgpackReader): StreamProgress {
+  #rejectOrAwaitMore(reader: MsgpackReader): StreamProgress {
     if (reader.failure === "corrupt") {
       return rejectStream("message is malformed");
     }
@@ -185,8 +186,8 @@ export class StreamReader {
   }
 
   /**
-   * Rejects an incomplete message. No more bytes can follow inside encryption
-   * or compression.
+   * Turns an "incomplete" result into a rejection. It applies to decrypted or
+   * decompressed bytes, which must hold the whole message.
    */
   #requireComplete(progress: StreamProgress): StreamProgress {
     return progress.kind === "incomplete"

@@ -49,6 +49,7 @@ export interface Ping {
 export interface IndirectPing {
   readonly kind: "indirect_ping";
   readonly seqNo: number;
+  /** The IP address of the node to probe. */
   readonly target: Uint8Array;
   readonly port: number;
   readonly node: string;
@@ -90,13 +91,13 @@ export interface Alive {
   readonly port: number;
   readonly meta: Uint8Array;
   /**
-   * The minimum, maximum and current protocol version, followed by those of the
-   * delegate.
+   * The minimum, maximum and current memberlist protocol version, followed by
+   * the same three for the delegate (the layer above memberlist, such as Serf).
    */
   readonly versions: Uint8Array;
 }
 
-/** An opaque message for the delegate. */
+/** An opaque message for the layer above memberlist, such as Serf. */
 export interface UserMessage {
   readonly kind: "user";
   readonly payload: Uint8Array;

@@ -39,15 +39,17 @@ export interface AddressContext {
 }
 
 /**
- * Returns the options with their final addresses. Waits while no seed has a route, up
- * to the join timeout. Throws `invalid_argument` if the seeds could never reach the agent.
+ * Returns the options with their final addresses. Waits up to the join timeout
+ * for a route to a seed. Throws `invalid_argument` if the seeds could never
+ * reach the agent.
  */
 export async function chooseAddresses(
   options: AgentOptions,
   context: AddressContext,
 ): Promise<AgentOptions> {
-  const isAutomatic = context.isDefault.bind && options.security.kind === "tls";
-  const routedOptions = isAutomatic
+  const shouldChooseAddress = context.isDefault.bind &&
+    options.security.kind === "tls";
+  const routedOptions = shouldChooseAddress
     ? await withRoutedAddress(options, context)
     : options;
   await rejectLoopbackForRemoteSeeds(routedOptions, context.network);
@@ -146,34 +148,35 @@ async function rejectLoopbackForRemoteSeeds(
   const [route] = routes;
   if (route === undefined || !routes.every(isRemote)) return;
   const { seed, destination, source } = route;
-  const prefix = `Cannot join ${seed}, which is on another machine`;
+  const messagePrefix = `Cannot join ${seed}, which is on another machine`;
   if (security.kind === "insecure") {
     throw new ProglogError(
       "invalid_argument",
-      `${prefix}: --insecure is for one machine only. Run \`proglog certs init --host ${destination.host} --host ${source}\` there, and copy its ~/.proglog to this machine`,
+      `${messagePrefix}: --insecure is for one machine only. Run \`proglog certs init --host ${destination.host} --host ${source}\` there, and copy its ~/.proglog to this machine`,
       { details: { kind: "join_insecure" } },
     );
   }
-  const flags = loopbackIndex === 0
+  const [advertiseOption, advertiseFlag, bindFlag] = loopbackIndex === 0
     ? [options.advertiseAddress, "--advertise-addr", "--bind-addr"] as const
     : [
       options.advertiseRpcAddress,
       "--advertise-rpc-addr",
       "--rpc-addr",
     ] as const;
-  const flag = flags[0] === undefined ? flags[2] : flags[1];
+  const flag = advertiseOption === undefined ? bindFlag : advertiseFlag;
   const { host, port } = advertised[loopbackIndex]!;
   throw new ProglogError(
     "invalid_argument",
-    `${prefix}: ${host} is a loopback address, which that machine cannot reach. Use ${flag} ${
+    `${messagePrefix}: ${host} is a loopback address, which that machine cannot reach. Use ${flag} ${
       formatEndpoint({ host: source, port })
     }`,
   );
 }
 
 /**
- * If the server certificate lacks the agent's IP address but has a name that resolves
- * to it, advertises that name: peers verify the certificate against the advertised host.
+ * Returns options that advertise a host name from the server certificate, if
+ * the certificate lacks the agent's IP address and the name resolves to that
+ * address. Peers verify the certificate against the advertised host.
  */
 async function withCertificateHostName(
   options: AgentOptions,
@@ -204,8 +207,8 @@ async function withCertificateHostName(
     addresses.every((other) =>
       other === address || isIP(other) !== isIP(address)
     );
-  const name = names.find((_, loopbackIndex) =>
-    resolvesOnlyToThisHost(resolved[loopbackIndex]!)
+  const name = names.find((_, index) =>
+    resolvesOnlyToThisHost(resolved[index]!)
   );
   if (name === undefined) return options;
   host.logger.info("advertising a name from the certificate", {

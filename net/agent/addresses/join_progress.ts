@@ -44,7 +44,8 @@ export class JoinProgress {
       this.#firstResponse ??= { seeds, atMs: this.#host.clock.monotonicMs() };
       this.#logIfJoined();
     }
-    // The seed that responded may be this node itself, so the other failures count too.
+    // The seed that responded may be this node itself, so failures of other
+    // seeds are reported until the node has joined.
     if (this.#hasJoined) return;
     this.#advice = failures.map(getFailureAdvice).find((advice) =>
       advice !== undefined

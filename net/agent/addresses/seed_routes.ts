@@ -21,6 +21,7 @@ export interface SeedRoute {
   /** The seed as the user configured it. */
   readonly seed: string;
   readonly destination: Endpoint;
+  /** The local IP address from which `destination` is reached. */
   readonly source: string;
 }
 

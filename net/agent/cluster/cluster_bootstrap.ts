@@ -60,7 +60,7 @@ export class ClusterBootstrap {
    * The reason why this node is not in a cluster yet, or undefined once it has
    * Raft entries.
    */
-  get reason(): string | undefined {
+  get waitReason(): string | undefined {
     return this.#waitReason;
   }
 

@@ -1,5 +1,5 @@
 /**
- * The changes that operators make to a cluster through its leader's replica:
+ * Implements the cluster operations that run on the leader's replica:
  * transferring leadership, stepping down, and removing a member.
  */
 import type { GossipLiveness } from "../../../core/cluster/node_view.ts";
@@ -72,16 +72,16 @@ export async function transferLeader(
   }
   await waitForContact(replica, target, host);
   const healthReport = replica.getLessHealthyFollowers().get(target);
-  const prefix = `Cannot transfer leadership to node ${to ?? target}`;
+  const messagePrefix = `Cannot transfer leadership to node ${to ?? target}`;
   if (healthReport?.hasMissingRecords) {
     throw new ProglogError(
       "unavailable",
-      `${prefix}: it is still fetching records that it lacks`,
+      `${messagePrefix}: it is still fetching records that it lacks`,
       { outcome: "not_done" },
     );
   }
   if (healthReport !== undefined) {
-    throw invalidArgumentError(`${prefix}: its disk is full`);
+    throw invalidArgumentError(`${messagePrefix}: its disk is full`);
   }
   const outcome = await replica.transferLeadership(target);
   if (!outcome.ok && outcome.reason !== "already_leader") {
@@ -105,7 +105,7 @@ function findMostUpToDateVoter(
 
 /**
  * Waits for a fresh response from the target. A transfer to a node that has
- * only just started would fail, and block appends until it does.
+ * only just started would fail, and appends would be blocked until then.
  */
 async function waitForContact(
   replica: Replica,
@@ -193,7 +193,7 @@ export async function stepDown(
   await transferLeader(replica, undefined, host);
 }
 
-/** Removes a member on the leader, and returns the plan of the removal. */
+/** Removes a member and returns the removal plan. It must run on the leader. */
 export async function removeNode(
   replica: Replica,
   request: RemovalRequest,

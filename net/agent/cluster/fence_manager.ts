@@ -1,7 +1,7 @@
 /**
  * Fences the replicas of a node, which stops them from serving, for as long as
- * any source reports a reason to do so. An example is another node that uses
- * the same ID.
+ * any source reports a reason to do so. For example, gossip may report another
+ * node with the same ID.
  */
 import type { FenceReason } from "../../../core/replica/fence.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
@@ -13,6 +13,7 @@ export interface FenceManagerOptions {
   readonly replicas: () => Iterable<Pick<Replica, "fence">>;
 }
 
+/** One source's reason to fence the node, and when that reason expires. */
 interface FenceHold {
   readonly reason: FenceReason;
   readonly expiresAtMs: number;
@@ -29,7 +30,7 @@ export class FenceManager {
    * reported.
    */
   readonly #holds = new Map<string, FenceHold>();
-  #appliedText = "";
+  #appliedReasonText = "";
   #loggedKind: FenceReason["kind"] | undefined;
   #cancelTimer: () => void = () => undefined;
 
@@ -72,8 +73,8 @@ export class FenceManager {
   #apply(): void {
     const { host, replicas } = this.#options;
     const { reason } = this;
-    if (this.#appliedText !== (reason?.text ?? "")) {
-      this.#appliedText = reason?.text ?? "";
+    if (this.#appliedReasonText !== (reason?.text ?? "")) {
+      this.#appliedReasonText = reason?.text ?? "";
       for (const replica of replicas()) replica.fence(reason);
       // Log only when the kind changes. The text contains an address that may
       // change every second.

@@ -56,7 +56,7 @@ export class ReconcileLoop {
   /**
    * The time at which each name conflict was last reported, keyed by node name.
    */
-  readonly #conflicts = new Map<string, number>();
+  readonly #conflictReportedAtMs = new Map<string, number>();
   #reconcileState: ReconcileState = INITIAL_RECONCILE_STATE;
   /**
    * The membership problems that `reconcile` currently reports, keyed by
@@ -84,7 +84,10 @@ export class ReconcileLoop {
 
   /** Records that two live nodes use this name. */
   recordConflict(name: string): void {
-    this.#conflicts.set(name, this.#options.host.clock.monotonicMs());
+    this.#conflictReportedAtMs.set(
+      name,
+      this.#options.host.clock.monotonicMs(),
+    );
   }
 
   /**
@@ -92,7 +95,7 @@ export class ReconcileLoop {
    * the name.
    */
   clearConflict(name: string): void {
-    this.#conflicts.delete(name);
+    this.#conflictReportedAtMs.delete(name);
   }
 
   /** Reconciles immediately, after a change in gossip or Raft. */
@@ -157,8 +160,8 @@ export class ReconcileLoop {
     this.#logFindings(result.findings, nowMs);
     this.#options.setRejected(collectRejections(result.findings));
     if (result.change === undefined || this.#isChangeInFlight) return;
-    // Wait for the cluster ID, without which a new member could not tell which
-    // cluster it has joined.
+    // Wait for the cluster ID, without which a new member could not determine
+    // which cluster it has joined.
     if (clusterId() === "") return;
     this.#isChangeInFlight = true;
     host.logger.info("changing the members", { reason: result.reason });
@@ -183,10 +186,12 @@ export class ReconcileLoop {
   }
 
   #pruneConflicts(nowMs: number): Set<string> {
-    for (const [name, atMs] of this.#conflicts) {
-      if (nowMs - atMs > CONFLICT_TTL_MS) this.#conflicts.delete(name);
+    for (const [name, atMs] of this.#conflictReportedAtMs) {
+      if (nowMs - atMs > CONFLICT_TTL_MS) {
+        this.#conflictReportedAtMs.delete(name);
+      }
     }
-    return new Set(this.#conflicts.keys());
+    return new Set(this.#conflictReportedAtMs.keys());
   }
 
   /** Logs each finding once for as long as it persists. */

@@ -28,10 +28,10 @@ const CODE_NAMES = Object.keys(STATUS).map(formatStatusName);
  * server has started.
  */
 export function createCallMetrics(
-  server: () => GrpcServer | undefined,
+  getServer: () => GrpcServer | undefined,
 ): readonly Metric[] {
   const readPerMethod = (read: (counts: CallCounts) => Sample["value"]) => () =>
-    (server()?.counts ?? []).map(({ counts, ...method }) => ({
+    (getServer()?.counts ?? []).map(({ counts, ...method }) => ({
       labels: toMethodLabels(method),
       value: read(counts),
     }));
@@ -46,7 +46,7 @@ export function createCallMetrics(
       name: "grpc_server_handled_total",
       help: "Calls completed, by status.",
       type: "counter",
-      read: () => collectHandledSamples(server()),
+      read: () => collectHandledSamples(getServer()),
     },
     {
       name: "grpc_server_msg_received_total",
@@ -70,13 +70,13 @@ export function createCallMetrics(
       name: "proglog_server_calls_open",
       help: "Open calls.",
       type: "gauge",
-      read: () => [{ value: server()?.callCount ?? 0 }],
+      read: () => [{ value: getServer()?.callCount ?? 0 }],
     },
     {
       name: "proglog_server_connections",
       help: "Connections from clients, and from agents that forward calls.",
       type: "gauge",
-      read: () => [{ value: server()?.connectionCount ?? 0 }],
+      read: () => [{ value: getServer()?.connectionCount ?? 0 }],
     },
   ];
 }
@@ -93,7 +93,7 @@ function* collectHandledSamples(
 }
 
 /**
- * Returns the labels of a method. `path` is like "/log.v1.Log/Produce", or
+ * Returns the labels of a method. `path` has the form "/log.v1.Log/Produce", or
  * empty for unknown methods.
  */
 function toMethodLabels(
@@ -124,21 +124,21 @@ function formatStatusName(name: string): string {
 export function createLimitMetrics(
   limits: Pick<SubjectLimits, "counts">,
 ): readonly Metric[] {
-  const read = (value: (counts: LimitCounts) => number) => () =>
+  const readPerSubject = (read: (counts: LimitCounts) => number) => () =>
     [...limits.counts].map(([subject, counts]) => ({
       labels: { subject },
-      value: value(counts),
+      value: read(counts),
     }));
   return [{
     name: "proglog_limit_refused_calls_total",
     help:
       "Calls rejected by a per-subject limit; * covers subjects without a limit of their own.",
     type: "counter",
-    read: read(({ rejectedCount }) => rejectedCount),
+    read: readPerSubject(({ rejectedCount }) => rejectedCount),
   }, {
     name: "proglog_limit_wait_seconds_total",
     help: "Time that calls and streams were throttled by a per-subject limit.",
     type: "counter",
-    read: read(({ waitedMs }) => waitedMs / 1_000),
+    read: readPerSubject(({ waitedMs }) => waitedMs / 1_000),
   }];
 }

@@ -33,7 +33,10 @@ import { LastKnown } from "./last_known.ts";
 const CURSORS_MAX = 200;
 
 interface CursorLag extends LagCounts {
-  /** Undefined until the records at the cursor have been read. */
+  /**
+   * The time-based lag, or undefined until the records at the cursor have been
+   * read.
+   */
   readonly times: LagTimes | undefined;
   readonly log: string;
   readonly cursor: string;
@@ -159,14 +162,15 @@ const QUEUES_MAX = 200;
 
 /** The statistics of a queue that are computed from records. */
 interface QueueTimes {
-  readonly oldestMs: number;
+  readonly oldestJobAgeMs: number;
+  /** How long the first open job has been kept past its log's age limit. */
   readonly retentionHeldMs: number;
 }
 
 interface NamedQueueStats extends JobCounts {
   readonly log: string;
   readonly queue: string;
-  /** Undefined until the oldest jobs have been read. */
+  /** The job ages, or undefined until the oldest jobs have been read. */
   readonly times: QueueTimes | undefined;
 }
 
@@ -181,7 +185,7 @@ export interface QueueSources {
 export function createQueueMetrics(sources: QueueSources): readonly Metric[] {
   let cached: readonly NamedQueueStats[] | undefined;
   const lastTimes = new LastKnown<QueueTimes>();
-  const stats = () => {
+  const getStats = () => {
     // A scrape reads all metrics synchronously, so cache the result until the
     // next microtask.
     if (cached === undefined) queueMicrotask(() => cached = undefined);
@@ -190,7 +194,7 @@ export function createQueueMetrics(sources: QueueSources): readonly Metric[] {
   return QUEUE_METRICS.map((metric) => ({
     ...metric,
     read: () =>
-      stats().flatMap((stats) => {
+      getStats().flatMap((stats) => {
         const value = metric.read(stats);
         const { log, queue } = stats;
         return value === undefined ? [] : [{ labels: { log, queue }, value }];
@@ -229,7 +233,7 @@ const QUEUE_METRICS: readonly (Omit<Metric, "read"> & {
     name: "proglog_queue_oldest_job_seconds",
     help: "Age of the oldest job that is due or has failed; 0 without one.",
     type: "gauge",
-    read: ({ times }) => toSeconds(times?.oldestMs),
+    read: ({ times }) => toSeconds(times?.oldestJobAgeMs),
   },
   {
     name: "proglog_queue_delayed_jobs",
@@ -302,6 +306,10 @@ function findQueueInput(
   return { state, log, queue: queues()?.get(state), nowMs: clock.wallMs() };
 }
 
+/**
+ * Computes the job ages of a queue. Returns `Cold` if records must first be
+ * loaded from disk, and undefined if the queue does not exist.
+ */
 function readQueueTimes(
   sources: QueueSources,
   ref: CursorRef,
@@ -312,7 +320,7 @@ function readQueueTimes(
   if (isCold(stats)) return stats;
   const heldMs = retentionHeldMs(sources.groups.group, input);
   if (isCold(heldMs)) return heldMs;
-  return { oldestMs: stats.oldest?.ageMs ?? 0, retentionHeldMs: heldMs };
+  return { oldestJobAgeMs: stats.oldest?.ageMs ?? 0, retentionHeldMs: heldMs };
 }
 
 function toKey({ logId, name }: CursorRef): string {

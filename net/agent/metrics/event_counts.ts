@@ -57,7 +57,8 @@ export class EventCounts {
   }
 
   /**
-   * Counts a Raft control message that was dropped because there was no link.
+   * Counts a Raft control message that was dropped because the peer was not
+   * connected.
    */
   countDroppedControlMessage(): void {
     this.#droppedControlMessages += 1;

@@ -39,18 +39,18 @@ const PER_LOG_METRICS: readonly (Omit<Metric, "read"> & {
 export function createLogMetrics(
   getReplica: () => Replica | undefined,
 ): readonly Metric[] {
-  const logs = () => getReplica()?.sections.logs;
+  const getLogs = () => getReplica()?.sections.logs;
   return [
     {
       name: "proglog_logs",
       help: "Number of logs.",
       type: "gauge",
-      read: () => [{ value: logs()?.size ?? 0 }],
+      read: () => [{ value: getLogs()?.size ?? 0 }],
     },
     ...PER_LOG_METRICS.map((metric): Metric => ({
       ...metric,
       read: () =>
-        listExportedLogs(logs()).map((log) => ({
+        listExportedLogs(getLogs()).map((log) => ({
           labels: { log: log.name },
           value: metric.read(log),
         })),
@@ -59,7 +59,7 @@ export function createLogMetrics(
       name: "proglog_log_size_bytes",
       help: "Approximate size of the records of a log.",
       type: "gauge",
-      read: () => collectSizeSamples(logs()),
+      read: () => collectSizeSamples(getLogs()),
     },
     {
       name: "proglog_log_bytes_total",
@@ -99,14 +99,18 @@ function collectSizeSamples(logs: Logs | undefined): Sample[] {
     labels: { log: name },
     value: sizeBytes,
   }));
-  const sum = exported.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
-  const value = Math.max(0, (logs?.sizeBytes ?? 0) - sum);
+  const exportedBytes = exported.reduce(
+    (sum, { sizeBytes }) => sum + sizeBytes,
+    0,
+  );
+  const value = Math.max(0, (logs?.sizeBytes ?? 0) - exportedBytes);
   return [...perLog, { labels: { log: OTHER_LOGS_LABEL }, value }];
 }
 
 /**
  * Returns the byte counts of each log in one direction. The default log has a
- * series even before it has any traffic.
+ * series even before it has any traffic. The counts of deleted logs are removed
+ * from `bytes`.
  */
 function collectTrafficSamples(
   logs: Logs,

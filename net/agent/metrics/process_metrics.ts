@@ -19,17 +19,17 @@ export function createProcessMetrics(
   },
 ): readonly Metric[] {
   const collections = countCollections();
-  const filesMax = getOpenFileLimit();
+  const openFileLimit = getOpenFileLimit();
   const startTimeSeconds = Date.now() / 1_000 - process.uptime();
   const createGauge = (
     name: string,
     help: string,
-    value: () => number,
+    getValue: () => number,
   ): Metric => ({
     name,
     help,
     type: "gauge",
-    read: () => [{ value: value() }],
+    read: () => [{ value: getValue() }],
   });
   return [
     {
@@ -63,7 +63,7 @@ export function createProcessMetrics(
     createGauge(
       "process_max_fds",
       "Maximum number of open files and connections.",
-      () => filesMax,
+      () => openFileLimit,
     ),
     createGauge(
       "process_start_time_seconds",

@@ -177,13 +177,13 @@ const PEER_METRICS: readonly MetricDefinition<FollowerStatus>[] = [
 
 /** Returns the metrics of the given groups, labelled by group and peer. */
 export function createRaftMetrics(
-  groups: () => Iterable<readonly [group: string, replica: Replica]>,
+  listGroups: () => Iterable<readonly [group: string, replica: Replica]>,
 ): readonly Metric[] {
   return [
     ...GROUP_METRICS.map((metric) => ({
       ...metric,
       read: () =>
-        [...groups()].map(([group, replica]) => ({
+        [...listGroups()].map(([group, replica]) => ({
           labels: { group },
           value: metric.read(replica),
         })),
@@ -191,7 +191,7 @@ export function createRaftMetrics(
     ...PEER_METRICS.map((metric) => ({
       ...metric,
       read: () =>
-        [...groups()].flatMap(([group, replica]) =>
+        [...listGroups()].flatMap(([group, replica]) =>
           listNamedFollowers(replica).map(({ peer, follower }) => ({
             labels: { group, peer },
             value: metric.read(follower),

@@ -356,13 +356,14 @@ export class GossipPart implements Part {
 /**
  * Decodes a base64 key. The key is empty for operations that do not need one.
  */
+/** Decodes a key. The error does not quote it, because errors are logged. */
 function parseGossipKey(text: string): Uint8Array {
   try {
     return Uint8Array.fromBase64(text);
   } catch (cause) {
     throw new ProglogError(
       "invalid_argument",
-      `Cannot use the gossip key "${text}": it is not base64`,
+      "Cannot use the gossip key: it is not base64",
       { cause },
     );
   }

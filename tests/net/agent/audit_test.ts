@@ -122,3 +122,29 @@ Deno.test("a denied HTTP stream request is in the audit file", async () => {
     Deno.removeSync(directory, { recursive: true });
   }
 });
+
+Deno.test("a mistyped gossip key appears in neither the audit file nor the log", async () => {
+  const directory = Deno.makeTempDirSync({ prefix: "proglog_audit_" });
+  try {
+    initSecurityFiles({ directory });
+    const auditFile = join(directory, "audit.jsonl");
+    const options = {
+      ...agentOptions(directory, tlsSecurity(directory)),
+      gossipKeyFile: join(directory, "gossip.key"),
+      auditFile,
+    };
+    await withAgent(options, async ({ client, lines }) => {
+      const root = client(certificateFiles(directory, "root-client"));
+      const key = new Uint8Array(32).fill(9).toBase64();
+      await assert.rejects(
+        root.gossipKey({ operation: KeyOperation.INSTALL, key: `'${key}'` }),
+        { code: "invalid_argument" },
+      );
+      const written = Deno.readTextFileSync(auditFile) + lines.join("");
+      assert.match(written, /base64/);
+      assert.ok(!written.includes(key));
+    });
+  } finally {
+    Deno.removeSync(directory, { recursive: true });
+  }
+});

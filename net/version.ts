@@ -1,5 +1,5 @@
 /**
- * The version of proglog, as `proglog --version` and GetStatus tell it.
- * Equal to `version` in deno.json; a test compares them.
+ * The version of proglog, as reported by `proglog --version` and GetStatus. A
+ * test checks that it equals `version` in deno.json.
  */
 export const VERSION = "0.3.0";

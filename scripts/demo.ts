@@ -15,9 +15,9 @@ const ROOT = join(import.meta.dirname ?? ".", "..");
 const CONSOLE_UI_DIRECTORY = join(ROOT, "cli/console/ui");
 
 console.log(
-  "Three agents on this machine, in a directory that is removed at the end.",
+  "Three agents will run on this machine, in a temporary directory.",
 );
-console.log("The first time this downloads about 25 MB of packages.");
+console.log("The first run downloads about 25 MB of packages.");
 const directory = await Deno.makeTempDir({ prefix: "proglog-demo-" });
 try {
   const config = join(directory, "deno.json");

@@ -21,8 +21,8 @@ import { type TokenReloadResult, TokenStore } from "../auth/tokens.ts";
 import { formatRemoteAddress, type TlsMaterial } from "../transport/types.ts";
 import {
   certificateHosts,
+  checkCertificateHost,
   type DialMaterial,
-  identityError,
 } from "../transport/connector.ts";
 import { TrustedConnections } from "../transport/trusted_connections.ts";
 import { formatEndpoint } from "../../core/address.ts";
@@ -322,7 +322,7 @@ export function checkAdvertisedHost(
   const certificate = new X509Certificate(cert);
   const { subject } = certificate.toLegacyObject();
   const { raw, issuer } = certificate;
-  if (isLoopback(host) || !identityError(host, { subject, raw })) return;
+  if (isLoopback(host) || !checkCertificateHost(host, { subject, raw })) return;
   if (options.security.kind !== "tls") return;
   const path = options.security.server.certFile;
   const names = certificateHosts(raw).join(", ") || "nobody";

@@ -57,7 +57,10 @@ export function clientCertificatePaths(
 export interface CertificateSettings {
   /** The configured or default paths of the certificate, the key and the CA. */
   readonly files: CertificateFiles;
-  /** Whether `files.certFile` is a default. */
+  /**
+   * Whether `files.certFile` is the default path, rather than one that was
+   * configured.
+   */
   readonly isDefault: boolean;
   /** The client name from the `as` setting. */
   readonly name: string | undefined;
@@ -65,8 +68,9 @@ export interface CertificateSettings {
 }
 
 /**
- * Returns the files to connect with. An explicit path takes precedence over a name.
- * Throws `not_found` if the default directory has only the files of an agent.
+ * Returns the TLS files to connect with. A configured certificate path takes
+ * precedence over a client name. Throws `not_found` if the default directory
+ * contains only an agent's certificates.
  */
 export function selectCertificate(
   { files, isDefault, name, configDirectory }: CertificateSettings,

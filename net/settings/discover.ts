@@ -85,8 +85,9 @@ function readProcessVariable(name: string): string | undefined {
 }
 
 /**
- * Returns a lookup that tries the environment, the selected context and the top
- * level of the config file, in that order.
+ * Returns a function that looks up a setting in the environment, then in the
+ * selected context (a named group of settings in the config file), then at the
+ * top level of that file.
  */
 async function readSettings(env: Environment): Promise<SettingLookup> {
   const lookUpVariable: SettingLookup = (name) =>
@@ -148,12 +149,12 @@ function isInsecure(
 ): boolean {
   if (setting === undefined) return false;
   const text = getSingleValue(setting) ?? "";
-  const isEnabled = parseBoolean(text);
-  if (isEnabled === undefined) {
+  const isTlsDisabled = parseBoolean(text);
+  if (isTlsDisabled === undefined) {
     throw settingError(setting, `must be true or false, not "${text}"`);
   }
-  const remote = isEnabled ? findRemoteAddress(addrs) : undefined;
-  if (remote === undefined) return isEnabled;
+  const remote = isTlsDisabled ? findRemoteAddress(addrs) : undefined;
+  if (remote === undefined) return isTlsDisabled;
   throw settingError(
     setting,
     `is for loopback addresses only, not ${remote.host}`,

@@ -1,8 +1,8 @@
 /**
  * Finds the agent on this machine for clients that are given no address. Each
  * agent writes a record, a small JSON file with its address and its config
- * directory, to a runtime directory. A server at the default address takes
- * precedence, with or without a record.
+ * directory, to a runtime directory. If a server listens at the default
+ * address, clients use it and ignore the agents at other addresses.
  */
 import { networkInterfaces } from "node:os";
 import { join } from "node:path";
@@ -46,7 +46,7 @@ const SYSTEM_DIRECTORY = "/run/proglog";
  * Writes the agent's record to the first writable runtime directory, and
  * returns a function that removes it. Throws if none is writable.
  */
-export function recordAgent(
+export function writeAgentRecord(
   agent: Omit<LocalAgent, "configDirectory"> & {
     readonly dataDirectory: string;
   },
@@ -96,9 +96,10 @@ function listRuntimeDirectories(env: Environment): string[] {
 }
 
 /**
- * Returns the recorded agent to use and its address, which is `defaultAddress`
- * if that is reachable. Throws `invalid_argument` if several agents are running
- * and none is at that address; the message tells the user to choose one with
+ * Returns the local agent to use and the address to dial, or undefined if no
+ * record matches a running agent. If `defaultAddress` accepts connections, only
+ * the agent that listens there is considered. Otherwise, if several agents are
+ * running, it throws `invalid_argument` with a message that suggests setting
  * `settingName`.
  */
 export async function findLocalAgent(
@@ -136,7 +137,8 @@ function readAgentRecords(env: Environment): LocalAgent[] {
         parseRecord(tryReadText(join(directory, name)) ?? "") ?? []
       )
   );
-  // A killed agent may have left a record of the same address in another directory.
+  // Keep the first record of each address. An agent that was killed may have
+  // left a stale one in another directory.
   const addresses = agents.map(({ listenAddress }) =>
     formatEndpoint(listenAddress)
   );
@@ -253,7 +255,7 @@ export function findAgentCertificates(
   return { files, isComplete, overridesUserCa };
 }
 
-/** Reads a file; undefined if it is missing or unreadable. */
+/** Returns the text of a file, or undefined if it is missing or unreadable. */
 function tryReadText(path: string): string | undefined {
   try {
     return readText(path, { noun: "file", kind: "file" });

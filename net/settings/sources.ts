@@ -22,7 +22,7 @@ export function toVariableName(setting: string): string {
   return `${VARIABLE_PREFIX}${setting.toUpperCase().replaceAll("-", "_")}`;
 }
 
-/** Returns the path of the config file that is read if no other is named. */
+/** Returns the path of the default config file. */
 export function defaultConfigFile(env: Environment): string {
   return join(configDirectory(env), "config.yaml");
 }

@@ -70,16 +70,16 @@ export function createLogger(options: LoggerOptions): RootLogger {
     formatters: { level: (label) => ({ level: label }) },
     serializers: { error: (error) => toErrorFields(error) },
   }, { write: isText ? (line) => write(formatTextLine(line)) : write });
-  const recent = new RecentLines(wallMs);
+  const recent = new RecentLineBuffer(wallMs);
   return new PinoLogger(root, options.level, recent);
 }
 
 class PinoLogger implements RootLogger {
   readonly settings: { level: LogLevel };
   readonly #pino: Pino;
-  readonly #recent: RecentLines;
+  readonly #recent: RecentLineBuffer;
 
-  constructor(root: Pino, level: LogLevel, recent: RecentLines) {
+  constructor(root: Pino, level: LogLevel, recent: RecentLineBuffer) {
     this.settings = { level };
     this.#pino = root;
     this.#recent = recent;
@@ -196,6 +196,7 @@ function formatValue(value: unknown): string {
 const RECENT_LINES_MAX = 2_000;
 const FIELDS_CHARS_MAX = 2_000;
 
+/** A log line that is kept in memory. */
 interface RecentLine {
   readonly timeMs: number;
   readonly message: string;
@@ -204,7 +205,7 @@ interface RecentLine {
 }
 
 /** A ring buffer of the most recent log lines. */
-class RecentLines {
+class RecentLineBuffer {
   readonly #wallMs: () => number;
   /**
    * The stored lines. Once the buffer is full, the oldest is at index

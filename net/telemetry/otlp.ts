@@ -33,7 +33,10 @@ export interface OtlpOptions {
 /** Sends finished spans to a collector. Creating one starts loading the SDK. */
 export class OtlpExporter {
   readonly #options: OtlpOptions;
-  /** Resolves when the SDK has loaded, or to undefined if it failed to start. */
+  /**
+   * Resolves to the pipeline once the SDK has loaded, or to undefined if the
+   * SDK failed to start.
+   */
   readonly #pipeline: Promise<SpanPipeline | undefined>;
   #pendingCount = 0;
   #isExportFailing = false;

@@ -18,8 +18,9 @@ const BACKLOG = 4_096;
 /** The timing of the watchdog. */
 export interface WatchdogLimits {
   /**
-   * The idle time after which the port is probed. It doubles after each
-   * successful probe, because an idle port rarely fails.
+   * The time without a new connection after which the port is probed. The
+   * interval doubles after each successful probe, because an idle port rarely
+   * fails.
    */
   readonly intervalMs: number;
   /** Maximum time for a probe to be accepted. */
@@ -134,8 +135,9 @@ export class AcceptSocket {
   }
 
   /**
-   * Passes an accepted socket on, unless it is the probe. The probe's port is
-   * known only once it has connected.
+   * Passes an accepted socket to `onSocket`, unless it is the watchdog's probe.
+   * The probe is recognized by its local port, which is known only once it has
+   * connected.
    */
   #onAccepted(socket: Socket): void {
     const probe = this.#probe;
@@ -183,7 +185,8 @@ export class AcceptSocket {
       () => {
         probe.destroy();
         this.#probe = undefined;
-        // A probe that got no file descriptor says nothing about the port.
+        // The probe could not get a file descriptor, so it did not test the
+        // port.
         if (isOutOfFiles) return this.#scheduleProbe();
         this.#missedProbes = this.#acceptCount === acceptCount
           ? this.#missedProbes + 1

@@ -4,8 +4,11 @@
  * the oldest one from the busiest network is evicted, so unauthenticated
  * clients cannot lock others out. Some slots are reserved for peers (other
  * cluster nodes), and no certificate subject may take all client slots.
- * Over HTTP/1.1 a live reader occupies a connection, so each reader raises the
- * limits by one, as far as the file limit allows.
+ *
+ * A live reader is a request that waits for new records, by long polling or
+ * server-sent events. Over HTTP/1.1 it occupies a whole connection, so each
+ * live reader raises the limits by one, as far as the file descriptor limit
+ * allows.
  */
 
 /** The connection limits of a port. */
@@ -22,7 +25,10 @@ export interface AdmissionLimits {
   readonly readerSlots?: number;
 }
 
-/** Returns the number of live readers of a subject, or of all subjects. */
+/**
+ * Returns the number of live readers of a certificate subject, or the total if
+ * `subject` is omitted.
+ */
 export type ReaderCounter = (subject?: string) => number;
 
 /**
@@ -38,7 +44,7 @@ const ADMITTED_MAX = 10_000;
  * it early just triggers a reconnect.
  */
 const PENDING_MAX = 2_560;
-const PEERS_RESERVED_MAX = 256;
+const RESERVED_PEER_SLOTS_MAX = 256;
 /**
  * File descriptors reserved for log segments, state files, gossip and outgoing
  * connections.
@@ -61,20 +67,23 @@ export function admissionLimits(filesMax: number): AdmissionLimits {
     admittedMax,
     readerSlots: available - pendingMax - admittedMax,
     reservedPeerSlots: Math.min(
-      PEERS_RESERVED_MAX,
+      RESERVED_PEER_SLOTS_MAX,
       Math.floor(admittedMax / 4),
     ),
   };
 }
 
 /**
- * The fraction of the client slots that one subject may use, but at least
- * `SUBJECT_SLOTS_MIN`.
+ * The fraction of the client slots that one subject may use. A subject's quota
+ * is never less than `SUBJECT_SLOTS_MIN`.
  */
-const SUBJECT_SHARE = 1 / 4;
+const SUBJECT_QUOTA_FRACTION = 1 / 4;
 const SUBJECT_SLOTS_MIN = 1_000;
-/** The fraction of the client and reader slots to which readers can raise a share. */
-const SHARE_WITH_READERS_MAX = 3 / 4;
+/**
+ * Upper bound on a quota that live readers have raised, as a fraction of all
+ * client and reader slots.
+ */
+const RAISED_QUOTA_FRACTION_MAX = 3 / 4;
 
 interface AdmittedConnection {
   readonly kind: ConnectionClass;
@@ -132,8 +141,8 @@ export class Admission<Connection> {
   }
 
   /**
-   * Admits a connection whose identity is known. Returns the reason if a limit
-   * rejects it.
+   * Admits a connection whose identity is known. Returns undefined on success,
+   * or the reason for rejection if a limit has been reached.
    */
   admit(
     connection: Connection,
@@ -150,19 +159,20 @@ export class Admission<Connection> {
         clientsMax + extraSlots
       } client connections`;
     }
-    const anonymousMax = this.#raiseShare(Math.floor(clientsMax / 2));
+    const anonymousMax = this.#raiseQuota(Math.floor(clientsMax / 2));
     if (kind === "anonymous" && anonymous >= anonymousMax) {
       return `reached the limit of ${anonymousMax} connections without a certificate`;
     }
-    // The connections of readers that have ended must not keep peers out.
+    // Count at most `clientsMax` clients, so that connections left open by
+    // finished live readers cannot take the slots reserved for peers.
     const clients = Math.min(anonymous + client, clientsMax);
     if (clients + this.#counts.peer >= admittedMax) {
       return `reached the limit of ${this.#admitted.size} connections`;
     }
     const clientSubject = kind === "client" ? subject : undefined;
-    const share = Math.floor(clientsMax * SUBJECT_SHARE);
-    const subjectMax = this.#raiseShare(
-      Math.max(SUBJECT_SLOTS_MIN, share),
+    const quota = Math.floor(clientsMax * SUBJECT_QUOTA_FRACTION);
+    const subjectMax = this.#raiseQuota(
+      Math.max(SUBJECT_SLOTS_MIN, quota),
       subject,
     );
     if (this.#getSubjectCount(clientSubject) >= subjectMax) {
@@ -179,13 +189,16 @@ export class Admission<Connection> {
     return undefined;
   }
 
-  /** Returns a share plus one slot for each reader of a subject, or of all subjects. */
-  #raiseShare(share: number, subject?: string): number {
+  /**
+   * Returns `quota` plus one slot for each live reader of `subject`, up to an
+   * upper bound. If `subject` is omitted, all live readers count.
+   */
+  #raiseQuota(quota: number, subject?: string): number {
     const { admittedMax, reservedPeerSlots, readerSlots = 0 } = this.#limits;
     const slots = admittedMax - reservedPeerSlots + readerSlots;
-    const raisedMax = Math.floor(slots * SHARE_WITH_READERS_MAX);
-    const raised = Math.min(share + this.#countReaders(subject), raisedMax);
-    return Math.max(share, raised);
+    const raisedMax = Math.floor(slots * RAISED_QUOTA_FRACTION_MAX);
+    const raised = Math.min(quota + this.#countReaders(subject), raisedMax);
+    return Math.max(quota, raised);
   }
 
   #getSubjectCount(subject: string | undefined): number {

@@ -132,16 +132,16 @@ function connectTls(
     minVersion: "TLSv1.2",
     rejectUnauthorized: true,
     checkServerIdentity: (_name, certificate) =>
-      identityError(options.host, certificate),
+      checkCertificateHost(options.host, certificate),
   });
 }
 
 /**
- * Returns an error unless the certificate matches the host (RFC 9525 section
- * 6). It parses the names from the DER bytes, because in the runtime's text
- * form a name with a comma looks like two.
+ * Checks that a certificate is valid for `host` (RFC 9525 section 6), and
+ * returns an error if it is not. The names are parsed from the DER bytes,
+ * because in the runtime's text form a name with a comma looks like two names.
  */
-export function identityError(
+export function checkCertificateHost(
   host: string,
   { subject, raw }: Pick<PeerCertificate, "subject" | "raw">,
 ): Error | undefined {
@@ -232,8 +232,8 @@ export function toConnectError(
   error: Error,
 ): ProglogError {
   const reason = explainServerFailure(error);
-  // A closed connection is not proof of distrust: the server may have been
-  // killed.
+  // A closed connection does not imply a certificate problem: the server may
+  // have been killed.
   const isTrustError = !isHangUp(error) &&
     /certificate|authority/.test(reason);
   const code = isTrustError ? "unauthenticated" : "unavailable";

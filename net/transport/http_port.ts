@@ -1,8 +1,8 @@
 /**
  * A minimal plaintext HTTP server for health probes and metrics scrapers, which
  * have no certificate. It serves GET and HEAD, with one request per connection.
- * The runtime's two HTTP servers are not used: one has no connection limit, and
- * the other lets idle connections lock out all others.
+ * Neither of the runtime's two HTTP servers is suitable: one has no connection
+ * limit, and the other lets idle connections lock out new clients.
  */
 import type { Socket } from "node:net";
 import type { Endpoint } from "../../core/address.ts";

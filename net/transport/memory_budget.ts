@@ -20,7 +20,7 @@ export class MemoryBudget {
     this.maxBytes = maxBytes;
   }
 
-  /** The total that all shares hold. */
+  /** The total number of bytes held by all connections. */
   get heldBytes(): number {
     return this.#heldBytes;
   }
@@ -49,7 +49,10 @@ export class MemoryBudget {
     return share;
   }
 
-  /** Records a change in what `share` holds, and evicts if a limit is now exceeded. */
+  /**
+   * Records that `share` has grown or shrunk by `bytes`, and triggers eviction
+   * if a limit is now exceeded.
+   */
   charge(share: MemoryShare, bytes: number): void {
     this.#heldBytes += bytes;
     if (bytes <= 0) return;

@@ -1,13 +1,13 @@
 /**
- * A timeout for a large number of connections. Timeouts that start close
- * together share a timer, because a timer takes more memory than the rest of an
- * idle connection.
+ * A timeout mechanism for large numbers of connections. Timeouts that start
+ * close together share one timer, because a timer takes more memory than the
+ * rest of an idle connection.
  */
 import type { Scheduler } from "../../core/env.ts";
 
 /**
- * The length of the period in which added items share a timer. A timeout fires
- * at most this late.
+ * The batching window: items added within it share a timer. A timeout fires at
+ * most this much late.
  */
 export const BATCH_MS = 50;
 

@@ -1,6 +1,6 @@
 /**
- * The interfaces of the transport layer: the protocols that a socket pump
- * drives, and the handlers that the listener passes new connections to.
+ * The interfaces of the transport layer: the protocols that a `SocketPump`
+ * drives, and the handlers to which the listener passes new connections.
  */
 import type { Socket } from "node:net";
 import type { ProglogError } from "../../core/errors.ts";
@@ -12,8 +12,8 @@ import type { AdmissionLimits } from "./admission.ts";
 /** The state of a protocol's output. */
 export interface OutputState {
   /**
-   * The number of bytes that wait for `takeOutput` or for the peer's
-   * flow-control windows.
+   * The number of bytes of queued output, including output that the peer's
+   * flow-control windows hold back.
    */
   readonly queuedBytes: number;
   /**
@@ -155,7 +155,7 @@ export interface PendingConnection {
   /**
    * Starts the timeout for the next step. `reason` is reported if it expires.
    */
-  startTimeout(reason: string, step: "byte" | "handshake"): void;
+  startTimeout(reason: string, step: "first_byte" | "handshake"): void;
   /**
    * Closes the connection and reports `reason`. Only the first call has an
    * effect.

@@ -48,8 +48,10 @@ function listEntries(path: string): Deno.DirEntry[] {
 }
 
 /** Formats a violation as `file:line message`. */
-export function formatViolation({ path, line, text }: Violation): string {
-  return `${path}:${line} ${text}`;
+export function formatViolation(
+  { path, line, message }: Violation,
+): string {
+  return `${path}:${line} ${message}`;
 }
 
 if (import.meta.main) {

@@ -9,8 +9,8 @@ import { findImports, type SourceFile, type Violation } from "./source_text.ts";
 export function checkCycles(files: readonly SourceFile[]): Violation[] {
   return findCycles(buildGraph(files)).map((cycle) => {
     const [path = "", ...others] = cycle.sort();
-    const text = `is in an import cycle with ${others.join(", ")}`;
-    return { path, line: 1, text };
+    const message = `is in an import cycle with ${others.join(", ")}`;
+    return { path, line: 1, message };
   });
 }
 

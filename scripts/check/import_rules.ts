@@ -112,8 +112,8 @@ function findForbiddenImports(files: readonly SourceFile[]): Violation[] {
         ? checkRelativeImport(file.path, imported)
         : checkExternalImport(file.path, imported, importers);
       if (reason === undefined) return [];
-      const text = `imports ${imported.specifier}, ${reason}`;
-      return [{ path: file.path, line: imported.line, text }];
+      const message = `imports ${imported.specifier}, ${reason}`;
+      return [{ path: file.path, line: imported.line, message }];
     })
   );
 }

@@ -19,7 +19,7 @@ const STATIC_CHECKS: readonly Step[] = [
   { name: "types", args: ["task", "--quiet", "check"] },
   { name: "imports", args: ["run", "-A", "scripts/check/check_imports.ts"] },
   {
-    name: "docs of the client",
+    name: "client docs",
     args: ["doc", "--lint", "--quiet", "net/client/mod.ts"],
   },
   {
@@ -61,7 +61,8 @@ export async function runUnitTests(...flags: string[]): Promise<StepResult> {
     return await runStep({
       name: "unit tests",
       args: ["test", ...options, ...flags, directory],
-      // One more than the number of processors, because some tests wait.
+      // Run one more job than there are processors, because some tests spend
+      // time waiting.
       env: { DENO_JOBS: String(navigator.hardwareConcurrency + 1) },
     });
   } finally {
@@ -70,9 +71,9 @@ export async function runUnitTests(...flags: string[]): Promise<StepResult> {
 }
 
 /**
- * Writes a few modules that import the test files. Deno reloads all imported
- * sources for each test module, which takes longer than running most test
- * files.
+ * Writes a few test modules, each of which imports many test files. Deno
+ * reloads all imported sources for each test module, so one module per file
+ * would spend more time loading than testing.
  */
 function writeTestModules(directory: string, files: readonly string[]): void {
   const { slow = [], other = [] } = Object.groupBy(

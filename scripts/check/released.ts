@@ -1,7 +1,7 @@
 /**
  * The released versions that this version must stay compatible with. Their
- * sources come from the git history, so they cannot change together with the
- * code that is compared with them.
+ * sources are read from the git history, so a change to the current code cannot
+ * alter the baseline that it is checked against.
  */
 import { join } from "node:path";
 

@@ -76,6 +76,10 @@ function isExemptFromDenoRule(path: string): boolean {
     path.startsWith("core/");
 }
 
+/**
+ * Returns a violation for each match of `pattern` in `source`. A "$" in
+ * `message` is replaced by the matched text.
+ */
 function findMatches(
   file: SourceFile,
   search: { source: string; pattern: RegExp; message: string },
@@ -86,7 +90,7 @@ function findMatches(
     .map((match) => ({
       path: file.path,
       line: getLineNumber(search.source, match.index),
-      text: search.message.replace("$", match[0]),
+      message: search.message.replace("$", match[0]),
     }));
 }
 
@@ -104,6 +108,6 @@ function isPropertyAccess(code: string, position: number): boolean {
 function checkLength(file: SourceFile): Violation[] {
   const lineCount = file.text.trimEnd().split("\n").length;
   if (lineCount <= FILE_LINES_MAX) return [];
-  const text = `has ${lineCount} lines; the limit is ${FILE_LINES_MAX}`;
-  return [{ path: file.path, line: FILE_LINES_MAX + 1, text }];
+  const message = `has ${lineCount} lines; the limit is ${FILE_LINES_MAX}`;
+  return [{ path: file.path, line: FILE_LINES_MAX + 1, message }];
 }

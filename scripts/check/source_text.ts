@@ -13,12 +13,12 @@ export interface SourceFile {
   readonly text: string;
 }
 
-/** A broken rule and its location. */
+/** A violation of a source rule, and its location. */
 export interface Violation {
   readonly path: string;
   /** The line number, starting at 1. */
   readonly line: number;
-  readonly text: string;
+  readonly message: string;
 }
 
 /** An import or re-export in a source file. */

@@ -21,20 +21,26 @@ import {
 
 interface RunScope {
   /** The number of runs of each simulator. */
-  readonly runs: Readonly<Record<"raft" | "replica" | "node", number>>;
-  /** The number of consecutive commits that together run every mutant. */
+  readonly simulatorRuns: Readonly<Record<"raft" | "replica" | "node", number>>;
+  /**
+   * The number of shards into which the mutants are divided. Each commit runs
+   * one shard.
+   */
   readonly mutantShards: number;
-  /** The number of consecutive commits that together run every slow test. */
+  /**
+   * The number of shards into which the slow tests are divided. Each commit
+   * runs one shard.
+   */
   readonly slowShards: number;
 }
 
 const TEST_SCOPE: RunScope = {
-  runs: { raft: 100, replica: 50, node: 12 },
+  simulatorRuns: { raft: 100, replica: 50, node: 12 },
   mutantShards: 4,
   slowShards: 8,
 };
 const SOAK_SCOPE: RunScope = {
-  runs: { raft: 5_000, replica: 2_000, node: 400 },
+  simulatorRuns: { raft: 5_000, replica: 2_000, node: 400 },
   mutantShards: 1,
   slowShards: 1,
 };
@@ -49,7 +55,9 @@ const isSoak = Deno.args.includes("--soak");
 if (isSoak && !Deno.env.get("TEST_SEED")) {
   Deno.env.set("TEST_SEED", String(randomInt(SEED_LIMIT)));
 }
-const { runs, mutantShards, slowShards } = isSoak ? SOAK_SCOPE : TEST_SCOPE;
+const { simulatorRuns, mutantShards, slowShards } = isSoak
+  ? SOAK_SCOPE
+  : TEST_SCOPE;
 const seed = getTestSeed();
 const rotation = getTestRotation();
 const replayCommand = isSoak
@@ -62,12 +70,13 @@ const compileResult = runStep({
   args: ["run", "-A", "scripts/release/compile.ts"],
   mode: "background",
 });
-// The simulators use virtual time, so they can run on spare processor time.
+// The simulators use virtual time, so running them at low priority does not
+// affect their results.
 const simulatorResults = compileResult.then(() =>
   runSteps([
-    createSimulatorStep("raft", runs.raft),
-    createSimulatorStep("replica", runs.replica),
-    createSimulatorStep("node", runs.node),
+    createSimulatorStep("raft", simulatorRuns.raft),
+    createSimulatorStep("replica", simulatorRuns.replica),
+    createSimulatorStep("node", simulatorRuns.node),
   ])
 );
 const initialResults = [...await runPreCommitChecks(), await compileResult];

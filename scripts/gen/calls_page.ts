@@ -1,6 +1,7 @@
 /**
- * Generates docs/calls.md, the reference of calls, messages and errors, from
- * the proto files and the error codes. A test checks that the page is current.
+ * Generates docs/calls.md, the reference for RPCs, messages and errors, from
+ * the proto files and the error codes. A test checks that the page is up to
+ * date.
  *
  * Usage: `deno run -A scripts/gen/calls_page.ts`.
  */

@@ -63,20 +63,22 @@ export function renderSitePages(): SitePage[] {
       .map(({ name }) => join(directory, name))
   ).sort();
   const pages = new Set(sources);
-  const index = readIndexLinks();
+  const sidebar = readSidebarEntries();
   return sources.map((source) => ({
     path: toHtmlPath(source),
-    html: renderPage(source, { pages, index }),
+    html: renderPage(source, { pages, sidebar }),
   }));
 }
 
+/** The pages of the site and the entries of its sidebar. */
 interface Site {
   /** The paths of the Markdown files that become pages. */
   readonly pages: ReadonlySet<string>;
-  readonly index: readonly Link[];
+  readonly sidebar: readonly SidebarEntry[];
 }
 
-interface Link {
+/** A sidebar entry: a link to a page, or a heading. */
+interface SidebarEntry {
   readonly text: string;
   /** The page's path relative to the repository, or undefined for a heading. */
   readonly target?: string;
@@ -86,7 +88,7 @@ interface Link {
  * Returns the sidebar entries: the headings of the index and the pages listed
  * under them.
  */
-function readIndexLinks(): Link[] {
+function readSidebarEntries(): SidebarEntry[] {
   const text = Deno.readTextFileSync(join(ROOT, INDEX_PAGE));
   const lines = text.matchAll(/^## (.*)$|^\| \[(.+?)\]\((.+?\.md)\)/gm);
   const links = [...lines].map(([, heading, name = "", target = ""]) =>
@@ -105,7 +107,7 @@ function renderPage(source: string, site: Site): string {
   const text = Deno.readTextFileSync(join(ROOT, source));
   const title = /^# (.*)$/m.exec(text)?.[1] ?? source;
   const toHref = (target: string) => getRelativeHref(source, target, site);
-  const items = site.index.map(({ text, target }) =>
+  const items = site.sidebar.map(({ text, target }) =>
     target === undefined
       ? `<h2>${text}</h2>`
       : `<a href="${toHref(target)}"${

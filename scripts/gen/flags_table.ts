@@ -88,7 +88,10 @@ function listCommands(
   return [{ name: path.join(" "), options: command.options }, ...descendants];
 }
 
-/** Returns the flags that all client commands share. */
+/**
+ * Returns the flags that are common to all client commands, which are the
+ * commands that connect to an agent.
+ */
 function findSharedFlags(
   commands: readonly CommandInfo[],
 ): ReadonlySet<string> {

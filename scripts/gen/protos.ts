@@ -36,7 +36,7 @@ async function main(): Promise<void> {
     await generate(outputDirectory);
     const isCheckOnly = Deno.args.includes("--check");
     const changedPaths = await compareTrees({
-      fresh: outputDirectory,
+      generated: outputDirectory,
       current: GEN_DIRECTORY,
     });
     if (isCheckOnly) return reportOutdatedFiles(changedPaths);
@@ -163,21 +163,23 @@ ${literal};
 }
 
 interface Trees {
-  readonly fresh: string;
+  readonly generated: string;
   readonly current: string;
 }
 
 /** Returns the sorted paths of files that differ or exist in only one tree. */
-async function compareTrees({ fresh, current }: Trees): Promise<string[]> {
+async function compareTrees(
+  { generated, current }: Trees,
+): Promise<string[]> {
   const paths = new Set([
-    ...await listFiles(fresh),
+    ...await listFiles(generated),
     ...await listFiles(current),
   ]);
   const differingPaths: string[] = [];
   for (const path of [...paths].sort()) {
-    const freshText = await readIfExists(join(fresh, path));
+    const generatedText = await readIfExists(join(generated, path));
     const currentText = await readIfExists(join(current, path));
-    if (freshText !== currentText) differingPaths.push(path);
+    if (generatedText !== currentText) differingPaths.push(path);
   }
   return differingPaths;
 }

@@ -25,7 +25,8 @@ await repairGlobalInstall();
 async function repairGlobalInstall(): Promise<void> {
   const prefix = Deno.env.get("npm_config_global_prefix");
   const isNestedInstall = Deno.env.has("_PACOTE_NO_PREPARE_");
-  // A link to any other clone was requested with `npm link` or `npm install -g .`.
+  // A link to a clone outside npm's cache is intentional: it comes from `npm
+  // link` or `npm install -g .`.
   const isTemporaryClone = /\/_cacache\/tmp\/git-clone[^/]*$/.test(ROOT);
   if (prefix === undefined || isNestedInstall || !isTemporaryClone) return;
   const target = join(prefix, "lib", "node_modules", "proglog");

@@ -56,7 +56,7 @@ async function addPackageMetadata(path: string): Promise<void> {
   const fullManifest = {
     ...manifest,
     description:
-      "Client of proglog, a distributed commit log; and its parts: " +
+      "Client for proglog, a distributed commit log, with embeddable libraries: " +
       "log engine, Raft, and a port of HashiCorp's memberlist",
     keywords: ["commit-log", "grpc", "memberlist", "raft", "serf", "streams"],
     engines: { node: `>=${NODE_VERSION_MIN}` },
@@ -72,7 +72,7 @@ async function main(): Promise<void> {
   await packProgram(program);
   printArtifact(
     program,
-    "the program: npm install -g, or npx in a project that has it",
+    "the program, for npm install -g or npx",
   );
   const client = join(dist, "proglog-client.tgz");
   await packClient(client);

@@ -84,21 +84,21 @@ function renderLauncher(): string {
     );
   return `#!/bin/sh
 # proglog ${VERSION}: runs the program in this package with Deno.
-# The prefix keeps variables that the caller has exported from being overwritten.
-_proglog_me=$0
-while [ -L "$_proglog_me" ]; do
-  _proglog_link=$(readlink "$_proglog_me")
-  case $_proglog_link in /*) _proglog_me=$_proglog_link ;; *) _proglog_me=\${_proglog_me%/*}/$_proglog_link ;; esac
+# Variable names are prefixed so that they cannot overwrite the caller's exports.
+_proglog_script=$0
+while [ -L "$_proglog_script" ]; do
+  _proglog_link=$(readlink "$_proglog_script")
+  case $_proglog_link in /*) _proglog_script=$_proglog_link ;; *) _proglog_script=\${_proglog_script%/*}/$_proglog_link ;; esac
 done
-_proglog_package=$(cd -P "\${_proglog_me%/*}/.." && pwd -P) || exit 1
+_proglog_package=$(cd -P "\${_proglog_script%/*}/.." && pwd -P) || exit 1
 case $(uname -sm) in
 ${cases.join("")}  *) _proglog_platform="no package for $(uname -sm)" ;;
 esac
-_proglog_above=$_proglog_package
-while [ -n "$_proglog_above" ]; do
-  _proglog_deno=$_proglog_above/node_modules/@deno/$_proglog_platform/deno
+_proglog_dir=$_proglog_package
+while [ -n "$_proglog_dir" ]; do
+  _proglog_deno=$_proglog_dir/node_modules/@deno/$_proglog_platform/deno
   [ -x "$_proglog_deno" ] && exec "$_proglog_deno" ${RUN_ARGUMENTS} "$_proglog_package/proglog.mjs" "$@"
-  _proglog_above=\${_proglog_above%/*}
+  _proglog_dir=\${_proglog_dir%/*}
 done
 echo "proglog: its runtime is missing (@deno/$_proglog_platform). Install proglog again, without --omit=optional" >&2
 exit 1

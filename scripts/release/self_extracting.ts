@@ -16,8 +16,8 @@ import { V8_FLAGS } from "../../cli/shared/v8_flags.ts";
 import { SAVED_VARIABLES } from "../../net/os/process.ts";
 
 /**
- * The arguments with which Deno runs the bundle. They ignore any config or lock
- * file in the working directory.
+ * The arguments with which Deno runs the bundle. They make Deno ignore any
+ * config or lock file in the working directory.
  */
 export const RUN_ARGUMENTS =
   `run ${V8_FLAGS} --allow-all --no-prompt --no-config --no-lock --no-remote --no-npm --no-check`;
@@ -70,7 +70,7 @@ interface Layout {
   readonly scriptBytes: number;
   readonly compressedRuntimeBytes: number;
   readonly compressedProgramBytes: number;
-  /** Sizes after unpacking, in bytes. */
+  /** The size of the runtime after decompression. */
   readonly unpackedRuntimeBytes: number;
   readonly unpackedProgramBytes: number;
 }
@@ -83,9 +83,10 @@ const NUMBER_WIDTH = 10;
  * `$reason`.
  */
 const SHELL_FUNCTIONS = `\
-# Succeeds if only this user and root can change the directory $1, its parents, and
-# the files in it that follow, and if these files are complete. Sets $real.
-trusted() {
+# Succeeds if only this user and root can change the directory $1, its parents and
+# the files named by the other arguments, and if those files have the expected
+# sizes. Sets $real to the resolved path of $1.
+is_trusted() {
   reason="it cannot be written"
   real=$(cd -P "$1" 2>/dev/null && pwd -P) || return 1
   shift
@@ -123,19 +124,20 @@ END
   [ -n "$safe" ] && [ "$lines" -eq $(($# + 1)) ]
 }
 # Rejects another user's directory, such as a HOME that sudo has kept.
-ours() {
+is_ours() {
   [ -n "$1" ] && { [ ! -e "$1" ] || [ -O "$1" ]; }
 }
 # Creates a trusted directory, unless it exists.
-usable() {
+ensure_dir() {
   reason="it cannot be written"
-  mkdir -p "$1" 2>/dev/null && [ ! -h "$1" ] && trusted "$1" || return 1
+  mkdir -p "$1" 2>/dev/null && [ ! -h "$1" ] && is_trusted "$1" || return 1
   reason="it cannot be written"
   [ -w "$1" ]
 }
-# Unpacks the file $1. It gets its name only when it is complete, tested and synced.
+# Unpacks the file $1 from the $3 bytes at offset $2. The file is renamed into
+# place only once it is complete, tested and synced.
 unpack() {
-  trusted "$dir" "$1" && { [ "$1" != deno ] || [ -x "$dir/deno" ]; } && return
+  is_trusted "$dir" "$1" && { [ "$1" != deno ] || [ -x "$dir/deno" ]; } && return
   reason="the disk is full or $0 is damaged"
   temporary=$(mktemp "$dir/.unpack.XXXXXX" 2>/dev/null) || return 1
   { tail -c "+$2" "$0" | head -c "$3" | gzip -dc > "$temporary"; } 2>/dev/null || return 1
@@ -148,11 +150,11 @@ unpack() {
   mv -f "$temporary" "$dir/$1" 2>/dev/null
 }
 is_ready() {
-  [ -x "$1/$key/deno" ] && trusted "$1/$key" deno proglog.js
+  [ -x "$1/$key/deno" ] && is_trusted "$1/$key" deno proglog.js
 }
 install_into() {
   dir=$1/$key
-  { [ "$1" != "$fallback" ] || usable "$1"; } && usable "$dir" &&
+  { [ "$1" != "$fallback" ] || ensure_dir "$1"; } && ensure_dir "$dir" &&
     unpack deno $runtime_from $runtime_bytes &&
     unpack proglog.js $program_from $program_bytes &&
     is_ready "$1"
@@ -186,8 +188,8 @@ ${SHELL_FUNCTIONS}
 me=$(id -u)
 fallback=\${TMPDIR:-/tmp}/proglog-$me
 if [ -n "\${PROGLOG_CACHE_DIR:-}" ]; then set -- "$PROGLOG_CACHE_DIR"
-elif ours "\${XDG_CACHE_HOME:-}"; then set -- "$XDG_CACHE_HOME/proglog" "$fallback"
-elif ours "\${HOME:-}"; then set -- "$HOME/.cache/proglog" "$fallback"
+elif is_ours "\${XDG_CACHE_HOME:-}"; then set -- "$XDG_CACHE_HOME/proglog" "$fallback"
+elif is_ours "\${HOME:-}"; then set -- "$HOME/.cache/proglog" "$fallback"
 else set -- "$fallback"
 fi
 # The real path is used from here on, so a link that changes later has no effect.

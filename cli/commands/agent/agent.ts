@@ -32,7 +32,7 @@ import {
 import { resolveAgentAddresses, withStartHint } from "./agent_start.ts";
 import { zeroRetentionWarnings } from "../../options/limit_options.ts";
 import { chooseDataDirectory } from "../../options/data_directory.ts";
-import { recordAgent } from "../../../net/settings/local_agent.ts";
+import { writeAgentRecord } from "../../../net/settings/local_agent.ts";
 import { defineCommand, rootCommand } from "../../options/options.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import {
@@ -126,7 +126,7 @@ function registerLocalAgent(
   const address = requireEndpoint(agent.address);
   const listenAddress = { host, port: agent.rpcPort };
   try {
-    return recordAgent(
+    return writeAgentRecord(
       { name, dataDirectory, listenAddress, address },
       environment,
     );

@@ -12,7 +12,10 @@ import { ProglogError } from "../../../core/errors.ts";
 import { sleep } from "../../../core/time.ts";
 import { readCertificateFiles } from "../../auth/certificate_files.ts";
 import { isLoopback } from "../../auth/loopback.ts";
-import { certificateHosts, identityError } from "../../transport/connector.ts";
+import {
+  certificateHosts,
+  checkCertificateHost,
+} from "../../transport/connector.ts";
 import type { AgentOptions } from "../agent_config.ts";
 import { KnownPeers } from "../cluster/known_peers.ts";
 import type { Host } from "../host.ts";
@@ -193,7 +196,9 @@ async function withCertificateHostName(
   );
   const { raw } = certificate;
   const { subject } = certificate.toLegacyObject();
-  if (identityError(address, { subject, raw }) === undefined) return options;
+  if (checkCertificateHost(address, { subject, raw }) === undefined) {
+    return options;
+  }
   const names = certificateHosts(raw).filter((name) =>
     isIP(name) === 0 && !name.startsWith("*")
   );

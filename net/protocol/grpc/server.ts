@@ -257,7 +257,7 @@ export function createGrpcHandler(options: ServeOptions): ConnectionHandler {
       buffers,
       onBytes: options.onBytes,
     });
-    pump.receiveFirst(firstBytes);
+    pump.receiveFirstBytes(firstBytes);
     return pump;
   };
 }

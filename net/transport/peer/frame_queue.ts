@@ -7,7 +7,7 @@ import { splitIntoFrames } from "./peer_frame.ts";
 import { MESSAGE_MAX_BYTES } from "./link_limits.ts";
 
 /**
- * Whether a message was queued or dropped. A message is never dropped in part.
+ * Whether a message was queued or dropped. A message is never partly queued.
  */
 export type SendOutcome = "queued" | "dropped";
 
@@ -24,7 +24,7 @@ export class FrameQueue {
   #frames: Uint8Array[][] = [];
   /** The index in `#frames` of the next frame to send. */
   #frameIndex = 0;
-  /** The index of the next buffer within the first frame. */
+  /** The index of the next buffer to send within the frame at `#frameIndex`. */
   #pieceIndex = 0;
   #urgentFrames: Uint8Array[] = [];
   #queuedBytes = 0;

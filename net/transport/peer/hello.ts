@@ -1,17 +1,17 @@
 /**
  * The handshake on a peer connection. The certificate proves that the remote end is a
- * cluster node, and the hello says which one. The payload layouts are permanent:
+ * cluster node, and the hello identifies which one. The payload layouts are permanent:
  *
  *   hello    version u8 = 2 | lane u8 | cluster | from | to | process | address
  *   welcome  version u8 = 2 | cluster | from
  *
- * lane: 0 control, 1 bulk, 2 spare.
+ * lane (class of traffic): 0 control, 1 bulk, 2 spare.
  * cluster, from, to, process, address: length u8, then UTF-8.
  *
  * An empty cluster means that it is not known yet. process is a random ID that
  * distinguishes two processes with the same node ID. address is the "host:port" of the
  * dialling node. The first five fields of the hello are the same in every version, so
- * a node can name the sender of a version that it cannot read.
+ * a node can identify the sender even if it does not support the version.
  */
 import { ByteReader, ByteWriter } from "../../../core/byte_codec.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -22,8 +22,8 @@ const VERSION = 2;
 /** The first message on a peer connection, sent by the dialling node. */
 export interface Hello {
   /**
-   * The lane, which says which of the three connections between two nodes this
-   * is.
+   * The lane (class of traffic) that this connection carries. A node opens one
+   * connection to each peer for each lane.
    */
   readonly lane: Lane;
   /**
@@ -32,7 +32,7 @@ export interface Hello {
   readonly clusterId: string;
   /** The ID of the dialling node. */
   readonly from: string;
-  /** The ID of the node that it wants to reach. */
+  /** The ID of the node being dialled. */
   readonly to: string;
   /** A random ID of the dialling process, which changes with each restart. */
   readonly processId: string;
@@ -96,8 +96,8 @@ export function decodeHello(bytes: Uint8Array): Hello {
 }
 
 /**
- * Returns the error for a version mismatch. Both nodes log it, so it names
- * both.
+ * Returns the error for a version mismatch. The message includes both node IDs,
+ * because both nodes log it.
  */
 function versionMismatchError(
   { from, to, version }: Pick<Hello, "from" | "to"> & { version: number },

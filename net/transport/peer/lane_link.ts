@@ -29,7 +29,7 @@ import {
 import type { OutputState, WireProtocol } from "../types.ts";
 
 /** The frame that announces this node's shutdown. */
-const LEAVE_FRAME = encodeFrame("ping", Uint8Array.of(SHUTDOWN_PAYLOAD));
+const SHUTDOWN_FRAME = encodeFrame("ping", Uint8Array.of(SHUTDOWN_PAYLOAD));
 
 /** The dependencies that all lanes of a node share. */
 export interface LaneEnvironment {
@@ -94,7 +94,7 @@ export class LaneLink {
    */
   #attempt = 0;
   #consecutiveFailures = 0;
-  #openedMs = 0;
+  #openedAtMs = 0;
   /**
    * Whether a connection was lost, and neither a reconnect nor `onPeerExited`
    * has followed yet.
@@ -116,7 +116,7 @@ export class LaneLink {
   /** Notifies the peer that this node is shutting down, if the lane is open. */
   leave(): void {
     if (this.#state !== "open") return;
-    this.#queue.pushUrgent(LEAVE_FRAME);
+    this.#queue.pushUrgent(SHUTDOWN_FRAME);
     this.#pump?.wake();
   }
 
@@ -124,7 +124,7 @@ export class LaneLink {
   get address(): string {
     const address =
       this.#addresses[this.#addressIndex % this.#addresses.length];
-    assert(address !== undefined, "A peer has an address");
+    assert(address !== undefined, "A peer must have at least one address");
     return address;
   }
 
@@ -183,7 +183,10 @@ export class LaneLink {
     this.retryNow();
   }
 
-  /** Skips the remaining backoff, for when the peer is known to be back. */
+  /**
+   * Skips the remaining backoff. Call it when the peer is known to be reachable
+   * again.
+   */
   retryNow(): void {
     if (this.#state !== "waiting") return;
     this.#cancelTimer();
@@ -275,7 +278,7 @@ export class LaneLink {
     this.#cancelTimer();
     this.#state = "open";
     this.#consecutiveFailures = 0;
-    this.#openedMs = this.#env.clock.monotonicMs();
+    this.#openedAtMs = this.#env.clock.monotonicMs();
     this.#hasLostConnection = false;
     this.#pump?.wake();
     this.#options.onUp();
@@ -319,12 +322,13 @@ export class LaneLink {
   }
 
   /**
-   * Returns the delay after losing a connection. It is 0, to detect quickly
-   * that the peer has exited, unless the connection was short-lived.
+   * Returns the delay before reconnecting after a lost connection. It is
+   * normally 0, so that a peer's exit is detected quickly. After a short-lived
+   * connection, the usual backoff applies.
    */
   #computeRedialDelayMs(): number {
-    const openMs = this.#env.clock.monotonicMs() - this.#openedMs;
-    return openMs < this.#env.limits.backoffMaxMs
+    const openDurationMs = this.#env.clock.monotonicMs() - this.#openedAtMs;
+    return openDurationMs < this.#env.limits.backoffMaxMs
       ? this.#computeBackoffMs()
       : 0;
   }
@@ -355,7 +359,7 @@ export class LaneLink {
   #rejectedError(reason: string): ProglogError {
     return new ProglogError(
       "unavailable",
-      `Cannot talk to the peer at ${this.address}: ${reason}`,
+      `Cannot connect to the peer at ${this.address}: ${reason}`,
       { details: { refused: reason } },
     );
   }
@@ -387,14 +391,15 @@ interface OutgoingProtocolOptions {
 
 /**
  * The dialling side of the peer protocol, without I/O. It sends the hello and,
- * after the welcome, the queued messages. Only control frames come back,
- * because the peer sends its messages on connections that it dials itself.
+ * after the welcome, the queued messages. It receives only handshake and
+ * keepalive frames, because the peer sends its messages on connections that it
+ * dials itself.
  */
 class OutgoingProtocol implements WireProtocol {
   readonly session: OutputState = this;
   readonly #options: OutgoingProtocolOptions;
   readonly #reader = new FrameReader({ payloadMaxBytes: HELLO_MAX_BYTES });
-  #state: "fresh" | "waiting" | "open" | "done" = "fresh";
+  #state: "initial" | "awaiting_welcome" | "open" | "done" = "initial";
 
   constructor(options: OutgoingProtocolOptions) {
     this.#options = options;
@@ -405,8 +410,8 @@ class OutgoingProtocol implements WireProtocol {
   }
 
   /**
-   * Keepalive applies only after the welcome. Until then, the lane's connect
-   * timeout does.
+   * Whether keepalive pings are in use, which is only after the welcome. Until
+   * then, the lane's connect timeout detects a dead peer.
    */
   get supportsPings(): boolean {
     return this.#state === "open";
@@ -427,8 +432,8 @@ class OutgoingProtocol implements WireProtocol {
 
   takeOutput(): readonly Uint8Array[] {
     if (this.#state === "open") return this.#options.queue.take();
-    if (this.#state !== "fresh") return [];
-    this.#state = "waiting";
+    if (this.#state !== "initial") return [];
+    this.#state = "awaiting_welcome";
     const hello = encodeFrame("hello", encodeHello(this.#options.hello));
     return [this.#options.preamble, hello];
   }
@@ -470,7 +475,7 @@ class OutgoingProtocol implements WireProtocol {
   }
 
   #handleWelcome(payload: Uint8Array): void {
-    if (this.#state !== "waiting") return;
+    if (this.#state !== "awaiting_welcome") return;
     const { self, hello } = this.#options;
     const reason = validateWelcome(decodeWelcome(payload), {
       self,

@@ -80,9 +80,10 @@ export const LINK_LIMITS: LinkLimits = {
   pump: {
     control: CONTROL_PUMP_LIMITS,
     spare: { ...CONTROL_PUMP_LIMITS, idleIntervalMs: IDLE_INTERVAL_MS },
-    // A ping may wait behind much buffered data, so the timeout is longer. It
-    // is still short, because reconnecting is faster than TCP's exponential
-    // backoff after packet loss.
+    // The timeout is longer than on the control lane, because a ping may be
+    // queued behind a large amount of data. It is still only seconds, because
+    // reconnecting is faster than waiting for TCP's exponential backoff after
+    // packet loss.
     bulk: {
       pauseReadingAboveBytes: Infinity,
       keepaliveIntervalMs: 2_000,

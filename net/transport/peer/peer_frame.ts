@@ -48,8 +48,8 @@ export type FrameKind = Exclude<typeof FRAME_KINDS[number], undefined>;
 export interface Frame {
   readonly kind: FrameKind;
   /**
-   * The payload. It is a view into the received chunk, unless the frame spanned
-   * several.
+   * The payload. It is a view into the received chunk, or a copy if the frame
+   * spanned several chunks.
    */
   readonly payload: Uint8Array;
 }

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import type { Command } from "commander";
 import type { Endpoint } from "../../../core/address.ts";
 import { useLocalAgent } from "../../../cli/shared/local_agent.ts";
-import { recordAgent } from "../../../net/settings/local_agent.ts";
+import { writeAgentRecord } from "../../../net/settings/local_agent.ts";
 import {
   addClientOptions,
   defineCommand,
@@ -56,7 +56,7 @@ class Machine {
       address: endpoint,
       dataDirectory: name,
     };
-    return recordAgent({ name, ...address }, this.env("agents"));
+    return writeAgentRecord({ name, ...address }, this.env("agents"));
   }
 
   /** Returns the address and the certificate that a command would use. */

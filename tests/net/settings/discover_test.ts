@@ -14,7 +14,7 @@ import {
   collectOptionNames,
 } from "../../../cli/options/settings.ts";
 import { discoverCluster } from "../../../net/settings/discover.ts";
-import { recordAgent } from "../../../net/settings/local_agent.ts";
+import { writeAgentRecord } from "../../../net/settings/local_agent.ts";
 
 const CONFIG = `
 context: prod
@@ -51,7 +51,7 @@ Deno.test("discoverCluster() agrees with the command line", async (t) => {
     await Deno.writeTextFile(path, "pem");
   }
   const variables = { CONFIG_DIR: `${root}/agent`, PROGLOG_RUNTIME_DIR: root };
-  recordAgent(
+  writeAgentRecord(
     { name: "a", listenAddress: address, address, dataDirectory: "a" },
     (name) => variables[name],
   );

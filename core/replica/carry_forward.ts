@@ -77,11 +77,11 @@ export interface CarryForwardParts {
    * Returns the index up to which a follower lacks live records, or 0 if none
    * does.
    */
-  readonly followerMissingIndex: () => number;
+  readonly getFollowerMissingIndex: () => number;
   /** Starts a new segment. */
-  readonly seal: () => Promise<unknown>;
+  readonly sealSegment: () => Promise<unknown>;
   /** Drops the dead segments at the start of the log. */
-  readonly drop: () => Promise<unknown>;
+  readonly dropDeadSegments: () => Promise<unknown>;
   readonly onFailure: (cause: unknown) => void;
 }
 
@@ -121,21 +121,21 @@ export class CarryForward {
   }
 
   async #run(): Promise<void> {
-    const { mayRun, drop } = this.#parts;
+    const { mayRun, dropDeadSegments } = this.#parts;
     if (!mayRun() || !this.#isRelocationDue) return;
-    await drop();
+    await dropDeadSegments();
     while (mayRun() && this.#isRelocationDue) {
       const pressure = this.#excessDeadRatio / UNTHROTTLED_EXCESS_RATIO;
       this.#pauseFactor = PAUSE_FACTOR_MAX * Math.max(0, 1 - pressure);
       if (!await this.#emptyFirstSegment()) return;
-      await drop();
+      await dropDeadSegments();
     }
   }
 
   get #isRelocationDue(): boolean {
-    const { sections, followerMissingIndex } = this.#parts;
+    const { sections, getFollowerMissingIndex } = this.#parts;
     return this.#excessDeadRatio > 0 ||
-      sections.logs.firstLiveIndex() <= followerMissingIndex();
+      sections.logs.firstLiveIndex() <= getFollowerMissingIndex();
   }
 
   /**
@@ -181,7 +181,7 @@ export class CarryForward {
    */
   async #emptyFirstSegment(): Promise<boolean> {
     const { log, proposals, pendingEntries, sections: { logs } } = this.#parts;
-    if (log.segmentStats().length === 1) await this.#parts.seal();
+    if (log.segmentStats().length === 1) await this.#parts.sealSegment();
     const [oldestSegment, nextSegment] = log.segmentStats();
     if (oldestSegment === undefined || nextSegment === undefined) return false;
     // The segment is already dead, and its removal is waiting for disk space or
@@ -240,7 +240,8 @@ export class CarryForward {
       })
     );
     if (isCold(rawEntries)) {
-      // The caller checks its conditions again and repeats the batch.
+      // The entries are not in memory yet. After the wait, the caller checks
+      // its conditions again and retries the batch.
       await rawEntries.cold;
       return true;
     }

@@ -176,8 +176,9 @@ export class DiskSpace {
   }
 
   /**
-   * Releases space from the reserve for a failed write. Rethrows `error` if
-   * that cannot help.
+   * Releases space from the reserve for a failed write, leaving at least
+   * `keptBytes` in it. Rethrows `error` if the disk is not full or the reserve
+   * cannot supply the space.
    */
   #borrow(
     error: unknown,

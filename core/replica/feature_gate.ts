@@ -112,7 +112,7 @@ export class FeatureGate {
   }
 
   /**
-   * Calls `addMember` to add a member, unless the node is too old for the current
+   * Calls `addMember`, unless the node does not support the cluster's current
    * feature level.
    */
   admit(
@@ -206,7 +206,10 @@ export class FeatureGate {
       .then(({ ok }) => ok && allowRetry(), allowRetry);
   }
 
-  /** Runs an operation after all earlier ones, on a state that includes their effects. */
+  /**
+   * Runs an operation after all earlier ones have ended and their entries have
+   * been applied.
+   */
   #runSerialized<T>(operation: () => Promise<T>): Promise<T> {
     const result = this.#lastOperation.then(async () => {
       const { term } = this.#checkLeader();

@@ -1,9 +1,9 @@
 /**
- * Keeps leadership on the node with the healthiest storage. A node that is
- * missing records that the group still retains, or that has a full disk
- * campaigns only as a last resort, and transfers leadership as soon as a
- * healthier voter can take it. If all nodes have the same problem, one of them
- * still leads, so that a trim can be committed.
+ * Keeps leadership on the node with the healthiest storage. A node is impaired
+ * if its disk is full or it lacks records that the group still retains. An
+ * impaired node campaigns only as a last resort, and transfers leadership as
+ * soon as a healthier voter can take it. If all nodes have the same problem,
+ * one of them remains the leader, so that a trim can be committed.
  */
 import { type NodeId, voterIds } from "../raft/configuration.ts";
 import type { StorageReport } from "../raft/messages.ts";

@@ -150,6 +150,7 @@ export class MissingRecords {
     else this.#scheduleSearch(getElectionTimeoutMs(options) / 2);
   }
 
+  /** Returns the first range of missing records in a log, if there is one. */
   #findFirstGap(logId: LogId): RecordGap | undefined {
     const name = this.#logs.get(logId)?.name ?? "";
     for (const { offset, endOffset } of this.#logs.locations(logId)) {

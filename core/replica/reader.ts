@@ -1,8 +1,9 @@
 /**
  * Reads committed records and waits for new ones. The replicated state defines
  * the bounds of each log. A record within those bounds that this node lacks is
- * reported as `unavailable`, never as deleted. No read waits for the device: it
- * returns `Cold` instead.
+ * reported as `unavailable`, never as deleted. A read that would block on disk
+ * I/O returns `Cold` instead, and the caller retries once the data is in
+ * memory.
  *
  * A record is live from its commit until it is trimmed or its log is deleted.
  */
@@ -42,11 +43,11 @@ export interface NewestRecords {
 }
 
 /** The result of searching one segment for the newest records of a log. */
-interface SearchedPart {
+interface SegmentSearchResult {
   /** The size of the log's records in the segment. */
   readonly bytes: number;
   readonly segmentFirstIndex: number;
-  /** The start of the suffix, if the segment holds enough bytes. */
+  /** The first offset of the suffix, if the segment holds enough bytes. */
   readonly offset: Offset | undefined;
 }
 
@@ -109,7 +110,7 @@ export class ReplicaReader {
     if (location === undefined || request.offset >= limitOffset) {
       return undefined;
     }
-    this.#checkFilesAreOpen(logId, request.offset);
+    this.#checkReadable(logId, request.offset);
     const query = {
       logId,
       offset: request.offset,
@@ -131,19 +132,19 @@ export class ReplicaReader {
     // locations, so the entire log is searched first. That search misses
     // records stored out of order, so fall back to the recorded location.
     if (!result.ok && isSuspended) result = log.records.read(boundedQuery);
-    if (!result.ok) throw this.#notFoundError(logId, request.offset);
+    if (!result.ok) throw this.#missingRecordError(logId, request.offset);
     const { records, baseOffset, count, term, ...times } = result;
     const { appendTimeMs, laterTimes = [] } = times;
     const recordsStart = records.byteOffset;
-    const close = recordsStart + records.length;
+    const recordsEnd = recordsStart + records.length;
     this.readBytes.add(logId, records.length);
-    const buffer = new Uint8Array(records.buffer, 0, close);
+    const buffer = new Uint8Array(records.buffer, 0, recordsEnd);
     const range = { buffer, recordsStart };
     return { baseOffset, count, appendTimeMs, laterTimes, term, ...range };
   }
 
   /** Throws if the replica has stopped or is installing a snapshot. */
-  #checkFilesAreOpen(logId: LogId, recordOffset: Offset): void {
+  #checkReadable(logId: LogId, recordOffset: Offset): void {
     if (this.#closeError !== undefined) throw this.#closeError;
     if (this.isResetting) throw this.#unavailableError(logId, recordOffset);
   }
@@ -152,7 +153,7 @@ export class ReplicaReader {
    * Returns the error for a live record that is not in the entries that should
    * hold it.
    */
-  #notFoundError(logId: LogId, recordOffset: Offset): ProglogError {
+  #missingRecordError(logId: LogId, recordOffset: Offset): ProglogError {
     const { sections, missing } = this.#parts;
     // After damage, the state may point to the wrong entries.
     if (sections.isSuspended || missing.includes(logId, recordOffset)) {
@@ -190,12 +191,12 @@ export class ReplicaReader {
 
   #offsetAtTime(logId: LogId, timeMs: number): Offset {
     const { log, clock, sections, missing } = this.#parts;
-    const [startOffset, close] = [
+    const [startOffset, endOffset] = [
       this.lowestOffset(logId),
       this.nextOffset(logId),
     ];
-    if (startOffset === close) return close;
-    this.#checkFilesAreOpen(logId, startOffset);
+    if (startOffset === endOffset) return endOffset;
+    this.#checkReadable(logId, startOffset);
     const spans = iterateRecordSpans(sections.logs, logId);
     const timeQuery = {
       logId,
@@ -204,8 +205,8 @@ export class ReplicaReader {
       places: spans,
     };
     const foundOffset = Math.min(
-      log.records.offsetAtTime(timeQuery) ?? close,
-      close,
+      log.records.offsetAtTime(timeQuery) ?? endOffset,
+      endOffset,
     );
     if (foundOffset <= startOffset) return startOffset;
     if (missing.includes(logId, foundOffset - 1)) {
@@ -216,9 +217,9 @@ export class ReplicaReader {
 
   /**
    * Returns the shortest suffix of a log that has at least `bytesMin` bytes, or
-   * the entire log if it is smaller. Scans backward, yields to other work
-   * periodically, and waits for cold reads. Records that this node lacks count as empty, so the returned
-   * offset is never too high.
+   * the entire log if it is smaller. It scans backward, and yields to other
+   * work periodically and during disk I/O. Records that this node lacks count
+   * as empty, so the returned offset is never too high.
    */
   async newest(logId: LogId, bytesMin: number): Promise<NewestRecords> {
     const { log, sections } = this.#parts;
@@ -232,19 +233,19 @@ export class ReplicaReader {
       while (limitIndex > Math.max(span.fromIndex ?? 0, log.firstIndex)) {
         if (this.#closeError !== undefined) throw this.#closeError;
         if (this.isResetting) break;
-        const part = log.withoutBlocking(() =>
-          searchNewestPart(log, { ...span, limitIndex }, bytesMin - bytes)
+        const result = log.withoutBlocking(() =>
+          searchNewestSegment(log, { ...span, limitIndex }, bytesMin - bytes)
         );
-        if (isCold(part)) {
-          await part.cold;
+        if (isCold(result)) {
+          await result.cold;
           continue;
         }
-        if (part === undefined) break;
-        if (part.offset !== undefined) {
-          return { offset: part.offset, bytes: bytesMin };
+        if (result === undefined) break;
+        if (result.offset !== undefined) {
+          return { offset: result.offset, bytes: bytesMin };
         }
-        bytes += part.bytes;
-        limitIndex = part.segmentFirstIndex;
+        bytes += result.bytes;
+        limitIndex = result.segmentFirstIndex;
         await this.#slicer.yieldIfDue();
       }
     }
@@ -291,11 +292,11 @@ export class ReplicaReader {
 }
 
 /** Searches the newest segment of `span` for a suffix of `bytesMin` bytes. */
-function searchNewestPart(
+function searchNewestSegment(
   log: Log,
   span: RecordSpan,
   bytesMin: number,
-): SearchedPart | undefined {
+): SegmentSearchResult | undefined {
   const [part] = log.records.partsNewestFirst(span);
   if (part === undefined) return undefined;
   const { bytes, segmentFirstIndex } = part;

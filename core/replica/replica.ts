@@ -92,11 +92,14 @@ export class Replica {
   readonly #checkpoints: Checkpoints;
   readonly #transferBeforeStop: TransferBeforeStop;
   readonly #readiness: SoleVoterReadiness;
-  /** Whether the last call of `#handleStorageChange` found no space for client records. */
+  /**
+   * Whether appends were rejected for lack of space at the last call of
+   * `#handleStorageChange`.
+   */
   #wasFull = false;
   /**
-   * Whether the last call of `#handleStorageChange` found no space or missing
-   * records.
+   * Whether space was exhausted or records were missing at the last call of
+   * `#handleStorageChange`.
    */
   #wasImpaired = false;
   /** The first failure that occurred during shutdown. */
@@ -297,7 +300,10 @@ export class Replica {
     return this.#reader.read(DEFAULT_LOG_ID, request);
   }
 
-  /** Returns the offset of the first record appended at or after `timeMs`. */
+  /**
+   * Returns the offset of the first record appended at or after `timeMs`, or
+   * `Cold` if the search would block on disk I/O.
+   */
   offsetAtTime(timeMs: number): Offset | Cold {
     return this.#reader.offsetAtTime(DEFAULT_LOG_ID, timeMs);
   }
@@ -595,7 +601,10 @@ function guardScheduler(
   };
 }
 
-/** Ignores the error that the replica is stopping or has no leader. */
+/**
+ * Ignores `unavailable`, which means that the replica is stopping or has no
+ * leader.
+ */
 function ignoreUnavailable(error: unknown): void {
   if (!isProglogError(error, "unavailable")) throw error;
 }

@@ -55,7 +55,10 @@ export class ReplicaLog {
     return this.#reader.read(this.#id, request);
   }
 
-  /** Returns the offset of the first record appended at or after `timeMs`. */
+  /**
+   * Returns the offset of the first record appended at or after `timeMs`, or
+   * `Cold` if the search would block on disk I/O.
+   */
   offsetAtTime(timeMs: number): Offset | Cold {
     return this.#reader.offsetAtTime(this.#id, timeMs);
   }

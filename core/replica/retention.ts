@@ -105,7 +105,7 @@ export class Retention {
    * before the node appends records, whose timestamps would make a wrong system
    * time look correct.
    */
-  becameLeader(): void {
+  handleLeadershipGain(): void {
     this.#ageClock = this.#createAgeClock();
   }
 
@@ -293,8 +293,9 @@ export class Retention {
   }
 
   /**
-   * Proposes a trim before returning, and resolves when it is applied on this
-   * node. If it returns `Cold`, it has proposed nothing.
+   * Proposes a trim synchronously, and returns a promise that resolves when it
+   * is applied on this node. Returns `Cold` and proposes nothing if finding the
+   * first live entry would block on disk I/O.
    */
   #proposeTrim({ id, startOffset }: Expiry): Promise<void> | Cold {
     const firstIndex = this.#parts.log.withoutBlocking(() =>
@@ -306,8 +307,8 @@ export class Retention {
 
   /**
    * Returns a lower bound on the index of the entry that holds the record at
-   * `start`, or 0 if this node cannot tell. All nodes use it to decide which
-   * segments to drop.
+   * `start`, or 0 if this node cannot determine one. All nodes use it to decide
+   * which segments to drop.
    */
   #findFirstLiveIndex(logId: LogId, start: Offset): number {
     const { log, sections, missing, reader } = this.#parts;
@@ -337,7 +338,8 @@ export class Retention {
     if (missing.mayExist || isSuspended) return;
     const { sizeBytes = 0, startOffset } = logs.get(id) ?? {};
     const { bytes } = await reader.newest(id, Infinity);
-    // A trim during the search invalidates it, and makes its own correction.
+    // A concurrent trim makes the measured size stale. That trim corrects the
+    // size itself.
     if (logs.get(id)?.startOffset !== startOffset) return;
     const deltaBytes = bytes - sizeBytes;
     if (Math.abs(deltaBytes) <= SIZE_ESTIMATE_TOLERANCE * bytes) return;

@@ -31,8 +31,8 @@ import type { SnapshotStore } from "./stored/snapshot_store.ts";
 import type { ReplicaOptions } from "./types.ts";
 
 /**
- * Time without contact after which a follower no longer delays carrying
- * forward.
+ * The time without contact after which a follower that is receiving a snapshot
+ * no longer prevents records from being carried forward.
  */
 const FOLLOWER_CONTACT_TIMEOUT_MS = 2_000;
 /**
@@ -69,7 +69,7 @@ export interface SegmentReclaimerParts {
 export class SegmentReclaimer {
   readonly #parts: SegmentReclaimerParts;
   readonly #carryForward: CarryForward;
-  /** The total of written bytes at which disk space is checked next. */
+  /** The total number of bytes written at which disk space is next checked. */
   #nextCheckAtBytes = 0;
   #cancelPoll: (() => void) | undefined;
   #isStopped = false;
@@ -82,9 +82,9 @@ export class SegmentReclaimer {
       ...parts,
       mayRun: () => this.#mayCarryForward,
       isLowOnSpace: () => this.#isLowOnSpace,
-      followerMissingIndex: () => this.#followerMissingIndex,
-      seal: () => this.#serialize(() => this.#seal()),
-      drop: () => this.#dropBefore(() => this.#firstIndexToKeep),
+      getFollowerMissingIndex: () => this.#followerMissingIndex,
+      sealSegment: () => this.#serialize(() => this.#seal()),
+      dropDeadSegments: () => this.#dropBefore(() => this.#firstIndexToKeep),
     });
     parts.repair.onPeerBase = (base) => {
       this.#serialize(() => this.#adoptPeerBase(base)).catch(
@@ -94,13 +94,13 @@ export class SegmentReclaimer {
   }
 
   /**
-   * Checks space after each segment's worth of writes. Called after each
+   * Checks disk space after each segment's worth of writes. Called after each
    * iteration of the event loop with the total number of bytes written.
    */
-  written(bytes: number): void {
-    if (bytes < this.#nextCheckAtBytes) return;
+  handleWrites(totalBytes: number): void {
+    if (totalBytes < this.#nextCheckAtBytes) return;
     const { options: { config }, space } = this.#parts;
-    this.#nextCheckAtBytes = bytes + config.segmentBytesMax;
+    this.#nextCheckAtBytes = totalBytes + config.segmentBytesMax;
     space.check();
     this.#carryForward.start();
   }
@@ -121,7 +121,8 @@ export class SegmentReclaimer {
   }
 
   /**
-   * Runs `maintain` frequently while blocked writes or a follower depend on it.
+   * Runs `maintain` periodically while space is low or a follower lacks live
+   * records.
    */
   pollIfUrgent(): void {
     if (this.#isStopped || this.#cancelPoll !== undefined) return;
@@ -165,8 +166,9 @@ export class SegmentReclaimer {
   get #isLowOnSpace(): boolean {
     const { loop, reports, space } = this.#parts;
     const isLeader = loop.leadership.role === "leader";
-    const leader = isLeader ? reports.outgoing : reports.leader;
-    return space.fullError !== undefined || (leader?.space ?? "ok") !== "ok";
+    const leaderReport = isLeader ? reports.outgoing : reports.leader;
+    return space.fullError !== undefined ||
+      (leaderReport?.space ?? "ok") !== "ok";
   }
 
   /**
@@ -182,8 +184,8 @@ export class SegmentReclaimer {
   }
 
   /**
-   * Whether records may be carried forward now. They are not while a follower
-   * is receiving a snapshot, because advancing the base would restart the
+   * Whether records may be carried forward now. It is false while a follower is
+   * receiving a snapshot, because advancing the base snapshot would restart the
    * transfer.
    */
   get #mayCarryForward(): boolean {
@@ -279,8 +281,9 @@ export class SegmentReclaimer {
   }
 
   /**
-   * Queues a drop of the entries before the index returned by `getFirstIndexToKeep`, which is
-   * evaluated when the drop runs.
+   * Queues an operation that drops the entries before an index, and resolves to
+   * the number of bytes freed. `getFirstIndexToKeep` supplies the index when
+   * the operation runs.
    */
   #dropBefore(getFirstIndexToKeep: () => LogIndex): Promise<number> {
     const { snapshots, pendingEntries, repair, log, space } = this.#parts;
@@ -292,7 +295,7 @@ export class SegmentReclaimer {
         `Cannot drop entry ${index}: it has not been applied`,
       );
       // The trims and copies that make these entries dead must survive a power
-      // loss here, whatever the fsync policy.
+      // loss on this node, regardless of the fsync policy.
       if (log.durableIndex < pendingEntries.applied.index) await log.sync();
       if (log.durableIndex < index) return;
       // A restart must apply those trims and copies immediately, or the dropped

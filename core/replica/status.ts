@@ -20,7 +20,10 @@ import type { ReplicaReader } from "./reader.ts";
 import type { Repair } from "./repair/repair.ts";
 import type { Recovered } from "./stored/recover.ts";
 
-/** Bounds the search for a lagging follower's first missing record. */
+/**
+ * Maximum number of entries scanned to find a lagging follower's first missing
+ * record.
+ */
 const LAG_SCAN_ENTRIES_MAX = 8;
 
 /** Returns the Raft status of a replica, including the lag of each follower. */
@@ -124,19 +127,19 @@ function estimateLag(
   }
   const from = logIndex(Math.max(follower.matchIndex + 1, log.firstIndex));
   const lagBytes = estimateBytesFrom(log, from);
-  const missing = tryReadEntry(log, from);
-  if (missing === undefined) {
+  const firstMissingEntry = tryReadEntry(log, from);
+  if (firstMissingEntry === undefined) {
     // The entry is unreadable, so count entries instead of records. Its age is
     // unknown.
     return { lagRecords: log.lastIndex - from + 1, lagBytes, lagMs: 0 };
   }
   return {
-    lagRecords: countRecordsFrom({ log, pendingEntries }, missing),
+    lagRecords: countRecordsFrom({ log, pendingEntries }, firstMissingEntry),
     lagBytes,
     // The bootstrap entry has no append time.
-    lagMs: missing.appendTimeMs === 0
+    lagMs: firstMissingEntry.appendTimeMs === 0
       ? 0
-      : Math.max(0, follower.nowMs - missing.appendTimeMs),
+      : Math.max(0, follower.nowMs - firstMissingEntry.appendTimeMs),
   };
 }
 
@@ -156,14 +159,15 @@ function estimateBytesFrom(log: Log, from: LogIndex): number {
 }
 
 /**
- * Returns the number of records from the entry `missing` to the end of its log.
- * Skips a few entries that hold no new records to find the first one that does.
+ * Returns the number of records from `firstMissingEntry` to the end of the log
+ * to which they belong. Entries without new records are skipped, up to
+ * `LAG_SCAN_ENTRIES_MAX`.
  */
 function countRecordsFrom(
   { log, pendingEntries }: Pick<Recovered, "log" | "pendingEntries">,
-  missing: Entry,
+  firstMissingEntry: Entry,
 ): number {
-  let entry: Entry | undefined = missing;
+  let entry: Entry | undefined = firstMissingEntry;
   for (
     let distance = 1;
     distance < LAG_SCAN_ENTRIES_MAX && entry !== undefined;
@@ -173,14 +177,14 @@ function countRecordsFrom(
     if (logId !== NO_LOG && !isCarried) {
       return pendingEntries.nextOffset(logId) - baseOffset;
     }
-    entry = tryReadEntry(log, logIndex(missing.index + distance));
+    entry = tryReadEntry(log, logIndex(firstMissingEntry.index + distance));
   }
   return 0;
 }
 
 /**
  * Returns the entry at `index`, or undefined if it is unreadable or not in
- * memory yet. A status request must neither fail nor wait for the device.
+ * memory yet. A status request must neither fail nor block on disk I/O.
  */
 function tryReadEntry(log: Log, index: LogIndex): Entry | undefined {
   try {

@@ -104,8 +104,8 @@ export class StorageReports {
   }
 
   /**
-   * The last report from a leader, or undefined if this node has been leader
-   * since.
+   * The last report received from a leader, or undefined if there has been none
+   * since this node last gained or lost leadership.
    */
   get leader(): StorageReport | undefined {
     return this.#leader;

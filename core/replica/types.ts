@@ -135,8 +135,8 @@ export interface ReplicaOptions extends ReplicaEnvironment, SectionOptions {
     readonly onWritten?: (bytes: number) => void;
   };
   /**
-   * Preallocated space for the writes that free a full disk. Without it they
-   * fail like any other write.
+   * Preallocated space for the writes that are needed to free space on a full
+   * disk. Without it they fail like any other write.
    */
   readonly reserve?: Reserve;
   readonly fsync: FsyncPolicy;

@@ -31,9 +31,9 @@ export interface OutboxParts {
    * Returns the snapshot to send to followers, or undefined if none may be
    * sent.
    */
-  readonly snapshot: () => AppliedState | undefined;
+  readonly getSnapshot: () => AppliedState | undefined;
   /** Returns the storage report to attach to heartbeats and their responses. */
-  readonly storage: () => StorageReport;
+  readonly getStorageReport: () => StorageReport;
 }
 
 /** Completes outgoing Raft messages and passes them to the network. */
@@ -82,9 +82,12 @@ export class Outbox {
    * indexes.
    */
   send(message: Outgoing, term: number): void {
-    const { network, storage } = this.#parts;
+    const { network, getStorageReport } = this.#parts;
     if (message.kind === "heartbeat" || message.kind === "heartbeat_response") {
-      return network.send({ ...message, storage: storage() }, undefined);
+      return network.send(
+        { ...message, storage: getStorageReport() },
+        undefined,
+      );
     }
     const hasPayload = message.kind === "append" || message.kind === "snapshot";
     if (hasPayload && message.term !== term) return;
@@ -107,7 +110,7 @@ export class Outbox {
       return this.#readEntries(range);
     }
     if (message.kind !== "snapshot") return undefined;
-    const snapshot = this.#parts.snapshot();
+    const snapshot = this.#parts.getSnapshot();
     if (message.start.index !== snapshot?.lastIncluded.index) {
       return "unavailable";
     }

@@ -44,8 +44,7 @@ export interface ReadBarriersOptions {
   /** How long to wait for a response before retrying. */
   readonly retryMs: number;
   /**
-   * The loop, which submits the queued barriers in its next turn after being
-   * woken.
+   * The event loop. Waking it starts a turn, which submits the queued barriers.
    */
   readonly loop: { wake(): void };
 }
@@ -152,7 +151,7 @@ export class ReadBarriers {
 
   /**
    * Requeues linearizable barriers for the next leader, and rejects those that
-   * require this node to lead.
+   * require this node to be the leader.
    */
   #handleLeaderLoss(barriers: readonly Barrier[]): void {
     for (const barrier of barriers) {

@@ -70,7 +70,7 @@ export interface ReadyWorkerParts {
   readonly reports: StorageReports;
   readonly installer: SnapshotInstaller;
   readonly reader: ReplicaReader;
-  readonly retention: { becameLeader(): void };
+  readonly retention: { handleLeadershipGain(): void };
   readonly loop: Waker;
   readonly onFailure: (cause: unknown) => void;
 }
@@ -92,8 +92,8 @@ export class ReadyWorker {
     this.#outbox = new Outbox({
       ...options,
       ...recovered,
-      snapshot: () => this.#sendableSnapshot,
-      storage: () => parts.reports.outgoing,
+      getSnapshot: () => this.#sendableSnapshot,
+      getStorageReport: () => parts.reports.outgoing,
     });
   }
 
@@ -116,13 +116,15 @@ export class ReadyWorker {
     return isIncomplete ? undefined : snapshots.current;
   }
 
-  /** Cancels the worker's timer. */
+  /**
+   * Cancels the timer that fails pending requests after a loss of leadership.
+   */
   stop(): void {
     this.#cancelOutcomeTimer?.();
   }
 
   /**
-   * Tells Raft about completed syncs, and sends the messages that were waiting
+   * Reports completed syncs to Raft, and sends the messages that were waiting
    * for them.
    */
   reportDurable(raft: ReplicaRaft, nowMs: number): void {
@@ -239,11 +241,11 @@ export class ReadyWorker {
    */
   #write(
     raft: ReplicaRaft,
-    number: number,
+    readyNumber: number,
     { hardState, entries }: Persist<EntryProposal>,
   ): boolean {
     const { leadership } = this.#parts;
-    this.syncer.recordWrite(number, hardState);
+    this.syncer.recordWrite(readyNumber, hardState);
     if (hardState !== undefined) leadership.term = hardState.term;
     try {
       for (let position = 0; position < entries.length;) {
@@ -384,7 +386,7 @@ export class ReadyWorker {
       const wasLeader = leadership.role === "leader";
       leadership.role = event.role;
       if (wasLeader || event.role === "leader") this.#parts.reports.clear();
-      if (event.role === "leader") this.#parts.retention.becameLeader();
+      if (event.role === "leader") this.#parts.retention.handleLeadershipGain();
       else if (wasLeader) this.#handleLeadershipLoss();
     }
     options.watcher.event(event);

@@ -54,7 +54,7 @@ export interface LoopParts {
   readonly worker: ReadyWorker;
   readonly requests: PendingRequests;
   readonly reader: ReplicaReader;
-  readonly reclaimer: { written(bytes: number): void };
+  readonly reclaimer: { handleWrites(totalBytes: number): void };
   readonly checkpoints: Checkpoints;
   readonly pendingEntries: PendingEntries;
 }
@@ -78,7 +78,9 @@ export class ReplicaLoop {
   #isPaused = false;
   /** The number of bytes proposed since the last sync started. */
   #proposedBytes = 0;
-  /** The syncer's count when `#proposedBytes` was last reset. */
+  /**
+   * The value of `Syncer.startedCount` when `#proposedBytes` was last reset.
+   */
   #lastSyncCount = 0;
   #timer: { readonly atMs: number; readonly cancel: () => void } | undefined;
 
@@ -207,8 +209,8 @@ export class ReplicaLoop {
       this.#isTurnRequested = false;
       this.#processInputs();
       await this.#processReadies({ hasMoreToCome: true });
-      // Yield, so that callers that just got a response can add to the next
-      // entry.
+      // Yield, so that callers whose requests just completed can add new
+      // requests to the next entry.
       await Promise.resolve();
       if (this.#isStopped) return;
       this.#propose();
@@ -227,7 +229,7 @@ export class ReplicaLoop {
   /** Notifies the components and listeners that a turn has ended. */
   #notifyTurnEnded(): void {
     const { worker, reclaimer, checkpoints, requests } = this.#parts;
-    reclaimer.written(worker.writtenBytes);
+    reclaimer.handleWrites(worker.writtenBytes);
     checkpoints.pollIfMembershipChanged();
     requests.proposals.traces.update(this.#raft, worker.syncer);
     for (const listener of this.#turnListeners) listener();
@@ -273,8 +275,8 @@ export class ReplicaLoop {
   /**
    * Submits queued entries to Raft. While an entry is in flight, only full
    * batches are submitted; the others keep collecting requests. An entry is in
-   * flight until it is committed or, with pipelining, until this node has synced
-   * it. While several logs are being written, entries beyond
+   * flight until it is committed or, with pipelining, until this node has
+   * synced it. While clients are writing to several logs, entries beyond
    * `SHARED_SYNC_BYTES_MAX` wait for the next sync.
    */
   #propose(): void {

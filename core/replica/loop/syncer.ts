@@ -40,7 +40,7 @@ export class Syncer {
   #writtenNumber = 0;
   #durableNumber = 0;
   #lastSyncMs = 0;
-  #lastStartedMs = -Infinity;
+  #lastSyncStartedAtMs = -Infinity;
   readonly #options: SyncerOptions;
   /** The hard state to save in the next sync. */
   #hardState: HardState | undefined;
@@ -72,9 +72,9 @@ export class Syncer {
     return this.#lastSyncMs;
   }
 
-  /** The start time of the last completed sync. */
-  get lastStartedMs(): number {
-    return this.#lastStartedMs;
+  /** The monotonic time at which the last completed sync started. */
+  get lastSyncStartedAtMs(): number {
+    return this.#lastSyncStartedAtMs;
   }
 
   /** Whether a sync is in progress. */
@@ -116,7 +116,7 @@ export class Syncer {
       assert(readyNumber > this.#durableNumber, "Syncs completed out of order");
       this.#durableNumber = readyNumber;
       this.#lastSyncMs = clock.monotonicMs() - startedMs;
-      this.#lastStartedMs = startedMs;
+      this.#lastSyncStartedAtMs = startedMs;
       this.durationSeconds.observe(this.#lastSyncMs / 1_000);
       loop.wake();
     }, (cause) => {

@@ -101,20 +101,20 @@ export class EntryTraces {
       return [traced.span.begin("apply"), traced.span] as const;
     });
     const result = apply();
-    for (const [childSpan, entry] of spans) {
+    for (const [childSpan, entrySpan] of spans) {
       childSpan.end();
-      entry.end();
+      entrySpan.end();
     }
     return result;
   }
 
   /**
-   * Ends the spans that completed since the last call. `lastStartedMs` is the
-   * start time of the last completed sync.
+   * Ends the spans that completed since the last call. `lastSyncStartedAtMs` is
+   * the start time of the last completed sync.
    */
   update(
     raft: { readonly status: RaftStatus },
-    { lastStartedMs }: { readonly lastStartedMs: number },
+    { lastSyncStartedAtMs }: { readonly lastSyncStartedAtMs: number },
   ): void {
     if (!this.isTracing) return;
     const { status } = raft;
@@ -123,8 +123,8 @@ export class EntryTraces {
       if (!entry.isDurable && status.durableIndex >= entry.index) {
         entry.isDurable = true;
         // There is no `fsync` span if the fsync policy skipped the sync.
-        if (lastStartedMs >= entry.writtenAtMs) {
-          entry.span.begin("fsync", { startMs: lastStartedMs }).end();
+        if (lastSyncStartedAtMs >= entry.writtenAtMs) {
+          entry.span.begin("fsync", { startMs: lastSyncStartedAtMs }).end();
         }
       }
       updateReplicateSpans(entry, status);

@@ -28,8 +28,8 @@ export class LimitChanges {
   }
 
   /**
-   * Returns the logs with a change in flight. Logs that are changed later are
-   * added to the set, until the next call.
+   * Returns the set of logs that have a limit change in flight. Until the next
+   * call, `track` adds further logs to the same set.
    */
   watch(): ReadonlySet<LogId> {
     this.#changedLogs = new Set(this.#inFlightCounts.keys());

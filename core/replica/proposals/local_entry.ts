@@ -90,8 +90,9 @@ export abstract class LocalEntry implements PendingEntry, EntryWaiter {
   protected abstract readonly originalTimeMs: number | undefined;
   readonly configuration = undefined;
   /**
-   * The entry itself, or undefined once its requests are tracked by log index
-   * instead, as after a truncation.
+   * The object to notify of the outcome. It is the entry itself until
+   * `PendingEntries` starts tracking the waiter by log index, for example after
+   * a truncation, and undefined from then on.
    */
   waiter: EntryWaiter | undefined = this;
   #point: LogPoint = LOG_START;

@@ -1,16 +1,19 @@
 /**
  * Decides whether a leader proposes an entry before the previous one is
- * committed. Waiting lets more requests share an entry, which saves processor
- * time on every node. Pipelining saves requests the wait, which matters if
- * commits are slow because of the disks or the network.
+ * committed (pipelining). Waiting for the commit lets more requests share an
+ * entry, which saves CPU time on every node. Pipelining reduces request
+ * latency, which matters if slow disks or a slow network delay commits.
  */
 
-/** The commit latency from which pipelining is worth the additional entries. */
+/**
+ * The commit latency above which pipelining is worth the additional entries.
+ */
 const SLOW_COMMIT_MS = 2;
 /**
- * The number of consecutive slow commits that enables pipelining. Busy
- * processors also delay commits, and more entries would add to their load.
- * Unlike a slow disk or network, they let some commits complete quickly.
+ * The number of consecutive slow commits that enables pipelining. CPU
+ * saturation also delays commits, and pipelining would make it worse. It rarely
+ * delays this many in a row, whereas a slow disk or network delays every
+ * commit.
  */
 const SLOW_COMMITS_MIN = 64;
 /** The commit latency at which a single commit enables pipelining. */

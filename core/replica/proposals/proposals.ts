@@ -52,8 +52,8 @@ import {
  */
 const SINGLE_LOG_THRESHOLD_BYTES = 16 * 1024 * 1024;
 /**
- * The error codes that depend on the leader's state being current. A deposed
- * leader could return them wrongly, so leadership is confirmed first.
+ * The error codes that are correct only if the leader's state is current. A
+ * deposed leader could return them wrongly, so leadership is confirmed first.
  */
 const LEADER_DEPENDENT_CODES: ReadonlySet<string> = new Set([
   "conflict",
@@ -240,7 +240,7 @@ export class Proposals {
       return checkResult;
     }
     const nextOffset = this.#queue.listByLog(logId).reduce(
-      (nextEntry, { recordCount }) => nextEntry + recordCount,
+      (sum, { recordCount }) => sum + recordCount,
       pendingEntries.nextOffset(logId) as number,
     );
     if (expectedOffset === nextOffset) return checkResult;
@@ -412,7 +412,10 @@ export class Proposals {
     this.#pendingCount -= requestCount;
     const { proposals } = memory;
     proposals.usedBytes -= payloadBytes + requestCount * REQUEST_OVERHEAD_BYTES;
-    assert(proposals.usedBytes >= 0, "More bytes left the queue than entered");
+    assert(
+      proposals.usedBytes >= 0,
+      "The memory usage of proposals must not be negative",
+    );
     assert(this.#pendingCount >= 0, "A request was completed twice");
     if (outcome === "failed" || !(entry instanceof Batch)) return;
     const commitMs = clock.monotonicMs() - entry.proposedMs;

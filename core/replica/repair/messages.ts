@@ -52,13 +52,13 @@ export interface RepairRequest extends Envelope {
   readonly anchor: Pick<DamageAnchor, "index" | "term">;
 }
 
-/** The response to an `RepairRequest`. */
+/** The response to a `RepairRequest`. */
 export interface RepairResponse extends Envelope {
   readonly kind: "entry_response";
   readonly outcome: typeof OUTCOMES[number];
   /**
-   * The unvalidated entries. With "not_available", an encoded base snapshot or
-   * empty.
+   * The encoded entries, which have not been validated. If the outcome is
+   * "not_available", it holds the peer's encoded base snapshot or is empty.
    */
   readonly raw: Uint8Array;
 }

@@ -64,8 +64,8 @@ export class Repair implements DamageRepair {
       ...parts,
       isResetting,
       onPeerBase: (base) => this.onPeerBase(base),
-      startIndex: () => recovered.snapshots.current.lastIncluded.index,
-      peers: () => {
+      getBaseIndex: () => recovered.snapshots.current.lastIncluded.index,
+      getPeerIds: () => {
         const { configuration, id, leaderId } = loop.raft.status;
         const members = configuration.members.map((member) => member.id);
         // Include the leader, because damage may hide the configuration that
@@ -76,12 +76,12 @@ export class Repair implements DamageRepair {
         peerIds.delete(id);
         return [...peerIds];
       },
-      onRound: () => {
+      onRoundEnd: () => {
         this.unreplayed.check();
         // Followers may be waiting for the repaired entries.
         loop.wake();
       },
-      onUnwritable: (peer) => {
+      onWriteFailure: (peer) => {
         loop.call((raft, nowMs) => raft.transferLeadership(peer, nowMs))
           .catch(() => undefined);
       },
@@ -90,13 +90,13 @@ export class Repair implements DamageRepair {
       ...options,
       ...recovered,
       ...parts,
-      base: () => recovered.snapshots.current,
+      getBase: () => recovered.snapshots.current,
       isDamagedEverywhere: (range) => this.#repairer.isDamagedEverywhere(range),
     }, recovered.unreplayed);
     this.#responder = new RepairResponder({
       ...options,
       log: recovered.log,
-      deadBase: () => this.#shareableBase,
+      getShareableBase: () => this.#shareableBase,
     });
     const { scheduler, scrub } = options;
     this.#scrubber = new Scrubber({
@@ -114,9 +114,9 @@ export class Repair implements DamageRepair {
   }
 
   /**
-   * Reports whether a range is permanently lost: no other voter has an intact
-   * copy, and the end offset of every log is known, or this node is the only
-   * voter.
+   * Reports whether a range is permanently lost. It is if this node is the only
+   * voter, or if every other member has the same damage and the end offset of
+   * every log is known.
    */
   isLost(range: DamagedRange): boolean {
     const { loop, recovered } = this.#parts;
@@ -130,8 +130,8 @@ export class Repair implements DamageRepair {
   }
 
   /**
-   * Records that the base snapshot has moved past these ranges without their
-   * effects.
+   * Records that the base snapshot has advanced past these ranges without
+   * applying their entries.
    */
   recordDropped(ranges: readonly DamagedRange[]): void {
     this.unreplayed.add(ranges);
@@ -215,7 +215,7 @@ interface RepairResponderParts {
   readonly log: Log;
   readonly clock: Clock;
   /** Returns the base snapshot, if no live record precedes it. */
-  readonly deadBase: () => AppliedState | undefined;
+  readonly getShareableBase: () => AppliedState | undefined;
 }
 
 /**
@@ -226,19 +226,22 @@ interface RepairResponderParts {
 export class RepairResponder {
   readonly #log: Log;
   readonly #clock: Clock;
-  readonly #shareableBase: RepairResponderParts["deadBase"];
+  readonly #getShareableBase: RepairResponderParts["getShareableBase"];
   #windowEndMs = 0;
   #responsesInWindow = 0;
-  /** The number of requests that are waiting for the device. */
+  /** The number of requests that are waiting for disk I/O. */
   #waitingCount = 0;
 
-  constructor({ log, clock, deadBase }: RepairResponderParts) {
+  constructor({ log, clock, getShareableBase }: RepairResponderParts) {
     this.#log = log;
     this.#clock = clock;
-    this.#shareableBase = deadBase;
+    this.#getShareableBase = getShareableBase;
   }
 
-  /** Returns the response to a request that `admit` has allowed. */
+  /**
+   * Returns the response to a request that `admit` has allowed, or `Cold` if
+   * reading the entries would block on disk I/O.
+   */
   respond(request: RepairRequest): RepairResponse | Cold {
     const content = this.#log.withoutBlocking(() =>
       this.#buildContent(request)
@@ -249,7 +252,10 @@ export class RepairResponder {
     return { ...envelope, kind: "entry_response", ...content };
   }
 
-  /** Waits until a request can be repeated, and counts it against the limit. */
+  /**
+   * Waits until the entries for a request are in memory. The request counts
+   * against the rate limit in the meantime.
+   */
   async waitFor({ cold }: Cold): Promise<void> {
     this.#waitingCount += 1;
     await cold;
@@ -267,7 +273,7 @@ export class RepairResponder {
 
   #read({ first, last, anchor }: RepairRequest): ResponseContent {
     const log = this.#log;
-    const base = this.#shareableBase();
+    const base = this.#getShareableBase();
     if (base !== undefined && last <= base.lastIncluded.index) {
       return { outcome: "not_available", raw: encodeBase(base) };
     }

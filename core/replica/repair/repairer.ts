@@ -1,9 +1,10 @@
 /**
- * Repairs damaged entries with copies from peers. It queries the other members
- * in turn, one request at a time, and overwrites the damage with matching
- * entries. It retries with exponential backoff if no member has them, and drops
- * damaged entries that hold no live records. Raft keeps running and is not
- * involved.
+ * Repairs damaged entries with copies from peers. A repair round makes one
+ * attempt at each damaged range: it queries the other members in turn, one
+ * request at a time, and overwrites the damage with matching entries. Rounds
+ * repeat with exponential backoff while damage remains. Damaged entries that
+ * hold no live records are obsolete, and are dropped instead. Raft keeps
+ * running and is not involved.
  *
  * A live record is one that has not been deleted. A node's base snapshot is the
  * replicated state at the start of its log.
@@ -34,7 +35,7 @@ export interface RepairerParts {
   readonly network: ReplicaNetwork;
   readonly watcher: ReplicaWatcher;
   /** Returns the IDs of the other members. */
-  readonly peers: () => readonly NodeId[];
+  readonly getPeerIds: () => readonly NodeId[];
   /**
    * Reports whether a snapshot is being installed, during which the log must
    * not be read.
@@ -43,16 +44,16 @@ export interface RepairerParts {
   /**
    * Returns the index of the base snapshot. Entries up to it need no repair.
    */
-  readonly startIndex: () => LogIndex;
+  readonly getBaseIndex: () => LogIndex;
   /**
    * Called with a peer's base snapshot if it covers the damage and no live
    * record precedes it.
    */
   readonly onPeerBase: (base: AppliedState) => void;
   /** Called after each round, whether or not it repaired anything. */
-  readonly onRound: () => void;
+  readonly onRoundEnd: () => void;
   /** Called if `peer` supplied entries that this node could not write. */
-  readonly onUnwritable: (peer: NodeId) => void;
+  readonly onWriteFailure: (peer: NodeId) => void;
   readonly onFailure: (cause: unknown) => void;
 }
 
@@ -73,7 +74,10 @@ export class Repairer {
   #isStopped = false;
   /** The peers that have timed out in this round. */
   readonly #unresponsivePeers = new Set<NodeId>();
-  /** The highest index known in this round to precede all live records. */
+  /**
+   * The highest index up to which entries are known to be obsolete in this
+   * round.
+   */
   #lastObsoleteIndex = 0;
   /**
    * The first indexes of the ranges that every peer also reported as damaged.
@@ -138,7 +142,7 @@ export class Repairer {
     const { log } = this.#parts;
     this.#unresponsivePeers.clear();
     this.#damagedEverywhere = new Set();
-    this.#lastObsoleteIndex = this.#parts.startIndex();
+    this.#lastObsoleteIndex = this.#parts.getBaseIndex();
     for (let from = 0; !this.#isStopped && !this.#parts.isResetting();) {
       const range = log.damage.ranges.find((candidate) =>
         candidate.firstIndex >= from &&
@@ -148,7 +152,7 @@ export class Repairer {
       const isRepaired = await this.#repair(range);
       from = isRepaired ? range.firstIndex : range.lastIndex + 1;
     }
-    this.#parts.onRound();
+    this.#parts.onRoundEnd();
   }
 
   /**
@@ -156,10 +160,10 @@ export class Repairer {
    * of it is obsolete.
    */
   async #repair(range: DamagedRange): Promise<boolean> {
-    const { log, peers } = this.#parts;
+    const { log, getPeerIds } = this.#parts;
     if (!log.repairer.isRepairable(range)) await this.#seal();
     if (!log.repairer.isRepairable(range)) return false;
-    const peerIds = peers();
+    const peerIds = getPeerIds();
     let damagedCount = 0;
     for (const peer of peerIds) {
       if (this.#isStopped) return false;
@@ -179,7 +183,7 @@ export class Repairer {
 
   /**
    * Reports whether the response carries a base snapshot that makes the range
-   * obsolete, and if so, passes it on.
+   * obsolete, and if so, passes it to `onPeerBase`.
    */
   #acceptPeerBase(range: DamagedRange, response: RepairResponse): boolean {
     const base = this.#decodeBase(response);
@@ -218,7 +222,7 @@ export class Repairer {
     range: DamagedRange,
     response: RepairResponse,
   ): Promise<boolean> {
-    const { log, watcher, onUnwritable } = this.#parts;
+    const { log, watcher, onWriteFailure } = this.#parts;
     const fields = { damage: describeDamage(range), from: response.from };
     try {
       // Copy the bytes: the repair rewrites header fields in place, and the
@@ -238,7 +242,7 @@ export class Repairer {
     } catch (error) {
       if (!isProglogError(error)) throw error;
       watcher.warn?.("could not repair damaged entries", error, fields);
-      onUnwritable(response.from);
+      onWriteFailure(response.from);
     }
     return false;
   }

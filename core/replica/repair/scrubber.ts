@@ -10,8 +10,8 @@ import type { Log } from "../../log/log.ts";
 import { isDamageError } from "../errors.ts";
 
 /**
- * The number of scrub steps per second. Each step reads an equal share of the
- * rate.
+ * The number of scrub steps per second. Each step reads an equal share of
+ * `bytesPerSecond`.
  */
 const STEPS_PER_SECOND = 4;
 /** Maximum number of reads in one step. */
@@ -52,8 +52,9 @@ export class Scrubber {
   readonly #parts: ScrubberParts;
   /** The index of the next entry to read. */
   #nextIndex: LogIndex = logIndex(0);
-  /** What the current step may still read. */
+  /** The number of bytes that the current step may still read. */
   #remainingBytes = 0;
+  /** The number of reads that the current step may still perform. */
   #remainingReads = 0;
   #cancelTimer: (() => void) | undefined;
   #isStopped = false;
@@ -94,8 +95,9 @@ export class Scrubber {
   }
 
   /**
-   * Reads the next part of the log. Returns true if the pass is complete or the
-   * log is unreadable.
+   * Reads entries until the step's budget is spent. Returns true if the pass is
+   * complete or the log is unreadable, and `Cold` if a read would block on disk
+   * I/O.
    */
   #read(): boolean | Cold {
     const { log, isResetting } = this.#parts;

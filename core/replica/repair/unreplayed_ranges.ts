@@ -40,7 +40,7 @@ export interface UnreplayedRangesParts {
   /** The state from which the log was replayed at startup. */
   readonly replayedFrom: AppliedState;
   /** Returns the base snapshot, which is the state at the start of the log. */
-  readonly base: () => AppliedState;
+  readonly getBase: () => AppliedState;
   readonly loop: ReplicaLoop;
   readonly isDamagedEverywhere: (range: DamagedRange) => boolean;
   readonly onFailure: (cause: unknown) => void;
@@ -51,7 +51,7 @@ export class UnreplayedRanges {
   readonly #parts: UnreplayedRangesParts;
   #ranges: readonly DamagedRange[];
   #isRebuilding = false;
-  /** The abstention last reported to Raft. */
+  /** The restriction on campaigning that was last reported to Raft. */
   #reportedAbstention: Abstention;
 
   constructor(parts: UnreplayedRangesParts, ranges: readonly DamagedRange[]) {
@@ -78,13 +78,13 @@ export class UnreplayedRanges {
     if (this.isEmpty) return "";
     const { configuration, id } = this.#parts.loop.raft.status;
     const isAlone = voterIds(configuration).every((voter) => voter === id);
-    const computeAbstention = this.computeAbstention();
+    const abstention = this.computeAbstention();
     const rangeList = this.#ranges.map(({ firstIndex, lastIndex }) =>
       `${firstIndex} to ${lastIndex}`
     ).join(", ");
     if (
-      computeAbstention === "none" ||
-      (computeAbstention === "unless_alone" && isAlone)
+      abstention === "none" ||
+      (abstention === "unless_alone" && isAlone)
     ) {
       const { sections, pendingEntries } = this.#parts;
       const retentionNote = pendingEntries.mayHaveMissedLimits
@@ -95,8 +95,8 @@ export class UnreplayedRanges {
         : "";
       return `repeated requests of producers in the damaged entries ${rangeList} can no longer be recognized${suspensionNote}`;
     }
-    const membershipNote = computeAbstention === "always"
-      ? ", which may hold members,"
+    const membershipNote = abstention === "always"
+      ? ", which may hold membership changes,"
       : "";
     return `this node may not lead until the damaged entries ${rangeList}${membershipNote} are repaired`;
   }
@@ -130,7 +130,7 @@ export class UnreplayedRanges {
   }
 
   /**
-   * Starts checking after each iteration of the event loop, until the state is
+   * Runs `check` after each iteration of the event loop, until the state is
    * complete.
    */
   start(): void {
@@ -144,9 +144,9 @@ export class UnreplayedRanges {
   readonly check = (): void => {
     if (this.isEmpty) this.#parts.loop.removeTurnListener(this.check);
     if (this.isEmpty || this.#isRebuilding) return;
-    const { log, base, onFailure } = this.#parts;
+    const { log, getBase, onFailure } = this.#parts;
     const remaining = this.#ranges.filter(({ lastIndex }) =>
-      lastIndex > base().lastIncluded.index
+      lastIndex > getBase().lastIncluded.index
     );
     if (remaining.some((range) => isDamaged(log, range))) {
       this.#ranges = remaining;
@@ -159,10 +159,10 @@ export class UnreplayedRanges {
   };
 
   #reportAbstention(): void {
-    const computeAbstention = this.computeAbstention();
-    if (computeAbstention === this.#reportedAbstention) return;
-    this.#reportedAbstention = computeAbstention;
-    this.#parts.loop.call((raft) => raft.abstain(computeAbstention))
+    const abstention = this.computeAbstention();
+    if (abstention === this.#reportedAbstention) return;
+    this.#reportedAbstention = abstention;
+    this.#parts.loop.call((raft) => raft.abstain(abstention))
       .catch(() => undefined);
   }
 
@@ -179,8 +179,8 @@ export class UnreplayedRanges {
     ) {
       if (!this.#canContinue(replay)) replay = this.#createReplay();
       const to = logIndex(replay.at.index + ENTRIES_PER_YIELD);
-      const waiting = replay.readSome(this.#parts.log, to);
-      await (waiting?.cold ?? sleep(this.#parts.scheduler, 0));
+      const coldRead = replay.readSome(this.#parts.log, to);
+      await (coldRead?.cold ?? sleep(this.#parts.scheduler, 0));
     }
     await loop.call((raft) => {
       if (!this.#finishReplay(replay)) return;
@@ -215,10 +215,10 @@ export class UnreplayedRanges {
   }
 
   #createReplay(): Replay {
-    const { replayedFrom, base, sections } = this.#parts;
+    const { replayedFrom, getBase, sections } = this.#parts;
     const isBaseNewer =
-      replayedFrom.lastIncluded.index < base().lastIncluded.index;
-    const from = isBaseNewer ? base() : replayedFrom;
+      replayedFrom.lastIncluded.index < getBase().lastIncluded.index;
+    const from = isBaseNewer ? getBase() : replayedFrom;
     return new Replay(from, sections.createEmpty());
   }
 

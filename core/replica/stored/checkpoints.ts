@@ -26,7 +26,10 @@ export interface CheckpointsParts {
   readonly pendingEntries: PendingEntries;
   readonly stateFile: StateFile;
   readonly replayedFrom: AppliedState;
-  /** Reports whether the applied state lacks the effects of damaged entries. */
+  /**
+   * The repair status: whether the applied state lacks the effects of damaged
+   * entries.
+   */
   readonly repair: { readonly isIncomplete: boolean };
   readonly onFailure: (cause: unknown) => void;
 }

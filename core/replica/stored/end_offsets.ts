@@ -99,16 +99,16 @@ export class EndOffsetTracker {
   }
 
   /**
-   * Advances the end offsets in `logs` past the records of the `missing`
-   * ranges, which are about to be dropped. `logs` is the state as of the entry
-   * `at`. Throws `unavailable` if an end offset cannot be determined yet.
+   * Advances the end offsets in `logs` past the records of `damagedRanges`,
+   * which are about to be dropped. `logs` is the state as of the entry `at`.
+   * Throws `unavailable` if an end offset cannot be determined yet.
    */
-  preserveEnds(logs: Logs, { at, missing, getEndOffsets }: {
+  preserveEnds(logs: Logs, { at, damagedRanges, getEndOffsets }: {
     readonly at: LogPoint;
-    readonly missing: readonly DamagedRange[];
+    readonly damagedRanges: readonly DamagedRange[];
     readonly getEndOffsets: (range: DamagedRange) => EndOffsets | undefined;
   }): void {
-    const unindexedRanges = missing.filter((range) => {
+    const unindexedRanges = damagedRanges.filter((range) => {
       const ends = getEndOffsets(range);
       for (const [logId, endOffset] of ends ?? []) {
         logs.raiseNextOffset(logId, endOffset);

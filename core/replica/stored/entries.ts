@@ -43,8 +43,8 @@ const NO_MARKS: readonly ProducerMark[] = [];
 export type ParsedEntry = ReceivedEntry & { readonly pending: PendingEntry };
 
 /**
- * Validates and splits the raw entries of an append, for `decodeMessage`.
- * Throws `corrupt` if they are malformed.
+ * Validates and splits the raw entries of an append message, for
+ * `decodeMessage`. Throws `corrupt` if they are malformed.
  */
 export function parseEntries(raw: Uint8Array): ParsedEntry[] {
   const decoded = decodeEntries(raw);
@@ -75,29 +75,29 @@ function parseEntry(entry: Entry, raw: Uint8Array): ParsedEntry {
   return { kind: kind === "data" ? "data" : "noop", index, term, raw, pending };
 }
 
-/** Groups consecutive parts that are adjacent in the same buffer. */
+/** Groups consecutive slices that are adjacent in the same buffer. */
 export function groupAdjacent(
-  parts: readonly Uint8Array[],
+  slices: readonly Uint8Array[],
 ): (readonly Uint8Array[])[] {
   const groups: Uint8Array[][] = [];
-  for (const part of parts) {
+  for (const slice of slices) {
     const last = groups.at(-1)?.at(-1);
-    const isAdjacent = last !== undefined && last.buffer === part.buffer &&
-      last.byteOffset + last.length === part.byteOffset;
-    if (isAdjacent) groups.at(-1)?.push(part);
-    else groups.push([part]);
+    const isAdjacent = last !== undefined && last.buffer === slice.buffer &&
+      last.byteOffset + last.length === slice.byteOffset;
+    if (isAdjacent) groups.at(-1)?.push(slice);
+    else groups.push([slice]);
   }
   return groups;
 }
 
 /**
- * Returns a single view over a group of adjacent parts, so that they can be
+ * Returns a single view over a group of adjacent slices, so that they can be
  * written at once.
  */
 export function joinAdjacent(group: readonly Uint8Array[]): Uint8Array {
   const [first] = group;
-  assert(first !== undefined, "A group of adjacent parts must not be empty");
-  const length = group.reduce((sum, part) => sum + part.length, 0);
+  assert(first !== undefined, "A group of adjacent slices must not be empty");
+  const length = group.reduce((sum, slice) => sum + slice.length, 0);
   return new Uint8Array(first.buffer, first.byteOffset, length);
 }
 

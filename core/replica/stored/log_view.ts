@@ -19,8 +19,8 @@ import type { LogView } from "../../raft/log_view.ts";
 import type { PendingEntries } from "./pending_entries.ts";
 
 /**
- * The number of recent reads that stay cached between turns of the loop, so that one read can serve all
- * followers.
+ * The number of recent reads that stay cached between iterations of the
+ * replica's event loop, so that one read can serve all followers.
  */
 const CACHED_READS_MAX = 4;
 
@@ -28,19 +28,19 @@ const CACHED_READS_MAX = 4;
 interface RawRange {
   readonly from: LogIndex;
   readonly to: LogIndex;
-  readonly parts: readonly Uint8Array[];
+  readonly chunks: readonly Uint8Array[];
   readonly sizeBytes: number;
 }
 
 /** The `LogView` of a replica. */
 export class ReplicaLogView implements LogView {
-  /** Called when data that Raft had to do without has been fetched. */
+  /** Called when a read that would have blocked on disk I/O can be retried. */
   onFetched: () => void = () => {};
   readonly #log: Log;
   readonly #entries: PendingEntries;
   #start: LogPoint;
   #cachedReads: RawRange[] = [];
-  /** The indexes at which a read is waiting for the device. */
+  /** The start indexes of the reads that are waiting for disk I/O. */
   readonly #coldIndexes = new Set<LogIndex>();
 
   constructor(log: Log, base: AppliedState, entries: PendingEntries) {
@@ -77,8 +77,8 @@ export class ReplicaLogView implements LogView {
   }
 
   /**
-   * Implements `LogView.measure`. It also loads the entries, so that sending
-   * them does not wait for the device.
+   * Implements `LogView.measure`. It also loads the entries into the cache, so
+   * that sending them does not block on disk I/O.
    */
   measure(
     range: { from: LogIndex; to: LogIndex; bytesMax: number },
@@ -94,7 +94,10 @@ export class ReplicaLogView implements LogView {
     return this.#readIfWarm(from, () => this.#load(intactRange)) ?? emptyResult;
   }
 
-  /** Reads a run into the cache and measures it, unless it is unreadable. */
+  /**
+   * Reads the longest prefix of a range that fits in `bytesMax` into the cache.
+   * Returns its last index and size, or undefined if it is unreadable.
+   */
   #load(
     range: { from: LogIndex; to: LogIndex; bytesMax: number },
   ): { to: LogIndex; sizeBytes: number } | undefined {
@@ -126,7 +129,7 @@ export class ReplicaLogView implements LogView {
     return undefined;
   }
 
-  /** Returns the longest cached read that starts the range and lies within it. */
+  /** Returns the longest cached read that is a prefix of the range. */
   #findCachedPrefix(
     { from, to }: { from: LogIndex; to: LogIndex },
   ): RawRange | undefined {
@@ -145,10 +148,10 @@ export class ReplicaLogView implements LogView {
   readRaw(range: { from: LogIndex; to: LogIndex }): readonly Uint8Array[] {
     const { from, to } = range;
     const prefix = this.#findCachedPrefix(range);
-    if (prefix?.to === to) return prefix.parts;
+    if (prefix?.to === to) return prefix.chunks;
     const written = this.#readFromWriteBuffer(from, to);
-    if (written !== undefined) return this.#addToCache(written).parts;
-    const parts = [...prefix?.parts ?? []];
+    if (written !== undefined) return this.#addToCache(written).chunks;
+    const chunks = [...prefix?.chunks ?? []];
     let sizeBytes = prefix?.sizeBytes ?? 0;
     for (let next = prefix ? logIndex(prefix.to + 1) : from; next <= to;) {
       const bytesMax = this.#entries.hasCachedSize(next)
@@ -156,11 +159,11 @@ export class ReplicaLogView implements LogView {
           .sizeBytes
         : Number.MAX_SAFE_INTEGER;
       const run = this.#readRange({ from: next, to, bytesMax });
-      parts.push(...run.parts);
+      chunks.push(...run.chunks);
       sizeBytes += run.sizeBytes;
       next = logIndex(run.to + 1);
     }
-    return this.#addToCache({ from, to, parts, sizeBytes }).parts;
+    return this.#addToCache({ from, to, chunks, sizeBytes }).chunks;
   }
 
   /**
@@ -173,12 +176,12 @@ export class ReplicaLogView implements LogView {
     }
     const run = this.#entries.measure({ from, to, bytesMax: Infinity });
     const bytes = this.#log.lastWritten(run.sizeBytes);
-    return bytes && { from, ...run, parts: [bytes] };
+    return bytes && { from, ...run, chunks: [bytes] };
   }
 
   /**
-   * Shrinks the read cache. Must be called after each turn of the loop, when
-   * the measured entries have been sent.
+   * Shrinks the read cache. Must be called after each iteration of the event
+   * loop, once the entries that `measure` loaded have been sent.
    */
   trimCache(): void {
     const excessCount = this.#cachedReads.length - CACHED_READS_MAX;
@@ -214,7 +217,7 @@ export class ReplicaLogView implements LogView {
     return {
       from,
       to: read.lastIndex,
-      parts: [bytes],
+      chunks: [bytes],
       sizeBytes: bytes.length,
     };
   }

@@ -262,7 +262,7 @@ export class PendingEntries {
     return result;
   }
 
-  /** Adds a waiter for an entry, which need not be in the log at present. */
+  /** Adds a waiter for an entry, which need not be in the log yet. */
   wait(waiter: EntryWaiter): void {
     const waiters = this.#waiters.get(waiter.index);
     if (waiters === undefined) this.#waiters.set(waiter.index, [waiter]);

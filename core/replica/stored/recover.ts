@@ -62,7 +62,7 @@ export async function recover(options: ReplicaOptions): Promise<Recovered> {
   const { disk, directory, fsync } = options;
   await makeDirectoryDurably(disk, directory);
   const found = StateFile.read(disk, directory);
-  if (found === undefined) checkLogMayBeMissing(options);
+  if (found === undefined) throwIfLogRequired(options);
   const { log, recovery } = await Log.open({
     disk,
     directory: `${directory}/log`,
@@ -74,7 +74,7 @@ export async function recover(options: ReplicaOptions): Promise<Recovered> {
     const stored = found ?? await createState(options, log);
     checkIdentity(options, stored);
     const base = await openBase(options, log);
-    if (log.lastIndex === 0) checkLogMayBeMissing(options);
+    if (log.lastIndex === 0) throwIfLogRequired(options);
     const replayed = replayLog(options, { log, base, stored });
     const stateFile = await StateFile.open(disk, { directory, fsync });
     const { nodeId } = stored;
@@ -90,7 +90,7 @@ export async function recover(options: ReplicaOptions): Promise<Recovered> {
         log,
         base,
         ends: replayed.pendingEntries.ends,
-        newSections: () => replayed.sections.createEmpty(),
+        createSections: () => replayed.sections.createEmpty(),
       }),
       ...replayed,
       report: recovery,
@@ -130,7 +130,7 @@ async function createState(
  * Throws if the node belongs to a cluster and its log should therefore exist. A
  * node that lost its vote could vote twice in a term.
  */
-function checkLogMayBeMissing(
+function throwIfLogRequired(
   { directory, nodeId, history }: ReplicaOptions,
 ): void {
   if (history !== "kept") return;
@@ -201,11 +201,11 @@ function replayLog(
     if (index <= commitHint) pendingEntries.commitTo(index);
   };
   readEntries(log, { from }, {
-    entry: (entry) => {
+    onEntry: (entry) => {
       pendingEntries.append(toPendingEntry(entry));
       commitTo(entry.index);
     },
-    damaged: (range) => {
+    onDamage: (range) => {
       unreplayed.push(range);
       pendingEntries.appendDamaged(range, log.findEndOffsets(range));
       commitTo(range.lastIndex);

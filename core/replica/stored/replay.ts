@@ -21,11 +21,11 @@ const READ_BYTES_MAX = 4 * 1024 * 1024;
 /** The callbacks of `readEntries`. */
 export interface EntryVisitor {
   /** Called for each intact entry. */
-  entry(entry: Entry): void;
+  onEntry(entry: Entry): void;
   /**
    * Called for each damaged range, which may start before the scanned range.
    */
-  damaged(range: DamagedRange): void;
+  onDamage(range: DamagedRange): void;
 }
 
 /**
@@ -48,10 +48,10 @@ export function readEntries(
 }
 
 function visit(result: EntryRange | DamagedRange, visitor: EntryVisitor): void {
-  if (!("bytes" in result)) return visitor.damaged(result);
+  if (!("bytes" in result)) return visitor.onDamage(result);
   const decoded = decodeEntries(result.bytes);
   assert(decoded.ok, "The log returned entries that it did not validate");
-  for (const entry of decoded.entries) visitor.entry(entry);
+  for (const entry of decoded.entries) visitor.onEntry(entry);
 }
 
 /**
@@ -85,8 +85,8 @@ export class Replay {
   readonly #canSkip: (range: DamagedRange) => boolean;
   #at: LogPoint;
   readonly #visitor: EntryVisitor = {
-    entry: (entry) => this.#applyEntry(entry),
-    damaged: (range) => this.#handleDamage(range),
+    onEntry: (entry) => this.#applyEntry(entry),
+    onDamage: (range) => this.#handleDamage(range),
   };
 
   /**
@@ -127,8 +127,8 @@ export class Replay {
   }
 
   /**
-   * Replays what one read of the log returns, up to `to` at most. If the read
-   * would block, it replays nothing and returns `Cold`.
+   * Replays the entries from a single read of the log, stopping at `to`. If the
+   * read would block on disk I/O, it replays nothing and returns `Cold`.
    */
   readSome(log: Log, to: LogIndex): Cold | undefined {
     const from = logIndex(this.#at.index + 1);

@@ -1,8 +1,8 @@
 /**
  * Stores the base snapshot: the state at the start of the log, kept in the file
  * "base". A new base is made durable before any entry is dropped, so a crash
- * leaves either the old start or the new one. Changes run one at a time, and a
- * change that a newer snapshot has overtaken does nothing.
+ * leaves either the old base or the new one. Changes run one at a time, and a
+ * change is skipped if the base has already advanced past it.
  */
 import { assert } from "../../assert.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
@@ -34,8 +34,8 @@ export interface DamageRepair {
   /** Reports whether no other voter has an intact copy of the range. */
   isLost(range: DamagedRange): boolean;
   /**
-   * Records that the base snapshot has moved past these ranges without their
-   * effects.
+   * Records that the base snapshot has advanced past these ranges without
+   * applying their entries.
    */
   recordDropped(ranges: readonly DamagedRange[]): void;
   /**
@@ -55,7 +55,7 @@ export interface SnapshotStoreOptions {
   readonly watcher: Pick<ReplicaWatcher, "warn">;
   readonly ends: EndOffsetTracker;
   /** Returns an empty replicated state. */
-  readonly newSections: () => Sections;
+  readonly createSections: () => Sections;
 }
 
 /** Reads and advances the base snapshot of a replica. */
@@ -122,7 +122,7 @@ export class SnapshotStore {
       const { ends, log } = this.#options;
       ends.preserveEnds(sections.logs, {
         at,
-        missing: damagedRanges,
+        damagedRanges,
         getEndOffsets: (range) => log.findEndOffsets(range),
       });
       const configuration = configurations()
@@ -177,12 +177,12 @@ export class SnapshotStore {
     index: LogIndex,
     canSkip?: (range: DamagedRange) => boolean,
   ): Promise<Replay> {
-    const { newSections } = this.#options;
-    const replay = new Replay(this.#base, newSections(), canSkip);
+    const { createSections } = this.#options;
+    const replay = new Replay(this.#base, createSections(), canSkip);
     while (replay.at.index < index && !replay.hasStoppedAtDamage) {
       const to = Math.min(index, replay.at.index + ENTRIES_PER_YIELD);
-      const waiting = replay.readSome(this.#options.log, logIndex(to));
-      await (waiting?.cold ?? sleep(this.#options.scheduler, 0));
+      const coldRead = replay.readSome(this.#options.log, logIndex(to));
+      await (coldRead?.cold ?? sleep(this.#options.scheduler, 0));
     }
     return replay;
   }

@@ -201,11 +201,10 @@ export class StateFile {
 }
 
 /**
- * Returns whether the log may have lost acknowledged entries. The result is
- * "doubtful" (it may have) if the last run acknowledged unsynced entries and
- * did not shut down cleanly. Otherwise it is the stored value, where "whole"
- * means that none were lost. The field name `memory` and its values are part of
- * the released API.
+ * Returns "doubtful" if the log may have lost acknowledged entries, and "whole"
+ * if it has not. The log becomes doubtful if the last run acknowledged unsynced
+ * entries and did not shut down cleanly. The field name `memory` and its values
+ * are part of the released API.
  */
 function getLogIntegrity({ memory, isUnsynced }: Slot): HardState["memory"] {
   return isUnsynced ? "doubtful" : memory;

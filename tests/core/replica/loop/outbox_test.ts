@@ -26,8 +26,8 @@ Deno.test("send() and release() drop appends of an earlier term, but not respons
       state,
       new PendingEntries(state, new Sections({})),
     ),
-    snapshot: () => state,
-    storage: () => ({
+    getSnapshot: () => state,
+    getStorageReport: () => ({
       space: "ok",
       baseIndex: state.lastIncluded.index,
       hasMissingRecords: false,

@@ -40,7 +40,7 @@ function withEntry() {
         peers: [{ id: "b", matchIndex: logIndex(3) }],
         ...change,
       } as unknown as RaftStatus,
-    }, { lastStartedMs: 101 });
+    }, { lastSyncStartedAtMs: 101 });
   return { clock, ended, traces, index, poll };
 }
 

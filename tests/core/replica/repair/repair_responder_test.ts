@@ -58,7 +58,7 @@ Deno.test("RepairResponder returns entries only to a peer whose log matches", as
   const responder = new RepairResponder({
     log,
     clock: time,
-    deadBase: () => undefined,
+    getShareableBase: () => undefined,
   });
   const outcomeOf = (change: Partial<RepairRequest>) =>
     (responder.respond({ ...REQUEST, ...change }) as RepairResponse).outcome;
@@ -80,7 +80,7 @@ Deno.test("RepairResponder limits the number of responses per second", async () 
   const responder = new RepairResponder({
     log,
     clock: time,
-    deadBase: () => undefined,
+    getShareableBase: () => undefined,
   });
   const isServed = () => responder.admit();
   const served = Array.from({ length: 100 }, isServed).filter(Boolean);

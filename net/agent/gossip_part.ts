@@ -355,8 +355,8 @@ export class GossipPart implements Part {
 
 /**
  * Decodes a base64 key. The key is empty for operations that do not need one.
+ * The error does not quote the key, because errors are logged.
  */
-/** Decodes a key. The error does not quote it, because errors are logged. */
 function parseGossipKey(text: string): Uint8Array {
   try {
     return Uint8Array.fromBase64(text);

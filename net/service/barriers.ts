@@ -25,9 +25,9 @@ export async function leaderBarrier(
   group: Pick<Group, "log" | "replica">,
   { signal }: Pick<Call, "signal">,
 ): Promise<void> {
-  // A fenced leader, whose identity is in use elsewhere, skips the barrier so
-  // that operators can inspect it. Its changes and record reads are rejected
-  // separately.
+  // A leader is fenced if another process uses its node ID. It skips the
+  // barrier so that operators can inspect it. Writes and record reads are
+  // rejected by other checks.
   if (group.replica.isFencedLeader) return;
   await group.log(DEFAULT_LOG)?.readBarrier("leader", signal)
     .catch(throwNotDone);

@@ -1,11 +1,15 @@
 /**
- * Waits for cold reads on behalf of a request. A log may be trimmed, renamed or
- * deleted during the wait, the leader may change, and the caller may lose its
- * permission, so every attempt must check its preconditions again.
+ * Waits for cold reads on behalf of a request. A read is cold if its data must
+ * first be loaded from disk. During the wait, a log may be trimmed, renamed or
+ * deleted, the leader may change, and the caller may lose its permission, so
+ * every attempt must check its preconditions again.
  */
 import { type Cold, isCold } from "../../core/cold_read.ts";
 
-/** Cancels a series of reads, and validates it after each wait. */
+/**
+ * The cancellation signal of a series of reads, and the check to run after each
+ * wait.
+ */
 export interface ReadContext {
   readonly signal: AbortSignal;
   /** Throws if the reads must not continue. */

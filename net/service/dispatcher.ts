@@ -71,9 +71,9 @@ export interface LeaderSpec<Request, Response>
   /** Whether the request is idempotent. The default is "no". */
   readonly isRepeatable?: Repeatable;
   /**
-   * Runs on the leader, once it has applied everything that was acknowledged. It may
-   * return `Cold` before it has changed anything. The request then waits, and starts
-   * again with its authorization.
+   * Runs the request on the leader, after a read barrier. It may return `Cold`
+   * only if it has changed nothing. The request then waits for the read, is
+   * authorized again, and is retried.
    */
   readonly execute: (
     group: Group,
@@ -155,11 +155,12 @@ export class Dispatcher {
       const delay = limits.admit(account, call, bytes);
       if (delay !== undefined) await delay;
       const response = await execute(call, request);
-      // The size was unknown in advance, so the next request waits for it.
+      // The size of the response is known only now, so the charge delays the
+      // next request.
       limits.charge(account, spec.responseBytes?.(response) ?? 0);
       return response;
     };
-    return this.#audit(spec, operation);
+    return this.#withAudit(spec, operation);
   }
 
   /** Returns an operation that runs on the leader of the log that it concerns. */
@@ -184,7 +185,7 @@ export class Dispatcher {
         const account = this.#admit(spec, call);
         if (account === undefined) return execute(call, request, sink);
         await limits.admit(account, call, spec.requestBytes?.(request) ?? 0);
-        await limits.waitForBacklog(account, call);
+        await limits.waitForByteQuota(account, call);
         const throttle = { limits, account, call };
         const throttled = new ThrottledSink(sink, throttle, spec.responseBytes);
         await execute(call, request, throttled);
@@ -240,7 +241,7 @@ export class Dispatcher {
     return spec.isUnlimited ? undefined : this.#options.limits.getAccount(call);
   }
 
-  #audit<Request, Response>(
+  #withAudit<Request, Response>(
     { method, isAudited }: OperationSpec<Request, Response>,
     operation: UnaryOperation<Request, Response>,
   ): UnaryOperation<Request, Response> {

@@ -1,9 +1,9 @@
 /**
- * Routes requests to the leader of a group. If another node leads, a request is
- * forwarded to it, one hop only, as the subject of its caller. After a leader change or
- * a lost connection the request goes to the next leader within its deadline, unless
- * that could apply it twice: then the caller is told that the outcome is unknown
- * (core/outcomes.ts).
+ * Routes requests to the leader of a group. If another node is the leader, the
+ * request is forwarded to it on behalf of the caller, over at most one hop.
+ * After a leader change or a lost connection, the request is retried on the
+ * next leader until its deadline. If a retry could apply it twice, it fails
+ * with an unknown outcome instead (core/outcomes.ts).
  */
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import type { Repeatable } from "../../core/outcomes.ts";
@@ -49,7 +49,7 @@ export interface LeaderTask<Request, Response> {
   readonly execute: (trace?: Trace) => Promise<Response>;
 }
 
-/** The location of a leader that is this node. */
+/** The location of the leader when this node is the leader. */
 export const LOCAL_LEADER: LeaderLocation = { kind: "local" };
 /** How long requests to a former leader may continue while no leader is known. */
 const LEADERLESS_DISCONNECT_DELAY_MS = 1_000;
@@ -79,7 +79,7 @@ export class Forwarder {
   readonly #pendingDisconnects = new Map<string, PendingDisconnect>();
   readonly #leaderlessListeners = new Set<() => void>();
   #leaderlessSinceMs: number | undefined;
-  #cancelNotification: () => void = () => undefined;
+  #cancelLeaderlessNotification: () => void = () => undefined;
   #isClosed = false;
 
   constructor(options: ForwarderOptions) {
@@ -170,10 +170,10 @@ export class Forwarder {
     const hasLeader = this.leaders.leader() !== undefined;
     if (hasLeader) {
       this.#leaderlessSinceMs = undefined;
-      this.#cancelNotification();
+      this.#cancelLeaderlessNotification();
     } else if (this.#leaderlessSinceMs === undefined) {
       this.#leaderlessSinceMs = this.#options.clock.monotonicMs();
-      this.#scheduleNotification();
+      this.#scheduleLeaderlessNotification();
     }
     const delayMs = hasLeader
       ? NEW_LEADER_DISCONNECT_DELAY_MS
@@ -197,7 +197,7 @@ export class Forwarder {
   /** Stops all timers and fails the requests in flight. */
   close(): void {
     this.#isClosed = true;
-    this.#cancelNotification();
+    this.#cancelLeaderlessNotification();
     for (const { cancel } of this.#pendingDisconnects.values()) cancel();
     const reason = new ProglogError("unavailable", "This node is stopping");
     this.#options.transport.close(reason);
@@ -218,12 +218,15 @@ export class Forwarder {
     }
   }
 
-  #scheduleNotification(): void {
+  #scheduleLeaderlessNotification(): void {
     const { scheduler } = this.#options;
-    this.#cancelNotification = scheduler.after(STREAM_LEADERLESS_MAX_MS, () => {
-      for (const listener of [...this.#leaderlessListeners]) listener();
-      this.#scheduleNotification();
-    });
+    this.#cancelLeaderlessNotification = scheduler.after(
+      STREAM_LEADERLESS_MAX_MS,
+      () => {
+        for (const listener of [...this.#leaderlessListeners]) listener();
+        this.#scheduleLeaderlessNotification();
+      },
+    );
   }
 
   #scheduleDisconnect(address: string, delayMs: number): void {

@@ -1,5 +1,5 @@
 /**
- * Admission of calls: identifies the caller, and rejects calls that are meant for
+ * Admits calls: it identifies the caller, and rejects calls that are meant for
  * another cluster or arrive after their deadline.
  */
 import {
@@ -20,9 +20,15 @@ export interface GateOptions {
    */
   readonly node: { readonly clusterId: string };
   readonly clock: Pick<Clock, "monotonicMs">;
-  /** Authenticates clients without a certificate. Undefined if tokens are off. */
+  /**
+   * Authenticates clients without a certificate. Undefined if token
+   * authentication is disabled.
+   */
   readonly tokens?: TokenStore | undefined;
-  /** Called before the first call that sees a new cluster ID. */
+  /**
+   * Called when the node's cluster ID has changed, before the next call is
+   * admitted.
+   */
   readonly onClusterId?: ((clusterId: string) => void) | undefined;
 }
 

@@ -37,7 +37,10 @@ export class Group {
   readonly guard: Guard;
   /** Maximum size of a record, including its tag and length. */
   readonly recordBytesMax: number;
-  /** Creates logs on their first append. Undefined if that is turned off. */
+  /**
+   * Creates logs on their first append. Undefined if automatic creation is
+   * disabled.
+   */
   readonly autoCreator: AutoCreator | undefined;
   readonly consumers: ConsumerState;
   readonly forwarder: Forwarder;

@@ -18,8 +18,8 @@ import type { Caller } from "./types.ts";
 /** Decides whether a caller may perform an action. */
 export interface Guard {
   /**
-   * Returns if the action is permitted. Throws `permission_denied` or
-   * `unauthenticated` otherwise.
+   * Throws `permission_denied` or `unauthenticated` unless the action is
+   * permitted.
    */
   authorize(caller: Caller, object: string, action: Action): void;
   /**

@@ -1,10 +1,11 @@
 /**
  * Rejects forwarded calls that arrive after their deadline, as happens when an
- * interrupted connection recovers. Their callers have already been told that
- * the outcome is unknown, and may have moved on.
+ * interrupted connection recovers. Their callers have already received an error
+ * with an unknown outcome, and may have sent later requests.
  *
- * A forwarding node sends each deadline as a time on its own monotonic clock. The
- * fastest call on a connection gives the offset between the two clocks.
+ * A forwarding node sends each deadline as a time on its own monotonic clock.
+ * The offset between the two clocks is estimated from the call with the lowest
+ * latency on the connection.
  */
 import { CALLER_DEADLINE } from "../../core/call_headers.ts";
 import { ProglogError } from "../../core/errors.ts";
@@ -21,8 +22,11 @@ const REMEASURE_AFTER_MS = 2_000;
 
 /** The measured offset between the clocks at the two ends of a connection. */
 interface ClockOffset {
-  /** The smallest observed lead of the local clock, including the network delay. */
-  readonly localLeadMs: number;
+  /**
+   * The smallest observed difference of the local clock minus the remote one,
+   * including the network delay.
+   */
+  readonly differenceMs: number;
   readonly measuredAtMs: number;
   /** The start of the current series of late calls, if there is one. */
   lateSinceMs: number | undefined;
@@ -40,19 +44,19 @@ export class LateCallDetector {
     const remoteDeadlineMs = Number(call.header(CALLER_DEADLINE) ?? NaN);
     if (!Number.isFinite(remoteDeadlineMs)) return;
     // `deadlineMs` is the arrival time plus the time that was left at the sender.
-    const localLeadMs = deadlineMs - remoteDeadlineMs;
+    const differenceMs = deadlineMs - remoteDeadlineMs;
     const measured = {
-      localLeadMs,
+      differenceMs,
       measuredAtMs: nowMs,
       lateSinceMs: undefined,
     };
     const offset = this.#offsets.get(peer) ?? measured;
-    const leadBoundMs = offset.localLeadMs +
+    const differenceMaxMs = offset.differenceMs +
       DRIFT_MAX * (nowMs - offset.measuredAtMs);
-    if (localLeadMs <= leadBoundMs) {
+    if (differenceMs <= differenceMaxMs) {
       return void this.#offsets.set(peer, measured);
     }
-    if (remoteDeadlineMs + leadBoundMs > nowMs) {
+    if (remoteDeadlineMs + differenceMaxMs > nowMs) {
       offset.lateSinceMs = undefined;
       return;
     }

@@ -25,7 +25,7 @@ export async function repeatOnLeader<T>(
   }
 }
 
-/** Returns the context of reads whose results only the leader may report. */
+/** Returns a read context that fails once this node is no longer the leader. */
 export function leaderContext(
   { replica }: Pick<Group, "replica">,
   call: Pick<Call, "signal">,

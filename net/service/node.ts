@@ -61,9 +61,14 @@ export interface Node {
   planStop(): Plan;
   /** Transfers leadership to another node if this node is the leader. */
   stepDown(): Promise<void>;
-  /** Shuts the node down shortly. Called after it has left the cluster. */
+  /**
+   * Schedules the shutdown of the node. Called after it has left the cluster.
+   */
   shutDownAfterLeave(): void;
-  /** Runs a keyring operation. Rejects with `invalid_argument` without encryption. */
+  /**
+   * Runs an operation on the gossip keyring. Rejects with `invalid_argument` if
+   * gossip is not encrypted.
+   */
   runKeyOperation(
     request: { operation: KeyOperation; key: string },
   ): Promise<KeyReport>;
@@ -85,8 +90,8 @@ export interface ServerInfo {
 /** The status of a Raft group on one node. */
 export interface GroupStatus extends ReplicaStatus {
   /**
-   * How many more voters may fail before writes stop. Negative if they have stopped,
-   * and undefined on a follower.
+   * How many more voters may fail before the quorum is lost. Negative if it is
+   * already lost, and undefined on a follower.
    */
   readonly faultToleranceLeft: number | undefined;
 }

@@ -58,7 +58,10 @@ export class ReadAccess {
   }
 }
 
-/** The name by which a caller knows a log, and the ID that it expects there, if any. */
+/**
+ * The name by which a caller refers to a log, and the ID that the log must
+ * have, if any.
+ */
 export interface ExpectedLog {
   readonly name: string;
   readonly id: number | undefined;

@@ -45,7 +45,8 @@ async function relay<Request, Response>(
   stream: OpenedStream<Request, Response> & { readonly address: string },
 ): Promise<void> {
   const { method, log, sink, address } = stream;
-  // The leader sees only the subject, so only this node notices an expired token.
+  // The token is not forwarded to the leader, so this node must check for its
+  // expiry.
   const access = new ReadAccess(group, log, call);
   const upstream = await group.forwarder
     .openStream<Request, Response>(method, call, address);
@@ -72,7 +73,8 @@ async function copyRequests<Request>(
     try {
       await upstream.drained();
     } catch {
-      // The responses report the failure, after those that preceded it.
+      // The response stream reports the failure, after delivering the earlier
+      // responses.
       return;
     }
   }

@@ -98,7 +98,10 @@ export function readSingleRecord(
 export interface GroupReplica {
   /** Whether this node is the leader and is not fenced. */
   readonly isLeader: boolean;
-  /** Whether this node leads but must not act, because its identity is in use elsewhere. */
+  /**
+   * Whether this node is the leader but is fenced: it must not act, because
+   * another process uses its node ID.
+   */
   readonly isFencedLeader: boolean;
   /**
    * Whether damaged entries force this node to skip commands, so that its state
@@ -111,7 +114,10 @@ export interface GroupReplica {
   /** The progress of restoring a backup into the cluster. */
   readonly restored: RestoreState;
   readonly features: FeatureState;
-  /** Changes the feature level, at the leader (core/replica/feature_gate.ts). */
+  /**
+   * Changes the feature level. Only the leader may use it
+   * (core/replica/feature_gate.ts).
+   */
   readonly featureGate: {
     require(feature: Feature): Promise<void>;
     pin(level?: number): Promise<void>;

@@ -16,7 +16,10 @@ import {
 import { sleep } from "../../core/time.ts";
 import type { Call } from "./types.ts";
 
-/** The timeout for callers without a deadline. It starts after a first local attempt. */
+/**
+ * The timeout for callers without a deadline. If this node is the leader, its
+ * first attempt does not count toward it.
+ */
 const TIMEOUT_DEFAULT_MS = 10_000;
 /**
  * The delays between attempts. They are short because an election takes a few
@@ -81,8 +84,8 @@ export class RetryState {
   }
 
   /**
-   * Like `waitAfterFailure`, when no leader is known. For a request that was in flight,
-   * the wait counts from `leaderLostAtMs`, the time at which the leader was lost.
+   * Like `waitAfterFailure`, but for use while no leader is known. For a
+   * request that was in flight, the wait is measured from `leaderLostAtMs`.
    */
   async waitWhileLeaderless(
     error: ProglogError,

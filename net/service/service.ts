@@ -48,7 +48,9 @@ import {
 } from "./streams/stream_operations.ts";
 import type { Call, Caller, IncomingCall } from "./types.ts";
 
-/** Receives the start and end of every call, for traces, metrics and logs. */
+/**
+ * Observes the start and end of every call, for tracing, metrics and logging.
+ */
 export interface CallObserver {
   /** Called before authentication. It may set `call.trace`. */
   started(call: IncomingCall): void;
@@ -78,7 +80,7 @@ export class Service {
   readonly backups: BackupOperations;
   readonly cluster: ClusterOperations;
   readonly restores: RestoreOperations;
-  /** The limits within which adapters run `records.follow`. */
+  /** The limiter under which adapters must run `records.follow`. */
   readonly liveReaders: LiveReaders;
   readonly #options: ServiceOptions;
   readonly #dispatcher: Dispatcher;

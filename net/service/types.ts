@@ -119,8 +119,9 @@ export interface ProduceResponse {
 export type Start = "offset" | "earliest" | "latest" | "tail" | "time";
 
 /**
- * The freshness of a read: what this node has applied, what the leader has applied,
- * or everything that was committed when the read began, as confirmed by a quorum.
+ * The consistency level of a read. "local" sees what this node has applied,
+ * "leader" what the leader has applied, and "linearizable" everything that was
+ * committed when the read began, as confirmed by a quorum.
  */
 export type Consistency = "local" | "leader" | "linearizable";
 
@@ -157,7 +158,7 @@ export interface RecordBatch {
   readonly appendTimeMs: number;
   /** The records at which the append time changes, if all times were requested. */
   readonly laterTimes?: readonly AppendTimeChange[];
-  /** Holds the records from `recordsStart` to its end. */
+  /** The buffer whose bytes from `recordsStart` on are the records. */
   readonly buffer: Uint8Array;
   readonly recordsStart: number;
 }
@@ -176,7 +177,10 @@ export interface FetchResponse {
   readonly logId: number | undefined;
   /** Whether the buffer is from `Call.buffers`, to which the adapter must return it. */
   readonly isPooled?: boolean;
-  /** Set if the request has a key. The batch then has gaps, and no headroom. */
+  /**
+   * Set if the request filters by key. The offsets of the batch then have gaps,
+   * and there is no free space before `recordsStart`.
+   */
   readonly selection?: Selection;
 }
 

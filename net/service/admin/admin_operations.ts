@@ -24,7 +24,9 @@ export interface AdminOperations {
   readonly status: ApiOperation<unknown, api.GetStatusResponse>;
   readonly events: ApiOperation<unknown, api.GetEventsResponse>;
   readonly rates: ApiOperation<unknown, api.GetRatesResponse>;
-  /** Sets the log level, or only returns it if the request names none. */
+  /**
+   * Sets the logging level, or only returns it if the request specifies none.
+   */
   readonly setLogLevel: ApiOperation<
     api.SetLogLevelRequest,
     api.SetLogLevelResponse

@@ -29,14 +29,14 @@ export interface NodeStatus {
   readonly memoryBytes: number;
   readonly dataDirectory: string;
   readonly diskFreeBytes: number;
-  /** The readiness checks that fail. */
+  /** The readiness checks that are failing. */
   readonly failedChecks: readonly { name: string; problem: string }[];
   /** The earliest expiry of the node's certificates. 0 without TLS. */
   readonly certificateEndsMs: number;
   readonly logs: readonly LogStatus[];
 }
 
-/** The status of a log on one node. */
+/** The status of a named log on one node. */
 export interface LogStatus {
   readonly name: string;
   readonly lowestOffset: number;
@@ -58,6 +58,7 @@ export interface LogStatus {
   readonly oldestRecordMs: number;
   /** How long this node has known the current leader. 0 without a leader. */
   readonly ledForMs: number;
+  /** The metrics of the log on this node. */
   readonly measures: LogMeasures;
 }
 
@@ -85,9 +86,9 @@ export interface RateSample {
   readonly syncP99Ms: number;
 }
 
-/** The recent log lines of the process, and its log level. */
+/** The recent diagnostic output of the process, and its logging level. */
 export interface LogLines {
-  /** The log level. Setting an unknown one throws `invalid_argument`. */
+  /** The logging level. Setting an unknown one throws `invalid_argument`. */
   level: string;
   /** Returns the recent lines, oldest first. */
   recent(): readonly {

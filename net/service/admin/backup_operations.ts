@@ -146,7 +146,7 @@ function toLogRecords(batch: RecordBatch): Fields<api.LogRecords> {
 function laggingError(): ProglogError {
   return new ProglogError(
     "unavailable",
-    "This node does not have all records yet: another one may",
+    "This node does not have all the records yet: try another node",
   );
 }
 

@@ -82,8 +82,8 @@ export function clusterOperations(dispatcher: Dispatcher): ClusterOperations {
 function listServers(node: Node): Fields<GetServersResponse> {
   const servers = node.servers();
   return {
-    // Clients remember the cluster ID, so a node that knows no servers sends
-    // none.
+    // Clients remember the cluster ID, so it is omitted while this node knows
+    // no servers.
     clusterId: servers.length === 0 ? "" : node.clusterId,
     servers: servers.map(({ rpcAddress, ...server }) => ({
       ...server,

@@ -1,6 +1,6 @@
 /**
- * The operations that restore a backup into an unused cluster. Each one is idempotent:
- * records that are already there are not appended again.
+ * The operations that restore a backup into an unused cluster. Each one is
+ * idempotent: records that the log already has are not appended again.
  */
 import type { Proposal } from "../../../core/cluster/proposal.ts";
 import {

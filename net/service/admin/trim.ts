@@ -23,7 +23,10 @@ import type { Call } from "../types.ts";
 /** How far a caller's clock may be ahead of the leader's. */
 const CLOCK_SKEW_MAX_MS = 60_000;
 
-/** Commits a trim on the leader, and reports the space that it frees on this node. */
+/**
+ * Commits a trim on the leader, and reports the space that it frees on the
+ * receiving node.
+ */
 export async function trim(
   node: Node,
   call: Call,

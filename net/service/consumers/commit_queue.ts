@@ -1,8 +1,8 @@
 /**
  * Batches cursor commits on the leader. Only the latest commit of each cursor
  * is written, and many cursors share one command, so readers may commit after
- * every record. Pending commits are lost with the leader, and their records are
- * then delivered again.
+ * every record. Pending commits are lost if the leader fails, and their records
+ * are then delivered again.
  */
 import { assert } from "../../../core/assert.ts";
 import {

@@ -33,7 +33,7 @@ import { commitError } from "./commit_queue.ts";
 import { computeLag } from "./cursor_lag.ts";
 import {
   cursorRef,
-  type OpenLog,
+  type OpenedLog,
   openLog,
   resolvePosition,
 } from "./open_cursor.ts";
@@ -85,7 +85,8 @@ export async function putCursor(
   });
   const info = describeCursor(group, openedLog, request.name);
   if (!isCold(info)) return info;
-  // The cursor has changed, so only its description is repeated.
+  // The change is already committed, so only the read of the description is
+  // retried.
   return await repeatOnLeader(
     group,
     call,
@@ -155,7 +156,7 @@ export async function deleteCursor(
 /** Returns the description of a cursor, or `Cold`. Throws `not_found`. */
 export function describeCursor(
   group: Group,
-  openedLog: OpenLog,
+  openedLog: OpenedLog,
   name: string,
 ): CursorInfo | Cold {
   const cursor = requireCursor(group, openedLog, name);
@@ -213,7 +214,7 @@ export function checkNotQueue({ replica }: Group, cursor: CursorRef): void {
 
 /** Throws `offset_out_of_range` for an offset that no reader can have reached. */
 export function checkCommitOffset(
-  { log, name }: OpenLog,
+  { log, name }: OpenedLog,
   offset: number,
 ): void {
   if (offset <= log.nextOffset) return;
@@ -232,7 +233,7 @@ export function checkCommitOffset(
 
 function requireCursor(
   group: Group,
-  openedLog: OpenLog,
+  openedLog: OpenedLog,
   name: string,
 ): CursorState {
   const cursor = group.replica.cursors.get(cursorRef(openedLog, name));
@@ -248,7 +249,7 @@ function authorizeCursorOwner(
   { guard }: Group,
   call: Call,
   { openedLog, cursor }: {
-    readonly openedLog: OpenLog;
+    readonly openedLog: OpenedLog;
     readonly cursor: CursorState;
   },
 ): void {
@@ -259,7 +260,10 @@ function authorizeCursorOwner(
   });
 }
 
-/** Returns the command that creates a queue with the same settings at its cursor. */
+/**
+ * Returns the command that recreates a queue with the same settings, starting
+ * at its cursor.
+ */
 function reopenCommand(queue: QueueState): Command {
   const offset = queue.finished.floor;
   const bytes = encodeQueueCommand({

@@ -18,7 +18,7 @@ import {
   type ServedLog,
 } from "../replica.ts";
 
-/** The period over which a log's append rate is measured. */
+/** The window over which a log's append rate is measured. */
 const RATE_WINDOW_MS = 5 * 60_000;
 
 /** The part of a cursor's lag that follows from the replicated state. */
@@ -67,13 +67,13 @@ export function computeLag(input: LagInput): LagStats | Cold {
     Math.max(cursor.offset, log.lowestOffset),
   );
   if (isCold(first)) return first;
-  const appendedMs = first?.appendTimeMs ?? nowMs;
+  const appendTimeMs = first?.appendTimeMs ?? nowMs;
   const timeToLossMs = estimateTimeToLoss(input, {
-    appendedMs,
+    appendTimeMs,
     bytes: counts.bytes,
   });
   if (isCold(timeToLossMs)) return timeToLossMs;
-  return { ...counts, ageMs: Math.max(0, nowMs - appendedMs), timeToLossMs };
+  return { ...counts, ageMs: Math.max(0, nowMs - appendTimeMs), timeToLossMs };
 }
 
 /** Returns the size of a cursor's lag. It reads no records. */
@@ -94,14 +94,14 @@ export function countLag({ cursor, queue, state, log }: LagInput): LagCounts {
  */
 function estimateTimeToLoss(
   { queue, state, log, retention, nowMs }: LagInput,
-  unread: { readonly appendedMs: number; readonly bytes: number },
+  unread: { readonly appendTimeMs: number; readonly bytes: number },
 ): number | undefined | Cold {
   const { ageMaxMs, bytesMax } = effectiveLimits(state, retention);
   const isExemptFromAgeLimit = queue !== undefined &&
     unread.bytes < QUEUE_EXPIRED_BYTES_MAX;
   const untilAgeLimitMs = isExemptFromAgeLimit
     ? Infinity
-    : unread.appendedMs + ageMaxMs - nowMs;
+    : unread.appendTimeMs + ageMaxMs - nowMs;
   const bytesLeft = Math.max(0, bytesMax - unread.bytes);
   const rate = bytesMax === Infinity
     ? 0
@@ -122,7 +122,7 @@ function estimateBytesPerMs(
   if (records <= 0) return 0;
   const first = readSingleRecord(log, windowStartOffset);
   if (isCold(first)) return first;
-  // If the log is younger than the period, the rate is measured over its
+  // If the log is younger than the window, the rate is measured over its
   // lifetime.
   const firstAppendMs = first?.appendTimeMs ?? nowMs;
   const isShorterThanWindow = windowStartOffset === log.lowestOffset;

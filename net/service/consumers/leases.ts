@@ -72,7 +72,10 @@ export class LeaseWaiter {
     return this.#ended.promise;
   }
 
-  /** Notifies the reader of the current holder, unless it knows already. */
+  /**
+   * Notifies the reader of the current holder if it has changed since the last
+   * notification.
+   */
   notifyHolder(holder: string): void {
     if (holder === this.#notifiedHolder) return;
     this.#notifiedHolder = holder;
@@ -235,7 +238,8 @@ export class Leases {
     if (nextHolder !== undefined) {
       return void this.#grant(queue, nextHolder, state);
     }
-    // A waiting reader needs a response, or it would consider the server dead.
+    // Without a response, a waiting reader would assume that the server has
+    // failed.
     for (const waiter of queue.waiting) waiter.notifyHolder(state.holder);
     if (queue.holder !== undefined || queue.waiting.length > 0) return;
     const isOrphaned = state.holder !== "" && state.epoch === queue.endedEpoch;
@@ -322,7 +326,7 @@ export class Leases {
         queue.holder = waiter;
         waiter.lastContactMs = this.#nowMs;
         waiter.grant(epoch);
-        this.#watchExpiry(queue, waiter);
+        this.#checkExpiry(queue, waiter);
       },
       onFailure: (error) => {
         queue.waiting = queue.waiting.filter((other) => other !== waiter);
@@ -368,13 +372,13 @@ export class Leases {
   }
 
   /** Ends a lease when its reader has been silent for the lease duration. */
-  #watchExpiry(queue: WaitQueue, waiter: LeaseWaiter): void {
+  #checkExpiry(queue: WaitQueue, waiter: LeaseWaiter): void {
     const remainingMs = waiter.lastContactMs + waiter.reader.leaseMs -
       this.#nowMs;
     if (remainingMs > 0) {
       queue.cancelTimer = this.#options.scheduler.after(
         remainingMs,
-        () => this.#watchExpiry(queue, waiter),
+        () => this.#checkExpiry(queue, waiter),
       );
       return;
     }

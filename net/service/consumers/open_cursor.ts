@@ -23,7 +23,7 @@ const STARTS: Readonly<Record<number, Start>> = {
 };
 
 /** A log that the caller may read, with its replicated state. */
-export interface OpenLog {
+export interface OpenedLog {
   readonly name: string;
   readonly log: ServedLog;
   readonly state: LogState;
@@ -52,7 +52,7 @@ export function openLog(
   group: Group,
   requestedName: string,
   call: Call,
-): OpenLog {
+): OpenedLog {
   const name = authorizeRead(group, requestedName, call);
   const { logs } = group.replica;
   const id = logs.findId(name);
@@ -67,7 +67,7 @@ export function openLog(
  * invalid name.
  */
 export function cursorRef(
-  { state }: OpenLog,
+  { state }: OpenedLog,
   name: string,
 ): CursorRef {
   if (isLogName(name)) return { logId: state.id, name };
@@ -78,11 +78,11 @@ export function cursorRef(
 }
 
 /**
- * Returns the offset that a request selects for a cursor, or `Cold`. A deleted
- * offset becomes the start of the log.
+ * Returns the offset that a request selects for a cursor, or `Cold`. If the
+ * record at that offset was deleted, returns the lowest offset of the log.
  */
 export function resolvePosition(
-  { log }: OpenLog,
+  { log }: OpenedLog,
   position: { readonly start: ApiStart; readonly offset: number },
 ): number | Cold {
   const start = STARTS[position.start] ?? "offset";

@@ -44,7 +44,7 @@ import { type LeaseWaiter, noSuchCursorError } from "./leases.ts";
 import {
   authorizeRead,
   cursorRef,
-  type OpenLog,
+  type OpenedLog,
   openLog,
   resolvePosition,
 } from "./open_cursor.ts";
@@ -111,7 +111,7 @@ export async function subscribe(
 async function ensureCursor(
   group: Group,
   call: Call,
-  { log, open }: { readonly log: OpenLog; readonly open: OpenRequest },
+  { log, open }: { readonly log: OpenedLog; readonly open: OpenRequest },
 ): Promise<CursorRef | Cold> {
   const ref = cursorRef(log, open.cursor);
   checkNotQueue(group, ref);
@@ -131,7 +131,7 @@ async function ensureCursor(
 
 interface SubscriptionOptions {
   readonly group: Group;
-  readonly log: OpenLog;
+  readonly log: OpenedLog;
   readonly open: OpenRequest;
   readonly cursor: CursorRef;
   readonly sink: Sink<SubscribeEvent>;
@@ -181,7 +181,10 @@ class Subscription {
     }
   }
 
-  /** Resolves when the reader has ended its side and its last commit is durable. */
+  /**
+   * Resolves when the reader has closed its request stream and its last commit
+   * is durable.
+   */
   async #receiveCommits(requests: AsyncIterator<Request>): Promise<void> {
     const { clock, commits } = this.#options.group.consumers;
     for (;;) {
@@ -254,7 +257,10 @@ class Subscription {
     }
   }
 
-  /** Tells the reader that it has the lease, and returns the offset to read from. */
+  /**
+   * Notifies the reader that it holds the lease, and returns the offset to read
+   * from.
+   */
   #announceLease(epoch: number): Offset {
     const { group, log: { log }, cursor } = this.#options;
     const committed = group.replica.cursors.get(cursor)?.offset ?? 0;

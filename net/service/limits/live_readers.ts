@@ -1,7 +1,8 @@
 /**
- * Bounds the live readers of HTTP streams on a node: server-sent events, long polls and
- * reads of resumable answers. They share their reads (records/log_tails.ts), so they
- * have higher limits than other streams.
+ * Limits the number of live readers on a node. A live reader is an HTTP request
+ * that waits for new records: server-sent events, a long poll, or a read of a
+ * resumable answer (streams/types.ts). Live readers share their reads
+ * (records/log_tails.ts), so they have higher limits than other streams.
  */
 import type { Scheduler } from "../../../core/env.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -13,8 +14,11 @@ import type { Call } from "../types.ts";
 import { TurnBudget } from "./turn_budget.ts";
 
 /** The retry delay that a rejection suggests. */
-const RETRY_MS = 1_000;
-/** Maximum number of readers that start in one turn. Each sends a request to the leader. */
+const RETRY_DELAY_MS = 1_000;
+/**
+ * Maximum number of readers that start in one turn of the event loop. Each
+ * sends a request to the leader.
+ */
 const STARTS_PER_TURN_MAX = 32;
 
 /** The maximum numbers of live readers. */
@@ -31,7 +35,7 @@ const DEFAULT_LIMITS: LiveReaderLimits = {
 /** Counts the live readers of each subject, and paces their start. */
 export class LiveReaders {
   readonly #limits: LiveReaderLimits;
-  readonly #starts: TurnBudget;
+  readonly #startBudget: TurnBudget;
   readonly #countBySubject = new Map<string, number>();
   // The errors are created once, so that rejecting a flood stays cheap.
   readonly #subjectError: ProglogError;
@@ -40,9 +44,11 @@ export class LiveReaders {
 
   constructor(scheduler: Scheduler, limits: LiveReaderLimits = DEFAULT_LIMITS) {
     this.#limits = limits;
-    this.#starts = new TurnBudget(scheduler, STARTS_PER_TURN_MAX);
-    this.#subjectError = tooManyError(`per subject is ${limits.perSubject}`);
-    this.#nodeError = tooManyError(`per node is ${limits.perNode}`);
+    this.#startBudget = new TurnBudget(scheduler, STARTS_PER_TURN_MAX);
+    this.#subjectError = tooManyReadersError(
+      `per subject is ${limits.perSubject}`,
+    );
+    this.#nodeError = tooManyReadersError(`per node is ${limits.perNode}`);
   }
 
   /** Returns the number of readers of a subject, or of all subjects. */
@@ -51,7 +57,10 @@ export class LiveReaders {
     return this.#countBySubject.get(subject) ?? 0;
   }
 
-  /** Runs a reader, possibly in a later turn. Rejects with `overloaded` over a limit. */
+  /**
+   * Runs a reader, possibly in a later turn of the event loop. Rejects with
+   * `overloaded` if a limit is reached.
+   */
   async run(
     call: Pick<Call, "peer" | "isClosed">,
     read: () => Promise<void>,
@@ -62,7 +71,7 @@ export class LiveReaders {
     if (this.#count >= perNode) throw this.#nodeError;
     this.#add(subject, 1);
     try {
-      await this.#starts.take(1);
+      await this.#startBudget.take(1);
       if (!call.isClosed) await read();
     } finally {
       this.#add(subject, -1);
@@ -77,10 +86,10 @@ export class LiveReaders {
   }
 }
 
-function tooManyError(limit: string): ProglogError {
+function tooManyReadersError(limit: string): ProglogError {
   return new ProglogError(
     "overloaded",
     `Too many live readers on this node: the limit ${limit}; try again later, or on another node`,
-    { outcome: "not_done", details: { retry_after_ms: RETRY_MS } },
+    { outcome: "not_done", details: { retry_after_ms: RETRY_DELAY_MS } },
   );
 }

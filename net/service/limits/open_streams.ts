@@ -29,7 +29,10 @@ export class OpenStreams {
   );
   readonly #onGarbage: (bytes: number) => void;
 
-  /** @param onGarbage Receives an estimate of the garbage that each attempt produces. */
+  /**
+   * @param onGarbage Called for each attempt to open a stream, with an estimate
+   *   of the bytes that it leaves to the garbage collector.
+   */
   constructor(onGarbage: (bytes: number) => void = () => undefined) {
     this.#onGarbage = onGarbage;
   }

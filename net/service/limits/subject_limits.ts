@@ -12,8 +12,8 @@ import type { Call, Caller } from "../types.ts";
 import { DEFAULT_SUBJECT, findLimit, type LimitRule } from "./limit_rules.ts";
 
 /**
- * Maximum delay of a request. Beyond it, the client waits instead, which takes
- * no memory here.
+ * Maximum time that a request is delayed. A request that would wait longer is
+ * rejected, so that it holds no memory on this node.
  */
 const REQUEST_WAIT_MAX_MS = 1_000;
 /** The retry delay that is suggested to a subject with too many connections. */
@@ -172,7 +172,7 @@ export class SubjectLimits {
    * stream sends its first message at once, so without this wait a client could
    * evade the limit by opening new streams.
    */
-  async waitForBacklog(account: Account, { signal }: Call): Promise<void> {
+  async waitForByteQuota(account: Account, { signal }: Call): Promise<void> {
     await this.#delay(account, account.totalBytes.waitMs(this.nowMs), signal);
   }
 

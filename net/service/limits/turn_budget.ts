@@ -23,7 +23,10 @@ export class TurnBudget {
     this.#costMax = costMax;
   }
 
-  /** Charges the budget. Returns the promise to await first if it is used up. */
+  /**
+   * Charges `cost` to the budget. If the budget is exhausted, returns a promise
+   * that resolves when the work may start.
+   */
   take(cost: number): Promise<void> | undefined {
     if (this.#cost < this.#costMax) {
       this.#cost += cost;

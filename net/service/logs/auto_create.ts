@@ -1,5 +1,5 @@
 /**
- * Creates a log on its first append, if the agent is configured to and the
+ * Creates a log on its first append, if automatic creation is enabled and the
  * caller has the permission "create".
  */
 import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";

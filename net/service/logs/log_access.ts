@@ -7,7 +7,10 @@ import type { Caller } from "../types.ts";
 /** Any of these permissions lets a caller see that a log exists. */
 export const VIEW_ACTIONS: readonly Action[] = ["consume", "produce", "admin"];
 
-/** Throws the first `permission_denied` unless the caller has one of the permissions. */
+/**
+ * Throws `permission_denied` unless the caller has at least one of the
+ * permissions. The error names the first one.
+ */
 export function authorizeAny(
   guard: Guard,
   caller: Caller,

@@ -170,8 +170,8 @@ export async function handleRename(
     newName: parseNewLogName(request.newName),
     caller: call.peer,
   };
-  const movedId = await completeDeadLetterLogRename(group, renameOptions);
-  if (movedId !== undefined) return describeById(group, movedId);
+  const renamedId = await completeDeadLetterLogRename(group, renameOptions);
+  if (renamedId !== undefined) return describeById(group, renamedId);
   const { id } = requireLog(group, call, request);
   const cold = await renameLog(group, id, renameOptions);
   return cold ?? describeById(group, id);

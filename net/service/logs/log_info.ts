@@ -7,8 +7,8 @@ import type { LogChange } from "../../../core/cluster/log_commands.ts";
 import type { LogState } from "../../../core/cluster/logs.ts";
 
 /**
- * The settings of a log. A limit of 0 means none, and undefined means the
- * agent's default.
+ * The settings of a log. A retention limit of 0 means unlimited, and undefined
+ * selects the agent's default.
  */
 export interface LogSettings {
   readonly retentionBytes?: number | undefined;
@@ -25,6 +25,7 @@ export interface LogInfo {
   readonly lowestOffset: number;
   readonly nextOffset: number;
   readonly sizeBytes: number;
+  /** The time of the latest append. */
   readonly appendedMs: number;
   readonly createdMs: number;
   readonly createdBy: string;

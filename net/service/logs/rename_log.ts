@@ -26,8 +26,8 @@ import type { Caller } from "../types.ts";
 import type { Group } from "../group.ts";
 
 /**
- * The label that holds a dead-letter log's name from before it was renamed with
- * its log. The key is stored on disk, and must not change.
+ * The label that holds the former name of a dead-letter log that was renamed
+ * together with its parent log. The key is stored on disk, and must not change.
  */
 const FORMER_NAME_LABEL = "dead.former-name";
 
@@ -57,7 +57,7 @@ export async function renameLog(
   if (isCold(deadLetterLog)) return deadLetterLog;
   if (deadLetterLog === undefined) {
     await execute(group, command);
-    // The first dead letter may have created its log while the command was in
+    // The dead-letter log may have been created while the command was in
     // flight.
     const created = await whenWarm(() =>
       findDeadLetterLogToRename(group, id, options)
@@ -67,8 +67,8 @@ export async function renameLog(
     }
     return undefined;
   }
-  // Both are proposed in one turn, so that no dead letter can create the new
-  // log in between.
+  // Both renames are proposed in the same turn of the event loop, so that no
+  // dead-letter log can be created under the new name between them.
   const [logResult, deadLetterLogResult] = await Promise.allSettled([
     execute(group, command),
     renameDeadLetterLog(group, deadLetterLog, options),
@@ -89,8 +89,9 @@ export async function renameLog(
 }
 
 /**
- * Completes a request to rename a dead-letter log that has already moved with
- * its log, and returns its ID. Returns undefined for any other request.
+ * Completes a request to rename a dead-letter log that was already renamed
+ * together with its parent log, and returns its ID. Returns undefined for any
+ * other request.
  */
 export async function completeDeadLetterLogRename(
   group: Group,

@@ -109,8 +109,8 @@ export class DeadLetterCounts {
         if (budget.bytes <= 0) break;
       }
     } catch (error) {
-      // An unreadable dead letter must not fail the listing. It counts as
-      // unread.
+      // An unreadable dead letter must not fail the listing. It is counted like
+      // the records beyond the read limit.
       if (!isProglogError(error)) throw error;
     }
     const tally = { version, end, counts, lastQueue };

@@ -1,10 +1,11 @@
 /**
- * Reads a dead-letter log, which holds the jobs that failed permanently, on the
- * leader, and tracks which dead letters are resolved.
+ * Reads a dead-letter log on the leader, and tracks which of its dead letters
+ * are resolved. A dead letter stores a job that failed permanently. A large one
+ * continues in further records, called parts.
  *
- * A dead letter is resolved once it was retried or discarded. This holds for
- * all offsets below the cursor `REQUEUE_CURSOR`, and for the finished offsets
- * of `RESOLVED_QUEUE`.
+ * A dead letter is resolved once it has been retried or discarded. The resolved
+ * offsets are those below the cursor `REQUEUE_CURSOR` and those that are
+ * finished in the queue `RESOLVED_QUEUE`.
  */
 import {
   REQUEUE_CURSOR,

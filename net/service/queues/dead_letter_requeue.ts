@@ -38,17 +38,17 @@ export const BATCH_THRESHOLD_BYTES = 1024 * 1024;
  * retried twice.
  */
 export class DeadLetterLocks {
-  readonly #tails = new Map<LogId, Promise<unknown>>();
+  readonly #lastActions = new Map<LogId, Promise<unknown>>();
 
   /** Runs `action` after all earlier actions on the same log have ended. */
   async run<T>(id: LogId, action: () => Promise<T>): Promise<T> {
-    const previous = this.#tails.get(id) ?? Promise.resolve();
+    const previous = this.#lastActions.get(id) ?? Promise.resolve();
     const current = previous.then(action, action);
-    this.#tails.set(id, current);
+    this.#lastActions.set(id, current);
     try {
       return await current;
     } finally {
-      if (this.#tails.get(id) === current) this.#tails.delete(id);
+      if (this.#lastActions.get(id) === current) this.#lastActions.delete(id);
     }
   }
 }
@@ -218,7 +218,10 @@ function requeueError(
   );
 }
 
-/** Returns the log that a dead-letter log belongs to by its name, if it exists. */
+/**
+ * Returns the parent of a dead-letter log, which is the log that it is named
+ * after, if that exists.
+ */
 function findParentLog(
   group: Group,
   { name }: DeadLetterLog,

@@ -105,8 +105,8 @@ export class DeadLetterWriter {
         producer: { id, epoch: job.letterNumber, sequence: 1 },
       });
     } catch (error) {
-      // "fenced" means that a later dead letter was appended, and therefore
-      // this one too.
+      // "fenced" means that a later dead letter was appended, which implies
+      // that this one was too.
       if (!isProglogError(error, "fenced")) throw error;
     }
   }

@@ -129,8 +129,8 @@ export class JobChange {
     const { request, action } = this.#options;
     const { queues, timeSlicer } = this.#group.consumers;
     const inspector = this.#inspector;
-    // All records are read first, so that no job changes its state between its
-    // selection and the decision.
+    // All records are read first, so that no job can change state between the
+    // check of its state and the change.
     const notBeforeTimesMs = new Map<number, number | undefined>();
     for (const offset of offsets) {
       await timeSlicer.yieldIfDue();

@@ -12,7 +12,11 @@ import type { NewRecord } from "../../../core/log/record.ts";
 import { readWhenWarm } from "../cold_reads.ts";
 import { leaderAccessContext } from "../leader_reads.ts";
 import type { Call } from "../types.ts";
-import { cursorRef, type OpenLog, openLog } from "../consumers/open_cursor.ts";
+import {
+  cursorRef,
+  type OpenedLog,
+  openLog,
+} from "../consumers/open_cursor.ts";
 import { JobState } from "../../rpc/gen/proglog/v1/queues_pb.ts";
 import type { Group } from "../group.ts";
 import { DeadLetterLog, type StoredDeadLetter } from "./dead_letter_log.ts";
@@ -25,7 +29,10 @@ import {
 
 /** Maximum number of bytes read for one page, even if the page is not full. */
 const PAGE_READ_BYTES_MAX = 4 * 1024 * 1024;
-/** Maximum assumed lag of a later leader's clock behind an earlier one's. */
+/**
+ * How far a leader's clock is assumed to be behind that of an earlier leader,
+ * at most.
+ */
 const CLOCK_SKEW_MAX_MS = 3_600_000;
 
 /** A job and its state. */
@@ -58,7 +65,7 @@ interface Visit {
 
 /** Reads the jobs of one queue for one caller. */
 export class JobInspector {
-  readonly openedLog: OpenLog;
+  readonly openedLog: OpenedLog;
   readonly queue: QueueState;
   readonly #group: Group;
   readonly #call: Call;
@@ -96,7 +103,9 @@ export class JobInspector {
   }
 
   /**
-   * Returns a record of the queue's log, or undefined if the log does not have it. */
+   * Returns a record of the queue's log, or undefined if the log does not
+   * contain it.
+   */
   read(offset: number): Promise<ScannedRecord | undefined> {
     return readWhenWarm(
       this.#context,
@@ -104,8 +113,9 @@ export class JobInspector {
     );
   }
 
-  /** Returns the queue's state. Throws `conflict` if it was reset or deleted
-   * during the request.
+  /**
+   * Returns the queue's state. Throws `conflict` if the queue was reset or
+   * deleted during the request.
    */
   currentQueue(): QueueState {
     const { queue } = this;
@@ -309,7 +319,7 @@ export class JobInspector {
     }
   }
 
-  /** Yields the records that may be jobs in a state. */
+  /** Yields the records of the jobs that may be in `state`. */
   async *#scanCandidates(
     state: JobState,
     { from, end }: PageRange,
@@ -348,20 +358,22 @@ export class JobInspector {
 }
 
 async function describeDeadJob(
-  letters: DeadLetterLog,
+  deadLetterLog: DeadLetterLog,
   letter: StoredDeadLetter,
 ): Promise<InspectedJob> {
   const { offset, attempts, reason, appendTimeMs, letterOffset } = letter;
   return {
     offset,
-    state: letters.isResolved(letterOffset) ? JobState.RESOLVED : JobState.DEAD,
+    state: deadLetterLog.isResolved(letterOffset)
+      ? JobState.RESOLVED
+      : JobState.DEAD,
     attempts,
     reason,
     dueMs: 0,
     worker: "",
     appendTimeMs,
     letter: letterOffset,
-    record: await letters.readJob(letter),
+    record: await deadLetterLog.readJob(letter),
   };
 }
 

@@ -61,8 +61,8 @@ export class JobPump {
   readonly #options: JobPumpOptions;
   readonly #scanner: JobScanner;
   /**
-   * The next offset of the log when this leader took over the queue. A worker
-   * of an earlier leader may have started the jobs below it.
+   * The next offset of the log when this leader took over the queue. Jobs below
+   * it may have been started under an earlier leader.
    */
   readonly #takeoverEndOffset: number;
   #cancelTimer: () => void = () => undefined;
@@ -71,7 +71,7 @@ export class JobPump {
   #hasUnreadableRecord = false;
   /** The cold read after which the next turn runs, if there is one. */
   #coldRead: Cold | undefined;
-  /** The offset below which jobs have been reported as deleted. */
+  /** The offset below which a "deleted" outcome has been written. */
   #reportedDeletedOffset = 0;
   /** The lowest offset of the log in the previous turn. */
   #lastLowestOffset = 0;
@@ -87,7 +87,8 @@ export class JobPump {
 
   /** Whether the limit on waiting jobs prevents later ones from being read. */
   get isAtLimit(): boolean {
-    return !this.#options.dispatcher.hasReadyJob && !this.#isBelowLimit(1) &&
+    return !this.#options.dispatcher.hasReadyJob &&
+      !this.#isBelowWaitingLimit(1) &&
       !this.#scanner.isAtEnd;
   }
 
@@ -130,7 +131,7 @@ export class JobPump {
    * `unavailable`.
    */
   async scanThrough(offset: number): Promise<void> {
-    while (this.#scanner.nextOffset <= offset && this.#isBelowLimit(2)) {
+    while (this.#scanner.nextOffset <= offset && this.#isBelowWaitingLimit(2)) {
       const result = this.#scanner.step(this.#options.clock.wallMs());
       if (result === "at_end") return;
       if (result === "unreadable") {
@@ -175,14 +176,15 @@ export class JobPump {
   }
 
   get #needsMoreJobs(): boolean {
-    return !this.#options.dispatcher.hasReadyJob && this.#isBelowLimit(1);
+    return !this.#options.dispatcher.hasReadyJob &&
+      this.#isBelowWaitingLimit(1);
   }
 
   /**
    * Reports whether the number of waiting jobs is below `factor` times the
    * limit.
    */
-  #isBelowLimit(factor: number): boolean {
+  #isBelowWaitingLimit(factor: number): boolean {
     const { unfinishedCount, runningCount } = this.#options.dispatcher;
     return unfinishedCount - runningCount < factor * QUEUE_WAITING_JOBS_MAX;
   }
@@ -262,7 +264,9 @@ export class JobPump {
     };
   }
 
-  /** Takes back a job whose record is unreadable, without using an attempt. */
+  /**
+   * Reschedules a job whose record is unreadable, without counting an attempt.
+   */
   #postpone({ offset, attempts }: JobStatus): void {
     const { dispatcher, clock } = this.#options;
     dispatcher.settle(offset);
@@ -273,9 +277,9 @@ export class JobPump {
   }
 
   /**
-   * Drops the jobs that a trim or retention has deleted, and reports them once
-   * no worker can finish any of them. Returns false if it reached the limit of
-   * one turn.
+   * Drops the jobs that a trim or retention has deleted, and commits a
+   * "deleted" outcome once no worker can finish any of them. Returns false if
+   * it reached the work limit of one turn.
    */
   #dropDeleted({ mayReport }: { readonly mayReport: boolean }): boolean {
     const { log, state, dispatcher, leases, writer } = this.#options;

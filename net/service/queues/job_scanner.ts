@@ -102,7 +102,10 @@ export class JobScanner {
   }
 }
 
-/** Reports whether a read failed on a record that other nodes may yet supply. */
+/**
+ * Reports whether a read failed on a damaged or missing record, which may still
+ * be repaired from another node.
+ */
 export function isUnreadable(error: unknown): boolean {
   return isProglogError(error, "corrupt") ||
     isProglogError(error, "unavailable");

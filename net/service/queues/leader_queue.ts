@@ -1,7 +1,11 @@
 /**
- * One work queue on the leader. It tracks which worker holds which job, and
- * applies results and worker failures. Assignments are not replicated, so a new
- * leader first waits for the previous leader's workers to report their jobs.
+ * Runs one work queue on the leader. It tracks which worker holds which job,
+ * and applies results and worker failures. Assignments are not replicated, so a
+ * new leader first waits for the previous leader's workers to report their
+ * jobs.
+ *
+ * A job is open until it is done or dead (failed permanently). To settle a job
+ * is to commit the result of an attempt.
  *
  * Rules:
  * 1. A result takes effect once it is committed. Only then may the next job
@@ -229,8 +233,8 @@ export class LeaderQueue {
     const claims = this.#resolveClaims(name, holding);
     if (call?.link.kind === "poll") this.#dispatcher.grant(name, call.capacity);
     else if (call !== undefined) this.#dispatcher.join(name, call.capacity);
-    // The next turn is deferred, so that the caller can first tell the worker
-    // which jobs it keeps.
+    // Assignment is deferred, so that the caller can first send the worker the
+    // result of its claims.
     this.#pump.wake();
     return { ...claims, leaseMs };
   }
@@ -241,7 +245,10 @@ export class LeaderQueue {
     this.#pump.wakeIfTrimmed();
   }
 
-  /** Extends the leases of all jobs of a worker, whether it knows of them or not. */
+  /**
+   * Extends the leases of all jobs that are assigned to a worker, including any
+   * that it never received.
+   */
   extendAll(name: string): void {
     this.#leases.extend(
       name,
@@ -260,9 +267,9 @@ export class LeaderQueue {
   }
 
   /**
-   * Records the end of a worker's call. With "done" the worker has stopped,
-   * with "broken" its process has most likely exited, and with "unknown" it may
-   * continue, as after a poll.
+   * Records the end of a worker's call. `endReason` is "done" if the worker has
+   * stopped, "broken" if its connection failed and it has probably exited, and
+   * "unknown" if it may continue, as after a poll.
    */
   callEnded(
     name: string,
@@ -289,7 +296,7 @@ export class LeaderQueue {
     const outcomes: Outcome[] = [];
     for (const result of results) {
       const job = this.#dispatcher.get(result.offset);
-      if (job === undefined || !this.#mayReport(name, job, result)) {
+      if (job === undefined || !this.#acceptsResult(name, job, result)) {
         lost.push(result.offset);
         continue;
       }
@@ -353,7 +360,10 @@ export class LeaderQueue {
     this.#pump.wake();
   }
 
-  /** Ends all calls: this node no longer leads, or the queue was reset or deleted. */
+  /**
+   * Ends the queue and all its calls, because this node lost leadership or the
+   * queue was reset or deleted.
+   */
   end(reason: unknown): void {
     if (this.isEnded) return;
     const error = isProglogError(reason)
@@ -400,7 +410,10 @@ export class LeaderQueue {
       !deadOffsets.has(offset);
   }
 
-  /** Takes back the jobs that a worker does not know of, as after a lost response. */
+  /**
+   * Requeues the jobs that are assigned to a worker but that it does not claim,
+   * as after a lost response.
+   */
   #requeueUnclaimedJobs(name: string, holding: readonly HeldJob[]): void {
     const claimed = new Set(holding.map(({ offset }) => offset));
     const offsets = this.listRunningJobs(name).map(({ offset }) => offset)
@@ -418,23 +431,23 @@ export class LeaderQueue {
     holding: readonly HeldJob[],
   ): Omit<ClaimResult, "leaseMs"> {
     const verdicts = {
-      kept: [] as number[],
+      granted: [] as number[],
       lost: [] as number[],
       settled: [] as number[],
     };
     for (const job of holding) {
       verdicts[this.#checkClaim(name, job)].push(job.offset);
     }
-    this.#leases.extend(name, verdicts.kept);
+    this.#leases.extend(name, verdicts.granted);
     return { lost: verdicts.lost, settled: verdicts.settled };
   }
 
-  /** Decides whether a worker keeps a job that it claims to hold. */
-  #checkClaim(name: string, job: HeldJob): "kept" | "lost" | "settled" {
+  /** Decides whether a worker's claim to a job is granted. */
+  #checkClaim(name: string, job: HeldJob): "granted" | "lost" | "settled" {
     if (!this.#isCurrentEpoch(job)) return "lost";
     const { offset, attempt, outcome } = job;
-    // A worker of 0.2.0 sends no epoch, and does not report whether it has a
-    // result.
+    // A worker of version 0.2.0 sends no epoch, and does not report whether it
+    // has a result.
     const isRunning = outcome === undefined && job.epoch !== 0;
     if (offset < this.#options.log.nextOffset && !this.#isOpen(offset)) {
       return isRunning ? "lost" : "settled";
@@ -442,11 +455,11 @@ export class LeaderQueue {
     const hasFailed =
       (this.#state.failed.get(offset)?.attempts ?? 0) >= attempt;
     if (hasFailed && !isRunning && outcome !== "done") return "settled";
-    return this.#dispatcher.claim(name, job) ? "kept" : "lost";
+    return this.#dispatcher.claim(name, job) ? "granted" : "lost";
   }
 
   /** Reports whether a worker's result for a job is accepted. */
-  #mayReport(name: string, job: JobStatus, result: JobResult): boolean {
+  #acceptsResult(name: string, job: JobStatus, result: JobResult): boolean {
     if (!this.#isCurrentEpoch(result) || job.state === "settling") return false;
     if (result.outcome !== "done") {
       return job.worker === name && job.attempt === result.attempt;
@@ -489,7 +502,8 @@ export class LeaderQueue {
     if (outcome === "dead" || attempts >= attemptsMax) {
       return { kind: "dead", offset, attempts, reason };
     }
-    // The exponent is bounded, because 0 times Infinity is not a number.
+    // The exponent is bounded, because a `retryMs` of 0 times Infinity would be
+    // NaN.
     const backoffMs = Math.min(
       retryMs * 2 ** Math.min(attempts - 1, 32),
       BACKOFF_MAX_MS,
@@ -533,7 +547,10 @@ export class LeaderQueue {
     this.#deregister(name);
   }
 
-  /** Removes a worker from the replicated state, so that the next leader does not wait. */
+  /**
+   * Removes a worker from the replicated state, so that the next leader does
+   * not wait for it.
+   */
   #deregister(name: string): void {
     this.#dispatcher.leave(name);
     this.#leavingWorkers.add(name);
@@ -546,8 +563,8 @@ export class LeaderQueue {
   /** Updates the in-memory state after outcomes were committed. */
   #apply(outcomes: readonly Outcome[]): void {
     for (const outcome of outcomes) {
-      // A job that an operator decided may have been scanned and assigned in
-      // the meantime.
+      // A job that an operator retried or discarded may have been assigned
+      // while the outcome was being committed.
       if (outcome.kind !== "deleted") this.#revoke(outcome.offset);
       // A dead job blocks its key until its dead letter is written.
       if (outcome.kind === "done") this.#dispatcher.finish(outcome.offset);

@@ -26,7 +26,10 @@ export interface LeaderQueuesOptions {
 export class LeaderQueues {
   readonly #options: LeaderQueuesOptions;
   readonly #queues = new Map<string, LeaderQueue>();
-  /** Aborted when this node stops leading; undefined while it does not lead. */
+  /**
+   * Aborted when this node loses leadership. Undefined while it is not the
+   * leader.
+   */
   #leadership: AbortController | undefined;
   /**
    * When this node became leader, or last ended a queue whose workers may still
@@ -39,7 +42,7 @@ export class LeaderQueues {
     this.leaderChanged();
   }
 
-  /** Must be called whenever this node may have started or stopped leading. */
+  /** Must be called whenever this node may have gained or lost leadership. */
   leaderChanged(): void {
     const { replica, clock } = this.#options;
     if (!replica.isLeader) {
@@ -106,7 +109,10 @@ export class LeaderQueues {
     }
   }
 
-  /** Makes a queue read its state again. Its workers reconnect and keep their jobs. */
+  /**
+   * Ends a queue so that its next use reloads its state. Its workers reconnect
+   * and keep their jobs.
+   */
   restart(ref: CursorRef): void {
     const message = `Queue "${ref.name}" has changed: connect again`;
     this.get(ref)?.end(new ProglogError("unavailable", message));

@@ -13,7 +13,7 @@ import { ProglogError } from "../../../core/errors.ts";
 import type { Call } from "../types.ts";
 import {
   cursorRef,
-  type OpenLog,
+  type OpenedLog,
   resolvePosition,
 } from "../consumers/open_cursor.ts";
 import type { Plain } from "../../rpc/types.ts";
@@ -23,13 +23,13 @@ import { authorizeOwner } from "../guard.ts";
 import type { Group } from "../group.ts";
 import type { LeaderQueue } from "./leader_queue.ts";
 
-/** The name and the settings of a queue, as a request gives them. */
+/** The name and the settings of a queue, as specified in a request. */
 export type QueueOptions = Plain<QueueOptionsMessage>;
 
 /** Returns the state of an existing queue. Throws `not_found`. */
 export function findQueue(
   group: Group,
-  openedLog: OpenLog,
+  openedLog: OpenedLog,
   name: string,
 ): QueueState {
   const state = group.replica.queues.get(cursorRef(openedLog, name));
@@ -44,7 +44,7 @@ export function findQueue(
 /** Throws `permission_denied` unless the caller created the queue or is an admin. */
 export function authorizeQueue(
   { guard, replica }: Group,
-  { name: log }: OpenLog,
+  { name: log }: OpenedLog,
   { state, call }: { readonly state: QueueState; readonly call: Call },
 ): void {
   const createdBy = replica.cursors.get(state)?.createdBy ?? "";
@@ -72,7 +72,7 @@ export function requireOptions(
  */
 export async function openQueue(
   group: Group,
-  openedLog: OpenLog,
+  openedLog: OpenedLog,
   { options, call }: {
     readonly options: QueueOptions;
     readonly call: Call;
@@ -117,7 +117,7 @@ function parseSettings(
   if (attemptsMax === 0) {
     throw new ProglogError(
       "invalid_argument",
-      "Cannot try a job 0 times: attempts_max is at least 1",
+      "Invalid attempts_max 0: it must be at least 1",
     );
   }
   return {
@@ -139,7 +139,7 @@ function changedSettings(
 
 function checkCursorNotLeased(
   group: Group,
-  { state }: OpenLog,
+  { state }: OpenedLog,
   name: string,
 ): void {
   const cursor = group.replica.cursors.get({ logId: state.id, name });

@@ -1,6 +1,6 @@
 /**
- * Commits the outcomes of a queue's jobs. Outcomes that arrive while a command is in
- * flight share the next one.
+ * Commits the outcomes of a queue's jobs. Outcomes that arrive while a command
+ * is in flight are batched into the next one.
  */
 import { FEATURES } from "../../../core/cluster/feature_levels.ts";
 import {
@@ -59,7 +59,10 @@ export class OutcomeWriter {
     return promise;
   }
 
-  /** Rejects all outcomes that are not in flight, and later ones. */
+  /**
+   * Rejects the pending outcomes and all later writes. A command in flight is
+   * not affected.
+   */
   stop(reason: ProglogError): void {
     this.#failure = reason;
     this.#pendingOutcomes = [];

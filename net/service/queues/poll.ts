@@ -47,7 +47,8 @@ export async function takeJobs(
   });
   poll.lost.push(...lost, ...settled);
   const stop = (): void => void poll.deliver([]);
-  // The worker must learn of a lost job at once, and extend the others in time.
+  // The wait is shortened so that the worker learns of a lost job at once, and
+  // can extend its other leases before they expire.
   const waitMaxMs = poll.lost.length > 0
     ? 0
     : holding.length > 0
@@ -79,11 +80,11 @@ class Poll implements WorkerLink {
   readonly lost: number[] = [];
   readonly #delivery = deferred<readonly AssignedJob[]>();
   readonly #checkAccess: () => void;
-  readonly #leave: () => void;
+  readonly #onEnd: () => void;
 
-  constructor(checkAccess: () => void, leave: () => void) {
+  constructor(checkAccess: () => void, onEnd: () => void) {
     this.#checkAccess = checkAccess;
-    this.#leave = leave;
+    this.#onEnd = onEnd;
     this.#delivery.promise.catch(() => undefined);
   }
 
@@ -92,11 +93,11 @@ class Poll implements WorkerLink {
   }
 
   deliver(jobs: readonly AssignedJob[]): boolean {
-    if (!this.#hasAccess()) return false;
+    if (!this.#verifyAccess()) return false;
     this.#delivery.resolve(jobs);
-    // Leave immediately, because jobs delivered later in the same turn would be
-    // lost.
-    this.#leave();
+    // End the call immediately, because jobs delivered to it later in the same
+    // turn would be lost.
+    this.#onEnd();
     return true;
   }
 
@@ -106,15 +107,19 @@ class Poll implements WorkerLink {
   }
 
   logChanged(): void {
-    this.#hasAccess();
+    this.#verifyAccess();
   }
 
   end(reason: unknown): void {
     this.#delivery.reject(reason);
-    this.#leave();
+    this.#onEnd();
   }
 
-  #hasAccess(): boolean {
+  /**
+   * Reports whether the worker may still read the log, and ends the call if
+   * not.
+   */
+  #verifyAccess(): boolean {
     try {
       this.#checkAccess();
       return true;
@@ -141,7 +146,7 @@ export async function settleJobs(
   }
   const worker = parseName(request.worker, { kind: "worker" });
   const { holding = [] } = request;
-  // An unknown worker may have got its jobs from an earlier leader, so its
+  // An unknown worker may have received its jobs from an earlier leader, so its
   // results also count as claims to those jobs.
   const isNewWorker = !queue.hasWorker(worker);
   const claimed = isNewWorker ? [...holding, ...results] : holding;

@@ -10,7 +10,7 @@ import type { Call } from "../types.ts";
 import {
   authorizeRead,
   cursorRef,
-  type OpenLog,
+  type OpenedLog,
   openLog,
 } from "../consumers/open_cursor.ts";
 import {
@@ -143,7 +143,7 @@ async function putQueue(
  */
 function parseProgress(
   { finished, failed }: Plain<PutQueueRequest>,
-  { log, name }: OpenLog,
+  { log, name }: OpenedLog,
 ): Outcome[] {
   const outcomes: Outcome[] = [
     ...finished.map(({ offset, count }): Outcome => ({
@@ -172,8 +172,8 @@ function parseProgress(
 }
 
 /**
- * Returns the description of a queue as a list of one, or an empty list if it
- * is filtered out or the caller may not read its log.
+ * Returns an array with the description of a queue. It is empty if the queue is
+ * filtered out or the caller may not read its log.
  */
 async function describeQueue(
   group: Group,
@@ -211,7 +211,7 @@ function findListedLog(
     readonly call: Call;
     readonly logFilter: string | undefined;
   },
-): OpenLog | undefined {
+): OpenedLog | undefined {
   const { logs, queues } = group.replica;
   const name = logs.get(state.logId)?.name;
   if (name === undefined || queues.get(state) !== state) return undefined;

@@ -62,7 +62,8 @@ export function countJobs({ state, log, queue }: QueueStatsInput): JobCounts {
 
 /**
  * Returns the job that has been due longest, among the first running, failed
- * and ready ones. A blocked job always follows one of those.
+ * and ready ones. A job that waits for an earlier one with the same key need
+ * not be considered, since it always follows one of those.
  */
 function findOldest(input: QueueStatsInput): OldestJob | undefined | Cold {
   const { state, log, queue, nowMs } = input;

@@ -1,4 +1,6 @@
-/** Reads the records of a log for inspection, without holding up the event loop. */
+/**
+ * Reads the records of a log for inspection, without blocking the event loop.
+ */
 import type { OffsetRuns } from "../../../core/cluster/offset_runs.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { offset as toOffset } from "../../../core/ids.ts";

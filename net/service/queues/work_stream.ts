@@ -23,7 +23,7 @@ import { queueDeletedError } from "./leader_queues.ts";
 import { openQueue, requireOptions } from "./open_queue.ts";
 import type { AssignedJob, JobResult, WorkerLink } from "./worker_link.ts";
 
-/** Serves a worker at the leader, or relays its stream there. */
+/** Serves a worker's stream on the leader, or relays it to the leader. */
 export async function serveWorkStream(
   node: Node,
   call: Call,
@@ -64,8 +64,8 @@ export async function serveWorkStream(
 }
 
 /**
- * Returns a function that throws once the caller may no longer read a queue's log
- * under `name`: `not_found` after a rename or deletion.
+ * Returns a function that throws once the caller may no longer read a queue's
+ * log under `name`. After a rename or deletion, the error is `not_found`.
  */
 export function createAccessCheck(
   group: Group,
@@ -183,7 +183,10 @@ class WorkerCall implements WorkerLink {
     this.#ended.reject(reason);
   }
 
-  /** Resolves when the worker has ended its side and all its results are confirmed. */
+  /**
+   * Resolves when the worker has closed its request stream and all its results
+   * are confirmed.
+   */
   async #receiveRequests(messages: AsyncIterator<WorkRequest>): Promise<void> {
     for (;;) {
       const { done, value } = await messages.next();

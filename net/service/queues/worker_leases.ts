@@ -33,7 +33,7 @@ interface Worker {
   readonly name: string;
   leaseMs: number;
   /** When the worker expires, on the monotonic clock. */
-  expiresMs: number;
+  expiresAtMs: number;
   link: WorkerLink | undefined;
   /** When the lease of each polled job ends, by offset. */
   readonly jobExpiries: Map<number, number>;
@@ -77,7 +77,10 @@ export class WorkerLeases {
     return [...this.#workers.values()].flatMap(({ link }) => link ?? []);
   }
 
-  /** Adds a worker or renews it. A new link ends the worker's previous one. */
+  /**
+   * Adds a worker or renews its lease. A new call replaces and ends the
+   * worker's previous one.
+   */
   register(
     name: string,
     { leaseMs, link }: Pick<Worker, "leaseMs" | "link">,
@@ -86,7 +89,7 @@ export class WorkerLeases {
       {
         name,
         leaseMs,
-        expiresMs: 0,
+        expiresAtMs: 0,
         link,
         jobExpiries: new Map(),
         cancelTimer: () => undefined,
@@ -105,15 +108,15 @@ export class WorkerLeases {
   /** Renews the lease of a worker, but not those of its polled jobs. */
   renew(name: string): void {
     const worker = this.#workers.get(name);
-    if (worker !== undefined) worker.expiresMs = this.#nowMs + worker.leaseMs;
+    if (worker !== undefined) worker.expiresAtMs = this.#nowMs + worker.leaseMs;
   }
 
   /** Starts or extends the leases of jobs, unless the worker has a stream. */
   extend(name: string, offsets: readonly number[]): void {
     const worker = this.#workers.get(name);
     if (worker === undefined || worker.link?.kind === "stream") return;
-    const expiresMs = this.#nowMs + worker.leaseMs;
-    for (const offset of offsets) worker.jobExpiries.set(offset, expiresMs);
+    const expiresAtMs = this.#nowMs + worker.leaseMs;
+    for (const offset of offsets) worker.jobExpiries.set(offset, expiresAtMs);
   }
 
   /** Ends the lease of a job that the worker no longer holds. */
@@ -131,7 +134,7 @@ export class WorkerLeases {
     if (worker.link?.kind === "poll") this.renew(name);
     worker.link = undefined;
     if (endReason === "broken") {
-      worker.expiresMs = this.#nowMs + RECONNECT_GRACE_MS;
+      worker.expiresAtMs = this.#nowMs + RECONNECT_GRACE_MS;
     }
     this.#scheduleExpiryCheck(worker);
   }
@@ -157,9 +160,9 @@ export class WorkerLeases {
     const isPolling = worker.link?.kind === "poll";
     let nextDeadlineMs = isPolling
       ? this.#nowMs + worker.leaseMs
-      : worker.expiresMs;
-    for (const expiresMs of worker.jobExpiries.values()) {
-      nextDeadlineMs = Math.min(nextDeadlineMs, expiresMs);
+      : worker.expiresAtMs;
+    for (const expiresAtMs of worker.jobExpiries.values()) {
+      nextDeadlineMs = Math.min(nextDeadlineMs, expiresAtMs);
     }
     worker.cancelTimer();
     worker.cancelTimer = this.#options.scheduler.after(
@@ -171,7 +174,7 @@ export class WorkerLeases {
   #checkExpiry(worker: Worker): void {
     const { name, leaseMs, link, jobExpiries } = worker;
     const nowMs = this.#nowMs;
-    if (link?.kind !== "poll" && worker.expiresMs <= nowMs) {
+    if (link?.kind !== "poll" && worker.expiresAtMs <= nowMs) {
       this.remove(name);
       const reason = `worker ${name} ended, or was silent for ${leaseMs} ms`;
       this.#options.onWorkerExpired(name, reason);

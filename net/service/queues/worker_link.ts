@@ -7,7 +7,10 @@ import type { ProglogError } from "../../../core/errors.ts";
 export interface AssignedJob {
   readonly offset: number;
   readonly attempt: number;
-  /** Epoch of the queue. */
+  /**
+   * The epoch of the queue, which distinguishes it from earlier queues of the
+   * same name.
+   */
   readonly epoch: number;
   /** Whether a worker may have started this attempt already. */
   readonly isRedelivered: boolean;
@@ -42,13 +45,14 @@ export interface JobResult extends Omit<HeldJob, "outcome"> {
 /** One open call of a worker, through which the queue reaches it. */
 export interface WorkerLink {
   /**
-   * A stream delivers every message or ends, so one lease covers all its jobs. The
-   * response of a poll may be lost unnoticed, so each of its jobs has its own lease.
+   * The kind of call. A stream either delivers every message or ends, so one
+   * lease covers all its jobs. The response of a poll may be lost unnoticed, so
+   * each of its jobs has its own lease.
    */
   readonly kind: "stream" | "poll";
   /** Sends jobs. Returns false if the call can no longer accept any. */
   deliver(jobs: readonly AssignedJob[]): boolean;
-  /** Tells the worker that it no longer holds these jobs. */
+  /** Notifies the worker that it no longer holds these jobs. */
   revoke(offsets: readonly number[]): void;
   /** Called when the queue's log may have been renamed. */
   logChanged(): void;

@@ -120,9 +120,10 @@ export async function openForReading(
 }
 
 /**
- * Calls `read` once memory for the response is reserved, with the size that it may
- * read. `read` is called again after a cold read, and once after a repair of corrupt
- * data. The memory is released while waiting, so that other readers can use it.
+ * Reserves memory for the response, and calls `read` with the number of bytes
+ * that it may read. `read` is retried after each cold read, and once after a
+ * repair of corrupt data. The memory is released while waiting, so that other
+ * readers can use it.
  */
 export async function readWithReservation<T>(
   { log, bytesMax, call }: {

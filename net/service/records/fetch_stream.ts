@@ -92,7 +92,8 @@ async function sendRecords(stream: StreamState): Promise<void> {
   const end = request.stopsAtEnd ? log.nextOffset : NO_END;
   const bytesMax = Math.max(batchBytesMax, CHUNK_BYTES_MIN);
   const { key } = request;
-  // The first selected record needs its own time, wherever it is in the chunk.
+  // A key filter needs all append times, because its first match may be
+  // anywhere in the chunk.
   const appendTimes = key === undefined
     ? request.appendTimes ?? "first"
     : "all";
@@ -101,11 +102,13 @@ async function sendRecords(stream: StreamState): Promise<void> {
   let from = isCold(start)
     ? await readWhenWarm(context, () => resolveStart(log, request))
     : start;
-  // Until the first response, a relative start moves past deleted records.
+  // Until the first read, a start such as "earliest" skips records that are
+  // deleted in the meantime.
   let isStartRelative = request.start !== "offset";
   // A stream that was woken by an append is not paced, to keep its latency low.
   let isTailing = false;
-  // A reader of batches learns its position even if there are no records yet.
+  // A client that reads batches is sent its start offset even if there are no
+  // records yet.
   let needsPosition = batchBytesMax > 0;
   while (from < end) {
     await waitForCapacity(sink);
@@ -163,7 +166,9 @@ async function sendChunk(
 }
 
 /**
- * Sends the records of a chunk that have a key, and returns its buffer to the pool. */
+ * Sends the records of a chunk that match `key`, and returns the chunk's buffer
+ * to the pool.
+ */
 async function sendFiltered(
   { group, log, request, sink, call }: StreamState,
   chunk: RecordBatch,
@@ -174,11 +179,13 @@ async function sendFiltered(
     if (!sink.send(response)) await waitForCapacity(sink);
   }
   call.buffers?.giveBack(chunk.buffer.buffer);
-  // Responses without records cause no back-pressure, which otherwise ends the turn.
+  // Responses without records cause no backpressure, so the stream must yield
+  // to the event loop explicitly.
   await group.consumers.timeSlicer.yieldIfDue();
 }
 
-/** Waits until a sink has capacity. It loops because streams that wake together
+/**
+ * Waits until a sink has capacity. It loops because streams that wake together
  * compete for the same capacity.
  */
 export async function waitForCapacity(sink: Sink<never>): Promise<void> {
@@ -186,8 +193,9 @@ export async function waitForCapacity(sink: Sink<never>): Promise<void> {
 }
 
 /**
- * Waits for appends for as long as the call lasts, but not on a node without a leader.
- * Such a node may be partitioned, and its streams would stall without an error.
+ * Waits for appends until the call ends. The wait fails on a node without a
+ * leader, because that node may be partitioned, and its streams would otherwise
+ * stall without an error.
  */
 class AppendWaiter {
   readonly #readableLog: ReadableLog;

@@ -1,4 +1,7 @@
-/** Turns the records that a stream has read into the responses of a key filter. */
+/**
+ * Filters a chunk, which is the result of one read, by key, and splits the
+ * matching records into responses.
+ */
 import { selectByKey } from "../../../core/log/key_filter.ts";
 import type { FetchRequest, RecordBatch, Selection } from "../types.ts";
 import { batchRecords } from "./record_batch.ts";
@@ -11,9 +14,10 @@ export interface FilteredBatch {
 }
 
 /**
- * Yields batches that together cover all offsets of a chunk. There is one batch, unless
- * the request needs exact append times: then there is one for each time that has a
- * selected record. The chunk must have been read with all append times.
+ * Yields batches of matching records whose ranges together cover all offsets of
+ * a chunk. It yields a single batch unless the request needs exact append
+ * times, in which case it yields one for each append time among the matches.
+ * The chunk must have been read with all append times.
  */
 export function* filterChunk(
   chunk: RecordBatch,

@@ -1,7 +1,8 @@
 /**
- * Follows a log through its shared tail. Readers at the same position receive the same
- * batch object, so an adapter can encode it once. A reader that is behind or slow reads
- * at its own pace, and nothing is queued for it.
+ * Streams a log through its `LogTail`, which all its readers share. Readers at
+ * the same position receive the same batch object, so an adapter can encode it
+ * once. A reader that is behind or slow reads at its own pace, and nothing is
+ * queued for it.
  */
 import { isCold } from "../../../core/cold_read.ts";
 import { type Offset, offset } from "../../../core/ids.ts";
@@ -28,11 +29,17 @@ export interface FollowRequest {
   /** The ID that the log must have. Undefined accepts any log. */
   readonly logId?: number | undefined;
   readonly offset: number;
-  /** Whether to end, without reading or sending, once there is a record at `offset`. */
+  /**
+   * Whether to only wait until there is a record at `offset`, without reading
+   * or sending it.
+   */
   readonly onlyWaits?: boolean;
 }
 
-/** The request and the destination of a follower, and the tails of its node. */
+/**
+ * The arguments of `follow`: the request, the destination of the responses, and
+ * the node's tails.
+ */
 export interface FollowOptions {
   readonly request: FollowRequest;
   readonly sink: Sink<FetchResponse>;
@@ -74,7 +81,7 @@ export async function follow(
   }
 }
 
-/** What a `TailReader` reads, and for whom. */
+/** The log that a `TailReader` reads, and the call that it serves. */
 interface ReaderContext {
   readonly node: Node;
   readonly call: Call;
@@ -82,7 +89,9 @@ interface ReaderContext {
   readonly tail: LogTail;
 }
 
-/** The position and the access of one reader. */
+/**
+ * One reader of a tail. It tracks its own position and checks its own access.
+ */
 class TailReader implements TailWaiter {
   from: Offset;
   readonly #context: ReaderContext;
@@ -102,30 +111,32 @@ class TailReader implements TailWaiter {
   /** Resolves when there is a record at `from`, or the call has ended. */
   async waitForRecord(): Promise<void> {
     const { call, opened: { log } } = this.#context;
-    this.#check();
+    this.#checkReadable();
     while (!call.isClosed && this.from >= log.nextOffset) {
       await this.#waitAtTail();
-      this.#check();
+      this.#checkReadable();
     }
   }
 
   /** Sends batches until the call ends. */
   async send(sink: Sink<FetchResponse>): Promise<void> {
     const { call, tail, opened: { log } } = this.#context;
-    this.#check();
-    if (this.from >= this.#end) sink.send(this.#respond(emptyBatch(this.from)));
-    let hasTurn = false;
+    this.#checkReadable();
+    if (this.from >= this.#end) {
+      sink.send(this.#toResponse(emptyBatch(this.from)));
+    }
+    let isDeliveryCharged = false;
     while (!call.isClosed) {
       if (this.from >= this.#end) {
-        this.#check();
+        this.#checkReadable();
         await this.#waitAtTail();
-        hasTurn = true;
+        isDeliveryCharged = true;
       } else if (!sink.hasCapacity()) {
         await waitForCapacity(sink);
-        hasTurn = false;
-      } else if (!hasTurn) {
-        await tail.takeTurn(this.from);
-        hasTurn = true;
+        isDeliveryCharged = false;
+      } else if (!isDeliveryCharged) {
+        await tail.chargeDelivery(this.from);
+        isDeliveryCharged = true;
       } else {
         const cached = tail.findBatch(this.from);
         const bytesMax = cached?.buffer.length ?? BATCH_BYTES_MAX;
@@ -133,7 +144,7 @@ class TailReader implements TailWaiter {
           await readWithReservation({ log, bytesMax, call }, this.#read),
           sink,
         );
-        hasTurn = false;
+        isDeliveryCharged = false;
       }
     }
   }
@@ -143,7 +154,7 @@ class TailReader implements TailWaiter {
     else this.#wait?.reject(failure);
   }
 
-  /** Ends the current wait, after the call has ended. */
+  /** Cancels the current wait. Called when the call ends. */
   readonly cancelWait = (): void => {
     if (this.#context.tail.removeWaiter(this)) this.wake();
   };
@@ -162,7 +173,7 @@ class TailReader implements TailWaiter {
   readonly #read = (bytesMax: number) => {
     const { call, tail, opened: { log } } = this.#context;
     const { from } = this;
-    this.#check();
+    this.#checkReadable();
     const cached = tail.findBatch(from);
     if (cached !== undefined && cached.buffer.length <= bytesMax) return cached;
     // A full batch, with its headroom, is slightly larger than the target.
@@ -175,15 +186,15 @@ class TailReader implements TailWaiter {
   #deliver(batch: RecordBatch | undefined, sink: Sink<FetchResponse>): void {
     if (batch === undefined || this.#context.call.isClosed) return;
     this.from = offset(batch.baseOffset + batch.count);
-    sink.send(this.#respond(batch));
+    sink.send(this.#toResponse(batch));
   }
 
-  #respond(batch: RecordBatch): FetchResponse {
+  #toResponse(batch: RecordBatch): FetchResponse {
     return { batch, nextOffset: this.#end, logId: this.#context.opened.log.id };
   }
 
   /** Throws if the node is fenced, access is lost, or the next record was deleted. */
-  #check(): void {
+  #checkReadable(): void {
     const { node: { fencedError }, opened: { log } } = this.#context;
     if (fencedError !== undefined) throw fencedError;
     this.#access.check();

@@ -19,7 +19,10 @@ import {
   ProduceBatch,
 } from "./produce_batch.ts";
 
-/** Number of batches in flight per caller and log at which further requests wait. */
+/**
+ * Maximum number of batches in flight per caller and log before further
+ * requests are held back.
+ */
 const BATCHES_IN_FLIGHT_MAX = 2;
 /** Maximum difference between deadlines in a batch. The earliest one applies to all. */
 const DEADLINE_SPREAD_MAX_MS = 10;
@@ -90,11 +93,11 @@ class BatchQueue {
     if (needsNewBatch) this.#flush();
     this.#queued.push(request);
     this.#queuedBytes += bytes;
-    this.#schedule();
+    this.#scheduleFlush();
   }
 
   /** Flushes in a microtask, to include all requests that arrived together. */
-  #schedule(): void {
+  #scheduleFlush(): void {
     if (this.#isScheduled || this.#inFlightCount >= BATCHES_IN_FLIGHT_MAX) {
       return;
     }
@@ -125,7 +128,7 @@ class BatchQueue {
       }
     }
     this.#inFlightCount -= 1;
-    this.#schedule();
+    this.#scheduleFlush();
   }
 
   async #sendBatch(requests: readonly QueuedRequest[]): Promise<void> {

@@ -1,7 +1,8 @@
 /**
- * Lets the readers of a log share their wait and their reads. A tail waits for appends
- * once, wakes its readers a few at a time, and caches the batches that they read. It
- * belongs to no caller: each reader checks its own access and keeps its own position.
+ * Lets the readers of a log share one wait for appends and one read of each
+ * batch. A tail represents the end of a log: it waits for appends, wakes its
+ * readers a few at a time, and caches the batches that they read. It belongs to
+ * no caller, so each reader checks its own access and tracks its own position.
  */
 import type { Scheduler } from "../../../core/env.ts";
 import { type Offset, offset } from "../../../core/ids.ts";
@@ -11,11 +12,14 @@ import type { RecordBatch } from "../types.ts";
 import type { ReadableLog } from "./fetch.ts";
 import { leaderlessError } from "./fetch_stream.ts";
 
-/** The work of one turn of the event loop, in deliveries of a small cached batch. */
+/**
+ * The budget for one turn of the event loop. Its unit is the cost of sending a
+ * small cached batch to one reader.
+ */
 const DELIVERIES_PER_TURN_MAX = 256;
-/** The size that counts as one more delivery. */
+/** The number of bytes that add one unit to the cost of a delivery. */
 const DELIVERY_BYTES = 8 * 1024;
-/** The cost of a delivery that needs a read of its own. */
+/** The cost of a delivery whose batch is not cached and must be read. */
 const READ_COST = 8;
 /** Bounds on the cached batches of all tails. The newest batch is always kept. */
 const CACHE_BYTES_MAX = 4 * 1024 * 1024;
@@ -36,7 +40,10 @@ export class LogTails {
   readonly #node: Node;
   readonly #scheduler: Scheduler;
   readonly #shared: SharedResources;
-  /** The tails by log ID and name, since the readers of a former name must end. */
+  /**
+   * The tails by log ID and name. The name is part of the key because a rename
+   * must end the readers that use the former name.
+   */
   readonly #tails = new Map<string, LogTail>();
   #guardGeneration = 0;
   #cancelCheck: (() => void) | undefined;
@@ -86,7 +93,7 @@ export class LogTails {
   }
 }
 
-/** The limits that all tails of a node share. */
+/** The delivery budget and the cache that all tails of a node share. */
 interface SharedResources {
   readonly budget: TurnBudget;
   readonly cache: BatchCache;
@@ -103,7 +110,10 @@ export class LogTail {
   readerCount = 0;
   readonly #opened: ReadableLog;
   readonly #shared: SharedResources;
-  /** The ID in the table of names, where the default log has one too. */
+  /**
+   * The ID under which the log's name is registered. Unlike `ServedLog.id`, it
+   * is also set for the default log.
+   */
   readonly #logId: number | undefined;
   /** The cached batches by their first offset. */
   readonly #batches = new Map<number, RecordBatch>();
@@ -145,14 +155,20 @@ export class LogTail {
     this.#shared.cache.add(batch, this.#batches);
   }
 
-  /** Charges one delivery to the turn. Returns the promise to await first, if any. */
-  takeTurn(from: Offset): Promise<void> | undefined {
+  /**
+   * Charges one delivery to the shared budget. If that is exhausted, returns a
+   * promise that resolves when the delivery may start.
+   */
+  chargeDelivery(from: Offset): Promise<void> | undefined {
     const bytes = this.findBatch(from)?.buffer.length;
     const cost = bytes === undefined ? READ_COST : 1 + bytes / DELIVERY_BYTES;
     return this.#shared.budget.take(cost);
   }
 
-  /** Wakes a reader in the next round, with its next delivery charged to the turn. */
+  /**
+   * Registers a reader to be woken in the next round. The round charges the
+   * reader's next delivery to the budget.
+   */
   addWaiter(waiter: TailWaiter): void {
     this.#waiters.add(waiter);
     // `#run` passes its errors to the waiters.
@@ -185,8 +201,8 @@ export class LogTail {
       const waiters = this.#waiters;
       this.#waiters = new Set();
       for (const waiter of waiters) {
-        const turn = this.takeTurn(waiter.from);
-        if (turn !== undefined) await turn;
+        const delay = this.chargeDelivery(waiter.from);
+        if (delay !== undefined) await delay;
         waiter.wake(failure);
       }
     }
@@ -197,7 +213,8 @@ export class LogTail {
   async #waitForChange(): Promise<unknown> {
     const { group, name, log } = this.#opened;
     try {
-      // The replica reports a rename or deletion only to those that are waiting.
+      // The replica signals a rename or deletion only to waits that are in
+      // progress, so check for one first.
       if (group.replica.logs.findId(name) === this.#logId) {
         await log.whenReadable(this.#end, this.#interruption.signal);
       }
@@ -216,24 +233,27 @@ export class LogTail {
 
 /** Bounds the batches that all tails cache, by evicting the oldest. */
 class BatchCache {
-  /** The batches, oldest first, with the index of the tail that each is in. */
-  readonly #indexes = new Map<RecordBatch, Map<number, RecordBatch>>();
+  /**
+   * The batches, oldest first, each with the map in which its tail looks it up
+   * by offset.
+   */
+  readonly #tailMaps = new Map<RecordBatch, Map<number, RecordBatch>>();
   #bytes = 0;
 
-  add(batch: RecordBatch, index: Map<number, RecordBatch>): void {
+  add(batch: RecordBatch, tailMap: Map<number, RecordBatch>): void {
     this.#bytes += retainedBytes(batch);
-    for (const oldest of this.#indexes.keys()) {
+    for (const oldest of this.#tailMaps.keys()) {
       const hasSpace = this.#bytes <= CACHE_BYTES_MAX &&
-        this.#indexes.size < CACHE_BATCHES_MAX;
+        this.#tailMaps.size < CACHE_BATCHES_MAX;
       if (hasSpace) break;
       this.delete(oldest);
     }
-    this.#indexes.set(batch, index.set(batch.baseOffset, batch));
+    this.#tailMaps.set(batch, tailMap.set(batch.baseOffset, batch));
   }
 
   delete(batch: RecordBatch): void {
-    this.#indexes.get(batch)?.delete(batch.baseOffset);
-    this.#indexes.delete(batch);
+    this.#tailMaps.get(batch)?.delete(batch.baseOffset);
+    this.#tailMaps.delete(batch);
     this.#bytes -= retainedBytes(batch);
   }
 }

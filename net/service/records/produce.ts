@@ -75,7 +75,7 @@ export async function append(
   { log: name, isRepeatable, records, trace }: AppendOptions,
 ): Promise<ProduceResponse> {
   try {
-    // The caller would never learn that the records were appended.
+    // Do not append for a caller that could never receive the response.
     if (call.isClosed) throw cancelledError();
     // The log is looked up on the leader, since a follower may not know a new one yet.
     const id = "count" in records ? undefined : records.expectLogId;

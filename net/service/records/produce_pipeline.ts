@@ -202,7 +202,8 @@ export class ProducePipeline {
         const { result: { response }, batch } = pending;
         const responses = batch?.splitResponse(response) ?? [response];
         if (!this.#sink.send(responses)) this.#isSinkFull = true;
-        // A failed attempt may have left the records in a send queue or an entry.
+        // After a failed attempt, a send queue or a Raft entry may still
+        // reference the records.
         if (!pending.isRetried) releaseBytes(pending.task.request.records);
         this.#bytes -= pending.bytes;
         this.#head += 1;
@@ -258,7 +259,7 @@ export class ProducePipeline {
         }
         if (failure === undefined) {
           await this.#forwarder.waitForLeader(oldest.task.log, retries);
-        } else await this.#afterFailure(failure, retries);
+        } else await this.#waitAfterFailure(failure, retries);
         if (this.#isClosed) return;
       }
     } catch (error) {
@@ -273,7 +274,7 @@ export class ProducePipeline {
   }
 
   /** Backs off after a session has failed, or throws if resending is unsafe. */
-  #afterFailure(error: ProglogError, retries: RetryState): Promise<void> {
+  #waitAfterFailure(error: ProglogError, retries: RetryState): Promise<void> {
     const inDoubt = this.#outstanding.filter(({ outcome }) =>
       outcome === "unknown"
     );
@@ -284,7 +285,10 @@ export class ProducePipeline {
     );
   }
 
-  /** Runs one session, and returns why it ended. Returns undefined without a leader. */
+  /**
+   * Runs one session, and returns the error that ended it. Returns undefined if
+   * no leader is known.
+   */
   async #runSession(): Promise<ProglogError | undefined> {
     const leader = this.#forwarder.leaders.leader();
     if (leader === undefined) return undefined;

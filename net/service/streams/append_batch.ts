@@ -1,7 +1,8 @@
 /**
- * Decides a batch of appends to one stream, and encodes the accepted ones as one
- * proposal. A proposal is atomic, so only its last record needs the state header, which
- * has several kilobytes if the stream has many producers.
+ * Accepts or rejects each append in a batch for one stream, and encodes the
+ * accepted ones as one proposal. A proposal is atomic, so only its last record
+ * needs the header with the append state, which can be several kilobytes if the
+ * stream has many producers.
  */
 import { concatBytes } from "../../../core/bytes.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -37,8 +38,8 @@ export const NOT_FOUND: StreamAppendResponse = {
 };
 
 /**
- * The record of an append without messages. If the append closes the stream, the record
- * lies beyond its end.
+ * The placeholder record for an append without messages. If the append closes
+ * the stream, the record lies beyond the stream's end.
  */
 const EMPTY_RECORD = encodeRecords([{ value: new Uint8Array(0) }]);
 
@@ -52,7 +53,7 @@ export function validateAppend(
 ): ValidAppend {
   const check = checkRecords(request.records);
   if (!check.ok) {
-    throw invalidError(
+    throw invalidAppendError(
       `its records are damaged at byte ${check.position} (${check.reason})`,
     );
   }
@@ -60,17 +61,19 @@ export function validateAppend(
     throw recordTooLargeError(check.longestBytes, recordBytesMax);
   }
   if (!/^[0-9A-Za-z]{12}$/.test(request.token)) {
-    throw invalidError("its token must have 12 letters or digits");
+    throw invalidAppendError("its token must have 12 letters or digits");
   }
   const outcome = parseOutcome(request.outcome);
   if (outcome === undefined && request.outcome !== undefined) {
-    throw invalidError('the status of its outcome must be "done" or "error"');
+    throw invalidAppendError(
+      'the status of its outcome must be "done" or "error"',
+    );
   }
   return { ...request, outcome, messageCount: check.count };
 }
 
-/** Returns the approximate size of a request's records and texts. */
-export function appendBytes(request: StreamAppendRequest): number {
+/** Returns the approximate size of a request's records and strings. */
+export function appendRequestBytes(request: StreamAppendRequest): number {
   const { records, contentType, writerSequence, generation } = request;
   const { producer, outcome } = request;
   return [
@@ -83,7 +86,7 @@ export function appendBytes(request: StreamAppendRequest): number {
     .reduce((sum, text) => sum + (text?.length ?? 0), records.length);
 }
 
-function invalidError(reason: string): ProglogError {
+function invalidAppendError(reason: string): ProglogError {
   return new ProglogError("invalid_argument", `Invalid append: ${reason}`);
 }
 
@@ -98,13 +101,20 @@ export function recordTooLargeError(
   );
 }
 
-/** The committed state of a stream, against which a batch is decided. */
+/**
+ * The committed state of a stream, against which the appends of a batch are
+ * checked.
+ */
 export interface StreamSnapshot {
   readonly log: LogInfo;
   /** The append state at `log.nextOffset`. */
   readonly state: AppendState;
-  /** The offset from which `isStored` knows the tokens of the batch's appends. */
+  /** The lowest offset that `isStored` covers. */
   readonly tokensFrom: number;
+  /**
+   * Reports whether an append with this idempotency token is already in the
+   * log.
+   */
   readonly isStored: (token: string) => boolean;
 }
 
@@ -118,9 +128,10 @@ export interface EncodedBatch {
 }
 
 /**
- * The appends to a stream that are decided together, each against the state that the
- * earlier ones leave. The responses are valid only once the records are committed at
- * the end of the snapshot or, if there are none, the snapshot is known to be current.
+ * A batch of appends to one stream. Each is checked against the state that
+ * results from the earlier ones. The responses are valid only once the records
+ * are committed at the end of the snapshot or, if there are no records, once
+ * the snapshot is known to be current.
  */
 export class AppendBatch {
   readonly #snapshot: StreamSnapshot;
@@ -135,15 +146,15 @@ export class AppendBatch {
     this.#nextOffset = snapshot.log.nextOffset;
   }
 
-  /** Decides an append, and adds its records to the batch if it is accepted. */
+  /** Checks an append, and adds its records to the batch if it is accepted. */
   add(append: ValidAppend): StreamAppendResponse {
     const decision = this.#decide(append);
-    if (decision.result !== "accepted") return this.#respond(decision);
+    if (decision.result !== "accepted") return this.#toResponse(decision);
     this.#accepted.push(append);
     this.#tokens.add(append.token);
     this.#state = decision.state;
     this.#nextOffset += Math.max(append.messageCount, 1);
-    return this.#respond({ result: "appended" });
+    return this.#toResponse({ result: "appended" });
   }
 
   #decide(append: ValidAppend): AppendDecision {
@@ -165,7 +176,7 @@ export class AppendBatch {
     return decideAppend(this.#state, append, this.#nextOffset);
   }
 
-  #respond(
+  #toResponse(
     decision: Exclude<AppendDecision, { readonly result: "accepted" }>,
   ): StreamAppendResponse {
     const { log } = this.#snapshot;
@@ -186,15 +197,15 @@ export class AppendBatch {
     const parts = this.#accepted.map(({ records, messageCount }) =>
       messageCount === 0 ? EMPTY_RECORD : records
     );
-    const tail = parts.pop();
-    if (tail === undefined) return undefined;
+    const lastPart = parts.pop();
+    if (lastPart === undefined) return undefined;
     const { messageCount } = this.#accepted.at(-1)!;
-    const lastStart = skipRecords(tail, 0, Math.max(messageCount - 1, 0));
-    const { value } = decodeRecords(tail.subarray(lastStart))[0]!;
+    const lastStart = skipRecords(lastPart, 0, Math.max(messageCount - 1, 0));
+    const { value } = decodeRecords(lastPart.subarray(lastStart))[0]!;
     const state = { ...this.#state, tokens: [...this.#tokens] };
     const last = encodeRecords([{ value, headers: [encodeState(state)] }]);
     return {
-      records: concatBytes([...parts, tail.subarray(0, lastStart), last]),
+      records: concatBytes([...parts, lastPart.subarray(0, lastStart), last]),
       count: this.#nextOffset - this.#snapshot.log.nextOffset,
       lastRecordBytes: last.length,
       state,

@@ -1,8 +1,8 @@
 /**
- * The append state of a stream, and the rules that decide an append. Each
- * batch of appends stores the new state in a header of its last record, so the
- * state is durable with the records and is the same on every node and after
- * every restart.
+ * The append state of a stream, and the rules that accept or reject an append.
+ * Each batch of appends stores the new state in a header of its last record, so
+ * the state is as durable as the records and is the same on every node and
+ * after every restart.
  */
 import { decodeRecords } from "../../../core/log/record_walk.ts";
 import type { RecordHeader } from "../../../core/log/record.ts";
@@ -16,13 +16,16 @@ import type {
 /** The state that the next append to a stream is checked against. */
 export interface AppendState {
   /**
-   * The tokens of the appends that stored this state, to recognize them after a
-   * lost response.
+   * The idempotency tokens of the appends that stored this state. They identify
+   * a retry after a lost response.
    */
   readonly tokens?: readonly string[];
   /** The offset after the last message, if the stream is closed. */
   readonly closedAt?: number | undefined;
-  /** How a resumable answer ended; set only together with `closedAt`. */
+  /**
+   * The final status that the stream's writer reported. Set only together with
+   * `closedAt`.
+   */
   readonly outcome?: StreamOutcome | undefined;
   /** The latest Stream-Seq header. */
   readonly writerSequence?: string | undefined;
@@ -74,7 +77,9 @@ function decodeState(value: Uint8Array): AppendState | undefined {
       new TextDecoder().decode(value),
     );
     return {
-      tokens: [earlier, token].flat().filter((one) => typeof one === "string"),
+      tokens: [earlier, token].flat().filter((item) =>
+        typeof item === "string"
+      ),
       closedAt: Number.isSafeInteger(closed) ? closed : undefined,
       outcome: parseOutcome(outcome),
       writerSequence: typeof seq === "string" ? seq : undefined,
@@ -89,7 +94,7 @@ function decodeState(value: Uint8Array): AppendState | undefined {
   }
 }
 
-/** Returns the outcome that a value describes, or undefined if it is none. */
+/** Parses an outcome. Returns undefined if the value is not a valid one. */
 export function parseOutcome(
   value: { readonly status?: unknown; readonly message?: unknown } | undefined,
 ): StreamOutcome | undefined {
@@ -117,12 +122,15 @@ export function encodeState(state: AppendState): RecordHeader {
   return { name: STATE_HEADER, value: new TextEncoder().encode(text) };
 }
 
-/** The decision on an append: the state after it, or why it stores nothing. */
+/**
+ * The decision on an append: the resulting state if it is accepted, or else the
+ * reason why nothing is stored.
+ */
 export type AppendDecision =
   | { readonly result: "accepted"; readonly state: AppendState }
   | Pick<StreamAppendResponse, "result" | "producerEpoch" | "producerSequence">;
 
-/** An append as the rules see it. */
+/** The conditions of an append, and its number of messages. */
 export interface CountedAppend extends AppendConditions {
   readonly messageCount: number;
 }

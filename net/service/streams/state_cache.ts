@@ -1,4 +1,4 @@
-/** A bounded cache of what is known about recently used streams. */
+/** A bounded cache for the state of recently used streams. */
 
 const ENTRIES_MAX = 1_000;
 

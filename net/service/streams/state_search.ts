@@ -1,4 +1,7 @@
-/** Finds the append state of a stream, and the tokens of its appends, in its records. */
+/**
+ * Searches the records of a stream for its append state, and for the
+ * idempotency tokens of its appends.
+ */
 import { decodeRecords } from "../../../core/log/record_walk.ts";
 import type { LogInfo } from "../logs/log_info.ts";
 import { type AppendState, findState, INITIAL_STATE } from "./append_state.ts";
@@ -32,7 +35,10 @@ export interface KnownState {
   readonly state: AppendState;
 }
 
-/** Returns the append state at the end of a log. It reads only what follows `known`. */
+/**
+ * Returns the append state at the end of a log. It reads only the records after
+ * `known.end`.
+ */
 export async function readState(
   log: LogInfo,
   read: RecordReader,
@@ -48,7 +54,8 @@ export async function readState(
   );
   const found = await searchBackward(read, { from, end });
   if (found !== undefined) return found;
-  // The closing record may have been deleted since the state was known.
+  // The record that closed the stream may have been deleted, so fall back to
+  // the label.
   const state = known?.state ?? INITIAL_STATE;
   const closedAt = state.closedAt ?? parseNumericLabel(log, LABELS.closed);
   return { ...state, closedAt };
@@ -74,7 +81,7 @@ async function searchBackward(
 }
 
 /**
- * Returns those of the `wanted` tokens that are stored in a range, or undefined if a
+ * Returns the subset of `wanted` that is stored in a range, or undefined if
  * part of the range has been deleted.
  */
 export async function findTokens(
@@ -98,15 +105,15 @@ async function visitStates(
   { from, end }: OffsetRange,
   visit: (state: AppendState) => void,
 ): Promise<boolean> {
-  for (let at = from; at < end;) {
-    const bytes = await read({ from: at, end, bytesMax: READ_BYTES });
+  for (let offset = from; offset < end;) {
+    const bytes = await read({ from: offset, end, bytesMax: READ_BYTES });
     if (bytes.length === 0) return false;
-    const records = decodeRecords(bytes).slice(0, end - at);
+    const records = decodeRecords(bytes).slice(0, end - offset);
     for (const { headers } of records) {
       const state = findState(headers);
       if (state !== undefined) visit(state);
     }
-    at += records.length;
+    offset += records.length;
   }
   return true;
 }

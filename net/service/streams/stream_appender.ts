@@ -1,11 +1,13 @@
 /**
- * Runs the appends to Durable Streams on the leader, with group commit. Each stream has
- * at most one batch in flight, and the appends that arrive meanwhile form the next one.
+ * Runs the appends to Durable Streams on the leader, with group commit. Each
+ * stream has at most one batch in flight, and the appends that arrive meanwhile
+ * form the next one.
  *
- * A batch is decided against the local, committed state of the stream, and proposed
- * with the end of that state as its expected offset. Its commit proves that the state
- * was current, so it needs no read barrier. A batch that stores nothing has no such
- * proof, and is decided again after a barrier. No response is sent before either.
+ * A batch is checked against the local, committed state of the stream, and
+ * proposed with the end of that state as its expected offset. Its commit proves
+ * that the state was current, so it needs no read barrier. A batch that stores
+ * nothing has no such proof, and is checked again after a barrier. Responses
+ * are sent only after the commit or the barrier.
  */
 import { isExpired } from "../../../core/cluster/log_lifetime.ts";
 import type { Scheduler } from "../../../core/env.ts";
@@ -29,7 +31,7 @@ import type { ServedLog } from "../replica.ts";
 import type { Call } from "../types.ts";
 import {
   AppendBatch,
-  appendBytes,
+  appendRequestBytes,
   type EncodedBatch,
   NOT_FOUND,
   recordTooLargeError,
@@ -44,33 +46,43 @@ import type { StreamAppendRequest, StreamAppendResponse } from "./types.ts";
 
 /** Maximum number of appends that wait for one stream. */
 export const STREAM_QUEUE_APPENDS_MAX = 4_096;
-/** Maximum size of the appends in progress on all streams. One append always fits. */
+/**
+ * Maximum total size of the appends in progress on all streams. A single append
+ * may exceed it.
+ */
 export const STREAM_QUEUES_BYTES_MAX = 64 * 1024 * 1024;
 /** The limits of a batch. A larger append forms a batch of its own. */
 const BATCH_APPENDS_MAX = 512;
 const BATCH_BYTES_MAX = 1024 * 1024;
-/** Maximum number of attempts of a batch that loses races with other producers. */
+/**
+ * Maximum number of attempts for a batch that conflicts with other producers.
+ */
 const ATTEMPTS_MAX = 50;
-/** Maximum wait for the records of another producer, which may never be committed. */
+/**
+ * Maximum time to wait for the conflicting records of another producer, which
+ * may never be committed.
+ */
 const CONFLICT_WAIT_MAX_MS = 100;
-/** The bytes that a search reads before it lets other work run. */
+/**
+ * The number of bytes that a search reads before it yields to the event loop.
+ */
 const SEARCH_TURN_BYTES = 256 * 1024;
 
 /** An append that has no response yet. */
-interface Waiter {
+interface PendingAppend {
   readonly append: ValidAppend;
   readonly call: Pick<Call, "isClosed">;
   readonly trace: Trace | undefined;
-  /** The memory that it holds, including overhead. */
+  /** The memory that the append holds, including overhead. */
   readonly bytes: number;
   readonly resolve: (response: StreamAppendResponse) => void;
   readonly reject: (error: unknown) => void;
 }
 
-/** The decisions on a batch, which are not confirmed yet. */
-interface Plan {
+/** The tentative responses to a batch, and the records to commit. */
+interface BatchPlan {
   readonly responses: readonly StreamAppendResponse[];
-  /** Undefined if no append was accepted. */
+  /** The records to commit. Undefined if no append was accepted. */
   readonly write?:
     | (EncodedBatch & { readonly log: LogInfo; readonly tail: StreamTail })
     | undefined;
@@ -80,7 +92,7 @@ interface Plan {
 export class StreamAppender {
   readonly #group: Group;
   /** The waiting appends of each stream that has a batch in progress. */
-  readonly #queues = new Map<string, Waiter[]>();
+  readonly #queues = new Map<string, PendingAppend[]>();
   readonly #tails = new StateCache<StreamTail>();
   /** Never aborts: one cancelled request must not cancel the rest of its batch. */
   readonly #signal = new AbortController().signal;
@@ -96,11 +108,11 @@ export class StreamAppender {
    */
   async append(
     request: StreamAppendRequest,
-    { call, trace }: Pick<Waiter, "call" | "trace">,
+    { call, trace }: Pick<PendingAppend, "call" | "trace">,
   ): Promise<StreamAppendResponse> {
     const append = validateAppend(request, this.#group.recordBytesMax);
     const { name } = append;
-    const bytes = appendBytes(append) + REQUEST_OVERHEAD_BYTES;
+    const bytes = appendRequestBytes(append) + REQUEST_OVERHEAD_BYTES;
     const queue = this.#queues.get(name) ?? [];
     this.#checkCapacity(name, queue, bytes);
     this.#bytes += bytes;
@@ -114,7 +126,11 @@ export class StreamAppender {
     }
   }
 
-  #checkCapacity(name: string, queue: readonly Waiter[], bytes: number): void {
+  #checkCapacity(
+    name: string,
+    queue: readonly PendingAppend[],
+    bytes: number,
+  ): void {
     if (queue.length >= STREAM_QUEUE_APPENDS_MAX) {
       throw overloadedError(
         name,
@@ -130,48 +146,62 @@ export class StreamAppender {
   }
 
   /** Runs batches until the queue is empty. It never rejects. */
-  async #drain(name: string, queue: Waiter[]): Promise<void> {
+  async #drain(name: string, queue: PendingAppend[]): Promise<void> {
     this.#queues.set(name, queue);
     // Requests that arrived together join the first batch.
     await Promise.resolve();
-    while (queue.length > 0) await this.#settle(name, takeBatch(queue));
+    while (queue.length > 0) await this.#runBatch(name, takeBatch(queue));
     this.#queues.delete(name);
   }
 
   /** Runs a batch and completes its requests. It never rejects. */
-  async #settle(name: string, batch: readonly Waiter[]): Promise<void> {
+  async #runBatch(
+    name: string,
+    batch: readonly PendingAppend[],
+  ): Promise<void> {
     try {
-      await this.#run(name, batch);
+      await this.#commitWithRetries(name, batch);
     } catch (error) {
       if (batch.length > 1 && isProglogError(error, "too_large")) {
-        // The state header made the last record too large. The others are not at fault.
-        for (const waiter of batch) await this.#settle(name, [waiter]);
+        // The state header made the last record too large, so retry each append
+        // on its own.
+        for (const pending of batch) await this.#runBatch(name, [pending]);
       } else for (const { reject } of batch) reject(error);
     }
   }
 
-  async #run(name: string, batch: readonly Waiter[]): Promise<void> {
+  async #commitWithRetries(
+    name: string,
+    batch: readonly PendingAppend[],
+  ): Promise<void> {
     let isCurrent = false;
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-      const waiters = withoutCancelled(batch);
-      if (waiters.length === 0) return;
-      const { responses, write } = await this.#plan(name, waiters);
+      const pendingAppends = withoutCancelled(batch);
+      if (pendingAppends.length === 0) return;
+      const { responses, write } = await this.#plan(name, pendingAppends);
       if (write !== undefined) {
-        if (!await this.#commit(write, waiters)) continue;
-      } else if (!isCurrent && !responses.every(isHint)) {
+        if (!await this.#commit(write, pendingAppends)) continue;
+      } else if (!isCurrent && !responses.every(isStaleResponse)) {
         await leaderBarrier(this.#group, { signal: this.#signal });
         isCurrent = true;
         continue;
       }
-      return waiters.forEach(({ resolve }, at) => resolve(responses[at]!));
+      return pendingAppends.forEach(({ resolve }, at) =>
+        resolve(responses[at]!)
+      );
     }
     throw overloadedError(name, "other producers keep appending to its log");
   }
 
-  /** Decides a batch against the state that this node has applied. */
-  async #plan(name: string, waiters: readonly Waiter[]): Promise<Plan> {
+  /** Checks a batch against the state that this node has applied. */
+  async #plan(
+    name: string,
+    pendingAppends: readonly PendingAppend[],
+  ): Promise<BatchPlan> {
     const log = this.#describe(name);
-    if (log === undefined) return { responses: waiters.map(() => NOT_FOUND) };
+    if (log === undefined) {
+      return { responses: pendingAppends.map(() => NOT_FOUND) };
+    }
     const read = localReader(
       this.#group.log(name)!,
       { scheduler: this.#group.consumers.scheduler, signal: this.#signal },
@@ -182,7 +212,7 @@ export class StreamAppender {
       this.#tails.get(name, log.id),
     );
     if (findContentType(log) !== undefined) this.#tails.set(name, tail);
-    const appends = waiters.map(({ append }) => append);
+    const appends = pendingAppends.map(({ append }) => append);
     const batch = new AppendBatch(await tail.snapshot(log, read, appends));
     const responses = appends.map((append) => batch.add(append));
     const encoded = batch.encode();
@@ -197,10 +227,13 @@ export class StreamAppender {
     return describeLog(log);
   }
 
-  /** Commits a batch. Returns false if its log has changed, so that nothing was stored. */
+  /**
+   * Commits a batch. Returns false, with nothing stored, if the log has changed
+   * since the batch was checked.
+   */
   async #commit(
-    write: NonNullable<Plan["write"]>,
-    waiters: readonly Waiter[],
+    write: NonNullable<BatchPlan["write"]>,
+    pendingAppends: readonly PendingAppend[],
   ): Promise<boolean> {
     const { log: { name, id, nextOffset }, records, count, tail } = write;
     const { replica, recordBytesMax } = this.#group;
@@ -209,7 +242,8 @@ export class StreamAppender {
     }
     if (replica.logs.findId(name) !== id) return false;
     const log = this.#group.log(name)!;
-    const trace = waiters.find(({ trace }) => trace !== undefined)?.trace;
+    const trace = pendingAppends.find(({ trace }) => trace !== undefined)
+      ?.trace;
     try {
       await log.propose({
         records,
@@ -224,7 +258,7 @@ export class StreamAppender {
       return false;
     }
     tail.advance(count, write.state);
-    tail.prune(oldestPosition(this.#queues.get(name) ?? []));
+    tail.prune(lowestSearchOffset(this.#queues.get(name) ?? []));
     return true;
   }
 
@@ -238,7 +272,7 @@ export class StreamAppender {
 }
 
 /** Removes the next batch from the front of a queue. */
-function takeBatch(queue: Waiter[]): Waiter[] {
+function takeBatch(queue: PendingAppend[]): PendingAppend[] {
   let count = 0;
   let total = 0;
   for (const { bytes } of queue) {
@@ -251,28 +285,39 @@ function takeBatch(queue: Waiter[]): Waiter[] {
   return queue.splice(0, count);
 }
 
-/** Rejects the requests whose callers have left, and returns the others. */
-function withoutCancelled(batch: readonly Waiter[]): readonly Waiter[] {
+/** Rejects the requests that were cancelled, and returns the others. */
+function withoutCancelled(
+  batch: readonly PendingAppend[],
+): readonly PendingAppend[] {
   return batch.filter(({ call, reject }) => {
     if (call.isClosed) reject(cancelledError());
     return !call.isClosed;
   });
 }
 
-/** Reports whether a response only suggests a position, which need not be current. */
-function isHint({ result }: StreamAppendResponse): boolean {
+/**
+ * Reports whether a response only asks for a retry from a newer position. It
+ * needs no read barrier, because that position need not be current.
+ */
+function isStaleResponse({ result }: StreamAppendResponse): boolean {
   return result === "stale";
 }
 
-/** Returns the lowest offset from which a waiting append's token will be sought. */
-function oldestPosition(queue: readonly Waiter[]): number {
+/**
+ * Returns the lowest offset from which the token of a queued append must be
+ * searched for.
+ */
+function lowestSearchOffset(queue: readonly PendingAppend[]): number {
   return queue.reduce(
     (oldest, { append }) => Math.min(oldest, append.since?.offset ?? Infinity),
     Infinity,
   );
 }
 
-/** Returns a reader of the local replica that does not hold up the event loop. */
+/**
+ * Returns a reader of the local replica that yields to the event loop
+ * periodically.
+ */
 function localReader(
   log: ServedLog,
   { scheduler, signal }: {

@@ -17,13 +17,16 @@ export const LABELS = {
   closed: "stream.closed",
   /** The offset at which an existing log became a stream. */
   from: "stream.from",
-  /** The fields of `StreamOwner`. */
+  /** This label and the next hold the fields of `StreamOwner`. */
   generation: "stream.generation",
   writerTimeoutMs: "stream.writer-timeout-ms",
 } as const;
 const DEFAULT_CONTENT_TYPE = "application/octet-stream";
 
-/** Returns the writer of a resumable answer, or undefined for any other log. */
+/**
+ * Returns the owner of a stream, which is its only permitted writer, or
+ * undefined if it has none.
+ */
 export function findOwner(log: LogInfo): StreamOwner | undefined {
   const generation = log.settings?.labels[LABELS.generation] ?? "";
   if (!isGeneration(generation)) return undefined;
@@ -33,12 +36,16 @@ export function findOwner(log: LogInfo): StreamOwner | undefined {
   };
 }
 
-/** Returns the owner's token, or a token derived from the ID if there is no owner. */
+/**
+ * Returns the generation of a stream, which distinguishes it from earlier
+ * streams of the same name. The owner chooses it. Without an owner, it is
+ * derived from the log ID.
+ */
 export function findGeneration(log: LogInfo): string {
   return findOwner(log)?.generation ?? `log${log.id}`;
 }
 
-/** Reports whether an append names the generation that the stream requires. */
+/** Reports whether an append with this generation may write to the stream. */
 export function isWritable(
   log: LogInfo,
   generation: string | undefined,
@@ -87,7 +94,7 @@ export function mediaType(contentType: string): string {
   return trimBlanks(contentType.split(";")[0]!).toLowerCase();
 }
 
-/** Reports whether `text` is a valid generation token of a resumable answer. */
+/** Reports whether `text` is valid as the generation of a stream's owner. */
 export function isGeneration(text: string): boolean {
   return /^[0-9a-z]{1,64}$/.test(text);
 }

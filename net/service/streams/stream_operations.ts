@@ -3,7 +3,7 @@ import { Logs } from "../../rpc/gen/proglog/v1/logs_pb.ts";
 import type { Dispatcher, UnaryOperation } from "../dispatcher.ts";
 import type { Group } from "../group.ts";
 import { parseLogName } from "../guard.ts";
-import { appendBytes } from "./append_batch.ts";
+import { appendRequestBytes } from "./append_batch.ts";
 import { StreamAppender } from "./stream_appender.ts";
 import type {
   LogPosition,
@@ -14,14 +14,15 @@ import type {
 /** The operations on streams. */
 export interface StreamOperations {
   /**
-   * Makes one attempt to append, on the leader. After `outcome_unknown`, the caller may
-   * repeat the request as a retry. If the leader runs a version without this operation,
-   * it throws `not_found` with the kind "older_agent".
+   * Makes one attempt to append, on the leader. After `outcome_unknown`, the
+   * caller may resend the request with `isRetry` set. Throws `not_found` with
+   * the kind "older_agent" if the leader runs a version without this operation.
    */
   readonly append: UnaryOperation<StreamAppendRequest, StreamAppendResponse>;
   /**
-   * Returns the end of a log on this node, which may lag, or undefined if the node does
-   * not know the log. It checks no permission, so the result is not for clients.
+   * Returns the end of a log on this node, which may lag, or undefined if the
+   * node does not know the log. It checks no permission, so the result must not
+   * be exposed to clients.
    */
   readonly localEnd: (name: string) => LogPosition | undefined;
 }
@@ -40,7 +41,7 @@ export function streamOperations(dispatcher: Dispatcher): StreamOperations {
       {
         method,
         servesRecords: true,
-        requestBytes: appendBytes,
+        requestBytes: appendRequestBytes,
       },
       (call, request) => {
         const log = parseLogName(request.name);

@@ -1,24 +1,30 @@
 /**
- * What the leader remembers about the end of a stream: its append state, and the tokens
- * of its latest appends. Both derive from committed records only, so they stay valid
- * across leader changes.
+ * The leader's cached view of the end of a stream: its append state, and the
+ * idempotency tokens of its latest appends. Both derive from committed records
+ * only, so they stay valid across leader changes.
  */
 import type { LogInfo } from "../logs/log_info.ts";
 import type { StreamSnapshot, ValidAppend } from "./append_batch.ts";
 import type { AppendState } from "./append_state.ts";
 import { findTokens, readState, type RecordReader } from "./state_search.ts";
 
-/** Number of tokens that are kept for requests that have not arrived yet. */
-const TOKENS_KEPT = 256;
+/**
+ * Number of recent tokens that are always retained, for requests that are still
+ * in transit.
+ */
+const RETAINED_TOKENS_MIN = 256;
 /**
  * Maximum number of records that are searched for the token of a first attempt. Beyond
  * it, another attempt with a newer position is cheaper.
  */
 const FIRST_SEARCH_RECORDS_MAX = 1_000;
-/** The same for a retry, whose outcome otherwise stays unknown. */
+/**
+ * Maximum number of records that are searched for the token of a retry. It is
+ * higher because the outcome of a retry stays unknown without the search.
+ */
 const RETRY_SEARCH_RECORDS_MAX = 1_000_000;
 
-/** The end of one stream. */
+/** The append state and the recent tokens of one stream. */
 export class StreamTail {
   /** The ID of the log. */
   readonly id: number;
@@ -36,7 +42,10 @@ export class StreamTail {
     this.#tokensFrom = log.nextOffset;
   }
 
-  /** Returns the tail of a log. That is `known`, unless others have appended since. */
+  /**
+   * Returns the tail of a log. It reuses `known` unless other producers have
+   * appended since.
+   */
   static async load(
     log: LogInfo,
     read: RecordReader,
@@ -51,8 +60,8 @@ export class StreamTail {
   }
 
   /**
-   * Returns the snapshot that decides `appends`. It reads records only if one of them
-   * began before the oldest token in memory.
+   * Returns the snapshot against which `appends` are checked. It reads records
+   * only if one of the appends began before the oldest token in memory.
    */
   async snapshot(
     log: LogInfo,
@@ -82,7 +91,10 @@ export class StreamTail {
     };
   }
 
-  /** Adds a committed batch of `count` records, whose last one has `state`. */
+  /**
+   * Advances the tail past a committed batch of `count` records that resulted
+   * in `state`.
+   */
   advance(count: number, state: AppendState): void {
     this.#end += count;
     this.#state = state;
@@ -92,7 +104,7 @@ export class StreamTail {
   /** Forgets old tokens, except those that are stored at or after `neededFrom`. */
   prune(neededFrom: number): void {
     for (const [token, end] of this.#tokens) {
-      if (this.#tokens.size <= TOKENS_KEPT || end > neededFrom) return;
+      if (this.#tokens.size <= RETAINED_TOKENS_MIN || end > neededFrom) return;
       this.#tokens.delete(token);
       this.#tokensFrom = end;
     }

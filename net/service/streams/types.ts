@@ -47,7 +47,7 @@ export interface AppendConditions {
   readonly outcome?: StreamOutcome | undefined;
 }
 
-/** An offset in the log with an ID. */
+/** An offset, and the ID of the log that it refers to. */
 export interface LogPosition {
   readonly logId: number;
   readonly offset: number;
@@ -59,11 +59,15 @@ export interface StreamAppendRequest extends Omit<AppendConditions, "outcome"> {
   /** The messages as encoded records (core/log/record.ts). It may be empty. */
   readonly records: Uint8Array;
   /**
-   * A random ID that is stored with the records. All attempts of an append have the
-   * same token and `since`, and at most one of them is stored.
+   * The idempotency token: a random ID that is stored with the records. All
+   * attempts of an append have the same token and `since`, and at most one of
+   * them is stored.
    */
   readonly token: string;
-  /** An end that the log had before the first attempt. The token is sought from there. */
+  /**
+   * The end of the log at some time before the first attempt. The search for
+   * the token starts there.
+   */
   readonly since?: LogPosition | undefined;
   /** Whether an earlier attempt may have been stored. */
   readonly isRetry: boolean;
@@ -73,9 +77,11 @@ export interface StreamAppendRequest extends Omit<AppendConditions, "outcome"> {
 }
 
 /**
- * The result of an attempt. Only "appended" means that the messages are stored, by this
- * attempt or an earlier one. "stale" means that `since` is missing, too old or of
- * another log; the response then has a newer position.
+ * The result of an attempt. Only "appended" means that the messages are stored,
+ * by this attempt or an earlier one. "stale" means that `since` is missing, is
+ * too old or refers to another log; the response then has a newer position.
+ * "epoch_begins_late" means that a producer's new epoch does not start at
+ * sequence number 0, and "gap" that a sequence number was skipped.
  */
 export type StreamAppendResult =
   | "appended"

@@ -16,7 +16,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     name: "share_batch_without_access_check",
     edits: [{
       file: "net/service/records/follow.ts",
-      find: "    this.#check();\n    const cached",
+      find: "    this.#checkReadable();\n    const cached",
       replace: "    const cached",
     }],
     killers: [test("tests/net/gateway/streams/live_readers_test.ts")],

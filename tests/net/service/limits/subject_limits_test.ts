@@ -112,7 +112,7 @@ Deno.test("a throttled stream that is cancelled leaves no timer behind", async (
   );
 });
 
-Deno.test("waitForBacklog() returns when the stream is cancelled", async () => {
+Deno.test("waitForByteQuota() returns when the stream is cancelled", async () => {
   const time = new VirtualTime();
   const rules = [{
     subject: DEFAULT_SUBJECT,
@@ -125,12 +125,12 @@ Deno.test("waitForBacklog() returns when the stream is cancelled", async () => {
   const account = limits.getAccount(call);
   assert.ok(account !== undefined);
   limits.throttle(account, 100_000);
-  const backlog = limits.waitForBacklog(account, call);
+  const backlog = limits.waitForByteQuota(account, call);
   assert.equal(time.timerCount, 1);
   cancellation.abort();
   await backlog;
   assert.equal(time.timerCount, 0);
-  await limits.waitForBacklog(account, call);
+  await limits.waitForByteQuota(account, call);
 });
 
 Deno.test("a connection over the limit is rejected until an earlier one closes", async () => {

@@ -25,7 +25,7 @@ export async function leaderBarrier(
   group: Pick<Group, "log" | "replica">,
   { signal }: Pick<Call, "signal">,
 ): Promise<void> {
-  // A leader is fenced if another process uses its node ID. It skips the
+  // A leader is fenced if its identity is in use elsewhere. It skips the
   // barrier so that operators can inspect it. Writes and record reads are
   // rejected by other checks.
   if (group.replica.isFencedLeader) return;

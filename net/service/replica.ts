@@ -100,7 +100,8 @@ export interface GroupReplica {
   readonly isLeader: boolean;
   /**
    * Whether this node is the leader but is fenced: it must not act, because
-   * another process uses its node ID.
+   * its
+   * identity is in use elsewhere.
    */
   readonly isFencedLeader: boolean;
   /**

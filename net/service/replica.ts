@@ -100,8 +100,7 @@ export interface GroupReplica {
   readonly isLeader: boolean;
   /**
    * Whether this node is the leader but is fenced: it must not act, because
-   * its
-   * identity is in use elsewhere.
+   * its identity is in use elsewhere.
    */
   readonly isFencedLeader: boolean;
   /**

@@ -1,7 +1,7 @@
 /**
- * Fetches ranges of files in the background, and keeps the bytes until the
- * reads that missed them have been repeated. The numbers of running fetches,
- * queued fetches and cached bytes are bounded.
+ * Fetches ranges of files in the background for reads that missed the page
+ * cache, and keeps the bytes until those reads are retried. The numbers of
+ * running fetches, queued fetches and cached bytes are bounded.
  */
 import {
   BLOCK_BYTES_CACHED_MAX,
@@ -39,13 +39,16 @@ export class Block {
   /** Whether the file ends at `end`. */
   isAtFileEnd = false;
   /** Whether a read that used the block has completed. */
-  hasServed = false;
+  hasServedRead = false;
   /** Whether using the block starts a fetch of the range after it. */
   triggersReadAhead = false;
   /** Whether the file has been written or truncated since the fetch began. */
   hasFileChanged = false;
-  /** The earlier blocks that the waiting reads will need again. */
-  readonly pinned: Set<Block> = new Set();
+  /**
+   * The blocks that the reads waiting for this one have already used. They stay
+   * cached, because the retries will need them again.
+   */
+  readonly pinnedBlocks: Set<Block> = new Set();
   /** Resolves when the state is no longer "pending". */
   readonly settled: Promise<void>;
   readonly resolve: () => void;
@@ -68,7 +71,10 @@ export class Block {
 /** Runs the fetches of one log and caches the blocks. */
 export class BlockCache {
   readonly #queue: Block[] = [];
-  /** The last block of the queue when it became full, until it settles. */
+  /**
+   * The block that was last in the queue when the queue became full. `request`
+   * accepts no fetch until this block settles.
+   */
   #barrier: Block | undefined;
   readonly #running = new Set<Block>();
   #runningBytes = 0;
@@ -90,7 +96,7 @@ export class BlockCache {
   }
 
   /**
-   * Starts a fetch before all queued ones. It is for a read that already holds
+   * Queues a fetch ahead of all others. It is used for a read that already pins
    * blocks, so that few reads pin memory at a time.
    */
   requestFirst(source: BlockSource, range: FileRange): Block {
@@ -101,8 +107,8 @@ export class BlockCache {
   }
 
   /**
-   * Resolves when a full queue accepts requests again. It accepts none before,
-   * so that the reads that have waited longest are repeated first.
+   * Resolves when a full queue accepts requests again. Requests are rejected
+   * until then, so that the reads that have waited longest are retried first.
    */
   get drained(): Promise<void> {
     return this.#barrier?.settled ?? Promise.resolve();
@@ -133,7 +139,9 @@ export class BlockCache {
     if (this.#cached.delete(block)) this.#cached.add(block);
   }
 
-  /** Discards whatever a change to a range of a file makes stale. */
+  /**
+   * Discards the cached bytes that a change to a range of a file makes stale.
+   */
   invalidate(blocks: Set<Block>, { start, end }: FileRange): void {
     for (const block of blocks) {
       block.hasFileChanged = true;
@@ -189,7 +197,7 @@ export class BlockCache {
         block.isAtFileEnd = count < bytes.length && !block.hasFileChanged;
         finish("done");
       },
-      // The repeated read goes to the file, which reports the error.
+      // The retried read accesses the file directly, and gets the error there.
       () => finish("failed"),
     );
   }
@@ -197,8 +205,8 @@ export class BlockCache {
   #settle(block: Block, state: "done" | "failed"): void {
     block.state = state;
     if (block === this.#barrier) this.#barrier = undefined;
-    const needed = new Set([...block.pinned, block]);
-    block.pinned.clear();
+    const needed = new Set([...block.pinnedBlocks, block]);
+    block.pinnedBlocks.clear();
     for (const other of needed) this.#insert(other);
     for (const oldest of this.#cached) {
       const isFull = this.#cachedBytes > BLOCK_BYTES_CACHED_MAX ||
@@ -211,7 +219,7 @@ export class BlockCache {
   }
 
   #isPinned(block: Block): boolean {
-    const pins = (other: Block) => other.pinned.has(block);
+    const pins = (other: Block) => other.pinnedBlocks.has(block);
     return this.#queue.some(pins) || this.#running.values().some(pins);
   }
 

@@ -1,8 +1,9 @@
 /**
- * Tracks the ranges of damaged entries found in a log. The ranges are kept only
- * in memory, because reading a damaged entry detects it again. A range extends
- * from the first damaged entry to the next intact entry or the end of the
- * segment; its indexes and terms are inferred from the surrounding entries.
+ * Tracks the ranges of damaged entries found in a log's segments. The ranges
+ * are kept only in memory, because reading a damaged entry detects it again. A
+ * range extends from the first damaged entry to the next intact entry or the
+ * end of the segment; its indexes and terms are inferred from the surrounding
+ * entries.
  */
 import type { LogId, LogIndex, Term } from "../ids.ts";
 
@@ -36,7 +37,7 @@ export interface DamagedRange {
   readonly checksum: number | undefined;
   readonly anchor: DamageAnchor;
   /**
-   * For each log that has records in the range, the offset after the last of
+   * For each log ID that has records in the range, the offset after the last of
    * them. It is undefined if an entry header is damaged.
    */
   readonly ends: ReadonlyMap<LogId, number> | undefined;

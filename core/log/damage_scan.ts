@@ -117,8 +117,9 @@ export function skipDamagedRange(
 }
 
 /**
- * Reads the entry headers of a damaged range to find each log's end offset and
- * whether there is a control entry. If a header is damaged, both are unknown.
+ * Reads the entry headers of a damaged range to find the end offset for each
+ * log ID and whether there is a control entry. If a header is damaged, both are
+ * unknown.
  */
 function summarizeRange(
   file: DiskFile,

@@ -99,7 +99,10 @@ export class EntryScanner {
   #filledEnd: number;
   /** Whether the window contains zeros in place of unreadable sectors. */
   #hasBadSectors = false;
-  /** Whether the next entry is far from the previous one that was wanted. */
+  /**
+   * Whether the scanner has just skipped a page or more, so that the entries
+   * after the next one are probably not needed.
+   */
   #isScattered: boolean;
   /** The size of the last entry, as an estimate for the next one. */
   #lastEntryBytes = 0;
@@ -301,9 +304,10 @@ export class EntryScanner {
   }
 
   /**
-   * Returns how much to read for an entry of `entryBytes`. It includes the next
-   * header, which shows whether to go on. For a scattered entry, the read ends
-   * with the page, and otherwise it covers at least `bulkBytes`.
+   * Returns the number of bytes to read for an entry of `entryBytes`. The read
+   * includes the next header, which shows whether the next entry is needed. If
+   * `#isScattered` is set, the read ends at a page boundary; otherwise it
+   * covers at least `bulkBytes`.
    */
   #chooseReadBytes(entryBytes: number, bulkBytes: number): number {
     if (!this.#isScattered) {

@@ -1,6 +1,6 @@
 /**
- * Builds the index of a sealed segment by scanning it, either at once or in
- * steps that leave the event loop free in between.
+ * Builds the index of a sealed segment by scanning it, either all at once or in
+ * steps that yield to the event loop.
  */
 import { isCold } from "../cold_read.ts";
 import type { LogPoint } from "../ids.ts";

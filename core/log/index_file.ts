@@ -32,14 +32,14 @@ import {
 import { LruCache } from "./lru_cache.ts";
 
 /** Signals that an index file is unusable and must be rebuilt. */
-export class IndexDamage extends Error {}
+export class IndexDamageError extends Error {}
 
-/** A bound on the number of blocks in an index file. */
+/** An upper bound on the number of blocks in an index file. */
 const BLOCKS_PER_FILE_MAX = 2 ** 20;
 
 /**
- * The verified blocks of all index files of a log. Keys are never reused, so
- * the blocks of a discarded file need no invalidation.
+ * A cache of the verified blocks of all index files in a log directory. Keys
+ * are never reused, so the blocks of a discarded file need no invalidation.
  */
 export class IndexBlockCache {
   readonly #blocks = new LruCache<number, DataView>(INDEX_BLOCKS_CACHED_MAX);
@@ -70,13 +70,13 @@ export class IndexBlockCache {
 
 /** The source of an index file's blocks. */
 export interface IndexFileSource {
-  /** Returns the open file. The caller does not keep it. */
+  /** Returns the open file. The caller must not retain it. */
   readonly getFile: () => DiskFile;
   readonly cache: IndexBlockCache;
 }
 
 /**
- * An index file with a valid footer. Its methods throw `IndexDamage` if a block
+ * An index file with a valid footer. Its methods throw `IndexDamageError` if a block
  * that they need is damaged or unreadable.
  */
 export class IndexFile implements IndexTables, RunTables {
@@ -159,8 +159,9 @@ export class IndexFile implements IndexTables, RunTables {
 
   #findLogRow(logId: LogId): number | undefined {
     const { logCount, logIdMin, logIdMax } = this.#footer;
-    // IDs are distinct integers, so the distances to the lowest and the highest
-    // one limit the row. If the IDs are consecutive, one row remains.
+    // The IDs are sorted, distinct integers, so the distances to the lowest and
+    // the highest ID bound the row number. If the IDs are consecutive, only one
+    // row is possible.
     const low = Math.max(0, logCount - 1 - (logIdMax - logId));
     const high = Math.min(logCount, logId - logIdMin + 1);
     const bound = { column: 0, value: logId };
@@ -168,7 +169,10 @@ export class IndexFile implements IndexTables, RunTables {
     return row >= low && this.#logIds.get(row, 0) === logId ? row : undefined;
   }
 
-  /** Reads a column of a sample: two are u64, and the rest are u32. */
+  /**
+   * Reads a column of a sample. The first two columns are u64, and the rest are
+   * u32.
+   */
   #readColumn(rowAt: number, column: number): number {
     return column < 2
       ? this.#readU64(rowAt + column * 8)
@@ -198,14 +202,14 @@ export class IndexFile implements IndexTables, RunTables {
     readIndexBytes(file, bytes.subarray(length), checksumsAt + blockNumber * 4);
     const checksum = computeBlockChecksum(block, blockNumber, this.#footer);
     if (checksum !== view.getUint32(length)) {
-      throw new IndexDamage(`Block ${blockNumber} has a wrong checksum`);
+      throw new IndexDamageError(`Block ${blockNumber} has a wrong checksum`);
     }
     this.#source.cache.set(this.#firstKey + blockNumber, view);
     return view;
   }
 }
 
-/** Fills `into` from an index file, or throws `IndexDamage`. */
+/** Fills `into` from an index file, or throws `IndexDamageError`. */
 export function readIndexBytes(
   file: DiskFile,
   into: Uint8Array,
@@ -215,7 +219,7 @@ export function readIndexBytes(
     if (file.readAt(into, position) === into.length) return;
   } catch (cause) {
     if (!isProglogError(cause, "disk_failed")) throw cause;
-    throw new IndexDamage(`Position ${position} is unreadable`, { cause });
+    throw new IndexDamageError(`Position ${position} is unreadable`, { cause });
   }
-  throw new IndexDamage(`The file ends before ${position + into.length}`);
+  throw new IndexDamageError(`The file ends before ${position + into.length}`);
 }

@@ -61,9 +61,9 @@ export const RUN_ROW_BYTES = 24;
 export const BLOCK_BYTES = 4096;
 export const FOOTER_BYTES = 48;
 
-/** The position of the crc, in both the header and the footer. */
+/** The position of the CRC, in both the header and the footer. */
 export const CRC_AT = 4;
-const CHECKED_FROM = 8;
+const CHECKSUMMED_FROM = 8;
 
 /** Identifies the segment content that an index file describes. */
 export interface SegmentIdentity {
@@ -112,7 +112,7 @@ export function computeLayout(
 
 /** Stores the checksum of a complete body in its header. */
 export function sealBody({ bytes, view }: ByteWindow): IndexBody {
-  view.setUint32(CRC_AT, crc32(bytes.subarray(CHECKED_FROM)));
+  view.setUint32(CRC_AT, crc32(bytes.subarray(CHECKSUMMED_FROM)));
   return { bytes, view, hasSizes: true };
 }
 
@@ -142,20 +142,20 @@ export function verifyBody(
     end += view.getUint32(at + 4) * (RUN_ROW_BYTES - missingBytes);
   }
   const isIntact = end <= file.length &&
-    view.getUint32(CRC_AT) === crc32(file.subarray(CHECKED_FROM, end));
+    view.getUint32(CRC_AT) === crc32(file.subarray(CHECKSUMMED_FROM, end));
   return isIntact
     ? { ...byteWindow(file.subarray(0, end)), hasSizes }
     : undefined;
 }
 
 /**
- * Returns the trailer for a body of the current version, and the crc that the
- * header must hold once the trailer follows the body.
+ * Returns the trailer for a body of the current version, and the CRC to store
+ * in the header once the trailer has been appended.
  */
 export function encodeTrailer(
   body: IndexBody,
 ): { readonly trailer: Uint8Array; readonly crc: Uint8Array } {
-  const footer = summarize(body);
+  const footer = buildFooter(body);
   const { logsAt, firstRunsAt, checksumsAt, footerAt } = computeLayout(footer);
   const { bytes, view } = allocateWindow(footerAt + FOOTER_BYTES - firstRunsAt);
   for (let log = 0, firstRun = 0; log < footer.logCount; log++) {
@@ -181,17 +181,17 @@ export function encodeTrailer(
 }
 
 /**
- * Returns the checksum of a block: its CRC-32, continued from the digest XOR
- * the block number. That start value rejects a block and checksum that belong
- * elsewhere or remain from an earlier file. Block 0 excludes the file's magic
- * number and crc.
+ * Returns the checksum of a block: its CRC-32, seeded with the digest XOR the
+ * block number. The seed detects a block and checksum that belong elsewhere or
+ * remain from an earlier file. Block 0 excludes the file's magic number and
+ * CRC.
  */
 export function computeBlockChecksum(
   bytes: Uint8Array,
   blockNumber: number,
   { digest }: Footer,
 ): number {
-  const checked = blockNumber === 0 ? bytes.subarray(CHECKED_FROM) : bytes;
+  const checked = blockNumber === 0 ? bytes.subarray(CHECKSUMMED_FROM) : bytes;
   return extendCrc((digest ^ blockNumber) >>> 0, checked);
 }
 
@@ -201,7 +201,7 @@ export function decodeFooter(
   identity: SegmentIdentity,
 ): Footer | undefined {
   const isValid = view.getUint32(0) === FOOTER_MAGIC &&
-    view.getUint32(CRC_AT) === crc32(bytes.subarray(CHECKED_FROM)) &&
+    view.getUint32(CRC_AT) === crc32(bytes.subarray(CHECKSUMMED_FROM)) &&
     matchesIdentity(view, identity);
   if (!isValid) return undefined;
   return {
@@ -227,11 +227,11 @@ function encodeFooter(footer: Footer, body: IndexBody): Uint8Array {
   view.setUint32(36, footer.logIdMin);
   view.setUint32(40, footer.logIdMax);
   view.setUint32(44, footer.digest);
-  view.setUint32(CRC_AT, crc32(bytes.subarray(CHECKED_FROM)));
+  view.setUint32(CRC_AT, crc32(bytes.subarray(CHECKSUMMED_FROM)));
   return bytes;
 }
 
-function summarize({ bytes, view }: IndexBody): Footer {
+function buildFooter({ bytes, view }: IndexBody): Footer {
   const sampleCount = view.getUint32(12);
   const at = FILE_HEADER_BYTES + sampleCount * SAMPLE_BYTES;
   const logCount = view.getUint32(at);

@@ -1,7 +1,9 @@
 /**
- * The searches of a segment's sparse index. They are binary searches over
- * tables, which are either in memory (segment_index.ts) or read in place from
- * an index file (index_file.ts).
+ * Searches a segment's sparse index, which lists the positions of selected
+ * entries, called samples. Entry samples are taken at regular intervals, and
+ * run samples wherever a run of consecutive entries of one log starts. The
+ * searches are binary searches over tables, which are either in memory
+ * (segment_index.ts) or read in place from an index file (index_file.ts).
  */
 import type { LogId, LogIndex, Offset } from "../ids.ts";
 
@@ -17,7 +19,7 @@ export const RUN_POSITION_COLUMN = 2;
 /** The column with the size of the log's earlier entries in this segment. */
 export const RUN_BYTES_BEFORE_COLUMN = 3;
 
-/** Rows of numbers, in the order of the sampled entries. */
+/** A table of numbers with one row per sample, in entry order. */
 export interface Table {
   readonly count: number;
   get(row: number, column: number): number;
@@ -59,8 +61,8 @@ export interface IndexTables {
 }
 
 /**
- * Runs `lookup` on an index and returns its result. If the index turns out to
- * be damaged, it runs `lookup` again on a rebuilt one.
+ * A function that runs `lookup` on an index and returns its result. If the
+ * index turns out to be damaged, it runs `lookup` again on a rebuilt one.
  */
 export type IndexAccess = <T>(lookup: (tables: IndexTables) => T) => T;
 

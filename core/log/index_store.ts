@@ -1,7 +1,7 @@
 /**
- * The indexes of a log's sealed segments. It opens, converts and writes their
- * files, and bounds the open files and the memory that they use. Rebuilding an
- * index from its segment is left to `SegmentSet`.
+ * Opens, converts and writes the index files of a log's sealed segments, and
+ * bounds the number of open files and the memory that they use. `SegmentSet`
+ * rebuilds an index from its segment.
  */
 import type { Disk, DiskFile } from "../env.ts";
 import { isProglogError } from "../errors.ts";
@@ -10,7 +10,7 @@ import { INDEX_FILES_OPEN_MAX, INDEX_SAMPLES_CACHED_MAX } from "../limits.ts";
 import { logFilePath } from "./file_names.ts";
 import {
   IndexBlockCache,
-  IndexDamage,
+  IndexDamageError,
   IndexFile,
   readIndexBytes,
 } from "./index_file.ts";
@@ -31,7 +31,10 @@ export class IndexStore {
   readonly #disk: Disk;
   readonly #directory: string;
   readonly #blocks = new IndexBlockCache();
-  /** The files whose footers have been read. Each is a small descriptor. */
+  /**
+   * The index files whose footers have been read. An `IndexFile` is small and
+   * holds no open file.
+   */
   readonly #indexFiles = new Map<LogIndex, IndexFile>();
   readonly #openFiles = new LruCache<LogIndex, DiskFile>(
     INDEX_FILES_OPEN_MAX,
@@ -63,7 +66,7 @@ export class IndexStore {
         this.#open(segment) ?? this.#convert(segment);
       return { result: lookup(tables) };
     } catch (error) {
-      if (!(error instanceof IndexDamage)) throw error;
+      if (!(error instanceof IndexDamageError)) throw error;
       return undefined;
     }
   }
@@ -85,7 +88,7 @@ export class IndexStore {
     });
   }
 
-  /** Forgets a segment's index and closes its file. */
+  /** Removes a segment's index from memory and closes its file. */
   evict(segment: SegmentInfo): void {
     this.#inMemory.delete(getFirstIndex(segment));
     this.#closeFile(segment);
@@ -114,7 +117,7 @@ export class IndexStore {
     const bytes = new Uint8Array(file.size());
     readIndexBytes(file, bytes, 0);
     const body = verifyBody(bytes, toSegmentIdentity(segment));
-    if (body === undefined) throw new IndexDamage("The body is invalid");
+    if (body === undefined) throw new IndexDamageError("The body is invalid");
     const isWritten = body.hasSizes
       ? this.#write(segment, (file) => appendTrailer(file, body))
       : this.save(segment, SegmentIndex.decode(body));
@@ -130,7 +133,9 @@ export class IndexStore {
     const cachedFile = this.#openFiles.get(key);
     if (cachedFile !== undefined) return cachedFile;
     const path = this.#getPath(segment);
-    if (!this.#disk.exists(path)) throw new IndexDamage("The file is missing");
+    if (!this.#disk.exists(path)) {
+      throw new IndexDamageError("The file is missing");
+    }
     const file = this.#disk.open(path, "existing");
     this.#openFiles.set(key, file);
     return file;

@@ -2,7 +2,7 @@
 import { concatBytes } from "../bytes.ts";
 import { RecordCursor } from "./record_walk.ts";
 
-/** Encoded records that were selected from consecutive ones. */
+/** A subset of a sequence of encoded records. */
 export interface SelectedRecords {
   /** A copy of the selected records, in their original order. */
   readonly records: Uint8Array;
@@ -32,7 +32,7 @@ function hasKey(
   key: Uint8Array,
 ): boolean {
   if (keyEnd - keyStart !== key.length) return false;
-  // Keys often share a prefix, so their ends differ first.
+  // Compare from the end, because keys often share a prefix.
   for (let index = key.length - 1; index >= 0; index--) {
     if (bytes[keyStart + index] !== key[index]) return false;
   }

@@ -1,6 +1,7 @@
 /**
- * Remembers the ranges of sealed segments in which a log has no records, so
- * that reads of a rarely written log do not consult every segment's index.
+ * Caches, for each log ID, the ranges of sealed segments that hold none of its
+ * records, so that reads of a rarely written log do not consult every segment's
+ * sparse index.
  */
 import type { LogId } from "../ids.ts";
 import { GAPS_PER_LOG_MAX, LOGS_WITH_GAPS_MAX } from "../limits.ts";
@@ -12,7 +13,10 @@ export interface Gap {
   readonly limitIndex: number;
 }
 
-/** A bounded cache of the index ranges that hold no records of a log. */
+/**
+ * A bounded cache of gaps: the ranges of Raft indexes that hold no records of a
+ * log.
+ */
 export class LogGaps {
   readonly #gaps = new LruCache<LogId, Gap[]>(LOGS_WITH_GAPS_MAX);
 
@@ -24,8 +28,8 @@ export class LogGaps {
   }
 
   /**
-   * Records a gap and merges it with adjacent ones. At the limit, it replaces
-   * the log's shortest gap.
+   * Records a gap and merges it with adjacent ones. If the log already has
+   * `GAPS_PER_LOG_MAX` gaps, the shortest one is evicted.
    */
   add(logId: LogId, gap: Gap): void {
     let { fromIndex, limitIndex } = gap;
@@ -43,7 +47,10 @@ export class LogGaps {
     this.#gaps.set(logId, others);
   }
 
-  /** Forgets all gaps. Call it when a sealed segment or its index changes. */
+  /**
+   * Removes all gaps. Call it when a sealed segment or its sparse index
+   * changes.
+   */
   clear(): void {
     this.#gaps.clear();
   }

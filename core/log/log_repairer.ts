@@ -80,7 +80,8 @@ export class LogRepairer {
         limitIndex: getFirstIndex(segments.active.info),
       });
       if (entries === undefined) return { next: undefined, sizeBytes: 0 };
-      // The next pass must read the file again, not the bytes fetched for this one.
+      // The next scrub must read the file again instead of reusing the bytes
+      // fetched for this one.
       const segment = segments.findByIndex(startIndex);
       if (entries.lastIndex === segments.getEndPoint(segment).index) {
         segments.disk.discardFetched(segment.path);
@@ -121,8 +122,8 @@ export class LogRepairer {
   }
 
   /**
-   * Durably seals the active segment so that it can be repaired. It only syncs
-   * if the segment is empty or the log is busy.
+   * Durably seals the active segment so that it can be repaired. If the segment
+   * is empty or the log is busy, it syncs without sealing.
    */
   async seal(): Promise<void> {
     const { writer, segments, isBusy } = this.#options;

@@ -1,11 +1,12 @@
 /**
- * A `Disk` whose synchronous reads can give up instead of waiting for the
- * device. Inside `withoutBlocking`, a read that misses the page cache starts a
- * background fetch and unwinds the stack; the caller repeats it later and finds
- * the bytes in memory. Elsewhere, reads go straight to the file and may block.
+ * A `Disk` whose synchronous reads can abort instead of waiting for the device.
+ * Inside `withoutBlocking`, a read that misses the page cache starts a
+ * background fetch and throws to unwind the stack. The caller receives a
+ * `Cold`, which holds a promise for the fetch, and retries the read once that
+ * resolves. Elsewhere, reads go directly to the file and may block.
  *
  * Code that reads these files must therefore change shared state only after its
- * last read, and must rethrow errors that it does not know.
+ * last read, and must rethrow errors that it does not recognize.
  */
 import { assert } from "../assert.ts";
 import type { Cold } from "../cold_read.ts";
@@ -31,7 +32,10 @@ const BULK_READ_BYTES = 64 * 1024;
 
 const WHOLE_FILE: FileRange = { start: 0, end: Infinity };
 
-/** A file of the log. Every `DiskFile` is one. */
+/**
+ * A `DiskFile` with optional support for non-blocking reads. Any `DiskFile`
+ * satisfies this interface.
+ */
 export interface LogFile extends DiskFile {
   /**
    * Reads like `DiskFile.readAt`. Inside `withoutBlocking`, it may stop after
@@ -50,29 +54,40 @@ export interface LogFile extends DiskFile {
   load?(range: FileRange): Promise<void>;
 }
 
-/** What a read waits for, and the blocks that are kept for it meanwhile. */
-type Wait = Pick<Block, "settled"> & Partial<Pick<Block, "pinned">>;
+/**
+ * The work that an aborted read waits for, and the blocks that stay cached
+ * until it is retried.
+ */
+type PendingWork =
+  & Pick<Block, "settled">
+  & Partial<Pick<Block, "pinnedBlocks">>;
 
 /** The state of one call of `withoutBlocking`. */
 interface Attempt {
   /** The blocks that have supplied bytes. */
-  used: Set<Block> | undefined;
+  usedBlocks: Set<Block> | undefined;
   usedBytes: number;
   /** The block or other work that the attempt must wait for. */
-  awaited: Wait | undefined;
+  awaited: PendingWork | undefined;
   /** The block whose fetch the attempt has requested. */
-  requested: Block | undefined;
-  /** Further fetches that the attempt waits for, to get more out of a retry. */
+  requestedBlock: Block | undefined;
+  /**
+   * The prefetches that the attempt also waits for, so that the retry finds
+   * more data in memory.
+   */
   prefetched: Promise<void>[] | undefined;
 }
 
 /** The state that the files of one disk share. */
 interface SharedState {
   readonly cache: BlockCache;
-  /** The value that unwinds a read. It is created once, as stacks are costly. */
-  readonly signal: Error;
+  /**
+   * The error that is thrown to unwind a read. It is created once, because
+   * capturing a stack trace is expensive.
+   */
+  readonly wouldBlockError: Error;
   /** A buffer for testing whether one byte is in the page cache. */
-  readonly probe: Uint8Array;
+  readonly probeBuffer: Uint8Array;
   attempt: Attempt | undefined;
 }
 
@@ -84,11 +99,14 @@ export class NonBlockingDisk implements Disk {
   readonly #disk: Disk;
   readonly #shared: SharedState = {
     cache: new BlockCache(),
-    signal: new Error("The read would block"),
-    probe: new Uint8Array(1),
+    wouldBlockError: new Error("The read would block"),
+    probeBuffer: new Uint8Array(1),
     attempt: undefined,
   };
-  /** The blocks by path. They outlive the handle that started them. */
+  /**
+   * The blocks of each file, by path. They outlive the handle that fetched
+   * them.
+   */
   readonly #blocks = new Map<string, Set<Block>>();
 
   constructor(disk: Disk) {
@@ -108,10 +126,10 @@ export class NonBlockingDisk implements Disk {
     const shared = this.#shared;
     const outer = shared.attempt;
     const attempt: Attempt = {
-      used: outer?.used,
+      usedBlocks: outer?.usedBlocks,
       usedBytes: outer?.usedBytes ?? 0,
       awaited: undefined,
-      requested: undefined,
+      requestedBlock: undefined,
       prefetched: undefined,
     };
     shared.attempt = attempt;
@@ -134,38 +152,44 @@ export class NonBlockingDisk implements Disk {
    * waits for `settled`. The promise must not reject.
    */
   unwindUntil(settled: Promise<void>): never {
-    const { attempt, signal } = this.#shared;
+    const { attempt, wouldBlockError } = this.#shared;
     assert(attempt !== undefined, "Cannot unwind a read that may block");
     attempt.awaited ??= { settled };
-    throw signal;
+    throw wouldBlockError;
   }
 
-  /** Whether the exception in flight is that of a read that would block. */
+  /** Whether the exception being thrown comes from a read that would block. */
   get isUnwinding(): boolean {
     return this.#shared.attempt?.awaited !== undefined;
   }
 
   /**
-   * Lets `withoutBlocking` return a result although a read has unwound. The
-   * fetch continues only if it has started, so that it overtakes no other read.
+   * Lets `withoutBlocking` return a result even though a read has unwound. That
+   * read's fetch is cancelled unless it has started, so that it does not delay
+   * other reads.
    */
   stopUnwinding(): void {
     const { attempt, cache } = this.#shared;
     if (attempt === undefined) return;
-    if (attempt.requested !== undefined) cache.cancel(attempt.requested);
-    attempt.requested = undefined;
+    if (attempt.requestedBlock !== undefined) {
+      cache.cancel(attempt.requestedBlock);
+    }
+    attempt.requestedBlock = undefined;
     attempt.awaited = undefined;
     attempt.prefetched = undefined;
   }
 
-  #endAttempt({ used, usedBytes, awaited }: Attempt, outer?: Attempt): void {
-    if (used === undefined) return;
-    if (outer !== undefined) Object.assign(outer, { used, usedBytes });
-    for (const block of used) {
-      if (awaited !== undefined) awaited.pinned?.add(block);
+  #endAttempt(
+    { usedBlocks, usedBytes, awaited }: Attempt,
+    outer?: Attempt,
+  ): void {
+    if (usedBlocks === undefined) return;
+    if (outer !== undefined) Object.assign(outer, { usedBlocks, usedBytes });
+    for (const block of usedBlocks) {
+      if (awaited !== undefined) awaited.pinnedBlocks?.add(block);
       else if (outer !== undefined) return;
       else if (block.state === "failed") this.#shared.cache.discard(block);
-      else block.hasServed = true;
+      else block.hasServedRead = true;
     }
   }
 
@@ -189,7 +213,7 @@ export class NonBlockingDisk implements Disk {
   }
 
   remove(path: string): void {
-    this.#forget(path);
+    this.#removeBlocks(path);
     this.#disk.remove(path);
   }
 
@@ -197,11 +221,11 @@ export class NonBlockingDisk implements Disk {
     this.#disk.rename(from, to);
     const blocks = this.#blocks.get(from);
     this.#blocks.delete(from);
-    this.#forget(to);
+    this.#removeBlocks(to);
     if (blocks !== undefined) this.#blocks.set(to, blocks);
   }
 
-  #forget(path: string): void {
+  #removeBlocks(path: string): void {
     this.discardFetched(path);
     this.#blocks.delete(path);
   }
@@ -270,12 +294,13 @@ class NonBlockingFile implements LogFile, BlockSource {
         break;
       }
       if (block?.state === "failed") this.#use(block, attempt);
-      // After a failed fetch, the file itself reports the error.
+      // After a failed fetch, read the file directly so that the error is
+      // thrown.
       if (block?.state === "failed" || isOverBudget(attempt)) {
         return count + this.#file.readAt(rest, at);
       }
       attempt.awaited ??= block ?? this.#request(at, rest.length, attempt);
-      throw this.#shared.signal;
+      throw this.#shared.wouldBlockError;
     }
     return count;
   }
@@ -293,9 +318,9 @@ class NonBlockingFile implements LogFile, BlockSource {
   }
 
   #use(block: Block, attempt: Attempt): void {
-    attempt.used ??= new Set();
-    if (attempt.used.has(block)) return;
-    attempt.used.add(block);
+    attempt.usedBlocks ??= new Set();
+    if (attempt.usedBlocks.has(block)) return;
+    attempt.usedBlocks.add(block);
     // One large entry must not exhaust the budget.
     attempt.usedBytes += Math.min(
       block.bytes.length,
@@ -309,18 +334,20 @@ class NonBlockingFile implements LogFile, BlockSource {
    * Fetches a missing range. If it continues another block, the reader is
    * sequential, so the size doubles and eventually read-ahead begins.
    */
-  #request(start: number, length: number, attempt: Attempt): Wait {
+  #request(start: number, length: number, attempt: Attempt): PendingWork {
     const { cache } = this.#shared;
     const previousBytes = this.#find(start - 1)?.bytes.length ?? 0;
     const end = start + Math.max(length, nextBlockBytes(previousBytes));
     const range = alignToPages({ start, end });
-    const isRepeated = attempt.used?.values().some((used) => !used.hasServed);
+    const isRepeated = attempt.usedBlocks?.values().some((used) =>
+      !used.hasServedRead
+    );
     const block = isRepeated
       ? cache.requestFirst(this, range)
       : cache.request(this, range);
     if (block === undefined) return { settled: cache.drained };
     block.triggersReadAhead = previousBytes >= BULK_READ_BYTES;
-    attempt.requested = block;
+    attempt.requestedBlock = block;
     return block;
   }
 
@@ -348,8 +375,10 @@ class NonBlockingFile implements LogFile, BlockSource {
   #prefetch(range: FileRange): Block | undefined {
     const existing = this.#find(range.start);
     if (existing !== undefined) return existing;
-    const { cache, probe } = this.#shared;
-    if (this.#file.readCachedAt?.(probe, range.end - 1) === 1) return undefined;
+    const { cache, probeBuffer } = this.#shared;
+    if (this.#file.readCachedAt?.(probeBuffer, range.end - 1) === 1) {
+      return undefined;
+    }
     return cache.prefetch(this, alignToPages(range));
   }
 
@@ -373,7 +402,7 @@ class NonBlockingFile implements LogFile, BlockSource {
     try {
       this.#file.close();
     } catch (error) {
-      // Durability rests on `sync`, so a failed close loses nothing.
+      // Durability depends only on `sync`, so a failed close loses no data.
       if (!isProglogError(error)) throw error;
     }
   }
@@ -407,12 +436,12 @@ class NonBlockingFile implements LogFile, BlockSource {
 }
 
 /**
- * Reports whether an attempt needs more fetched data than may be kept for it.
- * Such a read blocks, because repeating it would never complete.
+ * Reports whether an attempt has used more fetched data than may be pinned for
+ * it. Such a read must block, because its retries would never complete.
  */
-function isOverBudget({ used, usedBytes }: Attempt): boolean {
+function isOverBudget({ usedBlocks, usedBytes }: Attempt): boolean {
   return usedBytes > BLOCK_BYTES_PER_READ_MAX ||
-    (used?.size ?? 0) >= BLOCKS_PER_READ_MAX;
+    (usedBlocks?.size ?? 0) >= BLOCKS_PER_READ_MAX;
 }
 
 function nextBlockBytes(previousBytes: number): number {

@@ -19,12 +19,12 @@ import { readTolerant } from "./tolerant_read.ts";
  * reported. It is not a valid format version either, so an entry that is torn
  * inside its magic number is not mistaken for one of a later release.
  */
-const PADDING_BYTE = 0xa5;
+const PADDING_VALUE = 0xa5;
 /** The amount of padding that is written at a time. */
 const PADDING_BYTES = 256 * 1024;
 /**
- * Maximum size of a small sync. Padding doubles the bytes written, which costs
- * a larger sync more than the journal does.
+ * Maximum size of a small sync. Padding doubles the bytes written, so for
+ * larger syncs it costs more than the journal writes that it saves.
  */
 const SMALL_SYNC_BYTES_MAX = 32 * 1024;
 /** The number of consecutive small syncs after which padding is written. */
@@ -54,10 +54,10 @@ export class SegmentPadder {
   }
 
   /**
-   * Prepares a sync of `syncBytes` of new entries. If recent syncs were small
-   * and the padding is used up, it writes more. This sync has to record a new
-   * file size anyway, so the padding adds only its transfer time. Disk errors
-   * are ignored, because the entries do not depend on the padding.
+   * Prepares for a sync of `syncBytes` of new entries. If recent syncs were
+   * small and the padding is used up, it writes more. The sync has to record a
+   * new file size anyway, so the padding adds only the time to write it. Disk
+   * errors are ignored, because the entries do not depend on the padding.
    */
   prepareSync(active: ActiveSegment, syncBytes: number): void {
     if (syncBytes > SMALL_SYNC_BYTES_MAX) this.#smallSyncCount = 0;
@@ -83,7 +83,7 @@ export class SegmentPadder {
     if (length <= 0) return;
     // Record the end first, because a failed write may leave a prefix.
     this.#paddingEnd = endPosition + length;
-    const padding = new Uint8Array(length).fill(PADDING_BYTE);
+    const padding = new Uint8Array(length).fill(PADDING_VALUE);
     file.uncached.writeAt(padding, endPosition);
   }
 
@@ -118,7 +118,7 @@ export function findPaddingStart(
     const chunk = buffer.subarray(0, chunkEnd - position);
     const { count } = readTolerant(file, chunk, position);
     const last = chunk.subarray(0, count).findLastIndex((byte) =>
-      byte !== PADDING_BYTE
+      byte !== PADDING_VALUE
     );
     if (last >= 0) return position + last + 1;
   }
@@ -126,8 +126,9 @@ export function findPaddingStart(
 }
 
 /**
- * Reports whether `from..end` can be padding whose removal a power loss undid.
- * Parts of it that were never synced may read as zeros.
+ * Reports whether `from..end` may be padding that reappeared because a power
+ * loss undid its truncation. Parts of it that were never synced may read as
+ * zeros.
  */
 export function isLeftoverPadding(
   file: DiskFile,
@@ -136,5 +137,5 @@ export function isLeftoverPadding(
   if (end - from > PADDING_BYTES) return false;
   const bytes = new Uint8Array(end - from);
   readTolerant(file, bytes, from);
-  return bytes.every((byte) => byte === PADDING_BYTE || byte === 0);
+  return bytes.every((byte) => byte === PADDING_VALUE || byte === 0);
 }

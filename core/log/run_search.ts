@@ -29,7 +29,7 @@ export interface LogScanState {
  * If the next entry belongs to another log, moves the scanner to this log's
  * next run or to the end of the segment. The entry's log ID may be damaged, so
  * the scanner moves only if the entry's checksum or the index confirms it. The
- * checksum comes first, because the other log's samples are rarely cached.
+ * checksum is tried first, because the other log's samples are rarely cached.
  */
 export function skipOtherLogs(
   segments: SegmentSet,
@@ -65,9 +65,9 @@ function isNextEntryIntact(scanner: EntryScanner): boolean {
 }
 
 /**
- * Starts fetching the first entry of each of a log's next runs after `position`,
- * so that a cold reader waits once for all of them. `entryBytes` is the
- * expected size of an entry.
+ * Starts fetching the first entry of each of a log's next runs after
+ * `position`, so that a reader that misses the page cache waits only once for
+ * all of them. `entryBytes` is the expected size of an entry.
  */
 export function prefetchRuns(
   segments: SegmentSet,

@@ -1,6 +1,7 @@
 /**
- * Removes the offset and term, which only the server sets, from encoded records. The
- * book's clients may produce records exactly as they consumed them.
+ * Removes the offset and term, which only the server sets, from encoded
+ * records. Clients of the `log.v1` API may produce records exactly as they
+ * consumed them, with both fields set.
  */
 import { writeVarint } from "../bytes.ts";
 import { ProglogError } from "../errors.ts";

@@ -1,8 +1,8 @@
 /**
  * Computes the size of one log's records in a segment, and finds where the
  * newest N bytes of them start. The segment's sparse index gives the size up to
- * the nearest sample (an indexed entry), and the rest is scanned. An entry that
- * is only partly in range counts in proportion to its records that are.
+ * the nearest sample (an indexed entry), and the rest is scanned. If only some
+ * of an entry's records are in range, its size is prorated by their number.
  */
 import type { LogId, Offset } from "../ids.ts";
 import { INDEX_INTERVAL_BYTES } from "../limits.ts";

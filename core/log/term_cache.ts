@@ -1,6 +1,7 @@
 /**
- * Remembers the terms of entries that have been read from sealed segments.
- * Terms never decrease, so two entries of one term determine all between them.
+ * Caches the terms of entries that have been read from sealed segments. Terms
+ * never decrease, so if two entries have the same term, all entries between
+ * them have it too.
  */
 import type { LogIndex, LogPoint, Term } from "../ids.ts";
 import { TERMS_CACHED_MAX } from "../limits.ts";

@@ -41,7 +41,7 @@ export class ConnectCall implements InterceptedCall {
     options: {
       readonly deadlineMs: number | undefined;
       readonly signal: AbortSignal;
-      readonly codec: MessageEncoding;
+      readonly encoding: MessageEncoding;
     },
   ) {
     this.#head = head;
@@ -49,7 +49,7 @@ export class ConnectCall implements InterceptedCall {
     this.peer = head.peer;
     this.deadlineMs = options.deadlineMs;
     this.signal = options.signal;
-    if (options.codec === "json") {
+    if (options.encoding === "json") {
       this.showsUnsetFields = true;
       this.recordsMax = JSON_RECORDS_MAX;
       this.batchBytesMax = JSON_BATCH_BYTES_MAX;

@@ -119,7 +119,7 @@ class MethodRoute implements HttpRoute {
     );
     // Base64 needs four bytes for every three. The extra KiB is for field names
     // and the envelope.
-    const expansionFactor = format.codec === "json" || format.isBase64
+    const expansionFactor = format.encoding === "json" || format.isBase64
       ? 4 / 3
       : 1;
     this.bodyBytesMax = this.#coding === "unknown"
@@ -143,7 +143,7 @@ class MethodRoute implements HttpRoute {
     const deadline = this.#startDeadline(response);
     const call = new ConnectCall(head, response, {
       ...deadline,
-      codec: format.codec,
+      encoding: format.encoding,
     });
     const run = () => this.#run(body, { call, writer, response });
     await runCall(
@@ -189,7 +189,7 @@ class MethodRoute implements HttpRoute {
         response,
       )
       : body;
-    return format.codec === "json"
+    return format.encoding === "json"
       ? codec.encodeRequest(head.path, message)
       : message;
   }

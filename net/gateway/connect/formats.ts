@@ -27,7 +27,7 @@ export type Framing =
 
 /** The wire format of a call. */
 export interface Format {
-  readonly codec: MessageEncoding;
+  readonly encoding: MessageEncoding;
   readonly framing: Framing;
   /**
    * The content type of the response. Except for "lines", it is that of the
@@ -71,18 +71,23 @@ export function findFormat(
 ): Format | undefined {
   const contentType = requestMediaType(head);
   if (WEB_TEXT_TYPES.has(contentType)) {
-    return { codec: "proto", framing: "grpc_web", contentType, isBase64: true };
+    return {
+      encoding: "proto",
+      framing: "grpc_web",
+      contentType,
+      isBase64: true,
+    };
   }
   const entry = FORMATS.get(contentType);
   if (entry === undefined) return undefined;
-  const [codec, framing] = entry;
-  if (framing === "grpc_web") return { codec, framing, contentType };
+  const [encoding, framing] = entry;
+  if (framing === "grpc_web") return { encoding, framing, contentType };
   if (kind === "unary") {
-    return framing === "unary" ? { codec, framing, contentType } : undefined;
+    return framing === "unary" ? { encoding, framing, contentType } : undefined;
   }
-  if (framing === "connect_stream") return { codec, framing, contentType };
-  return codec === "json"
-    ? { codec, framing: "lines", contentType: "application/x-ndjson" }
+  if (framing === "connect_stream") return { encoding, framing, contentType };
+  return encoding === "json"
+    ? { encoding, framing: "lines", contentType: "application/x-ndjson" }
     : undefined;
 }
 

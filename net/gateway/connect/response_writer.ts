@@ -119,7 +119,7 @@ export class ResponseWriter implements ThrottledSink {
     const body = this.#encode(message);
     const framed = format.framing === "lines" ? body : frameMessage(body);
     const hasCapacity = this.#write(framed);
-    if (format.codec !== "json") return hasCapacity;
+    if (format.encoding !== "json") return hasCapacity;
     this.#bytesSinceYield += body.length;
     if (this.#bytesSinceYield < YIELD_THRESHOLD_BYTES) return hasCapacity;
     this.#bytesSinceYield = 0;
@@ -133,7 +133,7 @@ export class ResponseWriter implements ThrottledSink {
    */
   sendWithHeadroom(buffer: Uint8Array, start: number): boolean {
     const { format } = this.#options;
-    if (format.codec === "json") return this.send(buffer.subarray(start));
+    if (format.encoding === "json") return this.send(buffer.subarray(start));
     this.#start();
     this.#options.counts.messagesSent += 1;
     const length = buffer.length - start;
@@ -181,7 +181,7 @@ export class ResponseWriter implements ThrottledSink {
   #encode(message: Uint8Array): Uint8Array {
     const { format, path, codec, counts } = this.#options;
     counts.messagesSent += 1;
-    if (format.codec === "proto") return message;
+    if (format.encoding === "proto") return message;
     const json = codec.formatResponse(path, message);
     // The trailing newline puts a terminal's prompt on its own line.
     return format.framing === "connect_stream"
@@ -236,7 +236,7 @@ export function fromWebText(text: Uint8Array): Uint8Array {
   }
   throw new StatusError(
     STATUS.INVALID_ARGUMENT,
-    "Cannot read the request: the body of application/grpc-web-text is base64, with padding",
+    "Cannot read the request: the body of application/grpc-web-text must be base64, with padding",
   );
 }
 

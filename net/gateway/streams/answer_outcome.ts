@@ -59,7 +59,7 @@ export function errorStreamName(name: string): string | undefined {
 }
 
 /**
- * The period during which a silent writer must write, or its answer is closed.
+ * The period in which an idle writer must write again to keep its answer open.
  */
 export interface GracePeriod {
   /** The time until the grace period begins, or 0 if it has begun. */
@@ -88,9 +88,9 @@ export function computeGracePeriod(
 }
 
 /**
- * Closes an answer whose writer was silent for its whole timeout, unless it has
- * written since `stream` was read. Returns the outcome only if the caller lacks the
- * permission to store it.
+ * Closes an answer whose writer has timed out, unless the writer has written
+ * since the `StreamInfo` was read. Returns the outcome only if the caller lacks
+ * the permission to store it.
  */
 export async function closeAbandoned(
   { store, name }: StreamRequest,

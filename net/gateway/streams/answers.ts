@@ -87,7 +87,10 @@ export async function serveAnswer(
   }
 }
 
-/** Creates the answer. The status is 201 if it has the caller's generation. */
+/**
+ * Creates the answer unless it exists. Responds with 201 if the answer has the
+ * caller's generation, and with 200 otherwise.
+ */
 async function acquireAnswer(request: AnswerRequest): Promise<void> {
   const { store, name, head, query, response } = request;
   const generation = parseGeneration(request);
@@ -215,8 +218,8 @@ async function deleteAnswer(request: AnswerRequest): Promise<void> {
 }
 
 /**
- * Waits for the next write, and closes the answer if its writer is dead. Returns an
- * outcome only if it could not be stored.
+ * Waits for the next write, and closes the answer if its writer has timed out.
+ * Returns an outcome only if it could not be stored.
  */
 async function waitForWriter(
   request: AnswerRequest,

@@ -1,7 +1,8 @@
 /**
- * Appends to a stream while the leader runs a version before 0.3.0, which cannot decide
- * appends. This node reads the state, decides one append at a time, and produces it with
- * an expected offset.
+ * The fallback for stream appends while the leader runs a version before 0.3.0,
+ * which cannot check the conditions of an append. This node reads the stream's
+ * state, checks one append at a time, and produces its records with an expected
+ * offset.
  */
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import {
@@ -16,13 +17,19 @@ import type {
   StreamAppendRequest,
   StreamAppendResponse,
 } from "../../service/streams/types.ts";
-import { findLog, type LogCalls, recordReader } from "./log_calls.ts";
+import { createRecordReader, findLog, type LogCalls } from "./log_calls.ts";
 import type { StreamCache } from "./stream_cache.ts";
 
-/** Maximum number of attempts of an append that loses races with other nodes. */
+/**
+ * Maximum number of attempts of an append that conflicts with other nodes'
+ * appends.
+ */
 const ATTEMPTS_MAX = 50;
 
-/** Runs a request like `LogCalls.append`, with operations that every version has. */
+/**
+ * Appends like `LogCalls.append`, but uses only operations that every version
+ * supports.
+ */
 export function appendByProduce(
   calls: LogCalls,
   cache: StreamCache,
@@ -50,24 +57,26 @@ export function appendByProduce(
 /** Makes one attempt. Throws `conflict` if the log grows during it. */
 async function tryAppend(
   calls: LogCalls,
-  { states }: StreamCache,
+  { appendStates }: StreamCache,
   append: ValidAppend,
 ): Promise<StreamAppendResponse> {
   const { name, since, token } = append;
   const log = await findLog(calls, { name });
   if (log === undefined) return NOT_FOUND;
   const { id, nextOffset: end } = log;
-  const read = recordReader(calls, name);
-  const state = await readState(log, read, states.get(name, id));
-  if (findContentType(log) !== undefined) states.set(name, { id, end, state });
-  const found = append.isRetry && since?.logId === id
+  const read = createRecordReader(calls, name);
+  const state = await readState(log, read, appendStates.get(name, id));
+  if (findContentType(log) !== undefined) {
+    appendStates.set(name, { id, end, state });
+  }
+  const storedTokens = append.isRetry && since?.logId === id
     ? await findTokens(read, { from: since.offset, end }, new Set([token]))
     : new Set<string>();
   const batch = new AppendBatch({
     log,
     state,
-    tokensFrom: found === undefined ? end : 0,
-    isStored: (token) => found?.has(token) === true,
+    tokensFrom: storedTokens === undefined ? end : 0,
+    isStored: (token) => storedTokens?.has(token) === true,
   });
   const response = batch.add(append);
   const encoded = batch.encode();
@@ -80,6 +89,10 @@ async function tryAppend(
     expectNextOffset: end,
     expectLogId: id,
   });
-  states.set(name, { id, end: end + encoded.count, state: encoded.state });
+  appendStates.set(name, {
+    id,
+    end: end + encoded.count,
+    state: encoded.state,
+  });
   return response;
 }

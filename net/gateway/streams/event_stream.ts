@@ -1,6 +1,7 @@
 /**
- * Serves a stream as server-sent events (Durable Streams 1.0, section 5.7). The service
- * gives readers at the same position the same batch, which is encoded once for all.
+ * Serves a stream as server-sent events (Durable Streams 1.0, section 5.7).
+ * Readers at the same position receive the same batch object from the service,
+ * so each batch is encoded only once.
  */
 import { EMPTY_BYTES, equalBytes } from "../../../core/bytes.ts";
 import type { Scheduler } from "../../../core/env.ts";
@@ -22,7 +23,7 @@ import type { StreamInfo } from "./store.ts";
 import { decodeText, lastBytes, readPrecedingBytes } from "./text_decoder.ts";
 import type { StreamRequest } from "./write.ts";
 
-/** The timer that ends an event stream. */
+/** The options that limit the duration of an event stream. */
 export interface EventStreamOptions {
   readonly scheduler: Scheduler;
   /**
@@ -32,7 +33,7 @@ export interface EventStreamOptions {
   readonly eventStreamMaxMs: number;
 }
 
-/** Where an event stream starts. */
+/** The stream and the position at which an event stream starts. */
 export interface EventStreamStart {
   readonly stream: StreamInfo;
   readonly from: number;
@@ -40,7 +41,10 @@ export interface EventStreamStart {
   readonly cursor: string;
 }
 
-/** Sends events until the stream is closed, its time is up, or the client leaves. */
+/**
+ * Sends events until the stream is closed, `eventStreamMaxMs` has passed, or
+ * the client disconnects.
+ */
 export async function serveEventStream(
   { store, name, response }: StreamRequest,
   start: EventStreamStart,
@@ -69,18 +73,21 @@ export async function serveEventStream(
   }
 }
 
-/** How the messages of a stream appear in a data event. */
+/** The encoding of a stream's messages in a data event. */
 type Format = "text" | "json" | "base64";
 
-/** Everything besides the batch that determines a data event. */
+/**
+ * The inputs, other than the batch, on which the encoding of a data event
+ * depends.
+ */
 interface EncodingContext {
   readonly format: Format;
   /** The last bytes of a text stream before the batch. */
   readonly preceding: Uint8Array;
   /** The offset after the last message, if the stream was closed before the request. */
-  readonly closedAt: number | undefined;
-  /** Whether the batch's own append state may close the stream. */
-  readonly readsState: boolean;
+  readonly closedOffset: number | undefined;
+  /** Whether a closing record in the batch ends the stream. */
+  readonly honorsClosingRecord: boolean;
 }
 
 /** The events for one batch. */
@@ -92,18 +99,25 @@ interface EncodedBatch {
   readonly lastBytes: Uint8Array;
   readonly nextOffset: number;
   readonly isClosed: boolean;
-  /** Whether a record of the batch claims to close the stream. */
-  readonly hasClosingRecord: boolean;
+  /**
+   * Whether the batch has a closing record that was ignored because
+   * `honorsClosingRecord` is false.
+   */
+  readonly hasIgnoredClosingRecord: boolean;
   /** The control events of readers that are up to date, by cursor. */
-  readonly controls: Map<string, Uint8Array>;
+  readonly controlEvents: Map<string, Uint8Array>;
 }
 
-/** Bounds `EncodedBatch.controls`, whose keys clients can choose. */
-const CONTROLS_MAX = 8;
+/**
+ * Maximum size of `EncodedBatch.controlEvents`, whose keys are chosen by
+ * clients.
+ */
+const CONTROL_EVENTS_MAX = 8;
 
 /**
- * The latest encoding of each batch. An entry lives as long as its batch, and is used
- * only in an equal context, so it never changes what a reader receives.
+ * The most recent encoding of each batch. An entry lives as long as its batch.
+ * It is reused only for an equal context, so caching never changes what a
+ * reader receives.
  */
 const encodings = new WeakMap<RecordBatch, EncodedBatch>();
 
@@ -139,19 +153,20 @@ class EventSink implements Sink<FetchResponse> {
     const { stream, cursor } = this.#start;
     if (this.#cancelTimer === undefined) this.#startResponse();
     const isNew = batch.baseOffset + batch.count > stream.nextOffset;
-    const encoded = encodeOnce(batch, {
+    const encoded = encodeBatchCached(batch, {
       format: this.#format,
       preceding: this.#preceding,
-      closedAt: stream.isClosed ? stream.nextOffset : undefined,
-      readsState: stream.isStream && isNew,
+      closedOffset: stream.isClosed ? stream.nextOffset : undefined,
+      honorsClosingRecord: stream.isStream && isNew,
     });
     this.#preceding = encoded.lastBytes;
     const isUpToDate = encoded.isClosed || encoded.nextOffset >= nextOffset;
     if (encoded.data.length > 0) this.#response.write(encoded.data);
-    const control = encodeControl(encoded, { cursor, isUpToDate });
+    const control = encodeControlEventCached(encoded, { cursor, isUpToDate });
     const hasCapacity = this.#response.write(control);
-    // A plain log may have become a stream, which the next request finds out.
-    const mayBeClosed = isNew && encoded.hasClosingRecord;
+    // A plain log may have become a stream since this request began. End the
+    // response, so that the client's next request detects that.
+    const mayBeClosed = isNew && encoded.hasIgnoredClosingRecord;
     if (encoded.isClosed || mayBeClosed) this.close();
     return hasCapacity;
   }
@@ -164,7 +179,7 @@ class EventSink implements Sink<FetchResponse> {
     return this.#response.drained();
   }
 
-  /** Stops the reader. */
+  /** Stops following the stream, and cancels the timer. */
   readonly close = (): void => {
     this.#cancelTimer?.();
     this.#response.signal.removeEventListener("abort", this.close);
@@ -192,7 +207,7 @@ function selectFormat(contentType: string): Format {
   return isText(contentType) ? "text" : "base64";
 }
 
-function encodeOnce(
+function encodeBatchCached(
   batch: RecordBatch,
   context: EncodingContext,
 ): EncodedBatch {
@@ -204,19 +219,20 @@ function encodeOnce(
 }
 
 function isSameContext(a: EncodingContext, b: EncodingContext): boolean {
-  return a.format === b.format && a.closedAt === b.closedAt &&
-    a.readsState === b.readsState && equalBytes(a.preceding, b.preceding);
+  return a.format === b.format && a.closedOffset === b.closedOffset &&
+    a.honorsClosingRecord === b.honorsClosingRecord &&
+    equalBytes(a.preceding, b.preceding);
 }
 
 function encodeBatch(
   batch: RecordBatch,
   context: EncodingContext,
 ): EncodedBatch {
-  const { format, preceding, readsState } = context;
+  const { format, preceding, honorsClosingRecord: readsState } = context;
   const records = batchRecords(batch);
-  const closedInBatchAt = findLastState(records)?.closedAt;
-  const closedAt = context.closedAt ??
-    (readsState ? closedInBatchAt : undefined) ?? Infinity;
+  const batchClosedOffset = findLastState(records)?.closedAt;
+  const closedAt = context.closedOffset ??
+    (readsState ? batchClosedOffset : undefined) ?? Infinity;
   const messages = decodeRecords(records)
     .slice(0, Math.max(closedAt - batch.baseOffset, 0))
     .map(({ value }) => value);
@@ -231,19 +247,20 @@ function encodeBatch(
     lastBytes: format === "text" ? lastBytes(preceding, messages) : preceding,
     nextOffset,
     isClosed,
-    hasClosingRecord: closedInBatchAt !== undefined && closedAt === Infinity,
-    controls: new Map(),
+    hasIgnoredClosingRecord: batchClosedOffset !== undefined &&
+      closedAt === Infinity,
+    controlEvents: new Map(),
   };
 }
 
-function encodeControl(
-  { nextOffset, isClosed, controls }: EncodedBatch,
+function encodeControlEventCached(
+  { nextOffset, isClosed, controlEvents }: EncodedBatch,
   { cursor, isUpToDate }: {
     readonly cursor: string;
     readonly isUpToDate: boolean;
   },
 ): Uint8Array {
-  const cached = isUpToDate ? controls.get(cursor) : undefined;
+  const cached = isUpToDate ? controlEvents.get(cursor) : undefined;
   if (cached !== undefined) return cached;
   const event = encodeControlEvent({
     nextOffset,
@@ -251,7 +268,9 @@ function encodeControl(
     isUpToDate,
     isClosed,
   });
-  if (isUpToDate && controls.size < CONTROLS_MAX) controls.set(cursor, event);
+  if (isUpToDate && controlEvents.size < CONTROL_EVENTS_MAX) {
+    controlEvents.set(cursor, event);
+  }
   return event;
 }
 

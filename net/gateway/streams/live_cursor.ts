@@ -2,12 +2,12 @@
  * Generates and checks the cursor of live reads. A client echoes the latest
  * cursor in each request, and the cursor increases so that no cache serves the
  * same response forever. It also identifies the stream, because an offset alone
- * would be equally valid in a new stream with the same name. The layout is:
+ * would be equally valid in a new stream with the same name.
  *
- *     8 | tag of the stream's ID, 6 digits | counter, 8 digits
- *
- * The protocol requires a number, and clients compare it as a double: hence 15 digits.
- * A cursor of another form, such as one from 0.2.0, identifies no stream.
+ * The protocol requires a number, and clients compare it as a double, so a
+ * cursor has 15 digits: the digit 8, the last 6 digits of the stream's ID, and
+ * an 8-digit counter. A cursor of another form, such as one from version 0.2.0,
+ * identifies no stream.
  */
 import type { StreamInfo } from "./store.ts";
 

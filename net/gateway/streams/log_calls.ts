@@ -40,7 +40,10 @@ export interface LogCalls {
   delete(request: DeleteLogRequest): Promise<unknown>;
   produce(request: ProduceRequest): Promise<ProduceResponse>;
   append(request: StreamAppendRequest): Promise<StreamAppendResponse>;
-  /** Returns the end of a log on this node, which may lag, if the node knows the log. */
+  /**
+   * Returns the end of a log in this node's replica, which may lag behind the
+   * leader. Returns undefined if the replica does not have the log.
+   */
   localEnd(log: string): LogPosition | undefined;
   fetch(request: FetchRequest): Promise<FetchResponse>;
   /** Sends records until `signal` aborts. */
@@ -88,7 +91,7 @@ export function bindLogCalls(
   };
 }
 
-/** The sink of a reader that only waits. */
+/** A sink for calls that only wait for a record and never receive one. */
 const UNUSED_SINK: Sink<FetchResponse> = {
   send: () => true,
   hasCapacity: () => true,
@@ -135,7 +138,8 @@ function createSubcall(
     },
     ...(trace && { trace }),
     ...(reserveResponse && { reserveResponse }),
-    // A request that waits has the slot of a live reader instead.
+    // A subcall needs no slot, because a request that waits is already counted
+    // as a live reader.
     streamSlots: 0,
   };
 }
@@ -172,8 +176,8 @@ export async function readRecords(
   }
 }
 
-/** Returns a reader of the log that has a name. */
-export function recordReader(calls: LogCalls, log: string): RecordReader {
+/** Returns a function that reads the records of the named log. */
+export function createRecordReader(calls: LogCalls, log: string): RecordReader {
   return ({ from, bytesMax }) =>
     readRecords(calls, { log, offset: from, batchBytesMax: bytesMax });
 }

@@ -32,15 +32,18 @@ import {
 import type { FetchResponse, Sink } from "../../service/types.ts";
 import { isRfc3339Time } from "./headers.ts";
 import {
+  createRecordReader,
   findLog,
   type LogCalls,
   readRecords,
-  recordReader,
 } from "./log_calls.ts";
 import type { StreamCache } from "./stream_cache.ts";
 import { StreamWriter } from "./stream_writer.ts";
 
-/** Maximum number of attempts of a creation that loses races. */
+/**
+ * Maximum number of attempts to create a stream that other requests
+ * concurrently create and delete.
+ */
 const ATTEMPTS_MAX = 50;
 
 /** A `StreamStore` for one caller. */
@@ -183,11 +186,22 @@ export class LogStreamStore implements StreamStore {
     }
   }
 
-  /** Returns whether and how a stream has ended. A cached state is valid until the log grows. */
-  async #readState(name: string, log: LogInfo): Promise<StreamClosure> {
-    const cached = this.#cache.closures.get(name, log.id);
-    const state = await readState(log, recordReader(this.#calls, name), cached);
-    this.#cache.closures.set(name, { id: log.id, end: log.nextOffset, state });
+  /**
+   * Returns the closing offset and the outcome of a stream. The result is
+   * cached until the log grows.
+   */
+  async #readState(name: string, log: LogInfo): Promise<ClosingState> {
+    const cached = this.#cache.readStates.get(name, log.id);
+    const state = await readState(
+      log,
+      createRecordReader(this.#calls, name),
+      cached,
+    );
+    this.#cache.readStates.set(name, {
+      id: log.id,
+      end: log.nextOffset,
+      state,
+    });
     return state;
   }
 
@@ -211,7 +225,7 @@ export class LogStreamStore implements StreamStore {
 }
 
 /** The part of the append state that readers need. */
-type StreamClosure = Pick<AppendState, "closedAt" | "outcome">;
+type ClosingState = Pick<AppendState, "closedAt" | "outcome">;
 
 /** Returns the log labels that store the settings of a stream. */
 function toLabels(settings: StreamSettings): Record<string, string> {
@@ -227,12 +241,12 @@ function toLabels(settings: StreamSettings): Record<string, string> {
 }
 
 /**
- * Describes a log as a stream. Any caller that may create a log can write its
- * labels, so one that is not a valid header value is ignored.
+ * Converts a `LogInfo` to a `StreamInfo`. Any caller that may create a log can
+ * write its labels, so a label that is not a valid header value is ignored.
  */
 function toStreamInfo(
   log: LogInfo,
-  { closedAt, outcome }: StreamClosure,
+  { closedAt, outcome }: ClosingState,
 ): StreamInfo {
   const expiresAt = log.settings?.labels[LABELS.expiresAt] ?? "";
   return {

@@ -94,7 +94,8 @@ export async function readStream(
   }
   if (mode === "sse") {
     const nowMs = liveOptions.clock.wallMs();
-    // Without `await`, this call takes no memory while the stream is open.
+    // Returning without `await` frees this function's frame while the event
+    // stream is open.
     return serveEventStream(request, {
       ...position,
       cursor: nextCursor(stream, { requestCursor: cursor, nowMs }),

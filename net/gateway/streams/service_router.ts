@@ -78,12 +78,15 @@ async function runRequest(
 ): Promise<void> {
   const { service, clock } = options;
   const method = options.methods().get(selectMetricsMethod(head));
-  assert(method !== undefined, "The server lacks a method of the API");
+  assert(
+    method !== undefined,
+    "The gRPC method for the request's metrics is not registered",
+  );
   const { signal } = response;
   const call = new ConnectCall(head, response, {
     deadlineMs: undefined,
     signal,
-    codec: "proto",
+    encoding: "proto",
   });
   let rejection: HttpError | undefined;
   try {
@@ -95,7 +98,8 @@ async function runRequest(
         ? runLiveRead(service, { call, response }, run)
         : run();
       return served.catch((error) => {
-        // This is an ordinary response of the protocol, not a failed call.
+        // An `HttpError` is an ordinary response of the protocol, so it does
+        // not count as a failed call.
         if (!(error instanceof HttpError)) throw error;
         rejection = error;
       });
@@ -113,7 +117,10 @@ function isLiveRead({ method, path, query }: HttpHead): boolean {
     (path.endsWith(ANSWER_SUFFIX) || new URLSearchParams(query).has("live"));
 }
 
-/** Runs a request within the limits of live readers, which then account for its memory. */
+/**
+ * Runs a request as a live reader. The limits on live readers then account for
+ * its memory, so the HTTP server's reservation is released.
+ */
 function runLiveRead(
   service: Service,
   { call, response }: {
@@ -126,7 +133,10 @@ function runLiveRead(
   return service.liveReaders.run(call, read);
 }
 
-/** The service reuses the errors with which it rejects floods. So does this cache. */
+/**
+ * The `HttpError` for each `StatusError`. Under overload, the service rejects
+ * many requests with the same error object, which is converted only once.
+ */
 const httpErrors = new WeakMap<StatusError, HttpError>();
 
 function toHttpError(status: StatusError): HttpError {

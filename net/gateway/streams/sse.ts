@@ -46,7 +46,10 @@ function protectLeadingSpace(line: string): string {
   return line.startsWith(" ") ? ` ${line}` : line;
 }
 
-/** Returns a control event, which tells the reader where to resume. */
+/**
+ * Returns a control event, which carries the offset at which the reader
+ * resumes.
+ */
 export function encodeControlEvent(state: {
   readonly nextOffset: number;
   readonly cursor: string;

@@ -73,7 +73,12 @@ export interface AppendSuccess {
   readonly producerSequence: number | undefined;
 }
 
-/** The reason why an append was rejected. */
+/**
+ * The reason why an append was rejected. "old_writer_sequence" means that
+ * Stream-Seq did not increase, "epoch_begins_late" that a producer's new epoch
+ * does not start at sequence number 0, and "gap" that a producer skipped a
+ * sequence number.
+ */
 export type AppendRejection =
   | { readonly kind: "not_found" | "old_writer_sequence" | "epoch_begins_late" }
   | { readonly kind: "wrong_generation" | "wrong_offset" }
@@ -102,7 +107,10 @@ export interface ReadRange {
 /** The stream and the position that a reader follows, and the signal that stops it. */
 export interface FollowRange {
   readonly from: number;
-  /** The `id` of the stream. Following another stream of the name throws `not_found`. */
+  /**
+   * The expected ID of the stream. If the name now belongs to another stream,
+   * `follow` throws `not_found`.
+   */
   readonly id: string;
   readonly signal: AbortSignal;
 }
@@ -118,8 +126,9 @@ export interface StreamStore {
     { readonly kind: "created" | "exists"; readonly stream: StreamInfo }
   >;
   /**
-   * Creates an empty stream for `owner` unless a log has the name. Returns the
-   * generation that the stream has, or undefined if the log is not a stream.
+   * Creates an empty stream for `owner` unless a log with this name exists.
+   * Returns the generation of the new or existing stream, or undefined if the
+   * existing log is not a stream.
    */
   acquire(
     name: string,
@@ -159,8 +168,8 @@ export interface StreamStore {
     range: FollowRange,
     sink: Sink<FetchResponse>,
   ): Promise<void>;
-  /** Reports whether the stream with this `StreamInfo.id` still has the name. */
+  /** Reports whether `name` still refers to the stream with this ID. */
   exists(name: string, id: string): Promise<boolean>;
-  /** Deletes a stream; if `id` is given, only the one with that `StreamInfo.id`. */
+  /** Deletes a stream. If `id` is given, the stream must have that ID. */
   delete(name: string, id?: string): Promise<"deleted" | "not_found">;
 }

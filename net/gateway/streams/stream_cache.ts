@@ -1,13 +1,18 @@
-/** What a node remembers about the streams that it has served recently. */
+/** Caches the state of the streams that this node has served recently. */
 import { StateCache } from "../../service/streams/state_cache.ts";
 import type { KnownState } from "../../service/streams/state_search.ts";
 
 /** The cached states of streams, and a lock per stream. */
 export class StreamCache {
-  /** The states for readers. Only their `closedAt` and `outcome` are reliable. */
-  readonly closures = new StateCache<KnownState>();
-  /** The complete states, for appends while the leader runs an older version. */
-  readonly states = new StateCache<KnownState>();
+  /**
+   * The states used by reads. Only their `closedAt` and `outcome` are reliable.
+   */
+  readonly readStates = new StateCache<KnownState>();
+  /**
+   * The complete states, which append_fallback.ts uses while the leader runs an
+   * older version.
+   */
+  readonly appendStates = new StateCache<KnownState>();
   readonly #locks = new Map<string, Promise<unknown>>();
 
   /** Runs `task` after all earlier tasks on the same stream have settled. */

@@ -1,7 +1,9 @@
 /**
- * Appends to a stream exactly once. The leader decides each attempt
- * (net/service/streams/stream_appender.ts). If its response is lost, the attempt is
- * repeated with the same token, which the leader looks for in the log.
+ * Appends to a stream exactly once. The leader accepts or rejects each attempt
+ * (net/service/streams/stream_appender.ts). Every append has a random token,
+ * which is stored with its records. If a response is lost, the attempt is
+ * repeated with the same token, and the leader searches the log for it to
+ * detect a duplicate.
  */
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
@@ -18,7 +20,7 @@ import type { StreamCache } from "./stream_cache.ts";
 /** Maximum number of attempts of an append. */
 const ATTEMPTS_MAX = 50;
 
-/** The appends of one caller. */
+/** Appends to streams on behalf of one caller. */
 export class StreamWriter {
   readonly #calls: LogCalls;
   readonly #cache: StreamCache;
@@ -43,18 +45,24 @@ export class StreamWriter {
     if (
       result === "appended" && (append.closesStream || closedAt === undefined)
     ) {
-      // The next read on this node then needs no record to learn the state.
+      // Cache the state, so that the next read on this node need not fetch a
+      // record to determine it.
       const outcome = append.closesStream ? append.outcome : undefined;
       const state = { closedAt, outcome, producers: [] };
-      this.#cache.closures.set(name, { id, end, state });
+      this.#cache.readStates.set(name, { id, end, state });
     }
     if (result === "appended" || result === "duplicate") {
-      await this.#labelClosed(name, response);
+      await this.#setClosedLabel(name, response);
     }
     return toResult(name, append, response);
   }
 
-  /** Repeats a request until its result is known and is not "stale". */
+  /**
+   * Retries a request until its result is known. A "stale" result means that
+   * `since`, the position from which the leader searches for the token, is
+   * unusable. The request is then resent with a newer position, unless an
+   * earlier attempt may have been stored.
+   */
   async #sendUntilDecided(
     first: StreamAppendRequest,
   ): Promise<StreamAppendResponse> {
@@ -66,16 +74,18 @@ export class StreamWriter {
       } catch (error) {
         if (!isProglogError(error)) throw error;
         if (error.code !== "outcome_unknown") {
-          // The rejection of this attempt does not undo an earlier one.
-          throw request.isRetry ? unknownError(request, error.message) : error;
+          // This attempt failed, but an earlier one may have been stored.
+          throw request.isRetry
+            ? outcomeUnknownError(request, error.message)
+            : error;
         }
-        // An attempt without a position cannot have been stored.
+        // The leader never stores an attempt that lacks `since`.
         request = { ...request, isRetry: request.since !== undefined };
         continue;
       }
       if (response.result !== "stale") return response;
       if (request.isRetry) {
-        throw unknownError(
+        throw outcomeUnknownError(
           request,
           "the log has since been trimmed or replaced, or has grown too much",
         );
@@ -84,7 +94,7 @@ export class StreamWriter {
       request = { ...request, since };
     }
     const reason = `${ATTEMPTS_MAX} attempts had no result`;
-    if (request.isRetry) throw unknownError(request, reason);
+    if (request.isRetry) throw outcomeUnknownError(request, reason);
     throw new ProglogError(
       "overloaded",
       `Cannot append to "${request.name}" now: ${reason}`,
@@ -107,7 +117,7 @@ export class StreamWriter {
    * Records in a label that a stream is closed, so that it stays closed after its last
    * record is deleted.
    */
-  async #labelClosed(
+  async #setClosedLabel(
     name: string,
     { logId, closedAt, hasClosedLabel }: StreamAppendResponse,
   ): Promise<void> {
@@ -168,14 +178,14 @@ function toResult(
         `The log "${name}" is not a stream yet: PUT makes it one, with a Content-Type`,
       );
     default:
-      throw unknownError(
+      throw outcomeUnknownError(
         { name },
         `the leader responded with the unknown result "${result}"`,
       );
   }
 }
 
-function unknownError(
+function outcomeUnknownError(
   { name }: Pick<StreamAppendRequest, "name">,
   reason: string,
 ): ProglogError {

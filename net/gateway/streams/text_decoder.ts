@@ -8,10 +8,16 @@ import type { StreamStore } from "./store.ts";
 
 /** An incomplete UTF-8 character has at most this many bytes. */
 const PENDING_BYTES_MAX = 3;
-/** Bounds the search through empty records, which gRPC clients can append. */
+/**
+ * Maximum number of messages that `readPrecedingBytes` reads. A limit is needed
+ * because gRPC clients can append empty records.
+ */
 const LOOKBACK_MESSAGES_MAX = 8;
 
-/** Returns the last bytes before the message at `from`, as `decodeText` needs them. */
+/**
+ * Reads the last bytes before the message at `from`, which `decodeText` takes
+ * as `preceding`.
+ */
 export async function readPrecedingBytes(
   store: Pick<StreamStore, "read">,
   { name, from, lowestOffset }: {
@@ -31,7 +37,10 @@ export async function readPrecedingBytes(
   return preceding;
 }
 
-/** Returns a copy of the last bytes of `preceding` followed by `messages`. */
+/**
+ * Returns a copy of the last `PENDING_BYTES_MAX` bytes of the concatenation of
+ * `preceding` and `messages`.
+ */
 export function lastBytes(
   preceding: Uint8Array,
   messages: readonly Uint8Array[],
@@ -43,9 +52,9 @@ export function lastBytes(
 }
 
 /**
- * Returns the characters that `messages` complete. `preceding` has the last bytes before
- * them, which are all the state that decoding needs. With `isLast`, an incomplete
- * character becomes U+FFFD.
+ * Returns the characters that end in `messages`. `preceding` holds the last
+ * bytes before the messages, which is the only state that decoding needs. If
+ * `isLast` is set, a trailing incomplete character becomes U+FFFD.
  */
 export function decodeText(
   messages: readonly Uint8Array[],

@@ -122,9 +122,10 @@ export async function appendToStream(request: StreamRequest): Promise<void> {
 }
 
 /**
- * Splits the body of an append by its own content type, which the store compares with
- * the stream's. Only an invalid request needs to look up the stream, because a missing
- * stream and a wrong type take precedence over an invalid body.
+ * Splits the body of an append according to the request's content type, which
+ * the store later compares with the stream's. The stream is looked up only if
+ * the request is invalid, because the errors for a missing stream and a wrong
+ * type take precedence.
  */
 async function parseMessages(
   { store, name, head, body }: StreamRequest,

@@ -71,7 +71,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     name: "any_excess_counts_as_padding",
     edits: [{
       file: "core/log/padding.ts",
-      find: "byte === PADDING_BYTE || byte === 0",
+      find: "byte === PADDING_VALUE || byte === 0",
       replace: "byte >= 0",
     }],
     killers: [PADDING],

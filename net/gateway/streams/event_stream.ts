@@ -228,11 +228,11 @@ function encodeBatch(
   batch: RecordBatch,
   context: EncodingContext,
 ): EncodedBatch {
-  const { format, preceding, honorsClosingRecord: readsState } = context;
+  const { format, preceding, honorsClosingRecord } = context;
   const records = batchRecords(batch);
   const batchClosedOffset = findLastState(records)?.closedAt;
   const closedAt = context.closedOffset ??
-    (readsState ? batchClosedOffset : undefined) ?? Infinity;
+    (honorsClosingRecord ? batchClosedOffset : undefined) ?? Infinity;
   const messages = decodeRecords(records)
     .slice(0, Math.max(closedAt - batch.baseOffset, 0))
     .map(({ value }) => value);

@@ -319,3 +319,25 @@ Deno.test("Log rolls a segment when its index reaches the sample limit", async (
   assert.ok(Math.abs(first!.lastIndex - SEGMENT_SAMPLES_MAX) <= 2_000);
   await log.close();
 });
+
+Deno.test("Log converts an index file of version 4, which lacks sizes", async () => {
+  const disk = await createInterleavedDisk();
+  const file = disk.contentOf(FIRST_INDEX_FILE);
+  const body = removeTrailer(file);
+  const logsAt = 32 + new DataView(body.buffer).getUint32(12) * 20;
+  const runsAt = logsAt + 10 * 20;
+  const isSize = (at) =>
+    at >= runsAt
+      ? (at - runsAt) % 24 >= 20
+      : at >= logsAt && (at - logsAt) % 20 >= 16;
+  const older = body.filter((_, at) => !isSize(at)).with(3, 4);
+  new DataView(older.buffer).setUint32(4, crc32(older.subarray(8)));
+  disk.put(FIRST_INDEX_FILE, older);
+  const { log } = await openLog(disk);
+  disk.bytesRead = 0;
+  assert.equal(log.records.firstOffset({ logId: 3 as never }), 0);
+  assert.ok(disk.bytesRead < 2 * file.length, `${disk.bytesRead} bytes`);
+  // Every entry has records, so the estimated sizes are exact.
+  assert.deepEqual(disk.contentOf(FIRST_INDEX_FILE), file);
+  await log.close();
+});

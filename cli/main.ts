@@ -6,9 +6,9 @@
  */
 import { setWarningHandler } from "../net/os/options.ts";
 import {
-  environment,
   exitProcess,
   getAllVariables,
+  getEnv,
   getProgramArguments,
 } from "../net/os/process.ts";
 import { tryWriteStderr, writeStream } from "../net/os/terminal.ts";
@@ -75,7 +75,7 @@ To get started, run \`proglog dev\`, which starts a local three-node cluster.
   }
   program.hook("preAction", (_, command) =>
     applySettings(command, {
-      env: environment,
+      env: getEnv,
       knownKeys: collectOptionNames(program),
     }));
   configureCommand(program);
@@ -135,7 +135,7 @@ async function runCommand(
       if (!isClientCommand(command) || command.name() === COPY_COMMAND) {
         return;
       }
-      await useLocalAgent(command, environment);
+      await useLocalAgent(command, getEnv);
     });
     program.hook("preAction", (_, command) => beforeAction(command));
     program.hook(
@@ -194,10 +194,8 @@ function selectCommandToLoad(argv: readonly string[]): string | undefined {
   }
   const isConfigFileSet =
     argv.some((word) => word.startsWith("--config-file")) ||
-    (environment("PROGLOG_CONFIG_FILE") ?? "") !== "";
-  return isConfigFileSet || hasDefaultConfigFile(environment)
-    ? undefined
-    : firstArg;
+    (getEnv("PROGLOG_CONFIG_FILE") ?? "") !== "";
+  return isConfigFileSet || hasDefaultConfigFile(getEnv) ? undefined : firstArg;
 }
 
 /**

@@ -24,7 +24,7 @@ import { createHttpStreamOpener } from "../../net/protocol/http/http_stream.ts";
 import type { HttpHead, HttpRoute } from "../../net/protocol/http/types.ts";
 import { Http1Connection } from "../../net/protocol/http1/http1_connection.ts";
 import { createClock, createScheduler } from "../../net/os/clock.ts";
-import { hostName } from "../../net/os/process.ts";
+import { getHostName } from "../../net/os/process.ts";
 import { tryToStatusError } from "../../net/rpc/error_status.ts";
 import { listen, listenerLimits } from "../../net/transport/listener.ts";
 import { PROTOCOL_HTTP1 } from "../../net/transport/types.ts";
@@ -188,7 +188,7 @@ function createExplainRoute(explain: () => Promise<string>): HttpRoute {
  */
 function formatBrowserAddress({ host, port }: Endpoint): string {
   const isWildcard = host === "0.0.0.0" || host === "::";
-  return formatEndpoint({ host: isWildcard ? hostName() : host, port });
+  return formatEndpoint({ host: isWildcard ? getHostName() : host, port });
 }
 
 /**

@@ -3,7 +3,7 @@
  * all client commands share.
  */
 import type { Trace } from "../../core/trace.ts";
-import { environment } from "../../net/os/process.ts";
+import { getEnv } from "../../net/os/process.ts";
 import {
   addOptions,
   type AnyCommand,
@@ -177,7 +177,7 @@ export function addClientOptions<
 }
 
 function connectionOptions() {
-  const defaults = clientCertificatePaths(configDirectory(environment));
+  const defaults = clientCertificatePaths(configDirectory(getEnv));
   const group = new Command()
     .addOption(
       listOption(
@@ -288,7 +288,7 @@ function readCertificateFiles(command: ClientCommand): CertificateFiles {
     files: { certFile: tlsCertFile, keyFile: tlsKeyFile, caFile: tlsCaFile },
     isDefault: optionSource(command, "tlsCertFile") === "default",
     name,
-    configDirectory: configDirectory(environment),
+    configDirectory: configDirectory(getEnv),
   });
 }
 

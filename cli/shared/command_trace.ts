@@ -4,7 +4,7 @@
  */
 import { readTraceContext, type Trace } from "../../core/trace.ts";
 import { createClock, createScheduler } from "../../net/os/clock.ts";
-import { environment } from "../../net/os/process.ts";
+import { getEnv } from "../../net/os/process.ts";
 import { createRandom } from "../../net/os/random.ts";
 import { OtlpExporter } from "../../net/telemetry/otlp.ts";
 import { Tracer } from "../../net/telemetry/tracer.ts";
@@ -41,8 +41,8 @@ export class CommandTrace {
     // Continue the trace of the parent process, passed in W3C Trace Context
     // variables.
     const parent = readTraceContext(
-      environment("TRACEPARENT"),
-      environment("TRACESTATE"),
+      getEnv("TRACEPARENT"),
+      getEnv("TRACESTATE"),
     );
     this.span = tracer.begin(parent, {
       name,

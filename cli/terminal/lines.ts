@@ -3,7 +3,7 @@
  * a terminal and NO_COLOR is not set.
  */
 import { escapeInvisible } from "../../core/names.ts";
-import { environment } from "../../net/os/process.ts";
+import { getEnv } from "../../net/os/process.ts";
 import { isTerminal } from "../../net/os/terminal.ts";
 import { printLine } from "./output.ts";
 import { wrapText } from "../text/table.ts";
@@ -39,7 +39,7 @@ export function printLines(lines: readonly Line[]): void {
 export function renderLine({ text, color }: Line): string {
   const escaped = escapeInvisible(text);
   const useColor = isTerminal("stdout") &&
-    (environment("NO_COLOR") ?? "") === "";
+    (getEnv("NO_COLOR") ?? "") === "";
   return useColor && color !== undefined
     ? `\x1b[${COLORS[color]}m${escaped}\x1b[0m`
     : escaped;

@@ -19,7 +19,7 @@ import type { MemberView } from "../../core/swim/serf/events.ts";
 import type { Tags } from "../../core/swim/wire/tags.ts";
 import { formatMiB } from "../../core/units.ts";
 import { alignDelayToSecond } from "../../core/whole_second.ts";
-import { tryGetStorage } from "../os/storage.ts";
+import { tryGetStorageSpace } from "../os/storage.ts";
 import type { Replica } from "../../core/replica/replica.ts";
 import { LOG_MESSAGES } from "../telemetry/log_messages.ts";
 import type { Metric } from "../telemetry/metrics.ts";
@@ -166,7 +166,7 @@ export class DiskMonitor implements Part {
 
   #detectProblem(replica: MonitoredReplica): DiskProblem | undefined {
     const { directory, host } = this.#options;
-    const storage = tryGetStorage(directory);
+    const storage = tryGetStorageSpace(directory);
     if (storage === undefined) return this.#problem;
     const { freeBytes, totalBytes } = storage;
     const requiredFreeBytes = this.#freeBytesMin ??

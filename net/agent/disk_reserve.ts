@@ -7,7 +7,7 @@ import { existsSync } from "node:fs";
 import { parentDirectory } from "../../core/directories.ts";
 import { Reserve } from "../../core/reserve.ts";
 import { createDisk } from "../os/disk.ts";
-import { tryGetStorage } from "../os/storage.ts";
+import { tryGetStorageSpace } from "../os/storage.ts";
 
 /** Maximum size of the reserve, as a fraction of the file system. */
 const DISK_FRACTION_MAX = 1 / 20;
@@ -22,7 +22,8 @@ export function openReserve(directory: string): Reserve {
     existingAncestor = parentDirectory(existingAncestor);
   }
   // Some network file systems report a size of 0.
-  const totalBytes = tryGetStorage(existingAncestor)?.totalBytes || Infinity;
+  const totalBytes = tryGetStorageSpace(existingAncestor)?.totalBytes ||
+    Infinity;
   return new Reserve({
     disk: createDisk(),
     path: `${directory}/reserve`,

@@ -35,7 +35,7 @@ import { X509Certificate } from "node:crypto";
 import { dirname, join } from "node:path";
 import { SECURITY_FILES } from "../auth/security_files.ts";
 import { pathExists } from "../os/files.ts";
-import { environment } from "../os/process.ts";
+import { getEnv } from "../os/process.ts";
 import type { Logger } from "../telemetry/logger.ts";
 
 interface Watch {
@@ -351,7 +351,7 @@ export function checkAdvertisedHost(
  */
 function formatRenewalAdvice(directory: string, host: string): string {
   const isDefaultDirectory =
-    directory === join(environment("HOME") || "/", ".proglog");
+    directory === join(getEnv("HOME") || "/", ".proglog");
   const envPrefix = isDefaultDirectory ? "" : `CONFIG_DIR=${directory} `;
   if (pathExists(join(directory, SECURITY_FILES.ca.key))) {
     return `run \`${envPrefix}proglog certs renew --host ${host}\``;

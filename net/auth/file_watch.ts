@@ -3,7 +3,7 @@
  * changing. Unlike file system events, polling works with atomic renames, the
  * symbolic links of Kubernetes volumes, and network file systems.
  */
-import { fileSignature } from "../os/files.ts";
+import { getFileSignature } from "../os/files.ts";
 import type { Scheduler } from "../../core/env.ts";
 
 const POLL_MS_DEFAULT = 2_000;
@@ -68,5 +68,5 @@ export function watchFiles(options: FileWatchOptions): Watch {
 
 /** Returns a string that changes whenever one of the files changes. */
 function computeSignature(paths: readonly string[]): string {
-  return paths.map(fileSignature).join("|");
+  return paths.map(getFileSignature).join("|");
 }

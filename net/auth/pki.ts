@@ -19,7 +19,7 @@ import {
 import type { CertificateWithKey, Issuer } from "../../certs/x509.ts";
 import { DAY_MS } from "../../core/time.ts";
 import { makePrivateDirectory, writeAtomically } from "../os/files.ts";
-import { hostName } from "../os/process.ts";
+import { getHostName } from "../os/process.ts";
 import { readPem } from "./pem_file.ts";
 import {
   checkNoneExist,
@@ -217,6 +217,6 @@ function readCaFile(path: string): PemText {
  */
 export function collectHosts(extraHosts: readonly string[]): string[] {
   checkHosts(extraHosts);
-  const localHosts = ["localhost", "127.0.0.1", "::1", hostName()];
+  const localHosts = ["localhost", "127.0.0.1", "::1", getHostName()];
   return [...new Set([...localHosts, ...extraHosts])].filter(isValidHost);
 }

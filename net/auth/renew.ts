@@ -1,6 +1,7 @@
 /**
  * Renews the certificates in a directory with the same CA and the same names.
- * Running agents load them automatically; see certificate_watch.ts.
+ * Running agents reload the renewed files automatically; see
+ * certificate_watch.ts.
  */
 import type { CertificateDescription } from "../../certs/description.ts";
 import { issueLeaf } from "../../certs/issue.ts";

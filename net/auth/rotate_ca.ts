@@ -32,7 +32,8 @@ const FORMER_CA_FILE = "former-ca.pem";
 export type RotationStep = "begin" | "sign" | "finish";
 
 /**
- * The TLS material of a client that checks whether a node has completed a step.
+ * The TLS credentials of a probe, a client that checks whether a node has
+ * loaded the files of a rotation step.
  */
 export interface ProbeMaterial {
   readonly cert: string;
@@ -107,8 +108,8 @@ export function signWithNextCa(directory: string): WrittenFile[] {
 }
 
 /**
- * Saves the new gossip key for machines that join later. Running nodes already
- * have it.
+ * Saves a rotated gossip key for machines that join later. Running nodes
+ * already have it.
  */
 export function writeGossipKey(directory: string, key: string): void {
   writeFile(directory, SECURITY_FILES.gossipKey, `${key}\n`, PRIVATE_MODE);

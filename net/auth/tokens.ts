@@ -19,8 +19,8 @@ const HASH_PATTERN = /^[0-9a-f]{64}$/i;
 const TIMESTAMP_PATTERN = /^\d{4}-\d\d-\d\dT\d\d:\d\d[\d:.]*(Z|[+-]\d\d:\d\d)$/;
 /**
  * How long tokens stay valid after their file becomes unreadable. The period is
- * limited because the file may contain a revocation. It is not zero, so that a
- * brief editing mistake does not lock everyone out.
+ * limited because the unreadable file may have revoked a token. It is not zero,
+ * so that a brief editing mistake does not lock everyone out.
  */
 const UNREADABLE_GRACE_MS = 5 * 60_000;
 
@@ -153,9 +153,9 @@ export function isSameToken(candidate: string, token: string): boolean {
 }
 
 /**
- * Removes all tokens of the subject `name`, or those whose hash starts with
- * `name` if it has at least 8 characters. Returns the removed entries. Comments
- * and other lines are kept.
+ * Removes the tokens whose subject is `name`. If `name` has at least 8
+ * characters, it also removes those whose hash starts with it. Returns the
+ * removed entries. Comments and other lines are kept.
  */
 export function revokeTokens(path: string, name: string): TokenEntry[] {
   const text = readTokenFile(path);
@@ -240,16 +240,16 @@ export class TokenStore {
   watch(options: {
     readonly path: string;
     readonly scheduler: Scheduler;
-    readonly onReload: (change: TokenReloadResult) => void;
+    readonly onReload: (result: TokenReloadResult) => void;
   }): Watch {
     const { path, scheduler, onReload } = options;
     return watchFiles({
       paths: [path],
       scheduler,
       onSettled: () => {
-        const change = this.#reload(path);
-        onReload(change);
-        return Promise.resolve(change.kind === "loaded" ? "done" : "retry");
+        const result = this.#reload(path);
+        onReload(result);
+        return Promise.resolve(result.kind === "loaded" ? "done" : "retry");
       },
     });
   }

@@ -103,8 +103,8 @@ export class Backups {
   }
 
   /**
-   * Yields the records of `ranges`, in that order. Records that retention has
-   * deleted in the meantime are omitted.
+   * Yields the records of `ranges` in the order given. Records that retention
+   * has deleted in the meantime are omitted.
    */
   async *readRecords(
     ranges: readonly LogRange[],
@@ -142,8 +142,8 @@ export class Backups {
 
   /**
    * Uploads the replicated state of a backup, and starts the restore.
-   * Cursors in the restored cluster get fencing epochs
-   * above `epochsBefore`.
+   * `epochsBefore` is a lower bound: new fencing epochs of the restored cursors
+   * are greater than it.
    */
   async beginRestore(
     { backupId, state, epochsBefore }: {

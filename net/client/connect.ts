@@ -1,5 +1,5 @@
 /**
- * `createClient` and its options. This file connects the client to the real
+ * `createClient` and its options. This file supplies the client with the real
  * network, clock and certificate files.
  */
 import { requireEndpoint } from "../../core/address.ts";
@@ -159,10 +159,10 @@ export function createClient(clientOptions: ClientOptions = {}): ProglogClient {
   });
   // An undefined or misspelled `addrs` must not silently select the default
   // cluster.
-  const mayHaveAddress = Object.keys(clientOptions ?? {}).some((name) =>
+  const requiresAddrs = Object.keys(clientOptions ?? {}).some((name) =>
     name === "addrs" || !(name in CLIENT_OPTION_CHECKS)
   );
-  const addrs = mayHaveAddress ? checkAddresses(options.addrs, "addrs") : [];
+  const addrs = requiresAddrs ? checkAddresses(options.addrs, "addrs") : [];
   const { timeoutMs = TIMEOUT_DEFAULT_MS } = options;
   const clock = createClock();
   const isExplicit = addrs.length > 0 || options.tls !== undefined;
@@ -182,7 +182,7 @@ export function createClient(clientOptions: ClientOptions = {}): ProglogClient {
     scheduler: createScheduler(),
     random: createRandom(),
     dial: createDial({
-      credentials: () => credentials,
+      getCredentials: () => credentials,
       timeoutMs,
       messageBytesMax: options.messageBytesMax ?? MESSAGE_BYTES_DEFAULT,
       onUnreachable: options.onUnreachable,
@@ -230,10 +230,12 @@ async function discover(
  * Returns a `Trace` that propagates the caller's trace context and records no
  * spans.
  */
-function createPropagatingTrace(traceparent: () => string | undefined): Trace {
+function createPropagatingTrace(
+  getTraceparent: () => string | undefined,
+): Trace {
   const createSpan = (context: string): Trace => ({
     traceparent: context,
-    begin: () => createSpan(traceparent() ?? ""),
+    begin: () => createSpan(getTraceparent() ?? ""),
     annotate: () => undefined,
     end: () => undefined,
   });
@@ -244,7 +246,7 @@ function createPropagatingTrace(traceparent: () => string | undefined): Trace {
  * Returns a function that opens a gRPC connection with the current credentials.
  */
 function createDial(options: {
-  credentials: () => Credentials;
+  getCredentials: () => Credentials;
   timeoutMs: number;
   messageBytesMax: number;
   onUnreachable: ConnectOptions["onUnreachable"];
@@ -256,7 +258,7 @@ function createDial(options: {
     try {
       return await dialGrpc({
         ...requireEndpoint(address),
-        ...options.credentials(),
+        ...options.getCredentials(),
         clock: createClock(),
         scheduler: createScheduler(),
         connectTimeoutMs: Math.min(

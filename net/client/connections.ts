@@ -1,6 +1,6 @@
 /**
- * Opens and reuses the connections of one client, and ensures that they all
- * lead to the same cluster.
+ * Opens and reuses the connections of one client, and ensures that all of their
+ * servers belong to the same cluster.
  */
 import { deferred } from "../../core/deferred.ts";
 import type { Clock, Scheduler } from "../../core/env.ts";
@@ -33,7 +33,9 @@ export type ClientDial = (
  */
 export const HEDGE_DELAY_MS = 500;
 
-/** How long an unreachable address stays at the end of the connection order. */
+/**
+ * How long an unreachable address is avoided, that is, tried after all others.
+ */
 const AVOID_DURATION_MS = 5_000;
 
 /**
@@ -52,6 +54,7 @@ export class Connections {
   readonly #dial: ClientDial;
   readonly #clock: Clock;
   readonly #scheduler: Scheduler;
+  /** The cluster to which every connected server must belong. */
   readonly pin: ClusterPin;
   readonly #pool: ConnectionPool;
   readonly #avoidedUntilMs = new Map<string, number>();
@@ -159,7 +162,9 @@ export class Connections {
     }
   }
 
-  /** Deprioritizes an address for a few seconds. */
+  /**
+   * Marks an address as avoided, so that it is tried last for a few seconds.
+   */
   avoid(address: string): void {
     const untilMs = this.#clock.monotonicMs() + AVOID_DURATION_MS;
     this.#avoidedUntilMs.set(address, untilMs);

@@ -78,9 +78,10 @@ export interface ConsumeRange {
    */
   readonly appendTimes?: AppendTimes;
   /**
-   * Reads only the records with exactly this key; an empty key selects the records
-   * without one. The agent scans the range and sends only those records. With an agent
-   * before 0.3.0, the client filters them. Batches then have `offsetDeltas`.
+   * The key to filter by. Only records with exactly this key are read; an empty
+   * key selects the records without one. The agent does the filtering, or the
+   * client if the agent is older than 0.3.0. Filtered batches carry the offsets
+   * of their records in `offsetDeltas`.
    */
   readonly key?: Bytes;
   /**
@@ -181,7 +182,7 @@ export async function* consumeBatches(
     });
     try {
       for await (const response of responses) {
-        const batch = applyKey(decodeConsumeBatch(response), options.key);
+        const batch = filterByKey(decodeConsumeBatch(response), options.key);
         checkOrder(batch, progress);
         retry.recordSuccess();
         if (!progress.hasStarted) options.onStart?.(batch.baseOffset);
@@ -208,7 +209,7 @@ export async function* consumeBatches(
 }
 
 /** Filters a batch by key, unless the agent has done so. */
-function applyKey(
+function filterByKey(
   batch: ConsumeBatch,
   key: Uint8Array | undefined,
 ): ConsumeBatch {

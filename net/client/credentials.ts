@@ -63,15 +63,15 @@ const PEM_CHECKS = {
 export function checkTls(value: unknown, name: string): CheckedTls {
   const { cert, certFile, key, keyFile, ca } = Object(value);
   const isInlinePem = Boolean(cert || (!certFile && (key || ca)));
-  const rule = { call: "createClient()", name };
+  const policy = { call: "createClient()", name };
   if ((cert ?? certFile ?? key ?? keyFile ?? undefined) === undefined) {
     return isInlinePem
-      ? readOptions(value, { ca: checkPem }, rule)
-      : readOptions(value, { caFile: text }, rule);
+      ? readOptions(value, { ca: checkPem }, policy)
+      : readOptions(value, { caFile: text }, policy);
   }
   return isInlinePem
-    ? readOptions(value, PEM_CHECKS, rule)
-    : readOptions(value, FILE_CHECKS, rule);
+    ? readOptions(value, PEM_CHECKS, policy)
+    : readOptions(value, FILE_CHECKS, policy);
 }
 
 function checkPem(value: unknown, name: string): string {

@@ -93,7 +93,8 @@ export interface OpenJobOwner {
 }
 
 /**
- * The worker's internal state of one job.
+ * The worker's internal state of an open job, one that it has received and not
+ * yet finished.
  * @internal
  */
 export class OpenJob implements HeldJob {

@@ -69,7 +69,6 @@ export interface JobInfo {
   readonly appendTimeMs: number;
   /**
    * The offset of the job's dead letter in the dead-letter log, if it has one.
-   * The field name is part of the public API.
    */
   readonly letter: number | undefined;
   /**
@@ -120,7 +119,10 @@ export interface JobSelection {
    * Whether `offsets` refer to the dead-letter log instead. Defaults to false.
    */
   readonly isLetter?: boolean;
-  /** The expected state. If it is set, jobs in any other state are skipped. */
+  /**
+   * The state that the jobs must be in. If it is set, jobs in any other state
+   * are skipped.
+   */
   readonly state?: UnfinishedJobState;
 }
 

@@ -240,9 +240,9 @@ export class Logs {
   }
 }
 
-function checkChanges(changes: LogChanges, rule: OptionsPolicy) {
+function checkChanges(changes: LogChanges, policy: OptionsPolicy) {
   return readOptions(changes, CHANGES_CHECKS, {
-    ...rule,
+    ...policy,
     name: "changes",
     extras: LOG_INFO_FIELDS,
     critical: ["retentionBytes", "retentionMs"],

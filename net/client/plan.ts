@@ -1,8 +1,8 @@
 /**
  * The options and results of administrative calls. Each call returns a `Plan`,
- * which describes the effect of a change, either after it was applied or as a
- * dry run. The names of exported types and fields are part of the released API,
- * and some mirror protobuf fields.
+ * which describes the effect that a change had, or would have in a dry run. The
+ * names of exported types and fields are part of the released API, and some
+ * mirror protobuf fields.
  */
 import {
   type Checks,
@@ -77,14 +77,9 @@ export interface Plan {
 
 /** The reason why a change would be rejected. */
 export interface PlanRefusal {
-  /**
-   * The reason, such as "it is alive". The name is fixed by the released API.
-   */
+  /** The reason, such as "it is alive". */
   readonly why: string;
-  /**
-   * A suggested remedy, such as "stop it first"; empty if there is none. The
-   * name is fixed by the released API.
-   */
+  /** A suggested remedy, such as "stop it first"; empty if there is none. */
   readonly wayOut: string;
   /** Whether forcing the change overrides the rejection. */
   readonly canBeForced: boolean;
@@ -225,8 +220,7 @@ export interface DrainResult {
   readonly nodeName: string;
   /**
    * Whether the agent is still the leader because no other node could take
-   * over. If so, stopping it interrupts service. The name mirrors the protobuf
-   * field.
+   * over. If so, stopping it interrupts service.
    */
   readonly leadsStill: boolean;
   /** The effect that stopping the agent would have. */

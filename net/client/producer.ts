@@ -51,8 +51,8 @@ export interface ProducerIdentity {
   readonly id: bigint;
   /**
    * The instance's epoch, which must increase with each restart, as
-   * `Subscription.epoch` does. After its first request, requests with a lower
-   * epoch fail with `fenced`.
+   * `Subscription.epoch` does. Once this instance has sent a request, requests
+   * with a lower epoch fail with `fenced`.
    */
   readonly epoch: WholeNumber;
 }
@@ -141,7 +141,7 @@ export class Producer {
   #unacknowledged: PendingRequest[] = [];
   #inFlightBytes = 0;
   #call: BidiCall | undefined;
-  #runLoop: Promise<void> | undefined;
+  #runPromise: Promise<void> | undefined;
   /** The error with which the producer has failed permanently, if any. */
   #fatalError: ProglogError | undefined;
   readonly #failed = deferred<void>();
@@ -247,7 +247,7 @@ export class Producer {
       this.#timeoutTimer.start();
       this.#healthCheckTimer.start();
       this.#trySend(message);
-      this.#runLoop ??= this.#run();
+      this.#runPromise ??= this.#run();
     });
   }
 
@@ -265,9 +265,10 @@ export class Producer {
   /**
    * Applies back-pressure: resolves when the producer can accept another
    * `send`. It waits while more than `inFlightBytesMax` bytes are
-   * unacknowledged, or 128 batches, the most that the leader can deduplicate.
+   * unacknowledged. It also waits while 128 batches are unacknowledged, which
+   * is the most that the leader can deduplicate.
    *
-   * @throws {ProglogError} The producer's error, if it fails while it is full.
+   * @throws {ProglogError} The producer's error, if it fails during the wait.
    */
   async waitForCapacity(): Promise<void> {
     while (this.#isFull()) {
@@ -295,7 +296,7 @@ export class Producer {
     this.#isClosing = true;
     if (this.#unacknowledged.length === 0) this.#call?.requests.end();
     // After a failure, do not wait for a connection attempt that hangs.
-    await Promise.race([this.#runLoop, this.#failed.promise]);
+    await Promise.race([this.#runPromise, this.#failed.promise]);
     if (this.#fatalError !== undefined) throw this.#fatalError;
   }
 
@@ -458,8 +459,8 @@ export class Producer {
   }
 
   /**
-   * Returns the time since which a response has been due on the current stream,
-   * if any.
+   * Returns the time from which the health check timer counts; undefined if no
+   * response is awaited on a stream.
    */
   #getWaitStartMs(): number | undefined {
     const [oldest] = this.#unacknowledged;

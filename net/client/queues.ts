@@ -270,9 +270,9 @@ export class Queues {
   }
 
   /**
-   * Turns open jobs into dead letters, and resolves dead jobs without running
-   * them. Large selections are sent in several requests, so the change is not
-   * atomic.
+   * Turns open jobs into dead letters, and marks dead jobs as resolved without
+   * running them. Large selections are sent in several requests, so the change
+   * is not atomic.
    *
    * @param mode Pass "dry_run" to preview the change without applying it.
    */
@@ -289,8 +289,9 @@ export class Queues {
   }
 
   /**
-   * Appends all unresolved dead letters to their original logs. Dead letters
-   * written during the call are not included.
+   * Appends the jobs of all dead letters that were neither retried nor
+   * discarded to their original logs. Dead letters written during the call are
+   * not included.
    *
    * @param log The name of a dead-letter log, or of the log that it belongs to.
    */

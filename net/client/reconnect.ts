@@ -12,7 +12,9 @@ import { deferred } from "../../core/deferred.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { type RetryEnvironment, RetryState } from "./retry.ts";
 
-/** The timeouts and the abort signal of a reader. */
+/**
+ * The timeouts and the abort signal of a reader (a consumer or a subscription).
+ */
 export interface ReconnectOptions extends RetryEnvironment {
   /** The time limit for the first response. */
   readonly timeoutMs: number;
@@ -64,8 +66,8 @@ export class ReconnectPolicy {
   }
 
   /**
-   * Waits for `operation`. Throws if the deadline passes, or `cancelled` if the
-   * reader is cancelled.
+   * Waits for `operation`. Throws if the deadline passes, and throws
+   * `cancelled` if the reader is cancelled.
    */
   withDeadline<T>(operation: Promise<T>): Promise<T> {
     return this.#retry.withDeadline(this.#raceWithCancellation(operation));

@@ -66,7 +66,7 @@ export interface ResumableStoreOptions<
   readonly ttlMs?: number | undefined;
   /**
    * Milliseconds without an append or a heartbeat after which an answer ends
-   * with an error. The store that acquired the answer sends heartbeats
+   * with an error. The store that created the answer sends heartbeats
    * automatically. Must be at least 1,000, or 0 for no limit. Defaults to
    * 30,000.
    */

@@ -45,7 +45,7 @@ import type { RetryState } from "./retry.ts";
  * Called with the address of a server that appears to be cut off from its
  * cluster.
  */
-type PartitionedListener = (address: string, symptom: PartitionSymptom) => void;
+type PartitionListener = (address: string, symptom: PartitionSymptom) => void;
 
 /** Discovers the seed addresses of a cluster, and its expected ID. */
 export type Locate = () => Promise<
@@ -57,8 +57,8 @@ export interface PoolOptions {
   /** The "host:port" addresses of one or more agents. */
   readonly addresses: readonly string[];
   /**
-   * Supplies the addresses before each discovery attempt, until a server has
-   * responded.
+   * Looks up the seed addresses. It is called before each attempt to fetch the
+   * server list, until a server has responded.
    */
   readonly locate?: Locate | undefined;
   readonly dial: ClientDial;
@@ -83,7 +83,7 @@ export class ConnectionPool {
   readonly #locate: Locate | undefined;
   readonly #picker = new ServerPicker();
   readonly #leaderListeners = new Set<(leader: string) => void>();
-  readonly #partitionListeners = new Set<PartitionedListener>();
+  readonly #partitionListeners = new Set<PartitionListener>();
   #endpoints: Endpoints;
   /** Whether the server list must be fetched before the next call is routed. */
   #isStale = true;
@@ -172,7 +172,7 @@ export class ConnectionPool {
    * or know of no leader while another server knows of one. Returns a function
    * that removes it.
    */
-  onPartitioned(listener: PartitionedListener): () => void {
+  onPartitioned(listener: PartitionListener): () => void {
     this.#partitionListeners.add(listener);
     return () => this.#partitionListeners.delete(listener);
   }
@@ -255,8 +255,8 @@ export class ConnectionPool {
     for (const { address } of partitioned) this.#connections.avoid(address);
     await this.#fetchServers();
     if (this.#endpoints.leader === undefined) return;
-    for (const { address, state } of partitioned) {
-      this.#markPartitioned(address, state);
+    for (const { address, symptom } of partitioned) {
+      this.#markPartitioned(address, symptom);
     }
   }
 
@@ -269,28 +269,29 @@ export class ConnectionPool {
     const list = await this.#discovery.fetch(otherAddresses);
     if (this.#isClosed || !hasLeader(list)) return;
     this.#applyServerList(list);
-    const state = await probe;
-    if (state !== "healthy") this.#markPartitioned(address, state);
+    const health = await probe;
+    if (health !== "healthy") this.#markPartitioned(address, health);
   }
 
   /**
-   * Moves calls away from a partitioned server, unless it is the leader. In
-   * that case it is merely slow, and no other server would be faster.
+   * Moves calls away from a partitioned server. The leader is exempt: if the
+   * other servers still follow it, it is merely slow, and no other server would
+   * be faster.
    */
-  #markPartitioned(address: string, state: PartitionSymptom): void {
+  #markPartitioned(address: string, symptom: PartitionSymptom): void {
     if (this.#endpoints.leader === address) return;
     this.#connections.avoid(address);
     for (const listener of [...this.#partitionListeners]) {
-      listener(address, state);
+      listener(address, symptom);
     }
   }
 
   async #findPartitioned(): Promise<
-    { address: string; state: PartitionSymptom }[]
+    { address: string; symptom: PartitionSymptom }[]
   > {
     const probes = this.#connections.addressesInUse.map(async (address) => {
-      const state = await this.#discovery.probe(address);
-      return state === "healthy" ? [] : [{ address, state }];
+      const health = await this.#discovery.probe(address);
+      return health === "healthy" ? [] : [{ address, symptom: health }];
     });
     return (await Promise.all(probes)).flat();
   }
@@ -465,7 +466,10 @@ class ServerDiscovery {
     return list;
   }
 
-  /** Reports whether a server responds promptly and knows of a leader. */
+  /**
+   * Returns "healthy" if a server responds promptly and knows of a leader, and
+   * otherwise the symptom.
+   */
   async probe(address: string): Promise<"healthy" | PartitionSymptom> {
     const timeout = deferred<PartitionSymptom>();
     const cancel = this.#scheduler.after(

@@ -167,7 +167,10 @@ export interface SubscriptionDependencies extends RetryEnvironment {
 }
 
 const LEASE_DEFAULT_MS = 10_000;
-/** Interval within which acknowledgements are combined into one message. */
+/**
+ * How long an acknowledgement is delayed so that later ones can be sent in the
+ * same message.
+ */
 const ACK_INTERVAL_MS = 20;
 const SUBSCRIBE_PATH = methodPath(Consumers.method.subscribe);
 
@@ -465,9 +468,9 @@ function sliceBatch(
   const skipCount = startOffset - baseOffset;
   if (skipCount <= 0) return batch;
   if (skipCount >= count) return undefined;
-  const cursor = new RecordCursor(records);
-  for (let skipped = 0; skipped < skipCount; skipped++) cursor.next();
-  const remaining = records.subarray(cursor.end);
+  const recordCursor = new RecordCursor(records);
+  for (let skipped = 0; skipped < skipCount; skipped++) recordCursor.next();
+  const remaining = records.subarray(recordCursor.end);
   return {
     ...batch,
     baseOffset: startOffset,

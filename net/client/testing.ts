@@ -67,8 +67,8 @@ const OPTION_CHECKS = {
 } satisfies Checks<TestAgentOptions>;
 
 const START_TIMEOUT_DEFAULT_MS = 60_000;
-/** Maximum number of characters of the agent's log in a startup error. */
-const LOG_CHARS_MAX = 4_000;
+/** Maximum number of characters of the agent's stderr in a startup error. */
+const STDERR_CHARS_MAX = 4_000;
 
 /**
  * A shell script that runs the agent until its own stdin closes, and then
@@ -122,7 +122,7 @@ export async function startTestAgent(
     await agent.stop();
     throw error;
   }
-  agent.setKeepAlive("unref");
+  agent.setRefState("unref");
   const client = createClient({ addrs: [addr] });
   const stop = (): Promise<void> => client.close().then(() => agent.stop());
   const env = {
@@ -156,7 +156,7 @@ class AgentProcess {
   readonly directory: string = mkdtempSync(join(tmpdir(), "proglog-test-"));
   readonly #child: ChildProcess;
   readonly #closed: Promise<void>;
-  #log = "";
+  #stderrTail = "";
 
   constructor(executable: string, args: readonly string[]) {
     const { directory } = this;
@@ -181,7 +181,7 @@ class AgentProcess {
     });
     this.#closed = new Promise((resolve) => {
       this.#child.on("close", () => resolve()).on("error", ({ message }) => {
-        this.#log += message;
+        this.#stderrTail += message;
         resolve();
       });
     });
@@ -193,7 +193,8 @@ class AgentProcess {
     let timer: ReturnType<typeof setTimeout>;
     return new Promise<string>((resolve, reject) => {
       const fail = (reason: string): void => {
-        const message = `Cannot start a test agent: ${reason}\n${this.#log}`;
+        const message =
+          `Cannot start a test agent: ${reason}\n${this.#stderrTail}`;
         reject(new ProglogError("unavailable", message.trimEnd()));
       };
       timer = setTimeout(
@@ -205,16 +206,16 @@ class AgentProcess {
       // Keep reading after the address is found, because a full pipe would
       // block the agent.
       this.#child.stderr?.on("data", (chunk: string) => {
-        const log = this.#log + chunk;
-        this.#log = log.slice(-LOG_CHARS_MAX);
-        const address = /"rpc_addr":"([^"]+)"/.exec(log)?.[1];
+        const output = this.#stderrTail + chunk;
+        this.#stderrTail = output.slice(-STDERR_CHARS_MAX);
+        const address = /"rpc_addr":"([^"]+)"/.exec(output)?.[1];
         if (address !== undefined) resolve(address);
       });
     }).finally(() => clearTimeout(timer));
   }
 
   /** Sets whether the agent keeps this process from exiting. */
-  setKeepAlive(method: "ref" | "unref"): void {
+  setRefState(method: "ref" | "unref"): void {
     const child = this.#child;
     for (const handle of [child, child.stdin, child.stderr]) {
       (handle as Partial<Pick<ChildProcess, "ref" | "unref">>)?.[method]?.();
@@ -222,7 +223,7 @@ class AgentProcess {
   }
 
   async stop(): Promise<void> {
-    this.setKeepAlive("ref");
+    this.setRefState("ref");
     this.#child.stdin?.destroy();
     await this.#closed;
     // The directory remains if the supervisor could not start.
@@ -240,7 +241,8 @@ function createIsolatedEnvironment(
   return {
     ...Object.fromEntries(inheritedVariables),
     PROGLOG_CONFIG_DIR: directory,
-    // Other commands must not find this agent as the local one.
+    // Keep other commands from discovering this agent as the machine's local
+    // agent.
     PROGLOG_RUNTIME_DIR: directory,
     RUNTIME_DIRECTORY: directory,
   };

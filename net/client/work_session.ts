@@ -129,8 +129,8 @@ export class WorkSession {
   /** The time at which the previous call failed. */
   #lastFailureMs = -Infinity;
   /**
-   * The time at which to warn about the current outage; Infinity after the
-   * warning.
+   * The time at which to warn about the current outage. It is Infinity after
+   * the warning, and undefined if there is no outage.
    */
   #warnAtMs: number | undefined;
 
@@ -189,7 +189,7 @@ export class WorkSession {
     }
   }
 
-  /** Tells the leader to send no further jobs. */
+  /** Asks the leader to send no further jobs. */
   stopAcceptingJobs(): void {
     if (this.#capacity === 0) return;
     this.#capacity = 0;
@@ -457,7 +457,8 @@ function toJobId(
 
 /**
  * Converts a job's result to protobuf. The epoch is slow to encode, so it is
- * set only for results that may be late.
+ * set only for aborted jobs, whose results may arrive after the job was
+ * reassigned.
  */
 function toWireResult(job: HeldJob): JobResult {
   const { offset, attempt, epoch, result, isAborted } = job;

@@ -1,6 +1,6 @@
 /**
  * Raft as an embeddable, synchronous state machine. Its inputs are time,
- * messages and proposals, and its output is a `Ready` that says what to
+ * messages and proposals, and its output is a `Ready` that lists what to
  * persist, send and apply. The application provides the log, the network, the
  * clock and randomness. See examples/embedded_raft.ts for a complete program.
  * @module

@@ -1,7 +1,7 @@
 /**
  * Joins a cluster through seed addresses. All seeds are contacted in rounds,
  * with exponential backoff, until one responds or the timeout expires. Each
- * failed round is reported as a notice.
+ * failed round is reported to `onNotice`.
  */
 import { deferred } from "../../core/deferred.ts";
 import {
@@ -19,10 +19,7 @@ const BACKOFF: Backoff = {
   jitterFraction: 0.25,
 };
 
-/**
- * The result of a join. `answered` lists the seed addresses that responded; the
- * name is part of the public API.
- */
+/** The result of a join. `answered` lists the seed addresses that responded. */
 export type JoinOutcome =
   | { readonly ok: true; readonly answered: readonly Endpoint[] }
   | { readonly ok: false; readonly reason: "timed_out" | "stopped" };
@@ -113,8 +110,8 @@ type ContactRequest = Pick<
 >;
 
 /**
- * Contacts each seed address that satisfies `predicate` once. Failures are
- * returned, not thrown.
+ * Makes one attempt to contact each seed address that satisfies `predicate`.
+ * Failures are returned, not thrown.
  */
 export async function contactSeeds(
   request: ContactRequest,
@@ -134,8 +131,8 @@ export async function contactSeeds(
 }
 
 /**
- * Returns the reachable addresses of a seed. If there are none, it appends the
- * reason to `failures`.
+ * Returns the addresses of a seed whose IP family the local socket can reach.
+ * If there are none, it appends the reason to `failures`.
  */
 async function resolveReachable(
   seed: string,

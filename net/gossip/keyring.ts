@@ -43,8 +43,8 @@ export interface KeySource {
 export interface OpenedKeyring {
   readonly keyring: Keyring;
   /**
-   * Whether the key file contains a key that is ignored because the keyring
-   * file lacks it.
+   * Whether the key file is ignored although it is invalid or has a key that
+   * the keyring file lacks.
    */
   readonly isKeyFileIgnored: boolean;
 }
@@ -127,7 +127,7 @@ export class Keyring implements Cipher {
    */
   has(text: string): boolean {
     const canonical = Buffer.from(text, "base64").toString("base64");
-    return this.#has(canonical);
+    return this.#hasCanonical(canonical);
   }
 
   /**
@@ -136,7 +136,7 @@ export class Keyring implements Cipher {
    */
   async add(text: string): Promise<void> {
     const key = parseKey(text);
-    if (this.#has(key.text)) return;
+    if (this.#hasCanonical(key.text)) return;
     if (this.#keys.length >= KEYS_MAX) {
       throw new ProglogError(
         "too_large",
@@ -190,7 +190,7 @@ export class Keyring implements Cipher {
     return undefined;
   }
 
-  #has(text: string): boolean {
+  #hasCanonical(text: string): boolean {
     return this.#keys.some((key) => key.text === text);
   }
 

@@ -1,5 +1,5 @@
 /**
- * Drives the gossip state machine (the "core", in core/swim) over a transport.
+ * Drives the gossip state machine (`Serf`, in core/swim) over a transport.
  * After each input it sends the resulting packets and stream data, delivers the
  * events and resets the timer. The sockets and the clock are injected, so the
  * simulator runs this code unchanged.
@@ -53,8 +53,8 @@ export type { GossipEnvironment, GossipOptions };
 const KEY_QUERY_TIMEOUT_MS = 3200;
 
 /**
- * Time after which `rejoin` contacts a seed again although an attempt is still
- * in flight.
+ * Time after which `rejoin` contacts a seed again even if the previous attempt
+ * is still in flight.
  */
 const REJOIN_RETRY_MS = 3_500;
 
@@ -67,11 +67,11 @@ export class GossipNode {
   readonly #environment: GossipEnvironment;
   readonly #onEvent: (event: GossipEvent) => void;
   readonly #streams = new GossipStreams({
-    data: (streamId, bytes) =>
+    onData: (streamId, bytes) =>
       this.#handleInput((serf, nowMs) =>
         serf.receiveStream(streamId, bytes, nowMs)
       ),
-    closed: (streamId, reason) =>
+    onClose: (streamId, reason) =>
       this.#handleInput((serf, nowMs) =>
         serf.endStream(streamId, reason, nowMs)
       ),
@@ -87,7 +87,7 @@ export class GossipNode {
   #timerAtMs = Number.NaN;
   #isDraining = false;
   #isTagMatcherRequested = false;
-  #pendingLeave: { promise: Promise<void>; done: () => void } | undefined;
+  #pendingLeave: { promise: Promise<void>; resolve: () => void } | undefined;
 
   /**
    * Creates a node, which opens no sockets until `start`. `onEvent` is called
@@ -124,7 +124,7 @@ export class GossipNode {
   /**
    * Joins a cluster through seeds (`host:port`, `dns:name:port` or `srv:name`).
    * It retries with backoff until a seed responds or `timeoutMs` expires, and
-   * reports each failed round as a notice.
+   * reports each failed round as a "notice" event.
    */
   async join(
     seeds: readonly string[],
@@ -177,7 +177,7 @@ export class GossipNode {
   async leave(): Promise<void> {
     if (this.#pendingLeave === undefined) {
       const { promise, resolve } = deferred<void>();
-      this.#pendingLeave = { promise, done: resolve };
+      this.#pendingLeave = { promise, resolve };
       this.#handleInput((serf, nowMs) => serf.leave(nowMs));
     }
     await this.#pendingLeave.promise;
@@ -191,7 +191,7 @@ export class GossipNode {
     this.#stopController.abort();
     this.#cancelTimer();
     this.#serf = undefined;
-    this.#pendingLeave?.done();
+    this.#pendingLeave?.resolve();
     await this.#transport?.close();
     this.#transport = undefined;
     this.#streams.clear();
@@ -359,8 +359,8 @@ export class GossipNode {
   }
 
   /**
-   * Runs an API call on the core and performs the resulting work. Throws if the
-   * node is not running.
+   * Runs an API call on the state machine and performs the resulting work.
+   * Throws if the node is not running.
    */
   #invoke<T>(action: (serf: Serf, nowMs: number) => T): T {
     const result = action(this.#requireRunning().serf, this.#nowMs());
@@ -369,8 +369,8 @@ export class GossipNode {
   }
 
   /**
-   * Passes an external input to the core. Unlike `#invoke`, it is ignored after
-   * `stop`.
+   * Passes an external input to the state machine. Unlike `#invoke`, it does
+   * nothing after `stop`.
    */
   #handleInput(action: (serf: Serf, nowMs: number) => void): void {
     if (this.#serf === undefined) return;
@@ -379,8 +379,8 @@ export class GossipNode {
   }
 
   /**
-   * Performs the core's pending work. If an event handler calls back into the
-   * node, the running loop picks up the new work.
+   * Performs the state machine's pending work. If an event handler calls back
+   * into the node, the running loop picks up the new work.
    */
   #drainWork(): void {
     if (this.#isDraining) return;
@@ -420,7 +420,7 @@ export class GossipNode {
     if ("id" in event) this.#keyCollectors.get(event.id)?.handleEvent(event);
     if (event.kind === "key_query") this.#respondToKeyQuery(event);
     this.#onEvent(event);
-    if (event.kind === "left") this.#pendingLeave?.done();
+    if (event.kind === "left") this.#pendingLeave?.resolve();
   }
 
   #respondToKeyQuery(
@@ -439,8 +439,8 @@ export class GossipNode {
   }
 
   /**
-   * Sets the timer to the core's next deadline, unless it is already set to
-   * that time.
+   * Sets the timer to the state machine's next deadline, unless it is already
+   * set to that time.
    */
   #setTimer(): void {
     const deadlineMs = this.#serf?.nextDeadlineMs();
@@ -494,6 +494,6 @@ function checkName(name: string): void {
     "invalid_argument",
     `Cannot use ${
       quoteName(name)
-    } as a node's name: it takes up to ${NAME_BYTES_MAX} bytes of visible characters`,
+    } as a node's name: expected up to ${NAME_BYTES_MAX} bytes of visible characters`,
   );
 }

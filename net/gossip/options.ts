@@ -26,8 +26,8 @@ export interface GossipOptions {
   readonly advertiseAddr?: string;
   readonly tags: Tags;
   /**
-   * The tag that permanently identifies a node, so that an address change is
-   * accepted immediately.
+   * The name of the tag whose value permanently identifies a node. With it, a
+   * node's change of address is accepted immediately.
    */
   readonly identityTag?: string;
   readonly timings: SwimTimings;
@@ -39,7 +39,7 @@ export interface GossipOptions {
    */
   readonly keys?: GossipKeys;
   /**
-   * Whether unencrypted input is accepted even though there is a cipher.
+   * Whether to accept unencrypted messages even though there is a cipher.
    * Defaults to "refused".
    */
   readonly plainInput?: "refused" | "accepted";

@@ -26,8 +26,8 @@ import { toUint8Array } from "./buffers.ts";
  */
 const PACKETS_IN_FLIGHT_MAX = 1024;
 /**
- * Number of open streams at which inbound ones are rejected. A stream can
- * linger if its peer never reads.
+ * Number of open streams at which new inbound streams are rejected. A limit is
+ * needed because a stream can linger if its peer never reads.
  */
 const STREAMS_MAX = 256;
 /** Time after which an idle stream is closed. */
@@ -188,7 +188,8 @@ class SocketTransport implements GossipTransport {
       host: socket.remoteAddress ?? "",
       port: socket.remotePort ?? 0,
     };
-    // The stream and its handler need each other, so the handler is bound late.
+    // The stream and its handler each need a reference to the other, so the
+    // handler is set after the stream is created.
     const binding: { handler?: StreamHandler | undefined } = {};
     const stream = this.#attach(socket, {
       data: (bytes) => binding.handler?.data(bytes),

@@ -8,8 +8,8 @@ import type { GossipStream, GossipTransport, StreamHandler } from "./types.ts";
 
 /** Receives the data and close events of all streams. */
 export interface StreamsHandler {
-  data(streamId: number, bytes: Uint8Array): void;
-  closed(streamId: number, reason: string): void;
+  onData(streamId: number, bytes: Uint8Array): void;
+  onClose(streamId: number, reason: string): void;
 }
 
 /** The open streams of a gossip node. */
@@ -54,9 +54,9 @@ export class GossipStreams {
 
   #createHandler(streamId: number): StreamHandler {
     return {
-      data: (bytes) => this.#handler.data(streamId, bytes),
+      data: (bytes) => this.#handler.onData(streamId, bytes),
       closed: (reason) => {
-        this.#handler.closed(streamId, reason);
+        this.#handler.onClose(streamId, reason);
         this.#streams.delete(streamId);
       },
     };

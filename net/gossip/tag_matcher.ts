@@ -16,9 +16,9 @@ const EXPRESSION_CHARS_MAX = 128;
  */
 const PROGRAM_SIZE_MAX = 5_000;
 /**
- * Maximum time spent on filters per window, after which further filters are
- * rejected. Compiling even a short expression can take 100 ms, and one packet
- * can carry hundreds.
+ * Maximum time spent on filters per `WINDOW_MS`, after which further filters
+ * are rejected. Compiling even a short expression can take 100 ms, and one
+ * packet can carry hundreds of them.
  */
 const BUDGET_MS = 100;
 /** The length of the window to which the time budget applies. */

@@ -48,8 +48,8 @@ export interface TransportHandler {
   /** Called with each received packet. */
   packet(from: Endpoint, bytes: Uint8Array): void;
   /**
-   * Returns the handler for an inbound stream, or undefined to reject the
-   * stream.
+   * Called with each inbound stream. Returns its handler, or undefined to
+   * reject the stream.
    */
   stream(from: Endpoint, stream: GossipStream): StreamHandler | undefined;
 }

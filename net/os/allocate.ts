@@ -7,7 +7,7 @@ import { openLibc } from "./libc.ts";
 const BTRFS_MAGIC = 0x9123683e;
 const ZFS_MAGIC = 0x2fc12fc1;
 /**
- * Extent size to use on btrfs. It frees only whole extents, so they must be
+ * Extent size to use on btrfs. Btrfs frees only whole extents, so they must be
  * small for a truncation to free space.
  */
 const BTRFS_EXTENT_BYTES = 256 * 1024;

@@ -1,6 +1,6 @@
 /**
- * Random access to a plain or gzip-compressed log file, and the comparisons
- * that identify a file by its content.
+ * Random access to a plain or gzip-compressed text log, such as `app.log`, and
+ * the comparisons that identify a file by its content.
  */
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
@@ -163,14 +163,17 @@ export function computeDigest(content: FileContent, size: number): string {
 }
 
 /**
- * Reports whether the content of `part` is a prefix of `full`. Only the first
+ * Reports whether the content of `prefix` is a prefix of `full`. Only the first
  * and the last bytes of that range are compared.
  */
 export function isPrefix(
-  { part, full }: { readonly part: FileContent; readonly full: FileContent },
+  { prefix, full }: {
+    readonly prefix: FileContent;
+    readonly full: FileContent;
+  },
 ): boolean {
-  const { size } = part.info();
-  return computeDigest(part, size) === computeDigest(full, size);
+  const { size } = prefix.info();
+  return computeDigest(prefix, size) === computeDigest(full, size);
 }
 
 /** Decodes bytes as Latin-1, one character per byte. */

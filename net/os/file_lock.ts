@@ -43,8 +43,9 @@ function unlockAndClose(file: Deno.FsFile): void {
 }
 
 /**
- * Opens the lock file. On a read-only mount it is still locked, because another
- * process may have the same directory mounted for writing.
+ * Opens the lock file. On a read-only mount it is opened for reading. The lock
+ * is still needed there, because another process may have the same directory
+ * mounted for writing.
  */
 function openLockFile(path: string, mode: number): Deno.FsFile {
   try {

@@ -12,9 +12,9 @@ import { normalizeLines, readUtf8 } from "../../core/text_format.ts";
 import {
   inheritPermissions,
   resolveTarget,
-  type Target,
   withWriteErrors,
   writeError,
+  type WriteTarget,
 } from "./replacement.ts";
 import { getSystemCode } from "./system_error.ts";
 
@@ -24,7 +24,8 @@ import { getSystemCode } from "./system_error.ts";
  */
 const FILE_BYTES_MAX = 256 * 1024 * 1024;
 /**
- * Buffer space beyond a file's reported size, which is 0 for pipes and devices.
+ * Buffer space to allocate beyond a file's reported size, because pipes and
+ * devices report a size of 0.
  */
 const EXTRA_BUFFER_BYTES = 4096;
 
@@ -196,7 +197,7 @@ export interface TextFile {
 export function writeAtomically(...files: readonly TextFile[]): void {
   const filesByTarget = new Map<
     string,
-    TextFile & { readonly target: Target }
+    TextFile & { readonly target: WriteTarget }
   >();
   for (const file of files) {
     const target = resolveTarget(file.path);
@@ -229,7 +230,10 @@ function temporaryPath(path: string): string {
   return `${path}.${process.pid}.new`;
 }
 
-function writeTemporaryFile({ text, mode }: TextFile, target: Target): void {
+function writeTemporaryFile(
+  { text, mode }: TextFile,
+  target: WriteTarget,
+): void {
   const temporary = temporaryPath(target.path);
   fs.rmSync(temporary, { force: true });
   const descriptor = fs.openSync(temporary, "wx", 0o600);
@@ -244,7 +248,7 @@ function writeTemporaryFile({ text, mode }: TextFile, target: Target): void {
 }
 
 /** Gives the file at `path` the mode and the owner of the target that it will replace. */
-export function copyPermissions({ existing }: Target, path: string): void {
+export function copyPermissions({ existing }: WriteTarget, path: string): void {
   if (existing === undefined) return;
   withWriteErrors(path, () => {
     const descriptor = fs.openSync(
@@ -287,7 +291,7 @@ function syncDirectory(directory: string): void {
  * Returns a string that changes whenever the file is written, replaced, created
  * or removed, or its permissions change.
  */
-export function fileSignature(path: string): string {
+export function getFileSignature(path: string): string {
   try {
     const { dev, ino, size, mtimeMs, ctimeMs } = fs.statSync(path);
     return `${dev}:${ino}:${size}:${mtimeMs}:${ctimeMs}`;

@@ -35,8 +35,9 @@ const libc = openSystemLibrary({
 export const nonBlocking = {
   /**
    * Writes to a non-blocking descriptor, waiting whenever it is full, and
-   * returns the unwritten bytes. It writes nothing to a blocking descriptor.
-   * After an error, the caller's own write of the remainder reports that error.
+   * returns the unwritten bytes. It writes nothing to a blocking descriptor. It
+   * stops at an error without throwing; the caller gets the error when it
+   * writes the remainder.
    */
   write(descriptor: number, bytes: Uint8Array): Uint8Array {
     if (libc === undefined) return bytes;
@@ -56,8 +57,9 @@ export const nonBlocking = {
 };
 
 /**
- * Reports whether a small write to a descriptor would succeed, block, or fail because
- * the reader has closed it. Returns "ready" if the system cannot tell.
+ * Reports whether a small write to a descriptor would succeed, block, or fail
+ * because the reader has closed it. Returns "ready" if the state cannot be
+ * determined.
  */
 export function pollOutput(descriptor: number): "ready" | "full" | "closed" {
   const pollfd = Int32Array.of(descriptor, POLLOUT);

@@ -30,9 +30,9 @@ let warningHandler: ((message: string) => void) | undefined;
 export function readOptions<C extends OptionChecks>(
   value: unknown,
   checks: C,
-  rule: OptionsPolicy<keyof C & string>,
+  policy: OptionsPolicy<keyof C & string>,
 ): CheckedOptions<C> {
-  return parseOptions(value, checks, { ...rule, warn: warnOnce });
+  return parseOptions(value, checks, { ...policy, warn: warnOnce });
 }
 
 /**

@@ -18,7 +18,7 @@ export function getProgramArguments(): readonly string[] {
  * Returns an environment variable. If HOME is unset, as it may be for a
  * service, it falls back to the user database.
  */
-export function environment(name: string): string | undefined {
+export function getEnv(name: string): string | undefined {
   const value = Deno.env.get(name);
   return name === "HOME" && !value ? homedir() ?? undefined : value;
 }
@@ -29,7 +29,7 @@ export function getAllVariables(): Readonly<Record<string, string>> {
 }
 
 /** Returns this machine's host name. */
-export function hostName(): string {
+export function getHostName(): string {
   return Deno.hostname();
 }
 
@@ -39,11 +39,12 @@ export function exitProcess(code: number): never {
 }
 
 /**
- * Calls `listener` for each of `signals`, and returns a function that removes it.
+ * Calls `listener` for each of `signals`, and returns a function that removes
+ * it.
  *
- * If SIGHUP is ignored, as under nohup, it stays ignored for this process and its
- * children. A process for which SIGHUP means "reload" overrides that with
- * `handlesIgnoredHangup`.
+ * If SIGHUP is ignored, as under nohup, it stays ignored for this process and
+ * its children. Set `handlesIgnoredHangup` to receive it anyway, as a process
+ * that reloads on SIGHUP must.
  */
 export function onSignal(
   signals: readonly Signal[],

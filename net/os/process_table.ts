@@ -13,7 +13,10 @@ export interface ProcessInfo {
   readonly commandLine: string;
 }
 
-/** Yields this process and then its ancestors, as far as they can be read. */
+/**
+ * Yields this process and then its ancestors, up to the first that cannot be
+ * looked up.
+ */
 export function* walkAncestors(): Generator<ProcessInfo, void, undefined> {
   const lookUp = Deno.build.os === "linux" ? lookUpInProc : lookUpWithPs;
   for (let pid = Deno.pid; pid > 0;) {

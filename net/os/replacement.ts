@@ -9,7 +9,7 @@ import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { getSystemCode } from "./system_error.ts";
 
 /** The file that a write to some path replaces or creates. */
-export interface Target {
+export interface WriteTarget {
   /** The absolute path, with symbolic links resolved. */
   readonly path: string;
   /** The file's current metadata; undefined if it does not exist. */
@@ -24,7 +24,7 @@ const GROUP_BITS = 0o070;
  * Resolves the symbolic links in `path`, even if the final target does not
  * exist yet. Throws `invalid_argument` if it is not a regular file.
  */
-export function resolveTarget(path: string): Target {
+export function resolveTarget(path: string): WriteTarget {
   return withWriteErrors(path, () => {
     // Let the kernel follow the links first, so that its protections for shared
     // directories apply.

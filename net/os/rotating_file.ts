@@ -3,9 +3,10 @@
  * a position in each recent file. Its saved state lets a later process resume,
  * even if the file was rotated in between.
  *
- * The live file is the one at the followed path. A rotation is a former live
- * file that was renamed, copied or compressed. A scan lists the directories and
- * matches their files against the tracked ones.
+ * The live file is the one at the followed path; its status is "current". A
+ * rotation is a former live file that was renamed, copied or compressed. A scan
+ * lists the directories and matches the files in them, called candidates,
+ * against the tracked ones.
  */
 import * as fs from "node:fs";
 import { dirname, join } from "node:path";
@@ -38,7 +39,7 @@ import {
 } from "./rotation_match.ts";
 import { getSystemCode } from "./system_error.ts";
 
-/** Interval between directory scans while the log file is not rotated. */
+/** Interval between directory scans while no rotation is detected. */
 const SCAN_INTERVAL_MS = 5_000;
 /** Idle time after which a rotated file is closed. */
 const IDLE_CLOSE_DELAY_MS = 60_000;
@@ -61,7 +62,7 @@ export interface RotationState {
   readonly files: readonly FileState[];
   /** The files that are named like rotations but must not be read. */
   readonly ignored: readonly IgnoredFile[];
-  /** The key to assign to the next tracked file. */
+  /** The `FileState.key` to assign to the next tracked file. */
   readonly nextKey: number;
   /**
    * A lower bound on the modification time of rotations that have not been
@@ -88,8 +89,8 @@ export interface UnreadFile {
    */
   readonly isFinished: boolean;
   /**
-   * Whether the file was just rotated, so that newer files should wait for its
-   * last line.
+   * Whether the file was just rotated and may still receive its last line, so
+   * that the caller should not read newer files yet.
    */
   readonly isSettling: boolean;
   /**
@@ -97,7 +98,10 @@ export interface UnreadFile {
    * last poll. Returns undefined if the file was truncated since.
    */
   read(position: number, length: number): Uint8Array | undefined;
-  /** Moves the position past `bytes`, which must be the bytes at the position. */
+  /**
+   * Moves the read position past `bytes`, which must have been read from that
+   * position.
+   */
   advance(bytes: Uint8Array, partialLine?: FileState["partialLine"]): void;
 }
 
@@ -174,8 +178,8 @@ export class RotatingFile {
   poll(): void {
     try {
       if (this.#needsScan() && !this.#scan()) return;
-      // Refresh the newest file first, so that every line before a visible line
-      // is also visible.
+      // Refresh the newest file first. If a line is then within a file's
+      // recorded size, so are all earlier lines in the older files.
       for (const file of this.#files.toReversed()) this.#refreshMetadata(file);
       this.#lastError = undefined;
     } catch (error) {
@@ -262,7 +266,8 @@ export class RotatingFile {
     const live = stats && toFileInfo(stats);
     const current = this.#files.find(({ status }) => status === "current");
     if (live?.id !== current?.id) return true;
-    // An empty file may have been filled, copied and truncated.
+    // A file that was empty at the last scan may since have been written to,
+    // copied and truncated.
     const isRewritten = current !== undefined && isEmptyFingerprint(current) &&
       live?.modifiedMs !== current.modifiedMs;
     return isRewritten ||
@@ -274,7 +279,8 @@ export class RotatingFile {
    * rotation happened during the scan.
    */
   #scan(): boolean {
-    // A deleted file can be recognized only by its content, which may be new.
+    // A deleted file can be recognized only by its content, so update its
+    // fingerprint first.
     for (const file of this.#files) {
       if (file.content?.info().isDeleted) this.#refreshMetadata(file);
     }
@@ -370,12 +376,15 @@ export class RotatingFile {
       scheme,
       live,
       candidates: candidates.filter(({ info }) => info.id !== live?.info.id),
-      budget: { bytes: DECOMPRESSED_BYTES_MAX - usedBytes },
+      budget: { remainingBytes: DECOMPRESSED_BYTES_MAX - usedBytes },
       isRestart: this.#scannedAtMs === undefined,
     });
   }
 
-  /** Reports whether a rotation may have moved files to a directory that is not known. */
+  /**
+   * Reports whether a rotation may have moved files to a directory that was not
+   * searched.
+   */
   #needsWiderSearch(
     match: RotationMatch<TrackedFile>,
     live: Candidate | undefined,
@@ -383,7 +392,7 @@ export class RotatingFile {
     const current = this.#files.find(({ status }) => status === "current");
     const isRestart = this.#scannedAtMs === undefined;
     if (current !== undefined && !match.locations.has(current)) return true;
-    if (isRestart && match.isIncomplete) return true;
+    if (isRestart && match.hasMissingFiles) return true;
     const { watermarkMs } = this.#scanState;
     return match.scheme === undefined && match.mayHaveRotated &&
       live !== undefined && live.info.modifiedMs !== watermarkMs;
@@ -440,7 +449,7 @@ export class RotatingFile {
         found.info.size === file.position;
       closeContent(file);
       file.id = found.info.id;
-      if (!isIdle) attachContent(file, found.take());
+      if (!isIdle) attachContent(file, found.takeContent());
     }
     file.path = found?.path ?? file.path;
     if (file.content === undefined) return true;
@@ -499,7 +508,7 @@ export class RotatingFile {
       status,
       ...initialPosition,
     });
-    attachContent(file, candidate.take());
+    attachContent(file, candidate.takeContent());
     this.#refreshMetadata(file);
     return file;
   }

@@ -73,21 +73,22 @@ export class Candidate {
   }
 
   /** Returns the uncompressed content, or undefined if it cannot be read. */
-  content(budget: MemoryBudget): FileContent | undefined {
+  loadContent(budget: MemoryBudget): FileContent | undefined {
     const file = this.file();
     if (file === undefined || !this.isCompressed) return file;
     if (!this.path.endsWith(".gz")) return undefined;
     if (this.#decompressed === undefined) {
-      this.#decompressed = { value: decompress(file, budget.bytes) };
-      budget.bytes -= this.#decompressed.value?.memoryBytes ?? 0;
+      this.#decompressed = { value: decompress(file, budget.remainingBytes) };
+      budget.remainingBytes -= this.#decompressed.value?.memoryBytes ?? 0;
     }
     return this.#decompressed.value;
   }
 
   /**
-   * Transfers ownership of the loaded content to the caller, who must close it.
+   * Returns the loaded content and transfers its ownership to the caller, who
+   * must close it.
    */
-  take(): FileContent | undefined {
+  takeContent(): FileContent | undefined {
     this.#isTaken = !this.isCompressed;
     return this.isCompressed ? this.#decompressed?.value : this.file();
   }
@@ -101,7 +102,7 @@ export class Candidate {
 
 /** The memory that remains available for decompressed files. */
 export interface MemoryBudget {
-  bytes: number;
+  remainingBytes: number;
 }
 
 /** The paths and directories to search for the rotations of a log file. */

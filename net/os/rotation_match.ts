@@ -1,7 +1,7 @@
 /**
- * Matches the files that a log file reader tracks against the files on disk.
- * Files are identified by content; names and inodes only select the candidates.
- * Matching does not modify the reader.
+ * Matches the files that a log file reader tracks against the files on disk,
+ * called candidates. Files are identified by content; names and inodes only
+ * narrow the search. Matching does not modify the reader.
  *
  * The live file is the one at the followed path. A rotation is a former live
  * file that was renamed, copied or compressed. A fingerprint consists of a
@@ -49,13 +49,14 @@ export interface FileState extends Fingerprint {
   readonly size: number;
   readonly modifiedMs: number;
   /**
-   * The file's status. "closed" is a rotated file that was read to its end and
-   * has been idle since.
+   * The file's status. "current" is the live file as of the last scan. "closed"
+   * is a rotated file that was read to its end and has been idle since.
    */
   readonly status: "current" | "rotated" | "closed";
   /**
-   * Whether the start of the current line was skipped or appended to the log;
-   * undefined if the position is at the start of a line.
+   * What was done with the start of the current line: it was skipped, or it was
+   * appended to the destination log as a record. It is undefined if the
+   * position is at the start of a line.
    */
   readonly partialLine?: "skipped" | "appended" | undefined;
   /** An earlier position to return to once the file is found. */
@@ -69,7 +70,7 @@ export interface OpenFileState extends FileState {
 
 /**
  * A file that is named like a rotation but must not be read, because it is old
- * or belongs to another log.
+ * or belongs to another log file.
  */
 export interface IgnoredFile {
   readonly id: string;
@@ -117,7 +118,7 @@ export class RotationMatch<T extends OpenFileState> {
   scheme: string | undefined;
   readonly #input: MatchInput<T>;
   readonly #currentFile: T | undefined;
-  /** Candidates that belong to a tracked file. */
+  /** The candidates that have been matched to a tracked file. */
   readonly #claimed = new Set<Candidate>();
   readonly #ignored = new Map<Candidate, IgnoredFile>();
   /** Compressed forms of ignored files. */
@@ -146,8 +147,8 @@ export class RotationMatch<T extends OpenFileState> {
     if (this.mayHaveRotated) this.#findMissedRotations();
   }
 
-  /** Reports whether a file that was in use was not found. */
-  get isIncomplete(): boolean {
+  /** Whether a tracked file that is not closed was not found. */
+  get hasMissingFiles(): boolean {
     return this.#input.files.some((file) =>
       file.status !== "closed" && !this.locations.has(file)
     );
@@ -181,7 +182,7 @@ export class RotationMatch<T extends OpenFileState> {
   }
 
   #loadContent(candidate: Candidate): FileContent | undefined {
-    return candidate.content(this.#input.budget);
+    return candidate.loadContent(this.#input.budget);
   }
 
   #matchesFingerprint(candidate: Candidate, file: T): boolean {
@@ -202,9 +203,9 @@ export class RotationMatch<T extends OpenFileState> {
     );
     if (sameInode === undefined || this.#claimed.has(sameInode)) return;
     if (isIntact) return this.#claim(file, sameInode);
-    // An empty file has no content with which to detect a reused inode, so
-    // match it only if that is unambiguous. Otherwise `#findMissedRotations` picks it
-    // up.
+    // An empty file has no content from which to detect a reused inode, so
+    // match it only if the match is unambiguous. Otherwise it is left to
+    // `#findMissedRotations`.
     const isPlausible = !isEmptyFingerprint(file) ||
       (file === this.#currentFile
         ? sameInode === live
@@ -241,9 +242,9 @@ export class RotationMatch<T extends OpenFileState> {
     const copy = this.#listNewFiles().find((entry) =>
       this.#isOwnRotation(entry) && this.#matchesFingerprint(entry, current)
     );
-    const part = copy && this.#loadContent(copy);
-    if (copy === undefined || part === undefined) return;
-    if (isPrefix({ part, full })) {
+    const prefix = copy && this.#loadContent(copy);
+    if (copy === undefined || prefix === undefined) return;
+    if (isPrefix({ prefix, full })) {
       const mayBeTruncated = isRepetitive(current.head);
       if (!isRestart && !mayBeTruncated) return;
       const assumesTruncation = isRestart && mayBeTruncated;
@@ -302,11 +303,11 @@ export class RotationMatch<T extends OpenFileState> {
    * Reports whether `copy` should replace an open, deleted file, because it has
    * more lines or may still grow.
    */
-  #supersedes(copy: Candidate, { content: part }: T): boolean {
+  #supersedes(copy: Candidate, { content: prefix }: T): boolean {
     const full = this.#loadContent(copy);
-    if (part === undefined || full === undefined) return false;
-    return isPrefix({ part, full }) &&
-      (!copy.isCompressed || full.info().size > part.info().size);
+    if (prefix === undefined || full === undefined) return false;
+    return isPrefix({ prefix, full }) &&
+      (!copy.isCompressed || full.info().size > prefix.info().size);
   }
 
   /**
@@ -318,8 +319,8 @@ export class RotationMatch<T extends OpenFileState> {
     const full = live?.file();
     if (live === undefined || full === undefined) return false;
     if (this.#claimed.has(live) || !hasFingerprint(full, file)) return false;
-    const part = this.intactFiles.has(file) ? file.content : undefined;
-    if (part !== undefined && !isPrefix({ part, full })) return false;
+    const prefix = this.intactFiles.has(file) ? file.content : undefined;
+    if (prefix !== undefined && !isPrefix({ prefix, full })) return false;
     this.intactFiles.delete(file);
     this.#claim(file, live);
     // Device numbers can change at a reboot.
@@ -350,7 +351,10 @@ export class RotationMatch<T extends OpenFileState> {
     );
   }
 
-  /** Reports whether `candidate` is a copy of `file` that ends before the position. */
+  /**
+   * Reports whether `candidate` is a copy of `file` that ends before the read
+   * position.
+   */
   #isShortCopy(candidate: Candidate, file: T): boolean {
     const content = this.#loadContent(candidate);
     if (content === undefined) return false;
@@ -366,7 +370,7 @@ export class RotationMatch<T extends OpenFileState> {
     this.scheme = toScheme(rotated.path);
   }
 
-  /** Reports whether the log file may have been rotated since the last scan. */
+  /** Whether the log file may have been rotated since the last scan. */
   get mayHaveRotated(): boolean {
     const { watermarkMs, live } = this.#input;
     const current = this.#currentFile;
@@ -419,7 +423,10 @@ export class RotationMatch<T extends OpenFileState> {
     );
   }
 
-  /** Reports whether `candidate` has the content of an ignored file that is gone. */
+  /**
+   * Reports whether `candidate` is an archive of an ignored file: it has the
+   * content of one that no longer exists.
+   */
   #isArchiveOfIgnored(candidate: Candidate): boolean {
     const present = new Set(this.#ignored.values());
     const removed = this.#input.ignored.filter((entry) => !present.has(entry));
@@ -434,17 +441,17 @@ export class RotationMatch<T extends OpenFileState> {
   }
 
   /**
-   * Reports whether `candidate` is a copy of the log file that has not been
-   * truncated yet.
+   * Reports whether `candidate` is a copy of the live file, and the live file
+   * has not been truncated since.
    */
   #isCopyOfLive(candidate: Candidate): boolean {
     const { live, watermarkMs } = this.#input;
     if (candidate.isCompressed || this.#claimed.has(candidate)) return false;
     const isFirstScan = watermarkMs === undefined;
     if (!isFirstScan && this.#currentFile?.id !== live?.info.id) return false;
-    const [part, full] = [candidate.file(), live?.file()];
-    return part !== undefined && full !== undefined &&
-      isPrefix({ part, full });
+    const [prefix, full] = [candidate.file(), live?.file()];
+    return prefix !== undefined && full !== undefined &&
+      isPrefix({ prefix, full });
   }
 
   /** Reports whether the name of `candidate` marks it as a rotation of the log file. */

@@ -177,8 +177,8 @@ class InputFile implements SeekableInput {
 }
 
 /**
- * Runs an operation on the temporary file. Its error message includes the
- * temporary directory.
+ * Runs an operation on the temporary file, and converts a failure to a
+ * `ProglogError` that names the temporary directory.
  */
 function withSpoolErrors<T>(name: string, operation: () => T): T {
   try {

@@ -36,7 +36,7 @@ export interface ShellOptions extends TerminationOptions {
    * shares this process's group, terminal and stderr.
    */
   readonly isDetached?: boolean;
-  /** Terminates the command and its descendants when aborted. */
+  /** A signal that terminates the command and its descendants when aborted. */
   readonly terminate?: AbortSignal;
 }
 
@@ -80,7 +80,7 @@ export async function runShell(
     code,
     signal: signal ?? undefined,
     wasTerminated: termination !== undefined,
-    lastErrorLine: stderr?.lastLine() ?? "",
+    lastErrorLine: stderr?.getLastLine() ?? "",
   };
 }
 

@@ -16,7 +16,10 @@ const TAIL_BYTES = 4096;
  */
 const WRITE_BYTES_MAX = 4096;
 const POLL_INTERVAL_MS = 10;
-/** How many polls `drain` waits for a pipe that a background process keeps open. */
+/**
+ * Number of idle polls after which `drain` stops waiting for a pipe that a
+ * background process keeps open.
+ */
 const DRAIN_POLLS_MAX = 5;
 /**
  * Maximum number of bytes that `drain` waits for. It is the largest pipe
@@ -36,8 +39,8 @@ export class StderrRelay {
   }
 
   /**
-   * Waits until the output of a child that has exited is relayed. The relay continues
-   * afterwards for the child's background processes.
+   * Waits until the output of an exited child has been relayed. The relay
+   * continues afterwards for the child's background processes.
    */
   async drain(): Promise<void> {
     const bytesReadMax = this.#bytesRead + DRAIN_BYTES_MAX;
@@ -56,7 +59,7 @@ export class StderrRelay {
   }
 
   /** Returns the last non-blank line. A carriage return also ends a line. */
-  lastLine(): string {
+  getLastLine(): string {
     const lines = new TextDecoder().decode(this.#tail).split(/[\r\n]/);
     return lines.findLast((line) => line.trim() !== "")?.trim() ?? "";
   }

@@ -4,18 +4,20 @@ import { openLibc } from "./libc.ts";
 import { getSystemCode } from "./system_error.ts";
 
 /** The size of a file system, and the space available to this user. */
-export interface Storage {
+export interface StorageSpace {
   readonly freeBytes: number;
   readonly totalBytes: number;
 }
 
 /**
- * Like {@link getStorage}, but returns undefined after a system error, such as
+ * Like {@link getStorageSpace}, but returns undefined after a system error, such as
  * a missing directory.
  */
-export function tryGetStorage(directory: string): Storage | undefined {
+export function tryGetStorageSpace(
+  directory: string,
+): StorageSpace | undefined {
   try {
-    return getStorage(directory);
+    return getStorageSpace(directory);
   } catch (error) {
     if (getSystemCode(error) === "") throw error;
     return undefined;
@@ -26,7 +28,7 @@ export function tryGetStorage(directory: string): Storage | undefined {
  * Returns the size and the free space of the file system that contains
  * `directory`.
  */
-export function getStorage(directory: string): Storage {
+export function getStorageSpace(directory: string): StorageSpace {
   const stats = statfsSync(directory);
   const { bavail, blocks, bsize } = stats;
   const { frsize = bsize } = stats as { readonly frsize?: number };
@@ -37,7 +39,8 @@ export function getStorage(directory: string): Storage {
 }
 
 /**
- * The largest reported block size that is assumed to equal the fragment size.
+ * The largest reported block size (f_bsize) that is assumed to equal the
+ * fragment size (f_frsize), the unit in which blocks are counted.
  */
 const TRUSTED_BLOCK_BYTES_MAX = 4096;
 /**

@@ -9,7 +9,7 @@ import { buildProgram } from "../../cli/main.ts";
 import { isCommandLineOnly } from "../../cli/options/options.ts";
 import { environmentVariableName } from "../../cli/options/environment.ts";
 import { configDirectory } from "../../net/auth/security_files.ts";
-import { environment } from "../../net/os/process.ts";
+import { getEnv } from "../../net/os/process.ts";
 
 const PAGE_PATH = join(
   import.meta.dirname ?? ".",
@@ -144,9 +144,9 @@ export function formatDefault(option: Option): string {
  * the same for everyone.
  */
 function replaceHomePaths(text: string): string {
-  const stateHome = environment("XDG_STATE_HOME") ||
-    join(environment("HOME") || "/", STATE_DIRECTORY);
-  return text.replace(configDirectory(environment), "~/.proglog")
+  const stateHome = getEnv("XDG_STATE_HOME") ||
+    join(getEnv("HOME") || "/", STATE_DIRECTORY);
+  return text.replace(configDirectory(getEnv), "~/.proglog")
     .replace(join(stateHome, "proglog"), `~/${STATE_DIRECTORY}/proglog`);
 }
 

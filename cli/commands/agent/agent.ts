@@ -2,7 +2,7 @@
  * `proglog agent`: runs a node until it receives a stop signal, fails or leaves
  * the cluster. SIGHUP reloads the settings.
  */
-import { environment, onSignal, type Signal } from "../../../net/os/process.ts";
+import { getEnv, onSignal, type Signal } from "../../../net/os/process.ts";
 import { isTerminal } from "../../../net/os/terminal.ts";
 import {
   type AnyCommand,
@@ -72,12 +72,12 @@ async function runAgent(
   const { directory: dataDirectory, warnings: dataDirectoryWarnings } =
     isDataDirSet
       ? { directory: requestedOptions.dataDirectory, warnings: [] }
-      : chooseDataDirectory(environment);
+      : chooseDataDirectory(getEnv);
   const warnings = [
     ...command.opts().startupWarnings ?? [],
     ...dataDirectoryWarnings,
     ...zeroRetentionWarnings(command.opts()),
-    ...literalPathWarnings(command, environment),
+    ...literalPathWarnings(command, getEnv),
   ];
   for (const warning of warnings) logger.warn(warning);
   let handleReloadSignal = () =>
@@ -128,7 +128,7 @@ function registerLocalAgent(
   try {
     return writeAgentRecord(
       { name, dataDirectory, listenAddress, address },
-      environment,
+      getEnv,
     );
   } catch (error) {
     logger.debug("cannot register the agent: local commands need --addr", {
@@ -225,7 +225,7 @@ function rereadCommand(command: AnyCommand): AgentCommand {
     );
   }
   const knownKeys = collectOptionNames(rootCommand(command));
-  applySettings(reloadedCommand, { env: environment, knownKeys });
+  applySettings(reloadedCommand, { env: getEnv, knownKeys });
   return reloadedCommand;
 }
 

@@ -2,7 +2,7 @@
  * Declares the options of `proglog agent`, validates them, and converts them to
  * AgentOptions.
  */
-import { environment, hostName } from "../../../net/os/process.ts";
+import { getEnv, getHostName } from "../../../net/os/process.ts";
 import {
   addOptions,
   type AnyCommand,
@@ -59,7 +59,7 @@ const FSYNC_INTERVAL_MAX_MS = 3_600_000;
 /** Adds all agent options to `command`. `env` determines the default paths. */
 export function addAgentOptions(
   command: Command,
-  env: Environment = environment,
+  env: Environment = getEnv,
 ) {
   const withConfig = command.option(
     "--config-file <path>",
@@ -90,7 +90,7 @@ function nodeOptions(env: Environment) {
         "--node-name <name>",
         "name of this node, unique in the cluster",
       ).default(
-        hostName(),
+        getHostName(),
         "host name",
       ),
     )

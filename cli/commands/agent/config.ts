@@ -4,7 +4,7 @@
  * option declarations.
  */
 import type { AnyCommand, Option } from "../../options/commander.ts";
-import { environment } from "../../../net/os/process.ts";
+import { getEnv } from "../../../net/os/process.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { readConfigFile } from "../../../net/settings/config_file.ts";
 import {
@@ -51,7 +51,7 @@ function showCommand(): AnyCommand {
       const root = rootCommand(cmd);
       const targetCommand = findCommand(root, names);
       applySettings(targetCommand, {
-        env: environment,
+        env: getEnv,
         knownKeys: collectOptionNames(root),
       });
       const rows = configurableOptions(targetCommand).map((option) =>
@@ -107,7 +107,7 @@ function checkCommand(): AnyCommand {
     .argument("<file>", "YAML or JSON config file")
     .action((path: string, _, cmd) => {
       const file = readConfigFile(path);
-      const errors = validateConfigFile(rootCommand(cmd), file, environment);
+      const errors = validateConfigFile(rootCommand(cmd), file, getEnv);
       for (const error of errors) printLine(error);
       if (errors.length > 0) {
         throw new ProglogError(

@@ -4,8 +4,8 @@
  * agents. See dev_nodes.ts for the interactive part.
  */
 import {
-  environment,
   getAllVariables,
+  getEnv,
   getProgramCommand,
   onSignal,
 } from "../../../net/os/process.ts";
@@ -250,7 +250,7 @@ Keys: 1 2 3 kill or restart a node   l kill the leader   q quit
     : `
 Kill one of them, and the others continue; Ctrl-C stops all.`;
   // PROGLOG_CONFIG_DIR takes precedence over CONFIG_DIR.
-  const variable = environment("PROGLOG_CONFIG_DIR")
+  const variable = getEnv("PROGLOG_CONFIG_DIR")
     ? "PROGLOG_CONFIG_DIR"
     : "CONFIG_DIR";
   printLine(`Three agents are running. In another terminal:

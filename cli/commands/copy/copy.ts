@@ -18,7 +18,7 @@ import { copyLog, type CopyOptions } from "./copy_log.ts";
 import { copyMatching } from "./copy_matching.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
-import { environment, onSignal } from "../../../net/os/process.ts";
+import { getEnv, onSignal } from "../../../net/os/process.ts";
 import { withClient } from "../../shared/connection.ts";
 import { parseStartPosition } from "../records/consume.ts";
 import { useLocalAgent } from "../../shared/local_agent.ts";
@@ -80,7 +80,7 @@ function declareCopyCommand() {
 async function copy(command: CopyCommand): Promise<void> {
   const { from, to } = command.opts();
   const remoteLogs = [from, to].map((text) => parseRemoteLog(command, text));
-  if (remoteLogs.includes(undefined)) await useLocalAgent(command, environment);
+  if (remoteLogs.includes(undefined)) await useLocalAgent(command, getEnv);
   const [source, target] = [
     remoteLogs[0] ?? { options: readClientOptions(command), log: from },
     remoteLogs[1] ?? { options: readClientOptions(command), log: to },
@@ -231,7 +231,7 @@ function readStart(command: CopyCommand): CopyOptions["start"] {
 /** Warns if a local log name looks like a misspelled CONTEXT/LOG. */
 function warnOfSimilarContext(command: CopyCommand, log: string): void {
   const [firstSegment = "", ...rest] = log.split("/");
-  const contexts = loadConfigFile(command, environment)?.contexts.keys() ?? [];
+  const contexts = loadConfigFile(command, getEnv)?.contexts.keys() ?? [];
   const similarContext = rest.length > 0
     ? findClosestMatch(firstSegment, contexts)
     : undefined;
@@ -292,7 +292,7 @@ export function parseRemoteLog(
       log: logName,
     };
   }
-  const contexts = loadConfigFile(command, environment)?.contexts;
+  const contexts = loadConfigFile(command, getEnv)?.contexts;
   return contexts?.has(clusterName)
     ? { options: readContextOptions(command, clusterName), log: logName }
     : undefined;
@@ -318,9 +318,7 @@ function readContextOptions(
   }
   applySettings(contextCommand, {
     env: (name) =>
-      name.endsWith("CONFIG_DIR") || name === "HOME"
-        ? environment(name)
-        : undefined,
+      name.endsWith("CONFIG_DIR") || name === "HOME" ? getEnv(name) : undefined,
     knownKeys: collectOptionNames(rootCommand(command)),
   });
   return readClientOptions(contextCommand);

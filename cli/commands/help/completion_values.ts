@@ -7,7 +7,7 @@ import { isProglogError } from "../../../core/errors.ts";
 import { configDirectory } from "../../../net/auth/security_files.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import { createDisk } from "../../../net/os/disk.ts";
-import { environment } from "../../../net/os/process.ts";
+import { getEnv } from "../../../net/os/process.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   addClientOptions,
@@ -102,12 +102,12 @@ async function listCopyLocations(program: AnyCommand): Promise<string[]> {
 }
 
 function listContexts(program: AnyCommand): string[] {
-  const file = loadConfigFile(createConfiguredCommand(program), environment);
+  const file = loadConfigFile(createConfiguredCommand(program), getEnv);
   return [...file?.contexts.keys() ?? []];
 }
 
 function listUsers(): string[] {
-  return createDisk().list(configDirectory(environment))
+  return createDisk().list(configDirectory(getEnv))
     .flatMap(({ name }) => CLIENT_CERTIFICATE_PATTERN.exec(name)?.[1] ?? []);
 }
 
@@ -119,6 +119,6 @@ function createConfiguredCommand(program: AnyCommand): ClientCommand {
   const command = addClientOptions(new Command("completion"));
   command.exitOverride().configureOutput({ writeErr: () => undefined });
   const knownKeys = collectOptionNames(program);
-  applySettings(command, { env: environment, knownKeys });
+  applySettings(command, { env: getEnv, knownKeys });
   return command;
 }

@@ -6,7 +6,7 @@
 import type { AnyCommand } from "../../options/commander.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { configDirectory } from "../../../net/auth/security_files.ts";
-import { environment } from "../../../net/os/process.ts";
+import { getEnv } from "../../../net/os/process.ts";
 import { findProblems } from "./cluster_findings.ts";
 import { takeClusterSnapshot } from "./cluster_snapshot.ts";
 import { withClient } from "../../shared/connection.ts";
@@ -44,7 +44,7 @@ export function doctorCommand(): AnyCommand {
     .action(async (_, cmd) => {
       const options = readClientOptions(cmd);
       const localDiagnoses = [
-        ...(options.tls ? checkCertificates(configDirectory(environment)) : []),
+        ...(options.tls ? checkCertificates(configDirectory(getEnv)) : []),
         checkOpenFiles(),
         await checkDisk(cmd.opts().dir),
       ];

@@ -11,7 +11,7 @@ import { isIP } from "node:net";
 import { checkServerIdentity } from "node:tls";
 import { isProglogError } from "../../../core/errors.ts";
 import { readBytes } from "../../../net/os/files.ts";
-import { environment } from "../../../net/os/process.ts";
+import { getEnv } from "../../../net/os/process.ts";
 import type { ClientOptions } from "../../options/options.ts";
 import { withClient } from "../../shared/connection.ts";
 import type { Diagnosis } from "./diagnoses.ts";
@@ -69,7 +69,7 @@ async function checkAddress(
   }
   if (!await isReachable(address, options)) return undefined;
   // Report only the name of the variable: its value may contain a password.
-  const variable = PROXY_VARIABLES.find((name) => environment(name));
+  const variable = PROXY_VARIABLES.find((name) => getEnv(name));
   if (
     variable !== undefined &&
     await probe(address, options, "direct") === undefined

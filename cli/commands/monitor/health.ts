@@ -8,7 +8,7 @@ import { type AnyCommand, optionSource } from "../../options/commander.ts";
 import { type Endpoint, formatEndpoint } from "../../../core/address.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { timeoutSignal } from "../../../net/os/clock.ts";
-import { environment } from "../../../net/os/process.ts";
+import { getEnv } from "../../../net/os/process.ts";
 import {
   type Finding,
   findProblems,
@@ -144,7 +144,7 @@ async function checkLiveness(
 async function waitUntilHealthy(command: ClientCommand): Promise<Health> {
   const deadlineMs = performance.now() + command.opts().timeout;
   for (;;) {
-    await useLocalAgent(command, environment);
+    await useLocalAgent(command, getEnv);
     const timeoutMs = Math.max(1, deadlineMs - performance.now());
     const isLastAttempt = timeoutMs < POLL_INTERVAL_MS;
     try {

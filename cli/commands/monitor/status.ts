@@ -7,7 +7,7 @@ import { formatDuration, formatSize } from "../../../core/units.ts";
 import { type AnyCommand, optionSource } from "../../options/commander.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { majority } from "../../../core/raft/quorum.ts";
-import { environment } from "../../../net/os/process.ts";
+import { getEnv } from "../../../net/os/process.ts";
 import { type Finding, findProblems } from "./cluster_findings.ts";
 import { withClient } from "../../shared/connection.ts";
 import { checkDataFormat } from "../../options/data_directory.ts";
@@ -76,7 +76,7 @@ export function statusCommand(): AnyCommand {
       } catch (error) {
         const isLocal = optionSource(cmd, "addr") === "default";
         if (isLocal && isProglogError(error, "unavailable")) {
-          checkDataFormat(environment);
+          checkDataFormat(getEnv);
         }
         throw error;
       }

@@ -13,7 +13,7 @@ import {
   QUEUE_LEASE_MIN_MS,
 } from "../../../core/limits.ts";
 import type { WorkOptions } from "../../../net/client/mod.ts";
-import { hostName } from "../../../net/os/process.ts";
+import { getHostName } from "../../../net/os/process.ts";
 import { withClient } from "../../shared/connection.ts";
 import { JobRunner } from "./job_runner.ts";
 import {
@@ -154,7 +154,7 @@ function toWorkOptions(
   return {
     log,
     queue,
-    worker: `${hostName()}-${crypto.randomUUID().slice(0, 8)}`,
+    worker: `${getHostName()}-${crypto.randomUUID().slice(0, 8)}`,
     concurrency: workers,
     ...(byKey !== undefined && { byKey }),
     ...(maxAttempts !== undefined && { attemptsMax: maxAttempts }),

@@ -10,7 +10,7 @@ import type {
   SubscribeOptions,
   Subscription,
 } from "../../../net/client/mod.ts";
-import { hostName } from "../../../net/os/process.ts";
+import { getHostName } from "../../../net/os/process.ts";
 import { withClient } from "../../shared/connection.ts";
 import { execForBatch, type ExecOptions } from "./consume_exec.ts";
 import type { ClientOptions } from "../../options/options.ts";
@@ -91,7 +91,7 @@ export async function consumeFromCursor(
     cursor,
     reconnectTimeoutMs: options.reconnectTimeoutMs,
     appendTimes: printer.appendTimes,
-    clientId: `${hostName()}-${crypto.randomUUID().slice(0, 8)}`,
+    clientId: `${getHostName()}-${crypto.randomUUID().slice(0, 8)}`,
     onWaiting: (holder) =>
       printNotice(
         `${holder} holds cursor ${cursor}: waiting for it to be released`,

@@ -20,7 +20,7 @@ import {
 import { clusterReplacedError } from "../../../net/client/retry.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
 import { pathExists } from "../../../net/os/files.ts";
-import { environment } from "../../../net/os/process.ts";
+import { getEnv } from "../../../net/os/process.ts";
 import {
   checkFollowable,
   RotatingFile,
@@ -94,7 +94,7 @@ function createDefaultEnvironment(): FollowEnvironment {
   return {
     clock: createClock(),
     scheduler: createScheduler(),
-    stateDirectory: stateDirectory(environment),
+    stateDirectory: stateDirectory(getEnv),
     warn: printNotice,
   };
 }

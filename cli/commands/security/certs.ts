@@ -2,7 +2,7 @@
  * `proglog certs`: creates, shows and renews the certificates and other
  * security files of a cluster. This file only handles arguments and output.
  */
-import { environment } from "../../../net/os/process.ts";
+import { getEnv } from "../../../net/os/process.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { CertificateDescription } from "../../../certs/description.ts";
@@ -200,7 +200,7 @@ function loadPki() {
 }
 
 function resolveConfigDirectory(): string {
-  return configDirectory(environment);
+  return configDirectory(getEnv);
 }
 
 function hostOption(description: string) {

@@ -8,7 +8,7 @@ import { ProglogError } from "../../../core/errors.ts";
 import type { ProbeMaterial } from "../../../net/auth/rotate_ca.ts";
 import { configDirectory } from "../../../net/auth/security_files.ts";
 import { createClient, type ProglogClient } from "../../../net/client/mod.ts";
-import { environment } from "../../../net/os/process.ts";
+import { getEnv } from "../../../net/os/process.ts";
 import { withClient } from "../../shared/connection.ts";
 import { removeUnusedKeys, rotateGossipKey } from "./gossip_keys.ts";
 import {
@@ -31,7 +31,7 @@ export function rotateCommand(): AnyCommand {
   });
   return addClientOptions(command).action(async (_, cmd) => {
     const rotation = await import("../../../net/auth/rotate_ca.ts");
-    const directory = configDirectory(environment);
+    const directory = configDirectory(getEnv);
     const servers = await listServerAddresses(cmd);
     switch (rotation.findNextStep(directory)) {
       case "begin":

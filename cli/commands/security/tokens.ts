@@ -12,7 +12,7 @@ import {
   type TokenEntry,
 } from "../../../net/auth/tokens.ts";
 import { configDirectory } from "../../../net/auth/security_files.ts";
-import { environment } from "../../../net/os/process.ts";
+import { getEnv } from "../../../net/os/process.ts";
 import { defineCommand, valueOption } from "../../options/options.ts";
 import { printJson, printLine, printNotice } from "../../terminal/output.ts";
 import { formatLocalSeconds, formatUtcSeconds } from "../../text/times.ts";
@@ -89,7 +89,7 @@ function addFileOption(command: Command) {
   return command.option(
     "--file <path>",
     "file with the hashes of the tokens",
-    join(configDirectory(environment), "tokens"),
+    join(configDirectory(getEnv), "tokens"),
   );
 }
 

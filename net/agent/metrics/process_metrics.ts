@@ -6,7 +6,7 @@ import process from "node:process";
 import v8 from "node:v8";
 import { getOpenFileLimit } from "../../os/file_limit.ts";
 import { listNames } from "../../os/files.ts";
-import { getStorage } from "../../os/storage.ts";
+import { getStorageSpace } from "../../os/storage.ts";
 import type { Metric } from "../../telemetry/metrics.ts";
 import { VERSION } from "../../version.ts";
 import type { StallMonitor } from "../stall_monitor.ts";
@@ -91,12 +91,12 @@ export function createProcessMetrics(
     createGauge(
       "proglog_storage_free_bytes",
       "Free space on the disk of the data directory.",
-      () => getStorage(dataDirectory).freeBytes,
+      () => getStorageSpace(dataDirectory).freeBytes,
     ),
     createGauge(
       "proglog_storage_total_bytes",
       "Size of the disk of the data directory.",
-      () => getStorage(dataDirectory).totalBytes,
+      () => getStorageSpace(dataDirectory).totalBytes,
     ),
   ];
 }

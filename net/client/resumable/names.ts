@@ -17,8 +17,9 @@ export function checkId(id: unknown): string {
 }
 
 /**
- * Returns the name of an answer's log. The id is percent-encoded with "." in place
- * of "%", so "a:b" becomes "a.3Ab". If that is too long, its SHA-256 hash is used.
+ * Returns the name of an answer's log. The ID is percent-encoded with "." in
+ * place of "%", so "a:b" becomes "a.3Ab". If the name would be too long, the
+ * SHA-256 hash of the ID is used instead.
  */
 export async function toLogName(prefix: string, id: string): Promise<string> {
   const encoded = encodeURIComponent(id)

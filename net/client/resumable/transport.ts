@@ -79,8 +79,9 @@ export class Transport {
   }
 
   /**
-   * Sends a request until an agent serves it. Throws `unavailable`, `unsupported`,
-   * `rejected`, or the reason of the request's signal.
+   * Sends a request, and retries until an agent serves it. Throws
+   * `unavailable`, `unsupported`, `rejected`, or the abort reason of the
+   * request's signal.
    */
   async send(request: AnswerRequest): Promise<AnswerResponse> {
     const { urls, prefix, retryTimeoutMs, scheduler, random } = this.#options;
@@ -201,7 +202,10 @@ function classifyResponse(
   );
 }
 
-/** Formats an error of `fetch`. In Node, only its cause names the reason. */
+/**
+ * Formats an error from `fetch`. In Node, the specific reason is only in the
+ * error's `cause`.
+ */
 function formatFailure(error: unknown): string {
   const { message, cause } = Object(error);
   const detail = cause?.message || cause?.code;

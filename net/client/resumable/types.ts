@@ -4,11 +4,14 @@
  * answer begins.
  */
 
-/** A part of an answer. It may hold several appended chunks. */
+/**
+ * A range of an answer's bytes, as yielded by `read`. It may span several
+ * appended chunks.
+ */
 export interface ResumableEntry {
   /** An opaque position. Pass it to `read` to continue after `chunk`. */
   readonly cursor: string;
-  /** The bytes of this part. */
+  /** The bytes in this range. */
   readonly chunk: Uint8Array;
 }
 
@@ -82,7 +85,10 @@ export interface LeasedResumableStore extends ResumableStore {
     chunk: Uint8Array | string,
     lease?: ResumableLease,
   ): Promise<void>;
-  /** Ends the answer. Returns false if it had ended or `lease` was superseded. */
+  /**
+   * Ends the answer. Returns false if it had already ended or `lease` was
+   * superseded.
+   */
   finalize(
     id: string,
     status: "done" | "error",

@@ -1,6 +1,6 @@
 /**
  * Writes one answer, a stored stream of AI model output. Appends are ordered
- * and idempotent, and heartbeats tell the agents that the writer is alive.
+ * and idempotent, and heartbeats show the agents that the writer is alive.
  */
 import { bytes } from "../../../core/arguments.ts";
 import type { Scheduler } from "../../../core/env.ts";
@@ -45,7 +45,7 @@ export interface HeartbeatOptions {
   /** The time without an append after which heartbeats stop. */
   readonly idleTimeoutMs: number;
   /**
-   * Called when another caller has closed the answer, or the writer has been
+   * Called when another caller has finalized the answer, or the writer has been
    * idle for too long.
    */
   readonly onEnd: () => void;
@@ -95,7 +95,10 @@ export class Writer {
     return this.#enqueueDependent(() => this.#appendBytes(body));
   }
 
-  /** Ends the answer as complete. Returns false if it was closed or superseded. */
+  /**
+   * Ends the answer as complete. Returns false if it was already finalized or
+   * superseded.
+   */
   complete(): Promise<boolean> {
     const trailingBytes = this.#encode(new Uint8Array(0));
     return this.#enqueueDependent(async () => {
@@ -106,7 +109,10 @@ export class Writer {
     });
   }
 
-  /** Ends the answer with an error. Returns false if it was closed or superseded. */
+  /**
+   * Ends the answer with an error. Returns false if it was already finalized or
+   * superseded.
+   */
   fail(message: string): Promise<boolean> {
     const body = new TextEncoder().encode(message.slice(0, ERROR_CHARS_MAX));
     // An error is a valid outcome even if an earlier append has failed.
@@ -235,8 +241,8 @@ export class Writer {
   }
 
   /**
-   * Reports whether a finalize request closed the answer. Returns false if the
-   * answer was already closed or superseded, and throws for any other
+   * Reports whether a finalize request ended the answer. Returns false if the
+   * answer was already finalized or superseded, and throws for any other
    * rejection.
    */
   #checkFinalizeResponse({ rejection }: AnswerResponse): boolean {

@@ -1,10 +1,10 @@
 // Tests reading the size of a file system.
 
 import assert from "node:assert/strict";
-import { tryGetStorage } from "../../../net/os/storage.ts";
+import { tryGetStorageSpace } from "../../../net/os/storage.ts";
 
-Deno.test("tryGetStorage() returns undefined for a missing directory", () => {
-  const here = tryGetStorage(import.meta.dirname ?? "");
+Deno.test("tryGetStorageSpace() returns undefined for a missing directory", () => {
+  const here = tryGetStorageSpace(import.meta.dirname ?? "");
   assert.ok(here !== undefined && here.totalBytes >= here.freeBytes);
-  assert.equal(tryGetStorage("/nowhere/at/all"), undefined);
+  assert.equal(tryGetStorageSpace("/nowhere/at/all"), undefined);
 });

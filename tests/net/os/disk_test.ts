@@ -1,6 +1,7 @@
 /** Tests the real `Disk`: reads, writes, locks, syncs and error codes. */
 
 import assert from "node:assert/strict";
+import { setImmediate } from "node:timers";
 import process from "node:process";
 import { DEFAULT_LOG_ID, logIndex, offset, term } from "../../../core/ids.ts";
 import { Log } from "../../../core/log/log.ts";
@@ -189,3 +190,20 @@ testWith(
     assert.equal(createDisk().freeBytes("/proc"), Infinity);
   },
 );
+
+Deno.test("readAtAsync() yields to the event loop even if the data is cached", async () => {
+  const path = Deno.makeTempFileSync({ prefix: "proglog_disk_" });
+  const file = createDisk().open(path, "existing");
+  try {
+    file.writeAt(new Uint8Array(16), 0);
+    for (let count = 0; count < 200; count++) {
+      let hasYielded = false;
+      setImmediate(() => hasYielded = true);
+      await file.readAtAsync?.(new Uint8Array(16), 0);
+      assert.ok(hasYielded, `read ${count} did not yield`);
+    }
+  } finally {
+    file.close();
+    Deno.removeSync(path);
+  }
+});

@@ -69,8 +69,8 @@ export const HELP_CONFIGURATION: HelpConfiguration = {
     const lines = helper.boxWrap(description, helpWidth - lineBreak.length);
     return `${INDENT}${term}${lineBreak}${lines.replaceAll("\n", lineBreak)}`;
   },
-  groupItems(_, visible, getGroup) {
-    const groups = Map.groupBy(visible, getGroup);
+  groupItems(_, visible, groupFor) {
+    const groups = Map.groupBy(visible, groupFor);
     return new Map(
       [...groups].sort(([a], [b]) => headingRank(a) - headingRank(b)),
     );

@@ -151,7 +151,7 @@ export class AgentNode implements Node, LeaderFinder {
   }
 
   /** Returns the group of a log. One group holds all logs. */
-  getGroup(_log: string): Group {
+  groupFor(_log: string): Group {
     return this.#group;
   }
 

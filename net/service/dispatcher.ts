@@ -272,7 +272,7 @@ export function runOnLeader<Request, Response>(
   { call, request }: { readonly call: Call; readonly request: Request },
 ): Promise<Response> {
   const log = spec.authorize(call, request);
-  const group = node.getGroup(log);
+  const group = node.groupFor(log);
   return group.forwarder.unary(spec.method, call, {
     log,
     request,

@@ -30,7 +30,7 @@ export interface Node {
    * Returns the Raft group that holds a log, or would hold it if it existed.
    * `ANY_LOG` selects the group that holds the cluster's own state.
    */
-  getGroup(log: string): Group;
+  groupFor(log: string): Group;
   /** Returns the nodes that serve clients. */
   servers(): readonly ServerInfo[];
   /**

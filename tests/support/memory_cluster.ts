@@ -153,7 +153,7 @@ export class MemoryNode {
 
   /** The node's only group. */
   get group(): Group {
-    return this.backend.getGroup(ANY_LOG);
+    return this.backend.groupFor(ANY_LOG);
   }
 
   /** The gRPC handlers of the node. */

@@ -61,7 +61,7 @@ export function createTestNode(
     ...fakeCluster(name),
     fencedError: undefined,
     guard: group.guard,
-    getGroup: () => group,
+    groupFor: () => group,
     servers: () => [],
   };
 }

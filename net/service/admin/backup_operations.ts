@@ -46,7 +46,7 @@ export function backupOperations(
     readState: dispatcher.stream(
       { method: method.readState, isUnlimited: true },
       async (call, _, sink) => {
-        const group = node.getGroup(authorizeAdmin(node, call));
+        const group = node.groupFor(authorizeAdmin(node, call));
         await catchUp(group, call);
         const { index, bytes } = group.replica.state();
         await send(sink, {
@@ -66,7 +66,7 @@ export function backupOperations(
     readRecords: dispatcher.stream(
       { method: method.readRecords, isUnlimited: true },
       async (call, { ranges }, sink) => {
-        const group = node.getGroup(authorizeAdmin(node, call));
+        const group = node.groupFor(authorizeAdmin(node, call));
         if (ranges.length > RANGES_MAX) throw tooManyRangesError();
         await catchUp(group, call);
         for (const range of ranges) {

@@ -12,7 +12,7 @@ export function statusReport(
   node: Node,
   status: NodeStatus,
 ): Fields<api.GetStatusResponse> {
-  const { replica } = node.getGroup(ANY_LOG);
+  const { replica } = node.groupFor(ANY_LOG);
   return {
     ...status,
     retentionBytes: toApiLimit(replica.retention.bytesMax),

@@ -48,7 +48,7 @@ export async function trim(
     },
   }, { call, request });
   if (ranLocally || request.dryRun) return response;
-  const log = node.getGroup(name).log(DEFAULT_LOG);
+  const log = node.groupFor(name).log(DEFAULT_LOG);
   return { ...response, removedBytes: await log?.reclaim() ?? 0 };
 }
 

@@ -86,7 +86,7 @@ export async function subscribe(
     );
   }
   const name = authorizeRead(node, open.log, call);
-  const group = node.getGroup(name);
+  const group = node.groupFor(name);
   const method = Consumers.method.subscribe;
   const stream = {
     method,

@@ -39,7 +39,7 @@ export async function serveWorkStream(
   const { open, capacity } = firstRequest;
   const options = requireOptions(open);
   const name = authorizeRead(node, options.log, call);
-  const group = node.getGroup(name);
+  const group = node.groupFor(name);
   const stream = {
     method: Queues.method.work,
     log: name,

@@ -105,7 +105,7 @@ export async function openForReading(
 ): Promise<ReadableLog> {
   const name = parseLogName(request.log);
   node.guard.authorize(call.peer, name, "consume");
-  const group = node.getGroup(name);
+  const group = node.groupFor(name);
   const expected = { name, id: request.logId };
   if (request.logId !== undefined) await confirmLogId(group, expected, call);
   const log = await findLogAfterBarrier(group, name, call);

@@ -56,7 +56,7 @@ export function authorizeProduce(
 ): ProduceTask {
   const log = parseLogName(request.log);
   node.guard.authorize(call.peer, log, "produce");
-  const group = node.getGroup(log);
+  const group = node.groupFor(log);
   const isRepeatable = request.producerId === 0n ? "no" : "yes";
   return {
     group,

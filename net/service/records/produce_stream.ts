@@ -37,7 +37,7 @@ export async function produceStream(
   { requests, sink }: ProduceChannel,
 ): Promise<void> {
   // A stream is ordered across logs, so all its requests go to the same leader.
-  const { forwarder } = node.getGroup(ANY_LOG);
+  const { forwarder } = node.groupFor(ANY_LOG);
   const bytesMax = STREAM_IN_FLIGHT_BYTES_MAX;
   const pipeline = new ProducePipeline(forwarder, call, { sink, bytesMax });
   const reader = new RequestReader(node, call, pipeline);

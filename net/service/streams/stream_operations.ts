@@ -46,7 +46,7 @@ export function streamOperations(dispatcher: Dispatcher): StreamOperations {
       (call, request) => {
         const log = parseLogName(request.name);
         node.guard.authorize(call.peer, log, "produce");
-        const group = node.getGroup(log);
+        const group = node.groupFor(log);
         return group.forwarder.unary(method, call, {
           log,
           request,
@@ -64,7 +64,7 @@ export function streamOperations(dispatcher: Dispatcher): StreamOperations {
       },
     ),
     localEnd: (name) => {
-      const { logs } = node.getGroup(name).replica;
+      const { logs } = node.groupFor(name).replica;
       const logId = logs.findId(name);
       if (logId === undefined) return undefined;
       return { logId, offset: logs.nextOffset(logId) ?? 0 };

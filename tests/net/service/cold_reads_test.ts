@@ -120,7 +120,7 @@ async function createFixture(disk) {
     log: f.findLog,
     guard: policy,
   });
-  const group = node.getGroup(LOG);
+  const group = node.groupFor(LOG);
   const service = createTestService(node, { clock, scheduler: time });
   await f.run(service.logs.create, { name: LOG });
   for (let n = 0; n < RECORD_COUNT; n++) {

@@ -121,14 +121,14 @@ Deno.test("every operation on a log checks the caller's permission", async () =>
   }
 });
 
-Deno.test("every operation on a log passes that log to getGroup()", async () => {
+Deno.test("every operation on a log passes that log to groupFor()", async () => {
   const timers = createTimers();
   const node = createTestNode("a", timers);
-  const getGroup = (log: string) => {
-    if (log !== LOG) return node.getGroup(log);
+  const groupFor = (log: string) => {
+    if (log !== LOG) return node.groupFor(log);
     throw new ProglogError("not_found", "Reached the group of the log");
   };
-  const service = createTestService({ ...node, getGroup }, timers);
+  const service = createTestService({ ...node, groupFor }, timers);
   for (const name of Object.keys(OPERATIONS)) {
     await assert.rejects(run(service, name), /Reached the group/, name);
   }

@@ -300,7 +300,7 @@ for (
       node.fencedError = new ProglogError("unavailable", "Fenced");
     },
     "the node loses its leader": ({ node }) => {
-      const { forwarder } = node.getGroup("a");
+      const { forwarder } = node.groupFor("a");
       forwarder.leaders.leader = () => undefined;
       forwarder.leaderChanged();
     },

@@ -19,7 +19,7 @@ function createPipeline(
   time = new VirtualTime(),
 ): ProducePipeline {
   const { forwarder } = createTestNode("a", { clock: time, scheduler: time })
-    .getGroup("default");
+    .groupFor("default");
   const sink = {
     send: (responses) => sent.push(...responses) > 0,
     drained: () => Promise.resolve(),

@@ -48,6 +48,7 @@ const OPERATIONS = {
   "records.produce": [PRODUCE],
   "records.fetch": [FETCH],
   "records.fetchStream": [FETCH, SINK],
+  "records.follow": [FETCH, SINK],
   get "records.produceStream"() {
     return [streamOf(PRODUCE), SINK];
   },

@@ -81,7 +81,7 @@ export async function startConsole(
   const scheduler = createScheduler();
   const clients = new ClientPool(options.connect);
   const onError = () => undefined;
-  const date = createDateFormatter(clock);
+  const formatDate = createDateFormatter(clock);
   let route: (head: HttpHead) => HttpRoute = () => textRoute(503, "Starting");
   const server: GrpcServer = new GrpcServer({
     methods: isReadOnly
@@ -91,11 +91,12 @@ export async function startConsole(
     scheduler,
     openHttp: createHttpStreamOpener({
       router: (head) => route(head),
-      date,
+      formatDate,
       onError,
     }),
   });
-  const createSession = () => new Http1Connection({ scheme: "http", date });
+  const createSession = () =>
+    new Http1Connection({ scheme: "http", formatDate });
   const listener = await listen({
     host,
     port: options.port,
@@ -103,7 +104,7 @@ export async function startConsole(
     protocols: new Map([
       [
         PROTOCOL_HTTP1,
-        createGrpcHandler({ server, clock, scheduler, session: createSession }),
+        createGrpcHandler({ server, clock, scheduler, createSession }),
       ],
     ]),
     clock,

@@ -10,8 +10,8 @@ const EXTRA_ERRNO_NAMES: Readonly<Record<number, string>> = {
 };
 
 /**
- * Returns the errno name of a system error, such as "ENOENT", or "" for any
- * other error.
+ * Returns the errno name of a system error, such as "ENOENT", or "errno N" if
+ * its number has no name. Returns "" for any other error.
  */
 export function getSystemCode(cause: unknown): string {
   if (!(cause instanceof Error)) return "";

@@ -23,8 +23,9 @@ export interface ProcessSet {
   /** Sends a signal to all of the processes. */
   signal(signal: Deno.Signal): void;
   /**
-   * Reports whether any of the processes is running. Zombies do not count,
-   * because orphans are never reaped in a container without an init process.
+   * Reports whether any of the processes is running, given a snapshot of the
+   * process table. Zombies do not count, because orphans are never reaped in a
+   * container without an init process.
    */
   isAnyRunning(table: readonly ProcessEntry[]): boolean;
 }
@@ -43,7 +44,7 @@ export function processGroup(id: number): ProcessSet {
 /** Returns a process and its descendants, including those that become orphans later. */
 export function processTree(rootPid: number): ProcessSet {
   const pids = new Set([rootPid]);
-  const update = (table: readonly ProcessEntry[]) => {
+  const refreshPids = (table: readonly ProcessEntry[]) => {
     const children = Map.groupBy(table, ({ parentPid }) => parentPid);
     const zombies = new Set(
       table.filter(({ isZombie }) => isZombie).map(({ pid }) => pid),
@@ -54,17 +55,20 @@ export function processTree(rootPid: number): ProcessSet {
       if (zombies.has(pid) || !trySignal(pid, 0)) pids.delete(pid);
     }
   };
-  update(listProcesses());
+  refreshPids(listProcesses());
   return {
     signal: (signal) => pids.forEach((pid) => trySignal(pid, signal)),
     isAnyRunning(table) {
-      update(table);
+      refreshPids(table);
       return pids.size > 0;
     },
   };
 }
 
-/** Sends SIGTERM, and SIGKILL after the grace period. Resolves when all have exited. */
+/**
+ * Sends SIGTERM, then SIGKILL after the grace period. Resolves when all
+ * processes have exited, or `WAIT_AFTER_KILL_MS` after SIGKILL.
+ */
 export async function terminateAll(
   processes: ProcessSet,
   { kill, graceMs = KILL_GRACE_MS }: TerminationOptions,
@@ -73,8 +77,8 @@ export async function terminateAll(
   // A stopped process handles SIGTERM only after it continues.
   processes.signal("SIGCONT");
   const haveExited = await waitForExit(processes, graceMs, kill);
-  // Send SIGKILL even if all have exited, because the scan can miss a process
-  // that forked during it.
+  // Send SIGKILL even if all seem to have exited, because a scan of the process
+  // table can miss a process that was forked during the scan.
   processes.signal("SIGKILL");
   if (!haveExited) await waitForExit(processes, WAIT_AFTER_KILL_MS);
 }

@@ -44,7 +44,10 @@ export interface TypedMethod<I extends DescMessage, O extends DescMessage>
  */
 const SOURCE = Symbol("source");
 
-/** Returns a codec whose requests and responses have the fields of the messages. */
+/**
+ * Returns the generic codec of a method. Its requests and responses are plain
+ * objects with the same fields as the protobuf messages.
+ */
 export function plainCodec<I extends DescMessage, O extends DescMessage>(
   { input, output }: TypedMethod<I, O>,
 ): Codec<Plain<MessageShape<I>>, Fields<MessageShape<O>>> {
@@ -52,7 +55,7 @@ export function plainCodec<I extends DescMessage, O extends DescMessage>(
     decodeRequest: (message) =>
       withSource(toPlain(input, decodeRequest(input, message)), message),
     encodeRequest: (request) =>
-      sourceMessage(request) ??
+      getSourceMessage(request) ??
         encode(input, request as Fields<MessageShape<I>>),
     decodeResponse: (message) =>
       withSource(
@@ -60,20 +63,21 @@ export function plainCodec<I extends DescMessage, O extends DescMessage>(
         message,
       ) as Fields<MessageShape<O>>,
     encodeResponse: (response) =>
-      sourceMessage(response) ?? encode(output, response),
+      getSourceMessage(response) ?? encode(output, response),
   };
 }
 
 /**
- * Remembers the message that a value was decoded from. A follower then forwards it
- * unchanged, including fields that only a newer client and leader know.
+ * Attaches to a value the message that it was decoded from. A follower can then
+ * forward the message unchanged, including fields that its own version does not
+ * know.
  */
 export function withSource<T>(value: T, message: Uint8Array): T {
   return Object.defineProperty(value, SOURCE, { value: message });
 }
 
 /** Returns the message that a value was decoded from, if there is one. */
-export function sourceMessage(value: unknown): Uint8Array | undefined {
+export function getSourceMessage(value: unknown): Uint8Array | undefined {
   return (value as { readonly [SOURCE]?: Uint8Array })[SOURCE];
 }
 

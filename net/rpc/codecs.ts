@@ -40,7 +40,8 @@ export const PRODUCE_CODEC: Codec<ProduceRequest, ProduceResponse> = {
 
 /**
  * The codec of Consumers.Subscribe. It covers all responses except record
- * batches, which record_methods.ts encodes.
+ * batches, which record_methods.ts encodes. A follower does not decode the
+ * leader's responses: it keeps their bytes in `relayed` and passes them on.
  */
 export const SUBSCRIBE_CODEC: Codec<
   Plain<SubscribeRequest>,

@@ -68,8 +68,8 @@ const CODES_BY_STATUS: ReadonlyMap<number, ErrorCode> = new Map([
   [4, "deadline_exceeded"],
   [5, "not_found"],
   [7, "permission_denied"],
-  // An agent's overload always has an ErrorInfo, so this is a message over a
-  // size limit.
+  // An overloaded agent always sends an ErrorInfo, so without one this status
+  // means that a message exceeded a size limit.
   [8, "too_large"],
   [11, "offset_out_of_range"],
   [15, "corrupt"],
@@ -95,7 +95,7 @@ export function toStatusError(error: ProglogError): StatusError {
         LocalizedMessageSchema,
         create(LocalizedMessageSchema, {
           locale: "en-US",
-          message: truncate(localizedMessage(error)),
+          message: truncate(formatLocalizedMessage(error)),
         }),
       ),
       anyPack(
@@ -109,7 +109,7 @@ export function toStatusError(error: ProglogError): StatusError {
           }),
         }),
       ),
-      ...retryInfo(error),
+      ...buildRetryInfo(error),
     ],
   });
   return new StatusError(code, message, {
@@ -122,7 +122,7 @@ export function toStatusError(error: ProglogError): StatusError {
  * Returns the standard RetryInfo detail for generic clients, if the error has a
  * retry delay.
  */
-function retryInfo({ details }: ProglogError) {
+function buildRetryInfo({ details }: ProglogError) {
   const retryAfterMs = Number(details.retry_after_ms);
   if (!(retryAfterMs > 0)) return [];
   const retryDelay = durationFromMs(Math.ceil(retryAfterMs));
@@ -144,8 +144,8 @@ export function fromStatusError(status: StatusError): ProglogError {
     if (path !== undefined) return unknownMethodError(path, status);
   }
   const hasResponse = status.outcome === "answered";
-  // Without a response, the status means that the connection accepts no more
-  // calls.
+  // A RESOURCE_EXHAUSTED that the server did not send means that the connection
+  // accepts no more calls.
   const isConnectionFull = !hasResponse &&
     status.code === STATUS.RESOURCE_EXHAUSTED;
   const code = info?.code ??
@@ -159,8 +159,8 @@ export function fromStatusError(status: StatusError): ProglogError {
 }
 
 /**
- * The message with which every agent since 0.1.0 rejects an unknown method
- * (net/protocol/grpc/server_connection.ts).
+ * Matches the message with which every agent since 0.1.0 rejects an unknown
+ * method (net/protocol/grpc/server_stream.ts).
  */
 const UNKNOWN_METHOD = /^Unknown method \/(\S+)$/;
 
@@ -180,7 +180,7 @@ function unknownMethodError(path: string, cause: StatusError): ProglogError {
  * Returns the text of LocalizedMessage. For an offset out of range, it is the
  * text that the book's server sends.
  */
-function localizedMessage(error: ProglogError): string {
+function formatLocalizedMessage(error: ProglogError): string {
   if (error.code !== "offset_out_of_range") return error.message;
   return `The requested offset is outside of the log: ${error.details.offset}`;
 }
@@ -230,7 +230,7 @@ function toStringValues(details: ErrorDetails): Record<string, string> {
   );
 }
 
-/** Truncates a message or detail, which may echo a long input of the caller. */
+/** Truncates a message or detail, which may echo long input from the caller. */
 function truncate(text: string): string {
   return text.slice(0, MESSAGE_CHARS_MAX);
 }

@@ -42,7 +42,7 @@ const CONNECTIONS_PER_LEADER_MAX = 8;
 export class GrpcTransport implements LeaderTransport {
   readonly #pool: ConnectionPool;
 
-  /** @param dial Connects with the certificate of a node. */
+  /** Creates a transport. `dial` must connect with a node certificate. */
   constructor(dial: Dial) {
     this.#pool = new ConnectionPool({
       dial,
@@ -176,7 +176,10 @@ class GrpcStream<Request, Response>
   }
 }
 
-/** Returns the options of the gRPC call that forwards a request, within `span` if given. */
+/**
+ * Returns the options of the gRPC call that forwards a request. If `span` is
+ * given, it is propagated as the parent span.
+ */
 function toCallOptions(
   { call, clusterId, deadlineMs }: ForwardOptions,
   span?: Trace,
@@ -210,9 +213,9 @@ export function forwardingMetadata(
 }
 
 /**
- * Returns a `Dial` that starts each connection with a harmless call. The leader
- * uses that call to measure the offset between the two clocks, so it can tell
- * whether the first real call arrives after its deadline.
+ * Returns a `Dial` that starts each connection with a GetServers call. The
+ * leader uses that call to measure the offset between the two clocks, so that
+ * it can detect whether the first forwarded call arrives after its deadline.
  */
 export function withClockProbe(
   dial: Dial,

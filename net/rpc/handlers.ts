@@ -14,11 +14,11 @@ import { checkRequestSize, type Codec } from "./codec.ts";
 import type { ApiMethod } from "./types.ts";
 
 /** The path of a method, with its handler. */
-export type Method = [path: string, handler: MethodHandler];
+export type MethodEntry = [path: string, handler: MethodHandler];
 
 type RequestDecoder<Request> = Pick<Codec<Request, never>, "decodeRequest">;
 
-/** The method and the codec with which an operation is called. */
+/** The gRPC method that invokes an operation, and the codec of its messages. */
 export interface Binding<Request, Response> {
   readonly method: ApiMethod;
   readonly codec: Pick<

@@ -24,7 +24,7 @@ import { assert } from "../../core/assert.ts";
 import {
   type Codec,
   decodeRequest,
-  sourceMessage,
+  getSourceMessage,
   withSource,
 } from "./codec.ts";
 import { HeaderSchema, RecordSchema } from "./gen/log/v1/log_pb.ts";
@@ -32,8 +32,8 @@ import * as api from "./gen/proglog/v1/queues_pb.ts";
 import { create, toBinary, toPlain } from "./protobuf.ts";
 
 /**
- * Maximum size of a request with results. It is generous because released
- * workers do not truncate their failure reasons.
+ * Maximum size of a request that carries job results. It is generous because
+ * workers from earlier releases do not truncate their failure reasons.
  */
 export const RESULTS_BYTES_MAX = 1024 * 1024;
 
@@ -102,7 +102,8 @@ type ResponseSchema =
   | typeof api.SettleJobsResponseSchema;
 
 /**
- * Returns a codec that lets a follower relay requests and responses unchanged.
+ * Returns the codec of a worker method. A follower forwards the original
+ * request bytes, and keeps the leader's response undecoded in `relayed`.
  */
 function workerCodec<Request>(
   decode: (message: Uint8Array) => Request,
@@ -111,8 +112,11 @@ function workerCodec<Request>(
   return {
     decodeRequest: (message) => withSource(decode(message), message),
     encodeRequest: (request) => {
-      const message = sourceMessage(request);
-      assert(message !== undefined, "A worker's request has no message");
+      const message = getSourceMessage(request);
+      assert(
+        message !== undefined,
+        "A worker request has no source message to forward",
+      );
       return message;
     },
     decodeResponse: (relayed) => ({ relayed }),
@@ -121,7 +125,10 @@ function workerCodec<Request>(
   };
 }
 
-/** Encodes an update. Fields that `schema` lacks are ignored. */
+/**
+ * Encodes a `WorkerUpdate` as a response of type `schema`. Fields that `schema`
+ * lacks are ignored.
+ */
 function encodeUpdate(
   schema: ResponseSchema,
   update: WorkerUpdate,

@@ -42,7 +42,7 @@ export interface JsonDetail {
 /** Converts requests from JSON, and responses and error details to JSON. */
 export class JsonCodec {
   #registry: FileRegistry | undefined;
-  readonly #bytesFields = new Map<DescMessage, readonly DescField[]>();
+  readonly #fieldsToCheck = new Map<DescMessage, readonly DescField[]>();
 
   /**
    * Converts a JSON request to protobuf. Throws `invalid_argument` if it does
@@ -54,7 +54,7 @@ export class JsonCodec {
     const text = new TextDecoder().decode(json).trim();
     try {
       const registry = this.#descriptors;
-      // An empty body, as curl sends it by default, is a request without
+      // Treat an empty body, which curl sends by default, as a request without
       // fields.
       const value: JsonValue = JSON.parse(text || "{}");
       const impreciseNumber = LONG_NUMBER.test(text)
@@ -65,7 +65,7 @@ export class JsonCodec {
           `write the number ${impreciseNumber} as a string: "${impreciseNumber}"`,
         );
       }
-      this.#checkBytes(input, value, "");
+      this.#checkBase64Fields(input, value, "");
       return toBinary(input, fromJson(input, value, { registry }));
     } catch (cause) {
       const reason = cause instanceof Error ? cause.message : String(cause);
@@ -82,9 +82,13 @@ export class JsonCodec {
    * accept plain text with spaces and decode it to garbage. `prefix` is the
    * path of the message in the request, with a trailing dot.
    */
-  #checkBytes(message: DescMessage, json: JsonValue, prefix: string): void {
+  #checkBase64Fields(
+    message: DescMessage,
+    json: JsonValue,
+    prefix: string,
+  ): void {
     if (typeof json !== "object" || json === null) return;
-    for (const field of this.#fieldsWithBytes(message)) {
+    for (const field of this.#getFieldsToCheck(message)) {
       const value = Reflect.get(json, field.jsonName) ??
         Reflect.get(json, field.name);
       const name = `${prefix}${field.name}`;
@@ -92,7 +96,7 @@ export class JsonCodec {
         const item of field.fieldKind === "list" ? toArray(value) : [value]
       ) {
         if (field.message !== undefined) {
-          this.#checkBytes(field.message, item, `${name}.`);
+          this.#checkBase64Fields(field.message, item, `${name}.`);
         } else if (typeof item === "string" && !isBase64(item)) {
           throw new Error(formatBase64Error(name, item));
         }
@@ -104,14 +108,14 @@ export class JsonCodec {
    * Returns the fields of a message that are bytes or nested messages. The
    * result is cached.
    */
-  #fieldsWithBytes(message: DescMessage): readonly DescField[] {
-    const cached = this.#bytesFields.get(message);
+  #getFieldsToCheck(message: DescMessage): readonly DescField[] {
+    const cached = this.#fieldsToCheck.get(message);
     if (cached !== undefined) return cached;
     const fields = message.fields.filter((field) =>
       field.fieldKind !== "map" &&
       (field.message !== undefined || field.scalar === ScalarType.BYTES)
     );
-    this.#bytesFields.set(message, fields);
+    this.#fieldsToCheck.set(message, fields);
     return fields;
   }
 

@@ -1,9 +1,9 @@
 /**
  * Scans JSON at the byte level, for two purposes. It bounds the number of
- * elements before parsing, because each costs about a microsecond of the event
- * loop before the caller is authorized. It also extracts values exactly as they
- * were written, whereas `JSON.parse` rounds numbers, drops duplicate keys and
- * reorders keys.
+ * elements before parsing, because parsing runs before the caller is authorized
+ * and blocks the event loop for about a microsecond per element. It also
+ * extracts values exactly as they were written, whereas `JSON.parse` rounds
+ * numbers, drops duplicate keys and reorders keys.
  */
 import { ProglogError } from "../../core/errors.ts";
 
@@ -63,8 +63,8 @@ export function findImpreciseInteger(json: Uint8Array): string | undefined {
     const start = position;
     while (isDigit(json[position])) position++;
     if (position - start <= DIGITS_MAX) continue;
-    const number = String.fromCharCode(...json.subarray(start, position));
-    if (String(BigInt(Number(number))) !== number) return number;
+    const digits = String.fromCharCode(...json.subarray(start, position));
+    if (String(BigInt(Number(digits))) !== digits) return digits;
   }
   return undefined;
 }
@@ -74,9 +74,9 @@ function isDigit(byte: number | undefined): boolean {
 }
 
 /**
- * Returns the elements of an array, or else the single value. Whitespace
- * between tokens is removed, and all other bytes are preserved. `json` must be
- * valid.
+ * Splits a JSON array into its elements. Any other JSON value is returned as
+ * the only element. Whitespace between tokens is removed, and all other bytes
+ * are preserved. `json` must be valid.
  */
 export function splitValues(json: Uint8Array): Uint8Array[] {
   const compact = json.slice();

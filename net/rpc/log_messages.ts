@@ -53,14 +53,15 @@ const TAG_EXPECT_NEXT_OFFSET = 15 * 8 + WIRE_VARINT;
 export const CONSUME_HEAD_SIZE_MAX = 4 * (1 + 8) + (1 + 5);
 
 /**
- * Maximum size of a decoded log name. It exceeds the valid size, so that most
- * overlong names reach name validation and get its clearer error.
+ * Maximum size of a log name that the decoder accepts. It exceeds the maximum
+ * valid size, so that most overlong names reach name validation, which gives a
+ * clearer error.
  */
-const LOG_TEXT_BYTES_MAX = 1_024;
+const LOG_NAME_DECODE_BYTES_MAX = 1_024;
 /**
- * Maximum number of fields in a ProduceRequest, counting adjacent records as
- * one. Released agents accept 64 other fields, which can split the records into
- * 65 runs.
+ * Maximum number of fields in a ProduceRequest, counting a run of adjacent
+ * records as one. Earlier releases accept 64 non-record fields, which can split
+ * the records into 65 runs.
  */
 const FIELDS_MAX = 129;
 /**
@@ -105,7 +106,10 @@ export interface ConsumeBatch {
    * can compute its lag.
    */
   readonly nextOffset: number;
-  /** The ID of the log. Absent for the log "default", and from agents before 0.3.0. */
+  /**
+   * The ID of the log. Absent for the log "default" and in responses from
+   * agents before 0.3.0.
+   */
   readonly logId?: number | undefined;
   /** The records in their stored encoding (core/log/record.ts). */
   readonly records: Uint8Array;
@@ -146,7 +150,7 @@ export function decodeProduceRequest(bytes: Uint8Array): ProduceRequest {
         records.push(bytes.subarray(start, reader.position));
         break;
       case TAG_LOG:
-        log = readText(reader, LOG_TEXT_BYTES_MAX);
+        log = readText(reader, LOG_NAME_DECODE_BYTES_MAX);
         break;
       case TAG_PRODUCER_ID:
         producerId = readFixed64(reader);
@@ -204,11 +208,11 @@ export function encodeProduceRequest(request: ProduceRequest): Uint8Array {
     view.setBigUint64(position + 1, request.producerId, true);
     position += 9;
   }
-  position = writeNumber(bytes, position, {
+  position = writeVarintField(bytes, position, {
     field: 13,
     value: request.sequence,
   });
-  position = writeNumber(bytes, position, {
+  position = writeVarintField(bytes, position, {
     field: 14,
     value: request.producerEpoch ?? 0,
   });
@@ -216,7 +220,7 @@ export function encodeProduceRequest(request: ProduceRequest): Uint8Array {
     bytes[position] = TAG_EXPECT_NEXT_OFFSET;
     position = writeVarint(bytes, position + 1, request.expectNextOffset);
   }
-  position = writeNumber(bytes, position, {
+  position = writeVarintField(bytes, position, {
     field: 16,
     value: request.expectLogId ?? 0,
   });
@@ -232,8 +236,10 @@ export function encodeProduceResponse(
   { offset, count }: ProduceResponse,
 ): Uint8Array {
   const bytes = new Uint8Array(16);
-  let end = writeNumber(bytes, 0, { field: 1, value: offset });
-  if (count > 1) end = writeNumber(bytes, end, { field: 10, value: count });
+  let end = writeVarintField(bytes, 0, { field: 1, value: offset });
+  if (count > 1) {
+    end = writeVarintField(bytes, end, { field: 10, value: count });
+  }
   return bytes.subarray(0, end);
 }
 
@@ -270,7 +276,7 @@ export function decodeConsumeRequest(bytes: Uint8Array): FetchRequest {
         offset = readVarint(reader);
         break;
       case TAG_LOG:
-        log = readText(reader, LOG_TEXT_BYTES_MAX);
+        log = readText(reader, LOG_NAME_DECODE_BYTES_MAX);
         break;
       case 11 * 8 + WIRE_VARINT:
         batchBytesMax = readVarint(reader);
@@ -318,21 +324,30 @@ export function decodeConsumeRequest(bytes: Uint8Array): FetchRequest {
 export function encodeConsumeRequest(request: FetchRequest): Uint8Array {
   const log = encodeText(request.log);
   const bytes = new Uint8Array(64 + log.length + (request.key?.length ?? 0));
-  let position = writeNumber(bytes, 0, { field: 1, value: request.offset });
+  let position = writeVarintField(bytes, 0, {
+    field: 1,
+    value: request.offset,
+  });
   position = writeField(bytes, position, { tag: TAG_LOG, value: log });
   const start = STARTS.indexOf(request.start);
   const consistency = CONSISTENCIES.indexOf(request.consistency);
   const allAppendTimes = request.appendTimes === "all" ? 1 : 0;
   const atEnd = request.stopsAtEnd ? AT_END_STOP : 0;
-  position = writeNumber(bytes, position, {
+  position = writeVarintField(bytes, position, {
     field: 11,
     value: request.batchBytesMax,
   });
-  position = writeNumber(bytes, position, { field: 12, value: atEnd });
-  position = writeNumber(bytes, position, { field: 13, value: start });
-  position = writeNumber(bytes, position, { field: 14, value: consistency });
-  position = writeNumber(bytes, position, { field: 15, value: allAppendTimes });
-  position = writeNumber(bytes, position, {
+  position = writeVarintField(bytes, position, { field: 12, value: atEnd });
+  position = writeVarintField(bytes, position, { field: 13, value: start });
+  position = writeVarintField(bytes, position, {
+    field: 14,
+    value: consistency,
+  });
+  position = writeVarintField(bytes, position, {
+    field: 15,
+    value: allAppendTimes,
+  });
+  position = writeVarintField(bytes, position, {
     field: 16,
     value: request.logId ?? 0,
   });
@@ -365,20 +380,23 @@ export function encodeConsumeHead(
   options: Omit<ConsumeBatch, "records">,
 ): Uint8Array {
   const bytes = new Uint8Array(CONSUME_HEAD_SIZE_MAX);
-  let position = writeNumber(bytes, 0, {
+  let position = writeVarintField(bytes, 0, {
     field: 10,
     value: options.baseOffset,
   });
-  position = writeNumber(bytes, position, { field: 12, value: options.count });
-  position = writeNumber(bytes, position, {
+  position = writeVarintField(bytes, position, {
+    field: 12,
+    value: options.count,
+  });
+  position = writeVarintField(bytes, position, {
     field: 13,
     value: options.appendTimeMs,
   });
-  position = writeNumber(bytes, position, {
+  position = writeVarintField(bytes, position, {
     field: 14,
     value: options.nextOffset,
   });
-  position = writeNumber(bytes, position, {
+  position = writeVarintField(bytes, position, {
     field: 15,
     value: options.logId ?? 0,
   });
@@ -394,7 +412,7 @@ export function encodeSelection(
     0,
   );
   const bytes = new Uint8Array(packedBytes + 20);
-  let position = writeNumber(bytes, 0, { field: 17, value: resumeOffset });
+  let position = writeVarintField(bytes, 0, { field: 17, value: resumeOffset });
   if (packedBytes > 0) {
     position = writeVarint(bytes, position, TAG_OFFSET_DELTAS);
     position = writeVarint(bytes, position, packedBytes);
@@ -420,7 +438,7 @@ export function encodeConsumeRecord(options: {
   bytes[0] = 2 * 8 + WIRE_BYTES;
   const start = writeVarint(bytes, 1, size);
   bytes.set(record, start);
-  writeNumber(bytes, start + record.length, { field: 2, value: offset });
+  writeVarintField(bytes, start + record.length, { field: 2, value: offset });
   return bytes;
 }
 
@@ -510,10 +528,10 @@ export function joinRecords(parts: readonly Uint8Array[]): Uint8Array {
 }
 
 /**
- * Writes a varint field unless its value is the default 0, and returns the
+ * Writes a varint field unless its value is the default, 0. Returns the
  * position after it.
  */
-function writeNumber(
+function writeVarintField(
   bytes: Uint8Array,
   position: number,
   { field, value }: { readonly field: number; readonly value: number },

@@ -1,4 +1,7 @@
-/** The gRPC API: binds each method of the protos to an operation of the service. */
+/**
+ * The gRPC API: binds each method in the .proto files to an operation of the
+ * service.
+ */
 import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
 import { MESSAGE_BYTES_MAX } from "../../core/limits.ts";
 import type { Methods } from "../protocol/grpc/types.ts";
@@ -15,7 +18,12 @@ import { Backups } from "./gen/proglog/v1/backups_pb.ts";
 import { Consumers } from "./gen/proglog/v1/consumers_pb.ts";
 import { Logs } from "./gen/proglog/v1/logs_pb.ts";
 import { Queues } from "./gen/proglog/v1/queues_pb.ts";
-import { decodeStream, type Method, toSink, unaryHandler } from "./handlers.ts";
+import {
+  decodeStream,
+  type MethodEntry,
+  toSink,
+  unaryHandler,
+} from "./handlers.ts";
 import {
   RESULTS_BYTES_MAX,
   SETTLE_JOBS_CODEC,
@@ -26,7 +34,10 @@ import { methodPath } from "./protobuf.ts";
 import { recordMethods } from "./record_methods.ts";
 import type { Fields, Plain } from "./types.ts";
 
-/** Maximum size of a restore request. It fits the largest record that an agent accepts. */
+/**
+ * Maximum size of a restore request. It is large enough for the largest record
+ * that an agent accepts.
+ */
 const RESTORE_BYTES_MAX = 32 * 1024 * 1024;
 
 /** Returns the handlers of all methods of log.v1 and proglog.v1. */
@@ -93,7 +104,7 @@ export function apiMethods(service: Service): Methods {
 }
 
 /** Returns the handlers of the methods that queue workers call. */
-function workerMethods(service: Service): Method[] {
+function workerMethods(service: Service): MethodEntry[] {
   const { queues } = service;
   const { method } = Queues;
   return [
@@ -140,7 +151,7 @@ class Binder {
       UnaryOperation<Plain<MessageShape<I>>, Fields<MessageShape<O>>>
     >,
     requestBytesMax = SMALL_REQUEST_BYTES_MAX,
-  ): Method {
+  ): MethodEntry {
     const handle = unaryHandler(this.#service, operation, {
       method,
       codec: plainCodec(method),
@@ -153,7 +164,7 @@ class Binder {
     operation: NoInfer<
       StreamOperation<Plain<MessageShape<I>>, Fields<MessageShape<O>>>
     >,
-  ): Method {
+  ): MethodEntry {
     const codec = plainCodec(method);
     return [methodPath(method), {
       kind: "server_stream",

@@ -1,6 +1,7 @@
 /**
- * The gRPC handlers of the methods that carry records. Records pass through as the
- * bytes that are stored, and the fields of a response are written in front of them.
+ * The gRPC handlers of the methods that carry records. Records pass through in
+ * their stored encoding, and the other fields of a response are written in
+ * front of them.
  */
 import { concatBytes } from "../../core/bytes.ts";
 import { RecordCursor } from "../../core/log/record_walk.ts";
@@ -25,7 +26,7 @@ import { Consumers } from "./gen/proglog/v1/consumers_pb.ts";
 import {
   decodeOrReject,
   decodeStream,
-  type Method,
+  type MethodEntry,
   toSink,
   unaryHandler,
 } from "./handlers.ts";
@@ -39,7 +40,7 @@ import {
 import { methodPath } from "./protobuf.ts";
 
 /** Returns the handlers of Produce, Consume, their streams, and Subscribe. */
-export function recordMethods(service: Service): Method[] {
+export function recordMethods(service: Service): MethodEntry[] {
   const { method } = Log;
   const produce = unaryHandler(service, service.records.produce, {
     method: method.produce,
@@ -122,8 +123,8 @@ function subscribeHandler({ cursors }: Service): MethodHandler {
 }
 
 /**
- * Decodes a request. A JSON response with a single record shows its append
- * time, so exact append times are requested in that case.
+ * Decodes a ConsumeRequest. A JSON response with a single record includes that
+ * record's append time, so exact append times are requested in that case.
  */
 function decodeFetchRequest(
   message: Uint8Array,

@@ -29,13 +29,13 @@ import {
 } from "@bufbuild/protobuf/wkt";
 import { DESCRIPTOR_SET_BASE64 } from "./gen/descriptor_set.ts";
 
-type Response = NonNullable<
+type ReflectionResponse = NonNullable<
   MessageInitShape<typeof ServerReflectionResponseSchema>["messageResponse"]
 >;
 
 /**
- * Returns the handlers of both versions. `services` has the full names of the
- * server's other services.
+ * Returns the handlers of the v1 and v1alpha reflection services. `services`
+ * lists the full names of the server's other services.
  */
 export function reflectionMethods(
   services: readonly string[],
@@ -88,7 +88,7 @@ async function serveRequests(
 function respond(
   { index, services }: Catalog,
   request: ServerReflectionRequest["messageRequest"],
-): Response {
+): ReflectionResponse {
   switch (request.case) {
     case "listServices":
       return {
@@ -118,7 +118,7 @@ function respond(
 function filesResponse(
   files: Uint8Array[] | undefined,
   name: string,
-): Response {
+): ReflectionResponse {
   if (files === undefined) return notFoundResponse(name);
   return {
     case: "fileDescriptorResponse",
@@ -126,11 +126,14 @@ function filesResponse(
   };
 }
 
-function notFoundResponse(name: string): Response {
+function notFoundResponse(name: string): ReflectionResponse {
   return errorResponse(STATUS.NOT_FOUND, `Unknown: ${quoteName(name)}`);
 }
 
-function errorResponse(errorCode: number, errorMessage: string): Response {
+function errorResponse(
+  errorCode: number,
+  errorMessage: string,
+): ReflectionResponse {
   return { case: "errorResponse", value: { errorCode, errorMessage } };
 }
 

@@ -1,4 +1,6 @@
-/** Connects the start, failure and end of each gRPC or HTTP call to the service. */
+/**
+ * Reports the start, failure and end of each gRPC or HTTP call to the service.
+ */
 import { isProglogError, type ProglogError } from "../../core/errors.ts";
 import type { ServerHooks } from "../protocol/grpc/connection_host.ts";
 import { type StatusError, statusName } from "../protocol/grpc/status.ts";

@@ -1,6 +1,6 @@
 /**
- * Plain views of the generated message types. The service layer uses them as its data
- * model where a type of its own would only repeat a message.
+ * Plain views of the generated message types. The service layer uses them as
+ * its data model wherever a separate type would only duplicate a message.
  */
 import type { DescMethod, Message } from "@bufbuild/protobuf";
 

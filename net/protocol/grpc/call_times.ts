@@ -11,8 +11,8 @@ import type { MethodHandler } from "./types.ts";
 /** The resolution of the wheel. Each slot covers one tick. */
 const TICK_MS = 10;
 /**
- * The number of slots in the wheel. A later deadline stays in its slot for
- * several rotations.
+ * The number of slots in the wheel. A deadline more than one rotation away
+ * stays in its slot until its tick is reached.
  */
 const SLOT_COUNT = 512;
 
@@ -81,7 +81,7 @@ export class DeadlineQueue {
     else previous.next = next;
     if (next !== undefined) next.previous = previous;
     deadline.slot = -1;
-    // V8 may keep the deadline alive, so drop its references to the call.
+    // The handle may outlive the call, so drop its references.
     deadline.previous = undefined;
     deadline.next = undefined;
     deadline.onExpired = doNothing;
@@ -98,10 +98,10 @@ export class DeadlineQueue {
     this.#disarm();
     this.#armedTick = tick;
     const delayMs = Math.max(0, tick * TICK_MS - this.#clock.monotonicMs());
-    this.#disarm = this.#scheduler.after(delayMs, () => this.#fire());
+    this.#disarm = this.#scheduler.after(delayMs, () => this.#fireExpired());
   }
 
-  #fire(): void {
+  #fireExpired(): void {
     const nowTick = Math.floor(this.#clock.monotonicMs() / TICK_MS);
     const expired = this.#takeExpired(nowTick);
     this.#armedTick = Infinity;

@@ -294,7 +294,7 @@ export interface ClientStreamOptions extends CallObserver {
   readonly deadlineMs: number | undefined;
   readonly signal: AbortSignal | undefined;
   readonly compression: Compression;
-  /** The span of the call, which is ended with it. */
+  /** The trace span of the call. It ends when the call ends. */
   readonly trace?: Trace | undefined;
 }
 
@@ -418,8 +418,8 @@ export class ClientStream {
   }
 
   /**
-   * Returns flow-control credit to the server, unless too many messages are
-   * unread.
+   * Returns flow-control credit to the server, unless the unread messages
+   * exceed `UNREAD_HIGH_BYTES`.
    */
   releaseCredit(): void {
     const unreadBytes = this.isClosed ? 0 : this.#reader.unreadBytes;

@@ -135,8 +135,8 @@ export function readGzipSize(bytes: Uint8Array): number {
 export type ReceivedMessage = Uint8Array | CompressedMessage;
 
 /**
- * Maximum memory that a message may keep alive, beyond twice its own size,
- * before it is copied.
+ * A message is copied if its underlying buffer is larger than twice the message
+ * plus this many bytes.
  */
 const EXTRA_RETAINED_BYTES_MAX = 1_024;
 
@@ -160,7 +160,7 @@ export function detachMessage(message: ReceivedMessage): ReceivedMessage {
  * A semaphore that limits concurrent decompressions across all connections of a
  * server.
  */
-export class InflateSlots {
+export class InflateSemaphore {
   #runningCount = 0;
   readonly #waiting: (() => void)[] = [];
 
@@ -200,12 +200,12 @@ export interface InflaterTask<T> {
  * therefore cannot exhaust the CPU or memory with small requests.
  */
 export class Inflater {
-  readonly #slots: InflateSlots;
+  readonly #semaphore: InflateSemaphore;
   /** Settles when the most recently queued task has finished. */
   #lastTask: Promise<unknown> = Promise.resolve();
 
-  constructor(slots: InflateSlots) {
-    this.#slots = slots;
+  constructor(semaphore: InflateSemaphore) {
+    this.#semaphore = semaphore;
   }
 
   /**
@@ -239,7 +239,7 @@ export class Inflater {
 
   async #run<T>({ run, isWanted, producedBytes }: InflaterTask<T>): Promise<T> {
     if (!isWanted()) throw cancelledError();
-    await this.#slots.acquire();
+    await this.#semaphore.acquire();
     try {
       if (!isWanted()) throw cancelledError();
       return await run();
@@ -247,8 +247,8 @@ export class Inflater {
       // The runtime continues zlib work before it polls sockets and timers.
       // Yield after a large task, so that a series of them does not starve
       // other work.
-      if (producedBytes() < CHUNK_BYTES) this.#slots.release();
-      else setImmediate(() => this.#slots.release());
+      if (producedBytes() < CHUNK_BYTES) this.#semaphore.release();
+      else setImmediate(() => this.#semaphore.release());
     }
   }
 }

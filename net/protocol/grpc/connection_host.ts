@@ -16,7 +16,7 @@ import { STATUS, type StatusCode, StatusError } from "./status.ts";
 import type { InterceptedCall, Peer, ServerCall } from "./types.ts";
 import type { CallCounts, CountedMethod, DeadlineQueue } from "./call_times.ts";
 
-/** The connection that a stream belongs to, as the stream sees it. */
+/** The interface that a server connection provides to its streams. */
 export interface ConnectionHost {
   readonly session: ServerSession;
   readonly settings: ServerSettings;
@@ -39,7 +39,7 @@ export interface ConnectionHost {
   discardRequest(streamId: number): void;
 }
 
-/** A request in flight, as its connection sees it. */
+/** The interface that a request in flight provides to its connection. */
 export interface ConnectionStream {
   readonly streamId: number;
   /**
@@ -125,8 +125,9 @@ export function requestTimeoutError(): StatusError {
 export interface ServerHooks {
   /**
    * Authenticates and authorizes a call before its handler runs. To reject the
-   * call, it throws a `StatusError` or an error that `mapError` maps. It may
-   * return a caller that replaces the peer of the connection.
+   * call, it throws a `StatusError` or an error that `mapError` maps. If it
+   * returns a `Peer`, that identity replaces the connection's peer for this
+   * call.
    */
   readonly intercept?: (call: InterceptedCall) => Peer | undefined | void;
   /**

@@ -1,7 +1,7 @@
 /**
  * A pool of gRPC connections by address. Calls share a connection, and another
- * one is dialled when all are full. Concurrent callers share one dial. The
- * client uses it, and so do nodes that forward to the leader.
+ * one is dialled when all are full. Concurrent callers share one dial. The pool
+ * is used by the client and by nodes that forward requests to the leader.
  */
 import { deferred } from "../../../core/deferred.ts";
 import type { ProglogError } from "../../../core/errors.ts";
@@ -37,7 +37,10 @@ interface PendingDial {
 /** Dials connections on demand and reuses them. */
 export class ConnectionPool {
   readonly #options: PoolOptions;
-  /** The open connections by address, in the order in which they are filled. */
+  /**
+   * The open connections by address. A call uses the first one that is not
+   * full.
+   */
   readonly #connections = new Map<string, PooledConnection[]>();
   readonly #dialling = new Map<string, PendingDial>();
   #isClosed = false;
@@ -83,8 +86,8 @@ export class ConnectionPool {
   }
 
   /**
-   * Replaces the connection `current` with `replacement`, and closes the
-   * former. Returns false if it is not in the pool.
+   * Replaces `current` with `replacement` and closes `current`. Returns false
+   * if `current` is not in the pool.
    */
   replace(
     address: string,

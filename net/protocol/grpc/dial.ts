@@ -175,8 +175,9 @@ export class GrpcLink {
   }
 
   /**
-   * Returns the error for a dial that closed early. A server that rejects the
-   * client certificate either sends a TLS alert or just closes.
+   * Returns the error for a connection that closed before it was ready. A
+   * server that rejects the client certificate either sends a TLS alert or just
+   * closes. The `silent` detail marks the timeout from `noResponseError`.
    */
   #dialError(reason: ProglogError): ProglogError {
     if (this.#socketError !== undefined) {

@@ -45,7 +45,10 @@ const INITIAL_BUFFER_BYTES = 16 * 1024;
 /** Whether the compressed flag of a message is set. */
 export type Encoding = "plain" | "compressed";
 
-/** Writes the prefix of a message of `length` bytes that starts at `start` (>= 5). */
+/**
+ * Writes the prefix into the 5 bytes before the message, which starts at offset
+ * `start` and is `length` bytes long.
+ */
 export function writePrefix(
   buffer: Uint8Array,
   { start, length, encoding }: {
@@ -246,8 +249,8 @@ type Waiter = Omit<
 
 /**
  * An async iterator over received messages. Flow control bounds its size: the
- * owner withholds credit while `queuedBytes` is high, and is notified when a
- * message is read.
+ * owner withholds credit while `queuedBytes` exceeds `UNREAD_HIGH_BYTES`, and
+ * is notified when a message is read.
  */
 export class MessageQueue
   implements AsyncIterableIterator<Uint8Array>, RequestMessages {
@@ -387,8 +390,8 @@ export class MessageQueue
 }
 
 /**
- * Maximum size of a message to copy next to its prefix. Above it, a second DATA
- * frame is cheaper.
+ * Maximum size of a message that is copied into one buffer with its prefix. For
+ * a larger one, sending the prefix in its own DATA frame is cheaper.
  */
 const COPY_MAX_BYTES = 32 * 1024;
 /** Minimum size of a message to compress. Smaller ones would grow with gzip. */
@@ -443,7 +446,7 @@ export class StreamSink implements BatchSink, ThrottledSink {
   #head: HeaderList | undefined;
   #isWritable = true;
   #failure: Error | undefined;
-  #waiters: PromiseWithResolvers<void> | undefined;
+  #pendingDrain: PromiseWithResolvers<void> | undefined;
 
   constructor(
     target: MessageTarget,
@@ -531,8 +534,8 @@ export class StreamSink implements BatchSink, ThrottledSink {
   drained(): Promise<void> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
     if (this.#isWritable) return Promise.resolve();
-    this.#waiters ??= deferred<void>();
-    return this.#waiters.promise;
+    this.#pendingDrain ??= deferred<void>();
+    return this.#pendingDrain.promise;
   }
 
   /**
@@ -550,8 +553,8 @@ export class StreamSink implements BatchSink, ThrottledSink {
   /** Ends back-pressure, which resolves `drained`. */
   markWritable(): void {
     this.#isWritable = true;
-    this.#waiters?.resolve();
-    this.#waiters = undefined;
+    this.#pendingDrain?.resolve();
+    this.#pendingDrain = undefined;
   }
 
   /**
@@ -560,7 +563,7 @@ export class StreamSink implements BatchSink, ThrottledSink {
    */
   fail(failure: Error): void {
     this.#failure ??= failure;
-    this.#waiters?.reject(failure);
-    this.#waiters = undefined;
+    this.#pendingDrain?.reject(failure);
+    this.#pendingDrain = undefined;
   }
 }

@@ -1,7 +1,7 @@
 /**
  * Makes unary, server-streaming and bidirectional gRPC calls over one shared
  * connection. It does not retry. Every failure is a `StatusError`, whose
- * `outcome` says whether the server may have processed the call.
+ * `outcome` indicates whether the server may have processed the call.
  */
 import { EMPTY_BYTES } from "../../../core/bytes.ts";
 import type { Clock } from "../../../core/env.ts";

@@ -17,8 +17,10 @@ export interface RequestHead {
   /** The algorithm for request messages that have the compressed flag. */
   readonly compression: Compression;
   readonly acceptsGzip: boolean;
-  /** The size of the header list, as `listBytes` computes it. */
-  readonly listBytes: number;
+  /**
+   * The size of the header list, as SETTINGS_MAX_HEADER_LIST_SIZE defines it.
+   */
+  readonly headerListBytes: number;
 }
 
 /** The reason why a request cannot start a gRPC call. */
@@ -53,7 +55,7 @@ export function parseRequestHead(headers: HeaderList): HeadResult {
       timeoutMs,
       compression: encoding,
       acceptsGzip,
-      listBytes: listBytes(headers),
+      headerListBytes: getHeaderListSize(headers),
     },
   };
 }
@@ -68,7 +70,7 @@ const FIELD_OVERHEAD_BYTES = 32;
  * Returns the size of a header list as SETTINGS_MAX_HEADER_LIST_SIZE defines
  * it.
  */
-export function listBytes(headers: HeaderList): number {
+export function getHeaderListSize(headers: HeaderList): number {
   let bytes = 0;
   for (const [name, value] of headers) {
     bytes += name.length + value.length + FIELD_OVERHEAD_BYTES;
@@ -153,8 +155,8 @@ export function parseTimeout(value: string): number | undefined {
 }
 
 /**
- * Formats a `grpc-timeout` value in the finest unit from milliseconds to hours
- * that fits. It rounds up, to at least "1m".
+ * Formats a `grpc-timeout` value in the finest unit, from milliseconds to
+ * hours, that fits in 8 digits. It rounds up, to at least 1 millisecond.
  */
 export function formatTimeout(timeoutMs: number): string {
   for (const unit of ["m", "S", "M"]) {

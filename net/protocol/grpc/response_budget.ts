@@ -1,7 +1,8 @@
 /**
- * Bounds the memory of the responses on one connection. A handler reserves space
- * before it reads what it will send, and waits while the client is not reading, so a
- * closed flow-control window holds little memory.
+ * Bounds the memory of the responses on one connection. A handler reserves
+ * space before it loads the data for a response, and waits while the client is
+ * not reading. A stream with a closed flow-control window therefore holds
+ * little memory.
  */
 import type { ServerSession } from "../http2/mod.ts";
 import type { MemoryBudget } from "../../transport/memory_budget.ts";
@@ -39,18 +40,18 @@ type Session = Pick<ServerSession, "queuedBytes" | "getSendableBytes">;
  */
 export class ResponseBudget {
   readonly #session: Session;
-  readonly #budget: MemoryBudget | undefined;
+  readonly #serverBudget: MemoryBudget | undefined;
   #reservedBytes = 0;
   /** Calls that wait for a reservation, oldest first. */
   #waiters: Waiter[] = [];
 
   /**
-   * Creates the budget of one connection. `budget` is the server's limit on the
-   * unread output of all connections.
+   * Creates the budget of one connection. `serverBudget` limits the unread
+   * output of all connections.
    */
-  constructor(session: Session, budget: MemoryBudget | undefined) {
+  constructor(session: Session, serverBudget: MemoryBudget | undefined) {
     this.#session = session;
-    this.#budget = budget;
+    this.#serverBudget = serverBudget;
   }
 
   /** Reserves up to `bytes` for one response. Rejects if the call ends first. */
@@ -98,18 +99,20 @@ export class ResponseBudget {
 
   /**
    * Reports whether a reservation fits. It always does if nothing else is
-   * reserved or queued, so that a client that reads makes progress.
+   * reserved or queued, so that a client that keeps reading always makes
+   * progress.
    */
   #fits(bytes: number): boolean {
     const usedBytes = this.#session.queuedBytes + this.#reservedBytes;
     if (usedBytes === 0) return true;
     return usedBytes + bytes <= RESPONSES_MAX_BYTES &&
-      this.#budget?.isUnderPressure !== true;
+      this.#serverBudget?.isUnderPressure !== true;
   }
 
   /**
-   * Avoids head-of-line blocking. If only stalled streams occupy the space, a
-   * call with an open window is granted what it can send at once, which adds no
+   * Grants a reservation ahead of the queue, to avoid head-of-line blocking. If
+   * only stalled streams occupy the budget, a call with an open flow-control
+   * window is granted as much as it can send immediately, which adds no
    * backlog. Returns whether the reservation was granted.
    */
   #tryGrantOutOfOrder({ call, bytes, resolve }: Waiter): boolean {

@@ -18,7 +18,7 @@ import {
   DeadlineQueue,
   TurnClock,
 } from "./call_times.ts";
-import { type Compression, InflateSlots } from "./compression.ts";
+import { type Compression, InflateSemaphore } from "./compression.ts";
 import type { Metadata } from "./metadata.ts";
 import { MESSAGE_SIZE_MAX_DEFAULT_BYTES } from "./framing.ts";
 import { ServerConnection } from "./server_connection.ts";
@@ -88,7 +88,7 @@ export class GrpcServer {
   readonly #deadlines: DeadlineQueue;
   readonly #connections = new Set<ServerConnection>();
   readonly #inboundBudget: MemoryBudget;
-  readonly #inflateSlots = new InflateSlots();
+  readonly #inflateSemaphore = new InflateSemaphore();
   readonly #onConnection: GrpcServerOptions["onConnection"];
   #commonFields: HeaderList = [];
 
@@ -121,10 +121,10 @@ export class GrpcServer {
   }
 
   /**
-   * Creates the server side of a new connection. `wake` is called whenever it
-   * has output. `outputBudget` limits the unread output of all connections,
-   * `buffers` is a pool for large responses, and `session` replaces HTTP/2 with
-   * another HTTP version.
+   * Creates the server side of a new connection. `wake` is called whenever the
+   * connection has output. `outputBudget` limits the unread output of all
+   * connections, and `buffers` is a pool for large responses. `session`
+   * defaults to a new HTTP/2 session.
    */
   accept(
     peer: Peer,
@@ -142,7 +142,7 @@ export class GrpcServer {
         createServerConnection({ limits: SERVER_HTTP2_LIMITS, nowMs }),
       nowMs,
       inboundBudget: this.#inboundBudget,
-      inflateSlots: this.#inflateSlots,
+      inflateSemaphore: this.#inflateSemaphore,
       outputBudget,
       buffers,
       settings: this.#settings,
@@ -170,8 +170,8 @@ export class GrpcServer {
   }
 
   /**
-   * The statistics of each method. The entry with an empty path counts unknown
-   * methods.
+   * The statistics of each method. The entry with an empty path counts calls to
+   * unknown methods.
    */
   get counts(): {
     path: string;
@@ -230,12 +230,12 @@ export interface ServeOptions {
   /** Called with the size of each socket read and write. */
   readonly onBytes?: (count: number) => void;
   /** Creates the session for a connection. Defaults to HTTP/2. */
-  readonly session?: () => ServerSession;
+  readonly createSession?: () => ServerSession;
 }
 
 /**
  * Returns the listener's handler for the ALPN protocol "h2" or, with
- * `options.session`, for "http/1.1".
+ * `options.createSession`, for "http/1.1".
  */
 export function createGrpcHandler(options: ServeOptions): ConnectionHandler {
   const budget = new MemoryBudget(OUTPUT_MAX_BYTES);
@@ -248,7 +248,7 @@ export function createGrpcHandler(options: ServeOptions): ConnectionHandler {
         options.server.accept(peer, wake, {
           outputBudget: budget,
           buffers,
-          ...(options.session && { session: options.session() }),
+          ...(options.createSession && { session: options.createSession() }),
         }),
       clock: options.clock,
       scheduler: options.scheduler,

@@ -20,7 +20,11 @@ import type {
 } from "../../transport/memory_budget.ts";
 import type { WireProtocol } from "../../transport/types.ts";
 import type { Deadline } from "./call_times.ts";
-import { ACCEPT_ENCODING, Inflater, type InflateSlots } from "./compression.ts";
+import {
+  ACCEPT_ENCODING,
+  Inflater,
+  type InflateSemaphore,
+} from "./compression.ts";
 import { ResponseBudget } from "./response_budget.ts";
 import {
   CHECK_INTERVAL_MS,
@@ -44,7 +48,7 @@ import {
 import type { Peer } from "./types.ts";
 
 /** Maximum memory held by the unfinished requests of one connection. */
-const INBOUND_MAX_BYTES = 64 * 1024 * 1024;
+const CONNECTION_INBOUND_MAX_BYTES = 64 * 1024 * 1024;
 /** Maximum time for one frame, or the connection preface, to arrive. */
 const FRAME_TIMEOUT_MS = 60_000;
 /**
@@ -109,7 +113,7 @@ export class ServerConnection implements WireProtocol, ConnectionHost {
     onClosed: (connection: ServerConnection) => void;
     nowMs: number;
     inboundBudget: MemoryBudget;
-    inflateSlots: InflateSlots;
+    inflateSemaphore: InflateSemaphore;
     outputBudget: MemoryBudget | undefined;
     buffers: BufferPool | undefined;
   }) {
@@ -121,9 +125,9 @@ export class ServerConnection implements WireProtocol, ConnectionHost {
     this.#onClosed = options.onClosed;
     this.inboundMemory = options.inboundBudget.join(
       () => this.#evict(),
-      INBOUND_MAX_BYTES,
+      CONNECTION_INBOUND_MAX_BYTES,
     );
-    this.inflater = new Inflater(options.inflateSlots);
+    this.inflater = new Inflater(options.inflateSemaphore);
     this.responseBudget = new ResponseBudget(
       options.session,
       options.outputBudget,
@@ -173,19 +177,19 @@ export class ServerConnection implements WireProtocol, ConnectionHost {
     this.#scheduledCheckMs = this.#earliestTimeoutMs;
     this.#checkTimer = deadlines.add(
       this.#scheduledCheckMs,
-      () => this.#expire(),
+      () => this.#checkTimeouts(),
     );
   }
 
   /**
-   * Ends the frames and streams that have timed out, and schedules the next
-   * check if needed.
+   * Checks the incomplete frame, if any, and all streams for timeouts, and
+   * schedules the next check if needed.
    */
-  #expire(): void {
+  #checkTimeouts(): void {
     const nowMs = Math.max(this.#nowMs, this.#scheduledCheckMs);
     this.#nowMs = nowMs;
     this.#scheduledCheckMs = Infinity;
-    this.#expireFrame();
+    this.#checkFrameTimeout();
     this.#earliestTimeoutMs = this.session.isMidFrame
       ? nowMs + CHECK_INTERVAL_MS
       : Infinity;
@@ -199,7 +203,7 @@ export class ServerConnection implements WireProtocol, ConnectionHost {
   }
 
   /** Aborts the connection if one frame has been incomplete for too long. */
-  #expireFrame(): void {
+  #checkFrameTimeout(): void {
     const { isMidFrame, frameCount } = this.session;
     if (!isMidFrame) this.#lastFrameCount = -1;
     else if (frameCount !== this.#lastFrameCount) {
@@ -337,7 +341,9 @@ export class ServerConnection implements WireProtocol, ConnectionHost {
       : parseRequestHead(headers);
     if (!result.ok) return this.#openHttp(event, result.rejection);
     const { head } = result;
-    if (cached?.result !== result && head.listBytes <= CACHED_HEAD_BYTES_MAX) {
+    if (
+      cached?.result !== result && head.headerListBytes <= CACHED_HEAD_BYTES_MAX
+    ) {
       this.#lastHead = { headers, result };
     }
     const method = this.settings.methods.get(head.path);

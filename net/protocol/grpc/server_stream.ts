@@ -29,7 +29,7 @@ import {
   UNREAD_HIGH_BYTES,
 } from "./framing.ts";
 import { Metadata } from "./metadata.ts";
-import { listBytes, type RequestHead } from "./request_head.ts";
+import { getHeaderListSize, type RequestHead } from "./request_head.ts";
 import { encodeStatus, STATUS, StatusError } from "./status.ts";
 import { StreamLifecycle } from "./stream_lifecycle.ts";
 import type { InterceptedCall, Peer, ResponseReservation } from "./types.ts";
@@ -37,7 +37,8 @@ import type { InterceptedCall, Peer, ResponseReservation } from "./types.ts";
 /** Estimated memory of an open call, excluding its header fields. */
 const CALL_OVERHEAD_BYTES = 1_024;
 /**
- * Measured ratio between the memory of decoded header fields and their size.
+ * The measured ratio of the memory that decoded header fields occupy to their
+ * header list size.
  */
 const HEADER_MEMORY_FACTOR = 3;
 
@@ -54,8 +55,8 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
   readonly compression: Compression;
   readonly session: ServerSession;
   /**
-   * The caller: the peer of the connection, unless the interceptor identifies
-   * another.
+   * The caller's identity: the peer of the connection, unless the interceptor
+   * returns a different one.
    */
   peer: Peer;
   readonly #host: ConnectionHost;
@@ -110,7 +111,7 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
     this.startedMs = nowMs;
     this.#progress = { startedMs: nowMs, bytes: 0 };
     this.#overheadBytes = CALL_OVERHEAD_BYTES +
-      HEADER_MEMORY_FACTOR * head.listBytes;
+      HEADER_MEMORY_FACTOR * head.headerListBytes;
     this.deadlineMs = head.timeoutMs === undefined
       ? undefined
       : nowMs + head.timeoutMs;
@@ -309,8 +310,8 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
   }
 
   /**
-   * Returns flow-control credit to the client, unless too many messages are
-   * unread.
+   * Returns flow-control credit to the client, unless the unread messages
+   * exceed `UNREAD_HIGH_BYTES`.
    */
   #releaseCredit(): void {
     const unreadBytes = this.isClosed ? 0 : this.#requests?.queuedBytes ?? 0;
@@ -451,7 +452,7 @@ export function fitTrailers(
   bytesMax: number,
 ): HeaderList {
   if (bytesMax === Infinity) return headers;
-  let bytes = listBytes(headers);
+  let bytes = getHeaderListSize(headers);
   if (bytes <= bytesMax) return headers;
   const dropped = new Set<HeaderList[number]>();
   const optional = headers.filter(([name]) => !REQUIRED_FIELDS.has(name))
@@ -459,7 +460,7 @@ export function fitTrailers(
   for (const field of optional) {
     if (bytes <= bytesMax) break;
     dropped.add(field);
-    bytes -= listBytes([field]);
+    bytes -= getHeaderListSize([field]);
   }
   return headers.filter((field) => !dropped.has(field));
 }

@@ -39,22 +39,24 @@ export type StatusCode = (typeof STATUS)[StatusName];
 
 const CODE_MAX = 16;
 /**
- * Maximum length of a status message on the wire, in UTF-16 code units.
- * Messages may echo the caller's input, trailers have no flow control, and
- * receivers reject large ones.
+ * Maximum length of an outgoing status message before percent-encoding, in
+ * UTF-16 code units. A limit is needed because messages may echo the caller's
+ * input, trailers are not flow-controlled, and receivers reject large trailers.
  */
 export const MESSAGE_CHARS_MAX = 1_024;
 /**
- * Maximum size of status details. Larger ones are omitted, so that the status
- * itself arrives.
+ * Maximum size of status details. Larger details are omitted, so that the
+ * receiver does not reject the trailers and lose the status.
  */
 const DETAILS_BYTES_MAX = 16 * 1_024;
 const STATUS_NAMES = Object.keys(STATUS) as StatusName[];
 
 /**
- * What is known about a failed call. "answered": the server sent a status,
- * which describes the effect. "not_done": the server never processed it, so a
- * retry is safe. "unknown": it may have taken effect.
+ * Whether a failed call took effect.
+ *
+ * - "answered": the server sent a status, which describes the effect.
+ * - "not_done": the server never processed the call, so a retry is safe.
+ * - "unknown": the call may have taken effect.
  */
 export type CallOutcome = "answered" | Outcome;
 
@@ -155,16 +157,16 @@ function parseDetails(headers: HeaderList): Uint8Array | undefined {
 }
 
 /**
- * Percent-encodes a status message: UTF-8 bytes outside printable ASCII, "%",
- * and leading or trailing spaces, which would make the field malformed (RFC
- * 9113 section 8.2.1).
+ * Percent-encodes a status message. It escapes "%", UTF-8 bytes outside
+ * printable ASCII, and leading or trailing spaces, which would make the field
+ * malformed (RFC 9113 section 8.2.1).
  */
 export function encodeMessage(message: string): string {
-  return encodeBytes(message)
+  return percentEncode(message)
     .replace(/^ +| +$/g, (spaces) => "%20".repeat(spaces.length));
 }
 
-function encodeBytes(message: string): string {
+function percentEncode(message: string): string {
   if (/^[ -$&-~]*$/.test(message)) return message;
   const encoded: string[] = [];
   for (const byte of new TextEncoder().encode(message)) {

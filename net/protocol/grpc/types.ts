@@ -26,13 +26,16 @@ export interface Peer {
 
 /** Memory that is reserved for one response. */
 export interface ResponseReservation {
-  /** The size to aim for, which may be less than was requested. */
+  /**
+   * The granted size, which may be less than was requested. The response should
+   * fit in it.
+   */
   readonly bytes: number;
   /** Releases the reservation. Call it once the response is built. */
   readonly release: () => void;
 }
 
-/** The context of one call, as its handler sees it. */
+/** The context of one call, which is passed to its handler. */
 export interface ServerCall {
   /** The trace of the call, if it was sampled. */
   trace?: Trace;
@@ -53,7 +56,10 @@ export interface ServerCall {
    * builds a large response. Absent in unit tests of handlers.
    */
   readonly reserveResponse?: (bytes: number) => Promise<ResponseReservation>;
-  /** A pool for large responses. The connection returns a buffer once it is written. */
+  /**
+   * A buffer pool for large responses. The connection returns each buffer to
+   * the pool after writing it.
+   */
   readonly buffers?: BufferPool | undefined;
   /**
    * Whether the response encoding writes unset fields as zero values, as JSON
@@ -73,7 +79,10 @@ export interface ServerCall {
   readonly trailers: Metadata;
 }
 
-/** The context of a call, as the interceptor sees it before the handler runs. */
+/**
+ * The context of a call, which is passed to the interceptor before the handler
+ * runs.
+ */
 export interface InterceptedCall extends ServerCall {
   /** Returns the raw value of a request header without building `metadata`. */
   header(name: string): string | undefined;

@@ -24,14 +24,14 @@ export type Coding = keyof typeof DECODERS;
 export const ACCEPTED_CODINGS = "gzip, deflate";
 
 /**
- * Returns the coding that the header `field` names: "identity" if there is
- * none, and "unknown" if it is unsupported or there are several.
+ * Returns the content coding in the header named `headerName`: "identity" if
+ * there is none, and "unknown" if it is unsupported or there are several.
  */
 export function parseCoding(
   headers: HeaderList,
-  field: string,
+  headerName: string,
 ): Coding | "identity" | "unknown" {
-  const fields = headers.filter(([name]) => name === field);
+  const fields = headers.filter(([name]) => name === headerName);
   if (fields.length === 0) return "identity";
   const codings = fields.flatMap(([, value]) => value.split(","))
     .map((coding) => trimBlanks(coding).toLowerCase())

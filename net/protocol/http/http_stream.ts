@@ -139,7 +139,7 @@ export interface HttpOptions {
    */
   readonly authenticate?: (head: HttpHead) => void;
   /** Returns the value for the Date header. */
-  readonly date: () => string;
+  readonly formatDate: () => string;
   /**
    * Called with the size of each decompressed chunk, to account for short-lived
    * allocations.
@@ -289,9 +289,9 @@ class HttpStream implements ConnectionStream, HttpResponse {
     if (this.failure !== undefined) throw this.failure;
     if (outcome === "complete") {
       // Use a getter, so that the result does not refer to the buffer after
-      // `#close`. The promise of a queued request is promoted to V8's old
-      // generation, and would keep the buffer alive until the next full garbage
-      // collection.
+      // `#close`. If a request waits in the queue, its promise is promoted to
+      // V8's old generation, where it would keep the buffer alive until the
+      // next full garbage collection.
       return {
         ok: true,
         get bytes() {
@@ -380,10 +380,10 @@ class HttpStream implements ConnectionStream, HttpResponse {
 
   start(status: number, headers: HeaderList): void {
     if (this.isClosed) return;
-    const { date, responseHeaders } = this.#options;
+    const { formatDate, responseHeaders } = this.#options;
     const head: HeaderList = [
       [":status", String(status)],
-      ["date", date()],
+      ["date", formatDate()],
       ...headers,
       ...(status === 401 ? BEARER_CHALLENGE : []),
       ...(responseHeaders?.(this.#head) ?? []),
@@ -469,7 +469,7 @@ class HttpStream implements ConnectionStream, HttpResponse {
 }
 
 /**
- * Throws if a header value is invalid. It runs before encoding, so that no
+ * Throws if a header value is invalid. Call it before encoding, so that no
  * partial header block is sent.
  */
 function assertValidHeaderValues(headers: HeaderList): void {

@@ -36,8 +36,9 @@ export interface HttpResponse {
    */
   readonly reserveResponse?: (bytes: number) => Promise<ResponseReservation>;
   /**
-   * Stops charging the fixed cost of this request to the memory budget for requests. A
-   * long-lived handler calls it if another limit bounds the number of its requests.
+   * Stops charging the fixed per-request overhead to the request memory budget.
+   * A long-lived handler calls it if another limit bounds how many such
+   * requests are open.
    */
   releaseRequestOverhead?(): void;
   /**

@@ -29,16 +29,17 @@ export const PIPELINED_BYTES_MAX = 64 * 1024;
 export const QUEUE_HIGH_BYTES = 256 * 1024;
 /**
  * The number of consecutive keepalive checks, 30 s apart, after which an idle
- * connection is closed. The resulting time exceeds both the advertised timeout
- * and the 60 s for which proxies usually keep an idle connection.
+ * connection is closed. The total idle time exceeds both
+ * `ADVERTISED_IDLE_SECONDS` and the 60 s for which proxies usually keep an idle
+ * connection.
  */
 export const IDLE_CHECKS_MAX = 4;
 /** The idle timeout that the Keep-Alive header advertises. */
 export const ADVERTISED_IDLE_SECONDS = 75;
 
 /**
- * The HTTP version of a request. "1.0" has no chunked coding, no interim
- * responses and one request per connection.
+ * The HTTP version of a request. With "1.0", there is no chunked coding, there
+ * are no interim responses, and a connection serves only one request.
  */
 export type Version = "1.0" | "1.1";
 
@@ -49,7 +50,7 @@ export interface RequestHead {
   /** The fields in HTTP/2 form, with all pseudo-headers except ":scheme". */
   readonly headers: HeaderList;
   /** The length of the body in bytes, or "chunked". */
-  readonly body: "chunked" | number;
+  readonly bodyLength: "chunked" | number;
   /** Whether the connection must close after the response. */
   readonly closesConnection: boolean;
 }
@@ -87,26 +88,28 @@ export function parseHead(bytes: Uint8Array): HeadResult {
   // Require the exact terminator. Otherwise removing it below would truncate
   // the last field, which could be the Content-Length.
   if (!text.endsWith(END_OF_HEAD)) {
-    return error(400, "A line ends without a carriage return");
+    return errorResult(400, "A line ends without a carriage return");
   }
   const lines = text.slice(0, -END_OF_HEAD.length).split("\r\n");
   const [, method, target, major, minor] = REQUEST_LINE.exec(lines[0] ?? "") ??
     [];
   if (method === undefined || target === undefined) {
-    return error(400, "Malformed request line");
+    return errorResult(400, "Malformed request line");
   }
   if (major !== "1") {
-    return error(505, "Unsupported HTTP version: use HTTP/1.1 or HTTP/2");
+    return errorResult(505, "Unsupported HTTP version: use HTTP/1.1 or HTTP/2");
   }
   const parsedTarget = parseTarget(method, target);
-  if (parsedTarget === undefined) return error(400, "Invalid request target");
+  if (parsedTarget === undefined) {
+    return errorResult(400, "Invalid request target");
+  }
   if (lines.length > FIELDS_MAX + 1) {
-    return error(431, "Too many header fields");
+    return errorResult(431, "Too many header fields");
   }
   const fields: HeaderField[] = [];
   for (const line of lines.slice(1)) {
     const [, name, value = ""] = FIELD_LINE.exec(line) ?? [];
-    if (name === undefined) return error(400, "Malformed header field");
+    if (name === undefined) return errorResult(400, "Malformed header field");
     fields.push([name.toLowerCase(), trimBlanks(value)]);
   }
   // A higher minor version is treated as 1.1 (RFC 9110 section 2.5).
@@ -127,14 +130,14 @@ function buildHead(
   const hosts = getAll("host");
   const isHttp10 = version === "1.0";
   if (hosts.length > 1 || (hosts.length === 0 && !isHttp10)) {
-    return error(400, "Exactly one Host header is required");
+    return errorResult(400, "Exactly one Host header is required");
   }
   const encodings = getAll("transfer-encoding");
-  const body = parseBodyLength(encodings, getAll("content-length"));
+  const bodyLength = parseBodyLength(encodings, getAll("content-length"));
   // An HTTP/1.0 sender may have forwarded chunks without parsing them (RFC 9112
   // section 6.1).
-  if (body === undefined || (isHttp10 && encodings.length > 0)) {
-    return error(
+  if (bodyLength === undefined || (isHttp10 && encodings.length > 0)) {
+    return errorResult(
       400,
       "Invalid or conflicting Content-Length or Transfer-Encoding",
     );
@@ -153,7 +156,7 @@ function buildHead(
       ...(authority === undefined ? [] : [[":authority", authority] as const]),
       ...endToEndFields,
     ],
-    body,
+    bodyLength,
     closesConnection: isHttp10 ||
       connectionOptions.some((option) =>
         trimBlanks(option).toLowerCase() === "close"
@@ -207,7 +210,7 @@ function parseTarget(
   return { path: isOptions && rest === "" ? "*" : `/${rest}`, authority };
 }
 
-function error(status: number, message: string): HeadResult {
+function errorResult(status: number, message: string): HeadResult {
   return { ok: false, error: { status, message } };
 }
 

@@ -3,9 +3,9 @@
  * HTTP/2 stream, one at a time, so that the same limits and timeouts apply to
  * both versions.
  *
- * `node:http` is not used, because on a socket that it is given it reads only
- * one request and runs no timeouts. http-parser-js accepts requests that can be
- * smuggled past a proxy.
+ * `node:http` is not used because, when given an existing socket, it reads only
+ * one request and enforces no timeouts. http-parser-js is not used because it
+ * accepts requests that can be smuggled past a proxy.
  */
 import { Buffer } from "node:buffer";
 import { STATUS_CODES } from "node:http";
@@ -30,7 +30,7 @@ export interface Http1Options {
   /** The scheme of the connection, which HTTP/1.1 requests do not carry. */
   readonly scheme: "http" | "https";
   /** Returns the value for the Date header. */
-  readonly date: () => string;
+  readonly formatDate: () => string;
 }
 
 /** The current request and its response. */
@@ -42,8 +42,7 @@ interface Exchange {
 }
 
 /**
- * An HTTP/1.1 connection behind the `ServerSession` interface, where the public
- * methods are documented.
+ * An HTTP/1.1 connection. Its public methods are documented on `ServerSession`.
  */
 export class Http1Connection implements ServerSession {
   readonly #options: Http1Options;
@@ -169,7 +168,7 @@ export class Http1Connection implements ServerSession {
       const body = new TextEncoder().encode(`${message}\n`);
       const headers: HeaderList = [
         [":status", `${status}`],
-        ["date", this.#options.date()],
+        ["date", this.#options.formatDate()],
         ["content-type", "text/plain"],
         ["content-length", `${body.length}`],
       ];
@@ -234,8 +233,8 @@ export class Http1Connection implements ServerSession {
   releaseCredit(): void {}
 
   /**
-   * Aborts an unfinished response by closing the connection. NO_ERROR needs no
-   * action.
+   * Aborts an unfinished response by closing the connection. Does nothing if
+   * `errorCode` is NO_ERROR.
    */
   reset(streamId: number, errorCode: number): void {
     if (
@@ -332,8 +331,8 @@ export class Http1Connection implements ServerSession {
 }
 
 /**
- * Reports whether a request is gRPC, which needs HTTP/2 trailers. gRPC-Web does
- * not.
+ * Reports whether a request is gRPC, which needs HTTP/2 trailers. Returns false
+ * for gRPC-Web, which works over HTTP/1.1.
  */
 function isGrpc({ headers }: RequestHead): boolean {
   return headers.some(([name, value]) =>
@@ -354,9 +353,9 @@ const KEEP_ALIVE_HEADERS: HeaderList = [
 ];
 
 /**
- * Serializes one response. The body uses chunked coding unless the headers give
- * its length. For an HTTP/1.0 client, it ends when the connection closes
- * instead.
+ * Serializes one response. The body uses chunked coding unless there is a
+ * Content-Length header. HTTP/1.0 has no chunked coding, so there the body ends
+ * when the connection closes.
  */
 class ResponseWriter {
   readonly #request: { readonly method: string; readonly version: Version };

@@ -26,12 +26,12 @@ export type RequestEvent =
   | { readonly kind: "error"; readonly error: RequestError };
 
 /**
- * The part of a request that is expected next. "length" is a body with a
+ * The part of a request that is expected next. "fixed_body" is a body with a
  * Content-Length.
  */
 type State =
   | "head"
-  | "length"
+  | "fixed_body"
   | "chunk_size"
   | "chunk"
   | "chunk_end"
@@ -85,7 +85,7 @@ export class RequestReader {
     switch (this.#state) {
       case "head":
         return this.#readHead();
-      case "length":
+      case "fixed_body":
       case "chunk":
         return this.#readData();
       case "chunk_size":
@@ -111,15 +111,15 @@ export class RequestReader {
     }
     const result = parseHead(this.#take(end));
     if (!result.ok) return { kind: "error", error: result.error };
-    const { body } = result.head;
-    this.#remainingBytes = body === "chunked" ? 0 : body;
-    this.#state = body === "chunked" ? "chunk_size" : "length";
+    const { bodyLength } = result.head;
+    this.#remainingBytes = bodyLength === "chunked" ? 0 : bodyLength;
+    this.#state = bodyLength === "chunked" ? "chunk_size" : "fixed_body";
     return { kind: "head", head: result.head };
   }
 
   #readData(): RequestEvent | undefined {
     if (this.#remainingBytes === 0) {
-      if (this.#state === "length") return this.#endRequest();
+      if (this.#state === "fixed_body") return this.#endRequest();
       this.#state = "chunk_end";
       return this.#readChunkEnd();
     }

@@ -81,7 +81,7 @@ export class Connection
   #nowMs: number;
   /** The stream of the current DATA frame; undefined if the frame is discarded. */
   #dataStream: Stream | undefined;
-  /** The last stream ID in the GOAWAY that was sent; undefined before that. */
+  /** The last stream ID in the outgoing GOAWAY; undefined until one is sent. */
   #goAwayStreamId: number | undefined;
   #hasReceivedSettings = false;
   #hasReceivedGoAway = false;
@@ -228,7 +228,7 @@ export class Connection
   ping(payload: number): void {
     assert(
       Number.isSafeInteger(payload) && payload >= 0,
-      "A ping payload must be an integer start 0 to 2^53 - 1",
+      "A ping payload must be an integer from 0 to 2^53 - 1",
     );
     if (this.#hasFailed) return;
     const high = Math.floor(payload / 2 ** 32);
@@ -382,7 +382,7 @@ export class Connection
     if (!streams.isIdle(streamId)) return this.#handleInactiveHeaders(streamId);
     streams.claimPeerId(streamId);
     if (this.#goAwayStreamId !== undefined) {
-      // The GOAWAY tells the client that this stream will not be processed.
+      // The GOAWAY already sent excludes this stream from processing.
       streams.ignore(streamId);
       return this.#floodGuard.count("ignoredFrames");
     }
@@ -395,7 +395,7 @@ export class Connection
     const { headers, info } = decoded;
     const contentLength = info?.contentLength;
     const lacksBody = endStream && (contentLength ?? 0) > 0;
-    if (info?.section !== "request" || lacksBody) {
+    if (info?.kind !== "request" || lacksBody) {
       return this.#streamError(streamId, PROTOCOL_ERROR);
     }
     const nowMs = this.#nowMs;
@@ -442,7 +442,7 @@ export class Connection
     }
     const { headers, info } = decoded;
     const kind = stream.hasReceivedHeaders ? "trailers" : "response";
-    if (info?.section !== kind) {
+    if (info?.kind !== kind) {
       return this.#streamError(streamId, PROTOCOL_ERROR);
     }
     const isInterim = kind === "response" && info.status < 200;
@@ -534,7 +534,8 @@ export class Connection
     }
     const delta = streamWindowBytes - previous.streamWindowBytes;
     if (delta === 0) return undefined;
-    // The change applies to all open streams, even below zero (section 6.9.2).
+    // The change applies to all open streams, and may make a window negative
+    // (section 6.9.2).
     for (const stream of this.#streams.values()) {
       if (!this.#writer.adjustStreamWindow(stream, delta)) {
         return connectionError(
@@ -572,7 +573,8 @@ export class Connection
     this.#hasReceivedGoAway = true;
     this.#events.push({ kind: "goaway", ...goAway });
     if (this.#role === "server") return undefined;
-    // The server has not processed the later streams, and never will.
+    // The server has not processed the streams above `lastStreamId`, and never
+    // will.
     for (const stream of this.#streams.values()) {
       const streamId = stream.id;
       if (streamId <= goAway.lastStreamId) continue;

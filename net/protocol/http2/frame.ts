@@ -1,6 +1,6 @@
 /**
  * HTTP/2 frame constants, encoders for the control frames, and the buffers that
- * frames are written to. The frame header (RFC 9113 section 4.1) is permanent:
+ * frames are written to. Frame header layout (RFC 9113 section 4.1):
  *
  *   +-----------------------------------------------+
  *   | length of payload (24)                        |
@@ -162,9 +162,9 @@ export class Output {
   }
 
   /**
-   * Appends bytes. Up to `copiedMaxBytes` they are copied, which is cheaper
-   * than a separate write. Larger buffers are kept by reference and must not
-   * change until they are written.
+   * Appends bytes. A buffer of up to `copiedMaxBytes` is copied, which is
+   * cheaper than a separate write. A larger one is kept by reference and must
+   * not change until it is written.
    */
   add(bytes: Uint8Array, copiedMaxBytes = Infinity): void {
     const { length } = bytes;
@@ -205,12 +205,12 @@ export class Output {
 }
 
 /**
- * Maximum size of data to coalesce. A separate buffer has a few hundred bytes
- * of overhead.
+ * Maximum size of a buffer that is coalesced with its neighbours. Queuing a
+ * buffer separately costs a few hundred bytes of overhead.
  */
-const SMALL_BYTES_MAX = 512;
-const COALESCED_BYTES_MIN = 64;
-const COALESCED_BYTES_MAX = 16 * 1024;
+const COALESCE_THRESHOLD_BYTES = 512;
+const COALESCE_BUFFER_BYTES_MIN = 64;
+const COALESCE_BUFFER_BYTES_MAX = 16 * 1024;
 
 /**
  * The data that a stream has queued for the peer. Large buffers are kept by
@@ -235,7 +235,7 @@ export class SendQueue {
   /** Appends data, which must not change until it is written. */
   push(bytes: Uint8Array): void {
     if (bytes.length === 0) return;
-    if (bytes.length <= SMALL_BYTES_MAX) return this.#coalesce(bytes);
+    if (bytes.length <= COALESCE_THRESHOLD_BYTES) return this.#coalesce(bytes);
     this.#stopCoalescing();
     this.#buffers.push(bytes);
   }
@@ -252,9 +252,12 @@ export class SendQueue {
       );
       return;
     }
-    const size = Math.min(COALESCED_BYTES_MAX, 2 * this.#coalesced.length);
+    const size = Math.min(
+      COALESCE_BUFFER_BYTES_MAX,
+      2 * this.#coalesced.length,
+    );
     this.#coalesced = new Uint8Array(
-      Math.max(size, COALESCED_BYTES_MIN, bytes.length),
+      Math.max(size, COALESCE_BUFFER_BYTES_MIN, bytes.length),
     );
     this.#coalesced.set(bytes);
     this.#coalescedBytes = bytes.length;

@@ -92,7 +92,7 @@ interface PartialBlock {
   readonly endStream: boolean;
   readonly fragments: Uint8Array[];
   bytes: number;
-  continuations: number;
+  continuationCount: number;
 }
 
 const PING_BYTES = 8;
@@ -112,8 +112,11 @@ export class FrameReader {
   readonly #header: FrameHeader = { length: 0, type: 0, flags: 0, streamId: 0 };
   /** Payload bytes of the current frame that have not arrived yet. */
   #remainingBytes = 0;
-  /** Payload bytes of the current frame to keep. The rest is skipped. */
-  #keptBytes = 0;
+  /**
+   * The number of payload bytes of the current frame to parse. The rest is
+   * skipped.
+   */
+  #payloadBytesToParse = 0;
 
   // Buffers for a frame that spans chunks. DATA payloads are never buffered.
   readonly #headerBuffer = new Uint8Array(FRAME_HEADER_BYTES);
@@ -196,7 +199,7 @@ export class FrameReader {
     }
     this.#frameCount += 1;
     this.#remainingBytes = header.length;
-    this.#keptBytes = header.length;
+    this.#payloadBytesToParse = header.length;
     const error = this.#beginFrame(header);
     if (error !== undefined) return error;
     return header.length > 0 ? position : this.#readPayload(chunk, position);
@@ -246,7 +249,7 @@ export class FrameReader {
   }
 
   #skipFrame(): ConnectionError | undefined {
-    this.#keptBytes = 0;
+    this.#payloadBytesToParse = 0;
     return this.#floodGuard.count("ignoredFrames");
   }
 
@@ -265,7 +268,7 @@ export class FrameReader {
 
   #beginGoAway(header: Readonly<FrameHeader>): ConnectionError | undefined {
     if (header.length < GOAWAY_MIN_BYTES) return sizeError(header);
-    this.#keptBytes = Math.min(
+    this.#payloadBytesToParse = Math.min(
       header.length,
       GOAWAY_MIN_BYTES + this.#limits.goAwayDebugMaxBytes,
     );
@@ -288,8 +291,8 @@ export class FrameReader {
     if (block === undefined) {
       return connectionError(PROTOCOL_ERROR, "Unexpected CONTINUATION frame");
     }
-    block.continuations += 1;
-    if (block.continuations > this.#limits.continuationFramesMax) {
+    block.continuationCount += 1;
+    if (block.continuationCount > this.#limits.continuationFramesMax) {
       return connectionError(
         ENHANCE_YOUR_CALM,
         "Header block has too many frames",
@@ -320,11 +323,11 @@ export class FrameReader {
   /** Buffers a piece of a payload, and returns the payload once it is complete. */
   #bufferPayload(piece: Uint8Array): Uint8Array | undefined {
     if (this.#bufferedPayloadBytes === 0) {
-      this.#payloadBuffer = new Uint8Array(this.#keptBytes);
+      this.#payloadBuffer = new Uint8Array(this.#payloadBytesToParse);
     }
     const kept = piece.subarray(
       0,
-      this.#keptBytes - this.#bufferedPayloadBytes,
+      this.#payloadBytesToParse - this.#bufferedPayloadBytes,
     );
     this.#payloadBuffer.set(kept, this.#bufferedPayloadBytes);
     this.#bufferedPayloadBytes += kept.length;
@@ -346,7 +349,7 @@ export class FrameReader {
   #dispatch(bytes: Uint8Array, start: number): ConnectionError | undefined {
     const { type, flags, streamId } = this.#header;
     const handler = this.#handler;
-    const end = start + this.#keptBytes;
+    const end = start + this.#payloadBytesToParse;
     switch (type) {
       case HEADERS:
         return this.#readHeadersFrame(bytes, start, end);
@@ -483,7 +486,7 @@ export class FrameReader {
       endStream,
       fragments: [bytes.slice(start, end)],
       bytes: end - start,
-      continuations: 0,
+      continuationCount: 0,
     };
     return undefined;
   }

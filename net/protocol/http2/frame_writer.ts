@@ -43,9 +43,9 @@ export class FrameWriter {
   /** The send window of the connection. */
   #sendableBytes = WINDOW_BYTES_DEFAULT;
   /** Streams with queued data and an open window, in round-robin order. */
-  readonly #ready = new Set<Stream>();
+  readonly #readyStreams = new Set<Stream>();
   /** Streams under back-pressure, which wait for `onWritable`. */
-  readonly #blocked = new Set<Stream>();
+  readonly #blockedStreams = new Set<Stream>();
   /** The total size of all send queues. */
   #queuedBytes = 0;
 
@@ -70,7 +70,10 @@ export class FrameWriter {
     return this.#queuedBytes + this.#output.bytes;
   }
 
-  /** Writes a header section. If data is queued, it follows that data as trailers. */
+  /**
+   * Writes a header section. If the stream has queued data, the section is sent
+   * after that data, as trailers.
+   */
   sendHeaders(
     stream: Stream,
     headers: HeaderList,
@@ -143,13 +146,13 @@ export class FrameWriter {
       this.#queuedBytes <= connectionQueueHighBytes
     ) return true;
     if (this.getSendableBytes(stream) > 0) return true;
-    this.#blocked.add(stream);
+    this.#blockedStreams.add(stream);
     return false;
   }
 
   /** Returns how much a stream can send without waiting for a window or its turn. */
   getSendableBytes(stream: Stream): number {
-    if (stream.queuedBytes > 0 || this.#ready.size > 0) return 0;
+    if (stream.queuedBytes > 0 || this.#readyStreams.size > 0) return 0;
     return Math.max(0, Math.min(stream.sendableBytes, this.#sendableBytes));
   }
 
@@ -175,23 +178,23 @@ export class FrameWriter {
 
   /** Moves queued data to the output as far as the windows allow. */
   flush(): void {
-    if (this.#ready.size > 0) this.#writeQueued();
-    if (this.#blocked.size > 0) this.#unblock();
+    if (this.#readyStreams.size > 0) this.#writeQueued();
+    if (this.#blockedStreams.size > 0) this.#unblock();
   }
 
   /** Discards the queued data of a closed stream. */
   remove(stream: Stream): void {
-    this.#blocked.delete(stream);
+    this.#blockedStreams.delete(stream);
     if (stream.queue === undefined) return;
     this.#queuedBytes -= stream.queuedBytes;
     stream.queue = undefined;
-    this.#ready.delete(stream);
+    this.#readyStreams.delete(stream);
   }
 
   /** Discards all queued data after a connection error. */
   clear(): void {
-    this.#ready.clear();
-    this.#blocked.clear();
+    this.#readyStreams.clear();
+    this.#blockedStreams.clear();
     this.#queuedBytes = 0;
   }
 
@@ -200,7 +203,7 @@ export class FrameWriter {
     if (stream.queuedBytes > 0) return false;
     // An empty frame needs no window.
     if (length === 0) return true;
-    return this.#ready.size === 0 &&
+    return this.#readyStreams.size === 0 &&
       length <= this.#sendableBytes && length <= stream.sendableBytes &&
       length <= this.#peerSettings.frameMaxBytes &&
       this.#output.bytes + length <= this.#limits.eagerOutputMaxBytes;
@@ -223,23 +226,23 @@ export class FrameWriter {
     stream.localState = "ended";
     this.#floodGuard.recordCompletedStream();
     // If the peer has ended too, the stream is about to be removed anyway.
-    if (!stream.hasRemoteEnded) this.#blocked.delete(stream);
+    if (!stream.hasRemoteEnded) this.#blockedStreams.delete(stream);
     this.#listener.onEndStreamSent(stream);
   }
 
   #schedule(stream: Stream): void {
     if (stream.queuedBytes > 0 && stream.sendableBytes > 0) {
-      this.#ready.add(stream);
+      this.#readyStreams.add(stream);
     }
   }
 
   #writeQueued(): void {
     const { fairTurnBytes, sentFrameMaxBytes } = this.#limits;
-    for (const stream of this.#ready) {
+    for (const stream of this.#readyStreams) {
       if (this.#sendableBytes <= 0) break;
       // A stream with more to send is added back at the end, where this loop visits it.
-      this.#ready.delete(stream);
-      const isOnlyReadyStream = this.#ready.size === 0;
+      this.#readyStreams.delete(stream);
+      const isOnlyReadyStream = this.#readyStreams.size === 0;
       this.#writeQueuedFrame(
         stream,
         isOnlyReadyStream ? sentFrameMaxBytes : fairTurnBytes,
@@ -276,12 +279,12 @@ export class FrameWriter {
   #unblock(): void {
     const { connectionQueueLowBytes, streamQueueLowBytes } = this.#limits;
     const isCongested = this.#queuedBytes > connectionQueueLowBytes;
-    for (const stream of this.#blocked) {
+    for (const stream of this.#blockedStreams) {
       if (stream.queuedBytes > streamQueueLowBytes) continue;
-      // The queues of stalled streams may never drain, so a stream that can send at
-      // once does not wait for them.
+      // The queues of stalled streams may never drain, so a stream that can
+      // send immediately does not wait for them.
       if (isCongested && this.getSendableBytes(stream) === 0) continue;
-      this.#blocked.delete(stream);
+      this.#blockedStreams.delete(stream);
       this.#listener.onWritable(stream);
     }
   }

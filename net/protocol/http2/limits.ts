@@ -93,12 +93,13 @@ export interface Http2Limits {
   readonly connectionQueueLowBytes: number;
   /**
    * Maximum output awaiting `takeOutput` after a `receive`. Exceeding it ends
-   * the connection, because the peer triggers frames without reading them.
+   * the connection, because it means that the peer provokes replies but does
+   * not read them.
    */
   readonly pendingOutputMaxBytes: number;
   /**
-   * The amount of pending output up to which data is framed at once instead of
-   * queued.
+   * Maximum pending output at which data is still framed immediately. Beyond
+   * it, data goes to the stream's send queue.
    */
   readonly eagerOutputMaxBytes: number;
   /**
@@ -117,8 +118,8 @@ export interface Http2Limits {
    */
   readonly resetsPerIntervalMax: number;
   /**
-   * The age below which the reset of a stream without a response counts as
-   * rapid.
+   * A reset counts as rapid if its stream is younger than this and has no
+   * response yet.
    */
   readonly rapidResetMs: number;
   /**
@@ -135,7 +136,7 @@ export interface Http2Limits {
   readonly emptyDataPerIntervalMax: number;
   /**
    * Maximum number of WINDOW_UPDATE frames. Each frame sent allows two more,
-   * and each KiB one more.
+   * and each KiB of data sent allows one more.
    */
   readonly windowUpdatesPerIntervalMax: number;
   /**

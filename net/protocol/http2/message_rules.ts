@@ -10,7 +10,7 @@ export type SectionKind = "request" | "response" | "trailers";
 
 /** The properties of a well-formed field section that the connection needs. */
 export interface SectionInfo {
-  readonly section: SectionKind;
+  readonly kind: SectionKind;
   readonly contentLength: number | undefined;
   /** The status code of a response; 0 for other sections. */
   readonly status: number;
@@ -82,7 +82,7 @@ export function validateSection(headers: HeaderList): SectionInfo | undefined {
   }
   const status = section === "response" ? parseStatus(pseudo[":status"]) : 0;
   if (status === undefined) return undefined;
-  return { section, contentLength, status };
+  return { kind: section, contentLength, status };
 }
 
 /**

@@ -56,7 +56,10 @@ export class ReceiveWindows {
     return true;
   }
 
-  /** Records that the application now holds `bytes` more of a stream. */
+  /**
+   * Records that `bytes` of a stream's data were delivered to the application,
+   * which holds them until it releases their credit.
+   */
   hold(stream: Stream, bytes: number): void {
     stream.heldBytes += bytes;
     // A server releases nothing here, but the smaller remaining window can make
@@ -109,8 +112,8 @@ export class ReceiveWindows {
   }
 
   /**
-   * Reclaims the window growth of a closed stream. Its held bytes are released at
-   * once after a reset, and by `releaseHeldAfterEnd` after a normal end.
+   * Reclaims the window growth of a closed stream. Its held bytes are released
+   * immediately after a reset, and by `releaseHeldAfterEnd` after a normal end.
    */
   remove(stream: Stream, reason: CloseReason): void {
     this.#growthBytes -= stream.windowBytes - this.#limits.streamWindowBytes;

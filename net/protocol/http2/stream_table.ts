@@ -83,8 +83,8 @@ export class StreamTable {
   readonly #peerSettings: Readonly<PeerSettings>;
   readonly #open = new IdTable<Stream>();
   /**
-   * The recently closed IDs by reason, so that ended streams do not displace
-   * reset ones.
+   * The recently closed IDs. Each reason has its own ring, so that streams that
+   * ended normally do not displace those that were reset.
    */
   readonly #closed: Readonly<Record<CloseReason, IdRing>>;
   /** The highest ID that the client has used, even if that stream was refused. */

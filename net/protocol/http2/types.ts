@@ -9,10 +9,7 @@ export type HeaderField = readonly [name: string, value: string];
 /** Header fields in wire order. */
 export type HeaderList = readonly HeaderField[];
 
-/**
- * An error code of RST_STREAM and GOAWAY (RFC 9113 section 7). The values are
- * permanent.
- */
+/** An error code of RST_STREAM and GOAWAY, as defined in RFC 9113 section 7. */
 export type ErrorCode = number;
 export const NO_ERROR: ErrorCode = 0x0;
 export const PROTOCOL_ERROR: ErrorCode = 0x1;
@@ -179,8 +176,8 @@ export interface Http2Connection {
    */
   hasCapacity(streamId: number): boolean;
   /**
-   * Returns how many bytes a stream can send at once; 0 while other output is
-   * pending.
+   * Returns how many bytes a stream can send immediately; 0 while other output
+   * is pending.
    */
   getSendableBytes(streamId: number): number;
   /**

@@ -34,8 +34,8 @@ export interface DecoderLimits {
 }
 
 /**
- * A decoded header list, or why there is none. "too_large" is a stream error,
- * and "malformed" a connection error.
+ * A decoded header list, or the reason that decoding failed. "too_large" is a
+ * stream error, and "malformed" is a connection error.
  */
 export type DecodeResult =
   | {
@@ -87,8 +87,8 @@ export class HpackDecoder {
   ).fill(undefined);
   #scratch = new Uint8Array(256);
   /**
-   * The largest table that the peer may use. The default size is allowed until
-   * it acknowledges the SETTINGS.
+   * The largest table size that the peer may use. The default size is allowed
+   * until the peer acknowledges this endpoint's SETTINGS.
    */
   #tableMaxBytes: number;
   #errorMessage = "";
@@ -104,8 +104,8 @@ export class HpackDecoder {
   }
 
   /**
-   * Applies the announced table size. If it is smaller, the next block must
-   * start with a size update.
+   * Starts enforcing the announced table size. If that is below the current
+   * capacity, the peer's next block must start with a size update.
    */
   onSettingsAcknowledged(): void {
     this.#tableMaxBytes = this.#limits.tableBytes;
@@ -163,15 +163,15 @@ export class HpackDecoder {
   #readFields(): DecodeResult | undefined {
     const cursor = this.#cursor;
     const headers: HeaderField[] = [];
-    let listBytes = 0;
+    let headerListBytes = 0;
     let fieldCount = 0;
     while (cursor.position < cursor.end) {
       const field = this.#readField(cursor.bytes[cursor.position]!);
       if (field === undefined) return undefined;
-      listBytes += fieldSizeBytes(field[0], field[1]);
+      headerListBytes += fieldSizeBytes(field[0], field[1]);
       fieldCount += 1;
       if (
-        listBytes <= this.#limits.listMaxBytes &&
+        headerListBytes <= this.#limits.listMaxBytes &&
         fieldCount <= this.#limits.fieldsMax
       ) headers.push(field);
     }
@@ -219,8 +219,8 @@ export class HpackDecoder {
   }
 
   /**
-   * Looks up an index. The value -1, which marks a malformed integer, fails
-   * like any invalid index.
+   * Returns the field at an index of the static or dynamic table. The index -1,
+   * which marks a malformed integer, fails like any invalid index.
    */
   #lookUpField(index: number): HeaderField | undefined {
     const field = index >= 1 && index <= STATIC_COUNT
@@ -302,8 +302,8 @@ const CACHED_OUTPUT_MAX_BYTES = 256;
 const RECENT_LISTS_MAX = 8;
 
 /**
- * The bit patterns of the representations in RFC 7541 sections 5.2 and 6.1 to
- * 6.3. They are permanent.
+ * The bit patterns of the representations, as defined in RFC 7541 sections 5.2
+ * and 6.1 to 6.3.
  */
 const INDEXED: IntegerForm = { prefixBits: 7, pattern: 0x80 };
 const LITERALS: Readonly<Record<Indexing, IntegerForm>> = {
@@ -322,7 +322,7 @@ interface CachedList {
 }
 
 /** The serial numbers of the dynamic table entries that share a name. */
-interface DynamicName {
+interface DynamicNameEntries {
   newestSerial: number;
   readonly valueSerials: Map<string, number>;
 }
@@ -342,7 +342,7 @@ export class HpackEncoder {
   readonly #capacityMaxBytes: number;
   readonly #indexingRule: IndexingRule;
   readonly #useHuffman: boolean;
-  readonly #names = new Map<string, DynamicName>();
+  readonly #names = new Map<string, DynamicNameEntries>();
   readonly #cache = new Map<HeaderList, CachedList>();
   /** A ring of recently encoded lists, used to detect lists that repeat. */
   readonly #recentLists: (HeaderList | undefined)[] = new Array(
@@ -426,8 +426,9 @@ export class HpackEncoder {
   }
 
   /**
-   * Empties the table after a failed block, whose entries the peer never sees.
-   * The next block empties the peer's table too.
+   * Empties the table after encoding has failed, because the peer never
+   * receives the entries that the failed block added. The next block empties
+   * the peer's table too.
    */
   #resetTable(): void {
     const { capacityBytes } = this.#table;
@@ -488,7 +489,7 @@ export class HpackEncoder {
     position = writeInteger(target, position, LITERALS[indexing], nameIndex);
     if (nameIndex === 0) position = this.#writeString(name, target, position);
     position = this.#writeString(value, target, position);
-    if (indexing === "indexed") this.#add(name, value);
+    if (indexing === "indexed") this.#addToTable(name, value);
     return position;
   }
 
@@ -502,7 +503,7 @@ export class HpackEncoder {
     return writeLatin1(target, position, text);
   }
 
-  #add(name: string, value: string): void {
+  #addToTable(name: string, value: string): void {
     const serial = this.#table.add([name, value]);
     if (serial === -1) return;
     const entries = this.#names.get(name);
@@ -612,8 +613,8 @@ const TABLE_SHARE_MAX = 1 / 4;
 const VALUES_PER_NAME_MAX = 16;
 
 /**
- * The default indexing rule: index fields that repeat across calls, and never
- * sensitive ones.
+ * The default indexing rule. It indexes fields that repeat across calls, and
+ * marks sensitive fields as never indexed.
  */
 function chooseGrpcIndexing(
   name: string,

@@ -92,13 +92,13 @@ export function writeLatin1(
   position: number,
   text: string,
 ): number {
-  let combinedCodes = 0;
+  let charCodeBits = 0;
   for (let i = 0; i < text.length; i++) {
     const code = text.charCodeAt(i);
-    combinedCodes |= code;
+    charCodeBits |= code;
     target[position + i] = code;
   }
-  assert(combinedCodes <= 0xff, "Header text must be latin-1");
+  assert(charCodeBits <= 0xff, "Header text must be latin-1");
   return position + text.length;
 }
 
@@ -160,10 +160,10 @@ function matchesBytes(text: string, bytes: Uint8Array, start: number): boolean {
 }
 
 /**
- * The code length in bits of the symbols 0 to 255 and EOS (appendix B). The
- * values are permanent. The Huffman code is canonical, so the lengths determine
- * the codes: codes of one length increase with the symbol, and longer codes
- * start where the shorter ones end.
+ * The code length in bits of the symbols 0 to 255 and EOS (RFC 7541 appendix
+ * B). The Huffman code is canonical, so the lengths determine the codes: codes
+ * of one length increase with the symbol, and longer codes start where the
+ * shorter ones end.
  */
 // deno-fmt-ignore
 const CODE_BITS = Uint8Array.of(
@@ -249,19 +249,19 @@ function deriveTables(): HuffmanTables {
  */
 export function huffmanLength(text: string): number {
   let bits = 0;
-  let combinedCodes = 0;
+  let charCodeBits = 0;
   for (let i = 0; i < text.length; i++) {
     const code = text.charCodeAt(i);
-    combinedCodes |= code;
+    charCodeBits |= code;
     bits += CODE_BITS[code & 0xff]!;
   }
-  assert(combinedCodes <= 0xff, "Header text must be latin-1");
+  assert(charCodeBits <= 0xff, "Header text must be latin-1");
   return (bits + 7) >>> 3;
 }
 
 /**
- * Huffman-encodes Latin-1 text, pads it with one bits, and returns the next
- * position.
+ * Huffman-encodes Latin-1 text, pads the last byte with 1-bits, and returns the
+ * next position.
  */
 export function writeHuffman(
   target: Uint8Array,
@@ -298,8 +298,9 @@ export function writeHuffman(
 
 /**
  * Decodes a range of Huffman-encoded bytes. `target` must hold 8/5 of the input
- * size. Returns the decoded length, or -1 if the input contains EOS or its
- * padding is not up to seven one bits (RFC 7541 section 5.2).
+ * size. Returns the decoded length, or -1 if the input contains EOS or has
+ * invalid padding. Valid padding is at most seven bits, all set (RFC 7541
+ * section 5.2).
  */
 export function readHuffman(
   bytes: Uint8Array,

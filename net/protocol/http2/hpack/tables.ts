@@ -125,10 +125,7 @@ export class DynamicTable {
   }
 }
 
-/**
- * The static table (appendix A), which is permanent. HPACK index 1 is element
- * 0.
- */
+/** The static table (RFC 7541 appendix A). HPACK index 1 is element 0. */
 export const STATIC_FIELDS: readonly HeaderField[] = [
   [":authority", ""],
   [":method", "GET"],
@@ -197,7 +194,7 @@ export const STATIC_FIELDS: readonly HeaderField[] = [
 export const STATIC_COUNT = STATIC_FIELDS.length;
 
 /** The static table entries that share a name. */
-export interface StaticName {
+export interface StaticNameEntries {
   /** The lowest index with this name, from 1 to 61. */
   readonly index: number;
   /** The index of each entry, by its value. */
@@ -205,9 +202,10 @@ export interface StaticName {
 }
 
 /** The static table by name, for the encoder. */
-export const STATIC_NAMES: ReadonlyMap<string, StaticName> = indexNames();
+export const STATIC_NAMES: ReadonlyMap<string, StaticNameEntries> =
+  indexNames();
 
-function indexNames(): ReadonlyMap<string, StaticName> {
+function indexNames(): ReadonlyMap<string, StaticNameEntries> {
   const names = new Map<
     string,
     { index: number; valueIndexes: Map<string, number> }

@@ -1,7 +1,7 @@
 // Tests that trailers are trimmed to the peer's header list size limit.
 
 import assert from "node:assert/strict";
-import { listBytes } from "../../../../net/protocol/grpc/request_head.ts";
+import { getHeaderListSize } from "../../../../net/protocol/grpc/request_head.ts";
 import { fitTrailers } from "../../../../net/protocol/grpc/server_stream.ts";
 import type { HeaderList } from "../../../../net/protocol/http2/mod.ts";
 
@@ -17,7 +17,7 @@ Deno.test("fitTrailers() drops the longest fields until the list fits", () => {
   const names = (bytesMax: number) =>
     fitTrailers(LIST, bytesMax).map(([name]) => name);
   assert.equal(fitTrailers(LIST, Infinity), LIST);
-  assert.equal(fitTrailers(LIST, listBytes(LIST)), LIST);
+  assert.equal(fitTrailers(LIST, getHeaderListSize(LIST)), LIST);
   assert.deepEqual(names(8_192), [
     ":status",
     "grpc-status",

@@ -50,8 +50,8 @@ for (
       "grpc-accept-encoding": "gzip, identity",
     });
     assert.ok(result.ok);
-    assert.deepEqual({ ...result.head, listBytes: 0 }, {
-      listBytes: 0,
+    assert.deepEqual({ ...result.head, headerListBytes: 0 }, {
+      headerListBytes: 0,
       path: "/a/B",
       timeoutMs: 2_000,
       compression: "gzip",

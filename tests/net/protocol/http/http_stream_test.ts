@@ -66,7 +66,7 @@ function serve() {
           throw new Error("Who are you?");
         }
       },
-      date,
+      formatDate: date,
       onError: (error) => errors.push(error),
     }),
   });
@@ -78,7 +78,7 @@ const nextTurn = () => new Promise((resolve) => setTimeout(resolve, 0));
 /** Opens an HTTP/1.1 connection to a new server. */
 function dialHttp1() {
   const { time, server, errors, date } = serve();
-  const session = new Http1Connection({ scheme: "https", date });
+  const session = new Http1Connection({ scheme: "https", formatDate: date });
   const wire = server.accept(PEER, () => undefined, { session });
   const take = () =>
     wire.takeOutput().map((part) => new TextDecoder().decode(part)).join("");

@@ -16,7 +16,7 @@ const latin1 = (bytes: readonly Uint8Array[]) =>
 const toBytes = (text: string) =>
   Uint8Array.from(text, (char) => char.charCodeAt(0));
 
-const OPTIONS = { scheme: "https", date: () => "now" } as const;
+const OPTIONS = { scheme: "https", formatDate: () => "now" } as const;
 
 /** A server that responds to each request with its method, path and body. */
 class Echo {

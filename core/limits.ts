@@ -67,7 +67,10 @@ export const TERMS_CACHED_MAX = 256;
  * the time that it takes on the event loop.
  */
 export const FILE_READS_PER_READ_MAX = 128;
-/** Maximum number of scattered entries that one reader fetches in parallel. */
+/**
+ * Maximum number of runs whose first entries one reader prefetches in parallel.
+ * A run is a sequence of consecutive entries of the same named log.
+ */
 export const PREFETCHED_RUNS_MAX = 16;
 /** Maximum number of concurrent background reads per Raft log. */
 export const FETCHES_RUNNING_MAX = 32;
@@ -121,19 +124,19 @@ export const PENDING_BYTES_MAX = 128 * 1024 * 1024;
  */
 export const LOG_PENDING_BYTES_MAX = 32 * 1024 * 1024;
 /**
- * Maximum payload of the queued Raft messages, across all groups. Further
- * messages are dropped.
+ * Maximum total payload of the queued Raft messages, across all groups. Further
+ * messages are dropped. It is also the size limit of an AppendToStream request.
  */
-export const MESSAGE_BYTES_MAX = 64 * 1024 * 1024;
+export const QUEUED_MESSAGE_BYTES_MAX = 64 * 1024 * 1024;
 
 // Idempotent producers (core/cluster/producer_table.ts). These limits affect
 // the replicated state, so they must be the same on every replica.
 
 /**
- * The number of recent requests per producer that are deduplicated. A client
+ * Maximum number of recent requests per producer that are deduplicated. A client
  * must not have more requests than this in flight.
  */
-export const PRODUCER_RECENT_COUNT = 128;
+export const PRODUCER_RECENT_REQUESTS_MAX = 128;
 /** Idle time after which a producer is evicted. */
 export const PRODUCER_AGE_MAX_MS = 7 * DAY_MS;
 /**
@@ -168,7 +171,7 @@ export const QUEUE_COUNT_MAX = 1_000;
 /** Maximum number of concurrent workers per queue. */
 export const QUEUE_WORKERS_MAX = 1_000;
 /** Maximum number of jobs that one worker runs at a time. */
-export const QUEUE_CAPACITY_MAX = 1_000;
+export const QUEUE_JOBS_PER_WORKER_MAX = 1_000;
 /** Default duration of a worker's lease. */
 export const QUEUE_LEASE_DEFAULT_MS = 10_000;
 /** Minimum duration of a worker's lease. */

@@ -236,7 +236,7 @@ export class JobDispatcher {
     }
   }
 
-  /** Returns the job that `next` would assign, without assigning it. */
+  /** Returns the job that `assignNext` would assign, without assigning it. */
   peek(): JobStatus | undefined {
     return this.#findAssignment()?.job;
   }
@@ -343,9 +343,9 @@ export class JobDispatcher {
     if (job === undefined) return;
     this.#setState(job, "settling");
     this.#jobs.delete(offset);
-    const assignNext = job.list?.first === job ? job.next : undefined;
+    const successor = job.list?.first === job ? job.next : undefined;
     this.#jobsByKey.remove(job);
-    if (assignNext?.state === "blocked") this.#setState(assignNext, "ready");
+    if (successor?.state === "blocked") this.#setState(successor, "ready");
   }
 
   /**

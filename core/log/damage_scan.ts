@@ -24,11 +24,11 @@ export interface SegmentToScan {
   readonly file: DiskFile;
   readonly segment: SegmentInfo;
   /** The file position at which the entries end. */
-  readonly end: number;
+  readonly endPosition: number;
   /**
    * The index and term of the last entry, taken from the next segment's header.
    */
-  readonly endPoint: LogPoint;
+  readonly lastEntry: LogPoint;
 }
 
 /** The position at which a scan resumes, and the entry before it. */
@@ -50,11 +50,11 @@ export function* scanSegment(
   source: SegmentToScan,
   start?: ScanStart,
 ): Generator<SegmentStep, void> {
-  const { file, segment, end } = source;
+  const { file, segment, endPosition } = source;
   const scanner = new EntryScanner(file, {
     salt: segment.header.salt,
     from: start?.position ?? SEGMENT_HEADER_BYTES,
-    end,
+    end: endPosition,
     after: start?.after ?? segment.header.start,
   });
   while (true) {
@@ -67,7 +67,7 @@ export function* scanSegment(
         reason: step.reason,
       });
       yield { kind: "damaged", range };
-      if (range.endPosition === end) return;
+      if (range.endPosition === endPosition) return;
     }
   }
 }
@@ -78,29 +78,29 @@ export function* scanSegment(
  */
 export function skipDamagedRange(
   scanner: EntryScanner,
-  { file, segment, end, endPoint, reason }: SegmentToScan & {
+  { file, segment, endPosition, lastEntry, reason }: SegmentToScan & {
     readonly reason: EntryFault;
   },
 ): DamagedRange {
   const { position, point } = scanner;
   const nextIntact = scanner.skipDamage();
-  const lastDamaged = nextIntact === undefined ? endPoint : {
+  const lastDamaged = nextIntact === undefined ? lastEntry : {
     index: nextIntact.header.index - 1 as LogIndex,
     term: nextIntact.header.term,
   };
   const anchor: DamageAnchor = nextIntact === undefined
-    ? { index: endPoint.index, term: endPoint.term, checksum: undefined }
+    ? { index: lastEntry.index, term: lastEntry.term, checksum: undefined }
     : {
       index: nextIntact.header.index,
       term: nextIntact.header.term,
       checksum: nextIntact.window.view.getUint32(4),
     };
-  if (nextIntact === undefined) scanner.seek(end, endPoint);
+  if (nextIntact === undefined) scanner.seek(endPosition, lastEntry);
   return {
     file: segment.path,
     segmentFirstIndex: getFirstIndex(segment),
     position,
-    endPosition: nextIntact?.position ?? end,
+    endPosition: nextIntact?.position ?? endPosition,
     firstIndex: point.index + 1 as LogIndex,
     lastIndex: lastDamaged.index,
     termMin: Math.max(point.term, segment.header.start.term) as Term,
@@ -110,7 +110,7 @@ export function skipDamagedRange(
     ...summarizeRange(file, {
       salt: segment.header.salt,
       from: position,
-      end: nextIntact?.position ?? end,
+      endPosition: nextIntact?.position ?? endPosition,
     }),
     reason: describeFault(reason),
   };
@@ -123,30 +123,32 @@ export function skipDamagedRange(
  */
 function summarizeRange(
   file: DiskFile,
-  { salt, from, end }: {
+  { salt, from, endPosition }: {
     readonly salt: number;
     readonly from: number;
-    readonly end: number;
+    readonly endPosition: number;
   },
-): Pick<DamagedRange, "ends" | "mayHoldCommand"> {
-  const ends = new Map<LogId, number>();
+): Pick<DamagedRange, "endOffsets" | "mayHoldCommand"> {
+  const endOffsets = new Map<LogId, number>();
   let mayHoldCommand = false;
   const headerWindow = byteWindow(new Uint8Array(ENTRY_HEADER_BYTES));
-  for (let position = from; position < end;) {
+  for (let position = from; position < endPosition;) {
     const { count } = readTolerant(file, headerWindow.bytes, position);
     const header = count === ENTRY_HEADER_BYTES
       ? readIntactHeader(headerWindow, 0, { salt, position })
       : undefined;
-    if (header === undefined) return { ends: undefined, mayHoldCommand: true };
+    if (header === undefined) {
+      return { endOffsets: undefined, mayHoldCommand: true };
+    }
     mayHoldCommand ||= header.kind === "control";
     const { logId, baseOffset, recordCount } = header;
     const endOffset = baseOffset + recordCount;
     if (recordCount > 0) {
-      ends.set(logId, Math.max(endOffset, ends.get(logId) ?? 0));
+      endOffsets.set(logId, Math.max(endOffset, endOffsets.get(logId) ?? 0));
     }
     position += header.lengthBytes;
   }
-  return { ends, mayHoldCommand };
+  return { endOffsets, mayHoldCommand };
 }
 
 /** Returns the stored checksum of a damaged entry, if its header is intact. */

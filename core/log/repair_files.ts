@@ -75,8 +75,8 @@ export async function* repairLogFiles(
     const durableIndex = findDurableIndex(disk, directory, segments);
     for (const [n, found] of segments.entries()) {
       const segment = toSegmentInfo(found);
-      const endPoint = segments[n + 1]?.header?.start;
-      for (const range of findDamage(disk, segment, endPoint)) {
+      const lastEntry = segments[n + 1]?.header?.start;
+      for (const range of findDamage(disk, segment, lastEntry)) {
         const context = {
           directory,
           segment,
@@ -103,22 +103,27 @@ function toSegmentInfo(found: FoundSegment): SegmentInfo {
 }
 
 /**
- * Returns the damaged ranges of a segment. `endPoint` is undefined for the last
- * segment, whose trailing damage is omitted.
+ * Returns the damaged ranges of a segment. `lastEntry` is undefined for the
+ * last segment, whose trailing damage is omitted.
  */
 function findDamage(
   disk: Disk,
   segment: SegmentInfo,
-  endPoint: LogPoint | undefined,
+  lastEntry: LogPoint | undefined,
 ): DamagedRange[] {
   const file = disk.open(segment.path, "existing");
-  const end = segment.sizeBytes;
+  const endPosition = segment.sizeBytes;
   try {
-    const source = { file, segment, end, endPoint: endPoint ?? LOG_START };
+    const source = {
+      file,
+      segment,
+      endPosition,
+      lastEntry: lastEntry ?? LOG_START,
+    };
     return [...scanSegment(source)].flatMap((step) => {
       if (step.kind !== "damaged") return [];
-      const isTail = step.range.endPosition === end;
-      return isTail && endPoint === undefined ? [] : [step.range];
+      const isTail = step.range.endPosition === endPosition;
+      return isTail && lastEntry === undefined ? [] : [step.range];
     });
   } finally {
     file.close();
@@ -237,9 +242,9 @@ function* readIntactEntries(
   try {
     // The last entry's index and term are unknown, so pass a placeholder. They
     // are used only to describe trailing damage, which is ignored here.
-    const endPoint = segment.header.start;
-    const end = segment.sizeBytes;
-    for (const step of scanSegment({ file, segment, end, endPoint })) {
+    const lastEntry = segment.header.start;
+    const endPosition = segment.sizeBytes;
+    for (const step of scanSegment({ file, segment, endPosition, lastEntry })) {
       if (step.kind === "damaged") continue;
       const { header: { index, term, lengthBytes }, at, window } = step;
       const entryBytes = window.bytes.slice(at, at + lengthBytes);

@@ -211,16 +211,16 @@ export function createSegment(
 export function reopenSegment(
   disk: Disk,
   segment: SegmentInfo,
-  { limitIndex, endPoint }: {
+  { limitIndex, lastEntry }: {
     readonly limitIndex: LogIndex;
     /** The index and term of the segment's last entry. */
-    readonly endPoint: LogPoint;
+    readonly lastEntry: LogPoint;
   },
 ): ActiveSegment {
   const file = disk.open(segment.path, "existing");
   try {
     const active = new ActiveSegment(segment, file);
-    const source = { file, segment, end: segment.sizeBytes, endPoint };
+    const source = { file, segment, endPosition: segment.sizeBytes, lastEntry };
     for (const step of scanSegment(source)) {
       if (active.point.index + 1 >= limitIndex) break;
       if (step.kind === "entry") active.trackEntry(step.header);

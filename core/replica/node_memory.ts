@@ -19,7 +19,8 @@ export class NodeMemory {
   /** The memory used by pending proposals, limited to `PENDING_BYTES_MAX`. */
   readonly proposals = { usedBytes: 0 };
   /**
-   * The memory used by queued Raft messages, limited to `MESSAGE_BYTES_MAX`.
+   * The memory used by queued Raft messages, limited to
+   * `QUEUED_MESSAGE_BYTES_MAX`.
    */
   readonly messages = { usedBytes: 0 };
   /**

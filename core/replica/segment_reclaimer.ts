@@ -256,10 +256,10 @@ export class SegmentReclaimer {
   get #isDamageObsolete(): boolean {
     const { sections: { logs }, repair } = this.#parts;
     return repair.unreplayed.ranges.every((
-      { mayHoldCommand = true, ends = [] },
+      { mayHoldCommand = true, endOffsets = [] },
     ) =>
       !mayHoldCommand &&
-      [...ends].every(([id, end]) => end <= (logs.startOffset(id) ?? 0))
+      [...endOffsets].every(([id, end]) => end <= (logs.startOffset(id) ?? 0))
     );
   }
 

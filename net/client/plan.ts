@@ -232,12 +232,12 @@ export interface DrainResult {
  * none.
  */
 export function fromWirePlan(plan: WirePlan = create(PlanSchema)): Plan {
-  const { change, done, refusal: why, wayOut, canBeForced } = plan;
+  const { change, done, refusal, wayOut, canBeForced } = plan;
   const { before, after, cursorCount, remarks } = plan;
   return {
     change,
     done,
-    refusal: why === "" ? undefined : { why, wayOut, canBeForced },
+    refusal: refusal === "" ? undefined : { why: refusal, wayOut, canBeForced },
     voters: before === undefined || after === undefined
       ? undefined
       : { before, after },

@@ -21,7 +21,7 @@ import { readOptions } from "../os/options.ts";
 import type { Accepted } from "../../core/cluster/proposal.ts";
 import type { Clock, Random, Scheduler } from "../../core/env.ts";
 import { outcomeOf, ProglogError, withOutcome } from "../../core/errors.ts";
-import { PRODUCER_RECENT_COUNT } from "../../core/limits.ts";
+import { PRODUCER_RECENT_REQUESTS_MAX } from "../../core/limits.ts";
 import type { BidiCall } from "../protocol/grpc/grpc_client.ts";
 import { StatusError } from "../protocol/grpc/status.ts";
 import {
@@ -222,11 +222,11 @@ export class Producer {
 
   #send(records: Uint8Array): Promise<Accepted> {
     if (this.#fatalError !== undefined) return Promise.reject(this.#fatalError);
-    if (this.#unacknowledged.length >= PRODUCER_RECENT_COUNT) {
+    if (this.#unacknowledged.length >= PRODUCER_RECENT_REQUESTS_MAX) {
       return Promise.reject(
         new ProglogError(
           "overloaded",
-          `Cannot send: ${PRODUCER_RECENT_COUNT} requests are already in flight`,
+          `Cannot send: ${PRODUCER_RECENT_REQUESTS_MAX} requests are already in flight`,
         ),
       );
     }
@@ -284,7 +284,7 @@ export class Producer {
 
   #isFull(): boolean {
     return this.#inFlightBytes > this.#options.inFlightBytesMax ||
-      this.#unacknowledged.length >= PRODUCER_RECENT_COUNT;
+      this.#unacknowledged.length >= PRODUCER_RECENT_REQUESTS_MAX;
   }
 
   /**

@@ -61,9 +61,9 @@ const LOG_NAME_DECODE_BYTES_MAX = 1_024;
 /**
  * Maximum number of fields in a ProduceRequest, counting a run of adjacent
  * records as one. Earlier releases accept 64 non-record fields, which can split
- * the records into 65 runs.
+ * the records into 65 runs, so the limit is the sum of the two.
  */
-const FIELDS_MAX = 129;
+const FIELDS_MAX = 64 + 65;
 /**
  * Maximum number of records in a ProduceRequest, so that tiny ones cannot block
  * the event loop.

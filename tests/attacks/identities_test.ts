@@ -42,7 +42,7 @@ const INVALID_CERTIFICATES: Record<string, (target: Target) => TlsMaterial> = {
   "from another CA": ({ sign }) => sign({}, authority("other CA")),
   "from another CA with the same name": ({ sign }) =>
     sign({}, authority("proglog CA")),
-  expired: ({ sign }) =>
+  "that has expired": ({ sign }) =>
     sign({
       notBeforeMs: Date.now() - 2 * DAY_MS,
       notAfterMs: Date.now() - DAY_MS,

@@ -41,10 +41,10 @@ export async function deleteLocally(
     .filter((index) => index > base.lastIncluded.index && index <= commitIndex);
   if (lastIndexes.length === 0) return false;
   const replay = new Replay(base, new Sections(sections));
-  replay.readTo(log, pick(lastIndexes));
+  replay.advanceTo(log, pick(lastIndexes));
   const state = encodeState({
     reason: "trimmed",
-    lastIncluded: replay.at,
+    lastIncluded: replay.lastReplayed,
     configurations: replay.configurations.slice(-1),
     sections: replay.sections.encode(),
   });

@@ -25,13 +25,13 @@ export async function restoreQueues(
   },
 ): Promise<void> {
   for (const queue of sections.queues.listByLog(log.id)) {
-    const { attemptsMax, retryMs, isByKey: byKey } = queue;
+    const { attemptsMax, retryMs, isByKey } = queue;
     const options = {
       log: name,
       queue: queue.name,
       attemptsMax,
       retryMs,
-      byKey,
+      byKey: isByKey,
     };
     const { finished, failed } = shiftProgress(queue, log.firstOffset);
     do {

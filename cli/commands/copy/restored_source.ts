@@ -40,21 +40,23 @@ export async function findRestoredPosition(
       b.endOffset - a.endOffset || b.nextSourceOffset - a.nextSourceOffset
     );
   if (latest === undefined) return undefined;
-  const { nextSourceOffset: next, endOffset } = await CopyTarget.resume(
+  const { nextSourceOffset, endOffset } = await CopyTarget.resume(
     target,
     latest,
   );
   const isKnownSameLog = latest.createdMs !== undefined;
-  if (isKnownSameLog && next <= lowestOffset) return next;
-  const original = await readRecord(source, next - 1);
+  if (isKnownSameLog && nextSourceOffset <= lowestOffset) {
+    return nextSourceOffset;
+  }
+  const original = await readRecord(source, nextSourceOffset - 1);
   const copy = await readRecord(target, endOffset - 1);
-  if (original && copy && isCopyOf(copy, original)) return next;
+  if (original && copy && isCopyOf(copy, original)) return nextSourceOffset;
   // Without a creation time, the matching log ID may be a coincidence.
   if (!isKnownSameLog) return undefined;
   throw new ProglogError(
     "conflict",
     `Cannot continue the copy of "${source.log}": it was restored from a backup, and its record at offset ${
-      next - 1
+      nextSourceOffset - 1
     } is missing or is not the last record of "${target.log}"`,
     { details: { kind: "copy_diverged" } },
   );

@@ -105,12 +105,15 @@ function checkVersion(
   { featureLevel }: ClusterSnapshot,
 ): Finding | undefined {
   if (featureLevel === undefined || supportedLevel === undefined) return;
-  const { level, minVersion: version } = featureLevel;
+  const { level, minVersion } = featureLevel;
   if (supportedLevel >= level) return;
   return {
     severity: "care",
     node: name,
-    problem: describeUnsupportedLevel(supportedLevel, { level, version }),
+    problem: describeUnsupportedLevel(supportedLevel, {
+      level,
+      version: minVersion,
+    }),
     remedy: "Upgrade it and start it again",
   };
 }

@@ -162,6 +162,11 @@ function formatWorstFinding(
   return wrapText(label, width).map((text) => ({ text, color }));
 }
 
+/**
+ * The columns of the node table. LAG is the number of records by which a node
+ * trails the leader. SYNC and P99 are the median and 99th percentile of its
+ * disk sync latency.
+ */
 const NODE_HEADINGS = [
   "NODE",
   "ROLE",
@@ -282,6 +287,11 @@ function formatLogRows(
   ]);
 }
 
+/**
+ * The columns of the cursor table. LAG is the number of unprocessed records,
+ * BEHIND is the age of the oldest of them, and LOSS IN is the estimated time
+ * until retention deletes one of them.
+ */
 const CURSOR_HEADINGS = ["CURSOR", "LOG", "LAG", "BEHIND", "LOSS IN", "READER"];
 const NUMERIC_CURSOR_COLUMNS = [2, 3, 4];
 const OPTIONAL_CURSOR_COLUMNS = ["READER", "BEHIND", "LOSS IN", "LOG"];

@@ -68,7 +68,7 @@ async function requeueInClient(
   client: ProglogClient,
   log: string,
 ): Promise<RequeuedLetters> {
-  const { nextOffset: end } = await client.logs.describe(log);
+  const { nextOffset: endOffset } = await client.logs.describe(log);
   const counts = new Map<string, number>();
   const producers = new Map<string, Producer>();
   const completion = new AbortController();
@@ -78,7 +78,7 @@ async function requeueInClient(
     cursor: REQUEUE_CURSOR,
     signal: completion.signal,
     onLease: ({ nextOffset }) => {
-      if (nextOffset >= end) completion.abort();
+      if (nextOffset >= endOffset) completion.abort();
     },
   });
   for await (const record of records) {
@@ -94,7 +94,7 @@ async function requeueInClient(
       counts.set(letter.log, (counts.get(letter.log) ?? 0) + 1);
     }
     record.ack();
-    if (record.offset + 1 >= end) break;
+    if (record.offset + 1 >= endOffset) break;
   }
   return { requeued: Object.fromEntries(counts), skipped };
 }

@@ -9,7 +9,7 @@ interface Props {
   readonly rows: readonly Row[];
   readonly format: ValueFormat;
   /** Called when the user expands or collapses a record. */
-  readonly onOpen: () => void;
+  readonly onToggle: () => void;
 }
 
 /**
@@ -27,7 +27,7 @@ const FOCUS_TARGETS: Readonly<
 /**
  * Renders the list. The arrow keys move the focus, and Enter expands a record.
  */
-export function RecordList({ rows, format, onOpen }: Props) {
+export function RecordList({ rows, format, onToggle }: Props) {
   const [expandedOffsets, setExpandedOffsets] = useState<ReadonlySet<number>>(
     new Set(),
   );
@@ -40,7 +40,7 @@ export function RecordList({ rows, format, onOpen }: Props) {
     next.querySelector("button")?.focus();
   };
   const toggle = (offset: number) => {
-    onOpen();
+    onToggle();
     setExpandedOffsets((previous) => {
       const next = new Set(previous);
       if (!next.delete(offset)) next.add(offset);
@@ -59,7 +59,7 @@ export function RecordList({ rows, format, onOpen }: Props) {
         (row) =>
           html`
             <${RecordRow} key=${row.offset} row=${row} format=${format}
-              isOpen=${expandedOffsets.has(
+              isExpanded=${expandedOffsets.has(
                 row.offset,
               )} isTabStop=${row.offset === tabStopOffset}
               onToggle=${toggle} onFocus=${setFocusedOffset} />
@@ -71,7 +71,7 @@ export function RecordList({ rows, format, onOpen }: Props) {
 interface RowProps {
   readonly row: Row;
   readonly format: ValueFormat;
-  readonly isOpen: boolean;
+  readonly isExpanded: boolean;
   readonly isTabStop: boolean;
   readonly onToggle: (offset: number) => void;
   readonly onFocus: (offset: number) => void;
@@ -79,11 +79,11 @@ interface RowProps {
 
 /** Renders one row. It is memoized because a list has hundreds of rows. */
 function RecordRow(props: RowProps) {
-  const { row, format, isOpen, isTabStop, onToggle, onFocus } = props;
+  const { row, format, isExpanded, isTabStop, onToggle, onFocus } = props;
   return useMemo(
     () =>
       html`<li>
-    <button aria-expanded=${isOpen} tabindex=${isTabStop ? 0 : -1}
+    <button aria-expanded=${isExpanded} tabindex=${isTabStop ? 0 : -1}
       onClick=${() => onToggle(row.offset)}
       onFocus=${() => onFocus(row.offset)}>
       <span class="offset">${row.offset}</span>
@@ -91,9 +91,9 @@ function RecordRow(props: RowProps) {
       <span class="key">${row.key}</span>
       <span class="text">${row.preview(format)}</span>
     </button>
-    ${isOpen && html`<${RecordDetails} row=${row} format=${format} />`}
+    ${isExpanded && html`<${RecordDetails} row=${row} format=${format} />`}
   </li>`,
-    [row, format, isOpen, isTabStop],
+    [row, format, isExpanded, isTabStop],
   );
 }
 

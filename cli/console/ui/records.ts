@@ -140,7 +140,7 @@ function Results({ log, query, format }: ResultsProps) {
     </div>
     ${rows.length === 0 && state.kind !== "reading"
       ? html`<div class="card empty">${renderEmptyState(progress, log)}</div>`
-      : html`<${RecordList} rows=${rows} format=${format} onOpen=${pause} />`}
+      : html`<${RecordList} rows=${rows} format=${format} onToggle=${pause} />`}
     ${state.kind === "full" &&
       html`<p class="after"><button onClick=${state.loadMore}>
       Show more</button></p>`}

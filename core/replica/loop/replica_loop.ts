@@ -12,7 +12,7 @@
  */
 import { isProglogError } from "../../errors.ts";
 import type { Term } from "../../ids.ts";
-import { MESSAGE_BYTES_MAX } from "../../limits.ts";
+import { QUEUED_MESSAGE_BYTES_MAX } from "../../limits.ts";
 import type { Message } from "../../raft/messages.ts";
 import { stoppingError } from "../errors.ts";
 import type { RaftCall, ReadyWorker, ReplicaRaft } from "./ready_worker.ts";
@@ -346,7 +346,7 @@ class MessageQueue {
     // Messages without a payload always fit, so one group cannot starve another
     // of heartbeats.
     const fits = bytes === 0 ||
-      this.#budget.usedBytes + bytes <= MESSAGE_BYTES_MAX;
+      this.#budget.usedBytes + bytes <= QUEUED_MESSAGE_BYTES_MAX;
     if (this.#messages.length >= QUEUED_MESSAGES_MAX || !fits) return;
     this.#messages.push(message);
     this.#bytes += bytes;

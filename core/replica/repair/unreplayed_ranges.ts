@@ -175,16 +175,20 @@ export class UnreplayedRanges {
     // Newly found damage ends the replay early, which `#finishReplay` detects.
     while (
       !replay.hasStoppedAtDamage &&
-      pendingEntries.applied.index - replay.at.index > ENTRIES_PER_YIELD
+      pendingEntries.applied.index - replay.lastReplayed.index >
+        ENTRIES_PER_YIELD
     ) {
       if (!this.#canContinue(replay)) replay = this.#createReplay();
-      const to = logIndex(replay.at.index + ENTRIES_PER_YIELD);
-      const coldRead = replay.readSome(this.#parts.log, to);
+      const to = logIndex(replay.lastReplayed.index + ENTRIES_PER_YIELD);
+      const coldRead = replay.advanceOneBatch(this.#parts.log, to);
       await (coldRead?.cold ?? sleep(this.#parts.scheduler, 0));
     }
     await loop.call((raft) => {
       if (!this.#finishReplay(replay)) return;
-      raft.restoreConfigurations(replay.configurations, replay.at.index);
+      raft.restoreConfigurations(
+        replay.configurations,
+        replay.lastReplayed.index,
+      );
       this.#reportedAbstention = "none";
       raft.abstain("none");
     }).catch(() => undefined);
@@ -203,10 +207,12 @@ export class UnreplayedRanges {
       Math.min(lastIndex, log.lastIndex) <= index
     );
     if (!isApplied || !this.#canContinue(replay)) return false;
-    replay.readTo(log, logIndex(index));
+    replay.advanceTo(log, logIndex(index));
     // The replay found new damage, so its state is incomplete too.
     if (replay.damagedRanges.length > 0) this.#ranges = replay.damagedRanges;
-    if (replay.damagedRanges.length > 0 || replay.at.index !== index) {
+    if (
+      replay.damagedRanges.length > 0 || replay.lastReplayed.index !== index
+    ) {
       return false;
     }
     pendingEntries.replaceState(replay);
@@ -226,8 +232,8 @@ export class UnreplayedRanges {
    * Reports whether the replay's next entry is still in the log. Retention may
    * have dropped it.
    */
-  #canContinue({ at }: Replay): boolean {
-    return at.index + 1 >= this.#parts.log.firstIndex;
+  #canContinue({ lastReplayed }: Replay): boolean {
+    return lastReplayed.index + 1 >= this.#parts.log.firstIndex;
   }
 }
 

@@ -83,7 +83,7 @@ export class Replay {
   readonly damagedRanges: DamagedRange[] = [];
   #hasStoppedAtDamage = false;
   readonly #canSkip: (range: DamagedRange) => boolean;
-  #at: LogPoint;
+  #lastReplayed: LogPoint;
   readonly #visitor: EntryVisitor = {
     onEntry: (entry) => this.#applyEntry(entry),
     onDamage: (range) => this.#handleDamage(range),
@@ -99,7 +99,7 @@ export class Replay {
     canSkip: (range: DamagedRange) => boolean = () => false,
   ) {
     this.#canSkip = canSkip;
-    this.#at = from.lastIncluded;
+    this.#lastReplayed = from.lastIncluded;
     this.sections = sections;
     sections.reset(from.sections);
     this.configurations = [...from.configurations];
@@ -114,24 +114,28 @@ export class Replay {
   }
 
   /** The index and term of the last entry replayed. */
-  get at(): LogPoint {
-    return this.#at;
+  get lastReplayed(): LogPoint {
+    return this.#lastReplayed;
   }
 
   /**
    * Replays the entries up to `to`, or to the end of the damaged range that
    * contains it.
    */
-  readTo(log: Log, to: LogIndex): void {
-    readEntries(log, { from: logIndex(this.#at.index + 1), to }, this.#visitor);
+  advanceTo(log: Log, to: LogIndex): void {
+    readEntries(
+      log,
+      { from: logIndex(this.#lastReplayed.index + 1), to },
+      this.#visitor,
+    );
   }
 
   /**
    * Replays the entries from a single read of the log, stopping at `to`. If the
    * read would block on disk I/O, it replays nothing and returns `Cold`.
    */
-  readSome(log: Log, to: LogIndex): Cold | undefined {
-    const from = logIndex(this.#at.index + 1);
+  advanceOneBatch(log: Log, to: LogIndex): Cold | undefined {
+    const from = logIndex(this.#lastReplayed.index + 1);
     const result = log.withoutBlocking(() =>
       readEntriesOrDamage(log, { from, countMax: to - from + 1 })
     );
@@ -148,13 +152,13 @@ export class Replay {
       this.configurations.push({ index, configuration });
     }
     this.sections.apply(pendingEntry);
-    this.#at = { index, term };
+    this.#lastReplayed = { index, term };
   }
 
   #handleDamage(range: DamagedRange): void {
     const { lastIndex, termMax } = range;
     this.#hasStoppedAtDamage ||= !this.#canSkip(range);
     this.damagedRanges.push(range);
-    this.#at = { index: lastIndex, term: termMax };
+    this.#lastReplayed = { index: lastIndex, term: termMax };
   }
 }

@@ -114,14 +114,14 @@ export class SnapshotStore {
   ): Promise<AppliedState | undefined> {
     return this.#serialize(async () => {
       if (index <= this.#base.lastIncluded.index) return undefined;
-      const { at, sections, damagedRanges } = await this
+      const { lastReplayed, sections, damagedRanges } = await this
         .#replayWithRepair(
           index,
           repair,
         );
       const { ends, log } = this.#options;
       ends.preserveEnds(sections.logs, {
-        at,
+        at: lastReplayed,
         damagedRanges,
         getEndOffsets: (range) => log.findEndOffsets(range),
       });
@@ -129,7 +129,7 @@ export class SnapshotStore {
         .findLast((entry) => entry.index <= index);
       const state: AppliedState = {
         reason: "trimmed",
-        lastIncluded: at,
+        lastIncluded: lastReplayed,
         configurations: configuration === undefined ? [] : [configuration],
         sections: sections.encode(),
       };
@@ -179,9 +179,9 @@ export class SnapshotStore {
   ): Promise<Replay> {
     const { createSections } = this.#options;
     const replay = new Replay(this.#base, createSections(), canSkip);
-    while (replay.at.index < index && !replay.hasStoppedAtDamage) {
-      const to = Math.min(index, replay.at.index + ENTRIES_PER_YIELD);
-      const coldRead = replay.readSome(this.#options.log, logIndex(to));
+    while (replay.lastReplayed.index < index && !replay.hasStoppedAtDamage) {
+      const to = Math.min(index, replay.lastReplayed.index + ENTRIES_PER_YIELD);
+      const coldRead = replay.advanceOneBatch(this.#options.log, logIndex(to));
       await (coldRead?.cold ?? sleep(this.#options.scheduler, 0));
     }
     return replay;

@@ -37,13 +37,13 @@ type Timers = Pick<Host, "clock" | "scheduler">;
  * Returns undefined on a follower.
  */
 export function computeFaultTolerance(
-  { id, role, configuration, followers: peers }: ReplicaStatus,
+  { id, role, configuration, followers }: ReplicaStatus,
   { leaving }: GossipLiveness,
 ): number | undefined {
   if (role !== "leader") return undefined;
   return createVoterSet(
     configuration,
-    createReachabilityCheck({ id, peers }, leaving),
+    createReachabilityCheck({ id, peers: followers }, leaving),
   )
     .faultToleranceLeft;
 }

@@ -111,7 +111,8 @@ async function waitForRecord(
   try {
     await records.follow(call, { log, offset, onlyWaits: true }, UNUSED_SINK);
   } catch (error) {
-    // The caller checks the stream again, which also waits for the next leader.
+    // If the log was deleted or the leader was lost, return normally. The caller
+    // then checks the stream again, and that check waits for a new leader.
     const needsCheck = isProglogError(error, "not_found") ||
       isProglogError(error, "unavailable");
     if (!call.isClosed && !needsCheck) throw error;
@@ -138,8 +139,8 @@ function createSubcall(
     },
     ...(trace && { trace }),
     ...(reserveResponse && { reserveResponse }),
-    // A subcall needs no slot, because a request that waits is already counted
-    // as a live reader.
+    // A subcall does not count against the limit on open streams, because a
+    // waiting request already counts against the limit on live readers.
     streamSlots: 0,
   };
 }

@@ -325,9 +325,13 @@ export class JobInspector {
     { from, end }: PageRange,
   ): AsyncGenerator<ScannedRecord> {
     const { log } = this.openedLog;
-    const { finished: skip, failed } = this.queue;
+    const { finished, failed } = this.queue;
     if (state !== JobState.RUNNING && state !== JobState.RETRYING) {
-      return yield* scanRecords(log, { from, end, skip }, this.#context);
+      return yield* scanRecords(
+        log,
+        { from, end, skip: finished },
+        this.#context,
+      );
     }
     const running = this.#group.consumers.queues.get(this.queue)
       ?.listRunningJobs();

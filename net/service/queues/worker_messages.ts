@@ -1,6 +1,6 @@
 /** The requests and responses that workers exchange with a queue, and their bounds. */
 import {
-  QUEUE_CAPACITY_MAX,
+  QUEUE_JOBS_PER_WORKER_MAX,
   QUEUE_LEASE_DEFAULT_MS,
   QUEUE_LEASE_MAX_MS,
   QUEUE_LEASE_MIN_MS,
@@ -96,7 +96,7 @@ export function clampLeaseMs(leaseMs: number): number {
 
 /** Clamps a requested capacity to the maximum. */
 export function clampCapacity(count: number): number {
-  return Math.min(count, QUEUE_CAPACITY_MAX);
+  return Math.min(count, QUEUE_JOBS_PER_WORKER_MAX);
 }
 
 /** Returns the size of the records in a response. */

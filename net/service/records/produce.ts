@@ -41,7 +41,7 @@ export interface AppendOptions {
   readonly log: string;
   readonly isRepeatable: Repeatable;
   /** The validated records, or a request that `append` must validate first. */
-  readonly records: ProduceRequest | ValidatedRecords;
+  readonly input: ProduceRequest | ValidatedRecords;
   readonly trace?: Trace | undefined;
 }
 
@@ -64,7 +64,7 @@ export function authorizeProduce(
     request,
     isRepeatable,
     execute: (trace) =>
-      append(group, call, { log, isRepeatable, records: request, trace }),
+      append(group, call, { log, isRepeatable, input: request, trace }),
   };
 }
 
@@ -72,13 +72,13 @@ export function authorizeProduce(
 export async function append(
   group: Group,
   call: CallContext,
-  { log: name, isRepeatable, records, trace }: AppendOptions,
+  { log: name, isRepeatable, input, trace }: AppendOptions,
 ): Promise<ProduceResponse> {
   try {
     // Do not append for a caller that could never receive the response.
     if (call.isClosed) throw cancelledError();
     // The log is looked up on the leader, since a follower may not know a new one yet.
-    const id = "count" in records ? undefined : records.expectLogId;
+    const id = "count" in input ? undefined : input.expectLogId;
     if (id === undefined) {
       const creation = group.autoCreator?.ensure(name, call.peer);
       if (creation !== undefined) await creation;
@@ -89,9 +89,9 @@ export async function append(
       }
     }
     const log = group.log(name) ?? await findLogAfterBarrier(group, name, call);
-    const proposal = "count" in records
-      ? records
-      : toProposal(records, group.recordBytesMax);
+    const proposal = "count" in input
+      ? input
+      : toProposal(input, group.recordBytesMax);
     if (trace === undefined) return await log.propose(proposal);
     const accepted = await log.propose({ ...proposal, trace });
     trace.annotate({

@@ -86,7 +86,7 @@ export class ProduceBatch {
       request: { log, records, producerId: 0n, sequence: 0 },
       isRepeatable,
       execute: () =>
-        append(group, call, { log, isRepeatable, records: { records, count } }),
+        append(group, call, { log, isRepeatable, input: { records, count } }),
     };
   }
 

@@ -45,7 +45,7 @@ function withoutQuorum(
  * Returns a connection to a paused process: it stays open, but nothing
  * responds.
  */
-function stopped(cluster: MemoryCluster): PooledConnection {
+function pausedConnection(cluster: MemoryCluster): PooledConnection {
   const { methods } = cluster.node("a");
   const paths = [...methods];
   const silent = new Map<string, MethodHandler>(
@@ -66,10 +66,10 @@ const FAILURES: Readonly<Record<string, Dial>> = {
     cluster.leader = undefined;
     return withoutQuorum(cluster, address);
   },
-  "a stopped agent": (cluster) => Promise.resolve(stopped(cluster)),
-  "a stopped leader": (cluster, address) =>
+  "a paused agent": (cluster) => Promise.resolve(pausedConnection(cluster)),
+  "a paused leader": (cluster, address) =>
     address === "a"
-      ? Promise.resolve(stopped(cluster))
+      ? Promise.resolve(pausedConnection(cluster))
       : withoutQuorum(cluster, address),
   "a black hole": async (cluster) => {
     await sleep(cluster, CONNECT_TIMEOUT_MS);

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { parseRequestHead } from "../../../../net/protocol/grpc/request_head.ts";
+import { STATUS } from "../../../../net/protocol/grpc/status.ts";
 import type { HeaderField } from "../../../../net/protocol/http2/types.ts";
 
 const HEAD: Record<string, string> = {
@@ -16,15 +17,35 @@ function readWith(changes: Record<string, string>) {
 }
 
 for (
-  const [name, changes, expected] of [
-    ["a GET", { ":method": "GET" }, "405"],
-    ["JSON", { "content-type": "application/json" }, "415"],
-    ["gRPC-Web", { "content-type": "application/grpc-web" }, "415"],
-    ["unknown compression", { "grpc-encoding": "br" }, 12],
-    ["a malformed timeout", { "grpc-timeout": "soon" }, 13],
+  const [name, changes, expected, statusName] of [
+    ["a GET", { ":method": "GET" }, "405", "HTTP 405 Method Not Allowed"],
+    [
+      "JSON",
+      { "content-type": "application/json" },
+      "415",
+      "HTTP 415 Unsupported Media Type",
+    ],
+    [
+      "gRPC-Web",
+      { "content-type": "application/grpc-web" },
+      "415",
+      "HTTP 415 Unsupported Media Type",
+    ],
+    [
+      "unknown compression",
+      { "grpc-encoding": "br" },
+      STATUS.UNIMPLEMENTED,
+      "UNIMPLEMENTED",
+    ],
+    [
+      "a malformed timeout",
+      { "grpc-timeout": "soon" },
+      STATUS.INTERNAL,
+      "INTERNAL",
+    ],
   ] as const
 ) {
-  Deno.test(`parseRequestHead() rejects ${name} with ${expected}`, () => {
+  Deno.test(`parseRequestHead() rejects ${name} with ${statusName}`, () => {
     const result = readWith(changes);
     assert.ok(!result.ok);
     const { rejection } = result;

@@ -17,6 +17,7 @@ import { createTestNode, createTestService } from "./test_service.ts";
 
 /** A node and a gRPC client that is connected to it. */
 export interface LogService {
+  readonly node: Node;
   readonly pair: GrpcPair;
   readonly disk: MemoryDisk;
   readonly log: Replica;
@@ -82,7 +83,7 @@ export async function makeLogService(
   };
   const methods = apiMethods(createTestService(node, timers));
   const pair = makeGrpcPair({ methods, mapError: tryToStatusError });
-  return { pair, disk, log, time, policy };
+  return { node, pair, disk, log, time, policy };
 }
 
 /** Advances time until a single node has elected itself. */

@@ -102,14 +102,17 @@ export async function commitCursor(
   { log, name, nextOffset: offset, epoch, durable }: CommitRequest,
 ): Promise<Record<never, never>> {
   const openedLog = openLog(group, log, call);
+  const { commits, leases } = group.consumers;
+  const ref = cursorRef(openedLog, name);
+  const release = epoch === 0 ? leases.pendingRelease(ref) : undefined;
+  if (release !== undefined) await release;
   const cursor = requireCursor(group, openedLog, name);
   checkNotQueue(group, cursor);
   checkCommitOffset(openedLog, offset);
   const isFenced = epoch !== cursor.epoch &&
     (epoch !== 0 || cursor.holder !== "");
   if (isFenced) throw commitError({ name, epoch }, "fenced");
-  const { commits } = group.consumers;
-  const written = commits.add({ ...cursorRef(openedLog, name), epoch, offset });
+  const written = commits.add({ ...ref, epoch, offset });
   if (durable) {
     commits.flush();
     await written;

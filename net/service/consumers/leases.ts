@@ -102,6 +102,8 @@ interface WaitQueue {
   waiting: LeaseWaiter[];
   /** Whether a command that acquires or releases the lease is in flight. */
   isCommandInFlight: boolean;
+  /** The command that releases the lease, while it is in flight. */
+  release: Promise<void> | undefined;
   /** The epoch of the last lease whose reader is known to be gone. */
   endedEpoch: number;
   cancelTimer: () => void;
@@ -162,6 +164,15 @@ export class Leases {
   }
 
   /**
+   * Returns the release of a cursor's lease if one is in flight. Until it is
+   * applied, the replicated state still names a holder that has left. The
+   * promise never rejects.
+   */
+  pendingRelease(cursor: CursorRef): Promise<void> | undefined {
+    return this.#queues.get(toKey(cursor))?.release;
+  }
+
+  /**
    * Adds a reader to the line for a cursor. The caller must call `leave` later.
    */
   join(cursor: CursorRef, reader: Reader): LeaseWaiter {
@@ -201,6 +212,7 @@ export class Leases {
       holder: undefined,
       waiting: [],
       isCommandInFlight: false,
+      release: undefined,
       endedEpoch: 0,
       cancelTimer: () => undefined,
     };
@@ -243,7 +255,7 @@ export class Leases {
     for (const waiter of queue.waiting) waiter.notifyHolder(state.holder);
     if (queue.holder !== undefined || queue.waiting.length > 0) return;
     const isOrphaned = state.holder !== "" && state.epoch === queue.endedEpoch;
-    if (isOrphaned) return void this.#release(queue);
+    if (isOrphaned) return void (queue.release = this.#release(queue));
     this.#queues.delete(toKey(queue.cursor));
   }
 
@@ -368,6 +380,7 @@ export class Leases {
       handlers.onFailure(error);
     }
     queue.isCommandInFlight = false;
+    queue.release = undefined;
     this.#advance(queue);
   }
 

@@ -80,6 +80,8 @@ export async function openQueue(
 ): Promise<LeaderQueue | Cold> {
   const { replica, consumers } = group;
   const ref = cursorRef(openedLog, options.queue);
+  const release = consumers.leases.pendingRelease(ref);
+  if (release !== undefined) await release;
   const existing = replica.queues.get(ref);
   const settings = parseSettings(options);
   const changes = existing === undefined

@@ -125,9 +125,11 @@ export const PENDING_BYTES_MAX = 128 * 1024 * 1024;
 export const LOG_PENDING_BYTES_MAX = 32 * 1024 * 1024;
 /**
  * Maximum total payload of the queued Raft messages, across all groups. Further
- * messages are dropped. It is also the size limit of an AppendToStream request.
+ * messages are dropped.
  */
 export const QUEUED_MESSAGE_BYTES_MAX = 64 * 1024 * 1024;
+/** Maximum size of an AppendToStream request, which a follower sends to the leader. */
+export const APPEND_TO_STREAM_BYTES_MAX = 64 * 1024 * 1024;
 
 // Idempotent producers (core/cluster/producer_table.ts). These limits affect
 // the replicated state, so they must be the same on every replica.

@@ -3,7 +3,7 @@
  * service.
  */
 import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
-import { QUEUED_MESSAGE_BYTES_MAX } from "../../core/limits.ts";
+import { APPEND_TO_STREAM_BYTES_MAX } from "../../core/limits.ts";
 import type { Methods } from "../protocol/grpc/types.ts";
 import type { StreamOperation, UnaryOperation } from "../service/dispatcher.ts";
 import type { Service } from "../service/service.ts";
@@ -57,7 +57,7 @@ export function apiMethods(service: Service): Methods {
     binder.unary(
       Logs.method.appendToStream,
       service.streams.append,
-      QUEUED_MESSAGE_BYTES_MAX,
+      APPEND_TO_STREAM_BYTES_MAX,
     ),
 
     binder.unary(Consumers.method.putCursor, cursors.put),

@@ -27,11 +27,14 @@ const produced = (id: string, sequence: number, epoch = 0) => ({
   ...texts(`${id}:${epoch}:${sequence}`),
   producer: { id, epoch, sequence },
 });
-/** Returns "now" or "before" for a success, and the reason or error code otherwise. */
+/**
+ * Returns "now" for a stored append, "before" for a duplicate, and the reason
+ * or error code for a rejected one.
+ */
 const summarize = (append) =>
   append.then((result) => result.when ?? result.kind, (error) => error.code);
 
-Deno.test("appends of 64 callers with producer sequences share entries and state headers", async () => {
+Deno.test("concurrent appends from 64 idempotent producers share entries and state headers", async () => {
   const { cluster, time, leader } = await StreamCluster.start();
   const { lastIndex } = leader.replica.status();
   await time.settled(Promise.all(
@@ -72,7 +75,7 @@ Deno.test("a single writer needs no read barrier, on the leader or a follower", 
   }
 });
 
-Deno.test("each append of a batch is decided after the earlier ones", async () => {
+Deno.test("each append in a batch is validated against the result of the earlier ones", async () => {
   const { cluster, time, follower, leader } = await StreamCluster.start();
   const cases = [
     [produced("p", 0), "now"],
@@ -128,9 +131,9 @@ Deno.test("a deposed leader does not reject an append because of its stale state
   assert.equal(await time.settled(summarize(append)), "not_leader");
 });
 
-Deno.test("a batch is decided again if its log grows before it is proposed", async () => {
+Deno.test("a batch is validated again if its log grows before it is proposed", async () => {
   const { cluster, time, leader } = await StreamCluster.start();
-  // A follower of version 0.2.0 closes the stream with such a record.
+  // The record that a follower running 0.2.0 writes to close the stream.
   const state = new TextEncoder().encode('{"token":"0123456789ab","closed":0}');
   const records = encodeRecords([{
     value: new Uint8Array(0),

@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 
 const PROCESS = new URL("../../../net/os/process.ts", import.meta.url);
 
-Deno.test("environment() falls back to the user's home directory if HOME is empty", async () => {
-  const program = `import { environment } from "${PROCESS}";
-    console.log(environment("HOME") === environment("OLD_HOME"));`;
+Deno.test("getEnv() falls back to the user's home directory if HOME is empty", async () => {
+  const program = `import { getEnv } from "${PROCESS}";
+    console.log(getEnv("HOME") === getEnv("OLD_HOME"));`;
   const { stdout, stderr } = await new Deno.Command(Deno.execPath(), {
     args: ["eval", program],
     env: { HOME: "", OLD_HOME: await readHomeDirectory() },

@@ -40,7 +40,7 @@ export interface DamagedRange {
    * For each log ID that has records in the range, the offset after the last of
    * them. It is undefined if an entry header is damaged.
    */
-  readonly endOffsets: ReadonlyMap<LogId, number> | undefined;
+  readonly ends: ReadonlyMap<LogId, number> | undefined;
   /**
    * Whether the range may contain a command for the replicated state, that is,
    * an entry of kind "control". It is false only if all entry headers are

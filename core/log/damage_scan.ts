@@ -128,7 +128,7 @@ function summarizeRange(
     readonly from: number;
     readonly endPosition: number;
   },
-): Pick<DamagedRange, "endOffsets" | "mayHoldCommand"> {
+): Pick<DamagedRange, "ends" | "mayHoldCommand"> {
   const endOffsets = new Map<LogId, number>();
   let mayHoldCommand = false;
   const headerWindow = byteWindow(new Uint8Array(ENTRY_HEADER_BYTES));
@@ -138,7 +138,7 @@ function summarizeRange(
       ? readIntactHeader(headerWindow, 0, { salt, position })
       : undefined;
     if (header === undefined) {
-      return { endOffsets: undefined, mayHoldCommand: true };
+      return { ends: undefined, mayHoldCommand: true };
     }
     mayHoldCommand ||= header.kind === "control";
     const { logId, baseOffset, recordCount } = header;
@@ -148,7 +148,7 @@ function summarizeRange(
     }
     position += header.lengthBytes;
   }
-  return { endOffsets, mayHoldCommand };
+  return { ends: endOffsets, mayHoldCommand };
 }
 
 /** Returns the stored checksum of a damaged entry, if its header is intact. */

@@ -256,10 +256,10 @@ export class SegmentReclaimer {
   get #isDamageObsolete(): boolean {
     const { sections: { logs }, repair } = this.#parts;
     return repair.unreplayed.ranges.every((
-      { mayHoldCommand = true, endOffsets = [] },
+      { mayHoldCommand = true, ends = [] },
     ) =>
       !mayHoldCommand &&
-      [...endOffsets].every(([id, end]) => end <= (logs.startOffset(id) ?? 0))
+      [...ends].every(([id, end]) => end <= (logs.startOffset(id) ?? 0))
     );
   }
 

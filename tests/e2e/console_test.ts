@@ -107,7 +107,7 @@ async function act(page: Page, rowName: string, name: string): Promise<void> {
 }
 
 async function findLog({ page }: ConsoleSession): Promise<void> {
-  await page.getByRole("link", { name: "Logs" }).click();
+  await openView(page, "Logs");
   await page.getByRole("row", { name: /^default 50/ }).waitFor();
   await checkAccessibility(page, "logs");
   const search = page.getByLabel("Name prefix");
@@ -154,7 +154,7 @@ async function checkExactValues(
   const times = await cluster.run("consume", ...log, "--format", "%t\\n");
   const seconds = times.trim().split("\n").map((time) => time.slice(11, 23));
   assert.notEqual(seconds[0], seconds[1]);
-  await page.getByRole("link", { name: "Logs" }).first().click();
+  await openView(page, "Logs");
   await page.getByRole("link", { name: "exact" }).click();
   await page.getByText("Live, newest first; 2 records").waitFor();
   const shown = await page.getByRole("listitem").locator("time")
@@ -163,7 +163,7 @@ async function checkExactValues(
   await page.getByRole("listitem").last().getByRole("button").click();
   const expanded = await page.locator(".record-details pre").textContent();
   assert.equal(expanded, '{\n  "id": 9007199254740993,\n  "price": 1.10\n}');
-  await page.getByRole("link", { name: "Logs" }).first().click();
+  await openView(page, "Logs");
   await page.getByRole("link", { name: "default" }).click();
 }
 
@@ -229,7 +229,7 @@ async function repairJobs({ page }: ConsoleSession): Promise<void> {
   await page.getByText("Work queues are on the").waitFor();
   assert.equal(await page.getByRole("row", { name: /^mail/ }).count(), 0);
 
-  await page.getByRole("link", { name: "Cluster" }).click();
+  await openView(page, "Cluster");
   await page.getByRole("link", { name: "has 1 dead letter" }).click();
   await page.getByText("<i>550</i>").waitFor();
   await page.getByRole("button", { name: "<b>a</b>" }).click();
@@ -252,7 +252,7 @@ async function repairJobs({ page }: ConsoleSession): Promise<void> {
   await page.getByRole("link", { name: "1 Failed" }).click();
   await confirm("Discard all", "Discard", "Discarded 1 job.");
 
-  await page.getByRole("link", { name: "Queues" }).first().click();
+  await openView(page, "Queues");
   await page.getByRole("row", { name: /^mail\/eu shop\/jobs 1 1 0 0 0 2 #3/ })
     .waitFor();
   await checkAccessibility(page, "queues");
@@ -314,7 +314,7 @@ async function applyChange(page: Page, options: DialogChange): Promise<void> {
 }
 
 async function drainNode({ page, cluster }: ConsoleSession): Promise<void> {
-  await page.getByRole("link", { name: "Cluster" }).click();
+  await openView(page, "Cluster");
   const rowName = await cluster.leader();
   const expectedText = /2 of 3 reachable, 2 needed, tolerates 0 more failures/;
   await applyChange(page, { rowName, action: "Drain", expectedText });
@@ -324,12 +324,12 @@ async function drainNode({ page, cluster }: ConsoleSession): Promise<void> {
   await checkAccessibility(page, "drained");
   await act(page, rowName, "Return to service");
   await row.getByText("voter").waitFor();
-  await page.getByRole("link", { name: "History" }).click();
+  await openView(page, "History");
   await page.getByText(`drained ${rowName}`).first().waitFor();
 }
 
 async function changeLogs({ page, workspace, cluster }: ConsoleSession) {
-  await page.getByRole("link", { name: "Logs" }).click();
+  await openView(page, "Logs");
   await page.getByRole("button", { name: "New log" }).click();
   await page.getByLabel("Name", { exact: true }).fill("old");
   await page.getByLabel("Maximum age").fill("2d");
@@ -387,7 +387,7 @@ async function changeLogs({ page, workspace, cluster }: ConsoleSession) {
     expectedText,
     isRejected: true,
   });
-  await page.getByRole("link", { name: "Logs" }).first().click();
+  await openView(page, "Logs");
   assert.equal(await page.getByRole("link", { name: "old" }).count(), 0);
 }
 
@@ -436,10 +436,10 @@ async function checkManyLogs({ page, workspace, cluster }: ConsoleSession) {
     while (next < LOG_COUNT) await createLog(client, `many/${next++}`);
   };
   await Promise.all(Array.from({ length: CREATE_CONCURRENCY }, create));
-  await page.getByRole("link", { name: "Cluster" }).click();
+  await openView(page, "Cluster");
   await page.evaluate("longestMs = 0");
   const sinceMs = performance.now();
-  await page.getByRole("link", { name: "Logs" }).click();
+  await openView(page, "Logs");
   await page.getByRole("link", { name: "many/0", exact: true }).waitFor();
   const listMs = performance.now() - sinceMs;
   await page.getByRole("button", { name: "Show 300" }).click();
@@ -511,7 +511,7 @@ async function produceEvenly(cluster: Cluster, config: string): Promise<void> {
  */
 async function checkEarlierHistory({ page }: ConsoleSession): Promise<void> {
   const openedMs = Date.now();
-  await page.getByRole("link", { name: "Cluster" }).click();
+  await openView(page, "Cluster");
   await page.reload();
   await page.evaluate(axe.source);
   const chart = page.getByRole("img", { name: /^Appended since \d\d:/ });
@@ -519,18 +519,18 @@ async function checkEarlierHistory({ page }: ConsoleSession): Promise<void> {
   const since = /since (\S+):/.exec(label ?? "")?.[1] ?? "";
   const clock = new Date(openedMs - 10_000).toTimeString().slice(0, 8);
   assert.ok(since < clock || since > "23:50", `${label} at ${clock}`);
-  await page.getByRole("link", { name: "History" }).click();
+  await openView(page, "History");
   await page.getByText(/^root created the log many/).first().waitFor();
 }
 
 async function loseNode({ page, cluster }: ConsoleSession): Promise<void> {
   const dead = await cluster.leader();
   await cluster.agent(dead).stop("SIGKILL");
-  await page.getByRole("link", { name: "Cluster" }).click();
+  await openView(page, "Cluster");
   await page.getByText(`${dead} unreachable; tolerates 0 more failures`)
     .waitFor();
   await page.getByText(`${dead} is unreachable at`).first().waitFor();
-  await page.getByRole("link", { name: "History" }).click();
+  await openView(page, "History");
   // A busy machine may have changed leaders earlier. The newest event is listed
   // first.
   await page.getByText(`took over from ${dead}`).first().waitFor();
@@ -580,4 +580,10 @@ async function fetchAsHost(
     `GET / HTTP/1.1\r\nHost: ${host}\r\nCookie: ${cookie}\r\nConnection: close\r\n\r\n`;
   await connection.write(new TextEncoder().encode(head));
   return await new Response(connection.readable).text();
+}
+
+/** Opens a view from the navigation bar. A breadcrumb can have the same name. */
+function openView(page: ConsoleSession["page"], name: string): Promise<void> {
+  return page.getByRole("navigation", { name: "Views" })
+    .getByRole("link", { name }).click();
 }

@@ -7,6 +7,7 @@ import type { Guard } from "./guard.ts";
 import type { LeaderTransport } from "./leader_transport.ts";
 import { AutoCreator } from "./logs/auto_create.ts";
 import { CatchUpPacer } from "./records/catch_up_pacer.ts";
+import { ProducePauses } from "./records/produce_pauses.ts";
 import type { GroupReplica, ServedLog } from "./replica.ts";
 
 /** The dependencies and settings of a `Group`. */
@@ -45,6 +46,7 @@ export class Group {
   readonly consumers: ConsumerState;
   readonly forwarder: Forwarder;
   readonly catchUpPacer: CatchUpPacer;
+  readonly producePauses: ProducePauses;
 
   constructor(options: GroupOptions) {
     this.replica = options.replica;
@@ -57,12 +59,14 @@ export class Group {
     this.consumers = new ConsumerState(options);
     this.forwarder = new Forwarder(options);
     this.catchUpPacer = new CatchUpPacer(options);
+    this.producePauses = new ProducePauses(options.scheduler);
   }
 
   /** Must be called whenever the group's leader may have changed. */
   leaderChanged(): void {
     this.forwarder.leaderChanged();
     this.consumers.leaderChanged();
+    this.producePauses.resumeAll();
   }
 
   /** Ends all leases and queues, and closes the connections to the leader. */
@@ -70,5 +74,6 @@ export class Group {
     this.consumers.close();
     this.forwarder.close();
     this.catchUpPacer.close();
+    this.producePauses.resumeAll();
   }
 }

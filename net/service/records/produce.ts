@@ -69,7 +69,18 @@ export function authorizeProduce(
 }
 
 /** Appends records on the leader, and resolves when they are committed. */
-export async function append(
+export function append(
+  group: Group,
+  call: CallContext,
+  options: AppendOptions,
+): Promise<ProduceResponse> {
+  return group.producePauses.run(
+    options.log,
+    () => appendNow(group, call, options),
+  );
+}
+
+async function appendNow(
   group: Group,
   call: CallContext,
   { log: name, isRepeatable, input, trace }: AppendOptions,

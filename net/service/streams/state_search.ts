@@ -67,17 +67,40 @@ export async function readState(
  */
 async function searchBackward(
   read: RecordReader,
-  { from, end }: OffsetRange,
+  range: OffsetRange,
 ): Promise<AppendState | undefined> {
-  let stepEnd = end;
-  for (let step = 1; stepEnd > from; step *= STEP_GROWTH) {
-    const range = { from: Math.max(from, stepEnd - step), end: stepEnd };
+  for (const step of backwardSteps(range)) {
     let last: AppendState | undefined;
-    await visitStates(read, range, (state) => last = state);
+    await visitStates(read, step, (state) => last = state);
     if (last !== undefined) return last;
-    stepEnd = range.from;
   }
   return undefined;
+}
+
+/**
+ * Reports whether no record in a range has an append state. It returns false if
+ * part of the range has been deleted.
+ */
+export async function isStateless(
+  read: RecordReader,
+  range: OffsetRange,
+): Promise<boolean> {
+  for (const step of backwardSteps(range)) {
+    let hasState = false;
+    const isComplete = await visitStates(read, step, () => hasState = true);
+    if (hasState || !isComplete) return false;
+  }
+  return true;
+}
+
+/** Splits a range into steps of growing size, from its end to its start. */
+function* backwardSteps({ from, end }: OffsetRange): Generator<OffsetRange> {
+  let stepEnd = end;
+  for (let size = 1; stepEnd > from; size *= STEP_GROWTH) {
+    const step = { from: Math.max(from, stepEnd - size), end: stepEnd };
+    yield step;
+    stepEnd = step.from;
+  }
 }
 
 /**

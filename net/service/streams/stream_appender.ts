@@ -8,6 +8,10 @@
  * that the state was current, so it needs no read barrier. A batch that stores
  * nothing has no such proof, and is checked again after a barrier. Responses
  * are sent only after the commit or the barrier.
+ *
+ * Records of other producers that are in flight make a batch conflict. Their
+ * further requests are then deferred until the batch completes, so that a busy
+ * producer cannot starve it.
  */
 import { isExpired } from "../../../core/cluster/log_lifetime.ts";
 import type { Scheduler } from "../../../core/env.ts";
@@ -160,7 +164,8 @@ export class StreamAppender {
     batch: readonly PendingAppend[],
   ): Promise<void> {
     try {
-      await this.#commitWithRetries(name, batch);
+      await this.#commitWithRetries(name, batch)
+        .finally(() => this.#group.producePauses.resume(name));
     } catch (error) {
       if (batch.length > 1 && isProglogError(error, "too_large")) {
         // The state header made the last record too large, so retry each append
@@ -253,8 +258,11 @@ export class StreamAppender {
       });
     } catch (error) {
       if (!isProglogError(error)) throw error;
-      if (error.code === "conflict") await this.#waitForRecord(log, nextOffset);
-      else if (error.code !== "not_found") throw toCallerError(error, "no");
+      if (error.code === "conflict") {
+        this.#group.producePauses.pause(name);
+        const end = Number(error.details["next_offset"] ?? 0);
+        await this.#waitForRecord(log, Math.max(end - 1, nextOffset));
+      } else if (error.code !== "not_found") throw toCallerError(error, "no");
       return false;
     }
     tail.advance(count, write.state);

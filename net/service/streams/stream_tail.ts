@@ -6,7 +6,12 @@
 import type { LogInfo } from "../logs/log_info.ts";
 import type { StreamSnapshot, ValidAppend } from "./append_batch.ts";
 import type { AppendState } from "./append_state.ts";
-import { findTokens, readState, type RecordReader } from "./state_search.ts";
+import {
+  findTokens,
+  isStateless,
+  readState,
+  type RecordReader,
+} from "./state_search.ts";
 
 /**
  * Number of recent tokens that are always retained, for requests that are still
@@ -43,8 +48,8 @@ export class StreamTail {
   }
 
   /**
-   * Returns the tail of a log. It reuses `known` unless other producers have
-   * appended since.
+   * Returns the tail of a log. It reuses `known` unless the records since then
+   * may include appends to the stream, such as those of another leader.
    */
   static async load(
     log: LogInfo,
@@ -55,6 +60,12 @@ export class StreamTail {
       return new StreamTail(log, await readState(log, read, undefined));
     }
     if (known.#end === log.nextOffset) return known;
+    if (await isStateless(read, { from: known.#end, end: log.nextOffset })) {
+      // Keep the tokens. Otherwise a busy gRPC producer would move `#tokensFrom`
+      // out of the search range of every append.
+      known.#end = log.nextOffset;
+      return known;
+    }
     const earlier = { end: known.#end, state: known.#state };
     return new StreamTail(log, await readState(log, read, earlier));
   }

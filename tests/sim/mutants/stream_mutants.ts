@@ -53,6 +53,24 @@ export const STREAM_MUTANTS: readonly Mutant[] = [
     killers: [APPENDS],
   },
   {
+    name: "keep_append_tokens_across_foreign_appends",
+    edits: [{
+      file: "net/service/streams/state_search.ts",
+      find: "hasState || !isComplete",
+      replace: "!isComplete",
+    }],
+    killers: [APPENDS],
+  },
+  {
+    name: "reorder_deferred_produce_requests",
+    edits: [{
+      file: "net/service/records/produce_pauses.ts",
+      find: "pause.deferred.push(",
+      replace: "pause.deferred.unshift(",
+    }],
+    killers: [APPENDS],
+  },
+  {
     name: "trust_pruned_append_tokens",
     edits: [{
       file: "net/service/streams/stream_tail.ts",

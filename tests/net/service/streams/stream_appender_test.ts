@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { ProglogError } from "../../../../core/errors.ts";
 import { offset } from "../../../../core/ids.ts";
 import { encodeRecords } from "../../../../core/log/record.ts";
+import { decodeRecords } from "../../../../core/log/record_walk.ts";
 import {
   STREAM_QUEUE_APPENDS_MAX,
   STREAM_QUEUES_BYTES_MAX,
@@ -145,6 +146,46 @@ Deno.test("a batch is validated again if its log grows before it is proposed", a
   await closing;
 });
 
+Deno.test("a busy gRPC producer does not starve appends, and its records stay in order", async (t) => {
+  for (const recordsPerRequest of [1, 400]) {
+    await t.step(`with requests of size ${recordsPerRequest}`, async () => {
+      const { cluster, time, leader, follower } = await StreamCluster.start();
+      const sent: string[] = [];
+      const requests: Promise<unknown>[] = [];
+      let isDone = false;
+      const produce = async () => {
+        while (!isDone) {
+          const values = range(recordsPerRequest).map((n) =>
+            `grpc${sent.length + n}`
+          );
+          sent.push(...values);
+          requests.push(cluster.produce(leader.id, values));
+          await cluster.sleep(1);
+        }
+      };
+      const append = async () => {
+        const results: string[] = [];
+        await cluster.sleep(10);
+        for (const [n, { id }] of [leader, follower, follower].entries()) {
+          const store = cluster.store(id);
+          results.push(await summarize(store.append("s", produced("p", n))));
+        }
+        isDone = true;
+        return results;
+      };
+      const [results] = await time.settled(Promise.all([append(), produce()]));
+      await time.settled(Promise.all(requests));
+      assert.deepEqual(results, ["now", "now", "now"]);
+      const stored = Object.groupBy(
+        cluster.values(leader.id),
+        (value) => value.startsWith("grpc") ? "grpc" : "http",
+      );
+      assert.deepEqual(stored.http, ["p:0:0", "p:0:1", "p:0:2"]);
+      assert.deepEqual(stored.grpc, sent);
+    });
+  }
+});
+
 Deno.test("an append whose response is lost is stored once", async (t) => {
   const meanwhile = {
     "if nothing else happens": () => undefined,
@@ -186,14 +227,41 @@ Deno.test("an append whose response is lost is stored once", async (t) => {
   }
 });
 
+Deno.test("a leader finds the token of an append that it did not propose among gRPC records", async () => {
+  const { cluster, time, leader, follower } = await StreamCluster.start();
+  await time.settled(cluster.store(leader.id).append("s", texts("first")));
+  const { deliver } = cluster;
+  cluster.deliver = async (_send, { records, token }) => {
+    cluster.deliver = deliver;
+    // Store the append as another leader would have.
+    const state = new TextEncoder().encode(JSON.stringify({ token }));
+    const { value } = decodeRecords(records)[0]!;
+    const headers = [{ name: "durable-stream", value: state }];
+    await cluster.log(leader.id).propose({
+      records: encodeRecords([{ value, headers }]),
+      count: 1,
+    });
+    await cluster.produce(leader.id, ["grpc", "grpc"]);
+    throw connectionLost();
+  };
+  const append = cluster.store(follower.id).append("s", texts("once"));
+  assert.equal(await time.settled(summarize(append)), "now");
+  assert.deepEqual(cluster.values(leader.id), [
+    "first",
+    "once",
+    "grpc",
+    "grpc",
+  ]);
+});
+
 Deno.test("a lost response is reported as unknown if the log was trimmed or renamed since", async () => {
   const changes = [
     ({ cluster, leader }) =>
       cluster.log(leader.id).propose({
-        records: encodeValues(["other"]),
-        count: 1,
+        records: encodeValues(["other", "other"]),
+        count: 2,
       })
-        .then(() => cluster.log(leader.id).trim(offset(1))),
+        .then(() => cluster.log(leader.id).trim(offset(2))),
     async ({ cluster, leader }) => {
       await executeOnLogs(leader.replica, {
         kind: "rename",

@@ -8,10 +8,12 @@ import { bindLogCalls } from "../../../../net/gateway/streams/log_calls.ts";
 import { LogStreamStore } from "../../../../net/gateway/streams/log_streams.ts";
 import { StreamCache } from "../../../../net/gateway/streams/stream_cache.ts";
 import { getCodec } from "../../../../net/rpc/codecs.ts";
+import { Log } from "../../../../net/rpc/gen/log/v1/log_pb.ts";
 import { apiMethods } from "../../../../net/rpc/methods.ts";
 import { methodPath } from "../../../../net/rpc/protobuf.ts";
 import { LOCAL_LEADER } from "../../../../net/service/forward.ts";
 import {
+  encodeValues,
   readValues,
   ReplicaWorld,
 } from "../../../core/replica/support/replica_world.ts";
@@ -34,7 +36,7 @@ export class StreamCluster {
   readonly world: ReplicaWorld;
   readonly #nodes = new Map();
   /** Delivers a forwarded append. A test replaces it to inject faults. */
-  deliver = (send: () => Promise<Uint8Array>) => send();
+  deliver = (send: () => Promise<Uint8Array>, _request?) => send();
 
   constructor(world: ReplicaWorld, options) {
     this.world = world;
@@ -71,6 +73,20 @@ export class StreamCluster {
       bindLogCalls(service, call, this.world.time),
       cache,
     );
+  }
+
+  /** Appends values to "s" through a node, as a gRPC client does. */
+  produce(id: string, values: string[]): Promise<unknown> {
+    const method = Log.method.produce;
+    const { handle } = this.#nodes.get(id).methods.get(methodPath(method));
+    const request = getCodec(method).encodeRequest({
+      log: "s",
+      records: encodeValues(values),
+      producerId: 0n,
+      sequence: 0,
+    });
+    const peer = { subject: "root", role: "client", address: "test" } as const;
+    return handle(request, createTestCall({ peer }));
   }
 
   /** Returns the log of "s" on a node. */
@@ -134,7 +150,9 @@ export class StreamCluster {
       );
     };
     const isAppend = method.name === "AppendToStream";
-    return codec.decodeResponse(await (isAppend ? this.deliver(send) : send()));
+    return codec.decodeResponse(
+      await (isAppend ? this.deliver(send, request) : send()),
+    );
   }
 }
 

@@ -3,7 +3,10 @@
  * that they lack.
  */
 import assert from "node:assert/strict";
+import { isCold } from "../../../core/cold_read.ts";
+import { deferred } from "../../../core/deferred.ts";
 import { offset } from "../../../core/ids.ts";
+import { MemoryPageCache } from "../../support/memory_page_cache.ts";
 import { readValues, ReplicaWorld } from "./support/replica_world.ts";
 
 const IDS = ["a", "b", "c"];
@@ -18,12 +21,20 @@ const SMALL = {
  * trimmed.
  */
 async function createLaggingFollower(
-  options: { readonly firstValues?: string[] } = {},
+  options: {
+    readonly firstValues?: string[];
+    readonly pageCache?: MemoryPageCache;
+  } = {},
 ) {
   const world = await ReplicaWorld.create(IDS, SMALL);
   const leader = await world.leader();
   const [behind] = world.getFollowers(leader);
   assert(behind);
+  if (options.pageCache !== undefined) {
+    await world.stop(behind.id);
+    behind.disk.pageCache = options.pageCache;
+    await world.open(behind.id);
+  }
   if (options.firstValues !== undefined) {
     await world.produce(leader, options.firstValues);
     await world.converge();
@@ -53,6 +64,50 @@ Deno.test("a follower behind the start of the log receives a snapshot and then t
   assert.equal(behind.replica.lowestOffset, leader.replica.lowestOffset);
   assert.deepEqual(readValues(behind.replica), readValues(leader.replica));
   await world.stopAll();
+});
+
+Deno.test("a follower installs a snapshot while a read of its old log is cold", async () => {
+  const device = deferred<void>();
+  let isStalled = false;
+  const pageCache = new MemoryPageCache({
+    pageBytes: 512,
+    isOpaque: false,
+    waitForDevice: () => isStalled ? device.promise : Promise.resolve(),
+    onBlockingRead: () => undefined,
+  });
+  const { world, behind } = await createLaggingFollower({
+    // The record is too large for the cache of the newest bytes.
+    firstValues: ["old".repeat(100_000)],
+    pageCache,
+  });
+  pageCache.evict();
+  isStalled = true;
+  const read = () =>
+    behind.replica.read({
+      offset: offset(0),
+      endOffset: offset(1),
+      bytesMax: 1_000,
+      headroomBytes: 0,
+    });
+  const result = read();
+  assert(isCold(result));
+  isStalled = false;
+
+  // The installation does not wait for the stalled read.
+  world.heal();
+  await world.converge();
+  assert(behind.events.some(({ kind }) => kind === "reset"));
+  device.resolve();
+  await world.time.settled(result.cold);
+
+  assert.equal(read(), undefined);
+  assert.deepEqual(
+    readValues(behind.replica),
+    Array.from({ length: 9 }, (_, n) => `value ${n + 12}`),
+  );
+  assert.equal(behind.failure, undefined);
+  await world.stopAll();
+  assert.equal(behind.disk.openFiles, 0);
 });
 
 Deno.test("a follower restored from a snapshot deduplicates producers after a restart and as leader", async () => {

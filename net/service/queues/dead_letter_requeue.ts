@@ -57,6 +57,7 @@ export class DeadLetterLocks {
 export class JobBatch {
   readonly logName: string;
   readonly #group: Group;
+  readonly #call: Call;
   readonly #log;
   #records: Uint8Array[] = [];
   #sizeBytes = 0;
@@ -73,6 +74,7 @@ export class JobBatch {
     }
     this.logName = logName;
     this.#group = group;
+    this.#call = call;
     this.#log = log;
   }
 
@@ -102,10 +104,12 @@ export class JobBatch {
     return undefined;
   }
 
-  /** Appends the jobs and empties the batch. */
+  /** Appends the jobs and empties the batch. Throws `permission_denied`. */
   async append(): Promise<void> {
     const { count } = this;
     if (count === 0) return;
+    // The caller may have lost its permission while the jobs were being read.
+    this.#group.guard.authorize(this.#call.peer, this.logName, "produce");
     const records = concatBytes(this.#records);
     this.#records = [];
     this.#sizeBytes = 0;

@@ -69,7 +69,9 @@ export class JobChange {
     );
     if (open.length > 0 || action === "discard") this.#authorizeOwner();
     const deadLetterLog = other.length > 0
-      ? inspector.openDeadLetterLog()
+      ? inspector.openDeadLetterLog(() => {
+        if (action === "discard") this.#authorizeOwner();
+      })
       : undefined;
     if (deadLetterLog === undefined) this.#skipMissing(other);
     else {await locks.run(deadLetterLog.id, () =>
@@ -137,6 +139,8 @@ export class JobChange {
       const headers = (await inspector.read(offset))?.record.headers;
       notBeforeTimesMs.set(offset, headers && parseNotBefore(headers));
     }
+    // The caller may have lost its permission during the reads.
+    if (offsets.length > 0) this.#authorizeOwner();
     const jobs: ChangedJob[] = [];
     for (const [offset, notBeforeMs] of notBeforeTimesMs) {
       if (notBeforeMs === undefined || !inspector.isOpen(offset)) {

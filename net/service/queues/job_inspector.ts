@@ -125,19 +125,24 @@ export class JobInspector {
     throw new ProglogError("conflict", message);
   }
 
-  /** Returns the dead-letter log, if it exists. Throws `permission_denied`. */
-  openDeadLetterLog(): DeadLetterLog | undefined {
+  /**
+   * Returns the dead-letter log, if it exists. Throws `permission_denied`.
+   *
+   * @param authorize An additional check that runs after each cold read.
+   */
+  openDeadLetterLog(authorize?: () => void): DeadLetterLog | undefined {
     const state = findDeadLetterLog(
       this.#group.replica.logs,
       this.openedLog.name,
     );
     if (state === undefined) return undefined;
     this.#group.guard.authorize(this.#call.peer, state.name, "consume");
-    return new DeadLetterLog(
-      this.#group,
-      state,
-      leaderAccessContext(this.#group, state.name, this.#call),
-    );
+    const context = leaderAccessContext(this.#group, state.name, this.#call);
+    const recheck = (): void => {
+      context.recheck();
+      authorize?.();
+    };
+    return new DeadLetterLog(this.#group, state, { ...context, recheck });
   }
 
   /** Reports whether a job exists and is neither done nor dead. */

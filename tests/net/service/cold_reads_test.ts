@@ -4,7 +4,9 @@ import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
 import { LOGS } from "../../../core/cluster/logs.ts";
 import { deferred } from "../../../core/deferred.ts";
 import { ProglogError } from "../../../core/errors.ts";
+import { encodeLetter } from "../../../core/log/dead_letter.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
+import { decodeRecords } from "../../../core/log/record_walk.ts";
 import { toGroupReplica } from "../../../net/agent/group_part.ts";
 import { createConsumerMetrics } from "../../../net/agent/metrics/consumer_metrics.ts";
 import { readOldestAppendTimeMs } from "../../../net/agent/node_status.ts";
@@ -25,6 +27,7 @@ import {
 import { settle } from "../../support/virtual_time.ts";
 
 const LOG = "events";
+const DEAD_LETTER_LOG = `${LOG}.dead`;
 const RECORD_COUNT = 10;
 const FETCH = {
   log: LOG,
@@ -101,6 +104,31 @@ async function createFixture(disk) {
       });
       return offsets;
     },
+    /** Opens a subscription, which stays open until `close` is called. */
+    subscribe(overrides = {}) {
+      const reader = { cursor: CURSOR.name, clientId: "reader", leaseMs: 0 };
+      const open = { ...CURSOR, ...reader, ...overrides };
+      const closed = deferred<void>();
+      async function* requests() {
+        yield { open };
+        await closed.promise;
+      }
+      const offsets: number[] = [];
+      const send = ({ batch }) => {
+        if (batch === undefined) return true;
+        offsets.push(
+          ...range(batch.baseOffset, batch.baseOffset + batch.count),
+        );
+        return true;
+      };
+      const sink = { send, hasCapacity: () => true };
+      const ended = f.start(service.cursors.subscribe, requests(), { sink });
+      const close = () => {
+        closed.resolve();
+        return time.settled(ended);
+      };
+      return { offsets, ended, close };
+    },
     trim: (before) => time.settled(replica.findLog(LOG)!.trim(before)),
     depose() {
       f.isLeader = false;
@@ -151,6 +179,8 @@ const REQUESTS = {
   fetchStream: (f) => f.stream(),
   "fetchStream by time": (f) => f.stream({ start: "time", offset: 1 }),
   putCursor: (f) => f.start(f.service.cursors.put, CURSOR),
+  subscribe: (f) => f.subscribe({ start: Start.EARLIEST }).ended,
+  "subscribe by time": (f) => f.subscribe().ended,
   getJob: (f) =>
     f.start(f.service.queues.getJob, { log: LOG, queue: "q", offset: 0 }),
   listJobs: (f) =>
@@ -456,3 +486,198 @@ testCold(
     assert.deepEqual(sent, []);
   },
 );
+
+testCold(
+  "subscribe delivers each record once and in order if reads are cold at random",
+  async (f) => {
+    const random = new SeededRandom(SEED);
+    f.intercept = () =>
+      random.chance(0.6)
+        ? new Promise<void>((resolve) => f.time.after(5, resolve))
+        : undefined;
+    const { offsets, close } = f.subscribe({ batchBytesMax: 1_000 });
+    await f.time.until(() => offsets.length >= RECORD_COUNT);
+    await close();
+    assert.deepEqual(offsets, range(0, RECORD_COUNT));
+  },
+);
+
+testCold(
+  "subscribe passes the lease to the next reader during a cold read",
+  async (f) => {
+    const resume = f.stall();
+    const first = f.subscribe({ start: Start.EARLIEST });
+    await f.time.run(100);
+    const second = f.subscribe({ clientId: "standby" });
+    await first.close();
+    resume();
+    await f.time.until(() => second.offsets.length >= RECORD_COUNT);
+    await second.close();
+    assert.deepEqual(first.offsets, []);
+    assert.deepEqual(second.offsets, range(0, RECORD_COUNT));
+  },
+);
+
+testCold(
+  "subscribe fails if its next record is trimmed during a cold read",
+  async (f) => {
+    const resume = f.stall();
+    const { offsets, ended } = f.subscribe({ start: Start.EARLIEST });
+    await f.time.run(100);
+    await f.trim(4);
+    resume();
+    await assert.rejects(f.time.settled(ended), {
+      code: "offset_out_of_range",
+    });
+    assert.deepEqual(offsets, []);
+  },
+);
+
+testCold(
+  "subscribe by time keeps a cursor that is created during its cold read",
+  async (f, { cursors }) => {
+    const resume = f.stall();
+    const { offsets, close } = f.subscribe();
+    await f.time.run(100);
+    f.intercept = () => undefined;
+    await f.run(cursors.put, { ...CURSOR, start: Start.OFFSET, offset: 7 });
+    resume();
+    await f.time.until(() => offsets.length > 0);
+    await close();
+    assert.deepEqual(offsets, range(7, RECORD_COUNT));
+  },
+);
+
+/** The jobs of `appendDeadLetters`. The second is split into several records. */
+const DEAD_JOBS = [100, 5_000, 100].map((size, n) =>
+  new Uint8Array(size).fill(n + 1)
+);
+const REQUEUE = { log: LOG, page: "" };
+
+async function appendDeadLetters(f) {
+  await f.run(f.service.queues.put, { ...TAKE, finished: [], failed: [] });
+  await f.run(f.service.logs.create, { name: DEAD_LETTER_LOG });
+  for (const [offset, value] of DEAD_JOBS.entries()) {
+    const failure = { log: LOG, queue: "q", offset, attempts: 1, reason: "" };
+    const letter = encodeLetter({ value }, failure, 2_000);
+    await f.time.settled(f.replica.findLog(DEAD_LETTER_LOG).propose(letter));
+  }
+}
+
+/** Returns the values that were appended after the fixture's records. */
+function readRequeuedJobs(log) {
+  const batch = log.read({
+    offset: RECORD_COUNT,
+    endOffset: log.nextOffset,
+    bytesMax: 100_000,
+    headroomBytes: 0,
+  });
+  if (batch === undefined) return [];
+  return decodeRecords(batch.buffer.subarray(batch.recordsStart))
+    .map(({ value }) => new Uint8Array(value));
+}
+
+/**
+ * Starts a requeue, and stalls it while it reads the parts of the second job.
+ * The first job is then in a batch that has not been appended.
+ */
+async function startStalledRequeue(f) {
+  await appendDeadLetters(f);
+  const device = deferred<void>();
+  let readCount = 0;
+  f.intercept = () => ++readCount === 3 ? device.promise : undefined;
+  const response = f.start(f.service.queues.requeueLetters, REQUEUE);
+  await f.time.run(100);
+  assert.equal(readCount, 3);
+  return {
+    resume() {
+      device.resolve();
+      return f.time.settled(response);
+    },
+  };
+}
+
+testCold(
+  "concurrent requeueLetters requests append each job once if reads are cold",
+  async (f, { queues }) => {
+    await appendDeadLetters(f);
+    let readCount = 0;
+    f.intercept = () =>
+      readCount++ % 3 < 2
+        ? new Promise<void>((resolve) => f.time.after(5, resolve))
+        : undefined;
+    await f.time.settled(
+      Promise.all([1, 2].map(() => f.start(queues.requeueLetters, REQUEUE))),
+    );
+    assert.deepEqual(readRequeuedJobs(f.replica.findLog(LOG)), DEAD_JOBS);
+  },
+);
+
+const REQUEUE_CHANGES = {
+  ...CHANGES,
+  "the permission to produce is revoked": {
+    code: "permission_denied",
+    apply: (f) => f.policy.forbid("produce"),
+  },
+};
+
+for (const [change, { code, apply }] of Object.entries(REQUEUE_CHANGES)) {
+  testCold(
+    `requeueLetters appends nothing if ${change} during a cold read`,
+    async (f) => {
+      const log = f.replica.findLog(LOG);
+      const { resume } = await startStalledRequeue(f);
+      await apply(f);
+      await assert.rejects(resume(), { code });
+      assert.deepEqual(readRequeuedJobs(log), []);
+    },
+  );
+}
+
+testCold(
+  "requeueLetters skips a job whose first part is trimmed during a cold read",
+  async (f) => {
+    const { resume } = await startStalledRequeue(f);
+    await f.time.settled(f.replica.findLog(DEAD_LETTER_LOG).trim(3));
+    const { requeued, skipped } = await resume();
+    assert.deepEqual([requeued, skipped], [{ [LOG]: 2 }, 1]);
+    assert.deepEqual(readRequeuedJobs(f.replica.findLog(LOG)), [
+      DEAD_JOBS[0],
+      DEAD_JOBS[2],
+    ]);
+  },
+);
+
+const JOB_CHANGES = [
+  { operation: "discardJobs", isLetter: false, permission: "admin" },
+  { operation: "discardJobs", isLetter: true, permission: "admin" },
+  { operation: "retryJobs", isLetter: false, permission: "admin" },
+  { operation: "retryJobs", isLetter: true, permission: "produce" },
+];
+
+for (const { operation, isLetter, permission } of JOB_CHANGES) {
+  const job = isLetter ? "a dead job" : "an open job";
+  testCold(
+    `${operation} of ${job} fails if "${permission}" is revoked during a cold read`,
+    async (f, { queues }) => {
+      await appendDeadLetters(f);
+      const resume = f.stall();
+      // The caller did not create the queue.
+      const { peer: root } = createTestCall();
+      const peer = { ...root, subject: "operator", isForwarded: true };
+      const response = f.start(queues[operation], {
+        log: LOG,
+        queue: "q",
+        offsets: [0],
+        isLetter,
+        state: JobState.UNSPECIFIED,
+      }, { peer });
+      await f.time.run(100);
+      f.policy.forbid(permission);
+      resume();
+      await assert.rejects(f.time.settled(response), {
+        code: "permission_denied",
+      });
+    },
+  );
+}

@@ -35,6 +35,19 @@ export const COLD_WAIT_MUTANTS: readonly Mutant[] = [
     find: "      await scanned.cold;\n",
     replace: "      if (isCold(scanned)) return { log, record: undefined };\n",
   }),
+  mutant("requeue_with_a_revoked_permission", "queues/dead_letter_requeue.ts", {
+    find:
+      '    this.#group.guard.authorize(this.#call.peer, this.logName, "produce");\n',
+    replace: "",
+  }),
+  mutant("change_a_job_with_a_revoked_permission", "queues/job_changes.ts", {
+    find: "    if (offsets.length > 0) this.#authorizeOwner();\n",
+    replace: "",
+  }),
+  mutant("discard_with_a_revoked_permission", "queues/job_inspector.ts", {
+    find: "      authorize?.();\n",
+    replace: "",
+  }),
   mutant("let_a_stale_stream_replace_a_later_one", "queues/leader_queue.ts", {
     find:
       "    if (call !== undefined) this.#checkNotSuperseded(name, call.link);\n",

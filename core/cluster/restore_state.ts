@@ -114,8 +114,8 @@ export class RestoreState implements ReplicatedState {
   }
 
   /**
-   * For a command that begins a restore, returns the state that it would
-   * install, or its rejection. Returns undefined for other commands.
+   * Returns the state that a command that begins a restore would install, or
+   * the command's rejection. Returns undefined for other commands.
    */
   preview(
     bytes: Uint8Array,

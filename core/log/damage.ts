@@ -37,8 +37,9 @@ export interface DamagedRange {
   readonly checksum: number | undefined;
   readonly anchor: DamageAnchor;
   /**
-   * For each log ID that has records in the range, the offset after the last of
-   * them. It is undefined if an entry header is damaged.
+   * The offset after each log's last record in the range, by log ID. Logs
+   * without records in the range are absent. It is undefined if an entry header
+   * is damaged.
    */
   readonly ends: ReadonlyMap<LogId, number> | undefined;
   /**

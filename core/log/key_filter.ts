@@ -6,7 +6,7 @@ import { RecordCursor } from "./record_walk.ts";
 export interface SelectedRecords {
   /** A copy of the selected records, in their original order. */
   readonly records: Uint8Array;
-  /** For each selected record, the number of input records before it. */
+  /** The zero-based index of each selected record among the input records. */
   readonly offsetDeltas: readonly number[];
 }
 

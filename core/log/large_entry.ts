@@ -54,11 +54,11 @@ export class LargeEntry {
   readonly #recordsAt: number;
   readonly #checksums: Uint32Array;
   /**
-   * For each chunk, the zero-based number of the first record that starts in or
-   * after it.
+   * The zero-based number of the first record that starts in or after each
+   * chunk.
    */
   readonly #firstRecordNumbers: Uint32Array;
-  /** For each chunk, the position of that record. */
+  /** The position of the first record that starts in or after each chunk. */
   readonly #firstRecordPositions: Uint32Array;
 
   /**

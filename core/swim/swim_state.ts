@@ -157,7 +157,10 @@ export interface SwimState {
   nowMs: number;
   /** The offset from `nowMs` to wall-clock time, measured at startup. */
   readonly wallOffsetMs: number;
-  /** While "leaving", claims that this node is dead are not refuted. */
+  /**
+   * The lifecycle phase of this node. While it is "leaving", claims that the
+   * node is dead are not refuted.
+   */
   phase: "running" | "leaving";
   incarnation: number;
   seqNo: number;

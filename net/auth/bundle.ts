@@ -35,7 +35,10 @@ export interface BundleOptions {
   /** The host names and IP addresses at which the machine is reached. */
   readonly hosts: readonly string[];
   readonly validityDays?: number;
-  /** What to do if an output file exists. By default the call fails. */
+  /**
+   * The action to take if an output file already exists. By default, the call
+   * fails.
+   */
   readonly existing?: "fail" | "replace";
   readonly nowMs?: number;
 }

@@ -18,8 +18,8 @@ export interface CsvLine {
 const DELIMITER = /[,;\t]/;
 const QUOTED_FIELD = /"(?:[^"]|"")*"/g;
 /**
- * For each delimiter, a pattern that matches a quoted or bare field and its
- * terminator.
+ * The patterns that match a quoted or bare field and its terminator, by
+ * delimiter.
  */
 const FIELD_PATTERNS: Readonly<Record<string, RegExp>> = {
   ",": /\s*(?:"((?:[^"]|"")*)"|([^",]*))\s*(,|$)/y,

@@ -47,7 +47,9 @@ export interface InitOptions {
    */
   readonly hosts?: readonly string[];
   readonly validityDays?: number;
-  /** What to do if a file exists. By default the call fails. */
+  /**
+   * The action to take if a file already exists. By default, the call fails.
+   */
   readonly existing?: "fail" | "replace";
   readonly nowMs?: number;
 }
@@ -156,7 +158,9 @@ export interface IssueOptions {
    */
   readonly name: string;
   readonly validityDays?: number;
-  /** What to do if a file exists. By default the call fails. */
+  /**
+   * The action to take if a file already exists. By default, the call fails.
+   */
   readonly existing?: "fail" | "replace";
   readonly nowMs?: number;
 }

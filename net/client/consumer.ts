@@ -56,9 +56,9 @@ export interface ConsumeRange {
    */
   readonly follow?: boolean;
   /**
-   * With `follow`, how many milliseconds to keep reconnecting during an outage
-   * before throwing. Defaults to the client's `timeoutMs` if that was set, and
-   * otherwise to Infinity.
+   * The time in milliseconds to keep reconnecting during an outage before
+   * throwing. It applies only with `follow`. Defaults to the client's
+   * `timeoutMs` if that was set, and otherwise to Infinity.
    */
   readonly reconnectTimeoutMs?: number;
   /**
@@ -72,9 +72,10 @@ export interface ConsumeRange {
    */
   readonly batchBytesMax?: number;
   /**
-   * With "all", batches are split where the append time changes, so that
-   * `appendTimeMs` is exact for every record. With "first", the default, it is
-   * the time of the batch's first record.
+   * The records that get an exact append time. With "all", batches are split
+   * where the append time changes, so that `appendTimeMs` is exact for every
+   * record. With "first", the default, it is the time of the batch's first
+   * record.
    */
   readonly appendTimes?: AppendTimes;
   /**

@@ -49,8 +49,8 @@ export interface Plan {
   /** Whether the change was applied. It is false after a dry run. */
   readonly done: boolean;
   /**
-   * After a dry run, why the change would be rejected, if it would. Without a
-   * dry run, a rejection is thrown as an error.
+   * The reason why the change would be rejected, if a dry run found one.
+   * Without a dry run, a rejection is thrown as an error.
    */
   readonly refusal: PlanRefusal | undefined;
   /**
@@ -116,8 +116,8 @@ export interface RemoveNodeOptions {
   /** Whether to apply or only preview the change. Defaults to "do". */
   readonly mode?: Mode;
   /**
-   * What to do if the node is still alive: "refused", the default, rejects the
-   * request, and "removed" forces the removal.
+   * The policy for a node that is still alive: "refused", the default, rejects
+   * the request, and "removed" forces the removal.
    */
   readonly living?: "refused" | "removed";
 }

@@ -81,8 +81,9 @@ export interface SubscribeOptions {
    */
   readonly offset?: WholeNumber;
   /**
-   * With "all", `appendTimeMs` is exact for every record. With "first", the
-   * default, it is the time of the first record in the same batch.
+   * The records that get an exact append time. With "all", `appendTimeMs` is
+   * exact for every record. With "first", the default, it is the time of the
+   * first record in the same batch.
    */
   readonly appendTimes?: AppendTimes;
   /**

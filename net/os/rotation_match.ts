@@ -54,7 +54,7 @@ export interface FileState extends Fingerprint {
    */
   readonly status: "current" | "rotated" | "closed";
   /**
-   * What was done with the start of the current line: it was skipped, or it was
+   * The outcome for the start of the current line: it was skipped, or it was
    * appended to the destination log as a record. It is undefined if the
    * position is at the start of a line.
    */

@@ -39,7 +39,10 @@ export interface Call {
   readonly deadlineMs: number | undefined;
   /** Aborts on cancellation, at the deadline, or when the connection ends. */
   readonly signal: AbortSignal;
-  /** The same as `signal.aborted`, without the cost of creating the signal. */
+  /**
+   * Whether `signal` has aborted. Reading it avoids the cost of creating the
+   * signal.
+   */
   readonly isClosed: boolean;
   /** Reserves memory for a response of up to `bytes`. It may grant less. */
   readonly reserveResponse?: (
@@ -95,7 +98,10 @@ export interface ProduceRequest {
   readonly producerId: bigint;
   readonly producerEpoch?: number;
   readonly sequence: number;
-  /** If set, the append fails with `conflict` unless the log ends at this offset. */
+  /**
+   * The expected end offset of the log. If it is set and the log ends
+   * elsewhere, the append fails with `conflict`.
+   */
   readonly expectNextOffset?: number | undefined;
   /** The ID that the log must have. If it is undefined, any log is accepted. */
   readonly expectLogId?: number | undefined;
@@ -146,7 +152,10 @@ export interface FetchRequest {
   readonly appendTimes?: AppendTimes;
   /** The ID that the log must have. If it is undefined, any log is accepted. */
   readonly logId?: number | undefined;
-  /** If set, a stream of batches returns only the records with this key. */
+  /**
+   * The key to filter by. If set, a stream of batches returns only the records
+   * with this key.
+   */
   readonly key?: Uint8Array | undefined;
 }
 

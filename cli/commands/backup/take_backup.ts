@@ -40,7 +40,10 @@ export interface BackupOptions {
 export interface BackupDestination {
   readonly disk: Disk;
   readonly path: string;
-  /** What to do if the file already exists. By default, the backup fails. */
+  /**
+   * The action to take if the file already exists. By default, the backup
+   * fails.
+   */
   readonly ifExists?: "fail" | "replace";
   /** Called with the complete temporary file, before it is synced and renamed. */
   readonly onWritten?: (temporaryPath: string) => void;

@@ -23,7 +23,7 @@ import { probeAddress } from "../../../net/settings/probe.ts";
 
 /** The result of one check. */
 export interface Diagnosis {
-  /** What the check observed. */
+  /** A description of the state that the check observed. */
   readonly observation: string;
   /** How to fix the problem; undefined if the check passed. */
   readonly remedy?: string | undefined;

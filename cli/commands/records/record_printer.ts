@@ -14,7 +14,7 @@ export interface PrintOptions {
   readonly format: "lines" | "raw" | "json" | RecordFormatter;
   /** Maximum number of records to print. */
   readonly countMax: number;
-  /** If set, only records with this key are printed. */
+  /** The key to filter by. If set, only records with this key are printed. */
   readonly key?: Uint8Array | undefined;
   /** The latest append time to print, in Unix milliseconds. */
   readonly untilMs: number;

@@ -44,8 +44,8 @@ export interface KeyReport {
     readonly message: string;
   }[];
   /**
-   * For "list", each key with the number of members that have it installed and
-   * the number that use it as their primary key.
+   * The keys that a "list" request found, each with the number of members that
+   * have it installed and the number that use it as their primary key.
    */
   readonly keys: readonly {
     readonly key: string;

@@ -84,8 +84,8 @@ function unsupportedTypeRoute(head: HttpHead): HttpRoute {
 }
 
 /**
- * For each framing, the header that names the request's compression and the one
- * that lists the supported codings.
+ * The compression headers of each framing: the one that names the request's
+ * compression, and the one that lists the supported codings.
  */
 const CODING_HEADERS: Readonly<Record<Framing, readonly [string, string]>> = {
   unary: ["content-encoding", "accept-encoding"],

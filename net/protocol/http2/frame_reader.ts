@@ -129,7 +129,10 @@ export class FrameReader {
   #expectsPadLength = false;
   #isEndStreamPending = false;
 
-  /** While this is set, the next frame must be a CONTINUATION. */
+  /**
+   * The incomplete header block. While it is set, the next frame must be a
+   * CONTINUATION.
+   */
   #partialBlock: PartialBlock | undefined;
 
   constructor(

@@ -108,10 +108,13 @@ export interface StreamAppendResponse {
   readonly closedAt?: number | undefined;
   /** Whether a label of the log already records that the stream is closed. */
   readonly hasClosedLabel?: boolean;
-  /** With "wrong_type": the content type of the stream. */
+  /** The content type of the stream. Set if `result` is "wrong_type". */
   readonly contentType?: string;
-  /** With "old_epoch": the producer's current epoch. */
+  /** The producer's current epoch. Set if `result` is "old_epoch". */
   readonly producerEpoch?: number;
-  /** With "duplicate": the producer's last sequence number. With "gap": the expected one. */
+  /**
+   * The producer's last sequence number if `result` is "duplicate", or the
+   * expected sequence number if it is "gap".
+   */
   readonly producerSequence?: number | undefined;
 }

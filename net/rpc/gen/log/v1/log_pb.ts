@@ -53,9 +53,9 @@ export type ProduceRequest = Message<"log.v1.ProduceRequest"> & {
   producerId: bigint;
   sequence: bigint;
   /**
-   * For a producer that keeps its ID across restarts, or that replaces another one:
-   * the first request of a higher epoch, with sequence 1, ends all lower epochs. Their
-   * requests fail with FAILED_PRECONDITION (reason FENCED, metadata["epoch"]) and
+   * The epoch of a producer that keeps its ID across restarts, or that replaces another
+   * one. The first request of a higher epoch, with sequence 1, ends all lower epochs.
+   * Their requests fail with FAILED_PRECONDITION (reason FENCED, metadata["epoch"]) and
    * append nothing. Each start needs a higher epoch, such as that of a lease.
    */
   producerEpoch: bigint;
@@ -110,9 +110,9 @@ export type ConsumeRequest = Message<"log.v1.ConsumeRequest"> & {
    */
   allAppendTimes: boolean;
   /**
-   * When a reader resumes: the `log_id` of its last response. The call fails with
-   * NOT_FOUND if that log was deleted or renamed, even if another log has its name now.
-   * 0 accepts any log.
+   * The `log_id` of the last response, if the reader resumes. The call fails with
+   * NOT_FOUND if that log was deleted or renamed, even if another log has its name now. 0
+   * accepts any log.
    */
   logId: number;
   /**
@@ -149,11 +149,14 @@ export type ConsumeResponse = Message<"log.v1.ConsumeResponse"> & {
    * for the log "default", or by agents before 0.3.0.
    */
   logId: number;
-  /** With `key`: the offset of each of `records`, minus `base_offset`. */
+  /**
+   * The offset of each of `records`, minus `base_offset`. Set only if the request has
+   * `key`.
+   */
   offsetDeltas: number[];
   /**
-   * With `key`: the offset at which the next message starts. This one covers all offsets
-   * from `base_offset` up to it, and may have no records.
+   * The offset at which the next message starts. Set only if the request has `key`. This
+   * message covers all offsets from `base_offset` up to it, and may have no records.
    */
   resumeOffset: bigint;
 };

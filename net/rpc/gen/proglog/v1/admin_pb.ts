@@ -105,7 +105,7 @@ export type LogMeasures = Message<"proglog.v1.LogMeasures"> & {
   writtenBytes: bigint;
   /** Bytes read by consumers. */
   readBytes: bigint;
-  /** From the proposal of an entry on this node to its commit. */
+  /** The time from the proposal of an entry on this node to its commit. */
   commits?: Durations | undefined;
   /** Durations of fsync. */
   syncs?: Durations | undefined;
@@ -156,8 +156,8 @@ export type RaftStatus = Message<"proglog.v1.RaftStatus"> & {
   /** How many more voters can fail before writes stop; negative if writes have stopped. */
   faultToleranceLeft: number;
   /**
-   * After a power loss the node may lack entries that it acknowledged; its vote counts
-   * only together with those of all other voters.
+   * Whether the node may lack entries that it acknowledged, after a power loss. Its vote
+   * then counts only together with those of all other voters.
    */
   isDoubtful: boolean;
 };

@@ -15,8 +15,8 @@ export type Plan = Message<"proglog.v1.Plan"> & {
   /** False after a dry run. */
   done: boolean;
   /**
-   * After a dry run: why the change would fail, and what to do instead; else empty.
-   * Without a dry run they are the error.
+   * The reason why the change would fail, and what to do instead, if a dry run found one;
+   * otherwise empty. Without a dry run they are returned as the error.
    */
   refusal: string;
   wayOut: string;

@@ -34,11 +34,11 @@ const printLine = (line: string) =>
 async function main(): Promise<void> {
   const certificates = makeTestCertificates();
   printSetup();
-  const ours = await measure(certificates, startOurs(certificates), 1);
+  const ours = await measure(certificates, startOurs(certificates));
   report("proglog", ours);
   const program = nodeGrpcJs();
   if (program.isMet) {
-    const theirs = await measure(certificates, startGrpcJs(certificates), 10);
+    const theirs = await measure(certificates, startGrpcJs(certificates));
     report("grpc-js on Node", theirs);
     RUNS.forEach(({ inFlight }, at) => {
       const ratio = (ours[at] ?? 0) / (theirs[at] ?? 1);
@@ -82,14 +82,10 @@ function startGrpcJs(certificates: TestCertificates): Promise<Child> {
   });
 }
 
-/**
- * Returns the calls per second of each run. `divisor` reduces the number of
- * calls for a slow server.
- */
+/** Returns the calls per second of each run. */
 async function measure(
   certificates: TestCertificates,
   starting: Promise<Child>,
-  divisor: number,
 ): Promise<number[]> {
   const server = await starting;
   const link = await dialGrpc({
@@ -99,10 +95,10 @@ async function measure(
     clock: createClock(),
     scheduler: createScheduler(),
   });
-  await load(link, { inFlight: 64, calls: WARM_UP_CALLS / divisor });
+  await load(link, { inFlight: 64, calls: WARM_UP_CALLS });
   const rates: number[] = [];
-  for (const { inFlight, calls } of RUNS) {
-    rates.push(await load(link, { inFlight, calls: calls / divisor }));
+  for (const run of RUNS) {
+    rates.push(await load(link, run));
   }
   link.close();
   await server.stop();

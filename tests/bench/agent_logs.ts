@@ -7,7 +7,9 @@ import assert from "node:assert/strict";
 import { createClient, RecordBuilder } from "../../net/client/mod.ts";
 import { Cluster } from "../e2e/support/cluster.ts";
 import { Workspace } from "../e2e/support/process.ts";
+import { verifyGrowth } from "./verify.ts";
 
+const VALUE_BYTES = 128;
 const IN_FLIGHT = 256;
 const CREATE_CONCURRENCY = 64;
 const ROUNDS = 3;
@@ -41,7 +43,7 @@ export function benchAgents(nodes: number, seconds: number): Promise<void> {
     });
     const tookMs = performance.now() - createdMs;
     const builder = new RecordBuilder();
-    builder.add({ value: new Uint8Array(128).fill(0x61) });
+    builder.add({ value: new Uint8Array(VALUE_BYTES).fill(0x61) });
     const batch = builder.take();
     let acknowledged = 0;
     const rateOver = async (logs: number) => {
@@ -63,9 +65,17 @@ export function benchAgents(nodes: number, seconds: number): Promise<void> {
         sums.set(logs, (sums.get(logs) ?? 0) + await rateOver(logs));
       }
     }
-    let stored = 0;
-    for await (const log of client.logs.list()) stored += log.nextOffset;
-    assert.equal(stored, acknowledged, "records stored");
+    const logs = (await Array.fromAsync(client.logs.list()))
+      .filter(({ name }) => name.startsWith("bench/"));
+    assert.equal(logs.length, CREATED_COUNT, "logs created");
+    verifyGrowth({
+      before: { records: 0, bytes: 0 },
+      after: {
+        records: logs.reduce((sum, log) => sum + log.nextOffset, 0),
+        bytes: logs.reduce((sum, log) => sum + log.sizeBytes, 0),
+      },
+      appended: { records: acknowledged, bytes: acknowledged * VALUE_BYTES },
+    });
     console.log(
       `${nodes} agent(s), mutual TLS: ${CREATED_COUNT} logs created in ${
         (tookMs / 1_000).toFixed(1)

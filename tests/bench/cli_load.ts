@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import type { Workspace } from "../e2e/support/process.ts";
 import { parseLoad } from "./load_json.ts";
+import type { Totals } from "./verify.ts";
 
 /** The output of `proglog bench --json` for a workload that moves records. */
 export interface Load {
@@ -31,29 +32,52 @@ export async function runLoad(
     readonly sizeBytes?: number | undefined;
   },
 ): Promise<Load> {
-  const run = <T>(...command: string[]) =>
-    runJson<T>(workspace, [...command, ...connection]);
-  const describe = () =>
-    run<Record<"nextOffset" | "sizeBytes", unknown>>(
-      "logs",
-      "describe",
-      "default",
-    );
-  if (args[0] === "consume") {
-    const load = await run<Load>("bench", ...args);
-    const readBytes = load.megabytesPerSecond * 1e6 / load.recordsPerSecond;
-    assert.equal(Math.round(readBytes), sizeBytes, "bytes per record read");
+  const run = async (...flags: string[]) => {
+    const load = await runJson<Load>(workspace, [
+      "bench",
+      ...args,
+      ...flags,
+      ...connection,
+    ]);
+    const at = args.indexOf("--records");
+    if (at >= 0) {
+      // A read ends at a batch boundary, so it may exceed the requested count.
+      assert.ok(load.records >= Number(args[at + 1]), "records moved");
+    }
+    const bytes = load.megabytesPerSecond * 1e6 / load.recordsPerSecond;
+    assert.equal(Math.round(bytes), sizeBytes, "bytes per record");
     return load;
+  };
+  if (args[0] === "consume") return await run();
+  const before = await describeLog(workspace, connection);
+  const load = await run("--size", `${sizeBytes}`);
+  const after = await describeLog(workspace, connection);
+  const stored = after.records - before.records;
+  if (args[0] === "produce") {
+    // The warm-up appends an unreported number of records.
+    assert.ok(stored >= load.records, "records stored");
+  } else {
+    // The latency workload appends one record to find the end of the log.
+    const unmeasured = args[0] === "latency" ? 1 : 0;
+    assert.equal(stored, load.records + unmeasured, "records stored");
   }
-  const before = await describe();
-  const load = await run<Load>("bench", ...args, "--size", `${sizeBytes}`);
-  const after = await describe();
-  const growth = (key: keyof typeof after) =>
-    Number(after[key]) - Number(before[key]);
-  // Some workloads also append records that they do not measure.
-  assert.ok(growth("nextOffset") >= load.records, "records stored");
-  assert.ok(growth("sizeBytes") >= load.records * sizeBytes, "bytes stored");
+  assert.ok(
+    after.bytes - before.bytes >= load.records * sizeBytes,
+    "bytes stored",
+  );
   return load;
+}
+
+/** Returns the number of records in the default log, and its size. */
+export async function describeLog(
+  workspace: Workspace,
+  connection: readonly string[],
+): Promise<Totals> {
+  const log = await runJson<Record<"nextOffset" | "sizeBytes", unknown>>(
+    workspace,
+    ["logs", "describe", "default", ...connection],
+  );
+  return { records: Number(log.nextOffset), bytes: Number(log.sizeBytes) };
 }
 
 /** Runs a command on the default log, and returns its parsed JSON output. */

@@ -6,7 +6,14 @@
  * Usage: `deno task bench:cluster [--quick] [NAME...]`, where the names are the
  * keys of `BENCHMARKS`. "consume" reads the records that "stream" writes.
  */
-import { type Latency, type Load, runJson, runLoad } from "./cli_load.ts";
+import assert from "node:assert/strict";
+import {
+  describeLog,
+  type Latency,
+  type Load,
+  runJson,
+  runLoad,
+} from "./cli_load.ts";
 import { readFileSync } from "node:fs";
 import { Cluster } from "../e2e/support/cluster.ts";
 import { until, Workspace } from "../e2e/support/process.ts";
@@ -143,15 +150,23 @@ async function benchFailover(cluster: Cluster): Promise<void> {
   const gapsMs: number[] = [];
   for (let n = 0; n < FAILOVERS; n++) {
     const leader = await cluster.leader();
-    const running = runJson<{ readonly gapMs: number }>(
+    const before = await describeLog(cluster.workspace, cluster.addresses);
+    const running = runJson<Record<"gapMs" | "acknowledged", number>>(
       cluster.workspace,
       ["bench", "failover", "--timeout", "20s", ...cluster.addresses],
     );
     await new Promise((resolve) => setTimeout(resolve, 1_500));
     await cluster.agent(leader).stop("SIGKILL");
-    gapsMs.push(Math.round((await running).gapMs));
+    const { gapMs, acknowledged } = await running;
+    gapsMs.push(Math.round(gapMs));
     await cluster.launch(leader);
     await cluster.untilVoters(cluster.names);
+    const after = await describeLog(cluster.workspace, cluster.addresses);
+    assert.equal(
+      after.records - before.records,
+      acknowledged,
+      "records stored",
+    );
   }
   record("kill -9 of the leader, longest gap", "ms", gapsMs);
   gapsMs.sort((a, b) => a - b);

@@ -163,7 +163,8 @@ function benchWalk(): void {
 async function benchOpen(gib: number): Promise<void> {
   if (!(gib > 0)) return;
   const { log } = await openLog("open");
-  while (log.sizeBytes < gib * GIB) {
+  let entries = 0;
+  for (; entries * batch.length < gib * GIB; entries += 100) {
     for (let i = 0; i < 100; i++) appendBatch(log);
     await log.sync();
   }
@@ -173,6 +174,8 @@ async function benchOpen(gib: number): Promise<void> {
   const start = performance.now();
   const { log: reopened, recovery } = await openLog("open");
   const milliseconds = performance.now() - start;
+  assert.equal(reopened.lastIndex, entries, "entries recovered");
+  assert.ok(reopened.sizeBytes >= entries * batch.length, "bytes recovered");
   console.log(
     `open ${gib} GiB: ${milliseconds.toFixed(0)} ms, ` +
       `${reopened.segmentStats().length} segments, ` +

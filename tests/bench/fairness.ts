@@ -7,6 +7,7 @@
 import { encodeRecords } from "../../core/log/record.ts";
 import type { LogId } from "../../core/ids.ts";
 import type { Replica } from "../../core/replica/replica.ts";
+import { readTotals, verifyGrowth } from "./verify.ts";
 
 const MIB = 1024 ** 2;
 const VALUE = new Uint8Array(128).fill(0x61);
@@ -65,15 +66,18 @@ async function floodLog(
   const records = encodeRecords(
     Array.from({ length: count }, () => ({ value: VALUE })),
   );
-  let bytes = 0;
+  const before = readTotals(replica, [id]);
+  const appended = { records: 0, bytes: 0 };
   const produce = async () => {
     while (!signal.aborted) {
       await replica.propose({ records, count }, id);
-      bytes += records.length;
+      appended.records += count;
+      appended.bytes += records.length;
     }
   };
   await Promise.all(Array.from({ length: BUSY_IN_FLIGHT }, produce));
-  return bytes;
+  verifyGrowth({ before, after: readTotals(replica, [id]), appended });
+  return appended.bytes;
 }
 
 async function quietP99(
@@ -82,6 +86,7 @@ async function quietP99(
   seconds: number,
 ): Promise<number> {
   const records = encodeRecords([{ value: VALUE }]);
+  const before = readTotals(replica, ids);
   const tookMs: number[] = [];
   const endMs = performance.now() + seconds * 1_000;
   const produce = async (id: LogId, n: number) => {
@@ -94,6 +99,11 @@ async function quietP99(
     }
   };
   await Promise.all(ids.map(produce));
+  const appended = {
+    records: tookMs.length,
+    bytes: tookMs.length * records.length,
+  };
+  verifyGrowth({ before, after: readTotals(replica, ids), appended });
   return tookMs.sort((a, b) => a - b)[Math.floor(tookMs.length * 0.99)] ?? 0;
 }
 

@@ -5,6 +5,7 @@
  *
  * Run as root: `deno run -A tests/bench/gossip_idle_bench.ts [SECONDS]`.
  */
+import assert from "node:assert/strict";
 import { GossipProcess } from "../support/gossip_process.ts";
 import { until } from "../support/serf_agent.ts";
 
@@ -12,6 +13,8 @@ const NODES = 5;
 const SECONDS = Number(Deno.args[0] ?? 30);
 const NAMESPACE = `plog-rest${Deno.pid % 10_000}`;
 const TICKS_PER_SECOND = 100;
+/** The packets per second of an idle node: one probe and one acknowledgement. */
+const PROBE_PACKETS_PER_SECOND = 2;
 
 ip("netns", "add", NAMESPACE);
 ip("-n", NAMESPACE, "link", "set", "lo", "up");
@@ -37,8 +40,14 @@ try {
   const before = measure();
   await pause(SECONDS);
   const after = measure();
+  verifyMembers();
+  const sent = after.sentPackets - before.sentPackets;
+  verifyPackets({
+    sent,
+    received: after.receivedPackets - before.receivedPackets,
+  });
   const cpu = (after.cpuSeconds - before.cpuSeconds) / SECONDS / NODES;
-  const packets = (after.packets - before.packets) / SECONDS / NODES;
+  const packets = sent / SECONDS / NODES;
   const kib = Math.round(after.residentBytes / NODES / 1024);
   print(
     `${NODES} idle nodes for ${SECONDS} s, per node: ` +
@@ -48,6 +57,33 @@ try {
 } finally {
   await Promise.all(nodes.map((node) => node.kill()));
   ip("netns", "del", NAMESPACE);
+}
+
+/** Throws unless every node considers all nodes alive. */
+function verifyMembers(): void {
+  const expected = Object.fromEntries(nodes.map(({ name }) => [name, "alive"]));
+  for (const { name, table } of nodes) {
+    assert.deepEqual(table, expected, `members known to ${name}`);
+  }
+}
+
+/**
+ * Throws unless the nodes kept probing and their packets arrived. Both checks
+ * allow for one round of probes at the edges of the measurement.
+ */
+function verifyPackets(
+  { sent, received }: Record<"sent" | "received", number>,
+): void {
+  const perRound = NODES * PROBE_PACKETS_PER_SECOND;
+  const sentMin = perRound * (SECONDS - 1);
+  assert.ok(
+    sent >= sentMin,
+    `${sent} packets sent, expected at least ${sentMin}`,
+  );
+  assert.ok(
+    Math.abs(sent - received) <= perRound,
+    `${sent} packets sent, but ${received} received`,
+  );
 }
 
 function measure() {
@@ -63,9 +99,11 @@ function measure() {
   }
   const snmp = Deno.readTextFileSync(`/proc/${nodes[0]!.pid}/net/snmp`);
   const udp = snmp.split("\n").filter((line) => line.startsWith("Udp:"));
-  const column = udp[0]!.split(" ").indexOf("OutDatagrams");
-  const packets = Number(udp[1]!.split(" ")[column]);
-  return { cpuSeconds, residentBytes, packets };
+  const counter = (name: string) =>
+    Number(udp[1]!.split(" ")[udp[0]!.split(" ").indexOf(name)]);
+  const sentPackets = counter("OutDatagrams");
+  const receivedPackets = counter("InDatagrams");
+  return { cpuSeconds, residentBytes, sentPackets, receivedPackets };
 }
 
 function ip(...args: string[]): void {

@@ -6,6 +6,7 @@
  * Usage: `deno run -A tests/bench/http2_bench.ts [SECONDS]`. Each case runs for
  * one second by default.
  */
+import assert from "node:assert/strict";
 import {
   createClientConnection,
   createServerConnection,
@@ -19,7 +20,11 @@ import {
   RESPONSE_HEAD,
   TRAILERS,
 } from "../net/protocol/http2/support/pair.ts";
-import { shiftStreamIds, windowUpdate } from "./recorded_calls.ts";
+import {
+  ResponseCounter,
+  shiftStreamIds,
+  windowUpdate,
+} from "./recorded_calls.ts";
 
 const BATCH = 64;
 const MESSAGE = new Uint8Array(64).fill(1);
@@ -42,6 +47,21 @@ interface Result {
 function report(name: string, count: number, elapsedMs: number): Result {
   const countPerSecond = count / elapsedMs * 1_000;
   return { name, countPerSecond, microsecondsEach: 1e6 / countPerSecond };
+}
+
+/** The calls that completed, and the message bytes that each side received. */
+interface Traffic {
+  readonly responses: number;
+  readonly requestBytes: number;
+  readonly responseBytes: number;
+}
+
+/** Throws unless all `calls` completed, with one message in each direction. */
+function verifyCalls(traffic: Traffic, calls: number): void {
+  const bytes = calls * MESSAGE.length;
+  assert.equal(traffic.responses, calls, "responses received");
+  assert.equal(traffic.requestBytes, bytes, "request bytes received");
+  assert.equal(traffic.responseBytes, bytes, "response bytes received");
 }
 
 /** Sends a batch of requests and returns the bytes that the client writes. */
@@ -76,22 +96,27 @@ function benchServer(seconds: number): Result {
     client.receive(concat(server.takeOutput()), 0);
   }
   const batch = sendBatch(client);
-  let count = 0;
+  const output = new ResponseCounter();
+  let [calls, requestBytes] = [0, 0];
   const startMs = performance.now();
   while (performance.now() - startMs < seconds * 1_000) {
     for (const event of server.receive(batch, 0)) {
       if (event.kind === "data") {
         server.releaseCredit(event.streamId, event.creditBytes);
         respond(server, event.streamId);
-        count += 1;
+        requestBytes += event.bytes.length;
       }
     }
-    server.takeOutput();
+    calls += BATCH;
+    output.add(server.takeOutput());
     shiftStreamIds(batch, 2 * BATCH);
     // Replenish the client's flow-control window, which the responses consume.
     server.receive(windowUpdate(BATCH * MESSAGE.length), 0);
   }
-  return report("server: unary call", count, performance.now() - startMs);
+  const elapsedMs = performance.now() - startMs;
+  const { responses, dataBytes: responseBytes } = output;
+  verifyCalls({ responses, requestBytes, responseBytes }, calls);
+  return report("server: unary call", calls, elapsedMs);
 }
 
 function benchRepeatedHeaders(seconds: number): Result {
@@ -120,16 +145,19 @@ function benchBoth(
 ): Result {
   const { client, server } = makeOpenPair();
   const { seconds, head } = options;
-  let count = 0;
+  const traffic = { responses: 0, requestBytes: 0, responseBytes: 0 };
+  let calls = 0;
   const startMs = performance.now();
   while (performance.now() - startMs < seconds * 1_000) {
     for (let call = 0; call < BATCH; call++) {
       const id = client.request(head(), { endStream: false })!;
       client.sendData(id, MESSAGE, { endStream: true });
     }
+    calls += BATCH;
     for (const bytes of client.takeOutput()) {
       for (const event of server.receive(bytes, startMs)) {
         if (event.kind !== "data") continue;
+        traffic.requestBytes += event.bytes.length;
         server.releaseCredit(event.streamId, event.creditBytes);
         respond(server, event.streamId);
       }
@@ -138,11 +166,16 @@ function benchBoth(
       for (const event of client.receive(bytes, startMs)) {
         if (event.kind === "data") {
           client.releaseCredit(event.streamId, event.creditBytes);
-        } else if (event.kind === "headers" && event.endStream) count += 1;
+          traffic.responseBytes += event.bytes.length;
+        } else if (event.kind === "headers" && event.endStream) {
+          traffic.responses += 1;
+        }
       }
     }
   }
-  return report(name, count, performance.now() - startMs);
+  const elapsedMs = performance.now() - startMs;
+  verifyCalls(traffic, calls);
+  return report(name, calls, elapsedMs);
 }
 
 /** Measures the throughput of one stream with 1 MiB messages. */
@@ -150,24 +183,32 @@ function benchBulk(seconds: number): Result {
   const { client, server } = makeOpenPair();
   client.request(REQUEST_HEAD, { endStream: false });
   const message = new Uint8Array(1024 * 1024);
-  let bytesSeen = 0;
+  let [sentBytes, receivedBytes] = [0, 0];
   const startMs = performance.now();
-  while (performance.now() - startMs < seconds * 1_000) {
-    client.sendData(1, message, { endStream: false });
-    for (const bytes of client.takeOutput()) {
+  // Delivers the pending output of both sides, and reports whether there was any.
+  const exchange = (): boolean => {
+    const output = client.takeOutput();
+    for (const bytes of output) {
       for (const event of server.receive(bytes, startMs)) {
         if (event.kind !== "data") continue;
         server.releaseCredit(1, event.creditBytes);
-        bytesSeen += event.creditBytes;
+        receivedBytes += event.bytes.length;
       }
     }
     for (const bytes of server.takeOutput()) client.receive(bytes, startMs);
+    return output.length > 0;
+  };
+  while (performance.now() - startMs < seconds * 1_000) {
+    client.sendData(1, message, { endStream: false });
+    sentBytes += message.length;
+    // Flow control may spread a message over several round trips.
+    while (receivedBytes < sentBytes) {
+      assert.ok(exchange(), "the stream stalled before the end of a message");
+    }
   }
-  return report(
-    "both roles: MB sent",
-    bytesSeen / 1e6,
-    performance.now() - startMs,
-  );
+  const elapsedMs = performance.now() - startMs;
+  assert.equal(receivedBytes, sentBytes, "bytes received");
+  return report("both roles: MB sent", sentBytes / 1e6, elapsedMs);
 }
 
 const seconds = Number(Deno.args[0] ?? 1);

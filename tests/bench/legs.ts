@@ -7,6 +7,7 @@
  * of messages per write. With `--against`, an earlier commit receives
  * alternating bursts.
  */
+import assert from "node:assert/strict";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { V8_FLAGS } from "../../cli/shared/v8_flags.ts";
@@ -69,7 +70,9 @@ export async function benchLegs(args: readonly string[]): Promise<void> {
         for (const side of sides) await run(side, burst > 0);
       }
       await new Promise((resolve) => setTimeout(resolve, FLUSHED_MS));
-      print(sides.map(readTrace));
+      const traces = sides.map(readTrace);
+      for (const side of sides) await verifyLog(side);
+      print(traces);
       for (const { client } of sides) await client.close();
     });
   });
@@ -130,6 +133,17 @@ async function run(
   }
 }
 
+/** Throws unless the log holds exactly one copy of `VALUE` for each call. */
+async function verifyLog({ name, client }: Side): Promise<void> {
+  const decoder = new TextDecoder();
+  let count = 0;
+  for await (const { offset, value } of client.records()) {
+    assert.equal(decoder.decode(value), VALUE, `${name}: record ${offset}`);
+    count += 1;
+  }
+  assert.equal(count, (BURSTS + 1) * CALLS, `${name}: records stored`);
+}
+
 /** The calls to one version and the events that its probes recorded. */
 interface Trace {
   readonly name: string;
@@ -159,6 +173,9 @@ function print(traces: readonly Trace[]): void {
       const times = traceCall(call, trace);
       return times === undefined ? [] : [times];
     })
+  );
+  traces.forEach(({ name }, n) =>
+    assert.ok(timelines[n]!.length > 0, `${name}: no call was traced`)
   );
   const between = (from: number, to: number) =>
     timelines.map((all) =>

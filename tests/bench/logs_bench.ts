@@ -33,6 +33,7 @@ import { createRandom } from "../../net/os/random.ts";
 import { Replica } from "../../core/replica/replica.ts";
 import { benchAgents } from "./agent_logs.ts";
 import { benchFairness } from "./fairness.ts";
+import { readTotals, verifyGrowth } from "./verify.ts";
 import { encodeCursorCommand } from "../../core/cluster/cursor_commands.ts";
 import { CURSORS } from "../../core/cluster/cursors.ts";
 import { toGroupReplica } from "../../net/agent/group_part.ts";
@@ -71,22 +72,28 @@ async function benchCommits(
     scheduler: createScheduler(),
   });
   let offset = 0;
+  const expected = refs.map(() => 0);
   for (const { perTick, label } of COMMIT_RATES) {
     const before = process.cpuUsage();
     const startMs = performance.now();
     let count = 0;
+    let lastCommit: Promise<number> | undefined;
     // One tick is a millisecond. After a late wake-up, send all commits that
     // are due.
     while (performance.now() - startMs < seconds * 1_000) {
       const due = (performance.now() - startMs) * perTick;
       for (; count < due; count++) {
-        const ref = refs[count % refs.length]!;
-        commits.add({ ...ref, epoch: 0, offset: ++offset });
+        const n = count % refs.length;
+        expected[n] = ++offset;
+        lastCommit = commits.add({ ...refs[n]!, epoch: 0, offset });
       }
       await new Promise((resolve) => setTimeout(resolve, 1));
     }
     const { user, system } = process.cpuUsage(before);
     const share = (user + system) / 1_000 / (performance.now() - startMs);
+    await lastCommit;
+    const stored = refs.map((ref) => replica.sections.cursors.get(ref)?.offset);
+    assert.deepEqual(stored, expected, "committed offsets");
     console.log(
       `${label}: ${Math.round(count / seconds)} commits/s, ` +
         `${(share * 100).toFixed(1)} % of a core`,
@@ -209,12 +216,7 @@ async function produceRate(
   const records = encodeRecords([{ value: VALUE }]);
   const startMs = performance.now();
   const endMs = startMs + seconds * 1_000;
-  const countStored = () =>
-    ids.reduce(
-      (sum, id) => sum + (replica.sections.logs.nextOffset(id) ?? 0),
-      0,
-    );
-  const storedBefore = countStored();
+  const stored = readTotals(replica, ids);
   const before = process.cpuUsage();
   let count = 0;
   const produce = async (): Promise<void> => {
@@ -225,7 +227,8 @@ async function produceRate(
   };
   await Promise.all(Array.from({ length: IN_FLIGHT }, produce));
   const { user, system } = process.cpuUsage(before);
-  assert.equal(countStored() - storedBefore, count, "records committed");
+  const appended = { records: count, bytes: count * records.length };
+  verifyGrowth({ before: stored, after: readTotals(replica, ids), appended });
   return {
     perSecond: count / (performance.now() - startMs) * 1_000,
     perCpuSecond: count / (user + system) * 1e6,
@@ -261,6 +264,8 @@ async function benchIdleLogs(count: number): Promise<void> {
   const again = await openReplica("rest");
   const tookMs = performance.now() - openMs;
   const usedBytes = heapBytes() - emptyBytes;
+  // The default log always exists.
+  assert.equal(again.sections.logs.size, count + 1, "logs after reopening");
   console.log(
     `${formatCount(count)} idle logs: ${(usedBytes / MIB).toFixed(0)} MiB, ` +
       `${idle.toFixed(0)} ms of CPU in 6 s (without logs: ${
@@ -359,7 +364,16 @@ async function benchDisk(logCount: number): Promise<void> {
     trimAndSample(),
     ...Array.from({ length: IN_FLIGHT }, produce),
   ]);
+  const shortCount = Math.ceil(turn / 20);
+  const longRecords = (turn - shortCount) * long.count;
+  assert.equal(replica.nextOffset, longRecords, "records in the long log");
+  verifyGrowth({
+    before: { records: 0, bytes: 0 },
+    after: readTotals(replica, ids),
+    appended: { records: shortCount, bytes: shortCount * short.records.length },
+  });
   const { sizeBytes, measures } = replica.stats;
+  assert.ok(measures.writtenBytes - before >= produced, "bytes written");
   console.log(
     `${logCount} short logs and a long one: ${
       formatCount(sizeBytes / MIB)

@@ -12,6 +12,7 @@
  * - `--compare OLD.json` reports changes from saved results.
  * - `--against COMMIT` compares with an earlier commit; see against.ts.
  */
+import assert from "node:assert/strict";
 import { benchAgainst } from "./against.ts";
 import { benchLegs } from "./legs.ts";
 import { type Load, runLoad } from "./cli_load.ts";
@@ -224,13 +225,14 @@ async function benchStart(workspace: Workspace): Promise<void> {
   for (let n = 0; n < RUNS; n++) {
     const startedMs = performance.now();
     const agent = await startAgent(workspace, `start-${n}`);
-    await workspace.run([
+    const { code, stderr } = await workspace.run([
       "produce",
       "x",
       ...(isInsecure ? ["--insecure"] : []),
       ...agent.address,
     ]);
     tookMs.push(Math.round(performance.now() - startedMs));
+    assert.equal(code, 0, `the first append failed: ${stderr}`);
     if (n === RUNS - 1) {
       const megabytes = readMemoryMb(agent.pid, "VmRSS");
       console.log(`idle memory  ${megabytes} MB`);

@@ -16,12 +16,18 @@ import { encodeProduceRequest } from "../../net/rpc/log_messages.ts";
 /** The path of the recorded method. */
 export const PRODUCE = "/log.v1.Log/Produce";
 
-const MESSAGE = frameMessage(encodeProduceRequest({
+/** The framed request message of every recorded call. */
+export const MESSAGE = frameMessage(encodeProduceRequest({
   log: "",
   producerId: 0n,
   sequence: 0,
   records: encodeRecords([{ value: new Uint8Array(128).fill(33) }]),
 }));
+
+// Frame types and flags; see RFC 9113, section 6.
+const DATA = 0;
+const HEADERS = 1;
+const END_STREAM = 1;
 
 const HEAD: HeaderList = [
   [":method", "POST"],
@@ -67,6 +73,27 @@ export function shiftStreamIds(batch: Uint8Array, by: number): void {
     const id = view.getUint32(at + 5);
     if (id !== 0) view.setUint32(at + 5, id + by);
     at += 9 + length;
+  }
+}
+
+/** Counts the responses in a server's output, without decoding headers. */
+export class ResponseCounter {
+  /** The number of streams that ended with a HEADERS frame. */
+  responses = 0;
+  /** The total payload size of the DATA frames. */
+  dataBytes = 0;
+
+  /** Counts the frames in `output`, which must end at a frame boundary. */
+  add(output: readonly Uint8Array[]): void {
+    const bytes = concatBytes(output);
+    for (let at = 0; at < bytes.length;) {
+      const length = bytes[at]! << 16 | bytes[at + 1]! << 8 | bytes[at + 2]!;
+      const type = bytes[at + 3];
+      const endsStream = (bytes[at + 4]! & END_STREAM) !== 0;
+      if (type === DATA) this.dataBytes += length;
+      if (type === HEADERS && endsStream) this.responses += 1;
+      at += 9 + length;
+    }
   }
 }
 

@@ -16,15 +16,20 @@ import { createDisk } from "../../net/os/disk.ts";
 import { createRandom } from "../../net/os/random.ts";
 import { Replica } from "../../core/replica/replica.ts";
 import {
+  MESSAGE,
   PRODUCE,
   recordProduces,
+  ResponseCounter,
   shiftStreamIds,
   windowUpdate,
 } from "./recorded_calls.ts";
+import { DEFAULT_LOG_ID } from "../../core/ids.ts";
+import { readTotals, verifyGrowth } from "./verify.ts";
 import { apiMethods } from "../../net/rpc/methods.ts";
 import { createTestNode, createTestService } from "../support/test_service.ts";
 
 const BATCH = 64;
+const VALUE_BYTES = 128;
 const clock = createClock();
 const scheduler = createScheduler();
 
@@ -105,19 +110,26 @@ async function measure(
   wire.receive(greeting, clock.monotonicMs());
   while (wire.callCount > 0) await Promise.resolve();
   wire.takeOutput();
-  const before = process.cpuUsage();
-  const firstOffset = replica?.nextOffset ?? 0;
+  const readLog = () => replica && readTotals(replica, [DEFAULT_LOG_ID]);
+  const before = readLog();
+  const output = new ResponseCounter();
+  const cpuBefore = process.cpuUsage();
   let count = 0;
   for (; count < calls; count += BATCH) {
     wire.receive(batch, clock.monotonicMs());
     while (wire.callCount > 0) await Promise.resolve();
-    wire.takeOutput();
+    output.add(wire.takeOutput());
     shiftStreamIds(batch, 2 * BATCH);
     wire.receive(windowUpdate(BATCH * 200), clock.monotonicMs());
   }
-  const { user, system } = process.cpuUsage(before);
-  if (replica !== undefined) {
-    assert.equal(replica.nextOffset - firstOffset, count, "records appended");
+  const { user, system } = process.cpuUsage(cpuBefore);
+  const after = readLog();
+  assert.equal(output.responses, count, "responses sent");
+  if (before === undefined || after === undefined) {
+    assert.equal(output.dataBytes, count * MESSAGE.length, "bytes echoed");
+  } else {
+    const appended = { records: count, bytes: count * VALUE_BYTES };
+    verifyGrowth({ before, after, appended });
   }
   return (user + system) / count;
 }

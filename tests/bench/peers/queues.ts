@@ -6,6 +6,7 @@
  *
  * Usage: `deno run -A --no-lock tests/bench/peers/queues.ts [JOBS] [ROUNDS]`
  */
+import assert from "node:assert/strict";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import { createClient } from "../../../net/client/mod.ts";
 import { freePort } from "../../support/free_port.ts";
@@ -18,7 +19,7 @@ import { readVersion, ServerProcess } from "./server_process.ts";
 const BULLMQ = "bullmq@6.9.0";
 const IOREDIS = "ioredis@6.2.0";
 const WORKERS = 64;
-const VALUE = "x".repeat(100);
+const VALUE_BYTES = 100;
 
 /**
  * The parts of BullMQ's API that are used. The package is imported dynamically.
@@ -26,11 +27,12 @@ const VALUE = "x".repeat(100);
 interface BullMq {
   readonly Queue: new (name: string, options: object) => {
     addBulk(jobs: readonly object[]): Promise<unknown>;
+    getCompletedCount(): Promise<number>;
     close(): Promise<void>;
   };
   readonly Worker: new (
     name: string,
-    handler: () => Promise<void>,
+    handler: (job: { readonly data: string }) => Promise<void>,
     options: object,
   ) => { close(): Promise<void> };
 }
@@ -41,54 +43,68 @@ interface Redis {
   };
 }
 
-/**
- * Processes `jobs` jobs and returns the jobs per second, from the worker's
- * start to the last result.
- */
-type Burst = (jobs: number) => Promise<number>;
+/** The outcome of a burst. */
+interface BurstResult {
+  /** The time from the worker's start to the last result. */
+  readonly elapsedMs: number;
+  /** The values that the handlers received, in any order. */
+  readonly received: readonly string[];
+  /** The number of jobs that the server has not recorded as completed. */
+  readonly unfinished: number;
+}
+
+/** A function that enqueues one job for each value and processes all of them. */
+type Burst = (values: readonly string[]) => Promise<BurstResult>;
 
 async function benchProglog(
   client: ProglogClient,
-  jobs: number,
-): Promise<number> {
+  values: readonly string[],
+): Promise<BurstResult> {
   const log = `jobs-${crypto.randomUUID()}`;
   await client.logs.create(log);
-  await client.produce(Array(jobs).fill(VALUE), { log });
+  await client.produce(values, { log });
   const stop = new AbortController();
-  let left = jobs;
+  const decoder = new TextDecoder();
+  const received: string[] = [];
   const startMs = performance.now();
   await client.work({
     ...{ log, queue: "bench", concurrency: WORKERS, signal: stop.signal },
   }).run(async (job) => {
     await job.done();
-    if (--left === 0) stop.abort();
+    received.push(decoder.decode(job.value));
+    if (received.length === values.length) stop.abort();
   });
-  return jobs * 1_000 / (performance.now() - startMs);
+  const elapsedMs = performance.now() - startMs;
+  const [queue] = await Array.fromAsync(client.queues.list({ log }));
+  assert.ok(queue !== undefined, "the queue does not exist");
+  return { elapsedMs, received, unfinished: queue.open + queue.dead };
 }
 
 async function benchBullMq(
   { Queue, Worker }: BullMq,
   port: number,
-  jobs: number,
-): Promise<number> {
+  values: readonly string[],
+): Promise<BurstResult> {
   const name = `jobs-${crypto.randomUUID()}`;
   const connection = new ioredis.Redis(port, { maxRetriesPerRequest: null });
   const queue = new Queue(name, { connection });
-  await queue.addBulk(Array(jobs).fill({ name: "job", data: VALUE }));
+  await queue.addBulk(values.map((data) => ({ name: "job", data })));
   const ended = Promise.withResolvers<void>();
-  let left = jobs;
+  const received: string[] = [];
   const startMs = performance.now();
-  const worker = new Worker(name, () => {
-    if (--left === 0) ended.resolve();
+  const worker = new Worker(name, ({ data }) => {
+    received.push(data);
+    if (received.length === values.length) ended.resolve();
     return Promise.resolve();
   }, { connection, concurrency: WORKERS });
   await ended.promise;
   // Closing waits for the last results to be stored.
   await worker.close();
-  const rate = jobs * 1_000 / (performance.now() - startMs);
+  const elapsedMs = performance.now() - startMs;
+  const unfinished = values.length - await queue.getCompletedCount();
   await queue.close();
   connection.disconnect();
-  return rate;
+  return { elapsedMs, received, unfinished };
 }
 
 async function startRedis(fsync: "always" | "everysec") {
@@ -107,10 +123,18 @@ async function startRedis(fsync: "always" | "everysec") {
 
 async function compare(bursts: Readonly<Record<string, Burst>>) {
   const [jobs = 5_000, rounds = 5] = Deno.args.map(Number);
+  // The values are distinct and sorted, so a lost or repeated job is detected.
+  const values = Array.from(
+    { length: jobs },
+    (_, n) => `${n}`.padStart(VALUE_BYTES, "0"),
+  );
   const rates = new Map<string, number[]>();
   for (let round = 0; round <= rounds; round++) {
     for (const [name, burst] of Object.entries(bursts)) {
-      const rate = await burst(jobs);
+      const { elapsedMs, received, unfinished } = await burst(values);
+      assert.deepEqual(received.toSorted(), values, `${name}: jobs received`);
+      assert.equal(unfinished, 0, `${name}: unfinished jobs`);
+      const rate = jobs * 1_000 / elapsedMs;
       // Round 0 is a warm-up.
       if (round > 0) rates.set(name, [...rates.get(name) ?? [], rate]);
     }
@@ -140,12 +164,13 @@ await Workspace.use(async (workspace) => {
   const redis = `${BULLMQ} on Redis ${readVersion("redis-server")}`;
   try {
     await compare({
-      "proglog, synced": (jobs) => benchProglog(client, jobs),
-      "proglog, three nodes with TLS": (jobs) =>
-        benchProglog(threeNodeClient, jobs),
-      [`${redis}, synced`]: (jobs) => benchBullMq(bullMq, synced.port, jobs),
-      [`${redis}, synced each second`]: (jobs) =>
-        benchBullMq(bullMq, everySecond.port, jobs),
+      "proglog, synced": (values) => benchProglog(client, values),
+      "proglog, three nodes with TLS": (values) =>
+        benchProglog(threeNodeClient, values),
+      [`${redis}, synced`]: (values) =>
+        benchBullMq(bullMq, synced.port, values),
+      [`${redis}, synced each second`]: (values) =>
+        benchBullMq(bullMq, everySecond.port, values),
     });
   } finally {
     await synced.server.stop();

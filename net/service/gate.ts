@@ -16,7 +16,7 @@ import type { Caller, IncomingCall } from "./types.ts";
 export interface GateOptions {
   /**
    * The local node. While its `clusterId` is empty, calls for any cluster are
-   * accepted.
+   * accepted, but the dispatcher rejects those that serve records.
    */
   readonly node: { readonly clusterId: string };
   readonly clock: Pick<Clock, "monotonicMs">;

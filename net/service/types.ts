@@ -25,7 +25,10 @@ export interface Call {
   readonly peer: Caller;
   /** The method or route, for logs and traces: "/log.v1.Log/Produce". */
   readonly path: string;
-  /** The request headers. The service reads only the trace context from them. */
+  /**
+   * The request headers. The service reads only the trace context and the
+   * cluster ID from them.
+   */
   readonly metadata: {
     get(name: string): string | undefined;
     getAll(name: string): readonly string[];

@@ -119,4 +119,13 @@ export const IDENTITY_MUTANTS: readonly Mutant[] = [
     }],
     killers: [test("tests/net/client/routing_test.ts")],
   },
+  {
+    name: "serve_bound_client_before_joining",
+    edits: [{
+      file: "net/service/dispatcher.ts",
+      find: "if (requestedClusterId === undefined) return;",
+      replace: "return;",
+    }],
+    killers: [test("tests/net/service/dispatcher_test.ts")],
+  },
 ];

@@ -26,6 +26,7 @@ import type {
   BootstrapMember,
   ReplicaOptions,
 } from "../../../core/replica/types.ts";
+import { isCold } from "../../../core/cold_read.ts";
 import { assertWarm } from "../../support/cold_reads.ts";
 import { MemoryDisk } from "../../support/memory_disk.ts";
 import { isColdAt, whileWarm } from "../world/cold_reads.ts";
@@ -253,13 +254,16 @@ export class ReplicaNode {
     this.#readTo = Math.max(this.#readTo, replica.lowestOffset);
     try {
       if (isColdAt(this.disk, replica, this.#readTo)) return;
-      yield* whileWarm(this.disk, readValues(replica, this.#readTo));
+      const records = readValues(replica, this.#readTo, { whenCold: "stop" });
+      for (const record of whileWarm(this.disk, records)) {
+        yield record;
+        this.#readTo = record.offset + 1;
+      }
     } catch (error) {
       if (isProglogError(error, "unavailable")) return;
       if (!isDamageError(error)) throw error;
-      return this.watcher.onCorruptRead(this, error);
+      this.watcher.onCorruptRead(this, error);
     }
-    this.#readTo = Math.max(this.#readTo, replica.nextOffset);
   }
 
   #open(machine: Machine, incarnation: number): void {
@@ -376,19 +380,22 @@ const text = new TextDecoder();
 
 /**
  * Yields the records of a log from offset `from` to its end, with their values
- * as text.
+ * as text. Even with a warm page cache, a read is cold while an index is rebuilt.
  */
 export function* readValues(
   replica: Pick<Replica, "nextOffset" | "read">,
   from: number,
+  { whenCold = "fail" }: { readonly whenCold?: "fail" | "stop" } = {},
 ): Generator<{ offset: number; value: string }> {
   for (let next = from; next < replica.nextOffset;) {
-    const batch = assertWarm(replica.read({
+    const result = replica.read({
       offset: offset(next),
       bytesMax: READ_BYTES,
       endOffset: offset(Number.MAX_SAFE_INTEGER),
       headroomBytes: 0,
-    }));
+    });
+    if (isCold(result) && whenCold === "stop") return;
+    const batch = assertWarm(result);
     if (batch === undefined) {
       return fail(
         `No gaps: a read at offset ${next} returned nothing before the end of the log`,

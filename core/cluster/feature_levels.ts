@@ -33,6 +33,7 @@ export const FEATURES = {
   logs: { level: 1, version: "0.1.0", name: "logs" },
   queues: { level: 2, version: "0.2.0", name: "work queues", section: QUEUES },
   jobHistory: { level: 3, version: "0.3.0", name: "the history of jobs" },
+  packs: { level: 4, version: "0.4.0", name: "packs" },
 } as const satisfies Readonly<Record<string, Feature>>;
 
 /** The highest level that this version supports. */

@@ -170,6 +170,11 @@ export interface RecordBatch {
   readonly appendTimeMs: number;
   /** The records at which the append time changes, if all times were requested. */
   readonly laterTimes?: readonly AppendTimeChange[];
+  /**
+   * The offset of each record minus `baseOffset`. It is set only if the read
+   * asked to span gaps and the offsets are not consecutive.
+   */
+  readonly offsetDeltas?: readonly number[];
   /** The buffer whose bytes from `recordsStart` on are the records. */
   readonly buffer: Uint8Array;
   readonly recordsStart: number;

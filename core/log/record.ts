@@ -13,6 +13,7 @@
  *   key             10  length     52
  *   headers         11  length     5a   { name = 1 (0a), value = 2 (12) }
  *   timestamp_ms    12  varint     60
+ *   flags           13  varint     68
  *
  * Validation and decoding are in record_walk.ts.
  */
@@ -25,8 +26,12 @@ export const TYPE_TAG = 0x20;
 export const KEY_TAG = 0x52;
 export const HEADER_TAG = 0x5a;
 export const TIMESTAMP_TAG = 0x60;
+export const FLAGS_TAG = 0x68;
 export const HEADER_NAME_TAG = 0x0a;
 export const HEADER_VALUE_TAG = 0x12;
+
+/** The bit of a record's `flags` that marks a tombstone, which deletes its key. */
+export const TOMBSTONE_FLAG = 1;
 
 /** A name-value pair attached to a record. Names may repeat. */
 export interface RecordHeader {
@@ -54,6 +59,8 @@ export interface NewRecord {
    * client records.
    */
   readonly type?: number;
+  /** The `flags` field of `log.v1.Record`. The value 1 marks a tombstone. */
+  readonly flags?: number;
 }
 
 const utf8Encoder = new TextEncoder();
@@ -83,6 +90,7 @@ function measureRecord(record: NewRecord) {
   let bodyLength = fieldLength(record.value) + fieldLength(record.key);
   if (record.type) bodyLength += 1 + varintLength(record.type);
   if (record.timestampMs) bodyLength += 1 + varintLength(record.timestampMs);
+  if (record.flags) bodyLength += 1 + varintLength(record.flags);
   (record.headers ?? []).forEach(({ value }, i) => {
     const length = fieldLength(headerNames[i]) + fieldLength(value);
     bodyLength += 1 + varintLength(length) + length;
@@ -113,6 +121,10 @@ function writeBody(
   if (record.timestampMs) {
     bytes[at] = TIMESTAMP_TAG;
     at = writeVarint(bytes, at + 1, record.timestampMs);
+  }
+  if (record.flags) {
+    bytes[at] = FLAGS_TAG;
+    at = writeVarint(bytes, at + 1, record.flags);
   }
   return at;
 }

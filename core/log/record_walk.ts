@@ -4,6 +4,7 @@
  */
 import { assert } from "../assert.ts";
 import {
+  FLAGS_TAG,
   HEADER_NAME_TAG,
   HEADER_TAG,
   HEADER_VALUE_TAG,
@@ -12,6 +13,7 @@ import {
   RECORD_TAG,
   type RecordHeader,
   TIMESTAMP_TAG,
+  TOMBSTONE_FLAG,
   TYPE_TAG,
   VALUE_TAG,
 } from "./record.ts";
@@ -37,10 +39,14 @@ export type RecordCheck =
     readonly position: number;
   };
 
-/** A record with all fields present. Omitted fields are empty or 0. */
-export interface DecodedRecord extends Required<NewRecord> {
+/** A decoded record. Omitted fields are empty or 0, except as noted. */
+export interface DecodedRecord extends Required<Omit<NewRecord, "flags">> {
   /** The payload. */
   readonly value: Uint8Array;
+  /** The `flags` field of `log.v1.Record`. It is absent if no flag is set. */
+  readonly flags?: number;
+  /** True for a tombstone, which deletes its key. Absent for other records. */
+  readonly tombstone?: true;
 }
 
 const OFFSET_FIELD = 2;
@@ -48,7 +54,8 @@ const TERM_FIELD = 3;
 const VARINT_BYTES_MAX = 10;
 /**
  * The wire type of each known field, indexed by field number; -1 for unused
- * numbers.
+ * numbers. Field 13 (`flags`) is not listed: versions before 0.4.0 accepted it
+ * with any wire type, so it is ignored unless it is a varint.
  */
 const WIRE_TYPES = [-1, 2, 0, 0, 0, -1, -1, -1, -1, -1, 2, 2, 0];
 
@@ -121,6 +128,8 @@ export class RecordCursor {
   keyEnd = 0;
   type = 0;
   timestampMs = 0;
+  /** The low 32 bits of the `flags` field, including unknown bits. */
+  flags = 0;
   headerCount = 0;
   /** The reason why iteration stopped early, if it did. */
   fault: RecordFault | undefined = undefined;
@@ -144,6 +153,11 @@ export class RecordCursor {
     this.#limit = range.end;
   }
 
+  /** Whether the current record is a tombstone. */
+  get isTombstone(): boolean {
+    return (this.flags & TOMBSTONE_FLAG) !== 0;
+  }
+
   /**
    * Advances to the next record. Returns false at the end or at an invalid
    * record.
@@ -163,7 +177,11 @@ export class RecordCursor {
       this.keyStart =
       this.keyEnd =
         this.#at;
-    this.type = this.timestampMs = this.headerCount = 0;
+    this.type =
+      this.timestampMs =
+      this.flags =
+      this.headerCount =
+        0;
     return this.#readFields(this.#at, this.end);
   }
 
@@ -228,6 +246,9 @@ export class RecordCursor {
         return true;
       case TIMESTAMP_TAG:
         this.timestampMs = this.#readVarint(from, end);
+        return true;
+      case FLAGS_TAG:
+        this.flags = readUint32(this.bytes, from, end);
         return true;
       case HEADER_TAG:
         this.headerCount += 1;
@@ -345,7 +366,28 @@ function toDecodedRecord(cursor: RecordCursor): DecodedRecord {
     headers: cursor.headers(),
     timestampMs: cursor.timestampMs,
     type: cursor.type,
+    ...flagProperties(cursor.flags),
   };
+}
+
+/** Returns the properties of a `DecodedRecord` that represent `flags`. */
+export function flagProperties(
+  flags: number,
+): Pick<DecodedRecord, "flags" | "tombstone"> | undefined {
+  if (flags === 0) return undefined;
+  return flags & TOMBSTONE_FLAG ? { flags, tombstone: true } : { flags };
+}
+
+/**
+ * Returns the low 32 bits of the varint at `from..end`, as protobuf does for a
+ * uint32. Reading a longer varint as a number would round those bits away.
+ */
+function readUint32(bytes: Uint8Array, from: number, end: number): number {
+  let value = 0;
+  for (let at = from, shift = 0; at < end && shift < 32; at++, shift += 7) {
+    value |= ((bytes[at] ?? 0) & 0x7f) << shift;
+  }
+  return value >>> 0;
 }
 
 function skipVarint(bytes: Uint8Array, from: number): number {

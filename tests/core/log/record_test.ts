@@ -220,3 +220,35 @@ Deno.test("RecordCursor reports the positions of the value and key", () => {
 function text(value: string): NewRecord {
   return { value: new TextEncoder().encode(value) };
 }
+
+Deno.test("encodeRecords() distinguishes a tombstone from an empty value and keeps unknown flags", () => {
+  const [key, value] = [new Uint8Array([7]), new Uint8Array(0)];
+  const records = [0, 1, 8, 0x80000001].map((flags) => ({ key, value, flags }));
+  assert.deepEqual(
+    decodeRecords(encodeRecords(records)).map((r) => [r.flags, r.tombstone]),
+    [[undefined, undefined], [1, true], [8, undefined], [0x80000001, true]],
+  );
+});
+
+Deno.test("checkRecords() accepts field 13 in every form that earlier versions accepted", () => {
+  const cases = [
+    { name: "bytes", field: [0x6a, 1, 1], flags: undefined },
+    { name: "fixed32", field: [0x6d, 1, 0, 0, 0], flags: undefined },
+    {
+      name: "fixed64",
+      field: [0x69, 1, 0, 0, 0, 0, 0, 0, 0],
+      flags: undefined,
+    },
+    { name: "repeated", field: [0x68, 1, 0x68, 2], flags: 2 },
+    {
+      name: "64 bits",
+      field: [0x68, 0x81, ...Array(8).fill(0x80), 1],
+      flags: 1,
+    },
+  ];
+  for (const { name, field, flags } of cases) {
+    const bytes = new Uint8Array([0x5a, field.length, ...field]);
+    assert.deepEqual(checkRecords(bytes).ok, true, name);
+    assert.deepEqual(decodeRecords(bytes)[0].flags, flags, name);
+  }
+});

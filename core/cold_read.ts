@@ -30,3 +30,22 @@ export async function whenWarm<T>(read: () => T | Cold): Promise<T> {
     await result.cold;
   }
 }
+
+/**
+ * Resolves when a cold read can be repeated. Rejects as soon as `signal`
+ * aborts, so that a slow device does not keep cancelled requests alive.
+ */
+export function waitForRead(
+  { cold }: Cold,
+  signal: AbortSignal,
+): Promise<void> {
+  if (signal.aborted) return Promise.reject(signal.reason);
+  return new Promise((resolve, reject) => {
+    const onAbort = (): void => reject(signal.reason);
+    signal.addEventListener("abort", onAbort, { once: true });
+    cold.then(() => {
+      signal.removeEventListener("abort", onAbort);
+      resolve();
+    });
+  });
+}

@@ -26,8 +26,8 @@ export function selectByKey(
   return { records: concatBytes(selected), offsetDeltas };
 }
 
-/** Compares the key of the current record in place, without creating a view. */
-function hasKey(
+/** Reports whether the current record has a key, without creating a view. */
+export function hasKey(
   { bytes, keyStart, keyEnd }: RecordCursor,
   key: Uint8Array,
 ): boolean {

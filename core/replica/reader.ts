@@ -18,6 +18,11 @@ import type { CommittedReadRequest } from "../log/record_run.ts";
 import type { RecordSpan } from "../log/size_search.ts";
 import { TimeSlicer } from "../time_slicer.ts";
 import { BytesByLog } from "./bytes_by_log.ts";
+import {
+  findLatestByKey,
+  type ScannedBatch,
+  type ScannedLog,
+} from "./latest_by_key.ts";
 import type { MissingRecords } from "./missing_records.ts";
 import type { SnapshotInstaller } from "./loop/snapshot_installer.ts";
 
@@ -250,6 +255,18 @@ export class ReplicaReader {
       }
     }
     return { offset: this.lowestOffset(logId), bytes };
+  }
+
+  /**
+   * Returns the newest live record of a key as a batch of one, or undefined if
+   * there is none. The record may be a tombstone. Rejects like `read`.
+   */
+  findLatest(
+    log: ScannedLog & { readonly id: LogId },
+    key: Uint8Array,
+    signal: AbortSignal,
+  ): Promise<ScannedBatch | undefined> {
+    return findLatestByKey({ log, key, signal, slicer: this.#slicer });
   }
 
   /**

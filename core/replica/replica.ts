@@ -23,6 +23,7 @@ import { Fence, type FenceReason } from "./fence.ts";
 import { TransferBeforeStop } from "./transfer_before_stop.ts";
 import { createRaft } from "./loop/create_raft.ts";
 import { ReplicaLoop } from "./loop/replica_loop.ts";
+import type { ScannedBatch } from "./latest_by_key.ts";
 import { NodeMemory } from "./node_memory.ts";
 import { PendingRequests } from "./pending_requests.ts";
 import { type NewestRecords, ReplicaReader } from "./reader.ts";
@@ -314,6 +315,14 @@ export class Replica {
    */
   newest(bytes: number): Promise<NewestRecords> {
     return this.#reader.newest(DEFAULT_LOG_ID, bytes);
+  }
+
+  /** Returns the newest record of a key in the default log. */
+  findLatest(
+    key: Uint8Array,
+    signal: AbortSignal,
+  ): Promise<ScannedBatch | undefined> {
+    return this.log(DEFAULT_LOG_ID).findLatest(key, signal);
   }
 
   /**

@@ -3,6 +3,7 @@ import type { Accepted, Proposal } from "../cluster/proposal.ts";
 import type { Cold } from "../cold_read.ts";
 import type { LogId, Offset } from "../ids.ts";
 import type { CommittedReadRequest } from "../log/record_run.ts";
+import type { ScannedBatch } from "./latest_by_key.ts";
 import type { NewestRecords, ReplicaReader } from "./reader.ts";
 import type { ReadConsistency } from "./types.ts";
 
@@ -66,6 +67,14 @@ export class ReplicaLog {
   /** Returns the shortest suffix of the log that has at least `bytes` bytes. */
   newest(bytes: number): Promise<NewestRecords> {
     return this.#reader.newest(this.#id, bytes);
+  }
+
+  /** Returns the newest record of a key. See `ReplicaReader.findLatest`. */
+  findLatest(
+    key: Uint8Array,
+    signal: AbortSignal,
+  ): Promise<ScannedBatch | undefined> {
+    return this.#reader.findLatest(this, key, signal);
   }
 
   /** Resolves when the record at `from` is readable or `signal` aborts. */

@@ -4,7 +4,9 @@
  * deleted, the leader may change, and the caller may lose its permission, so
  * every attempt must check its preconditions again.
  */
-import { type Cold, isCold } from "../../core/cold_read.ts";
+import { type Cold, isCold, waitForRead } from "../../core/cold_read.ts";
+
+export { waitForRead };
 
 /**
  * The cancellation signal of a series of reads, and the check to run after each
@@ -14,25 +16,6 @@ export interface ReadContext {
   readonly signal: AbortSignal;
   /** Throws if the reads must not continue. */
   readonly recheck?: () => void;
-}
-
-/**
- * Resolves when a cold read can be repeated. Rejects as soon as `signal`
- * aborts, so that a slow device does not keep cancelled requests alive.
- */
-export function waitForRead(
-  { cold }: Cold,
-  signal: AbortSignal,
-): Promise<void> {
-  if (signal.aborted) return Promise.reject(signal.reason);
-  return new Promise((resolve, reject) => {
-    const onAbort = (): void => reject(signal.reason);
-    signal.addEventListener("abort", onAbort, { once: true });
-    cold.then(() => {
-      signal.removeEventListener("abort", onAbort);
-      resolve();
-    });
-  });
 }
 
 /** Repeats `read` until it is not cold, and rechecks `context` after each wait. */

@@ -51,6 +51,14 @@ export interface ServedLog {
    * disk, or the start of the log if it is smaller.
    */
   newest(bytes: number): Promise<{ readonly offset: Offset }>;
+  /**
+   * Returns the newest record of a key as a batch of one, or undefined if there
+   * is none. The record may be a tombstone. Rejects like `read`.
+   */
+  findLatest(
+    key: Uint8Array,
+    signal: AbortSignal,
+  ): Promise<RecordBatch | undefined>;
   /** Resolves when `offset` can be read or `signal` aborts. */
   whenReadable(offset: Offset, signal: AbortSignal): Promise<void>;
   /**

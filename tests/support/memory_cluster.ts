@@ -299,6 +299,7 @@ export class MemoryNode {
       read: (request) => this.#read(request),
       offsetAtTime: () => offset(0),
       newest: () => Promise.resolve({ offset: offset(0) }),
+      findLatest: () => Promise.resolve(undefined),
       whenReadable: (from, signal) =>
         from < this.#end()
           ? Promise.resolve()

@@ -1,0 +1,88 @@
+/** Enforces the deadlines of store requests, and ends them on close. */
+import { ProglogError } from "../../core/errors.ts";
+import type { StoreContext } from "./types.ts";
+
+/**
+ * The transfer that extends a deadline by one stall timeout. It sets a minimum
+ * rate, so that a server that trickles bytes cannot hold a request forever.
+ */
+const PROGRESS_BYTES_MIN = 64 * 1024;
+
+/** The deadline of a running task. */
+export interface Deadline {
+  /** Aborts when the deadline expires or the store is closed. */
+  readonly signal: AbortSignal;
+  /** Records transferred bytes, which extend the deadline. */
+  addProgress(bytes: number): void;
+  /** Restarts the stall timeout after a completed step. */
+  extend(): void;
+}
+
+/**
+ * Runs `task`, and rejects with `unavailable` as soon as it stalls or the store
+ * is closed, even if the task cannot be interrupted. `peer` names what the task
+ * waits for.
+ */
+export async function withDeadline<T>(
+  context: StoreContext,
+  peer: string,
+  task: (deadline: Deadline) => Promise<T>,
+): Promise<T> {
+  const { scheduler, stallTimeoutMs, signal } = context;
+  signal.throwIfAborted();
+  const controller = new AbortController();
+  const result = Promise.withResolvers<T>();
+  const abort = (error: unknown): void => {
+    result.reject(error);
+    controller.abort(error);
+  };
+  const onClose = (): void => abort(signal.reason);
+  const onStall = (): void => {
+    const reason = `timed out after waiting ${
+      stallTimeoutMs / 1000
+    } s for ${peer}`;
+    abort(new ProglogError("unavailable", reason));
+  };
+  let cancelTimer = scheduler.after(stallTimeoutMs, onStall);
+  let progressBytes = 0;
+  let isFinished = false;
+  const extend = (): void => {
+    if (isFinished) return;
+    progressBytes = 0;
+    cancelTimer();
+    cancelTimer = scheduler.after(stallTimeoutMs, onStall);
+  };
+  const addProgress = (bytes: number): void => {
+    progressBytes += bytes;
+    if (progressBytes >= PROGRESS_BYTES_MIN) extend();
+  };
+  signal.addEventListener("abort", onClose);
+  try {
+    task({ signal: controller.signal, addProgress, extend })
+      .then(result.resolve, result.reject);
+    return await result.promise;
+  } finally {
+    isFinished = true;
+    cancelTimer();
+    signal.removeEventListener("abort", onClose);
+  }
+}
+
+/** Waits for `delayMs`, and rejects if the store is closed first. */
+export function sleep(
+  { scheduler, signal }: StoreContext,
+  delayMs: number,
+): Promise<void> {
+  return new Promise((resolve, reject) => {
+    signal.throwIfAborted();
+    const onClose = (): void => {
+      cancelTimer();
+      reject(signal.reason);
+    };
+    const cancelTimer = scheduler.after(delayMs, () => {
+      signal.removeEventListener("abort", onClose);
+      resolve();
+    });
+    signal.addEventListener("abort", onClose, { once: true });
+  });
+}

@@ -1,0 +1,128 @@
+/** Runs a MinIO server on loopback, with one empty bucket. */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout } from "node:timers/promises";
+import { AwsV4Signer } from "aws4fetch";
+import type { ArchiveAddress } from "../../core/object_store.ts";
+import { freePort } from "./free_port.ts";
+import type { Requirement } from "./requirements.ts";
+
+const START_TIMEOUT_MS = 60_000;
+const BUCKET = "archive";
+const CREDENTIALS = {
+  accessKeyId: "proglog-test",
+  secretAccessKey: "proglog-test-secret",
+};
+
+const PROGRAM = [...(Deno.env.get("PATH") ?? "").split(":"), "/opt/minio/bin"]
+  .map((directory) => join(directory, "minio")).find(existsSync);
+
+/** Requires the `minio` program, on PATH or in /opt/minio/bin. */
+export const MINIO: Requirement = {
+  name: "minio",
+  isMet: PROGRAM !== undefined,
+  remedy: "micromamba create -p /opt/minio -c conda-forge minio-server",
+};
+
+/** A running MinIO server. */
+export interface Minio extends AsyncDisposable {
+  readonly pid: number;
+  readonly endpoint: string;
+  readonly bucket: string;
+  /** The environment variables with the server's credentials. */
+  readonly env: Readonly<Record<string, string>>;
+  /** Returns the address of an archive below `prefix` in the bucket. */
+  address(prefix: string): ArchiveAddress;
+  /** Sends a signed request, such as `PUT /bucket?versioning`. */
+  request(method: string, path: string, body?: string): Promise<Response>;
+  /** Suspends the server, so that its connections stall. */
+  freeze(): void;
+  /** Resumes a frozen server. */
+  thaw(): void;
+  /** Kills the server and removes its data. */
+  stop(): Promise<void>;
+}
+
+/** Starts a server, and waits until its bucket exists. */
+export async function startMinio(
+  { region = "" }: { region?: string } = {},
+): Promise<Minio> {
+  const directory = Deno.makeTempDirSync({ prefix: "proglog_minio_" });
+  const host = `127.0.0.1:${await freePort()}`;
+  const endpoint = `http://${host}`;
+  const child = new Deno.Command(PROGRAM ?? "minio", {
+    args: ["server", "--quiet", "--address", host, join(directory, "data")],
+    clearEnv: true,
+    env: {
+      HOME: directory,
+      MINIO_ROOT_USER: CREDENTIALS.accessKeyId,
+      MINIO_ROOT_PASSWORD: CREDENTIALS.secretAccessKey,
+      MINIO_SITE_REGION: region,
+      MINIO_BROWSER: "off",
+      MINIO_UPDATE: "off",
+      MINIO_CALLHOME_ENABLE: "off",
+      // Allows a data directory on the root disk, and uses less memory.
+      MINIO_CI_CD: "on",
+    },
+    stdin: "null",
+    stdout: "null",
+    stderr: "null",
+  }).spawn();
+  let hasExited = false;
+  const exit = child.status.then(() => hasExited = true);
+  const stop = async () => {
+    if (!hasExited) child.kill("SIGKILL");
+    await exit;
+    if (existsSync(directory)) Deno.removeSync(directory, { recursive: true });
+  };
+  const minio: Minio = {
+    pid: child.pid,
+    endpoint,
+    bucket: BUCKET,
+    env: {
+      AWS_ACCESS_KEY_ID: CREDENTIALS.accessKeyId,
+      AWS_SECRET_ACCESS_KEY: CREDENTIALS.secretAccessKey,
+    },
+    address: (prefix) => ({
+      url: `s3://${BUCKET}/${prefix}`,
+      endpoint,
+      region,
+    }),
+    async request(method, path, body) {
+      const { url, headers } = await new AwsV4Signer({
+        ...CREDENTIALS,
+        method,
+        url: endpoint + path,
+        service: "s3",
+        region: region || "us-east-1",
+      }).sign();
+      return await fetch(url, { method, headers, body: body ?? null });
+    },
+    freeze: () => child.kill("SIGSTOP"),
+    thaw: () => child.kill("SIGCONT"),
+    stop,
+    [Symbol.asyncDispose]: stop,
+  };
+  const deadlineMs = performance.now() + START_TIMEOUT_MS;
+  for (;;) {
+    const outcome = await createBucket(minio);
+    if (outcome === "created") return minio;
+    if (hasExited || performance.now() > deadlineMs) {
+      const reason = hasExited ? "it exited" : outcome;
+      await stop();
+      throw new Error(`Cannot start MinIO: ${reason}`);
+    }
+    await setTimeout(50);
+  }
+}
+
+/** Returns "created", or the reason why the server is not ready. */
+async function createBucket(minio: Minio): Promise<string> {
+  try {
+    const response = await minio.request("PUT", `/${BUCKET}`);
+    const text = await response.text();
+    return response.ok ? "created" : text;
+  } catch (error) {
+    return String(error);
+  }
+}

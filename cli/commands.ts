@@ -28,6 +28,7 @@ const COMMANDS: ReadonlyMap<string, () => Promise<AnyCommand>> = new Map([
     async () =>
       (await import("./commands/records/consume.ts")).consumeCommand(),
   ],
+  ["get", async () => (await import("./commands/records/get.ts")).getCommand()],
   [
     "work",
     async () => (await import("./commands/queues/work.ts")).workCommand(),

@@ -101,6 +101,9 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
     "Convert the data with `proglog log upgrade DIR`; the old files are kept",
   majority:
     "Start their agents as usual: they form a majority, and other nodes can join them",
+  missing_key: "Give every record a key, with --key or --key-separator",
+  not_compacted:
+    "Enable compaction with `proglog logs set NAME --compact`, or scan the log with `proglog consume --key KEY`",
   no_match: "List the logs with `proglog logs`",
   no_text:
     "To append its bytes unchanged, use --file, or add --delimiter '\\n'",
@@ -138,6 +141,8 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   temporary_file:
     "Set TMPDIR to a directory with enough space, or use an uncompressed file",
   too_old: "Install that version and try again; the data is intact",
+  unknown_key:
+    "`proglog consume --log NAME --key KEY` prints the remaining records of a key",
   unknown_log:
     "List the logs with `proglog logs`, or create it with `proglog logs create NAME`",
   upgrade:

@@ -30,9 +30,18 @@ export interface Compaction {
 
 type Labeled = Pick<LogSettings, "labels">;
 
+/** Reports whether compaction is enabled for a log. */
+export function isCompacted({ labels }: Labeled): boolean {
+  return labels.get(COMPACTION_LABELS.mode) === "on";
+}
+
 /** Returns the compaction settings of a log, or undefined if it is not compacted. */
-export function getCompaction({ labels }: Labeled): Compaction | undefined {
-  if (labels.get(COMPACTION_LABELS.mode) !== "on") return undefined;
+export function getCompaction(log: Labeled): Compaction | undefined {
+  return isCompacted(log) ? readCompactionLabels(log) : undefined;
+}
+
+/** Returns the compaction settings of a log, whether or not they are in effect. */
+export function readCompactionLabels({ labels }: Labeled): Compaction {
   const read = (label: string, defaultMs: number): number => {
     const value = labels.get(label);
     if (value === undefined) return defaultMs;

@@ -228,6 +228,12 @@ export class Logs implements ReplicatedState {
     }
   }
 
+  /** Returns the settings of a log, if it exists. It is cheaper than `get`. */
+  settings(id: LogId): LogSettings | undefined {
+    const row = this.#table.findRow(id);
+    return row === undefined ? undefined : this.#table.settings(row);
+  }
+
   /** Returns the state of a log, or undefined if the log does not exist. */
   get(id: LogId): LogState | undefined {
     const table = this.#table;

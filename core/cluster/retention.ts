@@ -5,6 +5,7 @@
  */
 import { isProglogError } from "../errors.ts";
 import type { LogId } from "../ids.ts";
+import { isCompacted } from "./compaction_settings.ts";
 import { decodeCursorCommand } from "./cursor_commands.ts";
 import { CURSORS, type CursorState } from "./cursors.ts";
 import { isInternalCursor } from "./dead_letter_log.ts";
@@ -35,20 +36,21 @@ export interface RecordSearch {
 
 /**
  * Returns the effective limits of a log: its own settings, or else the agent's
- * defaults.
+ * defaults. A compacted log does not inherit the defaults, which would delete
+ * the only record of a key that rarely changes.
  */
 export function effectiveLimits(
-  { retentionBytes, retentionMs }: Pick<
-    LogSettings,
-    "retentionBytes" | "retentionMs"
-  >,
+  settings: Pick<LogSettings, "retentionBytes" | "retentionMs" | "labels">,
   defaults: RetentionLimits,
 ): RetentionLimits {
+  const inherited = isCompacted(settings) ? NO_LIMITS : defaults;
   return {
-    bytesMax: retentionBytes ?? defaults.bytesMax,
-    ageMaxMs: retentionMs ?? defaults.ageMaxMs,
+    bytesMax: settings.retentionBytes ?? inherited.bytesMax,
+    ageMaxMs: settings.retentionMs ?? inherited.ageMaxMs,
   };
 }
+
+const NO_LIMITS: RetentionLimits = { bytesMax: Infinity, ageMaxMs: Infinity };
 
 /**
  * Returns the average size of a log's records on disk, including entry

@@ -39,7 +39,8 @@ function* toDumpLines(finding: LogFinding): Generator<DumpLine, void> {
   };
   if (entryKind !== "data" || entry.codec !== "none") return;
   let offset: number = entry.baseOffset;
-  for (const { value, key, headers, timestampMs } of decodeRecords(records)) {
+  for (const record of decodeRecords(records)) {
+    const { value, key, headers, timestampMs, tombstone } = record;
     yield {
       kind: "record",
       offset: offset++,
@@ -54,6 +55,7 @@ function* toDumpLines(finding: LogFinding): Generator<DumpLine, void> {
         }
         : {}),
       ...(timestampMs > 0 ? { timestampMs } : {}),
+      ...(tombstone && { tombstone }),
     };
   }
 }

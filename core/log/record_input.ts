@@ -13,7 +13,8 @@ import {
   type WholeNumber,
   wholeNumber,
 } from "../arguments.ts";
-import type { NewRecord, RecordHeader } from "./record.ts";
+import { EMPTY_BYTES } from "../bytes.ts";
+import { type NewRecord, type RecordHeader, TOMBSTONE_FLAG } from "./record.ts";
 
 /** A name-value pair attached to a record. Names may repeat. */
 export interface HeaderFields {
@@ -60,7 +61,20 @@ export type RecordInput =
   | Bytes
   | RecordFields
   | RecordWithHeaderMap
-  | JsonRecord;
+  | JsonRecord
+  | TombstoneRecord;
+
+/**
+ * A record that deletes its key from a compacted log. It differs from a record
+ * with an empty value.
+ */
+export interface TombstoneRecord
+  extends Omit<RecordFields, "value" | "headers"> {
+  /** Marks the record as a tombstone. */
+  readonly tombstone: true;
+  /** The headers, as a list or as an object. */
+  readonly headers?: readonly HeaderFields[] | HeaderMap;
+}
 
 /** A record whose value is the JSON text of `json`. */
 export interface JsonRecord extends Omit<RecordFields, "value" | "headers"> {
@@ -85,15 +99,21 @@ export function toNewRecord(input: unknown, prefix = ""): NewRecord {
         prefix,
       );
     }
-    throw invalidBytesError(input, `${prefix}value`);
+    if (!isTombstoneInput(input)) {
+      throw invalidBytesError(input, `${prefix}value`);
+    }
   }
-  const fields: Partial<Record<keyof RecordFields, unknown>> = input;
+  const fields: UncheckedFields = input;
+  const flags = toFlags(fields);
+  const value = fields.tombstone === true
+    ? fields.value ?? EMPTY_BYTES
+    : fields.value;
   const key = fields.key ?? undefined;
   const headers = fields.headers ?? undefined;
   const timestampMs = fields.timestampMs ?? undefined;
   const type = fields.type ?? undefined;
   return {
-    value: fieldToBytes(fields.value, prefix, "value"),
+    value: fieldToBytes(value, prefix, "value"),
     ...(key === undefined ? {} : { key: fieldToBytes(key, prefix, "key") }),
     ...(headers === undefined
       ? {}
@@ -102,7 +122,28 @@ export function toNewRecord(input: unknown, prefix = ""): NewRecord {
       ? {}
       : { timestampMs: wholeNumber(timestampMs, `${prefix}timestampMs`) }),
     ...(type === undefined ? {} : { type: wholeNumber(type, `${prefix}type`) }),
+    ...(flags === 0 ? {} : { flags }),
   };
+}
+
+type UncheckedFields = Partial<
+  Record<keyof RecordFields | "tombstone" | "flags", unknown>
+>;
+
+function isTombstoneInput(input: unknown): input is UncheckedFields {
+  return typeof input === "object" && input !== null && "tombstone" in input &&
+    input.tombstone === true;
+}
+
+/**
+ * Returns the flags of a record, so that a consumed record can be produced
+ * again. Versions before 0.4.0 ignored both properties, so values of other types
+ * are still ignored.
+ */
+function toFlags({ flags, tombstone }: UncheckedFields): number {
+  const bits = typeof flags === "number" && flags >>> 0 === flags ? flags : 0;
+  if (typeof tombstone !== "boolean") return bits;
+  return (tombstone ? bits | TOMBSTONE_FLAG : bits & ~TOMBSTONE_FLAG) >>> 0;
 }
 
 function toJson(value: unknown, prefix: string): string {

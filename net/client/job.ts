@@ -2,6 +2,7 @@
  * The `Job` that a worker hands to the application, and the worker's internal
  * state of that job.
  */
+import { flagProperties } from "../../core/log/record_walk.ts";
 import {
   type Checks,
   milliseconds,
@@ -257,6 +258,7 @@ function createJobView(
     headers: record?.headers ?? [],
     timestampMs: Number(record?.timestampMs ?? 0),
     type: record?.type ?? 0,
+    ...flagProperties(record?.flags ?? 0),
     offset: job.offset,
     appendTimeMs: Number(appendTimeMs),
     attempt: job.attempt,

@@ -15,7 +15,10 @@ import {
   type WholeNumber,
   wholeNumber,
 } from "../../core/arguments.ts";
-import type { DecodedRecord } from "../../core/log/record_walk.ts";
+import {
+  type DecodedRecord,
+  flagProperties,
+} from "../../core/log/record_walk.ts";
 import {
   type JobInfo as WireJob,
   JobState as WireState,
@@ -250,6 +253,7 @@ export function decodeJobInfo(job: WireJob): JobInfo {
       headers: record.headers.map(({ name, value }) => ({ name, value })),
       timestampMs: Number(record.timestampMs),
       type: record.type,
+      ...flagProperties(record.flags),
     },
   };
 }

@@ -5,13 +5,15 @@
 import {
   type Check,
   type Checks,
+  flag,
   limit,
   mapOf,
   optional,
   type OptionsPolicy,
   text,
+  wholeNumber,
 } from "../../core/arguments.ts";
-import { isProglogError } from "../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { readOptions } from "../os/options.ts";
 import {
   type LogInfo as WireLog,
@@ -33,9 +35,31 @@ export interface LogRetention {
 }
 
 /**
+ * The compaction settings of a log. A {@link LogInfo} has them only if the log is
+ * or was compacted.
+ */
+export interface LogCompaction {
+  /**
+   * Whether only the newest record of each key is kept. A compacted log requires
+   * keys, and does not inherit the retention limits of the agents.
+   */
+  readonly compact?: boolean;
+  /**
+   * The minimum time in milliseconds for which compaction keeps a tombstone.
+   * Defaults to 24 hours.
+   */
+  readonly tombstoneAgeMs?: number;
+  /**
+   * The minimum age of a record in milliseconds before it is compacted. Defaults
+   * to 0.
+   */
+  readonly compactLagMs?: number;
+}
+
+/**
  * The settings of a log. Omitted settings keep their current or default value.
  */
-export interface LogChanges extends LogRetention {
+export interface LogChanges extends LogRetention, LogCompaction {
   /**
    * Labels to set; a log can have up to 32. An empty value removes the label.
    */
@@ -49,6 +73,9 @@ const CHANGES_CHECKS = {
   retentionBytes: optional(checkRetention),
   retentionMs: optional(checkRetention),
   labels: optional(mapOf(text)),
+  compact: optional(flag),
+  tombstoneAgeMs: optional(wholeNumber),
+  compactLagMs: optional(wholeNumber),
 } satisfies Checks<LogChanges>;
 /**
  * The fields of `LogInfo` that are not settings. They are ignored without a
@@ -69,7 +96,7 @@ const LOG_INFO_FIELDS: readonly (keyof LogInfo)[] = [
 const LIST_CHECKS = { prefix: optional(text) };
 
 /** The state and settings of a log, as reported by the leader. */
-export interface LogInfo extends Required<LogRetention> {
+export interface LogInfo extends Required<LogRetention>, LogCompaction {
   /** The name of the log. */
   readonly name: string;
   /** The numeric ID of the log. It survives a rename and is never reused. */
@@ -134,7 +161,9 @@ export class Logs {
         checkChanges(changes, { call: "logs.create()" }),
       ),
     };
-    return toLogInfo(await this.#callLeader(Service.method.create, request));
+    const response = await this.#callLeader(Service.method.create, request);
+    checkCompactionApplied(changes, response);
+    return toLogInfo(response);
   }
 
   /**
@@ -209,6 +238,7 @@ export class Logs {
       dryRun: isDryRun(mode),
     };
     const response = await this.#callLeader(Service.method.alter, request);
+    if (!request.dryRun) checkCompactionApplied(changes, response);
     return { log: toLogInfo(response), plan: fromWirePlan(response.plan) };
   }
 
@@ -249,13 +279,37 @@ function checkChanges(changes: LogChanges, policy: OptionsPolicy) {
   });
 }
 
+/** Throws if the leader ignored a request to compact a log, as older versions do. */
+function checkCompactionApplied({ compact }: LogChanges, log: WireLog): void {
+  if (!compact || log.settings?.compaction !== undefined) return;
+  throw new ProglogError(
+    "invalid_argument",
+    `Cannot compact log "${log.name}": the leader runs a version before 0.4.0; the log exists with its other settings`,
+    { details: { kind: "older_agent" } },
+  );
+}
+
 function toWireSettings(changes: ReturnType<typeof checkChanges>) {
   const { retentionBytes, retentionMs, labels = {} } = changes;
   return {
     labels,
     ...toWireLimit("retentionBytes", retentionBytes),
     ...toWireLimit("retentionMs", retentionMs),
+    ...toWireCompaction(changes),
   };
+}
+
+function toWireCompaction(
+  { compact, tombstoneAgeMs, compactLagMs }: ReturnType<typeof checkChanges>,
+) {
+  if ((compact ?? tombstoneAgeMs ?? compactLagMs) === undefined) return {};
+  const compaction = {
+    ...(compact !== undefined && { enabled: compact }),
+    ...(tombstoneAgeMs !== undefined &&
+      { tombstoneAgeMs: BigInt(tombstoneAgeMs) }),
+    ...(compactLagMs !== undefined && { lagMs: BigInt(compactLagMs) }),
+  };
+  return { compaction };
 }
 
 /**
@@ -273,6 +327,7 @@ function fromWireLimit(limit: bigint | undefined): number | "default" {
 }
 
 function toLogInfo(log: WireLog): LogInfo {
+  const compaction = log.settings?.compaction;
   return {
     name: log.name,
     id: log.id,
@@ -285,5 +340,10 @@ function toLogInfo(log: WireLog): LogInfo {
     retentionBytes: fromWireLimit(log.settings?.retentionBytes),
     retentionMs: fromWireLimit(log.settings?.retentionMs),
     labels: log.settings?.labels ?? {},
+    ...(compaction && {
+      compact: compaction.enabled ?? false,
+      tombstoneAgeMs: Number(compaction.tombstoneAgeMs),
+      compactLagMs: Number(compaction.lagMs),
+    }),
   };
 }

@@ -27,8 +27,15 @@ export type {
   TrimOptions,
   TrimResult,
 } from "./plan.ts";
+export type { GetOptions } from "./get.ts";
 export { Logs } from "./logs.ts";
-export type { AlteredLog, LogChanges, LogInfo, LogRetention } from "./logs.ts";
+export type {
+  AlteredLog,
+  LogChanges,
+  LogCompaction,
+  LogInfo,
+  LogRetention,
+} from "./logs.ts";
 export { Subscription } from "./subscription.ts";
 export type { SubscribedRecord, SubscribeOptions } from "./subscription.ts";
 export { Queues } from "./queues.ts";
@@ -66,6 +73,7 @@ export type {
   RecordFields,
   RecordInput,
   RecordWithHeaderMap,
+  TombstoneRecord,
 } from "../../core/log/record_input.ts";
 export type { Accepted } from "../../core/cluster/proposal.ts";
 export type { DecodedRecord } from "../../core/log/record_walk.ts";

@@ -146,7 +146,7 @@ function encodeUpdate(
 }
 
 function toJobMessage(job: AssignedJob): api.Job {
-  const { value, key, headers, timestampMs, type } = decodeRecord(
+  const { value, key, headers, timestampMs, type, flags = 0 } = decodeRecord(
     job.record,
     0,
   );
@@ -156,6 +156,7 @@ function toJobMessage(job: AssignedJob): api.Job {
   record.key = key;
   record.headers = headers.map((header) => create(HeaderSchema, header));
   record.type = type;
+  record.flags = flags;
   record.offset = BigInt(job.offset);
   record.timestampMs = BigInt(timestampMs);
   const message = create(api.JobSchema);

@@ -23,6 +23,7 @@ import { ProglogError } from "../../core/errors.ts";
 import { DESCRIPTOR_SET_BASE64 } from "./gen/descriptor_set.ts";
 import { StatusSchema } from "./gen/google/rpc/status_pb.ts";
 import { checkElementCount, findImpreciseInteger } from "./json_scanner.ts";
+import { hideLegacyFlags } from "./legacy_flags.ts";
 import { methodPath } from "./protobuf.ts";
 
 /**
@@ -122,12 +123,18 @@ export class JsonCodec {
   /** Converts a protobuf response to one line of JSON. */
   formatResponse(path: string, message: Uint8Array): string {
     const { output } = this.#findMethod(path);
-    return toJsonString(output, fromBinary(output, message), {
+    const bytes = output.typeName === "log.v1.ConsumeResponse"
+      ? hideLegacyFlags(message)
+      : message;
+    const json = toJsonString(output, fromBinary(output, bytes), {
       registry: this.#descriptors,
       // Default values are written too, so that offset 0 is visible in a
       // response.
       alwaysEmitImplicit: true,
     });
+    // A record without flags keeps the form that it had before 0.4.0. Quotes are
+    // escaped within strings, so the pattern matches only the field itself.
+    return json.replaceAll(',"flags":0', "");
   }
 
   /** Returns the details of a serialized `google.rpc.Status`. */

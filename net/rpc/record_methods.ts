@@ -21,6 +21,7 @@ import type {
 } from "../service/types.ts";
 import { SMALL_REQUEST_BYTES_MAX } from "./codec.ts";
 import { PRODUCE_CODEC, SUBSCRIBE_CODEC } from "./codecs.ts";
+import { decodeGetRequest, encodeGetResponse } from "./get_codec.ts";
 import { Log } from "./gen/log/v1/log_pb.ts";
 import { Consumers } from "./gen/proglog/v1/consumers_pb.ts";
 import {
@@ -39,7 +40,7 @@ import {
 } from "./log_messages.ts";
 import { methodPath } from "./protobuf.ts";
 
-/** Returns the handlers of Produce, Consume, their streams, and Subscribe. */
+/** Returns the handlers of Produce, Consume, their streams, Get and Subscribe. */
 export function recordMethods(service: Service): MethodEntry[] {
   const { method } = Log;
   const produce = unaryHandler(service, service.records.produce, {
@@ -51,6 +52,7 @@ export function recordMethods(service: Service): MethodEntry[] {
     [methodPath(method.produceStream), produceStreamHandler(service)],
     [methodPath(method.consume), consumeHandler(service)],
     [methodPath(method.consumeStream), consumeStreamHandler(service)],
+    [methodPath(method.get), getHandler(service)],
     [methodPath(Consumers.method.subscribe), subscribeHandler(service)],
   ];
 }
@@ -101,6 +103,21 @@ function consumeStreamHandler(service: Service): MethodHandler {
           ? sink.send(encodeSingleRecord(response, call))
           : sendBatch(sink, response, call);
       await service.records.fetchStream(call, request, toSink(sink, send));
+    },
+  };
+}
+
+function getHandler(service: Service): MethodHandler {
+  return {
+    kind: "unary",
+    requestBytesMax: SMALL_REQUEST_BYTES_MAX,
+    handle: async (message, call) => {
+      const request = await decodeOrReject(service, call, {
+        method: Log.method.get,
+        message,
+        decode: decodeGetRequest,
+      });
+      return encodeGetResponse(await service.records.get(call, request));
     },
   };
 }

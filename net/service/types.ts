@@ -4,6 +4,7 @@
  */
 import type { BufferPool } from "../../core/buffer_pool.ts";
 import type { AppendTimeChange } from "../../core/log/record_run.ts";
+import type { DecodedRecord } from "../../core/log/record_walk.ts";
 import type { Trace } from "../../core/trace.ts";
 
 /** The identity on whose behalf a request runs. */
@@ -139,6 +140,22 @@ export type Consistency = "local" | "leader" | "linearizable";
  * wherever the append time changes.
  */
 export type AppendTimes = "first" | "all";
+
+/** A request for the newest record of a key. */
+export interface GetRequest {
+  /** The name of the log. Empty means the default log. */
+  readonly log: string;
+  readonly key: Uint8Array;
+  readonly consistency: Consistency;
+}
+
+/** The newest record of a key. It is never a tombstone. */
+export interface GetResponse {
+  readonly record: DecodedRecord;
+  readonly offset: number;
+  /** The append time of the record, in milliseconds since the epoch. */
+  readonly appendTimeMs: number;
+}
 
 /** A request to read records. */
 export interface FetchRequest {

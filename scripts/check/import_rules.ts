@@ -50,6 +50,14 @@ const ALLOWED_PART_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "net/rpc",
     "net/service",
   ],
+  "net/gateway/keys": [
+    "net/gateway/connect",
+    "net/gateway/streams",
+    "net/protocol/grpc",
+    "net/protocol/http",
+    "net/rpc",
+    "net/service",
+  ],
   "net/settings": ["net/auth", "net/os"],
   "net/client": [
     "net/auth",

@@ -11,11 +11,17 @@ import type {
   AlteredLog,
   LogChanges,
   LogInfo,
-  LogRetention,
   Logs,
 } from "../../../net/client/mod.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
 import { withClient } from "../../shared/connection.ts";
+import {
+  compactionOptions,
+  formatCompaction,
+  isCompactionLabel,
+  mayCompactMore,
+  toCompactionChanges,
+} from "./compaction_options.ts";
 import { cursorToJson, formatCursorTable } from "./cursors.ts";
 import { logRetentionOptions } from "../../options/limit_options.ts";
 import {
@@ -76,6 +82,7 @@ function createCommand(): AnyCommand {
     examples: [
       "proglog logs create orders/eu",
       "proglog logs create sensors/7 --retention-age 7d --label site=north",
+      "proglog logs create users --compact",
     ],
   }).action(async (name, values, cmd) => {
     const changes = toLogChanges(values);
@@ -91,18 +98,26 @@ function createCommand(): AnyCommand {
 
 function setCommand(): AnyCommand {
   const command = defineSettingsCommand("set", {
-    summary: "change the retention and the labels of a log",
+    summary: "change the retention, compaction and labels of a log",
     examples: [
       "proglog logs set orders/eu --retention-bytes 10GB --dry-run",
       "proglog logs set orders/eu --dry-run",
       "proglog logs set orders/eu --retention-bytes default --label site=",
+      "proglog logs set users --compact --tombstone-age 7d",
     ],
   });
   return addPlanOptions(command).action(async (name, values, cmd) => {
     const changes = toLogChanges(values);
     await confirmPlan(
       cmd,
-      async ({ logs }) => (await logs.alter(name, changes, "dry_run")).plan,
+      async ({ logs }) => {
+        const { log, plan } = await logs.alter(name, changes, "dry_run");
+        const hasRecords = log.nextOffset > log.lowestOffset;
+        return {
+          ...plan,
+          isDestructive: hasRecords && mayCompactMore(changes),
+        };
+      },
     );
     const options = readClientOptions(cmd);
     const { log, plan } = await withClient(
@@ -121,10 +136,9 @@ function setCommand(): AnyCommand {
 }
 
 function isEmpty(
-  { retentionBytes, retentionMs, labels = {} }: LogChanges,
+  { labels = {}, ...settings }: LogChanges,
 ): boolean {
-  return retentionBytes === undefined && retentionMs === undefined &&
-    Object.keys(labels).length === 0;
+  return Object.keys({ ...labels, ...settings }).length === 0;
 }
 
 /**
@@ -143,7 +157,7 @@ async function previewRetention(logs: Logs, name: string): Promise<AlteredLog> {
   return { log, plan: { ...plan, change } };
 }
 
-/** Declares a subcommand that takes a log name, retention limits and labels. */
+/** Declares a subcommand that takes a log name and its settings. */
 function defineSettingsCommand(
   name: string,
   help: Parameters<typeof defineCommand>[1],
@@ -152,7 +166,8 @@ function defineSettingsCommand(
     "<log>",
     "name of the log",
   );
-  return addClientOptions(addOptions(command, logRetentionOptions()))
+  const withRetention = addOptions(command, logRetentionOptions());
+  return addClientOptions(addOptions(withRetention, compactionOptions()))
     .addOption(
       listOption(
         "--label <key=value>",
@@ -169,6 +184,7 @@ function toLogChanges(
   return {
     ...(retentionBytes !== undefined && { retentionBytes }),
     ...(retentionMs !== undefined && { retentionMs }),
+    ...toCompactionChanges(values),
     labels: Object.fromEntries(label ?? []),
   };
 }
@@ -236,7 +252,12 @@ function deleteCommand(): AnyCommand {
 /** The fields of a log that {@link formatLogTable} shows. */
 export type LogRow = Pick<
   LogInfo,
-  "name" | "lowestOffset" | "nextOffset" | "sizeBytes" | "appendedMs"
+  | "name"
+  | "lowestOffset"
+  | "nextOffset"
+  | "sizeBytes"
+  | "appendedMs"
+  | "compact"
 >;
 
 /** Formats logs as a table that fits in `width` columns. */
@@ -246,18 +267,31 @@ export function formatLogTable(
   width: number,
 ): string[] {
   const headings = ["LOG", "OFFSETS", "RECORDS", "SIZE", "LAST RECORD"];
+  const showsCompaction = logs.some(({ compact }) => compact !== undefined);
   return formatTable([
-    headings,
+    showsCompaction ? [...headings, "COMPACTION"] : headings,
     ...logs.map((log) => [
       log.name,
       formatOffsets(log),
-      String(log.nextOffset - log.lowestOffset),
+      formatRecordRange(log),
       formatSize(log.sizeBytes),
       log.appendedMs === undefined
         ? "-"
         : `${formatDuration(Math.max(0, nowMs - log.appendedMs))} ago`,
+      ...(showsCompaction ? [formatCompactionMode(log)] : []),
     ]),
   ], { width, optional: ["OFFSETS", "LAST RECORD", "SIZE"] });
+}
+
+/** Formats the number of records. It is an upper bound if offsets may have gaps. */
+function formatRecordRange(log: LogRow): string {
+  const count = log.nextOffset - log.lowestOffset;
+  return log.compact === undefined || count === 0 ? `${count}` : `<= ${count}`;
+}
+
+function formatCompactionMode({ compact }: LogRow): string {
+  if (compact === undefined) return "-";
+  return compact ? "on" : "off";
 }
 
 function formatOffsets({ lowestOffset, nextOffset }: LogRow): string {
@@ -268,6 +302,7 @@ function formatOffsets({ lowestOffset, nextOffset }: LogRow): string {
 
 function formatLogDetails(log: LogInfo): string[] {
   const labels = Object.entries(log.labels)
+    .filter(([key]) => log.compact === undefined || !isCompactionLabel(key))
     .map(([key, value]) => `${key}=${value}`).join(" ");
   const creatorNote = log.createdBy === "" ? "" : ` by ${log.createdBy}`;
   const created = log.createdMs === undefined
@@ -277,13 +312,21 @@ function formatLogDetails(log: LogInfo): string[] {
     ["log", `${log.name} (number ${log.id})`],
     ["offsets", `${formatOffsets(log)}, ${formatSize(log.sizeBytes)}`],
     ["keeps", formatRetention(log)],
+    ...(log.compact === undefined
+      ? []
+      : [["compaction", formatCompaction(log)]]),
     ["created", created],
     ...(labels === "" ? [] : [["labels", labels]]),
   ]);
 }
 
-function formatRetention(log: Required<LogRetention>): string {
-  const { retentionBytes: bytes, retentionMs: ms } = log;
+function formatRetention(log: LogInfo): string {
+  const resolve = (limit: number | "default") =>
+    log.compact && limit === "default" ? Infinity : limit;
+  const [bytes, ms] = [resolve(log.retentionBytes), resolve(log.retentionMs)];
+  if (log.compact && bytes === Infinity && ms === Infinity) {
+    return "the newest record of each key";
+  }
   if (bytes === "default" && ms === "default") {
     return "the agents' --retention-bytes and --retention-age";
   }
@@ -315,6 +358,11 @@ function logToJson(log: LogInfo) {
     retention_bytes: toJsonLimit(log.retentionBytes),
     retention_ms: toJsonLimit(log.retentionMs),
     labels: log.labels,
+    ...(log.compact !== undefined && {
+      compact: log.compact,
+      tombstone_age_ms: log.tombstoneAgeMs,
+      compact_lag_ms: log.compactLagMs,
+    }),
   };
 }
 

@@ -139,7 +139,12 @@ export class JobRunner {
       const result = await runShell(command, {
         input: job.value,
         env: {
-          ...recordVariables({ offset: job.offset, count: 1, key: job.key }),
+          ...recordVariables({
+            offset: job.offset,
+            count: 1,
+            key: job.key,
+            isTombstone: job.tombstone === true,
+          }),
           PROGLOG_RECORD_ATTEMPT: `${job.attempt}`,
         },
         isDetached: true,

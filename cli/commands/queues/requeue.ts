@@ -82,8 +82,15 @@ async function requeueInClient(
     },
   });
   for await (const record of records) {
-    const { value, key, headers, type, timestampMs } = record;
-    const letter = decodeLetterHead({ value, key, headers, type, timestampMs });
+    const { value, key, headers, type, timestampMs, flags = 0 } = record;
+    const letter = decodeLetterHead({
+      value,
+      key,
+      headers,
+      type,
+      timestampMs,
+      flags,
+    });
     if (letter?.job === undefined) {
       skipped += 1;
     } else {

@@ -65,6 +65,7 @@ export async function* execForBatch(
         offset: baseOffset,
         count,
         key: slice(firstRecord.keyStart, firstRecord.keyEnd),
+        isTombstone: firstRecord.isTombstone,
       }),
     });
     const hasSucceeded = result.code === 0 && !result.wasTerminated;

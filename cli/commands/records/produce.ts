@@ -53,6 +53,7 @@ function declareProduceCommand() {
       "proglog produce hello world",
       "proglog produce < access.log",
       "proglog produce --file photo.jpg --key photo --header type=image/jpeg",
+      "proglog produce --log users --key anna --tombstone",
       "proglog produce --follow /var/log/nginx/access.log",
       "proglog produce --key-separator : < users.txt",
       "proglog consume --json | proglog produce --json-input --addr other:8400",
@@ -69,6 +70,20 @@ function declareProduceCommand() {
           "--follow <file>",
           "follow a log file and append each line exactly once, across rotations and restarts",
         ).conflicts(["file", "jsonInput", "jsonBase64"]),
+      ),
+    )
+    .addOption(
+      commandLineOnly(
+        new Option(
+          "--tombstone",
+          "append a tombstone, which deletes the key of --key from a compacted log",
+        ).conflicts([
+          "file",
+          "follow",
+          "jsonInput",
+          "jsonBase64",
+          "keySeparator",
+        ]),
       ),
     )
     .addOption(
@@ -95,6 +110,7 @@ async function produce(
   command: ProduceCommand,
 ): Promise<void> {
   const options = command.opts();
+  if (options.tombstone) return await produceTombstone(values, command);
   if (options.follow !== undefined) {
     return await follow(options.follow, values, command);
   }
@@ -134,6 +150,22 @@ async function produce(
     }());
     await job.finish();
     job.throwIfReportFailed();
+  });
+}
+
+async function produceTombstone(
+  values: string[],
+  command: ProduceCommand,
+): Promise<void> {
+  const options = command.opts();
+  if (!options.key) command.error("--tombstone requires --key");
+  if (values.length > 0) {
+    command.error("--tombstone cannot be combined with values");
+  }
+  await withClient(readClientOptions(command), async (client) => {
+    await using producer = client.producer({ log: options.log });
+    const record = { ...toCommonFields(options), tombstone: true } as const;
+    selectReporter(options)(await producer.send(record));
   });
 }
 

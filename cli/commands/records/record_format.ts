@@ -13,7 +13,12 @@ export interface FormattableRecord {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   readonly headers: () => readonly RecordHeader[];
+  /** Whether the record is a tombstone without a value. */
+  readonly isTombstone?: boolean;
 }
+
+/** The text that stands for the missing value of a tombstone. */
+export const TOMBSTONE_TEXT = "<tombstone>";
 
 /** A function that renders one field or literal of a format string. */
 type PartRenderer = (record: FormattableRecord) => Uint8Array;
@@ -30,7 +35,9 @@ const FIELDS: Readonly<Record<string, PartRenderer>> = {
   k: ({ key }) => key,
   v: ({ value }) => value,
   s: ({ value }) => value,
-  S: textField(({ value }) => `${value.length}`),
+  S: textField(({ value, isTombstone }) =>
+    `${isTombstone ? -1 : value.length}`
+  ),
   h: textField(({ headers }) =>
     headers().map(({ name, value }) =>
       `${name}=${new TextDecoder().decode(value)}`

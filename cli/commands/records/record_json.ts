@@ -6,7 +6,7 @@
 import { concatBytes } from "../../../core/bytes.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { PROPOSAL_BYTES_MAX } from "../../../core/limits.ts";
-import type { NewRecord } from "../../../core/log/record.ts";
+import { type NewRecord, TOMBSTONE_FLAG } from "../../../core/log/record.ts";
 
 /** A record with its offset and append time. */
 export interface ConsumedRecord extends NewRecord {
@@ -28,6 +28,7 @@ const RECORD_FIELDS = [
   "key_base64",
   "value",
   "value_base64",
+  "tombstone",
 ];
 const HEADER_FIELDS = ["name", "value", "value_base64"];
 
@@ -37,6 +38,7 @@ const utf8 = new TextEncoder();
 /** Serializes a record as one line of JSON, omitting empty optional fields. */
 export function recordToJson(record: ConsumedRecord): string {
   const { offset, appendTimeMs, timestampMs, key, headers, value } = record;
+  const isTombstone = ((record.flags ?? 0) & TOMBSTONE_FLAG) !== 0;
   return JSON.stringify({
     offset,
     ...(appendTimeMs ? { append_time_ms: appendTimeMs } : {}),
@@ -50,7 +52,10 @@ export function recordToJson(record: ConsumedRecord): string {
       }
       : {}),
     ...(key?.length ? encodeField("key", key) : {}),
-    ...encodeField("value", value),
+    ...(isTombstone && value.length === 0
+      ? { value: null }
+      : encodeField("value", value)),
+    ...(isTombstone && { tombstone: true }),
   });
 }
 
@@ -265,14 +270,26 @@ class ObjectReader {
   }
 
   toRecord(fields: Fields): NewRecord {
+    const isTombstone = fields["tombstone"] ?? false;
+    if (typeof isTombstone !== "boolean") {
+      throw this.createError(`"tombstone" must be true or false`);
+    }
+    // A null value alone does not delete a key: jq prints null for a misspelled
+    // field.
     const value = this.#readBytes(fields, "value");
-    if (value === undefined) throw this.createError(`it has no "value"`);
+    if (value === undefined && !isTombstone) {
+      const hint =
+        fields["value"] === null && (fields["key"] ?? fields["key_base64"])
+          ? `; "tombstone": true deletes the key`
+          : "";
+      throw this.createError(`it has no "value"${hint}`);
+    }
     const headers = fields["headers"] ?? [];
     if (!Array.isArray(headers)) {
       throw this.createError(`"headers" must be an array`);
     }
     return {
-      value,
+      value: value ?? new Uint8Array(0),
       key: this.#readBytes(fields, "key") ?? new Uint8Array(0),
       headers: headers.map((item) => {
         const header = this.#checkObject(item, "a header", HEADER_FIELDS);
@@ -286,6 +303,7 @@ class ObjectReader {
         };
       }),
       timestampMs: this.#readTimestamp(fields),
+      ...(isTombstone && { flags: TOMBSTONE_FLAG }),
     };
   }
 

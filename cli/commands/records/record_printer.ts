@@ -6,7 +6,7 @@ import { concatBytes, equalBytes } from "../../../core/bytes.ts";
 import { RecordCursor } from "../../../core/log/record_walk.ts";
 import type { AppendTimes, ConsumeBatch } from "../../../net/client/mod.ts";
 import { writeOut } from "../../terminal/output.ts";
-import type { RecordFormatter } from "./record_format.ts";
+import { type RecordFormatter, TOMBSTONE_TEXT } from "./record_format.ts";
 import { recordToJson } from "./record_json.ts";
 
 /** Configures a {@link Printer}. */
@@ -21,6 +21,7 @@ export interface PrintOptions {
 }
 
 const NEWLINE = 10;
+const TOMBSTONE_BYTES = new TextEncoder().encode(TOMBSTONE_TEXT);
 
 /** Filters and formats records, and prints each batch with a single write. */
 export class Printer {
@@ -74,9 +75,9 @@ export class Printer {
   #renderJson(cursor: RecordCursor, batch: ConsumeBatch): Uint8Array {
     let text = "";
     for (const record of this.#selectedRecords(cursor, batch)) {
-      const { timestampMs } = cursor;
+      const { timestampMs, flags } = cursor;
       const headers = cursor.headers();
-      text += `${recordToJson({ ...record, headers, timestampMs })}\n`;
+      text += `${recordToJson({ ...record, headers, timestampMs, flags })}\n`;
     }
     return new TextEncoder().encode(text);
   }
@@ -89,7 +90,8 @@ export class Printer {
     const pieces: Uint8Array[] = [];
     const headers = () => cursor.headers();
     for (const record of this.#selectedRecords(cursor, batch)) {
-      pieces.push(...formatter.format({ ...record, headers }));
+      const isTombstone = isEmptyTombstone(cursor);
+      pieces.push(...formatter.format({ ...record, headers, isTombstone }));
     }
     return concatBytes(pieces);
   }
@@ -133,9 +135,16 @@ export class Printer {
     const newline = this.#format === "lines" ? 1 : 0;
     // A record is at least one byte longer than its value, which leaves space
     // for the newline.
-    const out = new Uint8Array(cursor.bytes.length);
+    let out = new Uint8Array(cursor.bytes.length);
     let position = 0;
     while (this.#advance(cursor) > 0) {
+      if (newline === 1 && isEmptyTombstone(cursor)) {
+        // The text of a tombstone may be longer than its record.
+        const remainingBytes = cursor.bytes.length - cursor.end;
+        out = grow(out, position + TOMBSTONE_BYTES.length + 1 + remainingBytes);
+        out.set(TOMBSTONE_BYTES, position);
+        position += TOMBSTONE_BYTES.length;
+      }
       out.set(
         cursor.bytes.subarray(cursor.valueStart, cursor.valueEnd),
         position,
@@ -145,4 +154,23 @@ export class Printer {
     }
     return out.subarray(0, position);
   }
+}
+
+/**
+ * Reports whether the current record is a tombstone without a value. A log that
+ * is not compacted accepts tombstones with a value, which is then printed.
+ */
+function isEmptyTombstone(cursor: RecordCursor): boolean {
+  return cursor.isTombstone && cursor.valueEnd === cursor.valueStart;
+}
+
+/** Returns `bytes`, or a longer copy if it is shorter than `lengthMin`. */
+function grow(
+  bytes: Uint8Array<ArrayBuffer>,
+  lengthMin: number,
+): Uint8Array<ArrayBuffer> {
+  if (bytes.length >= lengthMin) return bytes;
+  const grown = new Uint8Array(2 * lengthMin);
+  grown.set(bytes);
+  return grown;
 }

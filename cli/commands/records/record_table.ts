@@ -3,7 +3,11 @@
  * print on a terminal.
  */
 import { escapeInvisible } from "../../../core/names.ts";
-import type { FormattableRecord, RecordFormatter } from "./record_format.ts";
+import {
+  type FormattableRecord,
+  type RecordFormatter,
+  TOMBSTONE_TEXT,
+} from "./record_format.ts";
 import { formatLocalTime } from "../../text/times.ts";
 import { alignLeft, elideEnd } from "../../text/width.ts";
 
@@ -39,14 +43,16 @@ export class RecordTable implements RecordFormatter {
   }
 
   format(
-    { offset, appendTimeMs, key, value }: FormattableRecord,
+    { offset, appendTimeMs, key, value, isTombstone }: FormattableRecord,
   ): Uint8Array[] {
     const { start, end } = this.#isWide ? DATE_TIME_RANGE : TIME_OF_DAY_RANGE;
     const row = this.#formatRow({
       offset: `${offset}`,
       time: formatLocalTime(appendTimeMs).replace("T", " ").slice(start, end),
       key: elideEnd(escapeInvisible(decoder.decode(key)), KEY_WIDTH),
-      value: escapeInvisible(decoder.decode(value)),
+      value: isTombstone
+        ? TOMBSTONE_TEXT
+        : escapeInvisible(decoder.decode(value)),
     });
     const headingRow = this.#hasPrintedHeadings
       ? ""
@@ -78,7 +84,8 @@ const HEADINGS = { offset: "OFFSET", time: "TIME", key: "KEY", value: "VALUE" };
  * characters except newline and tab.
  */
 export const SAFE_LINES: RecordFormatter = {
-  format: ({ value }) => {
+  format: ({ value, isTombstone }) => {
+    if (isTombstone) return [utf8.encode(`${TOMBSTONE_TEXT}\n`)];
     const parts = decoder.decode(value).split(/([\n\t])/);
     const escaped = parts.map((part) =>
       /^[\n\t]$/.test(part) ? part : escapeInvisible(part)

@@ -16,6 +16,7 @@ export interface CommandRecord {
   readonly offset: number;
   readonly count: number;
   readonly key: Uint8Array;
+  readonly isTombstone?: boolean;
 }
 
 /** Returns the environment variables that describe `record`. */
@@ -26,6 +27,7 @@ export function recordVariables(record: CommandRecord): Record<string, string> {
     PROGLOG_RECORD_OFFSET: `${record.offset}`,
     PROGLOG_RECORD_COUNT: `${record.count}`,
     PROGLOG_RECORD_KEY: formatKey(record),
+    ...(record.isTombstone && { PROGLOG_RECORD_TOMBSTONE: "1" }),
   };
 }
 

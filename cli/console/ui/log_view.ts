@@ -1,5 +1,6 @@
 /** The page of one log: its summary, its actions and its records. */
 import { useEffect, useRef, useState } from "preact/hooks";
+import { TOMBSTONE_FLAG } from "../../../core/log/record.ts";
 import { call } from "./api.ts";
 import { type Change, ChangeDialog } from "./change_dialog.ts";
 import { formatRetention, type RetentionDefaults } from "./summary.ts";
@@ -10,7 +11,13 @@ import { countDeadLetters, formatQueueLink, useQueues } from "./queue_list.ts";
 import { Records } from "./records.ts";
 import { RetentionDialog } from "./retention.ts";
 import { getInputValue, html, isReadOnly } from "./view.ts";
-import { errorMessage, formatBytes, formatCount, pluralize } from "./format.ts";
+import {
+  errorMessage,
+  formatBytes,
+  formatCount,
+  formatDuration,
+  pluralize,
+} from "./format.ts";
 
 const POLL_INTERVAL_MS = 3_000;
 
@@ -94,9 +101,18 @@ function describeLog(
     : `, offsets ${formatCount(lowestOffset)} to ${
       formatCount(nextOffset - 1)
     }`;
-  return `${pluralize(nextOffset - lowestOffset, "record")}${range}, ${
+  const bound = log.settings?.compaction && range !== "" ? "up to " : "";
+  return `${bound}${pluralize(nextOffset - lowestOffset, "record")}${range}, ${
     formatBytes(Number(log.sizeBytes))
-  }; keeps ${formatRetention(log, defaults)}`;
+  }; keeps ${formatRetention(log, defaults)}${describeCompaction(log)}`;
+}
+
+function describeCompaction({ settings }: LogInfo): string {
+  if (settings?.compaction === undefined) return "";
+  const { enabled, tombstoneAgeMs, lagMs } = settings.compaction;
+  if (!enabled) return "; compaction is off";
+  const lag = lagMs === "0" ? "" : `, lag ${formatDuration(Number(lagMs))}`;
+  return `; tombstone age ${formatDuration(Number(tombstoneAgeMs))}${lag}`;
 }
 
 interface DialogProps {
@@ -109,7 +125,9 @@ function LogDialog({ kind, log, onClose }: DialogProps) {
   const [beforeOffset, setBeforeOffset] = useState(log.lowestOffset);
   const { name } = log;
   if (kind === "produce") {
-    return html`<${ProduceDialog} log=${name} onClose=${onClose} />`;
+    return html`<${ProduceDialog} log=${name} isCompacted=${
+      log.settings?.compaction?.enabled === true
+    } onClose=${onClose} />`;
   }
   if (kind === "retention") {
     return html`<${RetentionDialog} log=${log} onClose=${onClose} />`;
@@ -146,21 +164,29 @@ function LogDialog({ kind, log, onClose }: DialogProps) {
 
 interface ProduceDialogProps {
   readonly log: string;
+  /** Whether the log requires keys, and the form offers tombstones. */
+  readonly isCompacted: boolean;
   readonly onClose: () => void;
 }
 
 /**
  * Renders a form that appends one record. It stays open for the next record.
  */
-function ProduceDialog({ log, onClose }: ProduceDialogProps) {
+function ProduceDialog({ log, isCompacted, onClose }: ProduceDialogProps) {
   const dialog = useRef<HTMLDialogElement>(null);
   const [value, setValue] = useState("");
   const [key, setKey] = useState("");
+  const [isTombstone, setIsTombstone] = useState(false);
   const [status, setStatus] = useState({ kind: "good", text: "" });
   useEffect(() => dialog.current?.showModal(), []);
   const handleSubmit = async (event: Event) => {
     event.preventDefault();
-    const record = { value: encodeBase64(value), key: encodeBase64(key) };
+    const record = {
+      key: encodeBase64(key),
+      ...(isTombstone
+        ? { flags: TOMBSTONE_FLAG }
+        : { value: encodeBase64(value) }),
+    };
     try {
       const { offset } = await call<{ offset: string }>("log.v1.Log/Produce", {
         log,
@@ -184,11 +210,19 @@ function ProduceDialog({ log, onClose }: ProduceDialogProps) {
         <h2 id="produce-title">New record in ${log}</h2>
         <label class="field">Value
           <textarea rows="7" autofocus spellcheck="false" value=${value}
+            disabled=${isTombstone}
             onInput=${(event: Event) =>
               setValue(getInputValue(event))} /></label>
-        <label class="field">Key (optional)
-          <input value=${key} spellcheck="false"
+        <label class="field">${isCompacted ? "Key" : "Key (optional)"}
+          <input required=${isCompacted} value=${key} spellcheck="false"
             onInput=${(event: Event) => setKey(getInputValue(event))} /></label>
+        ${isCompacted && html`
+          <label><input type="checkbox" checked=${isTombstone}
+            onChange=${() =>
+              setIsTombstone(
+                !isTombstone,
+              )} /> Delete the key with a tombstone</label>
+        `}
         <p class=${status.kind} role="status">${status.text || " "}</p>
         <p class="actions">
           <span class="quiet">Ctrl+Enter appends</span>

@@ -89,7 +89,9 @@ function RecordRow(props: RowProps) {
       <span class="offset">${row.offset}</span>
       <time>${formatTime(row.appendTimeMs).slice(11)}</time>
       <span class="key">${row.key}</span>
-      <span class="text">${row.preview(format)}</span>
+      <span class="text">${
+        row.isTombstone && html`<i class="quiet">tombstone </i>`
+      }${row.preview(format)}</span>
     </button>
     ${isExpanded && html`<${RecordDetails} row=${row} format=${format} />`}
   </li>`,
@@ -106,6 +108,7 @@ export function RecordDetails(
     ["Appended", formatTime(row.appendTimeMs)],
     ["Timestamp", formatTime(row.timestampMs)],
     ["Key", row.key],
+    ["Tombstone", row.isTombstone ? "deletes the key" : ""],
     ["Size", formatBytes(row.sizeBytes)],
     ...row.headers,
   ];

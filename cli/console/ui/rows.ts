@@ -1,4 +1,5 @@
 /** Decodes, formats and filters records for display. */
+import { TOMBSTONE_FLAG } from "../../../core/log/record.ts";
 import type { Batch, WireRecord } from "./messages.ts";
 
 /**
@@ -39,6 +40,11 @@ export class Row {
 
   get key(): string {
     return utf8Decoder.decode(decodeBase64(this.#record.key));
+  }
+
+  /** Whether the record deletes its key. JSON omits `flags` if it is 0. */
+  get isTombstone(): boolean {
+    return ((this.#record.flags ?? 0) & TOMBSTONE_FLAG) !== 0;
   }
 
   get timestampMs(): number {

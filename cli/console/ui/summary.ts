@@ -72,6 +72,9 @@ export type RetentionDefaults = Pick<
   "retentionBytes" | "retentionMs"
 >;
 
+/** The limits that a compacted log inherits. */
+const NO_LIMITS: RetentionDefaults = { retentionBytes: "0", retentionMs: "0" };
+
 /**
  * Formats the effective retention limits of a log, such as "7 days, 1.0 GB". A
  * limit of "0" means unlimited.
@@ -80,10 +83,13 @@ export function formatRetention(
   { settings: logSettings = { labels: {} } }: Pick<LogInfo, "settings">,
   defaults: RetentionDefaults = {},
 ): string {
-  const size = logSettings.retentionBytes ?? defaults.retentionBytes;
-  const age = logSettings.retentionMs ?? defaults.retentionMs;
+  const isCompacted = logSettings.compaction?.enabled === true;
+  const inherited = isCompacted ? NO_LIMITS : defaults;
+  const size = logSettings.retentionBytes ?? inherited.retentionBytes;
+  const age = logSettings.retentionMs ?? inherited.retentionMs;
   if (size === undefined && age === undefined) return "the agents' default";
   const limits = [
+    isCompacted ? "the newest record of each key" : "",
     age === undefined || age === "0" ? "" : formatDuration(Number(age)),
     size === undefined || size === "0" ? "" : formatBytes(Number(size)),
   ].filter((limit) => limit !== "");

@@ -10,6 +10,7 @@ import type {
 import type { LogInfo } from "../../service/logs/log_info.ts";
 import type { FollowRequest } from "../../service/records/follow.ts";
 import { batchRecords } from "../../service/records/record_batch.ts";
+import { checkNotCompacted } from "../../service/streams/stream_labels.ts";
 import type { RecordReader } from "../../service/streams/state_search.ts";
 import type {
   LogPosition,
@@ -145,13 +146,18 @@ function createSubcall(
   };
 }
 
-/** Describes a log, or returns undefined if it does not exist. */
+/**
+ * Describes a log, or returns undefined if it does not exist. Throws
+ * `invalid_argument` if it cannot be a stream.
+ */
 export async function findLog(
   calls: LogCalls,
   request: DescribeLogRequest,
 ): Promise<LogInfo | undefined> {
   try {
-    return await calls.describe(request);
+    const log = await calls.describe(request);
+    checkNotCompacted(log);
+    return log;
   } catch (error) {
     if (isProglogError(error, "not_found")) return undefined;
     throw error;

@@ -139,7 +139,8 @@ function runLiveRead(
  */
 const httpErrors = new WeakMap<StatusError, HttpError>();
 
-function toHttpError(status: StatusError): HttpError {
+/** Converts the error of a call to an HTTP response. */
+export function toHttpError(status: StatusError): HttpError {
   const error = httpErrors.get(status) ??
     new HttpError(toHttpStatus(status), status.message, retryHeaders(status));
   httpErrors.set(status, error);

@@ -1,5 +1,8 @@
 /** Creates, describes, alters, deletes and renames a log on the leader. */
 import { ByteReader } from "../../../core/byte_codec.ts";
+import { checkLogCommand } from "../../../core/cluster/compaction_rules.ts";
+import { COMPACTION_LABELS } from "../../../core/cluster/compaction_settings.ts";
+import { FEATURES } from "../../../core/cluster/feature_levels.ts";
 import { isReservedLabel } from "../../../core/cluster/feature_state.ts";
 import {
   encodeLogCommand,
@@ -127,11 +130,12 @@ export async function alterLog(
 ): Promise<AlteredLog> {
   const log = requireLog(group, call, request);
   const change: LogChange = {
-    ...toLogChange(request.settings),
+    ...toLogChange(request.settings, log),
     ...(request.defaultBytes && { retentionBytes: "default" }),
     ...(request.defaultMs && { retentionMs: "default" }),
   };
   checkLabels(log, change);
+  checkRules(group, { kind: "alter", id: log.id, change });
   const plan = await planAlteration(group, call, log, change);
   if (!request.dryRun) {
     throwIfRejected(plan);
@@ -208,10 +212,27 @@ function describeById(group: Group, id: LogId): LogInfo {
 }
 
 async function execute(group: Group, command: LogCommand): Promise<Uint8Array> {
+  checkRules(group, command);
+  if (
+    "change" in command && command.change.labels?.get(COMPACTION_LABELS.mode)
+  ) {
+    await group.replica.featureGate.require(COMPACTION_FEATURE);
+  }
   const bytes = encodeLogCommand(command);
   const result = await executeCommand(group.replica, { section: LOGS, bytes });
   if (command.kind === "delete") group.consumers.queues.logChanged(command.id);
   return result;
+}
+
+/** Compaction happens in packs, so it needs their feature level. */
+const COMPACTION_FEATURE = { ...FEATURES.packs, name: "compaction" };
+
+/** Throws `invalid_argument` if a command breaks a rule of compacted logs. */
+function checkRules({ replica }: Group, command: LogCommand): void {
+  const message = checkLogCommand(replica, command);
+  if (message !== undefined) {
+    throw new ProglogError("invalid_argument", message);
+  }
 }
 
 /** Throws `invalid_argument` if a change touches a reserved label. */

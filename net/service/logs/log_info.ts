@@ -2,6 +2,12 @@
  * Converts between the replicated state of a log and its description and
  * settings in the API.
  */
+import {
+  COMPACTION_LABELS,
+  isCompacted,
+  mayHaveGaps,
+  readCompactionLabels,
+} from "../../../core/cluster/compaction_settings.ts";
 import { visibleLabels } from "../../../core/cluster/feature_state.ts";
 import type { LogChange } from "../../../core/cluster/log_commands.ts";
 import type { LogState } from "../../../core/cluster/logs.ts";
@@ -15,6 +21,15 @@ export interface LogSettings {
   readonly retentionMs?: number | undefined;
   /** The labels of the log. In a request, an empty value removes the label. */
   readonly labels: Readonly<Record<string, string>>;
+  /** The compaction labels in typed form. A description has it if the log may have gaps. */
+  readonly compaction?: CompactionSettings | undefined;
+}
+
+/** The compaction settings of a log. In a request, undefined keeps a value. */
+export interface CompactionSettings {
+  readonly enabled?: boolean | undefined;
+  readonly tombstoneAgeMs?: number | undefined;
+  readonly lagMs?: number | undefined;
 }
 
 /** The state and settings of a log. Times are milliseconds since the epoch. */
@@ -49,7 +64,17 @@ export function describeLog(log: LogState): LogInfo {
       retentionBytes: toApiLimit(log.retentionBytes),
       retentionMs: toApiLimit(log.retentionMs),
       labels: Object.fromEntries(visibleLabels(log)),
+      ...(mayHaveGaps(log) && { compaction: describeCompaction(log) }),
     },
+  };
+}
+
+function describeCompaction(log: LogState): CompactionSettings {
+  const { tombstoneAgeMs, lagMs } = readCompactionLabels(log);
+  return {
+    enabled: isCompacted(log),
+    tombstoneAgeMs: Math.min(tombstoneAgeMs, Number.MAX_SAFE_INTEGER),
+    lagMs: Math.min(lagMs, Number.MAX_SAFE_INTEGER),
   };
 }
 
@@ -58,13 +83,28 @@ export function toApiLimit(limit: number | undefined): number | undefined {
   return limit === Infinity ? 0 : limit;
 }
 
-/** Returns the change that applies the given settings. */
-export function toLogChange(settings: LogSettings | undefined): LogChange {
+/** Returns the change that applies the given settings to a log, or to a new one. */
+export function toLogChange(
+  settings: LogSettings | undefined,
+  log?: LogState,
+): LogChange {
   if (settings === undefined) return {};
-  const { retentionBytes, retentionMs, labels } = settings;
+  const { retentionBytes, retentionMs, compaction = {} } = settings;
+  const labels = new Map(Object.entries(settings.labels));
+  const { enabled, tombstoneAgeMs, lagMs } = compaction;
+  const { mode } = COMPACTION_LABELS;
+  // A log that was never compacted needs no label to disable compaction.
+  const hasMode = labels.has(mode) || (log !== undefined && mayHaveGaps(log));
+  if (enabled || (enabled === false && hasMode)) {
+    labels.set(mode, enabled ? "on" : "off");
+  }
+  if (tombstoneAgeMs !== undefined) {
+    labels.set(COMPACTION_LABELS.tombstoneAgeMs, `${tombstoneAgeMs}`);
+  }
+  if (lagMs !== undefined) labels.set(COMPACTION_LABELS.lagMs, `${lagMs}`);
   return {
     retentionBytes: retentionBytes === 0 ? Infinity : retentionBytes,
     retentionMs: retentionMs === 0 ? Infinity : retentionMs,
-    labels: new Map(Object.entries(labels)),
+    labels,
   };
 }

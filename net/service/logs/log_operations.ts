@@ -104,7 +104,7 @@ function alterActions(request: AlterLogRequest): readonly Action[] {
   const { settings, defaultBytes, defaultMs } = request;
   const changesRetention = defaultBytes || defaultMs ||
     settings?.retentionBytes !== undefined ||
-    settings?.retentionMs !== undefined;
+    settings?.retentionMs !== undefined || settings?.compaction !== undefined;
   const labels = Object.keys(settings?.labels ?? {});
   return !changesRetention && labels.every(isWriterLabel)
     ? ["produce", "admin"]

@@ -6,6 +6,10 @@ import {
   computeStartOffset,
   effectiveLimits,
 } from "../../../core/cluster/retention.ts";
+import {
+  getCompaction,
+  isCompacted,
+} from "../../../core/cluster/compaction_settings.ts";
 import type { LogChange } from "../../../core/cluster/log_commands.ts";
 import { applyLogChange } from "../../../core/cluster/log_settings.ts";
 import type { LogState } from "../../../core/cluster/logs.ts";
@@ -65,9 +69,11 @@ export async function planAlteration(
     };
   }
   const { retentionBytes, retentionMs } = requestedChange;
-  if (retentionBytes === undefined && retentionMs === undefined) {
-    return { ...NO_EFFECT, change };
-  }
+  const remarks = describeCompactionEffect(log, alteredLog);
+  // A log that is no longer compacted inherits the limits of the agents.
+  const changesLimits = (retentionBytes ?? retentionMs) !== undefined ||
+    (isCompacted(log) && !isCompacted(alteredLog));
+  if (!changesLimits) return { ...NO_EFFECT, change, remarks };
   const logWithCursors = withCursors(group, log);
   const servedLog = group.log(log.name);
   if (servedLog === undefined) return { ...NO_EFFECT, change };
@@ -85,5 +91,27 @@ export async function planAlteration(
       newest: (bytes) => servedLog.newest(bytes),
     },
   });
-  return planTrim(logWithCursors, { change, startOffset });
+  const plan = planTrim(logWithCursors, { change, startOffset });
+  if (remarks.length === 0) return plan;
+  // The remark of an empty trim says that no records are deleted.
+  const trimRemarks = plan.records === 0 ? [] : plan.remarks;
+  return { ...plan, remarks: [...trimRemarks, ...remarks] };
+}
+
+/**
+ * Returns remarks on the records that compaction can delete only after a change.
+ * They are not counted, because that would read the whole log.
+ */
+function describeCompactionEffect(before: LogState, after: LogState): string[] {
+  const [previous, next] = [getCompaction(before), getCompaction(after)];
+  const { name, startOffset, nextOffset } = before;
+  if (next === undefined || startOffset === nextOffset) return [];
+  if (previous === undefined) {
+    return [
+      `compaction will delete every record of ${name} that a newer one with the same key replaces, whether or not it was read`,
+    ];
+  }
+  const isSooner = next.lagMs < previous.lagMs ||
+    next.tombstoneAgeMs < previous.tombstoneAgeMs;
+  return isSooner ? [`compaction will delete records of ${name} sooner`] : [];
 }

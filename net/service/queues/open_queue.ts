@@ -3,6 +3,8 @@
  * the leader.
  */
 import { ByteReader } from "../../../core/byte_codec.ts";
+import { formatGapsConflict } from "../../../core/cluster/compaction_rules.ts";
+import { mayHaveGaps } from "../../../core/cluster/compaction_settings.ts";
 import {
   encodeQueueCommand,
   type QueueSettings,
@@ -79,6 +81,10 @@ export async function openQueue(
   },
 ): Promise<LeaderQueue | Cold> {
   const { replica, consumers } = group;
+  if (mayHaveGaps(openedLog.state)) {
+    const message = formatGapsConflict("a work queue", openedLog.name);
+    throw new ProglogError("invalid_argument", message);
+  }
   const ref = cursorRef(openedLog, options.queue);
   const release = consumers.leases.pendingRelease(ref);
   if (release !== undefined) await release;

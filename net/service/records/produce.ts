@@ -18,6 +18,7 @@ import type { Group } from "../group.ts";
 import { parseLogName } from "../guard.ts";
 import type { Node } from "../node.ts";
 import type { Call, ProduceRequest, ProduceResponse } from "../types.ts";
+import { checkCompactedRecords } from "./compacted_records.ts";
 
 /**
  * The parts of a call that an append needs. It may represent a batch of calls.
@@ -103,6 +104,8 @@ async function appendNow(
     const proposal = "count" in input
       ? input
       : toProposal(input, group.recordBytesMax);
+    const error = checkCompactedRecords(group, name, proposal.records);
+    if (error !== undefined) throw error;
     if (trace === undefined) return await log.propose(proposal);
     const accepted = await log.propose({ ...proposal, trace });
     trace.annotate({

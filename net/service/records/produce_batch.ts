@@ -6,6 +6,7 @@ import { concatBytes } from "../../../core/bytes.ts";
 import { checkRecords } from "../../../core/log/record_walk.ts";
 import type { Group } from "../group.ts";
 import type { ProduceResponse } from "../types.ts";
+import { checkCompactedRecords } from "./compacted_records.ts";
 import {
   append,
   type CallContext,
@@ -24,7 +25,7 @@ export const PRODUCE_BATCH_BYTES_MAX = 64 * 1024;
  * unconditional. Any other request runs alone, and gets its own error.
  */
 export function batchableRecords(
-  { request, group }: ProduceTask,
+  { request, group, log }: ProduceTask,
 ): ValidatedRecords | undefined {
   const { records, producerId, expectNextOffset } = request;
   if (producerId !== 0n || expectNextOffset !== undefined) return undefined;
@@ -33,6 +34,9 @@ export function batchableRecords(
   const validation = checkRecords(records);
   if (!validation.ok || validation.count === 0) return undefined;
   if (validation.longestBytes > group.recordBytesMax) return undefined;
+  if (checkCompactedRecords(group, log, records) !== undefined) {
+    return undefined;
+  }
   return { records, count: validation.count };
 }
 

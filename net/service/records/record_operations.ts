@@ -10,6 +10,8 @@ import type {
 import type {
   FetchRequest,
   FetchResponse,
+  GetRequest,
+  GetResponse,
   ProduceRequest,
   ProduceResponse,
 } from "../types.ts";
@@ -17,6 +19,7 @@ import { fetchBatch } from "./fetch.ts";
 import { fetchStream } from "./fetch_stream.ts";
 import { follow, type FollowRequest } from "./follow.ts";
 import { ForwardBatcher, forwardProduce } from "./forward_batcher.ts";
+import { getRecord } from "./get.ts";
 import { LogTails } from "./log_tails.ts";
 import { authorizeProduce } from "./produce.ts";
 import { produceStream } from "./produce_stream.ts";
@@ -35,6 +38,8 @@ export interface RecordOperations {
   >;
   /** Reads one batch. Throws `offset_out_of_range` if there is no record. */
   readonly fetch: UnaryOperation<FetchRequest, FetchResponse>;
+  /** Reads the newest record of a key. Throws `not_found` if it has no value. */
+  readonly get: UnaryOperation<GetRequest, GetResponse>;
   /** Reads batches, and waits for new records at the end of the log. */
   readonly fetchStream: StreamOperation<FetchRequest, FetchResponse>;
   /** Like `fetchStream`, but readers share their batches, which must not be modified. */
@@ -72,6 +77,10 @@ export function recordOperations(
       { ...readSpec, method: method.consume },
       (call, request) => fetchBatch(node, call, request),
     ),
+    get: dispatcher.unary(
+      { servesRecords: true, responseBytes: foundBytes, method: method.get },
+      (call, request) => getRecord(node, call, request),
+    ),
     follow: dispatcher.stream(
       { ...readSpec, method: method.consumeStream },
       (call, request, sink) => follow(node, call, { request, sink, tails }),
@@ -86,6 +95,13 @@ export function recordOperations(
 /** Returns the size of the records that were read for a response. */
 export function fetchedBytes({ batch, selection }: FetchResponse): number {
   return selection?.scannedBytes ?? batch.buffer.length - batch.recordsStart;
+}
+
+function foundBytes({ record: { key, value, headers } }: GetResponse): number {
+  return headers.reduce(
+    (sum, header) => sum + header.name.length + header.value.length,
+    key.length + value.length,
+  );
 }
 
 function produceBytes({ encoded, records }: ProduceRequest): number {

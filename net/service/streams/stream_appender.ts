@@ -44,7 +44,7 @@ import {
 } from "./append_batch.ts";
 import { StateCache } from "./state_cache.ts";
 import type { RecordReader } from "./state_search.ts";
-import { findContentType } from "./stream_labels.ts";
+import { checkNotCompacted, findContentType } from "./stream_labels.ts";
 import { StreamTail } from "./stream_tail.ts";
 import type { StreamAppendRequest, StreamAppendResponse } from "./types.ts";
 
@@ -207,6 +207,7 @@ export class StreamAppender {
     if (log === undefined) {
       return { responses: pendingAppends.map(() => NOT_FOUND) };
     }
+    checkNotCompacted(log);
     const read = localReader(
       this.#group.log(name)!,
       { scheduler: this.#group.consumers.scheduler, signal: this.#signal },

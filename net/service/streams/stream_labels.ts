@@ -1,5 +1,10 @@
 /** Reads the settings of a stream from the labels of its log. */
+import {
+  formatGapsConflict,
+  STREAM_TYPE_LABEL,
+} from "../../../core/cluster/compaction_rules.ts";
 import { LIFETIME_LABELS } from "../../../core/cluster/log_lifetime.ts";
+import { ProglogError } from "../../../core/errors.ts";
 import { isFieldValue, trimBlanks } from "../../../core/field_text.ts";
 import type { LogInfo } from "../logs/log_info.ts";
 import type { StreamOwner } from "./types.ts";
@@ -7,7 +12,7 @@ import type { StreamOwner } from "./types.ts";
 /** The labels of a log that hold the settings and state of its stream. */
 export const LABELS = {
   ...LIFETIME_LABELS,
-  type: "stream.type",
+  type: STREAM_TYPE_LABEL,
   /** The expiry time exactly as the client sent it. */
   expiresAt: "stream.expires-at",
   /**
@@ -22,6 +27,13 @@ export const LABELS = {
   writerTimeoutMs: "stream.writer-timeout-ms",
 } as const;
 const DEFAULT_CONTENT_TYPE = "application/octet-stream";
+
+/** Throws `invalid_argument` if a log is or was compacted, and so cannot be a stream. */
+export function checkNotCompacted({ name, settings }: LogInfo): void {
+  if (settings?.compaction === undefined) return;
+  const message = formatGapsConflict("a Durable Stream", name);
+  throw new ProglogError("invalid_argument", message, { outcome: "not_done" });
+}
 
 /**
  * Returns the owner of a stream, which is its only permitted writer, or

@@ -5,6 +5,7 @@ import { CONSUMER_MUTANTS } from "./consumer_mutants.ts";
 import { DELETION_MUTANTS } from "./deletion_mutants.ts";
 import { FEATURE_LEVEL_MUTANTS } from "./feature_level_mutants.ts";
 import { IDENTITY_MUTANTS } from "./identity_mutants.ts";
+import { KEY_MUTANTS } from "./key_mutants.ts";
 import { LOG_MUTANTS } from "./log_mutants.ts";
 import { LOST_ENTRIES_MUTANTS } from "./lost_entries_mutants.ts";
 import { MEMBERSHIP_MUTANTS } from "./membership_mutants.ts";
@@ -31,6 +32,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...MANY_LOGS_MUTANTS,
   ...DELETION_MUTANTS,
   ...RESTORE_MUTANTS,
+  ...KEY_MUTANTS,
   ...QUEUE_MUTANTS,
   ...COLD_WAIT_MUTANTS,
   ...STREAM_MUTANTS,

@@ -7,7 +7,7 @@ import { enumDesc, fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf
 import type { Message } from "@bufbuild/protobuf";
 
 export const file_log_v1_log: GenFile = /*@__PURE__*/
-  fileDesc("ChBsb2cvdjEvbG9nLnByb3RvEgZsb2cudjEihwEKBlJlY29yZBINCgV2YWx1ZRgBIAEoDBIOCgZvZmZzZXQYAiABKAQSDAoEdGVybRgDIAEoBBIMCgR0eXBlGAQgASgNEgsKA2tleRgKIAEoDBIfCgdoZWFkZXJzGAsgAygLMg4ubG9nLnYxLkhlYWRlchIUCgx0aW1lc3RhbXBfbXMYDCABKAQiJQoGSGVhZGVyEgwKBG5hbWUYASABKAkSDQoFdmFsdWUYAiABKAwi4QEKDlByb2R1Y2VSZXF1ZXN0Eh4KBnJlY29yZBgBIAEoCzIOLmxvZy52MS5SZWNvcmQSCwoDbG9nGAogASgJEh8KB3JlY29yZHMYCyADKAsyDi5sb2cudjEuUmVjb3JkEhMKC3Byb2R1Y2VyX2lkGAwgASgGEhAKCHNlcXVlbmNlGA0gASgEEhYKDnByb2R1Y2VyX2Vwb2NoGA4gASgEEhwKEmV4cGVjdF9uZXh0X29mZnNldBgPIAEoBEgAEhUKDWV4cGVjdF9sb2dfaWQYECABKA1CDQoLZXhwZWN0YXRpb24iMAoPUHJvZHVjZVJlc3BvbnNlEg4KBm9mZnNldBgBIAEoBBINCgVjb3VudBgKIAEoDSLwAQoOQ29uc3VtZVJlcXVlc3QSDgoGb2Zmc2V0GAEgASgEEgsKA2xvZxgKIAEoCRIXCg9iYXRjaF9ieXRlc19tYXgYCyABKA0SHQoGYXRfZW5kGAwgASgOMg0ubG9nLnYxLkF0RW5kEhwKBXN0YXJ0GA0gASgOMg0ubG9nLnYxLlN0YXJ0EigKC2NvbnNpc3RlbmN5GA4gASgOMhMubG9nLnYxLkNvbnNpc3RlbmN5EhgKEGFsbF9hcHBlbmRfdGltZXMYDyABKAgSDgoGbG9nX2lkGBAgASgNEg0KA2tleRgRIAEoDEgAQggKBmZpbHRlciLhAQoPQ29uc3VtZVJlc3BvbnNlEh4KBnJlY29yZBgCIAEoCzIOLmxvZy52MS5SZWNvcmQSEwoLYmFzZV9vZmZzZXQYCiABKAQSHwoHcmVjb3JkcxgLIAMoCzIOLmxvZy52MS5SZWNvcmQSDQoFY291bnQYDCABKA0SFgoOYXBwZW5kX3RpbWVfbXMYDSABKAQSEwoLbmV4dF9vZmZzZXQYDiABKAQSDgoGbG9nX2lkGA8gASgNEhUKDW9mZnNldF9kZWx0YXMYECADKA0SFQoNcmVzdW1lX29mZnNldBgRIAEoBCITChFHZXRTZXJ2ZXJzUmVxdWVzdCJJChJHZXRTZXJ2ZXJzUmVzcG9uc2USHwoHc2VydmVycxgBIAMoCzIOLmxvZy52MS5TZXJ2ZXISEgoKY2x1c3Rlcl9pZBgKIAEoCSI5CgZTZXJ2ZXISCgoCaWQYASABKAkSEAoIcnBjX2FkZHIYAiABKAkSEQoJaXNfbGVhZGVyGAMgASgIKiwKBUF0RW5kEhIKDkFUX0VORF9ERUZBVUxUEAASDwoLQVRfRU5EX1NUT1AQASpfCgVTdGFydBIQCgxTVEFSVF9PRkZTRVQQABISCg5TVEFSVF9FQVJMSUVTVBABEhAKDFNUQVJUX0xBVEVTVBACEg4KClNUQVJUX1RBSUwQAxIOCgpTVEFSVF9USU1FEAQqWgoLQ29uc2lzdGVuY3kSFQoRQ09OU0lTVEVOQ1lfTE9DQUwQABIWChJDT05TSVNURU5DWV9MRUFERVIQARIcChhDT05TSVNURU5DWV9MSU5FQVJJWkFCTEUQAjLMAgoDTG9nEjoKB1Byb2R1Y2USFi5sb2cudjEuUHJvZHVjZVJlcXVlc3QaFy5sb2cudjEuUHJvZHVjZVJlc3BvbnNlEjoKB0NvbnN1bWUSFi5sb2cudjEuQ29uc3VtZVJlcXVlc3QaFy5sb2cudjEuQ29uc3VtZVJlc3BvbnNlEkIKDUNvbnN1bWVTdHJlYW0SFi5sb2cudjEuQ29uc3VtZVJlcXVlc3QaFy5sb2cudjEuQ29uc3VtZVJlc3BvbnNlMAESRAoNUHJvZHVjZVN0cmVhbRIWLmxvZy52MS5Qcm9kdWNlUmVxdWVzdBoXLmxvZy52MS5Qcm9kdWNlUmVzcG9uc2UoATABEkMKCkdldFNlcnZlcnMSGS5sb2cudjEuR2V0U2VydmVyc1JlcXVlc3QaGi5sb2cudjEuR2V0U2VydmVyc1Jlc3BvbnNlQhZaFHByb2dsb2cvbG9nL3YxO2xvZ3YxYgZwcm90bzM");
+  fileDesc("ChBsb2cvdjEvbG9nLnByb3RvEgZsb2cudjEilgEKBlJlY29yZBINCgV2YWx1ZRgBIAEoDBIOCgZvZmZzZXQYAiABKAQSDAoEdGVybRgDIAEoBBIMCgR0eXBlGAQgASgNEgsKA2tleRgKIAEoDBIfCgdoZWFkZXJzGAsgAygLMg4ubG9nLnYxLkhlYWRlchIUCgx0aW1lc3RhbXBfbXMYDCABKAQSDQoFZmxhZ3MYDSABKA0iJQoGSGVhZGVyEgwKBG5hbWUYASABKAkSDQoFdmFsdWUYAiABKAwi4QEKDlByb2R1Y2VSZXF1ZXN0Eh4KBnJlY29yZBgBIAEoCzIOLmxvZy52MS5SZWNvcmQSCwoDbG9nGAogASgJEh8KB3JlY29yZHMYCyADKAsyDi5sb2cudjEuUmVjb3JkEhMKC3Byb2R1Y2VyX2lkGAwgASgGEhAKCHNlcXVlbmNlGA0gASgEEhYKDnByb2R1Y2VyX2Vwb2NoGA4gASgEEhwKEmV4cGVjdF9uZXh0X29mZnNldBgPIAEoBEgAEhUKDWV4cGVjdF9sb2dfaWQYECABKA1CDQoLZXhwZWN0YXRpb24iMAoPUHJvZHVjZVJlc3BvbnNlEg4KBm9mZnNldBgBIAEoBBINCgVjb3VudBgKIAEoDSLwAQoOQ29uc3VtZVJlcXVlc3QSDgoGb2Zmc2V0GAEgASgEEgsKA2xvZxgKIAEoCRIXCg9iYXRjaF9ieXRlc19tYXgYCyABKA0SHQoGYXRfZW5kGAwgASgOMg0ubG9nLnYxLkF0RW5kEhwKBXN0YXJ0GA0gASgOMg0ubG9nLnYxLlN0YXJ0EigKC2NvbnNpc3RlbmN5GA4gASgOMhMubG9nLnYxLkNvbnNpc3RlbmN5EhgKEGFsbF9hcHBlbmRfdGltZXMYDyABKAgSDgoGbG9nX2lkGBAgASgNEg0KA2tleRgRIAEoDEgAQggKBmZpbHRlciLhAQoPQ29uc3VtZVJlc3BvbnNlEh4KBnJlY29yZBgCIAEoCzIOLmxvZy52MS5SZWNvcmQSEwoLYmFzZV9vZmZzZXQYCiABKAQSHwoHcmVjb3JkcxgLIAMoCzIOLmxvZy52MS5SZWNvcmQSDQoFY291bnQYDCABKA0SFgoOYXBwZW5kX3RpbWVfbXMYDSABKAQSEwoLbmV4dF9vZmZzZXQYDiABKAQSDgoGbG9nX2lkGA8gASgNEhUKDW9mZnNldF9kZWx0YXMYECADKA0SFQoNcmVzdW1lX29mZnNldBgRIAEoBCJQCgpHZXRSZXF1ZXN0EgsKA2xvZxgBIAEoCRILCgNrZXkYAiABKAwSKAoLY29uc2lzdGVuY3kYAyABKA4yEy5sb2cudjEuQ29uc2lzdGVuY3kiRQoLR2V0UmVzcG9uc2USHgoGcmVjb3JkGAEgASgLMg4ubG9nLnYxLlJlY29yZBIWCg5hcHBlbmRfdGltZV9tcxgCIAEoBCITChFHZXRTZXJ2ZXJzUmVxdWVzdCJJChJHZXRTZXJ2ZXJzUmVzcG9uc2USHwoHc2VydmVycxgBIAMoCzIOLmxvZy52MS5TZXJ2ZXISEgoKY2x1c3Rlcl9pZBgKIAEoCSI5CgZTZXJ2ZXISCgoCaWQYASABKAkSEAoIcnBjX2FkZHIYAiABKAkSEQoJaXNfbGVhZGVyGAMgASgIKiwKBUF0RW5kEhIKDkFUX0VORF9ERUZBVUxUEAASDwoLQVRfRU5EX1NUT1AQASpfCgVTdGFydBIQCgxTVEFSVF9PRkZTRVQQABISCg5TVEFSVF9FQVJMSUVTVBABEhAKDFNUQVJUX0xBVEVTVBACEg4KClNUQVJUX1RBSUwQAxIOCgpTVEFSVF9USU1FEAQqWgoLQ29uc2lzdGVuY3kSFQoRQ09OU0lTVEVOQ1lfTE9DQUwQABIWChJDT05TSVNURU5DWV9MRUFERVIQARIcChhDT05TSVNURU5DWV9MSU5FQVJJWkFCTEUQAjL8AgoDTG9nEjoKB1Byb2R1Y2USFi5sb2cudjEuUHJvZHVjZVJlcXVlc3QaFy5sb2cudjEuUHJvZHVjZVJlc3BvbnNlEjoKB0NvbnN1bWUSFi5sb2cudjEuQ29uc3VtZVJlcXVlc3QaFy5sb2cudjEuQ29uc3VtZVJlc3BvbnNlEkIKDUNvbnN1bWVTdHJlYW0SFi5sb2cudjEuQ29uc3VtZVJlcXVlc3QaFy5sb2cudjEuQ29uc3VtZVJlc3BvbnNlMAESRAoNUHJvZHVjZVN0cmVhbRIWLmxvZy52MS5Qcm9kdWNlUmVxdWVzdBoXLmxvZy52MS5Qcm9kdWNlUmVzcG9uc2UoATABEi4KA0dldBISLmxvZy52MS5HZXRSZXF1ZXN0GhMubG9nLnYxLkdldFJlc3BvbnNlEkMKCkdldFNlcnZlcnMSGS5sb2cudjEuR2V0U2VydmVyc1JlcXVlc3QaGi5sb2cudjEuR2V0U2VydmVyc1Jlc3BvbnNlQhZaFHByb2dsb2cvbG9nL3YxO2xvZ3YxYgZwcm90bzM");
 
 export type Record = Message<"log.v1.Record"> & {
   value: Uint8Array;
@@ -22,6 +22,12 @@ export type Record = Message<"log.v1.Record"> & {
   headers: Header[];
   /** The producer's own time, milliseconds since the epoch; 0 means none. */
   timestampMs: bigint;
+  /**
+   * A bit set. The value 1 marks a tombstone: a record without a value that deletes its
+   * key from a compacted log. Other bits are reserved, and are stored as given. JSON
+   * responses omit the field if it is 0.
+   */
+  flags: number;
 };
 
 export const RecordSchema: GenMessage<Record> = /*@__PURE__*/
@@ -164,11 +170,32 @@ export type ConsumeResponse = Message<"log.v1.ConsumeResponse"> & {
 export const ConsumeResponseSchema: GenMessage<ConsumeResponse> = /*@__PURE__*/
   messageDesc(file_log_v1_log, 5);
 
+export type GetRequest = Message<"log.v1.GetRequest"> & {
+  /** Log name; empty means "default". */
+  log: string;
+  /** The key, which must not be empty. The request is limited to 64 KiB. */
+  key: Uint8Array;
+  consistency: Consistency;
+};
+
+export const GetRequestSchema: GenMessage<GetRequest> = /*@__PURE__*/
+  messageDesc(file_log_v1_log, 6);
+
+export type GetResponse = Message<"log.v1.GetResponse"> & {
+  /** The newest record of the key, with its offset. */
+  record?: Record | undefined;
+  /** When the server appended the record, milliseconds since the epoch. */
+  appendTimeMs: bigint;
+};
+
+export const GetResponseSchema: GenMessage<GetResponse> = /*@__PURE__*/
+  messageDesc(file_log_v1_log, 7);
+
 export type GetServersRequest = Message<"log.v1.GetServersRequest"> & {
 };
 
 export const GetServersRequestSchema: GenMessage<GetServersRequest> = /*@__PURE__*/
-  messageDesc(file_log_v1_log, 6);
+  messageDesc(file_log_v1_log, 8);
 
 /** The members of the Raft configuration. */
 export type GetServersResponse = Message<"log.v1.GetServersResponse"> & {
@@ -182,7 +209,7 @@ export type GetServersResponse = Message<"log.v1.GetServersResponse"> & {
 };
 
 export const GetServersResponseSchema: GenMessage<GetServersResponse> = /*@__PURE__*/
-  messageDesc(file_log_v1_log, 7);
+  messageDesc(file_log_v1_log, 9);
 
 /** A member of the cluster. */
 export type Server = Message<"log.v1.Server"> & {
@@ -192,7 +219,7 @@ export type Server = Message<"log.v1.Server"> & {
 };
 
 export const ServerSchema: GenMessage<Server> = /*@__PURE__*/
-  messageDesc(file_log_v1_log, 8);
+  messageDesc(file_log_v1_log, 10);
 
 export enum AtEnd {
   /** Consume: OUT_OF_RANGE. ConsumeStream: wait for more. */
@@ -268,6 +295,16 @@ export const Log: GenService<{
     methodKind: "bidi_streaming";
     input: typeof ProduceRequestSchema;
     output: typeof ProduceResponseSchema;
+  },
+  /**
+   * Reads the newest record of a key in a compacted log. Fails with NOT_FOUND and
+   * metadata["kind"] "unknown_key" if there is none, or if it is a tombstone. Needs
+   * "consume" on the log. Agents before 0.4.0 do not have this call.
+   */
+  get: {
+    methodKind: "unary";
+    input: typeof GetRequestSchema;
+    output: typeof GetResponseSchema;
   },
   /** Lists the servers of the cluster, and identifies the leader. */
   getServers: {

@@ -9,7 +9,7 @@ import { file_proglog_v1_plan } from "./plan_pb.ts";
 import type { Message } from "@bufbuild/protobuf";
 
 export const file_proglog_v1_logs: GenFile = /*@__PURE__*/
-  fileDesc("ChVwcm9nbG9nL3YxL2xvZ3MucHJvdG8SCnByb2dsb2cudjEi6wEKB0xvZ0luZm8SDAoEbmFtZRgBIAEoCRIKCgJpZBgCIAEoDRIVCg1sb3dlc3Rfb2Zmc2V0GAMgASgEEhMKC25leHRfb2Zmc2V0GAQgASgEEhIKCnNpemVfYnl0ZXMYBSABKAQSEwoLYXBwZW5kZWRfbXMYBiABKAQSEgoKY3JlYXRlZF9tcxgHIAEoBBISCgpjcmVhdGVkX2J5GAggASgJEikKCHNldHRpbmdzGAkgASgLMhcucHJvZ2xvZy52MS5Mb2dTZXR0aW5ncxIeCgRwbGFuGAogASgLMhAucHJvZ2xvZy52MS5QbGFuIs8BCgtMb2dTZXR0aW5ncxIcCg9yZXRlbnRpb25fYnl0ZXMYASABKARIAIgBARIZCgxyZXRlbnRpb25fbXMYAiABKARIAYgBARIzCgZsYWJlbHMYAyADKAsyIy5wcm9nbG9nLnYxLkxvZ1NldHRpbmdzLkxhYmVsc0VudHJ5Gi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCEgoQX3JldGVudGlvbl9ieXRlc0IPCg1fcmV0ZW50aW9uX21zIksKEENyZWF0ZUxvZ1JlcXVlc3QSDAoEbmFtZRgBIAEoCRIpCghzZXR0aW5ncxgCIAEoCzIXLnByb2dsb2cudjEuTG9nU2V0dGluZ3MiYwoPTGlzdExvZ3NSZXF1ZXN0Eg4KBnByZWZpeBgBIAEoCRIMCgRwYWdlGAIgASgJEg0KBWxpbWl0GAMgASgNEiMKBW9yZGVyGAQgASgOMhQucHJvZ2xvZy52MS5Mb2dPcmRlciJIChBMaXN0TG9nc1Jlc3BvbnNlEiEKBGxvZ3MYASADKAsyEy5wcm9nbG9nLnYxLkxvZ0luZm8SEQoJbmV4dF9wYWdlGAIgASgJIi8KEkRlc2NyaWJlTG9nUmVxdWVzdBIMCgRuYW1lGAEgASgJEgsKA3VzZRgCIAEoCCKdAQoPQWx0ZXJMb2dSZXF1ZXN0EgwKBG5hbWUYASABKAkSKQoIc2V0dGluZ3MYAiABKAsyFy5wcm9nbG9nLnYxLkxvZ1NldHRpbmdzEhUKDWRlZmF1bHRfYnl0ZXMYAyABKAgSEgoKZGVmYXVsdF9tcxgEIAEoCBIPCgdkcnlfcnVuGAUgASgIEhUKDWV4cGVjdF9sb2dfaWQYBiABKA0iSAoQRGVsZXRlTG9nUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB2RyeV9ydW4YAiABKAgSFQoNZXhwZWN0X2xvZ19pZBgDIAEoDSJVChFEZWxldGVMb2dSZXNwb25zZRIgCgNsb2cYASABKAsyEy5wcm9nbG9nLnYxLkxvZ0luZm8SHgoEcGxhbhgCIAEoCzIQLnByb2dsb2cudjEuUGxhbiIyChBSZW5hbWVMb2dSZXF1ZXN0EgwKBG5hbWUYASABKAkSEAoIbmV3X25hbWUYAiABKAki8gQKFUFwcGVuZFRvU3RyZWFtUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3JlY29yZHMYAiABKAwSDQoFdG9rZW4YAyABKAkSOQoFc2luY2UYBCABKAsyKi5wcm9nbG9nLnYxLkFwcGVuZFRvU3RyZWFtUmVxdWVzdC5Qb3NpdGlvbhIQCghpc19yZXRyeRgFIAEoCBIVCg1jbG9zZXNfc3RyZWFtGAYgASgIEhkKDGNvbnRlbnRfdHlwZRgHIAEoCUgAiAEBEhwKD3dyaXRlcl9zZXF1ZW5jZRgIIAEoCUgBiAEBEjwKCHByb2R1Y2VyGAkgASgLMioucHJvZ2xvZy52MS5BcHBlbmRUb1N0cmVhbVJlcXVlc3QuUHJvZHVjZXISFwoKZ2VuZXJhdGlvbhgKIAEoCUgCiAEBEh8KEmV4cGVjdF9uZXh0X29mZnNldBgLIAEoBEgDiAEBEjoKB291dGNvbWUYDCABKAsyKS5wcm9nbG9nLnYxLkFwcGVuZFRvU3RyZWFtUmVxdWVzdC5PdXRjb21lGioKCFBvc2l0aW9uEg4KBmxvZ19pZBgBIAEoDRIOCgZvZmZzZXQYAiABKAQaNwoIUHJvZHVjZXISCgoCaWQYASABKAkSDQoFZXBvY2gYAiABKAQSEAoIc2VxdWVuY2UYAyABKAQaKgoHT3V0Y29tZRIOCgZzdGF0dXMYASABKAkSDwoHbWVzc2FnZRgCIAEoCUIPCg1fY29udGVudF90eXBlQhIKEF93cml0ZXJfc2VxdWVuY2VCDQoLX2dlbmVyYXRpb25CFQoTX2V4cGVjdF9uZXh0X29mZnNldCLxAQoWQXBwZW5kVG9TdHJlYW1SZXNwb25zZRIOCgZyZXN1bHQYASABKAkSDgoGbG9nX2lkGAIgASgNEhMKC25leHRfb2Zmc2V0GAMgASgEEhYKCWNsb3NlZF9hdBgEIAEoBEgAiAEBEhgKEGhhc19jbG9zZWRfbGFiZWwYBSABKAgSFAoMY29udGVudF90eXBlGAYgASgJEhYKDnByb2R1Y2VyX2Vwb2NoGAcgASgEEh4KEXByb2R1Y2VyX3NlcXVlbmNlGAggASgESAGIAQFCDAoKX2Nsb3NlZF9hdEIUChJfcHJvZHVjZXJfc2VxdWVuY2UqSgoITG9nT3JkZXISEgoOTE9HX09SREVSX05BTUUQABISCg5MT0dfT1JERVJfU0laRRABEhYKEkxPR19PUkRFUl9BUFBFTkRFRBACMt8DCgRMb2dzEjsKBkNyZWF0ZRIcLnByb2dsb2cudjEuQ3JlYXRlTG9nUmVxdWVzdBoTLnByb2dsb2cudjEuTG9nSW5mbxJBCgRMaXN0EhsucHJvZ2xvZy52MS5MaXN0TG9nc1JlcXVlc3QaHC5wcm9nbG9nLnYxLkxpc3RMb2dzUmVzcG9uc2USPwoIRGVzY3JpYmUSHi5wcm9nbG9nLnYxLkRlc2NyaWJlTG9nUmVxdWVzdBoTLnByb2dsb2cudjEuTG9nSW5mbxI5CgVBbHRlchIbLnByb2dsb2cudjEuQWx0ZXJMb2dSZXF1ZXN0GhMucHJvZ2xvZy52MS5Mb2dJbmZvEkUKBkRlbGV0ZRIcLnByb2dsb2cudjEuRGVsZXRlTG9nUmVxdWVzdBodLnByb2dsb2cudjEuRGVsZXRlTG9nUmVzcG9uc2USOwoGUmVuYW1lEhwucHJvZ2xvZy52MS5SZW5hbWVMb2dSZXF1ZXN0GhMucHJvZ2xvZy52MS5Mb2dJbmZvElcKDkFwcGVuZFRvU3RyZWFtEiEucHJvZ2xvZy52MS5BcHBlbmRUb1N0cmVhbVJlcXVlc3QaIi5wcm9nbG9nLnYxLkFwcGVuZFRvU3RyZWFtUmVzcG9uc2VCHloccHJvZ2xvZy9wcm9nbG9nL3YxO3Byb2dsb2d2MWIGcHJvdG8z", [file_proglog_v1_plan]);
+  fileDesc("ChVwcm9nbG9nL3YxL2xvZ3MucHJvdG8SCnByb2dsb2cudjEi6wEKB0xvZ0luZm8SDAoEbmFtZRgBIAEoCRIKCgJpZBgCIAEoDRIVCg1sb3dlc3Rfb2Zmc2V0GAMgASgEEhMKC25leHRfb2Zmc2V0GAQgASgEEhIKCnNpemVfYnl0ZXMYBSABKAQSEwoLYXBwZW5kZWRfbXMYBiABKAQSEgoKY3JlYXRlZF9tcxgHIAEoBBISCgpjcmVhdGVkX2J5GAggASgJEikKCHNldHRpbmdzGAkgASgLMhcucHJvZ2xvZy52MS5Mb2dTZXR0aW5ncxIeCgRwbGFuGAogASgLMhAucHJvZ2xvZy52MS5QbGFuIvsBCgtMb2dTZXR0aW5ncxIcCg9yZXRlbnRpb25fYnl0ZXMYASABKARIAIgBARIZCgxyZXRlbnRpb25fbXMYAiABKARIAYgBARIzCgZsYWJlbHMYAyADKAsyIy5wcm9nbG9nLnYxLkxvZ1NldHRpbmdzLkxhYmVsc0VudHJ5EioKCmNvbXBhY3Rpb24YBCABKAsyFi5wcm9nbG9nLnYxLkNvbXBhY3Rpb24aLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4AUISChBfcmV0ZW50aW9uX2J5dGVzQg8KDV9yZXRlbnRpb25fbXMiggEKCkNvbXBhY3Rpb24SFAoHZW5hYmxlZBgBIAEoCEgAiAEBEh0KEHRvbWJzdG9uZV9hZ2VfbXMYAiABKARIAYgBARITCgZsYWdfbXMYAyABKARIAogBAUIKCghfZW5hYmxlZEITChFfdG9tYnN0b25lX2FnZV9tc0IJCgdfbGFnX21zIksKEENyZWF0ZUxvZ1JlcXVlc3QSDAoEbmFtZRgBIAEoCRIpCghzZXR0aW5ncxgCIAEoCzIXLnByb2dsb2cudjEuTG9nU2V0dGluZ3MiYwoPTGlzdExvZ3NSZXF1ZXN0Eg4KBnByZWZpeBgBIAEoCRIMCgRwYWdlGAIgASgJEg0KBWxpbWl0GAMgASgNEiMKBW9yZGVyGAQgASgOMhQucHJvZ2xvZy52MS5Mb2dPcmRlciJIChBMaXN0TG9nc1Jlc3BvbnNlEiEKBGxvZ3MYASADKAsyEy5wcm9nbG9nLnYxLkxvZ0luZm8SEQoJbmV4dF9wYWdlGAIgASgJIi8KEkRlc2NyaWJlTG9nUmVxdWVzdBIMCgRuYW1lGAEgASgJEgsKA3VzZRgCIAEoCCKdAQoPQWx0ZXJMb2dSZXF1ZXN0EgwKBG5hbWUYASABKAkSKQoIc2V0dGluZ3MYAiABKAsyFy5wcm9nbG9nLnYxLkxvZ1NldHRpbmdzEhUKDWRlZmF1bHRfYnl0ZXMYAyABKAgSEgoKZGVmYXVsdF9tcxgEIAEoCBIPCgdkcnlfcnVuGAUgASgIEhUKDWV4cGVjdF9sb2dfaWQYBiABKA0iSAoQRGVsZXRlTG9nUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB2RyeV9ydW4YAiABKAgSFQoNZXhwZWN0X2xvZ19pZBgDIAEoDSJVChFEZWxldGVMb2dSZXNwb25zZRIgCgNsb2cYASABKAsyEy5wcm9nbG9nLnYxLkxvZ0luZm8SHgoEcGxhbhgCIAEoCzIQLnByb2dsb2cudjEuUGxhbiIyChBSZW5hbWVMb2dSZXF1ZXN0EgwKBG5hbWUYASABKAkSEAoIbmV3X25hbWUYAiABKAki8gQKFUFwcGVuZFRvU3RyZWFtUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3JlY29yZHMYAiABKAwSDQoFdG9rZW4YAyABKAkSOQoFc2luY2UYBCABKAsyKi5wcm9nbG9nLnYxLkFwcGVuZFRvU3RyZWFtUmVxdWVzdC5Qb3NpdGlvbhIQCghpc19yZXRyeRgFIAEoCBIVCg1jbG9zZXNfc3RyZWFtGAYgASgIEhkKDGNvbnRlbnRfdHlwZRgHIAEoCUgAiAEBEhwKD3dyaXRlcl9zZXF1ZW5jZRgIIAEoCUgBiAEBEjwKCHByb2R1Y2VyGAkgASgLMioucHJvZ2xvZy52MS5BcHBlbmRUb1N0cmVhbVJlcXVlc3QuUHJvZHVjZXISFwoKZ2VuZXJhdGlvbhgKIAEoCUgCiAEBEh8KEmV4cGVjdF9uZXh0X29mZnNldBgLIAEoBEgDiAEBEjoKB291dGNvbWUYDCABKAsyKS5wcm9nbG9nLnYxLkFwcGVuZFRvU3RyZWFtUmVxdWVzdC5PdXRjb21lGioKCFBvc2l0aW9uEg4KBmxvZ19pZBgBIAEoDRIOCgZvZmZzZXQYAiABKAQaNwoIUHJvZHVjZXISCgoCaWQYASABKAkSDQoFZXBvY2gYAiABKAQSEAoIc2VxdWVuY2UYAyABKAQaKgoHT3V0Y29tZRIOCgZzdGF0dXMYASABKAkSDwoHbWVzc2FnZRgCIAEoCUIPCg1fY29udGVudF90eXBlQhIKEF93cml0ZXJfc2VxdWVuY2VCDQoLX2dlbmVyYXRpb25CFQoTX2V4cGVjdF9uZXh0X29mZnNldCLxAQoWQXBwZW5kVG9TdHJlYW1SZXNwb25zZRIOCgZyZXN1bHQYASABKAkSDgoGbG9nX2lkGAIgASgNEhMKC25leHRfb2Zmc2V0GAMgASgEEhYKCWNsb3NlZF9hdBgEIAEoBEgAiAEBEhgKEGhhc19jbG9zZWRfbGFiZWwYBSABKAgSFAoMY29udGVudF90eXBlGAYgASgJEhYKDnByb2R1Y2VyX2Vwb2NoGAcgASgEEh4KEXByb2R1Y2VyX3NlcXVlbmNlGAggASgESAGIAQFCDAoKX2Nsb3NlZF9hdEIUChJfcHJvZHVjZXJfc2VxdWVuY2UqSgoITG9nT3JkZXISEgoOTE9HX09SREVSX05BTUUQABISCg5MT0dfT1JERVJfU0laRRABEhYKEkxPR19PUkRFUl9BUFBFTkRFRBACMt8DCgRMb2dzEjsKBkNyZWF0ZRIcLnByb2dsb2cudjEuQ3JlYXRlTG9nUmVxdWVzdBoTLnByb2dsb2cudjEuTG9nSW5mbxJBCgRMaXN0EhsucHJvZ2xvZy52MS5MaXN0TG9nc1JlcXVlc3QaHC5wcm9nbG9nLnYxLkxpc3RMb2dzUmVzcG9uc2USPwoIRGVzY3JpYmUSHi5wcm9nbG9nLnYxLkRlc2NyaWJlTG9nUmVxdWVzdBoTLnByb2dsb2cudjEuTG9nSW5mbxI5CgVBbHRlchIbLnByb2dsb2cudjEuQWx0ZXJMb2dSZXF1ZXN0GhMucHJvZ2xvZy52MS5Mb2dJbmZvEkUKBkRlbGV0ZRIcLnByb2dsb2cudjEuRGVsZXRlTG9nUmVxdWVzdBodLnByb2dsb2cudjEuRGVsZXRlTG9nUmVzcG9uc2USOwoGUmVuYW1lEhwucHJvZ2xvZy52MS5SZW5hbWVMb2dSZXF1ZXN0GhMucHJvZ2xvZy52MS5Mb2dJbmZvElcKDkFwcGVuZFRvU3RyZWFtEiEucHJvZ2xvZy52MS5BcHBlbmRUb1N0cmVhbVJlcXVlc3QaIi5wcm9nbG9nLnYxLkFwcGVuZFRvU3RyZWFtUmVzcG9uc2VCHloccHJvZ2xvZy9wcm9nbG9nL3YxO3Byb2dsb2d2MWIGcHJvdG8z", [file_proglog_v1_plan]);
 
 export type LogInfo = Message<"proglog.v1.LogInfo"> & {
   name: string;
@@ -31,10 +31,20 @@ export type LogSettings = Message<"proglog.v1.LogSettings"> & {
   retentionBytes?: bigint | undefined;
   retentionMs?: bigint | undefined;
   labels: { [key: string]: string };
+  compaction?: Compaction | undefined;
 };
 
 export const LogSettingsSchema: GenMessage<LogSettings> = /*@__PURE__*/
   messageDesc(file_proglog_v1_logs, 1);
+
+export type Compaction = Message<"proglog.v1.Compaction"> & {
+  enabled?: boolean | undefined;
+  tombstoneAgeMs?: bigint | undefined;
+  lagMs?: bigint | undefined;
+};
+
+export const CompactionSchema: GenMessage<Compaction> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_logs, 2);
 
 export type CreateLogRequest = Message<"proglog.v1.CreateLogRequest"> & {
   name: string;
@@ -42,7 +52,7 @@ export type CreateLogRequest = Message<"proglog.v1.CreateLogRequest"> & {
 };
 
 export const CreateLogRequestSchema: GenMessage<CreateLogRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_logs, 2);
+  messageDesc(file_proglog_v1_logs, 3);
 
 export type ListLogsRequest = Message<"proglog.v1.ListLogsRequest"> & {
   prefix: string;
@@ -52,7 +62,7 @@ export type ListLogsRequest = Message<"proglog.v1.ListLogsRequest"> & {
 };
 
 export const ListLogsRequestSchema: GenMessage<ListLogsRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_logs, 3);
+  messageDesc(file_proglog_v1_logs, 4);
 
 export type ListLogsResponse = Message<"proglog.v1.ListLogsResponse"> & {
   logs: LogInfo[];
@@ -60,7 +70,7 @@ export type ListLogsResponse = Message<"proglog.v1.ListLogsResponse"> & {
 };
 
 export const ListLogsResponseSchema: GenMessage<ListLogsResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_logs, 4);
+  messageDesc(file_proglog_v1_logs, 5);
 
 export type DescribeLogRequest = Message<"proglog.v1.DescribeLogRequest"> & {
   name: string;
@@ -68,7 +78,7 @@ export type DescribeLogRequest = Message<"proglog.v1.DescribeLogRequest"> & {
 };
 
 export const DescribeLogRequestSchema: GenMessage<DescribeLogRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_logs, 5);
+  messageDesc(file_proglog_v1_logs, 6);
 
 export type AlterLogRequest = Message<"proglog.v1.AlterLogRequest"> & {
   name: string;
@@ -80,7 +90,7 @@ export type AlterLogRequest = Message<"proglog.v1.AlterLogRequest"> & {
 };
 
 export const AlterLogRequestSchema: GenMessage<AlterLogRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_logs, 6);
+  messageDesc(file_proglog_v1_logs, 7);
 
 export type DeleteLogRequest = Message<"proglog.v1.DeleteLogRequest"> & {
   name: string;
@@ -89,7 +99,7 @@ export type DeleteLogRequest = Message<"proglog.v1.DeleteLogRequest"> & {
 };
 
 export const DeleteLogRequestSchema: GenMessage<DeleteLogRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_logs, 7);
+  messageDesc(file_proglog_v1_logs, 8);
 
 export type DeleteLogResponse = Message<"proglog.v1.DeleteLogResponse"> & {
   log?: LogInfo | undefined;
@@ -97,7 +107,7 @@ export type DeleteLogResponse = Message<"proglog.v1.DeleteLogResponse"> & {
 };
 
 export const DeleteLogResponseSchema: GenMessage<DeleteLogResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_logs, 8);
+  messageDesc(file_proglog_v1_logs, 9);
 
 export type RenameLogRequest = Message<"proglog.v1.RenameLogRequest"> & {
   name: string;
@@ -105,7 +115,7 @@ export type RenameLogRequest = Message<"proglog.v1.RenameLogRequest"> & {
 };
 
 export const RenameLogRequestSchema: GenMessage<RenameLogRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_logs, 9);
+  messageDesc(file_proglog_v1_logs, 10);
 
 export type AppendToStreamRequest = Message<"proglog.v1.AppendToStreamRequest"> & {
   name: string;
@@ -123,7 +133,7 @@ export type AppendToStreamRequest = Message<"proglog.v1.AppendToStreamRequest"> 
 };
 
 export const AppendToStreamRequestSchema: GenMessage<AppendToStreamRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_logs, 10);
+  messageDesc(file_proglog_v1_logs, 11);
 
 export type AppendToStreamRequest_Position = Message<"proglog.v1.AppendToStreamRequest.Position"> & {
   logId: number;
@@ -131,7 +141,7 @@ export type AppendToStreamRequest_Position = Message<"proglog.v1.AppendToStreamR
 };
 
 export const AppendToStreamRequest_PositionSchema: GenMessage<AppendToStreamRequest_Position> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_logs, 10, 0);
+  messageDesc(file_proglog_v1_logs, 11, 0);
 
 export type AppendToStreamRequest_Producer = Message<"proglog.v1.AppendToStreamRequest.Producer"> & {
   id: string;
@@ -140,7 +150,7 @@ export type AppendToStreamRequest_Producer = Message<"proglog.v1.AppendToStreamR
 };
 
 export const AppendToStreamRequest_ProducerSchema: GenMessage<AppendToStreamRequest_Producer> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_logs, 10, 1);
+  messageDesc(file_proglog_v1_logs, 11, 1);
 
 export type AppendToStreamRequest_Outcome = Message<"proglog.v1.AppendToStreamRequest.Outcome"> & {
   status: string;
@@ -148,7 +158,7 @@ export type AppendToStreamRequest_Outcome = Message<"proglog.v1.AppendToStreamRe
 };
 
 export const AppendToStreamRequest_OutcomeSchema: GenMessage<AppendToStreamRequest_Outcome> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_logs, 10, 2);
+  messageDesc(file_proglog_v1_logs, 11, 2);
 
 export type AppendToStreamResponse = Message<"proglog.v1.AppendToStreamResponse"> & {
   result: string;
@@ -162,7 +172,7 @@ export type AppendToStreamResponse = Message<"proglog.v1.AppendToStreamResponse"
 };
 
 export const AppendToStreamResponseSchema: GenMessage<AppendToStreamResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_logs, 11);
+  messageDesc(file_proglog_v1_logs, 12);
 
 export enum LogOrder {
   NAME = 0,

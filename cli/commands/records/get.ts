@@ -1,0 +1,78 @@
+/** `proglog get`: prints the newest value of a key in a compacted log. */
+import { concatBytes } from "../../../core/bytes.ts";
+import type { LogRecord } from "../../../net/client/mod.ts";
+import { isTerminal } from "../../../net/os/terminal.ts";
+import { type AnyCommand, Option } from "../../options/commander.ts";
+import {
+  addClientOptions,
+  commandLineOnly,
+  defineCommand,
+  readClientOptions,
+} from "../../options/options.ts";
+import { withClient } from "../../shared/connection.ts";
+import { writeOut } from "../../terminal/output.ts";
+import { recordToJson } from "./record_json.ts";
+import { SAFE_LINES } from "./record_table.ts";
+
+const utf8 = new TextEncoder();
+
+/** Creates the `proglog get` command. */
+export function getCommand(): AnyCommand {
+  const command = defineCommand("get", {
+    summary: "print the newest value of a key in a compacted log",
+    examples: [
+      "proglog get anna --log users",
+      "proglog get anna --log users --json",
+      "proglog get photo --log files --raw > photo.jpg",
+    ],
+  }).argument("<key>", "key to look up");
+  return addClientOptions(command)
+    .option("--log <name>", "compacted log to read", "default")
+    .addOption(
+      new Option(
+        "--consistency <level>",
+        "local (any server, may lag), linearizable (every acknowledged record), or leader (the same, from the leader)",
+      ).choices(["local", "leader", "linearizable"]).default("linearizable"),
+    )
+    .addOption(
+      new Option("--raw", "print the value without a newline")
+        .default(false).conflicts("json"),
+    )
+    .addOption(
+      commandLineOnly(
+        new Option(
+          "--key-base64",
+          "decode the key from base64, for binary keys",
+        )
+          .default(false),
+      ),
+    )
+    .action(async (text: string, { log, consistency, raw, keyBase64 }, cmd) => {
+      const key = keyBase64 ? tryDecodeBase64(text) : utf8.encode(text);
+      if (key === undefined) return cmd.error("the key is not valid base64");
+      const options = readClientOptions(cmd);
+      const record = await withClient(
+        options,
+        (client) => client.get(key, { log, consistency }),
+      );
+      if (options.json) writeOut(utf8.encode(`${recordToJson(record)}\n`));
+      else writeOut(raw ? record.value : formatLine(record));
+    });
+}
+
+function tryDecodeBase64(text: string): Uint8Array | undefined {
+  try {
+    return Uint8Array.fromBase64(text);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Returns the value and a newline. Control characters are escaped on a terminal. */
+function formatLine(record: LogRecord): Uint8Array {
+  return concatBytes(
+    isTerminal("stdout")
+      ? SAFE_LINES.format({ ...record, headers: () => record.headers })
+      : [record.value, utf8.encode("\n")],
+  );
+}

@@ -1,0 +1,140 @@
+/**
+ * The rules for the commands that concern a compacted log. Work queues, their
+ * dead letters and Durable Streams need every record, so they cannot share a
+ * log with compaction. The leader checks a command before it proposes it, and
+ * every replica checks it again when it is applied, because a concurrent
+ * command may have been committed in between. The rules are permanent.
+ */
+import { isProglogError } from "../errors.ts";
+import { COMPACTION_LABELS, mayHaveGaps } from "./compaction_settings.ts";
+import { DEAD_LETTER_LOG_SUFFIX } from "./dead_letter_log.ts";
+import type { LogChange, LogCommand } from "./log_commands.ts";
+import {
+  applyLogChange,
+  DEFAULT_LOG_SETTINGS,
+  type LogSettings,
+} from "./log_settings.ts";
+import { type Logs, tryDecodeLogCommand } from "./logs.ts";
+import { findOpenedQueueLogId } from "./queue_commands.ts";
+import { QUEUES, type Queues } from "./queues.ts";
+import type { Command } from "./replicated_state.ts";
+
+/** The label that makes a log a Durable Stream. */
+export const STREAM_TYPE_LABEL = "stream.type";
+
+/** The parts of the replicated state that the rules read. */
+export interface CompactionRuleState {
+  readonly logs: Pick<Logs, "get">;
+  readonly queues: Pick<Queues, "listByLog">;
+}
+
+/** A log as it is before a change. */
+interface ChangedLog {
+  readonly name: string;
+  readonly settings: LogSettings;
+  /** Returns the name of one of the log's queues, if it has any. */
+  readonly findQueue: () => string | undefined;
+}
+
+/** Returns an error message if a command breaks a rule, and otherwise undefined. */
+export function checkCompactionRules(
+  state: CompactionRuleState,
+  command: Command,
+): string | undefined {
+  if (command.section === QUEUES) return checkQueueCommand(state, command);
+  const logCommand = tryDecodeLogCommand(command);
+  return logCommand && checkLogCommand(state, logCommand);
+}
+
+/** Like `checkCompactionRules`, for a decoded command of the logs section. */
+export function checkLogCommand(
+  { logs, queues }: CompactionRuleState,
+  command: LogCommand,
+): string | undefined {
+  if (command.kind === "create") {
+    const { name, change } = command;
+    const settings = DEFAULT_LOG_SETTINGS;
+    return checkChange({ name, settings, findQueue: () => undefined }, change);
+  }
+  if (command.kind !== "alter" && command.kind !== "rename") return undefined;
+  const log = logs.get(command.id);
+  if (log === undefined) return undefined;
+  if (command.kind === "alter") {
+    const findQueue = () => queues.listByLog(log.id)[0]?.name;
+    const { name } = log;
+    return checkChange({ name, settings: log, findQueue }, command.change);
+  }
+  return mayHaveGaps(log) && command.name.endsWith(DEAD_LETTER_LOG_SUFFIX)
+    ? `Cannot rename the compacted log "${log.name}" to "${command.name}": ${DEAD_LETTER_REASON}`
+    : undefined;
+}
+
+/** Returns the message for a feature that cannot be used on a log with gaps. */
+export function formatGapsConflict(feature: string, logName: string): string {
+  return `Cannot use ${feature} on log "${logName}": the log is or was compacted, and ${feature} needs every record`;
+}
+
+const DEAD_LETTER_REASON =
+  `a log whose name ends in "${DEAD_LETTER_LOG_SUFFIX}" holds dead letters`;
+
+function checkQueueCommand(
+  { logs }: CompactionRuleState,
+  { bytes }: Command,
+): string | undefined {
+  try {
+    const id = findOpenedQueueLogId(bytes);
+    const log = id === undefined ? undefined : logs.get(id);
+    return log !== undefined && mayHaveGaps(log)
+      ? formatGapsConflict("a work queue", log.name)
+      : undefined;
+  } catch (error) {
+    // The queues section rejects a malformed command.
+    if (isProglogError(error, "corrupt")) return undefined;
+    throw error;
+  }
+}
+
+function checkChange(log: ChangedLog, change: LogChange): string | undefined {
+  const { name, settings: before } = log;
+  const after = applyLogChange(before, change);
+  const problem = checkLabelValues(name, change, after);
+  if (problem !== undefined) return problem;
+  if (!mayHaveGaps(after)) {
+    return mayHaveGaps(before)
+      ? `Cannot remove the label "${COMPACTION_LABELS.mode}" of log "${name}": its offsets may have gaps; set it to "off" to stop compaction`
+      : undefined;
+  }
+  const isStream = after.labels.has(STREAM_TYPE_LABEL);
+  if (mayHaveGaps(before)) {
+    return isStream ? formatGapsConflict("a Durable Stream", name) : undefined;
+  }
+  const action = `Cannot compact log "${name}"`;
+  if (isStream) return `${action}: it is a Durable Stream`;
+  if (name.endsWith(DEAD_LETTER_LOG_SUFFIX)) {
+    return `${action}: ${DEAD_LETTER_REASON}`;
+  }
+  const queue = log.findQueue();
+  return queue && `${action}: it has the work queue "${queue}"`;
+}
+
+function checkLabelValues(
+  name: string,
+  { labels }: LogChange,
+  after: LogSettings,
+): string | undefined {
+  const { mode, tombstoneAgeMs, lagMs } = COMPACTION_LABELS;
+  if (labels?.get(mode) && !mayHaveGaps(after)) {
+    return `Invalid value of the label "${mode}": use "on" or "off"`;
+  }
+  for (const label of [tombstoneAgeMs, lagMs]) {
+    const value = labels?.get(label);
+    if (!value) continue;
+    if (!/^\d{1,15}$/.test(value)) {
+      return `Invalid value of the label "${label}": use a whole number of milliseconds with up to 15 digits`;
+    }
+    if (!mayHaveGaps(after)) {
+      return `Cannot set the tombstone age or the compaction lag of log "${name}": it is not compacted`;
+    }
+  }
+  return undefined;
+}

@@ -1,0 +1,33 @@
+/** The rules for records that are appended to a compacted log. */
+import { isCompacted } from "../../../core/cluster/compaction_settings.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import { RecordCursor } from "../../../core/log/record_walk.ts";
+import type { Group } from "../group.ts";
+
+/**
+ * Returns an error if a log is compacted and one of the valid, encoded records
+ * has no key or is a tombstone with a value. Otherwise returns undefined.
+ */
+export function checkCompactedRecords(
+  { replica: { logs } }: Pick<Group, "replica">,
+  log: string,
+  records: Uint8Array,
+): ProglogError | undefined {
+  const id = logs.findId(log);
+  const settings = id === undefined ? undefined : logs.settings(id);
+  if (settings === undefined || !isCompacted(settings)) return undefined;
+  const cursor = new RecordCursor(records);
+  for (let number = 1; cursor.next(); number++) {
+    const hasKey = cursor.keyEnd > cursor.keyStart;
+    const hasValue = cursor.valueEnd > cursor.valueStart;
+    if (hasKey && !(cursor.isTombstone && hasValue)) continue;
+    const problem = hasKey ? "is a tombstone with a value" : "has no key";
+    const kind = hasKey ? "tombstone_value" : "missing_key";
+    return new ProglogError(
+      "invalid_argument",
+      `Cannot append to the compacted log "${log}": record ${number} of the request ${problem}`,
+      { details: { kind, log }, outcome: "not_done" },
+    );
+  }
+  return undefined;
+}

@@ -1,0 +1,43 @@
+/** Mutants of the rules of compacted logs and of lookups by key. */
+import type { Mutant } from "./mutant.ts";
+
+const SERVICE_TEST = "tests/net/service/compacted_logs_test.ts";
+
+function mutant(
+  name: string,
+  killer: string,
+  edit: Mutant["edits"][number],
+): Mutant {
+  return { name, edits: [edit], killers: [{ kind: "test", file: killer }] };
+}
+
+export const KEY_MUTANTS: readonly Mutant[] = [
+  mutant("apply_default_retention_to_a_compacted_log", SERVICE_TEST, {
+    file: "core/cluster/retention.ts",
+    find: "isCompacted(settings) ? NO_LIMITS : defaults",
+    replace: "defaults",
+  }),
+  mutant("compact_below_the_feature_level", SERVICE_TEST, {
+    file: "net/service/logs/log_changes.ts",
+    find: "    await group.replica.featureGate.require(COMPACTION_FEATURE);\n",
+    replace: "",
+  }),
+  mutant(
+    "check_compaction_rules_only_on_the_leader",
+    "tests/core/cluster/compaction_rules_test.ts",
+    {
+      file: "core/cluster/sections.ts",
+      find: "? checkCompactionRules(this, command)",
+      replace: "? undefined",
+    },
+  ),
+  mutant(
+    "get_from_a_log_that_was_deleted",
+    "tests/net/service/records/get_test.ts",
+    {
+      file: "net/service/records/get.ts",
+      find: "appears empty.\n    access.check();\n",
+      replace: "appears empty.\n",
+    },
+  ),
+];

@@ -11,9 +11,12 @@ const FIELD_BYTES_MAX = 255;
  */
 const USER_INFO = /^(?:[a-z0-9+]+:\/\/|(?![a-z0-9+]+:\/))[^/@]*(?::.*)?@/i;
 const CONTROL_OR_UNPAIRED_SURROGATE = /[\p{Cc}\p{Cs}]/u;
-/** Upper case and "_" are allowed for old buckets and for other providers. */
-const BUCKET_NAME = /^[a-z0-9][a-z0-9._-]+[a-z0-9]$/i;
-const REGION_NAME = /^[a-z0-9][a-z0-9_-]*$/i;
+/**
+ * Upper case and "_" are allowed for old buckets and for other providers. Bucket
+ * and region names become host labels, in which "xn--" is reserved.
+ */
+const BUCKET_NAME = /^(?!xn--)[a-z0-9][a-z0-9._-]+[a-z0-9]$/i;
+const REGION_NAME = /^(?!xn--)[a-z0-9][a-z0-9_-]*$/i;
 
 /** An address as a user typed it. */
 export interface ArchiveAddressInput {
@@ -162,7 +165,8 @@ function normalizeEndpoint(endpoint: string): string {
     throw addressError("endpoint", "it must start with https:// or http://");
   }
   const url = URL.parse(endpoint);
-  if (url === null) {
+  // A repeated scheme, as in https://http://host, parses as a host and a path.
+  if (url === null || url.pathname.startsWith("//")) {
     throw addressError("endpoint", "its host or port is not valid");
   }
   return url.origin + url.pathname.replace(/\/+$/, "");

@@ -1,13 +1,15 @@
 /**
  * An object store in a directory, usually on a network file system. Each object
  * is a file whose relative path is its key, so an archive can be copied between
- * a directory and a bucket. All I/O is asynchronous, because a share can hang.
+ * a directory and a bucket. I/O runs on the thread pool, because a share can
+ * hang.
  */
 import { randomUUID } from "node:crypto";
 import * as fs from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import type { ByteRange, ObjectPage } from "../../core/object_store.ts";
+import { appendInBackground } from "../os/background_write.ts";
 import { getSystemCode } from "../os/system_error.ts";
 import { isValidKey } from "./address.ts";
 import { type Deadline, withDeadline } from "./deadline.ts";
@@ -17,8 +19,8 @@ import type { StoreBackend, StoreContext } from "./types.ts";
 const TEMPORARY_PREFIX = ".proglog-tmp-";
 /** A temporary file older than this was left by a crash, and is removed. */
 const TEMPORARY_AGE_MAX_MS = 3_600_000;
-/** Maximum unsynced bytes of a write, so that no sync exceeds the deadline. */
-const UNSYNCED_BYTES_MAX = 16 * SLICE_BYTES;
+/** Number of bytes written between syncs, so that no sync exceeds the deadline. */
+const WRITE_BYTES = 4 * 1024 * 1024;
 /**
  * Maximum number of requests that have timed out but still occupy a thread.
  * Beyond it, requests fail at once, so that a hung share cannot exhaust the
@@ -246,16 +248,12 @@ async function writeSynced(
 ): Promise<void> {
   const file = await fs.open(path, "wx", FILE_MODE);
   try {
-    for (let position = 0, synced = 0; position < bytes.length;) {
+    for (let position = 0; position < bytes.length; position += WRITE_BYTES) {
+      if (position > 0) await file.datasync();
       deadline.signal.throwIfAborted();
-      if (position - synced >= UNSYNCED_BYTES_MAX) {
-        await file.datasync();
-        synced = position;
-      }
-      const slice = bytes.subarray(position, position + SLICE_BYTES);
-      const { bytesWritten } = await file.write(slice, 0, slice.length);
-      position += bytesWritten;
-      deadline.addProgress(bytesWritten);
+      const slice = bytes.subarray(position, position + WRITE_BYTES);
+      await appendInBackground(path, slice);
+      deadline.extend();
     }
     await file.sync();
   } finally {

@@ -153,6 +153,12 @@ function explainStatus(
       "the server sent a redirect, which is not followed; check the endpoint and the region",
     ];
   }
+  if (status === 413) {
+    return [
+      "unavailable",
+      "the object exceeds the size limit of the server or of a proxy",
+    ];
+  }
   if (status === 416) {
     return ["corrupt", "the object ends before the requested range"];
   }

@@ -12,11 +12,14 @@ import { type Deadline, withDeadline } from "../deadline.ts";
 import type { StoreContext } from "../types.ts";
 import { readFileSetting, readSetting } from "./environment.ts";
 
-const CONNECTIONS_MAX = 64;
-/** Idle connections are closed before servers and load balancers drop them. */
-const IDLE_TIMEOUT_MS = 15_000;
-/** Small enough that a slow link completes a write within the deadline. */
-const WRITE_BYTES = 128 * 1024;
+const POOL_OPTIONS: http.AgentOptions = {
+  keepAlive: true,
+  maxSockets: 64,
+  // Idle connections are closed before servers and load balancers drop them.
+  timeout: 15_000,
+};
+/** Number of body bytes that a request transfers per turn of the event loop. */
+const TURN_BYTES = 128 * 1024;
 /** Maximum size of a response that is neither an object nor a listing. */
 const MESSAGE_BYTES_MAX = 1024 * 1024;
 
@@ -81,19 +84,37 @@ export class HttpClient {
   async #getAgent(protocol: string): Promise<http.Agent> {
     const existing = this.#agents.get(protocol);
     if (existing !== undefined) return existing;
-    const options = {
-      keepAlive: true,
-      maxSockets: CONNECTIONS_MAX,
-      timeout: IDLE_TIMEOUT_MS,
-    };
     const ca = protocol === "https:" ? await this.#readCaBundle() : undefined;
     // A concurrent request may have created the pool in the meantime.
     const agent = this.#agents.get(protocol) ??
       (protocol === "https:"
-        ? new https.Agent({ ...options, ca })
-        : new http.Agent(options));
+        ? this.#createTlsAgent(ca)
+        : new http.Agent(POOL_OPTIONS));
     this.#agents.set(protocol, agent);
     return agent;
+  }
+
+  /**
+   * Creates the pool for HTTPS. Only this pool uses a proxy, so that a proxy
+   * never sees a token or a record.
+   */
+  #createTlsAgent(ca: string | undefined): https.Agent {
+    const read = (name: string): string | undefined =>
+      readSetting(this.#context, name.toLowerCase()) ??
+        readSetting(this.#context, name);
+    const proxy = read("HTTPS_PROXY");
+    if (proxy === undefined) return new https.Agent({ ...POOL_OPTIONS, ca });
+    // By convention, a proxy without a scheme uses HTTP.
+    const url = URL.parse(proxy.includes("://") ? proxy : `http://${proxy}`);
+    if (url === null || !/^https?:$/.test(url.protocol)) {
+      throw new ProglogError(
+        "invalid_argument",
+        "HTTPS_PROXY is not an http:// or https:// URL",
+      );
+    }
+    const proxyEnv = { HTTPS_PROXY: url.href, NO_PROXY: read("NO_PROXY") };
+    const options = { ...POOL_OPTIONS, ca, proxyEnv };
+    return new https.Agent(options);
   }
 
   async #readCaBundle(): Promise<string | undefined> {
@@ -149,17 +170,17 @@ function writeBody(
   remaining: Uint8Array,
   deadline: Deadline,
 ): void {
-  if (remaining.length <= WRITE_BYTES) {
+  if (remaining.length <= TURN_BYTES) {
     request.end(remaining.length > 0 ? remaining : undefined);
     return;
   }
-  request.write(remaining.subarray(0, WRITE_BYTES), (error) => {
+  request.write(remaining.subarray(0, TURN_BYTES), (error) => {
     if (error) return;
-    deadline.addProgress(WRITE_BYTES);
+    deadline.addProgress(TURN_BYTES);
     // A write that the kernel accepts at once does not yield to the event loop.
     setImmediate(() => {
       if (request.destroyed) return;
-      writeBody(request, remaining.subarray(WRITE_BYTES), deadline);
+      writeBody(request, remaining.subarray(TURN_BYTES), deadline);
     });
   });
 }
@@ -181,6 +202,7 @@ function readBody(
     const body = declaredBytes > 0 ? new Uint8Array(declaredBytes) : undefined;
     const chunks: Uint8Array[] = [];
     let sizeBytes = 0;
+    let pauseAtBytes = TURN_BYTES;
     response.on("data", (chunk: Uint8Array) => {
       if (sizeBytes + chunk.length > (body?.length ?? bytesMax)) {
         return fail(`has more than ${body?.length ?? bytesMax} bytes`);
@@ -189,6 +211,12 @@ function readBody(
       else body.set(chunk, sizeBytes);
       sizeBytes += chunk.length;
       deadline.addProgress(chunk.length);
+      // A fast server keeps the socket readable, which starves other work.
+      if (sizeBytes >= pauseAtBytes) {
+        pauseAtBytes = sizeBytes + TURN_BYTES;
+        response.pause();
+        setImmediate(() => response.resume());
+      }
     });
     response.on("end", () => {
       if (body === undefined || sizeBytes === body.length) {
@@ -213,5 +241,7 @@ function describeConnectionError(error: unknown): string {
   if (/WRONG_VERSION_NUMBER|InvalidContentType/.test(code + message)) {
     return "the server does not use TLS; check whether the URL should start with http://";
   }
-  return CONNECTION_ERROR_REASONS[code] ?? (message || code);
+  // The message of a failed tunnel contains the proxy's URL with its password.
+  return CONNECTION_ERROR_REASONS[code] ??
+    (message.replace(/\/\/[^/\s]*@/g, "//") || code);
 }

@@ -17,7 +17,7 @@ async function listKeys(store: MeteredObjectStore, prefix: string) {
 
 const CASES: Record<string, (store: MeteredObjectStore) => Promise<void>> = {
   async "get() returns what put() wrote"(store) {
-    for (const length of [0, 1, 128 * 1024, 1_300_000]) {
+    for (const length of [0, 1, 128 * 1024, 4_300_000]) {
       const bytes = patternBytes(length + 3).subarray(3);
       await store.put(`a/b/${length}`, bytes);
       assert.deepEqual(await store.get(`a/b/${length}`), bytes);

@@ -16,6 +16,7 @@ import { RAFT_MUTANTS } from "./raft_mutants.ts";
 import { REPAIR_MUTANTS } from "./repair_mutants.ts";
 import { REPLICA_MUTANTS } from "./replica_mutants.ts";
 import { RESTORE_MUTANTS } from "./restore_mutants.ts";
+import { STORE_MUTANTS } from "./store_mutants.ts";
 import { STREAM_MUTANTS } from "./stream_mutants.ts";
 
 /** All mutants. */
@@ -36,5 +37,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...QUEUE_MUTANTS,
   ...COLD_WAIT_MUTANTS,
   ...STREAM_MUTANTS,
+  ...STORE_MUTANTS,
   ...FEATURE_LEVEL_MUTANTS,
 ];

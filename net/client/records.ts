@@ -242,7 +242,11 @@ export function decodeRecords(records: Uint8Array): DecodedRecord[] {
  *   JSON.
  */
 export function decodeJson<T = unknown>(
-  record: { readonly value: Uint8Array; readonly offset?: number },
+  record: {
+    readonly value: Uint8Array;
+    readonly offset?: number;
+    readonly tombstone?: boolean;
+  },
 ): T {
   const value = bytes(record?.value, "record.value");
   try {
@@ -251,9 +255,12 @@ export function decodeJson<T = unknown>(
     const location = record.offset === undefined
       ? ""
       : ` at offset ${record.offset}`;
+    const reason = record.tombstone
+      ? "it is a tombstone, which has no value"
+      : "its value is not valid JSON";
     throw new ProglogError(
       "invalid_argument",
-      `Cannot decode the record${location}: its value is not valid JSON`,
+      `Cannot decode the record${location}: ${reason}`,
       { cause },
     );
   }

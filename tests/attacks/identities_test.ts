@@ -145,11 +145,16 @@ const ORDERS = bytesField(10, text("orders-1"));
 
 /** Encodes a dry-run request that sets a label on the default log. */
 function alter(label: string): Uint8Array {
+  return dryRun({ labels: { [label]: "1" } });
+}
+
+/** Encodes a dry-run request that changes the settings of the default log. */
+function dryRun(settings: object): Uint8Array {
   return toBinary(
     AlterLogRequestSchema,
     create(AlterLogRequestSchema, {
       name: "default",
-      settings: { labels: { [label]: "1" } },
+      settings,
       dryRun: true,
     }),
   );
@@ -165,6 +170,7 @@ const CALLS: readonly [path: string, request: Uint8Array, allowed: string][] = [
   [`${LOG}/Consume`, numberField(1, 0), "rab"],
   [`${LOG}/ConsumeStream`, numberField(12, 1), "rab"],
   [`${LOG}/Consume`, ORDERS, "rx"],
+  [`${LOG}/Get`, bytesField(2, text("key")), "rab"],
   [`${LOG}/GetServers`, text(""), EVERYBODY],
   [`${ADMIN}/GetStatus`, text(""), "rO"],
   [`${ADMIN}/Members`, text(""), "rO"],
@@ -180,6 +186,9 @@ const CALLS: readonly [path: string, request: Uint8Array, allowed: string][] = [
   // These labels make a log expire, so they require the admin permission.
   ["/proglog.v1.Logs/Alter", alter("stream.ends-ms"), "roO"],
   ["/proglog.v1.Logs/Alter", alter("stream.ttl"), "roO"],
+  // Compaction deletes records, so it requires the admin permission too.
+  ["/proglog.v1.Logs/Alter", alter("proglog.compact"), "roO"],
+  ["/proglog.v1.Logs/Alter", dryRun({ compaction: { enabled: true } }), "roO"],
   ["/grpc.health.v1.Health/Check", text(""), EVERYBODY],
   [
     "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",

@@ -108,6 +108,12 @@ export function toNewRecord(input: unknown, prefix = ""): NewRecord {
   const value = fields.tombstone === true
     ? fields.value ?? EMPTY_BYTES
     : fields.value;
+  if (value === null && fields.key) {
+    throw invalidArgumentError(`${prefix}value`, {
+      actual: "null",
+      expected: "a string or bytes (tombstone: true deletes the key)",
+    });
+  }
   const key = fields.key ?? undefined;
   const headers = fields.headers ?? undefined;
   const timestampMs = fields.timestampMs ?? undefined;

@@ -59,6 +59,10 @@ Deno.test("get() returns the newest record, and tells a tombstone from an empty 
     assert.equal(text((await client.get("large", { log })).value), large);
     await assert.rejects(client.get("deleted", { log }), isUnknownKey);
     await assert.rejects(client.get("b", { log }), isUnknownKey);
+    await assert.rejects(
+      client.produce({ key: "a", value: null }, { log }),
+      /tombstone: true deletes the key/,
+    );
     await assert.rejects(client.get("", { log }), /empty key/);
     await assert.rejects(client.get("a"), /not compacted/);
     await client.trim({ log, before: 2 });

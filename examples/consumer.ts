@@ -7,21 +7,21 @@
  *     --cert root-client.pem --key root-client-key.pem --ca ca.pem follow
  */
 import process from "node:process";
-import { createClient, decodeRecords } from "../net/client/mod.ts";
+import { createClient, decodeRecords, recordOffset } from "../net/client/mod.ts";
 import { parseExampleArguments } from "./arguments.ts";
 
 const { connect, positionals } = parseExampleArguments(process.argv.slice(2));
 const client = createClient(connect);
 const decoder = new TextDecoder();
 
-// If the connection is lost, the iterator resumes without gaps or duplicates.
+// If the connection is lost, the iterator resumes without loss or duplicates.
 const batches = client.consume({
   start: "earliest",
   follow: positionals.includes("follow"),
 });
-for await (const { baseOffset, records } of batches) {
-  for (const [index, { value }] of decodeRecords(records).entries()) {
-    console.log(baseOffset + index, decoder.decode(value));
+for await (const batch of batches) {
+  for (const [index, { value }] of decodeRecords(batch.records).entries()) {
+    console.log(recordOffset(batch, index), decoder.decode(value));
   }
 }
 await client.close();

@@ -7,7 +7,8 @@
  *
  * Invariants:
  * 1. Log IDs are never reused. The log `default` has ID 1 and always exists.
- * 2. A log's offsets have no gaps, and its start offset never decreases.
+ * 2. A log's start offset never decreases. Its offsets have no gaps unless it
+ *    is or was compacted.
  */
 import { failAssertion } from "../assert.ts";
 import { ByteReader, ByteWriter } from "../byte_codec.ts";
@@ -15,6 +16,7 @@ import { isProglogError } from "../errors.ts";
 import { DEFAULT_LOG_ID, type LogId } from "../ids.ts";
 import { LOG_COUNT_MAX } from "../limits.ts";
 import { DEFAULT_LOG } from "../names.ts";
+import { mayHaveGaps } from "./compaction_settings.ts";
 import { decodeLogCommand, type LogCommand } from "./log_commands.ts";
 import {
   applyLogChange,
@@ -129,6 +131,12 @@ export class Logs implements ReplicatedState {
   nextOffset(id: LogId): number | undefined {
     const row = this.#table.findRow(id);
     return row === undefined ? undefined : this.#table.nextOffset[row]!;
+  }
+
+  /** Reports whether a log exists and its offsets may have gaps. */
+  mayHaveGaps(id: LogId): boolean {
+    const row = this.#table.findRow(id);
+    return row !== undefined && mayHaveGaps(this.#table.settings(row));
   }
 
   /**

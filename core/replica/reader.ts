@@ -89,6 +89,19 @@ export class ReplicaReader {
     return offset(this.#parts.sections.logs.nextOffset(logId) ?? 0);
   }
 
+  /** Reports whether a log is or was compacted, so that its offsets may have gaps. */
+  mayHaveGaps(logId: LogId): boolean {
+    return this.#parts.sections.logs.mayHaveGaps(logId);
+  }
+
+  /**
+   * Returns the offset from which the records of a log are stored in segments.
+   * Earlier records are in packs or deleted.
+   */
+  packedOffset(logId: LogId): Offset {
+    return this.lowestOffset(logId);
+  }
+
   /**
    * Whether a snapshot is being installed, during which nothing can be read.
    */

@@ -213,6 +213,16 @@ export class Replica {
     return this.#reader.nextOffset(DEFAULT_LOG_ID);
   }
 
+  /** Whether the default log is or was compacted. */
+  get mayHaveGaps(): boolean {
+    return this.#reader.mayHaveGaps(DEFAULT_LOG_ID);
+  }
+
+  /** The offset after the last record of the default log that is in a pack. */
+  get packedOffset(): Offset {
+    return this.#reader.packedOffset(DEFAULT_LOG_ID);
+  }
+
   /**
    * Returns a handle to the log with the given ID, whether or not it exists.
    */

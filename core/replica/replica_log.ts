@@ -46,6 +46,16 @@ export class ReplicaLog {
     return this.#reader.nextOffset(this.#id);
   }
 
+  /** Whether the log is or was compacted, so that its offsets may have gaps. */
+  get mayHaveGaps(): boolean {
+    return this.#reader.mayHaveGaps(this.#id);
+  }
+
+  /** The offset after the last record that is stored in a pack, or 0. */
+  get packedOffset(): Offset {
+    return this.#reader.packedOffset(this.#id);
+  }
+
   /** Appends records. See `Replica.propose`. */
   propose(proposal: Proposal): Promise<Accepted> {
     return this.#replica.propose(proposal, this.#id);

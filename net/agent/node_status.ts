@@ -6,7 +6,7 @@ import { isProglogError } from "../../core/errors.ts";
 import { DEFAULT_LOG } from "../../core/names.ts";
 import { sleep } from "../../core/time.ts";
 import type { NodeStatus } from "../service/admin/agent_process.ts";
-import { readSingleRecord } from "../service/replica.ts";
+import { readNextRecord } from "../service/replica.ts";
 import { formatFsync } from "../../core/replica/fsync.ts";
 import { VERSION } from "../version.ts";
 import type { AgentOptions } from "./agent_config.ts";
@@ -75,7 +75,7 @@ export async function readOldestAppendTimeMs(
   let timeout: Promise<"timeout"> | undefined;
   try {
     for (;;) {
-      const batch = readSingleRecord(replica, replica.lowestOffset);
+      const batch = readNextRecord(replica, replica.lowestOffset);
       if (!isCold(batch)) return batch?.appendTimeMs ?? 0;
       timeout ??= sleep(scheduler, COLD_READ_WAIT_MAX_MS, finished.signal)
         .then(() => "timeout");

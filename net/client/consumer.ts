@@ -20,6 +20,7 @@ import {
 } from "../../core/arguments.ts";
 import { readOptions } from "../os/options.ts";
 import { ProglogError } from "../../core/errors.ts";
+import { offsetAfter } from "../../core/log/batch_offsets.ts";
 import { selectByKey } from "../../core/log/key_filter.ts";
 import type { AppendTimes, Consistency, Start } from "../service/types.ts";
 import {
@@ -154,7 +155,7 @@ interface ConsumerProgress {
 const CONSUME_STREAM_PATH = "/log.v1.Log/ConsumeStream";
 
 /**
- * Yields the batches of a log in order, without gaps. Throws `ProglogError`.
+ * Yields the batches of a log in order, and omits none. Throws `ProglogError`.
  */
 export async function* consumeBatches(
   options: ConsumeOptions,
@@ -230,7 +231,7 @@ function advance(progress: ConsumerProgress, batch: ConsumeBatch): void {
   if (progress.endOffset === 0) progress.endOffset = batch.nextOffset;
   progress.logId ??= batch.logId;
   progress.start = "offset";
-  progress.offset = batch.resumeOffset ?? batch.baseOffset + batch.count;
+  progress.offset = offsetAfter(batch);
 }
 
 function encodeRequest(
@@ -245,6 +246,7 @@ function encodeRequest(
     batchBytesMax: options.batchBytesMax,
     appendTimes: options.appendTimes,
     key: options.key,
+    acceptsGaps: true,
     stopsAtEnd: !options.follow,
     consistency: options.consistency,
   });
@@ -252,7 +254,8 @@ function encodeRequest(
 
 /**
  * Throws `corrupt` unless the batch starts at the expected offset, so that a
- * gap cannot go unnoticed.
+ * lost batch cannot go unnoticed. A batch of a compacted log covers the gap
+ * before its first record.
  */
 function checkOrder(batch: ConsumeBatch, progress: ConsumerProgress): void {
   if (progress.start !== "offset" || batch.baseOffset === progress.offset) {

@@ -64,6 +64,8 @@ export { Producer } from "./producer.ts";
 export type { ProducerIdentity } from "./producer.ts";
 export { decodeJson, decodeRecords, RecordBuilder } from "./records.ts";
 export type { BatchInput, EncodedRecords, LogRecord } from "./records.ts";
+export { offsetAfter, recordOffset } from "../../core/log/batch_offsets.ts";
+export type { BatchOffsets } from "../../core/log/batch_offsets.ts";
 export type { RecordOptions } from "./record_options.ts";
 export type { Bytes, WholeNumber } from "../../core/arguments.ts";
 export type {

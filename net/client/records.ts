@@ -14,6 +14,10 @@ import {
   checkNotBefore,
   type NotBeforeWarning,
 } from "../../core/log/job_headers.ts";
+import {
+  countBelow,
+  recordOffset,
+} from "../../core/log/batch_offsets.ts";
 import { encodeRecords, type NewRecord } from "../../core/log/record.ts";
 import {
   type RecordInput,
@@ -24,6 +28,7 @@ import {
   checkRecords,
   type DecodedRecord,
   decodeRecords as decode,
+  skipRecords,
 } from "../../core/log/record_walk.ts";
 import { warnOnce } from "../os/options.ts";
 import { WIRE_BYTES } from "../../core/wire_reader.ts";
@@ -266,15 +271,39 @@ export function decodeJson<T = unknown>(
   }
 }
 
+/**
+ * Returns the part of a batch at and after an offset, or undefined if that part
+ * has no records.
+ */
+export function sliceBatch(
+  batch: ConsumeBatch,
+  startOffset: number,
+): ConsumeBatch | undefined {
+  const skipCount = countBelow(batch, startOffset);
+  if (skipCount === batch.count) return undefined;
+  if (skipCount === 0) return batch;
+  const { records, offsetDeltas } = batch;
+  const shift = startOffset - batch.baseOffset;
+  return {
+    ...batch,
+    baseOffset: startOffset,
+    count: batch.count - skipCount,
+    records: records.subarray(skipRecords(records, 0, skipCount)),
+    ...(offsetDeltas !== undefined && {
+      offsetDeltas: offsetDeltas.slice(skipCount).map((delta) => delta - shift),
+    }),
+  };
+}
+
 /** Decodes batches, and yields their records with offsets and append times. */
 export async function* flattenBatches(
   batches: AsyncIterable<ConsumeBatch>,
 ): AsyncGenerator<LogRecord, void, undefined> {
   for await (const batch of batches) {
-    const { baseOffset, appendTimeMs, offsetDeltas } = batch;
+    const { appendTimeMs } = batch;
     let index = 0;
     for (const record of decode(batch.records)) {
-      const offset = baseOffset + (offsetDeltas?.[index] ?? index);
+      const offset = recordOffset(batch, index);
       index += 1;
       yield { ...record, offset, appendTimeMs };
     }

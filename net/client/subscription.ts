@@ -17,7 +17,7 @@ import {
 } from "../../core/arguments.ts";
 import { readOptions } from "../os/options.ts";
 import { ProglogError } from "../../core/errors.ts";
-import { RecordCursor } from "../../core/log/record_walk.ts";
+import { offsetAfter } from "../../core/log/batch_offsets.ts";
 import type { BidiCall, GrpcClient } from "../protocol/grpc/grpc_client.ts";
 import {
   Consumers,
@@ -41,7 +41,7 @@ import {
 } from "../rpc/protobuf.ts";
 import { type ConnectionPool, streamResponses } from "./routing.ts";
 import { CURSOR_INFO_FIELDS } from "./cursors.ts";
-import { flattenBatches, type LogRecord } from "./records.ts";
+import { flattenBatches, type LogRecord, sliceBatch } from "./records.ts";
 import { asProglogError } from "../rpc/error_status.ts";
 import { explainDeletedRecords, ReconnectPolicy } from "./reconnect.ts";
 import type { RetryEnvironment } from "./retry.ts";
@@ -281,8 +281,8 @@ export class Subscription
   }
 
   /**
-   * Yields encoded batches instead of single records. Use {@link ack} to
-   * acknowledge them. It throws the same errors as iterating over the
+   * Yields encoded batches instead of single records. Acknowledge a batch with
+   * `ack(offsetAfter(batch))`. It throws the same errors as iterating over the
    * subscription.
    */
   async *batches(): AsyncGenerator<ConsumeBatch> {
@@ -293,7 +293,7 @@ export class Subscription
         for await (const batch of this.#runCall()) {
           const undelivered = sliceBatch(batch, this.#nextDeliveryOffset);
           if (undelivered === undefined) continue;
-          this.#nextDeliveryOffset = undelivered.baseOffset + undelivered.count;
+          this.#nextDeliveryOffset = offsetAfter(undelivered);
           yield undelivered;
         }
         await retry.backOff(streamEndedError());
@@ -410,6 +410,7 @@ export class Subscription
         allAppendTimes: appendTimes === "all",
         logId: this.#logId ?? 0,
         mustExist: this.#hasResponse,
+        acceptsGaps: true,
       },
     });
     this.#scheduleHeartbeat();
@@ -455,27 +456,4 @@ export class Subscription
 
 function streamEndedError(): ProglogError {
   return new ProglogError("unavailable", "The agent ended the subscription");
-}
-
-/**
- * Returns the part of a batch from the given offset onwards; undefined if it is
- * empty.
- */
-function sliceBatch(
-  batch: ConsumeBatch,
-  startOffset: number,
-): ConsumeBatch | undefined {
-  const { baseOffset, count, records } = batch;
-  const skipCount = startOffset - baseOffset;
-  if (skipCount <= 0) return batch;
-  if (skipCount >= count) return undefined;
-  const recordCursor = new RecordCursor(records);
-  for (let skipped = 0; skipped < skipCount; skipped++) recordCursor.next();
-  const remaining = records.subarray(recordCursor.end);
-  return {
-    ...batch,
-    baseOffset: startOffset,
-    count: count - skipCount,
-    records: remaining,
-  };
 }

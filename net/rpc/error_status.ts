@@ -85,7 +85,7 @@ export function tryToStatusError(error: unknown): StatusError | undefined {
 
 /** Converts an error to a gRPC status with details. */
 export function toStatusError(error: ProglogError): StatusError {
-  const code = STATUS[STATUS_NAMES[error.code]];
+  const code = STATUS[getStatusName(error)];
   const message = truncate(error.message);
   const status = create(StatusSchema, {
     code,
@@ -116,6 +116,17 @@ export function toStatusError(error: ProglogError): StatusError {
     details: toBinary(StatusSchema, status),
     cause: error,
   });
+}
+
+/**
+ * Returns the name of an error's status. The rejection of a reader that does not
+ * accept gaps has no error code of its own, because released clients treat an
+ * unknown code as `unavailable` and would retry it forever.
+ */
+function getStatusName({ code, details }: ProglogError): StatusName {
+  return details.kind === "gaps_not_accepted"
+    ? "FAILED_PRECONDITION"
+    : STATUS_NAMES[code];
 }
 
 /**

@@ -91,9 +91,12 @@ export const CONSISTENCIES: readonly Consistency[] = [
 /** The valid values of `AppendTimes`. */
 export const APPEND_TIMES: readonly AppendTimes[] = ["first", "all"];
 
-/** Consecutive records of a log, as one response delivers them. */
+/** Records of a log in offset order, as one response delivers them. */
 export interface ConsumeBatch {
-  /** The offset of the first record. */
+  /**
+   * The first offset that the batch covers. It is the offset of the first
+   * record unless `offsetDeltas` is set.
+   */
   readonly baseOffset: number;
   /** The number of records. It is 0 if a stream only reports its position. */
   readonly count: number;
@@ -114,11 +117,12 @@ export interface ConsumeBatch {
   /** The records in their stored encoding (core/log/record.ts). */
   readonly records: Uint8Array;
   /**
-   * Set only when reading by `key`: the offset of each record, minus `baseOffset`.
-   * `baseOffset` is then the first offset that was examined.
+   * The offset of each record, minus `baseOffset`. It is set only when reading
+   * by `key`, or if the batch covers a gap of a compacted log. `recordOffset`
+   * returns the offset of a record in either case.
    */
   readonly offsetDeltas?: readonly number[];
-  /** Set only when reading by `key`: the offset after the last record examined. */
+  /** The offset after the range that the batch covers. Set with `offsetDeltas`. */
   readonly resumeOffset?: number;
 }
 
@@ -268,6 +272,7 @@ export function decodeConsumeRequest(bytes: Uint8Array): FetchRequest {
   let consistency = 0;
   let allAppendTimes = 0;
   let key: Uint8Array | undefined;
+  let acceptsGaps = 0;
   let logId = 0;
   while (reader.position < bytes.length) {
     const tag = readVarint(reader);
@@ -296,6 +301,9 @@ export function decodeConsumeRequest(bytes: Uint8Array): FetchRequest {
       case 16 * 8 + WIRE_VARINT:
         logId = readVarint(reader);
         break;
+      case 18 * 8 + WIRE_VARINT:
+        acceptsGaps = readVarint(reader);
+        break;
       case TAG_KEY:
         key = bytes.slice(
           skipBytes(reader, readVarint(reader)),
@@ -316,6 +324,7 @@ export function decodeConsumeRequest(bytes: Uint8Array): FetchRequest {
     consistency: CONSISTENCIES[consistency] ?? "linearizable",
     appendTimes: allAppendTimes === 0 ? "first" : "all",
     ...(key !== undefined && { key }),
+    ...(acceptsGaps !== 0 && { acceptsGaps: true }),
     ...(logId !== 0 && { logId }),
   };
 }
@@ -350,6 +359,10 @@ export function encodeConsumeRequest(request: FetchRequest): Uint8Array {
   position = writeVarintField(bytes, position, {
     field: 16,
     value: request.logId ?? 0,
+  });
+  position = writeVarintField(bytes, position, {
+    field: 18,
+    value: request.acceptsGaps ? 1 : 0,
   });
   if (request.key !== undefined) {
     // An empty key is written too, because it differs from no filter.
@@ -403,7 +416,7 @@ export function encodeConsumeHead(
   return bytes.subarray(0, position);
 }
 
-/** Encodes the fields that a ConsumeResponse has if it was filtered by key. */
+/** Encodes the fields of a ConsumeResponse whose offsets are not consecutive. */
 export function encodeSelection(
   { offsetDeltas, resumeOffset }: Selection,
 ): Uint8Array {

@@ -81,9 +81,10 @@ function consumeHandler(service: Service): MethodHandler {
         decode: decodeFetchRequest,
       });
       const response = await service.records.fetch(call, request);
-      return request.batchBytesMax === 0
-        ? encodeSingleRecord(response, call)
-        : response.batch.buffer.subarray(prependFields(response));
+      if (request.batchBytesMax === 0) return encodeSingleRecord(response, call);
+      return response.selection === undefined
+        ? response.batch.buffer.subarray(prependFields(response))
+        : encodeSparseBatch(response, response.selection);
     },
   };
 }
@@ -163,7 +164,7 @@ function sendBatch(
   { buffers }: ServerCall,
 ): boolean {
   if (response.selection !== undefined) {
-    return sink.send(encodeFiltered(response, response.selection));
+    return sink.send(encodeSparseBatch(response, response.selection));
   }
   const { buffer } = response.batch;
   const start = prependFields(response);
@@ -173,7 +174,7 @@ function sendBatch(
   return sink.sendWithHeadroom(buffer, start);
 }
 
-function encodeFiltered(
+function encodeSparseBatch(
   { batch, nextOffset, logId }: FetchResponse,
   selection: Selection,
 ): Uint8Array {

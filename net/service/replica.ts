@@ -14,7 +14,7 @@ import type {
   CommandResult,
 } from "../../core/cluster/replicated_state.ts";
 import type { RestoreState } from "../../core/cluster/restore_state.ts";
-import type { Cold } from "../../core/cold_read.ts";
+import { type Cold, isCold } from "../../core/cold_read.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { type LogId, type Offset, offset } from "../../core/ids.ts";
 import type { CommittedReadRequest } from "../../core/log/record_run.ts";
@@ -28,6 +28,13 @@ export interface ServedLog {
   readonly lowestOffset: Offset;
   /** The offset after the last readable record. */
   readonly nextOffset: Offset;
+  /** Whether the log is or was compacted, so that its offsets may have gaps. */
+  readonly mayHaveGaps: boolean;
+  /**
+   * The offset after the last record that is stored in a pack, or 0. Compaction
+   * removes a record only in favor of a newer one below this offset.
+   */
+  readonly packedOffset: Offset;
   /**
    * Appends records, and resolves when they are committed. After `unavailable`
    * the outcome is unknown. After any other error, including `not_leader`, the
@@ -88,8 +95,8 @@ export interface ServedLog {
 }
 
 /**
- * Returns one record, undefined if the offset is outside the log, or `Cold`.
- * Throws like `ServedLog.read`.
+ * Returns the record at an offset, undefined if the offset is outside the log
+ * or in a gap, or `Cold`. Throws like `ServedLog.read`.
  */
 export function readSingleRecord(
   log: Pick<ServedLog, "read">,
@@ -99,7 +106,24 @@ export function readSingleRecord(
     offset: offset(recordOffset),
     endOffset: offset(recordOffset + 1),
   };
-  return log.read({ ...range, bytesMax: 1, headroomBytes: 0 });
+  const batch = log.read({ ...range, bytesMax: 1, headroomBytes: 0 });
+  return isCold(batch) || batch?.count !== 0 ? batch : undefined;
+}
+
+/**
+ * Returns the first record at or after an offset, undefined if the offset is
+ * outside the log, or `Cold`. Throws like `ServedLog.read`.
+ */
+export function readNextRecord(
+  log: Pick<ServedLog, "read">,
+  from: number,
+): RecordBatch | undefined | Cold {
+  const range = {
+    offset: offset(from),
+    endOffset: offset(Number.MAX_SAFE_INTEGER),
+  };
+  const batch = log.read({ ...range, bytesMax: 1, headroomBytes: 0 });
+  return isCold(batch) || batch?.count !== 0 ? batch : undefined;
 }
 
 /** The replicated state of a group, and the means to change it. */

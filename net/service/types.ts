@@ -177,9 +177,14 @@ export interface FetchRequest {
    * with this key.
    */
   readonly key?: Uint8Array | undefined;
+  /**
+   * Whether the reader accepts batches whose offsets have gaps. Without it,
+   * reading batches of a compacted log fails.
+   */
+  readonly acceptsGaps?: boolean;
 }
 
-/** Consecutive records in their stored encoding. */
+/** Records of a log, in offset order and in their stored encoding. */
 export interface RecordBatch {
   readonly baseOffset: number;
   readonly count: number;
@@ -212,13 +217,13 @@ export interface FetchResponse {
   /** Whether the buffer is from `Call.buffers`, to which the adapter must return it. */
   readonly isPooled?: boolean;
   /**
-   * Set if the request filters by key. The offsets of the batch then have gaps,
-   * and there is no free space before `recordsStart`.
+   * Set if the request filters by key or the batch covers a gap of a compacted
+   * log. There may then be no free space before `recordsStart`.
    */
   readonly selection?: Selection;
 }
 
-/** The result of filtering the records from a batch's `baseOffset` on. */
+/** The offsets of a batch that covers more offsets than it has records. */
 export interface Selection {
   /** The offset of each record of the batch, minus `baseOffset`. */
   readonly offsetDeltas: readonly number[];

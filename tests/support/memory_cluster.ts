@@ -290,6 +290,8 @@ export class MemoryNode {
     const end = () => this.#end();
     return {
       lowestOffset: offset(0),
+      mayHaveGaps: false,
+      packedOffset: offset(0),
       get nextOffset() {
         return end();
       },

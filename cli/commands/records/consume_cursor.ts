@@ -5,6 +5,7 @@
  * the lease is released.
  */
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { recordOffset } from "../../../core/log/batch_offsets.ts";
 import type {
   ProglogClient,
   SubscribeOptions,
@@ -167,7 +168,7 @@ async function processRecords(
     const count = Math.min(remaining, batch.count);
     if (task.execution === undefined) {
       task.printer.print(batch);
-      acks.markProcessed(batch.baseOffset + count, count);
+      acks.markProcessed(recordOffset(batch, count - 1) + 1, count);
     } else {
       const results = execForBatch({ ...batch, count }, task.execution);
       for await (const { nextOffset, count: processed, failure } of results) {

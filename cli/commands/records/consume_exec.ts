@@ -3,6 +3,7 @@
  * with the records on stdin. Exit code 0 marks them as processed.
  */
 import { ProglogError } from "../../../core/errors.ts";
+import { offsetAfter, sliceOffsets } from "../../../core/log/batch_offsets.ts";
 import { RecordCursor } from "../../../core/log/record_walk.ts";
 import type { ConsumeBatch } from "../../../net/client/mod.ts";
 import {
@@ -53,7 +54,7 @@ export async function* execForBatch(
     const firstRecord = new RecordCursor(records);
     firstRecord.next();
     const slice = (start: number, end: number) => records.subarray(start, end);
-    const nextOffset = baseOffset + count;
+    const nextOffset = offsetAfter(subBatch);
     // Do not detach the command from the terminal: it may prompt for input, as
     // psql does.
     const result = await runShell(command, {
@@ -79,30 +80,33 @@ export async function* execForBatch(
 
 /**
  * Splits the first `batch.count` records into batches of at most `countMax`
- * records.
+ * records. Each starts at the offset of its first record.
  */
 function* splitBatch(
   batch: ConsumeBatch,
   countMax: number,
 ): Generator<ConsumeBatch, void, undefined> {
+  const { appendTimeMs, nextOffset } = batch;
   const cursor = new RecordCursor(batch.records);
   for (let index = 0; index < batch.count;) {
     const count = Math.min(countMax, batch.count - index);
     const start = cursor.end;
     for (let n = 0; n < count; n++) cursor.next();
     const records = batch.records.subarray(start, cursor.end);
-    yield { ...batch, baseOffset: batch.baseOffset + index, count, records };
+    const offsets = sliceOffsets(batch, { start: index, end: index + count });
+    yield { ...offsets, appendTimeMs, nextOffset, records };
     index += count;
   }
 }
 
 function commandFailedError(
   result: ShellResult,
-  { baseOffset, count }: ConsumeBatch,
+  batch: ConsumeBatch,
 ): ProglogError {
+  const { baseOffset, count } = batch;
   const offsetRange = count === 1
     ? `offset ${baseOffset}`
-    : `offsets ${baseOffset} to ${baseOffset + count - 1}`;
+    : `offsets ${baseOffset} to ${offsetAfter(batch) - 1}`;
   const exitDescription = result.wasTerminated
     ? "was terminated"
     : describeExit(result);

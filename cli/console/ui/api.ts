@@ -95,12 +95,13 @@ export async function* streamWithResume(
     readonly onReconnect: () => void;
   },
 ): AsyncGenerator<Batch, void, undefined> {
-  const baseRequest = { ...request, allAppendTimes: true };
+  const baseRequest = { ...request, allAppendTimes: true, acceptsGaps: true };
   let nextRequest: object = baseRequest;
   for (;;) {
     try {
       for await (const batch of streamBatches(nextRequest, signal)) {
-        const offset = Number(batch.baseOffset) + batch.records.length;
+        const offset = Number(batch.resumeOffset) ||
+ Number(batch.baseOffset) + batch.records.length;
         nextRequest = { ...baseRequest, start: "START_OFFSET", offset };
         yield batch;
       }

@@ -93,7 +93,10 @@ export function toRows(batch: Batch): Row[] {
   const baseOffset = Number(batch.baseOffset);
   const appendTimeMs = Number(batch.appendTimeMs);
   return batch.records.map((record, index) =>
-    new Row(record, { offset: baseOffset + index, appendTimeMs })
+    new Row(record, {
+      offset: baseOffset + (batch.offsetDeltas?.[index] ?? index),
+      appendTimeMs,
+    })
   );
 }
 

@@ -36,6 +36,7 @@ import {
   type OpenedLog,
   openLog,
   resolvePosition,
+  searchTailPosition,
 } from "./open_cursor.ts";
 
 /** The position, lease and lag of a cursor. */
@@ -62,9 +63,11 @@ export async function putCursor(
   call: Call,
   request: Plain<PutCursorRequest>,
 ): Promise<CursorInfo | Cold> {
+  const search = searchTailPosition(group, call, request);
+  const position = search === undefined ? request : await search;
   const openedLog = openLog(group, request.log, call);
   const ref = cursorRef(openedLog, request.name);
-  const offset = resolvePosition(openedLog, request);
+  const offset = resolvePosition(openedLog, position);
   if (isCold(offset)) return offset;
   const { holdBytesMax } = request;
   // A hold can fill the disk, so setting one requires "admin".
@@ -126,10 +129,12 @@ export async function resetCursor(
   call: Call,
   request: Plain<ResetRequest>,
 ): Promise<Fields<ResetResponse> | Cold> {
+  const search = searchTailPosition(group, call, request);
+  const position = search === undefined ? request : await search;
   const openedLog = openLog(group, request.log, call);
   const cursor = requireCursor(group, openedLog, request.name);
   authorizeCursorOwner(group, call, { openedLog, cursor });
-  const offset = resolvePosition(openedLog, request);
+  const offset = resolvePosition(openedLog, position);
   if (isCold(offset)) return offset;
   const plan = planCursorMove(openedLog.state, cursor, offset);
   if (!request.dryRun) {

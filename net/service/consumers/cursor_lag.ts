@@ -14,7 +14,7 @@ import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { QUEUE_EXPIRED_BYTES_MAX } from "../../../core/limits.ts";
 import {
   type GroupReplica,
-  readSingleRecord,
+  readNextRecord,
   type ServedLog,
 } from "../replica.ts";
 
@@ -23,6 +23,10 @@ const RATE_WINDOW_MS = 5 * 60_000;
 
 /** The part of a cursor's lag that follows from the replicated state. */
 export interface LagCounts {
+  /**
+   * The number of unprocessed offsets. In a compacted log, it is an upper bound
+   * on the number of records, and 0 only if there are none.
+   */
   readonly records: number;
   readonly bytes: number;
   /** The number of records that were deleted before they were processed. */
@@ -62,7 +66,7 @@ export function computeLag(input: LagInput): LagStats | Cold {
   if (counts.records === 0) {
     return { ...counts, ageMs: 0, timeToLossMs: undefined };
   }
-  const first = readSingleRecord(
+  const first = readNextRecord(
     log,
     Math.max(cursor.offset, log.lowestOffset),
   );
@@ -120,7 +124,7 @@ function estimateBytesPerMs(
   if (isCold(windowStartOffset)) return windowStartOffset;
   const records = log.nextOffset - windowStartOffset;
   if (records <= 0) return 0;
-  const first = readSingleRecord(log, windowStartOffset);
+  const first = readNextRecord(log, windowStartOffset);
   if (isCold(first)) return first;
   // If the log is younger than the window, the rate is measured over its
   // lifetime.

@@ -11,7 +11,9 @@ import type { Call, Start } from "../types.ts";
 import { findLog } from "../barriers.ts";
 import type { ServedLog } from "../replica.ts";
 import type { Group } from "../group.ts";
+import { leaderAccessContext } from "../leader_reads.ts";
 import { resolveStart } from "../records/fetch.ts";
+import { findTailOffset } from "../records/tail_search.ts";
 import { Start as ApiStart } from "../../rpc/gen/log/v1/log_pb.ts";
 import { parseLogName } from "../guard.ts";
 
@@ -77,13 +79,39 @@ export function cursorRef(
   );
 }
 
+/** The fields of a request that select the position of a cursor. */
+export interface RequestedPosition {
+  readonly start: ApiStart;
+  readonly offset: number;
+}
+
+/**
+ * Converts a position that counts records from the end of a log with gaps to an
+ * offset. Returns undefined for any other position, which needs no search.
+ */
+export function searchTailPosition(
+  group: Group,
+  call: Call,
+  request: RequestedPosition & { readonly log: string },
+): Promise<RequestedPosition> | undefined {
+  if (request.start !== ApiStart.TAIL) return undefined;
+  const { name, log } = openLog(group, request.log, call);
+  if (!log.mayHaveGaps) return undefined;
+  const context = leaderAccessContext(group, name, call);
+  const search = { ...context, log, timeSlicer: group.consumers.timeSlicer };
+  return findTailOffset(search, request.offset).then((offset) => {
+    context.recheck();
+    return { start: ApiStart.OFFSET, offset };
+  });
+}
+
 /**
  * Returns the offset that a request selects for a cursor, or `Cold`. If the
  * record at that offset was deleted, returns the lowest offset of the log.
  */
 export function resolvePosition(
   { log }: OpenedLog,
-  position: { readonly start: ApiStart; readonly offset: number },
+  position: RequestedPosition,
 ): number | Cold {
   const start = STARTS[position.start] ?? "offset";
   const offset = start === "offset"

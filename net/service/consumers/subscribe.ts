@@ -7,6 +7,7 @@ import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { type Offset, offset } from "../../../core/ids.ts";
+import { offsetAfter } from "../../../core/log/batch_offsets.ts";
 import {
   Consumers,
   type SubscribeRequest,
@@ -26,6 +27,7 @@ import {
   readWithReservation,
   toResponse,
 } from "../records/fetch.ts";
+import { checkGapsAccepted, coverGaps } from "../records/gaps.ts";
 import { splitBatch } from "../records/record_batch.ts";
 import { routeStream } from "../relay.ts";
 import type {
@@ -47,6 +49,7 @@ import {
   type OpenedLog,
   openLog,
   resolvePosition,
+  searchTailPosition,
 } from "./open_cursor.ts";
 
 /** The bounds and the default of a lease's duration. */
@@ -99,6 +102,7 @@ export async function subscribe(
   const { log, cursor } = await repeatOnLeader(group, call, async () => {
     checkLogId(group, { name, id: open.logId || undefined }, call.peer);
     const log = openLog(group, name, call);
+    checkGapsAccepted(log.log, open);
     const cursor = await ensureCursor(group, call, { log, open });
     return isCold(cursor) ? cursor : { log, cursor };
   });
@@ -117,7 +121,8 @@ async function ensureCursor(
   checkNotQueue(group, ref);
   if (group.replica.cursors.get(ref) !== undefined) return ref;
   if (open.mustExist) throw noSuchCursorError(ref);
-  const offset = resolvePosition(log, open);
+  const search = searchTailPosition(group, call, open);
+  const offset = resolvePosition(log, search ? await search : open);
   if (isCold(offset)) return offset;
   await changeCursor(group, {
     kind: "put",
@@ -241,6 +246,7 @@ class Subscription {
               bytesMax,
               call,
               appendTimes,
+              acceptsGaps: open.acceptsGaps,
             });
         },
       );
@@ -250,9 +256,10 @@ class Subscription {
         await log.whenReadable(from, this.#closed.signal);
         continue;
       }
-      from = offset(chunk.baseOffset + chunk.count);
-      for (const batch of splitBatch(chunk, Infinity)) {
-        if (!sink.send(toResponse(log, batch))) await sink.drained();
+      const parts = coverGaps(splitBatch(chunk, Infinity), from);
+      from = offset(offsetAfter(chunk));
+      for (const { batch, selection } of parts) {
+        if (!sink.send(toResponse(log, batch, selection))) await sink.drained();
       }
     }
   }

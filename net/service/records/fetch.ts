@@ -21,8 +21,11 @@ import type {
   FetchRequest,
   FetchResponse,
   RecordBatch,
+  Selection,
 } from "../types.ts";
+import { checkGapsAccepted, coverGaps, limitChunk } from "./gaps.ts";
 import { HEADROOM_BYTES, splitBatch, splitRecords } from "./record_batch.ts";
+import { findTailOffset } from "./tail_search.ts";
 
 /** An end offset that no log reaches. */
 export const NO_END = offset(Number.MAX_SAFE_INTEGER);
@@ -45,9 +48,14 @@ export interface ReadBatchOptions {
   readonly appendTimes?: AppendTimes;
   readonly call: Pick<Call, "recordsMax">;
   readonly buffers?: BufferPool | undefined;
+  /** Whether the result may skip offsets. If not, a compacted log is an error. */
+  readonly acceptsGaps?: boolean;
 }
 
-/** Returns at least one record. Throws `offset_out_of_range` if there is none. */
+/**
+ * Returns the first records at or after the start of a request. Throws
+ * `offset_out_of_range` if there are none.
+ */
 export async function fetchBatch(
   node: Node,
   call: Call,
@@ -62,9 +70,12 @@ export async function fetchBatch(
   const { group, name, log } = opened;
   const access = new ReadAccess(group, name, call);
   const bytesMax = request.batchBytesMax || 1;
+  const position = needsTailSearch(log, request)
+    ? await searchTail(opened, call, request.offset)
+    : request;
   return await readWithReservation({ log, bytesMax, call }, (bytesMax) => {
     access.check();
-    const from = resolveStart(log, request);
+    const from = resolveStart(log, position);
     if (isCold(from)) return from;
     const chunk = readBatch(log, {
       ...request,
@@ -72,19 +83,67 @@ export async function fetchBatch(
       from,
       end: NO_END,
       call,
+      acceptsGaps: canReadGaps(request),
     });
     if (isCold(chunk)) return chunk;
-    if (chunk === undefined) throw outOfRangeError(log, from);
-    const [batch = chunk] = request.batchBytesMax === 0
-      ? splitRecords(chunk)
-      : splitBatch(chunk, Infinity);
-    return toResponse(log, batch);
+    if (chunk === undefined || chunk.count === 0) {
+      throw outOfRangeError(log, from);
+    }
+    if (request.batchBytesMax === 0) {
+      const [record = chunk] = splitRecords(chunk);
+      return toResponse(log, record);
+    }
+    const [first] = coverGaps(splitBatch(chunk, Infinity), from);
+    return toResponse(log, first?.batch ?? chunk, first?.selection);
   });
 }
 
+/**
+ * Reports whether a request may read a log with gaps. A response with a single
+ * record carries that record's offset, so such a request always may.
+ */
+export function canReadGaps(request: FetchRequest): boolean {
+  return request.acceptsGaps === true || request.batchBytesMax === 0;
+}
+
+/** Reports whether a start must be passed to `searchTail` before `resolveStart`. */
+export function needsTailSearch(
+  log: ServedLog,
+  { start }: Pick<FetchRequest, "start">,
+): boolean {
+  return start === "tail" && log.mayHaveGaps;
+}
+
+/**
+ * Returns the start of the last `count` records of a log with gaps, as a
+ * position for `resolveStart`.
+ */
+export async function searchTail(
+  { group, name, log }: ReadableLog,
+  call: Call,
+  count: number,
+): Promise<Pick<FetchRequest, "start" | "offset">> {
+  const access = new ReadAccess(group, name, call);
+  const from = await findTailOffset({
+    log,
+    timeSlicer: group.consumers.timeSlicer,
+    signal: call.signal,
+    recheck: () => access.check(),
+  }, count);
+  access.check();
+  return from > log.lowestOffset
+    ? { start: "offset", offset: from }
+    : { start: "earliest", offset: 0 };
+}
+
 /** Returns the response that carries a batch of a log. */
-export function toResponse(log: ServedLog, batch: RecordBatch): FetchResponse {
-  return { batch, nextOffset: log.nextOffset, logId: log.id };
+export function toResponse(
+  log: ServedLog,
+  batch: RecordBatch,
+  selection?: Selection,
+): FetchResponse {
+  const response = { batch, nextOffset: log.nextOffset, logId: log.id };
+  return selection === undefined ? response : { ...response, selection };
 }
 
 /**
@@ -181,7 +240,8 @@ export function resolveStart(
 
 /**
  * Returns records, undefined at the end of the log, or `Cold`. Throws
- * `offset_out_of_range` if the first one has been deleted.
+ * `offset_out_of_range` if the first one has been deleted. In a log with gaps,
+ * the result starts at the next record, and is empty if none precedes the end.
  */
 export function readBatch(
   log: ServedLog,
@@ -189,15 +249,20 @@ export function readBatch(
 ): RecordBatch | undefined | Cold {
   const { bytesMax, from, end, appendTimes = "first" } = request;
   const { recordsMax = Infinity } = request.call;
+  const { mayHaveGaps } = log;
+  if (mayHaveGaps) checkGapsAccepted(log, request);
   if (from < log.lowestOffset) throw outOfRangeError(log, from);
-  return log.read({
+  const chunk = log.read({
     offset: from,
     bytesMax: Math.min(bytesMax, CONSUME_BATCH_BYTES_MAX),
-    endOffset: offset(Math.min(end, from + recordsMax)),
+    endOffset: mayHaveGaps ? end : offset(Math.min(end, from + recordsMax)),
     headroomBytes: HEADROOM_BYTES,
     buffers: request.buffers,
     appendTimes,
+    gaps: mayHaveGaps ? "span" : "stop",
   });
+  if (!mayHaveGaps || chunk === undefined || isCold(chunk)) return chunk;
+  return limitChunk(chunk, recordsMax);
 }
 
 /** Returns the error for a key in a request that cannot report skipped records. */

@@ -6,11 +6,10 @@
 import { isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { type Offset, offset } from "../../../core/ids.ts";
+import { offsetAfter } from "../../../core/log/batch_offsets.ts";
 import { readWhenWarm } from "../cold_reads.ts";
-import type { Group } from "../group.ts";
 import type { Node } from "../node.ts";
 import { ReadAccess } from "../read_access.ts";
-import type { ServedLog } from "../replica.ts";
 import type {
   Call,
   FetchRequest,
@@ -19,16 +18,26 @@ import type {
   Sink,
 } from "../types.ts";
 import {
+  canReadGaps,
   keyFilterError,
+  needsTailSearch,
   NO_END,
   openForReading,
   type ReadableLog,
   readBatch,
   readWithReservation,
   resolveStart,
+  searchTail,
   toResponse,
 } from "./fetch.ts";
 import { filterChunk } from "./filter_chunk.ts";
+import {
+  checkGapsAccepted,
+  coverGap,
+  coverGaps,
+  extendEnd,
+  hasGaps,
+} from "./gaps.ts";
 import { emptyBatch, splitBatch, splitRecords } from "./record_batch.ts";
 
 /**
@@ -44,9 +53,7 @@ export interface FetchChannel {
 }
 
 /** The state of one open stream. */
-interface StreamState extends FetchChannel {
-  readonly group: Group;
-  readonly log: ServedLog;
+interface StreamState extends FetchChannel, ReadableLog {
   readonly call: Call;
   readonly waiter: AppendWaiter;
   readonly access: ReadAccess;
@@ -66,11 +73,13 @@ export async function fetchStream(
     request,
     requiredEndOffset,
   });
+  checkGapsAccepted(readableLog.log, { acceptsGaps: canReadGaps(request) });
   const waiter = new AppendWaiter(readableLog, call);
   const access = new ReadAccess(readableLog.group, readableLog.name, call);
   try {
     await sendRecords({
       group: readableLog.group,
+      name: readableLog.name,
       log: readableLog.log,
       request,
       sink,
@@ -89,7 +98,8 @@ async function sendRecords(stream: StreamState): Promise<void> {
     request.batchBytesMax,
     call.batchBytesMax ?? Infinity,
   );
-  const end = request.stopsAtEnd ? log.nextOffset : NO_END;
+  const acceptsGaps = canReadGaps(request);
+  let end = request.stopsAtEnd ? log.nextOffset : NO_END;
   const bytesMax = Math.max(batchBytesMax, CHUNK_BYTES_MIN);
   const { key } = request;
   // A key filter needs all append times, because its first match may be
@@ -97,10 +107,13 @@ async function sendRecords(stream: StreamState): Promise<void> {
   const appendTimes = key === undefined
     ? request.appendTimes ?? "first"
     : "all";
-  const start = resolveStart(log, request);
+  const position = needsTailSearch(log, request)
+    ? await searchTail(stream, call, request.offset)
+    : request;
+  const start = resolveStart(log, position);
   const context = { signal: call.signal, recheck: () => access.check() };
   let from = isCold(start)
-    ? await readWhenWarm(context, () => resolveStart(log, request))
+    ? await readWhenWarm(context, () => resolveStart(log, position))
     : start;
   // Until the first read, a start such as "earliest" skips records that are
   // deleted in the meantime.
@@ -118,6 +131,7 @@ async function sendRecords(stream: StreamState): Promise<void> {
       (bytesMax) => {
         access.check();
         if (isStartRelative) from = offset(Math.max(from, log.lowestOffset));
+        if (request.stopsAtEnd) end = extendEnd(log, end);
         const isCatchingUp = !isTailing && from < log.nextOffset;
         return (isCatchingUp && group.catchUpPacer.deferIfDue()) ||
           readBatch(log, {
@@ -127,6 +141,7 @@ async function sendRecords(stream: StreamState): Promise<void> {
             end,
             call,
             buffers,
+            acceptsGaps,
           });
       },
     );
@@ -140,9 +155,11 @@ async function sendRecords(stream: StreamState): Promise<void> {
       continue;
     }
     needsPosition = false;
-    if (key === undefined) await sendChunk(stream, chunk, batchBytesMax);
-    else await sendFiltered(stream, chunk, key);
-    from = offset(chunk.baseOffset + chunk.count);
+    if (key !== undefined) await sendFiltered(stream, chunk, { from, key });
+    else if (batchBytesMax > 0 && hasGaps(chunk, from)) {
+      await sendWithGaps(stream, chunk, { from, bytesMax: batchBytesMax });
+    } else await sendChunk(stream, chunk, batchBytesMax);
+    from = offset(offsetAfter(chunk));
   }
 }
 
@@ -166,16 +183,39 @@ async function sendChunk(
 }
 
 /**
- * Sends the records of a chunk that match `key`, and returns the chunk's buffer
- * to the pool.
+ * Sends a chunk that was read at `from` and skips offsets, and returns its
+ * buffer to the pool.
+ */
+async function sendWithGaps(
+  { log, sink, call }: StreamState,
+  chunk: RecordBatch,
+  { from, bytesMax }: { readonly from: Offset; readonly bytesMax: number },
+): Promise<void> {
+  let isBufferSent = false;
+  for (const part of coverGaps(splitBatch(chunk, bytesMax), from)) {
+    isBufferSent = part.batch.buffer === chunk.buffer;
+    const response = toResponse(log, part.batch, part.selection);
+    if (!sink.send(response)) await waitForCapacity(sink);
+  }
+  if (!isBufferSent) call.buffers?.giveBack(chunk.buffer.buffer);
+}
+
+/**
+ * Sends the records of a chunk that was read at `from` and that match `key`,
+ * and returns the chunk's buffer to the pool.
  */
 async function sendFiltered(
   { group, log, request, sink, call }: StreamState,
   chunk: RecordBatch,
-  key: Uint8Array,
+  { from, key }: { readonly from: Offset; readonly key: Uint8Array },
 ): Promise<void> {
+  if (chunk.baseOffset > from) {
+    const gap = coverGap({ from, end: chunk.baseOffset });
+    const response = toResponse(log, gap.batch, gap.selection);
+    if (!sink.send(response)) await waitForCapacity(sink);
+  }
   for (const { batch, selection } of filterChunk(chunk, key, request)) {
-    const response = { ...toResponse(log, batch), selection };
+    const response = toResponse(log, batch, selection);
     if (!sink.send(response)) await waitForCapacity(sink);
   }
   call.buffers?.giveBack(chunk.buffer.buffer);

@@ -2,6 +2,7 @@
  * Filters a chunk, which is the result of one read, by key, and splits the
  * matching records into responses.
  */
+import { offsetAfter, recordOffset } from "../../../core/log/batch_offsets.ts";
 import { selectByKey } from "../../../core/log/key_filter.ts";
 import type { FetchRequest, RecordBatch, Selection } from "../types.ts";
 import { batchRecords } from "./record_batch.ts";
@@ -25,14 +26,17 @@ export function* filterChunk(
   { appendTimes }: Pick<FetchRequest, "appendTimes">,
 ): Generator<FilteredBatch> {
   const scanned = batchRecords(chunk);
-  const { records, offsetDeltas } = selectByKey(scanned, key);
-  const times = appendTimesAt(chunk, offsetDeltas);
+  const { records, offsetDeltas: indexes } = selectByKey(scanned, key);
+  const times = appendTimesAt(chunk, indexes);
+  const offsetDeltas = indexes.map((index) =>
+    recordOffset(chunk, index) - chunk.baseOffset
+  );
   let [first, position, startDelta] = [0, 0, 0];
   do {
     let end = appendTimes === "all" ? first : offsetDeltas.length;
     while (end < offsetDeltas.length && times[end] === times[first]) end++;
     const endPosition = skipRecords(records, position, end - first);
-    const endDelta = offsetDeltas[end] ?? chunk.count;
+    const endDelta = offsetDeltas[end] ?? offsetAfter(chunk) - chunk.baseOffset;
     yield {
       batch: {
         baseOffset: chunk.baseOffset + startDelta,

@@ -17,6 +17,7 @@ import {
   resolveStart,
 } from "./fetch.ts";
 import { waitForCapacity } from "./fetch_stream.ts";
+import { checkGapsAccepted } from "./gaps.ts";
 import type { LogTail, LogTails, TailWaiter } from "./log_tails.ts";
 import { emptyBatch } from "./record_batch.ts";
 
@@ -193,11 +194,15 @@ class TailReader implements TailWaiter {
     return { batch, nextOffset: this.#end, logId: this.#context.opened.log.id };
   }
 
-  /** Throws if the node is fenced, access is lost, or the next record was deleted. */
+  /**
+   * Throws if the node is fenced, access is lost, the log is compacted, or the
+   * next record was deleted.
+   */
   #checkReadable(): void {
     const { node: { fencedError }, opened: { log } } = this.#context;
     if (fencedError !== undefined) throw fencedError;
     this.#access.check();
+    checkGapsAccepted(log, { acceptsGaps: false });
     resolveStart(log, { start: "offset", offset: this.from });
   }
 }

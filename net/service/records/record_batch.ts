@@ -1,4 +1,8 @@
 /** Splits the result of one read into smaller batches, one per response. */
+import {
+  recordOffset,
+  sliceOffsets,
+} from "../../../core/log/batch_offsets.ts";
 import { RecordCursor } from "../../../core/log/record_walk.ts";
 import type { RecordBatch } from "../types.ts";
 
@@ -39,7 +43,8 @@ export function* splitBatch(
     from: recordsStart,
     end: buffer.length,
   });
-  let { baseOffset, appendTimeMs } = batch;
+  let { appendTimeMs } = batch;
+  let firstIndex = 0;
   let start = recordsStart;
   let end = recordsStart;
   let count = 0;
@@ -48,14 +53,20 @@ export function* splitBatch(
     const copy = new Uint8Array(HEADROOM_BYTES + end - start);
     copy.set(buffer.subarray(start, end), HEADROOM_BYTES);
     const recordsStart = HEADROOM_BYTES;
-    return { baseOffset, count, appendTimeMs, buffer: copy, recordsStart };
+    if (batch.offsetDeltas === undefined) {
+      const baseOffset = batch.baseOffset + firstIndex;
+      return { baseOffset, count, appendTimeMs, buffer: copy, recordsStart };
+    }
+    const range = { start: firstIndex, end: firstIndex + count };
+    const offsets = sliceOffsets(batch, range);
+    return { ...offsets, appendTimeMs, buffer: copy, recordsStart };
   };
   for (let index = 0; cursor.next(); index++) {
     const timeChange = laterTimes[timeIndex];
     const hasNewTime = timeChange?.first === index;
     if (count > 0 && (hasNewTime || cursor.end - start > bytesMax)) {
       yield copyPart();
-      baseOffset += count;
+      firstIndex = index;
       start = end;
       count = 0;
     }
@@ -73,15 +84,15 @@ export function* splitBatch(
 export function* splitRecords(batch: RecordBatch): Generator<RecordBatch> {
   for (const part of splitBatch(batch, Infinity)) {
     const { buffer, appendTimeMs } = part;
-    let { baseOffset, recordsStart: start } = part;
+    let start = part.recordsStart;
     const cursor = new RecordCursor(buffer, {
       from: start,
       end: buffer.length,
     });
-    for (; cursor.next(); baseOffset++, start = cursor.end) {
+    for (let index = 0; cursor.next(); index++, start = cursor.end) {
       const record = buffer.subarray(start, cursor.end);
       yield {
-        baseOffset,
+        baseOffset: recordOffset(part, index),
         count: 1,
         appendTimeMs,
         buffer: record,

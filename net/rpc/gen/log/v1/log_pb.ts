@@ -7,7 +7,7 @@ import { enumDesc, fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf
 import type { Message } from "@bufbuild/protobuf";
 
 export const file_log_v1_log: GenFile = /*@__PURE__*/
-  fileDesc("ChBsb2cvdjEvbG9nLnByb3RvEgZsb2cudjEilgEKBlJlY29yZBINCgV2YWx1ZRgBIAEoDBIOCgZvZmZzZXQYAiABKAQSDAoEdGVybRgDIAEoBBIMCgR0eXBlGAQgASgNEgsKA2tleRgKIAEoDBIfCgdoZWFkZXJzGAsgAygLMg4ubG9nLnYxLkhlYWRlchIUCgx0aW1lc3RhbXBfbXMYDCABKAQSDQoFZmxhZ3MYDSABKA0iJQoGSGVhZGVyEgwKBG5hbWUYASABKAkSDQoFdmFsdWUYAiABKAwi4QEKDlByb2R1Y2VSZXF1ZXN0Eh4KBnJlY29yZBgBIAEoCzIOLmxvZy52MS5SZWNvcmQSCwoDbG9nGAogASgJEh8KB3JlY29yZHMYCyADKAsyDi5sb2cudjEuUmVjb3JkEhMKC3Byb2R1Y2VyX2lkGAwgASgGEhAKCHNlcXVlbmNlGA0gASgEEhYKDnByb2R1Y2VyX2Vwb2NoGA4gASgEEhwKEmV4cGVjdF9uZXh0X29mZnNldBgPIAEoBEgAEhUKDWV4cGVjdF9sb2dfaWQYECABKA1CDQoLZXhwZWN0YXRpb24iMAoPUHJvZHVjZVJlc3BvbnNlEg4KBm9mZnNldBgBIAEoBBINCgVjb3VudBgKIAEoDSLwAQoOQ29uc3VtZVJlcXVlc3QSDgoGb2Zmc2V0GAEgASgEEgsKA2xvZxgKIAEoCRIXCg9iYXRjaF9ieXRlc19tYXgYCyABKA0SHQoGYXRfZW5kGAwgASgOMg0ubG9nLnYxLkF0RW5kEhwKBXN0YXJ0GA0gASgOMg0ubG9nLnYxLlN0YXJ0EigKC2NvbnNpc3RlbmN5GA4gASgOMhMubG9nLnYxLkNvbnNpc3RlbmN5EhgKEGFsbF9hcHBlbmRfdGltZXMYDyABKAgSDgoGbG9nX2lkGBAgASgNEg0KA2tleRgRIAEoDEgAQggKBmZpbHRlciLhAQoPQ29uc3VtZVJlc3BvbnNlEh4KBnJlY29yZBgCIAEoCzIOLmxvZy52MS5SZWNvcmQSEwoLYmFzZV9vZmZzZXQYCiABKAQSHwoHcmVjb3JkcxgLIAMoCzIOLmxvZy52MS5SZWNvcmQSDQoFY291bnQYDCABKA0SFgoOYXBwZW5kX3RpbWVfbXMYDSABKAQSEwoLbmV4dF9vZmZzZXQYDiABKAQSDgoGbG9nX2lkGA8gASgNEhUKDW9mZnNldF9kZWx0YXMYECADKA0SFQoNcmVzdW1lX29mZnNldBgRIAEoBCJQCgpHZXRSZXF1ZXN0EgsKA2xvZxgBIAEoCRILCgNrZXkYAiABKAwSKAoLY29uc2lzdGVuY3kYAyABKA4yEy5sb2cudjEuQ29uc2lzdGVuY3kiRQoLR2V0UmVzcG9uc2USHgoGcmVjb3JkGAEgASgLMg4ubG9nLnYxLlJlY29yZBIWCg5hcHBlbmRfdGltZV9tcxgCIAEoBCITChFHZXRTZXJ2ZXJzUmVxdWVzdCJJChJHZXRTZXJ2ZXJzUmVzcG9uc2USHwoHc2VydmVycxgBIAMoCzIOLmxvZy52MS5TZXJ2ZXISEgoKY2x1c3Rlcl9pZBgKIAEoCSI5CgZTZXJ2ZXISCgoCaWQYASABKAkSEAoIcnBjX2FkZHIYAiABKAkSEQoJaXNfbGVhZGVyGAMgASgIKiwKBUF0RW5kEhIKDkFUX0VORF9ERUZBVUxUEAASDwoLQVRfRU5EX1NUT1AQASpfCgVTdGFydBIQCgxTVEFSVF9PRkZTRVQQABISCg5TVEFSVF9FQVJMSUVTVBABEhAKDFNUQVJUX0xBVEVTVBACEg4KClNUQVJUX1RBSUwQAxIOCgpTVEFSVF9USU1FEAQqWgoLQ29uc2lzdGVuY3kSFQoRQ09OU0lTVEVOQ1lfTE9DQUwQABIWChJDT05TSVNURU5DWV9MRUFERVIQARIcChhDT05TSVNURU5DWV9MSU5FQVJJWkFCTEUQAjL8AgoDTG9nEjoKB1Byb2R1Y2USFi5sb2cudjEuUHJvZHVjZVJlcXVlc3QaFy5sb2cudjEuUHJvZHVjZVJlc3BvbnNlEjoKB0NvbnN1bWUSFi5sb2cudjEuQ29uc3VtZVJlcXVlc3QaFy5sb2cudjEuQ29uc3VtZVJlc3BvbnNlEkIKDUNvbnN1bWVTdHJlYW0SFi5sb2cudjEuQ29uc3VtZVJlcXVlc3QaFy5sb2cudjEuQ29uc3VtZVJlc3BvbnNlMAESRAoNUHJvZHVjZVN0cmVhbRIWLmxvZy52MS5Qcm9kdWNlUmVxdWVzdBoXLmxvZy52MS5Qcm9kdWNlUmVzcG9uc2UoATABEi4KA0dldBISLmxvZy52MS5HZXRSZXF1ZXN0GhMubG9nLnYxLkdldFJlc3BvbnNlEkMKCkdldFNlcnZlcnMSGS5sb2cudjEuR2V0U2VydmVyc1JlcXVlc3QaGi5sb2cudjEuR2V0U2VydmVyc1Jlc3BvbnNlQhZaFHByb2dsb2cvbG9nL3YxO2xvZ3YxYgZwcm90bzM");
+  fileDesc("ChBsb2cvdjEvbG9nLnByb3RvEgZsb2cudjEilgEKBlJlY29yZBINCgV2YWx1ZRgBIAEoDBIOCgZvZmZzZXQYAiABKAQSDAoEdGVybRgDIAEoBBIMCgR0eXBlGAQgASgNEgsKA2tleRgKIAEoDBIfCgdoZWFkZXJzGAsgAygLMg4ubG9nLnYxLkhlYWRlchIUCgx0aW1lc3RhbXBfbXMYDCABKAQSDQoFZmxhZ3MYDSABKA0iJQoGSGVhZGVyEgwKBG5hbWUYASABKAkSDQoFdmFsdWUYAiABKAwi4QEKDlByb2R1Y2VSZXF1ZXN0Eh4KBnJlY29yZBgBIAEoCzIOLmxvZy52MS5SZWNvcmQSCwoDbG9nGAogASgJEh8KB3JlY29yZHMYCyADKAsyDi5sb2cudjEuUmVjb3JkEhMKC3Byb2R1Y2VyX2lkGAwgASgGEhAKCHNlcXVlbmNlGA0gASgEEhYKDnByb2R1Y2VyX2Vwb2NoGA4gASgEEhwKEmV4cGVjdF9uZXh0X29mZnNldBgPIAEoBEgAEhUKDWV4cGVjdF9sb2dfaWQYECABKA1CDQoLZXhwZWN0YXRpb24iMAoPUHJvZHVjZVJlc3BvbnNlEg4KBm9mZnNldBgBIAEoBBINCgVjb3VudBgKIAEoDSKGAgoOQ29uc3VtZVJlcXVlc3QSDgoGb2Zmc2V0GAEgASgEEgsKA2xvZxgKIAEoCRIXCg9iYXRjaF9ieXRlc19tYXgYCyABKA0SHQoGYXRfZW5kGAwgASgOMg0ubG9nLnYxLkF0RW5kEhwKBXN0YXJ0GA0gASgOMg0ubG9nLnYxLlN0YXJ0EigKC2NvbnNpc3RlbmN5GA4gASgOMhMubG9nLnYxLkNvbnNpc3RlbmN5EhgKEGFsbF9hcHBlbmRfdGltZXMYDyABKAgSDgoGbG9nX2lkGBAgASgNEg0KA2tleRgRIAEoDEgAEhQKDGFjY2VwdHNfZ2FwcxgSIAEoCEIICgZmaWx0ZXIi4QEKD0NvbnN1bWVSZXNwb25zZRIeCgZyZWNvcmQYAiABKAsyDi5sb2cudjEuUmVjb3JkEhMKC2Jhc2Vfb2Zmc2V0GAogASgEEh8KB3JlY29yZHMYCyADKAsyDi5sb2cudjEuUmVjb3JkEg0KBWNvdW50GAwgASgNEhYKDmFwcGVuZF90aW1lX21zGA0gASgEEhMKC25leHRfb2Zmc2V0GA4gASgEEg4KBmxvZ19pZBgPIAEoDRIVCg1vZmZzZXRfZGVsdGFzGBAgAygNEhUKDXJlc3VtZV9vZmZzZXQYESABKAQiUAoKR2V0UmVxdWVzdBILCgNsb2cYASABKAkSCwoDa2V5GAIgASgMEigKC2NvbnNpc3RlbmN5GAMgASgOMhMubG9nLnYxLkNvbnNpc3RlbmN5IkUKC0dldFJlc3BvbnNlEh4KBnJlY29yZBgBIAEoCzIOLmxvZy52MS5SZWNvcmQSFgoOYXBwZW5kX3RpbWVfbXMYAiABKAQiEwoRR2V0U2VydmVyc1JlcXVlc3QiSQoSR2V0U2VydmVyc1Jlc3BvbnNlEh8KB3NlcnZlcnMYASADKAsyDi5sb2cudjEuU2VydmVyEhIKCmNsdXN0ZXJfaWQYCiABKAkiOQoGU2VydmVyEgoKAmlkGAEgASgJEhAKCHJwY19hZGRyGAIgASgJEhEKCWlzX2xlYWRlchgDIAEoCCosCgVBdEVuZBISCg5BVF9FTkRfREVGQVVMVBAAEg8KC0FUX0VORF9TVE9QEAEqXwoFU3RhcnQSEAoMU1RBUlRfT0ZGU0VUEAASEgoOU1RBUlRfRUFSTElFU1QQARIQCgxTVEFSVF9MQVRFU1QQAhIOCgpTVEFSVF9UQUlMEAMSDgoKU1RBUlRfVElNRRAEKloKC0NvbnNpc3RlbmN5EhUKEUNPTlNJU1RFTkNZX0xPQ0FMEAASFgoSQ09OU0lTVEVOQ1lfTEVBREVSEAESHAoYQ09OU0lTVEVOQ1lfTElORUFSSVpBQkxFEAIy/AIKA0xvZxI6CgdQcm9kdWNlEhYubG9nLnYxLlByb2R1Y2VSZXF1ZXN0GhcubG9nLnYxLlByb2R1Y2VSZXNwb25zZRI6CgdDb25zdW1lEhYubG9nLnYxLkNvbnN1bWVSZXF1ZXN0GhcubG9nLnYxLkNvbnN1bWVSZXNwb25zZRJCCg1Db25zdW1lU3RyZWFtEhYubG9nLnYxLkNvbnN1bWVSZXF1ZXN0GhcubG9nLnYxLkNvbnN1bWVSZXNwb25zZTABEkQKDVByb2R1Y2VTdHJlYW0SFi5sb2cudjEuUHJvZHVjZVJlcXVlc3QaFy5sb2cudjEuUHJvZHVjZVJlc3BvbnNlKAEwARIuCgNHZXQSEi5sb2cudjEuR2V0UmVxdWVzdBoTLmxvZy52MS5HZXRSZXNwb25zZRJDCgpHZXRTZXJ2ZXJzEhkubG9nLnYxLkdldFNlcnZlcnNSZXF1ZXN0GhoubG9nLnYxLkdldFNlcnZlcnNSZXNwb25zZUIWWhRwcm9nbG9nL2xvZy92MTtsb2d2MWIGcHJvdG8z");
 
 export type Record = Message<"log.v1.Record"> & {
   value: Uint8Array;
@@ -130,6 +130,13 @@ export type ConsumeRequest = Message<"log.v1.ConsumeRequest"> & {
     value: Uint8Array;
     case: "key";
   } | { case: undefined; value?: undefined };
+  /**
+   * The reader applies `offset_deltas` and `resume_offset` to every batch that has them.
+   * Without it, reading batches of a log that is or was compacted fails with
+   * FAILED_PRECONDITION (metadata["kind"] is "gaps_not_accepted"). An open stream fails
+   * at its next read after compaction is enabled.
+   */
+  acceptsGaps: boolean;
 };
 
 export const ConsumeRequestSchema: GenMessage<ConsumeRequest> = /*@__PURE__*/
@@ -137,11 +144,14 @@ export const ConsumeRequestSchema: GenMessage<ConsumeRequest> = /*@__PURE__*/
 
 export type ConsumeResponse = Message<"log.v1.ConsumeResponse"> & {
   record?: Record | undefined;
-  /** Offset of the first of `records`. */
+  /**
+   * The first offset that this message covers. It is the offset of the first of `records`
+   * unless `resume_offset` is set.
+   */
   baseOffset: bigint;
   /**
-   * Consecutive records. Their `offset` is not set: the n-th (from 0) has offset
-   * base_offset + n.
+   * Records in offset order. Their `offset` is not set: the n-th (from 0) has the offset
+   * base_offset + offset_deltas[n], or base_offset + n if there are no deltas.
    */
   records: Record[];
   /** Number of `records`. */
@@ -155,14 +165,12 @@ export type ConsumeResponse = Message<"log.v1.ConsumeResponse"> & {
    * for the log "default", or by agents before 0.3.0.
    */
   logId: number;
-  /**
-   * The offset of each of `records`, minus `base_offset`. Set only if the request has
-   * `key`.
-   */
+  /** The offset of each of `records`, minus `base_offset`. Set with `resume_offset`. */
   offsetDeltas: number[];
   /**
-   * The offset at which the next message starts. Set only if the request has `key`. This
-   * message covers all offsets from `base_offset` up to it, and may have no records.
+   * The offset at which the next message starts. Set only if the request has `key`, or if
+   * the message covers a gap. The message covers all offsets from `base_offset` up to this
+   * one, and may have no records.
    */
   resumeOffset: bigint;
 };
@@ -224,7 +232,10 @@ export const ServerSchema: GenMessage<Server> = /*@__PURE__*/
 export enum AtEnd {
   /** Consume: OUT_OF_RANGE. ConsumeStream: wait for more. */
   DEFAULT = 0,
-  /** ConsumeStream: end with OK at the end of the log as it was when the call began. */
+  /**
+   * ConsumeStream: end with OK at the end of the log as it was when the call began. If
+   * compaction replaces unread records with later ones, the stream includes those too.
+   */
   STOP = 1,
 }
 

@@ -227,3 +227,14 @@ export const STREAMS_PER_SUBJECT_MAX = 4_096;
 export const LIVE_READERS_MAX = 12_288;
 /** Maximum number of live readers of HTTP streams per subject. */
 export const LIVE_READERS_PER_SUBJECT_MAX = 10_240;
+
+/**
+ * Maximum number of runs of consecutive offsets that are proposed together when
+ * a log with gaps is copied or restored. Each run becomes one entry.
+ */
+export const APPEND_RUNS_MAX = 1_024;
+/**
+ * The highest offset to which an append may skip. It leaves enough safe
+ * integers for all later records.
+ */
+export const SKIPPED_OFFSET_MAX = 2 ** 52;

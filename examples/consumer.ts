@@ -7,7 +7,11 @@
  *     --cert root-client.pem --key root-client-key.pem --ca ca.pem follow
  */
 import process from "node:process";
-import { createClient, decodeRecords, recordOffset } from "../net/client/mod.ts";
+import {
+  createClient,
+  decodeRecords,
+  recordOffset,
+} from "../net/client/mod.ts";
 import { parseExampleArguments } from "./arguments.ts";
 
 const { connect, positionals } = parseExampleArguments(process.argv.slice(2));

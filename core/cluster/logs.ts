@@ -369,8 +369,8 @@ export class Logs implements ReplicatedState {
     }
     const next = table.nextOffset[row]!;
     const endOffset = baseOffset + recordCount;
-    // The base offset may exceed `next` if earlier entries are damaged on this
-    // node.
+    // The base offset exceeds `next` after a gap, or if earlier entries are
+    // damaged on this node.
     if (baseOffset < next && !entry.isCarried) {
       failAssertion(
         `Entry ${entry.index} of log ${logId} begins at ${baseOffset}, before ${next}`,
@@ -378,7 +378,7 @@ export class Logs implements ReplicatedState {
     }
     this.#locations.addEntry(row, {
       index: entry.index,
-      offset: baseOffset,
+      offset: baseOffset - (entry.skipCount ?? 0),
       endOffset,
     });
     table.nextOffset[row] = Math.max(next, endOffset);

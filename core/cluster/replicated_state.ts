@@ -60,6 +60,8 @@ export interface CommittedEntry {
   readonly logId: LogId;
   /** Offset of the first record in that log. */
   readonly baseOffset: number;
+  /** The length of the gap that ends at `baseOffset`, if there is one. */
+  readonly skipCount?: number;
   readonly recordCount: number;
   /**
    * Whether the records were carried forward, that is, copied from an earlier

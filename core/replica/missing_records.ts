@@ -103,6 +103,7 @@ export class MissingRecords {
         fromIndex: logIndex(this.#baseIndex + 1),
         limitIndex: logIndex(range.lastIndex + 1),
         bytesMax: 1,
+        gaps: "stop",
       }).ok;
     } catch (error) {
       if (!isDamageError(error)) throw error;

@@ -138,6 +138,7 @@ export class ReplicaReader {
       buffers: request.buffers,
       appendTimes: request.appendTimes ?? "first",
       oversized: "split",
+      gaps: request.gaps ?? "stop",
     } as const;
     const boundedQuery = {
       ...query,
@@ -158,7 +159,16 @@ export class ReplicaReader {
     this.readBytes.add(logId, records.length);
     const buffer = new Uint8Array(records.buffer, 0, recordsEnd);
     const range = { buffer, recordsStart };
-    return { baseOffset, count, appendTimeMs, laterTimes, term, ...range };
+    const batch = {
+      baseOffset,
+      count,
+      appendTimeMs,
+      laterTimes,
+      term,
+      ...range,
+    };
+    const { offsetDeltas } = result;
+    return offsetDeltas === undefined ? batch : { ...batch, offsetDeltas };
   }
 
   /** Throws if the replica has stopped or is installing a snapshot. */

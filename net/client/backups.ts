@@ -45,6 +45,11 @@ export interface LogRange {
   readonly from: number;
   /** The offset after the last record of the range. */
   readonly end: number;
+  /**
+   * Whether the log may be compacted. Its records may then have gaps, and may
+   * continue beyond `end`.
+   */
+  readonly acceptsGaps?: boolean;
 }
 
 /** A snapshot of the cluster's replicated state. */
@@ -185,8 +190,9 @@ export class Backups {
       records: {
         logId,
         baseOffset: BigInt(baseOffset),
-        appends: appends.map(({ count, timeMs }) => ({
+        appends: appends.map(({ count, timeMs, skipCount = 0 }) => ({
           count,
+          skipCount: BigInt(skipCount),
           timeMs: BigInt(timeMs),
         })),
         records: records.slice(),
@@ -232,7 +238,8 @@ function advanceRanges(remainingRanges: LogRange[], batch: BackupBatch): void {
   }
   const range = remainingRanges.pop();
   const from = batchEndOffset(batch);
-  if (range !== undefined && from < range.end) {
+  // Only the agent knows where the range of a compacted log ends.
+  if (range !== undefined && (from < range.end || range.acceptsGaps)) {
     remainingRanges.push({ ...range, from });
   }
 }
@@ -241,16 +248,22 @@ function fromWireRecords(message: LogRecords): BackupBatch {
   return {
     logId: message.logId as LogId,
     baseOffset: Number(message.baseOffset),
-    appends: message.appends.map(({ count, timeMs }) => ({
+    appends: message.appends.map(({ count, timeMs, skipCount }) => ({
       count,
       timeMs: Number(timeMs),
+      ...(skipCount > 0n && { skipCount: Number(skipCount) }),
     })),
     records: message.records,
   };
 }
 
-function toWireRange({ logId, from, end }: LogRange) {
-  return { logId, fromOffset: BigInt(from), endOffset: BigInt(end) };
+function toWireRange({ logId, from, end, acceptsGaps = false }: LogRange) {
+  return {
+    logId,
+    fromOffset: BigInt(from),
+    endOffset: BigInt(end),
+    acceptsGaps,
+  };
 }
 
 function noStateError(): ProglogError {

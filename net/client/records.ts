@@ -14,10 +14,7 @@ import {
   checkNotBefore,
   type NotBeforeWarning,
 } from "../../core/log/job_headers.ts";
-import {
-  countBelow,
-  recordOffset,
-} from "../../core/log/batch_offsets.ts";
+import { countBelow, recordOffset } from "../../core/log/batch_offsets.ts";
 import { encodeRecords, type NewRecord } from "../../core/log/record.ts";
 import {
   type RecordInput,

@@ -47,6 +47,8 @@ const TAG_LOG = 10 * 8 + WIRE_BYTES;
 const TAG_PRODUCER_ID = 12 * 8 + WIRE_FIXED64;
 const TAG_KEY = 17 * 8 + WIRE_BYTES;
 const TAG_OFFSET_DELTAS = 16 * 8 + WIRE_BYTES;
+/** Tag of `offset_deltas` in a ProduceRequest. */
+const TAG_PRODUCE_DELTAS = 17 * 8 + WIRE_BYTES;
 const TAG_EXPECT_NEXT_OFFSET = 15 * 8 + WIRE_VARINT;
 
 /** Maximum number of bytes that `prependConsumeHead` writes. */
@@ -140,6 +142,7 @@ export function decodeProduceRequest(bytes: Uint8Array): ProduceRequest {
   let sequence = 0;
   let expectNextOffset: number | undefined;
   let expectLogId = 0;
+  let offsetDeltas: number[] | undefined;
   let fieldCount = 0;
   let recordCount = 0;
   while (reader.position < bytes.length) {
@@ -171,6 +174,12 @@ export function decodeProduceRequest(bytes: Uint8Array): ProduceRequest {
       case 16 * 8 + WIRE_VARINT:
         expectLogId = readVarint(reader);
         break;
+      case TAG_PRODUCE_DELTAS:
+        readPacked(reader, offsetDeltas ??= []);
+        break;
+      case 17 * 8 + WIRE_VARINT:
+        (offsetDeltas ??= []).push(readVarint(reader));
+        break;
       default:
         skipField(reader, tag);
     }
@@ -183,8 +192,29 @@ export function decodeProduceRequest(bytes: Uint8Array): ProduceRequest {
     sequence,
     expectNextOffset,
     expectLogId: expectLogId || undefined,
+    ...(offsetDeltas !== undefined && { offsetDeltas }),
     encoded: bytes,
   };
+}
+
+/** Appends the values of a packed repeated field, one per record, to `values`. */
+function readPacked(reader: WireReader, values: number[]): void {
+  const end = readVarint(reader) + reader.position;
+  while (reader.position < end) {
+    if (values.push(readVarint(reader)) > REQUEST_RECORDS_MAX) {
+      throw tooManyRecordsError();
+    }
+  }
+}
+
+/** Encodes a packed repeated field, which is omitted if it has no values. */
+function encodePacked(tag: number, values: readonly number[]): Uint8Array {
+  if (values.length === 0) return EMPTY_BYTES;
+  const size = values.reduce((sum, value) => sum + varintLength(value), 0);
+  const bytes = new Uint8Array(varintLength(tag) + varintLength(size) + size);
+  let position = writeVarint(bytes, writeVarint(bytes, 0, tag), size);
+  for (const value of values) position = writeVarint(bytes, position, value);
+  return bytes;
 }
 
 function tooManyFieldsError(): ProglogError {
@@ -229,7 +259,11 @@ export function encodeProduceRequest(request: ProduceRequest): Uint8Array {
     value: request.expectLogId ?? 0,
   });
   bytes.set(request.records, position);
-  return bytes.subarray(0, position + request.records.length);
+  const message = bytes.subarray(0, position + request.records.length);
+  const { offsetDeltas } = request;
+  return offsetDeltas === undefined
+    ? message
+    : concatBytes([message, encodePacked(TAG_PRODUCE_DELTAS, offsetDeltas)]);
 }
 
 /**
@@ -420,20 +454,10 @@ export function encodeConsumeHead(
 export function encodeSelection(
   { offsetDeltas, resumeOffset }: Selection,
 ): Uint8Array {
-  const packedBytes = offsetDeltas.reduce(
-    (sum, delta) => sum + varintLength(delta),
-    0,
-  );
-  const bytes = new Uint8Array(packedBytes + 20);
-  let position = writeVarintField(bytes, 0, { field: 17, value: resumeOffset });
-  if (packedBytes > 0) {
-    position = writeVarint(bytes, position, TAG_OFFSET_DELTAS);
-    position = writeVarint(bytes, position, packedBytes);
-    for (const delta of offsetDeltas) {
-      position = writeVarint(bytes, position, delta);
-    }
-  }
-  return bytes.subarray(0, position);
+  const bytes = new Uint8Array(10);
+  const end = writeVarintField(bytes, 0, { field: 17, value: resumeOffset });
+  const deltas = encodePacked(TAG_OFFSET_DELTAS, offsetDeltas);
+  return concatBytes([bytes.subarray(0, end), deltas]);
 }
 
 /**

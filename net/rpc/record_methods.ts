@@ -81,7 +81,9 @@ function consumeHandler(service: Service): MethodHandler {
         decode: decodeFetchRequest,
       });
       const response = await service.records.fetch(call, request);
-      if (request.batchBytesMax === 0) return encodeSingleRecord(response, call);
+      if (request.batchBytesMax === 0) {
+        return encodeSingleRecord(response, call);
+      }
       return response.selection === undefined
         ? response.batch.buffer.subarray(prependFields(response))
         : encodeSparseBatch(response, response.selection);

@@ -109,6 +109,11 @@ export interface ProduceRequest {
   readonly expectNextOffset?: number | undefined;
   /** The ID that the log must have. If it is undefined, any log is accepted. */
   readonly expectLogId?: number | undefined;
+  /**
+   * The offset of each record minus `expectNextOffset`, for an append that
+   * leaves gaps in a compacted log.
+   */
+  readonly offsetDeltas?: readonly number[] | undefined;
   /** The gRPC message that the request came from, which a follower forwards as it is. */
   readonly encoded?: Uint8Array;
 }

@@ -294,8 +294,9 @@ export function* formatContents(contents: BackupContents) {
   yield `${sections.cursors.size} cursors`;
 }
 
-function toRow({ name, firstOffset, nextOffset, recordBytes }: BackupLog) {
-  const count = nextOffset - firstOffset;
+function toRow(log: BackupLog) {
+  const { name, firstOffset, nextOffset, recordCount: count, recordBytes } =
+    log;
   const offsets = count === 0 ? "-" : `${firstOffset} .. ${nextOffset - 1}`;
   return [name, offsets, `${count}`, formatSize(recordBytes)];
 }

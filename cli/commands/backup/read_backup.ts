@@ -7,10 +7,12 @@ import {
   type BackupBatch,
   type BackupHead,
   batchEndOffset,
+  batchRecordCount,
   decodeBatches,
   decodeEnd,
   decodeHead,
 } from "../../../core/cluster/backup_codec.ts";
+import { mayHaveGaps } from "../../../core/cluster/compaction_settings.ts";
 import type { LogState } from "../../../core/cluster/logs.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
@@ -30,6 +32,7 @@ export interface BackupLog extends LogState {
    * deleted records while the backup ran.
    */
   readonly firstOffset: number;
+  readonly recordCount: number;
   readonly recordBytes: number;
 }
 
@@ -46,6 +49,7 @@ export interface BackupContents {
 interface LogProgress {
   readonly firstOffset: number;
   nextOffset: number;
+  recordCount: number;
   recordBytes: number;
 }
 
@@ -134,18 +138,23 @@ class BackupValidator {
       throw corruptError(`records of unknown log ${logId}`);
     }
     const batchEnd = batchEndOffset(batch);
+    const count = batchRecordCount(batch);
     const validation = checkRecords(records);
-    if (!validation.ok || validation.count !== batchEnd - baseOffset) {
+    if (!validation.ok || validation.count !== count) {
       throw corruptError(
         `invalid records in log "${log.name}" at offset ${baseOffset}`,
       );
     }
-    const progress = this.#progress.get(logId) ??
-      { firstOffset: baseOffset, nextOffset: baseOffset, recordBytes: 0 };
+    const progress = this.#progress.get(logId) ?? startProgress(baseOffset);
+    // A compacted log may continue beyond its end in the saved state, with the
+    // records that replaced earlier ones during the backup.
+    const isValidRange = mayHaveGaps(log) ||
+      (batchEnd === baseOffset + count && batchEnd <= log.nextOffset);
     const isContiguous = baseOffset === progress.nextOffset &&
-      baseOffset >= log.startOffset && batchEnd <= log.nextOffset;
+      baseOffset >= log.startOffset && isValidRange;
     if (!isContiguous) throw corruptError(`log "${log.name}" has a gap`);
     progress.nextOffset = batchEnd;
+    progress.recordCount += count;
     progress.recordBytes += records.length;
     this.#progress.set(logId, progress);
     this.#recordCount += validation.count;
@@ -178,14 +187,21 @@ class BackupValidator {
    */
   #finishLog(log: LogState): BackupLog {
     const { nextOffset } = log;
-    const progress = this.#progress.get(log.id) ??
-      { firstOffset: nextOffset, nextOffset, recordBytes: 0 };
+    const progress = this.#progress.get(log.id) ?? startProgress(nextOffset);
     if (progress.nextOffset < nextOffset) {
       throw corruptError(`the end of log "${log.name}" is missing`);
     }
-    const { firstOffset, recordBytes } = progress;
-    return { ...log, firstOffset, recordBytes };
+    return { ...log, ...progress };
   }
+}
+
+function startProgress(firstOffset: number): LogProgress {
+  return {
+    firstOffset,
+    nextOffset: firstOffset,
+    recordCount: 0,
+    recordBytes: 0,
+  };
 }
 
 /** Returns a `corrupt` error. inspectBackup adds the file name and position. */

@@ -16,7 +16,11 @@ import {
   inspectBackup,
 } from "./read_backup.ts";
 import { checkTarget, restoreBackup } from "./restore_backup.ts";
-import { checkTargetNames, restoreLogs } from "./restore_logs.ts";
+import {
+  checkTargetNames,
+  getOffsetShift,
+  restoreLogs,
+} from "./restore_logs.ts";
 import { type BackupInput, formatContents, openBackup } from "./backup.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
@@ -154,11 +158,11 @@ async function restoreSelected(
     return;
   }
   for (const { log, name } of selections) {
-    const { firstOffset } = log;
+    const shift = getOffsetShift(log);
     const count = countRecords([log]);
-    const offsetNote = firstOffset === 0
+    const offsetNote = shift === 0
       ? ""
-      : `; offset ${firstOffset} in the backup becomes offset 0`;
+      : `; offset ${shift} in the backup becomes offset 0`;
     const outcome = isDryRun ? "can be restored" : "restored";
     printEscaped(
       `${name}: ${outcome}, ${formatRecordCount(count)}${offsetNote}`,
@@ -184,7 +188,7 @@ async function withProgress(
 }
 
 function countRecords(logs: readonly BackupLog[]): number {
-  return logs.reduce((sum, log) => sum + log.nextOffset - log.firstOffset, 0);
+  return logs.reduce((sum, log) => sum + log.recordCount, 0);
 }
 
 /** The name of a log in the backup, and its new name. */

@@ -6,6 +6,7 @@ import { concatBytes } from "../../../core/bytes.ts";
 import {
   type BackupBatch,
   batchEndOffset,
+  batchRecordCount,
 } from "../../../core/cluster/backup_codec.ts";
 import { checkLevelIncrease } from "../../../core/cluster/feature_levels.ts";
 import type { RestoreState } from "../../../core/cluster/restore_state.ts";
@@ -117,7 +118,7 @@ async function appendAll(
         await client.backups.restoreRecords(backupId, batch),
       );
     }
-    onRecords(batchEndOffset(batch) - batch.baseOffset);
+    onRecords(batchRecordCount(batch));
   };
   try {
     for await (const batch of readBackupRecords(disk, path)) {

@@ -1,12 +1,15 @@
 /**
  * Restores selected logs of a backup into a running cluster. They are created
- * as new logs whose offsets start at 0, and existing logs are never modified.
+ * as new logs, and existing logs are never modified. A compacted log keeps its
+ * offsets, and those of any other log start at 0.
  * An interrupted restore resumes by the same mechanism as `proglog copy`.
  */
 import {
   type BackupBatch,
   batchEndOffset,
+  batchRecordCount,
 } from "../../../core/cluster/backup_codec.ts";
+import { mayHaveGaps } from "../../../core/cluster/compaction_settings.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { skipRecords } from "../../../core/log/record_walk.ts";
@@ -14,10 +17,12 @@ import type { ConsumeBatch, ProglogClient } from "../../../net/client/mod.ts";
 import { findLog } from "../copy/copy_side.ts";
 import {
   CopyTarget,
+  formatPosition,
   isPositionLabel,
   positionLabel,
   readPositions,
 } from "../copy/copy_target.ts";
+import { allowsGaps, findRecord, isCopyOf } from "../copy/same_offsets.ts";
 import { isOffsetLabel, streamLabels } from "../copy/stream_metadata.ts";
 import type { BackupDisk } from "./backup_file.ts";
 import {
@@ -70,6 +75,11 @@ export async function checkTargetNames(
   }
 }
 
+/** Returns the offset in the backup that becomes offset 0 of a restored log. */
+export function getOffsetShift(log: BackupLog): number {
+  return mayHaveGaps(log) && log.recordCount > 0 ? 0 : log.firstOffset;
+}
+
 /** Restores the chosen logs with their records, cursors and work queues. */
 export async function restoreLogs(options: RestoreLogsOptions): Promise<void> {
   const { client, disk, path, contents, selections, onRecords } = options;
@@ -84,11 +94,15 @@ export async function restoreLogs(options: RestoreLogsOptions): Promise<void> {
   }
   for await (const batch of readBackupRecords(disk, path)) {
     for (const target of targets.get(batch.logId) ?? []) {
-      if (batchEndOffset(batch) > target.nextSourceOffset) {
-        await target.append(splitByAppendTime(batch));
-      }
-      onRecords(batchEndOffset(batch) - batch.baseOffset);
+      await appendBatch(target, batch);
+      onRecords(batchRecordCount(batch));
     }
+  }
+  for (const { log } of selections) {
+    const overrun = targets.get(log.id)?.find((target) =>
+      target.keepsOffsets && target.endOffset > log.nextOffset
+    );
+    if (overrun !== undefined) throw foreignRecordError(overrun.endOffset - 1);
   }
   for (const selection of selections) {
     await restoreCursors(options, selection);
@@ -96,6 +110,49 @@ export async function restoreLogs(options: RestoreLogsOptions): Promise<void> {
     const label = positionLabel(toSourceId(contents, selection.log));
     await client.logs.alter(selection.name, { labels: { [label]: "" } });
   }
+}
+
+/** Appends the records of a batch that the target lacks. */
+async function appendBatch(
+  target: CopyTarget,
+  batch: BackupBatch,
+): Promise<void> {
+  // An interrupted append that keeps offsets may leave a part of the batch.
+  for (;;) {
+    await checkLastRecord(target, batch);
+    if (batchEndOffset(batch) <= target.nextSourceOffset) return;
+    await target.append(splitByAppendTime(batch));
+    if (!target.keepsOffsets) return;
+  }
+}
+
+/**
+ * If a target keeps offsets and ends within a batch, verifies that its last
+ * record is from that batch. A record of another writer would hide the backup's
+ * record at the same offset.
+ */
+async function checkLastRecord(
+  target: CopyTarget,
+  batch: BackupBatch,
+): Promise<void> {
+  const offset = target.endOffset - 1;
+  const isInBatch = offset >= batch.baseOffset &&
+    offset < batchEndOffset(batch);
+  if (!target.keepsOffsets || !isInBatch) return;
+  const copy = await target.readLastRecord();
+  if (copy === undefined) return;
+  const original = splitByAppendTime(batch)
+    .map((part) => findRecord(part, offset))
+    .find((record) => record !== undefined);
+  if (original !== undefined && isCopyOf(copy, original)) return;
+  throw foreignRecordError(offset);
+}
+
+function foreignRecordError(offset: number): ProglogError {
+  return new ProglogError(
+    "conflict",
+    `Cannot continue the restore: another writer appended the record at offset ${offset} of the restored log; delete that log and restore it again`,
+  );
 }
 
 /**
@@ -119,13 +176,25 @@ async function openRestoreTarget(
     labels: {
       ...Object.fromEntries(labels),
       ...streamLabels(Object.fromEntries(log.labels), log.firstOffset),
-      [positionLabel(source)]: `${log.firstOffset} 0`,
+      [positionLabel(source)]: formatPosition({
+        nextSourceOffset: log.firstOffset,
+        endOffset: 0,
+        createdMs: undefined,
+        keepsOffsets: mayHaveGaps(log),
+      }),
     },
   });
   const position = readPositions(info).find((candidate) =>
     candidate.source === source
   );
   if (position === undefined) throw nameTakenError({ log, name });
+  if (position.keepsOffsets && !allowsGaps(info)) {
+    throw new ProglogError(
+      "invalid_argument",
+      `Cannot restore the compacted log "${log.name}": the leader runs a version before 0.4.0`,
+      { details: { kind: "older_agent" } },
+    );
+  }
   return await CopyTarget.resume({ ...side, info }, position);
 }
 
@@ -146,7 +215,7 @@ async function restoreCursors(
     await client.cursors.put({
       log: name,
       cursor: cursor.name,
-      offset: Math.max(cursor.offset - log.firstOffset, 0),
+      offset: Math.max(cursor.offset - getOffsetShift(log), 0),
       holdBytesMax: cursor.holdBytesMax,
     });
   }
@@ -159,12 +228,13 @@ function toSourceId({ head }: BackupContents, { id }: BackupLog): string {
   return `${head.backupId}.${id}`;
 }
 
-/** Splits a batch into batches whose records share an append time. */
+/** Splits a batch into batches of consecutive records that share an append time. */
 function splitByAppendTime(batch: BackupBatch): ConsumeBatch[] {
   const nextOffset = batchEndOffset(batch);
   let { baseOffset } = batch;
   let position = 0;
-  return batch.appends.map(({ count, timeMs: appendTimeMs }) => {
+  return batch.appends.map(({ count, timeMs: appendTimeMs, skipCount }) => {
+    baseOffset += skipCount ?? 0;
     const end = skipRecords(batch.records, position, count);
     const records = batch.records.subarray(position, end);
     const subBatch = { baseOffset, count, appendTimeMs, nextOffset, records };

@@ -6,14 +6,16 @@
 import { dirname } from "node:path";
 import {
   batchEndOffset,
+  batchRecordCount,
   encodeEnd,
   encodeHead,
 } from "../../../core/cluster/backup_codec.ts";
+import { mayHaveGaps } from "../../../core/cluster/compaction_settings.ts";
 import type { LogState } from "../../../core/cluster/logs.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
 import { concatBytes } from "../../../core/bytes.ts";
 import type { Disk } from "../../../core/env.ts";
-import { ProglogError } from "../../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import type { ClusterState } from "../../../net/client/backups.ts";
@@ -31,7 +33,10 @@ export interface BackupOptions {
   readonly patterns: readonly string[];
   readonly throttle: Throttle;
   readonly nowMs: number;
-  /** Called with the expected number of records, before any is read. */
+  /**
+   * Called with the expected number of records, before any is read. For a
+   * compacted log it is an upper bound.
+   */
   readonly onBegin: (recordCount: number) => void;
   readonly onRecords: (count: number) => void;
 }
@@ -121,15 +126,15 @@ export async function writeBackup(
       bytes.subarray(start, start + STATE_BLOCK_BYTES_MAX),
     );
   }
-  const counts = await writeRecords(options, writer, logs);
+  const { expiredCount, ...counts } = await writeRecords(options, writer, logs)
+    .catch(explainEnabledCompaction);
   const totals = { logCount: logs.length, ...counts };
   await writer.writeBlock("end", encodeEnd(totals));
-  const expectedCount = countRecords(logs);
   return {
     clusterId,
     index,
     ...totals,
-    expiredCount: expectedCount - counts.recordCount,
+    expiredCount,
     fileBytes: writer.writtenBytes,
   };
 }
@@ -182,17 +187,24 @@ async function writeRecords(
   { client, throttle, onBegin, onRecords }: BackupOptions,
   writer: BackupWriter,
   logs: readonly LogState[],
-): Promise<{ recordCount: number; recordBytes: number }> {
+): Promise<
+  Pick<BackupSummary, "recordCount" | "recordBytes" | "expiredCount">
+> {
   onBegin(countRecords(logs));
-  const ranges = logs.map(({ id, startOffset, nextOffset }) => ({
-    logId: id,
-    from: startOffset,
-    end: nextOffset,
+  const ranges = logs.map((log) => ({
+    logId: log.id,
+    from: log.startOffset,
+    end: log.nextOffset,
+    acceptsGaps: mayHaveGaps(log),
   })).filter(({ from, end }) => from < end);
+  const ends = new Map(ranges.map(({ logId, end }) => [logId, end]));
+  let expiredCount = countRecords(logs);
   let recordCount = 0;
   let recordBytes = 0;
   for await (const batch of client.backups.readRecords(ranges)) {
-    const count = batchEndOffset(batch) - batch.baseOffset;
+    const count = batchRecordCount(batch);
+    const end = Math.min(batchEndOffset(batch), ends.get(batch.logId) ?? 0);
+    expiredCount -= Math.max(end - batch.baseOffset, 0);
     await writer.addRecords(batch);
     recordCount += count;
     recordBytes += batch.records.length;
@@ -200,7 +212,22 @@ async function writeRecords(
     await throttle.consume(batch.records.length);
   }
   await writer.flush();
-  return { recordCount, recordBytes };
+  return { recordCount, recordBytes, expiredCount };
+}
+
+/**
+ * Rethrows an error of `writeRecords`, and explains the one that occurs if a
+ * log has gaps that the saved state does not allow.
+ */
+function explainEnabledCompaction(error: unknown): never {
+  if (!isProglogError(error) || error.details.kind !== "gaps_not_accepted") {
+    throw error;
+  }
+  throw new ProglogError(
+    "conflict",
+    "Cannot complete the backup: compaction was enabled for a log after the backup began; take the backup again",
+    { cause: error },
+  );
 }
 
 function countRecords(logs: readonly LogState[]): number {

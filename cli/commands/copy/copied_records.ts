@@ -32,11 +32,12 @@ export interface CopiedRecords extends EncodedRecords {
 
 /**
  * Encodes batches for an append at `targetOffset`. A record without a timestamp
- * gets one: the time at which it was appended to the source.
+ * gets one: the time at which it was appended to the source. The last record
+ * gets the checkpoint, if one is given.
  */
 export function encodeCopiedRecords(
   batches: readonly ConsumeBatch[],
-  checkpoint: CopyCheckpoint,
+  checkpoint: CopyCheckpoint | undefined,
   targetOffset: number,
 ): CopiedRecords {
   const writer = new ByteWriter();
@@ -53,7 +54,7 @@ export function encodeCopiedRecords(
       const isLast = batch === lastBatch && cursor.end === batch.records.length;
       const extraFields = [
         cursor.timestampMs === 0 ? timestampField : EMPTY_BYTES,
-        isLast
+        isLast && checkpoint !== undefined
           ? encodeFields({ headers: [createCheckpointHeader(checkpoint)] })
           : EMPTY_BYTES,
       ];

@@ -13,6 +13,7 @@ import type {
 import { type CopySide, describeSameLog } from "./copy_side.ts";
 import type { CopyTarget } from "./copy_target.ts";
 import { openTarget } from "./open_target.ts";
+import { isCopyOf, readRecord } from "./same_offsets.ts";
 import { isTransient, type OutageOptions, retryOutages } from "./outages.ts";
 
 /** The arguments of {@link copyLog}. */
@@ -130,7 +131,9 @@ class LogCopy {
   /** Verifies that the position is inside the source, and skips deleted records. */
   async #checkRange(target: CopyTarget): Promise<void> {
     const { source: { log }, onBegin, onWarning } = this.#options;
-    const { lowestOffset, nextOffset } = await this.#describeSource();
+    const info = await this.#describeSource();
+    const { lowestOffset, nextOffset } = info;
+    if (target.keepsOffsets) await this.#checkLastRecord(target, info);
     if (target.nextSourceOffset > nextOffset) {
       throw sourceTooShortError(log, target.nextSourceOffset, nextOffset);
     }
@@ -145,6 +148,27 @@ class LogCopy {
     if (this.#hasBegun) return;
     this.#hasBegun = true;
     onBegin({ next: target.nextSourceOffset, end: nextOffset, lostCount });
+  }
+
+  /**
+   * Verifies that the last record of a target that keeps offsets came from the
+   * source. A record of another writer would hide the source's record at the
+   * same offset. The check passes if the source no longer has that record.
+   */
+  async #checkLastRecord(target: CopyTarget, info: LogInfo): Promise<void> {
+    const options = this.#options;
+    const offset = target.endOffset - 1;
+    const copy = await target.readLastRecord();
+    if (copy === undefined) return;
+    const original = await readRecord({ ...options.source, info }, offset);
+    const isCopy = original === undefined
+      ? offset < info.nextOffset
+      : isCopyOf(copy, original);
+    if (isCopy) return;
+    throw new ProglogError(
+      "conflict",
+      `Cannot continue the copy of ${options.source.log}: the record at offset ${offset} of ${options.target.log} is not from that log; the copy of a compacted log must be the only writer of its target`,
+    );
   }
 
   /**

@@ -18,6 +18,11 @@ export interface CopySide {
   readonly log: string;
 }
 
+/** The source or target of a copy, with the current metadata of its log. */
+export interface DescribedSide extends CopySide {
+  readonly info: LogInfo;
+}
+
 /** Describes a log, or returns undefined if it does not exist. */
 export async function findLog(
   { client, log }: CopySide,

@@ -5,6 +5,9 @@
  * expected offset. A killed copy therefore resumes at the right record, and two
  * concurrent copies append each record only once.
  *
+ * The copy of a compacted log keeps the offsets of its records. Its position is
+ * the end of the target, and it writes no checkpoint headers.
+ *
  * Invariant: below `#endOffset`, the target contains exactly the source records
  * below `#nextSourceOffset`.
  */
@@ -13,13 +16,19 @@ import {
   outcomeOf,
   ProglogError,
 } from "../../../core/errors.ts";
-import type { ConsumeBatch, LogInfo } from "../../../net/client/mod.ts";
+import { offsetAfter } from "../../../core/log/batch_offsets.ts";
+import type {
+  ConsumeBatch,
+  LogInfo,
+  LogRecord,
+} from "../../../net/client/mod.ts";
 import {
   concatUnchanged,
   encodeCopiedRecords,
   findCheckpoint,
 } from "./copied_records.ts";
-import { type CopySide, describeSameLog } from "./copy_side.ts";
+import { type DescribedSide, describeSameLog } from "./copy_side.ts";
+import { listOffsets, readRecord, takeAppend } from "./same_offsets.ts";
 import { CLOSED_LABEL } from "./stream_metadata.ts";
 
 export type { CopyClient, CopySide } from "./copy_side.ts";
@@ -34,9 +43,9 @@ export interface CopyPosition {
   readonly endOffset: number;
   /** The creation time of the source log. Versions before 0.3.0 do not store it. */
   readonly createdMs: number | undefined;
+  /** Whether the records have the same offsets in both logs. */
+  readonly keepsOffsets: boolean;
 }
-
-type DescribedTarget = CopySide & { readonly info: LogInfo };
 
 /**
  * The factor by which the search window grows when the end of the target is
@@ -50,6 +59,8 @@ const UNKNOWN_OUTCOMES_MAX = 3;
  * permission to produce.
  */
 const POSITION_LABEL_PREFIX = "copy.";
+/** The last word of the position label of a copy that keeps offsets. */
+const KEEPS_OFFSETS = "same-offsets";
 
 /** Returns the name of the label that stores the position for a source ID. */
 export function positionLabel(source: string): string {
@@ -61,23 +72,35 @@ export function isPositionLabel(label: string): boolean {
   return label.startsWith(POSITION_LABEL_PREFIX);
 }
 
+/** Returns the value of a position label. */
+export function formatPosition(position: Omit<CopyPosition, "source">): string {
+  const { nextSourceOffset, endOffset, createdMs, keepsOffsets } = position;
+  const mode = keepsOffsets ? KEEPS_OFFSETS : [];
+  return [nextSourceOffset, endOffset, createdMs ?? [], mode].flat().join(" ");
+}
+
 /** Returns the positions of all copies into a log. */
 export function readPositions({ labels }: LogInfo): CopyPosition[] {
   return Object.entries(labels).filter(([label]) => isPositionLabel(label))
     .map(([label, text]) => {
-      const [next = 0, endOffset = 0, createdMs] = text.split(" ").map(Number);
+      const words = text.split(" ");
+      const [next = 0, endOffset = 0, createdMs] = words
+        .filter((word) => word !== KEEPS_OFFSETS).map(Number);
       return {
         source: label.slice(POSITION_LABEL_PREFIX.length),
         nextSourceOffset: next,
         endOffset,
         createdMs,
+        keepsOffsets: words.includes(KEEPS_OFFSETS),
       };
     });
 }
 
 /** Appends the records of one source to a log, each exactly once. */
 export class CopyTarget {
-  readonly #target: DescribedTarget;
+  /** Whether the records have the same offsets in both logs. */
+  readonly keepsOffsets: boolean;
+  readonly #target: DescribedSide;
   readonly #sourceId: string;
   readonly #sourceCreatedMs: number | undefined;
   #endOffset: number;
@@ -90,7 +113,8 @@ export class CopyTarget {
    */
   #streamEnd: number | undefined;
 
-  private constructor(side: DescribedTarget, position: CopyPosition) {
+  private constructor(side: DescribedSide, position: CopyPosition) {
+    this.keepsOffsets = position.keepsOffsets;
     this.#target = side;
     this.#sourceId = position.source;
     this.#sourceCreatedMs = position.createdMs;
@@ -100,7 +124,7 @@ export class CopyTarget {
 
   /** Starts a new copy at the end of the target, and stores its position. */
   static async start(
-    side: DescribedTarget,
+    side: DescribedSide,
     position: Omit<CopyPosition, "endOffset">,
   ): Promise<CopyTarget> {
     const endOffset = side.info.nextOffset;
@@ -111,7 +135,7 @@ export class CopyTarget {
 
   /** Resumes a copy from a stored position and the records appended since. */
   static async resume(
-    side: DescribedTarget,
+    side: DescribedSide,
     position: CopyPosition,
   ): Promise<CopyTarget> {
     const target = new CopyTarget(side, position);
@@ -133,6 +157,12 @@ export class CopyTarget {
   describe(): Promise<LogInfo> {
     const { id } = this.#target.info;
     return describeSameLog(this.#target, { role: "target", id });
+  }
+
+  /** Returns the record before `endOffset`, or undefined if it no longer exists. */
+  async readLastRecord(): Promise<LogRecord | undefined> {
+    const side = { ...this.#target, info: await this.describe() };
+    return await readRecord(side, this.#endOffset - 1);
   }
 
   /**
@@ -157,12 +187,13 @@ export class CopyTarget {
   async append(
     batches: readonly ConsumeBatch[],
   ): Promise<"appended" | "position_changed"> {
+    if (this.keepsOffsets) return await this.#appendAtSameOffsets(batches);
     const { client, log } = this.#target;
     const previousNext = this.#nextSourceOffset;
     const lastBatch = batches.at(-1);
     const nextOffset = lastBatch === undefined
       ? previousNext
-      : lastBatch.baseOffset + lastBatch.count;
+      : offsetAfter(lastBatch);
     const checkpoint = { source: this.#sourceId, nextOffset };
     let hasCheckpoint = true;
     for (let unknownOutcomeCount = 0;;) {
@@ -200,17 +231,53 @@ export class CopyTarget {
   }
 
   /**
+   * Appends the records that the target lacks at their source offsets. Returns
+   * "position_changed" if the target no longer ends where this copy left it.
+   */
+  async #appendAtSameOffsets(
+    batches: readonly ConsumeBatch[],
+  ): Promise<"appended" | "position_changed"> {
+    const { client, log } = this.#target;
+    const offsets = listOffsets(batches);
+    const stamped = encodeCopiedRecords(batches, undefined, 0);
+    let hasTimestamps = true;
+    for (let unknownOutcomeCount = 0;;) {
+      const encoded = hasTimestamps ? stamped : concatUnchanged(batches);
+      const part = takeAppend({ ...encoded, offsets }, this.#nextSourceOffset);
+      if (part === undefined) return "appended";
+      const expectNextOffset = this.#endOffset;
+      const offsetDeltas = part.offsets.map((n) => n - expectNextOffset);
+      try {
+        await client.produce(part, { log, expectNextOffset, offsetDeltas });
+        this.#endOffset = this.#nextSourceOffset = part.offsets.at(-1)! + 1;
+      } catch (error) {
+        if (!isProglogError(error)) throw error;
+        if (hasTimestamps && error.code === "too_large") {
+          hasTimestamps = false;
+          continue;
+        }
+        const isRetriable = error.code === "conflict" ||
+          (outcomeOf(error) === "unknown" &&
+            ++unknownOutcomeCount < UNKNOWN_OUTCOMES_MAX);
+        if (!isRetriable) throw error;
+        await this.#findPosition();
+        if (this.#endOffset !== expectNextOffset) return "position_changed";
+      }
+    }
+  }
+
+  /**
    * Stores the position in a label, so that it survives the deletion of the
    * records.
    */
   async savePosition(): Promise<void> {
     const { client, log } = this.#target;
-    const position = [
-      this.#nextSourceOffset,
-      this.#endOffset,
-      this.#sourceCreatedMs ?? [],
-    ]
-      .flat().join(" ");
+    const position = formatPosition({
+      nextSourceOffset: this.#nextSourceOffset,
+      endOffset: this.#endOffset,
+      createdMs: this.#sourceCreatedMs,
+      keepsOffsets: this.keepsOffsets,
+    });
     if (position === this.#savedLabelValue) return;
     // Check the log's ID first, so that the label is not written to another log
     // that now has this name.
@@ -232,6 +299,11 @@ export class CopyTarget {
    */
   async #findPosition(): Promise<"found" | "none" | "lost"> {
     const { lowestOffset, nextOffset } = await this.describe();
+    if (this.keepsOffsets) {
+      this.#endOffset = nextOffset;
+      this.#nextSourceOffset = Math.max(this.#nextSourceOffset, nextOffset);
+      return "found";
+    }
     const isTrimmed = lowestOffset > this.#endOffset;
     const searchStart = Math.max(this.#endOffset, lowestOffset);
     for (let count = 1;; count *= SEARCH_WINDOW_GROWTH) {
@@ -254,9 +326,9 @@ export class CopyTarget {
     let endOffset = start;
     let nextSourceOffset: number | undefined;
     const range = { log, offset: start, consistency: "linearizable" } as const;
-    for await (const { baseOffset, count, records } of client.consume(range)) {
-      endOffset = baseOffset + count;
-      nextSourceOffset = findCheckpoint(records, this.#sourceId) ??
+    for await (const batch of client.consume(range)) {
+      endOffset = offsetAfter(batch);
+      nextSourceOffset = findCheckpoint(batch.records, this.#sourceId) ??
         nextSourceOffset;
     }
     return { endOffset, nextSourceOffset };

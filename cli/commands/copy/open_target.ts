@@ -1,10 +1,13 @@
 /** Prepares the target of a copy: resumes an earlier copy, or starts a new one. */
+import { COMPACTION_LABELS } from "../../../core/cluster/compaction_settings.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { LOG_LABELS_MAX } from "../../../core/limits.ts";
+import { recordOffset } from "../../../core/log/batch_offsets.ts";
 import type { CursorPosition, LogInfo } from "../../../net/client/mod.ts";
-import { type CopySide, findLog } from "./copy_side.ts";
+import { type CopySide, type DescribedSide, findLog } from "./copy_side.ts";
 import { CopyTarget, isPositionLabel, readPositions } from "./copy_target.ts";
-import { type DescribedSide, findRestoredPosition } from "./restored_source.ts";
+import { findRestoredPosition } from "./restored_source.ts";
+import { allowsGaps } from "./same_offsets.ts";
 import { streamLabels } from "./stream_metadata.ts";
 
 /** The arguments of {@link openTarget}. */
@@ -57,9 +60,18 @@ export async function openTarget(
   if (info.nextOffset === 0 && Object.keys(labels).length > 0) {
     await target.client.logs.alter(target.log, { labels });
   }
+  const keepsOffsets = restoredOffset === undefined
+    ? info.nextOffset === 0 && allowsGaps(source.info) && allowsGaps(info)
+    : positions.every((position) => position.keepsOffsets);
+  if (!keepsOffsets && allowsGaps(source.info)) {
+    onWarning(
+      `the records of ${source.log} get new offsets, because ${target.log} is not an empty compacted log`,
+    );
+  }
   return await CopyTarget.start(target, {
     ...identity,
     nextSourceOffset: next,
+    keepsOffsets,
   });
 }
 
@@ -72,6 +84,10 @@ async function createTarget(
 ): Promise<LogInfo> {
   const labels = Object.entries(source.info.labels).filter(([label]) =>
     !isPositionLabel(label) && !label.startsWith("stream.")
+  );
+  // The compaction settings go first, so that they are never omitted.
+  labels.sort(([a], [b]) =>
+    Number(isCompactionLabel(b)) - Number(isCompactionLabel(a))
   );
   const omittedLabels = labels.splice(USER_LABELS_MAX).map(([label]) => label);
   if (omittedLabels.length > 0) {
@@ -89,14 +105,18 @@ async function createTarget(
   }
 }
 
+function isCompactionLabel(label: string): boolean {
+  return Object.values<string>(COMPACTION_LABELS).includes(label);
+}
+
 /** Returns the source offset at which a new copy starts. */
 async function resolveStart(
   { client, log, info }: DescribedSide,
   start: CursorPosition | undefined,
 ): Promise<number> {
   if (start === undefined) return info.lowestOffset;
-  for await (const { baseOffset } of client.consume({ ...start, log })) {
-    return baseOffset;
+  for await (const batch of client.consume({ ...start, log })) {
+    return recordOffset(batch, 0);
   }
   return info.nextOffset;
 }

@@ -4,20 +4,10 @@
  * longer matches the source. Copying from the start would duplicate every
  * record.
  */
-import { equalBytes } from "../../../core/bytes.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import {
-  decodeRecords,
-  type LogInfo,
-  type LogRecord,
-} from "../../../net/client/mod.ts";
-import type { CopySide } from "./copy_side.ts";
+import type { DescribedSide } from "./copy_side.ts";
 import { CopyTarget, readPositions } from "./copy_target.ts";
-
-/** The source or target of a copy, with the current metadata of its log. */
-export interface DescribedSide extends CopySide {
-  readonly info: LogInfo;
-}
+import { isCopyOf, readRecord } from "./same_offsets.ts";
 
 /**
  * Returns the source offset at which to continue, or undefined if the target
@@ -60,27 +50,4 @@ export async function findRestoredPosition(
     } is missing or is not the last record of "${target.log}"`,
     { details: { kind: "copy_diverged" } },
   );
-}
-
-async function readRecord(
-  { client, log, info }: DescribedSide,
-  offset: number,
-): Promise<LogRecord | undefined> {
-  if (offset < info.lowestOffset || offset >= info.nextOffset) return undefined;
-  const batches = client.consume({
-    log,
-    offset,
-    batchBytesMax: 1,
-    consistency: "linearizable",
-  });
-  for await (const { records, appendTimeMs } of batches) {
-    const [record] = decodeRecords(records);
-    return record && { ...record, offset, appendTimeMs };
-  }
-  return undefined;
-}
-
-function isCopyOf(copy: LogRecord, original: LogRecord): boolean {
-  return copy.timestampMs === (original.timestampMs || original.appendTimeMs) &&
-    equalBytes(copy.value, original.value);
 }

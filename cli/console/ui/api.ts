@@ -101,7 +101,7 @@ export async function* streamWithResume(
     try {
       for await (const batch of streamBatches(nextRequest, signal)) {
         const offset = Number(batch.resumeOffset) ||
- Number(batch.baseOffset) + batch.records.length;
+          Number(batch.baseOffset) + batch.records.length;
         nextRequest = { ...baseRequest, start: "START_OFFSET", offset };
         yield batch;
       }

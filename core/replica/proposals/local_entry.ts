@@ -32,6 +32,7 @@ import {
   ENTRY_HEADER_BYTES,
   type NewEntry,
 } from "../../log/entry.ts";
+import { encodeGapMarker } from "../../log/gap_marker.ts";
 import { rejectedError } from "../errors.ts";
 import type { EntryWaiter, PendingEntry } from "../stored/entries.ts";
 import type { TracedRequest } from "./entry_traces.ts";
@@ -89,6 +90,8 @@ export abstract class LocalEntry implements PendingEntry, EntryWaiter {
   /** The append time to keep, if the records were first appended earlier. */
   protected abstract readonly originalTimeMs: number | undefined;
   readonly configuration = undefined;
+  /** The number of offsets that the entry skips before its first record. */
+  skipCount = 0;
   /**
    * The object to notify of the outcome. It is the entry itself until
    * `PendingEntries` starts tracking the waiter by log index, for example after
@@ -244,8 +247,15 @@ export class Batch extends LocalEntry {
     this.#originalTimeMs = originalTimeMs;
   }
 
-  /** Reports whether a proposal fits in the batch and shares its append time. */
-  canAdd({ appendTimeMs, records }: Proposal): boolean {
+  /**
+   * Reports whether a proposal fits in the batch and shares its append time. A
+   * gap must precede all records of an entry, and its marker takes the place of
+   * the producer marks.
+   */
+  canAdd({ appendTimeMs, records, skipCount, producer }: Proposal): boolean {
+    if (skipCount || (this.skipCount > 0 && producer !== undefined)) {
+      return false;
+    }
     return appendTimeMs === this.#originalTimeMs &&
       this.#payloadBytes + records.length <= BATCH_BYTES_TARGET;
   }
@@ -258,6 +268,7 @@ export class Batch extends LocalEntry {
     assert(this.index === 0, "A request was added to a sealed batch");
     const relativeOffset = this.#recordCount;
     const { count, producer, trace, records } = proposal;
+    if (relativeOffset === 0) this.skipCount = proposal.skipCount ?? 0;
     if (trace !== undefined) {
       const queue = trace.begin("queue");
       this.#traced = [...this.#traced, { request: trace, queue }];
@@ -301,14 +312,14 @@ export class Batch extends LocalEntry {
     if (this.#records === EMPTY_BYTES) {
       this.#records = this.#buffer.subarray(0, this.#payloadBytes);
     }
-    this.#meta = this.#marks.length === 0
-      ? EMPTY_BYTES
-      : encodeMarks(this.#marks);
+    if (this.skipCount > 0) this.#meta = encodeGapMarker(this.skipCount);
+    else if (this.#marks.length === 0) this.#meta = EMPTY_BYTES;
+    else this.#meta = encodeMarks(this.#marks);
   }
 
-  /** Assigns consecutive offsets to the records, starting at `baseOffset`. */
-  assignOffsets(baseOffset: Offset): void {
-    this.#baseOffset = baseOffset;
+  /** Assigns consecutive offsets to the records, given the log's next offset. */
+  assignOffsets(nextOffset: Offset): void {
+    this.#baseOffset = offset(nextOffset + this.skipCount);
   }
 
   /**

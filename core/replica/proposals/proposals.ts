@@ -6,6 +6,7 @@
  */
 import type { Sections } from "../../cluster/sections.ts";
 import { assert } from "../../assert.ts";
+import { FEATURES } from "../../cluster/feature_levels.ts";
 import { freesSpace } from "../../cluster/logs.ts";
 import type { Accepted, Proposal } from "../../cluster/proposal.ts";
 import type { Command, CommandResult } from "../../cluster/replicated_state.ts";
@@ -24,6 +25,7 @@ import {
   PENDING_BYTES_MAX,
   PROPOSAL_BYTES_MAX,
   REQUEST_OVERHEAD_BYTES,
+  SKIPPED_OFFSET_MAX,
 } from "../../limits.ts";
 import { BytesByLog } from "../bytes_by_log.ts";
 import { notLeaderError, rejectedError } from "../errors.ts";
@@ -192,7 +194,32 @@ export class Proposals {
     if (isRestoring !== (appendTimeMs !== undefined)) {
       return restoreStateError(isRestoring);
     }
-    return pendingEntries.ends.checkAppend(logId);
+    return this.#checkSkip(proposal, logId) ??
+      pendingEntries.ends.checkAppend(logId);
+  }
+
+  /** Returns an error if a proposal skips offsets and is not allowed to. */
+  #checkSkip(proposal: Proposal, logId: LogId): ProglogError | undefined {
+    const { skipCount = 0, expectedOffset, producer } = proposal;
+    if (skipCount === 0) return undefined;
+    const { logs, features } = this.#parts.sections;
+    const reject = (reason: string): ProglogError =>
+      new ProglogError(
+        "invalid_argument",
+        `Cannot skip ${skipCount} offsets: ${reason}`,
+      );
+    if (!logs.mayHaveGaps(logId)) return reject("the log is not compacted");
+    if (features.current.level < FEATURES.packs.level) {
+      return reject(`it requires feature level ${FEATURES.packs.level}`);
+    }
+    if (expectedOffset === undefined || producer !== undefined) {
+      return reject("the append must be conditional and have no producer ID");
+    }
+    const isInRange = skipCount > 0 &&
+      expectedOffset + skipCount <= SKIPPED_OFFSET_MAX;
+    return isInRange
+      ? undefined
+      : reject(`the highest offset after a gap is ${SKIPPED_OFFSET_MAX}`);
   }
 
   /**
@@ -240,7 +267,7 @@ export class Proposals {
       return checkResult;
     }
     const nextOffset = this.#queue.listByLog(logId).reduce(
-      (sum, { recordCount }) => sum + recordCount,
+      (sum, { skipCount, recordCount }) => sum + skipCount + recordCount,
       pendingEntries.nextOffset(logId) as number,
     );
     if (expectedOffset === nextOffset) return checkResult;
@@ -312,6 +339,7 @@ export class Proposals {
       const mark = batch.marks.at(-1)!;
       pendingEntries.producers.add({ entry: batch, mark, result });
     }
+    proposal.onQueued?.();
     loop.wake();
     return result;
   }

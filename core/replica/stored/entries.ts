@@ -7,6 +7,7 @@
 import { assert } from "../../assert.ts";
 import { decodeCommand } from "../../cluster/command_codec.ts";
 import { decodeMarks } from "../../cluster/producer_table.ts";
+import { decodeGapMarker } from "../../log/gap_marker.ts";
 import type {
   CommandResult,
   CommittedEntry,
@@ -139,17 +140,20 @@ export interface EntryWaiter {
 /** Converts a log entry to its in-memory form, decoding its metadata. */
 export function toPendingEntry(entry: Entry): PendingEntry {
   const { index, term, kind, meta } = entry;
+  const skipCount = kind === "data" ? decodeGapMarker(meta) : 0;
+  const hasMarks = kind === "data" && meta.length > 0 && skipCount === 0;
   return {
     index,
     term,
     kind,
     logId: entry.logId,
     baseOffset: entry.baseOffset,
+    skipCount,
     recordCount: entry.recordCount,
     isCarried: entry.isCarried,
     appendTimeMs: entry.appendTimeMs,
     sizeBytes: entry.lengthBytes,
-    marks: kind === "data" && meta.length > 0 ? decodeMarks(meta) : NO_MARKS,
+    marks: hasMarks ? decodeMarks(meta) : NO_MARKS,
     command: kind === "control" ? decodeCommand(meta) : undefined,
     configuration: kind === "configuration"
       ? decodeConfiguration(meta)

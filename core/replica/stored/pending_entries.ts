@@ -194,13 +194,13 @@ export class PendingEntries {
     );
     while (this.#lastIndex >= index) {
       const last = this.#tail.pop()!;
-      const { logId, baseOffset, recordCount, isCarried } = last;
+      const { logId, baseOffset, skipCount = 0, recordCount, isCarried } = last;
       this.#lastIndex = logIndex(last.index - 1);
       this.#detachWaiter(last);
       if (last.marks.length > 0) this.producers.removeDropped(last);
       if (last.configuration !== undefined) this.#configurations.pop();
       if (recordCount === 0 || isCarried) continue;
-      this.#nextOffsets.set(logId, baseOffset);
+      this.#nextOffsets.set(logId, baseOffset - skipCount as Offset);
       this.ends.handleTruncation(logId);
     }
     this.#firstCachedSizeIndex = Math.min(this.#firstCachedSizeIndex, index);

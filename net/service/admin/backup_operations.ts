@@ -5,6 +5,7 @@
  */
 import { ProglogError } from "../../../core/errors.ts";
 import { type LogId, offset } from "../../../core/ids.ts";
+import { offsetAfter, recordOffset } from "../../../core/log/batch_offsets.ts";
 import { DEFAULT_LOG } from "../../../core/names.ts";
 import * as api from "../../rpc/gen/proglog/v1/backups_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
@@ -14,6 +15,7 @@ import type { Group } from "../group.ts";
 import type { Node } from "../node.ts";
 import { readWithReservation } from "../records/fetch.ts";
 import { waitForCapacity } from "../records/fetch_stream.ts";
+import { checkGapsAccepted, extendEnd } from "../records/gaps.ts";
 import { batchRecords } from "../records/record_batch.ts";
 import type { Call, RecordBatch, Sink } from "../types.ts";
 import { authorizeAdmin } from "./admin_access.ts";
@@ -97,7 +99,7 @@ async function sendRange(
   },
 ): Promise<void> {
   const { logId } = range;
-  const end = offset(range.endOffset);
+  let end = offset(range.endOffset);
   let from = offset(range.fromOffset);
   for (;;) {
     await group.consumers.timeSlicer.yieldIfDue();
@@ -105,13 +107,17 @@ async function sendRange(
     const log = name === undefined ? undefined : group.log(name);
     if (log === undefined) return;
     from = offset(Math.max(from, log.lowestOffset));
+    if (range.acceptsGaps) end = extendEnd(log, end);
     if (from >= end) return;
-    const request = { offset: from, endOffset: end, headroomBytes: 0 };
+    const request = { offset: from, headroomBytes: 0, gaps: "span" } as const;
     const batch = await readWithReservation(
       { log, bytesMax: RECORDS_PART_BYTES, call },
       (bytesMax) => {
         authorizeAdmin(node, call);
-        return log.read({ ...request, bytesMax, appendTimes: "all" });
+        checkGapsAccepted(log, range);
+        end = extendEnd(log, end);
+        const limits = { bytesMax, endOffset: end };
+        return log.read({ ...request, ...limits, appendTimes: "all" });
       },
     );
     if (batch === undefined) {
@@ -120,8 +126,14 @@ async function sendRange(
       // The records or their log were deleted while the read was waiting.
       continue;
     }
-    await send(sink, { logId, ...toLogRecords(batch) });
-    from = offset(batch.baseOffset + batch.count);
+    if (batch.count === 0) {
+      // A restored log must end with a record, so a range cannot end in a gap.
+      if (end >= log.nextOffset) throw laggingError();
+      end = log.nextOffset;
+      continue;
+    }
+    await send(sink, { logId, ...toLogRecords(batch, from) });
+    from = offset(offsetAfter(batch));
   }
 }
 
@@ -130,17 +142,39 @@ async function send<T>(sink: Sink<T>, response: T): Promise<void> {
   sink.send(response);
 }
 
-function toLogRecords(batch: RecordBatch): Fields<api.LogRecords> {
-  const { baseOffset, count, appendTimeMs, laterTimes = [] } = batch;
+/** Converts a batch that was read at `from` to a response that starts there. */
+function toLogRecords(
+  batch: RecordBatch,
+  from: number,
+): Fields<api.LogRecords> {
+  const { count, appendTimeMs, laterTimes = [] } = batch;
   const times = [{ first: 0, appendTimeMs }, ...laterTimes];
-  return {
-    baseOffset,
-    appends: times.map(({ first, appendTimeMs }, index) => ({
-      count: (times[index + 1]?.first ?? count) - first,
-      timeMs: appendTimeMs,
-    })),
-    records: batchRecords(batch),
-  };
+  const appends: { count: number; timeMs: number; skipCount: number }[] = [];
+  let nextOffset = from;
+  for (const [index, { first, appendTimeMs: timeMs }] of times.entries()) {
+    const end = times[index + 1]?.first ?? count;
+    for (let start = first; start < end;) {
+      const runEnd = findRunEnd(batch, { start, end });
+      const skipCount = recordOffset(batch, start) - nextOffset;
+      appends.push({ count: runEnd - start, timeMs, skipCount });
+      nextOffset += skipCount + runEnd - start;
+      start = runEnd;
+    }
+  }
+  return { baseOffset: from, appends, records: batchRecords(batch) };
+}
+
+/** Returns the index of the first record after `start` that follows a gap, or `end`. */
+function findRunEnd(
+  { offsetDeltas }: RecordBatch,
+  { start, end }: { readonly start: number; readonly end: number },
+): number {
+  if (offsetDeltas === undefined) return end;
+  let index = start + 1;
+  while (index < end && offsetDeltas[index] === offsetDeltas[index - 1]! + 1) {
+    index++;
+  }
+  return index;
 }
 
 function laggingError(): ProglogError {

@@ -2,7 +2,6 @@
  * The operations that restore a backup into an unused cluster. Each one is
  * idempotent: records that the log already has are not appended again.
  */
-import type { Proposal } from "../../../core/cluster/proposal.ts";
 import {
   encodeRestoreCommand,
   RESTORE,
@@ -10,17 +9,16 @@ import {
 } from "../../../core/cluster/restore_state.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
-import { checkRecords, skipRecords } from "../../../core/log/record_walk.ts";
+import { APPEND_RUNS_MAX } from "../../../core/limits.ts";
+import { checkRecords } from "../../../core/log/record_walk.ts";
 import * as api from "../../rpc/gen/proglog/v1/backups_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
 import { always, type ApiOperation, type Dispatcher } from "../dispatcher.ts";
 import type { Group } from "../group.ts";
+import { type RunProposal, toRunProposals } from "../records/sparse_append.ts";
 import { executeCommand, type ServedLog } from "../replica.ts";
 import type { Call } from "../types.ts";
 import { authorizeAdmin } from "./admin_access.ts";
-
-/** A proposal that must be appended at its original offset. */
-type RestoredProposal = Proposal & { readonly expectedOffset: number };
 
 /** The steps of a restore, in their order. All of them run on the leader. */
 export interface RestoreOperations {
@@ -102,17 +100,20 @@ async function restoreRecords(
       `The backup has no log ${records.logId}`,
     );
   }
-  await appendMissing(log, toProposals(records));
+  const proposals = toProposals(records);
+  for (let start = 0; start < proposals.length; start += APPEND_RUNS_MAX) {
+    await appendMissing(log, proposals.slice(start, start + APPEND_RUNS_MAX));
+  }
   return { nextOffset: log.nextOffset };
 }
 
 /** Proposes all missing records at once, so that they share one disk sync. */
 async function appendMissing(
   log: ServedLog,
-  proposals: readonly RestoredProposal[],
+  proposals: readonly RunProposal[],
 ): Promise<void> {
-  const isPresent = ({ expectedOffset, count }: RestoredProposal) =>
-    expectedOffset + count <= log.nextOffset;
+  const isPresent = ({ expectedOffset, skipCount, count }: RunProposal) =>
+    expectedOffset + skipCount + count <= log.nextOffset;
   const missing = proposals.filter((proposal) => !isPresent(proposal));
   const results = await Promise.allSettled(
     missing.map((proposal) => log.propose(proposal)),
@@ -126,12 +127,12 @@ async function appendMissing(
 }
 
 /**
- * Returns one proposal for each append time, because a log entry has a single
- * append time.
+ * Returns one proposal for each group of records, because a log entry has a
+ * single append time and consecutive offsets.
  */
 function toProposals(
   { baseOffset, appends, records }: Plain<api.LogRecords>,
-): RestoredProposal[] {
+): RunProposal[] {
   const validation = checkRecords(records);
   const expectedCount = appends.reduce((sum, { count }) => sum + count, 0);
   if (!validation.ok || validation.count !== expectedCount) {
@@ -140,18 +141,10 @@ function toProposals(
       "Cannot append records of a backup: they are damaged",
     );
   }
-  let expectedOffset = baseOffset;
-  let position = 0;
-  return appends.map(({ count, timeMs }) => {
-    const end = skipRecords(records, position, count);
-    const proposal = {
-      records: records.subarray(position, end),
-      count,
-      expectedOffset,
-      appendTimeMs: timeMs,
-    };
-    position = end;
-    expectedOffset += count;
-    return proposal;
-  });
+  const runs = appends.map(({ count, skipCount, timeMs }) => ({
+    count,
+    skipCount,
+    appendTimeMs: timeMs,
+  }));
+  return toRunProposals(records, { from: baseOffset, runs });
 }

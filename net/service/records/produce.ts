@@ -19,6 +19,7 @@ import { parseLogName } from "../guard.ts";
 import type { Node } from "../node.ts";
 import type { Call, ProduceRequest, ProduceResponse } from "../types.ts";
 import { checkCompactedRecords } from "./compacted_records.ts";
+import { appendSparse } from "./sparse_append.ts";
 
 /**
  * The parts of a call that an append needs. It may represent a batch of calls.
@@ -104,6 +105,11 @@ async function appendNow(
     const proposal = "count" in input
       ? input
       : toProposal(input, group.recordBytesMax);
+    // A copy may include records without a key from before compaction began.
+    if (!("count" in input) && input.offsetDeltas !== undefined) {
+      const target = { log, featureGate: group.replica.featureGate };
+      return await appendSparse(target, proposal, input.offsetDeltas);
+    }
     const error = checkCompactedRecords(group, name, proposal.records);
     if (error !== undefined) throw error;
     if (trace === undefined) return await log.propose(proposal);

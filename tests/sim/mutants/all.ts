@@ -4,6 +4,7 @@ import { COLD_WAIT_MUTANTS } from "./cold_wait_mutants.ts";
 import { CONSUMER_MUTANTS } from "./consumer_mutants.ts";
 import { DELETION_MUTANTS } from "./deletion_mutants.ts";
 import { FEATURE_LEVEL_MUTANTS } from "./feature_level_mutants.ts";
+import { GAP_MUTANTS } from "./gap_mutants.ts";
 import { IDENTITY_MUTANTS } from "./identity_mutants.ts";
 import { KEY_MUTANTS } from "./key_mutants.ts";
 import { LOG_MUTANTS } from "./log_mutants.ts";
@@ -34,6 +35,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...DELETION_MUTANTS,
   ...RESTORE_MUTANTS,
   ...KEY_MUTANTS,
+  ...GAP_MUTANTS,
   ...QUEUE_MUTANTS,
   ...COLD_WAIT_MUTANTS,
   ...STREAM_MUTANTS,

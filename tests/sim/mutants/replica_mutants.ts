@@ -179,7 +179,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "keep_offsets_of_truncated_entries",
     edits: [{
       file: "core/replica/stored/pending_entries.ts",
-      find: "      this.#nextOffsets.set(logId, baseOffset);\n",
+      find:
+        "      this.#nextOffsets.set(logId, baseOffset - skipCount as Offset);\n",
       replace: "",
     }],
     killers: [test("stored/pending_entries_test")],

@@ -1,0 +1,58 @@
+/** Mutants of reading, copying and restoring logs whose offsets have gaps. */
+import type { Edit, Mutant } from "./mutant.ts";
+
+const CORE = "tests/core/replica/gaps_test.ts";
+const SERVICE = "tests/net/service/gaps_test.ts";
+const COPY = "tests/cli/commands/copy/compacted_log_test.ts";
+
+function mutant(name: string, killer: string, edit: Edit): Mutant {
+  return { name, edits: [edit], killers: [{ kind: "test", file: killer }] };
+}
+
+export const GAP_MUTANTS: readonly Mutant[] = [
+  mutant("read_missing_entry_as_gap", CORE, {
+    file: "core/log/record_reader.ts",
+    find: "run.getCoveredOffset(step) > offset",
+    replace: "request.gaps === undefined",
+  }),
+  mutant("span_missing_entry", CORE, {
+    file: "core/log/record_run.ts",
+    find: "this.getCoveredOffset(step) === nextOffset",
+    replace: "true",
+  }),
+  mutant("keep_gap_of_truncated_entry", CORE, {
+    file: "core/replica/stored/pending_entries.ts",
+    find: "baseOffset - skipCount as Offset",
+    replace: "baseOffset",
+  }),
+  mutant("skip_offsets_in_any_log", CORE, {
+    file: "core/replica/proposals/proposals.ts",
+    find: "if (!logs.mayHaveGaps(logId))",
+    replace: "if (false)",
+  }),
+  mutant("check_gaps_only_when_stream_opens", SERVICE, {
+    file: "net/service/records/fetch.ts",
+    find: "  if (mayHaveGaps) checkGapsAccepted(log, request);\n",
+    replace: "",
+  }),
+  mutant("stop_before_replacing_records", SERVICE, {
+    file: "net/service/records/gaps.ts",
+    find: "Math.max(end, log.packedOffset)",
+    replace: "end",
+  }),
+  mutant("append_runs_after_conflict", SERVICE, {
+    file: "net/service/records/sparse_append.ts",
+    find: "    if (queuedCount < results.length) break;\n",
+    replace: "",
+  }),
+  mutant("copy_past_foreign_record", COPY, {
+    file: "cli/commands/copy/copy_log.ts",
+    find: "if (target.keepsOffsets) await",
+    replace: "if (false) await",
+  }),
+  mutant("back_up_gaps_that_state_forbids", COPY, {
+    file: "net/service/admin/backup_operations.ts",
+    find: "        checkGapsAccepted(log, range);\n",
+    replace: "",
+  }),
+];

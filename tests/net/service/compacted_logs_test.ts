@@ -20,7 +20,7 @@ async function withClient(test, overrides = {}) {
         proglog([...line.split(" "), "--insecure", "--addr", address], {
           input,
         });
-      return test({ client: client(), http, cli });
+      return test({ client: client(), http, cli, directory });
     });
   } finally {
     await Deno.remove(directory, { recursive: true });
@@ -236,5 +236,40 @@ Deno.test("the CLI writes, prints and copies tombstones, and gets values", async
     );
     assert.match(nullValue.err, /"tombstone": true deletes the key/);
     assert.equal((await cli("produce --log a --tombstone")).code, 2);
+  });
+});
+
+Deno.test("copy and restore keep tombstones, and records without a key from before compaction", async () => {
+  await withClient(async ({ client, cli, directory }) => {
+    await client.logs.create("a");
+    const records = ["no key", { key: "k", tombstone: true }, {
+      key: "e",
+      value: "",
+    }];
+    await client.produce(records, { log: "a" });
+    await client.logs.alter("a", { compact: true });
+    const checkCopy = async (client, log) => {
+      assert.deepEqual(
+        await Array.fromAsync(
+          client.records({ log }),
+          (record) => record.tombstone ?? text(record.value),
+        ),
+        ["no key", true, ""],
+      );
+      await assert.rejects(client.get("k", { log }), isUnknownKey);
+      assert.equal((await client.status()).featureLevel.level, 4);
+    };
+    await cli("copy --from a --to b");
+    await checkCopy(client, "b");
+    await cli(`backup ${directory}/backup`);
+    for (const options of ["", " --log a"]) {
+      await withClient(async ({ client, cli }) => {
+        const { code, err } = await cli(
+          `restore ${directory}/backup${options}`,
+        );
+        assert.equal(code, 0, err);
+        await checkCopy(client, "a");
+      });
+    }
   });
 });

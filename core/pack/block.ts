@@ -1,0 +1,169 @@
+/**
+ * Encodes and decodes a block, the unit of compression in a pack. A block holds
+ * runs that are sorted by log and offset. The layout before compression is
+ * permanent:
+ *
+ *   run count u32 | table size u32 | table | records of all runs
+ *
+ *   table row   log | offset | count | append time | search delay |
+ *               overhead | size of the records
+ *
+ * The fields of a row are varints. The log is relative to that of the previous
+ * row. The offset is relative to the end of the previous row if that has the
+ * same log. The append time is the difference to the previous row: 2n for n,
+ * and 2n - 1 for -n. The search delay is added to the append time.
+ */
+import { ByteReader, ByteWriter } from "../byte_codec.ts";
+import { allocateWindow } from "../bytes.ts";
+import type { LogId } from "../ids.ts";
+import type { Run } from "./run.ts";
+
+const HEADER_BYTES = 8;
+/** The number of fields in a row of the table, and its minimum size. */
+const ROW_FIELDS = 7;
+
+/** Collects the runs of one block. */
+export class BlockBuilder {
+  readonly #table = new ByteWriter();
+  readonly #records: Uint8Array[] = [];
+  #recordBytes = 0;
+  #previous: Run | undefined;
+
+  /** The uncompressed size of the block. */
+  get sizeBytes(): number {
+    return HEADER_BYTES + this.#table.length + this.#recordBytes;
+  }
+
+  /**
+   * Adds a run, which must sort after the previous one. Its records must stay
+   * unchanged until `finish` is called.
+   */
+  add(run: Run): void {
+    const table = this.#table;
+    const previous = this.#previous;
+    const previousEnd = previous?.logId === run.logId
+      ? previous.baseOffset + previous.count
+      : 0;
+    const deltaMs = run.appendTimeMs - (previous?.appendTimeMs ?? 0);
+    table.varint(run.logId - (previous?.logId ?? 0));
+    table.varint(run.baseOffset - previousEnd);
+    table.varint(run.count);
+    table.varint(deltaMs < 0 ? -2 * deltaMs - 1 : 2 * deltaMs);
+    table.varint(run.searchTimeMs - run.appendTimeMs);
+    table.varint(run.overheadBytes);
+    table.varint(run.records.length);
+    this.#records.push(run.records);
+    this.#recordBytes += run.records.length;
+    this.#previous = run;
+  }
+
+  /** Returns the uncompressed block. */
+  finish(): Uint8Array {
+    const { bytes, view } = allocateWindow(this.sizeBytes);
+    view.setUint32(0, this.#records.length);
+    view.setUint32(4, this.#table.length);
+    bytes.set(this.#table.finish(), HEADER_BYTES);
+    let position = HEADER_BYTES + this.#table.length;
+    for (const records of this.#records) {
+      bytes.set(records, position);
+      position += records.length;
+    }
+    return bytes;
+  }
+}
+
+// The columns of a decoded row.
+const LOG_ID = 0;
+const BASE_OFFSET = 1;
+const COUNT = 2;
+const APPEND_TIME = 3;
+const SEARCH_TIME = 4;
+const OVERHEAD = 5;
+const END_POSITION = 6;
+
+/** A decoded block. */
+export class Block {
+  readonly runCount: number;
+  readonly #records: Uint8Array;
+  readonly #rows: Float64Array;
+
+  /** Decodes an uncompressed block. Throws `corrupt` if it is malformed. */
+  constructor(bytes: Uint8Array) {
+    const reader = new ByteReader(bytes, "a block of a pack");
+    this.runCount = reader.u32();
+    const table = reader.raw(reader.u32());
+    if (this.runCount * ROW_FIELDS > table.length) {
+      reader.fail("its table is too short");
+    }
+    this.#records = reader.rest();
+    this.#rows = decodeTable(table, this.runCount);
+    if ((this.#rows.at(-1) ?? 0) !== this.#records.length) {
+      reader.fail("its table does not match its records");
+    }
+  }
+
+  /** The memory that the block occupies. */
+  get sizeBytes(): number {
+    return this.#records.length + this.#rows.byteLength;
+  }
+
+  /** Yields the runs of a log that end after `fromOffset`, in order. */
+  *runs(logId: LogId, fromOffset: number): Generator<Run> {
+    const rows = this.#rows;
+    const first = this.#findRun(logId, fromOffset) * ROW_FIELDS;
+    for (let at = first; rows[at + LOG_ID] === logId; at += ROW_FIELDS) {
+      const start = at === 0 ? 0 : rows[at - ROW_FIELDS + END_POSITION]!;
+      const baseOffset = rows[at + BASE_OFFSET]!;
+      yield {
+        logId,
+        fromOffset: baseOffset,
+        baseOffset,
+        count: rows[at + COUNT]!,
+        appendTimeMs: rows[at + APPEND_TIME]!,
+        searchTimeMs: rows[at + SEARCH_TIME]!,
+        overheadBytes: rows[at + OVERHEAD]!,
+        records: this.#records.subarray(start, rows[at + END_POSITION]),
+      };
+    }
+  }
+
+  /** Returns the number of runs that sort entirely before a record. */
+  #findRun(logId: LogId, offset: number): number {
+    const rows = this.#rows;
+    let [low, high] = [0, this.runCount];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      const at = middle * ROW_FIELDS;
+      const isBefore = rows[at + LOG_ID] === logId
+        ? rows[at + BASE_OFFSET]! + rows[at + COUNT]! <= offset
+        : rows[at + LOG_ID]! < logId;
+      if (isBefore) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+}
+
+function decodeTable(table: Uint8Array, runCount: number): Float64Array {
+  const reader = new ByteReader(table, "the table of a block");
+  const rows = new Float64Array(runCount * ROW_FIELDS);
+  let [logId, endOffset, timeMs, position] = [0, 0, 0, 0];
+  for (let at = 0; at < rows.length; at += ROW_FIELDS) {
+    const logDelta = reader.varint();
+    const baseOffset = reader.varint() + (logDelta === 0 ? endOffset : 0);
+    const count = reader.varint();
+    const timeCode = reader.varint();
+    logId += logDelta;
+    endOffset = baseOffset + count;
+    timeMs += timeCode % 2 === 0 ? timeCode / 2 : -(timeCode + 1) / 2;
+    rows[at + LOG_ID] = logId;
+    rows[at + BASE_OFFSET] = baseOffset;
+    rows[at + COUNT] = count;
+    rows[at + APPEND_TIME] = timeMs;
+    rows[at + SEARCH_TIME] = timeMs + reader.varint();
+    rows[at + OVERHEAD] = reader.varint();
+    rows[at + END_POSITION] = position += reader.varint();
+  }
+  reader.end();
+  return rows;
+}

@@ -1,0 +1,36 @@
+/** The target sizes of packs and of the jobs that write them. */
+
+const KIB = 1024;
+const MIB = 1024 * KIB;
+
+/** The target sizes. Simulators use smaller ones; readers accept any. */
+export interface PackLimits {
+  /** The uncompressed size of a block, which is the unit of reading. */
+  readonly blockBytes: number;
+  /** The stored size of a pack. */
+  readonly packBytes: number;
+  /**
+   * The amount of one log's records in a job from which the log gets packs of
+   * its own. Retention can delete such packs without rewriting them.
+   */
+  readonly dedicatedBytes: number;
+  /** The amount of records that a job sorts in memory at a time. */
+  readonly sortBytes: number;
+  /** The input of one job. A job takes at least one segment or pack. */
+  readonly jobBytes: number;
+  /** The size of one write to disk, and of one response to a peer. */
+  readonly chunkBytes: number;
+}
+
+/** The sizes that agents use. */
+export const PACK_LIMITS: PackLimits = {
+  blockBytes: 128 * KIB,
+  packBytes: 16 * MIB,
+  dedicatedBytes: 4 * MIB,
+  sortBytes: 32 * MIB,
+  jobBytes: 256 * MIB,
+  chunkBytes: 512 * KIB,
+};
+
+/** The default size of the cache of decompressed blocks. */
+export const PACK_CACHE_DEFAULT_BYTES = 64 * MIB;

@@ -1,0 +1,206 @@
+/**
+ * Assembles one pack in memory from runs that are sorted by log and offset, and
+ * derives its extents. pack_format.ts defines the layout.
+ */
+import { assert } from "../assert.ts";
+import { allocateWindow } from "../bytes.ts";
+import { crc32 } from "../crc32.ts";
+import { BlockBuilder } from "./block.ts";
+import type { PackLimits } from "./limits.ts";
+import type { Extent, Pack } from "./manifest.ts";
+import {
+  type BlockInfo,
+  type Compression,
+  encodePackIndex,
+  PACK_MAGIC,
+  PACK_TRAILER_BYTES,
+} from "./pack_format.ts";
+import { getSourceBytes, type Run } from "./run.ts";
+
+/** Maximum number of blocks that are being compressed. */
+const COMPRESSIONS_MAX = 2;
+/**
+ * Maximum size of a pack's records before compression, as a multiple of its
+ * target size. It bounds the work of rewriting one pack.
+ */
+const EXPANSION_MAX = 4;
+
+type Mutable<T> = { -readonly [Key in keyof T]: T[Key] };
+
+/** The properties of a pack that do not follow from its contents. */
+export type PackIdentity = Pick<
+  Pack,
+  "name" | "home" | "level" | "writtenAtIndex"
+>;
+
+/** A complete pack. */
+export interface BuiltPack {
+  readonly pack: Pack;
+  readonly bytes: Uint8Array;
+  readonly extents: readonly Extent[];
+}
+
+/** The block to which runs are being added. */
+interface OpenBlock
+  extends
+    Mutable<
+      Pick<BlockInfo, "logId" | "baseOffset" | "timeMaxMs" | "sourceBytes">
+    > {
+  readonly builder: BlockBuilder;
+}
+
+/** A block that is being compressed. */
+interface SealedBlock {
+  readonly block: OpenBlock;
+  readonly plain: Uint8Array;
+  readonly compressed: Promise<Uint8Array>;
+}
+
+/** Builds one pack. */
+export class PackBuilder {
+  readonly #compression: Compression;
+  readonly #limits: PackLimits;
+  readonly #extents: Mutable<Omit<Extent, "pack">>[] = [];
+  readonly #index: BlockInfo[] = [];
+  readonly #sealedBlocks: SealedBlock[] = [];
+  #openBlock: OpenBlock | undefined;
+  #bytes: Uint8Array;
+  #sizeBytes = 0;
+  #checksum = 0;
+  #sourceBytes = 0;
+
+  constructor(compression: Compression, limits: PackLimits) {
+    this.#compression = compression;
+    this.#limits = limits;
+    this.#bytes = new Uint8Array(Math.ceil(limits.packBytes * 17 / 16));
+    this.#append(PACK_MAGIC);
+  }
+
+  /** Whether the pack has reached its target size. */
+  get isFull(): boolean {
+    const { packBytes } = this.#limits;
+    return this.#sizeBytes >= packBytes ||
+      this.#sourceBytes >= EXPANSION_MAX * packBytes;
+  }
+
+  /** The space that remains in the open block. It may be negative. */
+  get blockFreeBytes(): number {
+    return this.#limits.blockBytes - (this.#openBlock?.builder.sizeBytes ?? 0);
+  }
+
+  /** Reports whether a run sorts after all runs in the pack. */
+  accepts({ logId, fromOffset }: Run): boolean {
+    const last = this.#extents.at(-1);
+    if (last === undefined) return true;
+    return logId === last.logId
+      ? fromOffset >= last.endOffset
+      : logId > last.logId;
+  }
+
+  /** Adds a run to the open block. */
+  add(run: Run): void {
+    assert(this.accepts(run), "The runs of a pack must be sorted");
+    const { logId, baseOffset, searchTimeMs } = run;
+    const sourceBytes = getSourceBytes(run);
+    const block = this.#openBlock ??= {
+      builder: new BlockBuilder(),
+      logId,
+      baseOffset,
+      timeMaxMs: 0,
+      sourceBytes: 0,
+    };
+    block.builder.add(run);
+    block.timeMaxMs = Math.max(block.timeMaxMs, searchTimeMs);
+    block.sourceBytes += sourceBytes;
+    this.#sourceBytes += sourceBytes;
+    const extent = this.#getOrAddExtent(run);
+    extent.endOffset = baseOffset + run.count;
+    extent.count += run.count;
+    extent.sourceBytes += sourceBytes;
+    extent.timeMinMs = Math.min(extent.timeMinMs, searchTimeMs);
+    extent.timeMaxMs = Math.max(extent.timeMaxMs, searchTimeMs);
+  }
+
+  #getOrAddExtent({ logId, fromOffset }: Run): Mutable<Omit<Extent, "pack">> {
+    const last = this.#extents.at(-1);
+    if (last?.logId === logId && last.endOffset === fromOffset) return last;
+    const extent = {
+      logId,
+      fromOffset,
+      endOffset: fromOffset,
+      count: 0,
+      sourceBytes: 0,
+      timeMinMs: Infinity,
+      timeMaxMs: 0,
+    };
+    this.#extents.push(extent);
+    return extent;
+  }
+
+  /** Ends the open block, if there is one, and starts to compress it. */
+  async sealBlock(): Promise<void> {
+    const block = this.#openBlock;
+    if (block === undefined) return;
+    this.#openBlock = undefined;
+    const plain = block.builder.finish();
+    const compressed = this.#compression.compress(plain);
+    // `#storeBlock` reports a failure, unless the job has been abandoned.
+    compressed.catch(() => undefined);
+    this.#sealedBlocks.push({ block, plain, compressed });
+    if (this.#sealedBlocks.length >= COMPRESSIONS_MAX) await this.#storeBlock();
+  }
+
+  /** Appends the oldest sealed block to the pack. */
+  async #storeBlock(): Promise<void> {
+    const { block, plain, compressed } = this.#sealedBlocks.shift()!;
+    const frame = await compressed;
+    const stored = frame.length < plain.length ? frame : plain;
+    const { builder: _, ...summary } = block;
+    this.#index.push({
+      ...summary,
+      position: this.#sizeBytes,
+      storedBytes: stored.length,
+      plainBytes: plain.length,
+      checksum: crc32(stored),
+    });
+    this.#append(stored);
+  }
+
+  /** Completes the pack. */
+  async finish(identity: PackIdentity): Promise<BuiltPack> {
+    await this.sealBlock();
+    while (this.#sealedBlocks.length > 0) await this.#storeBlock();
+    const index = encodePackIndex(this.#index);
+    const indexChecksum = crc32(index);
+    const trailer = allocateWindow(PACK_TRAILER_BYTES);
+    trailer.view.setUint32(0, index.length);
+    trailer.view.setUint32(4, indexChecksum);
+    this.#append(index);
+    this.#append(trailer.bytes);
+    const pack: Pack = {
+      ...identity,
+      sizeBytes: this.#sizeBytes,
+      checksum: this.#checksum,
+      indexBytes: index.length,
+      indexChecksum,
+      sourceBytes: this.#sourceBytes,
+    };
+    return {
+      pack,
+      bytes: this.#bytes.subarray(0, this.#sizeBytes),
+      extents: this.#extents.map((extent) => Object.assign(extent, { pack })),
+    };
+  }
+
+  #append(bytes: Uint8Array): void {
+    const endPosition = this.#sizeBytes + bytes.length;
+    if (endPosition > this.#bytes.length) {
+      const larger = new Uint8Array(Math.ceil(endPosition * 5 / 4));
+      larger.set(this.#bytes.subarray(0, this.#sizeBytes));
+      this.#bytes = larger;
+    }
+    this.#bytes.set(bytes, this.#sizeBytes);
+    this.#sizeBytes = endPosition;
+    this.#checksum = crc32(bytes, this.#checksum);
+  }
+}

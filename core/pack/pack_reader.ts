@@ -1,0 +1,130 @@
+/**
+ * Reads the records of an extent, either one batch at a time for a consumer or
+ * as a stream of runs for a job. A record that cannot be read is an error, and
+ * never a gap or the end of the extent.
+ */
+import { type Cold, isCold, whenWarm } from "../cold_read.ts";
+import { isProglogError, type ProglogError } from "../errors.ts";
+import type { CommittedReadRequest } from "../log/record_run.ts";
+import { BatchBuilder, type PackedBatch } from "./batch_builder.ts";
+import type { BlockRange, PackBlockCache } from "./block_cache.ts";
+import type { Extent } from "./manifest.ts";
+import { damagedPackError, findBlock } from "./pack_format.ts";
+import { clipRun, type OffsetRange, type Run } from "./run.ts";
+
+/** Reads packs through a cache. */
+export class PackReader {
+  readonly cache: PackBlockCache;
+
+  constructor(cache: PackBlockCache) {
+    this.cache = cache;
+  }
+
+  /**
+   * Returns records from `request.offset` on, which the extent must cover.
+   * Throws `corrupt` or `unavailable` if the first one cannot be read.
+   */
+  read(extent: Extent, request: CommittedReadRequest): PackedBatch | Cold {
+    const range = {
+      fromOffset: request.offset,
+      endOffset: Math.min(request.endOffset, extent.endOffset),
+    };
+    const builder = new BatchBuilder(request);
+    try {
+      const cold = this.#collect(extent, range, builder);
+      if (cold !== undefined && builder.isEmpty) return cold;
+    } catch (error) {
+      // The next read reports the error.
+      if (builder.isEmpty || !isProglogError(error)) throw error;
+    }
+    const batch = builder.finish();
+    const hasGaps = extent.count < extent.endOffset - extent.fromOffset;
+    const isComplete = hasGaps
+      ? batch.count > 0 || range.endOffset < extent.endOffset
+      : batch.baseOffset === request.offset;
+    if (!isComplete) throw missingRecordError(extent, request.offset);
+    return batch;
+  }
+
+  /** Adds runs to `builder` until it is full or a block is cold. */
+  #collect(
+    extent: Extent,
+    range: OffsetRange,
+    builder: BatchBuilder,
+  ): Cold | undefined {
+    // Include the blocks after the range, so that they can be loaded ahead.
+    const blocks = this.findBlocks(extent, range.fromOffset);
+    if (isCold(blocks)) return blocks;
+    const last = findBlock(blocks.index, extent.logId, range.endOffset - 1);
+    for (let first = blocks.first; first <= last; first++) {
+      const block = this.cache.getBlock({ ...blocks, first });
+      if (isCold(block)) return block;
+      for (const run of block.runs(extent.logId, range.fromOffset)) {
+        const clipped = clipRun(run, range);
+        if (clipped === undefined || !builder.add(clipped)) return undefined;
+      }
+    }
+    return undefined;
+  }
+
+  /** Returns the blocks that hold an extent from `fromOffset` on. */
+  findBlocks(extent: Extent, fromOffset: number): BlockRange | Cold {
+    const { pack, logId, endOffset } = extent;
+    const index = this.cache.getIndex(pack);
+    if (isCold(index)) return index;
+    const first = findBlock(index, logId, fromOffset);
+    return { pack, index, first, last: findBlock(index, logId, endOffset - 1) };
+  }
+
+  /** Returns the runs of an extent that are in a range and in the first of `blocks`. */
+  readBlock(
+    extent: Extent,
+    range: OffsetRange,
+    blocks: BlockRange,
+  ): Run[] | Cold {
+    const block = this.cache.getBlock(blocks);
+    if (isCold(block)) return block;
+    const runs: Run[] = [];
+    for (const run of block.runs(extent.logId, range.fromOffset)) {
+      const clipped = clipRun(run, range);
+      if (clipped === undefined) break;
+      runs.push(clipped);
+    }
+    return runs;
+  }
+
+  /**
+   * Yields the runs of an extent that are in `range`, block by block. Each run
+   * starts where the previous one ended, so it includes the gap before it.
+   */
+  async *scan(extent: Extent, range: OffsetRange): AsyncGenerator<Run[]> {
+    let fromOffset = Math.max(range.fromOffset, extent.fromOffset);
+    const endOffset = Math.min(range.endOffset, extent.endOffset);
+    const blocks = await whenWarm(() => this.findBlocks(extent, fromOffset));
+    const last = findBlock(blocks.index, extent.logId, endOffset - 1);
+    const hasGaps = extent.count < extent.endOffset - extent.fromOffset;
+    for (let first = blocks.first; first <= last; first++) {
+      const runs = await whenWarm(() =>
+        this.readBlock(extent, { fromOffset, endOffset }, { ...blocks, first })
+      );
+      yield runs.map((run) => {
+        const hasGap = run.baseOffset > fromOffset;
+        if (hasGap && !hasGaps) throw missingRecordError(extent, fromOffset);
+        const result = hasGap ? { ...run, fromOffset } : run;
+        fromOffset = run.baseOffset + run.count;
+        return result;
+      });
+    }
+    const mayEndInGap = hasGaps && endOffset < extent.endOffset;
+    if (fromOffset < endOffset && !mayEndInGap) {
+      throw missingRecordError(extent, fromOffset);
+    }
+  }
+}
+
+function missingRecordError(extent: Extent, offset: number): ProglogError {
+  return damagedPackError(
+    extent.pack,
+    `it lacks offset ${offset} of log ${extent.logId}, which the manifest lists`,
+  );
+}

@@ -1,0 +1,152 @@
+/**
+ * Searches the packed records of a log by time and by size. The manifest and
+ * the indexes rule out most blocks, so a search reads few or none.
+ */
+import { type Cold, isCold, whenWarm } from "../cold_read.ts";
+import type { Extent } from "./manifest.ts";
+import type { PackReader } from "./pack_reader.ts";
+import { getSourceBytes, type OffsetRange } from "./run.ts";
+
+/** Maximum number of blocks with times in the future that are read per extent. */
+const FUTURE_BLOCKS_MAX = 2;
+
+/** A search for the first record appended from `fromMs` to `nowMs`, inclusive. */
+export interface PackTimeQuery {
+  readonly fromMs: number;
+  readonly nowMs: number;
+  /** The start of the log. Earlier records are ignored. */
+  readonly startOffset: number;
+}
+
+/**
+ * The state of a search by time. A record that is stamped in the future is as
+ * recent as the next record with a plausible time. Until that is found, the
+ * first such record is a candidate, and `isFinal` is false.
+ */
+export interface TimeMatch {
+  readonly offset: number | undefined;
+  readonly isFinal: boolean;
+}
+
+const NO_MATCH: TimeMatch = { offset: undefined, isFinal: false };
+
+/** Searches extents, which must be in offset order, by time. */
+export function findPackedOffsetAtTime(
+  reader: PackReader,
+  extents: Iterable<Extent>,
+  query: PackTimeQuery,
+): TimeMatch | Cold {
+  let match = NO_MATCH;
+  for (const extent of extents) {
+    const fromOffset = Math.max(extent.fromOffset, query.startOffset);
+    const next = extent.timeMaxMs < query.fromMs
+      ? NO_MATCH
+      : extent.timeMinMs >= query.fromMs && extent.timeMaxMs <= query.nowMs
+      ? { offset: match.offset ?? fromOffset, isFinal: true }
+      : searchBlocks(reader, extent, { ...query, fromOffset, match });
+    if (isCold(next) || next.isFinal) return next;
+    match = next;
+  }
+  return match;
+}
+
+function searchBlocks(
+  reader: PackReader,
+  extent: Extent,
+  query: PackTimeQuery & {
+    readonly fromOffset: number;
+    readonly match: TimeMatch;
+  },
+): TimeMatch | Cold {
+  const { fromMs, nowMs, fromOffset } = query;
+  const range = { fromOffset, endOffset: extent.endOffset };
+  let { offset } = query.match;
+  // The extent cannot decide the search, and reading it all could exceed the cache.
+  if (extent.timeMinMs > nowMs) {
+    return { offset: offset ?? fromOffset, isFinal: false };
+  }
+  const blocks = reader.findBlocks(extent, fromOffset);
+  if (isCold(blocks)) return blocks;
+  let readCount = 0;
+  for (let first = blocks.first; first <= blocks.last; first++) {
+    const info = blocks.index[first]!;
+    if (info.timeMaxMs < fromMs) {
+      offset = undefined;
+      continue;
+    }
+    // A repeated search needs all its blocks in the cache at once. Beyond a few,
+    // a block with a time in the future stays a candidate as a whole.
+    if (info.timeMaxMs > nowMs && readCount++ >= FUTURE_BLOCKS_MAX) {
+      offset ??= info.baseOffset;
+      continue;
+    }
+    const block = { ...blocks, first, last: first };
+    const runs = reader.readBlock(extent, range, block);
+    if (isCold(runs)) return runs;
+    for (const { searchTimeMs, baseOffset } of runs) {
+      offset = searchTimeMs < fromMs ? undefined : offset ?? baseOffset;
+      if (offset !== undefined && searchTimeMs <= nowMs) {
+        return { offset, isFinal: true };
+      }
+    }
+  }
+  return { offset, isFinal: false };
+}
+
+/** The result of `findNewestPacked`. */
+export interface PackedSuffix {
+  /** The size of the records that were counted. */
+  readonly bytes: number;
+  /** The first offset of the suffix, or undefined if the range is too small. */
+  readonly offset: number | undefined;
+}
+
+/**
+ * Finds the shortest suffix of an extent's live records, which start at
+ * `fromOffset`, that has at least `bytesMin` bytes.
+ */
+export async function findNewestPacked(
+  reader: PackReader,
+  extent: Extent,
+  { fromOffset, bytesMin }: {
+    readonly fromOffset: number;
+    readonly bytesMin: number;
+  },
+): Promise<PackedSuffix> {
+  if (fromOffset <= extent.fromOffset && extent.sourceBytes < bytesMin) {
+    return { bytes: extent.sourceBytes, offset: undefined };
+  }
+  const range: OffsetRange = {
+    fromOffset: Math.max(fromOffset, extent.fromOffset),
+    endOffset: extent.endOffset,
+  };
+  const blocks = await whenWarm(() =>
+    reader.findBlocks(extent, range.fromOffset)
+  );
+  let bytes = 0;
+  for (let first = blocks.last; first >= blocks.first; first--) {
+    const { sourceBytes } = blocks.index[first]!;
+    // The outer blocks may also hold other records.
+    const isInner = first > blocks.first && first < blocks.last;
+    if (isInner && bytes + sourceBytes < bytesMin) {
+      bytes += sourceBytes;
+      continue;
+    }
+    const runs = await whenWarm(() =>
+      reader.readBlock(extent, range, { ...blocks, first, last: first })
+    );
+    for (const run of runs.reverse()) {
+      bytes += getSourceBytes(run);
+      if (bytes >= bytesMin) return { bytes, offset: run.baseOffset };
+    }
+  }
+  return { bytes, offset: undefined };
+}
+
+/** Estimates the append time of a record from its extent, without any read. */
+export function estimateAppendTimeMs(extent: Extent, offset: number): number {
+  const { fromOffset, endOffset, timeMinMs, timeMaxMs } = extent;
+  const fraction = (offset - fromOffset) /
+    Math.max(1, endOffset - 1 - fromOffset);
+  return Math.round(timeMinMs + fraction * (timeMaxMs - timeMinMs));
+}

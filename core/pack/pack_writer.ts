@@ -1,0 +1,117 @@
+/**
+ * Divides a stream of runs into blocks and packs, and stores each pack when it
+ * is complete. A log with many records gets packs of its own; all other logs
+ * share packs.
+ */
+import type { LogId } from "../ids.ts";
+import { recordEnd } from "../log/record_walk.ts";
+import type { PackLimits } from "./limits.ts";
+import type { Extent, Pack } from "./manifest.ts";
+import { PackBuilder, type PackIdentity } from "./pack_builder.ts";
+import type { Compression } from "./pack_format.ts";
+import type { Pause, Run } from "./run.ts";
+
+/** The options of a `PackWriter`. */
+export interface PackWriterOptions {
+  readonly compression: Compression;
+  readonly limits: PackLimits;
+  /** Returns the identity of the next pack. */
+  readonly nextIdentity: () => PackIdentity;
+  /** Stores a pack durably. */
+  readonly store: (pack: Pack, bytes: Uint8Array) => Promise<void>;
+  readonly pause: Pause;
+}
+
+/** Writes the packs of one job. */
+export class PackWriter {
+  readonly #options: PackWriterOptions;
+  readonly #extents: Extent[] = [];
+  #builder: PackBuilder | undefined;
+  /** The log that has the open pack to itself, if any. */
+  #dedicatedLogId: LogId | undefined;
+
+  constructor(options: PackWriterOptions) {
+    this.#options = options;
+  }
+
+  /** The target sizes. */
+  get limits(): PackLimits {
+    return this.#options.limits;
+  }
+
+  /**
+   * Announces that about `sourceBytes` of a log's records follow. Logs should
+   * be written in ascending order, because each step back starts a new pack.
+   */
+  async beginLog(logId: LogId, sourceBytes: number): Promise<void> {
+    if (logId === this.#dedicatedLogId) return;
+    const isLarge = sourceBytes >= this.#options.limits.dedicatedBytes;
+    if (isLarge || this.#dedicatedLogId !== undefined) await this.#endPack();
+    this.#dedicatedLogId = isLarge ? logId : undefined;
+  }
+
+  /**
+   * Adds runs of the current log. Their records must stay unchanged until the
+   * next `flush` or `finish`.
+   */
+  async write(runs: Iterable<Run>): Promise<void> {
+    const { compression, limits } = this.#options;
+    for (const run of runs) {
+      if (this.#builder?.accepts(run) === false) await this.#endPack();
+      for (let rest: Run | undefined = run; rest !== undefined;) {
+        const builder = this.#builder ??= new PackBuilder(compression, limits);
+        const [head, tail] = splitRun(rest, builder.blockFreeBytes);
+        builder.add(head);
+        rest = tail;
+        if (builder.blockFreeBytes <= 0) await this.flush();
+      }
+    }
+  }
+
+  /** Ends the open block, after which the writer refers to no records. */
+  async flush(): Promise<void> {
+    await this.#builder?.sealBlock();
+    if (this.#builder?.isFull) await this.#endPack();
+    await this.#options.pause();
+  }
+
+  /** Stores the last pack, and returns the extents of all packs. */
+  async finish(): Promise<readonly Extent[]> {
+    await this.#endPack();
+    return this.#extents;
+  }
+
+  async #endPack(): Promise<void> {
+    const builder = this.#builder;
+    if (builder === undefined) return;
+    this.#builder = undefined;
+    const { nextIdentity, store } = this.#options;
+    const { pack, bytes, extents } = await builder.finish(nextIdentity());
+    await store(pack, bytes);
+    for (const extent of extents) this.#extents.push(extent);
+  }
+}
+
+/**
+ * Splits a run after the first record that reaches `bytes`. The second part is
+ * undefined if no record remains.
+ */
+function splitRun(run: Run, bytes: number): [Run, Run | undefined] {
+  const { records } = run;
+  if (records.length <= bytes) return [run, undefined];
+  let [position, count] = [0, 0];
+  do {
+    position = recordEnd(records, position);
+    count += 1;
+  } while (position < bytes);
+  if (count === run.count) return [run, undefined];
+  const baseOffset = run.baseOffset + count;
+  return [{ ...run, count, records: records.subarray(0, position) }, {
+    ...run,
+    fromOffset: baseOffset,
+    baseOffset,
+    count: run.count - count,
+    overheadBytes: 0,
+    records: records.subarray(position),
+  }];
+}

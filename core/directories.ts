@@ -55,6 +55,22 @@ export async function replaceFileDurably(
   await disk.syncDirectory(parentDirectory(path));
 }
 
+/** Returns the contents of a file, or undefined if it does not exist. */
+export function readWholeFile(
+  disk: Disk,
+  path: string,
+): Uint8Array | undefined {
+  if (!disk.exists(path)) return undefined;
+  const file = disk.open(path, "existing");
+  try {
+    const bytes = new Uint8Array(file.size());
+    file.readAt(bytes, 0);
+    return bytes;
+  } finally {
+    file.close();
+  }
+}
+
 /** Returns the path of the directory that contains a file or directory. */
 export function parentDirectory(path: string): string {
   const slashIndex = path.lastIndexOf("/");

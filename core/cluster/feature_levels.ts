@@ -8,6 +8,7 @@
 import { ProglogError } from "../errors.ts";
 import { QUEUES } from "./queues.ts";
 import type { SectionTag } from "./replicated_state.ts";
+import { STORAGE } from "./storage_state.ts";
 
 /** A feature level and the first version that supports it. */
 export interface LevelVersion {
@@ -33,7 +34,7 @@ export const FEATURES = {
   logs: { level: 1, version: "0.1.0", name: "logs" },
   queues: { level: 2, version: "0.2.0", name: "work queues", section: QUEUES },
   jobHistory: { level: 3, version: "0.3.0", name: "the history of jobs" },
-  packs: { level: 4, version: "0.4.0", name: "packs" },
+  packs: { level: 4, version: "0.4.0", name: "packs", section: STORAGE },
 } as const satisfies Readonly<Record<string, Feature>>;
 
 /** The highest level that this version supports. */

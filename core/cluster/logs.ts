@@ -2,8 +2,8 @@
  * The logs section of the replicated state. It stores the name, offset range
  * and settings of each named log. It is changed by commands (log_commands.ts)
  * and by every Raft entry that contains records. A record is live until it is
- * trimmed. An entry is "carried" if it is a copy of older live records, made so
- * that the entries that held them can be deleted.
+ * trimmed. An entry is "carried" if it is a copy of older live records, which
+ * versions before 0.4.0 made so that the original entries could be deleted.
  *
  * Invariants:
  * 1. Log IDs are never reused. The log `default` has ID 1 and always exists.
@@ -66,6 +66,17 @@ const ROWS_PER_YIELD = 4_096;
 export interface LogSummary
   extends Pick<LogState, "id" | "firstIndex" | "sizeBytes"> {
   readonly settings: LogSettings;
+}
+
+/**
+ * A summary of the deletions in a group. It changes whenever records may have
+ * been deleted: by a trim, with their log, or by a newer record of their key.
+ */
+export interface DeletionMark {
+  /** The number of logs that were deleted. */
+  readonly logCount: number;
+  /** The sum of all start offsets and of the next offsets of compacted logs. */
+  readonly offsetSum: number;
 }
 
 /** The logs of a Raft group. */
@@ -204,16 +215,60 @@ export class Logs implements ReplicatedState {
 
   /**
    * Returns a lower bound on the indexes of all entries with live records, or
-   * Infinity if there are none.
+   * Infinity if there are none. `isIncluded` selects the logs by their ID and
+   * their range of offsets; by default, all count.
    */
-  firstLiveIndex(): number {
+  firstLiveIndex(
+    isIncluded?: (
+      id: LogId,
+      startOffset: number,
+      nextOffset: number,
+    ) => boolean,
+  ): number {
     const table = this.#table;
+    const { firstIndex, startOffset, nextOffset } = table;
     let lowestIndex = Infinity;
     for (const row of table.rows()) {
-      if (this.#isEmpty(row)) continue;
-      lowestIndex = Math.min(lowestIndex, table.firstIndex[row]!);
+      if (this.#isEmpty(row) || firstIndex[row]! >= lowestIndex) continue;
+      if (
+        isIncluded?.(table.id(row), startOffset[row]!, nextOffset[row]!) ?? true
+      ) {
+        lowestIndex = firstIndex[row]!;
+      }
     }
     return lowestIndex;
+  }
+
+  /** The current summary of all deletions. */
+  get deletionMark(): DeletionMark {
+    const table = this.#table;
+    let offsetSum = 0;
+    for (const row of table.rows()) {
+      const settings = table.settings(row);
+      const isCompacted = settings.labels.size > 0 && mayHaveGaps(settings);
+      offsetSum += table.startOffset[row]! +
+        (isCompacted ? table.nextOffset[row]! : 0);
+    }
+    return {
+      logCount: this.#nextId - 1 - table.size,
+      offsetSum: offsetSum % 2 ** 52,
+    };
+  }
+
+  /**
+   * Estimates the size of the live records of all logs from the offset that
+   * `getOffset` returns for each, assuming that a log's records are equally large.
+   */
+  estimateBytesFrom(getOffset: (id: LogId) => number): number {
+    const table = this.#table;
+    let bytes = 0;
+    for (const row of table.rows()) {
+      if (this.#isEmpty(row)) continue;
+      const [start, next] = [table.startOffset[row]!, table.nextOffset[row]!];
+      const count = next - Math.max(start, getOffset(table.id(row)));
+      bytes += table.sizeBytes[row]! * Math.max(0, count) / (next - start);
+    }
+    return bytes;
   }
 
   /**

@@ -45,7 +45,7 @@ interface SegmentQuery extends TimeQuery {
  * Maximum clock skew between leaders. A timestamp that precedes an earlier
  * entry's by more than this is considered wrong.
  */
-const CLOCK_SKEW_MAX_MS = 60_000;
+export const CLOCK_SKEW_MAX_MS = 60_000;
 
 /**
  * The progress of a search. Unless `isFinal` is set, `offset` is only a

@@ -41,11 +41,10 @@ export interface BuiltPack {
 }
 
 /** The block to which runs are being added. */
-interface OpenBlock
-  extends
-    Mutable<
-      Pick<BlockInfo, "logId" | "baseOffset" | "timeMaxMs" | "sourceBytes">
-    > {
+interface OpenBlock extends
+  Mutable<
+    Pick<BlockInfo, "logId" | "baseOffset" | "timeMaxMs" | "sourceBytes">
+  > {
   readonly builder: BlockBuilder;
 }
 

@@ -12,8 +12,11 @@
  *   start     index u64 | term u64
  *   notify    u8: 1 if commit notifications may be deferred (`commitNews`)
  *   storage   space u8 (0 ok, 1 low, 2 full) | missing records u8 |
- *             baseIndex u64
- *   The trailing notify and storage fields are optional.
+ *             baseIndex u64 | packs
+ *   packs     manifestIndex u64 | stagedIndex u64 | wantedIndex u64 |
+ *             erasedIndex u64 | flags u8 (1 adopting, 2 on majority) |
+ *             manifestName text
+ *   The trailing notify, storage and packs fields are optional.
  *   Terms, indexes, rounds and positions are at most 2^48.
  *
  *    1 pre_vote_request    lastIndex u64 | lastTerm u64
@@ -51,6 +54,7 @@ import type {
   HeartbeatResponse,
   Message,
   Outgoing,
+  PackReport,
   ReceivedEntry,
   Snapshot,
   StorageReport,
@@ -232,6 +236,8 @@ const SPACE_STATES = [
 ] as const satisfies readonly StorageReport["space"][];
 /** The encoded size of a storage report. */
 const STORAGE_REPORT_BYTES = 10;
+/** The minimum encoded size of a pack report. */
+const PACK_REPORT_BYTES_MIN = 34;
 
 /**
  * Writes the optional storage report. Versions before 0.3.0 ignore these bytes.
@@ -244,6 +250,14 @@ function writeStorageReport(
   writer.u8(SPACE_STATES.indexOf(storage.space));
   writer.u8(storage.hasMissingRecords ? 1 : 0);
   writer.u64(storage.baseIndex);
+  const { packs } = storage;
+  if (packs === undefined) return;
+  writer.u64(packs.manifestIndex);
+  writer.u64(packs.stagedIndex);
+  writer.u64(packs.wantedIndex);
+  writer.u64(packs.erasedIndex);
+  writer.u8((packs.isAdopting ? 1 : 0) | (packs.isOnMajority ? 2 : 0));
+  writer.text(packs.manifestName);
 }
 
 /**
@@ -419,7 +433,26 @@ function readStorageReport(bytes: Uint8Array): Pick<Heartbeat, "storage"> {
   const space = readEnum(reader, SPACE_STATES);
   const hasMissingRecords = reader.u8() !== 0;
   const baseIndex = readIndex(reader);
-  return { storage: { space, hasMissingRecords, baseIndex } };
+  const storage = { space, hasMissingRecords, baseIndex };
+  return bytes.length < STORAGE_REPORT_BYTES + PACK_REPORT_BYTES_MIN
+    ? { storage }
+    : { storage: { ...storage, packs: readPackReport(reader) } };
+}
+
+function readPackReport(reader: ByteReader): PackReport {
+  const indexes = {
+    manifestIndex: readIndex(reader),
+    stagedIndex: readIndex(reader),
+    wantedIndex: readIndex(reader),
+    erasedIndex: readIndex(reader),
+  };
+  const flags = reader.u8();
+  return {
+    ...indexes,
+    isAdopting: (flags & 1) !== 0,
+    isOnMajority: (flags & 2) !== 0,
+    manifestName: reader.text(),
+  };
 }
 
 function readLastIndexAndTerm(

@@ -150,6 +150,26 @@ export interface StorageReport {
    * it no longer has, hold records that have not been deleted.
    */
   readonly hasMissingRecords: boolean;
+  /** The state of the sender's packs. It is absent if the sender has no use for any. */
+  readonly packs?: PackReport;
+}
+
+/** The state of a node's packs, the files that hold the records of old entries. */
+export interface PackReport {
+  /** The name of the sender's manifest, or "" if it has none. */
+  readonly manifestName: string;
+  /** The last entry that the manifest covers. */
+  readonly manifestIndex: LogIndex;
+  /** The same for the manifest that the sender holds for a snapshot, or 0. */
+  readonly stagedIndex: LogIndex;
+  /** The last entry that the sender wants to be packed, or 0. */
+  readonly wantedIndex: LogIndex;
+  /** The last erasure request that is complete on the sender, or 0. */
+  readonly erasedIndex: LogIndex;
+  /** Whether the sender is making progress in adopting a newer manifest. */
+  readonly isAdopting: boolean;
+  /** Whether a majority of the voters has the manifest. Only a leader sets it. */
+  readonly isOnMajority: boolean;
 }
 
 /**

@@ -7,8 +7,7 @@
  * is divided into shares so that one kind of write cannot starve a more
  * important one:
  *
- * 1. Live records that are copied out of an old segment ("carried forward")
- *    must leave two shares.
+ * 1. Packs, which take the live records of old segments, must leave two shares.
  * 2. Other entries, such as trims, must leave one share.
  * 3. The metadata needed to drop segments may use all of it.
  */
@@ -126,12 +125,6 @@ export class DiskSpace {
       this.#reserve.sizeBytes > this.#shareBytes;
   }
 
-  /** Reports whether there is space to carry forward `bytes` of records. */
-  canCarryForward(bytes: number): boolean {
-    return this.#fullError === undefined ||
-      this.#reserve.sizeBytes - bytes >= 2 * this.#shareBytes;
-  }
-
   /** Enters the disk-full state and starts polling for free space. */
   markFull(error: ProglogError): void {
     if (this.#fullError !== undefined) return;
@@ -159,6 +152,19 @@ export class DiskSpace {
     } catch (error) {
       this.#borrow(error, { bytes, keptBytes: this.#shareBytes });
       return write();
+    }
+  }
+
+  /**
+   * Runs a write to a pack, and retries it with space from the reserve if the
+   * disk is full.
+   */
+  writePack(bytes: number, write: () => void): void {
+    try {
+      write();
+    } catch (error) {
+      this.#borrow(error, { bytes, keptBytes: 2 * this.#shareBytes });
+      write();
     }
   }
 
@@ -253,14 +259,14 @@ export class DiskSpace {
   }
 
   /**
-   * The target size of the reserve. Emptying a segment needs space for its live
+   * The target size of the reserve. Packing a segment needs space for its live
    * records. A follower needs twice that, because its segment boundaries may
    * differ from the leader's.
    */
   get #reserveTargetBytes(): number {
     const { log, options: { config } } = this.#parts;
-    const carryBytes = Math.min(log.sizeBytes, 2 * config.segmentBytesMax);
-    return Math.min(this.#reserve.bytesMax, RESERVE_BASE_BYTES + carryBytes);
+    const packBytes = Math.min(log.sizeBytes, 2 * config.segmentBytesMax);
+    return Math.min(this.#reserve.bytesMax, RESERVE_BASE_BYTES + packBytes);
   }
 
   get #shareBytes(): number {

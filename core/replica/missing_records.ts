@@ -2,12 +2,12 @@
  * Detects live (not deleted) records that this node is missing. A record is
  * missing if the replicated state places it in an entry that the local log no
  * longer holds, that is, at or before the base snapshot from which the log
- * starts.
+ * starts, and no pack holds it.
  *
  * The condition is transient on a node that has received a snapshot but not yet
  * applied the entries that deleted or moved the records. On a node where
  * version 0.1.0 or 0.2.0 dropped segments on its own, it persists until the
- * leader has copied the records to the end of the log.
+ * node has adopted packs that hold the records.
  */
 import type { Logs } from "../cluster/logs.ts";
 import type { Sections } from "../cluster/sections.ts";
@@ -18,6 +18,7 @@ import { TimeSlicer } from "../time_slicer.ts";
 import { getElectionTimeoutMs } from "./election_timeout.ts";
 import { isDamageError } from "./errors.ts";
 import type { SnapshotInstaller } from "./loop/snapshot_installer.ts";
+import type { ManifestStore } from "./packs/manifest_store.ts";
 import type { ReplicaLogView } from "./stored/log_view.ts";
 import type { ReplicaOptions } from "./types.ts";
 
@@ -35,6 +36,7 @@ export interface MissingRecordsParts {
   readonly log: Log;
   readonly view: ReplicaLogView;
   readonly sections: Sections;
+  readonly manifests: ManifestStore;
   readonly installer: SnapshotInstaller;
   /** Called when `mayExist` changes. */
   readonly onChange: () => void;
@@ -79,7 +81,8 @@ export class MissingRecords {
   check(): void {
     this.#abandonSearch();
     this.#gap = undefined;
-    const mayBeMissing = this.#logs.firstLiveIndex() <= this.#baseIndex;
+    const mayBeMissing =
+      this.#parts.manifests.findFirstUnpackedIndex() <= this.#baseIndex;
     if (mayBeMissing) this.#scheduleSearch(0);
     this.#setMayExist(mayBeMissing);
   }
@@ -91,6 +94,9 @@ export class MissingRecords {
 
   /** Reports whether the live record at `recordOffset` is missing. */
   includes(logId: LogId, recordOffset: number): boolean {
+    if (this.#parts.manifests.current.findExtent(logId, recordOffset)) {
+      return false;
+    }
     const range = this.#logs.locate(logId, recordOffset);
     if (range === undefined || range.firstIndex > this.#baseIndex) return false;
     if (range.lastIndex <= this.#baseIndex) return true;
@@ -154,7 +160,11 @@ export class MissingRecords {
   /** Returns the first range of missing records in a log, if there is one. */
   #findFirstGap(logId: LogId): RecordGap | undefined {
     const name = this.#logs.get(logId)?.name ?? "";
-    for (const { offset, endOffset } of this.#logs.locations(logId)) {
+    const { current } = this.#parts.manifests;
+    const unpackedRanges = this.#logs.locations(logId).flatMap((location) =>
+      current.findUncovered(logId, { ...location, fromOffset: location.offset })
+    );
+    for (const { fromOffset: offset, endOffset } of unpackedRanges) {
       if (!this.includes(logId, offset)) continue;
       if (this.#gap?.log === name && this.#gap.fromOffset === offset) {
         return this.#gap;

@@ -1,5 +1,5 @@
 /**
- * Reads committed records and waits for new ones. The replicated state defines
+ * Reads committed records from packs and segments, and waits for new ones. The replicated state defines
  * the bounds of each log. A record within those bounds that this node lacks is
  * reported as `unavailable`, never as deleted. A read that would block on disk
  * I/O returns `Cold` instead, and the caller retries once the data is in
@@ -12,10 +12,18 @@ import type { Logs } from "../cluster/logs.ts";
 import { type Cold, isCold } from "../cold_read.ts";
 import type { Clock, Scheduler } from "../env.ts";
 import { type LogId, logIndex, type Offset, offset } from "../ids.ts";
-import { ProglogError } from "../errors.ts";
+import { isProglogError, ProglogError } from "../errors.ts";
 import type { Log } from "../log/log.ts";
 import type { CommittedReadRequest } from "../log/record_run.ts";
 import type { RecordSpan } from "../log/size_search.ts";
+import type { PackedBatch } from "../pack/batch_builder.ts";
+import type { Extent, Manifest } from "../pack/manifest.ts";
+import { LOCAL } from "../pack/names.ts";
+import {
+  estimateAppendTimeMs,
+  findNewestPacked,
+  findPackedOffsetAtTime,
+} from "../pack/pack_search.ts";
 import { TimeSlicer } from "../time_slicer.ts";
 import { BytesByLog } from "./bytes_by_log.ts";
 import {
@@ -24,6 +32,9 @@ import {
   type ScannedLog,
 } from "./latest_by_key.ts";
 import type { MissingRecords } from "./missing_records.ts";
+import type { ManifestStore } from "./packs/manifest_store.ts";
+import type { PackStorage } from "./packs/pack_storage.ts";
+import type { Leadership } from "./types.ts";
 import type { SnapshotInstaller } from "./loop/snapshot_installer.ts";
 
 /** The dependencies of `ReplicaReader`. */
@@ -31,13 +42,18 @@ export interface ReaderParts {
   readonly log: Log;
   readonly missing: MissingRecords;
   readonly sections: Sections;
+  readonly manifests: ManifestStore;
+  readonly storage: PackStorage;
   readonly installer: SnapshotInstaller;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   /**
    * The loop, which is notified when a reader starts waiting for new records.
    */
-  readonly loop: { awaitCommits(): void };
+  readonly loop: {
+    awaitCommits(): void;
+    readonly leadership: Readonly<Leadership>;
+  };
 }
 
 /** A suffix of a log: its first offset and its size. */
@@ -99,7 +115,8 @@ export class ReplicaReader {
    * Earlier records are in packs or deleted.
    */
   packedOffset(logId: LogId): Offset {
-    return this.lowestOffset(logId);
+    const endOffset = this.#manifest.getEndOffset(logId);
+    return offset(Math.max(this.lowestOffset(logId), endOffset));
   }
 
   /**
@@ -114,7 +131,10 @@ export class ReplicaReader {
    * offset is outside the log, or `Cold`. Throws `unavailable` if this node
    * lacks the record, and `corrupt` if it is damaged.
    */
-  read(logId: LogId, request: CommittedReadRequest) {
+  read(
+    logId: LogId,
+    request: CommittedReadRequest,
+  ): PackedBatch | undefined | Cold {
     return this.#parts.log.withoutBlocking(() => this.#read(logId, request));
   }
 
@@ -129,6 +149,8 @@ export class ReplicaReader {
       return undefined;
     }
     this.#checkReadable(logId, request.offset);
+    const extent = this.#manifest.findExtent(logId, request.offset);
+    if (extent !== undefined) return this.#readPacked(extent, request);
     const query = {
       logId,
       offset: request.offset,
@@ -152,7 +174,7 @@ export class ReplicaReader {
     // records stored out of order, so fall back to the recorded location.
     if (!result.ok && isSuspended) result = log.records.read(boundedQuery);
     if (!result.ok) throw this.#missingRecordError(logId, request.offset);
-    const { records, baseOffset, count, term, ...times } = result;
+    const { records, baseOffset, count, ...times } = result;
     const { appendTimeMs, laterTimes = [] } = times;
     const recordsStart = records.byteOffset;
     const recordsEnd = recordsStart + records.length;
@@ -164,11 +186,62 @@ export class ReplicaReader {
       count,
       appendTimeMs,
       laterTimes,
-      term,
       ...range,
     };
     const { offsetDeltas } = result;
     return offsetDeltas === undefined ? batch : { ...batch, offsetDeltas };
+  }
+
+  #readPacked(
+    extent: Extent,
+    request: CommittedReadRequest,
+  ): PackedBatch | Cold {
+    try {
+      const batch = this.#parts.storage.reader.read(extent, request);
+      if (isCold(batch)) return batch;
+      this.readBytes.add(
+        extent.logId,
+        batch.buffer.length - batch.recordsStart,
+      );
+      return batch;
+    } catch (error) {
+      if (!isProglogError(error)) throw error;
+      throw this.#packError(extent, request.offset, error);
+    }
+  }
+
+  /** Returns the error for a packed record that cannot be read. */
+  #packError(extent: Extent, from: number, cause: ProglogError): ProglogError {
+    const { sections: { storage }, loop: { leadership } } = this.#parts;
+    const log = this.#logName(extent.logId);
+    // An archived pack is not lost if a later manifest may have replaced it.
+    const mayBeReplaced = extent.pack.home !== LOCAL &&
+      (leadership.leaderId === undefined ||
+        storage.published.name !== this.#manifest.name);
+    return new ProglogError(
+      cause.code === "corrupt" && !mayBeReplaced ? "corrupt" : "unavailable",
+      `Cannot read offsets ${from} to ${
+        extent.endOffset - 1
+      } of log "${log}". ${cause.message}`,
+      {
+        outcome: "not_done",
+        details: { ...cause.details, log, offset: from },
+        cause,
+      },
+    );
+  }
+
+  /**
+   * Estimates the append time of a packed record without reading it. Returns
+   * undefined if the record is not in a pack.
+   */
+  estimatePackedTimeMs(logId: LogId, recordOffset: number): number | undefined {
+    const extent = this.#manifest.findExtent(logId, recordOffset);
+    return extent && estimateAppendTimeMs(extent, recordOffset);
+  }
+
+  get #manifest(): Manifest {
+    return this.#parts.manifests.current;
   }
 
   /** Throws if the replica has stopped or is installing a snapshot. */
@@ -217,25 +290,17 @@ export class ReplicaReader {
     return log.withoutBlocking(() => this.#offsetAtTime(logId, timeMs));
   }
 
-  #offsetAtTime(logId: LogId, timeMs: number): Offset {
-    const { log, clock, sections, missing } = this.#parts;
+  #offsetAtTime(logId: LogId, timeMs: number): Offset | Cold {
+    const { missing } = this.#parts;
     const [startOffset, endOffset] = [
       this.lowestOffset(logId),
       this.nextOffset(logId),
     ];
     if (startOffset === endOffset) return endOffset;
     this.#checkReadable(logId, startOffset);
-    const spans = iterateRecordSpans(sections.logs, logId);
-    const timeQuery = {
-      logId,
-      fromMs: timeMs,
-      nowMs: clock.wallMs(),
-      places: spans,
-    };
-    const foundOffset = Math.min(
-      log.records.offsetAtTime(timeQuery) ?? endOffset,
-      endOffset,
-    );
+    const found = this.#searchByTime(logId, timeMs);
+    if (isCold(found)) return found;
+    const foundOffset = Math.min(found ?? endOffset, endOffset);
     if (foundOffset <= startOffset) return startOffset;
     if (missing.includes(logId, foundOffset - 1)) {
       throw this.#unavailableError(logId, foundOffset - 1);
@@ -243,41 +308,94 @@ export class ReplicaReader {
     return offset(foundOffset);
   }
 
+  /** Returns the first offset at or after a time in the packs or the segments. */
+  #searchByTime(logId: LogId, fromMs: number): number | undefined | Cold {
+    const { log, clock, sections, storage } = this.#parts;
+    const nowMs = clock.wallMs();
+    if (fromMs > nowMs) return undefined;
+    const startOffset = this.lowestOffset(logId);
+    const range = { fromOffset: startOffset, endOffset: Infinity };
+    const packed = findPackedOffsetAtTime(
+      storage.reader,
+      this.#manifest.extentsIn(logId, range),
+      { fromMs, nowMs, startOffset },
+    );
+    if (isCold(packed)) return packed;
+    const places = listUnpackedSpans(sections.logs, this.#manifest, logId);
+    const firstUnpacked = places[0]?.fromOffset ?? Infinity;
+    const packedOffset = packed.offset ?? Infinity;
+    if (places.length === 0) return packed.offset;
+    if (packed.isFinal && packedOffset < firstUnpacked) return packedOffset;
+    const unpacked = log.records.offsetAtTime({ logId, fromMs, nowMs, places });
+    // An older record after a candidate shows that the candidate is too old.
+    const isCandidateTooOld = !packed.isFinal && packedOffset < firstUnpacked &&
+      (unpacked ?? Infinity) > firstUnpacked;
+    return isCandidateTooOld
+      ? unpacked
+      : Math.min(packedOffset, unpacked ?? Infinity);
+  }
+
   /**
    * Returns the shortest suffix of a log that has at least `bytesMin` bytes, or
    * the entire log if it is smaller. It scans backward, and yields to other
    * work periodically and during disk I/O. Records that this node lacks count
-   * as empty, so the returned offset is never too high.
+   * as empty, so the returned offset is never too high. Rejects if a pack cannot
+   * be read.
    */
   async newest(logId: LogId, bytesMin: number): Promise<NewestRecords> {
-    const { log, sections } = this.#parts;
-    const spans = this.isResetting
-      ? []
-      : [...iterateRecordSpans(sections.logs, logId)];
+    const { sections, storage } = this.#parts;
+    const fromOffset = this.lowestOffset(logId);
+    if (this.isResetting) return { offset: fromOffset, bytes: 0 };
+    const manifest = this.#manifest;
+    const parts = [
+      ...manifest.extentsIn(logId, { fromOffset, endOffset: Infinity }),
+      ...listUnpackedSpans(sections.logs, manifest, logId),
+    ].sort((a, b) => b.fromOffset - a.fromOffset);
     let bytes = 0;
-    for (const span of spans.reverse()) {
-      let { limitIndex = Infinity } = span;
-      // Segments may be dropped, replaced or closed during each wait.
-      while (limitIndex > Math.max(span.fromIndex ?? 0, log.firstIndex)) {
-        if (this.#closeError !== undefined) throw this.#closeError;
-        if (this.isResetting) break;
-        const result = log.withoutBlocking(() =>
-          searchNewestSegment(log, { ...span, limitIndex }, bytesMin - bytes)
-        );
-        if (isCold(result)) {
-          await result.cold;
-          continue;
-        }
-        if (result === undefined) break;
-        if (result.offset !== undefined) {
-          return { offset: result.offset, bytes: bytesMin };
-        }
-        bytes += result.bytes;
-        limitIndex = result.segmentFirstIndex;
-        await this.#slicer.yieldIfDue();
+    for (const part of parts) {
+      const search = { fromOffset, bytesMin: bytesMin - bytes };
+      const result = "pack" in part
+        ? await findNewestPacked(storage.reader, part, search)
+        : await this.#findNewestUnpacked(part, search.bytesMin);
+      if (result.offset !== undefined) {
+        return { offset: offset(result.offset), bytes: bytesMin };
       }
+      bytes += result.bytes;
     }
-    return { offset: this.lowestOffset(logId), bytes };
+    // Segments that were packed and dropped during the search were not counted.
+    const wasPacked =
+      this.#manifest.getEndOffset(logId) > manifest.getEndOffset(logId);
+    return wasPacked
+      ? await this.newest(logId, bytesMin)
+      : { offset: this.lowestOffset(logId), bytes };
+  }
+
+  /** Searches the segments of a span for a suffix of `bytesMin` bytes. */
+  async #findNewestUnpacked(
+    span: RecordSpan,
+    bytesMin: number,
+  ): Promise<Pick<SegmentSearchResult, "bytes" | "offset">> {
+    const { log } = this.#parts;
+    let bytes = 0;
+    let { limitIndex = Infinity } = span;
+    // Segments may be dropped, replaced or closed during each wait.
+    while (limitIndex > Math.max(span.fromIndex ?? 0, log.firstIndex)) {
+      if (this.#closeError !== undefined) throw this.#closeError;
+      if (this.isResetting) break;
+      const result = log.withoutBlocking(() =>
+        searchNewestSegment(log, { ...span, limitIndex }, bytesMin - bytes)
+      );
+      if (isCold(result)) {
+        await result.cold;
+        continue;
+      }
+      if (result === undefined) break;
+      if (result.offset !== undefined) return result;
+      bytes += result.bytes;
+      limitIndex = result.segmentFirstIndex;
+      await this.#slicer.yieldIfDue();
+    }
+    return { bytes, offset: undefined };
   }
 
   /**
@@ -345,18 +463,24 @@ function searchNewestSegment(
 }
 
 /**
- * Yields the offset and index ranges of a log's live records, in offset order.
+ * Returns the offset and index ranges of a log's live records that are in no
+ * pack, in offset order.
  */
-function* iterateRecordSpans(logs: Logs, logId: LogId): Generator<RecordSpan> {
-  for (const location of logs.locations(logId)) {
-    yield {
-      logId,
-      fromOffset: offset(location.offset),
-      endOffset: offset(location.endOffset),
-      fromIndex: location.firstIndex,
-      limitIndex: location.lastIndex + 1,
-    };
-  }
+function listUnpackedSpans(
+  logs: Logs,
+  manifest: Manifest,
+  logId: LogId,
+): RecordSpan[] {
+  return [...logs.locations(logId)].flatMap((location) =>
+    manifest.findUncovered(logId, { ...location, fromOffset: location.offset })
+      .map(({ fromOffset, endOffset }) => ({
+        logId,
+        fromOffset: offset(fromOffset),
+        endOffset: offset(endOffset),
+        fromIndex: Math.max(location.firstIndex, manifest.index + 1),
+        limitIndex: location.lastIndex + 1,
+      }))
+  );
 }
 
 /**

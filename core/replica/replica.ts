@@ -25,6 +25,9 @@ import { createRaft } from "./loop/create_raft.ts";
 import { ReplicaLoop } from "./loop/replica_loop.ts";
 import type { ScannedBatch } from "./latest_by_key.ts";
 import { NodeMemory } from "./node_memory.ts";
+import { PackManager } from "./packs/pack_manager.ts";
+import { PackStorage } from "./packs/pack_storage.ts";
+import type { PackStatus } from "./packs/types.ts";
 import { PendingRequests } from "./pending_requests.ts";
 import { type NewestRecords, ReplicaReader } from "./reader.ts";
 import { Repair } from "./repair/repair.ts";
@@ -67,10 +70,12 @@ export class Replica {
   /** The report of the log recovery at startup. */
   readonly recovery: RecoveryReport;
   /**
-   * Runs a repair round. Resolves once every known damaged range has been
+   * Runs a repair round. Resolves once every known damaged range and pack has been
    * attempted.
    */
-  readonly repairDamage = () => this.#repair.run();
+  readonly repairDamage = async (): Promise<void> => {
+    await Promise.all([this.#repair.run(), this.#packs.repair()]);
+  };
   /** Raises and pins the feature level on the leader. */
   readonly featureGate: FeatureGate;
   readonly #options: ReplicaOptions;
@@ -84,6 +89,7 @@ export class Replica {
   readonly #reports: StorageReports;
   readonly #leaderPreference: LeaderPreference;
   readonly #reclaimer: SegmentReclaimer;
+  readonly #packs: PackManager;
   readonly #installer: SnapshotInstaller;
   readonly #worker: ReadyWorker;
   readonly #loop: ReplicaLoop;
@@ -152,11 +158,17 @@ export class Replica {
     this.#installer = installer;
     const missing = new MissingRecords({ ...commonParts, installer });
     this.#missingRecords = missing;
-    const reports = new StorageReports({ ...commonParts, space, missing });
+    const storage = new PackStorage({ ...commonParts, space });
+    const reports = new StorageReports({
+      ...commonParts,
+      space,
+      missing,
+      storage,
+    });
     this.#reports = reports;
     this.#leaderPreference = new LeaderPreference({ options, reports });
-    const storage = { space, installer, missing, reports };
-    const parts = { ...commonParts, ...storage, recovered, leadership };
+    const storageParts = { space, installer, missing, reports, storage };
+    const parts = { ...commonParts, ...storageParts, recovered, leadership };
     const fence = this.#fence;
     this.nodeId = recovered.nodeId;
     this.recovery = recovered.report;
@@ -174,8 +186,13 @@ export class Replica {
       checkpoints,
       proposals: requests.proposals,
     };
-    this.featureGate = new FeatureGate({ ...taskParts, fence });
+    const featureGate = this.featureGate = new FeatureGate({
+      ...taskParts,
+      fence,
+    });
     const reclaimer = this.#reclaimer = new SegmentReclaimer(taskParts);
+    this.#packs = new PackManager({ ...taskParts, featureGate, reclaimer });
+    loop.addTurnListener(() => this.#packs.pollIfChanged());
     const retention = new Retention({ ...taskParts, reader, reclaimer });
     this.#retention = retention;
     const worker = new ReadyWorker({ ...parts, requests, reader, retention });
@@ -256,6 +273,11 @@ export class Replica {
     );
   }
 
+  /** The state of the packs on this node. */
+  get packStatus(): PackStatus {
+    return this.#packs.status;
+  }
+
   /** Whether this node is the leader. */
   get isLeader(): boolean {
     return this.leadership.role === "leader";
@@ -319,6 +341,11 @@ export class Replica {
     return this.#reader.offsetAtTime(DEFAULT_LOG_ID, timeMs);
   }
 
+  /** Estimates the append time of a packed record. See `ReplicaReader`. */
+  estimatePackedTimeMs(recordOffset: number): number | undefined {
+    return this.#reader.estimatePackedTimeMs(DEFAULT_LOG_ID, recordOffset);
+  }
+
   /**
    * Returns the shortest suffix of the default log that has at least `bytes`
    * bytes.
@@ -367,6 +394,11 @@ export class Replica {
    */
   receive(message: Message): void {
     if (this.#fence.isFenced) return;
+    // A delayed snapshot does not go with a manifest that was staged after it.
+    const isOutdated = message.kind === "snapshot" &&
+      message.start.index <
+        (this.#recovered.manifests.staged?.manifest.index ?? 0);
+    if (isOutdated) return;
     this.#loop.receive(message);
     if (message.kind === "heartbeat" || message.kind === "heartbeat_response") {
       this.#reports.receive(message);
@@ -396,7 +428,10 @@ export class Replica {
 
   /** Handles a repair message from a peer. */
   receiveRepair(message: RepairMessage): void {
-    if (this.#fence.failure === undefined) this.#repair.receive(message);
+    if (this.#fence.failure !== undefined) return;
+    if (message.kind === "file_request" || message.kind === "file_response") {
+      this.#packs.receive(message);
+    } else this.#repair.receive(message);
   }
 
   /**
@@ -514,10 +549,16 @@ export class Replica {
    * `offset_out_of_range` if the offset is past the end of the log.
    */
   trim(before: Offset, logId: LogId = DEFAULT_LOG_ID): Promise<number> {
-    if (this.#fence.failure !== undefined) {
-      return Promise.reject(this.#fence.failure);
-    }
-    return this.#retention.trim(logId, before);
+    return this.#measureFreed(() => this.#retention.trim(logId, before));
+  }
+
+  /** Runs an operation that frees segments, and adds the packs that it frees. */
+  async #measureFreed(free: () => Promise<number>): Promise<number> {
+    if (this.#fence.failure !== undefined) throw this.#fence.failure;
+    const { localBytes } = this.packStatus;
+    const segmentBytes = await free();
+    await this.#packs.removeDeadPacks();
+    return segmentBytes + Math.max(0, localBytes - this.packStatus.localBytes);
   }
 
   /**
@@ -531,7 +572,7 @@ export class Replica {
     if (this.#space.fullError === undefined) {
       await this.#requests.barriers.wait().catch(ignoreUnavailable);
     }
-    return await this.#reclaimer.reclaimAfterTrim();
+    return await this.#measureFreed(() => this.#reclaimer.reclaimAfterTrim());
   }
 
   /**
@@ -548,12 +589,14 @@ export class Replica {
     const hasFailed = this.#fence.failure !== undefined;
     const error = this.#fence.fail(stoppingError());
     this.#installer.stop();
+    this.#packs.cancel();
     await this.#repair.stop();
     if (!hasFailed) await this.#requests.drain(this.#loop);
     this.#retention.stop();
     await this.#reclaimer.stop();
     this.#loop.stop();
     this.#rejectAll(error, "the agent is stopping");
+    await this.#packs.waitUntilIdle();
     await this.#loop.waitUntilIdle();
     await this.#worker.syncer.stop();
     this.#space.stop();
@@ -583,6 +626,7 @@ export class Replica {
     }
     const error = this.#fence.fail(replicaFailedError(cause));
     this.#loop.stop();
+    this.#packs.cancel();
     this.#rejectAll(
       error,
       `the log has failed: ${cause.message}`,

@@ -74,6 +74,11 @@ export class ReplicaLog {
     return this.#reader.offsetAtTime(this.#id, timeMs);
   }
 
+  /** Estimates the append time of a packed record. See `ReplicaReader`. */
+  estimatePackedTimeMs(recordOffset: number): number | undefined {
+    return this.#reader.estimatePackedTimeMs(this.#id, recordOffset);
+  }
+
   /** Returns the shortest suffix of the log that has at least `bytes` bytes. */
   newest(bytes: number): Promise<NewestRecords> {
     return this.#reader.newest(this.#id, bytes);

@@ -27,6 +27,7 @@ import { TimeSlicer } from "../time_slicer.ts";
 import { isDamageError, notLeaderError, stoppingError } from "./errors.ts";
 import type { ReplicaLoop } from "./loop/replica_loop.ts";
 import type { MissingRecords } from "./missing_records.ts";
+import type { ManifestStore } from "./packs/manifest_store.ts";
 import type { Proposals } from "./proposals/proposals.ts";
 import type { ReplicaReader } from "./reader.ts";
 import type { SegmentReclaimer } from "./segment_reclaimer.ts";
@@ -54,6 +55,7 @@ export interface RetentionParts {
   readonly proposals: Proposals;
   readonly reader: ReplicaReader;
   readonly missing: MissingRecords;
+  readonly manifests: ManifestStore;
   readonly reclaimer: SegmentReclaimer;
   readonly onFailure: (cause: unknown) => void;
 }
@@ -198,11 +200,16 @@ export class Retention {
       const startOffset = await this.#computeStartOffset(
         log,
         holdingCursorsByLog.get(log.id) ?? [],
-      );
+      ).catch((error) => {
+        ignoreRejection(error);
+        return undefined;
+      });
+      // Records whose age or size cannot be read are kept.
+      if (startOffset === undefined) continue;
       if (startOffset > log.startOffset) {
         expiries.push({ id: log.id, startOffset });
       } else if (log.sizeBytes > effectiveLimits(log, this.#limits).bytesMax) {
-        await this.#correctSize(log.id);
+        await this.#correctSize(log.id).catch(ignoreRejection);
       }
     }
     return expiries;
@@ -315,6 +322,7 @@ export class Retention {
     const range = sections.logs.locate(logId, start);
     if (range === undefined || start >= range.endOffset) return 0;
     if (reader.isResetting || missing.includes(logId, start)) return 0;
+    if (this.#parts.manifests.current.findExtent(logId, start)) return 0;
     const query = {
       logId,
       offset: start,

@@ -1,12 +1,11 @@
 /**
  * Frees disk space by dropping the oldest segments once committed entries show
- * that they hold no live records. The base snapshot (the replicated state at
+ * that they hold no live records, or packs hold all of those. The base snapshot (the replicated state at
  * the start of the log) is advanced and synced first, and then the files are
- * removed. `CarryForward` copies live records out of a segment that is
- * otherwise dead. This file never changes the start offset of a log.
+ * removed. This file never changes the start offset of a log.
  *
  * A record is live until it is deleted. An entry or segment is dead if it holds
- * no live records.
+ * no live records that are not in packs.
  */
 import { assert } from "../assert.ts";
 import type { AppliedState } from "../cluster/applied_state.ts";
@@ -15,13 +14,12 @@ import { isProglogError } from "../errors.ts";
 import { type LogIndex, logIndex } from "../ids.ts";
 import type { Log } from "../log/log.ts";
 import { SEGMENT_HEADER_BYTES } from "../log/segment_header.ts";
-import { CarryForward } from "./carry_forward.ts";
 import type { DiskSpace } from "./disk_space.ts";
 import { getElectionTimeoutMs } from "./election_timeout.ts";
 import { stoppingError } from "./errors.ts";
 import type { ReplicaLoop } from "./loop/replica_loop.ts";
 import type { MissingRecords } from "./missing_records.ts";
-import type { Proposals } from "./proposals/proposals.ts";
+import type { ManifestStore } from "./packs/manifest_store.ts";
 import type { Repair } from "./repair/repair.ts";
 import type { StorageReports } from "./storage_reports.ts";
 import type { Checkpoints } from "./stored/checkpoints.ts";
@@ -30,11 +28,6 @@ import type { PendingEntries } from "./stored/pending_entries.ts";
 import type { SnapshotStore } from "./stored/snapshot_store.ts";
 import type { ReplicaOptions } from "./types.ts";
 
-/**
- * The time without contact after which a follower that is receiving a snapshot
- * no longer prevents records from being carried forward.
- */
-const FOLLOWER_CONTACT_TIMEOUT_MS = 2_000;
 /**
  * Minimum size of the active segment, as a fraction of the log, for it to be
  * sealed when space is short.
@@ -59,7 +52,7 @@ export interface SegmentReclaimerParts {
   readonly missing: MissingRecords;
   readonly reports: StorageReports;
   readonly repair: Repair;
-  readonly proposals: Proposals;
+  readonly manifests: ManifestStore;
   readonly checkpoints: Checkpoints;
   readonly installer: { readonly isResetting: boolean };
   readonly onFailure: (cause: unknown) => void;
@@ -67,8 +60,9 @@ export interface SegmentReclaimerParts {
 
 /** Drops the segments that hold no live records. */
 export class SegmentReclaimer {
+  /** Called when the size of the log or the free space may have changed. */
+  onMaintained: () => void = () => {};
   readonly #parts: SegmentReclaimerParts;
-  readonly #carryForward: CarryForward;
   /** The total number of bytes written at which disk space is next checked. */
   #nextCheckAtBytes = 0;
   #cancelPoll: (() => void) | undefined;
@@ -78,14 +72,6 @@ export class SegmentReclaimer {
 
   constructor(parts: SegmentReclaimerParts) {
     this.#parts = parts;
-    this.#carryForward = new CarryForward({
-      ...parts,
-      mayRun: () => this.#mayCarryForward,
-      isLowOnSpace: () => this.#isLowOnSpace,
-      getFollowerMissingIndex: () => this.#followerMissingIndex,
-      sealSegment: () => this.#serialize(() => this.#seal()),
-      dropDeadSegments: () => this.#dropBefore(() => this.#firstIndexToKeep),
-    });
     parts.repair.onPeerBase = (base) => {
       this.#serialize(() => this.#adoptPeerBase(base)).catch(
         ignoreReportedError,
@@ -102,31 +88,39 @@ export class SegmentReclaimer {
     const { options: { config }, space } = this.#parts;
     this.#nextCheckAtBytes = totalBytes + config.segmentBytesMax;
     space.check();
-    this.#carryForward.start();
+    this.onMaintained();
   }
 
-  /**
-   * Drops dead segments and starts carrying forward if necessary. Never
-   * rejects.
-   */
+  /** Drops dead segments, and prepares for packing others. Never rejects. */
   async maintain(): Promise<void> {
-    if (this.#isLowOnSpace && this.#isActiveSegmentLarge) {
-      await this.#serialize(() => this.#seal()).catch(ignoreReportedError);
+    const { reports, space } = this.#parts;
+    if (reports.isLowOnSpace && this.#isActiveSegmentLarge) {
+      await this.sealActiveSegment();
     }
+    await this.dropDeadSegments();
+    space.check();
+    this.onMaintained();
+  }
+
+  /** Drops the dead segments at the start of the log. Never rejects. */
+  async dropDeadSegments(): Promise<void> {
     await this.#dropBefore(() => this.#firstIndexToKeep).catch(
       ignoreReportedError,
     );
-    this.#parts.space.check();
-    this.#carryForward.start();
   }
 
-  /**
-   * Runs `maintain` periodically while space is low or a follower lacks live
-   * records.
-   */
+  /** Starts a new segment, because the active one cannot be dropped. Never rejects. */
+  async sealActiveSegment(): Promise<void> {
+    const { log, space } = this.#parts;
+    await this.#serialize(() =>
+      space.writeMetadata(SEGMENT_HEADER_BYTES, () => log.repairer.seal())
+    ).catch(ignoreReportedError);
+  }
+
+  /** Runs `maintain` periodically while space is low. */
   pollIfUrgent(): void {
     if (this.#isStopped || this.#cancelPoll !== undefined) return;
-    if (!this.#isLowOnSpace && this.#followerMissingIndex === 0) return;
+    if (!this.#parts.reports.isLowOnSpace) return;
     const { options, onFailure } = this.#parts;
     const delayMs = getElectionTimeoutMs(options) / 2;
     this.#cancelPoll = options.scheduler.after(delayMs, () => {
@@ -151,7 +145,7 @@ export class SegmentReclaimer {
         ? this.#firstIndexToKeepWithDamage
         : this.#firstIndexToKeep
     );
-    this.#carryForward.start();
+    this.onMaintained();
     return bytes;
   }
 
@@ -162,73 +156,46 @@ export class SegmentReclaimer {
     await this.#lastOperation;
   }
 
-  /** Whether this disk is full, or the leader rejects records for lack of space. */
-  get #isLowOnSpace(): boolean {
-    const { loop, reports, space } = this.#parts;
-    const isLeader = loop.leadership.role === "leader";
-    const leaderReport = isLeader ? reports.outgoing : reports.leader;
-    return space.fullError !== undefined ||
-      (leaderReport?.space ?? "ok") !== "ok";
-  }
-
-  /**
-   * The highest base index among followers that lack live records, or 0 if
-   * there are none.
-   */
-  get #followerMissingIndex(): number {
-    let index = 0;
-    for (const [, report] of this.#parts.reports.followers()) {
-      if (report.hasMissingRecords) index = Math.max(index, report.baseIndex);
-    }
-    return index;
-  }
-
-  /**
-   * Whether records may be carried forward now. It is false while a follower is
-   * receiving a snapshot, because advancing the base snapshot would restart the
-   * transfer.
-   */
-  get #mayCarryForward(): boolean {
-    const { loop, sections, missing } = this.#parts;
-    return loop.isCurrentLeader && !this.#isStopped && !sections.isSuspended &&
-      !missing.mayExist &&
-      !loop.raft.status.peers.some(({ state, silentMs }) =>
-        state === "snapshot" && silentMs < FOLLOWER_CONTACT_TIMEOUT_MS
-      );
-  }
-
   /**
    * The index of the first entry to keep: the start of the first segment that
-   * may be live.
+   * may be live, or the first entry that the packs do not cover.
    */
   get #firstIndexToKeep(): LogIndex {
-    const { sections, log } = this.#parts;
+    const { sections, log, manifests } = this.#parts;
     if (sections.isSuspended) {
       return this.#isDamageObsolete
         ? this.#firstIndexToKeepWithDamage
         : log.firstIndex;
     }
     const firstLiveIndex = Math.max(
-      sections.logs.firstLiveIndex(),
+      manifests.findFirstUnpackedIndex(),
       this.#leaderFirstLiveIndex,
     );
     const firstNeededIndex = Math.min(
       firstLiveIndex,
       this.#firstUnappliedIndex,
     );
-    return log.segmentStats().findLast(({ firstIndex }) =>
-      firstIndex <= firstNeededIndex
-    )?.firstIndex ?? log.firstIndex;
+    const segmentStartIndex =
+      log.segmentStats().findLast(({ firstIndex }) =>
+        firstIndex <= firstNeededIndex
+      )?.firstIndex ?? log.firstIndex;
+    // A snapshot can be sent only if it includes the entries that the packs cover.
+    const firstUncoveredIndex = Math.min(
+      manifests.current.index + 1,
+      firstNeededIndex,
+    );
+    return logIndex(Math.max(segmentStartIndex, firstUncoveredIndex));
   }
 
   /**
    * The first live index according to the leader, or 0. A follower with a full
    * disk may be unable to write the entries that announce a trim, so it trusts
-   * the leader's base as it would a snapshot.
+   * the leader's base as it would a snapshot, if it has the same packs.
    */
   get #leaderFirstLiveIndex(): number {
-    const { space, reports: { leader } } = this.#parts;
+    const { space, reports: { leader }, manifests } = this.#parts;
     if (space.fullError === undefined || leader === undefined) return 0;
+    if ((leader.packs?.manifestIndex ?? 0) > manifests.current.index) return 0;
     return leader.hasMissingRecords ? 0 : leader.baseIndex + 1;
   }
 
@@ -245,7 +212,7 @@ export class SegmentReclaimer {
     if (!isLost) return log.firstIndex;
     return logIndex(
       Math.min(
-        logs.firstLiveIndex(),
+        this.#parts.manifests.findFirstUnpackedIndex(),
         logs.firstUnknownLogIndex,
         this.#firstUnappliedIndex,
       ),
@@ -274,19 +241,13 @@ export class SegmentReclaimer {
     return sizeBytes >= Math.max(bytesMin, SEAL_FRACTION_MIN * log.sizeBytes);
   }
 
-  /** Starts a new segment, because the active one cannot be dropped. */
-  #seal(): Promise<void> {
-    const { log, space } = this.#parts;
-    return space.writeMetadata(SEGMENT_HEADER_BYTES, () => log.repairer.seal());
-  }
-
   /**
    * Queues an operation that drops the entries before an index, and resolves to
    * the number of bytes freed. `getFirstIndexToKeep` supplies the index when
    * the operation runs.
    */
   #dropBefore(getFirstIndexToKeep: () => LogIndex): Promise<number> {
-    const { snapshots, pendingEntries, repair, log, space } = this.#parts;
+    const { snapshots, pendingEntries, repair, manifests, space } = this.#parts;
     return this.#serialize(async () => {
       const index = logIndex(getFirstIndexToKeep() - 1);
       if (index <= snapshots.current.lastIncluded.index) return;
@@ -294,19 +255,16 @@ export class SegmentReclaimer {
         index <= pendingEntries.applied.index,
         `Cannot drop entry ${index}: it has not been applied`,
       );
-      // The trims and copies that make these entries dead must survive a power
-      // loss on this node, regardless of the fsync policy.
-      if (log.durableIndex < pendingEntries.applied.index) await log.sync();
-      if (log.durableIndex < index) return;
-      // A restart must apply those trims and copies immediately, or the dropped
-      // records would appear to be missing.
-      await this.#parts.checkpoints.syncHint();
+      const isKnownDead = index < manifests.findFirstUnpackedIndex();
+      // After a restart without the trims that make these entries dead, the
+      // dropped records would appear to be missing.
+      if (!await this.#parts.checkpoints.syncApplied()) return;
       const state = await snapshots.moveTo(index, {
         configurations: () => pendingEntries.configurations,
         repair,
         space,
       });
-      if (state !== undefined) await this.#switchToBase(state);
+      if (state !== undefined) await this.#switchToBase(state, { isKnownDead });
     });
   }
 
@@ -322,7 +280,7 @@ export class SegmentReclaimer {
     if (index >= this.#firstUnappliedIndex || index > log.durableIndex) return;
     const state = await snapshots.adopt(base, space);
     if (state === undefined) return;
-    await this.#switchToBase(state);
+    await this.#switchToBase(state, { isKnownDead: false });
     options.watcher.warn?.(
       "dropped damaged entries that hold no live records, as other nodes have",
     );
@@ -330,16 +288,19 @@ export class SegmentReclaimer {
 
   /**
    * Switches the log to a durable base snapshot and removes the segments before
-   * it.
+   * it. Unless they are known to be dead, it searches for missing records.
    */
-  async #switchToBase(state: AppliedState): Promise<void> {
+  async #switchToBase(
+    state: AppliedState,
+    { isKnownDead }: { readonly isKnownDead: boolean },
+  ): Promise<void> {
     const { snapshots, pendingEntries, view, loop, log, missing } = this.#parts;
     const { index } = state.lastIncluded;
     await loop.call(() => {
       if (snapshots.current !== state) return;
       view.setBase(state);
       pendingEntries.pruneConfigurations(index);
-      missing.check();
+      if (missing.mayExist || !isKnownDead) missing.check();
     });
     assert(
       index <= snapshots.current.lastIncluded.index,

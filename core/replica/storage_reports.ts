@@ -4,12 +4,13 @@
  * reports and ignore those that they receive.
  */
 import { ProglogError } from "../errors.ts";
-import type { LogIndex } from "../ids.ts";
+import { type LogIndex, logIndex } from "../ids.ts";
 import type { Log } from "../log/log.ts";
 import { findMember, type NodeId, voterIds } from "../raft/configuration.ts";
 import type {
   Heartbeat,
   HeartbeatResponse,
+  PackReport,
   StorageReport,
 } from "../raft/messages.ts";
 import { majority } from "../raft/quorum.ts";
@@ -17,6 +18,7 @@ import type { Raft } from "../raft/raft.ts";
 import type { DiskSpace } from "./disk_space.ts";
 import { getElectionTimeoutMs } from "./election_timeout.ts";
 import type { MissingRecords } from "./missing_records.ts";
+import type { ManifestStore } from "./packs/manifest_store.ts";
 import type { ReplicaLogView } from "./stored/log_view.ts";
 import type { Leadership, ReplicaOptions } from "./types.ts";
 
@@ -41,10 +43,24 @@ export interface StorageReportsParts {
   };
   readonly space: DiskSpace;
   readonly missing: MissingRecords;
+  readonly manifests: ManifestStore;
+  readonly storage: { readonly lacksLocalPacks: boolean };
 }
+
+/** The part of a pack report that describes the tasks of a node. */
+type PackProgress = Pick<
+  PackReport,
+  "wantedIndex" | "erasedIndex" | "isAdopting"
+>;
 
 /** The latest storage reports of this node, its leader and its followers. */
 export class StorageReports {
+  /** Returns the progress of this node's tasks on packs. */
+  getPackProgress: () => PackProgress = () => ({
+    wantedIndex: logIndex(0),
+    erasedIndex: logIndex(0),
+    isAdopting: false,
+  });
   readonly #parts: StorageReportsParts;
   readonly #followers = new Map<NodeId, ReceivedReport>();
   #leader: StorageReport | undefined;
@@ -56,7 +72,7 @@ export class StorageReports {
 
   /** The state of this node's own storage. */
   get local(): StorageReport {
-    const { options, view, space, missing } = this.#parts;
+    const { options, view, space, missing, storage } = this.#parts;
     const isLowOnSpace = options.appendGate?.error !== undefined;
     const unrepairableIndex = this.#unrepairableIndex;
     return {
@@ -66,7 +82,8 @@ export class StorageReports {
         ? "low"
         : "ok",
       baseIndex: unrepairableIndex ?? view.start.index,
-      hasMissingRecords: missing.mayExist || unrepairableIndex !== undefined,
+      hasMissingRecords: missing.mayExist || unrepairableIndex !== undefined ||
+        storage.lacksLocalPacks,
     };
   }
 
@@ -97,10 +114,77 @@ export class StorageReports {
    * majority from writing.
    */
   get outgoing(): StorageReport {
-    const { local } = this;
+    const packs = this.#packReport;
+    const local = { ...this.local, ...(packs && { packs }) };
     return this.#majorityFullError === undefined
       ? local
       : { ...local, space: "full" };
+  }
+
+  get #packReport(): PackReport | undefined {
+    const { stored: { manifest }, staged } = this.#parts.manifests;
+    const progress = this.getPackProgress();
+    const isUnused = manifest.name === "" && staged === undefined &&
+      progress.wantedIndex === 0 && progress.erasedIndex === 0 &&
+      !progress.isAdopting;
+    return isUnused ? undefined : {
+      ...progress,
+      manifestName: manifest.name,
+      manifestIndex: manifest.index,
+      stagedIndex: staged?.manifest.index ?? logIndex(0),
+      isOnMajority: this.isManifestOnMajority,
+    };
+  }
+
+  /**
+   * Whether this node is the leader, and a majority of the voters has its
+   * manifest with all local packs.
+   */
+  get isManifestOnMajority(): boolean {
+    const { loop: { leadership, raft }, manifests, storage } = this.#parts;
+    if (leadership.role !== "leader") return false;
+    const { name } = manifests.stored.manifest;
+    const holders = new Set(
+      this.followers().filter(([, { packs, hasMissingRecords }]) =>
+        packs?.manifestName === name && !hasMissingRecords
+      ).map(([id]) => id),
+    );
+    if (!storage.lacksLocalPacks) holders.add(this.#parts.options.nodeId);
+    const voters = voterIds(raft.configuration);
+    return voters.filter((id) => holders.has(id)).length >=
+      majority(voters.length);
+  }
+
+  /**
+   * Reports whether a follower is known to have packs that cover the entries up
+   * to `index`, so that it may replace its log with a snapshot.
+   */
+  hasPacksUpTo(id: NodeId, index: LogIndex): boolean {
+    const { manifestIndex = 0, stagedIndex = 0 } =
+      this.#followers.get(id)?.report?.packs ?? {};
+    return Math.max(manifestIndex, stagedIndex) >= index;
+  }
+
+  /**
+   * The last entry that any follower wants to be packed, or 0. A follower that
+   * lacks records gets them from the packs of the entries that it has dropped.
+   */
+  get wantedIndex(): number {
+    let index = 0;
+    for (const [, report] of this.followers()) {
+      const missingIndex = report.hasMissingRecords ? report.baseIndex : 0;
+      index = Math.max(index, missingIndex, report.packs?.wantedIndex ?? 0);
+    }
+    return index;
+  }
+
+  /** Whether this disk is full, or the leader rejects records for lack of space. */
+  get isLowOnSpace(): boolean {
+    const { loop, space, options } = this.#parts;
+    if (space.fullError !== undefined) return true;
+    return loop.leadership.role === "leader"
+      ? (options.appendGate?.error ?? this.#majorityFullError) !== undefined
+      : (this.#leader?.space ?? "ok") !== "ok";
   }
 
   /**

@@ -15,6 +15,7 @@ import type { TransferResult } from "../raft/transfer.ts";
 import type { Reserve } from "../reserve.ts";
 import type { FsyncPolicy } from "./fsync.ts";
 import type { NodeMemory } from "./node_memory.ts";
+import type { PackOptions } from "./packs/types.ts";
 import type { ScrubOptions } from "./repair/scrubber.ts";
 
 /** The transport to the other replicas of the group. */
@@ -153,6 +154,11 @@ export interface ReplicaOptions extends ReplicaEnvironment, SectionOptions {
    * scrubbed.
    */
   readonly scrub?: ScrubOptions;
+  /**
+   * The options for packs. If omitted, this node neither writes nor adopts
+   * packs, and frees only segments without live records.
+   */
+  readonly packs?: PackOptions;
   /** The number of entry bytes between checkpoints. Defaults to 64 MiB. */
   readonly checkpointBytes?: number;
   /** The interval between retention checks. Defaults to 5 s. */

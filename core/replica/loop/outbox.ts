@@ -10,6 +10,7 @@ import type { AppliedState } from "../../cluster/applied_state.ts";
 import { crc32 } from "../../crc32.ts";
 import type { LogIndex } from "../../ids.ts";
 import type { Attachment } from "../../raft/codec.ts";
+import type { NodeId } from "../../raft/configuration.ts";
 import type { Outgoing, StorageReport } from "../../raft/messages.ts";
 import { isDamageError } from "../errors.ts";
 import type { ReplicaLogView } from "../stored/log_view.ts";
@@ -28,10 +29,10 @@ export interface OutboxParts {
   readonly network: ReplicaNetwork;
   readonly view: ReplicaLogView;
   /**
-   * Returns the snapshot to send to followers, or undefined if none may be
+   * Returns the snapshot to send to a follower, or undefined if none may be
    * sent.
    */
-  readonly getSnapshot: () => AppliedState | undefined;
+  readonly getSnapshot: (to: NodeId) => AppliedState | undefined;
   /** Returns the storage report to attach to heartbeats and their responses. */
   readonly getStorageReport: () => StorageReport;
 }
@@ -110,7 +111,7 @@ export class Outbox {
       return this.#readEntries(range);
     }
     if (message.kind !== "snapshot") return undefined;
-    const snapshot = this.#parts.getSnapshot();
+    const snapshot = this.#parts.getSnapshot(message.to);
     if (message.start.index !== snapshot?.lastIncluded.index) {
       return "unavailable";
     }

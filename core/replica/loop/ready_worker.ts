@@ -11,6 +11,7 @@ import {
   unknownOutcomeError,
 } from "../../errors.ts";
 import { type LogIndex, logIndex } from "../../ids.ts";
+import type { NodeId } from "../../raft/configuration.ts";
 import type { Raft } from "../../raft/raft.ts";
 import type {
   Persist,
@@ -92,7 +93,7 @@ export class ReadyWorker {
     this.#outbox = new Outbox({
       ...options,
       ...recovered,
-      getSnapshot: () => this.#sendableSnapshot,
+      getSnapshot: (to) => this.#getSendableSnapshot(to),
       getStorageReport: () => parts.reports.outgoing,
     });
   }
@@ -103,12 +104,18 @@ export class ReadyWorker {
   }
 
   /**
-   * The snapshot to send to followers, or undefined if this node is known to be
-   * missing records that the group still retains. A follower discards its log
-   * for a snapshot, and it may hold the last copy of those records.
+   * Returns the snapshot to send to a follower, which discards its log for it.
+   * There is none until the follower has the packs that go with the snapshot, or
+   * while this node lacks live records, of which the follower may hold the last
+   * copy.
    */
-  get #sendableSnapshot(): AppliedState | undefined {
-    const { recovered: { snapshots, pendingEntries }, missing } = this.#parts;
+  #getSendableSnapshot(to: NodeId): AppliedState | undefined {
+    const { recovered, missing, reports } = this.#parts;
+    const { snapshots, pendingEntries, manifests } = recovered;
+    const { index } = manifests.stored.manifest;
+    const hasPacks = reports.hasPacksUpTo(to, index) &&
+      index <= snapshots.current.lastIncluded.index;
+    if (!hasPacks) return undefined;
     const isCaughtUp =
       pendingEntries.applied.term === this.#parts.leadership.term;
     const isIncomplete = missing.mayExist &&

@@ -1,6 +1,6 @@
 /**
  * Installs a snapshot from the leader. The snapshot is saved first, which is
- * the commit point, and then the log is reset. Recovery completes an
+ * the commit point, and then the manifest and the log are replaced. Recovery completes an
  * installation that a crash interrupted (see stored/recover.ts). On a full disk
  * the installer waits for space, since the replica cannot proceed without it.
  */
@@ -12,6 +12,7 @@ import { isProglogError } from "../../errors.ts";
 import type { Log } from "../../log/log.ts";
 import { SEGMENT_HEADER_BYTES } from "../../log/segment_header.ts";
 import type { Reset } from "../../raft/ready.ts";
+import type { ManifestStore } from "../packs/manifest_store.ts";
 import type { PendingEntries } from "../stored/pending_entries.ts";
 import type { SnapshotStore } from "../stored/snapshot_store.ts";
 import type { DiskSpace } from "../disk_space.ts";
@@ -27,6 +28,7 @@ export interface SnapshotInstallerParts {
   readonly view: ReplicaLogView;
   readonly pendingEntries: PendingEntries;
   readonly snapshots: SnapshotStore;
+  readonly manifests: ManifestStore;
   readonly scheduler: Scheduler;
   readonly space: DiskSpace;
 }
@@ -80,6 +82,9 @@ export class SnapshotInstaller {
     };
     this.#isResetting = true;
     await this.#retryWhileFull(() => snapshots.reset(state, space));
+    await this.#retryWhileFull(() =>
+      this.#parts.manifests.promoteStaged(index)
+    );
     await this.#retryWhileFull(() =>
       space.writeMetadata(SEGMENT_HEADER_BYTES, () => log.resetTo(reset.start))
     );

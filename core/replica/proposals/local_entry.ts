@@ -1,8 +1,6 @@
 /**
- * The kinds of entry that this node proposes: batches of client records,
- * commands, and copies of records that are moved out of an old segment
- * ("carried forward"). Each entry also holds the requests that wait for its
- * outcome.
+ * The kinds of entry that this node proposes: batches of client records, and
+ * commands. Each entry also holds the requests that wait for its outcome.
  */
 import { assert } from "../../assert.ts";
 import { EMPTY_BYTES } from "../../bytes.ts";
@@ -27,11 +25,7 @@ import {
   type Term,
 } from "../../ids.ts";
 import { BATCH_BYTES_TARGET } from "../../limits.ts";
-import {
-  type Codec,
-  ENTRY_HEADER_BYTES,
-  type NewEntry,
-} from "../../log/entry.ts";
+import { type Codec, ENTRY_HEADER_BYTES } from "../../log/entry.ts";
 import { encodeGapMarker } from "../../log/gap_marker.ts";
 import { rejectedError } from "../errors.ts";
 import type { EntryWaiter, PendingEntry } from "../stored/entries.ts";
@@ -76,8 +70,8 @@ export abstract class LocalEntry implements PendingEntry, EntryWaiter {
   abstract readonly logId: LogId;
   abstract readonly baseOffset: Offset;
   abstract readonly recordCount: number;
-  /** Whether the entry holds copies of records that were appended earlier. */
-  abstract readonly isCarried: boolean;
+  /** Only versions before 0.4.0 propose copies of earlier records. */
+  readonly isCarried = false;
   abstract readonly codec: Codec;
   /** The size of the entry in the log. It is an estimate until `seal`. */
   abstract readonly sizeBytes: number;
@@ -159,7 +153,6 @@ interface BatchedRequest {
  */
 export class Batch extends LocalEntry {
   readonly kind = "data";
-  readonly isCarried = false;
   readonly codec = "none";
   readonly command = undefined;
   #owner: EntryOwner | undefined;
@@ -403,7 +396,6 @@ export class CommandEntry extends SingleRequestEntry<CommandResult> {
   readonly logId = NO_LOG;
   readonly baseOffset = offset(0);
   readonly recordCount = 0;
-  readonly isCarried = false;
   readonly codec = "none";
   readonly records = EMPTY_BYTES;
   protected readonly originalTimeMs = undefined;
@@ -424,60 +416,5 @@ export class CommandEntry extends SingleRequestEntry<CommandResult> {
   committed(result: CommandResult | undefined): void {
     assert(result !== undefined, "A command was applied without a result");
     this.settle(result);
-  }
-}
-
-/** The records and metadata of an entry that is carried forward. */
-export type RecordCopy = Required<
-  Pick<
-    NewEntry,
-    | "logId"
-    | "baseOffset"
-    | "recordCount"
-    | "codec"
-    | "appendTimeMs"
-    | "records"
-  >
->;
-
-/** The queue key for entries that are carried forward. */
-const COPY_QUEUE_KEY = -1 as LogId;
-
-/**
- * An entry that carries old records forward, preserving their offsets and
- * append time.
- */
-export class CopiedEntry extends SingleRequestEntry<void> {
-  readonly kind = "data";
-  readonly queueKey = COPY_QUEUE_KEY;
-  readonly isCarried = true;
-  readonly command = undefined;
-  readonly meta = EMPTY_BYTES;
-  readonly logId: LogId;
-  readonly baseOffset: Offset;
-  readonly recordCount: number;
-  readonly codec: Codec;
-  readonly records: Uint8Array;
-  protected readonly originalTimeMs: number;
-
-  constructor(copy: RecordCopy, owner: EntryOwner) {
-    super(owner);
-    this.logId = copy.logId;
-    this.baseOffset = copy.baseOffset;
-    this.recordCount = copy.recordCount;
-    this.codec = copy.codec;
-    this.records = copy.records;
-    this.originalTimeMs = copy.appendTimeMs;
-  }
-
-  get payloadBytes(): number {
-    return this.records.length;
-  }
-
-  /**
-   * Completes the request, even if the log has been deleted in the meantime.
-   */
-  committed(): void {
-    this.settle();
   }
 }

@@ -7,6 +7,8 @@
 import type { Sections } from "../../cluster/sections.ts";
 import { assert } from "../../assert.ts";
 import { FEATURES } from "../../cluster/feature_levels.ts";
+import { FEATURE_LEVEL } from "../../cluster/feature_state.ts";
+import { STORAGE } from "../../cluster/storage_state.ts";
 import { freesSpace } from "../../cluster/logs.ts";
 import type { Accepted, Proposal } from "../../cluster/proposal.ts";
 import type { Command, CommandResult } from "../../cluster/replicated_state.ts";
@@ -40,13 +42,7 @@ import { LimitChanges } from "./limit_changes.ts";
 import { PipeliningPolicy } from "./pipelining.ts";
 import { NEW_REQUEST, type ProducerCheckResult } from "./producers.ts";
 import { EntryQueue } from "./entry_queue.ts";
-import {
-  Batch,
-  CommandEntry,
-  CopiedEntry,
-  type LocalEntry,
-  type RecordCopy,
-} from "./local_entry.ts";
+import { Batch, CommandEntry, type LocalEntry } from "./local_entry.ts";
 
 /**
  * The number of bytes that must be proposed consecutively for one log before it
@@ -366,16 +362,9 @@ export class Proposals {
   #checkSpace(command: Command): ProglogError | undefined {
     const { reports: { fullError }, space } = this.#parts;
     if (fullError === undefined) return undefined;
-    return freesSpace(command) && space.canWriteEntries ? undefined : fullError;
-  }
-
-  /**
-   * Proposes a copy of an old entry's records, and resolves when it is applied.
-   */
-  carry(copy: RecordCopy): Promise<void> {
-    const error = this.#parts.fence.error ?? this.#leadershipError;
-    if (error !== undefined) return Promise.reject(error);
-    return this.#enqueueSingle(new CopiedEntry(copy, this));
+    return mayFreeSpace(command) && space.canWriteEntries
+      ? undefined
+      : fullError;
   }
 
   get #leadershipError(): ProglogError | undefined {
@@ -451,6 +440,12 @@ export class Proposals {
     this.commitSeconds.observe(commitMs / 1_000);
     memory.releaseBatch(entry);
   }
+}
+
+/** Reports whether a command deletes records, or is a step in packing them. */
+function mayFreeSpace(command: Command): boolean {
+  return freesSpace(command) || command.section === STORAGE ||
+    command.section === FEATURE_LEVEL;
 }
 
 function checkCommandCapacity(

@@ -1,6 +1,6 @@
 /**
  * Wire format of the repair messages, with which a replica fetches intact
- * copies of damaged entries from a peer. They share Raft's connections but
+ * copies of damaged entries, and packs and manifests, from a peer. They share Raft's connections but
  * bypass Raft. The format is permanent. Numbers are big-endian.
  *
  *   +---------+---------+------------+-----------+---------+--------+------+
@@ -12,12 +12,17 @@
  *
  *   1 entry_request   first u64 | last u64 | anchor index u64 | anchor term u64
  *   2 entry_response  outcome u8 | raw entries, starting with `first`
+ *   3 file_request    name text | position u64 | length u32
+ *   4 file_response   found u8 | bytes
  *
- *   outcome  0 entries, 1 also damaged, 2 logs diverge, 3 not available
+ *   outcome  0 entries, 1 also damaged, 2 logs diverge, 3 not available,
+ *            4 packed
  *
  * If the entries were dropped because they hold no live records, the response
  * carries the snapshot from which the peer's log starts (its base snapshot)
- * instead (core/cluster/applied_state.ts).
+ * instead (core/cluster/applied_state.ts). With the outcome "packed", some live
+ * records are in packs, and the index of the peer's manifest, as a u64, precedes
+ * the snapshot. Kinds 3 and 4 and outcome 4 are sent only from feature level 4.
  */
 import { logIndex, term } from "../../ids.ts";
 import type { LogIndex } from "../../ids.ts";
@@ -27,9 +32,21 @@ import type { NodeId } from "../../raft/configuration.ts";
 
 const VERSION_BYTE = 0xe1;
 /** The message kinds, indexed by their wire value. */
-const KINDS = [undefined, "entry_request", "entry_response"] as const;
+const KINDS = [
+  undefined,
+  "entry_request",
+  "entry_response",
+  "file_request",
+  "file_response",
+] as const;
 /** The response outcomes, indexed by their wire value. */
-const OUTCOMES = ["entries", "damaged", "diverged", "not_available"] as const;
+const OUTCOMES = [
+  "entries",
+  "damaged",
+  "diverged",
+  "not_available",
+  "packed",
+] as const;
 
 /** The fields common to requests and responses. */
 interface Envelope {
@@ -61,10 +78,32 @@ export interface RepairResponse extends Envelope {
    * "not_available", it holds the peer's encoded base snapshot or is empty.
    */
   readonly raw: Uint8Array;
+  /** The last entry that the peer's packs cover, if the outcome is "packed". */
+  readonly packedIndex?: LogIndex;
+}
+
+/** A request for a range of a pack or manifest. */
+export interface FileRequest extends Envelope {
+  readonly kind: "file_request";
+  readonly name: string;
+  readonly position: number;
+  readonly length: number;
+}
+
+/** The response to a `FileRequest`. */
+export interface FileResponse extends Envelope {
+  readonly kind: "file_response";
+  readonly isFound: boolean;
+  /** The range, which is shorter than requested only at the end of a manifest. */
+  readonly bytes: Uint8Array;
 }
 
 /** A repair request or response. */
-export type RepairMessage = RepairRequest | RepairResponse;
+export type RepairMessage =
+  | RepairRequest
+  | RepairResponse
+  | FileRequest
+  | FileResponse;
 
 /** Reports whether `bytes` is a repair message rather than a Raft message. */
 export function isRepairMessage(bytes: Uint8Array): boolean {
@@ -87,7 +126,18 @@ export function encodeRepairMessage(message: RepairMessage): Uint8Array[] {
     writer.u64(message.anchor.term);
     return [writer.finish()];
   }
+  if (message.kind === "file_request") {
+    writer.text(message.name);
+    writer.u64(message.position);
+    writer.u32(message.length);
+    return [writer.finish()];
+  }
+  if (message.kind === "file_response") {
+    writer.u8(message.isFound ? 1 : 0);
+    return [writer.finish(), message.bytes];
+  }
   writer.u8(OUTCOMES.indexOf(message.outcome));
+  if (message.outcome === "packed") writer.u64(message.packedIndex ?? 0);
   return [writer.finish(), message.raw];
 }
 
@@ -110,7 +160,19 @@ export function decodeRepairMessage(bytes: Uint8Array): RepairMessage {
     reader.end();
     return { ...envelope, kind, first, last, anchor };
   }
+  if (kind === "file_request") {
+    const name = reader.text();
+    const range = { position: reader.u64(), length: reader.u32() };
+    reader.end();
+    return { ...envelope, kind, name, ...range };
+  }
+  if (kind === "file_response") {
+    const isFound = reader.u8() === 1;
+    return { ...envelope, kind, isFound, bytes: reader.rest() };
+  }
   const outcome = OUTCOMES[reader.u8()] ??
     reader.fail("the outcome is unknown");
-  return { ...envelope, kind, outcome, raw: reader.rest() };
+  const packed = outcome === "packed" &&
+    { packedIndex: logIndex(reader.u64()) };
+  return { ...envelope, kind, outcome, ...packed, raw: reader.rest() };
 }

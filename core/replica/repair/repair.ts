@@ -9,6 +9,7 @@
 import { EMPTY_BYTES } from "../../bytes.ts";
 import { type AppliedState, encodeState } from "../../cluster/applied_state.ts";
 import { type Cold, isCold } from "../../cold_read.ts";
+import type { LogIndex } from "../../ids.ts";
 import type { DamagedRange } from "../../log/damage.ts";
 import type { Log } from "../../log/log.ts";
 import { voterIds } from "../../raft/configuration.ts";
@@ -19,7 +20,6 @@ import type { ReplicaLoop } from "../loop/replica_loop.ts";
 import type { ReplicaOptions } from "../types.ts";
 import {
   encodeRepairMessage,
-  type RepairMessage,
   type RepairRequest,
   type RepairResponse,
 } from "./messages.ts";
@@ -34,6 +34,7 @@ export interface RepairParts {
   readonly options: ReplicaOptions;
   readonly recovered: Recovered;
   readonly loop: ReplicaLoop;
+  readonly missing: { readonly mayExist: boolean };
   /** The snapshot installer. The log must not be read while it is active. */
   readonly installer: { readonly isResetting: boolean };
   readonly onFailure: (cause: unknown) => void;
@@ -56,6 +57,7 @@ export class Repair implements DamageRepair {
   constructor(parts: RepairParts) {
     const { options, recovered, loop, installer } = parts;
     const isResetting = () => installer.isResetting;
+    const getPackedIndex = () => recovered.manifests.stored.manifest.index;
     this.#parts = parts;
     this.#log = recovered.log;
     this.#repairer = new Repairer({
@@ -65,6 +67,7 @@ export class Repair implements DamageRepair {
       isResetting,
       onPeerBase: (base) => this.onPeerBase(base),
       getBaseIndex: () => recovered.snapshots.current.lastIncluded.index,
+      getPackedIndex,
       getPeerIds: () => {
         const { configuration, id, leaderId } = loop.raft.status;
         const members = configuration.members.map((member) => member.id);
@@ -97,6 +100,7 @@ export class Repair implements DamageRepair {
       ...options,
       log: recovered.log,
       getShareableBase: () => this.#shareableBase,
+      getPackedIndex,
     });
     const { scheduler, scrub } = options;
     this.#scrubber = new Scrubber({
@@ -167,20 +171,19 @@ export class Repair implements DamageRepair {
   }
 
   /**
-   * The base snapshot, or undefined if it may cover live records. That is
+   * The base snapshot, or undefined if it may cover live records that are in no pack. That is
    * possible on a node where an older version dropped segments without
    * consulting the leader.
    */
   get #shareableBase(): AppliedState | undefined {
-    const { sections, snapshots } = this.#parts.recovered;
-    const { current } = snapshots;
-    const coversOnlyDeletedRecords = !sections.isSuspended &&
-      sections.logs.firstLiveIndex() > current.lastIncluded.index;
-    return coversOnlyDeletedRecords ? current : undefined;
+    const { recovered: { sections, snapshots }, missing } = this.#parts;
+    return sections.isSuspended || missing.mayExist
+      ? undefined
+      : snapshots.current;
   }
 
   /** Handles a repair request or response from a peer. */
-  receive(message: RepairMessage): void {
+  receive(message: RepairRequest | RepairResponse): void {
     if (this.#parts.installer.isResetting) return;
     if (message.kind === "entry_response") {
       return this.#repairer.receive(message);
@@ -209,13 +212,15 @@ const RESPONSES_PER_WINDOW_MAX = 16;
 /** The length of the rate limit window. */
 const RATE_LIMIT_WINDOW_MS = 1_000;
 
-type ResponseContent = Pick<RepairResponse, "outcome" | "raw">;
+type ResponseContent = Pick<RepairResponse, "outcome" | "raw" | "packedIndex">;
 
 interface RepairResponderParts {
   readonly log: Log;
   readonly clock: Clock;
-  /** Returns the base snapshot, if no live record precedes it. */
+  /** Returns the base snapshot, if all live records before it are in packs. */
   readonly getShareableBase: () => AppliedState | undefined;
+  /** Returns the last entry that the packs cover. By default there are none. */
+  readonly getPackedIndex?: () => LogIndex;
 }
 
 /**
@@ -227,15 +232,19 @@ export class RepairResponder {
   readonly #log: Log;
   readonly #clock: Clock;
   readonly #getShareableBase: RepairResponderParts["getShareableBase"];
+  readonly #getPackedIndex: RepairResponderParts["getPackedIndex"];
   #windowEndMs = 0;
   #responsesInWindow = 0;
   /** The number of requests that are waiting for disk I/O. */
   #waitingCount = 0;
 
-  constructor({ log, clock, getShareableBase }: RepairResponderParts) {
+  constructor(
+    { log, clock, getShareableBase, getPackedIndex }: RepairResponderParts,
+  ) {
     this.#log = log;
     this.#clock = clock;
     this.#getShareableBase = getShareableBase;
+    this.#getPackedIndex = getPackedIndex;
   }
 
   /**
@@ -275,7 +284,10 @@ export class RepairResponder {
     const log = this.#log;
     const base = this.#getShareableBase();
     if (base !== undefined && last <= base.lastIncluded.index) {
-      return { outcome: "not_available", raw: encodeBase(base) };
+      const [raw, packedIndex] = [encodeBase(base), this.#getPackedIndex?.()];
+      return packedIndex
+        ? { outcome: "packed", packedIndex, raw }
+        : { outcome: "not_available", raw };
     }
     if (first < log.firstIndex || last < first || last > log.lastIndex) {
       return { outcome: "not_available", raw: EMPTY_BYTES };

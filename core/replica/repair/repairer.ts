@@ -45,9 +45,11 @@ export interface RepairerParts {
    * Returns the index of the base snapshot. Entries up to it need no repair.
    */
   readonly getBaseIndex: () => LogIndex;
+  /** Returns the last entry that this node's packs cover, or 0. */
+  readonly getPackedIndex: () => LogIndex;
   /**
-   * Called with a peer's base snapshot if it covers the damage and no live
-   * record precedes it.
+   * Called with a peer's base snapshot if it covers the damage and this node has
+   * all live records before it in packs.
    */
   readonly onPeerBase: (base: AppliedState) => void;
   /** Called after each round, whether or not it repaired anything. */
@@ -186,6 +188,9 @@ export class Repairer {
    * obsolete, and if so, passes it to `onPeerBase`.
    */
   #acceptPeerBase(range: DamagedRange, response: RepairResponse): boolean {
+    if ((response.packedIndex ?? 0) > this.#parts.getPackedIndex()) {
+      return false;
+    }
     const base = this.#decodeBase(response);
     if (base === undefined || base.lastIncluded.index < range.lastIndex) {
       return false;

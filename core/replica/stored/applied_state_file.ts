@@ -8,7 +8,7 @@ import {
   decodeState,
   encodeState,
 } from "../../cluster/applied_state.ts";
-import { replaceFileDurably } from "../../directories.ts";
+import { readWholeFile, replaceFileDurably } from "../../directories.ts";
 import type { Disk } from "../../env.ts";
 
 /**
@@ -46,13 +46,6 @@ export function loadState(
   file: StateFileLocation,
 ): AppliedState | undefined {
   const path = `${file.directory}/${file.name}`;
-  if (!disk.exists(path)) return undefined;
-  const handle = disk.open(path, "existing");
-  try {
-    const bytes = new Uint8Array(handle.size());
-    handle.readAt(bytes, 0);
-    return decodeState(bytes, path);
-  } finally {
-    handle.close();
-  }
+  const bytes = readWholeFile(disk, path);
+  return bytes && decodeState(bytes, path);
 }

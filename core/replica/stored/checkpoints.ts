@@ -76,10 +76,19 @@ export class Checkpoints {
     if (this.#hasMembershipChanged) this.poll();
   }
 
-  /** Updates the commit hint and syncs it. */
-  async syncHint(): Promise<void> {
+  /**
+   * Syncs the applied entries, regardless of the fsync policy, and the commit
+   * hint, so that a restart applies them at once. It must precede the removal of
+   * anything that those entries made obsolete. Resolves to whether it succeeded.
+   */
+  async syncApplied(): Promise<boolean> {
+    const { log, pendingEntries, stateFile } = this.#parts;
+    const { index } = pendingEntries.applied;
+    if (log.durableIndex < index) await log.sync();
+    if (log.durableIndex < index) return false;
     this.#tryWriteHint();
-    await this.#parts.stateFile.sync();
+    await stateFile.sync();
+    return true;
   }
 
   get #isCheckpointDue(): boolean {

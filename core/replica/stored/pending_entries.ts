@@ -65,6 +65,7 @@ export class PendingEntries {
   /** The index of the first damaged entry that could not be applied. */
   #firstDamagedIndex = Infinity;
   #mayHaveMissedLimits = false;
+  #resetCount = 0;
 
   /**
    * Resets `sections`, the replicated state machine, to `state`. Committed
@@ -85,6 +86,11 @@ export class PendingEntries {
   /** The index and term of the last applied entry. */
   get applied(): LogPoint {
     return this.#applied;
+  }
+
+  /** The number of times that the replicated state was replaced. */
+  get resetCount(): number {
+    return this.#resetCount;
   }
 
   /** The index of the last applied configuration entry. */
@@ -354,6 +360,7 @@ export class PendingEntries {
     this.#configurationIndex = getLastConfigurationIndex(state.configurations);
     this.#firstDamagedIndex = Infinity;
     this.#mayHaveMissedLimits = false;
+    this.#resetCount += 1;
     this.#sections.reset(state.sections);
     this.producers.reset();
     this.ends.clear();
@@ -374,6 +381,7 @@ export class PendingEntries {
     this.#configurationIndex = getLastConfigurationIndex(configurations);
     this.#firstDamagedIndex = Infinity;
     this.#mayHaveMissedLimits = false;
+    this.#resetCount += 1;
     this.#sections.reset(sections.encode());
     this.ends.clear();
   }

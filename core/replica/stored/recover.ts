@@ -15,6 +15,7 @@ import { Log } from "../../log/log.ts";
 import type { RecoveryReport } from "../../log/recovery.ts";
 import type { NodeId } from "../../raft/configuration.ts";
 import type { HardState } from "../../raft/ready.ts";
+import { ManifestStore } from "../packs/manifest_store.ts";
 import type { ReplicaOptions } from "../types.ts";
 import {
   BASE_FILE_NAME,
@@ -41,6 +42,8 @@ export interface Recovered {
    * log.
    */
   readonly snapshots: SnapshotStore;
+  /** The manifest of the packs that hold the live records before the log. */
+  readonly manifests: ManifestStore;
   readonly pendingEntries: PendingEntries;
   /** The replicated state, as of the last applied entry. */
   readonly sections: Sections;
@@ -76,6 +79,10 @@ export async function recover(options: ReplicaOptions): Promise<Recovered> {
     const base = await openBase(options, log);
     if (log.lastIndex === 0) throwIfLogRequired(options);
     const replayed = replayLog(options, { log, base, stored });
+    const manifests = await ManifestStore.open(
+      { disk, directory, sections: replayed.sections },
+      base.lastIncluded.index,
+    );
     const stateFile = await StateFile.open(disk, { directory, fsync });
     const { nodeId } = stored;
     const hardState = reconcileHardState(stored.hardState, log);
@@ -84,6 +91,7 @@ export async function recover(options: ReplicaOptions): Promise<Recovered> {
       hardState,
       log,
       stateFile,
+      manifests,
       view: new ReplicaLogView(log, base, replayed.pendingEntries),
       snapshots: new SnapshotStore({
         ...options,

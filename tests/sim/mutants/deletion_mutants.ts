@@ -54,9 +54,10 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
     name: "full_node_drops_segments_by_the_limits_in_its_own_state",
     edits: [{
       file: RECLAIMER,
-      find: "    const { space, reports: { leader } } = this.#parts;",
+      find:
+        "    const { space, reports: { leader }, manifests } = this.#parts;",
       replace:
-        `    const { space, reports: { leader }, log, options, sections: { logs } } = this.#parts;
+        `    const { space, reports: { leader }, manifests, log, options, sections: { logs } } = this.#parts;
     const ageMs = Math.min(...logs.ids().map((id) => logs.get(id)!.retentionMs ?? Infinity));
     if (space.fullError !== undefined && ageMs < Infinity) {
       const expiredMs = options.clock.wallMs() - ageMs;
@@ -114,15 +115,5 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
       replace: "leader.baseIndex + 1;",
     }],
     killers: [test("missing_records")],
-  },
-  {
-    name: "segments_are_dropped_before_their_copies_are_durable",
-    edits: [{
-      file: RECLAIMER,
-      find:
-        "      if (log.durableIndex < pendingEntries.applied.index) await log.sync();\n",
-      replace: "",
-    }],
-    killers: [test("carry_forward")],
   },
 ];

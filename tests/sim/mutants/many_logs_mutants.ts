@@ -12,11 +12,6 @@ const START_OFFSETS: TestKiller = {
   file: "tests/core/replica/start_offsets_test.ts",
 };
 
-const CARRY_FORWARD: TestKiller = {
-  kind: "test",
-  file: "tests/core/replica/carry_forward_test.ts",
-};
-
 const RETENTION: TestKiller = {
   kind: "test",
   file: "tests/core/replica/retention_test.ts",
@@ -40,28 +35,5 @@ export const MANY_LOGS_MUTANTS: readonly Mutant[] = [
       replace: "precedingBytes > bytesBeforeEnd - bytes,",
     }],
     killers: [RETENTION],
-  },
-  {
-    name: "carry_forward_skips_one",
-    edits: [{
-      file: "core/replica/carry_forward.ts",
-      find: "sections.logs.isLive(entry)\n    );",
-      replace: "sections.logs.isLive(entry)\n    ).slice(1);",
-    }],
-    killers: [CARRY_FORWARD, REPLICA],
-  },
-  {
-    name: "carry_forward_doubles_one",
-    edits: [{
-      file: "core/replica/proposals/proposals.ts",
-      find:
-        `if (!(entry instanceof Batch)) return pendingEntries.append(entry);`,
-      replace: `if (!(entry instanceof Batch)) {
-      const baseOffset = pendingEntries.nextOffset(entry.logId);
-      if (entry.isCarried) Object.assign(entry, { baseOffset, isCarried: false });
-      return pendingEntries.append(entry);
-    }`,
-    }],
-    killers: [CARRY_FORWARD, REPLICA],
   },
 ];

@@ -62,10 +62,8 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
     name: "treat_locally_dropped_entries_as_dead",
     edits: [{
       file: "core/replica/repair/repair.ts",
-      find: `    const coversOnlyDeletedRecords = !sections.isSuspended &&
-      sections.logs.firstLiveIndex() > current.lastIncluded.index;
-`,
-      replace: "    const coversOnlyDeletedRecords = !sections.isSuspended;\n",
+      find: "sections.isSuspended || missing.mayExist",
+      replace: "sections.isSuspended",
     }],
     killers: [DEAD],
   },

@@ -99,9 +99,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "retention_drops_what_is_not_durable",
     edits: [{
       file: "core/replica/segment_reclaimer.ts",
-      find:
-        `      if (log.durableIndex < pendingEntries.applied.index) await log.sync();
-      if (log.durableIndex < index) return;`,
+      find: "      if (!await this.#parts.checkpoints.syncApplied()) return;",
       replace: "",
     }],
     killers: [DROPPED_ENTRIES],

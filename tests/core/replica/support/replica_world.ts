@@ -29,6 +29,10 @@ import type {
   BootstrapMember,
   ReplicaOptions,
 } from "../../../../core/replica/types.ts";
+import { SUPPORTED_LEVEL } from "../../../../core/cluster/feature_levels.ts";
+import { isCold } from "../../../../core/cold_read.ts";
+import type { PackOptions } from "../../../../core/replica/packs/types.ts";
+import { SYNC_COMPRESSION } from "../../../support/sync_compression.ts";
 import { Reserve } from "../../../../core/reserve.ts";
 import { assertWarm } from "../../../support/cold_reads.ts";
 import { deleteLocally } from "../../../support/local_deletion.ts";
@@ -40,6 +44,23 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 const DELIVERY_MS = 1;
 
+/** The default options of packs, with sizes that suit small segments. */
+const PACK_OPTIONS: PackOptions = {
+  compression: SYNC_COMPRESSION,
+  openArchive: () => {
+    throw new Error("This cluster has no archive");
+  },
+  getClusterId: () => "cluster",
+  limits: {
+    blockBytes: 1_000,
+    packBytes: 8_000,
+    dedicatedBytes: 2_000,
+    sortBytes: 16_000,
+    jobBytes: 64_000,
+    chunkBytes: 2_000,
+  },
+};
+
 /** The options shared by all nodes of a test cluster. */
 export interface WorldOptions {
   readonly segmentBytesMax?: number;
@@ -50,6 +71,8 @@ export interface WorldOptions {
   readonly scrub?: ReplicaOptions["scrub"];
   readonly retention?: ReplicaOptions["retention"];
   readonly sections?: ReplicaOptions["sections"];
+  /** Overrides for the options of packs, or false for nodes that do not pack. */
+  readonly packs?: Partial<PackOptions> | false;
   /** The size of each node's disk reserve. Defaults to none. */
   readonly reserveBytes?: number;
 }
@@ -248,6 +271,19 @@ export class ReplicaWorld {
     return this.time.settled(result);
   }
 
+  /** Returns the values of a log from an offset on, and waits for cold reads. */
+  async readValues(
+    log: ReadableLog,
+    from = log.lowestOffset,
+  ): Promise<string[]> {
+    const values: string[] = [];
+    for (;;) {
+      const result = readWarmValues(log, from + values.length, values);
+      if (result === undefined) return values;
+      await this.time.settled(result.cold);
+    }
+  }
+
   /** Runs until all running nodes have the same committed records. */
   async converge(): Promise<void> {
     const hasConverged = () => {
@@ -286,6 +322,16 @@ export class ReplicaWorld {
         { bytesMax: undefined, ageMaxMs: undefined },
       ...(this.#options.sections && { sections: this.#options.sections }),
       ...(this.#options.scrub && { scrub: this.#options.scrub }),
+      ...(this.#options.packs !== false && {
+        packs: { ...PACK_OPTIONS, ...this.#options.packs },
+        featureGate: {
+          getMemberSupport: (id) => ({
+            supportedLevel: SUPPORTED_LEVEL,
+            isUp: this.nodes.get(id)?.instance !== undefined,
+          }),
+          onRaised: () => {},
+        },
+      }),
       reserve: new Reserve({
         disk,
         path: "/data/reserve",
@@ -372,25 +418,32 @@ export function encodeValues(values: readonly string[]): Uint8Array {
   );
 }
 
-/** Returns the values of all committed records in a log. */
-export function readValues(
-  replica: Pick<Replica, "lowestOffset" | "nextOffset" | "read">,
-): string[] {
+type ReadableLog = Pick<Replica, "lowestOffset" | "nextOffset" | "read">;
+
+/** Returns the values of all committed records in a log. No read may be cold. */
+export function readValues(log: ReadableLog): string[] {
   const values: string[] = [];
-  for (let next = replica.lowestOffset; next < replica.nextOffset;) {
-    const batch = assertWarm(replica.read({
+  assertWarm(readWarmValues(log, log.lowestOffset, values));
+  return values;
+}
+
+/** Adds the values from an offset on to `values`, up to the first cold read. */
+function readWarmValues(log: ReadableLog, from: number, values: string[]) {
+  for (let next = offset(from); next < log.nextOffset;) {
+    const batch = log.read({
       offset: next,
       bytesMax: 1_000,
       endOffset: offset(Number.MAX_SAFE_INTEGER),
       headroomBytes: 0,
-    }));
+    });
+    if (isCold(batch)) return batch;
     if (batch === undefined) throw new Error(`Nothing at offset ${next}`);
     if (batch.baseOffset !== next) throw new Error(`Got ${batch.baseOffset}`);
     const records = decodeRecords(batch.buffer.subarray(batch.recordsStart));
     values.push(...records.map(({ value }) => decoder.decode(value)));
     next = offset(next + batch.count);
   }
-  return values;
+  return undefined;
 }
 
 /** A signal that never aborts. */

@@ -1,16 +1,14 @@
 /**
- * Tests that live records are copied ("carried forward") out of segments that
+ * Tests that live records are packed out of segments that
  * hold mostly deleted records, so that the log shrinks, without any effect on
  * producers or consumers.
  */
 import assert from "node:assert/strict";
 import { type LogId, offset } from "../../../core/ids.ts";
-import type { Replica } from "../../../core/replica/replica.ts";
-import { assertWarm } from "../../support/cold_reads.ts";
+import { whenWarm } from "../../../core/cold_read.ts";
 import {
   createLog,
   encodeValues,
-  readValues,
   ReplicaWorld,
   type WorldNode,
 } from "./support/replica_world.ts";
@@ -29,16 +27,6 @@ function produce(
   return world.time.settled(
     replica.log(id).propose({ records, count: 1, producer }),
   );
-}
-
-/** Returns the values that a consumer reads from offset `from` on. */
-function readFrom(replica: Replica, id: LogId, from: number): string[] {
-  const log = replica.log(id);
-  return readValues({
-    lowestOffset: offset(from),
-    nextOffset: log.nextOffset,
-    read: (request) => log.read(request),
-  });
 }
 
 /**
@@ -79,7 +67,7 @@ function expected(id: LogId, count = 6): string[] {
   return Array.from({ length: count }, (_, n) => `${id}:${n + 1}`);
 }
 
-Deno.test("carrying forward frees mostly dead segments on every node", async () => {
+Deno.test("packing frees mostly dead segments on every node", async () => {
   const { world, leader, logs } = await createSparseLogs(IDS);
   await world.converge();
   const { nextOffset } = leader.replica;
@@ -91,50 +79,58 @@ Deno.test("carrying forward frees mostly dead segments on every node", async () 
     const { sizeBytes } = replica.stats;
     assert.ok(sizeBytes < 4 * SEGMENT_BYTES, `${id} has ${sizeBytes} bytes`);
     for (const log of logs) {
-      assert.deepEqual(readValues(replica.log(log)), expected(log));
-      assert.deepEqual(readFrom(replica, log, 4), expected(log).slice(4));
+      assert.deepEqual(await world.readValues(replica.log(log)), expected(log));
+      assert.deepEqual(
+        await world.readValues(replica.log(log), offset(4)),
+        expected(log).slice(4),
+      );
     }
   }
   await world.stopAll();
   for (const id of IDS) await world.open(id);
   const next = await world.leader();
   for (const log of logs) {
-    assert.deepEqual(readValues(next.replica.log(log)), expected(log));
+    assert.deepEqual(
+      await world.readValues(next.replica.log(log)),
+      expected(log),
+    );
     const request = { id: log, value: "twice?", sequence: 6 };
     assert.equal((await produce(world, next, request)).offset, 5);
     const more = { id: log, value: `${log}:7`, sequence: 7 };
     assert.equal((await produce(world, next, more)).offset, 6);
-    assert.deepEqual(readValues(next.replica.log(log)), expected(log, 7));
+    assert.deepEqual(
+      await world.readValues(next.replica.log(log)),
+      expected(log, 7),
+    );
   }
   await world.stopAll();
 });
 
-Deno.test("carried records keep their append time and can be found by it", async () => {
+Deno.test("packed records keep their append time and can be found by it", async () => {
   const { world, leader, logs: [log] } = await createSparseLogs(["a"], 1);
   assert.ok(log !== undefined);
   const { replica } = leader;
-  const timeOf = (at: number) =>
-    assertWarm(
-      replica.log(log).read({
-        offset: offset(at),
-        bytesMax: 1,
-        endOffset: offset(at + 1),
-        headroomBytes: 0,
-      }),
-    )?.appendTimeMs ?? 0;
+  const timeOf = async (at: number) => {
+    const range = { offset: offset(at), endOffset: offset(at + 1) };
+    const read = () =>
+      replica.log(log).read({ ...range, bytesMax: 1, headroomBytes: 0 });
+    return (await world.time.settled(whenWarm(read)))!.appendTimeMs;
+  };
+  const search = (timeMs: number) =>
+    world.time.settled(whenWarm(() => replica.log(log).offsetAtTime(timeMs)));
   await world.time.run(10_000);
   await produce(world, leader, { id: log, value: `${log}:7`, sequence: 7 });
-  const times = [0, 3, 6].map(timeOf);
+  const times = [await timeOf(0), await timeOf(3), await timeOf(6)];
   await world.time.settled(replica.trim(replica.nextOffset));
   await world.time.run(30_000);
   assert.ok(replica.stats.sizeBytes < 4 * SEGMENT_BYTES);
-  assert.deepEqual([0, 3, 6].map(timeOf), times);
-  assert.equal(replica.log(log).offsetAtTime(times[2] ?? 0), 6);
-  assert.equal(replica.log(log).offsetAtTime(0), 0);
+  assert.deepEqual([await timeOf(0), await timeOf(3), await timeOf(6)], times);
+  assert.equal(await search(times[2] ?? 0), 6);
+  assert.equal(await search(0), 0);
   await world.stopAll();
 });
 
-Deno.test("a concurrent trim stops records of the trimmed segment from being carried forward", async () => {
+Deno.test("a trim during a job frees the segment that is being packed", async () => {
   const world = await ReplicaWorld.create(["a"], {
     segmentBytesMax: 2_000_000,
   });
@@ -147,12 +143,11 @@ Deno.test("a concurrent trim stops records of the trimmed segment from being car
     await world.time.settled(old.propose({ records, count: 1 }));
   }
   for (let n = 0; n < 80; n++) await world.produce(leader, [value]);
-  // Slow syncs leave time for a trim between two batches.
+  // Slow syncs leave time for a trim between two packs.
   leader.disk.beforeSync = () =>
     new Promise((resolve) => world.time.after(5, resolve));
-  const { lastIndex } = replica.status();
   await world.time.settled(replica.trim(replica.nextOffset));
-  await world.time.until(() => replica.status().lastIndex > lastIndex + 2);
+  await world.time.until(() => replica.packStatus.runningJob === "pack");
   await world.time.settled(old.trim(old.nextOffset));
   await world.time.run(10_000);
   assert.equal(leader.failure, undefined);
@@ -183,7 +178,7 @@ Deno.test("dead bytes stay below 40% of the live bytes plus two segments", async
   await world.stopAll();
 });
 
-Deno.test("carrying forward stops when the dead bytes are trimmed parts of live entries", async () => {
+Deno.test("packing stops when the dead bytes are trimmed parts of live entries", async () => {
   const world = await ReplicaWorld.create(["a"], { segmentBytesMax: 10_000 });
   const { replica } = await world.leader();
   const records = encodeValues(Array(50).fill("x".repeat(100)));
@@ -201,7 +196,7 @@ Deno.test("carrying forward stops when the dead bytes are trimmed parts of live 
   await world.stopAll();
 });
 
-Deno.test("carried records survive a power loss with --fsync never", async () => {
+Deno.test("packed records survive a power loss with --fsync never", async () => {
   const world = await ReplicaWorld.create(["a"], {
     segmentBytesMax: SEGMENT_BYTES,
     fsync: { kind: "never" },
@@ -215,6 +210,8 @@ Deno.test("carried records survive a power loss with --fsync never", async () =>
   await world.time.settled(replica.trim(replica.nextOffset));
   await world.time.until(() => replica.stats.segmentCount < 3, 60_000);
   world.crash("a", { nextU32: () => 0 });
-  assert.deepEqual(readValues((await world.open("a")).log(id)), ["old"]);
+  assert.deepEqual(await world.readValues((await world.open("a")).log(id)), [
+    "old",
+  ]);
   await world.stopAll();
 });

@@ -1,0 +1,259 @@
+/**
+ * Adopts the manifests that leaders publish. A node fetches the manifest and its
+ * local packs, checks that they hold every live record that it is about to
+ * delete (core/pack/coverage.ts), and only then replaces its own manifest.
+ *
+ * A node cannot run the check if it needs a snapshot, if damaged entries make
+ * its state stale, or if its disk cannot hold both copies. In the first case it
+ * stages the leader's manifest, which it trusts like the snapshot itself. In the
+ * other cases it waits until a majority of the voters has adopted the manifest.
+ */
+import type { Sections } from "../../cluster/sections.ts";
+import type { ManifestReference } from "../../cluster/storage_state.ts";
+import { isProglogError, ProglogError } from "../../errors.ts";
+import type { Log } from "../../log/log.ts";
+import { checkCoverage } from "../../pack/coverage.ts";
+import type { Manifest } from "../../pack/manifest.ts";
+import {
+  decodeManifest,
+  type EncodedManifest,
+} from "../../pack/manifest_codec.ts";
+import { LOCAL, manifestKey } from "../../pack/names.ts";
+import type { Pause } from "../../pack/run.ts";
+import { measureUsage } from "../../pack/usage.ts";
+import type { DiskSpace } from "../disk_space.ts";
+import type { StorageReports } from "../storage_reports.ts";
+import type { Checkpoints } from "../stored/checkpoints.ts";
+import type { PendingEntries } from "../stored/pending_entries.ts";
+import type { Leadership, ReplicaOptions } from "../types.ts";
+import { EntryScan } from "./entry_scan.ts";
+import type { LocalPacks } from "./local_packs.ts";
+import { isLater, type ManifestStore } from "./manifest_store.ts";
+import type { PackStorage } from "./pack_storage.ts";
+import type { PeerFiles } from "./peer_files.ts";
+import type { PackCounters } from "./types.ts";
+
+/** The dependencies of `Adopter`. */
+export interface AdopterParts {
+  readonly options: ReplicaOptions;
+  readonly log: Log;
+  readonly sections: Sections;
+  readonly pendingEntries: PendingEntries;
+  readonly leadership: Readonly<Leadership>;
+  readonly manifests: ManifestStore;
+  readonly storage: PackStorage;
+  readonly peers: PeerFiles;
+  readonly localPacks: LocalPacks;
+  readonly reports: StorageReports;
+  readonly space: DiskSpace;
+  readonly checkpoints: Checkpoints;
+  readonly counters: PackCounters;
+}
+
+/** The next step that brings this node's manifest up to date. */
+type Step =
+  | { readonly kind: "adopt" | "stage"; readonly target: ManifestReference }
+  | { readonly kind: "unstage" };
+
+/** Brings the manifest of a replica up to date. */
+export class Adopter {
+  readonly #parts: AdopterParts;
+
+  constructor(parts: AdopterParts) {
+    this.#parts = parts;
+  }
+
+  /** Whether there is a manifest to adopt or stage. */
+  get isDue(): boolean {
+    return this.#findStep() !== undefined;
+  }
+
+  /** Takes the next step, and resolves to whether there was one. */
+  async run(pause: Pause): Promise<boolean> {
+    const { manifests, space } = this.#parts;
+    const step = this.#findStep();
+    if (step === undefined) return false;
+    if (step.kind === "unstage") await manifests.stage(undefined, space);
+    else if (step.kind === "stage") await this.#stage(step.target, pause);
+    else await this.#adopt(step.target, pause);
+    return true;
+  }
+
+  #findStep(): Step | undefined {
+    const { manifests: { stored, staged }, reports, sections } = this.#parts;
+    const { pendingEntries: { applied }, leadership } = this.#parts;
+    const leader = leadership.role === "leader" ? undefined : reports.leader;
+    const leaders = leader?.packs && {
+      name: leader.packs.manifestName,
+      index: leader.packs.manifestIndex,
+      home: LOCAL,
+    };
+    if (leader !== undefined && leader.baseIndex > applied.index) {
+      if (leaders !== undefined && isLater(leaders, stored.manifest)) {
+        const isStaged = staged?.manifest.name === leaders.name;
+        return isStaged ? undefined : { kind: "stage", target: leaders };
+      }
+      if (staged !== undefined) return { kind: "unstage" };
+    }
+    const target = this.#mayLackCommands && leaders !== undefined
+      ? leaders
+      : sections.storage.published;
+    return isLater(target, stored.manifest) && target.index <= applied.index
+      ? { kind: "adopt", target }
+      : undefined;
+  }
+
+  /** Whether this node may be unable to apply the leader's latest commands. */
+  get #mayLackCommands(): boolean {
+    const { sections, space } = this.#parts;
+    return sections.isSuspended || space.fullError !== undefined;
+  }
+
+  async #stage(target: ManifestReference, pause: Pause): Promise<void> {
+    const { manifests, localPacks, space } = this.#parts;
+    const next = await this.#fetch(target, pause);
+    await localPacks.removeUnlisted(next.manifest);
+    // The state of this node is too old to tell which packs are dead.
+    await this.#copyPacks(next.manifest, new Set(), pause).catch((error) => {
+      if (!isProglogError(error, "disk_full")) throw error;
+      if (!this.#isOnMajority(target)) throw error;
+    });
+    await pause();
+    await manifests.stage(next, space);
+  }
+
+  async #adopt(target: ManifestReference, pause: Pause): Promise<void> {
+    const { localPacks, manifests, sections } = this.#parts;
+    const next = await this.#fetch(target, pause);
+    const manifest = manifests.resolve(next.manifest);
+    await localPacks.removeUnlisted(next.manifest);
+    const usages = sections.isSuspended
+      ? []
+      : await measureUsage(manifest, { starts: sections.logs, pause });
+    const deadNames = new Set(
+      usages.filter(({ extentCount }) => extentCount === 0)
+        .map(({ pack }) => pack.name),
+    );
+    try {
+      await this.#copyPacks(manifest, deadNames, pause);
+      await this.check(next.manifest, pause);
+    } catch (error) {
+      const mayTrust = isProglogError(error, "disk_full") ||
+        (isProglogError(error) &&
+          error.details["kind"] === "manifest_incomplete" &&
+          this.#mayLackCommands);
+      if (!mayTrust || !this.#isOnMajority(target)) throw error;
+    }
+    await pause();
+    await this.commit(next);
+  }
+
+  /** Reports whether the leader says that a majority has adopted a manifest. */
+  #isOnMajority({ name }: ManifestReference): boolean {
+    const { reports, leadership } = this.#parts;
+    const packs = reports.leader?.packs;
+    return leadership.role !== "leader" && packs?.manifestName === name &&
+      packs.isOnMajority;
+  }
+
+  /** Fetches a manifest from a peer or, failing that, from the archive. */
+  async #fetch(
+    target: ManifestReference,
+    pause: Pause,
+  ): Promise<EncodedManifest> {
+    const { peers, storage } = this.#parts;
+    const { name, index, home } = target;
+    const bytes = await peers.fetchManifest(name).catch((error) => {
+      if (home === LOCAL || !isProglogError(error)) throw error;
+      return storage.getArchive().get(manifestKey(target));
+    });
+    const source = `manifest ${name}`;
+    const manifest = await decodeManifest(bytes, { source, pause });
+    if (manifest.name === name && manifest.index === index) {
+      return { manifest, bytes };
+    }
+    throw new ProglogError(
+      "corrupt",
+      `Cannot read ${source}: received ${manifest.name} at entry ${manifest.index}`,
+    );
+  }
+
+  /** Durably copies the local packs of a manifest that are not on the disk. */
+  async #copyPacks(
+    manifest: Manifest,
+    deadNames: ReadonlySet<string>,
+    pause: Pause,
+  ): Promise<void> {
+    const { storage, peers, counters } = this.#parts;
+    const present = storage.files.list();
+    for (const pack of manifest.packs.values()) {
+      const { name, home } = pack;
+      if (home !== LOCAL || present.has(name) || deadNames.has(name)) continue;
+      // This node loses nothing by lacking a pack that it lacks already.
+      if (storage.damaged.has(name)) continue;
+      await peers.copyPack(pack, pause);
+      counters.copiedBytes += pack.sizeBytes;
+    }
+    await storage.files.sync();
+  }
+
+  /**
+   * Rejects unless a manifest and its packs hold every live record that this
+   * node would delete after adopting it.
+   */
+  async check(next: Manifest, pause: Pause): Promise<void> {
+    const { manifests, storage, sections, log, options } = this.#parts;
+    const { current } = manifests;
+    if (sections.isSuspended) {
+      throw new ProglogError(
+        "unavailable",
+        `Cannot check manifest ${next.name}: damaged entries hide which records are live`,
+        { details: { kind: "manifest_incomplete" } },
+      );
+    }
+    const fromIndex = manifests.findFirstUnpackedIndex();
+    await checkCoverage({
+      current,
+      next: manifests.resolve(next),
+      scanEntries: () =>
+        new EntryScan({
+          log,
+          logs: sections.logs,
+          manifest: current,
+          fromIndex,
+          toIndex: next.index,
+          onDamage: "skip",
+          nowMs: options.clock.wallMs(),
+          pause,
+        }),
+      starts: sections.logs,
+      reader: storage.createReader(),
+      pause,
+    }).catch(async (error) => {
+      await this.#discardIfDamaged(error);
+      throw error;
+    });
+  }
+
+  /** Removes a new pack that failed to read, so that it is copied again. */
+  async #discardIfDamaged(error: unknown): Promise<void> {
+    const { storage, manifests } = this.#parts;
+    if (!isProglogError(error, "corrupt")) return;
+    const name = String(error.details["pack"] ?? "");
+    if (name === "" || manifests.stored.manifest.packs.has(name)) return;
+    await storage.files.remove((other) => other === name, async () => {});
+  }
+
+  /** Makes a manifest, whose packs are durable, the manifest of this node. */
+  async commit(next: EncodedManifest): Promise<void> {
+    const { manifests, checkpoints, space } = this.#parts;
+    // The manifest omits deleted records, so a restart must know of the deletions.
+    if (!await checkpoints.syncApplied()) {
+      throw new ProglogError(
+        "unavailable",
+        `Cannot adopt manifest ${next.manifest.name}: the log is not durable yet`,
+      );
+    }
+    await manifests.replace(next, space);
+  }
+}

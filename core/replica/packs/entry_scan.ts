@@ -1,0 +1,140 @@
+/** Reads the live records of a range of committed entries, as runs. */
+import { assert } from "../../assert.ts";
+import type { Logs } from "../../cluster/logs.ts";
+import { whenWarm } from "../../cold_read.ts";
+import { ProglogError } from "../../errors.ts";
+import { logIndex } from "../../ids.ts";
+import { decodeEntries, type Entry } from "../../log/entry.ts";
+import { decodeGapMarker } from "../../log/gap_marker.ts";
+import type { Log } from "../../log/log.ts";
+import { damagedRangeError } from "../../log/log_errors.ts";
+import { CLOCK_SKEW_MAX_MS } from "../../log/time_search.ts";
+import type { Manifest } from "../../pack/manifest.ts";
+import { clipRun, type Pause, type Run } from "../../pack/run.ts";
+import { isDamageError } from "../errors.ts";
+
+/** Maximum size and number of the entries that are handled between two pauses. */
+const READ_BYTES_MAX = 512 * 1024;
+const READ_ENTRIES_MAX = 1_024;
+
+/** The options of an `EntryScan`. */
+export interface EntryScanOptions {
+  readonly log: Log;
+  readonly logs: Logs;
+  /** The manifest that covers the entries before the range. */
+  readonly manifest: Manifest;
+  /** The first and the last index of the range. */
+  readonly fromIndex: number;
+  readonly toIndex: number;
+  /** Whether damaged entries are an error or are skipped. */
+  readonly onDamage: "fail" | "skip";
+  readonly nowMs: number;
+  /** It must throw while the log may not be read. */
+  readonly pause: Pause;
+}
+
+/** One pass over a range of entries. */
+export class EntryScan {
+  readonly #options: EntryScanOptions;
+  #reliableTimeMs: number;
+
+  constructor(options: EntryScanOptions) {
+    const { manifest: { reliableTimeMs }, nowMs } = options;
+    this.#options = options;
+    this.#reliableTimeMs = reliableTimeMs <= nowMs ? reliableTimeMs : 0;
+  }
+
+  /** The latest append time so far that is not in the future. */
+  get reliableTimeMs(): number {
+    return this.#reliableTimeMs;
+  }
+
+  /** Yields the live records in the order of their entries. */
+  async *[Symbol.asyncIterator](): AsyncGenerator<Run[]> {
+    const { log, toIndex } = this.#options;
+    let { fromIndex } = this.#options;
+    for (;;) {
+      const result = await whenWarm(() => {
+        // Segments without live records may be dropped during each wait.
+        fromIndex = Math.max(fromIndex, log.firstIndex);
+        return fromIndex > toIndex ? undefined : this.#read(fromIndex);
+      });
+      if (result === undefined) return;
+      fromIndex = result.lastIndex + 1;
+      if ("bytes" in result) yield this.#toRuns(result.bytes);
+    }
+  }
+
+  /** Returns consecutive entries, or the damaged range that is to be skipped. */
+  #read(fromIndex: number) {
+    const { log, toIndex, onDamage, pause } = this.#options;
+    const wait = pause();
+    if (wait !== undefined) return { cold: wait };
+    return log.withoutBlocking(() => {
+      try {
+        const entries = log.entriesFrom({
+          from: logIndex(fromIndex),
+          bytesMax: READ_BYTES_MAX,
+          countMax: Math.min(READ_ENTRIES_MAX, toIndex - fromIndex + 1),
+        });
+        assert(entries !== undefined, `Entry ${fromIndex} is not in the log`);
+        return entries;
+      } catch (error) {
+        const range = log.damage.find(fromIndex);
+        if (!isDamageError(error) || range === undefined) throw error;
+        if (onDamage === "fail") throw damagedRangeError(range);
+        return range;
+      }
+    });
+  }
+
+  #toRuns(bytes: Uint8Array): Run[] {
+    const { logs, nowMs } = this.#options;
+    const decoded = decodeEntries(bytes);
+    assert(decoded.ok, "The log returned entries that it did not validate");
+    const runs: Run[] = [];
+    for (const entry of decoded.entries) {
+      if (entry.recordCount === 0) continue;
+      const run = logs.isLive(entry) ? this.#toRun(entry) : undefined;
+      if (run !== undefined) runs.push(run);
+      if (entry.appendTimeMs > nowMs) continue;
+      this.#reliableTimeMs = Math.max(this.#reliableTimeMs, entry.appendTimeMs);
+    }
+    return runs;
+  }
+
+  #toRun(entry: Entry): Run | undefined {
+    const { logs } = this.#options;
+    const { logId, baseOffset, recordCount: count, records } = entry;
+    if (entry.codec !== "none") {
+      throw new ProglogError(
+        "invalid_argument",
+        `Cannot pack entry ${entry.index}: its records are compressed`,
+      );
+    }
+    const run: Run = {
+      logId,
+      fromOffset: baseOffset - decodeGapMarker(entry.meta),
+      baseOffset,
+      count,
+      appendTimeMs: entry.appendTimeMs,
+      searchTimeMs: this.#getSearchTimeMs(entry),
+      overheadBytes: entry.lengthBytes - records.length,
+      records,
+    };
+    const fromOffset = logs.startOffset(logId) ?? Infinity;
+    return clipRun(run, { fromOffset, endOffset: Infinity });
+  }
+
+  /**
+   * Returns the search time of an entry. If it is stamped long before its
+   * predecessors, the clock was wrong, and retention must not take it for old.
+   * The current time is an upper bound on its true time. A carried entry is
+   * stamped early too, but has its original time.
+   */
+  #getSearchTimeMs({ appendTimeMs, isCarried }: Entry): number {
+    const isTooEarly = !isCarried &&
+      appendTimeMs < this.#reliableTimeMs - CLOCK_SKEW_MAX_MS;
+    return isTooEarly ? Math.floor(this.#options.nowMs) : appendTimeMs;
+  }
+}

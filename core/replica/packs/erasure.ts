@@ -1,0 +1,110 @@
+/**
+ * Schedules the erasure of deleted records. When half of the permitted time has
+ * passed, the leader commits an "erase" command. Every node then seals the
+ * segment that holds the command and asks for it to be packed, and the leader
+ * rewrites the older packs that hold deleted records.
+ *
+ * The time is counted from the previous erasure. Before the first one, the
+ * replicated state may not change, because that would raise the feature level.
+ * Each node then notes in its file "first_deletion" when it first saw a deletion.
+ */
+import { allocateWindow, byteWindow, readU64, writeU64 } from "../../bytes.ts";
+import type { Sections } from "../../cluster/sections.ts";
+import { readWholeFile, replaceFileDurably } from "../../directories.ts";
+import { isProglogError } from "../../errors.ts";
+import type { Log } from "../../log/log.ts";
+import type { ReplicaOptions } from "../types.ts";
+
+const FILE_NAME = "first_deletion";
+/** The size of the file, which holds milliseconds since the epoch, big-endian. */
+const FILE_BYTES = 8;
+
+/** The dependencies of `ErasureSchedule`. */
+export interface ErasureScheduleParts {
+  readonly options: ReplicaOptions;
+  readonly log: Log;
+  readonly sections: Sections;
+}
+
+/** Tracks when deleted records must be erased. */
+export class ErasureSchedule {
+  readonly #parts: ErasureScheduleParts;
+  /** A lower bound on the time of the deletions that no erasure covers, if any. */
+  #deletedSinceMs: number | undefined;
+  #firstDeletionMs: number | undefined;
+
+  constructor(parts: ErasureScheduleParts) {
+    this.#parts = parts;
+  }
+
+  /** Looks for deletions since the last erasure. */
+  async refresh(): Promise<void> {
+    const { logs, storage: { erasure } } = this.#parts.sections;
+    const { logCount, offsetSum } = logs.deletionMark;
+    const hasDeletions = logCount !== erasure.mark.logCount ||
+      offsetSum !== erasure.mark.offsetSum;
+    if (!hasDeletions) this.#deletedSinceMs = undefined;
+    else if (erasure.index > 0) this.#deletedSinceMs = erasure.timeMs;
+    else {
+      this.#deletedSinceMs = this.#firstDeletionMs ??= await this
+        .#loadOrSaveFirstDeletion();
+    }
+  }
+
+  async #loadOrSaveFirstDeletion(): Promise<number> {
+    const { disk, directory, clock } = this.#parts.options;
+    const path = `${directory}/${FILE_NAME}`;
+    const stored = readWholeFile(disk, path);
+    if (stored?.length === FILE_BYTES) {
+      return readU64(byteWindow(stored).view, 0);
+    }
+    const nowMs = Math.floor(clock.wallMs());
+    const { bytes, view } = allocateWindow(FILE_BYTES);
+    writeU64(view, 0, nowMs);
+    await replaceFileDurably(disk, path, bytes).catch((error) => {
+      if (!isProglogError(error, "disk_full")) throw error;
+    });
+    return nowMs;
+  }
+
+  /** Whether the leader should request an erasure now. */
+  get isDue(): boolean {
+    const { options: { clock }, sections: { storage } } = this.#parts;
+    if (this.#deletedSinceMs === undefined) return false;
+    // A time far in the future is from a wrong clock, and must not delay it.
+    const elapsedMs = Math.abs(clock.wallMs() - this.#deletedSinceMs);
+    return elapsedMs >= storage.settings.eraseWithinMs / 2;
+  }
+
+  /**
+   * Returns the time by which deleted records must be gone, or undefined if none
+   * remain. `isErased` is whether the last requested erasure is complete.
+   */
+  getDeadlineMs(isErased: boolean): number | undefined {
+    const { erasure, settings: { eraseWithinMs } } =
+      this.#parts.sections.storage;
+    if (!isErased) return erasure.timeMs + eraseWithinMs / 2;
+    return this.#deletedSinceMs === undefined
+      ? undefined
+      : this.#deletedSinceMs + eraseWithinMs;
+  }
+
+  /** Whether the active segment holds entries that the last erasure covers. */
+  get needsSeal(): boolean {
+    const { log, sections } = this.#parts;
+    return log.activeIndex <= sections.storage.erasure.index;
+  }
+
+  /**
+   * The last entry that must be packed before this node can drop all entries
+   * that the last erasure covers, or 0 if it has dropped them.
+   */
+  get wantedIndex(): number {
+    const { log, sections: { storage: { erasure } } } = this.#parts;
+    if (log.firstIndex > erasure.index) return 0;
+    if (this.needsSeal) return erasure.index;
+    return log.segmentStats().find(({ lastIndex }) =>
+      lastIndex >= erasure.index
+    )!.lastIndex;
+  }
+}

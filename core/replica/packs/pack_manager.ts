@@ -1,0 +1,342 @@
+/**
+ * Coordinates a replica's work on packs. It runs one task at a time: adopting a
+ * manifest or, on the leader, a job. All work is derived from the current state,
+ * so a failed or interrupted task is simply planned again. Appends never wait
+ * for it.
+ */
+import { type Backoff, backoffMs } from "../../backoff.ts";
+import { encodeStorageCommand } from "../../cluster/storage_state.ts";
+import { isProglogError, type ProglogError } from "../../errors.ts";
+import { logIndex } from "../../ids.ts";
+import { LOCAL } from "../../pack/names.ts";
+import { needsErasure } from "../../pack/planner.ts";
+import type { Pause } from "../../pack/run.ts";
+import type { PackUsage } from "../../pack/usage.ts";
+import { getElectionTimeoutMs } from "../election_timeout.ts";
+import { rejectedError, stoppingError } from "../errors.ts";
+import type { FileRequest, FileResponse } from "../repair/messages.ts";
+import type { SegmentReclaimer } from "../segment_reclaimer.ts";
+import { Adopter } from "./adopter.ts";
+import { ErasureSchedule } from "./erasure.ts";
+import { LocalPacks } from "./local_packs.ts";
+import { createPause } from "./pacer.ts";
+import { Packer, type PackerParts } from "./packer.ts";
+import { PeerFiles } from "./peer_files.ts";
+import { assessSegments, NO_BACKLOG } from "./segment_policy.ts";
+import type { PackCounters, PackStatus } from "./types.ts";
+
+/** The longest delay before a failed task is repeated, in election timeouts. */
+const RETRY_ELECTION_TIMEOUTS_MAX = 16;
+/** The number of consecutive failures at which one is logged. */
+const FAILURES_BEFORE_WARNING = 4;
+
+/** The dependencies of `PackManager`. */
+export interface PackManagerParts
+  extends Omit<PackerParts, "adopter" | "peers" | "localPacks" | "counters"> {
+  readonly reclaimer: SegmentReclaimer;
+  readonly installer: { readonly isResetting: boolean };
+  readonly onChange: () => void;
+  readonly onFailure: (cause: unknown) => void;
+}
+
+/** The background tasks for the packs of a replica. */
+export class PackManager {
+  readonly #parts: PackManagerParts;
+  readonly #stopping = new AbortController();
+  readonly #counters: PackCounters = {
+    jobs: new Map(),
+    failures: 0,
+    writtenBytes: 0,
+    copiedBytes: 0,
+    repairs: 0,
+  };
+  readonly #peers: PeerFiles;
+  readonly #localPacks: LocalPacks;
+  readonly #adopter: Adopter;
+  readonly #packer: Packer;
+  readonly #erasure: ErasureSchedule;
+  #backlog = NO_BACKLOG;
+  #running: Promise<void> | undefined;
+  #isRunRequested = false;
+  /** Cancels the timer that starts the next run. While it is set, none starts. */
+  #cancelTimer: (() => void) | undefined;
+  #lastError: ProglogError | undefined;
+  #failureCount = 0;
+  /** The name of the manifest with which the files were last compared. */
+  #settledName = "";
+  /** The index of the last erasure request that this node has acted on. */
+  #seenErasureIndex = 0;
+  /** The index of the last erasure request that is complete on this node. */
+  #erasedIndex = logIndex(0);
+
+  constructor(managerParts: PackManagerParts) {
+    this.#parts = managerParts;
+    const peers = this.#peers = new PeerFiles(managerParts);
+    const { signal } = this.#stopping;
+    const parts = { ...managerParts, peers, counters: this.#counters, signal };
+    const localPacks = this.#localPacks = new LocalPacks(parts);
+    const adopter = this.#adopter = new Adopter({ ...parts, localPacks });
+    this.#packer = new Packer({ ...parts, localPacks, adopter });
+    this.#erasure = new ErasureSchedule(parts);
+    parts.reports.getPackProgress = () => ({
+      wantedIndex: logIndex(this.#localWantedIndex),
+      erasedIndex: this.#erasedIndex,
+      isAdopting: this.#failureCount < FAILURES_BEFORE_WARNING &&
+        adopter.isDue,
+    });
+    parts.reclaimer.onMaintained = () => this.poll();
+  }
+
+  /** Starts the tasks that are due, unless a failed one is waiting for its retry. */
+  poll(): void {
+    const { options, onFailure } = this.#parts;
+    if (options.packs === undefined || this.#stopping.signal.aborted) return;
+    this.#localPacks.repair().catch(onFailure);
+    this.#isRunRequested = true;
+    if (this.#cancelTimer !== undefined) return;
+    this.#running ??= this.#run().catch(onFailure)
+      .finally(() => this.#running = undefined);
+  }
+
+  /**
+   * Schedules a poll if a command or a peer's report calls for work. It is cheap
+   * enough to run after each iteration of the event loop.
+   */
+  pollIfChanged(): void {
+    const { manifests, sections: { storage }, reports } = this.#parts;
+    if (this.#running !== undefined || this.#cancelTimer !== undefined) return;
+    const { name, index } = manifests.stored.manifest;
+    const isDue = name !== this.#settledName || this.#adopter.isDue ||
+      storage.erasure.index !== this.#seenErasureIndex ||
+      (this.#parts.leadership.role === "leader" &&
+        Math.max(this.#backlog.wantedIndex, reports.wantedIndex) > index);
+    if (!isDue || this.#parts.options.packs === undefined) return;
+    this.#schedulePoll(getElectionTimeoutMs(this.#parts.options) / 4);
+  }
+
+  #schedulePoll(delayMs: number): void {
+    if (this.#stopping.signal.aborted) return;
+    this.#cancelTimer = this.#parts.options.scheduler.after(delayMs, () => {
+      this.#cancelTimer = undefined;
+      this.poll();
+    });
+  }
+
+  async #run(): Promise<void> {
+    try {
+      while (this.#isRunRequested) {
+        this.#isRunRequested = false;
+        if (await this.#step()) this.#isRunRequested = true;
+        this.#lastError = undefined;
+        this.#failureCount = 0;
+      }
+    } catch (error) {
+      if (!isProglogError(error)) throw error;
+      this.#handleError(error);
+    }
+  }
+
+  /** Runs the most important task, and resolves to whether there was one. */
+  async #step(): Promise<boolean> {
+    const { featureGate, reports, manifests } = this.#parts;
+    await this.#refresh();
+    const pause = this.#createPause();
+    await pause();
+    try {
+      if (await this.#adopter.run(pause)) return true;
+    } catch (error) {
+      // A leader can replace a manifest that it cannot get.
+      if (!isProglogError(error) || !this.#packer.mayRun) throw error;
+    }
+    if (!this.#packer.mayRun) return false;
+    // A damaged pack must not hold up the erasure of other records for ever.
+    if (this.#erasure.isDue && this.#erasure.wantedIndex === 0) {
+      const command = encodeStorageCommand({ kind: "erase" });
+      const result = await featureGate.execute(command);
+      if (!result.ok) throw rejectedError(result);
+      return true;
+    }
+    const wantedIndex = Math.max(this.#localWantedIndex, reports.wantedIndex);
+    try {
+      return await this.#packer.run(wantedIndex, pause);
+    } catch (error) {
+      // Free the output of a job, unless its manifest may have been published.
+      const isUnpublished = isProglogError(error, "disk_full") &&
+        manifests.stored.manifest.name ===
+          this.#parts.sections.storage.published.name;
+      if (isUnpublished) await this.#localPacks.removeUnlisted();
+      throw error;
+    }
+  }
+
+  /** Frees what the manifest has made obsolete, and assesses what remains. */
+  async #refresh(): Promise<void> {
+    const { manifests, reclaimer, missing, installer } = this.#parts;
+    if (installer.isResetting || this.#stopping.signal.aborted) {
+      throw stoppingError();
+    }
+    const { name } = manifests.stored.manifest;
+    if (name !== this.#settledName) {
+      if (missing.mayExist) missing.check();
+      await this.#localPacks.removeUnlisted();
+      await reclaimer.dropDeadSegments();
+      await this.#localPacks.findMissing();
+      this.#settledName = name;
+      this.#localPacks.repair().catch(this.#parts.onFailure);
+    }
+    await this.#localPacks.removeDead();
+    this.#localPacks.scrub()?.catch(this.#parts.onFailure);
+    await this.#refreshErasure();
+    this.#backlog = assessSegments(this.#parts);
+    // Segments that are dead need no job.
+    if (this.#backlog.wantedIndex === 0) return;
+    await reclaimer.dropDeadSegments();
+    this.#backlog = assessSegments(this.#parts);
+  }
+
+  /** Does this node's part of the last erasure, and notes when it is complete. */
+  async #refreshErasure(): Promise<void> {
+    const { reclaimer, sections } = this.#parts;
+    const { index } = sections.storage.erasure;
+    this.#seenErasureIndex = index;
+    await this.#erasure.refresh();
+    if (index <= this.#erasedIndex) return;
+    if (this.#erasure.needsSeal) await reclaimer.sealActiveSegment();
+    await reclaimer.dropDeadSegments();
+    const usages = await this.#localPacks.measure();
+    const isComplete = this.#erasure.wantedIndex === 0 &&
+      !usages.some((usage) => needsErasure(usage, index));
+    if (!isComplete) return;
+    await this.#localPacks.removeUnlisted();
+    this.#erasedIndex = index;
+  }
+
+  /** Returns a `Pause` that abandons its task if the log or manifest is replaced. */
+  #createPause(): Pause {
+    const { options, pendingEntries, installer, manifests } = this.#parts;
+    const { stored } = manifests;
+    const { resetCount } = pendingEntries;
+    return createPause({
+      ...options,
+      getAppendedBytes: () => pendingEntries.appliedBytes,
+      getUrgency: () =>
+        this.#parts.reports.isLowOnSpace
+          ? 1
+          : Math.max(this.#backlog.urgency, this.#lagUrgency),
+      check: () => {
+        const isValid = !this.#stopping.signal.aborted &&
+          !installer.isResetting && manifests.stored === stored &&
+          pendingEntries.resetCount === resetCount;
+        if (!isValid) throw stoppingError();
+      },
+    });
+  }
+
+  /** An urgency of 1 if this node cannot serve until it has copied packs, else 0. */
+  get #lagUrgency(): number {
+    const { reports: { leader }, pendingEntries, missing } = this.#parts;
+    const needsSnapshot =
+      (leader?.baseIndex ?? 0) > pendingEntries.applied.index;
+    return needsSnapshot || missing.mayExist ? 1 : 0;
+  }
+
+  #handleError(error: ProglogError): void {
+    const { options } = this.#parts;
+    if (this.#stopping.signal.aborted) return;
+    this.#failureCount += 1;
+    this.#counters.failures += 1;
+    if (error.code !== "not_leader") this.#lastError = error;
+    if (this.#failureCount === FAILURES_BEFORE_WARNING) {
+      options.watcher.warn?.("cannot pack old records", error);
+    }
+    const timeoutMs = getElectionTimeoutMs(options);
+    const backoff: Backoff = {
+      initialMs: timeoutMs / 4,
+      maxMs: RETRY_ELECTION_TIMEOUTS_MAX * timeoutMs,
+      jitterFraction: 0,
+    };
+    this.#schedulePoll(
+      backoffMs(this.#failureCount - 1, options.random, backoff),
+    );
+  }
+
+  /** The last entry that this node wants to be packed, or 0. */
+  get #localWantedIndex(): number {
+    return Math.max(this.#backlog.wantedIndex, this.#erasure.wantedIndex);
+  }
+
+  /** Whether this node has no record left that the last erasure covers. */
+  get #isErased(): boolean {
+    return this.#erasedIndex >= this.#parts.sections.storage.erasure.index;
+  }
+
+  /** Handles a request or response for a file. */
+  receive(message: FileRequest | FileResponse): void {
+    this.#peers.receive(message);
+  }
+
+  /** Attempts once to replace each missing or damaged pack. */
+  repair(): Promise<void> {
+    return this.#localPacks.repair();
+  }
+
+  /** Removes the packs that hold no live records. */
+  removeDeadPacks(): Promise<void> {
+    return this.#localPacks.removeDead();
+  }
+
+  /** The state of the packs on this node. It performs no I/O. */
+  get status(): PackStatus {
+    const { manifests, sections, storage, log, reports } = this.#parts;
+    const { name, index } = manifests.stored.manifest;
+    const live = this.#localPacks.usages.filter((usage) =>
+      usage.extentCount > 0
+    );
+    const sumBytes = (isIncluded: (home: string) => boolean): number =>
+      sum(live, ({ pack }) => isIncluded(pack.home) ? pack.sizeBytes : 0);
+    const isErased = this.#isErased &&
+      reports.followers().every(([, { packs }]) =>
+        sections.storage.erasure.index === 0 ||
+        (packs?.erasedIndex ?? 0) >= sections.storage.erasure.index
+      );
+    return {
+      manifestName: name,
+      manifestIndex: index,
+      isCurrent: name >= sections.storage.published.name,
+      packCount: live.length,
+      localBytes: sumBytes((home) => home === LOCAL),
+      archivedBytes: sumBytes((home) => home !== LOCAL),
+      sourceBytes: sum(live, ({ pack }) => pack.sourceBytes),
+      unmovedBytes: sumBytes((home) => home !== storage.home),
+      segmentBytes: log.sizeBytes,
+      backlogBytes: this.#backlog.backlogBytes,
+      damagedPacks: [...storage.damaged],
+      runningJob: this.#packer.runningJob,
+      lastError: this.#lastError,
+      erasureDeadlineMs: this.#erasure.getDeadlineMs(isErased),
+      isErased,
+      counters: this.#counters,
+    };
+  }
+
+  /** Abandons the running task, and aborts all requests. */
+  cancel(): void {
+    this.#stopping.abort();
+    this.#cancelTimer?.();
+    this.#peers.stop();
+    this.#parts.storage.close();
+  }
+
+  /** Resolves when no task is running. Call `cancel` first. */
+  async waitUntilIdle(): Promise<void> {
+    await this.#running;
+    await this.#localPacks.waitUntilIdle();
+  }
+}
+
+function sum(
+  usages: readonly PackUsage[],
+  getValue: (usage: PackUsage) => number,
+): number {
+  return usages.reduce((total, usage) => total + getValue(usage), 0);
+}

@@ -1,0 +1,204 @@
+/**
+ * Reads and writes packs wherever they are stored, on this node's disk or in
+ * the archive, and tracks the packs that are missing or damaged.
+ */
+import type { Sections } from "../../cluster/sections.ts";
+import { isProglogError, ProglogError } from "../../errors.ts";
+import type {
+  ArchiveAddress,
+  ByteRange,
+  ObjectStore,
+} from "../../object_store.ts";
+import { PackBlockCache, type PackSource } from "../../pack/block_cache.ts";
+import {
+  PACK_CACHE_DEFAULT_BYTES,
+  PACK_LIMITS,
+  type PackLimits,
+} from "../../pack/limits.ts";
+import type { Pack } from "../../pack/manifest.ts";
+import { type Home, LOCAL, packKey } from "../../pack/names.ts";
+import { type Compression, damagedPackError } from "../../pack/pack_format.ts";
+import { PackReader } from "../../pack/pack_reader.ts";
+import type { Pause } from "../../pack/run.ts";
+import type { DiskSpace } from "../disk_space.ts";
+import { stoppingError } from "../errors.ts";
+import type { ReplicaOptions } from "../types.ts";
+import type { ManifestStore } from "./manifest_store.ts";
+import { PackFiles } from "./pack_files.ts";
+
+/**
+ * The time after a failure of the archive during which reads fail at once.
+ * Otherwise a scan of many logs would wait for a timeout for each of them.
+ */
+const FAIL_FAST_MS = 1_000;
+/** The size of a job's own cache, in packs. */
+const JOB_CACHE_PACKS = 1;
+
+/** The codec of a replica that has no pack options. */
+const NO_COMPRESSION: Compression = {
+  compress: (bytes) => Promise.resolve(bytes),
+  decompress: () => Promise.reject(new Error("No codec is configured")),
+};
+
+/** The dependencies of `PackStorage`. */
+export interface PackStorageParts {
+  readonly options: ReplicaOptions;
+  readonly sections: Sections;
+  readonly manifests: ManifestStore;
+  readonly space: DiskSpace;
+}
+
+/** The access of a replica to its packs. */
+export class PackStorage implements PackSource {
+  readonly files: PackFiles;
+  /** The reader for consumers. */
+  readonly reader: PackReader;
+  readonly limits: PackLimits;
+  readonly compression: Compression;
+  /** The names of the live packs that are known to be missing or damaged. */
+  readonly damaged = new Set<string>();
+  /** Called when a pack is added to `damaged`. */
+  onDamage: (pack: Pack, cause: ProglogError) => void = () => {};
+  readonly #parts: PackStorageParts;
+  #archive:
+    | { readonly address: ArchiveAddress; readonly store: ObjectStore }
+    | undefined;
+  #archiveFailure:
+    | { readonly error: ProglogError; readonly atMs: number }
+    | undefined;
+  #isClosed = false;
+
+  constructor(parts: PackStorageParts) {
+    const { packs } = parts.options;
+    this.#parts = parts;
+    this.files = new PackFiles(parts.options);
+    this.limits = packs?.limits ?? PACK_LIMITS;
+    this.compression = packs?.compression ?? NO_COMPRESSION;
+    this.reader = this.createReader(
+      packs?.cacheBytes ?? PACK_CACHE_DEFAULT_BYTES,
+    );
+  }
+
+  /** Returns a reader with its own cache, so that a job evicts no consumer's blocks. */
+  createReader(bytesMax = JOB_CACHE_PACKS * this.limits.packBytes): PackReader {
+    const { compression } = this;
+    const { clock } = this.#parts.options;
+    return new PackReader(
+      new PackBlockCache({ source: this, compression, clock, bytesMax }),
+    );
+  }
+
+  /** The ID of the cluster, or "" while it is unknown. */
+  get clusterId(): string {
+    return this.#parts.options.packs?.getClusterId() ?? "";
+  }
+
+  /** The home of new packs. */
+  get home(): Home {
+    return this.#parts.sections.storage.archive === undefined
+      ? LOCAL
+      : this.clusterId;
+  }
+
+  /** Returns the archive. Throws `unavailable` if this node knows of none yet. */
+  getArchive(): ObjectStore {
+    const { sections, options: { packs } } = this.#parts;
+    const address = sections.storage.archive;
+    if (this.#isClosed) throw stoppingError();
+    if (address === undefined || packs === undefined) {
+      throw new ProglogError(
+        "unavailable",
+        "Cannot access the archive: this node has not received its address yet",
+        { outcome: "not_done" },
+      );
+    }
+    const open = this.#archive;
+    if (open !== undefined && isSameAddress(open.address, address)) {
+      return open.store;
+    }
+    open?.store.close();
+    this.#archive = { address, store: packs.openArchive(address) };
+    return this.#archive.store;
+  }
+
+  /** Reads a range of a pack. Rejects with `corrupt` or `unavailable`. */
+  async read(pack: Pack, range: ByteRange): Promise<Uint8Array> {
+    if (pack.home === LOCAL) return await this.files.read(pack.name, range);
+    const { clock } = this.#parts.options;
+    const failure = this.#archiveFailure;
+    if (failure && clock.monotonicMs() - failure.atMs < FAIL_FAST_MS) {
+      throw failure.error;
+    }
+    try {
+      const bytes = await this.getArchive().get(packKey(pack), range);
+      if (bytes.length === range.length) return bytes;
+      throw new ProglogError("corrupt", "its object is too short");
+    } catch (cause) {
+      if (!isProglogError(cause)) throw cause;
+      if (cause.code === "not_found" || cause.code === "corrupt") {
+        throw damagedPackError(pack, cause.message, cause);
+      }
+      // The reader's own permissions and arguments are not at fault.
+      const error = new ProglogError("unavailable", cause.message, {
+        outcome: "not_done",
+        details: { kind: "archive" },
+        cause,
+      });
+      this.#archiveFailure = { error, atMs: clock.monotonicMs() };
+      throw error;
+    }
+  }
+
+  /** Records a pack as damaged if `error` says so and the manifest lists it. */
+  handleFailure(pack: Pack, error: unknown): void {
+    const isListed = this.#parts.manifests.current.packs.has(pack.name);
+    if (!isListed || !isProglogError(error, "corrupt")) return;
+    if (this.damaged.has(pack.name) || this.#isClosed) return;
+    this.damaged.add(pack.name);
+    this.onDamage(pack, error);
+  }
+
+  /** Whether a live pack that belongs on this node's disk is missing or damaged. */
+  get lacksLocalPacks(): boolean {
+    if (this.damaged.size === 0) return false;
+    const { packs } = this.#parts.manifests.current;
+    return this.damaged.values().some((name) =>
+      packs.get(name)?.home === LOCAL
+    );
+  }
+
+  /** Stores a new pack durably. */
+  async write(pack: Pack, bytes: Uint8Array, pause: Pause): Promise<void> {
+    if (pack.home !== LOCAL) {
+      return await this.getArchive().put(packKey(pack), bytes);
+    }
+    const { chunkBytes } = this.limits;
+    async function* split(): AsyncGenerator<Uint8Array> {
+      for (let position = 0; position < bytes.length; position += chunkBytes) {
+        yield bytes.subarray(position, position + chunkBytes);
+        await pause();
+      }
+    }
+    await this.writeLocal(pack.name, split());
+  }
+
+  /** Stores a pack on this node's disk, using the reserve if necessary. */
+  writeLocal(name: string, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+    const { space } = this.#parts;
+    return this.files.write(
+      name,
+      chunks,
+      (bytes, write) => space.writePack(bytes, write),
+    );
+  }
+
+  /** Aborts all requests to the archive. */
+  close(): void {
+    this.#isClosed = true;
+    this.#archive?.store.close();
+  }
+}
+
+function isSameAddress(a: ArchiveAddress, b: ArchiveAddress): boolean {
+  return a.url === b.url && a.endpoint === b.endpoint && a.region === b.region;
+}

@@ -1,0 +1,96 @@
+/** The options and the status of a replica's packs. */
+import type { ProglogError } from "../../errors.ts";
+import type { ArchiveAddress, ObjectStore } from "../../object_store.ts";
+import type { PackLimits } from "../../pack/limits.ts";
+import type { Compression } from "../../pack/pack_format.ts";
+
+/** The options for writing and reading packs. */
+export interface PackOptions {
+  readonly compression: Compression;
+  /** Returns a client for an archive. It must not throw or perform I/O. */
+  readonly openArchive: (address: ArchiveAddress) => ObjectStore;
+  /** Returns the ID of the cluster, or "" while it is unknown. */
+  readonly getClusterId: () => string;
+  /**
+   * The size of the segments above which the oldest are packed. The default
+   * depends on whether the cluster has an archive.
+   */
+  readonly localBytes?: number | undefined;
+  /** The size of the cache of decompressed blocks. */
+  readonly cacheBytes?: number | undefined;
+  readonly limits?: PackLimits;
+}
+
+/** The reason for a job. */
+export type JobReason =
+  /** Segments are packed to free them. */
+  | "pack"
+  /** Packs are rewritten to erase deleted records. */
+  | "erase"
+  /** Packs are rewritten because much of them is deleted. */
+  | "free_space"
+  /** Packs are moved to this cluster's part of the archive. */
+  | "move"
+  /** Small packs are merged. */
+  | "merge"
+  /** Only the manifest is written. */
+  | "manifest";
+
+/** The totals of a replica's work on packs since it was opened. */
+export interface PackCounters {
+  /** The number of manifests that this node has published, by reason. */
+  readonly jobs: Map<JobReason, number>;
+  /** The number of attempts to pack or to adopt a manifest that failed. */
+  failures: number;
+  /** The size of the packs that this node has written as the leader. */
+  writtenBytes: number;
+  /** The size of the packs that this node has copied from peers. */
+  copiedBytes: number;
+  /** The number of missing or damaged packs that were replaced from a peer. */
+  repairs: number;
+}
+
+/** The state of the packs on one node. */
+export interface PackStatus {
+  /** The name of this node's manifest, or "" if it has none. */
+  readonly manifestName: string;
+  /** The last entry that the manifest covers. */
+  readonly manifestIndex: number;
+  /** Whether this node has the last published manifest. */
+  readonly isCurrent: boolean;
+  /** The number of packs with live records. */
+  readonly packCount: number;
+  /** The size of the packs on this node's disk. */
+  readonly localBytes: number;
+  /** The size of the packs in the archive. */
+  readonly archivedBytes: number;
+  /** The size that the records of all packs had in their segments. */
+  readonly sourceBytes: number;
+  /** The size of the packs that are yet to be moved to this cluster's archive. */
+  readonly unmovedBytes: number;
+  /** The size of this node's segments. */
+  readonly segmentBytes: number;
+  /** The size of the segments that are due to be packed. */
+  readonly backlogBytes: number;
+  /** The names of the packs that are missing or damaged. */
+  readonly damagedPacks: readonly string[];
+  /** The reason for the job that is running on this node, if any. */
+  readonly runningJob: JobReason | undefined;
+  /**
+   * The error of the last attempt to pack or to adopt a manifest, unless a later
+   * attempt has succeeded. Its `details.kind` starts with "feature_" if the
+   * feature level prevents packing.
+   */
+  readonly lastError: ProglogError | undefined;
+  /**
+   * The time by which the records that are now deleted must have left the
+   * disks, or undefined if none are known to remain.
+   */
+  readonly erasureDeadlineMs: number | undefined;
+  /**
+   * Whether the last requested erasure is complete. On the leader, that includes
+   * the followers that respond.
+   */
+  readonly isErased: boolean;
+  readonly counters: Readonly<PackCounters>;
+}

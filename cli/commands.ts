@@ -90,6 +90,11 @@ const COMMANDS: ReadonlyMap<string, () => Promise<AnyCommand>> = new Map([
   ],
   ["trim", async () => (await import("./commands/logs/trim.ts")).trimCommand()],
   [
+    "storage",
+    async () =>
+      (await import("./commands/storage/storage.ts")).storageCommand(),
+  ],
+  [
     "backup",
     async () => (await import("./commands/backup/backup.ts")).backupCommand(),
   ],

@@ -125,6 +125,13 @@ export interface AgentOptions {
    */
   readonly retentionAgeMs: number | undefined;
   /**
+   * The size of the segments above which the oldest are packed. The default
+   * depends on whether the cluster has an archive.
+   */
+  readonly localBytes?: number | undefined;
+  /** The size of the cache of decompressed blocks of packs. */
+  readonly packCacheBytes?: number | undefined;
+  /**
    * The rate at which sealed segments are read to detect corruption. Zero
    * disables scrubbing.
    */

@@ -45,6 +45,7 @@ export interface NodeEnvironment<Rpc extends RpcServerPart>
   readonly openRpc: (parts: NodeParts) => Rpc;
   readonly appendGate?: GroupPartOptions["appendGate"];
   readonly reserve: GroupPartOptions["reserve"];
+  readonly packs?: GroupPartOptions["packs"];
 }
 
 /** An assembled node that has not been started. */
@@ -66,6 +67,7 @@ export function assembleNode<Rpc extends RpcServerPart>(
     host,
     identity,
     reserve: environment.reserve,
+    packs: environment.packs,
     ...(environment.appendGate && { appendGate: environment.appendGate }),
     network: createRaftNetwork({
       ...host,

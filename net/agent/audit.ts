@@ -204,13 +204,16 @@ function toAuditLine(change: AuditedChange, outcome: string): AuditLine {
 
 /**
  * Returns the fields of a request in their protobuf JSON form, except `key`,
- * which is secret.
+ * which is secret, and an archive's address that may contain credentials.
  */
 function requestFields({ method, request }: AuditedChange): LogFields {
   if (request === undefined) return { request: "not readable" };
   const bytes = getCodec(method).encodeRequest(request);
   const message = fromBinary(method.input, bytes);
   const { key: _, ...fields } = toJson(method.input, message) as LogFields;
+  if (/[@?]/.test(JSON.stringify(fields["archive"] ?? ""))) {
+    return { archive: "redacted" };
+  }
   return bytes.length > REQUEST_BYTES_MAX ? abbreviate(fields) : fields;
 }
 

@@ -13,6 +13,7 @@ import type { AgentOptions } from "./agent_config.ts";
 import type { Host } from "./host.ts";
 import type { GroupPart } from "./group_part.ts";
 import type { Replica } from "../../core/replica/replica.ts";
+import { getStorageStatus } from "./node_storage.ts";
 import type { Check } from "./readiness.ts";
 
 /** Maximum time that a status request waits for a read from disk. */
@@ -54,6 +55,7 @@ export async function getNodeStatus(
       problem === undefined ? [] : [{ name, problem }]
     ),
     certificateEndsMs: sources.certificateExpiryMs ?? 0,
+    storage: groups.groupZero && getStorageStatus(groups.groupZero),
     logs: replicas.map((replica, index) => ({
       name: DEFAULT_LOG,
       ...replica.stats,

@@ -36,6 +36,13 @@ export type {
   LogInfo,
   LogRetention,
 } from "./logs.ts";
+export { Storage } from "./storage.ts";
+export type {
+  ArchiveOptions,
+  EnabledArchive,
+  StorageChanges,
+  StorageSettings,
+} from "./storage.ts";
 export { Subscription } from "./subscription.ts";
 export type { SubscribedRecord, SubscribeOptions } from "./subscription.ts";
 export { Queues } from "./queues.ts";

@@ -18,6 +18,7 @@ import { Backups } from "./gen/proglog/v1/backups_pb.ts";
 import { Consumers } from "./gen/proglog/v1/consumers_pb.ts";
 import { Logs } from "./gen/proglog/v1/logs_pb.ts";
 import { Queues } from "./gen/proglog/v1/queues_pb.ts";
+import { Storage } from "./gen/proglog/v1/storage_pb.ts";
 import {
   decodeStream,
   type MethodEntry,
@@ -100,7 +101,20 @@ export function apiMethods(service: Service): Methods {
       RESTORE_BYTES_MAX,
     ),
     binder.unary(Backups.method.endRestore, restores.end),
+
+    ...storageMethods(binder, service),
   ]);
+}
+
+/** Returns the handlers of the methods that manage packs and the archive. */
+function storageMethods(binder: Binder, { storage }: Service): MethodEntry[] {
+  const { method } = Storage;
+  return [
+    binder.unary(method.enableArchive, storage.enableArchive),
+    binder.unary(method.probeArchive, storage.probeArchive),
+    binder.unary(method.configure, storage.configure),
+    binder.unary(method.erase, storage.erase),
+  ];
 }
 
 /** Returns the handlers of the methods that queue workers call. */

@@ -125,6 +125,23 @@ export class Forwarder {
     }
   }
 
+  /** Sends one request to the node at `address`, on behalf of the caller. */
+  async callNode<Request, Response>(
+    method: ApiMethod,
+    call: ForwardedCall,
+    { address, request }: {
+      readonly address: string;
+      readonly request: Request;
+    },
+  ): Promise<Response> {
+    const connection = await this.#connect(address);
+    return await connection.unary(method, request, {
+      call,
+      clusterId: this.leaders.clusterId ?? "",
+      deadlineMs: this.startRetries(call).deadlineMs,
+    });
+  }
+
   /** Opens a stream to the leader at `address`. It is not reopened after a failure. */
   async openStream<Request, Response>(
     method: ApiMethod,

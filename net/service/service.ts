@@ -23,6 +23,10 @@ import {
   restoreOperations,
 } from "./admin/restore_operations.ts";
 import {
+  type StorageOperations,
+  storageOperations,
+} from "./admin/storage_operations.ts";
+import {
   type CursorOperations,
   cursorOperations,
 } from "./consumers/cursor_operations.ts";
@@ -80,6 +84,7 @@ export class Service {
   readonly backups: BackupOperations;
   readonly cluster: ClusterOperations;
   readonly restores: RestoreOperations;
+  readonly storage: StorageOperations;
   /** The limiter under which adapters must run `records.follow`. */
   readonly liveReaders: LiveReaders;
   readonly #options: ServiceOptions;
@@ -97,6 +102,7 @@ export class Service {
     this.backups = backupOperations(dispatcher, options.process);
     this.cluster = clusterOperations(dispatcher);
     this.restores = restoreOperations(dispatcher);
+    this.storage = storageOperations(dispatcher, options.process);
     this.liveReaders = options.liveReaders;
     this.#options = options;
     this.#dispatcher = dispatcher;

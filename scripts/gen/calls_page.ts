@@ -126,6 +126,7 @@ const PROTO_FILES = [
   "admin",
   "plan",
   "backups",
+  "storage",
 ];
 
 const PAGE_HEADER = `# Calls and errors

@@ -45,6 +45,7 @@ import {
   parseSizeBytes,
   parseWholeNumber,
 } from "../../text/units.ts";
+import { PACK_CACHE_DEFAULT_BYTES } from "../../../core/pack/limits.ts";
 import { SCRUB_DEFAULT } from "../../../core/replica/repair/scrubber.ts";
 
 type Environment = (name: string) => string | undefined;
@@ -304,6 +305,21 @@ function storageOptions() {
   return addOptions(withSegments, agentRetentionOptions())
     .addOption(
       valueOption(
+        "--local-bytes <size>",
+        "size of the segments above which the oldest are packed (default: 4GiB, or 1GiB with an archive)",
+        parseSizeBytes,
+      ),
+    )
+    .addOption(
+      valueOption(
+        "--pack-cache <size>",
+        "memory for decompressed blocks of packs",
+        parseSizeBytes,
+      )
+        .default(PACK_CACHE_DEFAULT_BYTES, "64MiB"),
+    )
+    .addOption(
+      valueOption(
         "--scrub-rate <size>",
         "bytes per second that the background scan for corruption reads; 0 disables it",
         parseSizeBytes,
@@ -426,6 +442,8 @@ export function readAgentOptions(command: AgentCommand): AgentOptions {
     segmentAgeMaxMs: values.segmentAgeMax,
     retentionBytes: agentRetentionLimit(values.retentionBytes),
     retentionAgeMs: agentRetentionLimit(values.retentionAge),
+    localBytes: values.localBytes,
+    packCacheBytes: values.packCache,
     scrubBytesPerSecond: values.scrubRate,
     autoCreate: values.autoCreate,
     corsOrigins: values.corsOrigin,

@@ -8,19 +8,10 @@ import { DAY_MS } from "../../../core/time.ts";
 import { formatDuration, formatSize } from "../../../core/units.ts";
 import type { GetStatusResponse } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import type { ClusterSnapshot, NodeSnapshot } from "./cluster_snapshot.ts";
+import type { Finding } from "./finding.ts";
+import { checkStorage } from "./storage_findings.ts";
 
-/** A problem of the cluster or of one node. */
-export interface Finding {
-  /**
-   * "down" if writes fail, or "care" for a warning: writes succeed, but an
-   * operator should act. Both values are part of the released JSON output.
-   */
-  readonly severity: "down" | "care";
-  /** The name of the affected node; empty for the cluster as a whole. */
-  readonly node: string;
-  readonly problem: string;
-  readonly remedy: string;
-}
+export type { Finding };
 
 const CERTIFICATE_DAYS_MIN = 30;
 const FREE_BYTES_MIN = 1e9;
@@ -37,6 +28,7 @@ export function findProblems(
     ...snapshot.nodes.flatMap((node) =>
       checkVersion(node, snapshot) ?? checkNode(node, snapshot, nowMs)
     ),
+    ...checkStorage(snapshot, nowMs),
   ];
   return findings.sort((a, b) =>
     Number(a.severity !== "down") - Number(b.severity !== "down")

@@ -3,8 +3,15 @@
  * agent's process. net/agent implements it. The field names of the status types
  * match the messages in admin.proto.
  */
+import type { StorageState } from "../../../core/cluster/storage_state.ts";
 import type { Histogram } from "../../../core/histogram.ts";
 import type { DamagedRange } from "../../../core/log/damage.ts";
+import type {
+  ArchiveAddress,
+  ObjectStore,
+} from "../../../core/object_store.ts";
+import type { StorageStatus } from "../../rpc/gen/proglog/v1/storage_pb.ts";
+import type { Fields } from "../../rpc/types.ts";
 
 /** The process that runs a node. Tests may leave out the optional parts. */
 export interface AgentProcess {
@@ -15,6 +22,19 @@ export interface AgentProcess {
   /** Returns the samples of the past hour, oldest first. */
   readonly rates?: () => readonly RateSample[];
   readonly drain?: NodeDrain;
+  readonly storage?: NodeStorage;
+}
+
+/** A node's access to the storage state and to archives. */
+export interface NodeStorage {
+  readonly state: StorageState;
+  /** Returns the normalized form of an address. Throws `invalid_argument`. */
+  parseAddress(address: ArchiveAddress): ArchiveAddress;
+  /** Opens a store whose requests fail quickly. The caller must close it. */
+  openForProbe(
+    address: ArchiveAddress,
+    onWarning: (message: string) => void,
+  ): ObjectStore;
 }
 
 /** The status of one node. */
@@ -34,6 +54,7 @@ export interface NodeStatus {
   /** The earliest expiry of the node's certificates. 0 without TLS. */
   readonly certificateEndsMs: number;
   readonly logs: readonly LogStatus[];
+  readonly storage?: Fields<StorageStatus> | undefined;
 }
 
 /** The status of a named log on one node. */

@@ -1,0 +1,14 @@
+/** The type that all health checks return. */
+
+/** A problem of the cluster or of one node. */
+export interface Finding {
+  /**
+   * "down" if writes fail, or "care" for a warning: writes succeed, but an
+   * operator should act. Both values are part of the released JSON output.
+   */
+  readonly severity: "down" | "care";
+  /** The name of the affected node; empty for the cluster as a whole. */
+  readonly node: string;
+  readonly problem: string;
+  readonly remedy: string;
+}

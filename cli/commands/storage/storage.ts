@@ -1,0 +1,140 @@
+/** `proglog storage`: shows and manages packs, the archive and erasure. */
+import { ProglogError } from "../../../core/errors.ts";
+import { parseArchiveAddress } from "../../../net/store/address.ts";
+import { type AnyCommand, optionSource } from "../../options/commander.ts";
+import {
+  addClientOptions,
+  commandLineOnly,
+  defineCommand,
+  readClientOptions,
+  valueOption,
+} from "../../options/options.ts";
+import { withClient } from "../../shared/connection.ts";
+import {
+  printEscaped,
+  printJson,
+  printLine,
+  printNotice,
+  toPlainJson,
+} from "../../terminal/output.ts";
+import { type Parsed, parseDurationMs } from "../../text/units.ts";
+import { packCommand } from "./pack.ts";
+import { formatSettings, statusCommand } from "./storage_status.ts";
+
+/** The default timeout of `enable`, which must outlast the store's retries. */
+const ENABLE_TIMEOUT_MS = 60_000;
+
+/** Creates the `proglog storage` command. */
+export function storageCommand(): AnyCommand {
+  return defineCommand("storage", {
+    summary: "show and manage packs, the archive and erasure",
+    examples: [
+      "proglog storage",
+      "proglog storage enable --archive s3://my-bucket/proglog",
+      "proglog storage pack",
+    ],
+  }).addCommand(statusCommand(), { isDefault: true })
+    .addCommand(enableCommand()).addCommand(setCommand())
+    .addCommand(packCommand());
+}
+
+function enableCommand(): AnyCommand {
+  const command = defineCommand("enable", {
+    summary:
+      "keep old records and a continuous backup in an archive; this cannot be undone",
+    examples: [
+      "proglog storage enable --archive s3://my-bucket/proglog --region eu-west-1",
+      "proglog storage enable --archive s3://logs/prod --endpoint https://minio.example.net:9000",
+      "proglog storage enable --archive file:///mnt/shared/proglog",
+    ],
+  });
+  return addClientOptions(command)
+    .addOption(
+      textOption(
+        "--archive <url>",
+        "s3://BUCKET/PREFIX, or file:///PATH of a directory that all nodes share",
+      ).makeOptionMandatory(),
+    )
+    .addOption(textOption(
+      "--endpoint <url>",
+      "URL of an S3-compatible server (default: Amazon S3)",
+    ))
+    .addOption(textOption(
+      "--region <name>",
+      "region of the bucket (default: AWS_REGION of each agent)",
+    ))
+    .action(async (_, cmd) => {
+      const { archive: url, endpoint, region } = cmd.opts();
+      // Validate first, so that a URL with credentials is never sent.
+      const address = parseArchiveAddress({ url, endpoint, region });
+      const options = readClientOptions(cmd);
+      const timeoutMs = optionSource(cmd, "timeout") === "default"
+        ? ENABLE_TIMEOUT_MS
+        : options.timeoutMs;
+      const enabled = await withClient(
+        { ...options, timeoutMs },
+        (client) => client.storage.enable(address),
+      );
+      if (options.json) return printJson(enabled);
+      printEscaped(
+        `the archive is ${enabled.url}; checked on ${enabled.nodes.join(", ")}`,
+      );
+      for (const warning of enabled.warnings) printNotice(warning);
+    });
+}
+
+function setCommand(): AnyCommand {
+  const command = defineCommand("set", {
+    summary: "change the storage settings of the cluster",
+    examples: [
+      "proglog storage set --erase-within 6h",
+      "proglog storage set --backup-every 30s --archive-keep 7d",
+    ],
+  });
+  return addClientOptions(command)
+    .addOption(durationOption(
+      "--backup-every <duration>",
+      "interval at which new records are uploaded to the archive (initially 10s)",
+    ))
+    .addOption(durationOption(
+      "--archive-keep <duration>",
+      "how far back the archive can restore the cluster (initially 24h)",
+    ))
+    .addOption(durationOption(
+      "--erase-within <duration>",
+      "time within which deleted records leave all disks (initially 24h)",
+    ))
+    .action(async (_, cmd) => {
+      const { backupEvery, archiveKeep, eraseWithin } = cmd.opts();
+      if ((backupEvery ?? archiveKeep ?? eraseWithin) === undefined) {
+        throw new ProglogError(
+          "invalid_argument",
+          "Nothing to change: pass --backup-every, --archive-keep or --erase-within",
+        );
+      }
+      const options = readClientOptions(cmd);
+      const settings = await withClient(
+        options,
+        (client) =>
+          client.storage.configure({
+            backupIntervalMs: backupEvery,
+            archiveKeepMs: archiveKeep,
+            eraseWithinMs: eraseWithin,
+          }),
+      );
+      if (options.json) printJson(toPlainJson(settings));
+      else printLine(formatSettings(settings));
+    });
+}
+
+function textOption<Flags extends string>(flags: Flags, description: string) {
+  const parse = (value: string): Parsed<string> => ({ ok: true, value });
+  return commandLineOnly(valueOption(flags, description, parse));
+}
+
+function durationOption<Flags extends string>(
+  flags: Flags,
+  description: string,
+) {
+  return commandLineOnly(valueOption(flags, description, parseDurationMs));
+}

@@ -1,0 +1,165 @@
+/** `proglog storage status`: shows the segments, packs and archive of all nodes. */
+import { ProglogError } from "../../../core/errors.ts";
+import { DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS } from "../../../core/time.ts";
+import { formatDuration, formatSize } from "../../../core/units.ts";
+import type { StorageStatus } from "../../../net/rpc/gen/proglog/v1/storage_pb.ts";
+import type { AnyCommand } from "../../options/commander.ts";
+import {
+  addClientOptions,
+  type ClientOptions,
+  defineCommand,
+  readClientOptions,
+} from "../../options/options.ts";
+import { printEscaped, printJson, toPlainJson } from "../../terminal/output.ts";
+import { formatTable } from "../../text/table.ts";
+import {
+  type NodeSnapshot,
+  takeClusterSnapshot,
+} from "../monitor/cluster_snapshot.ts";
+import {
+  checkStorage,
+  findClusterStorage,
+} from "../monitor/storage_findings.ts";
+
+const DURATION_UNITS = [
+  ["d", DAY_MS],
+  ["h", HOUR_MS],
+  ["m", MINUTE_MS],
+  ["s", SECOND_MS],
+] as const;
+
+type Milliseconds = number | bigint | undefined;
+
+/** Creates the `proglog storage status` command. */
+export function statusCommand(): AnyCommand {
+  const command = defineCommand("status", {
+    summary: "show the archive, the settings, and the storage of each node",
+    examples: ["proglog storage status", "proglog storage status --json"],
+  });
+  return addClientOptions(command).action((_, cmd) =>
+    showStatus(readClientOptions(cmd))
+  );
+}
+
+async function showStatus(options: ClientOptions): Promise<void> {
+  const snapshot = await takeClusterSnapshot(options);
+  const storage = findClusterStorage(snapshot);
+  if (storage === undefined) {
+    throw new ProglogError(
+      "not_found",
+      "Cannot show the storage: the agents run a version before 0.4.0",
+      { details: { kind: "older_agent" } },
+    );
+  }
+  const nowMs = Date.now();
+  const findings = checkStorage(snapshot, nowMs);
+  if (options.json) {
+    return printJson(toPlainJson({
+      archive: storage.archive ?? null,
+      settings: storage.settings,
+      leader: snapshot.leader ?? null,
+      nodes: snapshot.nodes.map(({ name, role, status }) => ({
+        name,
+        role,
+        storage: status?.storage ?? null,
+      })),
+      findings,
+    }));
+  }
+  const lines = [
+    ...formatSummary(storage, nowMs),
+    "",
+    ...formatTable([
+      ["NODE", "SEGMENTS", "TO PACK", "LOCAL PACKS", "FREE", "STATE"],
+      ...snapshot.nodes.map(formatNode),
+    ]),
+    ...(findings.length > 0 ? [""] : []),
+    ...findings.map(({ node, problem, remedy }) =>
+      `${node === "" ? "" : `${node}: `}${problem}. ${remedy}`
+    ),
+  ];
+  for (const line of lines) printEscaped(line);
+}
+
+function formatSummary(storage: StorageStatus, nowMs: number): string[] {
+  return [
+    `archive   ${formatArchive(storage)}`,
+    `packs     ${formatPacks(storage)}`,
+    `erasure   ${formatErasure(storage, nowMs)}`,
+    `settings  ${formatSettings(storage.settings ?? {})}`,
+  ];
+}
+
+function formatArchive({ archive }: StorageStatus): string {
+  if (archive === undefined) return "none: every node keeps all packs";
+  const { url, endpoint, region } = archive;
+  return `${url}${endpoint && ` at ${endpoint}`}${region && ` in ${region}`}`;
+}
+
+/** Formats the number and size of a cluster's packs. */
+export function formatPacks(storage: StorageStatus): string {
+  const { packCount, localPackBytes, archivedBytes, unmovedBytes } = storage;
+  if (packCount === 0n) return "none";
+  return [
+    `${packCount} of ${formatBytes(localPackBytes + archivedBytes)}`,
+    `${formatBytes(storage.sourceBytes)} before compression`,
+    ...(unmovedBytes > 0n
+      ? [`${formatBytes(unmovedBytes)} still to move to the archive`]
+      : []),
+  ].join(", ");
+}
+
+function formatErasure(storage: StorageStatus, nowMs: number): string {
+  if (storage.erasureDeadlineMs === 0n) return "no deleted records remain";
+  const remainingMs = Number(storage.erasureDeadlineMs) - nowMs;
+  return remainingMs < 0
+    ? `overdue by ${formatDuration(-remainingMs)}`
+    : `deleted records leave the disks within ${formatDuration(remainingMs)}`;
+}
+
+/** Formats the settings as the flags of `proglog storage set`. */
+export function formatSettings(settings: {
+  readonly backupIntervalMs?: Milliseconds;
+  readonly archiveKeepMs?: Milliseconds;
+  readonly eraseWithinMs?: Milliseconds;
+}): string {
+  return [
+    `--backup-every ${formatExactDuration(settings.backupIntervalMs)}`,
+    `--archive-keep ${formatExactDuration(settings.archiveKeepMs)}`,
+    `--erase-within ${formatExactDuration(settings.eraseWithinMs)}`,
+  ].join(" ");
+}
+
+function formatExactDuration(value: Milliseconds): string {
+  const ms = Number(value ?? 0);
+  if (ms === 0) return "0";
+  const [unit, unitMs] = DURATION_UNITS.find(([, size]) => ms % size === 0) ??
+    ["ms", 1];
+  return `${ms / unitMs}${unit}`;
+}
+
+function formatNode({ name, role, status }: NodeSnapshot): string[] {
+  const storage = status?.storage;
+  if (status === undefined || storage === undefined) {
+    const state = status ? `version ${status.version}` : "unreachable";
+    return [name, "-", "-", "-", "-", state];
+  }
+  return [
+    name,
+    formatBytes(storage.segmentBytes),
+    formatBytes(storage.backlogBytes),
+    formatBytes(storage.localPackBytes),
+    formatBytes(status.diskFreeBytes),
+    `${role}, ${formatActivity(storage)}`,
+  ];
+}
+
+function formatActivity(storage: StorageStatus): string {
+  if (storage.error !== "") return "blocked";
+  if (storage.runningJob !== "") return `running a job (${storage.runningJob})`;
+  return storage.isCurrent ? "up to date" : "fetching the new manifest";
+}
+
+function formatBytes(bytes: bigint): string {
+  return formatSize(Number(bytes));
+}

@@ -1,0 +1,132 @@
+/** The client's methods for packs, the archive and erasure. */
+import {
+  type Checks,
+  optional,
+  text,
+  type WholeNumber,
+  wholeNumber,
+} from "../../core/arguments.ts";
+import { readOptions } from "../os/options.ts";
+import { Storage as Service } from "../rpc/gen/proglog/v1/storage_pb.ts";
+import type { LeaderCall } from "./unary.ts";
+
+/** The location of an archive. Agents read the credentials from their environment. */
+export interface ArchiveOptions {
+  /** "s3://BUCKET/PREFIX", or "file:///PATH" for a directory that all nodes share. */
+  readonly url: string;
+  /** The URL of an S3-compatible server. Defaults to Amazon S3. */
+  readonly endpoint?: string | undefined;
+  /** The region of the bucket. Defaults to each agent's `AWS_REGION`. */
+  readonly region?: string | undefined;
+}
+
+/** The result of {@link Storage.enable}. */
+export interface EnabledArchive {
+  /** The normalized URL. */
+  readonly url: string;
+  readonly endpoint: string;
+  readonly region: string;
+  /** The names of the nodes that have checked their access to the archive. */
+  readonly nodes: readonly string[];
+  /** Problems that do not prevent its use, such as a versioned bucket. */
+  readonly warnings: readonly string[];
+}
+
+/** The storage settings of a cluster. */
+export interface StorageSettings {
+  /** The interval at which new entries are uploaded to the archive. */
+  readonly backupIntervalMs: number;
+  /** How far back in time the archive can restore the cluster. */
+  readonly archiveKeepMs: number;
+  /** The time within which deleted records leave all disks. */
+  readonly eraseWithinMs: number;
+}
+
+/** The settings to change. The others keep their values. */
+export type StorageChanges = {
+  readonly [Name in keyof StorageSettings]?: WholeNumber | undefined;
+};
+
+const ARCHIVE_CHECKS = {
+  url: text,
+  endpoint: optional(text),
+  region: optional(text),
+} satisfies Checks<ArchiveOptions>;
+
+const CHANGE_CHECKS = {
+  backupIntervalMs: optional(wholeNumber),
+  archiveKeepMs: optional(wholeNumber),
+  eraseWithinMs: optional(wholeNumber),
+} satisfies Checks<StorageChanges>;
+
+/**
+ * Manages the storage of a cluster. All methods need the permission "admin", and
+ * changes raise the feature level to 4. `client.status()` returns the state of
+ * one node in its field `storage`.
+ */
+export class Storage {
+  readonly #callLeader: LeaderCall;
+
+  /**
+   * Use `client.storage` instead.
+   * @internal
+   */
+  constructor(callLeader: LeaderCall) {
+    this.#callLeader = callLeader;
+  }
+
+  /**
+   * Checks that every node can use an archive, and then enables it. Repeating
+   * the call repeats the check, and can change the endpoint and the region.
+   *
+   * @throws {ProglogError} `invalid_argument` with the node and the cause if a
+   *   check fails, or `conflict` if the cluster has another archive.
+   */
+  async enable(options: ArchiveOptions): Promise<EnabledArchive> {
+    const { url, endpoint = "", region = "" } = readOptions(
+      options,
+      ARCHIVE_CHECKS,
+      { call: "storage.enable()", isDestructive: true },
+    );
+    const { archive, nodes, warnings } = await this.#callLeader(
+      Service.method.enableArchive,
+      { archive: { url, endpoint, region } },
+    );
+    return { ...archive!, nodes, warnings };
+  }
+
+  /**
+   * Changes storage settings, and returns all of them.
+   *
+   * @throws {ProglogError} `invalid_argument` if a value is out of range.
+   */
+  async configure(changes: StorageChanges): Promise<StorageSettings> {
+    const checked = readOptions(changes, CHANGE_CHECKS, {
+      call: "storage.configure()",
+      name: "changes",
+      isDestructive: true,
+    });
+    const { settings } = await this.#callLeader(Service.method.configure, {
+      settings: Object.fromEntries(
+        Object.entries(checked).flatMap(([name, value]) =>
+          value === undefined ? [] : [[name, BigInt(value)]]
+        ),
+      ),
+    });
+    return {
+      backupIntervalMs: Number(settings?.backupIntervalMs),
+      archiveKeepMs: Number(settings?.archiveKeepMs),
+      eraseWithinMs: Number(settings?.eraseWithinMs),
+    };
+  }
+
+  /**
+   * Starts packing all records and erasing the deleted ones. The erasure is
+   * complete when the leader's status has `storage.isErased` and at least the
+   * returned `erasureIndex`.
+   */
+  async erase(): Promise<{ readonly erasureIndex: number }> {
+    const { erasureIndex } = await this.#callLeader(Service.method.erase, {});
+    return { erasureIndex: Number(erasureIndex) };
+  }
+}

@@ -1,0 +1,182 @@
+/**
+ * Enables the archive of a cluster. The choice of an archive is permanent, so
+ * every member must first prove that it can use it.
+ */
+import { FEATURES } from "../../../core/cluster/feature_levels.ts";
+import { encodeStorageCommand } from "../../../core/cluster/storage_state.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { DEFAULT_LOG } from "../../../core/names.ts";
+import type { ArchiveAddress } from "../../../core/object_store.ts";
+import { LOCAL, manifestKey } from "../../../core/pack/names.ts";
+import * as api from "../../rpc/gen/proglog/v1/storage_pb.ts";
+import type { Fields, Plain } from "../../rpc/types.ts";
+import { ANY_LOG, type Node } from "../node.ts";
+import { executeCommand } from "../replica.ts";
+import type { Call } from "../types.ts";
+import type { NodeStorage } from "./agent_process.ts";
+import {
+  type ProbeTarget,
+  readLeaderProbe,
+  withProbe,
+} from "./archive_probe.ts";
+
+const NO_ADDRESS: ArchiveAddress = { url: "", endpoint: "", region: "" };
+
+/** The node that handles a storage request, and the request's call. */
+export interface StorageContext {
+  readonly node: Node;
+  readonly storage: NodeStorage;
+  readonly call: Call;
+}
+
+interface Member {
+  readonly id: string;
+  readonly name: string;
+}
+
+/** Probes an archive on all members, and then enables it. It runs on the leader. */
+export async function enableArchive(
+  context: StorageContext,
+  request: Plain<api.EnableArchiveRequest>,
+): Promise<Fields<api.EnableArchiveResponse>> {
+  const { node, storage } = context;
+  const archive = storage.parseAddress(request.archive ?? NO_ADDRESS);
+  const currentUrl = storage.state.archive?.url ?? archive.url;
+  if (currentUrl !== archive.url) {
+    throw new ProglogError(
+      "conflict",
+      `Cannot change the archive: the cluster's packs are in ${currentUrl}`,
+    );
+  }
+  const members = node.raftStatus(DEFAULT_LOG)?.configuration.members ?? [];
+  const warnings = await probeCluster(context, archive, members);
+  const { replica } = node.groupFor(ANY_LOG);
+  const command = encodeStorageCommand({ kind: "archive", address: archive });
+  await executeCommand(replica, command);
+  return { archive, nodes: members.map(({ name }) => name).sort(), warnings };
+}
+
+/**
+ * Reads the leader's probe object. Any member can become the leader, so it also
+ * checks its own permission to write, list and delete.
+ */
+export async function probeArchive(
+  context: StorageContext,
+  request: Plain<api.ProbeArchiveRequest>,
+): Promise<Fields<api.ProbeArchiveResponse>> {
+  const archive = context.storage.parseAddress(request.archive ?? NO_ADDRESS);
+  try {
+    await withArchive(context, archive, async (target) => {
+      await readLeaderProbe(target, request.probeId);
+      await withProbe(target, () => Promise.resolve());
+    });
+  } catch (cause) {
+    if (!isProglogError(cause)) throw cause;
+    throw probeError(cause.message);
+  }
+  return { nodeId: context.node.nodeId };
+}
+
+/** Probes an archive on all members, and returns the leader's warnings. */
+async function probeCluster(
+  context: StorageContext,
+  archive: ArchiveAddress,
+  members: readonly Member[],
+): Promise<string[]> {
+  const { nodeId } = context.node;
+  const followers = members.filter(({ id }) => id !== nodeId);
+  const problems: string[] = [];
+  let warnings: string[] = [];
+  try {
+    warnings = await withArchive(
+      context,
+      archive,
+      (target) =>
+        withProbe(target, async (probeId) => {
+          await checkSameObjects(context.storage, target);
+          const results = await Promise.all(
+            followers.map((member) =>
+              probeMember(context, member, { archive, probeId })
+            ),
+          );
+          problems.push(...results.flatMap((problem) => problem ?? []).sort());
+        }),
+    );
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+    const name = members.find(({ id }) => id === nodeId)?.name ?? nodeId;
+    problems.unshift(`${name}: ${error.message}`);
+  }
+  if (problems.length === 0) return warnings;
+  throw probeError(`Cannot enable the archive: ${problems.join("; ")}`);
+}
+
+/** Throws if a new endpoint leads to a store that lacks the cluster's objects. */
+async function checkSameObjects(
+  { state: { published } }: NodeStorage,
+  { store }: ProbeTarget,
+): Promise<void> {
+  if (published.home === LOCAL) return;
+  try {
+    await store.get(manifestKey(published), { position: 0, length: 1 });
+  } catch (cause) {
+    if (!isProglogError(cause, "not_found")) throw cause;
+    throw probeError(
+      `the archive at this address lacks the cluster's manifest ${published.name}; copy all objects to it first`,
+    );
+  }
+}
+
+/** Asks a follower to probe an archive, and returns its problem, if any. */
+async function probeMember(
+  { node, call }: StorageContext,
+  { id, name }: Member,
+  request: Fields<api.ProbeArchiveRequest>,
+): Promise<string | undefined> {
+  const address = node.servers().find((server) => server.id === name)
+    ?.rpcAddress;
+  if (address === undefined) return `${name} is unreachable`;
+  try {
+    const { nodeId }: Fields<api.ProbeArchiveResponse> = await node
+      .groupFor(ANY_LOG).forwarder
+      .callNode(api.Storage.method.probeArchive, call, { address, request });
+    return nodeId === id ? undefined : `${name} is unreachable at ${address}`;
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+    if (error.details["kind"] === "older_agent") {
+      return `${name} runs a version before ${FEATURES.packs.version}`;
+    }
+    return error.code === "unavailable" || error.code === "deadline_exceeded"
+      ? `${name} is unreachable: ${error.message}`
+      : `${name}: ${error.message}`;
+  }
+}
+
+/** Opens an archive for the duration of `use`, and returns the store's warnings. */
+async function withArchive(
+  { node: { clusterId }, storage, call: { signal } }: StorageContext,
+  address: ArchiveAddress,
+  use: (target: ProbeTarget) => Promise<void>,
+): Promise<string[]> {
+  const warnings = new Set<string>();
+  const store = storage.openForProbe(address, (text) => warnings.add(text));
+  const close = () => store.close();
+  signal.addEventListener("abort", close);
+  try {
+    await use({ store, clusterId });
+    return [...warnings];
+  } finally {
+    signal.removeEventListener("abort", close);
+    close();
+  }
+}
+
+/**
+ * Returns the error for a failed probe. It does not keep the store's code, which
+ * a client would take for a lack of its own permissions, or for a reason to retry.
+ */
+function probeError(message: string): ProglogError {
+  return new ProglogError("invalid_argument", message, {
+    details: { kind: "archive_probe" },
+  });
+}

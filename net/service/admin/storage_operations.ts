@@ -1,0 +1,123 @@
+/**
+ * The operations on packs and on the archive. They need the permission "admin",
+ * and are exempt from rate limits.
+ */
+import {
+  encodeStorageCommand,
+  type StorageSettings,
+} from "../../../core/cluster/storage_state.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import { DAY_MS, SECOND_MS } from "../../../core/time.ts";
+import * as api from "../../rpc/gen/proglog/v1/storage_pb.ts";
+import type { Plain } from "../../rpc/types.ts";
+import { always, type ApiOperation, type Dispatcher } from "../dispatcher.ts";
+import { executeCommand } from "../replica.ts";
+import type { Call } from "../types.ts";
+import { adminOperation, authorizeAdmin } from "./admin_access.ts";
+import type { AgentProcess, NodeStorage } from "./agent_process.ts";
+import {
+  enableArchive,
+  probeArchive,
+  type StorageContext,
+} from "./enable_archive.ts";
+
+/** The permitted values of each setting, and their description in errors. */
+const SETTING_RANGES = [
+  ["backupIntervalMs", "backup interval", 100, DAY_MS, "100ms to 1d"],
+  ["archiveKeepMs", "archive history", 0, 3650 * DAY_MS, "0 to 3650d"],
+  ["eraseWithinMs", "erasure period", SECOND_MS, 3650 * DAY_MS, "1s to 3650d"],
+] as const;
+
+/** The operations on the storage of a cluster. */
+export interface StorageOperations {
+  readonly enableArchive: ApiOperation<
+    api.EnableArchiveRequest,
+    api.EnableArchiveResponse
+  >;
+  readonly probeArchive: ApiOperation<
+    api.ProbeArchiveRequest,
+    api.ProbeArchiveResponse
+  >;
+  readonly configure: ApiOperation<api.ConfigureRequest, api.ConfigureResponse>;
+  readonly erase: ApiOperation<unknown, api.EraseResponse>;
+}
+
+/** Returns the operations on the storage of a cluster. */
+export function storageOperations(
+  dispatcher: Dispatcher,
+  agent: AgentProcess,
+): StorageOperations {
+  const { node } = dispatcher;
+  const { method } = api.Storage;
+  const getContext = (call: Call): StorageContext => ({
+    node,
+    call,
+    storage: requireStorage(agent),
+  });
+  const change = {
+    isUnlimited: true,
+    isAudited: always,
+    isRepeatable: "yes",
+    authorize: (call: Call) => authorizeAdmin(node, call),
+  } as const;
+  return {
+    enableArchive: dispatcher.onLeader({
+      ...change,
+      method: method.enableArchive,
+      execute: (_, call, request: Plain<api.EnableArchiveRequest>) =>
+        enableArchive(getContext(call), request),
+    }),
+    probeArchive: adminOperation(
+      dispatcher,
+      { method: method.probeArchive, isAudited: always },
+      (call, request: Plain<api.ProbeArchiveRequest>) =>
+        probeArchive(getContext(call), request),
+    ),
+    configure: dispatcher.onLeader({
+      ...change,
+      method: method.configure,
+      execute: async ({ replica }, _, request: Plain<api.ConfigureRequest>) => {
+        const change = parseSettings(request.settings ?? {});
+        const command = encodeStorageCommand({ kind: "configure", change });
+        await executeCommand(replica, command);
+        return { settings: requireStorage(agent).state.settings };
+      },
+    }),
+    erase: dispatcher.onLeader({
+      ...change,
+      method: method.erase,
+      execute: async ({ replica }) => {
+        await executeCommand(replica, encodeStorageCommand({ kind: "erase" }));
+        return { erasureIndex: requireStorage(agent).state.erasure.index };
+      },
+    }),
+  };
+}
+
+/** Returns the settings that a request changes. Throws `invalid_argument`. */
+function parseSettings(
+  settings: Plain<api.StorageSettings>,
+): Partial<StorageSettings> {
+  const change: Partial<Record<keyof StorageSettings, number>> = {};
+  for (const [name, description, minMs, maxMs, range] of SETTING_RANGES) {
+    const valueMs = settings[name];
+    if (valueMs === undefined) continue;
+    if (valueMs < minMs || valueMs > maxMs) {
+      throw new ProglogError(
+        "invalid_argument",
+        `Invalid ${description} of ${valueMs} ms: expected ${range}`,
+      );
+    }
+    change[name] = valueMs;
+  }
+  if (Object.keys(change).length > 0) return change;
+  throw new ProglogError(
+    "invalid_argument",
+    "Cannot change the storage settings: the request contains none",
+  );
+}
+
+function requireStorage({ storage }: AgentProcess): NodeStorage {
+  if (storage !== undefined) return storage;
+  throw new ProglogError("unavailable", "This node does not manage packs");
+}

@@ -34,6 +34,7 @@ const FAILURES_BEFORE_WARNING = 4;
 export interface PackManagerParts
   extends Omit<PackerParts, "adopter" | "peers" | "localPacks" | "counters"> {
   readonly reclaimer: SegmentReclaimer;
+  readonly repair: { run(): Promise<void> };
   readonly installer: { readonly isResetting: boolean };
   readonly onChange: () => void;
   readonly onFailure: (cause: unknown) => void;
@@ -171,7 +172,8 @@ export class PackManager {
 
   /** Frees what the manifest has made obsolete, and assesses what remains. */
   async #refresh(): Promise<void> {
-    const { manifests, reclaimer, missing, installer } = this.#parts;
+    const { manifests, reclaimer, missing, installer, log, repair } =
+      this.#parts;
     if (installer.isResetting || this.#stopping.signal.aborted) {
       throw stoppingError();
     }
@@ -179,6 +181,8 @@ export class PackManager {
     if (name !== this.#settledName) {
       if (missing.mayExist) missing.check();
       await this.#localPacks.removeUnlisted();
+      // Peers may now offer a base snapshot that makes damaged entries obsolete.
+      if (log.damage.ranges.length > 0) repair.run();
       await reclaimer.dropDeadSegments();
       await this.#localPacks.findMissing();
       this.#settledName = name;

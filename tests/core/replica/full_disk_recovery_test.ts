@@ -4,11 +4,11 @@
  */
 import assert from "node:assert/strict";
 import { type LogId, offset } from "../../../core/ids.ts";
+import { SYNC_COMPRESSION } from "../../support/sync_compression.ts";
 import {
   createLog,
   encodeValues,
   executeOnLogs,
-  readValues,
   ReplicaWorld,
   type WorldNode,
 } from "./support/replica_world.ts";
@@ -18,6 +18,14 @@ const SEGMENT_BYTES = 10_000;
 const RESERVE_BYTES = 40_000;
 const COUNT = 100;
 const VALUES = Array.from({ length: COUNT }, (_, n) => `${n}`.padEnd(900, "."));
+
+/** Options under which packing frees only deleted records. */
+const INCOMPRESSIBLE = {
+  compression: {
+    ...SYNC_COMPRESSION,
+    compress: (bytes: Uint8Array) => Promise.resolve(bytes),
+  },
+};
 
 /**
  * Creates a group with two interleaved logs, so that every segment holds
@@ -30,6 +38,7 @@ async function twoLogs(
   const world = await ReplicaWorld.create(ids, {
     segmentBytesMax,
     reserveBytes: 4 * segmentBytesMax,
+    packs: INCOMPRESSIBLE,
     raft: { uncommittedBytesMax: segmentBytesMax },
   });
   const leader = await world.leader();
@@ -53,8 +62,10 @@ async function append(world: ReplicaWorld, id: LogId, value: string) {
 
 /** Fills the disks, and writes to the default log until the group rejects that. */
 async function fill(world: ReplicaWorld, nodes: Iterable<WorldNode>) {
-  for (const { disk } of nodes) disk.setFreeBytes(0);
-  for (let n = 0; n < 10; n++) {
+  const disks = Array.from(nodes, ({ disk }) => disk);
+  for (let n = 0; n < 15; n++) {
+    // Packing frees the entry headers, so take that space too.
+    for (const disk of disks) disk.setFreeBytes(0);
     const leader = await world.leader();
     if (leader.replica.stats.appendBlocked === "") {
       await world.produce(leader, ["x"]);
@@ -116,8 +127,16 @@ for (const ids of [["a"], THREE]) {
       const left = await world.time.settled(remedy(leader, busy));
       await untilWritable(world);
       for (const node of world.nodes.values()) {
-        assert.deepEqual(readValues(node.replica.log(kept)), VALUES, node.id);
-        assert.deepEqual(readValues(node.replica.log(busy)), left, node.id);
+        assert.deepEqual(
+          await world.readValues(node.replica.log(kept)),
+          VALUES,
+          node.id,
+        );
+        assert.deepEqual(
+          await world.readValues(node.replica.log(busy)),
+          left,
+          node.id,
+        );
       }
       await world.stopAll();
     });
@@ -132,7 +151,11 @@ Deno.test("a trim frees a full disk whose records are all in the active segment"
   await world.time.run(30_000);
   for (const node of world.nodes.values()) {
     assert.ok(node.replica.stats.sizeBytes < 110_000, node.id);
-    assert.deepEqual(readValues(node.replica.log(kept)), VALUES, node.id);
+    assert.deepEqual(
+      await world.readValues(node.replica.log(kept)),
+      VALUES,
+      node.id,
+    );
   }
   await world.stopAll();
 });
@@ -146,7 +169,7 @@ Deno.test("nodes that restart on full disks elect a leader and commit a trim", a
   const { replica } = await world.leader();
   await world.time.settled(replica.log(busy).trim(offset(COUNT)));
   await untilWritable(world);
-  assert.deepEqual(readValues(replica.log(kept)), VALUES);
+  assert.deepEqual(await world.readValues(replica.log(kept)), VALUES);
   await world.stopAll();
 });
 
@@ -168,7 +191,7 @@ Deno.test("a leader with space rejects records when a majority has full disks, a
   await world.time.settled(log.trim(log.nextOffset));
   await untilWritable(world);
   for (const { replica } of followers) {
-    assert.deepEqual(readValues(replica.log(kept)), VALUES);
+    assert.deepEqual(await world.readValues(replica.log(kept)), VALUES);
   }
   await world.stopAll();
 });
@@ -176,6 +199,9 @@ Deno.test("a leader with space rejects records when a majority has full disks, a
 Deno.test("a follower with a full disk keeps its reserved space while the others commit without it", async () => {
   const { world, leader, busy } = await twoLogs(THREE);
   const [full] = world.getFollowers(leader);
+  // Otherwise packing would free the entry headers.
+  await world.time.settled(leader.replica.featureGate.pin());
+  await world.converge();
   full!.disk.setFreeBytes(0);
   for (const value of VALUES.slice(0, 20)) await append(world, busy, value);
   await world.time.run(10_000);
@@ -199,7 +225,10 @@ Deno.test("a follower with a full disk frees the space of a trim that it cannot 
   await world.time.settled(leader.replica.trim(offset(80)));
   await untilWritable(world);
   assert.equal(full!.events.some(({ kind }) => kind === "reset"), false);
-  assert.deepEqual(readValues(full!.replica), readValues(leader.replica));
+  assert.deepEqual(
+    await world.readValues(full!.replica),
+    await world.readValues(leader.replica),
+  );
   await world.stopAll();
 });
 
@@ -221,10 +250,11 @@ Deno.test("a full disk rejects commands that free no space", async () => {
   await world.stopAll();
 });
 
-Deno.test("writes continue while a retained log occupies 80% of the disk", async () => {
+Deno.test("writes continue while a retained log occupies 85% of the disk", async () => {
   const world = await ReplicaWorld.create(["a"], {
     segmentBytesMax: SEGMENT_BYTES,
     reserveBytes: RESERVE_BYTES,
+    packs: INCOMPRESSIBLE,
   });
   const { replica, disk } = await world.leader();
   disk.capacityBytes = 20 * RESERVE_BYTES;
@@ -233,7 +263,7 @@ Deno.test("writes continue while a retained log occupies 80% of the disk", async
     createLog(replica, "busy", { retentionMs: 1 }),
   );
   const value = "x".repeat(4_000);
-  while (replica.stats.sizeBytes < 0.8 * disk.capacityBytes) {
+  while (replica.sections.logs.sizeBytes < 0.85 * disk.capacityBytes) {
     await append(world, kept, value);
   }
   const keptCount = replica.log(kept).nextOffset;
@@ -241,7 +271,7 @@ Deno.test("writes continue while a retained log occupies 80% of the disk", async
     await world.time.until(() => replica.stats.appendBlocked === "", 60_000);
     await append(world, busy, value);
   }
-  assert.equal(readValues(replica.log(kept)).length, keptCount);
+  assert.equal((await world.readValues(replica.log(kept))).length, keptCount);
   await world.stopAll();
 });
 
@@ -261,6 +291,6 @@ Deno.test("a follower with a full disk does not apply a limit that the others ha
   full!.disk.setFreeBytes(0);
   await limit(Infinity);
   await world.time.run(60_000);
-  assert.deepEqual(readValues(full!.replica.log(id)), VALUES);
+  assert.deepEqual(await world.readValues(full!.replica.log(id)), VALUES);
   await world.stopAll();
 });

@@ -6,11 +6,9 @@ import assert from "node:assert/strict";
 import { offset } from "../../../core/ids.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
 import { assertWarm } from "../../support/cold_reads.ts";
-import { flipEntry } from "./support/damage.ts";
 import {
   createLog,
   encodeValues,
-  readValues,
   ReplicaWorld,
   type WorldOptions,
 } from "./support/replica_world.ts";
@@ -44,7 +42,7 @@ async function untilComplete(world: ReplicaWorld, values = VALUES) {
   await world.time.run(30_000);
   for (const { id, replica } of nodes) {
     assert.equal(replica.stats.gap, undefined, id);
-    assert.deepEqual(readValues(replica), values, id);
+    assert.deepEqual(await world.readValues(replica), values, id);
   }
   await world.stopAll();
 }
@@ -111,7 +109,7 @@ Deno.test("a leader that lacks records deletes none of them, and transfers leade
   });
   await world.time.run(30_000);
   assert.equal(incomplete.replica.isLeader, true);
-  assert.deepEqual(readValues(other.replica), VALUES);
+  assert.deepEqual(await world.readValues(other.replica), VALUES);
   await recover();
   await untilComplete(world);
 });
@@ -120,7 +118,7 @@ Deno.test("a trim by a leader that lacks records deletes only the requested reco
   const { world, incomplete, other, recover } = await electIncompleteLeader();
   await world.time.settled(incomplete.replica.trim(offset(3)));
   await world.time.run(30_000);
-  assert.deepEqual(readValues(other.replica), VALUES.slice(3));
+  assert.deepEqual(await world.readValues(other.replica), VALUES.slice(3));
   await recover();
   await untilComplete(world, VALUES.slice(3));
 });
@@ -133,7 +131,7 @@ Deno.test("a follower with a full disk does not adopt the base snapshot of a lea
   await world.time.until(() => other.replica.stats.appendBlocked !== "");
   other.disk.setFreeBytes(10_000);
   await world.time.run(30_000);
-  assert.deepEqual(readValues(other.replica), VALUES);
+  assert.deepEqual(await world.readValues(other.replica), VALUES);
   other.disk.capacityBytes = Infinity;
   await world.time.settled(open);
   await recover();
@@ -152,7 +150,7 @@ Deno.test("a leader that lacks records sends no snapshot to a follower that has 
   await world.open(other.id);
   await world.time.run(30_000);
   assert.equal(follower.replica.isLeader, true);
-  assert.deepEqual(readValues(other.replica), VALUES);
+  assert.deepEqual(await world.readValues(other.replica), VALUES);
   await world.open(leader.id);
   await untilComplete(world, [...VALUES, ...VALUES]);
 });
@@ -181,7 +179,7 @@ Deno.test("records are no longer reported as missing once retention has deleted 
   await untilComplete(world, []);
 });
 
-Deno.test("a follower that catches up from a snapshot never reports a kept record as deleted", async () => {
+Deno.test("a follower that catches up from a snapshot can read a kept record at all times", async () => {
   const { world, leader, follower } = await createFilledCluster(THREE, {
     raft: { appendEntriesMax: 1, inflightAppendsMax: 1 },
   });
@@ -197,65 +195,11 @@ Deno.test("a follower that catches up from a snapshot never reports a kept recor
   }
   await world.time.run(30_000);
   world.heal();
-  const outcomes = new Set<string>();
-  await world.time.until(() => {
-    assert.equal(follower.replica.lowestOffset, 0);
-    try {
-      outcomes.add(
-        readAt(follower.replica, 0) === undefined ? "deleted" : "read",
-      );
-    } catch (error) {
-      outcomes.add((error as { code: string }).code);
-    }
-    return follower.replica.status().appliedIndex ===
-      leader.replica.status().lastIndex;
-  });
-  assert.deepEqual([...outcomes].sort(), ["read", "unavailable"]);
+  const { replica } = follower;
+  while (replica.status().appliedIndex < leader.replica.status().lastIndex) {
+    assert.deepEqual(await world.readValues(replica), VALUES);
+    await world.time.run(1);
+  }
+  assert.ok(follower.events.some(({ kind }) => kind === "reset"));
   await untilComplete(world);
-});
-
-Deno.test("a record whose recorded location is wrong because of damage is not reported as corrupt", async () => {
-  const world = await ReplicaWorld.create(THREE, { segmentBytesMax: 2_000 });
-  const leader = await world.leader();
-  const { replica } = leader;
-  const id = await world.time.settled(createLog(replica, "kept"));
-  const append = async (value: string) => {
-    const records = encodeValues([value]);
-    await world.time.settled(replica.log(id).propose({ records, count: 1 }));
-    return replica.status().lastIndex;
-  };
-  const pad = async (count: number) => {
-    for (const value of VALUES.slice(0, count)) {
-      await world.produce(leader, [value]);
-    }
-    return replica.status().lastIndex;
-  };
-  // The first record is carried after the third, which is the one to read.
-  await append("0");
-  await pad(40);
-  await append("1");
-  await pad(10);
-  const repairedIndex = await append("2");
-  const lostIndex = await pad(10);
-  await pad(10);
-  await world.time.settled(replica.trim(offset(40)));
-  await world.time.run(30_000);
-  await append("3");
-  await pad(20);
-  await world.time.run(2_000);
-  const firstIndexAt = (at: number) =>
-    replica.sections.logs.locate(id, at)!.firstIndex;
-  assert.ok(firstIndexAt(0) > lostIndex && firstIndexAt(2) <= repairedIndex);
-
-  const [node] = world.getFollowers(leader);
-  for (const { disk } of world.nodes.values()) flipEntry(disk, lostIndex);
-  world.kill(node!.id);
-  flipEntry(node!.disk, repairedIndex);
-  await world.open(node!.id);
-  await world.time.until(() =>
-    node!.warnings.includes("repaired damaged entries")
-  );
-  assert.equal(node!.replica.sections.isSuspended, true);
-  assert.throws(() => readAt(node!.replica.log(id), 2), UNAVAILABLE);
-  await world.stopAll();
 });

@@ -141,12 +141,16 @@ export class StorageReports {
    * manifest with all local packs.
    */
   get isManifestOnMajority(): boolean {
-    const { loop: { leadership, raft }, manifests, storage } = this.#parts;
+    return this.hasMajorityAdopted(this.#parts.manifests.stored.manifest.name);
+  }
+
+  /** Reports the same for the manifest with this name, or a later one. */
+  hasMajorityAdopted(name: string): boolean {
+    const { loop: { leadership, raft }, storage } = this.#parts;
     if (leadership.role !== "leader") return false;
-    const { name } = manifests.stored.manifest;
     const holders = new Set(
       this.followers().filter(([, { packs, hasMissingRecords }]) =>
-        packs?.manifestName === name && !hasMissingRecords
+        (packs?.manifestName ?? "") >= name && !hasMissingRecords
       ).map(([id]) => id),
     );
     if (!storage.lacksLocalPacks) holders.add(this.#parts.options.nodeId);

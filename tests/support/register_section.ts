@@ -45,7 +45,7 @@ export class Register implements ReplicatedState {
       };
     }
     this.count += 1;
-    this.chain = crc32(command) ^ (this.chain * 31 >>> 0);
+    this.chain = (crc32(command) ^ (this.chain * 31 >>> 0)) >>> 0;
     this.#onExecuted(command, this.count);
     const { bytes, view } = allocateWindow(4);
     view.setUint32(0, this.count);

@@ -139,9 +139,7 @@ export class Adopter {
       await this.check(next.manifest, pause);
     } catch (error) {
       const mayTrust = isProglogError(error, "disk_full") ||
-        (isProglogError(error) &&
-          error.details["kind"] === "manifest_incomplete" &&
-          this.#mayLackCommands);
+        (isProglogError(error, "corrupt") && this.#mayLackCommands);
       if (!mayTrust || !this.#isOnMajority(target)) throw error;
     }
     await pause();
@@ -191,8 +189,16 @@ export class Adopter {
       if (home !== LOCAL || present.has(name) || deadNames.has(name)) continue;
       // This node loses nothing by lacking a pack that it lacks already.
       if (storage.damaged.has(name)) continue;
-      await peers.copyPack(pack, pause);
-      counters.copiedBytes += pack.sizeBytes;
+      try {
+        await peers.copyPack(pack, pause);
+        counters.copiedBytes += pack.sizeBytes;
+      } catch (error) {
+        // This node may not have applied the deletion yet. If the peer is wrong,
+        // the check of the manifest fails.
+        if (!isProglogError(error) || error.details["kind"] !== "dead_pack") {
+          throw error;
+        }
+      }
     }
     await storage.files.sync();
   }
@@ -206,7 +212,7 @@ export class Adopter {
     const { current } = manifests;
     if (sections.isSuspended) {
       throw new ProglogError(
-        "unavailable",
+        "corrupt",
         `Cannot check manifest ${next.name}: damaged entries hide which records are live`,
         { details: { kind: "manifest_incomplete" } },
       );

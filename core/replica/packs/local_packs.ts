@@ -41,8 +41,6 @@ export class LocalPacks {
   #usages: readonly PackUsage[] = [];
   /** The manifest and the deletions that `#usages` reflects. */
   #measuredKey = "";
-  /** The dead packs that have been removed. */
-  #removed = new Set<string>();
   #repairing: Promise<void> | undefined;
   #scrubbing: Promise<void> | undefined;
 
@@ -81,17 +79,17 @@ export class LocalPacks {
 
   /** Removes the dead packs from the disk. */
   async removeDead(): Promise<void> {
-    const { sections, checkpoints } = this.#parts;
+    const { sections, checkpoints, storage } = this.#parts;
     // After a skipped command, the state may lack a log that exists.
     if (sections.isSuspended) return;
     const dead = (await this.measure())
       .filter(({ pack, extentCount }) => extentCount === 0 && isLocal(pack))
       .map(({ pack }) => pack);
     const names = new Set(dead.map(({ name }) => name));
-    if (names.isSubsetOf(this.#removed) || sections.isSuspended) return;
+    if (names.isSubsetOf(storage.removedDead) || sections.isSuspended) return;
     if (!await checkpoints.syncApplied()) return;
     await this.#remove((name) => names.has(name));
-    this.#removed = names;
+    storage.removedDead = names;
   }
 
   /**
@@ -203,10 +201,10 @@ export class LocalPacks {
   ): Promise<void> {
     const { storage, options: { scheduler }, signal } = this.#parts;
     for (const { pack } of this.#usages) {
-      if (!isLocal(pack) || this.#removed.has(pack.name)) continue;
+      if (!isLocal(pack) || storage.removedDead.has(pack.name)) continue;
       const isIntact = await this.#isIntact(pack, bytesPerSecond);
       if (signal.aborted) return;
-      if (isIntact || this.#removed.has(pack.name)) continue;
+      if (isIntact || storage.removedDead.has(pack.name)) continue;
       const error = damagedPackError(pack, "its checksum does not match");
       storage.handleFailure(pack, error);
     }

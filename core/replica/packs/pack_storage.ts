@@ -57,6 +57,8 @@ export class PackStorage implements PackSource {
   readonly compression: Compression;
   /** The names of the live packs that are known to be missing or damaged. */
   readonly damaged = new Set<string>();
+  /** The listed packs that were removed because all their records are deleted. */
+  removedDead: ReadonlySet<string> = new Set();
   /** Called when a pack is added to `damaged`. */
   onDamage: (pack: Pack, cause: ProglogError) => void = () => {};
   readonly #parts: PackStorageParts;

@@ -140,24 +140,37 @@ export class Packer {
     if (current.name !== sections.storage.published.name) {
       return { reason: "manifest" };
     }
-    if (this.#isWaitingForMajority) return undefined;
-    const pack = this.#planPacking(wantedIndex);
-    if (pack !== undefined && this.#lastJob !== "pack") return pack;
     const hasDeadPacks = usages.some(({ extentCount }) => extentCount === 0) ||
       current !== this.#parts.manifests.stored.manifest;
-    return this.#planRewrite() ?? pack ??
-      (hasDeadPacks ? { reason: "manifest" } : undefined);
+    const cleanup = hasDeadPacks ? { reason: "manifest" } as const : undefined;
+    if (this.#isWaitingForMajority) {
+      return this.#parts.storage.home === LOCAL ? cleanup : undefined;
+    }
+    const pack = this.#planPacking(wantedIndex);
+    if (pack !== undefined && this.#lastJob !== "pack") return pack;
+    return this.#planRewrite() ?? pack ?? cleanup;
   }
 
   /**
-   * Whether the first job that writes to the archive must wait. Later leaders
-   * have to build on its manifest, so a majority must have the local packs.
+   * Whether a job must wait for a majority to adopt an earlier manifest. Local
+   * jobs stay at most one ahead, and none if space is short, because a node needs
+   * space for all packs that it lacks at once. The first job that writes to the
+   * archive waits too, because later leaders have to build on its local packs.
    */
   get #isWaitingForMajority(): boolean {
-    const { storage, sections, reports, manifests } = this.#parts;
-    return storage.home !== LOCAL &&
-      sections.storage.published.home === LOCAL &&
-      manifests.current.packs.size > 0 && !reports.isManifestOnMajority;
+    const { storage, sections, reports, manifests: { current } } = this.#parts;
+    if (sections.storage.published.home !== LOCAL) return false;
+    if (current.packs.size === 0) return false;
+    const mayRunAhead = storage.home === LOCAL && !this.#isSpaceShort;
+    const name = mayRunAhead ? this.#previous.name : current.name;
+    return name !== "" && !reports.hasMajorityAdopted(name);
+  }
+
+  /** Whether this node or a follower is short of disk space. */
+  get #isSpaceShort(): boolean {
+    const { reports } = this.#parts;
+    return reports.isLowOnSpace ||
+      reports.followers().some(([, { space }]) => space !== "ok");
   }
 
   #planPacking(wantedIndex: number): Job | undefined {
@@ -199,6 +212,7 @@ export class Packer {
   /** The size of a job's input. Its input stays on the disk until it ends. */
   get #jobBytes(): number {
     const { storage, options: { disk, directory } } = this.#parts;
+    if (storage.home === LOCAL && this.#isSpaceShort) return 0;
     const freeBytes = disk.freeBytes(directory);
     return Math.min(storage.limits.jobBytes, JOB_SPACE_FRACTION * freeBytes);
   }

@@ -43,6 +43,8 @@ export interface PeerFilesParts {
   readonly onFailure: (cause: unknown) => void;
 }
 
+const DEAD = "has deleted all its records";
+
 type Chunk = Pick<FileRequest, "name" | "position" | "length">;
 
 /** Requests files from peers, and serves their requests. */
@@ -82,6 +84,7 @@ export class PeerFiles {
   /**
    * Copies a pack to this node's disk, and verifies its checksum. Rejects with
    * `unavailable` if no peer has an intact copy, or with the error of the disk.
+   * The error's `details.kind` is "dead_pack" if a peer no longer needs the pack.
    */
   copyPack(pack: Pack, pause: Pause): Promise<void> {
     return this.#tryPeers(
@@ -128,6 +131,7 @@ export class PeerFiles {
     const names = new Map(configuration.members.map((m) => [m.id, m.name]));
     const preferred = [this.#preferredPeer, leaderId];
     const problems: string[] = [];
+    let kind = "not_copied";
     for (const peer of new Set([...preferred, ...names.keys()])) {
       if (peer === undefined || peer === id) continue;
       try {
@@ -137,6 +141,7 @@ export class PeerFiles {
       } catch (error) {
         if (!(error instanceof PeerError)) throw error;
         if (peer === this.#preferredPeer) this.#preferredPeer = undefined;
+        if (error.message === DEAD) kind = "dead_pack";
         problems.push(`${names.get(peer) ?? peer} ${error.message}`);
       }
     }
@@ -145,6 +150,7 @@ export class PeerFiles {
       `Cannot copy ${description}: ${
         problems.join(", ") || "there is no other node"
       }`,
+      { details: { kind } },
     );
   }
 
@@ -157,7 +163,8 @@ export class PeerFiles {
         chunk,
         timeoutMs * TIMEOUT_GROWTH ** attempt,
       );
-      if (response?.isFound) return response.bytes;
+      if (response?.state === "found") return response.bytes;
+      if (response?.state === "dead") throw new PeerError(DEAD);
       if (response !== undefined) throw new PeerError("does not have it");
     }
     throw new PeerError("does not respond");
@@ -209,7 +216,11 @@ export class PeerFiles {
       encodeRepairMessage({
         kind: "file_response",
         ...{ group, from, to, id },
-        isFound: bytes !== undefined,
+        state: bytes !== undefined
+          ? "found"
+          : this.#parts.storage.removedDead.has(request.name)
+          ? "dead"
+          : "not_found",
         bytes: bytes ?? EMPTY_BYTES,
       }),
     );

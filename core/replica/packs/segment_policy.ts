@@ -74,8 +74,11 @@ export function assessSegments(parts: SegmentPolicyParts): SegmentAssessment {
     ROOM_FRACTION_MAX * roomBytes,
     getAllowanceBytesMin(options),
   );
+  // On a full disk, local packs take space from the reserve. That is worthwhile
+  // only if it frees deleted records.
+  const mayPackLiveRecords = hasArchive || reports.fullError === undefined;
   const excessBytes = Math.max(
-    sizeBytes - Math.min(localBytes, roomLimitBytes),
+    mayPackLiveRecords ? sizeBytes - Math.min(localBytes, roomLimitBytes) : 0,
     hasTooManyDeadBytes(parts) ? 1 : 0,
   );
   if (excessBytes <= 0) return NO_BACKLOG;

@@ -13,7 +13,7 @@
  *   1 entry_request   first u64 | last u64 | anchor index u64 | anchor term u64
  *   2 entry_response  outcome u8 | raw entries, starting with `first`
  *   3 file_request    name text | position u64 | length u32
- *   4 file_response   found u8 | bytes
+ *   4 file_response   state u8 (0 not found, 1 found, 2 dead) | bytes
  *
  *   outcome  0 entries, 1 also damaged, 2 logs diverge, 3 not available,
  *            4 packed
@@ -47,6 +47,9 @@ const OUTCOMES = [
   "not_available",
   "packed",
 ] as const;
+
+/** The states of a requested file, indexed by their wire value. */
+const FILE_STATES = ["not_found", "found", "dead"] as const;
 
 /** The fields common to requests and responses. */
 interface Envelope {
@@ -93,7 +96,8 @@ export interface FileRequest extends Envelope {
 /** The response to a `FileRequest`. */
 export interface FileResponse extends Envelope {
   readonly kind: "file_response";
-  readonly isFound: boolean;
+  /** "dead" means that the peer removed the pack, whose records were all deleted. */
+  readonly state: typeof FILE_STATES[number];
   /** The range, which is shorter than requested only at the end of a manifest. */
   readonly bytes: Uint8Array;
 }
@@ -133,7 +137,7 @@ export function encodeRepairMessage(message: RepairMessage): Uint8Array[] {
     return [writer.finish()];
   }
   if (message.kind === "file_response") {
-    writer.u8(message.isFound ? 1 : 0);
+    writer.u8(FILE_STATES.indexOf(message.state));
     return [writer.finish(), message.bytes];
   }
   writer.u8(OUTCOMES.indexOf(message.outcome));
@@ -167,8 +171,9 @@ export function decodeRepairMessage(bytes: Uint8Array): RepairMessage {
     return { ...envelope, kind, name, ...range };
   }
   if (kind === "file_response") {
-    const isFound = reader.u8() === 1;
-    return { ...envelope, kind, isFound, bytes: reader.rest() };
+    const state = FILE_STATES[reader.u8()] ??
+      reader.fail("the state is unknown");
+    return { ...envelope, kind, state, bytes: reader.rest() };
   }
   const outcome = OUTCOMES[reader.u8()] ??
     reader.fail("the outcome is unknown");

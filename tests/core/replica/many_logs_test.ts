@@ -98,7 +98,10 @@ Deno.test("a log's offsets continue after a failover and a restart", async () =>
 });
 
 Deno.test("trim() of one log keeps another log's records in the same segments", async () => {
-  const world = await ReplicaWorld.create(["a"], { segmentBytesMax: 400 });
+  const world = await ReplicaWorld.create(["a"], {
+    segmentBytesMax: 400,
+    packs: false,
+  });
   const leader = await world.leader();
   const { replica } = leader;
   const id = await world.time.settled(createLog(replica, "x"));

@@ -105,7 +105,10 @@ Deno.test("a follower applies all commands once the damaged one is repaired", as
 });
 
 Deno.test("a follower with a damaged entry stops serving a deleted log", async () => {
-  const world = await ReplicaWorld.create(["a", "b", "c"], OPTIONS);
+  const world = await ReplicaWorld.create(["a", "b", "c"], {
+    ...OPTIONS,
+    packs: false,
+  });
   const leader = await world.leader();
   const id = await world.time.settled(createLog(leader.replica, "doomed"));
   for (let n = 1; n <= 12; n++) await execute(world, leader, n);

@@ -120,6 +120,23 @@ export class ReplicaReader {
   }
 
   /**
+   * Returns the number of records of a log at or after an offset, without reading
+   * any. It is an upper bound if the log has gaps in the pack that holds `from`,
+   * or in entries that are not packed yet.
+   */
+  countRecords(logId: LogId, from: number): number {
+    const range = { fromOffset: from, endOffset: this.nextOffset(logId) };
+    let count = Math.max(range.endOffset - from, 0);
+    if (count === 0 || !this.mayHaveGaps(logId)) return count;
+    for (const extent of this.#manifest.extentsIn(logId, range)) {
+      const length = Math.min(extent.endOffset, range.endOffset) -
+        Math.max(extent.fromOffset, from);
+      count -= Math.max(length - extent.count, 0);
+    }
+    return count;
+  }
+
+  /**
    * Whether a snapshot is being installed, during which nothing can be read.
    */
   get isResetting(): boolean {

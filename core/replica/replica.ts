@@ -240,6 +240,11 @@ export class Replica {
     return this.#reader.packedOffset(DEFAULT_LOG_ID);
   }
 
+  /** Counts the records of the default log. See `ReplicaReader.countRecords`. */
+  countRecords(from: number): number {
+    return this.#reader.countRecords(DEFAULT_LOG_ID, from);
+  }
+
   /**
    * Returns a handle to the log with the given ID, whether or not it exists.
    */

@@ -51,9 +51,14 @@ export class ReplicaLog {
     return this.#reader.mayHaveGaps(this.#id);
   }
 
-  /** The offset after the last record that is stored in a pack, or 0. */
+  /** The offset below which all records are in packs or deleted. */
   get packedOffset(): Offset {
     return this.#reader.packedOffset(this.#id);
+  }
+
+  /** Counts the records from an offset on. See `ReplicaReader.countRecords`. */
+  countRecords(from: number): number {
+    return this.#reader.countRecords(this.#id, from);
   }
 
   /** Appends records. See `Replica.propose`. */

@@ -31,10 +31,15 @@ export interface ServedLog {
   /** Whether the log is or was compacted, so that its offsets may have gaps. */
   readonly mayHaveGaps: boolean;
   /**
-   * The offset after the last record that is stored in a pack, or 0. Compaction
+   * The offset below which all records are in packs or deleted. Compaction
    * removes a record only in favor of a newer one below this offset.
    */
   readonly packedOffset: Offset;
+  /**
+   * Returns the number of records at or after an offset, without reading any. In
+   * a log with gaps it is an upper bound.
+   */
+  countRecords(from: number): number;
   /**
    * Appends records, and resolves when they are committed. After `unavailable`
    * the outcome is unknown. After any other error, including `not_leader`, the

@@ -24,8 +24,8 @@ const RATE_WINDOW_MS = 5 * 60_000;
 /** The part of a cursor's lag that follows from the replicated state. */
 export interface LagCounts {
   /**
-   * The number of unprocessed offsets. In a compacted log, it is an upper bound
-   * on the number of records, and 0 only if there are none.
+   * The number of unprocessed records. In a compacted log it is an upper bound,
+   * which is 0 exactly if there are none.
    */
   readonly records: number;
   readonly bytes: number;
@@ -84,11 +84,13 @@ export function computeLag(input: LagInput): LagStats | Cold {
 export function countLag({ cursor, queue, state, log }: LagInput): LagCounts {
   const { lowestOffset, nextOffset } = log;
   const from = Math.max(cursor.offset, lowestOffset);
-  const records = Math.max(0, nextOffset - from);
+  const offsetCount = Math.max(0, nextOffset - from);
+  const records = log.mayHaveGaps ? log.countRecords(from) : offsetCount;
   const lostRecords = queue === undefined
     ? from - cursor.offset
     : queue.deletedCount + queue.finished.countOpenBelow(lowestOffset);
-  const bytes = Math.round(records * averageRecordBytes(state));
+  // The average is per offset, so it accounts for gaps.
+  const bytes = Math.round(offsetCount * averageRecordBytes(state));
   return { records, bytes, lostRecords };
 }
 

@@ -134,6 +134,26 @@ Deno.test("a subscription resumes in a gap, and its lag ends at 0", () =>
     assert.deepEqual(await take(4), OFFSETS.slice(-4));
   }));
 
+Deno.test("packing keeps the gaps of entries, and the lag then excludes them", () =>
+  withSparseLog(async ({ client }) => {
+    const cursor = { log, cursor: "reader" };
+    await client.cursors.put(cursor);
+    await client.storage.erase();
+    const deadlineMs = Date.now() + 30_000;
+    while ((await client.cursors.get(cursor)).lagRecords !== OFFSETS.length) {
+      assert.ok(Date.now() < deadlineMs, "the lag still includes the gaps");
+      await new Promise((resolve) => setTimeout(resolve, 10));
+    }
+    const end = OFFSETS.at(-1)! + 5;
+    await appendAt(client, log, [end]);
+    for (const offset of [0, 6, 41, end - 2]) {
+      assert.deepEqual(
+        await collectOffsets(client.records({ log, offset })),
+        [...OFFSETS, end].filter((n) => n >= offset),
+      );
+    }
+  }));
+
 Deno.test("produce() rejects offset deltas that are invalid or not allowed", () =>
   withSparseLog(async ({ client }) => {
     const records = [{ key: "a", value: "1" }, { key: "b", value: "2" }];

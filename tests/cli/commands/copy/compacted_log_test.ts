@@ -76,8 +76,16 @@ function backUp(client, path) {
 }
 
 const offsetsOf = (client, log) => collectOffsets(client.records({ log }));
+// Values are compared as text, because they may or may not be Buffers.
 const listRecords = (client, log) =>
-  Array.fromAsync<LogRecord>(client.records({ log, appendTimes: "all" }));
+  Array.fromAsync(
+    client.records({ log, appendTimes: "all" }),
+    (record: LogRecord) => ({
+      ...record,
+      key: new TextDecoder().decode(record.key),
+      value: new TextDecoder().decode(record.value),
+    }),
+  );
 
 Deno.test("copyLog() keeps offsets and settings, and resumes after a partial append", () =>
   withNewAgent(async ({ client }) => {
@@ -122,9 +130,7 @@ Deno.test("copyLog() renumbers records for a target that is not compacted, and w
     await copy(client);
     const records = await listRecords(client, "mirror");
     assert.deepEqual(
-      records.map((
-        { offset, value },
-      ) => [offset, new TextDecoder().decode(value)]),
+      records.map(({ offset, value }) => [offset, value]),
       [[0, "2"], [1, "5"], [2, "9"]],
     );
     assert.match(warnings.join(), /get new offsets/);

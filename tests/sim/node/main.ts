@@ -32,7 +32,7 @@ const converged = new SlowestSeed();
 await runCommand({
   task: "sim:node",
   draw: drawOptions,
-  run: async (seed, trace) => {
+  run: async (seed, { trace }) => {
     const result = await simulateNodes(seed, trace);
     serving.record(seed, result.servingAfterMs);
     converged.record(seed, result.convergedAfterMs);

@@ -136,7 +136,9 @@ async function runUntilConverged(
     const reason = findProblem(world, liveNodes(world));
     if (reason === undefined) {
       world.addTrace(`converged after ${tookMs} ms`);
-      for (const node of liveNodes(world)) checkRecords(world.history, node);
+      await world.runChecks(
+        liveNodes(world).map((node) => checkRecords(world.history, node)),
+      );
       return tookMs;
     }
     if (tookMs >= maxMs) fail(`Convergence: ${reason}`);

@@ -11,7 +11,7 @@ import { simulate } from "./simulation.ts";
 await runCommand({
   task: "sim:raft",
   draw: drawOptions,
-  run: (seed, trace) => simulate(seed, trace && { trace }),
+  run: (seed, { trace }) => simulate(seed, trace && { trace }),
   regressions: REGRESSIONS,
   requiredEvents: REQUIRED_EVENTS,
 });

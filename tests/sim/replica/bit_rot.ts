@@ -6,6 +6,7 @@
  * Only entries that are provably durable are corrupted, because recovery treats
  * other damage as a torn write and truncates it (docs/files.md). Entries in old
  * segments must be repaired from other nodes by the end of the liveness phase.
+ * So must packs, which are also truncated and removed.
  * A node that fails to start because of a corrupt file is replaced.
  */
 import { ENTRY_HEADER_BYTES, ENTRY_MAGIC } from "../../../core/log/entry.ts";
@@ -23,7 +24,7 @@ const SLOT_BYTES = 1024;
 
 /** A part of a file that may be corrupted. One bit is flipped in each range. */
 interface Target {
-  readonly kind: "index" | "segment" | "state" | "base";
+  readonly kind: "index" | "segment" | "state" | "base" | "manifest" | "pack";
   readonly path: string;
   readonly ranges: readonly { readonly from: number; readonly to: number }[];
 }
@@ -40,6 +41,7 @@ export function scheduleBitRot(cluster: ReplicaCluster, everyMs: number): void {
   );
   cluster.every(everyMs, () => bitRot.corruptWhileDown());
   cluster.every(everyMs / 2, () => bitRot.corruptWhileRunning());
+  cluster.every(everyMs / 2, () => bitRot.damagePack());
 }
 
 class BitRot {
@@ -87,6 +89,7 @@ class BitRot {
       );
     }
     host.crash();
+    node.hasHadDiskFault = true;
     const targets = findTargets(node);
     if (targets.length > 0) {
       const kinds = [...new Set(targets.map(({ kind }) => kind))];
@@ -122,9 +125,35 @@ class BitRot {
     if (old.length === 0) return;
     this.#cluster.hasBitRot = true;
     this.#cluster.countEvent("rot");
+    node.hasHadDiskFault = true;
     const target = this.#random.pick(old);
     if (this.#faultKinds.chance(0.5)) this.#flipBits(node, target);
     else this.#breakSector(node, target);
+  }
+
+  /** Corrupts, truncates or removes a pack of the victim. */
+  damagePack(): void {
+    const node = this.#cluster.nodes.get(this.#victim);
+    const paths = node?.disk.paths().filter((path) => path.endsWith(".pack"));
+    if (node === undefined || !paths?.length) return;
+    const { disk } = node;
+    const path = this.#random.pick(paths);
+    const content = disk.contentOf(path);
+    const ranges = [{ from: 0, to: content.length }];
+    const fault = this.#faultKinds.pick([
+      "flip",
+      "sector",
+      "truncate",
+      "remove",
+    ]);
+    node.hasHadDiskFault = true;
+    this.#cluster.recordEvent(`pack_${fault}`, `${path} on ${node.id}`);
+    if (fault === "remove" || content.length === 0) disk.remove(path);
+    else if (fault === "flip") {
+      this.#flipBits(node, { kind: "pack", path, ranges });
+    } else if (fault === "sector") {
+      disk.breakSector(path, this.#random.below(content.length));
+    } else disk.put(path, content.slice(0, this.#random.below(content.length)));
   }
 
   /** Makes reads of a sector fail for as long as the file exists. */
@@ -167,7 +196,7 @@ class BitRot {
     }
     disk.put(path, content);
     if (kind === "segment") this.#corruptSegments.add(path);
-    else if (kind !== "index") this.#corruptFiles.add(path);
+    else if (kind !== "index" && kind !== "pack") this.#corruptFiles.add(path);
     this.#cluster.countEvent(`bit_rot_${kind}`);
     this.#cluster.addTrace(`a bit of ${path} flips on ${id}`);
   }
@@ -199,6 +228,8 @@ function findTargets({ disk }: ReplicaNode): Target[] {
     } else if (path.endsWith(".segment")) segments.push({ path, content });
     else if (path === `${DIRECTORY}/base`) {
       targets.push({ kind: "base", path, ranges: entireFile });
+    } else if (path === `${DIRECTORY}/manifest`) {
+      targets.push({ kind: "manifest", path, ranges: entireFile });
     } else if (path === `${DIRECTORY}/state`) {
       const ranges = [0, 4096].map((at) => ({ from: at, to: at + SLOT_BYTES }));
       targets.push({ kind: "state", path, ranges });

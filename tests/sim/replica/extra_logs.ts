@@ -13,16 +13,15 @@ import { LOGS } from "../../../core/cluster/logs.ts";
 import { isProglogError, outcomeOf } from "../../../core/errors.ts";
 import { offset } from "../../../core/ids.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
-import { isDamageError } from "../../../core/replica/errors.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
 import { fail } from "../world/fail.ts";
 import type { SimOptions } from "../world/options.ts";
 import { SeededRandom } from "../world/random.ts";
 import { HistoryChecker } from "../world/history_checker.ts";
-import { isColdAt, whileWarm } from "../world/cold_reads.ts";
+import { createHistoryAudit, LogAuditor } from "./audits.ts";
 import { checkRecords } from "./replica_checks.ts";
 import type { ReplicaCluster } from "./replica_cluster.ts";
-import { readValues, type ReplicaNode } from "./replica_node.ts";
+import type { ReplicaNode } from "./replica_node.ts";
 
 /**
  * How the simulated operator treats a log.
@@ -55,11 +54,7 @@ interface ExtraLog {
   readonly history: HistoryChecker;
   /** Progress of the request that removes its limit or deletes it. */
   change: "none" | "sent" | "acknowledged";
-  /**
-   * The nodes that have served all records of the log, each with its
-   * incarnation at that time.
-   */
-  readonly completeOn: Map<string, number>;
+  readonly auditor: LogAuditor;
 }
 
 const utf8 = new TextEncoder();
@@ -92,7 +87,9 @@ export class ExtraLogs {
       const own = { bytesMax: Infinity, ageMaxMs: FIRST_AGE_MAX_MS };
       history.deletions.setLimits({ ...limits, ...own });
     }
-    return { name, policy, history, change: "none", completeOn: new Map() };
+    const audit = createHistoryAudit(history, `${name}:`);
+    const auditor = new LogAuditor(this.#cluster, name, audit);
+    return { name, policy, history, change: "none", auditor };
   }
 
   /** Schedules requests until the safety phase ends. */
@@ -110,13 +107,21 @@ export class ExtraLogs {
     );
     this.#cluster.every(this.#everyMs * 4, () => {
       const node = this.#random.pick([...this.#cluster.nodes.values()]);
-      if (!this.#cluster.isReachable(node)) return;
-      for (const log of this.#logs) this.#observe(node, log);
+      for (const { auditor } of this.#logs) auditor.start(node);
     });
   }
 
+  /** Returns the values whose deletion was acknowledged. */
+  getDeletedValues(): string[] {
+    return this.#logs.flatMap(({ policy, change, history }) =>
+      policy === "deleted" && change === "acknowledged"
+        ? history.getValuesBefore(Infinity)
+        : history.getValuesBefore()
+    );
+  }
+
   /** Checks all logs of a member that has caught up. */
-  check(node: ReplicaNode): void {
+  async check(node: ReplicaNode): Promise<void> {
     for (const { name, history, policy, change } of this.#logs) {
       const log = node.replica?.findLog(name);
       const deletion = policy === "deleted" ? change : "none";
@@ -124,7 +129,7 @@ export class ExtraLogs {
         fail(`Logs: ${node.id} has the deleted log ${name}`);
       }
       if (log !== undefined) {
-        checkRecords(history, { id: node.id, disk: node.disk, replica: log });
+        await checkRecords(history, node, log);
       } else if (history.knownEnd > 0 && deletion === "none") {
         fail(`Logs: ${node.id} has no log ${name}`);
       }
@@ -133,15 +138,8 @@ export class ExtraLogs {
 
   /** Runs a request for a random log on a random server. */
   #request(run: (replica: Replica, log: ExtraLog) => Promise<void>): void {
-    const node = this.#cluster.pickServer(this.#random);
-    if (node?.replica === undefined) return;
-    const { incarnation } = node;
-    run(node.replica, this.#random.pick(this.#logs)).catch((error) => {
-      // No client receives the errors of a process that has crashed.
-      if (incarnation === node.incarnation && !isProglogError(error)) {
-        throw error;
-      }
-    }).catch((error) => this.#cluster.reportViolation(error));
+    const random = this.#random;
+    this.#cluster.request(random, (it) => run(it, random.pick(this.#logs)));
   }
 
   async #produce(replica: Replica, extra: ExtraLog): Promise<void> {
@@ -209,34 +207,6 @@ export class ExtraLogs {
     log.change = "acknowledged";
     history.deletions.recordLimitsRemoved(this.#sentCount);
     this.#cluster.countEvent(`log_${policy}`);
-  }
-
-  /** Reads a log on `node` and checks its records against the history. */
-  #observe(node: ReplicaNode, { name, history, completeOn }: ExtraLog): void {
-    const log = node.replica?.findLog(name);
-    if (log === undefined) return;
-    const { lowestOffset, nextOffset: end } = log;
-    history.deletions.checkStart(lowestOffset, { end, node: node.id });
-    try {
-      if (isColdAt(node.disk, log, lowestOffset)) return;
-      for (
-        const record of whileWarm(node.disk, readValues(log, lowestOffset))
-      ) {
-        if (!record.value.startsWith(`${name}:`)) {
-          fail(`Logs: ${node.id} has ${record.value} in ${name}`);
-        }
-        history.recordRead(record, node.id);
-      }
-      completeOn.set(node.id, node.incarnation);
-    } catch (error) {
-      if (isDamageError(error)) return this.#cluster.onCorruptRead(node, error);
-      if (!isProglogError(error, "unavailable")) throw error;
-      this.#cluster.countEvent("read_unavailable");
-      if (
-        completeOn.get(node.id) !== node.incarnation || !node.hasDroppedOnItsOwn
-      ) return;
-      fail(`Deletion: ${node.id} dropped records of ${name}: ${error.message}`);
-    }
   }
 }
 

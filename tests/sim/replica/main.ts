@@ -3,13 +3,15 @@
  * on faulty disks. See ../world/command.ts for the flags.
  */
 import { runCommand } from "../world/command.ts";
-import { drawRun } from "../world/local_faults.ts";
+import { ARCHIVE_EVENTS, PACK_EVENTS } from "./coverage.ts";
 import { REPLICA_REGRESSIONS } from "./regressions.ts";
-import { simulateReplicas } from "./replica_simulation.ts";
+import { drawReplicaRun, simulateReplicas } from "./replica_simulation.ts";
 
 await runCommand({
   task: "sim:replica",
-  draw: drawRun,
-  run: (seed, trace) => simulateReplicas(seed, trace && { trace }),
+  draw: drawReplicaRun,
+  run: simulateReplicas,
+  requiredEvents: PACK_EVENTS,
+  archiveEvents: ARCHIVE_EVENTS,
   regressions: REPLICA_REGRESSIONS,
 });

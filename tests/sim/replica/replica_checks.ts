@@ -10,58 +10,81 @@ import type { Replica } from "../../../core/replica/replica.ts";
 import type { MemoryDisk } from "../../support/memory_disk.ts";
 import { fail } from "../world/fail.ts";
 import { SeededRandom } from "../world/random.ts";
-import { whileWarm } from "../world/cold_reads.ts";
-import { readValues } from "./replica_node.ts";
+import { type LogSource, scanLog } from "../world/log_reads.ts";
 import type { HistoryChecker } from "../world/history_checker.ts";
 
-/**
- * The position of the "carried forward" flag in an entry (see
- * core/log/entry.ts).
- */
-const CARRIED_AT = 22;
+/** A node whose records are checked. */
+export interface CheckedNode {
+  readonly id: string;
+  readonly disk: MemoryDisk;
+  readonly replica: Replica | undefined;
+}
 
 /**
- * Checks that a node's records match the history, include every acknowledged
- * record and have no gaps.
+ * Checks that a node's records of a log match the history, include every
+ * acknowledged record and have no gaps. The simulation must keep running,
+ * because reads from packs take virtual time.
  */
-export function checkRecords(
+export async function checkRecords(
   history: HistoryChecker,
-  node: {
-    readonly id: string;
-    readonly disk: MemoryDisk;
-    readonly replica:
-      | Pick<Replica, "lowestOffset" | "nextOffset" | "read">
-      | undefined;
-  },
-): void {
-  const { replica } = node;
-  if (replica === undefined) return fail(`Convergence: ${node.id} is not up`);
-  const { lowestOffset, nextOffset } = replica;
+  { id, disk, replica }: CheckedNode,
+  log: LogSource["log"] | undefined = replica,
+): Promise<void> {
+  if (log === undefined) return fail(`Convergence: ${id} is not up`);
   const values = new Map<number, string>();
-  for (
-    const record of whileWarm(node.disk, readValues(replica, lowestOffset))
-  ) {
-    history.recordRead(record, node.id);
-    values.set(record.offset, record.value);
+  await scanLog({ disk, log }, {
+    onRecord: (record) => {
+      history.recordRead(record, id);
+      values.set(record.offset, record.value);
+    },
+  });
+  // Retention may have deleted records during the scan.
+  const { lowestOffset, nextOffset } = log;
+  for (const offset of values.keys()) {
+    if (offset < lowestOffset) values.delete(offset);
   }
   if (values.size !== nextOffset - lowestOffset) {
     fail(
-      `No gaps: ${node.id} has ${values.size} records between offsets ${lowestOffset} and ${nextOffset}`,
+      `No gaps: ${id} has ${values.size} records between offsets ${lowestOffset} and ${nextOffset}`,
     );
   }
-  history.checkComplete(values, { start: lowestOffset, node: node.id });
+  history.checkComplete(values, { start: lowestOffset, node: id });
+}
+
+/**
+ * Returns the reason why a node's work on packs has not finished, or undefined
+ * if it has.
+ */
+export function findPackProblem(
+  { id, disk, replica }: CheckedNode,
+): string | undefined {
+  if (replica === undefined) return `${id} is not up`;
+  const status = replica.packStatus;
+  const fileBytes = disk.paths().filter((path) => path.includes("/packs/"))
+    .reduce((sum, path) => sum + disk.contentOf(path).length, 0);
+  const problems = {
+    "has an old manifest": !status.isCurrent,
+    "has damaged packs": status.damagedPacks.length > 0,
+    "lacks records": replica.stats.gap !== undefined,
+    "has not completed the erasure": !status.isErased,
+    "has segments that are due to be packed": status.backlogBytes > 0,
+    "has packs that are not in the archive": status.unmovedBytes > 0,
+    "is running a job": status.runningJob !== undefined,
+    "has other pack files than its manifest lists":
+      fileBytes !== status.localBytes,
+  };
+  const [problem] = Object.entries(problems).find(([, isSo]) => isSo) ?? [];
+  return problem && `${id} ${problem} (last error: ${status.lastError})`;
 }
 
 /**
  * Checks that cleanly stopped replicas have byte-identical entries and the same
- * replicated state. Returns the number of entries, over all nodes, that hold
- * records that were carried forward.
+ * replicated state.
  */
 export async function checkReplicas(
   nodes: readonly { readonly id: string; readonly disk: MemoryDisk }[],
   directory: string,
-): Promise<number> {
-  let carriedCount = 0;
+): Promise<void> {
   const entries = new Map<number, string>();
   const states = new Map<string, string>();
   const opened = await Promise.all(nodes.map(async ({ id, disk }) => {
@@ -81,7 +104,6 @@ export async function checkReplicas(
       const bytes = entry.toString();
       const known = entries.get(index) ?? bytes;
       entries.set(index, known);
-      if (entry[CARRIED_AT] === 1) carriedCount += 1;
       if (known !== bytes) fail(`Replicas: entry ${index} differs on ${id}`);
     }
     const file = { directory, name: "checkpoint" };
@@ -94,7 +116,6 @@ export async function checkReplicas(
   if (new Set(states.values()).size > 1) {
     fail(`Replicated state differs: ${[...states].join(" | ")}`);
   }
-  return carriedCount;
 }
 
 /**

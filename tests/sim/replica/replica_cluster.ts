@@ -2,13 +2,22 @@
  * The cluster of the replica simulator. It runs production replicas on
  * simulated hosts, and passes their events to the checkers and the nemesis.
  */
-import type { Outgoing } from "../../../core/raft/messages.ts";
+import { isProglogError } from "../../../core/errors.ts";
+import type { PackOptions } from "../../../core/replica/packs/types.ts";
+import type { Outgoing, PackReport } from "../../../core/raft/messages.ts";
 import type { RaftEvent } from "../../../core/raft/ready.ts";
 import type { BootstrapMember } from "../../../core/replica/types.ts";
 import { renderEvent } from "../../core/raft/support/render.ts";
+import { SimArchive } from "../world/archive.ts";
+import type { Machine } from "../world/host.ts";
+import {
+  SIM_COMPRESSION,
+  type StorageOptions,
+} from "../world/storage_options.ts";
 import { ColdReads } from "../world/cold_reads.ts";
 import { REPLICA_REGRESSIONS } from "./regressions.ts";
 import { ElectionChecker } from "../world/election_checker.ts";
+import { Violation } from "../world/fail.ts";
 import { Network } from "../world/network.ts";
 import { createVersionedSend } from "../world/newer_version.ts";
 import type { SimOptions } from "../world/options.ts";
@@ -20,9 +29,13 @@ import { World } from "../world/world.ts";
 import { Commands } from "./commands.ts";
 import { type NodeObserver, ReplicaNode } from "./replica_node.ts";
 
+/** The ID of the cluster, and so its prefix in the archive. */
+export const CLUSTER_ID = "cluster";
+
 /** A simulated cluster of production replicas. */
 export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
   readonly network: Network;
+  readonly archive: SimArchive;
   readonly commands = new Commands((error) => this.reportViolation(error));
   /** The retention limits of all nodes. */
   readonly limits: ModelLimits;
@@ -60,15 +73,21 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
   readonly #coldReads: ColdReads;
   readonly #options: SimOptions;
   readonly #localFaults: LocalFaults;
+  readonly #storage: StorageOptions;
+  /** The last manifest that each node has reported, for the trace. */
+  readonly #manifests = new Map<string, string>();
 
   constructor(setup: {
     readonly options: SimOptions;
     readonly trace: Trace;
     readonly localFaults: LocalFaults;
+    readonly storage: StorageOptions;
   }) {
     const { options } = setup;
     super(options.seed ^ 0x7e511ca, setup.trace);
     this.#options = options;
+    this.#storage = setup.storage;
+    this.archive = new SimArchive(this, options.seed, setup.storage);
     this.#coldReads = new ColdReads({
       seed: options.seed,
       regressions: REPLICA_REGRESSIONS,
@@ -112,6 +131,22 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
       1.1 * this.suspendedMs;
   }
 
+  get isUpgraded(): boolean {
+    return this.events.nowMs >= this.#storage.upgradeAtMs;
+  }
+
+  getPackOptions(machine: Machine): PackOptions {
+    const { limits, localBytes, cacheBytes } = this.#storage;
+    return {
+      compression: SIM_COMPRESSION,
+      openArchive: () => this.archive.open(machine),
+      getClusterId: () => CLUSTER_ID,
+      limits,
+      localBytes,
+      cacheBytes,
+    };
+  }
+
   event(node: ReplicaNode, event: RaftEvent): void {
     this.addTrace(`${node.id} ${renderEvent(event)}`);
     this.countEvent(event.kind);
@@ -125,16 +160,41 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
   }
 
   onSend(node: ReplicaNode, message: Outgoing): void {
+    if (message.kind === "heartbeat" || message.kind === "heartbeat_response") {
+      return this.#traceManifest(node, message.storage?.packs);
+    }
     if (message.kind !== "vote_response" || message.vote !== "granted") return;
     const { to, term } = message;
     this.onVote?.(node);
     this.check(() => this.history.recordVote({ by: node.id, term, for: to }));
   }
 
+  #traceManifest({ id }: ReplicaNode, report: PackReport | undefined): void {
+    if (report === undefined) return;
+    const { manifestName, manifestIndex, stagedIndex } = report;
+    const text =
+      `${id} ${manifestName} at ${manifestIndex}, staged ${stagedIndex}`;
+    if (this.#manifests.get(id) === text) return;
+    this.#manifests.set(id, text);
+    this.recordEvent(stagedIndex > 0 ? "manifest_staged" : "manifest", text);
+  }
+
+  /** Reports whether an injected fault explains why a node cannot read a pack. */
+  isExpectedPackError(node: ReplicaNode, cause: unknown): boolean {
+    const pack = isProglogError(cause) ? cause.details["pack"] : undefined;
+    return pack !== undefined &&
+      (node.hasHadDiskFault || this.archive.mayLackPack(node, String(pack)));
+  }
+
+  onPackDamage(node: ReplicaNode, cause: unknown): void {
+    // A copy from a peer would hide that the node lost a pack by its own fault.
+    if (this.isExpectedPackError(node, cause)) return;
+    this.reportViolation(new Violation(`Packs: ${node.id} reports ${cause}`));
+  }
+
   onCorruptRead(node: ReplicaNode, cause: unknown): void {
-    const isKnown = this.expectedReadErrors.some((isExpected) =>
-      isExpected(node, cause)
-    );
+    const isKnown = this.isExpectedPackError(node, cause) ||
+      this.expectedReadErrors.some((isExpected) => isExpected(node, cause));
     if (isKnown) this.countEvent("damage_read");
     else this.onFailure(node, cause);
   }

@@ -56,6 +56,7 @@ export class ReplicaNemesis {
     });
     cluster.every(options.suspendEveryMs, () => this.#suspend());
     this.#crashAtCriticalMoments();
+    cluster.archive.startFaults();
   }
 
   /**
@@ -65,6 +66,7 @@ export class ReplicaNemesis {
     const cluster = this.#cluster;
     cluster.addTrace("-- liveness phase: no more faults --");
     cluster.network.stopFaults();
+    cluster.archive.stopFaults();
     for (const node of cluster.nodes.values()) {
       node.syncMaxMs = 2;
       node.disk.capacityBytes = Infinity;
@@ -171,7 +173,9 @@ export class ReplicaNemesis {
     const nodes = isAll ? [...cluster.nodes.values()] : [this.#pick()];
     const fullMs = random.between({ from: 50, to: random.pick([900, 2_000]) });
     const moreBytes = random.pick([0, 1_000, 4_000]);
-    for (const { id, disk } of nodes) {
+    for (const node of nodes) {
+      const { id, disk } = node;
+      node.hasHadDiskFault = true;
       cluster.recordEvent("full_disk", id);
       disk.setFreeBytes(random.below(600));
       cluster.events.after(fullMs / 2, () => disk.capacityBytes += moreBytes);

@@ -9,8 +9,11 @@ import { decodeState } from "../../../core/cluster/applied_state.ts";
 import type { SectionOptions } from "../../../core/cluster/sections.ts";
 import { Reserve } from "../../../core/reserve.ts";
 import { isProglogError } from "../../../core/errors.ts";
-import { offset } from "../../../core/ids.ts";
-import { decodeRecords } from "../../../core/log/record_walk.ts";
+import {
+  FEATURES,
+  SUPPORTED_LEVEL,
+} from "../../../core/cluster/feature_levels.ts";
+import type { PackOptions } from "../../../core/replica/packs/types.ts";
 import { decodeMessage, encodeMessage } from "../../../core/raft/codec.ts";
 import type { Message, Outgoing } from "../../../core/raft/messages.ts";
 import type { RaftEvent } from "../../../core/raft/ready.ts";
@@ -26,11 +29,9 @@ import type {
   BootstrapMember,
   ReplicaOptions,
 } from "../../../core/replica/types.ts";
-import { isCold } from "../../../core/cold_read.ts";
-import { assertWarm } from "../../support/cold_reads.ts";
 import { MemoryDisk } from "../../support/memory_disk.ts";
-import { isColdAt, whileWarm } from "../world/cold_reads.ts";
-import { fail } from "../world/fail.ts";
+import { isColdAt } from "../world/cold_reads.ts";
+import { readWarmRecords } from "../world/log_reads.ts";
 import { SIM_RAFT_CONFIG } from "../world/options.ts";
 import {
   createClock,
@@ -64,6 +65,7 @@ function createSyncDelay(machine: Machine, options: {
 /** The data directory of each replica. */
 export const DIRECTORY = "/data/default";
 const REOPEN_MS = 100;
+const PACK_DAMAGE_WARNING = "found a missing or damaged pack";
 /** Limits so low that one-shot producers evict each other. */
 const SIM_PRODUCER_LIMITS = {
   ageMaxMs: 8_000,
@@ -76,7 +78,6 @@ const WIDE_PRODUCER_LIMITS = {
   countMax: 2_000,
   requestsMax: 10_000,
 };
-const READ_BYTES = 400;
 /**
  * Scrubbing that is fast enough to repair all corruption in the liveness phase.
  */
@@ -90,14 +91,17 @@ export interface NodeObserver {
   onFailure(node: ReplicaNode, cause: unknown): void;
   /** Called when a read encounters corruption. */
   onCorruptRead(node: ReplicaNode, cause: unknown): void;
+  /** Called when a replica reports that a pack is missing or damaged. */
+  onPackDamage(node: ReplicaNode, cause: unknown): void;
+  /** Whether all nodes report that they support packs. */
+  readonly isUpgraded: boolean;
+  /** Returns the options for the packs of the process on `machine`. */
+  getPackOptions(machine: Machine): PackOptions;
   addTrace(text: string): void;
   countEvent(eventName: string): void;
 }
 
-/**
- * A short interval, so that many records are carried forward, also during
- * faults.
- */
+/** A short interval, so that many records are packed, also during faults. */
 const RETENTION_EVERY_MS = 300;
 
 /** A node of the replica simulator. It keeps its disk across restarts. */
@@ -124,6 +128,10 @@ export class ReplicaNode {
    * process can be ignored.
    */
   incarnation = 0;
+  /** The number of snapshots that the node has begun to install. */
+  snapshotCount = 0;
+  /** Whether the disk has been full, has failed, or has lost durable data. */
+  hasHadDiskFault = false;
   /**
    * The highest base index that another node has advertised or sent in a
    * snapshot.
@@ -193,7 +201,8 @@ export class ReplicaNode {
     if (isRepairMessage(bytes)) {
       const message = decodeRepairMessage(bytes);
       const isState = message.kind === "entry_response" &&
-        message.outcome === "not_available" && message.raw.length > 0;
+        ["not_available", "packed"].includes(message.outcome) &&
+        message.raw.length > 0;
       if (isState) {
         this.#recordOffer(decodeState(message.raw, "state").lastIncluded.index);
       }
@@ -220,11 +229,13 @@ export class ReplicaNode {
   /** Replaces the disk with an older copy. The node must be down. */
   restoreDisk(disk: MemoryDisk): void {
     this.disk = disk;
+    this.hasHadDiskFault = true;
     this.#readTo = 0;
   }
 
   /** Handles a power loss, which may lose or tear unsynced writes. */
   powerLoss(random: Machine["random"]): void {
+    this.countPackEvents();
     this.incarnation += 1;
     this.replica = undefined;
     // Read all records again, to check that they survived unchanged.
@@ -239,9 +250,18 @@ export class ReplicaNode {
    * survive.
    */
   killed(): void {
+    this.countPackEvents();
     this.incarnation += 1;
     this.replica = undefined;
     this.disk.kill();
+  }
+
+  /** Counts the work on packs that the running process has done, for coverage. */
+  countPackEvents(): void {
+    const { jobs = [], copiedBytes = 0 } = this.replica?.packStatus.counters ??
+      {};
+    for (const [reason] of jobs) this.watcher.countEvent(`job_${reason}`);
+    if (copiedBytes > 0) this.watcher.countEvent("pack_copied");
   }
 
   /**
@@ -254,8 +274,8 @@ export class ReplicaNode {
     this.#readTo = Math.max(this.#readTo, replica.lowestOffset);
     try {
       if (isColdAt(this.disk, replica, this.#readTo)) return;
-      const records = readValues(replica, this.#readTo, { whenCold: "stop" });
-      for (const record of whileWarm(this.disk, records)) {
+      const source = { disk: this.disk, log: replica };
+      for (const record of readWarmRecords(source, this.#readTo)) {
         yield record;
         this.#readTo = record.offset + 1;
       }
@@ -326,6 +346,16 @@ export class ReplicaNode {
       checkpointBytes: this.checkpointBytes,
       retentionIntervalMs: RETENTION_EVERY_MS,
       scrub: SCRUB,
+      packs: this.watcher.getPackOptions(machine),
+      featureGate: {
+        getMemberSupport: () => ({
+          supportedLevel: this.watcher.isUpgraded
+            ? SUPPORTED_LEVEL
+            : FEATURES.packs.level - 1,
+          isUp: true,
+        }),
+        onRaised: () => this.watcher.countEvent("level_raised"),
+      },
       ...this.sectionOptions,
       reserve: new Reserve({
         disk: this.disk,
@@ -347,7 +377,9 @@ export class ReplicaNode {
       },
       watcher: {
         event: (event) => {
-          if (incarnation === this.incarnation) this.watcher.event(this, event);
+          if (incarnation !== this.incarnation) return;
+          if (event.kind === "reset") this.snapshotCount += 1;
+          this.watcher.event(this, event);
         },
         failed: (cause) => {
           if (incarnation === this.incarnation) {
@@ -359,6 +391,9 @@ export class ReplicaNode {
           this.watcher.countEvent(text.replaceAll(" ", "_"));
           const damage = fields?.["damage"] ?? "";
           this.watcher.addTrace(`${this.id} ${text} ${damage} ${cause ?? ""}`);
+          if (text === PACK_DAMAGE_WARNING) {
+            this.watcher.onPackDamage(this, cause);
+          }
         },
       },
     };
@@ -374,39 +409,6 @@ function baseOfferedBy(message: Message): number {
   if (message.kind !== "heartbeat") return 0;
   const { baseIndex = 0, hasMissingRecords } = message.storage ?? {};
   return hasMissingRecords ? 0 : baseIndex;
-}
-
-const text = new TextDecoder();
-
-/**
- * Yields the records of a log from offset `from` to its end, with their values
- * as text. Even with a warm page cache, a read is cold while an index is rebuilt.
- */
-export function* readValues(
-  replica: Pick<Replica, "nextOffset" | "read">,
-  from: number,
-  { whenCold = "fail" }: { readonly whenCold?: "fail" | "stop" } = {},
-): Generator<{ offset: number; value: string }> {
-  for (let next = from; next < replica.nextOffset;) {
-    const result = replica.read({
-      offset: offset(next),
-      bytesMax: READ_BYTES,
-      endOffset: offset(Number.MAX_SAFE_INTEGER),
-      headroomBytes: 0,
-    });
-    if (isCold(result) && whenCold === "stop") return;
-    const batch = assertWarm(result);
-    if (batch === undefined) {
-      return fail(
-        `No gaps: a read at offset ${next} returned nothing before the end of the log`,
-      );
-    }
-    const records = decodeRecords(batch.buffer.subarray(batch.recordsStart));
-    for (const [n, { value }] of records.entries()) {
-      yield { offset: batch.baseOffset + n, value: text.decode(value) };
-    }
-    next = batch.baseOffset + batch.count;
-  }
 }
 
 /**

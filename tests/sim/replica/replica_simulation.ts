@@ -1,16 +1,28 @@
 /**
  * One run of the replica simulator. Faults are injected in the safety phase. In
  * the liveness phase, all replicas must converge on the same committed records,
- * the same bytes and the same replicated state.
+ * the same bytes, the same packs and the same replicated state.
  */
 import { fail } from "../world/fail.ts";
 import type { SimOptions } from "../world/options.ts";
+import { StorageOperator } from "../world/storage_operator.ts";
+import {
+  drawStorage,
+  type StorageMode,
+  type StorageOptions,
+} from "../world/storage_options.ts";
 import { Trace } from "../world/trace.ts";
+import { createHistoryAudit, LogAuditor } from "./audits.ts";
+import { CompactedLog } from "./compacted_log.ts";
 import { Clients } from "./clients.ts";
 import { scheduleBitRot } from "./bit_rot.ts";
 import { scheduleWipes } from "../world/wipes.ts";
 import { replace } from "./replacement.ts";
-import { checkRecords, checkReplicas } from "./replica_checks.ts";
+import {
+  checkRecords,
+  checkReplicas,
+  findPackProblem,
+} from "./replica_checks.ts";
 import { ReplicaCluster } from "./replica_cluster.ts";
 import { ExtraLogs } from "./extra_logs.ts";
 import { Pipeline } from "./pipeline.ts";
@@ -28,7 +40,8 @@ import { DIRECTORY, type ReplicaNode } from "./replica_node.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import type { OperationKind } from "../../support/memory_disk.ts";
 
-const POLLS_MAX = 20;
+const AUDIT_EVERY_MS = 400;
+const POLLS_MAX = 200;
 const POLL_MS = 37;
 
 /** The outcome and statistics of a run. */
@@ -40,24 +53,49 @@ export interface ReplicaSimResult {
   readonly eventCount: number;
 }
 
+/** Settings that replace those that a seed generates. */
+export interface ReplicaSimSetup {
+  readonly localFaults?: LocalFaults;
+  readonly dataLoss?: DataLoss;
+  readonly storage?: StorageMode;
+  readonly trace?: Trace;
+}
+
+/** All settings of one run. */
+export interface ReplicaRun {
+  readonly options: SimOptions;
+  readonly localFaults: LocalFaults;
+  readonly storage: StorageOptions;
+}
+
+/** Generates the settings for a seed. */
+export function drawReplicaRun(
+  seed: number,
+  setup: ReplicaSimSetup,
+): ReplicaRun {
+  return { ...drawRun(seed, setup), storage: drawStorage(seed, setup.storage) };
+}
+
 /**
  * Runs the replica simulator with one seed. A violation is returned, not
  * thrown.
  */
 export async function simulateReplicas(
   seed: number,
-  setup: { localFaults?: LocalFaults; dataLoss?: DataLoss; trace?: Trace } = {},
+  setup: ReplicaSimSetup = {},
 ): Promise<ReplicaSimResult> {
-  const { options, localFaults } = drawRun(seed, setup);
-  const cluster = new ReplicaCluster({
-    options,
-    trace: setup.trace ?? new Trace({ mode: "off" }),
-    localFaults,
-  });
+  const settings = drawReplicaRun(seed, setup);
+  const { options } = settings;
+  const trace = setup.trace ?? new Trace({ mode: "off" });
+  const cluster = new ReplicaCluster({ ...settings, trace });
   try {
-    await run(cluster, { options, localFaults });
+    await run(cluster, settings);
   } catch (error) {
     cluster.reportViolation(error);
+    for (const { id, replica } of cluster.nodes.values()) {
+      const status = { ...replica?.status(), ...replica?.packStatus };
+      cluster.addTrace(`${id} ends with ${JSON.stringify(status)}`);
+    }
   }
   const { violation, coverage, history, events } = cluster;
   if (violation) cluster.addTrace(`VIOLATION ${violation.message}`);
@@ -70,10 +108,8 @@ export async function simulateReplicas(
   };
 }
 
-async function run(
-  cluster: ReplicaCluster,
-  { options, localFaults }: { options: SimOptions; localFaults: LocalFaults },
-) {
+async function run(cluster: ReplicaCluster, settings: ReplicaRun) {
+  const { options, localFaults, storage } = settings;
   const nemesis = new ReplicaNemesis(cluster, options, localFaults);
   for (const host of cluster.hosts.values()) host.start();
   nemesis.start();
@@ -86,29 +122,68 @@ async function run(
   });
   new Clients(cluster).start(options);
   scheduleLocalFaults(cluster, localFaults);
-  const logs = new ExtraLogs(cluster, options);
-  // These workloads assume that acknowledged writes are never lost.
-  if (localFaults.dataLoss !== "unsynced_on_all") {
-    new Pipeline(cluster, localFaults.pipelineDepth).start();
-    cluster.commands.start(cluster, options.proposeEveryMs * 2);
-    logs.start();
-  }
+  const { logs, compactedLog, operator } = startWorkloads(cluster, settings);
   scheduleBitRot(cluster, options.bitRotEveryMs);
   await runUntil(cluster, options.safetyMs);
   cluster.isSafetyPhase = false;
   nemesis.stopFaults();
-  const endMs = options.safetyMs + options.livenessMs;
-  await runUntil(cluster, endMs);
-  const members = await runUntilConverged(cluster, endMs);
-  for (const member of members) {
-    checkRecords(cluster.history, member);
-    logs.check(member);
+  await runUntil(cluster, options.safetyMs + options.livenessMs);
+  let members = await runUntilConverged(cluster, operator);
+  if (storage.eraseEveryMs < Infinity) {
+    operator.erase();
+    members = await runUntilConverged(cluster, operator);
+    operator.checkErasure();
   }
+  await cluster.runChecks(members.map(async (member) => {
+    await checkRecords(cluster.history, member);
+    await logs.check(member);
+    await compactedLog.check(member);
+  }));
+  members = await runUntilConverged(cluster, operator);
   checkStarts(members);
   const nodes = [...cluster.nodes.values()];
+  for (const node of nodes) node.countPackEvents();
   await cluster.runUntilStopped(nodes.map(({ replica }) => replica?.stop()));
-  const carriedCount = await checkReplicas(members, DIRECTORY);
-  if (carriedCount > 0) cluster.countEvent("carried_forward");
+  await checkReplicas(members, DIRECTORY);
+}
+
+/** Starts the operator, and the workloads other than those of `Clients`. */
+function startWorkloads(
+  cluster: ReplicaCluster,
+  { options, localFaults, storage }: ReplicaRun,
+) {
+  const { seed } = options;
+  const { history } = cluster;
+  const logs = new ExtraLogs(cluster, options);
+  const compactedLog = new CompactedLog(cluster, seed);
+  const isDurable = localFaults.dataLoss !== "unsynced_on_all";
+  const operator = new StorageOperator(cluster, {
+    seed,
+    options: storage,
+    getDeletedValues: () =>
+      isDurable
+        ? [...history.getValuesBefore(), ...logs.getDeletedValues()]
+        : [],
+  });
+  operator.start();
+  // These workloads assume that acknowledged writes are never lost.
+  if (isDurable) {
+    new Pipeline(cluster, localFaults.pipelineDepth).start();
+    cluster.commands.start(cluster, options.proposeEveryMs * 2);
+    logs.start();
+    compactedLog.start(storage.keyedWriteEveryMs);
+    const random = cluster.random.fork();
+    const auditor = new LogAuditor(
+      cluster,
+      "default",
+      createHistoryAudit(history),
+    );
+    cluster.every(
+      AUDIT_EVERY_MS,
+      () => auditor.start(random.pick([...cluster.nodes.values()])),
+    );
+  }
+  return { logs, compactedLog, operator };
 }
 
 async function runUntil(cluster: ReplicaCluster, endMs: number) {
@@ -124,16 +199,18 @@ async function runUntil(cluster: ReplicaCluster, endMs: number) {
  */
 async function runUntilConverged(
   cluster: ReplicaCluster,
-  endMs: number,
+  operator: StorageOperator,
 ): Promise<ReplicaNode[]> {
-  for (let polls = 1; polls < POLLS_MAX; polls++) {
+  const fromMs = cluster.events.nowMs;
+  for (let polls = 1;; polls++) {
     try {
+      if (!operator.isIdle) fail("Convergence: a storage command is pending");
       return checkConverged(cluster);
-    } catch {
-      await runUntil(cluster, endMs + polls * POLL_MS);
+    } catch (error) {
+      if (polls === POLLS_MAX) throw error;
+      await runUntil(cluster, fromMs + polls * POLL_MS);
     }
   }
-  return checkConverged(cluster);
 }
 
 /**
@@ -160,6 +237,8 @@ function checkConverged(cluster: ReplicaCluster): ReplicaNode[] {
       fail(`Convergence: ${id} has committed ${progress}, not ${lastIndex}`);
     }
     if (role !== "voter") fail(`Convergence: ${id} is still a learner`);
+    const problem = findPackProblem(node);
+    if (problem !== undefined) fail(`Convergence: ${problem}`);
     return node;
   });
 }
@@ -201,6 +280,7 @@ function scheduleLocalFaults(
     disk.failOperation = disk.operationCount +
       random.between({ from: 1, to: 20 });
     failing.add(node);
+    node.hasHadDiskFault = true;
   });
   cluster.expectedReadErrors.push((node, cause) =>
     failing.has(node) && isProglogError(cause, "disk_failed")

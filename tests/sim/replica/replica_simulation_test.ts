@@ -5,13 +5,13 @@
 import assert from "node:assert/strict";
 import { runUntilCovered } from "../world/coverage.ts";
 import { Trace } from "../world/trace.ts";
+import { ARCHIVE_EVENTS, PACK_EVENTS } from "./coverage.ts";
 import { simulateReplicas } from "./replica_simulation.ts";
 
 /** The events that the batch must cover. */
 const REQUIRED_EVENTS = [
   "all_disks_full",
   "blackout",
-  "carried_forward",
   "change_done",
   "change_unknown",
   "cold_read",
@@ -79,8 +79,8 @@ Deno.test("simulateReplicas() produces the same trace for the same seed", async 
 
 Deno.test("simulateReplicas() covers all required events without a violation", () =>
   runUntilCovered({
-    requiredEvents: REQUIRED_EVENTS,
-    initialSeeds: [5, 13, 26, 38, 40, 42, 47, 54, 58],
+    requiredEvents: [...REQUIRED_EVENTS, ...PACK_EVENTS, ...ARCHIVE_EVENTS],
+    initialSeeds: [3, 27, 32, 38, 54, 55, 72, 95, 97],
     seedsMax: 60,
     run: async (seed) => {
       const { violation, coverage } = await simulateReplicas(seed);

@@ -96,7 +96,7 @@ export class ColdReads {
   }
 
   #checkBlockingRead(path: string): void {
-    if (!/\.(segment|index)$/.test(path)) return;
+    if (!/\.(segment|index|pack)$/.test(path)) return;
     const { stackTraceLimit } = Error;
     Error.stackTraceLimit = STACK_FRAMES_MAX;
     const error = new Error(
@@ -125,20 +125,12 @@ export function isColdAt(
   }));
 }
 
-/** Yields the values of a checker's reads, for which all of `disk` is warm. */
-export function* whileWarm<T>(
-  { pageCache }: MemoryDisk,
-  values: Iterator<T>,
-): Generator<T> {
-  while (true) {
-    let step: IteratorResult<T>;
-    if (pageCache) pageCache.isBypassed = true;
-    try {
-      step = values.next();
-    } finally {
-      if (pageCache) pageCache.isBypassed = false;
-    }
-    if (step.done) return;
-    yield step.value;
+/** Runs a checker's read, for which all of `disk` is in the page cache. */
+export function withWarmDisk<T>({ pageCache }: MemoryDisk, read: () => T): T {
+  if (pageCache) pageCache.isBypassed = true;
+  try {
+    return read();
+  } finally {
+    if (pageCache) pageCache.isBypassed = false;
   }
 }

@@ -3,10 +3,12 @@
  *
  * `--seed N` replays one run and prints its trace. `--seeds N [--from M]` runs
  * N seeds and prints those that violate an invariant. `--regressions` adds the
- * seeds that found a bug in the past.
+ * seeds that found a bug in the past. `--storage local|archive` replaces the
+ * storage mode that a seed of the replica or node simulator draws.
  */
 // deno-lint-ignore-file no-console
 import { parseArgs } from "node:util";
+import { STORAGE_MODES, type StorageMode } from "./storage_options.ts";
 import { Trace } from "./trace.ts";
 
 /** The parts of a simulator that the command line needs. */
@@ -14,15 +16,23 @@ export interface SimulatorCommand {
   /** The name of the `deno task` that runs the simulator. */
   readonly task: string;
   /** Returns the options that a seed generates. A replay prints them. */
-  readonly draw: (seed: number) => unknown;
+  readonly draw: (seed: number, setup: RunSetup) => unknown;
   /** Simulates one seed. */
-  readonly run: (seed: number, trace?: Trace) => Result | Promise<Result>;
+  readonly run: (seed: number, setup: RunSetup) => Result | Promise<Result>;
   /** Seeds that found a bug in the past. */
   readonly regressions: readonly { readonly seed: number }[];
   /** Events that a batch of at least `COVERAGE_SEEDS_MIN` seeds must cover. */
   readonly requiredEvents?: readonly string[];
+  /** Events that such a batch must also cover, unless it has no archive. */
+  readonly archiveEvents?: readonly string[];
   /** Returns additional lines to print after a batch. */
   readonly summary?: () => readonly string[];
+}
+
+/** The settings of a run that come from the command line. */
+export interface RunSetup {
+  readonly trace?: Trace;
+  readonly storage?: StorageMode;
 }
 
 interface Result {
@@ -49,11 +59,19 @@ export async function runCommand(command: SimulatorCommand): Promise<never> {
       seed: { type: "string" },
       seeds: { type: "string", default: SEEDS_DEFAULT },
       from: { type: "string", default: "1" },
+      storage: { type: "string" },
       regressions: { type: "boolean", default: false },
     },
   });
+  const storage = STORAGE_MODES.find((mode) => mode === values.storage);
+  if (storage !== values.storage) {
+    throw new Error(
+      `Invalid --storage "${values.storage}": expected local or archive`,
+    );
+  }
+  const setup = storage === undefined ? {} : { storage };
   if (values.seed !== undefined) {
-    Deno.exit(await replay(command, Number(values.seed)));
+    Deno.exit(await replay(command, Number(values.seed), setup));
   }
   const from = Number(values.from);
   const seeds = Array.from(
@@ -64,7 +82,7 @@ export async function runCommand(command: SimulatorCommand): Promise<never> {
   const passed = await runMany(command, [
     ...seeds,
     ...regressions.map(({ seed }) => seed),
-  ]);
+  ], setup);
   Deno.exit(passed ? 0 : 1);
 }
 
@@ -72,10 +90,14 @@ export async function runCommand(command: SimulatorCommand): Promise<never> {
 async function replay(
   { draw, run }: SimulatorCommand,
   seed: number,
+  setup: RunSetup,
 ): Promise<number> {
-  console.log(JSON.stringify(draw(seed)));
+  console.log(JSON.stringify(draw(seed, setup)));
   const trace = new Trace({ mode: "keep", print: (line) => console.log(line) });
-  const { eventCount, acknowledgedCount, violation } = await run(seed, trace);
+  const { eventCount, acknowledgedCount, violation } = await run(seed, {
+    ...setup,
+    trace,
+  });
   console.log(`${eventCount} events, ${acknowledgedCount} acknowledged`);
   if (violation) console.log(violation.stack);
   return violation ? 1 : 0;
@@ -86,20 +108,27 @@ async function replay(
  * batch passed.
  */
 async function runMany(
-  { task, run, requiredEvents = [], summary = () => [] }: SimulatorCommand,
+  command: SimulatorCommand,
   seeds: readonly number[],
+  setup: RunSetup,
 ): Promise<boolean> {
+  const { task, run, summary = () => [] } = command;
+  const requiredEvents = [
+    ...command.requiredEvents ?? [],
+    ...setup.storage === "local" ? [] : command.archiveEvents ?? [],
+  ];
+  const flags = setup.storage ? ` --storage ${setup.storage}` : "";
   const coverage = new Map<string, number>();
   let failedCount = 0;
   for (const seed of seeds) {
-    const result = await run(seed);
+    const result = await run(seed, setup);
     for (const [eventName, times] of result.coverage) {
       coverage.set(eventName, (coverage.get(eventName) ?? 0) + times);
     }
     if (result.violation === undefined) continue;
     failedCount += 1;
     console.log(`seed ${seed}: ${result.violation.message}`);
-    console.log(`replay: deno task ${task} --seed ${seed}`);
+    console.log(`replay: deno task ${task} --seed ${seed}${flags}`);
   }
   console.log(`${failedCount} of ${seeds.length} seeds violate an invariant`);
   for (const line of summary()) console.log(line);

@@ -55,6 +55,11 @@ export class DeletionModel {
     this.#valueAt = valueAt;
   }
 
+  /** The offset before which all records are known to be deleted. */
+  get requiredStart(): number {
+    return this.#requiredStart;
+  }
+
   /** Sets the limits with which the log was created. */
   setLimits(limits: ModelLimits): void {
     this.#limits = limits;

@@ -66,6 +66,15 @@ export class HistoryChecker {
   }
 
   /**
+   * Returns the known values before an offset, by default those whose deletion
+   * was acknowledged.
+   */
+  getValuesBefore(end = this.deletions.requiredStart): string[] {
+    return [...this.#values, ...this.#acknowledgedValues]
+      .filter(([offset]) => offset < end).map(([, value]) => value);
+  }
+
+  /**
    * Records that all disks lost their unsynced writes. The log may now end
    * anywhere at or after `offset`, and new records may reuse the lost offsets.
    */

@@ -3,6 +3,7 @@
  * production code. It adds the history checker, the first violation, and an
  * event loop that lets promises settle after every event.
  */
+import { isProglogError } from "../../../core/errors.ts";
 import { offset } from "../../../core/ids.ts";
 import { settle } from "../../support/virtual_time.ts";
 import { fail } from "./fail.ts";
@@ -13,12 +14,15 @@ import { HistoryChecker } from "./history_checker.ts";
 import type { Trace } from "./trace.ts";
 
 const STOP_MAX_MS = 5_000;
+const CHECK_MAX_MS = 60_000;
 
 /** A simulated node that runs a replica. */
 export interface WorldNode {
   readonly id: string;
   /** The name of the node's host. */
   readonly name: string;
+  /** Changes whenever the node starts or stops. */
+  readonly incarnation: number;
   /** The node's replica; undefined while the node is down or starting. */
   readonly replica: Replica | undefined;
 }
@@ -61,6 +65,24 @@ export abstract class World<N extends WorldNode> extends Machines {
       this.hosts.get(name)?.isPaused === false;
   }
 
+  /**
+   * Runs a request on a random server. A `ProglogError` is an expected outcome,
+   * and any other error is a violation.
+   */
+  request(
+    random: SeededRandom,
+    run: (replica: Replica) => Promise<void>,
+  ): void {
+    const node = this.pickServer(random);
+    if (node?.replica === undefined) return;
+    const { incarnation } = node;
+    run(node.replica).catch((error) => {
+      // No client receives the errors of a process that has crashed.
+      if (incarnation !== node.incarnation || isProglogError(error)) return;
+      this.reportViolation(error);
+    });
+  }
+
   override every(
     meanMs: number,
     action: () => void,
@@ -98,16 +120,31 @@ export abstract class World<N extends WorldNode> extends Machines {
   async runUntilStopped(
     stopping: readonly (Promise<unknown> | undefined)[],
   ): Promise<void> {
-    let isStopped = false;
-    const stopped = Promise.all(stopping).then(
-      () => isStopped = true,
+    if (await this.#runUntilSettled(stopping, STOP_MAX_MS)) return;
+    fail("Shutdown: a replica did not stop in time");
+  }
+
+  /** Runs the simulation until all `checks`, which may wait for reads, have passed. */
+  async runChecks(checks: readonly Promise<unknown>[]): Promise<void> {
+    if (await this.#runUntilSettled(checks, CHECK_MAX_MS)) return;
+    fail("Liveness: a read did not complete");
+  }
+
+  /** Reports whether all of `work` resolved within `maxMs`. Throws on a violation. */
+  async #runUntilSettled(
+    work: readonly (Promise<unknown> | undefined)[],
+    maxMs: number,
+  ): Promise<boolean> {
+    let isDone = false;
+    Promise.all(work).then(
+      () => isDone = true,
       (error) => this.reportViolation(error),
     );
-    const endMs = this.events.nowMs + STOP_MAX_MS;
-    while (!isStopped && await this.step(endMs));
+    await settle();
+    const endMs = this.events.nowMs + maxMs;
+    while (!isDone && this.violation === undefined && await this.step(endMs));
     if (this.violation !== undefined) throw this.violation;
-    if (!isStopped) fail("Shutdown: a replica did not stop in time");
-    await stopped;
+    return isDone;
   }
 
   /**

@@ -1,0 +1,123 @@
+/**
+ * Reads entire logs on random nodes while faults are injected. A node that
+ * reports no missing records must be able to return all its live records, from
+ * segments or from packs, unless an injected fault explains the error.
+ */
+import { isCold, whenWarm } from "../../../core/cold_read.ts";
+import { isProglogError } from "../../../core/errors.ts";
+import { isDamageError } from "../../../core/replica/errors.ts";
+import type { Replica } from "../../../core/replica/replica.ts";
+import { isColdAt, withWarmDisk } from "../world/cold_reads.ts";
+import { fail } from "../world/fail.ts";
+import type { HistoryChecker } from "../world/history_checker.ts";
+import { scanLog } from "../world/log_reads.ts";
+import type { ReplicaCluster } from "./replica_cluster.ts";
+import type { ReplicaNode } from "./replica_node.ts";
+
+/** A handle to one log of a replica. */
+export type AuditedLog = NonNullable<ReturnType<Replica["findLog"]>>;
+
+/** Reads a log on a node and checks the result. It may wait for cold reads. */
+export type Audit = (
+  log: AuditedLog,
+  context: { readonly node: ReplicaNode; readonly isAbandoned: () => boolean },
+) => Promise<void>;
+
+/** Runs the audits of one log, at most one at a time on each node. */
+export class LogAuditor {
+  readonly #cluster: ReplicaCluster;
+  readonly #name: string;
+  readonly #audit: Audit;
+  /** The incarnation in which each node's running audit began. */
+  readonly #running = new Map<string, number>();
+  /** The state of each node when it last served all records. */
+  readonly #completeOn = new Map<
+    string,
+    Pick<ReplicaNode, "incarnation" | "snapshotCount">
+  >();
+
+  constructor(cluster: ReplicaCluster, name: string, audit: Audit) {
+    this.#cluster = cluster;
+    this.#name = name;
+    this.#audit = audit;
+  }
+
+  /** Starts an audit on `node`, if the node is reachable and has the log. */
+  start(node: ReplicaNode): void {
+    const { id, incarnation, snapshotCount } = node;
+    const log = node.replica?.findLog(this.#name);
+    if (log === undefined || !this.#cluster.isReachable(node)) return;
+    if (this.#running.get(id) === incarnation) return;
+    this.#running.set(id, incarnation);
+    const isAbandoned = () =>
+      node.incarnation !== incarnation || !this.#cluster.isSafetyPhase;
+    this.#audit(log, { node, isAbandoned }).then(() => {
+      if (!isAbandoned()) {
+        this.#completeOn.set(id, { incarnation, snapshotCount });
+      }
+    }, (error) => {
+      if (node.incarnation === incarnation) this.#checkError(node, error);
+    }).catch((error) => this.#cluster.reportViolation(error)).finally(() => {
+      if (this.#running.get(id) === incarnation) this.#running.delete(id);
+    });
+  }
+
+  #checkError(node: ReplicaNode, error: unknown): void {
+    if (isDamageError(error)) return this.#cluster.onCorruptRead(node, error);
+    // The log was deleted during the audit.
+    if (isProglogError(error, "not_found")) return;
+    if (!isProglogError(error, "unavailable")) throw error;
+    this.#cluster.countEvent("read_unavailable");
+    const isFromArchive = error.details["kind"] === "archive" ||
+      this.#cluster.isExpectedPackError(node, error);
+    if (isFromArchive || !this.#mustBeComplete(node)) return;
+    fail(
+      `Deletion: ${node.id} dropped records of ${this.#name}: ${error.message}`,
+    );
+  }
+
+  /**
+   * Reports whether a node must still have the records that it once served. A
+   * snapshot may leave it without some for a while. So may a disk fault, if the
+   * node then takes over the base of another node.
+   */
+  #mustBeComplete(node: ReplicaNode): boolean {
+    const last = this.#completeOn.get(node.id);
+    const isSameProcess = last?.incarnation === node.incarnation;
+    return (isSameProcess && node.hasDroppedOnItsOwn) ||
+      (last?.snapshotCount === node.snapshotCount && !node.hasHadDiskFault);
+  }
+}
+
+/** Returns an audit that checks every record of a log against its history. */
+export function createHistoryAudit(
+  history: HistoryChecker,
+  valuePrefix = "",
+): Audit {
+  return async (log, { node, isAbandoned }) => {
+    const { id, disk } = node;
+    const { lowestOffset, nextOffset: end } = log;
+    history.deletions.checkStart(lowestOffset, { end, node: id });
+    // Exercise the page cache as a client does.
+    isColdAt(disk, log, lowestOffset);
+    await scanLog({ disk, log }, {
+      isAbandoned,
+      onRecord: (record) => {
+        if (!record.value.startsWith(valuePrefix)) {
+          fail(`Logs: ${id} has ${record.value} in ${valuePrefix}`);
+        }
+        history.recordRead(record, id);
+      },
+    });
+    await whenWarm(() => isAbandoned() || checkTimeSearch(log, node));
+  };
+}
+
+/** Checks that a search for a time before all records finds the first one. */
+function checkTimeSearch(log: AuditedLog, { id, disk }: ReplicaNode) {
+  const found = withWarmDisk(disk, () => log.offsetAtTime(1));
+  if (isCold(found) || found === log.lowestOffset) return found;
+  return fail(
+    `Time search: ${id} found offset ${found}, but the first record is at ${log.lowestOffset}`,
+  );
+}

@@ -1,0 +1,24 @@
+/**
+ * The events around packs that a batch of the replica simulator must cover. A
+ * batch that never exercises an event gives no evidence about it.
+ */
+
+/** Events that occur in both storage modes. */
+export const PACK_EVENTS: readonly string[] = [
+  "erasure_checked",
+  "job_erase",
+  "job_merge",
+  "job_pack",
+  "manifest_staged",
+  "pack_copied",
+  "repaired_a_pack",
+];
+
+/** Events that occur only with an archive. */
+export const ARCHIVE_EVENTS: readonly string[] = [
+  "job_move",
+  "object_damage",
+  "store_get_packs",
+  "store_outage",
+  "store_put_manifests",
+];

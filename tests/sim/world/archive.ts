@@ -1,0 +1,165 @@
+/**
+ * The object store of a simulated cluster. It injects outages and temporary
+ * damage, and checks that no key is ever written with two different contents.
+ */
+import { crc32 } from "../../../core/crc32.ts";
+import type {
+  ArchiveAddress,
+  ObjectStore,
+} from "../../../core/object_store.ts";
+import { MemoryBucket, NO_STORE_FAULTS } from "../../support/memory_store.ts";
+import { Violation } from "./fail.ts";
+import { createScheduler, type Machine } from "./host.ts";
+import { SeededRandom } from "./random.ts";
+import type { StorageOptions } from "./storage_options.ts";
+import type { World, WorldNode } from "./world.ts";
+
+/** The address with which the operator enables the archive. */
+export const ARCHIVE_ADDRESS: ArchiveAddress = {
+  url: "s3://simulated/archive",
+  endpoint: "",
+  region: "",
+};
+
+const OUTAGE_MAX_MS = 1_200;
+const DAMAGE_MAX_MS = 600;
+
+/** A bucket with faults, shared by all nodes of a run. */
+export class SimArchive {
+  readonly bucket: MemoryBucket;
+  readonly #world: World<WorldNode>;
+  readonly #options: StorageOptions;
+  readonly #random: SeededRandom;
+  /** The checksum of each object that has been written, even if it is deleted. */
+  readonly #checksums = new Map<string, number>();
+  /** The names of the packs that have been damaged at any time. */
+  readonly #damagedPacks = new Set<string>();
+  readonly #deletedPacks = new Set<string>();
+  /** The keys that are temporarily reported as missing. */
+  readonly #hidden = new Set<string>();
+  #lastManifestName = "";
+
+  constructor(world: World<WorldNode>, seed: number, options: StorageOptions) {
+    this.#world = world;
+    this.#options = options;
+    this.#random = new SeededRandom(seed ^ 0x53b0);
+    this.bucket = new MemoryBucket({
+      scheduler: createScheduler(world.events),
+      random: this.#random.fork(),
+      faults: options.storeFaults,
+    });
+    this.bucket.inject = ({ operation, key }) =>
+      operation === "get" && this.#hidden.has(key)
+        ? { kind: "fail", code: "not_found" }
+        : undefined;
+    this.bucket.onEffect = ({ operation, key, client }, bytes) => {
+      if (operation === "list") return;
+      const [, kind, name = ""] = key.split("/");
+      world.countEvent(`store_${operation}_${kind}`);
+      if (operation === "get") return;
+      world.addTrace(`${client} ${operation} ${key}`);
+      if (operation === "delete") this.#deletedPacks.add(name);
+      if (bytes === undefined || kind === "tail") return;
+      this.#checkWrite(key, bytes);
+      if (kind === "manifests" && name > this.#lastManifestName) {
+        this.#lastManifestName = name;
+      }
+    };
+  }
+
+  /**
+   * Returns a client for the process on `machine`. Responses wait while the
+   * process is paused, and never arrive after it has crashed.
+   */
+  open(machine: Machine): ObjectStore {
+    const store = this.bucket.open(machine.name);
+    const deliver = <T>(response: Promise<T>): Promise<T> =>
+      new Promise((resolve) => {
+        const settle = () => machine.after(0, () => resolve(response));
+        response.then(settle, settle);
+      });
+    return {
+      put: (key, bytes) => deliver(store.put(key, bytes)),
+      get: (key, range) => deliver(store.get(key, range)),
+      list: (prefix, token) => deliver(store.list(prefix, token)),
+      delete: (key) => deliver(store.delete(key)),
+      close: () => store.close(),
+    };
+  }
+
+  /** Schedules faults until the safety phase ends. */
+  startFaults(): void {
+    const { mode, outageEveryMs, objectDamageEveryMs } = this.#options;
+    if (mode !== "archive") return;
+    this.#world.every(outageEveryMs, () => this.#disconnect(), this.#random);
+    this.#world.every(objectDamageEveryMs, () => this.#damage(), this.#random);
+  }
+
+  /** Ends all faults. Requests remain slow, and listings keep their page size. */
+  stopFaults(): void {
+    const { bucket } = this;
+    const { delayMaxMs, pageSize } = bucket.faults;
+    Object.assign(bucket.faults, NO_STORE_FAULTS, {
+      delayMaxMs: Math.min(delayMaxMs, 1),
+      pageSize,
+    });
+    bucket.isDown = false;
+    bucket.unreachableFrom.clear();
+  }
+
+  /**
+   * Reports whether `node` may fail to read an archived pack: the pack has been
+   * damaged, or a later manifest has made it obsolete.
+   */
+  mayLackPack(node: WorldNode, name: string): boolean {
+    const { manifestName = "" } = node.replica?.packStatus ?? {};
+    return this.#damagedPacks.has(name) ||
+      (this.#deletedPacks.has(name) && manifestName < this.#lastManifestName);
+  }
+
+  #checkWrite(key: string, bytes: Uint8Array): void {
+    const checksum = crc32(bytes);
+    const known = this.#checksums.get(key) ?? checksum;
+    this.#checksums.set(key, known);
+    if (known === checksum) return;
+    this.#world.reportViolation(
+      new Violation(`Archive: ${key} was written with two different contents`),
+    );
+  }
+
+  /** Makes the store unreachable from one machine or from all. */
+  #disconnect(): void {
+    const { bucket } = this;
+    const world = this.#world;
+    const name = this.#random.pick([...world.hosts.keys()]);
+    const isTotal = this.#random.chance(0.5);
+    world.recordEvent("store_outage", isTotal ? "all" : name);
+    if (isTotal) bucket.isDown = true;
+    else bucket.unreachableFrom.add(name);
+    const forMs = this.#random.between({ from: 50, to: OUTAGE_MAX_MS });
+    world.events.after(forMs, () => {
+      if (isTotal) bucket.isDown = false;
+      else bucket.unreachableFrom.delete(name);
+    });
+  }
+
+  /** Hides or truncates a recent pack, until an operator puts it back. */
+  #damage(): void {
+    const { objects } = this.bucket;
+    const keys = this.bucket.keys().filter((key) => key.includes("/packs/"));
+    if (keys.length === 0) return;
+    const key = this.#random.pick(keys.slice(-10));
+    const name = key.slice(key.lastIndexOf("/") + 1);
+    if (this.#damagedPacks.has(name)) return;
+    this.#damagedPacks.add(name);
+    this.#world.recordEvent("object_damage", key);
+    const bytes = objects.get(key)!;
+    if (this.#random.chance(0.5)) this.#hidden.add(key);
+    else objects.set(key, bytes.slice(0, this.#random.below(bytes.length)));
+    const forMs = this.#random.between({ from: 50, to: DAMAGE_MAX_MS });
+    this.#world.events.after(forMs, () => {
+      this.#hidden.delete(key);
+      if (objects.has(key)) objects.set(key, bytes);
+    });
+  }
+}

@@ -1,0 +1,151 @@
+/**
+ * The operator's storage commands, and the check of erasures: once a node
+ * reports that an erasure is complete, none of its files may hold a value whose
+ * deletion was acknowledged before the erasure was requested.
+ */
+import {
+  encodeStorageCommand,
+  type StorageCommand,
+} from "../../../core/cluster/storage_state.ts";
+import type { Replica } from "../../../core/replica/replica.ts";
+import type { MemoryDisk } from "../../support/memory_disk.ts";
+import { ARCHIVE_ADDRESS } from "./archive.ts";
+import { fail } from "./fail.ts";
+import { SeededRandom } from "./random.ts";
+import type { StorageOptions } from "./storage_options.ts";
+import type { World, WorldNode } from "./world.ts";
+
+const RETRY_MS = 150;
+const CHECK_EVERY_MS = 100;
+
+/**
+ * Matches the tag and length of a record's value, if text follows. The codec of
+ * the simulators leaves all three unchanged.
+ */
+// deno-lint-ignore no-control-regex
+const VALUE_START = /\n[\x04-\x20][a-z]/g;
+
+const latin1 = new TextDecoder("latin1");
+
+/** A node whose files can be inspected. */
+interface StorageNode extends WorldNode {
+  readonly disk: MemoryDisk;
+}
+
+/** An acknowledged request for an erasure. */
+interface Erasure {
+  /** An upper bound on the index of the request's entry. */
+  readonly index: number;
+  readonly values: ReadonlySet<string>;
+  /** The nodes whose files have been checked. */
+  readonly checkedIds: Set<string>;
+}
+
+/** Configures the storage of a simulated cluster, and requests erasures. */
+export class StorageOperator {
+  readonly #world: World<StorageNode>;
+  readonly #options: StorageOptions;
+  readonly #random: SeededRandom;
+  readonly #getDeletedValues: () => Iterable<string>;
+  /** The commands that have not been acknowledged yet. */
+  readonly #pending = new Set<StorageCommand>();
+  #erasure: Erasure | undefined;
+
+  /** `getDeletedValues` returns the values whose deletion was acknowledged. */
+  constructor(world: World<StorageNode>, setup: {
+    readonly seed: number;
+    readonly options: StorageOptions;
+    readonly getDeletedValues: () => Iterable<string>;
+  }) {
+    this.#world = world;
+    this.#options = setup.options;
+    this.#random = new SeededRandom(setup.seed ^ 0x09e7);
+    this.#getDeletedValues = setup.getDeletedValues;
+  }
+
+  /** Schedules the commands of the run. */
+  start(): void {
+    const [world, random] = [this.#world, this.#random];
+    const { eraseWithinMs, eraseEveryMs, archiveAtMs } = this.#options;
+    const { backupIntervalMs, archiveKeepMs } = this.#options;
+    if (eraseWithinMs < Infinity) {
+      this.#submit({ kind: "configure", change: { eraseWithinMs } }, 0);
+    }
+    if (archiveAtMs < Infinity) {
+      const change = { backupIntervalMs, archiveKeepMs };
+      this.#submit({ kind: "configure", change }, archiveAtMs);
+      this.#submit({ kind: "archive", address: ARCHIVE_ADDRESS }, archiveAtMs);
+    }
+    if (eraseEveryMs === Infinity) return;
+    const erase = () =>
+      world.request(random, (it) => this.#execute(it, { kind: "erase" }));
+    world.every(eraseEveryMs, erase, random);
+    world.every(CHECK_EVERY_MS, () => this.checkErasure(), random);
+  }
+
+  /** Requests an erasure, and repeats the request until it is acknowledged. */
+  erase(): void {
+    this.#submit({ kind: "erase" }, 0);
+  }
+
+  /** Whether all commands that are repeated have been acknowledged. */
+  get isIdle(): boolean {
+    return this.#pending.size === 0;
+  }
+
+  /** Checks the files of the nodes that have completed the last erasure. */
+  checkErasure(): void {
+    const erasure = this.#erasure;
+    if (erasure === undefined) return;
+    for (const node of this.#world.nodes.values()) {
+      const { id, replica } = node;
+      if (replica === undefined || erasure.checkedIds.has(id)) continue;
+      const isComplete = replica.packStatus.isErased &&
+        replica.sections.storage.erasure.index >= erasure.index;
+      if (!isComplete) continue;
+      erasure.checkedIds.add(id);
+      checkErased(node, erasure.values);
+      if (erasure.values.size > 0) this.#world.countEvent("erasure_checked");
+    }
+  }
+
+  /** Sends a command after `delayMs`, and repeats it until it succeeds. */
+  #submit(command: StorageCommand, delayMs: number): void {
+    this.#pending.add(command);
+    this.#world.events.after(delayMs, () => {
+      if (!this.#pending.has(command)) return;
+      this.#submit(command, RETRY_MS);
+      this.#world.request(this.#random, (it) => this.#execute(it, command));
+    });
+  }
+
+  async #execute(replica: Replica, command: StorageCommand): Promise<void> {
+    const values = new Set(
+      command.kind === "erase" ? this.#getDeletedValues() : [],
+    );
+    const result = await replica.execute(encodeStorageCommand(command));
+    if (!result.ok) fail(`Storage: ${command.kind} failed: ${result.message}`);
+    this.#pending.delete(command);
+    this.#world.recordEvent(`storage_${command.kind}`, "acknowledged");
+    if (command.kind !== "erase") return;
+    const { index } = replica.sections.storage.erasure;
+    this.#erasure = { index, values, checkedIds: new Set() };
+  }
+}
+
+/** Fails if a file of the node holds one of the values. */
+export function checkErased(
+  { id, disk }: Pick<StorageNode, "id" | "disk">,
+  values: ReadonlySet<string>,
+): void {
+  if (values.size === 0) return;
+  for (const path of disk.paths()) {
+    const text = latin1.decode(disk.contentOf(path));
+    for (const { index } of text.matchAll(VALUE_START)) {
+      const length = text.charCodeAt(index + 1);
+      const value = text.slice(index + 2, index + 2 + length);
+      if (!values.has(value)) continue;
+      fail(`Erasure: the deleted value ${value} is in ${path} on ${id}`);
+    }
+  }
+}

@@ -1,0 +1,117 @@
+/**
+ * The pack settings and storage faults of a replica or node simulation. They
+ * are drawn from a separate generator, so they do not affect the other options.
+ */
+import type { PackLimits } from "../../../core/pack/limits.ts";
+import type { Compression } from "../../../core/pack/pack_format.ts";
+import type { StoreFaults } from "../../support/memory_store.ts";
+import { SeededRandom } from "./random.ts";
+
+/** The places where a simulated cluster may keep its packs. */
+export const STORAGE_MODES = ["local", "archive"] as const;
+
+/** The place where a simulated cluster keeps its packs. */
+export type StorageMode = typeof STORAGE_MODES[number];
+
+/**
+ * The storage settings of one run. Times are virtual milliseconds, and Infinity
+ * disables an event.
+ */
+export interface StorageOptions {
+  readonly mode: StorageMode;
+  readonly limits: PackLimits;
+  /** The size of a node's segments above which the oldest are packed. */
+  readonly localBytes: number;
+  readonly cacheBytes: number;
+  /** The time until which the members report that they do not support packs. */
+  readonly upgradeAtMs: number;
+  /** The time within which deleted records must leave all disks. */
+  readonly eraseWithinMs: number;
+  /** Mean interval between the operator's requests for an erasure. */
+  readonly eraseEveryMs: number;
+  /** Mean interval between writes to a compacted log. */
+  readonly keyedWriteEveryMs: number;
+  /** The time from which the operator tries to enable the archive. */
+  readonly archiveAtMs: number;
+  readonly backupIntervalMs: number;
+  readonly archiveKeepMs: number;
+  readonly storeFaults: Partial<StoreFaults>;
+  /** Mean interval between outages of the store, for one node or for all. */
+  readonly outageEveryMs: number;
+  /** Mean interval between temporary losses or truncations of an archived pack. */
+  readonly objectDamageEveryMs: number;
+}
+
+/** Generates the storage settings for a seed. `mode` replaces the drawn mode. */
+export function drawStorage(seed: number, mode?: StorageMode): StorageOptions {
+  const random = new SeededRandom(seed ^ 0x9ac5);
+  const drawnMode = random.pick(STORAGE_MODES);
+  const hasArchive = (mode ?? drawnMode) === "archive";
+  const blockBytes = random.pick([200, 600, 1_500]);
+  const packBytes = random.pick([3, 8]) * blockBytes;
+  const archiveAtMs = random.pick([0, 0, 1_000, 2_500]);
+  return {
+    mode: mode ?? drawnMode,
+    limits: {
+      blockBytes,
+      packBytes,
+      dedicatedBytes: random.pick([packBytes / 4, packBytes]),
+      sortBytes: random.pick([1_000, 20_000]),
+      jobBytes: random.pick([4_000, 100_000]),
+      chunkBytes: random.pick([1_000, 8_000]),
+    },
+    localBytes: random.pick([1_000, 4_000, 16_000, 1_000_000]),
+    cacheBytes: random.pick([4_000, 64_000]),
+    upgradeAtMs: random.pick([0, 0, 0, 1_500]),
+    eraseWithinMs: random.pick([Infinity, Infinity, 3_000]),
+    eraseEveryMs: random.pick([Infinity, Infinity, 1_500, 500]),
+    keyedWriteEveryMs: random.pick([Infinity, 30]),
+    archiveAtMs: hasArchive ? archiveAtMs : Infinity,
+    backupIntervalMs: random.pick([100, 500]),
+    archiveKeepMs: random.pick([0, 1_000, 60_000]),
+    storeFaults: {
+      delayMaxMs: random.pick([0, 2, 10]),
+      failureRate: random.pick([0, 0.01, 0.05]),
+      lateWriteRate: random.pick([0, 0.03]),
+      pageSize: random.pick([5, 1_000]),
+      shortPageRate: random.pick([0, 0.2]),
+      timeoutMs: random.pick([5, 300]),
+    },
+    outageEveryMs: random.pick([Infinity, 1_000]),
+    objectDamageEveryMs: random.pick([Infinity, Infinity, 500]),
+  };
+}
+
+/** The longest run of zero bytes that one pair of bytes encodes. */
+const ZERO_RUN_MAX = 255;
+
+/**
+ * A deterministic codec that encodes each run of zero bytes as a zero and its
+ * length. It shrinks some blocks and not others. Values without a zero byte
+ * stay readable, so a checker can search packs without the product's decoder.
+ */
+export const SIM_COMPRESSION: Compression = {
+  compress(bytes) {
+    const output = new Uint8Array(2 * bytes.length);
+    let length = 0;
+    for (let at = 0; at < bytes.length;) {
+      output[length++] = bytes[at]!;
+      const from = at++;
+      if (bytes[from] !== 0) continue;
+      while (bytes[at] === 0 && at - from < ZERO_RUN_MAX) at++;
+      output[length++] = at - from;
+    }
+    return Promise.resolve(output.slice(0, length));
+  },
+  decompress(bytes, { bytesMax }) {
+    const output = new Uint8Array(bytesMax);
+    let length = 0;
+    for (let at = 0; at < bytes.length; at++) {
+      if (bytes[at] === 0) length += bytes[++at] ?? Infinity;
+      else output[length++] = bytes[at]!;
+    }
+    return length > bytesMax
+      ? Promise.reject(new Error("The output is too large"))
+      : Promise.resolve(output.subarray(0, length));
+  },
+};

@@ -72,6 +72,11 @@ export class PackBlockCache {
   readonly #options: PackBlockCacheOptions;
   readonly #indexes: LruCache<string, PackIndex>;
   readonly #blocks: LruCache<string, CachedBlock>;
+  /**
+   * The blocks that were loaded for a reader that has not resumed yet. Without
+   * them, the readers of a small cache could evict each other's blocks for ever.
+   */
+  readonly #awaited = new LruCache<string, Block>(LOADS_MAX);
   readonly #failures = new LruCache<
     string,
     { readonly error: unknown; readonly atMs: number }
@@ -86,10 +91,13 @@ export class PackBlockCache {
 
   constructor(options: PackBlockCacheOptions) {
     this.#options = options;
+    const indexBytesMax = options.bytesMax * INDEX_FRACTION;
     this.#indexes = new LruCache(
-      options.bytesMax * INDEX_FRACTION,
+      indexBytesMax,
       undefined,
-      (index) => index.length * INDEX_ROW_BYTES,
+      // The indexes of all concurrent loads must fit.
+      (index) =>
+        Math.min(index.length * INDEX_ROW_BYTES, indexBytesMax / LOADS_MAX),
     );
     this.#blocks = new LruCache(
       options.bytesMax * (1 - INDEX_FRACTION),
@@ -116,6 +124,8 @@ export class PackBlockCache {
     const { pack, first } = range;
     const key = blockKey(pack, first);
     const cached = this.#blocks.get(key);
+    const awaited = this.#awaited.get(key);
+    if (awaited !== undefined) this.#awaited.delete(key);
     if (cached !== undefined) {
       const wasUnread = cached.unreadBytes > 0;
       this.#unreadBytes -= cached.unreadBytes;
@@ -123,6 +133,7 @@ export class PackBlockCache {
       if (wasUnread) this.#readAhead(range);
       return cached.block;
     }
+    if (awaited !== undefined) return awaited;
     const load = this.#findLoad(key);
     if (load !== undefined) return load;
     const cold = this.#loadBlocks({ ...range, last: first }, "needed");
@@ -206,6 +217,10 @@ export class PackBlockCache {
         const unreadBytes = isAhead ? info.plainBytes : 0;
         pendingBytes -= unreadBytes;
         this.#blocks.set(keys[n]!, { block, unreadBytes });
+        if (isAhead) continue;
+        this.#awaited.set(keys[n]!, block);
+        // The reader looks up the index again before the block.
+        this.#indexes.set(pack.name, index);
       }
     };
     return this.#startLoad(pack, keys, async () => {

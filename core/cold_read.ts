@@ -12,6 +12,11 @@ export interface Cold {
    * repeated read reports any error.
    */
   readonly cold: Promise<void>;
+  /**
+   * Like `cold`, but rejects with `unavailable` shortly before a deadline in
+   * monotonic milliseconds. Only a read from the archive has it.
+   */
+  readonly waitUntil?: (deadlineMs: number) => Promise<void>;
 }
 
 /** Reports whether the result of a read is `Cold`. */
@@ -33,19 +38,20 @@ export async function whenWarm<T>(read: () => T | Cold): Promise<T> {
 
 /**
  * Resolves when a cold read can be repeated. Rejects as soon as `signal`
- * aborts, so that a slow device does not keep cancelled requests alive.
+ * aborts, so that a slow device does not keep cancelled requests alive. If the
+ * read waits for the archive, it also rejects shortly before `deadlineMs`.
  */
 export function waitForRead(
-  { cold }: Cold,
+  { cold, waitUntil }: Cold,
   signal: AbortSignal,
+  deadlineMs?: number,
 ): Promise<void> {
   if (signal.aborted) return Promise.reject(signal.reason);
   return new Promise((resolve, reject) => {
     const onAbort = (): void => reject(signal.reason);
     signal.addEventListener("abort", onAbort, { once: true });
-    cold.then(() => {
-      signal.removeEventListener("abort", onAbort);
-      resolve();
-    });
+    const done = deadlineMs === undefined ? cold : waitUntil?.(deadlineMs);
+    (done ?? cold).then(resolve, reject)
+      .finally(() => signal.removeEventListener("abort", onAbort));
   });
 }

@@ -26,6 +26,10 @@ export function findHint(error: ProglogError, commandName = ""): string {
 const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   advertised_host:
     "Or advertise a name that is in the certificate, with --advertise-addr NAME:PORT",
+  archive:
+    "Check the archive with `proglog storage`; appends and recent records do not depend on it",
+  archive_probe:
+    "Nothing was changed. Check the address, and the credentials or the mount on these nodes",
   "certificate not_found":
     "Create certificates with `proglog certs init`, select others with the --tls flags, or use --insecure for the agent and all commands",
   "certificate already_exists":
@@ -52,6 +56,8 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   deleted_cursor: "Check with `proglog logs` and `proglog cursors`",
   dev:
     "Stop the process that uses these ports or this directory, or choose others with --base-port and --dir",
+  erasure_blocked:
+    "Fix the cause, and run the command again to wait for the erasure",
   exec:
     "Check the path, permissions and #! line of the program in --exec, and of the programs that it runs",
   feature_label:
@@ -164,6 +170,8 @@ const HINTS_BY_COMMAND: Readonly<Record<string, string>> = {
     "Run the command again when all nodes are reachable; it is safe to repeat",
   "queues conflict": "See the state of a job with `proglog queues show`",
   "recover locked": "Stop the agent of this directory first",
+  "storage conflict":
+    "To move to another archive, copy the logs to a new cluster with `proglog copy`",
   "trim offset_out_of_range":
     "Use a time such as 7d or 2026-01-31, or check the offsets with `proglog logs describe`",
 };

@@ -32,6 +32,7 @@ import {
   type ScannedLog,
 } from "./latest_by_key.ts";
 import type { MissingRecords } from "./missing_records.ts";
+import { withArchiveDeadline } from "./packs/archive_wait.ts";
 import type { ManifestStore } from "./packs/manifest_store.ts";
 import type { PackStorage } from "./packs/pack_storage.ts";
 import type { Leadership } from "./types.ts";
@@ -215,7 +216,7 @@ export class ReplicaReader {
   ): PackedBatch | Cold {
     try {
       const batch = this.#parts.storage.reader.read(extent, request);
-      if (isCold(batch)) return batch;
+      if (isCold(batch)) return this.#withDeadline(batch);
       this.readBytes.add(
         extent.logId,
         batch.buffer.length - batch.recordsStart,
@@ -225,6 +226,12 @@ export class ReplicaReader {
       if (!isProglogError(error)) throw error;
       throw this.#packError(extent, request.offset, error);
     }
+  }
+
+  /** Lets a request bound its wait for a pack, if packs are in an archive. */
+  #withDeadline(read: Cold): Cold {
+    const { archive } = this.#parts.sections.storage;
+    return archive ? withArchiveDeadline(read, archive.url, this.#parts) : read;
   }
 
   /** Returns the error for a packed record that cannot be read. */
@@ -337,7 +344,7 @@ export class ReplicaReader {
       this.#manifest.extentsIn(logId, range),
       { fromMs, nowMs, startOffset },
     );
-    if (isCold(packed)) return packed;
+    if (isCold(packed)) return this.#withDeadline(packed);
     const places = listUnpackedSpans(sections.logs, this.#manifest, logId);
     const firstUnpacked = places[0]?.fromOffset ?? Infinity;
     const packedOffset = packed.offset ?? Infinity;

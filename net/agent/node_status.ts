@@ -6,7 +6,7 @@ import { isProglogError } from "../../core/errors.ts";
 import { DEFAULT_LOG } from "../../core/names.ts";
 import { sleep } from "../../core/time.ts";
 import type { NodeStatus } from "../service/admin/agent_process.ts";
-import { readNextRecord } from "../service/replica.ts";
+import { estimateAppendTimeMs } from "../service/append_times.ts";
 import { formatFsync } from "../../core/replica/fsync.ts";
 import { VERSION } from "../version.ts";
 import type { AgentOptions } from "./agent_config.ts";
@@ -70,18 +70,18 @@ export async function getNodeStatus(
  * request must succeed even if the record is corrupt or the disk has stalled.
  */
 export async function readOldestAppendTimeMs(
-  replica: Pick<Replica, "read" | "lowestOffset">,
+  replica: Pick<Replica, "read" | "lowestOffset" | "estimatePackedTimeMs">,
   scheduler: Scheduler,
 ): Promise<number> {
   const finished = new AbortController();
   let timeout: Promise<"timeout"> | undefined;
   try {
     for (;;) {
-      const batch = readNextRecord(replica, replica.lowestOffset);
-      if (!isCold(batch)) return batch?.appendTimeMs ?? 0;
+      const result = estimateAppendTimeMs(replica, replica.lowestOffset);
+      if (!isCold(result)) return result ?? 0;
       timeout ??= sleep(scheduler, COLD_READ_WAIT_MAX_MS, finished.signal)
         .then(() => "timeout");
-      if (await Promise.race([timeout, batch.cold]) === "timeout") return 0;
+      if (await Promise.race([timeout, result.cold]) === "timeout") return 0;
     }
   } catch (error) {
     if (!isProglogError(error)) throw error;

@@ -1,4 +1,5 @@
 /** Exposes the packs and the archive of a replica to the service layer. */
+import type { PackStatus } from "../../core/replica/packs/types.ts";
 import type { Replica } from "../../core/replica/replica.ts";
 import type * as api from "../rpc/gen/proglog/v1/storage_pb.ts";
 import type { Fields } from "../rpc/types.ts";
@@ -35,10 +36,16 @@ export function getStorageStatus(replica: Replica): Fields<api.StorageStatus> {
     damagedPackCount: damagedPacks.length,
     damagedPacks: damagedPacks.slice(0, DAMAGED_NAMES_MAX),
     error: lastError?.message,
-    isBlockedByFeatureLevel: `${lastError?.details["kind"]}`
-      .startsWith("feature_"),
+    isBlockedByFeatureLevel: isBlockedByFeatureLevel({ lastError }),
     erasureIndex: erasure.index,
     erasureDeadlineMs: Math.ceil(status.erasureDeadlineMs ?? 0),
     writtenBytes: counters.writtenBytes + counters.copiedBytes,
   };
+}
+
+/** Reports whether packing has failed because of the cluster's feature level. */
+export function isBlockedByFeatureLevel(
+  { lastError }: Pick<PackStatus, "lastError">,
+): boolean {
+  return `${lastError?.details["kind"]}`.startsWith("feature_");
 }

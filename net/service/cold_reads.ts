@@ -14,6 +14,8 @@ export { waitForRead };
  */
 export interface ReadContext {
   readonly signal: AbortSignal;
+  /** The deadline of the request, which bounds a wait for the archive. */
+  readonly deadlineMs?: number | undefined;
   /** Throws if the reads must not continue. */
   readonly recheck?: () => void;
 }
@@ -26,7 +28,7 @@ export async function readWhenWarm<T>(
   for (;;) {
     const result = read();
     if (!isCold(result)) return result;
-    await waitForRead(result, context.signal);
+    await waitForRead(result, context.signal, context.deadlineMs);
     context.recheck?.();
   }
 }

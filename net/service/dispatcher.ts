@@ -300,7 +300,7 @@ export function runOnLeader<Request, Response>(
         await leaderBarrier(group, call);
         const response = await spec.execute(group, call, request);
         if (!isCold(response)) return response;
-        await waitForRead(response, call.signal);
+        await waitForRead(response, call.signal, call.deadlineMs);
         spec.authorize(call, request);
       }
     },

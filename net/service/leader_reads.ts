@@ -20,7 +20,7 @@ export async function repeatOnLeader<T>(
   for (;;) {
     const result = await attempt();
     if (!isCold(result)) return result;
-    await waitForRead(result, call.signal);
+    await waitForRead(result, call.signal, call.deadlineMs);
     await leaderBarrier(group, call);
   }
 }
@@ -28,12 +28,13 @@ export async function repeatOnLeader<T>(
 /** Returns a read context that fails once this node is no longer the leader. */
 export function leaderContext(
   { replica }: Pick<Group, "replica">,
-  call: Pick<Call, "signal">,
+  call: Pick<Call, "signal" | "deadlineMs">,
 ): Required<ReadContext> {
   return {
     get signal() {
       return call.signal;
     },
+    deadlineMs: call.deadlineMs,
     recheck: () => {
       if (replica.isLeader || replica.isFencedLeader) return;
       throw new ProglogError(
@@ -59,5 +60,5 @@ export function leaderAccessContext(
     checkLeader();
     access.check();
   };
-  return { signal, recheck };
+  return { signal, deadlineMs: call.deadlineMs, recheck };
 }

@@ -59,6 +59,11 @@ export interface ServedLog {
    */
   offsetAtTime(timeMs: number): Offset | Cold;
   /**
+   * Estimates the append time of a packed record without reading it. Returns
+   * undefined if the record is not in a pack.
+   */
+  estimatePackedTimeMs(offset: number): number | undefined;
+  /**
    * Returns the offset from which the newest entries occupy at least `bytes` on
    * disk, or the start of the log if it is smaller.
    */
@@ -145,6 +150,8 @@ export interface GroupReplica {
    * may be stale.
    */
   readonly isSkippingCommands: boolean;
+  /** Whether packs are stored in an archive. */
+  readonly hasArchive: boolean;
   readonly logs: Logs;
   readonly cursors: Cursors;
   readonly queues: Queues;

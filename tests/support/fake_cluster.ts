@@ -62,6 +62,7 @@ export function fakeGroup(): GroupReplica {
     isLeader: true,
     isFencedLeader: false,
     isSkippingCommands: false,
+    hasArchive: false,
     logs,
     cursors,
     queues,

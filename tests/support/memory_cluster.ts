@@ -292,6 +292,7 @@ export class MemoryNode {
       lowestOffset: offset(0),
       mayHaveGaps: false,
       packedOffset: offset(0),
+      estimatePackedTimeMs: () => undefined,
       countRecords: (from) => Math.max(end() - from, 0),
       get nextOffset() {
         return end();

@@ -5,6 +5,7 @@
 import { majority } from "../../../core/raft/quorum.ts";
 import { formatDuration } from "../../../core/units.ts";
 import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
+import { explainStorage } from "./storage_explanations.ts";
 import type { Timeline, TimelineEvent } from "./timeline.ts";
 
 /** An incident and its probable cause. */
@@ -75,7 +76,12 @@ export function explain(timeline: Timeline): Explanation[] {
   const stalls = explainStalls(timeline.events).filter(({ evidence }) =>
     !evidence.some((event) => explained.has(event))
   );
-  return [...changes, ...explainRejectedAppends(timeline.events), ...stalls]
+  return [
+    ...changes,
+    ...explainRejectedAppends(timeline.events),
+    ...stalls,
+    ...explainStorage(timeline.events),
+  ]
     .sort((a, b) => a.timeMs - b.timeMs);
 }
 

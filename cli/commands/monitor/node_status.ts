@@ -23,6 +23,7 @@ export function formatNodeStatus(status: GetStatusResponse): string[] {
     `data      ${status.dataDirectory}, ${
       formatSize(Number(status.diskFreeBytes))
     } free`,
+    ...formatStorageLines(status),
     ...status.logs.flatMap(formatLogLines),
   ];
 }
@@ -33,6 +34,16 @@ function formatFeatureLines({ featureLevel }: GetStatusResponse): string[] {
     `features  level ${
       formatFeatureLevel(featureLevel)
     }; this node supports level ${featureLevel.supportedLevel}`,
+  ];
+}
+
+function formatStorageLines({ storage }: GetStatusResponse): string[] {
+  if (storage === undefined || storage.packCount === 0n) return [];
+  const { packCount, localPackBytes, archivedBytes } = storage;
+  return [
+    `packs     ${packCount}: ${
+      formatSize(Number(localPackBytes))
+    } on this disk, ${formatSize(Number(archivedBytes))} in the archive`,
   ];
 }
 

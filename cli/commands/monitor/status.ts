@@ -41,6 +41,7 @@ import { formatTable } from "../../text/table.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
 import { formatFaultTolerance } from "../../text/units.ts";
 import { type Line, printLines, wrapLine } from "../../terminal/lines.ts";
+import { findClusterStorage } from "./storage_findings.ts";
 import { watch } from "./watch.ts";
 
 /** Creates the `proglog status` command. */
@@ -114,15 +115,18 @@ async function renderStatus(
  * returns the logs listed in the contacted node's status.
  */
 async function fetchLogs(
-  { leader, logs }: ClusterSnapshot,
+  snapshot: ClusterSnapshot,
   options: ClientOptions,
 ): Promise<LogRow[]> {
+  const { leader, logs } = snapshot;
   if (leader === undefined) {
+    // A node reports only the size of its segments for a log.
+    const packedBytes = findClusterStorage(snapshot)?.sourceBytes ?? 0n;
     return logs.map(({ name, lowestOffset, nextOffset, sizeBytes }) => ({
       name,
       lowestOffset: Number(lowestOffset),
       nextOffset: Number(nextOffset),
-      sizeBytes: Number(sizeBytes),
+      sizeBytes: Number(sizeBytes + packedBytes),
       appendedMs: undefined,
     }));
   }
@@ -195,6 +199,8 @@ function formatOverview(
       text: `feature level ${formatFeatureLevel(snapshot.featureLevel)}`,
     });
   }
+  const archive = findClusterStorage(snapshot)?.archive;
+  if (archive !== undefined) lines.push({ text: `archive ${archive.url}` });
   if (versions !== undefined) {
     lines.push({ text: `different versions: ${versions}`, color: "yellow" });
   }

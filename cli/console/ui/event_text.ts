@@ -165,6 +165,14 @@ const ADMIN_CALLS: Readonly<Record<string, CallDescription>> = {
   ],
   "Backups.BeginRestore": ["begin", "began", () => "to restore a backup"],
   "Backups.EndRestore": ["restore", "restored", () => "a backup"],
+  "Storage.EnableArchive": ["enable", "enabled", () => "the archive"],
+  "Storage.ProbeArchive": [
+    "check",
+    "checked",
+    (_, node) => `the access of ${node} to an archive`,
+  ],
+  "Storage.Configure": ["change", "changed", () => "the storage settings"],
+  "Storage.Erase": ["request", "requested", () => "an erasure"],
   "Consumers.Reset": ["reset", "reset", describeCursor],
   "Consumers.DeleteCursor": ["delete", "deleted", describeCursor],
 };

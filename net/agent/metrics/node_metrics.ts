@@ -20,9 +20,14 @@ import { createLogMetrics } from "./log_metrics.ts";
 import type { StallMonitor } from "../stall_monitor.ts";
 import { createProcessMetrics } from "./process_metrics.ts";
 import { createRaftMetrics } from "./raft_metrics.ts";
+import {
+  createStorageMetrics,
+  type StorageSources,
+} from "./storage_metrics.ts";
 
 /** The subsystems from which the metrics are read. */
 export interface MetricSources extends ConsumerSources, QueueSources {
+  readonly archives: StorageSources["archives"];
   readonly dataDirectory: string;
   readonly stalls: StallMonitor;
   readonly events: EventCounts;
@@ -48,6 +53,7 @@ export function createNodeMetrics(sources: MetricSources): readonly Metric[] {
     ...createLogMetrics(getReplica),
     ...createConsumerMetrics(sources),
     ...createQueueMetrics(sources),
+    ...createStorageMetrics(sources),
     ...sources.events.metrics,
     ...createLimitMetrics(sources.limits),
     ...sources.disk.metrics,

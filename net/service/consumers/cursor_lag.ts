@@ -12,11 +12,8 @@ import type { LogState } from "../../../core/cluster/logs.ts";
 import type { QueueState } from "../../../core/cluster/queues.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { QUEUE_EXPIRED_BYTES_MAX } from "../../../core/limits.ts";
-import {
-  type GroupReplica,
-  readNextRecord,
-  type ServedLog,
-} from "../replica.ts";
+import { estimateAppendTimeMs, estimateOffsetAtTime } from "../append_times.ts";
+import type { GroupReplica, ServedLog } from "../replica.ts";
 
 /** The window over which a log's append rate is measured. */
 const RATE_WINDOW_MS = 5 * 60_000;
@@ -66,12 +63,12 @@ export function computeLag(input: LagInput): LagStats | Cold {
   if (counts.records === 0) {
     return { ...counts, ageMs: 0, timeToLossMs: undefined };
   }
-  const first = readNextRecord(
+  const first = estimateAppendTimeMs(
     log,
     Math.max(cursor.offset, log.lowestOffset),
   );
   if (isCold(first)) return first;
-  const appendTimeMs = first?.appendTimeMs ?? nowMs;
+  const appendTimeMs = first ?? nowMs;
   const timeToLossMs = estimateTimeToLoss(input, {
     appendTimeMs,
     bytes: counts.bytes,
@@ -122,15 +119,15 @@ function estimateTimeToLoss(
 function estimateBytesPerMs(
   { state, log, nowMs }: Pick<LagInput, "state" | "log" | "nowMs">,
 ): number | Cold {
-  const windowStartOffset = log.offsetAtTime(nowMs - RATE_WINDOW_MS);
+  const windowStartOffset = estimateOffsetAtTime(log, nowMs - RATE_WINDOW_MS);
   if (isCold(windowStartOffset)) return windowStartOffset;
   const records = log.nextOffset - windowStartOffset;
   if (records <= 0) return 0;
-  const first = readNextRecord(log, windowStartOffset);
+  const first = estimateAppendTimeMs(log, windowStartOffset);
   if (isCold(first)) return first;
   // If the log is younger than the window, the rate is measured over its
   // lifetime.
-  const firstAppendMs = first?.appendTimeMs ?? nowMs;
+  const firstAppendMs = first ?? nowMs;
   const isShorterThanWindow = windowStartOffset === log.lowestOffset;
   const windowMs = isShorterThanWindow
     ? Math.min(RATE_WINDOW_MS, nowMs - firstAppendMs)

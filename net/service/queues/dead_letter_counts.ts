@@ -47,7 +47,8 @@ export class DeadLetterCounts {
   /**
    * Returns the queues with the name of their dead-letter log and their count.
    * Records beyond the read limit are attributed to the queue of the last dead
-   * letter read, until later requests have read them.
+   * letter read, until later requests have read them. So are records in the
+   * archive, which a listing must not wait for.
    */
   async addCounts<Queue extends QueueName>(
     queues: readonly Queue[],
@@ -93,6 +94,9 @@ export class DeadLetterCounts {
     const counts = new Map(existing?.counts);
     let end = existing?.end ?? from;
     let lastQueue = existing?.lastQueue;
+    const isArchived = this.#group.replica.hasArchive &&
+      Math.max(end, from) < deadLetterLog.log.packedOffset;
+    if (isArchived) return { version, end, counts, lastQueue };
     try {
       for await (const entry of deadLetterLog.scanUnresolved(end)) {
         end = entry.offset + 1;

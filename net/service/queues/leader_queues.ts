@@ -88,6 +88,24 @@ export class LeaderQueues {
   }
 
   /**
+   * Opens and scans a queue for its statistics. If its first open job is in the
+   * archive, it does neither, and returns the queue only if it is already open.
+   */
+  async scan(state: QueueState): Promise<LeaderQueue | undefined> {
+    const { replica, log: findLog } = this.#options;
+    const log = findLog(replica.logs.get(state.logId)?.name ?? "");
+    const isArchived = replica.hasArchive && log !== undefined &&
+      state.finished.nextOpenOffset(log.lowestOffset) < log.packedOffset;
+    if (isArchived) {
+      const queue = this.get(state);
+      return queue?.state === state ? queue : undefined;
+    }
+    const queue = this.open(state);
+    await queue.waitForScan();
+    return queue;
+  }
+
+  /**
    * Opens and scans all queues in the background, so that their statistics are
    * available even without workers. The next call retries after a failure.
    */
@@ -102,7 +120,7 @@ export class LeaderQueues {
       await log("default")?.readBarrier("leader", signal);
       for (const ref of unopenedQueues) {
         const state = replica.queues.get(ref);
-        if (state && !signal.aborted) await this.open(state).waitForScan();
+        if (state && !signal.aborted) await this.scan(state);
       }
     } catch (error) {
       if (!isProglogError(error)) throw error;

@@ -187,10 +187,10 @@ async function describeQueue(
   if (isInternalCursor(state)) return [];
   await timeSlicer.yieldIfDue();
   if (findListedLog(group, state, { call, logFilter }) === undefined) return [];
-  const queue = queues.open(state);
-  await queue.waitForScan().catch((error) => {
+  const queue = await queues.scan(state).catch((error) => {
     // A queue that was deleted or reset during its scan is left out.
     if (group.replica.queues.get(state) === state) throw error;
+    return undefined;
   });
   return await readWhenWarm(leaderContext(group, call), () => {
     const openedLog = findListedLog(group, state, { call, logFilter });

@@ -85,7 +85,7 @@ function findOldest(input: QueueStatsInput): OldestJob | undefined | Cold {
     : [state.finished.nextOpenOffset(log.lowestOffset)];
   const jobs: OldestJob[] = [];
   for (const offset of candidates) {
-    const dueMs = readDueTime(log, offset);
+    const dueMs = readDueTime(input, offset);
     if (isCold(dueMs)) return dueMs;
     jobs.push({
       offset,
@@ -97,10 +97,17 @@ function findOldest(input: QueueStatsInput): OldestJob | undefined | Cold {
   return jobs.sort((a, b) => b.ageMs - a.ageMs || a.offset - b.offset)[0];
 }
 
+/** Returns the time at which a job first became due. It reads no pack. */
 function readDueTime(
-  log: ServedLog,
+  { log, queue }: QueueStatsInput,
   offset: number,
 ): number | undefined | Cold {
+  const packedTimeMs = log.estimatePackedTimeMs(offset);
+  if (packedTimeMs !== undefined) {
+    // Until its first attempt, a scanned job is due at the time in its header.
+    const job = queue?.describe(offset);
+    return Math.max(packedTimeMs, job?.attempts === 0 ? job.dueMs : 0);
+  }
   const batch = readSingleRecord(log, offset);
   if (batch === undefined || isCold(batch)) return batch;
   const { headers } = decodeRecord(batch.buffer, batch.recordsStart);

@@ -57,7 +57,7 @@ export function readRecord(
 export async function* scanRecords(
   log: ServedLog,
   { from, end, skip }: ScanRange,
-  { timeSlicer, signal, recheck }: ScanContext,
+  { timeSlicer, signal, deadlineMs, recheck }: ScanContext,
 ): AsyncGenerator<ScannedRecord, void, undefined> {
   for (let offset = from;;) {
     offset = Math.max(offset, log.lowestOffset);
@@ -71,7 +71,7 @@ export async function* scanRecords(
       appendTimes: "all",
     });
     if (isCold(batch)) {
-      await waitForRead(batch, signal);
+      await waitForRead(batch, signal, deadlineMs);
       recheck?.();
       continue;
     }

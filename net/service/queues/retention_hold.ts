@@ -3,7 +3,8 @@
  */
 import { effectiveLimits } from "../../../core/cluster/retention.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
-import { type GroupReplica, readSingleRecord } from "../replica.ts";
+import { estimateAppendTimeMs } from "../append_times.ts";
+import type { GroupReplica } from "../replica.ts";
 import type { QueueStatsInput } from "./queue_stats.ts";
 
 /**
@@ -19,10 +20,10 @@ export function retentionHeldMs(
     ? effectiveLimits(logState, retention).ageMaxMs
     : Infinity;
   if (ageMaxMs === Infinity) return 0;
-  const firstOpenJob = readSingleRecord(
+  const appendTimeMs = estimateAppendTimeMs(
     log,
     state.finished.nextOpenOffset(log.lowestOffset),
   );
-  if (isCold(firstOpenJob)) return firstOpenJob;
-  return Math.max(0, nowMs - (firstOpenJob?.appendTimeMs ?? nowMs) - ageMaxMs);
+  if (isCold(appendTimeMs)) return appendTimeMs;
+  return Math.max(0, nowMs - (appendTimeMs ?? nowMs) - ageMaxMs);
 }

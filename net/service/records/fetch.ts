@@ -128,6 +128,7 @@ export async function searchTail(
     log,
     timeSlicer: group.consumers.timeSlicer,
     signal: call.signal,
+    deadlineMs: call.deadlineMs,
     recheck: () => access.check(),
   }, count);
   access.check();
@@ -188,7 +189,9 @@ export async function readWithReservation<T>(
   { log, bytesMax, call }: {
     readonly log: ServedLog;
     readonly bytesMax: number;
-    readonly call: Pick<Call, "reserveResponse" | "signal">;
+    readonly call:
+      & Pick<Call, "reserveResponse" | "signal">
+      & Partial<Pick<Call, "deadlineMs">>;
   },
   read: (bytesMax: number) => T | Cold,
 ): Promise<T> {
@@ -208,7 +211,7 @@ export async function readWithReservation<T>(
       reservation?.release();
     }
     if (cold === undefined) await log.repairDamage();
-    else await waitForRead(cold, call.signal);
+    else await waitForRead(cold, call.signal, call.deadlineMs);
   }
 }
 

@@ -111,7 +111,11 @@ async function sendRecords(stream: StreamState): Promise<void> {
     ? await searchTail(stream, call, request.offset)
     : request;
   const start = resolveStart(log, position);
-  const context = { signal: call.signal, recheck: () => access.check() };
+  const context = {
+    signal: call.signal,
+    deadlineMs: call.deadlineMs,
+    recheck: () => access.check(),
+  };
   let from = isCold(start)
     ? await readWhenWarm(context, () => resolveStart(log, position))
     : start;

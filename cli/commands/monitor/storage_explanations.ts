@@ -1,0 +1,44 @@
+/** Finds the incidents of packs and of the archive in the nodes' log events. */
+import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
+import type { TimelineEvent } from "./timeline.ts";
+
+/** The incident that each log message reports, worded to follow a node's name. */
+const INCIDENTS: ReadonlyMap<string, string> = new Map([
+  [LOG_MESSAGES.packingFailed, "could not pack old records"],
+  [LOG_MESSAGES.packDamaged, "found a missing or damaged pack"],
+]);
+
+/** Returns an explanation for each storage incident. */
+export function explainStorage(events: readonly TimelineEvent[]) {
+  return events.flatMap((event) => {
+    const incident = INCIDENTS.get(event.message);
+    if (incident === undefined) return [];
+    const repair = findRepair(events, event);
+    const repairNote = repair === undefined
+      ? ""
+      : "; it was repaired from another node";
+    return [{
+      timeMs: event.timeMs,
+      incident: `${event.node} ${incident}`,
+      cause: `${describeError(event.fields["error"])}${repairNote}`,
+      evidence: repair === undefined ? [event] : [event, repair],
+    }];
+  });
+}
+
+function findRepair(
+  events: readonly TimelineEvent[],
+  damage: TimelineEvent,
+): TimelineEvent | undefined {
+  return events.find(({ message, node, fields, timeMs }) =>
+    message === LOG_MESSAGES.packRepaired && node === damage.node &&
+    fields["pack"] === damage.fields["pack"] && timeMs >= damage.timeMs
+  );
+}
+
+/** Returns the message of a logged error, which is a string or an object. */
+function describeError(error: unknown): string {
+  const hasMessage = typeof error === "object" && error !== null &&
+    "message" in error;
+  return `${hasMessage ? error.message : error}`;
+}

@@ -1,0 +1,48 @@
+/**
+ * Bounds the wait for a read from the archive by the deadline of a request. The
+ * wait ends shortly before the deadline, so that the client receives
+ * `unavailable` with the cause instead of its own timeout.
+ */
+import type { Cold } from "../../cold_read.ts";
+import type { Clock, Scheduler } from "../../env.ts";
+import { ProglogError } from "../../errors.ts";
+
+/** The part of the remaining time that is left for sending the response. */
+const MARGIN = { fraction: 0.1, maxMs: 500 };
+/** A read from the archive ends by itself within this time. */
+const WAIT_MAX_MS = 3_600_000;
+
+/** Returns a cold read from the archive at `url`, with `Cold.waitUntil`. */
+export function withArchiveDeadline(
+  { cold }: Cold,
+  url: string,
+  { clock, scheduler }: {
+    readonly clock: Clock;
+    readonly scheduler: Scheduler;
+  },
+): Cold {
+  const waitUntil = (deadlineMs: number): Promise<void> => {
+    const remainingMs = Math.max(0, deadlineMs - clock.monotonicMs());
+    if (remainingMs > WAIT_MAX_MS) return cold;
+    const marginMs = Math.min(MARGIN.maxMs, MARGIN.fraction * remainingMs);
+    return new Promise((resolve, reject) => {
+      const cancel = scheduler.after(
+        remainingMs - marginMs,
+        () => reject(timeoutError(url)),
+      );
+      cold.then(() => {
+        cancel();
+        resolve();
+      });
+    });
+  };
+  return { cold, waitUntil };
+}
+
+function timeoutError(url: string): ProglogError {
+  return new ProglogError(
+    "unavailable",
+    `Cannot read the records: the archive ${url} did not respond before the deadline`,
+    { outcome: "not_done", details: { kind: "archive" } },
+  );
+}

@@ -1,0 +1,173 @@
+/** Metrics of packs, erasure and the archive. Reading them performs no I/O. */
+import type { Clock } from "../../../core/env.ts";
+import type { PackStatus } from "../../../core/replica/packs/types.ts";
+import type { Replica } from "../../../core/replica/replica.ts";
+import type { ObjectStoreStats, OperationStats } from "../../store/types.ts";
+import type { Metric, Sample } from "../../telemetry/metrics.ts";
+import { isBlockedByFeatureLevel } from "../node_storage.ts";
+
+/** The state from which storage metrics are read. */
+export interface StorageSources {
+  readonly clock: Clock;
+  readonly groups: { readonly groupZero: Replica | undefined };
+  readonly archives: { readonly stats: ObjectStoreStats };
+}
+
+/** A metric whose series are derived from a status. */
+type StatusMetric<Status> = Omit<Metric, "read"> & {
+  readonly read: (status: Status, nowMs: number) => number | readonly Sample[];
+};
+
+const PACK_METRICS: readonly StatusMetric<PackStatus>[] = [
+  {
+    name: "proglog_packs",
+    help: "Number of packs with live records.",
+    type: "gauge",
+    read: ({ packCount }) => packCount,
+  },
+  {
+    name: "proglog_pack_bytes",
+    help: "Size of the packs, by their location.",
+    type: "gauge",
+    read: ({ localBytes, archivedBytes }) => [
+      { labels: { location: "local" }, value: localBytes },
+      { labels: { location: "archive" }, value: archivedBytes },
+    ],
+  },
+  {
+    name: "proglog_pack_source_bytes",
+    help: "Size of the packed records before compression.",
+    type: "gauge",
+    read: ({ sourceBytes }) => sourceBytes,
+  },
+  {
+    name: "proglog_pack_backlog_bytes",
+    help: "Size of the segments that are due to be packed.",
+    type: "gauge",
+    read: ({ backlogBytes }) => backlogBytes,
+  },
+  {
+    name: "proglog_pack_blocked",
+    help: "1 if the last attempt to pack failed, by the cause; else 0.",
+    type: "gauge",
+    read: (status) => {
+      const isFeature = isBlockedByFeatureLevel(status);
+      const isError = status.lastError !== undefined && !isFeature;
+      return [
+        { labels: { cause: "feature_level" }, value: Number(isFeature) },
+        { labels: { cause: "error" }, value: Number(isError) },
+      ];
+    },
+  },
+  {
+    name: "proglog_packs_damaged",
+    help: "Number of packs that this node has found to be missing or damaged.",
+    type: "gauge",
+    read: ({ damagedPacks }) => damagedPacks.length,
+  },
+  {
+    name: "proglog_pack_jobs_total",
+    help: "Manifests that this node has published, by the reason for the job.",
+    type: "counter",
+    read: ({ counters }) =>
+      [...counters.jobs].map(([reason, value]) => ({
+        labels: { reason },
+        value,
+      })),
+  },
+  {
+    name: "proglog_pack_failures_total",
+    help: "Failed attempts to pack or to adopt a manifest.",
+    type: "counter",
+    read: ({ counters }) => counters.failures,
+  },
+  {
+    name: "proglog_pack_written_bytes_total",
+    help: "Bytes of packs that this node wrote in a job or copied from a peer.",
+    type: "counter",
+    read: ({ counters }) => [
+      { labels: { source: "job" }, value: counters.writtenBytes },
+      { labels: { source: "peer" }, value: counters.copiedBytes },
+    ],
+  },
+  {
+    name: "proglog_pack_repairs_total",
+    help: "Missing or damaged packs that were replaced from a peer.",
+    type: "counter",
+    read: ({ counters }) => counters.repairs,
+  },
+  {
+    name: "proglog_erasure_overdue_seconds",
+    help: "Time since deleted records should have left the disks, or 0.",
+    type: "gauge",
+    read: ({ erasureDeadlineMs = Infinity }, nowMs) =>
+      Math.max(0, nowMs - erasureDeadlineMs) / 1_000,
+  },
+];
+
+const REQUEST_METRICS: readonly (readonly [
+  name: string,
+  help: string,
+  field: keyof OperationStats,
+])[] = [
+  [
+    "proglog_archive_requests_total",
+    "Requests to the archive, excluding retries.",
+    "requests",
+  ],
+  [
+    "proglog_archive_retries_total",
+    "Additional attempts within requests to the archive.",
+    "retries",
+  ],
+  [
+    "proglog_archive_request_failures_total",
+    "Requests to the archive that failed after all attempts.",
+    "failures",
+  ],
+  [
+    "proglog_archive_bytes_total",
+    "Bytes of objects that were written to or read from the archive.",
+    "bytes",
+  ],
+];
+
+/** Returns the metrics of packs, erasure and the archive. */
+export function createStorageMetrics(
+  { clock, groups, archives }: StorageSources,
+): readonly Metric[] {
+  return [
+    ...bindMetrics(PACK_METRICS, clock, () => groups.groupZero?.packStatus),
+    ...REQUEST_METRICS.map(([name, help, field]): Metric => ({
+      name,
+      help,
+      type: "counter",
+      read: () =>
+        Object.entries(archives.stats).map(([operation, stats]) => ({
+          labels: { operation },
+          value: stats[field],
+        })),
+    })),
+  ];
+}
+
+/** Binds metrics to a status. They have no series while it is undefined. */
+function bindMetrics<Status>(
+  metrics: readonly StatusMetric<Status>[],
+  clock: Clock,
+  getStatus: () => Status | undefined,
+): Metric[] {
+  let cached: Status | undefined;
+  return metrics.map((metric) => ({
+    ...metric,
+    read: () => {
+      // A scrape reads all metrics synchronously, so cache the status until the
+      // next microtask.
+      if (cached === undefined) queueMicrotask(() => cached = undefined);
+      cached ??= getStatus();
+      if (cached === undefined) return [];
+      const value = metric.read(cached, clock.wallMs());
+      return typeof value === "number" ? [{ value }] : value;
+    },
+  }));
+}

@@ -53,8 +53,10 @@ const VARIANTS: readonly Values[] = [
     extraVolumes: [{ name: "audit", emptyDir: {} }],
     extraVolumeMounts: [{ name: "audit", mountPath: "/var/log/proglog" }],
     service: { lb: true, annotations: { a: "b" } },
+    archive: { credentialsSecretName: "s3" },
     serviceAccount: { annotations: { a: "b" } },
     networkPolicy: {
+      egress: [{ ports: [{ port: 443 }] }],
       clients: [{ podSelector: { matchLabels: { app: "shop" } } }],
       scrapers: [{ namespaceSelector: {} }],
     },
@@ -91,6 +93,30 @@ testWith(
     for (const values of VARIANTS) {
       await helm(["lint", "--strict", "--quiet", CHART], { values });
     }
+  },
+);
+
+testWith(
+  helmProgram(),
+  "the chart passes the archive's credentials, and restricts egress only on request",
+  async () => {
+    const find = async (values: Values) => {
+      const objects = await render(values);
+      const getSpec = (kind: string) =>
+        objects.find((object) => object.kind === kind)?.["spec"];
+      const [{ envFrom }] = getSpec("StatefulSet").template.spec.containers;
+      return { envFrom, ...getSpec("NetworkPolicy") };
+    };
+    const plain = await find({ archive: null });
+    assert.equal(plain.envFrom, undefined);
+    assert.deepEqual(plain.policyTypes, ["Ingress"]);
+    const { envFrom, policyTypes, egress } = await find(VARIANTS[1]!);
+    assert.deepEqual(envFrom, [{ secretRef: { name: "s3" } }]);
+    assert.deepEqual(policyTypes, ["Ingress", "Egress"]);
+    assert.deepEqual(egress.slice(1), [
+      { ports: [{ port: 53 }, { port: 53, protocol: "UDP" }] },
+      { ports: [{ port: 443 }] },
+    ]);
   },
 );
 

@@ -48,6 +48,30 @@ export function summarizeCluster(
       text: formatRetention({}, firstNode),
       isUrgent: false,
     },
+    ...summarizeStorage(nodes),
+  ];
+}
+
+/** Returns the summary items for packs and the archive. Old servers report none. */
+function summarizeStorage(nodes: readonly NodeStatus[]): SummaryItem[] {
+  const storages = nodes.flatMap(({ storage }) => storage ?? []);
+  const storage = storages.find(({ isCurrent }) => isCurrent) ?? storages[0];
+  if (storage === undefined) return [];
+  const { packCount, localPackBytes, archivedBytes, sourceBytes } = storage;
+  const packBytes = Number(localPackBytes) + Number(archivedBytes);
+  return [
+    {
+      name: "Packs",
+      text: packCount === "0"
+        ? "none"
+        : `${formatBytes(packBytes)} for ${
+          formatBytes(Number(sourceBytes))
+        } of records`,
+      isUrgent: storages.some(({ error, damagedPackCount }) =>
+        error !== "" || damagedPackCount !== "0"
+      ),
+    },
+    { name: "Archive", text: storage.archive?.url ?? "none", isUrgent: false },
   ];
 }
 

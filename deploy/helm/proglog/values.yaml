@@ -57,7 +57,14 @@ service:
   lb: false
   annotations: {}
 
+# Access to an archive in S3. Enable it with `proglog storage enable`.
+archive:
+  # A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Leave it empty
+  # with IAM roles for service accounts (IRSA) or EKS Pod Identity.
+  credentialsSecretName: ""
+
 serviceAccount:
+  # For IRSA, set eks.amazonaws.com/role-arn.
   annotations: {}
 
 metrics:
@@ -72,6 +79,10 @@ networkPolicy:
   # An empty list allows all sources. Nodes can always reach each other.
   clients: []
   scrapers: []
+  # The NetworkPolicy `egress` rules for the archive, its credentials and a trace
+  # collector. An empty list leaves egress unrestricted. Otherwise nodes can reach
+  # only these destinations, DNS and each other.
+  egress: []
 
 podDisruptionBudget:
   enabled: true

@@ -40,6 +40,7 @@ export async function enableArchive(
   request: Plain<api.EnableArchiveRequest>,
 ): Promise<Fields<api.EnableArchiveResponse>> {
   const { node, storage } = context;
+  checkClusterId(node);
   const archive = storage.parseAddress(request.archive ?? NO_ADDRESS);
   const currentUrl = storage.state.archive?.url ?? archive.url;
   if (currentUrl !== archive.url) {
@@ -64,6 +65,7 @@ export async function probeArchive(
   context: StorageContext,
   request: Plain<api.ProbeArchiveRequest>,
 ): Promise<Fields<api.ProbeArchiveResponse>> {
+  checkClusterId(context.node);
   const archive = context.storage.parseAddress(request.archive ?? NO_ADDRESS);
   try {
     await withArchive(context, archive, async (target) => {
@@ -75,6 +77,16 @@ export async function probeArchive(
     throw probeError(cause.message);
   }
   return { nodeId: context.node.nodeId };
+}
+
+/** Throws if the node does not know its prefix in the archive yet. */
+function checkClusterId({ clusterId }: Node): void {
+  if (clusterId !== "") return;
+  throw new ProglogError(
+    "unavailable",
+    "Cannot check the archive: this node has not stored its cluster ID yet",
+    { outcome: "not_done" },
+  );
 }
 
 /** Probes an archive on all members, and returns the leader's warnings. */

@@ -67,3 +67,22 @@ Deno.test("sortLogs() sorts logs by name, size, rate and last record", () => {
   assert.equal(names("rate"), "bac");
   assert.equal(names("appended"), "abc");
 });
+
+Deno.test("summarizeCluster() reports the packs and the archive, and highlights a blocked node", () => {
+  const storage = {
+    archive: { url: "s3://logs" },
+    isCurrent: true,
+    packCount: "2",
+    localPackBytes: "0",
+    archivedBytes: "2000000",
+    sourceBytes: "9000000",
+    damagedPackCount: "0",
+    error: "",
+  };
+  const nodes = [{ ...storage, error: "denied", isCurrent: false }, storage]
+    .map((storage) => ({ ...node("0.4.0", 90), storage }) as never);
+  assert.deepEqual(summarizeCluster(nodes, 0).slice(-2), [
+    { name: "Packs", text: "2.0 MB for 9.0 MB of records", isUrgent: true },
+    { name: "Archive", text: "s3://logs", isUrgent: false },
+  ]);
+});

@@ -29,6 +29,10 @@ export class TestCluster {
     return `127.0.0.1:${this.#port}`;
   }
 
+  get httpPort() {
+    return this.#agent?.httpPort;
+  }
+
   connect(timeoutMs = 30_000) {
     return createClient({ addrs: [this.address], timeoutMs });
   }

@@ -28,7 +28,7 @@ export const COLD_WAIT_MUTANTS: readonly Mutant[] = [
     replace: "",
   }),
   mutant("end_a_scan_at_a_cold_read", "queues/record_scan.ts", {
-    find: "      await waitForRead(batch, signal);\n",
+    find: "      await waitForRead(batch, signal, deadlineMs);\n",
     replace: "      if (isCold(batch)) return;\n",
   }),
   mutant("treat_a_cold_dead_job_as_deleted", "queues/dead_letter_writer.ts", {

@@ -9,7 +9,19 @@ spec:
   podSelector:
     matchLabels:
       {{- include "proglog.selector" . | nindent 6 }}
-  policyTypes: [Ingress]
+  policyTypes: [Ingress{{ if .Values.networkPolicy.egress }}, Egress{{ end }}]
+  {{- with .Values.networkPolicy.egress }}
+  egress:
+    - to:
+        - podSelector:
+            matchLabels:
+              {{- include "proglog.selector" $ | nindent 14 }}
+    - ports:
+        - port: 53
+        - port: 53
+          protocol: UDP
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
   ingress:
     - from:
         - podSelector:

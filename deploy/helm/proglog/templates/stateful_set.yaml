@@ -27,6 +27,10 @@ spec:
         # Restart pods when the options change. The policy is reloaded automatically,
         # and the bootstrap count matters only to a new cluster.
         checksum/config: {{ toYaml .Values.config | sha256sum }}
+        {{- with .Values.serviceAccount.annotations }}
+        # EKS injects the credentials of a role only into new pods.
+        checksum/service-account: {{ toYaml . | sha256sum | quote }}
+        {{- end }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -86,6 +90,12 @@ spec:
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
+          {{- /* `helm upgrade --reuse-values` omits keys that the old chart lacked. */}}
+          {{- with (.Values.archive).credentialsSecretName }}
+          envFrom:
+            - secretRef:
+                name: {{ . | quote }}
+          {{- end }}
           ports:
             - name: rpc
               containerPort: {{ .Values.rpcPort }}

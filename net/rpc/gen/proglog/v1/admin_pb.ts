@@ -83,6 +83,7 @@ export type LogStatus = Message<"proglog.v1.LogStatus"> & {
   lastIndex: bigint;
   lastTerm: bigint;
   segmentCount: bigint;
+  /** The size of the node's segments. StorageStatus has the size of its packs. */
   sizeBytes: bigint;
   /** Why the node rejects appends; empty if it accepts them. */
   appendBlocked: string;

@@ -1,0 +1,160 @@
+/** Tests `proglog storage` against one agent with a directory archive. */
+import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
+import { setTimeout } from "node:timers/promises";
+import { TestCluster } from "../../support/cluster.ts";
+
+async function waitFor(condition: () => Promise<boolean>) {
+  const deadlineMs = performance.now() + 60_000;
+  while (!await condition()) {
+    assert.ok(performance.now() < deadlineMs, `Never true: ${condition}`);
+    await setTimeout(20);
+  }
+}
+
+async function getStorage({ client }: TestCluster) {
+  return (await client.status()).storage!;
+}
+
+/** Creates a directory and makes it the archive of the cluster. */
+async function enableArchive(cluster: TestCluster) {
+  const path = `${cluster.directory}/archive`;
+  Deno.mkdirSync(path);
+  await cluster.client.storage.enable({ url: `file://${path}` });
+  return path;
+}
+
+Deno.test("storage enable reports the node and the cause, changes nothing on failure, and is repeatable", async () => {
+  const auditFile = Deno.makeTempFileSync();
+  await using cluster = await TestCluster.start({ auditFile });
+  const path = `${cluster.directory}/archive`;
+  const enable = (url: string) =>
+    cluster.run(["storage", "enable", "--archive", url]);
+  const failed = await enable(`file://${path}`);
+  assert.notEqual(failed.code, 0);
+  assert.match(failed.err, /archive: only: Cannot write .* does not exist/);
+  const { storage, featureLevel } = await cluster.client.status();
+  assert.deepEqual([storage?.archive, featureLevel?.level], [undefined, 1]);
+
+  Deno.mkdirSync(path);
+  for (const url of [`file://${path}`, `file://${path}/`]) {
+    const { out } = await enable(url);
+    assert.equal(out, `the archive is file://${path}; checked on only\n`);
+  }
+  const probes = `${path}/${cluster.client.clusterId}/probes`;
+  assert.deepEqual(existsSync(probes) ? [...Deno.readDirSync(probes)] : [], []);
+  const other = await enable(`file://${cluster.directory}`);
+  assert.match(other.err, /Cannot change the archive/);
+
+  await assert.rejects(
+    cluster.client.storage.enable({ url: "s3://key:secret@bucket" }),
+    { code: "invalid_argument" },
+  );
+  const audit = Deno.readTextFileSync(auditFile);
+  Deno.removeSync(auditFile);
+  assert.equal(audit.match(/Storage.EnableArchive/g)?.length, 5);
+  assert.doesNotMatch(audit, /key:secret/);
+});
+
+Deno.test("storage set changes only the given settings, and rejects values out of range", async () => {
+  await using cluster = await TestCluster.start();
+  const set = (...args: string[]) => cluster.run(["storage", "set", ...args]);
+  await set("--erase-within", "90m");
+  assert.equal(
+    (await set("--archive-keep", "0")).out,
+    "--backup-every 10s --archive-keep 0 --erase-within 90m\n",
+  );
+  assert.match((await set("--backup-every", "0")).err, /expected 100ms to 1d/);
+  assert.match((await set()).err, /Nothing to change/);
+  const { settings } = JSON.parse(
+    (await cluster.run(["storage", "--json"])).out,
+  );
+  assert.deepEqual(settings, {
+    backup_interval_ms: 10_000,
+    archive_keep_ms: 0,
+    erase_within_ms: 5_400_000,
+  });
+});
+
+Deno.test("storage pack returns after deleted records have left the segments, and sizes stay the same", async () => {
+  await using cluster = await TestCluster.start();
+  await cluster.create("kept", "a".repeat(10_000), "b");
+  await cluster.create("deleted", "erase-this-marker");
+  await cluster.client.logs.delete("deleted");
+  const { sizeBytes } = await cluster.client.logs.describe("kept");
+  const segments = `${cluster.directory}/data/groups/0/log`;
+  const hasMarker = () =>
+    [...Deno.readDirSync(segments)].some(({ name }) =>
+      Deno.readTextFileSync(`${segments}/${name}`).includes("erase-this-marker")
+    );
+  assert.ok(hasMarker());
+  const { code, out } = await cluster.run(["storage", "pack"]);
+  assert.equal(code, 0);
+  assert.match(out, /^packs: 1 of .*\ndeleted records are erased from all/);
+  assert.ok(!hasMarker());
+  assert.deepEqual(await cluster.values("kept"), ["a".repeat(10_000), "b"]);
+  const described = await cluster.client.logs.describe("kept");
+  assert.equal(described.sizeBytes, sizeBytes);
+  const status = await cluster.run(["status", "only"]);
+  assert.match(status.out, /^packs +1: \d+ B on this disk, 0 B in the arch/m);
+});
+
+Deno.test("health reports that a pinned feature level blocks packing", async () => {
+  await using cluster = await TestCluster.start({
+    segmentBytesMax: 65_536,
+    localBytes: 1,
+  });
+  await cluster.client.pinFeatureLevel();
+  for (let n = 0; n < 4; n++) await cluster.client.produce("a".repeat(60_000));
+  await waitFor(async () => (await getStorage(cluster)).error !== "");
+  const { code, out } = await cluster.run(["health"]);
+  assert.equal(code, 3);
+  assert.match(out, /only fully dead segments are freed: .* pinned at level 1/);
+  const pack = await cluster.run(["storage", "pack"]);
+  assert.match(pack.err, /pinned at level 1.*feature-level unpin/);
+});
+
+Deno.test("status, listings and scrapes read nothing from the archive, and a queue waits for it", async () => {
+  const httpAddress = { host: "127.0.0.1", port: 0, ifPortInUse: "fail" };
+  await using cluster = await TestCluster.start({ httpAddress });
+  const { client } = cluster;
+  const path = await enableArchive(cluster);
+  const retention = { retentionMs: 3_600_000, retentionBytes: 1_000_000 };
+  await client.logs.alter("default", retention);
+  await client.produce(["a", "b", "c"]);
+  await client.cursors.put({ cursor: "reader", start: "earliest" });
+  await client.queues.put({ queue: "jobs" });
+  assert.equal((await cluster.run(["storage", "pack"])).code, 0);
+  await cluster.stop();
+  await cluster.resume();
+  const get = async (route: string) =>
+    await (await fetch(`http://127.0.0.1:${cluster.httpPort}${route}`)).text();
+  const countReads = async () =>
+    /^proglog_archive_requests_total\{operation="get"\} (\d+)$/m
+      .exec(await get("/metrics"))![1];
+  await waitFor(async () => /^proglog_queue_open/m.test(await get("/metrics")));
+  Deno.renameSync(path, `${path}.away`);
+
+  const readsBefore = await countReads();
+  for (const command of ["status", "logs", "cursors", "queues", "storage"]) {
+    assert.equal((await cluster.run([command])).code, 0, command);
+  }
+  const { logs: [log] } = await client.status();
+  assert.ok(log!.oldestRecordMs > 0n);
+  assert.match(await get("/metrics"), /^proglog_consumer_lag_seconds\{/m);
+  assert.match(await get("/metrics"), /^proglog_queue_oldest_job_seconds\{/m);
+  assert.equal(await countReads(), readsBefore);
+
+  const jobs: [number, number][] = [];
+  const work = client.work({ queue: "jobs", concurrency: 1 });
+  const done = work.run(({ offset, attempt }) => {
+    jobs.push([offset, attempt]);
+  });
+  await waitFor(async () => await countReads() !== readsBefore);
+  assert.deepEqual(jobs, []);
+  Deno.renameSync(`${path}.away`, path);
+  await waitFor(() => Promise.resolve(jobs.length === 3));
+  await work.close();
+  await done;
+  assert.deepEqual(jobs, [[0, 1], [1, 1], [2, 1]]);
+});

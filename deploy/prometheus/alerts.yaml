@@ -213,3 +213,32 @@ groups:
         annotations:
           summary: "Queue {{ $labels.queue }} of log {{ $labels.log }} has no workers and holds back retention"
           description: "The age limit keeps its open jobs and all later records. Start a worker, or delete the queue with `proglog cursors delete {{ $labels.queue }} --log {{ $labels.log }}`."
+
+      - alert: ProglogPackBacklog
+        expr: |
+          proglog_pack_backlog_bytes > 2 ^ 30
+            or proglog_pack_backlog_bytes > 0 and on (job, instance) proglog_pack_blocked == 1
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of segments that wait to be packed"
+          description: "Packing is blocked or too slow, so the disk fills. `proglog storage` shows the cause."
+
+      - alert: ProglogPacksDamaged
+        expr: proglog_packs_damaged > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value }} missing or damaged packs"
+          description: "A local pack is repaired if another node has it. A pack in the archive has no other copy. `proglog storage` names the packs."
+
+      - alert: ProglogErasureOverdue
+        expr: proglog_erasure_overdue_seconds > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has not erased deleted records, {{ $value | humanizeDuration }} after the deadline"
+          description: "`proglog storage pack` shows what blocks the erasure."

@@ -391,3 +391,53 @@ tests:
             exp_annotations:
               summary: "10% of the Produce calls at a fail"
               description: "proglog_server_refused_calls_total has the reasons."
+
+  - name: packing is slow on a and blocked on b, and keeps up on c
+    interval: 1m
+    input_series:
+      - series: 'proglog_pack_backlog_bytes{job="proglog", instance="a"}'
+        values: "2147483648x60"
+      - series: 'proglog_pack_backlog_bytes{job="proglog", instance="b"}'
+        values: "1048576x60"
+      - series: 'proglog_pack_backlog_bytes{job="proglog", instance="c"}'
+        values: "1048576x60"
+      - series: 'proglog_pack_blocked{job="proglog", instance="b", cause="error"}'
+        values: "1x60"
+      - series: 'proglog_pack_blocked{job="proglog", instance="c", cause="error"}'
+        values: "0x60"
+      - series: 'proglog_packs_damaged{job="proglog", instance="a"}'
+        values: "2x60"
+      - series: 'proglog_packs_damaged{job="proglog", instance="c"}'
+        values: "0x37 1x2 0x20"
+      - series: 'proglog_erasure_overdue_seconds{job="proglog", instance="b"}'
+        values: "0+60x60"
+      - series: 'proglog_erasure_overdue_seconds{job="proglog", instance="c"}'
+        values: "0x60"
+    alert_rule_test:
+      - alertname: ProglogPackBacklog
+        eval_time: 20m
+      - alertname: ProglogPackBacklog
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: { job: proglog, instance: a, severity: warning }
+            exp_annotations:
+              summary: "a has 2GiB of segments that wait to be packed"
+              description: "Packing is blocked or too slow, so the disk fills. `proglog storage` shows the cause."
+          - exp_labels: { job: proglog, instance: b, severity: warning }
+            exp_annotations:
+              summary: "b has 1MiB of segments that wait to be packed"
+              description: "Packing is blocked or too slow, so the disk fills. `proglog storage` shows the cause."
+      - alertname: ProglogPacksDamaged
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: { job: proglog, instance: a, severity: critical }
+            exp_annotations:
+              summary: "a has 2 missing or damaged packs"
+              description: "A local pack is repaired if another node has it. A pack in the archive has no other copy. `proglog storage` names the packs."
+      - alertname: ProglogErasureOverdue
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: { job: proglog, instance: b, severity: warning }
+            exp_annotations:
+              summary: "b has not erased deleted records, 40m 0s after the deadline"
+              description: "`proglog storage pack` shows what blocks the erasure."

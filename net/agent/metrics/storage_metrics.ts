@@ -70,7 +70,7 @@ const PACK_METRICS: readonly StatusMetric<PackStatus>[] = [
     help: "Manifests that this node has published, by the reason for the job.",
     type: "counter",
     read: ({ counters }) =>
-      [...counters.jobs].map(([reason, value]) => ({
+      [...new Map([["pack", 0], ...counters.jobs])].map(([reason, value]) => ({
         labels: { reason },
         value,
       })),

@@ -2,11 +2,13 @@
  * Checks that a new manifest holds every live record that a node is about to
  * delete. The node computes digests of the records in its own segments and
  * packs, reads the same ranges from the new packs, and compares them. The check
- * trusts nothing that the author of the manifest computed.
+ * trusts nothing that the author of the manifest computed. If the digests of a
+ * compacted log differ, compaction/verification.ts checks it record by record.
  */
 import { crc32 } from "../crc32.ts";
 import { isProglogError, ProglogError } from "../errors.ts";
 import type { LogId } from "../ids.ts";
+import { checkCompaction } from "./compaction/verification.ts";
 import {
   type Extent,
   getLiveRange,
@@ -25,7 +27,12 @@ export interface CoverageInput {
   readonly next: Manifest;
   /** Yields the live records of the local entries that only `next` covers. */
   readonly scanEntries: () => AsyncIterable<readonly Run[]>;
-  readonly starts: LogStarts;
+  readonly starts: LogStarts & {
+    /** Reports whether a log is or was compacted. By default, none is. */
+    mayHaveGaps?(id: LogId): boolean;
+  };
+  /** The approximate memory for the check of compacted logs. */
+  readonly memoryBytes?: number;
   readonly reader: PackReader;
   readonly pause: Pause;
 }
@@ -53,16 +60,27 @@ type Digests = Map<LogId, Digest[]>;
  */
 export async function checkCoverage(input: CoverageInput): Promise<void> {
   const digests: Digests = new Map();
+  const { current, next, starts } = input;
+  const replaced = new Map<LogId, Extent[]>();
   await digestReplacedExtents(input, digests);
   for await (const runs of input.scanEntries()) addRuns(digests, runs);
   // Read in the order of the packs, so that each block is loaded once.
   for (const id of Uint32Array.from(digests.keys()).sort()) {
     const logId = id as LogId;
     for (const expected of digests.get(logId)!) {
-      if (await matches(input, logId, expected)) continue;
-      throw notCoveredError(input.next, logId, expected);
+      const isCovered = next.findUncovered(logId, expected).length === 0;
+      if (!isCovered) throw notCoveredError(next, logId, expected);
+      if (replaced.has(logId) || await matches(input, logId, expected)) {
+        continue;
+      }
+      if (!starts.mayHaveGaps?.(logId)) {
+        throw notCoveredError(next, logId, expected);
+      }
+      const extents = current.logs.get(logId)?.extents ?? [];
+      replaced.set(logId, extents.filter((extent) => !isKept(extent, next)));
     }
   }
+  if (replaced.size > 0) await checkCompaction({ ...input, replaced });
 }
 
 /** Adds the digests of the live extents that `next` does not keep as they are. */
@@ -143,7 +161,6 @@ async function matches(
   logId: LogId,
   expected: Digest,
 ): Promise<boolean> {
-  if (next.findUncovered(logId, expected).length > 0) return false;
   const actual = createDigest(expected.fromOffset);
   for (const extent of next.extentsIn(logId, expected)) {
     for await (const runs of reader.scan(extent, expected)) {

@@ -12,6 +12,7 @@
  */
 import { assert } from "../assert.ts";
 import { type LogId, type LogIndex, logIndex } from "../ids.ts";
+import type { CompactionProgress } from "./compaction/progress.ts";
 import type { StoredObject } from "./names.ts";
 import type { OffsetRange, Pause } from "./run.ts";
 
@@ -47,11 +48,15 @@ export interface Extent extends OffsetRange {
   /** The earliest and the latest search time of the records. */
   readonly timeMinMs: number;
   readonly timeMaxMs: number;
+  /** Set if the key table of the pack covers the records. */
+  readonly hasKeyTable?: true;
 }
 
 /** The packed part of one log. */
 export interface PackedLog {
   readonly extents: readonly Extent[];
+  /** The progress of compaction, if the log has been compacted. */
+  readonly compaction?: CompactionProgress;
 }
 
 /** The start offsets of the logs, by which live records are recognized. */
@@ -137,6 +142,8 @@ export interface ManifestChange
   /** The extents that were rewritten. */
   readonly removed: ReadonlySet<Extent>;
   readonly added: readonly Extent[];
+  /** The new progress of the logs that the job compacted. */
+  readonly compactions?: ReadonlyMap<LogId, CompactionProgress> | undefined;
 }
 
 /**
@@ -163,7 +170,8 @@ export async function applyManifestChange(
       )
       .sort((a, b) => a.fromOffset - b.fromOffset);
     if (extents.length === 0) continue;
-    logs.set(logId, { ...previous, extents });
+    const compaction = change.compactions?.get(logId) ?? previous?.compaction;
+    logs.set(logId, compaction ? { extents, compaction } : { extents });
     for (const { pack } of extents) packs.set(pack.name, pack);
   }
   return new Manifest({ ...change, logs, packs });

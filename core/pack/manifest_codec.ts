@@ -2,12 +2,16 @@
  * Encodes and decodes a manifest. The layout is permanent.
  *
  *   magic "plm", version 1 | crc u32 of the rest | name | index | reliable time |
- *   count x pack | count x { log | count x extent }
+ *   count x pack | count x { log | count x extent | flags | progress }
  *
  *   pack     name | home | size | crc u32 | index size | index crc u32 |
  *            source size | level | written at index
  *   extent   number of its pack | distance from the previous extent | length |
- *            offsets without a record | source size | earliest time | time span
+ *            offsets without a record | source size | earliest time | time span |
+ *            flags
+ *
+ * The flags of an extent are 1 if it has a key table, and otherwise 0. The flags
+ * of a log are 1 if its progress follows (compaction/progress.ts), and otherwise 0.
  *
  * Strings have a one-byte length, u32 is big-endian, and all other numbers are
  * varints.
@@ -21,6 +25,7 @@ import {
   unsupportedVersionError,
 } from "../format_version.ts";
 import { type LogId, logIndex } from "../ids.ts";
+import { readProgress, writeProgress } from "./compaction/progress.ts";
 import {
   type Extent,
   LOGS_PER_PAUSE,
@@ -84,7 +89,7 @@ function writePack(writer: ByteWriter, pack: Pack): void {
 
 function writeLog(
   writer: ByteWriter,
-  { extents }: PackedLog,
+  { extents, compaction }: PackedLog,
   packNumbers: ReadonlyMap<string, number>,
 ): void {
   writer.varint(extents.length);
@@ -104,8 +109,11 @@ function writeLog(
     writer.varint(extent.sourceBytes);
     writer.varint(extent.timeMinMs);
     writer.varint(extent.timeMaxMs - extent.timeMinMs);
+    writer.varint(extent.hasKeyTable ? 1 : 0);
     previousEnd = endOffset;
   }
+  writer.varint(compaction === undefined ? 0 : 1);
+  if (compaction !== undefined) writeProgress(writer, compaction);
 }
 
 /**
@@ -197,7 +205,15 @@ function readLog(
       sourceBytes,
       timeMinMs,
       timeMaxMs: timeMinMs + reader.varint(),
+      ...(readFlag(reader) && { hasKeyTable: true }),
     });
   }
-  return { extents };
+  return readFlag(reader)
+    ? { extents, compaction: readProgress(reader) }
+    : { extents };
+}
+
+function readFlag(reader: ByteReader): boolean {
+  const flags = reader.varint();
+  return flags > 1 ? reader.fail("a flag is unknown") : flags === 1;
 }

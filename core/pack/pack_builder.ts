@@ -5,7 +5,9 @@
 import { assert } from "../assert.ts";
 import { allocateWindow } from "../bytes.ts";
 import { crc32 } from "../crc32.ts";
+import type { LogId } from "../ids.ts";
 import { BlockBuilder } from "./block.ts";
+import { KeyTableBuilder } from "./key_table.ts";
 import type { PackLimits } from "./limits.ts";
 import type { Extent, Pack } from "./manifest.ts";
 import {
@@ -15,7 +17,7 @@ import {
   PACK_MAGIC,
   PACK_TRAILER_BYTES,
 } from "./pack_format.ts";
-import { getSourceBytes, type Run } from "./run.ts";
+import { getSourceBytes, type Pause, type Run } from "./run.ts";
 
 /** Maximum number of blocks that are being compressed. */
 const COMPRESSIONS_MAX = 2;
@@ -40,6 +42,15 @@ export interface BuiltPack {
   readonly extents: readonly Extent[];
 }
 
+/** The options of a `PackBuilder`. */
+export interface PackBuilderOptions {
+  readonly compression: Compression;
+  readonly limits: PackLimits;
+  /** Reports whether the key table must cover a log. By default, it covers none. */
+  readonly needsKeyTable?: (logId: LogId) => boolean;
+  readonly pause: Pause;
+}
+
 /** The block to which runs are being added. */
 interface OpenBlock extends
   Mutable<
@@ -57,8 +68,9 @@ interface SealedBlock {
 
 /** Builds one pack. */
 export class PackBuilder {
-  readonly #compression: Compression;
+  readonly #options: PackBuilderOptions;
   readonly #limits: PackLimits;
+  readonly #keyTable = new KeyTableBuilder();
   readonly #extents: Mutable<Omit<Extent, "pack">>[] = [];
   readonly #index: BlockInfo[] = [];
   readonly #sealedBlocks: SealedBlock[] = [];
@@ -68,8 +80,9 @@ export class PackBuilder {
   #checksum = 0;
   #sourceBytes = 0;
 
-  constructor(compression: Compression, limits: PackLimits) {
-    this.#compression = compression;
+  constructor(options: PackBuilderOptions) {
+    const { limits } = options;
+    this.#options = options;
     this.#limits = limits;
     this.#bytes = new Uint8Array(Math.ceil(limits.packBytes * 17 / 16));
     this.#append(PACK_MAGIC);
@@ -99,20 +112,17 @@ export class PackBuilder {
   /** Adds a run to the open block. */
   add(run: Run): void {
     assert(this.accepts(run), "The runs of a pack must be sorted");
-    const { logId, baseOffset, searchTimeMs } = run;
+    const { baseOffset, searchTimeMs } = run;
     const sourceBytes = getSourceBytes(run);
-    const block = this.#openBlock ??= {
-      builder: new BlockBuilder(),
-      logId,
-      baseOffset,
-      timeMaxMs: 0,
-      sourceBytes: 0,
-    };
+    const block = this.#openBlock ??= createBlock(run);
     block.builder.add(run);
     block.timeMaxMs = Math.max(block.timeMaxMs, searchTimeMs);
     block.sourceBytes += sourceBytes;
     this.#sourceBytes += sourceBytes;
     const extent = this.#getOrAddExtent(run);
+    if (extent.hasKeyTable) {
+      this.#keyTable.add(run, this.#index.length + this.#sealedBlocks.length);
+    }
     extent.endOffset = baseOffset + run.count;
     extent.count += run.count;
     extent.sourceBytes += sourceBytes;
@@ -131,6 +141,8 @@ export class PackBuilder {
       sourceBytes: 0,
       timeMinMs: Infinity,
       timeMaxMs: 0,
+      ...(this.#options.needsKeyTable?.(logId) &&
+        { hasKeyTable: true as const }),
     };
     this.#extents.push(extent);
     return extent;
@@ -142,7 +154,7 @@ export class PackBuilder {
     if (block === undefined) return;
     this.#openBlock = undefined;
     const plain = block.builder.finish();
-    const compressed = this.#compression.compress(plain);
+    const compressed = this.#options.compression.compress(plain);
     // `#storeBlock` reports a failure, unless the job has been abandoned.
     compressed.catch(() => undefined);
     this.#sealedBlocks.push({ block, plain, compressed });
@@ -153,7 +165,30 @@ export class PackBuilder {
   async #storeBlock(): Promise<void> {
     const { block, plain, compressed } = this.#sealedBlocks.shift()!;
     const frame = await compressed;
-    const stored = frame.length < plain.length ? frame : plain;
+    this.#appendBlock(block, {
+      plain,
+      stored: frame.length < plain.length ? frame : plain,
+    });
+  }
+
+  /** Appends the pages of the key table. Hashes do not compress. */
+  async #storeKeyTable(): Promise<void> {
+    for (const page of this.#keyTable.pages()) {
+      const block = createBlock(page);
+      block.builder.add(page);
+      const plain = block.builder.finish();
+      this.#appendBlock(block, { plain, stored: plain });
+      await this.#options.pause();
+    }
+  }
+
+  #appendBlock(
+    block: OpenBlock,
+    { plain, stored }: {
+      readonly plain: Uint8Array;
+      readonly stored: Uint8Array;
+    },
+  ): void {
     const { builder: _, ...summary } = block;
     this.#index.push({
       ...summary,
@@ -169,6 +204,7 @@ export class PackBuilder {
   async finish(identity: PackIdentity): Promise<BuiltPack> {
     await this.sealBlock();
     while (this.#sealedBlocks.length > 0) await this.#storeBlock();
+    await this.#storeKeyTable();
     const index = encodePackIndex(this.#index);
     const indexChecksum = crc32(index);
     const trailer = allocateWindow(PACK_TRAILER_BYTES);
@@ -202,4 +238,10 @@ export class PackBuilder {
     this.#sizeBytes = endPosition;
     this.#checksum = crc32(bytes, this.#checksum);
   }
+}
+
+/** Returns an empty block that is to start with a run. */
+function createBlock({ logId, baseOffset }: Run): OpenBlock {
+  const builder = new BlockBuilder();
+  return { builder, logId, baseOffset, timeMaxMs: 0, sourceBytes: 0 };
 }

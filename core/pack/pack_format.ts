@@ -2,15 +2,17 @@
  * Defines the layout of a pack: an immutable file of compressed records, sorted
  * by log and offset. The layout is permanent. Numbers are big-endian.
  *
- *   magic "plp", version 1 | blocks | index | index size u32 | index crc u32
+ *   magic "plp", version 1 | blocks | key table | index |
+ *   index size u32 | index crc u32
  *
  *   block   a Zstandard frame, or the plain block if that is not smaller
  *   index   count x { first log | first offset | stored size | plain size |
  *                     crc u32 | latest search time | source size }
  *
  * The count and the fields of the index are varints, except for the CRC-32 of
- * the stored block. block.ts defines a plain block. The manifest repeats the
- * size and checksum of the index, so a reader never needs the trailer.
+ * the stored block. block.ts defines a plain block, and key_table.ts the
+ * optional blocks of the key table. The manifest repeats the size and checksum of
+ * the index, so a reader never needs the trailer.
  */
 import { ByteReader, ByteWriter } from "../byte_codec.ts";
 import { crc32 } from "../crc32.ts";

@@ -7,19 +7,19 @@ import type { LogId } from "../ids.ts";
 import { recordEnd } from "../log/record_walk.ts";
 import type { PackLimits } from "./limits.ts";
 import type { Extent, Pack } from "./manifest.ts";
-import { PackBuilder, type PackIdentity } from "./pack_builder.ts";
-import type { Compression } from "./pack_format.ts";
-import type { Pause, Run } from "./run.ts";
+import {
+  PackBuilder,
+  type PackBuilderOptions,
+  type PackIdentity,
+} from "./pack_builder.ts";
+import type { Run } from "./run.ts";
 
 /** The options of a `PackWriter`. */
-export interface PackWriterOptions {
-  readonly compression: Compression;
-  readonly limits: PackLimits;
+export interface PackWriterOptions extends PackBuilderOptions {
   /** Returns the identity of the next pack. */
   readonly nextIdentity: () => PackIdentity;
   /** Stores a pack durably. */
   readonly store: (pack: Pack, bytes: Uint8Array) => Promise<void>;
-  readonly pause: Pause;
 }
 
 /** Writes the packs of one job. */
@@ -55,11 +55,10 @@ export class PackWriter {
    * next `flush` or `finish`.
    */
   async write(runs: Iterable<Run>): Promise<void> {
-    const { compression, limits } = this.#options;
     for (const run of runs) {
       if (this.#builder?.accepts(run) === false) await this.#endPack();
       for (let rest: Run | undefined = run; rest !== undefined;) {
-        const builder = this.#builder ??= new PackBuilder(compression, limits);
+        const builder = this.#builder ??= new PackBuilder(this.#options);
         const [head, tail] = splitRun(rest, builder.blockFreeBytes);
         builder.add(head);
         rest = tail;

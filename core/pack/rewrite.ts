@@ -25,14 +25,20 @@ export interface RewriteContext {
   readonly pause: Pause;
 }
 
-/** Rewrites packs, and returns the extents that the new packs replace. */
+/**
+ * Rewrites packs, and returns the extents that the new packs replace. It omits
+ * the `skipped` extents, which the job has replaced already.
+ */
 export async function rewritePacks(
   packs: ReadonlySet<Pack>,
   context: RewriteContext,
+  skipped: ReadonlySet<Extent> = new Set(),
 ): Promise<Set<Extent>> {
   const { starts, reader, writer } = context;
   const replaced = new Set<Extent>();
-  for (const log of await listInputs(packs, context)) {
+  const isInput = (extent: Extent): boolean =>
+    packs.has(extent.pack) && !skipped.has(extent);
+  for (const log of await listInputs(isInput, context)) {
     await writer.beginLog(log.logId, log.liveBytes);
     for (const extent of log.extents) {
       replaced.add(extent);
@@ -54,11 +60,11 @@ interface LogInput {
 }
 
 /**
- * Returns the extents in `packs` by log. Small logs come first, so that large
+ * Returns the selected extents by log. Small logs come first, so that large
  * ones do not divide their pack.
  */
 async function listInputs(
-  packs: ReadonlySet<Pack>,
+  isInput: (extent: Extent) => boolean,
   { manifest, starts, writer, pause }: RewriteContext,
 ): Promise<LogInput[]> {
   const [small, large]: [LogInput[], LogInput[]] = [[], []];
@@ -67,7 +73,7 @@ async function listInputs(
     if (n % LOGS_PER_PAUSE === 0) await pause();
     const logId = id as LogId;
     const extents = manifest.logs.get(logId)!.extents
-      .filter(({ pack }) => packs.has(pack));
+      .filter(isInput);
     if (extents.length === 0) continue;
     const liveBytes = extents.reduce(
       (sum, extent) => sum + estimateLiveBytes(extent, starts),

@@ -191,7 +191,12 @@ export class Replica {
       fence,
     });
     const reclaimer = this.#reclaimer = new SegmentReclaimer(taskParts);
-    this.#packs = new PackManager({ ...taskParts, featureGate, reclaimer });
+    this.#packs = new PackManager({
+      ...taskParts,
+      featureGate,
+      reclaimer,
+      reader,
+    });
     loop.addTurnListener(() => this.#packs.pollIfChanged());
     const retention = new Retention({ ...taskParts, reader, reclaimer });
     this.#retention = retention;

@@ -4,9 +4,10 @@
  * delete (core/pack/coverage.ts), and only then replaces its own manifest.
  *
  * A node cannot run the check if it needs a snapshot, if damaged entries make
- * its state stale, or if its disk cannot hold both copies. In the first case it
- * stages the leader's manifest, which it trusts like the snapshot itself. In the
- * other cases it waits until a majority of the voters has adopted the manifest.
+ * its state stale, if a damaged pack may hide a tombstone, or if its disk cannot
+ * hold both copies. In the first case it stages the leader's manifest, which it
+ * trusts like the snapshot itself. In the other cases it waits until a majority
+ * of the voters has adopted the manifest.
  */
 import type { Sections } from "../../cluster/sections.ts";
 import type { ManifestReference } from "../../cluster/storage_state.ts";
@@ -138,7 +139,9 @@ export class Adopter {
       await this.#copyPacks(manifest, deadNames, pause);
       await this.check(next.manifest, pause);
     } catch (error) {
+      const kind = isProglogError(error) ? error.details["kind"] : undefined;
       const mayTrust = isProglogError(error, "disk_full") ||
+        kind === "manifest_unverified" ||
         (isProglogError(error, "corrupt") && this.#mayLackCommands);
       if (!mayTrust || !this.#isOnMajority(target)) throw error;
     }
@@ -233,6 +236,7 @@ export class Adopter {
           pause,
         }),
       starts: sections.logs,
+      memoryBytes: storage.limits.sortBytes,
       reader: storage.createReader(),
       pause,
     }).catch(async (error) => {

@@ -17,6 +17,8 @@ import { rejectedError, stoppingError } from "../errors.ts";
 import type { FileRequest, FileResponse } from "../repair/messages.ts";
 import type { SegmentReclaimer } from "../segment_reclaimer.ts";
 import { Adopter } from "./adopter.ts";
+import { CompactedSizes, type CompactedSizesParts } from "./compacted_sizes.ts";
+import { awaitsCompaction } from "./compaction_planner.ts";
 import { ErasureSchedule } from "./erasure.ts";
 import { LocalPacks } from "./local_packs.ts";
 import { createPause } from "./pacer.ts";
@@ -34,6 +36,7 @@ const FAILURES_BEFORE_WARNING = 4;
 export interface PackManagerParts
   extends Omit<PackerParts, "adopter" | "peers" | "localPacks" | "counters"> {
   readonly reclaimer: SegmentReclaimer;
+  readonly reader: CompactedSizesParts["reader"];
   readonly repair: { run(): Promise<void> };
   readonly installer: { readonly isResetting: boolean };
   readonly onChange: () => void;
@@ -56,6 +59,7 @@ export class PackManager {
   readonly #adopter: Adopter;
   readonly #packer: Packer;
   readonly #erasure: ErasureSchedule;
+  readonly #sizes: CompactedSizes;
   #backlog = NO_BACKLOG;
   #running: Promise<void> | undefined;
   #isRunRequested = false;
@@ -79,6 +83,7 @@ export class PackManager {
     const adopter = this.#adopter = new Adopter({ ...parts, localPacks });
     this.#packer = new Packer({ ...parts, localPacks, adopter });
     this.#erasure = new ErasureSchedule(parts);
+    this.#sizes = new CompactedSizes(parts);
     parts.reports.getPackProgress = () => ({
       wantedIndex: logIndex(this.#localWantedIndex),
       erasedIndex: this.#erasedIndex,
@@ -150,6 +155,7 @@ export class PackManager {
       if (!isProglogError(error) || !this.#packer.mayRun) throw error;
     }
     if (!this.#packer.mayRun) return false;
+    await this.#sizes.correct(pause);
     // A damaged pack must not hold up the erasure of other records for ever.
     if (this.#erasure.isDue && this.#erasure.wantedIndex === 0) {
       const command = encodeStorageCommand({ kind: "erase" });
@@ -211,6 +217,8 @@ export class PackManager {
     const isComplete = this.#erasure.wantedIndex === 0 &&
       !usages.some((usage) => needsErasure(usage, index));
     if (!isComplete) return;
+    const state = this.#packer.getCompactionState(this.#createPause());
+    if (await awaitsCompaction(state)) return;
     await this.#localPacks.removeUnlisted();
     this.#erasedIndex = index;
   }

@@ -9,13 +9,20 @@
  * 3. Once a manifest is in the archive, every job builds on the last published
  *    one, because the packs of earlier manifests may be deleted.
  */
+import {
+  getCompaction,
+  isCompacted,
+} from "../../cluster/compaction_settings.ts";
 import { FEATURES } from "../../cluster/feature_levels.ts";
 import { encodeStorageCommand } from "../../cluster/storage_state.ts";
+import { ProglogError } from "../../errors.ts";
 import { logIndex } from "../../ids.ts";
+import { compactLogs } from "../../pack/compaction/compactor.ts";
 import {
   applyManifestChange,
   type Extent,
   type Manifest,
+  type ManifestChange,
 } from "../../pack/manifest.ts";
 import { encodeManifest } from "../../pack/manifest_codec.ts";
 import { LOCAL, manifestKey, NameSequence } from "../../pack/names.ts";
@@ -29,6 +36,11 @@ import type { FeatureGate } from "../feature_gate.ts";
 import type { ReplicaLoop } from "../loop/replica_loop.ts";
 import type { MissingRecords } from "../missing_records.ts";
 import type { Adopter, AdopterParts } from "./adopter.ts";
+import {
+  type CompactionPlan,
+  type CompactionState,
+  planCompaction,
+} from "./compaction_planner.ts";
 import { EntryScan } from "./entry_scan.ts";
 import { takeOldest } from "./segment_policy.ts";
 import type { JobReason } from "./types.ts";
@@ -58,8 +70,10 @@ interface Job {
   readonly toIndex?: number;
   /** The level of the new packs. Defaults to 0. */
   readonly level?: number;
-  /** Rewrites old packs, and resolves to the extents that it replaces. */
-  readonly rewrite?: (context: RewriteContext) => Promise<ReadonlySet<Extent>>;
+  /** Rewrites old packs, and resolves to what that changes in the manifest. */
+  readonly rewrite?: (
+    context: RewriteContext,
+  ) => Promise<Pick<ManifestChange, "removed" | "compactions">>;
 }
 
 /** Plans and runs jobs while this node is the leader. */
@@ -68,6 +82,8 @@ export class Packer {
   #names: NameSequence | undefined;
   #runningJob: JobReason | undefined;
   #lastJob: JobReason | undefined;
+  /** The reason for the last job that rewrote packs. */
+  #lastRewrite: JobReason | undefined;
   /** The manifest on which the last job built, and the time when that ended. */
   #previous = { name: "", replacedAtMs: -Infinity };
 
@@ -100,11 +116,12 @@ export class Packer {
    */
   async run(wantedIndex: number, pause: Pause): Promise<boolean> {
     if (!this.mayRun || this.#isWaitingForFollowers) return false;
-    const job = await this.#plan(wantedIndex);
+    const job = await this.#plan(wantedIndex, pause);
     if (job === undefined) return false;
     await this.#parts.featureGate.require(FEATURES.packs);
     if (!this.mayRun) return false;
     this.#runningJob = this.#lastJob = job.reason;
+    if (job.rewrite !== undefined) this.#lastRewrite = job.reason;
     try {
       await this.#execute(job, pause);
     } finally {
@@ -134,7 +151,7 @@ export class Packer {
   }
 
   /** Returns the next job. Packing and rewriting take turns if both are due. */
-  async #plan(wantedIndex: number): Promise<Job | undefined> {
+  async #plan(wantedIndex: number, pause: Pause): Promise<Job | undefined> {
     const { manifests: { current }, sections, localPacks } = this.#parts;
     const usages = await localPacks.measure();
     if (current.name !== sections.storage.published.name) {
@@ -146,9 +163,25 @@ export class Packer {
     if (this.#isWaitingForMajority) {
       return this.#parts.storage.home === LOCAL ? cleanup : undefined;
     }
-    const pack = this.#planPacking(wantedIndex);
+    const compaction = await planCompaction({
+      ...this.getCompactionState(pause),
+      damaged: this.#parts.storage.damaged,
+      limits: this.#parts.storage.limits,
+      nowMs: this.#parts.options.clock.wallMs(),
+    });
+    // Packing the active segment would free nothing, and be due again at once.
+    const sealedIndex = Math.min(
+      compaction.wantedIndex,
+      this.#parts.log.activeIndex - 1,
+    );
+    const pack = this.#planPacking(Math.max(wantedIndex, sealedIndex));
     if (pack !== undefined && this.#lastJob !== "pack") return pack;
-    return this.#planRewrite() ?? pack ?? cleanup;
+    // Compaction and the other rewrites also take turns.
+    const [compact, rewrite] = [this.#toJob(compaction), this.#planRewrite()];
+    const next = this.#lastRewrite === "compact"
+      ? rewrite ?? compact
+      : compact ?? rewrite;
+    return next ?? pack ?? cleanup;
   }
 
   /**
@@ -205,8 +238,48 @@ export class Packer {
     return plan && {
       reason: plan.reason,
       level: plan.level,
-      rewrite: (context) => rewritePacks(plan.packs, context),
+      rewrite: async (context) => ({
+        removed: await rewritePacks(plan.packs, context),
+      }),
     };
+  }
+
+  /** Returns the state from which compaction is planned on this node. */
+  getCompactionState(pause: Pause): CompactionState {
+    const { manifests: { current: manifest }, sections, log } = this.#parts;
+    const { logs, storage: { erasure } } = sections;
+    const isPacked = erasure.index > 0 &&
+      (manifest.index >= erasure.index || log.firstIndex > erasure.index);
+    return { manifest, logs, erasure: isPacked ? erasure : undefined, pause };
+  }
+
+  /** Returns the job that carries out a plan, or undefined if no log is due. */
+  #toJob({ tasks, level, erasureIndex }: CompactionPlan): Job | undefined {
+    if (tasks.length === 0) return undefined;
+    const { sections: { logs }, options: { clock } } = this.#parts;
+    const rewrite: Job["rewrite"] = async (context) => {
+      const result = await compactLogs({
+        tasks,
+        erasureIndex,
+        jobBytes: this.#jobBytes,
+        getTimeMs: () => clock.wallMs(),
+      }, context);
+      for (const { logId, lagMs, tombstoneAgeMs } of tasks) {
+        await context.pause();
+        const settings = logs.settings(logId);
+        if (settings === undefined) continue;
+        const now = getCompaction(settings);
+        if (now && now.lagMs <= lagMs && now.tombstoneAgeMs <= tombstoneAgeMs) {
+          continue;
+        }
+        throw new ProglogError(
+          "conflict",
+          `Cannot compact log ${logId}: its settings changed during the job`,
+        );
+      }
+      return result;
+    };
+    return { reason: "compact", level, rewrite };
   }
 
   /** The size of a job's input. Its input stays on the disk until it ends. */
@@ -278,6 +351,10 @@ export class Packer {
     const writer = new PackWriter({
       compression: storage.compression,
       limits: storage.limits,
+      needsKeyTable: (logId) => {
+        const settings = logs.settings(logId);
+        return settings !== undefined && isCompacted(settings);
+      },
       nextIdentity: () => ({ name: names.next(), home, level, writtenAtIndex }),
       store: async (pack, bytes) => {
         await storage.write(pack, bytes, pause);
@@ -306,14 +383,15 @@ export class Packer {
     }
     const reader = storage.createReader();
     const context = { manifest, starts: logs, reader, writer, pause };
-    const removed = await job.rewrite?.(context) ?? new Set<Extent>();
+    const rewritten = await job.rewrite?.(context) ??
+      { removed: new Set<Extent>() };
     const added = await writer.finish();
     const { reliableTimeMs } = scan;
     const change = {
       name: names.next(),
       index,
       reliableTimeMs,
-      removed,
+      ...rewritten,
       added,
     };
     return await applyManifestChange(manifest, change, context);

@@ -31,6 +31,8 @@ export type JobReason =
   | "free_space"
   /** Packs are moved to this cluster's part of the archive. */
   | "move"
+  /** Superseded records and expired tombstones are removed from packs. */
+  | "compact"
   /** Small packs are merged. */
   | "merge"
   /** Only the manifest is written. */

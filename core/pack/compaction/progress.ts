@@ -1,0 +1,147 @@
+/**
+ * Defines the progress of a log's compaction, which the manifest stores. A pass
+ * takes the keys of the new records, and removes their older records from the
+ * entire log. It spans several jobs if the log is large.
+ *
+ * The layout is permanent, and all fields are varints:
+ *
+ *   clean offset | next time | pass offset | pass end offset | erasure index |
+ *   erasure offset | expired offset | count x { offset | length | time }
+ *
+ * Invariants:
+ * 1. No two records before `cleanOffset` have the same key.
+ * 2. Every tombstone before `cleanOffset` is in one of the `tombstones` ranges.
+ */
+import type { ByteReader, ByteWriter } from "../../byte_codec.ts";
+import type { OffsetRange } from "../run.ts";
+
+/** Maximum number of tombstone ranges per log. */
+const TOMBSTONE_RANGES_MAX = 16;
+
+/** A range of offsets whose tombstones expire together. */
+export interface TombstoneRange extends OffsetRange {
+  /** The time by which the tombstones were first compacted. */
+  readonly compactedAtMs: number;
+}
+
+/** The state of a log's compaction. */
+export interface CompactionProgress {
+  /** The offset of the first new record. Earlier records are compacted. */
+  readonly cleanOffset: number;
+  /** The search time of the first new record, or 0 if it is unknown. */
+  readonly nextTimeMs: number;
+  /**
+   * The part of the log that an unfinished pass has yet to rewrite. The pass
+   * takes its keys from the new records before `endOffset`.
+   */
+  readonly pass: OffsetRange | undefined;
+  /** The index of the last erasure request that a job has seen. */
+  readonly erasureIndex: number;
+  /** An upper bound on the offsets of the records that precede that request. */
+  readonly erasureOffset: number;
+  /** The offset before which tombstones may have been removed for their age. */
+  readonly expiredOffset: number;
+  /** The ranges that hold compacted tombstones, in order. */
+  readonly tombstones: readonly TombstoneRange[];
+}
+
+/** The progress of a log that has never been compacted. */
+export const NO_PROGRESS: CompactionProgress = {
+  cleanOffset: 0,
+  nextTimeMs: 0,
+  pass: undefined,
+  erasureIndex: 0,
+  erasureOffset: 0,
+  expiredOffset: 0,
+  tombstones: [],
+};
+
+/** Returns the leading ranges that were compacted at or before a time. */
+export function findExpiredRanges(
+  ranges: readonly TombstoneRange[],
+  timeMs: number,
+): readonly TombstoneRange[] {
+  const count = ranges.findIndex(({ compactedAtMs }) => compactedAtMs > timeMs);
+  return count < 0 ? ranges : ranges.slice(0, count);
+}
+
+/** Returns the parts of the ranges that are at or after an offset. */
+export function trimRanges(
+  ranges: readonly TombstoneRange[],
+  offset: number,
+): TombstoneRange[] {
+  return ranges.filter(({ endOffset }) => endOffset > offset).map((range) => ({
+    ...range,
+    fromOffset: Math.max(range.fromOffset, offset),
+  }));
+}
+
+/**
+ * Appends a range. If there are too many, it merges the two neighbors that are
+ * closest in time, which delays the expiry of the earlier one. The first range is
+ * never merged, so it does expire.
+ */
+export function appendRange(
+  previous: readonly TombstoneRange[],
+  range: TombstoneRange,
+): TombstoneRange[] {
+  const ranges = [...previous, range];
+  if (ranges.length <= TOMBSTONE_RANGES_MAX) return ranges;
+  const getDelayMs = (n: number): number =>
+    ranges[n + 1]!.compactedAtMs - ranges[n]!.compactedAtMs;
+  let closest = 1;
+  for (let n = 2; n < ranges.length - 1; n++) {
+    if (getDelayMs(n) < getDelayMs(closest)) closest = n;
+  }
+  const [earlier, later] = [ranges[closest]!, ranges[closest + 1]!];
+  return ranges.toSpliced(closest, 2, {
+    fromOffset: earlier.fromOffset,
+    endOffset: later.endOffset,
+    compactedAtMs: Math.max(earlier.compactedAtMs, later.compactedAtMs),
+  });
+}
+
+/** Encodes the progress of a log. */
+export function writeProgress(
+  writer: ByteWriter,
+  progress: CompactionProgress,
+): void {
+  writer.varint(progress.cleanOffset);
+  writer.varint(progress.nextTimeMs);
+  writer.varint(progress.pass?.fromOffset ?? 0);
+  writer.varint(progress.pass?.endOffset ?? 0);
+  writer.varint(progress.erasureIndex);
+  writer.varint(progress.erasureOffset);
+  writer.varint(progress.expiredOffset);
+  writer.varint(progress.tombstones.length);
+  for (const { fromOffset, endOffset, compactedAtMs } of progress.tombstones) {
+    writer.varint(fromOffset);
+    writer.varint(endOffset - fromOffset);
+    writer.varint(compactedAtMs);
+  }
+}
+
+/** Decodes the output of `writeProgress`. */
+export function readProgress(reader: ByteReader): CompactionProgress {
+  const cleanOffset = reader.varint();
+  const nextTimeMs = reader.varint();
+  const pass = { fromOffset: reader.varint(), endOffset: reader.varint() };
+  const erasureIndex = reader.varint();
+  const erasureOffset = reader.varint();
+  const expiredOffset = reader.varint();
+  const tombstones: TombstoneRange[] = [];
+  for (let remaining = reader.varint(); remaining > 0; remaining--) {
+    const fromOffset = reader.varint();
+    const endOffset = fromOffset + reader.varint();
+    tombstones.push({ fromOffset, endOffset, compactedAtMs: reader.varint() });
+  }
+  return {
+    cleanOffset,
+    nextTimeMs,
+    pass: pass.endOffset === 0 ? undefined : pass,
+    erasureIndex,
+    erasureOffset,
+    expiredOffset,
+    tombstones,
+  };
+}

@@ -1,0 +1,117 @@
+/** Tests compaction in a cluster: its triggers, erasure, and changes of leader. */
+import assert from "node:assert/strict";
+import { COMPACTION_LABELS } from "../../../core/cluster/compaction_settings.ts";
+import { encodeStorageCommand } from "../../../core/cluster/storage_state.ts";
+import { whenWarm } from "../../../core/cold_read.ts";
+import type { Offset } from "../../../core/ids.ts";
+import { encodePairs, toModelRecords } from "../pack/support/compacted_logs.ts";
+import { createLog, ReplicaWorld } from "./support/replica_world.ts";
+
+const IDS = ["a", "b", "c"];
+
+async function createCluster(labels = {}, ids = IDS) {
+  const world = await ReplicaWorld.create(ids, { segmentBytesMax: 2_000 });
+  const { replica } = await world.leader();
+  const id = await world.time.settled(createLog(replica, "users", {
+    labels: new Map(
+      Object.entries({ [COMPACTION_LABELS.mode]: "on", ...labels }),
+    ),
+  }));
+  const append = async (...pairs) => {
+    const { replica } = await world.leader();
+    const records = encodePairs(pairs);
+    await world.time.settled(
+      replica.log(id).propose({ records, count: pairs.length }),
+    );
+  };
+  const erase = async () => {
+    const { replica } = await world.leader();
+    await world.time.settled(
+      replica.execute(encodeStorageCommand({ kind: "erase" })),
+    );
+    await world.time.until(() => replica.packStatus.isErased, 60_000);
+  };
+  const read = async (name) => {
+    const log = world.node(name).replica.log(id);
+    const records = [];
+    for (let offset = log.lowestOffset; offset < log.nextOffset;) {
+      const request = {
+        offset,
+        endOffset: log.nextOffset,
+        bytesMax: 1_000,
+        headroomBytes: 0,
+      };
+      const batch = await world.time.settled(whenWarm(() => log.read(request)));
+      assert.ok(batch !== undefined);
+      records.push(
+        ...toModelRecords(batch, batch.buffer.subarray(batch.recordsStart)),
+      );
+      offset = batch.baseOffset + batch.count as Offset;
+    }
+    return records.map(({ offset, key, value }) => `${offset} ${key}=${value}`);
+  };
+  return { world, id, append, erase, read };
+}
+
+Deno.test("a log that is half new is packed, compacted and resized on every node", async () => {
+  const { world, id, append, read } = await createCluster();
+  for (let n = 0; n < 200; n++) {
+    await append([`key${n % 5}`, `${n}`.repeat(20)]);
+  }
+  await world.time.run(20_000);
+  for (const name of IDS) {
+    const records = await read(name);
+    assert.ok(records.length < 60, `${name} has ${records.length} records`);
+    assert.equal(records.at(-1), `199 key4=${"199".repeat(20)}`);
+    const { replica } = world.node(name);
+    assert.ok(replica.sections.logs.get(id).sizeBytes < 200 * records.length);
+    assert.equal(replica.packStatus.lastError, undefined);
+  }
+  await world.stopAll();
+});
+
+Deno.test("an erasure completes only after compaction, and tombstones expire under a new leader", async () => {
+  const labels = { [COMPACTION_LABELS.tombstoneAgeMs]: "60000" };
+  const { world, append, erase, read } = await createCluster(labels);
+  await append(["a", "1"], ["b", "1"], ["a", "2"], ["b", null], ["c", "1"]);
+  await erase();
+  const compacted = ["2 a=2", "3 b=null", "4 c=1"];
+  for (const name of IDS) assert.deepEqual(await read(name), compacted);
+  await world.restart((await world.leader()).id);
+  await world.time.run(40_000);
+  for (const name of IDS) assert.deepEqual(await read(name), compacted);
+  await world.time.run(40_000);
+  for (const name of IDS) {
+    assert.deepEqual(await read(name), ["2 a=2", "4 c=1"]);
+  }
+  await world.stopAll();
+});
+
+Deno.test("an erasure skips the records that the lag protects until it has passed", async () => {
+  const labels = { [COMPACTION_LABELS.lagMs]: "30000" };
+  const { world, append, erase, read } = await createCluster(labels, ["a"]);
+  await append(["a", "1"], ["a", "2"]);
+  await world.time.run(31_000);
+  await append(["a", "3"]);
+  await erase();
+  assert.deepEqual(await read("a"), ["1 a=2", "2 a=3"]);
+  await world.time.run(45_000);
+  assert.deepEqual(await read("a"), ["2 a=3"]);
+  await world.stopAll();
+});
+
+Deno.test("a node that missed a tombstone does not revive its key", async () => {
+  const labels = { [COMPACTION_LABELS.tombstoneAgeMs]: "0" };
+  const { world, append, erase, read } = await createCluster(labels);
+  await append(["a", "1"], ["b", "1"]);
+  await erase();
+  const absent = world.getFollowers(await world.leader())[0]!.id;
+  await world.stop(absent);
+  await append(["a", null], ["b", "2"]);
+  await erase();
+  await world.time.run(10_000);
+  await world.open(absent);
+  await world.time.run(20_000);
+  for (const name of IDS) assert.deepEqual(await read(name), ["3 b=2"]);
+  await world.stopAll();
+});

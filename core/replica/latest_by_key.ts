@@ -1,16 +1,22 @@
 /**
- * Finds the newest record of a key by scanning a log from its end. The scan
- * holds one batch in memory at a time, and yields to other work between batches
- * and during disk I/O. The log may be appended to, trimmed and compacted at each
- * of those points.
+ * Finds the newest record of a key. A lookup consults the index of the unpacked
+ * records, and then the key table of each pack, newest first. It scans the ranges
+ * that neither covers. It yields to other work between reads, and the log may be
+ * appended to, trimmed and compacted at each of those points.
  */
 import { type Cold, isCold, waitForRead } from "../cold_read.ts";
-import { ProglogError } from "../errors.ts";
-import { type Offset, offset } from "../ids.ts";
+import { isProglogError, ProglogError } from "../errors.ts";
+import { type LogId, type Offset, offset } from "../ids.ts";
 import { hasKey } from "../log/key_filter.ts";
 import type { CommittedReadRequest } from "../log/record_run.ts";
 import { RecordCursor } from "../log/record_walk.ts";
+import { summarizeProgress } from "../pack/compaction/progress.ts";
+import { findKeyBlocks, hashKey } from "../pack/key_table.ts";
+import type { Extent, Manifest } from "../pack/manifest.ts";
+import type { PackReader } from "../pack/pack_reader.ts";
+import type { OffsetRange } from "../pack/run.ts";
 import type { TimeSlicer } from "../time_slicer.ts";
+import type { KeyIndex, UnpackedKeys } from "./unpacked_keys.ts";
 
 /** Consecutive records, encoded in `buffer` from `recordsStart` to its end. */
 export interface ScannedBatch {
@@ -24,6 +30,7 @@ export interface ScannedBatch {
 
 /** The log that a lookup reads. Its offsets are always current. */
 export interface ScannedLog {
+  readonly id: LogId;
   readonly lowestOffset: Offset;
   readonly nextOffset: Offset;
   read(request: CommittedReadRequest): ScannedBatch | undefined | Cold;
@@ -33,21 +40,18 @@ export interface ScannedLog {
 export interface KeyLookup {
   readonly log: ScannedLog;
   readonly key: Uint8Array;
+  readonly manifests: { readonly current: Manifest };
+  readonly packs: PackReader;
+  readonly unpackedKeys: UnpackedKeys;
   readonly signal: AbortSignal;
   readonly slicer: Pick<TimeSlicer, "yieldIfDue">;
 }
 
-/** A range of offsets. `end` is exclusive. */
-interface OffsetRange {
-  readonly from: number;
-  readonly end: number;
-}
-
 const BATCH_BYTES = 256 * 1024;
-/** The number of offsets in the first window. Each later one is twice as large. */
+/** The number of offsets in the first window of a scan. Each later one doubles. */
 const FIRST_WINDOW_OFFSETS = 64;
-/** Maximum number of passes over the records that arrive during a lookup. */
-const PASSES_MAX = 64;
+/** Maximum number of attempts of one lookup. */
+const ATTEMPTS_MAX = 64;
 
 /**
  * Returns the newest record of a key as a batch of one, or undefined if the log
@@ -57,93 +61,242 @@ const PASSES_MAX = 64;
 export async function findLatestByKey(
   lookup: KeyLookup,
 ): Promise<ScannedBatch | undefined> {
-  const { log, signal } = lookup;
-  let scannedEnd = 0;
-  let latest: number | undefined;
-  for (let pass = 0; pass < PASSES_MAX; pass++) {
-    const range = { from: scannedEnd, end: log.nextOffset };
-    latest = await scanBackward(lookup, range) ?? latest;
-    scannedEnd = range.end;
-    // A record that arrived during the scan may have superseded one that
-    // compaction removed before the scan reached it.
-    if (log.nextOffset > scannedEnd) continue;
-    if (latest === undefined) return undefined;
-    let batch = readRange(log, { from: latest, end: latest + 1 });
-    while (isCold(batch)) {
-      await waitForRead(batch, signal);
-      batch = readRange(log, { from: latest, end: latest + 1 });
+  const { log, manifests } = lookup;
+  const search = new KeySearch(lookup);
+  const getProgress = (): string =>
+    summarizeProgress(manifests.current.logs.get(log.id)?.compaction);
+  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+    const { lowestOffset, nextOffset } = log;
+    const progress = getProgress();
+    const latest = await search.findOffset();
+    const batch = latest === undefined ? undefined : await search.read(latest);
+    // A record that arrived during the search may have replaced one that was
+    // compacted or trimmed before the search reached it.
+    if (getProgress() !== progress) continue;
+    if (batch !== undefined) return batch;
+    if (log.lowestOffset === lowestOffset || log.nextOffset === nextOffset) {
+      return undefined;
     }
-    if (batch?.count === 1) return batch;
-    // The record was deleted during the scan, and so were all older records of
-    // its key.
-    latest = undefined;
   }
   throw new ProglogError(
     "overloaded",
-    "Cannot look up the key: the log grows faster than this node can search it",
+    "Cannot look up the key: the log changes faster than this node can search it",
   );
 }
 
-/** Returns the offset of the key's last record in a range, searching from its end. */
-async function scanBackward(
-  lookup: KeyLookup,
-  range: OffsetRange,
-): Promise<number | undefined> {
-  let { end } = range;
-  for (let size = FIRST_WINDOW_OFFSETS;; size *= 2) {
-    const from = Math.max(range.from, lookup.log.lowestOffset, end - size);
-    if (from >= end) return undefined;
-    const found = await scanForward(lookup, { from, end });
+/** The search for one key. Each `find` method returns the key's last offset. */
+class KeySearch {
+  readonly #lookup: KeyLookup;
+  readonly #hash: number;
+
+  constructor(lookup: KeyLookup) {
+    const { log, key: bytes } = lookup;
+    this.#lookup = lookup;
+    this.#hash = hashKey(log.id, { bytes, keyStart: 0, keyEnd: bytes.length });
+  }
+
+  /** Searches the entire log. */
+  async findOffset(): Promise<number | undefined> {
+    const { log, manifests: { current: manifest } } = this.#lookup;
+    const { id, lowestOffset, nextOffset } = log;
+    let endOffset = Math.max(lowestOffset, manifest.getEndOffset(id));
+    let found = await this.#findUnpacked({
+      fromOffset: endOffset,
+      endOffset: nextOffset,
+    });
     if (found !== undefined) return found;
-    end = from;
-  }
-}
-
-/** Returns the offset of the key's last record in a range, reading all of it. */
-async function scanForward(
-  { log, key, signal, slicer }: KeyLookup,
-  { from, end }: OffsetRange,
-): Promise<number | undefined> {
-  let found: number | undefined;
-  for (let next = from; next < end;) {
-    signal.throwIfAborted();
-    const batch = readRange(log, { from: next, end });
-    if (batch === undefined) break;
-    if (isCold(batch)) {
-      await waitForRead(batch, signal);
-      continue;
+    const packed = { fromOffset: lowestOffset, endOffset };
+    for (const extent of [...manifest.extentsIn(id, packed)].reverse()) {
+      // Offsets that no extent covers are in segments, or cannot be read.
+      found =
+        await this.#findByScan({ fromOffset: extent.endOffset, endOffset }) ??
+          await this.#findPacked(extent);
+      if (found !== undefined) return found;
+      endOffset = extent.fromOffset;
     }
-    found = findLastInBatch(batch, key) ?? found;
-    next = batch.baseOffset + batch.count;
-    if (next < end) await slicer.yieldIfDue();
+    return await this.#findByScan({ ...packed, endOffset });
   }
-  return found;
+
+  /** Returns the record at an offset, or undefined if it has been deleted. */
+  async read(at: number): Promise<ScannedBatch | undefined> {
+    const range = { fromOffset: at, endOffset: at + 1 };
+    const batch = await this.#whenWarm(() => this.#readRange(range));
+    return batch?.count === 1 ? batch : undefined;
+  }
+
+  async #findUnpacked(range: OffsetRange): Promise<number | undefined> {
+    const { log, unpackedKeys } = this.#lookup;
+    const { fromOffset } = range;
+    let { endOffset } = range;
+    if (fromOffset >= endOffset) return undefined;
+    const index = unpackedKeys.acquire(log.id, fromOffset);
+    try {
+      // A scan from the end may find the key before it reaches the damage.
+      await this.#extendIndex(index, endOffset).catch(ignoreReadError);
+      for (const chunk of index.chunks.toReversed()) {
+        const at = chunk.offsets.get(this.#hash | 0) ?? -1;
+        const unindexed = { fromOffset: chunk.endOffset, endOffset };
+        const found = await this.#findByScan(unindexed) ??
+          await this.#findFromCandidate(
+            Math.max(fromOffset, chunk.fromOffset),
+            at,
+          );
+        if (found !== undefined) return found;
+        endOffset = chunk.fromOffset;
+      }
+    } finally {
+      unpackedKeys.release(index);
+    }
+    return await this.#findByScan({ fromOffset, endOffset });
+  }
+
+  /** Adds the records before an offset to an index that other lookups may extend too. */
+  async #extendIndex(index: KeyIndex, endOffset: number): Promise<void> {
+    const { unpackedKeys, signal, slicer } = this.#lookup;
+    while (index.endOffset < endOffset) {
+      signal.throwIfAborted();
+      const batch = this.#readRange({ fromOffset: index.endOffset, endOffset });
+      if (batch === undefined) return;
+      if (isCold(batch)) {
+        await waitForRead(batch, signal);
+        continue;
+      }
+      unpackedKeys.add(index, createCursor(batch), batch.baseOffset);
+      if (index.endOffset < endOffset) await slicer.yieldIfDue();
+    }
+  }
+
+  /** Searches up to `at`, the last record that has the hash of the key. */
+  async #findFromCandidate(
+    fromOffset: number,
+    at: number,
+  ): Promise<number | undefined> {
+    if (at < fromOffset) return undefined;
+    return await this.#findInWindow({ fromOffset: at, endOffset: at + 1 }) ??
+      await this.#findByScan({ fromOffset, endOffset: at });
+  }
+
+  async #findPacked(extent: Extent): Promise<number | undefined> {
+    // The key table omits records without a key.
+    if (extent.hasKeyTable && this.#lookup.key.length > 0) {
+      try {
+        return await this.#findByTable(extent);
+      } catch (error) {
+        // The table is damaged or the pack was replaced. The scan succeeds or
+        // fails like any other read.
+        ignoreReadError(error);
+      }
+    }
+    return await this.#findByScan(extent);
+  }
+
+  async #findByTable(extent: Extent): Promise<number | undefined> {
+    const { log, packs, slicer } = this.#lookup;
+    const fromOffset = Math.max(extent.fromOffset, log.lowestOffset);
+    const range = { fromOffset, endOffset: extent.endOffset };
+    const blocks = await this.#whenWarm(() =>
+      packs.findBlocks(extent, fromOffset)
+    );
+    const numbers = await this.#whenWarm(() =>
+      findKeyBlocks(packs.cache, blocks, this.#hash)
+    );
+    for (const first of numbers.reverse()) {
+      const runs = await this.#whenWarm(() =>
+        packs.readBlock(extent, range, { ...blocks, first, last: first })
+      );
+      for (const { records, baseOffset } of runs.reverse()) {
+        const found = this.#findInRecords(
+          new RecordCursor(records),
+          baseOffset,
+        );
+        if (found !== undefined) return found;
+      }
+    }
+    await slicer.yieldIfDue();
+    return undefined;
+  }
+
+  /** Reads a range in growing windows, starting at its end. */
+  async #findByScan(range: OffsetRange): Promise<number | undefined> {
+    const { log } = this.#lookup;
+    let { endOffset } = range;
+    for (let size = FIRST_WINDOW_OFFSETS;; size *= 2) {
+      const fromOffset = Math.max(
+        range.fromOffset,
+        log.lowestOffset,
+        endOffset - size,
+      );
+      if (fromOffset >= endOffset) return undefined;
+      const found = await this.#findInWindow({ fromOffset, endOffset });
+      if (found !== undefined) return found;
+      endOffset = fromOffset;
+    }
+  }
+
+  /** Reads all records of a range. */
+  async #findInWindow(
+    { fromOffset, endOffset }: OffsetRange,
+  ): Promise<number | undefined> {
+    let found: number | undefined;
+    while (fromOffset < endOffset) {
+      const batch = await this.#whenWarm(() =>
+        this.#readRange({ fromOffset, endOffset })
+      );
+      if (batch === undefined) break;
+      found = this.#findInRecords(createCursor(batch), batch.baseOffset) ??
+        found;
+      fromOffset = batch.baseOffset + batch.count;
+      if (fromOffset < endOffset) await this.#lookup.slicer.yieldIfDue();
+    }
+    return found;
+  }
+
+  #findInRecords(
+    records: RecordCursor,
+    baseOffset: number,
+  ): number | undefined {
+    let found: number | undefined;
+    for (let at = baseOffset; records.next(); at++) {
+      if (hasKey(records, this.#lookup.key)) found = at;
+    }
+    return found;
+  }
+
+  /** Reads the first live records of a range. Returns undefined if all were trimmed. */
+  #readRange(
+    { fromOffset, endOffset }: OffsetRange,
+  ): ScannedBatch | undefined | Cold {
+    const { log } = this.#lookup;
+    const start = Math.max(fromOffset, log.lowestOffset);
+    if (start >= endOffset) return undefined;
+    return log.read({
+      offset: offset(start),
+      endOffset: offset(endOffset),
+      bytesMax: endOffset - start === 1 ? 1 : BATCH_BYTES,
+      headroomBytes: 0,
+    });
+  }
+
+  /** Repeats a read until it is not cold, or the lookup is aborted. */
+  async #whenWarm<T>(read: () => T | Cold): Promise<T> {
+    const { signal } = this.#lookup;
+    for (;;) {
+      signal.throwIfAborted();
+      const result = read();
+      if (!isCold(result)) return result;
+      await waitForRead(result, signal);
+    }
+  }
 }
 
-/** Reads the first live records of a range. Returns undefined if all were trimmed. */
-function readRange(
-  log: ScannedLog,
-  { from, end }: OffsetRange,
-): ScannedBatch | undefined | Cold {
-  const start = Math.max(from, log.lowestOffset);
-  if (start >= end) return undefined;
-  return log.read({
-    offset: offset(start),
-    endOffset: offset(end),
-    bytesMax: end - start === 1 ? 1 : BATCH_BYTES,
-    headroomBytes: 0,
-  });
+function createCursor({ buffer, recordsStart }: ScannedBatch): RecordCursor {
+  return new RecordCursor(buffer, { from: recordsStart, end: buffer.length });
 }
 
-function findLastInBatch(
-  { buffer, recordsStart, baseOffset }: ScannedBatch,
-  key: Uint8Array,
-): number | undefined {
-  const range = { from: recordsStart, end: buffer.length };
-  const cursor = new RecordCursor(buffer, range);
-  let found: number | undefined;
-  for (let index = 0; cursor.next(); index++) {
-    if (hasKey(cursor, key)) found = baseOffset + index;
-  }
-  return found;
+/** Rethrows an error unless it says that records cannot be read. */
+function ignoreReadError(error: unknown): void {
+  if (
+    isProglogError(error, "corrupt") || isProglogError(error, "unavailable")
+  ) return;
+  throw error;
 }

@@ -36,6 +36,7 @@ import { withArchiveDeadline } from "./packs/archive_wait.ts";
 import type { ManifestStore } from "./packs/manifest_store.ts";
 import type { PackStorage } from "./packs/pack_storage.ts";
 import type { Leadership } from "./types.ts";
+import { UnpackedKeys } from "./unpacked_keys.ts";
 import type { SnapshotInstaller } from "./loop/snapshot_installer.ts";
 
 /** The dependencies of `ReplicaReader`. */
@@ -81,6 +82,8 @@ export class ReplicaReader {
   /** The readers that are waiting for new records, by log. */
   readonly #waiting = new Map<LogId, Waiters>();
   readonly #slicer: TimeSlicer;
+  /** The keys of unpacked records, and the last restore that they reflect. */
+  #unpacked = { resetIndex: 0, keys: new UnpackedKeys() };
   #closeError: Error | undefined;
 
   constructor(parts: ReaderParts) {
@@ -426,12 +429,31 @@ export class ReplicaReader {
    * Returns the newest live record of a key as a batch of one, or undefined if
    * there is none. The record may be a tombstone. Rejects like `read`.
    */
-  findLatest(
-    log: ScannedLog & { readonly id: LogId },
+  async findLatest(
+    log: ScannedLog,
     key: Uint8Array,
     signal: AbortSignal,
   ): Promise<ScannedBatch | undefined> {
-    return findLatestByKey({ log, key, signal, slicer: this.#slicer });
+    const { manifests, storage, sections } = this.#parts;
+    const { resetIndex } = sections.storage;
+    // A restored backup reuses log IDs and offsets.
+    if (this.#unpacked.resetIndex !== resetIndex) {
+      this.#unpacked = { resetIndex, keys: new UnpackedKeys() };
+    }
+    const batch = await findLatestByKey({
+      log,
+      key,
+      manifests,
+      packs: storage.reader,
+      unpackedKeys: this.#unpacked.keys,
+      signal,
+      slicer: this.#slicer,
+    });
+    // The indexes answer without a read, which would have made this check.
+    this.#checkReadable(log.id, log.lowestOffset);
+    return sections.storage.resetIndex === resetIndex
+      ? batch
+      : await this.findLatest(log, key, signal);
   }
 
   /**

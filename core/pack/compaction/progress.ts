@@ -56,6 +56,16 @@ export const NO_PROGRESS: CompactionProgress = {
   tombstones: [],
 };
 
+/** Returns a string that changes with each job that removes records of the log. */
+export function summarizeProgress(
+  { cleanOffset, pass, expiredOffset, tombstones }: CompactionProgress =
+    NO_PROGRESS,
+): string {
+  return `${cleanOffset} ${pass?.fromOffset} ${expiredOffset} ${
+    tombstones[0]?.fromOffset
+  }`;
+}
+
 /** Returns the leading ranges that were compacted at or before a time. */
 export function findExpiredRanges(
   ranges: readonly TombstoneRange[],

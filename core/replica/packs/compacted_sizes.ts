@@ -8,6 +8,7 @@ import { LOGS } from "../../cluster/logs.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import { isProglogError } from "../../errors.ts";
 import type { LogId } from "../../ids.ts";
+import { summarizeProgress } from "../../pack/compaction/progress.ts";
 import { LOGS_PER_PAUSE } from "../../pack/manifest.ts";
 import type { Pause } from "../../pack/run.ts";
 import type { FeatureGate } from "../feature_gate.ts";
@@ -51,8 +52,7 @@ export class CompactedSizes {
     for (const [logId, { compaction }] of manifest.logs) {
       if (++count % LOGS_PER_PAUSE === 0) await pause();
       if (compaction === undefined) continue;
-      const { cleanOffset, pass, expiredOffset } = compaction;
-      const summary = `${cleanOffset} ${pass?.fromOffset} ${expiredOffset}`;
+      const summary = summarizeProgress(compaction);
       corrected.set(logId, summary);
       if (this.#corrected.get(logId) === summary) continue;
       inFlight.push(

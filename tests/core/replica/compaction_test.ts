@@ -115,3 +115,31 @@ Deno.test("a node that missed a tombstone does not revive its key", async () => 
   for (const name of IDS) assert.deepEqual(await read(name), ["3 b=2"]);
   await world.stopAll();
 });
+
+Deno.test("every node finds the newest value of a key in packs and in segments", async () => {
+  const { world, id, append, erase } = await createCluster();
+  const assertValues = async (expected) => {
+    await world.converge();
+    for (const name of IDS) {
+      const log = world.node(name).replica.log(id);
+      for (const [key, value] of Object.entries(expected)) {
+        const lookup = log.findLatest(
+          new TextEncoder().encode(key),
+          new AbortController().signal,
+        );
+        const batch = await world.time.settled(lookup);
+        const records = batch &&
+          toModelRecords(batch, batch.buffer.subarray(batch.recordsStart));
+        assert.equal(records?.[0]?.value, value);
+      }
+    }
+  };
+  await append(["a", "1"], ["b", "1"], ["a", "2"]);
+  await assertValues({ a: "2", b: "1", c: undefined });
+  await erase();
+  await append(["b", null], ["c", "1"]);
+  await assertValues({ a: "2", b: null, c: "1", d: undefined });
+  await erase();
+  await assertValues({ a: "2", b: null, c: "1", d: undefined });
+  await world.stopAll();
+});

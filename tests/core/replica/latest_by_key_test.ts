@@ -1,94 +1,217 @@
-/** Tests the lookup by key against a log that changes while it is scanned. */
+/** Tests the lookup by key against a log that changes while it is searched. */
 import assert from "node:assert/strict";
-import { encodeRecords } from "../../../core/log/record.ts";
-import { findLatestByKey } from "../../../core/replica/latest_by_key.ts";
+import { isCold } from "../../../core/cold_read.ts";
+import { clipRun } from "../../../core/pack/run.ts";
+import {
+  findLatestByKey,
+  type KeyLookup,
+} from "../../../core/replica/latest_by_key.ts";
+import { UnpackedKeys } from "../../../core/replica/unpacked_keys.ts";
 import { fc } from "../../support/property.ts";
+import {
+  CompactedLogs,
+  findCollidingKeys,
+  LIMITS,
+  toModelRecords,
+} from "../pack/support/compacted_logs.ts";
 
-/** A log whose records have one-byte keys. Every other read is cold. */
+const COLLIDING_KEYS = findCollidingKeys(1);
+const KEYS = [...COLLIDING_KEYS, ..."abcdefghijklmnopqrst"];
+
+/** Log 1 of `CompactedLogs`, as a replica reads it. */
 class ModelLog {
-  /** The key at each offset; undefined in a gap. */
-  keys: (number | undefined)[] = [];
-  lowestOffset = 0;
-  onWait = () => {};
+  readonly id = 1;
+  readonly logs = new CompactedLogs({
+    tombstoneAgeMs: Infinity,
+    limits: LIMITS,
+  });
+  readonly unpackedKeys;
+  packs = this.logs.createReader();
+  /** The number of reads of the log, apart from those of key tables and their blocks. */
+  readCount = 0;
+  /** Runs before every other read, which is cold. */
+  onWait: (() => Promise<void> | void) | undefined;
   #isWarm = false;
 
+  constructor(limits?) {
+    this.unpackedKeys = new UnpackedKeys(limits);
+    this.logs.appended.set(1, []);
+  }
+
+  get lowestOffset() {
+    return this.logs.logs.startOffset(1);
+  }
+
   get nextOffset() {
-    return this.keys.length;
+    return this.logs.appended.get(1)!.length;
   }
 
   latest(key) {
-    const offset = this.keys.lastIndexOf(key);
-    return offset >= this.lowestOffset ? offset : undefined;
+    return this.logs.appended.get(1)!.slice(this.lowestOffset).findLast((
+      record,
+    ) => record.key === key);
   }
 
-  compact() {
-    this.keys = this.keys.map((key, offset) =>
-      this.keys.lastIndexOf(key) === offset ? key : undefined
-    );
-  }
-
-  read({ offset, endOffset }) {
+  read(request) {
     this.#isWarm = !this.#isWarm;
-    if (this.#isWarm) return { cold: Promise.resolve().then(this.onWait) };
-    while (offset < endOffset && this.keys[offset] === undefined) offset++;
-    const records = [];
-    const end = Math.min(endOffset, offset + 20);
-    for (let at = offset; at < end && this.keys[at] !== undefined; at++) {
-      records.push({
-        key: Uint8Array.of(this.keys[at]!),
-        value: Uint8Array.of(),
-      });
+    if (this.#isWarm && this.onWait) {
+      return { cold: Promise.resolve().then(this.onWait) };
     }
-    const buffer = encodeRecords(records);
-    return {
-      baseOffset: offset,
-      count: records.length,
-      buffer,
-      recordsStart: 0,
-    };
+    const extent = this.logs.manifest.findExtent(1 as never, request.offset);
+    const batch = extent
+      ? this.packs.read(extent, request)
+      : this.#readUnpacked(request);
+    if (!isCold(batch)) this.readCount += 1;
+    return batch;
   }
-}
 
-function find(log, key, signal = new AbortController().signal) {
-  const slicer = { yieldIfDue: () => undefined };
-  return findLatestByKey({ log, key: Uint8Array.of(key), signal, slicer });
+  #readUnpacked({ offset: fromOffset, endOffset }) {
+    const run = this.logs.runs.find((run) =>
+      run.baseOffset + run.count > fromOffset
+    )!;
+    const clipped = clipRun(run, { fromOffset, endOffset })!;
+    return { ...clipped, buffer: clipped.records, recordsStart: 0 };
+  }
+
+  async find(key, signal = new AbortController().signal) {
+    const { logs, packs, unpackedKeys } = this;
+    const batch = await findLatestByKey({
+      log: this,
+      key: new TextEncoder().encode(key),
+      manifests: {
+        get current() {
+          return logs.manifest;
+        },
+      },
+      packs,
+      unpackedKeys,
+      signal,
+      slicer: { yieldIfDue: () => undefined },
+    } as unknown as KeyLookup);
+    return batch && toModelRecords(batch, batch.buffer)[0];
+  }
 }
 
 Deno.test("findLatestByKey() returns a record that was the newest during the call", async () => {
-  const key = fc.nat(60);
-  const change = fc.record({ key, trimCount: fc.nat(20) });
-  const keys = fc.array(key, { maxLength: 300, size: "max" });
+  const key = fc.constantFrom(...KEYS);
+  const change = fc.record({
+    pairs: fc.array(fc.tuple(key, fc.option(fc.constant("value"))), {
+      minLength: 1,
+    }),
+    action: fc.constantFrom(
+      "",
+      "",
+      "",
+      "pack",
+      "pack without table",
+      "compact",
+      "trim",
+    ),
+  });
+  const steps = fc.array(
+    fc.record({ key, changes: fc.array(change, { maxLength: 4 }) }),
+    { maxLength: 25, size: "max" },
+  );
   await fc.assert(
     fc.asyncProperty(
-      keys,
-      key,
-      fc.array(change),
-      async (keys, key, changes) => {
-        const log = new ModelLog();
-        log.keys = [...keys];
-        const expected = new Set([log.latest(key)]);
-        const pending = changes.values();
-        log.onWait = () => {
-          const change = pending.next().value;
-          if (change === undefined) return;
-          log.keys.push(change.key % 3 === 0 ? key : change.key);
-          log.compact();
-          log.lowestOffset = Math.min(
-            log.nextOffset,
-            log.lowestOffset + change.trimCount,
-          );
-          expected.add(log.latest(key));
+      steps,
+      fc.constantFrom(20, 30, 1_000),
+      async (steps, hashCount) => {
+        const log = new ModelLog({ hashCount, chunkHashCount: 4 });
+        const { logs } = log;
+        const apply = async ({ pairs, action }, onChange) => {
+          logs.append(1, pairs);
+          onChange();
+          logs.hasKeyTables = action !== "pack without table";
+          if (action.startsWith("pack")) await logs.pack();
+          if (action === "trim") {
+            logs.startOffsets.set(
+              1,
+              Math.min(log.nextOffset, log.lowestOffset + 9),
+            );
+          }
+          if (action === "compact") {
+            await logs.erase().then(() => logs.compact());
+          }
+          onChange();
         };
-        assert.ok(expected.has((await find(log, key))?.baseOffset));
+        for (const { key, changes: [...changes] } of steps) {
+          const expected = [log.latest(key)];
+          const onChange = () => expected.push(log.latest(key));
+          log.onWait = () =>
+            changes.length > 0 ? apply(changes.shift()!, onChange) : undefined;
+          const found = await log.find(key);
+          assert.deepEqual(
+            found,
+            expected.find((record) => record?.offset === found?.offset),
+          );
+          assert.ok(found !== undefined || expected.includes(undefined));
+          for (const change of changes) await apply(change, onChange);
+          log.onWait = undefined;
+          const keys = [key, ...COLLIDING_KEYS];
+          assert.deepEqual(
+            await Promise.all(keys.map((key) => log.find(key))),
+            keys.map((key) => log.latest(key)),
+          );
+          assert.ok(log.unpackedKeys.size <= hashCount);
+        }
       },
     ),
+    { numRuns: 60 },
   );
 });
 
-Deno.test("findLatestByKey() stops when its signal aborts", async () => {
+function createLongLog() {
   const log = new ModelLog();
-  log.keys = Array(1_000).fill(1);
+  for (let n = 0; n < 300; n++) log.logs.append(1, [[`key ${n}`, "value"]]);
+  return log;
+}
+
+Deno.test("findLatestByKey() reads each unpacked record only once", async () => {
+  const log = createLongLog();
+  await log.find("absent");
+  log.readCount = 0;
+  log.logs.append(1, [["new", "value"]]);
+  assert.equal(await log.find("absent"), undefined);
+  assert.equal(log.readCount, 1);
+  assert.equal((await log.find("key 0"))?.offset, 0);
+  assert.equal(log.readCount, 3);
+});
+
+Deno.test("findLatestByKey() reads only the index and one page of a pack without the key", async () => {
+  const log = createLongLog();
+  await log.logs.pack();
+  assert.equal(await log.find("absent"), undefined);
+  assert.equal(log.logs.readCount, 2 * log.logs.manifest.packs.size);
+  assert.equal(log.readCount, 0);
+});
+
+Deno.test("findLatestByKey() finds every key in a table of many pages", async () => {
+  const log = new ModelLog();
+  Object.assign(log.logs, {
+    limits: { ...LIMITS, blockBytes: 1_000, packBytes: 1_000_000 },
+  });
+  const keys = Array.from({ length: 3_000 }, (_, n) => `key ${n}`);
+  log.logs.append(1, keys.map((key) => [key, ""]));
+  await log.logs.pack();
+  for (const [n, key] of keys.entries()) {
+    assert.equal((await log.find(key))?.offset, n);
+  }
+});
+
+Deno.test("findLatestByKey() never returns an older value for one that it cannot read", async () => {
+  const log = new ModelLog();
+  for (const value of ["old", "new"]) {
+    log.logs.append(1, [["key", value]]);
+    await log.logs.pack();
+  }
+  log.logs.objects.delete([...log.logs.objects.keys()].at(-1)!);
+  await assert.rejects(log.find("key"), { code: "corrupt" });
+});
+
+Deno.test("findLatestByKey() stops when its signal aborts", async () => {
+  const log = createLongLog();
   const controller = new AbortController();
   log.onWait = () => controller.abort(new Error("cancelled"));
-  await assert.rejects(find(log, 2, controller.signal), /cancelled/);
+  await assert.rejects(log.find("absent", controller.signal), /cancelled/);
 });

@@ -14,7 +14,8 @@ export interface Cold {
   readonly cold: Promise<void>;
   /**
    * Like `cold`, but rejects with `unavailable` shortly before a deadline in
-   * monotonic milliseconds. Only a read from the archive has it.
+   * monotonic milliseconds, or after a few seconds if the deadline is Infinity.
+   * Only a read from the archive has it.
    */
   readonly waitUntil?: (deadlineMs: number) => Promise<void>;
 }

@@ -12,6 +12,9 @@ export function findHint(error: ProglogError, commandName = ""): string {
   if (commandName === "produce" && error.outcome === "unknown") {
     return HINTS_BY_CODE.outcome_unknown;
   }
+  if (error.code === "corrupt" && "pack" in error.details) {
+    return "`proglog storage` shows the damaged packs, and what to do";
+  }
   const { kind = "", directory = "DIR", flags = "" } = error.details;
   const hint = HINTS_BY_KIND[`${kind} ${error.code}`] ?? HINTS_BY_KIND[kind] ??
     HINTS_BY_COMMAND[`${commandName} ${error.code}`] ??

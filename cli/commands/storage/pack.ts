@@ -27,7 +27,7 @@ import {
   withNodeAddresses,
 } from "../monitor/cluster_snapshot.ts";
 import { findClusterStorage } from "../monitor/storage_findings.ts";
-import { formatPacks, formatSettings } from "./storage_status.ts";
+import { formatExactDuration, formatPacks } from "./storage_status.ts";
 
 const POLL_INTERVAL_MIN_MS = 100;
 const POLL_INTERVAL_MAX_MS = 1_000;
@@ -67,9 +67,9 @@ async function pack(options: ClientOptions): Promise<void> {
     printEscaped(`deleted records are erased from ${scope}`);
     if (storage.archive !== undefined) {
       printEscaped(
-        `the archive keeps them for restores until --archive-keep has passed (${
-          formatSettings(storage.settings ?? {})
-        })`,
+        `the archive deletes them when --archive-keep (${
+          formatExactDuration(storage.settings?.archiveKeepMs)
+        }) has passed`,
       );
     }
   }

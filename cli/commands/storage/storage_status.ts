@@ -130,7 +130,8 @@ export function formatSettings(settings: {
   ].join(" ");
 }
 
-function formatExactDuration(value: Milliseconds): string {
+/** Formats a duration without rounding, in the syntax of the flags. */
+export function formatExactDuration(value: Milliseconds): string {
   const ms = Number(value ?? 0);
   if (ms === 0) return "0";
   const [unit, unitMs] = DURATION_UNITS.find(([, size]) => ms % size === 0) ??

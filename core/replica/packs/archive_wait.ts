@@ -9,6 +9,11 @@ import { ProglogError } from "../../errors.ts";
 
 /** The part of the remaining time that is left for sending the response. */
 const MARGIN = { fraction: 0.1, maxMs: 500 };
+/**
+ * The time that a read without a deadline may take. It is below the default
+ * timeout of clients. The load continues, so a retry makes progress.
+ */
+const TIMEOUT_DEFAULT_MS = 5_000;
 /** A read from the archive ends by itself within this time. */
 const WAIT_MAX_MS = 3_600_000;
 
@@ -22,7 +27,9 @@ export function withArchiveDeadline(
   },
 ): Cold {
   const waitUntil = (deadlineMs: number): Promise<void> => {
-    const remainingMs = Math.max(0, deadlineMs - clock.monotonicMs());
+    const remainingMs = deadlineMs === Infinity
+      ? TIMEOUT_DEFAULT_MS
+      : Math.max(0, deadlineMs - clock.monotonicMs());
     if (remainingMs > WAIT_MAX_MS) return cold;
     const marginMs = Math.min(MARGIN.maxMs, MARGIN.fraction * remainingMs);
     return new Promise((resolve, reject) => {
@@ -42,7 +49,7 @@ export function withArchiveDeadline(
 function timeoutError(url: string): ProglogError {
   return new ProglogError(
     "unavailable",
-    `Cannot read the records: the archive ${url} did not respond before the deadline`,
+    `Cannot read the records: the archive ${url} did not respond in time`,
     { outcome: "not_done", details: { kind: "archive" } },
   );
 }

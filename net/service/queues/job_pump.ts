@@ -15,7 +15,7 @@ import type {
 import type { QueueState } from "../../../core/cluster/queues.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
-import { ProglogError } from "../../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { offset as toOffset } from "../../../core/ids.ts";
 import { QUEUE_WAITING_JOBS_MAX } from "../../../core/limits.ts";
 import { sleep } from "../../../core/time.ts";
@@ -242,13 +242,19 @@ export class JobPump {
     return false;
   }
 
-  /** Reads a job's record. Returns undefined if it is damaged or missing here. */
+  /**
+   * Reads a job's record. Returns undefined if it is damaged or missing here.
+   * While the archive fails, the read stays cold, which keeps the jobs in order.
+   */
   #read(offset: number): RecordBatch | undefined | Cold {
     try {
       return readSingleRecord(this.#options.log, offset);
     } catch (error) {
       if (!isUnreadable(error)) throw error;
-      return undefined;
+      const { scheduler, signal } = this.#options;
+      return isArchiveFailure(error)
+        ? { cold: sleep(scheduler, READ_RETRY_MS, signal) }
+        : undefined;
     }
   }
 
@@ -350,4 +356,8 @@ export class JobPump {
       : waitForRead(read, signal));
     signal.throwIfAborted();
   }
+}
+
+function isArchiveFailure(error: unknown): boolean {
+  return isProglogError(error) && error.details["kind"] === "archive";
 }

@@ -211,7 +211,7 @@ export async function readWithReservation<T>(
       reservation?.release();
     }
     if (cold === undefined) await log.repairDamage();
-    else await waitForRead(cold, call.signal, call.deadlineMs);
+    else await waitForRead(cold, call.signal, call.deadlineMs ?? Infinity);
   }
 }
 

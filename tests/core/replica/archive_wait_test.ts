@@ -10,9 +10,9 @@ Deno.test("waitForRead() fails with unavailable before the deadline if the archi
   const { promise: cold, resolve } = Promise.withResolvers<void>();
   const read = withArchiveDeadline({ cold }, "s3://logs", timers);
   const { signal } = new AbortController();
-  const outcomes = [2_000, 60_000, undefined].map((timeoutMs) => {
+  const outcomes = [2_000, Infinity, 60_000].map((timeoutMs) => {
     const outcome = { value: "waiting" };
-    waitForRead(read, signal, timeoutMs && time.monotonicMs() + timeoutMs).then(
+    waitForRead(read, signal, time.monotonicMs() + timeoutMs).then(
       () => outcome.value = "warm",
       ({ code }) => outcome.value = code,
     );
@@ -24,6 +24,7 @@ Deno.test("waitForRead() fails with unavailable before the deadline if the archi
   };
   assert.deepEqual(await advance(1_700), ["waiting", "waiting", "waiting"]);
   assert.deepEqual(await advance(200), ["unavailable", "waiting", "waiting"]);
+  await advance(5_000);
   resolve();
-  assert.deepEqual(await advance(1), ["unavailable", "warm", "warm"]);
+  assert.deepEqual(await advance(1), ["unavailable", "unavailable", "warm"]);
 });

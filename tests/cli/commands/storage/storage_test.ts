@@ -158,3 +158,30 @@ Deno.test("status, listings and scrapes read nothing from the archive, and a que
   await done;
   assert.deepEqual(jobs, [[0, 1], [1, 1], [2, 1]]);
 });
+
+Deno.test("a job in a failing archive is not overtaken by later jobs", async () => {
+  await using cluster = await TestCluster.start();
+  const { client } = cluster;
+  const path = await enableArchive(cluster);
+  await client.produce("archived");
+  await client.queues.put({ queue: "jobs" });
+  await Array.fromAsync(client.queues.list());
+  assert.equal((await cluster.run(["storage", "pack"])).code, 0);
+  await client.produce("local");
+  Deno.renameSync(path, `${path}.away`);
+  const offsets: number[] = [];
+  const work = client.work({ queue: "jobs", concurrency: 1 });
+  const done = work.run(({ offset }) => void offsets.push(offset));
+  await waitFor(async () =>
+    (await Array.fromAsync(client.queues.list()))[0]!.workers === 1
+  );
+  await using reader = cluster.connect(300);
+  await assert.rejects(Array.fromAsync(reader.records()), {
+    code: "unavailable",
+  });
+  Deno.renameSync(`${path}.away`, path);
+  await waitFor(() => Promise.resolve(offsets.length === 2));
+  await work.close();
+  await done;
+  assert.deepEqual(offsets, [0, 1]);
+});

@@ -1,7 +1,7 @@
 /**
  * Tests that the current agent opens data written by earlier versions. Records,
  * logs, cursors, producer state, queues, streams and position files must be
- * preserved. Each archive is named after the version or commit that wrote it,
+ * preserved, also after the records have moved into packs. Each archive is named after the version or commit that wrote it,
  * and make.ts writes one for the next release.
  *
  *   0d6d43b  version 0.2.0: a single node with 14 logs and a snapshot, its backup, and
@@ -14,6 +14,7 @@
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { type AgentProcess, Workspace } from "../e2e/support/process.ts";
+import { listFiles, PACKS } from "../e2e/support/storage.ts";
 import { Archive, type ArchiveCase, produce, readContents } from "./archive.ts";
 import { checkFollowedFiles } from "./followed_files.ts";
 import { HttpApi } from "./http_api.ts";
@@ -100,6 +101,14 @@ async function checkContents(
   const [agent = assert.fail()] = agents;
   await using client = await archive.client(agents);
   assert.deepEqual(await readContents(client), { logs, cursors });
+  const packing = await workspace.run(["storage", "pack", ...agent.address]);
+  assert.equal(packing.code, 0, packing.stderr);
+  assert.notDeepEqual(listFiles(archive.directory, `*/${PACKS}`), []);
+  assert.deepEqual(
+    await readContents(client),
+    { logs, cursors },
+    "after packing",
+  );
   for (const { offset, ...request } of repeated) {
     assert.equal(await produce(client, request), offset);
   }

@@ -71,7 +71,7 @@ async function runEvent(
       cluster.proxy!.cut();
       await forEach(cells, (cell) => cell.send("during", 2));
     }
-    await event.apply(cluster, cells);
+    await event.apply(cluster, cells, timing);
     cluster.proxy?.resume();
     await forEach(cells, (cell) => {
       const activity = names[cells.indexOf(cell)];

@@ -29,6 +29,8 @@ export const TABLE: Record<string, Record<string, Expectation>> = {
     leader_change: continues,
     long_outage: continues,
     client_restart: continues,
+    packing: continues,
+    compaction: continues,
   },
   follower_command: {
     rename: ends(/was renamed to "cells\/follower-command-moved"/),
@@ -48,6 +50,8 @@ export const TABLE: Record<string, Record<string, Expectation>> = {
     leader_change: continues,
     long_outage: warns(/Retrying/),
     client_restart: continues,
+    packing: continues,
+    compaction: continues,
   },
   cursor_reader: {
     rename: ends(/was renamed to "cells\/cursor-reader-moved"/),
@@ -64,6 +68,8 @@ export const TABLE: Record<string, Record<string, Expectation>> = {
     leader_change: continues,
     long_outage: continues,
     client_restart: continues,
+    packing: continues,
+    compaction: continues,
   },
   cursor_command: {
     rename: ends(/was renamed to "cells\/cursor-command-moved"/),
@@ -82,6 +88,8 @@ export const TABLE: Record<string, Record<string, Expectation>> = {
     leader_change: continues,
     long_outage: warns(/Retrying/),
     client_restart: continues,
+    packing: continues,
+    compaction: continues,
   },
   worker: {
     rename: ends(/was renamed/),
@@ -95,6 +103,8 @@ export const TABLE: Record<string, Record<string, Expectation>> = {
     leader_change: continues,
     long_outage: continues,
     client_restart: continues,
+    packing: continues,
+    compaction: continues,
   },
   sse_reader: {
     rename: ends(/^404 .*deleted or renamed/),
@@ -114,6 +124,8 @@ export const TABLE: Record<string, Record<string, Expectation>> = {
     leader_change: continues,
     long_outage: continues,
     client_restart: continues,
+    packing: continues,
+    compaction: continues,
   },
   followed_file: {
     rename: ends(/was deleted or renamed/),
@@ -127,6 +139,8 @@ export const TABLE: Record<string, Record<string, Expectation>> = {
     leader_change: continues,
     long_outage: continues,
     client_restart: continues,
+    packing: continues,
+    compaction: continues,
   },
   mirror: {
     rename: ends(/source.*renamed/),
@@ -143,6 +157,8 @@ export const TABLE: Record<string, Record<string, Expectation>> = {
     leader_change: continues,
     long_outage: continues,
     client_restart: continues,
+    packing: continues,
+    compaction: continues,
   },
   resumable_answer: {
     rename: ends(/reader: .*renamed.*; writer: .*renamed/),
@@ -156,5 +172,7 @@ export const TABLE: Record<string, Record<string, Expectation>> = {
     leader_change: continues,
     long_outage: ends(/reader: unavailable/),
     client_restart: continues,
+    packing: continues,
+    compaction: continues,
   },
 };

@@ -14,7 +14,7 @@ export const activity: Activity = {
     const file = join(directory, "app.log");
     await admin().logs.create(log);
     await Deno.writeTextFile(file, "");
-    // Skip the records that the `recreate` event puts into the replacement log.
+    // Skip the records that events put into the log.
     const deliver = (value: string) => {
       if (!value.startsWith("foreign-")) context.deliver(value);
     };

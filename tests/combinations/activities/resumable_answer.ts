@@ -18,6 +18,7 @@ const OPTIONS_BY_EVENT = {
 
 export const activity: Activity = {
   role: "writer",
+  preventsCompaction: /stream/i,
   async setUp({ log, addrs, event, deliver }) {
     const [prefix, id] = log.split("/");
     const url = addrs.map((addr) => `http://${addr}`);

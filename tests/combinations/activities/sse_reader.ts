@@ -11,6 +11,7 @@ const RETRY_MS = 200;
 
 export const activity: Activity = {
   role: "reader",
+  preventsCompaction: /stream/i,
   async setUp({ log, addrs, admin, deliver }) {
     await admin().logs.create(log, { labels: { "stream.type": "text/plain" } });
     const query = new URLSearchParams({ live: "sse", offset: "-1" });

@@ -9,6 +9,7 @@ export const activity: Activity = {
   role: "reader",
   usesCursor: true,
   holdsRetention: true,
+  preventsCompaction: /queue/,
   async setUp({ log, addrs, admin, deliver }) {
     await admin().logs.create(log);
     return {

@@ -24,6 +24,8 @@ export class Cell {
   readonly log: string;
   /** The first failed check. Later steps of the cell are skipped. */
   failure: unknown;
+  /** Whether `send` gives each record a key of its own, as a compacted log requires. */
+  sendsKeys = false;
   readonly #cluster: Cluster;
   readonly #delivered: string[] = [];
   readonly #warnings: string[] = [];
@@ -65,9 +67,9 @@ export class Cell {
     });
     this.start();
     await this.send("before", 2);
-    await this.#waitForDelivery();
+    await this.waitForDelivery();
     await this.send("before", 2);
-    await this.#waitForDelivery();
+    await this.waitForDelivery();
     if (this.activity.usesCursor) await this.#waitForCommit();
     this.model.caughtUp();
   }
@@ -97,7 +99,9 @@ export class Cell {
     if (this.#driver.send !== undefined) return await this.#driver.send(values);
     const producer = this.#cluster.admin.producer({ log: this.log });
     await Promise.all([
-      ...values.map((value) => producer.send(value)),
+      ...values.map((value) =>
+        producer.send(value, this.sendsKeys ? { key: value } : {})
+      ),
       producer.close(),
     ]);
   }
@@ -134,7 +138,7 @@ export class Cell {
     // The second round reveals duplicates that follow the first.
     for (let round = 0; round < 2; round++) {
       await this.send("after", 2);
-      await this.#waitForDelivery();
+      await this.waitForDelivery();
     }
     await this.stop();
     await this.#driver.poll?.();
@@ -162,7 +166,8 @@ export class Cell {
     );
   }
 
-  async #waitForDelivery(): Promise<void> {
+  /** Waits until the activity has delivered all expected values. */
+  async waitForDelivery(): Promise<void> {
     await waitFor(() => `delivery; ${this.#summary}`, async () => {
       const result = this.#run?.result;
       if (result !== undefined) {

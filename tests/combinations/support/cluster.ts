@@ -1,10 +1,13 @@
 /** Runs the in-process cluster that all cells of one event share. */
+import assert from "node:assert/strict";
 import { join } from "node:path";
 import { Agent } from "../../../net/agent/agent.ts";
 import { createClient, type ProglogClient } from "../../../net/client/mod.ts";
 import { createLogger } from "../../../net/telemetry/logger.ts";
 import { agentOptions } from "../../support/agent_in_process.ts";
+import { listFiles, PACKS } from "../../e2e/support/storage.ts";
 import { freePort } from "../../support/free_port.ts";
+import { runCommand } from "./commands.ts";
 import { Proxy } from "./proxy.ts";
 import { waitFor } from "./wait.ts";
 
@@ -63,6 +66,13 @@ export class Cluster {
       return servers.length === addrs.length &&
         servers.some(({ isLeader }) => isLeader);
     });
+  }
+
+  /** Moves all records into packs, and compacts the logs that ask for it. */
+  async pack(): Promise<void> {
+    const { directory, directAddrs: addrs } = this;
+    await runCommand(["storage", "pack"], { addrs, directory });
+    assert.notDeepEqual(listFiles(directory, `*/data/${PACKS}`), []);
   }
 
   /** Stops the agent at `address`, or all agents if it is omitted. */

@@ -31,8 +31,11 @@ export function tailLog(context: Context, log: string): () => Promise<void> {
       if (isProglogError(error, "not_found")) return;
       throw error;
     }
-    const values = await readValues(admin, { log, offset: position.offset });
-    position.offset += values.length;
-    for (const value of values) context.deliver(value);
+    const range = { log, offset: position.offset };
+    const records = admin.records({ ...range, consistency: "linearizable" });
+    for await (const { offset, value } of records) {
+      position.offset = offset + 1;
+      context.deliver(new TextDecoder().decode(value));
+    }
   };
 }

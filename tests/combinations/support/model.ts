@@ -57,6 +57,11 @@ export class Model {
     this.#expected = this.#sent.slice(0, this.#processed);
   }
 
+  /** Records that compaction deleted a value before it was processed. */
+  recordCompacted(value: string): void {
+    this.#expected = this.#expected.filter((other) => other !== value);
+  }
+
   /** Records that the cursor was reset to the start of the log. */
   cursorRewound(): void {
     if (!this.#activity.usesCursor) return;

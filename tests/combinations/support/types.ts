@@ -15,6 +15,8 @@ export interface Activity {
   readonly usesCursor?: boolean;
   /** Whether retention keeps the records that the activity has not processed. */
   readonly holdsRetention?: boolean;
+  /** The error with which the activity's log rejects compaction, if it does. */
+  readonly preventsCompaction?: RegExp;
   /** Creates the log and any other resources for one cell. */
   setUp(context: Context): Promise<Driver>;
 }
@@ -78,7 +80,11 @@ export interface Event {
    */
   readonly agents?: number;
   /** Applies the event to all cells and updates their models. */
-  apply(cluster: Cluster, cells: readonly Cell[]): Promise<void>;
+  apply(
+    cluster: Cluster,
+    cells: readonly Cell[],
+    timing: Timing,
+  ): Promise<void>;
   /**
    * Whether an activity that is not running after the event is started again. It must
    * then continue where it stopped.

@@ -9,6 +9,7 @@ import {
 } from "../campaign/faulty_machine.ts";
 import { gcc } from "../interop/programs.ts";
 import { testWith, tmpfsMounts } from "../support/requirements.ts";
+import { randomText } from "./support/generated_log.ts";
 import { Workspace } from "./support/process.ts";
 import { mountTmpfs } from "./support/small_disk.ts";
 
@@ -42,8 +43,12 @@ async function fillAndFree(workspace: Workspace, disk: string): Promise<void> {
     );
   assert.equal((await run(["produce", "before"])).code, 0);
 
-  const line = "x".repeat(999);
-  const tooMuch = await run(["produce", "--json"], `${line}\n`.repeat(5_000));
+  // Packing must not make room by compressing the records.
+  const lines = Array.from(
+    { length: 5_000 },
+    (_, n) => randomText(`${n}`, 999),
+  );
+  const tooMuch = await run(["produce", "--json"], `${lines.join("\n")}\n`);
   assert.equal(tooMuch.code, 1);
   assert.match(tooMuch.stderr, /No space|disk is full|ENOSPC/i);
   const status = await run(["status"]);

@@ -9,6 +9,7 @@ import type { ProglogClient } from "../../net/client/client.ts";
 import { testWith, tmpfsMounts } from "../support/requirements.ts";
 import { Cluster } from "./support/cluster.ts";
 import { clusterClient } from "./support/cluster_client.ts";
+import { randomText } from "./support/generated_log.ts";
 import { until, Workspace } from "./support/process.ts";
 import { readRetained } from "./support/read_node.ts";
 import { fillDisk, mountTmpfs, unmount } from "./support/small_disk.ts";
@@ -130,7 +131,8 @@ async function append(
   acknowledged.set(log, known);
   const values = Array.from(
     { length: count },
-    (_, n) => `${log}:${known.length + n}:`.padEnd(bytes, "."),
+    // Packing must not free the disks by compressing the records.
+    (_, n) => randomText(`${log}:${known.length + n}`, bytes),
   );
   const { offset } = await client.produce(values, { log });
   for (const [n, value] of values.entries()) known[offset + n] = value;

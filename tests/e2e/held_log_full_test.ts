@@ -4,13 +4,15 @@
  */
 import assert from "node:assert/strict";
 import { testWith, tmpfsMounts } from "../support/requirements.ts";
+import { seededBytes } from "../support/seed.ts";
 import { Cluster } from "./support/cluster.ts";
 import { clusterClient } from "./support/cluster_client.ts";
 import { until, Workspace } from "./support/process.ts";
 import { mountTmpfs, unmount } from "./support/small_disk.ts";
 
 const DISK_BYTES = 32 * 1024 * 1024;
-const VALUE = new Uint8Array(200_000);
+/** Incompressible, so that packing cannot free the disk. */
+const VALUE = seededBytes(200_000);
 const CURSOR = { log: "held", cursor: "reader" };
 
 testWith(

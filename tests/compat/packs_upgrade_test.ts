@@ -53,7 +53,7 @@ testWithRelease(
       }
 
       // 0.2.0 carries the first record of `early` out of the first segment.
-      const [firstSegment] = files("node-1", SEGMENTS);
+      const [firstSegment = ""] = files("node-1", SEGMENTS);
       await early.append(client, VALUE_BYTES);
       await appendAndTrim(client, busy);
       await untilDropped(firstSegment);
@@ -106,7 +106,7 @@ testWithRelease(
         program: () => version,
         args: () => ["--segment-bytes-max", `${SEGMENT_BYTES}`],
       });
-      const [name] = cluster.names;
+      const [name = ""] = cluster.names;
       const segments = () =>
         listFiles(cluster.dataDirectory(name), SEGMENTS).sort();
       await using client = clusterClient(cluster);

@@ -39,7 +39,7 @@ Deno.test("storage pack erases trimmed and deleted records from every node, also
       assert.deepEqual(findOn(name), markersOf(LOGS), name);
     }
 
-    const [absent] = cluster.others(await cluster.leader());
+    const [absent = ""] = cluster.others(await cluster.leader());
     assert.equal(await cluster.agent(absent).stop("SIGTERM"), 0);
     await client.trim({ log: "trimmed", before: PLACES.length });
     await client.logs.delete("deleted");

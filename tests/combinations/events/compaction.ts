@@ -22,9 +22,9 @@ export const event: Event = {
         ? model.next("keyed", 2)
         : ["foreign-0", "foreign-1"];
       await admin.produce(values, { log, key: "shared" });
-      superseded.set(cell, values[0]);
+      superseded.set(cell, values[0]!);
       if (timing === "connected") await cell.waitForDelivery();
-      else model.recordCompacted(values[0]);
+      else model.recordCompacted(values[0]!);
     });
     await cluster.pack();
     await forEach([...superseded.keys()], async (cell) => {

@@ -79,7 +79,7 @@ export function assessSegments(parts: SegmentPolicyParts): SegmentAssessment {
   const mayPackLiveRecords = hasArchive || reports.fullError === undefined;
   const excessBytes = Math.max(
     mayPackLiveRecords ? sizeBytes - Math.min(localBytes, roomLimitBytes) : 0,
-    hasTooManyDeadBytes(parts) ? 1 : 0,
+    getExcessDeadBytes(parts),
   );
   if (excessBytes <= 0) return NO_BACKLOG;
   const roomUrgency = (sizeBytes / roomBytes - ROOM_FRACTION_MAX) /
@@ -107,11 +107,11 @@ export function takeOldest(
 }
 
 /**
- * Reports whether the segments hold more deleted records than is tolerated. The
+ * Returns the size by which the deleted records exceed what is tolerated. The
  * live size is an estimate. An error only makes packing start earlier or later,
  * because no record is packed twice.
  */
-function hasTooManyDeadBytes(parts: SegmentPolicyParts): boolean {
+function getExcessDeadBytes(parts: SegmentPolicyParts): number {
   const { options, log, sections: { logs }, manifests, reports } = parts;
   const manifest = manifests.current;
   const liveBytes = manifest.logs.size === 0
@@ -126,7 +126,7 @@ function hasTooManyDeadBytes(parts: SegmentPolicyParts): boolean {
     getAllowanceBytesMin(options),
   );
   const headerBytes = log.segmentStats().length * SEGMENT_HEADER_BYTES;
-  return log.sizeBytes - headerBytes - liveBytes > allowedBytes;
+  return log.sizeBytes - headerBytes - liveBytes - allowedBytes;
 }
 
 function getAllowanceBytesMin({ config }: ReplicaOptions): number {

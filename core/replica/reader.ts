@@ -245,8 +245,10 @@ export class ReplicaReader {
     const mayBeReplaced = extent.pack.home !== LOCAL &&
       (leadership.leaderId === undefined ||
         storage.published.name !== this.#manifest.name);
+    const isLost = cause.code === "corrupt" && !mayBeReplaced &&
+      !this.#parts.storage.deadOnPeer.has(extent.pack.name);
     return new ProglogError(
-      cause.code === "corrupt" && !mayBeReplaced ? "corrupt" : "unavailable",
+      isLost ? "corrupt" : "unavailable",
       `Cannot read offsets ${from} to ${
         extent.endOffset - 1
       } of log "${log}". ${cause.message}`,

@@ -187,6 +187,10 @@ export class Adopter {
   ): Promise<void> {
     const { storage, peers, counters } = this.#parts;
     const present = storage.files.list();
+    const { packs } = this.#parts.manifests.current;
+    for (const name of storage.deadOnPeer) {
+      if (!packs.has(name)) storage.deadOnPeer.delete(name);
+    }
     for (const pack of manifest.packs.values()) {
       const { name, home } = pack;
       if (home !== LOCAL || present.has(name) || deadNames.has(name)) continue;
@@ -201,6 +205,7 @@ export class Adopter {
         if (!isProglogError(error) || error.details["kind"] !== "dead_pack") {
           throw error;
         }
+        storage.deadOnPeer.add(name);
       }
     }
     await storage.files.sync();

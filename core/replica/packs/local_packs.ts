@@ -48,10 +48,11 @@ export class LocalPacks {
     this.#parts = parts;
     this.#slicer = new TimeSlicer(parts.options);
     parts.storage.onDamage = (pack, cause) => {
+      parts.onChange();
+      if (parts.storage.deadOnPeer.has(pack.name)) return;
       parts.options.watcher.warn?.("found a missing or damaged pack", cause, {
         pack: pack.name,
       });
-      parts.onChange();
     };
   }
 

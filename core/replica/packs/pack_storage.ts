@@ -59,6 +59,11 @@ export class PackStorage implements PackSource {
   readonly damaged = new Set<string>();
   /** The listed packs that were removed because all their records are deleted. */
   removedDead: ReadonlySet<string> = new Set();
+  /**
+   * The packs that were not copied because a peer had removed them. Their
+   * records are deleted by an entry that this node may not have applied yet.
+   */
+  readonly deadOnPeer = new Set<string>();
   /** Called when a pack is added to `damaged`. */
   onDamage: (pack: Pack, cause: ProglogError) => void = () => {};
   readonly #parts: PackStorageParts;

@@ -1,0 +1,134 @@
+/**
+ * Tests that a node deletes its own records only for packs that hold them, and
+ * that it can tell a lost pack from one that is no longer needed.
+ */
+import assert from "node:assert/strict";
+import { Logs } from "../../../../core/cluster/logs.ts";
+import {
+  encodeStorageCommand,
+  StorageState,
+} from "../../../../core/cluster/storage_state.ts";
+import { logIndex, offset, term } from "../../../../core/ids.ts";
+import { decodeEntries } from "../../../../core/log/entry.ts";
+import { Log } from "../../../../core/log/log.ts";
+import { NameSequence } from "../../../../core/pack/names.ts";
+import { SeededRandom } from "../../../sim/world/random.ts";
+import { committedEntry } from "../../../support/committed_entry.ts";
+import { SYNC_COMPRESSION } from "../../../support/sync_compression.ts";
+import { ReplicaWorld, type WorldNode } from "../support/replica_world.ts";
+
+const IDS = ["a", "b", "c"];
+const VALUES = Array.from({ length: 20 }, (_, n) => `${n}`.padEnd(300, "x"));
+
+async function produceValues(world: ReplicaWorld, leader: WorldNode) {
+  for (const value of VALUES) await world.produce(leader, [value]);
+}
+
+/** Makes the leader pack all records, and waits until it has dropped their entries. */
+async function packAll(world: ReplicaWorld, { replica }: WorldNode) {
+  const { lastIndex } = replica.status();
+  const command = encodeStorageCommand({ kind: "erase" });
+  await world.time.settled(replica.execute(command));
+  await world.time.until(() => replica.status().firstIndex > lastIndex);
+}
+
+Deno.test("followers keep their segments if the leader's packs alter a record", async () => {
+  // The faulty codec reverses its own change, so the leader's check passes.
+  const swap = (bytes: Uint8Array) =>
+    bytes.map((byte) => byte === 0x78 ? 0x79 : byte === 0x79 ? 0x78 : byte);
+  const packs = { compression: SYNC_COMPRESSION };
+  const world = await ReplicaWorld.create(IDS, { packs });
+  packs.compression = {
+    compress: (bytes) => SYNC_COMPRESSION.compress(swap(bytes)),
+    decompress: (...args) => SYNC_COMPRESSION.decompress(...args).then(swap),
+  };
+  await world.restart("a");
+  const first = await world.leader();
+  await world.converge();
+  await world.time.settled(first.replica.transferLeadership("a"));
+  const leader = await world.leader(["a"]);
+  await produceValues(world, leader);
+  await packAll(world, leader);
+  for (const { replica } of world.getFollowers(leader)) {
+    await world.time.until(() =>
+      replica.packStatus.lastError !== undefined ||
+      replica.packStatus.manifestName !== ""
+    );
+    assert.deepEqual(await world.readValues(replica), VALUES);
+    assert.match(`${replica.packStatus.lastError}`, /lack or alter records/);
+    assert.equal(replica.status().firstIndex, 1);
+  }
+  await world.stopAll();
+});
+
+Deno.test("a record that an older version carried forward is packed once", async () => {
+  const world = await ReplicaWorld.create(["a"]);
+  await produceValues(world, await world.leader());
+  await world.stop("a");
+  const { log } = await Log.open({
+    disk: world.node("a").disk,
+    directory: "/data/default/log",
+    random: new SeededRandom(1),
+  });
+  const read = log.entriesFrom({
+    from: logIndex(1),
+    bytesMax: 100_000,
+    countMax: 100,
+  });
+  const decoded = decodeEntries(read!.bytes);
+  assert.ok(decoded.ok);
+  const oldest = decoded.entries.filter(({ recordCount }) => recordCount > 0)
+    .slice(0, 3);
+  for (const entry of oldest) {
+    log.append({ ...entry, index: logIndex(log.lastIndex + 1), isCarried: true });
+  }
+  await log.close();
+  const replica = await world.open("a");
+  await packAll(world, await world.leader());
+  assert.equal(replica.packStatus.counters.failures, 0);
+  assert.deepEqual(await world.readValues(replica), VALUES);
+  await world.stopAll();
+});
+
+Deno.test("a node that is catching up reports no loss of a pack that a later trim has freed", async () => {
+  const world = await ReplicaWorld.create(IDS);
+  const leader = await world.leader();
+  const [lagging, other] = world.getFollowers(leader) as [WorldNode, WorldNode];
+  await packAll(world, leader);
+  await world.converge();
+  await world.stop(lagging.id);
+  await produceValues(world, leader);
+  await packAll(world, leader);
+  await world.time.until(() => other.replica.packStatus.isErased);
+  // The trim commits, but the manifest without the dead packs does not.
+  const trimIndex = leader.replica.status().lastIndex + 1;
+  world.filter = (message) =>
+    message.kind !== "append" ||
+    (message.to === other.id
+      ? message.entries.every(({ index }) => index <= trimIndex)
+      : lagging.instance?.nextOffset === 0);
+  await world.time.settled(leader.replica.trim(offset(VALUES.length)));
+  await world.time.until(() => other.replica.packStatus.packCount === 0);
+  const replica = await world.open(lagging.id);
+  await world.time.until(() => replica.packStatus.damagedPacks.length > 0);
+  await assert.rejects(world.readValues(replica), { code: "unavailable" });
+  world.filter = () => true;
+  await world.time.until(() =>
+    replica.lowestOffset === VALUES.length &&
+    replica.packStatus.damagedPacks.length === 0
+  );
+  assert.deepEqual(lagging.warnings, []);
+  await world.stopAll();
+});
+
+Deno.test("a manifest can be published only in the term in which it was named", () => {
+  const state = new StorageState(new Logs());
+  const name = new NameSequence(term(1), new SeededRandom(1)).next();
+  const { bytes } = encodeStorageCommand({
+    kind: "publish",
+    manifest: { name, home: "", index: logIndex(1) },
+  });
+  const publishIn = (entryTerm: number) =>
+    state.execute(bytes, committedEntry(2, { term: term(entryTerm) })).ok;
+  assert.deepEqual([publishIn(3), publishIn(1)], [false, true]);
+});

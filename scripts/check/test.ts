@@ -75,8 +75,8 @@ const compileResult = runStep({
 const simulatorResults = compileResult.then(() =>
   runSteps([
     createSimulatorStep("raft", simulatorRuns.raft),
-    createSimulatorStep("replica", simulatorRuns.replica),
-    createSimulatorStep("node", simulatorRuns.node),
+    ...createStorageSteps("replica", simulatorRuns.replica),
+    ...createStorageSteps("node", simulatorRuns.node),
   ])
 );
 const initialResults = [...await runPreCommitChecks(), await compileResult];
@@ -118,8 +118,30 @@ function createTestStep(file: string): Step {
   };
 }
 
-function createSimulatorStep(name: string, count: number): Step {
-  const flags = ["--from", `${seed}`, "--seeds", `${count}`, "--regressions"];
+/**
+ * Returns the steps of a simulator that has storage modes. A soak runs half the
+ * seeds in each mode. Otherwise each seed draws its own.
+ */
+function createStorageSteps(name: string, count: number): Step[] {
+  if (!isSoak) return [createSimulatorStep(name, count)];
+  return ["local", "archive"].map((mode) =>
+    createSimulatorStep(name, count / 2, ["--storage", mode])
+  );
+}
+
+function createSimulatorStep(
+  name: string,
+  count: number,
+  extraFlags: readonly string[] = [],
+): Step {
+  const flags = [
+    "--from",
+    `${seed}`,
+    "--seeds",
+    `${count}`,
+    "--regressions",
+    ...extraFlags,
+  ];
   return {
     name: `sim:${name} ${flags.join(" ")}`,
     args: ["run", "-A", `tests/sim/${name}/main.ts`, ...flags],

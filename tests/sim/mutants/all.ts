@@ -12,6 +12,7 @@ import { LOST_ENTRIES_MUTANTS } from "./lost_entries_mutants.ts";
 import { MEMBERSHIP_MUTANTS } from "./membership_mutants.ts";
 import type { Mutant } from "./mutant.ts";
 import { MANY_LOGS_MUTANTS } from "./many_logs_mutants.ts";
+import { PACK_MUTANTS } from "./pack_mutants.ts";
 import { QUEUE_MUTANTS } from "./queue_mutants.ts";
 import { RAFT_MUTANTS } from "./raft_mutants.ts";
 import { REPAIR_MUTANTS } from "./repair_mutants.ts";
@@ -36,6 +37,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...RESTORE_MUTANTS,
   ...KEY_MUTANTS,
   ...GAP_MUTANTS,
+  ...PACK_MUTANTS,
   ...QUEUE_MUTANTS,
   ...COLD_WAIT_MUTANTS,
   ...STREAM_MUTANTS,

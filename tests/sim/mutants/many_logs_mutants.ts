@@ -1,4 +1,4 @@
-/** Mutants of retention and carry forward in a Raft group with many logs. */
+/** Mutants of retention in a Raft group with many logs. */
 import type { Mutant, SeedKiller, TestKiller } from "./mutant.ts";
 
 const REPLICA: SeedKiller = {

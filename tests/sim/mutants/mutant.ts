@@ -6,6 +6,7 @@
  */
 
 import type { DataLoss } from "../world/local_faults.ts";
+import type { StorageMode } from "../world/storage_options.ts";
 
 /** A deliberate bug and the tests that must kill it. */
 export interface Mutant {
@@ -50,6 +51,8 @@ export interface SeedKiller {
    * "unsynced_on_one".
    */
   readonly dataLoss?: DataLoss;
+  /** The storage mode of every run of the replica simulator. */
+  readonly storage?: StorageMode;
 }
 
 /** A test file that must fail with the mutant and pass without it. */

@@ -74,8 +74,11 @@ async function loadSimulator(search: SeedSearch): Promise<Run> {
       const { simulateReplicas } = await import(
         "../replica/replica_simulation.ts"
       );
-      const { dataLoss } = search;
-      const setup = dataLoss === undefined ? {} : { dataLoss };
+      const { dataLoss, storage } = search;
+      const setup = {
+        ...(dataLoss && { dataLoss }),
+        ...(storage && { storage }),
+      };
       return (seed) => simulateReplicas(seed, setup);
     }
     case "node": {

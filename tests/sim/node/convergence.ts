@@ -5,6 +5,7 @@
  * alive.
  */
 import { voterIds } from "../../../core/raft/configuration.ts";
+import { findPackProblem } from "../replica/replica_checks.ts";
 import type { NodeWorld } from "./node_world.ts";
 import type { SimNode } from "./sim_node.ts";
 
@@ -25,6 +26,22 @@ export function findConvergenceProblem(
   return findServingProblem(world, nodes) ??
     (leader && findMembershipProblem(world, leader, nodes)) ??
     findFirst(nodes, (node) => findGossipProblem(node, nodes));
+}
+
+/**
+ * Like `findConvergenceProblem`, but the work on packs must have finished too.
+ * That does not apply if a departed member prevents it from starting.
+ */
+export function findPackingProblem(
+  world: NodeWorld,
+  nodes: readonly SimNode[],
+): string | undefined {
+  const { members = [] } = findLeader(nodes)?.replica?.status().configuration ??
+    {};
+  const isBlocked = members.length > nodes.length &&
+    nodes.every(({ replica }) => replica?.packStatus.manifestName === "");
+  return findConvergenceProblem(world, nodes) ??
+    (isBlocked ? undefined : findFirst(nodes, findPackProblem));
 }
 
 /**

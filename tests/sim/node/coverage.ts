@@ -33,6 +33,7 @@ export const COMMON_EVENTS: readonly string[] = [
   "member leave",
   "member update",
   "new_machine",
+  "packed",
   "partition_both",
   "partition_one",
   "pause",
@@ -60,8 +61,16 @@ export const RARE_EVENTS: readonly string[] = [
   "change_leave",
   "change_reap",
   "client_trimmed",
+  "erasure_checked",
   "portable_read",
   "unsynced_loss",
   "leave_for_good",
   "leave_of_leader",
+];
+
+/** Events that about a hundred seeds with an archive cover. */
+export const ARCHIVE_EVENTS: readonly string[] = [
+  "store_get_packs",
+  "store_outage",
+  "store_put_manifests",
 ];

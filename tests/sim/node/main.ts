@@ -6,7 +6,7 @@ import { runCommand } from "../world/command.ts";
 import { simulateNodes } from "./node_simulation.ts";
 import { drawOptions } from "./options.ts";
 import { NODE_REGRESSIONS } from "./regressions.ts";
-import { COMMON_EVENTS, RARE_EVENTS } from "./coverage.ts";
+import { ARCHIVE_EVENTS, COMMON_EVENTS, RARE_EVENTS } from "./coverage.ts";
 
 /**
  * Tracks the longest recovery time of a batch and the seed that produced it.
@@ -31,15 +31,16 @@ const converged = new SlowestSeed();
 
 await runCommand({
   task: "sim:node",
-  draw: drawOptions,
-  run: async (seed, { trace }) => {
-    const result = await simulateNodes(seed, trace);
+  draw: (seed, { storage }) => drawOptions(seed, storage),
+  run: async (seed, { trace, storage }) => {
+    const result = await simulateNodes(seed, trace, drawOptions(seed, storage));
     serving.record(seed, result.servingAfterMs);
     converged.record(seed, result.convergedAfterMs);
     return result;
   },
   regressions: NODE_REGRESSIONS,
   requiredEvents: [...COMMON_EVENTS, ...RARE_EVENTS],
+  archiveEvents: ARCHIVE_EVENTS,
   summary: () => [
     `all live nodes are caught-up voters after ${serving.text}`,
     `all departed nodes are removed after ${converged.text}`,

@@ -6,6 +6,7 @@
 import { fail } from "../world/fail.ts";
 import { Clients } from "../replica/clients.ts";
 import { checkRecords, checkReplicas } from "../replica/replica_checks.ts";
+import { StorageOperator } from "../world/storage_operator.ts";
 import { Trace } from "../world/trace.ts";
 import { ClientWorkloads } from "./client_workloads.ts";
 import { DiskNemesis } from "./disk_nemesis.ts";
@@ -13,13 +14,19 @@ import { NodeNemesis } from "./node_nemesis.ts";
 import { NAME_IN_USE, NodeWorld } from "./node_world.ts";
 import { drawOptions, type NodeSimOptions } from "./options.ts";
 import { DATA_DIRECTORY, type SimNode } from "./sim_node.ts";
-import { findConvergenceProblem, findServingProblem } from "./convergence.ts";
+import {
+  findConvergenceProblem,
+  findPackingProblem,
+  findServingProblem,
+} from "./convergence.ts";
 
 const LOG_DIRECTORY = `${DATA_DIRECTORY}/groups/0`;
 const PRODUCER_PAUSE_MAX_MS = 1_500;
 const POLL_MS = 500;
 /** Maximum time to converge again after the clients' last requests. */
 const RECONVERGE_MAX_MS = 5_000;
+/** Maximum time for the work on packs to finish after that. */
+const PACKING_MAX_MS = 60_000;
 /** This many events within `LIVELOCK_WINDOW_MS` indicate a message loop. */
 const LIVELOCK_EVENT_COUNT = 20_000;
 const LIVELOCK_WINDOW_MS = 2_000;
@@ -79,10 +86,18 @@ async function run(world: NodeWorld, options: NodeSimOptions) {
   new Clients(world, PRODUCER_PAUSE_MAX_MS).start(options);
   const clients = new ClientWorkloads(world, options);
   clients.start();
+  const operator = new StorageOperator(world, {
+    seed: options.seed,
+    options: options.storage,
+    getDeletedValues: () => world.history.getValuesBefore(),
+  });
+  operator.start();
+  world.archive.startFaults();
   await runUntil(world, options.safetyMs);
   world.isSafetyPhase = false;
   nemesis.stopFaults();
   disks.stopFaults();
+  world.archive.stopFaults();
   const servingAfterMs = await runUntilConverged(
     world,
     servingMaxMs(world, options),
@@ -93,8 +108,15 @@ async function run(world: NodeWorld, options: NodeSimOptions) {
     world.departed.size > 0 ? options.reapedMaxMs : options.healMaxMs,
   );
   await clients.finish();
-  await runUntilConverged(world, RECONVERGE_MAX_MS);
+  await runUntilSolved(world, RECONVERGE_MAX_MS, findServingProblem);
+  await runUntilConverged(world, PACKING_MAX_MS, findPackingProblem);
   const nodes = liveNodes(world);
+  // The nodes must stop at a moment when no entry is in flight.
+  await runUntilSolved(world, PACKING_MAX_MS, findPackingProblem);
+  operator.checkErasure();
+  if (nodes.some(({ replica }) => replica?.packStatus.packCount)) {
+    world.countEvent("packed");
+  }
   await world.runUntilStopped(nodes.map((node) => node.stopLog()));
   await checkReplicas(nodes, LOG_DIRECTORY);
   return { servingAfterMs, convergedAfterMs };
@@ -130,17 +152,25 @@ async function runUntilConverged(
   maxMs: number,
   findProblem = findConvergenceProblem,
 ): Promise<number> {
+  const tookMs = await runUntilSolved(world, maxMs, findProblem);
+  world.addTrace(`converged after ${tookMs} ms`);
+  await world.runChecks(
+    liveNodes(world).map((node) => checkRecords(world.history, node)),
+  );
+  return tookMs;
+}
+
+/** Like `runUntilConverged`, without the check of the records. */
+async function runUntilSolved(
+  world: NodeWorld,
+  maxMs: number,
+  findProblem: typeof findConvergenceProblem,
+): Promise<number> {
   const fromMs = world.events.nowMs;
   for (let tookMs = 0;; tookMs += POLL_MS) {
     await runUntil(world, fromMs + tookMs);
     const reason = findProblem(world, liveNodes(world));
-    if (reason === undefined) {
-      world.addTrace(`converged after ${tookMs} ms`);
-      await world.runChecks(
-        liveNodes(world).map((node) => checkRecords(world.history, node)),
-      );
-      return tookMs;
-    }
+    if (reason === undefined) return tookMs;
     if (tookMs >= maxMs) fail(`Convergence: ${reason}`);
   }
 }

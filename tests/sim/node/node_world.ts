@@ -10,6 +10,7 @@ import { Network } from "../world/network.ts";
 import { SeededRandom } from "../world/random.ts";
 import type { Trace } from "../world/trace.ts";
 import { World } from "../world/world.ts";
+import { SimArchive } from "../world/archive.ts";
 import { ColdReads } from "../world/cold_reads.ts";
 import { NODE_REGRESSIONS } from "./regressions.ts";
 import { MembershipChecker } from "./membership_checker.ts";
@@ -64,6 +65,7 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
   /** Start options that override the defaults, by machine name. */
   readonly startOverrides = new Map<string, Partial<StartOptions>>();
   readonly tcp: Tcp;
+  readonly archive: SimArchive;
   readonly network: Network<() => void>;
   /**
    * Called after elections, joins and membership changes, so that the nemesis
@@ -81,6 +83,7 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
   constructor(options: NodeSimOptions, trace: Trace) {
     super(options.seed ^ 0x90de, trace);
     this.#options = options;
+    this.archive = new SimArchive(this, options.seed, options.storage);
     this.#coldReads = new ColdReads({
       seed: options.seed,
       regressions: NODE_REGRESSIONS,
@@ -125,6 +128,8 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
       gossipKeyFile: this.#options.gossip === "encrypted"
         ? GOSSIP_KEY
         : undefined,
+      storage: this.#options.storage,
+      archive: this.archive,
       wire: this.#wire,
       tcp: this.tcp,
       watcher: this,

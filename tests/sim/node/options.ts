@@ -4,6 +4,11 @@
  * failure.
  */
 import type { FsyncPolicy } from "../../../core/replica/fsync.ts";
+import {
+  drawStorage,
+  type StorageMode,
+  type StorageOptions,
+} from "../world/storage_options.ts";
 import { SeededRandom } from "../world/random.ts";
 
 /**
@@ -13,6 +18,7 @@ import { SeededRandom } from "../world/random.ts";
  */
 export interface NodeSimOptions {
   readonly seed: number;
+  readonly storage: StorageOptions;
   readonly machineCount: number;
   /** The number of machines that are added during the safety phase. */
   readonly spareCount: number;
@@ -111,7 +117,7 @@ export interface NodeSimOptions {
  * Generates the options for a seed. Changing the order of the draws changes
  * what every seed does.
  */
-export function drawOptions(seed: number): NodeSimOptions {
+export function drawOptions(seed: number, mode?: StorageMode): NodeSimOptions {
   const random = new SeededRandom(seed ^ 0x0de5);
   const more = new SeededRandom(seed ^ 0x303e);
   const rare = new SeededRandom(seed ^ 0x1057);
@@ -158,7 +164,25 @@ export function drawOptions(seed: number): NodeSimOptions {
     readEveryMs: 700,
     proposeEveryMs: 400,
     clockSkew: random.pick([0, 0.01]),
+    storage: drawNodeStorage(seed, mode),
     ...drawRare(seed),
+  };
+}
+
+/** Generates the storage settings, stretched to the length of a run. */
+function drawNodeStorage(seed: number, mode?: StorageMode): StorageOptions {
+  const drawn = drawStorage(seed, mode);
+  const scale = 15;
+  return {
+    ...drawn,
+    eraseWithinMs: scale * drawn.eraseWithinMs,
+    eraseEveryMs: scale * drawn.eraseEveryMs,
+    archiveAtMs: scale * drawn.archiveAtMs,
+    backupIntervalMs: scale * drawn.backupIntervalMs,
+    archiveKeepMs: scale * drawn.archiveKeepMs,
+    outageEveryMs: scale * drawn.outageEveryMs,
+    // A client would fail with DATA_LOSS.
+    objectDamageEveryMs: Infinity,
   };
 }
 

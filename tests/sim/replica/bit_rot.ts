@@ -44,6 +44,16 @@ export function scheduleBitRot(cluster: ReplicaCluster, everyMs: number): void {
   cluster.every(everyMs / 2, () => bitRot.damagePack());
 }
 
+/** Schedules damage to the packs of one node, and to no other files. */
+export function schedulePackDamage(
+  cluster: ReplicaCluster,
+  everyMs: number,
+): void {
+  if (!Number.isFinite(everyMs)) return;
+  const bitRot = new BitRot(cluster);
+  cluster.every(everyMs, () => bitRot.damagePack());
+}
+
 class BitRot {
   readonly #cluster: ReplicaCluster;
   readonly #random: SeededRandom;

@@ -5,13 +5,16 @@
 
 /** Events that occur in both storage modes. */
 export const PACK_EVENTS: readonly string[] = [
+  "compacted_read",
   "erasure_checked",
+  "job_compact",
   "job_erase",
   "job_merge",
   "job_pack",
   "manifest_staged",
   "pack_copied",
   "repaired_a_pack",
+  "tombstone_removed",
 ];
 
 /** Events that occur only with an archive. */

@@ -26,8 +26,9 @@ import type { ModelLimits } from "../world/deletion_model.ts";
 import { CLOCK_JUMP_MAX_MS, type LocalFaults } from "../world/local_faults.ts";
 import type { SeededRandom } from "../world/random.ts";
 import { World } from "../world/world.ts";
+import { SnapshotChecker } from "./snapshot_checker.ts";
 import { Commands } from "./commands.ts";
-import { type NodeObserver, ReplicaNode } from "./replica_node.ts";
+import { DIRECTORY, type NodeObserver, ReplicaNode } from "./replica_node.ts";
 
 /** The ID of the cluster, and so its prefix in the archive. */
 export const CLUSTER_ID = "cluster";
@@ -70,6 +71,7 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
    */
   hasBitRot = false;
   readonly #elections = new ElectionChecker();
+  readonly #snapshots = new SnapshotChecker();
   readonly #coldReads: ColdReads;
   readonly #options: SimOptions;
   readonly #localFaults: LocalFaults;
@@ -154,12 +156,16 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
       this.countEvent(`stepped_down_${event.reason}`);
     }
     this.check(() => this.#elections.event(node.id, event));
+    if (event.kind === "reset") {
+      this.#snapshots.recordReset(node, event.start.index);
+    }
     this.onEvent?.(node, event);
     if (event.kind !== "role_changed" || event.role !== "leader") return;
     this.check(() => this.history.recordLeader(node.id, event.term));
   }
 
   onSend(node: ReplicaNode, message: Outgoing): void {
+    this.check(() => this.#snapshots.recordSend(node, message));
     if (message.kind === "heartbeat" || message.kind === "heartbeat_response") {
       return this.#traceManifest(node, message.storage?.packs);
     }
@@ -182,8 +188,22 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
   /** Reports whether an injected fault explains why a node cannot read a pack. */
   isExpectedPackError(node: ReplicaNode, cause: unknown): boolean {
     const pack = isProglogError(cause) ? cause.details["pack"] : undefined;
-    return pack !== undefined &&
-      (node.hasHadDiskFault || this.archive.mayLackPack(node, String(pack)));
+    if (pack === undefined) return false;
+    return node.hasHadDiskFault || this.#mayLackDeadPack(node, String(pack)) ||
+      this.archive.mayLackPack(node, String(pack));
+  }
+
+  /**
+   * Reports whether a node may have installed a snapshot without a pack, because
+   * another node had removed the pack after a later deletion.
+   */
+  #mayLackDeadPack(node: ReplicaNode, name: string): boolean {
+    const path = `${DIRECTORY}/packs/${name}.pack`;
+    return node.snapshotCount > 0 &&
+      this.nodes.values().some(({ id, disk, replica }) =>
+        id !== node.id && !disk.exists(path) &&
+        (replica === undefined || replica.packStatus.manifestName > name)
+      );
   }
 
   onPackDamage(node: ReplicaNode, cause: unknown): void {

@@ -15,7 +15,7 @@ import { Trace } from "../world/trace.ts";
 import { createHistoryAudit, LogAuditor } from "./audits.ts";
 import { CompactedLog } from "./compacted_log.ts";
 import { Clients } from "./clients.ts";
-import { scheduleBitRot } from "./bit_rot.ts";
+import { scheduleBitRot, schedulePackDamage } from "./bit_rot.ts";
 import { scheduleWipes } from "../world/wipes.ts";
 import { replace } from "./replacement.ts";
 import {
@@ -73,7 +73,24 @@ export function drawReplicaRun(
   seed: number,
   setup: ReplicaSimSetup,
 ): ReplicaRun {
-  return { ...drawRun(seed, setup), storage: drawStorage(seed, setup.storage) };
+  const { options, localFaults } = drawRun(seed, setup);
+  const storage = drawStorage(seed, setup.storage);
+  // Only one node may lose data, and the others must remain members.
+  const damagesPacks = storage.packDamageEveryMs < Infinity &&
+    localFaults.dataLoss === "none" && options.wipeAtMs === Infinity &&
+    options.bitRotEveryMs === Infinity;
+  const voterCount = Math.max(3, options.voterCount);
+  return damagesPacks
+    ? {
+      options: { ...options, voterCount, changeEveryMs: Infinity },
+      localFaults,
+      storage,
+    }
+    : {
+      options,
+      localFaults,
+      storage: { ...storage, packDamageEveryMs: Infinity },
+    };
 }
 
 /**
@@ -124,6 +141,7 @@ async function run(cluster: ReplicaCluster, settings: ReplicaRun) {
   scheduleLocalFaults(cluster, localFaults);
   const { logs, compactedLog, operator } = startWorkloads(cluster, settings);
   scheduleBitRot(cluster, options.bitRotEveryMs);
+  schedulePackDamage(cluster, storage.packDamageEveryMs);
   await runUntil(cluster, options.safetyMs);
   cluster.isSafetyPhase = false;
   nemesis.stopFaults();

@@ -40,6 +40,8 @@ export interface StorageOptions {
   readonly outageEveryMs: number;
   /** Mean interval between temporary losses or truncations of an archived pack. */
   readonly objectDamageEveryMs: number;
+  /** Mean interval between faults in the pack files of one node. */
+  readonly packDamageEveryMs: number;
 }
 
 /** Generates the storage settings for a seed. `mode` replaces the drawn mode. */
@@ -79,6 +81,7 @@ export function drawStorage(seed: number, mode?: StorageMode): StorageOptions {
     },
     outageEveryMs: random.pick([Infinity, 1_000]),
     objectDamageEveryMs: random.pick([Infinity, Infinity, 500]),
+    packDamageEveryMs: random.chance(0.2) ? 200 : Infinity,
   };
 }
 

@@ -80,7 +80,11 @@ Deno.test("a record that an older version carried forward is packed once", async
   const oldest = decoded.entries.filter(({ recordCount }) => recordCount > 0)
     .slice(0, 3);
   for (const entry of oldest) {
-    log.append({ ...entry, index: logIndex(log.lastIndex + 1), isCarried: true });
+    log.append({
+      ...entry,
+      index: logIndex(log.lastIndex + 1),
+      isCarried: true,
+    });
   }
   await log.close();
   const replica = await world.open("a");

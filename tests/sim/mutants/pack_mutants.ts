@@ -1,0 +1,174 @@
+/** Mutants of writing, publishing, adopting and reading packs. */
+import type { Edit, Mutant, SeedKiller, TestKiller } from "./mutant.ts";
+
+const ADOPTER = "core/replica/packs/adopter.ts";
+const PACKER = "core/replica/packs/packer.ts";
+const READER = "core/replica/reader.ts";
+
+const LOCAL: SeedKiller = {
+  kind: "seeds",
+  simulator: "replica",
+  seedsMax: 200,
+  storage: "local",
+};
+const ARCHIVE: SeedKiller = { ...LOCAL, storage: "archive" };
+const ADOPTION: TestKiller = {
+  kind: "test",
+  file: "tests/core/replica/packs/adoption_test.ts",
+};
+
+const SKIP_LEADER_CHECK: Edit = {
+  file: PACKER,
+  find: "await adopter.check(manifest, pause);",
+  replace: "",
+};
+const PUBLISH_IN_ANY_TERM: Edit = {
+  file: "core/cluster/storage_state.ts",
+  find: "getNameTerm(name) !== entry.term",
+  replace: "false",
+};
+
+export const PACK_MUTANTS: readonly Mutant[] = [
+  {
+    name: "pack_name_lacks_the_term",
+    edits: [{
+      file: "core/pack/names.ts",
+      find: "toHex(this.term, 12),",
+      replace: "toHex(0, 12),",
+    }, PUBLISH_IN_ANY_TERM],
+    killers: [LOCAL],
+  },
+  {
+    name: "manifest_is_published_in_a_later_term",
+    edits: [PUBLISH_IN_ANY_TERM],
+    killers: [ADOPTION],
+  },
+  {
+    name: "manifest_is_published_before_its_packs_are_stored",
+    edits: [{
+      file: PACKER,
+      find: "await storage.write(pack, bytes, pause);",
+      replace: "storage.write(pack, bytes, pause).catch(() => {});",
+    }, SKIP_LEADER_CHECK],
+    killers: [ARCHIVE],
+  },
+  {
+    name: "leader_builds_on_an_unpublished_manifest",
+    edits: [{
+      file: PACKER,
+      find: "const reference = {",
+      replace:
+        "await adopter.commit({ manifest, bytes });\n    const reference = {",
+    }],
+    killers: [ARCHIVE],
+  },
+  {
+    name: "leader_builds_on_an_old_archived_manifest",
+    edits: [{
+      file: PACKER,
+      find: "(!isOwnArchive || manifests.current.name === published.name)",
+      replace: "true",
+    }],
+    killers: [ARCHIVE],
+  },
+  {
+    name: "manifest_is_adopted_before_its_packs_are_copied",
+    edits: [{
+      file: ADOPTER,
+      find: "      await this.#copyPacks(manifest, deadNames, pause);\n",
+      replace: "      return await this.commit(next);\n",
+    }],
+    killers: [LOCAL],
+  },
+  {
+    name: "older_manifest_is_adopted",
+    edits: [{
+      file: "core/replica/packs/manifest_store.ts",
+      find: "manifest.name > other.name && manifest.index >= other.index",
+      replace: `manifest.name !== other.name && manifest.name !== ""`,
+    }],
+    killers: [ARCHIVE],
+  },
+  {
+    name: "two_pack_jobs_run_at_once",
+    edits: [{
+      file: "core/replica/packs/pack_manager.ts",
+      find: "this.#running ??= this.#run()",
+      replace: "this.#running = this.#run()",
+    }],
+    killers: [LOCAL],
+  },
+  {
+    name: "segments_are_dropped_before_their_packs_are_synced",
+    edits: [{
+      file: "core/replica/packs/pack_files.ts",
+      find: "      await file.sync();\n",
+      replace: "",
+    }],
+    killers: [LOCAL],
+  },
+  {
+    name: "time_search_skips_packs",
+    edits: [{
+      file: READER,
+      find: "      this.#manifest.extentsIn(logId, range),\n",
+      replace: "      [],\n",
+    }],
+    killers: [LOCAL],
+  },
+  {
+    name: "missing_pack_is_read_as_the_end",
+    edits: [{
+      file: READER,
+      find: "      throw this.#packError(extent, request.offset, error);",
+      replace: `      if (error.code === "corrupt") return undefined;
+      throw this.#packError(extent, request.offset, error);`,
+    }],
+    killers: [ARCHIVE],
+  },
+  {
+    name: "carried_record_is_packed_twice",
+    edits: [{
+      file: "core/replica/packs/entry_scan.ts",
+      find: "logs.isLive(entry) ? this.#toRun(entry) : undefined;",
+      replace: "this.#toRun(entry);",
+    }],
+    killers: [ADOPTION],
+  },
+  {
+    name: "leader_omits_a_record_from_its_packs",
+    edits: [{
+      file: PACKER,
+      find: "await sorter.add(runs);",
+      replace: "await sorter.add(runs.slice(1));",
+    }, SKIP_LEADER_CHECK],
+    killers: [LOCAL],
+  },
+  {
+    name: "follower_adopts_a_manifest_without_checking_it",
+    edits: [{
+      file: ADOPTER,
+      find: "      await this.check(next.manifest, pause);\n",
+      replace: "",
+    }],
+    killers: [ADOPTION],
+  },
+  {
+    name: "snapshot_is_sent_before_the_packs",
+    edits: [{
+      file: "core/replica/loop/ready_worker.ts",
+      find: "reports.hasPacksUpTo(to, index) &&",
+      replace: "",
+    }],
+    killers: [LOCAL],
+  },
+  {
+    name: "erasure_skips_packs",
+    edits: [{
+      file: "core/pack/planner.ts",
+      find: "return pack.writtenAtIndex < erasureIndex &&",
+      replace: "return false &&",
+    }],
+    killers: [LOCAL],
+  },
+];

@@ -33,6 +33,14 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
     "Check the archive with `proglog storage`; appends and recent records do not depend on it",
   archive_probe:
     "Nothing was changed. Check the address, and the credentials or the mount on these nodes",
+  restore_cluster: "Select one with --cluster ID; the newest is listed last",
+  restore_directory: "Use an empty directory",
+  restore_incomplete: "Run the same `proglog restore` command again",
+  restore_nothing:
+    "Check the URL; `proglog storage` shows the archive of a running cluster",
+  restore_packs:
+    "Put the packs back, or add --allow-missing-packs to restore all other records",
+  restore_time: "Select one of these times with --to",
   "certificate not_found":
     "Create certificates with `proglog certs init`, select others with the --tls flags, or use --insecure for the agent and all commands",
   "certificate already_exists":

@@ -7,6 +7,7 @@
  *   2 archive     url | endpoint | region
  *   3 publish     name | home | index
  *   4 erase
+ *   5 relocate    url | endpoint | region
  *
  *   state         the fields of commands 1 to 3 | erasure index | erasure time |
  *                 deleted logs | deleted offsets | reset index
@@ -76,9 +77,11 @@ export type StorageCommand =
   | { readonly kind: "configure"; readonly change: Partial<StorageSettings> }
   | { readonly kind: "archive"; readonly address: ArchiveAddress }
   | { readonly kind: "publish"; readonly manifest: ManifestReference }
+  /** Replaces the address with that of a copy. Only a restore writes it. */
+  | { readonly kind: "relocate"; readonly address: ArchiveAddress }
   | { readonly kind: "erase" };
 
-const KINDS = ["configure", "archive", "publish", "erase"] as const;
+const KINDS = ["configure", "archive", "publish", "erase", "relocate"] as const;
 const NO_ARCHIVE: ArchiveAddress = { url: "", endpoint: "", region: "" };
 const NO_MANIFEST: ManifestReference = {
   name: "",
@@ -163,6 +166,9 @@ export class StorageState implements ReplicatedState {
         }
         this.#archive = command.address;
         return undefined;
+      case "relocate":
+        this.#archive = command.address;
+        return undefined;
       case "publish":
         return this.#publish(command.manifest, entry);
       case "erase": {
@@ -234,7 +240,7 @@ export function encodeStorageCommand(command: StorageCommand): Command {
   const writer = new ByteWriter();
   writer.u8(KINDS.indexOf(command.kind) + 1);
   if (command.kind === "configure") writeSettings(writer, command.change);
-  if (command.kind === "archive") writeAddress(writer, command.address);
+  if ("address" in command) writeAddress(writer, command.address);
   if (command.kind === "publish") writeReference(writer, command.manifest);
   return { section: STORAGE, bytes: writer.finish() };
 }
@@ -244,7 +250,7 @@ function decodeCommand(bytes: Uint8Array): StorageCommand {
   const kind = KINDS[reader.u8() - 1] ?? reader.fail("its kind is unknown");
   const command: StorageCommand = kind === "configure"
     ? { kind, change: readSettings(reader) }
-    : kind === "archive"
+    : kind === "archive" || kind === "relocate"
     ? { kind, address: readAddress(reader) }
     : kind === "publish"
     ? { kind, manifest: readReference(reader) }

@@ -27,6 +27,8 @@ const METADATA_FILES = [
   `groups/${GROUP_ZERO}/state`,
   `groups/${GROUP_ZERO}/base`,
   `groups/${GROUP_ZERO}/checkpoint`,
+  `groups/${GROUP_ZERO}/manifest`,
+  `groups/${GROUP_ZERO}/manifest.next`,
 ] as const;
 
 /** The identity of the node in its new cluster. */
@@ -122,7 +124,7 @@ async function becomeOnlyMember(
  * Returns options that open the replica as an agent would, but without a
  * network.
  */
-function offlineReplicaOptions(
+export function offlineReplicaOptions(
   env: ReplicaEnvironment,
   { nodeId, directory }: Pick<Survivor, "nodeId" | "directory">,
 ): ReplicaOptions {

@@ -25,6 +25,8 @@ import {
 
 /** The name of the identity file. */
 export const NODE_FILE_NAME = "node";
+/** The name of the identity file until a restore from an archive is complete. */
+export const RESTORING_FILE_NAME = "node.restoring";
 const LOCK_NAME = "lock";
 /**
  * Directory entries whose presence shows that a data directory has been used,
@@ -158,6 +160,13 @@ export function readIdentity(
   const { disk, directory } = dataDirectory;
   const path = `${directory}/${NODE_FILE_NAME}`;
   if (!disk.exists(path)) {
+    if (disk.exists(`${directory}/${RESTORING_FILE_NAME}`)) {
+      throw new ProglogError(
+        "corrupt",
+        `Cannot start from ${directory}: a restore into it is incomplete`,
+        { details: { file: path, kind: "restore_incomplete" } },
+      );
+    }
     const indicator = USAGE_INDICATORS.find((name) =>
       disk.exists(`${directory}/${name}`)
     );

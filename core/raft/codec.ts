@@ -14,8 +14,8 @@
  *   storage   space u8 (0 ok, 1 low, 2 full) | missing records u8 |
  *             baseIndex u64 | packs
  *   packs     manifestIndex u64 | stagedIndex u64 | wantedIndex u64 |
- *             erasedIndex u64 | flags u8 (1 adopting, 2 on majority) |
- *             manifestName text
+ *             erasedIndex u64 | flags u8 (1 adopting, 2 on majority,
+ *             4 archive failing, 8 archive ok) | manifestName text
  *   The trailing notify, storage and packs fields are optional.
  *   Terms, indexes, rounds and positions are at most 2^48.
  *
@@ -236,6 +236,8 @@ const SPACE_STATES = [
 ] as const satisfies readonly StorageReport["space"][];
 /** The encoded size of a storage report. */
 const STORAGE_REPORT_BYTES = 10;
+/** The states of access to the archive, indexed by their encoded value. */
+const ARCHIVE_ACCESS = [undefined, "failing", "ok"] as const;
 /** The minimum encoded size of a pack report. */
 const PACK_REPORT_BYTES_MIN = 34;
 
@@ -256,7 +258,10 @@ function writeStorageReport(
   writer.u64(packs.stagedIndex);
   writer.u64(packs.wantedIndex);
   writer.u64(packs.erasedIndex);
-  writer.u8((packs.isAdopting ? 1 : 0) | (packs.isOnMajority ? 2 : 0));
+  writer.u8(
+    (packs.isAdopting ? 1 : 0) | (packs.isOnMajority ? 2 : 0) |
+      (ARCHIVE_ACCESS.indexOf(packs.archiveAccess) << 2),
+  );
   writer.text(packs.manifestName);
 }
 
@@ -447,8 +452,10 @@ function readPackReport(reader: ByteReader): PackReport {
     erasedIndex: readIndex(reader),
   };
   const flags = reader.u8();
+  const archiveAccess = ARCHIVE_ACCESS[(flags >> 2) & 3];
   return {
     ...indexes,
+    ...(archiveAccess && { archiveAccess }),
     isAdopting: (flags & 1) !== 0,
     isOnMajority: (flags & 2) !== 0,
     manifestName: reader.text(),

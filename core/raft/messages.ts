@@ -170,6 +170,11 @@ export interface PackReport {
   readonly isAdopting: boolean;
   /** Whether a majority of the voters has the manifest. Only a leader sets it. */
   readonly isOnMajority: boolean;
+  /**
+   * "failing" if the sender is a leader that cannot use the archive, and "ok" if
+   * it is a follower of such a leader and can.
+   */
+  readonly archiveAccess?: "failing" | "ok" | undefined;
 }
 
 /**

@@ -3,6 +3,7 @@
  * Raft, the replicated state and their background tasks, and opens and stops
  * them together. A standalone node is a group with one member.
  */
+import type { ArchiveStatus } from "../archive/types.ts";
 import type { Accepted, Proposal } from "../cluster/proposal.ts";
 import type { Command, CommandResult } from "../cluster/replicated_state.ts";
 import type { ReplicaStatus } from "../cluster/replica_status.ts";
@@ -17,6 +18,7 @@ import type { ConfigurationChange, NodeId } from "../raft/configuration.ts";
 import type { Message, StorageReport } from "../raft/messages.ts";
 import type { RepairMessage } from "./repair/messages.ts";
 import { notLeaderError, replicaFailedError, stoppingError } from "./errors.ts";
+import { ArchiveManager } from "./archive/archive_manager.ts";
 import { bootstrap } from "./bootstrap.ts";
 import { FeatureGate } from "./feature_gate.ts";
 import { Fence, type FenceReason } from "./fence.ts";
@@ -90,6 +92,7 @@ export class Replica {
   readonly #leaderPreference: LeaderPreference;
   readonly #reclaimer: SegmentReclaimer;
   readonly #packs: PackManager;
+  readonly #archive: ArchiveManager;
   readonly #installer: SnapshotInstaller;
   readonly #worker: ReadyWorker;
   readonly #loop: ReplicaLoop;
@@ -198,6 +201,11 @@ export class Replica {
       reader,
     });
     loop.addTurnListener(() => this.#packs.pollIfChanged());
+    this.#archive = new ArchiveManager({
+      ...parts,
+      confirmLeadership: (signal) => this.readBarrier("leader", signal),
+    });
+    loop.addTurnListener(() => this.#archive.poll());
     const retention = new Retention({ ...taskParts, reader, reclaimer });
     this.#retention = retention;
     const worker = new ReadyWorker({ ...parts, requests, reader, retention });
@@ -286,6 +294,11 @@ export class Replica {
   /** The state of the packs on this node. */
   get packStatus(): PackStatus {
     return this.#packs.status;
+  }
+
+  /** The state of the continuous backup on this node. */
+  get archiveStatus(): ArchiveStatus {
+    return this.#archive.status;
   }
 
   /** Whether this node is the leader. */
@@ -599,6 +612,9 @@ export class Replica {
     const hasFailed = this.#fence.failure !== undefined;
     const error = this.#fence.fail(stoppingError());
     this.#installer.stop();
+    const flushing = hasFailed ? undefined : this.#archive.flush();
+    if (flushing !== undefined) await flushing;
+    this.#archive.cancel();
     this.#packs.cancel();
     await this.#repair.stop();
     if (!hasFailed) await this.#requests.drain(this.#loop);
@@ -607,6 +623,7 @@ export class Replica {
     this.#loop.stop();
     this.#rejectAll(error, "the agent is stopping");
     await this.#packs.waitUntilIdle();
+    await this.#archive.waitUntilIdle();
     await this.#loop.waitUntilIdle();
     await this.#worker.syncer.stop();
     this.#space.stop();
@@ -636,6 +653,7 @@ export class Replica {
     }
     const error = this.#fence.fail(replicaFailedError(cause));
     this.#loop.stop();
+    this.#archive.cancel();
     this.#packs.cancel();
     this.#rejectAll(
       error,

@@ -61,6 +61,8 @@ export class StorageReports {
     erasedIndex: logIndex(0),
     isAdopting: false,
   });
+  /** This node's access to the archive, for its next report. */
+  archiveAccess: PackReport["archiveAccess"];
   readonly #parts: StorageReportsParts;
   readonly #followers = new Map<NodeId, ReceivedReport>();
   #leader: StorageReport | undefined;
@@ -126,13 +128,14 @@ export class StorageReports {
     const progress = this.getPackProgress();
     const isUnused = manifest.name === "" && staged === undefined &&
       progress.wantedIndex === 0 && progress.erasedIndex === 0 &&
-      !progress.isAdopting;
+      !progress.isAdopting && this.archiveAccess === undefined;
     return isUnused ? undefined : {
       ...progress,
       manifestName: manifest.name,
       manifestIndex: manifest.index,
       stagedIndex: staged?.manifest.index ?? logIndex(0),
       isOnMajority: this.isManifestOnMajority,
+      ...(this.archiveAccess && { archiveAccess: this.archiveAccess }),
     };
   }
 

@@ -28,8 +28,16 @@ const ALLOWED_PART_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "core/swim": [],
   "core/pack": ["core/log"],
   "core/cluster": ["core/log", "core/pack", "core/raft", "core/swim"],
-  "core/replica": ["core/cluster", "core/log", "core/pack", "core/raft"],
+  "core/archive": ["core/cluster", "core/log", "core/pack"],
+  "core/replica": [
+    "core/archive",
+    "core/cluster",
+    "core/log",
+    "core/pack",
+    "core/raft",
+  ],
   "core/node": [
+    "core/archive",
     "core/cluster",
     "core/log",
     "core/pack",

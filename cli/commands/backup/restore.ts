@@ -1,12 +1,13 @@
 /**
  * `proglog restore FILE`: restores a backup into a new cluster, preserving
  * offsets and append times. With --log, it restores selected logs into any
- * running cluster.
+ * running cluster. restore_archive.ts handles `proglog restore URL`.
  */
-import type {
-  AnyCommand,
-  CommandWith,
-  OptionsOf,
+import {
+  type AnyCommand,
+  type CommandWith,
+  Option,
+  type OptionsOf,
 } from "../../options/commander.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { isLogName } from "../../../core/names.ts";
@@ -30,6 +31,7 @@ import {
   defineCommand,
   listOption,
   readClientOptions,
+  valueOption,
 } from "../../options/options.ts";
 import {
   printEscaped,
@@ -38,8 +40,13 @@ import {
   printNotice,
 } from "../../terminal/output.ts";
 import { Progress } from "../../terminal/progress.ts";
+import { parseTime } from "../../text/times.ts";
 import type { Parsed } from "../../text/units.ts";
 import { formatRecordCount } from "../../text/units.ts";
+
+/** Matches the URL of an archive, as opposed to the path of a file. */
+const URL_PATTERN = /^[a-z][a-z0-9+]*:\/\//i;
+const ARCHIVE_HEADING = "Options for an archive:";
 
 /** Creates the `proglog restore` command. */
 export function restoreCommand(): AnyCommand {
@@ -51,15 +58,17 @@ type RestoreCommand = CommandWith<OptionsOf<typeof declareRestoreCommand>>;
 function declareRestoreCommand() {
   const command = defineCommand("restore", {
     summary:
-      "restore a backup into a new cluster, or selected logs into any cluster",
+      "restore a cluster from a backup or an archive, or logs from a backup",
     examples: [
       "proglog restore monday.backup --addr new1:8400 --dry-run",
       "proglog restore monday.backup --addr new1:8400",
       "proglog restore monday.backup --log orders,payments=payments-monday",
+      "proglog restore s3://my-bucket/proglog --data-dir /var/lib/proglog",
+      "proglog restore file:///mnt/shared/proglog --data-dir restored --to 2h",
     ],
   }).argument(
     "<file>",
-    "a file written by `proglog backup`; - is standard input",
+    "a file written by `proglog backup` (- is standard input), or the URL of an archive",
   );
   return addClientOptions(command)
     .addOption(
@@ -73,8 +82,53 @@ function declareRestoreCommand() {
     )
     .option(
       "--dry-run",
-      "check the file and the cluster, without changing anything",
-    );
+      "check the file and the cluster, or list what an archive can restore, without changing anything",
+    )
+    .addOption(archiveOption(
+      "--data-dir <dir>",
+      "empty directory in which to create the first node of a new cluster",
+      parseText,
+    ))
+    .addOption(archiveOption(
+      "--to <time>",
+      "restore the state at this time, such as 2h (ago) or 2026-01-31T08:30:00Z (default: the latest)",
+      (text) => parseTime(text, Date.now()),
+    ))
+    .addOption(archiveOption(
+      "--cluster <id>",
+      "cluster to restore, if the archive holds several",
+      parseText,
+    ))
+    .addOption(archiveOption(
+      "--endpoint <url>",
+      "URL of an S3-compatible server (default: Amazon S3)",
+      parseText,
+    ))
+    .addOption(archiveOption(
+      "--region <name>",
+      "region of the bucket (default: AWS_REGION)",
+      parseText,
+    ))
+    .addOption(commandLineOnly(new Option(
+      "--allow-missing-packs",
+      "restore even if packs are lost; reading their records then fails",
+    ).helpGroup(ARCHIVE_HEADING)));
+}
+
+function archiveOption<Flags extends string, T>(
+  flags: Flags,
+  description: string,
+  parse: (text: string) => Parsed<T>,
+) {
+  const option = valueOption(flags, description, parse);
+  option.helpGroup(ARCHIVE_HEADING);
+  return commandLineOnly(option);
+}
+
+function parseText(value: string): Parsed<string> {
+  return value === ""
+    ? { ok: false, message: "The value must not be empty" }
+    : { ok: true, value };
 }
 
 interface RestoreInput extends Pick<BackupInput, "disk" | "path"> {
@@ -87,6 +141,16 @@ async function restore(
   _: unknown,
   cmd: RestoreCommand,
 ): Promise<void> {
+  if (URL_PATTERN.test(file)) return await restoreUrl(file, cmd);
+  const archiveFlag = cmd.options.find((option) =>
+    option.helpGroupHeading === ARCHIVE_HEADING &&
+    cmd.getOptionValue(option.attributeName()) !== undefined
+  )?.long;
+  if (archiveFlag !== undefined) {
+    cmd.error(
+      `${archiveFlag} applies only to an archive: use s3://BUCKET/PREFIX or file:///PATH`,
+    );
+  }
   const options = readClientOptions(cmd);
   const { dryRun: isDryRun = false, log: names } = cmd.opts();
   using backup = await openBackup(file);
@@ -95,6 +159,29 @@ async function restore(
   const input = { disk, path, contents, isDryRun };
   if (names === undefined) await restoreAll(options, input);
   else await restoreSelected(options, input, names);
+}
+
+async function restoreUrl(url: string, cmd: RestoreCommand): Promise<void> {
+  const { dataDir, dryRun, log, to, cluster, ...options } = cmd.opts();
+  if (log !== undefined) {
+    cmd.error(
+      "--log applies only to a backup file: restore the archive, and use `proglog copy`",
+    );
+  }
+  if (dataDir === undefined && !dryRun) {
+    cmd.error("Restoring from an archive requires --data-dir");
+  }
+  const { restoreArchive } = await import("./restore_archive.ts");
+  await restoreArchive({
+    url,
+    endpoint: options.endpoint,
+    region: options.region,
+    directory: dryRun ? undefined : dataDir,
+    clusterId: cluster,
+    toMs: to,
+    allowMissingPacks: options.allowMissingPacks ?? false,
+    json: options.json,
+  });
 }
 
 async function restoreAll(

@@ -45,7 +45,7 @@ const decoder = new TextDecoder();
 const DELIVERY_MS = 1;
 
 /** The default options of packs, with sizes that suit small segments. */
-const PACK_OPTIONS: PackOptions = {
+export const PACK_OPTIONS: PackOptions = {
   compression: SYNC_COMPRESSION,
   openArchive: () => {
     throw new Error("This cluster has no archive");

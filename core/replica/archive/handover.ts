@@ -1,0 +1,133 @@
+/**
+ * Moves leadership away from a node that cannot use the archive. While the
+ * leader reports that its backup fails, the followers test their own access. The
+ * leader transfers leadership only to a voter whose test succeeded, so an outage
+ * that affects all nodes causes no election.
+ */
+import { isProglogError } from "../../errors.ts";
+import { type NodeId, voterIds } from "../../raft/configuration.ts";
+import { HOUR_MS, MINUTE_MS, SECOND_MS } from "../../time.ts";
+import type { ReplicaLoop } from "../loop/replica_loop.ts";
+import type { PackStorage } from "../packs/pack_storage.ts";
+import type { StorageReports } from "../storage_reports.ts";
+import type { ReplicaOptions } from "../types.ts";
+
+/** The time for which the backup must fail before leadership is transferred. */
+const TRANSFER_AFTER_MS = MINUTE_MS;
+/** The time for which it must fail before the followers test their access. */
+const PROBE_AFTER_MS = 30 * SECOND_MS;
+/** Minimum time between two tests, and between two attempts to transfer. */
+const RETRY_INTERVAL_MS = 10 * SECOND_MS;
+/**
+ * The time after a transfer during which this node does not offer to lead. A test
+ * may succeed although a backup fails, and leadership must not flap then.
+ */
+const COOLDOWN_MS = HOUR_MS;
+
+/** The dependencies of `ArchiveHandover`. */
+export interface HandoverParts {
+  readonly options: ReplicaOptions;
+  readonly loop: ReplicaLoop;
+  readonly reports: StorageReports;
+  readonly storage: PackStorage;
+  readonly onFailure: (cause: unknown) => void;
+}
+
+/** The monotonic times at which the first and the last failed attempt began. */
+export interface FailurePeriod {
+  readonly sinceMs: number;
+  readonly lastAttemptMs: number;
+}
+
+/** Tests access to the archive on a follower, and transfers leadership on a leader. */
+export class ArchiveHandover {
+  readonly #parts: HandoverParts;
+  /** The followers that can use the archive, and when each first reported it. */
+  #candidates = new Map<NodeId, number>();
+  #nextAttemptAtMs = -Infinity;
+  #transferredAtMs = -Infinity;
+  #probing: Promise<void> | undefined;
+
+  constructor(parts: HandoverParts) {
+    this.#parts = parts;
+  }
+
+  /** Acts on the latest reports. `failure` is set on a leader whose backup fails. */
+  poll(failure: FailurePeriod | undefined): void {
+    const { reports } = this.#parts;
+    if (failure !== undefined) return this.#pollAsLeader(failure);
+    if (this.#candidates.size > 0) this.#candidates.clear();
+    const isAsked = reports.leader?.packs?.archiveAccess === "failing";
+    if (!isAsked || reports.archiveAccess === "failing") {
+      reports.archiveAccess = undefined;
+    }
+    if (isAsked) this.#probeIfDue();
+  }
+
+  /** Resolves when no test is running. */
+  async waitUntilIdle(): Promise<void> {
+    await this.#probing;
+  }
+
+  #pollAsLeader({ sinceMs, lastAttemptMs }: FailurePeriod): void {
+    const { reports, loop, options: { clock, watcher } } = this.#parts;
+    const nowMs = clock.monotonicMs();
+    if (nowMs - sinceMs < PROBE_AFTER_MS) return;
+    reports.archiveAccess = "failing";
+    this.#candidates = new Map(
+      reports.followers()
+        .filter(([, { packs, space, hasMissingRecords }]) =>
+          packs?.archiveAccess === "ok" && space !== "full" &&
+          !hasMissingRecords
+        )
+        .map(([id]) => [id, this.#candidates.get(id) ?? nowMs]),
+    );
+    const isDue = nowMs - sinceMs >= TRANSFER_AFTER_MS &&
+      nowMs >= this.#nextAttemptAtMs;
+    if (!isDue) return;
+    const voters = voterIds(loop.raft.configuration);
+    // At the end of an outage, a follower may merely have tried first.
+    const [successor] =
+      this.#candidates.entries().find(([id, reportedAtMs]) =>
+        reportedAtMs < lastAttemptMs && voters.includes(id)
+      ) ?? [];
+    if (successor === undefined) return;
+    this.#nextAttemptAtMs = nowMs + RETRY_INTERVAL_MS;
+    this.#transferredAtMs = nowMs;
+    watcher.warn?.(
+      "transferring leadership to a node that can use the archive",
+    );
+    // The call fails only if the replica is stopping.
+    loop.call((raft, atMs) => raft.transferLeadership(successor, atMs))
+      .catch(() => undefined);
+  }
+
+  #probeIfDue(): void {
+    const { options: { clock }, onFailure } = this.#parts;
+    const nowMs = clock.monotonicMs();
+    const isDue = this.#probing === undefined &&
+      nowMs >= this.#nextAttemptAtMs &&
+      nowMs - this.#transferredAtMs >= COOLDOWN_MS;
+    if (!isDue) return;
+    this.#nextAttemptAtMs = nowMs + RETRY_INTERVAL_MS;
+    this.#probing = this.#probe().catch(onFailure)
+      .finally(() => this.#probing = undefined);
+  }
+
+  /** Writes, lists and deletes a small object, and reports the result. */
+  async #probe(): Promise<void> {
+    const { storage, reports, options: { nodeId } } = this.#parts;
+    if (storage.clusterId === "") return;
+    const key = `${storage.clusterId}/probes/${nodeId}`;
+    try {
+      const store = storage.getArchive();
+      await store.put(key, Uint8Array.of(0));
+      await store.list(key);
+      await store.delete(key);
+      reports.archiveAccess = "ok";
+    } catch (error) {
+      if (!isProglogError(error)) throw error;
+      reports.archiveAccess = undefined;
+    }
+  }
+}

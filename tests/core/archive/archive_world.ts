@@ -1,0 +1,181 @@
+/** A test cluster whose nodes share an in-memory archive. */
+import assert from "node:assert/strict";
+import { Catalog } from "../../../core/archive/catalog.ts";
+import { verifyArchive } from "../../../core/archive/verify.ts";
+import {
+  encodeStorageCommand,
+  type StorageCommand,
+  type StorageSettings,
+} from "../../../core/cluster/storage_state.ts";
+import {
+  type ArchiveRestoreOptions,
+  restoreFromArchive,
+} from "../../../core/node/restore_from_archive.ts";
+import { SeededRandom } from "../../sim/world/random.ts";
+import { MemoryDisk } from "../../support/memory_disk.ts";
+import { MemoryBucket } from "../../support/memory_store.ts";
+import { SYNC_COMPRESSION } from "../../support/sync_compression.ts";
+import {
+  PACK_OPTIONS,
+  ReplicaWorld,
+  type WorldNode,
+} from "../replica/support/replica_world.ts";
+
+export const ADDRESS = { url: "s3://bucket/prefix", endpoint: "", region: "" };
+/** The ID of the first cluster. */
+export const CLUSTER = "first";
+
+export class ArchiveWorld {
+  readonly world = new ReplicaWorld({ segmentBytesMax: 2_000 });
+  readonly time = this.world.time;
+  readonly random = new SeededRandom(7);
+  readonly bucket = new MemoryBucket({
+    scheduler: this.time,
+    random: this.random,
+    faults: { pageSize: 5 },
+  });
+  /** The values that the default log has acknowledged, by offset. */
+  readonly values: string[] = [];
+  ids: string[] = [];
+
+  /** Returns a cluster with an archive and a backup interval of 100 ms. */
+  static async create(
+    ids: string[],
+    settings: Partial<StorageSettings> = {},
+  ): Promise<ArchiveWorld> {
+    const cluster = await ArchiveWorld.createWithoutArchive(ids);
+    await cluster.enable(settings);
+    return cluster;
+  }
+
+  static async createWithoutArchive(ids: string[]): Promise<ArchiveWorld> {
+    const cluster = new ArchiveWorld();
+    cluster.ids = ids;
+    for (const id of ids) await cluster.open(id);
+    for (const id of ids) await cluster.world.bootstrap(id, ids);
+    return cluster;
+  }
+
+  async enable(settings: Partial<StorageSettings> = {}) {
+    const change = { backupIntervalMs: 100, ...settings };
+    await this.execute({ kind: "configure", change });
+    await this.execute({ kind: "archive", address: ADDRESS });
+  }
+
+  open(id: string, clusterId = CLUSTER) {
+    return this.world.open(id, {
+      directory: "/data/groups/0",
+      packs: {
+        ...PACK_OPTIONS,
+        localBytes: 6_000,
+        openArchive: () => this.bucket.open(id),
+        getClusterId: () => clusterId,
+      },
+    });
+  }
+
+  leader(): Promise<WorldNode> {
+    return this.world.leader(this.ids);
+  }
+
+  async execute(command: StorageCommand) {
+    const { replica } = await this.leader();
+    const result = await this.time.settled(
+      replica.execute(encodeStorageCommand(command)),
+    );
+    assert.ok(result.ok);
+  }
+
+  /** Appends records of about 200 bytes, one every 10 ms. */
+  async produce(count: number) {
+    for (let n = 0; n < count; n++) {
+      const value = `value-${this.values.length}-`.padEnd(200, "x");
+      await this.world.produce(await this.leader(), [value]);
+      this.values.push(value);
+      await this.time.run(10);
+    }
+  }
+
+  /** Runs until the leader has backed up all entries and moved all packs. */
+  async backUp(): Promise<WorldNode> {
+    const leader = await this.leader();
+    await this.time.until(() => {
+      const { archiveStatus, packStatus } = leader.replica;
+      return archiveStatus.isActive && archiveStatus.pendingEntries === 0 &&
+        packStatus.unmovedBytes === 0 && packStatus.backlogBytes === 0 &&
+        packStatus.runningJob === undefined;
+    }, 30_000);
+    return leader;
+  }
+
+  /** Returns the keys of the objects that contain a text, uncompressed. */
+  findObjects(text: string): string[] {
+    return this.bucket.keys().filter((key) =>
+      new TextDecoder().decode(this.bucket.objects.get(key)).includes(text)
+    );
+  }
+
+  catalog(clusterId = CLUSTER) {
+    const store = this.bucket.open();
+    return this.time.settled(Catalog.load({ store, clusterId }));
+  }
+
+  verify(options = {}) {
+    return this.time.settled(verifyArchive({
+      store: this.bucket.open(),
+      clusterId: CLUSTER,
+      compression: SYNC_COMPRESSION,
+      deep: true,
+      ...options,
+    }));
+  }
+
+  /** Restores into "/data" on a disk, as the node with this ID. */
+  restoreOn(
+    disk: MemoryDisk,
+    nodeId: string,
+    options: Partial<ArchiveRestoreOptions> = {},
+  ) {
+    const { time, random } = this;
+    return time.settled(
+      restoreFromArchive({ disk, clock: time, scheduler: time, random }, {
+        store: this.bucket.open("restore"),
+        clusterId: CLUSTER,
+        address: ADDRESS,
+        directory: "/data",
+        replica: { nodeId },
+        ...options,
+      }),
+    );
+  }
+
+  /** Restores a new node and starts it. */
+  async restore(id: string, options: Partial<ArchiveRestoreOptions> = {}) {
+    const { disk } = this.world.node(id);
+    const { clusterId } = await this.restoreOn(disk, id, options);
+    return { replica: await this.open(id, clusterId), clusterId };
+  }
+
+  /** Returns the values of the default log in a restored copy of the cluster. */
+  async readRestored(options: Partial<ArchiveRestoreOptions> = {}) {
+    const id = `copy${this.world.nodes.size}`;
+    const { replica } = await this.restore(id, options);
+    const values = await this.world.readValues(replica);
+    await this.world.stop(id);
+    return values;
+  }
+
+  /** Simulates the loss of all nodes. */
+  destroy() {
+    for (const id of this.ids) this.world.crash(id);
+    this.ids = [];
+  }
+
+  /** Stops all nodes, and throws if one has failed. */
+  async [Symbol.asyncDispose]() {
+    for (const { failure } of this.world.nodes.values()) {
+      assert.ifError(failure);
+    }
+    await this.world.stopAll();
+  }
+}

@@ -1,0 +1,108 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { offset } from "../../../core/ids.ts";
+import { ArchiveWorld, CLUSTER } from "./archive_world.ts";
+
+test("the backup sends no PUT while the cluster is idle", async () => {
+  await using cluster = await ArchiveWorld.create(["a"]);
+  await cluster.produce(3);
+  await cluster.backUp();
+  const { put } = cluster.bucket.requests;
+  await cluster.time.run(3_000);
+  assert.equal(cluster.bucket.requests.put, put);
+});
+
+test("a new leader uploads the entries that the old one did not", async () => {
+  await using cluster = await ArchiveWorld.create(["a", "b", "c"]);
+  await cluster.produce(2);
+  const first = await cluster.backUp();
+  cluster.bucket.unreachableFrom.add(first.id);
+  await cluster.produce(3);
+  cluster.world.crash(first.id);
+  await cluster.produce(2);
+  await cluster.backUp();
+  cluster.destroy();
+  assert.equal((await cluster.catalog()).getRanges().length, 1);
+  assert.deepEqual(await cluster.readRestored(), cluster.values);
+});
+
+test("a new restore point follows segments that were dropped during an outage", async () => {
+  await using cluster = await ArchiveWorld.create(["a"]);
+  await cluster.produce(2);
+  const { replica } = await cluster.backUp();
+  cluster.bucket.isDown = true;
+  await cluster.produce(22);
+  const freedBytes = await cluster.time.settled(replica.trim(offset(20)));
+  assert.ok(freedBytes > 0);
+  assert.equal(replica.archiveStatus.lastError?.code, "unavailable");
+  assert.ok(replica.archiveStatus.lagMs >= 200);
+  cluster.bucket.isDown = false;
+  await cluster.backUp();
+  assert.equal(replica.archiveStatus.lastError, undefined);
+  assert.equal((await cluster.catalog()).getRanges().length, 2);
+  assert.deepEqual((await cluster.verify()).problems, []);
+  assert.deepEqual(await cluster.readRestored(), cluster.values.slice(20));
+});
+
+test("the first restore point waits until the local packs have moved", async () => {
+  await using cluster = await ArchiveWorld.createWithoutArchive([
+    "a",
+    "b",
+    "c",
+  ]);
+  await cluster.produce(60);
+  const { replica } = await cluster.leader();
+  await cluster.time.until(() => replica.packStatus.localBytes > 0);
+  await cluster.enable();
+  await cluster.backUp();
+  cluster.destroy();
+  assert.deepEqual((await cluster.verify()).problems, []);
+  assert.deepEqual(await cluster.readRestored(), cluster.values);
+});
+
+test("a leader that stops uploads its last entries", async () => {
+  const settings = { backupIntervalMs: 60_000 };
+  await using cluster = await ArchiveWorld.create(["a"], settings);
+  await cluster.produce(3);
+  await cluster.world.stop("a");
+  assert.deepEqual(await cluster.readRestored(), cluster.values);
+});
+
+test("small tail objects are merged", async () => {
+  const settings = { backupIntervalMs: 10, archiveKeepMs: 24_000 };
+  await using cluster = await ArchiveWorld.create(["a"], settings);
+  for (let n = 0; n < 40; n++) {
+    await cluster.execute({ kind: "configure", change: {} });
+    await cluster.time.run(20);
+  }
+  await cluster.time.run(1_100);
+  assert.ok(cluster.bucket.keys(`${CLUSTER}/tail/`).length < 16);
+  assert.deepEqual((await cluster.verify()).problems, []);
+});
+
+test("the backup starts again after its objects were deleted", async () => {
+  await using cluster = await ArchiveWorld.create(["a"], {
+    archiveKeepMs: 2_400,
+  });
+  await cluster.produce(5);
+  await cluster.backUp();
+  cluster.bucket.objects.clear();
+  await cluster.time.run(1_000);
+  assert.deepEqual(await cluster.readRestored(), cluster.values);
+});
+
+test("leadership moves only if another voter can use the archive", async () => {
+  await using cluster = await ArchiveWorld.create(["a", "b", "c"]);
+  const { id, replica } = await cluster.backUp();
+  const { term } = replica.leadership;
+  cluster.bucket.isDown = true;
+  await cluster.produce(1);
+  await cluster.time.run(65_000);
+  assert.deepEqual(replica.leadership, { role: "leader", leaderId: id, term });
+  cluster.bucket.isDown = false;
+  cluster.bucket.unreachableFrom.add(id);
+  await cluster.time.until(() => !replica.isLeader, 30_000);
+  await cluster.backUp();
+  assert.deepEqual(cluster.bucket.keys(`${CLUSTER}/probes/`), []);
+  assert.deepEqual(await cluster.readRestored(), cluster.values);
+});

@@ -1,0 +1,126 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { offset } from "../../../core/ids.ts";
+import { decodeManifest } from "../../../core/pack/manifest_codec.ts";
+import { NO_PAUSE } from "../../../core/pack/run.ts";
+import { ArchiveWorld, CLUSTER } from "./archive_world.ts";
+
+const KEEP_NOTHING = { archiveKeepMs: 0 };
+
+test("an idle cluster expires deleted records after a leader change", async () => {
+  const settings = { archiveKeepMs: 2_000, eraseWithinMs: 2_000 };
+  await using cluster = await ArchiveWorld.create(["a", "b", "c"], settings);
+  const { bucket, time } = cluster;
+  await cluster.produce(60);
+  const leader = await cluster.backUp();
+  await time.settled(leader.replica.trim(offset(58)));
+  cluster.world.crash(leader.id);
+  await time.run(1_000);
+  assert.notDeepEqual(cluster.findObjects("value-57-"), []);
+  await time.run(3_000);
+  assert.deepEqual(cluster.findObjects("value-57-"), []);
+  const { points } = await cluster.catalog();
+  assert.equal(points.length, 1);
+  const manifests = bucket.keys(`${CLUSTER}/manifests/`);
+  assert.equal(manifests.length, 1);
+  const { packs } = await decodeManifest(bucket.objects.get(manifests[0]!)!, {
+    source: "",
+    pause: NO_PAUSE,
+  });
+  assert.deepEqual(
+    bucket.keys(`${CLUSTER}/packs/`),
+    [...packs.keys()].sort().map((name) => `${CLUSTER}/packs/${name}`),
+  );
+  assert.deepEqual(await cluster.readRestored(), cluster.values.slice(58));
+});
+
+test("a sweep keeps the history of the last archiveKeepMs", async () => {
+  await using cluster = await ArchiveWorld.create(["a"], {
+    archiveKeepMs: 1_000,
+  });
+  await cluster.produce(80);
+  const toMs = cluster.time.wallMs() - 1;
+  await cluster.produce(80);
+  const { replica } = await cluster.leader();
+  assert.ok(replica.archiveStatus.counters.deletedObjects > 0);
+  cluster.destroy();
+  assert.deepEqual((await cluster.verify()).problems, []);
+  const values = await cluster.readRestored({ toMs });
+  assert.deepEqual(values, cluster.values.slice(0, 80));
+});
+
+test("a sweep keeps the packs of a job that has not been published", async () => {
+  await using cluster = await ArchiveWorld.create(["a"], KEEP_NOTHING);
+  cluster.bucket.inject = ({ operation, key }) =>
+    operation === "put" && key.includes("/manifests/")
+      ? { kind: "delay", ms: 400 }
+      : undefined;
+  await cluster.produce(80);
+  const { replica } = await cluster.backUp();
+  assert.deepEqual(await cluster.world.readValues(replica), cluster.values);
+  assert.deepEqual(await cluster.readRestored(), cluster.values);
+});
+
+test("a sweep deletes nothing if a page of a listing fails", async () => {
+  await using cluster = await ArchiveWorld.create(["a"], KEEP_NOTHING);
+  const { bucket } = cluster;
+  bucket.inject = ({ operation, key }) =>
+    operation === "list" && key.endsWith("/packs/")
+      ? { kind: "fail" }
+      : undefined;
+  await cluster.produce(60);
+  const { replica } = await cluster.backUp();
+  assert.equal(bucket.requests.delete, 0);
+  assert.equal(replica.archiveStatus.lastError?.code, "unavailable");
+  bucket.inject = () => undefined;
+  await cluster.time.until(() => bucket.requests.delete > 0);
+});
+
+test("a sweep waits until a majority has adopted the manifest", async () => {
+  await using cluster = await ArchiveWorld.create(
+    ["a", "b", "c"],
+    KEEP_NOTHING,
+  );
+  const { bucket } = cluster;
+  const leader = await cluster.backUp();
+  for (const { id } of cluster.world.getFollowers(leader)) {
+    bucket.unreachableFrom.add(id);
+  }
+  await cluster.produce(50);
+  await cluster.time.run(500);
+  const { counters } = leader.replica.archiveStatus;
+  const { sweeps } = counters;
+  await cluster.time.run(1_000);
+  assert.equal(counters.sweeps, sweeps);
+  bucket.unreachableFrom.clear();
+  await cluster.time.until(() => counters.sweeps > sweeps);
+});
+
+test("the archive stays restorable under late requests and leader changes", async () => {
+  await using cluster = await ArchiveWorld.create(
+    ["a", "b", "c"],
+    KEEP_NOTHING,
+  );
+  const { bucket, world } = cluster;
+  const faults = { ...bucket.faults };
+  Object.assign(bucket.faults, {
+    delayMaxMs: 5,
+    failureRate: 0.01,
+    lateWriteRate: 0.05,
+    shortPageRate: 0.3,
+  });
+  for (let round = 0; round < 4; round++) {
+    await cluster.produce(35);
+    const { id } = await cluster.leader();
+    world.crash(id);
+    await cluster.leader();
+    await cluster.open(id);
+  }
+  Object.assign(bucket.faults, faults);
+  await cluster.time.run(1_500);
+  const { replica } = await cluster.backUp();
+  assert.ok(replica.archiveStatus.counters.sweeps > 0);
+  cluster.destroy();
+  assert.deepEqual((await cluster.verify()).problems, []);
+  assert.deepEqual(await cluster.readRestored(), cluster.values);
+});

@@ -157,17 +157,20 @@ export class Adopter {
       packs.isOnMajority;
   }
 
-  /** Fetches a manifest from a peer or, failing that, from the archive. */
+  /** Fetches a manifest from its home in the archive or, failing that, from a peer. */
   async #fetch(
     target: ManifestReference,
     pause: Pause,
   ): Promise<EncodedManifest> {
     const { peers, storage } = this.#parts;
     const { name, index, home } = target;
-    const bytes = await peers.fetchManifest(name).catch((error) => {
-      if (home === LOCAL || !isProglogError(error)) throw error;
-      return storage.getArchive().get(manifestKey(target));
-    });
+    // A new leader would otherwise wait for the peer that it has just replaced.
+    const bytes = home === LOCAL
+      ? await peers.fetchManifest(name)
+      : await storage.getArchive().get(manifestKey(target)).catch((error) => {
+        if (!isProglogError(error)) throw error;
+        return peers.fetchManifest(name).catch(() => Promise.reject(error));
+      });
     const source = `manifest ${name}`;
     const manifest = await decodeManifest(bytes, { source, pause });
     if (manifest.name === name && manifest.index === index) {

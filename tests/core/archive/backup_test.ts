@@ -1,9 +1,9 @@
+/** Tests the continuous backup on the leader. */
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { offset } from "../../../core/ids.ts";
 import { ArchiveWorld, CLUSTER } from "./archive_world.ts";
 
-test("the backup sends no PUT while the cluster is idle", async () => {
+Deno.test("the backup sends no PUT while the cluster is idle", async () => {
   await using cluster = await ArchiveWorld.create(["a"]);
   await cluster.produce(3);
   await cluster.backUp();
@@ -12,7 +12,7 @@ test("the backup sends no PUT while the cluster is idle", async () => {
   assert.equal(cluster.bucket.requests.put, put);
 });
 
-test("a new leader uploads the entries that the old one did not", async () => {
+Deno.test("a new leader uploads the entries that the old one did not", async () => {
   await using cluster = await ArchiveWorld.create(["a", "b", "c"]);
   await cluster.produce(2);
   const first = await cluster.backUp();
@@ -26,7 +26,7 @@ test("a new leader uploads the entries that the old one did not", async () => {
   assert.deepEqual(await cluster.readRestored(), cluster.values);
 });
 
-test("a new restore point follows segments that were dropped during an outage", async () => {
+Deno.test("a new restore point follows segments that were dropped during an outage", async () => {
   await using cluster = await ArchiveWorld.create(["a"]);
   await cluster.produce(2);
   const { replica } = await cluster.backUp();
@@ -44,7 +44,7 @@ test("a new restore point follows segments that were dropped during an outage", 
   assert.deepEqual(await cluster.readRestored(), cluster.values.slice(20));
 });
 
-test("the first restore point waits until the local packs have moved", async () => {
+Deno.test("the first restore point waits until the local packs have moved", async () => {
   await using cluster = await ArchiveWorld.createWithoutArchive([
     "a",
     "b",
@@ -60,7 +60,7 @@ test("the first restore point waits until the local packs have moved", async () 
   assert.deepEqual(await cluster.readRestored(), cluster.values);
 });
 
-test("a leader that stops uploads its last entries", async () => {
+Deno.test("a leader that stops uploads its last entries", async () => {
   const settings = { backupIntervalMs: 60_000 };
   await using cluster = await ArchiveWorld.create(["a"], settings);
   await cluster.produce(3);
@@ -68,7 +68,7 @@ test("a leader that stops uploads its last entries", async () => {
   assert.deepEqual(await cluster.readRestored(), cluster.values);
 });
 
-test("small tail objects are merged", async () => {
+Deno.test("small tail objects are merged", async () => {
   const settings = { backupIntervalMs: 10, archiveKeepMs: 24_000 };
   await using cluster = await ArchiveWorld.create(["a"], settings);
   for (let n = 0; n < 40; n++) {
@@ -80,7 +80,7 @@ test("small tail objects are merged", async () => {
   assert.deepEqual((await cluster.verify()).problems, []);
 });
 
-test("the backup starts again after its objects were deleted", async () => {
+Deno.test("the backup starts again after its objects were deleted", async () => {
   await using cluster = await ArchiveWorld.create(["a"], {
     archiveKeepMs: 2_400,
   });
@@ -91,7 +91,7 @@ test("the backup starts again after its objects were deleted", async () => {
   assert.deepEqual(await cluster.readRestored(), cluster.values);
 });
 
-test("leadership moves only if another voter can use the archive", async () => {
+Deno.test("leadership moves only if another voter can use the archive", async () => {
   await using cluster = await ArchiveWorld.create(["a", "b", "c"]);
   const { id, replica } = await cluster.backUp();
   const { term } = replica.leadership;

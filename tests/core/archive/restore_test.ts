@@ -1,5 +1,5 @@
+/** Tests restoring from an archive, and verifying it. */
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import type { ProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID, offset } from "../../../core/ids.ts";
 import { readIdentity } from "../../../core/node/node_file.ts";
@@ -18,7 +18,7 @@ async function createLostCluster(recordCount: number) {
   return cluster;
 }
 
-test("restoreFromArchive() restores logs and producers without reading a pack", async () => {
+Deno.test("restoreFromArchive() restores logs and producers without reading a pack", async () => {
   await using cluster = await ArchiveWorld.create(["a", "b", "c"]);
   const { world, time, bucket } = cluster;
   const leader = await cluster.leader();
@@ -48,7 +48,7 @@ test("restoreFromArchive() restores logs and producers without reading a pack", 
   assert.deepEqual(await world.readValues(joined), cluster.values);
 });
 
-test("restoreFromArchive() restores the state at any time, before a trim too", async () => {
+Deno.test("restoreFromArchive() restores the state at any time, before a trim too", async () => {
   await using cluster = await ArchiveWorld.create(["a"]);
   const times = [];
   for (let n = 0; n < 4; n++) {
@@ -70,7 +70,7 @@ test("restoreFromArchive() restores the state at any time, before a trim too", a
   );
 });
 
-test("a restored cluster can be restored again before its packs have moved", async () => {
+Deno.test("a restored cluster can be restored again before its packs have moved", async () => {
   await using cluster = await createLostCluster(80);
   const { bucket } = cluster;
   const oldKeys = bucket.keys();
@@ -103,7 +103,7 @@ test("a restored cluster can be restored again before its packs have moved", asy
 });
 
 for (const fault of ["missing", "damaged", "truncated"]) {
-  test(`a ${fault} tail object is an error that names what can be restored`, async () => {
+  Deno.test(`a ${fault} tail object is an error that names what can be restored`, async () => {
     await using cluster = await ArchiveWorld.create(["a"]);
     for (let n = 0; n < 3; n++) {
       await cluster.produce(2);
@@ -132,7 +132,7 @@ for (const fault of ["missing", "damaged", "truncated"]) {
   });
 }
 
-test("restoreFromArchive() falls back from a damaged restore point", async () => {
+Deno.test("restoreFromArchive() falls back from a damaged restore point", async () => {
   await using cluster = await createLostCluster(60);
   const { key } = (await cluster.catalog()).points.at(-1)!;
   cluster.bucket.objects.get(key)![20]! ^= 1;
@@ -142,7 +142,7 @@ test("restoreFromArchive() falls back from a damaged restore point", async () =>
   assert.equal(messages.length, 1);
 });
 
-test("a lost pack is reported by offset, and stops a restore by default", async () => {
+Deno.test("a lost pack is reported by offset, and stops a restore by default", async () => {
   await using cluster = await ArchiveWorld.create(["a"], { archiveKeepMs: 0 });
   await cluster.produce(50);
   await cluster.backUp();
@@ -166,7 +166,7 @@ test("a lost pack is reported by offset, and stops a restore by default", async 
   await assert.rejects(cluster.world.readValues(replica), { code: "corrupt" });
 });
 
-test("an interrupted restore cannot be started, and can be repeated", async () => {
+Deno.test("an interrupted restore cannot be started, and can be repeated", async () => {
   await using cluster = await createLostCluster(60);
   const { disk } = cluster.world.node("x");
   const { key } = (await cluster.catalog()).tails.at(-1)!;
@@ -189,7 +189,7 @@ test("an interrupted restore cannot be started, and can be repeated", async () =
   assert.deepEqual(await cluster.world.readValues(replica), cluster.values);
 });
 
-test("restoreFromArchive() refuses a directory that is in use or not empty", async () => {
+Deno.test("restoreFromArchive() refuses a directory that is in use or not empty", async () => {
   await using cluster = await createLostCluster(1);
   const disk = new MemoryDisk();
   await cluster.restoreOn(disk, "x");

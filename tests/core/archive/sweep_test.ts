@@ -1,5 +1,5 @@
+/** Tests the deletion of expired objects from an archive. */
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { offset } from "../../../core/ids.ts";
 import { decodeManifest } from "../../../core/pack/manifest_codec.ts";
 import { NO_PAUSE } from "../../../core/pack/run.ts";
@@ -7,7 +7,7 @@ import { ArchiveWorld, CLUSTER } from "./archive_world.ts";
 
 const KEEP_NOTHING = { archiveKeepMs: 0 };
 
-test("an idle cluster expires deleted records after a leader change", async () => {
+Deno.test("an idle cluster expires deleted records after a leader change", async () => {
   const settings = { archiveKeepMs: 2_000, eraseWithinMs: 2_000 };
   await using cluster = await ArchiveWorld.create(["a", "b", "c"], settings);
   const { bucket, time } = cluster;
@@ -34,7 +34,7 @@ test("an idle cluster expires deleted records after a leader change", async () =
   assert.deepEqual(await cluster.readRestored(), cluster.values.slice(58));
 });
 
-test("a sweep keeps the history of the last archiveKeepMs", async () => {
+Deno.test("a sweep keeps the history of the last archiveKeepMs", async () => {
   await using cluster = await ArchiveWorld.create(["a"], {
     archiveKeepMs: 1_000,
   });
@@ -49,7 +49,7 @@ test("a sweep keeps the history of the last archiveKeepMs", async () => {
   assert.deepEqual(values, cluster.values.slice(0, 80));
 });
 
-test("a sweep keeps the packs of a job that has not been published", async () => {
+Deno.test("a sweep keeps the packs of a job that has not been published", async () => {
   await using cluster = await ArchiveWorld.create(["a"], KEEP_NOTHING);
   cluster.bucket.inject = ({ operation, key }) =>
     operation === "put" && key.includes("/manifests/")
@@ -61,7 +61,7 @@ test("a sweep keeps the packs of a job that has not been published", async () =>
   assert.deepEqual(await cluster.readRestored(), cluster.values);
 });
 
-test("a sweep deletes nothing if a page of a listing fails", async () => {
+Deno.test("a sweep deletes nothing if a page of a listing fails", async () => {
   await using cluster = await ArchiveWorld.create(["a"], KEEP_NOTHING);
   const { bucket } = cluster;
   bucket.inject = ({ operation, key }) =>
@@ -76,7 +76,7 @@ test("a sweep deletes nothing if a page of a listing fails", async () => {
   await cluster.time.until(() => bucket.requests.delete > 0);
 });
 
-test("a sweep waits until a majority has adopted the manifest", async () => {
+Deno.test("a sweep waits until a majority has adopted the manifest", async () => {
   await using cluster = await ArchiveWorld.create(
     ["a", "b", "c"],
     KEEP_NOTHING,
@@ -96,7 +96,7 @@ test("a sweep waits until a majority has adopted the manifest", async () => {
   await cluster.time.until(() => counters.sweeps > sweeps);
 });
 
-test("the archive stays restorable under late requests and leader changes", async () => {
+Deno.test("the archive stays restorable under late requests and leader changes", async () => {
   await using cluster = await ArchiveWorld.create(
     ["a", "b", "c"],
     KEEP_NOTHING,

@@ -1,5 +1,6 @@
-/** Parses ISO 8601 times, independently of the machine's time zone. */
+/** Parses and formats ISO 8601 times, independently of the machine's time zone. */
 import { daysInMonth } from "./calendar.ts";
+import { DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS } from "./time.ts";
 
 const ISO_TIME =
   /^(\d{4})-(\d\d)-(\d\d)(?:[T ](\d\d):(\d\d)(?::(\d\d(?:[.,]\d+)?))? ?(Z|UTC|([+-])(\d\d)(?::?(\d\d))?)?)?$/i;
@@ -41,6 +42,25 @@ export function parseIsoTime(text: string): IsoTime | undefined {
     timeMs: minutes * 60_000 + Math.round(second * 1e6) / 1e3,
     hasZone: match[7] !== undefined,
   };
+}
+
+/** Formats a non-negative Unix time in UTC, such as "2026-01-31T07:30:00.000Z". */
+export function formatIsoTime(timeMs: number): string {
+  const pad = (value: number, digits = 2): string =>
+    String(Math.floor(value)).padStart(digits, "0");
+  let days = Math.floor(timeMs / DAY_MS) + daysBeforeYear(1970);
+  let year = Math.floor(days / 366) + 1;
+  while (daysBeforeYear(year + 1) <= days) year += 1;
+  days -= daysBeforeYear(year);
+  let month = 1;
+  while (days >= daysInMonth(year, month)) days -= daysInMonth(year, month++);
+  const time = [
+    timeMs % DAY_MS / HOUR_MS,
+    timeMs % HOUR_MS / MINUTE_MS,
+    timeMs % MINUTE_MS / SECOND_MS,
+  ].map((value) => pad(value)).join(":");
+  const date = `${pad(year, 4)}-${pad(month)}-${pad(days + 1)}`;
+  return `${date}T${time}.${pad(timeMs % SECOND_MS, 3)}Z`;
 }
 
 function daysBeforeYear(year: number): number {

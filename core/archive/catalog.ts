@@ -4,6 +4,7 @@
  * without a hole.
  */
 import { isClusterId } from "../cluster/node_identity.ts";
+import { formatIsoTime } from "../iso_time.ts";
 import { listObjects, type ObjectStore } from "../object_store.ts";
 import { isPackName } from "../pack/names.ts";
 import {
@@ -120,7 +121,7 @@ export class Catalog {
     return ranges;
   }
 
-  /** Returns a catalog without an object, and with any copies of its entries. */
+  /** Returns a catalog without an object. Copies of its entries take its place. */
   without(key: string): Catalog {
     const isKept = (object: ListedObject): boolean => object.key !== key;
     return new Catalog(
@@ -159,9 +160,8 @@ export async function listClusters(store: ArchiveReader): Promise<string[]> {
 /** Describes the times that can be restored, as a clause of an error message. */
 export function describeRanges(ranges: readonly RestorableRange[]): string {
   if (ranges.length === 0) return "nothing can be restored";
-  const format = (timeMs: number): string => new Date(timeMs).toISOString();
   const spans = ranges.slice(-5).map(({ fromMs, toMs }) =>
-    `from ${format(fromMs)} to ${format(toMs)}`
+    `from ${formatIsoTime(fromMs)} to ${formatIsoTime(toMs)}`
   );
   return `any time ${spans.join(" or ")} can be restored`;
 }

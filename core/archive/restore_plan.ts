@@ -3,6 +3,7 @@
  * It never reads a pack.
  */
 import { isProglogError, ProglogError } from "../errors.ts";
+import { formatIsoTime } from "../iso_time.ts";
 import type { Entry } from "../log/entry.ts";
 import type { Pack } from "../pack/manifest.ts";
 import {
@@ -72,7 +73,7 @@ export function notRestorableError(
       : "the archive lacks the entries of its restore points");
   const target = toMs === undefined
     ? "the latest state"
-    : `the state at ${new Date(toMs).toISOString()}`;
+    : `the state at ${formatIsoTime(toMs)}`;
   const kind = damage?.details["kind"] ??
     (ranges.length > 0 ? "restore_time" : "restore_nothing");
   return new ProglogError(

@@ -57,6 +57,8 @@ import { NODE_FILE_NAME, RESTORING_FILE_NAME } from "./node_file.ts";
 
 /** The name of the only member until its agent starts and corrects it. */
 const PLACEHOLDER_NAME = "restored";
+/** Maximum number of times that the archive is listed again after a failed plan. */
+const RELISTS_MAX = 3;
 
 /** The options of `restoreFromArchive`. */
 export interface ArchiveRestoreOptions extends ClusterArchive {
@@ -120,7 +122,7 @@ class ArchiveRestore {
   readonly #options: ArchiveRestoreOptions;
   readonly #replica: ReplicaOptions;
   readonly #identity: NodeIdentity;
-  readonly #packs: PackListing;
+  #packs: PackListing;
   /** The latest append time of the restored entries. */
   #timeMs = 0;
 
@@ -142,17 +144,23 @@ class ArchiveRestore {
     const { toMs, onDamage } = this.#options;
     let catalog = await Catalog.load(this.#options);
     const target = { lastIndex: catalog.lastIndex, toMs };
-    let firstError: ProglogError | undefined;
+    const damages: Damage[] = [];
     for (;;) {
       const plan = planRestore(catalog, target);
       if (plan === undefined) {
-        throw notRestorableError(catalog, target, firstError);
+        throw notRestorableError(catalog, target, damages[0]?.error);
       }
       const result = await this.#tryPlan(plan);
       if (!("error" in result)) return result;
       onDamage?.(result.error);
-      firstError ??= result.error;
-      catalog = catalog.without(result.key);
+      // If the old cluster is running, it may have replaced the object.
+      if (damages.push(result) > RELISTS_MAX) {
+        catalog = catalog.without(result.key);
+        continue;
+      }
+      catalog = await Catalog.load(this.#options);
+      for (const { key } of damages) catalog = catalog.without(key);
+      this.#packs = new PackListing(this.#options.store);
     }
   }
 

@@ -130,23 +130,26 @@ export class ArchiveWorld {
     }));
   }
 
-  /** Restores into "/data" on a disk, as the node with this ID. */
-  restoreOn(
+  /** Starts to restore into "/data" on a disk, as the node with this ID. */
+  startRestore(
     disk: MemoryDisk,
     nodeId: string,
     options: Partial<ArchiveRestoreOptions> = {},
   ) {
     const { time, random } = this;
-    return time.settled(
-      restoreFromArchive({ disk, clock: time, scheduler: time, random }, {
-        store: this.bucket.open("restore"),
-        clusterId: CLUSTER,
-        address: ADDRESS,
-        directory: "/data",
-        replica: { nodeId },
-        ...options,
-      }),
-    );
+    return restoreFromArchive({ disk, clock: time, scheduler: time, random }, {
+      store: this.bucket.open("restore"),
+      clusterId: CLUSTER,
+      address: ADDRESS,
+      directory: "/data",
+      replica: { nodeId },
+      ...options,
+    });
+  }
+
+  /** Runs `startRestore` to its end. */
+  restoreOn(...args: Parameters<ArchiveWorld["startRestore"]>) {
+    return this.time.settled(this.startRestore(...args));
   }
 
   /** Restores a new node and starts it. */

@@ -199,3 +199,25 @@ Deno.test("restoreFromArchive() refuses a directory that is in use or not empty"
   disk.lock("/data/lock");
   await assert.rejects(cluster.restoreOn(disk, "x"), { code: "locked" });
 });
+
+Deno.test("restoreFromArchive() plans again if the running cluster deletes its objects", async () => {
+  await using cluster = await ArchiveWorld.create(["a"], { archiveKeepMs: 0 });
+  await cluster.produce(40);
+  await cluster.backUp();
+  let isFirst = true;
+  cluster.bucket.inject = ({ client, operation, key }) => {
+    const isDelayed = client === "restore" && operation === "get" &&
+      key.includes("/tail/") && isFirst;
+    isFirst &&= !isDelayed;
+    return isDelayed ? { kind: "delay", ms: 3_000 } : undefined;
+  };
+  const codes: string[] = [];
+  const onDamage = ({ code }: ProglogError) => codes.push(code);
+  const { disk } = cluster.world.node("x");
+  const restoring = cluster.startRestore(disk, "x", { onDamage });
+  await cluster.produce(60);
+  const { clusterId } = await cluster.time.settled(restoring);
+  assert.deepEqual(codes, ["not_found"]);
+  const replica = await cluster.open("x", clusterId);
+  assert.deepEqual(await cluster.world.readValues(replica), cluster.values);
+});

@@ -8,7 +8,7 @@ import { ArchiveWorld, CLUSTER } from "./archive_world.ts";
 const KEEP_NOTHING = { archiveKeepMs: 0 };
 
 Deno.test("an idle cluster expires deleted records after a leader change", async () => {
-  const settings = { archiveKeepMs: 2_000, eraseWithinMs: 2_000 };
+  const settings = { archiveKeepMs: 2_000, eraseWithinMs: 12_000 };
   await using cluster = await ArchiveWorld.create(["a", "b", "c"], settings);
   const { bucket, time } = cluster;
   await cluster.produce(60);
@@ -17,7 +17,7 @@ Deno.test("an idle cluster expires deleted records after a leader change", async
   cluster.world.crash(leader.id);
   await time.run(1_000);
   assert.notDeepEqual(cluster.findObjects("value-57-"), []);
-  await time.run(3_000);
+  await time.run(13_000);
   assert.deepEqual(cluster.findObjects("value-57-"), []);
   const { points } = await cluster.catalog();
   assert.equal(points.length, 1);

@@ -1,0 +1,321 @@
+/** Tests that packs return what was written, through packing, trims and rewrites. */
+import assert from "node:assert/strict";
+import { isCold, whenWarm } from "../../../core/cold_read.ts";
+import { type LogId, offset } from "../../../core/ids.ts";
+import { decodeRecords } from "../../../core/log/record_walk.ts";
+import {
+  decodeManifest,
+  encodeManifest,
+} from "../../../core/pack/manifest_codec.ts";
+import {
+  findNewestPacked,
+  findPackedOffsetAtTime,
+} from "../../../core/pack/pack_search.ts";
+import { planRewrite } from "../../../core/pack/planner.ts";
+import { rewritePacks } from "../../../core/pack/rewrite.ts";
+import { NO_PAUSE } from "../../../core/pack/run.ts";
+import { measureUsage } from "../../../core/pack/usage.ts";
+import { fc } from "../../support/property.ts";
+import { createRun, LIMITS, PackFixture } from "./support/pack_fixture.ts";
+
+const LOG = 1 as LogId;
+const ALL = { fromOffset: 0, endOffset: Infinity };
+
+/** Returns the offset, value and append time of each packed record from `from` on. */
+async function readAll(
+  fixture,
+  logId,
+  { from = 0, bytesMax = 300, reader = fixture.createReader() } = {},
+) {
+  const records: [number, string, number][] = [];
+  for (let next = from; next < fixture.manifest.getEndOffset(logId);) {
+    const extent = fixture.manifest.findExtent(logId, next);
+    const request = {
+      offset: offset(next),
+      endOffset: offset(Infinity),
+      bytesMax,
+      headroomBytes: 3,
+      appendTimes: "all",
+      gaps: "span",
+    };
+    const batch = await whenWarm<ReturnType<typeof reader.read>>(() =>
+      reader.read(extent, request)
+    );
+    let timeMs = batch.appendTimeMs;
+    for (
+      const [n, { value }] of decodeRecords(batch.buffer.subarray(3)).entries()
+    ) {
+      timeMs = batch.laterTimes.find(({ first }) =>
+        first === n
+      )?.appendTimeMs ?? timeMs;
+      next = batch.baseOffset + (batch.offsetDeltas?.[n] ?? n) + 1;
+      records.push([next - 1, new TextDecoder().decode(value), timeMs]);
+    }
+  }
+  return records;
+}
+
+/** Runs rewrites until none is due. */
+async function rewriteAll(fixture: PackFixture, erasureIndex: number) {
+  const { starts } = fixture;
+  for (let round = 0; round < 1_000; round++) {
+    const usages = await measureUsage(fixture.manifest, {
+      starts,
+      pause: NO_PAUSE,
+    });
+    const plan = planRewrite({
+      usages,
+      home: "",
+      erasureIndex,
+      isLowOnSpace: false,
+      jobBytes: LIMITS.jobBytes,
+      limits: LIMITS,
+    });
+    if (plan === undefined) return;
+    const context = {
+      manifest: fixture.manifest,
+      starts,
+      reader: fixture.createReader(),
+      pause: NO_PAUSE,
+    };
+    fixture.manifest = await fixture.build(
+      (writer) => rewritePacks(plan.packs, { ...context, writer }),
+      plan.level,
+    );
+  }
+  assert.fail("The rewrites do not end");
+}
+
+const ENTRY = fc.record({
+  logId: fc.integer({ min: 1, max: 6 }),
+  skipCount: fc.constantFrom(0, 0, 0, 0, 1, 1_000),
+  values: fc.array(fc.string({ maxLength: 300, size: "medium" }), {
+    minLength: 1,
+    maxLength: 6,
+  }),
+  timeMs: fc.integer({ min: 0, max: 2_000 }),
+});
+const JOB = fc.record({
+  entries: fc.array(ENTRY, { maxLength: 30 }),
+  trim: fc.record({
+    logId: fc.integer({ min: 1, max: 6 }),
+    fraction: fc.constantFrom(0, 0.3, 1),
+  }),
+  erases: fc.boolean(),
+});
+
+Deno.test("PackReader.read() returns the live records after any sequence of jobs", async () => {
+  await fc.assert(
+    fc.asyncProperty(
+      fc.array(JOB, { maxLength: 9 }),
+      fc.integer({ min: 1, max: 900 }),
+      async (jobs, bytesMax) => {
+        const fixture = new PackFixture();
+        const model = new Map<number, [number, string, number][]>();
+        const getEnd = (logId) => (model.get(logId)?.at(-1)?.[0] ?? -1) + 1;
+        for (const { entries, trim, erases } of jobs) {
+          await fixture.pack(
+            entries.map(({ logId, skipCount, values, timeMs }) => {
+              const fromOffset = getEnd(logId);
+              const base = fromOffset + skipCount;
+              const added = values.map((
+                value,
+                n,
+              ): [number, string, number] => [base + n, value, timeMs]);
+              model.set(logId, [...model.get(logId) ?? [], ...added]);
+              return { ...createRun(logId, base, values, timeMs), fromOffset };
+            }),
+          );
+          const start = Math.floor(getEnd(trim.logId) * trim.fraction);
+          fixture.startOffsets.set(
+            trim.logId,
+            Math.max(start, fixture.startOffsets.get(trim.logId) ?? 0),
+          );
+          await rewriteAll(fixture, erases ? fixture.manifest.index + 1 : 0);
+          const bytes = await encodeManifest(fixture.manifest, NO_PAUSE);
+          const decoded = await decodeManifest(bytes, {
+            source: "test",
+            pause: NO_PAUSE,
+          });
+          assert.deepEqual(decoded, fixture.manifest);
+          fixture.manifest = decoded;
+        }
+        for (const [logId, records] of model) {
+          const from = fixture.startOffsets.get(logId) ?? 0;
+          const reader = fixture.createReader(bytesMax * 4);
+          assert.deepEqual(
+            await readAll(fixture, logId, { from, bytesMax, reader }),
+            records.filter(([at]) => at >= from),
+          );
+        }
+      },
+    ),
+    { numRuns: 40 },
+  );
+});
+
+function createRuns(count: number, getTimeMs = (n: number) => 1_000 + n) {
+  return Array.from(
+    { length: count },
+    (_, n) =>
+      createRun(
+        LOG,
+        n,
+        [`value ${n}`.padEnd(40, "abcdefg"[n % 7])],
+        getTimeMs(n),
+      ),
+  );
+}
+
+Deno.test("PackReader.read() returns an error or the right records for every damaged byte", async () => {
+  const fixture = new PackFixture();
+  await fixture.pack(createRuns(12));
+  const expected = await readAll(fixture, LOG);
+  const [bytes] = fixture.objects.values();
+  let errorCount = 0;
+  for (let position = 0; position < bytes!.length; position++) {
+    bytes![position] ^= 0x10;
+    await readAll(fixture, LOG).then(
+      (records) => assert.deepEqual(records, expected),
+      (error) => {
+        assert.equal(error.code, "corrupt");
+        errorCount += 1;
+      },
+    );
+    bytes![position] ^= 0x10;
+  }
+  // A reader needs neither the magic number nor the trailer.
+  assert.equal(errorCount, bytes!.length - 12);
+});
+
+Deno.test("decodeManifest() rejects every damaged byte and every prefix", async () => {
+  const fixture = new PackFixture();
+  await fixture.pack(createRuns(12));
+  const bytes = await encodeManifest(fixture.manifest, NO_PAUSE);
+  const options = { source: "test", pause: NO_PAUSE };
+  for (let position = 0; position < bytes.length; position++) {
+    await assert.rejects(
+      decodeManifest(bytes.with(position, bytes[position]! ^ 0x10), options),
+      { name: "ProglogError" },
+    );
+    await assert.rejects(decodeManifest(bytes.subarray(0, position), options), {
+      code: "corrupt",
+    });
+  }
+});
+
+Deno.test("PackReader.read() shares loads, and repeats a failed one after a while", async () => {
+  const fixture = new PackFixture();
+  await fixture.pack(createRuns(3));
+  const objects = new Map(fixture.objects);
+  const reader = fixture.createReader();
+  fixture.objects.clear();
+  const reads = Array.from(
+    { length: 50 },
+    () =>
+      assert.rejects(readAll(fixture, LOG, { reader }), { code: "corrupt" }),
+  );
+  await Promise.all(reads);
+  assert.equal(fixture.readCount, 1);
+  for (const [name, bytes] of objects) fixture.objects.set(name, bytes);
+  fixture.nowMs += 1_000;
+  assert.equal((await readAll(fixture, LOG, { reader })).length, 3);
+});
+
+Deno.test("a sequential reader loads many blocks with each request", async () => {
+  const fixture = new PackFixture({ ...LIMITS, packBytes: 1_000_000 });
+  await fixture.pack(createRuns(2_000));
+  assert.equal((await readAll(fixture, LOG)).length, 2_000);
+  assert.ok(
+    fixture.readCount < 60,
+    `${fixture.readCount} requests for about 500 blocks`,
+  );
+});
+
+Deno.test("many tiny logs share a pack, and merging bounds their extents", async () => {
+  const fixture = new PackFixture({
+    ...LIMITS,
+    packBytes: 1_000_000,
+    sortBytes: 1_000_000,
+    dedicatedBytes: 100_000,
+  });
+  for (let round = 0; round < 21; round++) {
+    const packCount = fixture.objects.size;
+    await fixture.pack(
+      Array.from({ length: 200 }, (_, n) => createRun(n + 1, round, ["x"])),
+    );
+    assert.equal(fixture.objects.size, packCount + 1);
+    await rewriteAll(fixture, 0);
+  }
+  // 21 jobs are 16 + 4 + 1.
+  assert.equal(fixture.manifest.logs.get(LOG)!.extents.length, 3);
+});
+
+const TIME_CASES = {
+  "a time between records": {
+    getTimeMs: (n) => 1_000 + 2 * n,
+    fromMs: 1_301,
+    expected: 151,
+  },
+  "a time before all records": {
+    getTimeMs: (n) => 1_000 + n,
+    fromMs: 5,
+    expected: 0,
+  },
+  "a time after all records": {
+    getTimeMs: (n) => 1_000 + n,
+    fromMs: 4_000,
+    expected: undefined,
+  },
+  "a future stamp among old records": {
+    getTimeMs: (n) => n === 20 ? 9e12 : 1_000 + n,
+    fromMs: 1_200,
+    expected: 200,
+  },
+  "a future stamp just before the match": {
+    getTimeMs: (n) => n === 199 ? 9e12 : 1_000 + n,
+    fromMs: 1_200,
+    expected: 199,
+  },
+};
+for (
+  const [name, { getTimeMs, fromMs, expected }] of Object.entries(TIME_CASES)
+) {
+  Deno.test(`findPackedOffsetAtTime() handles ${name}`, async () => {
+    const fixture = new PackFixture();
+    await fixture.pack(createRuns(300, getTimeMs));
+    const reader = fixture.createReader();
+    const query = { fromMs, nowMs: 5_000, startOffset: 0 };
+    const match = await whenWarm(() =>
+      findPackedOffsetAtTime(
+        reader,
+        fixture.manifest.extentsIn(LOG, ALL),
+        query,
+      )
+    );
+    assert.ok(!isCold(match));
+    assert.equal(match.offset, expected);
+    assert.ok(fixture.readCount <= 5, `${fixture.readCount} requests`);
+  });
+}
+
+Deno.test("findNewestPacked() counts the sizes that the records had in their segments", async () => {
+  const fixture = new PackFixture({ ...LIMITS, packBytes: 1_000_000 });
+  await fixture.pack(createRuns(100));
+  const extent = fixture.manifest.findExtent(LOG, 0)!;
+  const entryBytes = 68 + 44;
+  const find = (fromOffset, bytesMin) =>
+    findNewestPacked(fixture.createReader(), extent, { fromOffset, bytesMin });
+  assert.deepEqual(await find(0, 30 * entryBytes), {
+    bytes: 30 * entryBytes,
+    offset: 70,
+  });
+  assert.deepEqual(await find(0, 30 * entryBytes + 1), {
+    bytes: 31 * entryBytes,
+    offset: 69,
+  });
+  assert.deepEqual(await find(10, Infinity), {
+    bytes: 90 * entryBytes,
+    offset: undefined,
+  });
+});

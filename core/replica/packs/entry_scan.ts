@@ -3,7 +3,7 @@ import { assert } from "../../assert.ts";
 import type { Logs } from "../../cluster/logs.ts";
 import { whenWarm } from "../../cold_read.ts";
 import { ProglogError } from "../../errors.ts";
-import { logIndex } from "../../ids.ts";
+import { type LogId, logIndex } from "../../ids.ts";
 import { decodeEntries, type Entry } from "../../log/entry.ts";
 import { decodeGapMarker } from "../../log/gap_marker.ts";
 import type { Log } from "../../log/log.ts";
@@ -29,6 +29,11 @@ export interface EntryScanOptions {
   /** Whether damaged entries are an error or are skipped. */
   readonly onDamage: "fail" | "skip";
   readonly nowMs: number;
+  /**
+   * Whether the group was restored from a backup. A restore appends one log after
+   * another with the original times, so only the times within a log are ordered.
+   */
+  readonly isRestored?: boolean;
   /** It must throw while the log may not be read. */
   readonly pause: Pause;
 }
@@ -36,6 +41,7 @@ export interface EntryScanOptions {
 /** One pass over a range of entries. */
 export class EntryScan {
   readonly #options: EntryScanOptions;
+  readonly #logTimesMs = new Map<LogId, number>();
   #reliableTimeMs: number;
 
   constructor(options: EntryScanOptions) {
@@ -132,9 +138,26 @@ export class EntryScan {
    * The current time is an upper bound on its true time. A carried entry is
    * stamped early too, but has its original time.
    */
-  #getSearchTimeMs({ appendTimeMs, isCarried }: Entry): number {
+  #getSearchTimeMs(entry: Entry): number {
+    const { isRestored, nowMs } = this.#options;
+    const { appendTimeMs, isCarried } = entry;
+    const previousMs = isRestored
+      ? this.#advanceLogTime(entry)
+      : this.#reliableTimeMs;
     const isTooEarly = !isCarried &&
-      appendTimeMs < this.#reliableTimeMs - CLOCK_SKEW_MAX_MS;
-    return isTooEarly ? Math.floor(this.#options.nowMs) : appendTimeMs;
+      appendTimeMs < previousMs - CLOCK_SKEW_MAX_MS;
+    return isTooEarly ? Math.floor(nowMs) : appendTimeMs;
+  }
+
+  /** Returns the latest plausible time of an entry's log, and includes the entry in it. */
+  #advanceLogTime({ logId, appendTimeMs }: Entry): number {
+    const { manifest, logs, nowMs } = this.#options;
+    const plausible = (timeMs = 0): number => timeMs <= nowMs ? timeMs : 0;
+    const previousMs = this.#logTimesMs.get(logId) ?? plausible(
+      manifest.logs.get(logId)?.extents.at(-1)?.timeMinMs ??
+        logs.get(logId)?.createdMs,
+    );
+    this.#logTimesMs.set(logId, Math.max(previousMs, plausible(appendTimeMs)));
+    return previousMs;
   }
 }

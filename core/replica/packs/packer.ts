@@ -373,6 +373,7 @@ export class Packer {
       fromIndex: manifests.findFirstUnpackedIndex(),
       toIndex: index,
       onDamage: "fail",
+      isRestored: sections.restored.backup !== "",
       nowMs: this.#parts.options.clock.wallMs(),
       pause,
     });

@@ -1,0 +1,159 @@
+/** Tests how replicas recover their packs, and how they treat wrong clocks and restores. */
+import assert from "node:assert/strict";
+import {
+  encodeRestoreCommand,
+  RESTORE,
+} from "../../../core/cluster/restore_state.ts";
+import { encodeStorageCommand } from "../../../core/cluster/storage_state.ts";
+import { whenWarm } from "../../../core/cold_read.ts";
+import { offset } from "../../../core/ids.ts";
+import {
+  createLog,
+  encodeValues,
+  executeOnLogs,
+  ReplicaWorld,
+  type WorldNode,
+} from "./support/replica_world.ts";
+
+const VALUES = Array.from(
+  { length: 60 },
+  (_, n) => `value ${n}`.padEnd(200, "."),
+);
+const DIRECTORY = "/data/default";
+
+async function packAll(world: ReplicaWorld) {
+  const { replica } = await world.leader();
+  await world.time.settled(
+    replica.execute(encodeStorageCommand({ kind: "erase" })),
+  );
+  await world.time.until(() => replica.packStatus.isErased, 60_000);
+}
+
+async function createPackedCluster(ids = ["a", "b", "c"]) {
+  const world = await ReplicaWorld.create(ids, { segmentBytesMax: 2_000 });
+  const leader = await world.leader();
+  for (const value of VALUES) await world.produce(leader, [value]);
+  await packAll(world);
+  return { world, leader, follower: world.getFollowers(leader)[0]! };
+}
+
+function listPacks({ disk }: WorldNode) {
+  return disk.list(`${DIRECTORY}/packs`).map(({ name }) =>
+    `${DIRECTORY}/packs/${name}`
+  );
+}
+
+const LOSSES: Record<string, (node: WorldNode) => void> = {
+  "its manifest": ({ disk }) => disk.remove(`${DIRECTORY}/manifest`),
+  "its packs": (node) =>
+    listPacks(node).forEach((path) => node.disk.remove(path)),
+};
+
+for (const [name, lose] of Object.entries(LOSSES)) {
+  Deno.test(`a follower that lost ${name} recovers all records from its peers`, async () => {
+    const { world, follower } = await createPackedCluster();
+    await world.stop(follower.id);
+    lose(follower);
+    const replica = await world.open(follower.id);
+    await world.time.run(10_000);
+    assert.deepEqual(await world.readValues(replica), VALUES);
+    assert.deepEqual([replica.stats.gap, replica.packStatus.damagedPacks], [
+      undefined,
+      [],
+    ]);
+    await world.stopAll();
+  });
+
+  Deno.test(`a sole voter that lost ${name} reports an error and deletes nothing`, async () => {
+    const { world, leader } = await createPackedCluster(["a"]);
+    await world.stop("a");
+    lose(leader);
+    const packs = listPacks(leader);
+    const replica = await world.open("a");
+    await world.time.run(60_000);
+    await assert.rejects(world.readValues(replica), { name: "ProglogError" });
+    assert.deepEqual([replica.lowestOffset, listPacks(leader)], [0, packs]);
+    await world.stopAll();
+  });
+}
+
+Deno.test("retention by age keeps packed records until they are old", async () => {
+  const { world, leader: { replica } } = await createPackedCluster(["a"]);
+  await world.time.run(50_000);
+  await world.produce(await world.leader(), ["recent"]);
+  await packAll(world);
+  const change = { retentionMs: 100_000 };
+  await world.time.settled(
+    executeOnLogs(replica, {
+      kind: "alter",
+      id: replica.sections.logs.findId("default")!,
+      change,
+    }),
+  );
+  await world.time.run(30_000);
+  assert.equal(replica.lowestOffset, 0);
+  await world.time.run(40_000);
+  assert.deepEqual(await world.readValues(replica), ["recent"]);
+  await world.stopAll();
+});
+
+Deno.test("a restored backup reuses log IDs without reading older packs, and keeps its times", async () => {
+  const source = await ReplicaWorld.create(["a"]);
+  const { replica: original } = await source.leader();
+  const ids = [
+    await source.time.settled(createLog(original, "one")),
+    await source.time.settled(createLog(original, "two")),
+  ];
+  const [bytes, startMs] = [original.sections.encode(), source.time.wallMs()];
+  await source.stopAll();
+
+  const world = await ReplicaWorld.create(["a"], { segmentBytesMax: 2_000 });
+  const { replica } = await world.leader();
+  const id = await world.time.settled(createLog(replica, "earlier"));
+  assert.equal(id, ids[0]);
+  await world.time.settled(
+    replica.log(id).propose({ records: encodeValues(["stale"]), count: 1 }),
+  );
+  await packAll(world);
+  await world.time.run(1_000_000);
+  const restore = (command) =>
+    world.time.settled(
+      replica.execute({
+        section: RESTORE,
+        bytes: encodeRestoreCommand({ backup: "b", ...command }),
+      }),
+    );
+  await world.time.settled(executeOnLogs(replica, { kind: "delete", id }));
+  await restore({ kind: "part", position: 0, bytes });
+  await restore({ kind: "begin", epochsBefore: 0 });
+  for (const logId of ids) {
+    for (let n = 0; n < 5; n++) {
+      const proposal = {
+        records: encodeValues([`${n}`]),
+        count: 1,
+        appendTimeMs: startMs + n * 100_000,
+      };
+      await world.time.settled(replica.log(logId).propose(proposal));
+    }
+  }
+  await restore({ kind: "end" });
+  assert.deepEqual(await world.readValues(replica.log(id)), [
+    "0",
+    "1",
+    "2",
+    "3",
+    "4",
+  ]);
+  await packAll(world);
+  for (const logId of ids) {
+    const log = replica.log(logId);
+    assert.deepEqual(await world.readValues(log), ["0", "1", "2", "3", "4"]);
+    assert.equal(
+      await world.time.settled(
+        whenWarm(() => log.offsetAtTime(startMs + 250_000)),
+      ),
+      offset(3),
+    );
+  }
+  await world.stopAll();
+});

@@ -41,7 +41,10 @@ import { packKey } from "../pack/names.ts";
 import { NO_PAUSE } from "../pack/run.ts";
 import { makeConfiguration } from "../raft/configuration.ts";
 import { encodeConfiguration } from "../raft/configuration_codec.ts";
-import { MANIFEST_FILE_NAME } from "../replica/packs/manifest_store.ts";
+import {
+  MANIFEST_FILE_NAME,
+  toManifestFile,
+} from "../replica/packs/manifest_store.ts";
 import {
   BASE_FILE_NAME,
   CHECKPOINT_FILE_NAME,
@@ -248,7 +251,7 @@ class ArchiveRestore {
     }
     if (manifest === undefined) return;
     const path = `${directory}/${MANIFEST_FILE_NAME}`;
-    await replaceFileDurably(disk, path, manifest.bytes);
+    await replaceFileDurably(disk, path, toManifestFile(manifest.bytes));
   }
 
   /** Appends the entries of a plan, up to the requested time. */

@@ -25,6 +25,7 @@ export interface LocalPacksParts {
   readonly options: ReplicaOptions;
   readonly sections: Sections;
   readonly manifests: ManifestStore;
+  readonly missing: { readonly mayExist: boolean };
   readonly storage: PackStorage;
   readonly peers: PeerFiles;
   readonly checkpoints: Checkpoints;
@@ -95,14 +96,17 @@ export class LocalPacks {
 
   /**
    * Removes the packs that neither this node's manifests nor `target` list. No
-   * job may be running.
+   * job may be running. While records may be missing, it removes nothing and
+   * resolves to false, because the manifest that lists their packs may be lost.
    */
-  async removeUnlisted(target?: Manifest): Promise<void> {
-    const { manifests } = this.#parts;
+  async removeUnlisted(target?: Manifest): Promise<boolean> {
+    const { manifests, missing } = this.#parts;
+    if (missing.mayExist) return false;
     await this.#remove((name) =>
       ![manifests.stored.manifest, manifests.staged?.manifest, target]
         .some((manifest) => manifest?.packs.has(name))
     );
+    return true;
   }
 
   #remove(isObsolete: (name: string) => boolean): Promise<void> {

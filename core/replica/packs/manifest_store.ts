@@ -1,14 +1,15 @@
 /**
  * Stores a replica's manifest in the file "manifest". A follower that needs a
  * snapshot first stages the leader's manifest as "manifest.next". The staged
- * manifest takes effect together with the snapshot, even across a crash.
+ * manifest takes effect together with the snapshot, even across a crash. Each file
+ * holds its manifest twice, because a sole node has no other copy.
  *
  * Invariants:
  * 1. The manifest covers no entry that this node has not applied.
  * 2. The index of the manifest never decreases.
  */
 import type { Sections } from "../../cluster/sections.ts";
-import { EMPTY_BYTES } from "../../bytes.ts";
+import { concatBytes, EMPTY_BYTES } from "../../bytes.ts";
 import { readWholeFile, replaceFileDurably } from "../../directories.ts";
 import type { Disk } from "../../env.ts";
 import { isProglogError } from "../../errors.ts";
@@ -161,21 +162,21 @@ export class ManifestStore {
   }
 
   #save(name: string, { bytes }: EncodedManifest, space: Space): Promise<void> {
+    const file = toManifestFile(bytes);
     return space.writeMetadata(
-      bytes.length,
-      () => replaceFileDurably(this.#options.disk, this.#path(name), bytes),
+      file.length,
+      () => replaceFileDurably(this.#options.disk, this.#path(name), file),
     );
   }
 
   async #load(name: string): Promise<EncodedManifest | undefined> {
     const { disk, directory } = this.#options;
     const source = this.#path(name);
-    const bytes = readWholeFile(disk, source);
-    if (bytes === undefined) return undefined;
+    const file = readWholeFile(disk, source);
+    if (file === undefined) return undefined;
     // A process that was killed may have renamed the file without a sync.
     await disk.syncDirectory(directory);
-    const manifest = await decodeManifest(bytes, { source, pause: NO_PAUSE });
-    return { manifest, bytes };
+    return await decodeManifestFile(file, source);
   }
 
   #path(name: string): string {
@@ -187,6 +188,27 @@ export class ManifestStore {
     this.#lastChange = result.catch(() => undefined);
     return result;
   }
+}
+
+/** Returns the contents of the file for an encoded manifest. */
+export function toManifestFile(bytes: Uint8Array): Uint8Array {
+  return concatBytes([bytes, bytes]);
+}
+
+/** Decodes a manifest's file. Rejects with `corrupt` if both copies are damaged. */
+function decodeManifestFile(
+  file: Uint8Array,
+  source: string,
+): Promise<EncodedManifest> {
+  const decode = async (bytes: Uint8Array): Promise<EncodedManifest> => ({
+    manifest: await decodeManifest(bytes, { source, pause: NO_PAUSE }),
+    bytes,
+  });
+  const half = file.length >>> 1;
+  return decode(file.subarray(0, half)).catch((error) => {
+    if (!isProglogError(error, "corrupt")) throw error;
+    return decode(file.subarray(half));
+  });
 }
 
 /** Reports whether a manifest may replace another one. */

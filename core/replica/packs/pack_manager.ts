@@ -69,6 +69,8 @@ export class PackManager {
   #failureCount = 0;
   /** The name of the manifest with which the files were last compared. */
   #settledName = "";
+  /** Whether the removal of the packs of earlier manifests was put off. */
+  #hasUnlistedPacks = false;
   /** The index of the last erasure request that this node has acted on. */
   #seenErasureIndex = 0;
   /** The index of the last erasure request that is complete on this node. */
@@ -186,13 +188,15 @@ export class PackManager {
     const { name } = manifests.stored.manifest;
     if (name !== this.#settledName) {
       if (missing.mayExist) missing.check();
-      await this.#localPacks.removeUnlisted();
+      this.#hasUnlistedPacks = !await this.#localPacks.removeUnlisted();
       // Peers may now offer a base snapshot that makes damaged entries obsolete.
       if (log.damage.ranges.length > 0) repair.run();
       await reclaimer.dropDeadSegments();
       await this.#localPacks.findMissing();
       this.#settledName = name;
       this.#localPacks.repair().catch(this.#parts.onFailure);
+    } else if (this.#hasUnlistedPacks) {
+      this.#hasUnlistedPacks = !await this.#localPacks.removeUnlisted();
     }
     await this.#localPacks.removeDead();
     this.#localPacks.scrub()?.catch(this.#parts.onFailure);
@@ -219,8 +223,7 @@ export class PackManager {
     if (!isComplete) return;
     const state = this.#packer.getCompactionState(this.#createPause());
     if (await awaitsCompaction(state)) return;
-    await this.#localPacks.removeUnlisted();
-    this.#erasedIndex = index;
+    if (await this.#localPacks.removeUnlisted()) this.#erasedIndex = index;
   }
 
   /** Returns a `Pause` that abandons its task if the log or manifest is replaced. */

@@ -157,3 +157,17 @@ Deno.test("a restored backup reuses log IDs without reading older packs, and kee
   }
   await world.stopAll();
 });
+
+Deno.test("a sole voter survives damage in either half of its manifest", async () => {
+  const { world, leader } = await createPackedCluster(["a"]);
+  const path = `${DIRECTORY}/manifest`;
+  const intact = leader.disk.contentOf(path).slice();
+  for (const position of [20, intact.length - 3]) {
+    await world.stop("a");
+    const file = leader.disk.open(path, "existing");
+    file.writeAt(intact.with(position, intact[position]! ^ 1), 0);
+    file.close();
+    assert.deepEqual(await world.readValues(await world.open("a")), VALUES);
+  }
+  await world.stopAll();
+});

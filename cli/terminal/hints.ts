@@ -121,6 +121,8 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   missing_key: "Give every record a key, with --key or --key-separator",
   not_compacted:
     "Enable compaction with `proglog logs set NAME --compact`, or scan the log with `proglog consume --key KEY`",
+  no_archive:
+    "Enable one with `proglog storage enable`; nodes check their local packs in the background",
   no_match: "List the logs with `proglog logs`",
   no_text:
     "To append its bytes unchanged, use --file, or add --delimiter '\\n'",
@@ -164,6 +166,7 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
     "List the logs with `proglog logs`, or create it with `proglog logs create NAME`",
   upgrade:
     "Specify the data directory of an older version; --to must be an empty directory with enough space",
+  verifying: "Wait until that check has finished",
   wants_tls: "Omit --insecure",
 };
 

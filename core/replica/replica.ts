@@ -14,6 +14,7 @@ import { DEFAULT_LOG_ID, type LogId, type Offset } from "../ids.ts";
 import { DEFAULT_LOG } from "../names.ts";
 import type { CommittedReadRequest } from "../log/record_run.ts";
 import type { RecoveryReport } from "../log/recovery.ts";
+import type { Manifest } from "../pack/manifest.ts";
 import type { ConfigurationChange, NodeId } from "../raft/configuration.ts";
 import type { Message, StorageReport } from "../raft/messages.ts";
 import type { RepairMessage } from "./repair/messages.ts";
@@ -289,6 +290,11 @@ export class Replica {
       this.#fence.error ?? this.#reports.fullError ??
         this.#options.appendGate?.error,
     );
+  }
+
+  /** The manifest from which this node reads packs. */
+  get manifest(): Manifest {
+    return this.#recovered.manifests.current;
   }
 
   /** The state of the packs on this node. */

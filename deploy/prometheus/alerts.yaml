@@ -242,3 +242,21 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has not erased deleted records, {{ $value | humanizeDuration }} after the deadline"
           description: "`proglog storage pack` shows what blocks the erasure."
+
+      - alert: ProglogBackupBehind
+        expr: proglog_backup_lag_seconds > proglog_backup_interval_seconds + 300
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The backup of {{ $labels.job }} is {{ $value | humanizeDuration }} behind"
+          description: "A restore would lack the newest records. `proglog storage` shows the cause."
+
+      - alert: ProglogArchiveFailing
+        expr: sum by (job, instance) (increase(proglog_archive_request_failures_total[5m])) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Requests of {{ $labels.instance }} to the archive fail"
+          description: "Old records cannot be read on this node. Repeat `proglog storage enable` to test the access of every node."

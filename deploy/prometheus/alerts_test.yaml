@@ -441,3 +441,34 @@ tests:
             exp_annotations:
               summary: "b has not erased deleted records, 40m 0s after the deadline"
               description: "`proglog storage pack` shows what blocks the erasure."
+
+  - name: the archive fails for a, while b has a long backup interval and one failure
+    interval: 1m
+    input_series:
+      - series: 'proglog_backup_lag_seconds{job="proglog", instance="a"}'
+        values: "0+60x30"
+      - series: 'proglog_backup_interval_seconds{job="proglog", instance="a"}'
+        values: "10x30"
+      - series: 'proglog_backup_lag_seconds{job="proglog", instance="b"}'
+        values: "0+60x30"
+      - series: 'proglog_backup_interval_seconds{job="proglog", instance="b"}'
+        values: "3600x30"
+      - series: 'proglog_archive_request_failures_total{job="proglog", instance="a", operation="put"}'
+        values: "0+3x30"
+      - series: 'proglog_archive_request_failures_total{job="proglog", instance="b", operation="get"}'
+        values: "0x17 1x12"
+    alert_rule_test:
+      - alertname: ProglogBackupBehind
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { job: proglog, instance: a, severity: critical }
+            exp_annotations:
+              summary: "The backup of proglog is 20m 0s behind"
+              description: "A restore would lack the newest records. `proglog storage` shows the cause."
+      - alertname: ProglogArchiveFailing
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { job: proglog, instance: a, severity: warning }
+            exp_annotations:
+              summary: "Requests of a to the archive fail"
+              description: "Old records cannot be read on this node. Repeat `proglog storage enable` to test the access of every node."

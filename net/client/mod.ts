@@ -39,9 +39,12 @@ export type {
 export { Storage } from "./storage.ts";
 export type {
   ArchiveOptions,
+  ArchiveProgress,
+  ArchiveReport,
   EnabledArchive,
   StorageChanges,
   StorageSettings,
+  VerifyOptions,
 } from "./storage.ts";
 export { Subscription } from "./subscription.ts";
 export type { SubscribedRecord, SubscribeOptions } from "./subscription.ts";

@@ -1,13 +1,29 @@
 /** The client's methods for packs, the archive and erasure. */
 import {
+  callback,
   type Checks,
+  flag,
   optional,
   text,
   type WholeNumber,
   wholeNumber,
 } from "../../core/arguments.ts";
+import { ProglogError } from "../../core/errors.ts";
 import { readOptions } from "../os/options.ts";
-import { Storage as Service } from "../rpc/gen/proglog/v1/storage_pb.ts";
+import { asProglogError } from "../rpc/error_status.ts";
+import {
+  type ArchiveProgress as ArchiveProgressMessage,
+  type ArchiveReport as ArchiveReportMessage,
+  Storage as Service,
+} from "../rpc/gen/proglog/v1/storage_pb.ts";
+import {
+  decodeResponse,
+  encode,
+  methodPath,
+  toPlain,
+} from "../rpc/protobuf.ts";
+import type { Plain } from "../rpc/types.ts";
+import type { ConnectionPool } from "./routing.ts";
 import type { LeaderCall } from "./unary.ts";
 
 /** The location of an archive. Agents read the credentials from their environment. */
@@ -47,6 +63,25 @@ export type StorageChanges = {
   readonly [Name in keyof StorageSettings]?: WholeNumber | undefined;
 };
 
+/** The progress of {@link Storage.verify}. */
+export type ArchiveProgress = Plain<ArchiveProgressMessage>;
+
+/** The result of {@link Storage.verify}. The archive is intact if `problemCount` is 0. */
+export type ArchiveReport = Plain<ArchiveReportMessage>;
+
+/** The options of {@link Storage.verify}. */
+export interface VerifyOptions {
+  /** Whether to read every object and check its checksums. Defaults to false. */
+  readonly deep?: boolean | undefined;
+  /** Called up to five times a second. */
+  readonly onProgress?: ((progress: ArchiveProgress) => void) | undefined;
+}
+
+const VERIFY_CHECKS = {
+  deep: optional(flag),
+  onProgress: optional(callback<(progress: ArchiveProgress) => void>()),
+} satisfies Checks<VerifyOptions>;
+
 const ARCHIVE_CHECKS = {
   url: text,
   endpoint: optional(text),
@@ -66,12 +101,14 @@ const CHANGE_CHECKS = {
  */
 export class Storage {
   readonly #callLeader: LeaderCall;
+  readonly #pool: ConnectionPool;
 
   /**
    * Use `client.storage` instead.
    * @internal
    */
-  constructor(callLeader: LeaderCall) {
+  constructor(callLeader: LeaderCall, pool: ConnectionPool) {
+    this.#pool = pool;
     this.#callLeader = callLeader;
   }
 
@@ -128,5 +165,40 @@ export class Storage {
   async erase(): Promise<{ readonly erasureIndex: number }> {
     const { erasureIndex } = await this.#callLeader(Service.method.erase, {});
     return { erasureIndex: Number(erasureIndex) };
+  }
+
+  /**
+   * Checks that the archive has every object that reads and restores need. The
+   * leader runs the check, which has no time limit and is not retried.
+   *
+   * @throws {ProglogError} `not_found` if the cluster has no archive, or
+   *   `unavailable` if the archive cannot be accessed.
+   */
+  async verify(options: VerifyOptions = {}): Promise<ArchiveReport> {
+    const { deep = false, onProgress } = readOptions(options, VERIFY_CHECKS, {
+      call: "storage.verify()",
+    });
+    for await (const { progress, report } of this.#streamVerification(deep)) {
+      if (report !== undefined) return report;
+      if (progress !== undefined) onProgress?.(progress);
+    }
+    throw new ProglogError(
+      "unavailable",
+      "Cannot verify the archive: the agent sent no report",
+    );
+  }
+
+  async *#streamVerification(deep: boolean) {
+    const method = Service.method.verify;
+    const request = encode(method.input, { deep });
+    try {
+      const { client } = await this.#pool.route("write");
+      const responses = client.serverStream(methodPath(method), request, {});
+      for await (const bytes of responses) {
+        yield toPlain(method.output, decodeResponse(method.output, bytes));
+      }
+    } catch (error) {
+      throw asProglogError(error);
+    }
   }
 }

@@ -114,6 +114,7 @@ function storageMethods(binder: Binder, { storage }: Service): MethodEntry[] {
     binder.unary(method.probeArchive, storage.probeArchive),
     binder.unary(method.configure, storage.configure),
     binder.unary(method.erase, storage.erase),
+    binder.stream(method.verify, storage.verify),
   ];
 }
 

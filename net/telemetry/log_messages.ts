@@ -23,6 +23,10 @@ export const LOG_MESSAGES = {
   packingFailed: "cannot pack old records",
   packDamaged: "found a missing or damaged pack",
   packRepaired: "repaired a pack",
+  backupFailed: "cannot back up to the archive",
+  sweepFailed: "cannot delete expired objects from the archive",
+  transferringForArchive:
+    "transferring leadership to a node that can use the archive",
   notReady: "not ready",
   checksFailing: "checks fail, and calls are served",
   ready: "ready",

@@ -149,7 +149,8 @@ type CauseWithEvidence = Pick<Explanation, "cause" | "evidence">;
  * then failures; a network problem is the fallback.
  */
 function findCause(change: LeaderChange): CauseWithEvidence {
-  return detectDeliberateChange(change) ?? detectCrash(change) ??
+  return detectDeliberateChange(change) ?? detectArchiveProblem(change) ??
+    detectCrash(change) ??
     detectMissingEvents(change) ?? detectLostMajority(change) ??
     detectDiskProblem(change) ?? detectStall(change) ??
     attributeToNetwork(change);
@@ -201,6 +202,21 @@ function detectDeliberateChange(
   return leaveEvent === undefined ? undefined : {
     cause: `${oldLeader} was shut down gracefully`,
     evidence: [leaveEvent],
+  };
+}
+
+/** Detects a transfer by a leader that could not use the archive. */
+function detectArchiveProblem(
+  { previous, current, nearbyEvents }: LeaderChange,
+): CauseWithEvidence | undefined {
+  const transfer = nearbyEvents.find(({ message, node, timeMs }) =>
+    message === LOG_MESSAGES.transferringForArchive &&
+    node === previous.leader &&
+    Math.abs(timeMs - current.timeMs) <= TOLERANCE_MS
+  );
+  return transfer && {
+    cause: `${previous.leader} could not use the archive`,
+    evidence: [transfer],
   };
 }
 

@@ -6,6 +6,11 @@ import type { TimelineEvent } from "./timeline.ts";
 const INCIDENTS: ReadonlyMap<string, string> = new Map([
   [LOG_MESSAGES.packingFailed, "could not pack old records"],
   [LOG_MESSAGES.packDamaged, "found a missing or damaged pack"],
+  [LOG_MESSAGES.backupFailed, "could not back up to the archive"],
+  [
+    LOG_MESSAGES.sweepFailed,
+    "could not delete expired objects from the archive",
+  ],
 ]);
 
 /** Returns an explanation for each storage incident. */

@@ -4,6 +4,9 @@ import type { StorageStatus } from "../../../net/rpc/gen/proglog/v1/storage_pb.t
 import type { ClusterSnapshot } from "./cluster_snapshot.ts";
 import type { Finding } from "./finding.ts";
 
+/** A backup is late if it exceeds its interval by this much. */
+const BACKUP_GRACE_MS = 60_000;
+
 type Problem = [problem: string, remedy: string];
 
 /**
@@ -36,6 +39,7 @@ function* checkNodeStorage(
 ): Iterable<Problem> {
   if (storage.error !== "") yield describePackingError(storage);
   if (storage.damagedPackCount > 0n) yield describeDamage(storage);
+  yield* checkBackup(storage);
   const overdueMs = nowMs - Number(storage.erasureDeadlineMs);
   if (storage.erasureDeadlineMs > 0n && overdueMs > 0) {
     yield [
@@ -43,6 +47,25 @@ function* checkNodeStorage(
         formatDuration(overdueMs)
       } after the deadline`,
       "Run `proglog storage pack`, which shows what blocks the erasure",
+    ];
+  }
+}
+
+function* checkBackup({ backup, settings }: StorageStatus): Iterable<Problem> {
+  if (backup === undefined) return;
+  const lagMs = Number(backup.lagMs);
+  const lagNote = `the backup is ${formatDuration(lagMs)} behind`;
+  if (backup.error !== "") {
+    yield [
+      `cannot use the archive${
+        lagMs > 0 ? `, and ${lagNote}` : ""
+      }: ${backup.error}`,
+      "The backup resumes automatically when the cause is fixed",
+    ];
+  } else if (lagMs > Number(settings?.backupIntervalMs) + BACKUP_GRACE_MS) {
+    yield [
+      `uploads too slowly: ${lagNote}`,
+      "Check the archive and the network to it; a restore would lack the newest records",
     ];
   }
 }

@@ -20,6 +20,7 @@ import {
 import { type Parsed, parseDurationMs } from "../../text/units.ts";
 import { packCommand } from "./pack.ts";
 import { formatSettings, statusCommand } from "./storage_status.ts";
+import { verifyCommand } from "./verify.ts";
 
 /** The default timeout of `enable`, which must outlast the store's retries. */
 const ENABLE_TIMEOUT_MS = 60_000;
@@ -35,7 +36,7 @@ export function storageCommand(): AnyCommand {
     ],
   }).addCommand(statusCommand(), { isDefault: true })
     .addCommand(enableCommand()).addCommand(setCommand())
-    .addCommand(packCommand());
+    .addCommand(packCommand()).addCommand(verifyCommand());
 }
 
 function enableCommand(): AnyCommand {

@@ -12,6 +12,7 @@ import {
 } from "../../options/options.ts";
 import { printEscaped, printJson, toPlainJson } from "../../terminal/output.ts";
 import { formatTable } from "../../text/table.ts";
+import { formatLocalSeconds } from "../../text/times.ts";
 import {
   type NodeSnapshot,
   takeClusterSnapshot,
@@ -84,6 +85,7 @@ async function showStatus(options: ClientOptions): Promise<void> {
 function formatSummary(storage: StorageStatus, nowMs: number): string[] {
   return [
     `archive   ${formatArchive(storage)}`,
+    ...(storage.archive ? [`backup    ${formatBackup(storage)}`] : []),
     `packs     ${formatPacks(storage)}`,
     `erasure   ${formatErasure(storage, nowMs)}`,
     `settings  ${formatSettings(storage.settings ?? {})}`,
@@ -94,6 +96,25 @@ function formatArchive({ archive }: StorageStatus): string {
   if (archive === undefined) return "none: every node keeps all packs";
   const { url, endpoint, region } = archive;
   return `${url}${endpoint && ` at ${endpoint}`}${region && ` in ${region}`}`;
+}
+
+function formatBackup({ backup }: StorageStatus): string {
+  if (backup === undefined) return "unknown without a leader";
+  const lag = backup.pendingEntries === 0n
+    ? "up to date"
+    : `${formatDuration(Number(backup.lagMs))} behind`;
+  return `${lag}; ${formatRestorableRange(backup)}`;
+}
+
+/** Formats the times to which an archive can restore its cluster. */
+export function formatRestorableRange(range: {
+  readonly restorableFromMs: Milliseconds;
+  readonly restorableToMs: Milliseconds;
+}): string {
+  if (!range.restorableToMs) return "nothing can be restored yet";
+  return `it can restore ${
+    formatLocalSeconds(Number(range.restorableFromMs))
+  } to ${formatLocalSeconds(Number(range.restorableToMs))}`;
 }
 
 /** Formats the number and size of a cluster's packs. */

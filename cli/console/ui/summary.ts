@@ -72,6 +72,15 @@ function summarizeStorage(nodes: readonly NodeStatus[]): SummaryItem[] {
       ),
     },
     { name: "Archive", text: storage.archive?.url ?? "none", isUrgent: false },
+    ...storages.flatMap(({ backup }) => backup ?? []).slice(0, 1).map((
+      { pendingEntries, lagMs, error },
+    ) => ({
+      name: "Backup",
+      text: pendingEntries === "0"
+        ? "up to date"
+        : `${formatDuration(Number(lagMs))} behind`,
+      isUrgent: error !== "",
+    })),
   ];
 }
 

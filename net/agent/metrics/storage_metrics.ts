@@ -1,4 +1,5 @@
 /** Metrics of packs, erasure and the archive. Reading them performs no I/O. */
+import type { ArchiveStatus } from "../../../core/archive/types.ts";
 import type { Clock } from "../../../core/env.ts";
 import type { PackStatus } from "../../../core/replica/packs/types.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
@@ -105,6 +106,30 @@ const PACK_METRICS: readonly StatusMetric<PackStatus>[] = [
   },
 ];
 
+/** The backup of a node, and its interval. Only a leader's backup can lag. */
+type BackupStatus = ArchiveStatus & { readonly intervalMs: number };
+
+const BACKUP_METRICS: readonly StatusMetric<BackupStatus>[] = [
+  {
+    name: "proglog_backup_lag_seconds",
+    help: "Age of the oldest entry that this leader has not backed up, or 0.",
+    type: "gauge",
+    read: ({ lagMs }) => lagMs / 1_000,
+  },
+  {
+    name: "proglog_backup_interval_seconds",
+    help: "Interval at which new entries are uploaded to the archive.",
+    type: "gauge",
+    read: ({ intervalMs }) => intervalMs / 1_000,
+  },
+  {
+    name: "proglog_backup_failures_total",
+    help: "Failed attempts to back up or to delete expired objects.",
+    type: "counter",
+    read: ({ counters }) => counters.failures,
+  },
+];
+
 const REQUEST_METRICS: readonly (readonly [
   name: string,
   help: string,
@@ -138,6 +163,7 @@ export function createStorageMetrics(
 ): readonly Metric[] {
   return [
     ...bindMetrics(PACK_METRICS, clock, () => groups.groupZero?.packStatus),
+    ...bindMetrics(BACKUP_METRICS, clock, () => getBackup(groups.groupZero)),
     ...REQUEST_METRICS.map(([name, help, field]): Metric => ({
       name,
       help,
@@ -149,6 +175,12 @@ export function createStorageMetrics(
         })),
     })),
   ];
+}
+
+function getBackup(replica: Replica | undefined): BackupStatus | undefined {
+  if (replica === undefined) return undefined;
+  const intervalMs = replica.sections.storage.settings.backupIntervalMs;
+  return { ...replica.archiveStatus, intervalMs };
 }
 
 /** Binds metrics to a status. They have no series while it is undefined. */

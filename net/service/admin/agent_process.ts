@@ -3,6 +3,10 @@
  * agent's process. net/agent implements it. The field names of the status types
  * match the messages in admin.proto.
  */
+import type {
+  ArchiveReport,
+  VerifyArchiveOptions,
+} from "../../../core/archive/types.ts";
 import type { StorageState } from "../../../core/cluster/storage_state.ts";
 import type { Histogram } from "../../../core/histogram.ts";
 import type { DamagedRange } from "../../../core/log/damage.ts";
@@ -35,6 +39,15 @@ export interface NodeStorage {
     address: ArchiveAddress,
     onWarning: (message: string) => void,
   ): ObjectStore;
+  /**
+   * Checks the cluster's archive. Rejects if there is none, if it cannot be
+   * accessed, or if another check is running on this node.
+   */
+  verify(
+    options: Pick<VerifyArchiveOptions, "deep" | "pause" | "onProgress"> & {
+      readonly signal: AbortSignal;
+    },
+  ): Promise<ArchiveReport>;
 }
 
 /** The status of one node. */

@@ -9,8 +9,13 @@ import {
 import { ProglogError } from "../../../core/errors.ts";
 import { DAY_MS, SECOND_MS } from "../../../core/time.ts";
 import * as api from "../../rpc/gen/proglog/v1/storage_pb.ts";
-import type { Plain } from "../../rpc/types.ts";
-import { always, type ApiOperation, type Dispatcher } from "../dispatcher.ts";
+import type { Fields, Plain } from "../../rpc/types.ts";
+import {
+  always,
+  type ApiOperation,
+  type Dispatcher,
+  type StreamOperation,
+} from "../dispatcher.ts";
 import { executeCommand } from "../replica.ts";
 import type { Call } from "../types.ts";
 import { adminOperation, authorizeAdmin } from "./admin_access.ts";
@@ -20,6 +25,7 @@ import {
   probeArchive,
   type StorageContext,
 } from "./enable_archive.ts";
+import { verifyArchive } from "./verify_archive.ts";
 
 /** The permitted values of each setting, and their description in errors. */
 const SETTING_RANGES = [
@@ -40,6 +46,10 @@ export interface StorageOperations {
   >;
   readonly configure: ApiOperation<api.ConfigureRequest, api.ConfigureResponse>;
   readonly erase: ApiOperation<unknown, api.EraseResponse>;
+  readonly verify: StreamOperation<
+    Plain<api.VerifyRequest>,
+    Fields<api.VerifyResponse>
+  >;
 }
 
 /** Returns the operations on the storage of a cluster. */
@@ -91,6 +101,13 @@ export function storageOperations(
         return { erasureIndex: requireStorage(agent).state.erasure.index };
       },
     }),
+    verify: dispatcher.stream(
+      { method: method.verify, isUnlimited: true },
+      async (call, request, sink) => {
+        authorizeAdmin(node, call);
+        await verifyArchive(getContext(call), request, sink);
+      },
+    ),
   };
 }
 

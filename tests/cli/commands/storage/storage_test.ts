@@ -185,3 +185,57 @@ Deno.test("a job in a failing archive is not overtaken by later jobs", async () 
   await done;
   assert.deepEqual(offsets, [0, 1]);
 });
+
+Deno.test("storage verify finds a damaged pack only with --deep, and names the records of a missing one", async () => {
+  await using cluster = await TestCluster.start();
+  const verify = (...args: string[]) =>
+    cluster.run(["storage", "verify", ...args]);
+  assert.match((await verify()).err, /the cluster has none/);
+  const path = await enableArchive(cluster);
+  await cluster.create("orders", "a", "b", "c");
+  await cluster.run(["storage", "pack"]);
+  await waitFor(async () =>
+    (await getStorage(cluster)).backup!.restorableToMs > 0n
+  );
+  const intact = await verify("--deep");
+  assert.equal(intact.code, 0, intact.out + intact.err);
+  assert.match(intact.out, /the archive is intact; it can restore/);
+
+  const packs = `${path}/${cluster.client.clusterId}/packs`;
+  const pack = `${packs}/${[...Deno.readDirSync(packs)][0]!.name}`;
+  const bytes = Deno.readFileSync(pack);
+  bytes[20]! ^= 1;
+  Deno.writeFileSync(pack, bytes);
+  assert.equal((await verify()).code, 0);
+  const damaged = await verify("--deep", "--json");
+  assert.equal(damaged.code, 1);
+  assert.equal(JSON.parse(damaged.out).problems[0].kind, "damaged");
+
+  Deno.removeSync(pack);
+  const missing = await verify();
+  assert.equal(missing.code, 1);
+  assert.match(missing.out, /^ {2}lost: offsets 0 to 2 of log orders$/m);
+  await assert.rejects(cluster.values("orders"), { code: "corrupt" });
+  assert.match((await cluster.run(["health"])).out, /missing or damaged pack/);
+  assert.match((await cluster.run(["explain"])).out, /only found a missing/);
+});
+
+Deno.test("health reports a failing archive, and the node stays ready", async () => {
+  const httpAddress = { host: "127.0.0.1", port: 0, ifPortInUse: "fail" };
+  await using cluster = await TestCluster.start({ httpAddress });
+  const path = await enableArchive(cluster);
+  await cluster.client.storage.configure({ backupIntervalMs: 100 });
+  const getBackup = async () => (await getStorage(cluster)).backup;
+  await waitFor(async () => (await getBackup())?.pendingEntries === 0n);
+  Deno.renameSync(path, `${path}.away`);
+  await cluster.client.produce("a");
+  await waitFor(async () => (await getBackup())?.error !== "");
+  const { code, out } = await cluster.run(["health"]);
+  assert.equal(code, 3);
+  assert.match(out, /only: cannot use the archive.*does not exist/);
+  const ready = await fetch(`http://127.0.0.1:${cluster.httpPort}/readyz`);
+  await ready.text();
+  assert.equal(ready.status, 200);
+  Deno.renameSync(`${path}.away`, path);
+  await waitFor(async () => (await getBackup())?.pendingEntries === 0n);
+});

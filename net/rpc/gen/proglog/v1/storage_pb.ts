@@ -7,7 +7,7 @@ import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2
 import type { Message } from "@bufbuild/protobuf";
 
 export const file_proglog_v1_storage: GenFile = /*@__PURE__*/
-  fileDesc("Chhwcm9nbG9nL3YxL3N0b3JhZ2UucHJvdG8SCnByb2dsb2cudjEiPwoOQXJjaGl2ZUFkZHJlc3MSCwoDdXJsGAEgASgJEhAKCGVuZHBvaW50GAIgASgJEg4KBnJlZ2lvbhgDIAEoCSKtAQoPU3RvcmFnZVNldHRpbmdzEh8KEmJhY2t1cF9pbnRlcnZhbF9tcxgBIAEoBEgAiAEBEhwKD2FyY2hpdmVfa2VlcF9tcxgCIAEoBEgBiAEBEhwKD2VyYXNlX3dpdGhpbl9tcxgDIAEoBEgCiAEBQhUKE19iYWNrdXBfaW50ZXJ2YWxfbXNCEgoQX2FyY2hpdmVfa2VlcF9tc0ISChBfZXJhc2Vfd2l0aGluX21zIkMKFEVuYWJsZUFyY2hpdmVSZXF1ZXN0EisKB2FyY2hpdmUYASABKAsyGi5wcm9nbG9nLnYxLkFyY2hpdmVBZGRyZXNzImUKFUVuYWJsZUFyY2hpdmVSZXNwb25zZRIrCgdhcmNoaXZlGAEgASgLMhoucHJvZ2xvZy52MS5BcmNoaXZlQWRkcmVzcxINCgVub2RlcxgCIAMoCRIQCgh3YXJuaW5ncxgDIAMoCSJUChNQcm9iZUFyY2hpdmVSZXF1ZXN0EisKB2FyY2hpdmUYASABKAsyGi5wcm9nbG9nLnYxLkFyY2hpdmVBZGRyZXNzEhAKCHByb2JlX2lkGAIgASgJIicKFFByb2JlQXJjaGl2ZVJlc3BvbnNlEg8KB25vZGVfaWQYASABKAkiQQoQQ29uZmlndXJlUmVxdWVzdBItCghzZXR0aW5ncxgBIAEoCzIbLnByb2dsb2cudjEuU3RvcmFnZVNldHRpbmdzIkIKEUNvbmZpZ3VyZVJlc3BvbnNlEi0KCHNldHRpbmdzGAEgASgLMhsucHJvZ2xvZy52MS5TdG9yYWdlU2V0dGluZ3MiDgoMRXJhc2VSZXF1ZXN0IiYKDUVyYXNlUmVzcG9uc2USFQoNZXJhc3VyZV9pbmRleBgBIAEoBCKpBAoNU3RvcmFnZVN0YXR1cxIrCgdhcmNoaXZlGAEgASgLMhoucHJvZ2xvZy52MS5BcmNoaXZlQWRkcmVzcxItCghzZXR0aW5ncxgCIAEoCzIbLnByb2dsb2cudjEuU3RvcmFnZVNldHRpbmdzEhUKDW1hbmlmZXN0X25hbWUYAyABKAkSFgoObWFuaWZlc3RfaW5kZXgYBCABKAQSEgoKaXNfY3VycmVudBgFIAEoCBISCgpwYWNrX2NvdW50GAYgASgEEhgKEGxvY2FsX3BhY2tfYnl0ZXMYByABKAQSFgoOYXJjaGl2ZWRfYnl0ZXMYCCABKAQSFAoMc291cmNlX2J5dGVzGAkgASgEEhUKDXVubW92ZWRfYnl0ZXMYCiABKAQSFQoNc2VnbWVudF9ieXRlcxgLIAEoBBIVCg1iYWNrbG9nX2J5dGVzGAwgASgEEhoKEmRhbWFnZWRfcGFja19jb3VudBgNIAEoBBIVCg1kYW1hZ2VkX3BhY2tzGA4gAygJEhMKC3J1bm5pbmdfam9iGA8gASgJEg0KBWVycm9yGBAgASgJEiMKG2lzX2Jsb2NrZWRfYnlfZmVhdHVyZV9sZXZlbBgRIAEoCBIVCg1lcmFzdXJlX2luZGV4GBIgASgEEhEKCWlzX2VyYXNlZBgTIAEoCBIbChNlcmFzdXJlX2RlYWRsaW5lX21zGBQgASgEEhUKDXdyaXR0ZW5fYnl0ZXMYFSABKAQyugIKB1N0b3JhZ2USVAoNRW5hYmxlQXJjaGl2ZRIgLnByb2dsb2cudjEuRW5hYmxlQXJjaGl2ZVJlcXVlc3QaIS5wcm9nbG9nLnYxLkVuYWJsZUFyY2hpdmVSZXNwb25zZRJRCgxQcm9iZUFyY2hpdmUSHy5wcm9nbG9nLnYxLlByb2JlQXJjaGl2ZVJlcXVlc3QaIC5wcm9nbG9nLnYxLlByb2JlQXJjaGl2ZVJlc3BvbnNlEkgKCUNvbmZpZ3VyZRIcLnByb2dsb2cudjEuQ29uZmlndXJlUmVxdWVzdBodLnByb2dsb2cudjEuQ29uZmlndXJlUmVzcG9uc2USPAoFRXJhc2USGC5wcm9nbG9nLnYxLkVyYXNlUmVxdWVzdBoZLnByb2dsb2cudjEuRXJhc2VSZXNwb25zZUIeWhxwcm9nbG9nL3Byb2dsb2cvdjE7cHJvZ2xvZ3YxYgZwcm90bzM");
+  fileDesc("Chhwcm9nbG9nL3YxL3N0b3JhZ2UucHJvdG8SCnByb2dsb2cudjEiPwoOQXJjaGl2ZUFkZHJlc3MSCwoDdXJsGAEgASgJEhAKCGVuZHBvaW50GAIgASgJEg4KBnJlZ2lvbhgDIAEoCSKtAQoPU3RvcmFnZVNldHRpbmdzEh8KEmJhY2t1cF9pbnRlcnZhbF9tcxgBIAEoBEgAiAEBEhwKD2FyY2hpdmVfa2VlcF9tcxgCIAEoBEgBiAEBEhwKD2VyYXNlX3dpdGhpbl9tcxgDIAEoBEgCiAEBQhUKE19iYWNrdXBfaW50ZXJ2YWxfbXNCEgoQX2FyY2hpdmVfa2VlcF9tc0ISChBfZXJhc2Vfd2l0aGluX21zIkMKFEVuYWJsZUFyY2hpdmVSZXF1ZXN0EisKB2FyY2hpdmUYASABKAsyGi5wcm9nbG9nLnYxLkFyY2hpdmVBZGRyZXNzImUKFUVuYWJsZUFyY2hpdmVSZXNwb25zZRIrCgdhcmNoaXZlGAEgASgLMhoucHJvZ2xvZy52MS5BcmNoaXZlQWRkcmVzcxINCgVub2RlcxgCIAMoCRIQCgh3YXJuaW5ncxgDIAMoCSJUChNQcm9iZUFyY2hpdmVSZXF1ZXN0EisKB2FyY2hpdmUYASABKAsyGi5wcm9nbG9nLnYxLkFyY2hpdmVBZGRyZXNzEhAKCHByb2JlX2lkGAIgASgJIicKFFByb2JlQXJjaGl2ZVJlc3BvbnNlEg8KB25vZGVfaWQYASABKAkiQQoQQ29uZmlndXJlUmVxdWVzdBItCghzZXR0aW5ncxgBIAEoCzIbLnByb2dsb2cudjEuU3RvcmFnZVNldHRpbmdzIkIKEUNvbmZpZ3VyZVJlc3BvbnNlEi0KCHNldHRpbmdzGAEgASgLMhsucHJvZ2xvZy52MS5TdG9yYWdlU2V0dGluZ3MiDgoMRXJhc2VSZXF1ZXN0IiYKDUVyYXNlUmVzcG9uc2USFQoNZXJhc3VyZV9pbmRleBgBIAEoBCIdCg1WZXJpZnlSZXF1ZXN0EgwKBGRlZXAYASABKAgiagoOVmVyaWZ5UmVzcG9uc2USLQoIcHJvZ3Jlc3MYASABKAsyGy5wcm9nbG9nLnYxLkFyY2hpdmVQcm9ncmVzcxIpCgZyZXBvcnQYAiABKAsyGS5wcm9nbG9nLnYxLkFyY2hpdmVSZXBvcnQiZwoPQXJjaGl2ZVByb2dyZXNzEhQKDGRvbmVfb2JqZWN0cxgBIAEoBBIVCg10b3RhbF9vYmplY3RzGAIgASgEEhIKCmRvbmVfYnl0ZXMYAyABKAQSEwoLdG90YWxfYnl0ZXMYBCABKAQi4wEKDUFyY2hpdmVSZXBvcnQSFQoNcHJvYmxlbV9jb3VudBgBIAEoBBIsCghwcm9ibGVtcxgCIAMoCzIaLnByb2dsb2cudjEuQXJjaGl2ZVByb2JsZW0SEgoKcGFja19jb3VudBgDIAEoBBIbChNyZXN0b3JlX3BvaW50X2NvdW50GAQgASgEEhIKCnRhaWxfY291bnQYBSABKAQSEgoKc2l6ZV9ieXRlcxgGIAEoBBIaChJyZXN0b3JhYmxlX2Zyb21fbXMYByABKAQSGAoQcmVzdG9yYWJsZV90b19tcxgIIAEoBCJ7Cg5BcmNoaXZlUHJvYmxlbRIMCgRraW5kGAEgASgJEgsKA2tleRgCIAEoCRIPCgdtZXNzYWdlGAMgASgJEhgKEGxvc3RfcmFuZ2VfY291bnQYBCABKAQSIwoEbG9zdBgFIAMoCzIVLnByb2dsb2cudjEuTG9zdFJhbmdlIlEKCUxvc3RSYW5nZRILCgNsb2cYASABKAkSDgoGbG9nX2lkGAIgASgEEhMKC2Zyb21fb2Zmc2V0GAMgASgEEhIKCmVuZF9vZmZzZXQYBCABKAQi0wQKDVN0b3JhZ2VTdGF0dXMSKwoHYXJjaGl2ZRgBIAEoCzIaLnByb2dsb2cudjEuQXJjaGl2ZUFkZHJlc3MSLQoIc2V0dGluZ3MYAiABKAsyGy5wcm9nbG9nLnYxLlN0b3JhZ2VTZXR0aW5ncxIVCg1tYW5pZmVzdF9uYW1lGAMgASgJEhYKDm1hbmlmZXN0X2luZGV4GAQgASgEEhIKCmlzX2N1cnJlbnQYBSABKAgSEgoKcGFja19jb3VudBgGIAEoBBIYChBsb2NhbF9wYWNrX2J5dGVzGAcgASgEEhYKDmFyY2hpdmVkX2J5dGVzGAggASgEEhQKDHNvdXJjZV9ieXRlcxgJIAEoBBIVCg11bm1vdmVkX2J5dGVzGAogASgEEhUKDXNlZ21lbnRfYnl0ZXMYCyABKAQSFQoNYmFja2xvZ19ieXRlcxgMIAEoBBIaChJkYW1hZ2VkX3BhY2tfY291bnQYDSABKAQSFQoNZGFtYWdlZF9wYWNrcxgOIAMoCRITCgtydW5uaW5nX2pvYhgPIAEoCRINCgVlcnJvchgQIAEoCRIjChtpc19ibG9ja2VkX2J5X2ZlYXR1cmVfbGV2ZWwYESABKAgSFQoNZXJhc3VyZV9pbmRleBgSIAEoBBIRCglpc19lcmFzZWQYEyABKAgSGwoTZXJhc3VyZV9kZWFkbGluZV9tcxgUIAEoBBIVCg13cml0dGVuX2J5dGVzGBUgASgEEigKBmJhY2t1cBgWIAEoCzIYLnByb2dsb2cudjEuQmFja3VwU3RhdHVzIrIBCgxCYWNrdXBTdGF0dXMSFwoPYmFja2VkX3VwX2luZGV4GAEgASgEEhcKD3BlbmRpbmdfZW50cmllcxgCIAEoBBIOCgZsYWdfbXMYAyABKAQSGwoTcmVzdG9yZV9wb2ludF9jb3VudBgEIAEoBBIaChJyZXN0b3JhYmxlX2Zyb21fbXMYBSABKAQSGAoQcmVzdG9yYWJsZV90b19tcxgGIAEoBBINCgVlcnJvchgHIAEoCTL9AgoHU3RvcmFnZRJUCg1FbmFibGVBcmNoaXZlEiAucHJvZ2xvZy52MS5FbmFibGVBcmNoaXZlUmVxdWVzdBohLnByb2dsb2cudjEuRW5hYmxlQXJjaGl2ZVJlc3BvbnNlElEKDFByb2JlQXJjaGl2ZRIfLnByb2dsb2cudjEuUHJvYmVBcmNoaXZlUmVxdWVzdBogLnByb2dsb2cudjEuUHJvYmVBcmNoaXZlUmVzcG9uc2USSAoJQ29uZmlndXJlEhwucHJvZ2xvZy52MS5Db25maWd1cmVSZXF1ZXN0Gh0ucHJvZ2xvZy52MS5Db25maWd1cmVSZXNwb25zZRI8CgVFcmFzZRIYLnByb2dsb2cudjEuRXJhc2VSZXF1ZXN0GhkucHJvZ2xvZy52MS5FcmFzZVJlc3BvbnNlEkEKBlZlcmlmeRIZLnByb2dsb2cudjEuVmVyaWZ5UmVxdWVzdBoaLnByb2dsb2cudjEuVmVyaWZ5UmVzcG9uc2UwAUIeWhxwcm9nbG9nL3Byb2dsb2cvdjE7cHJvZ2xvZ3YxYgZwcm90bzM");
 
 export type ArchiveAddress = Message<"proglog.v1.ArchiveAddress"> & {
   url: string;
@@ -85,6 +85,66 @@ export type EraseResponse = Message<"proglog.v1.EraseResponse"> & {
 export const EraseResponseSchema: GenMessage<EraseResponse> = /*@__PURE__*/
   messageDesc(file_proglog_v1_storage, 9);
 
+export type VerifyRequest = Message<"proglog.v1.VerifyRequest"> & {
+  deep: boolean;
+};
+
+export const VerifyRequestSchema: GenMessage<VerifyRequest> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_storage, 10);
+
+export type VerifyResponse = Message<"proglog.v1.VerifyResponse"> & {
+  progress?: ArchiveProgress | undefined;
+  report?: ArchiveReport | undefined;
+};
+
+export const VerifyResponseSchema: GenMessage<VerifyResponse> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_storage, 11);
+
+export type ArchiveProgress = Message<"proglog.v1.ArchiveProgress"> & {
+  doneObjects: bigint;
+  totalObjects: bigint;
+  doneBytes: bigint;
+  totalBytes: bigint;
+};
+
+export const ArchiveProgressSchema: GenMessage<ArchiveProgress> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_storage, 12);
+
+export type ArchiveReport = Message<"proglog.v1.ArchiveReport"> & {
+  problemCount: bigint;
+  problems: ArchiveProblem[];
+  packCount: bigint;
+  restorePointCount: bigint;
+  tailCount: bigint;
+  sizeBytes: bigint;
+  restorableFromMs: bigint;
+  restorableToMs: bigint;
+};
+
+export const ArchiveReportSchema: GenMessage<ArchiveReport> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_storage, 13);
+
+export type ArchiveProblem = Message<"proglog.v1.ArchiveProblem"> & {
+  kind: string;
+  key: string;
+  message: string;
+  lostRangeCount: bigint;
+  lost: LostRange[];
+};
+
+export const ArchiveProblemSchema: GenMessage<ArchiveProblem> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_storage, 14);
+
+export type LostRange = Message<"proglog.v1.LostRange"> & {
+  log: string;
+  logId: bigint;
+  fromOffset: bigint;
+  endOffset: bigint;
+};
+
+export const LostRangeSchema: GenMessage<LostRange> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_storage, 15);
+
 export type StorageStatus = Message<"proglog.v1.StorageStatus"> & {
   archive?: ArchiveAddress | undefined;
   settings?: StorageSettings | undefined;
@@ -107,10 +167,24 @@ export type StorageStatus = Message<"proglog.v1.StorageStatus"> & {
   isErased: boolean;
   erasureDeadlineMs: bigint;
   writtenBytes: bigint;
+  backup?: BackupStatus | undefined;
 };
 
 export const StorageStatusSchema: GenMessage<StorageStatus> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 10);
+  messageDesc(file_proglog_v1_storage, 16);
+
+export type BackupStatus = Message<"proglog.v1.BackupStatus"> & {
+  backedUpIndex: bigint;
+  pendingEntries: bigint;
+  lagMs: bigint;
+  restorePointCount: bigint;
+  restorableFromMs: bigint;
+  restorableToMs: bigint;
+  error: string;
+};
+
+export const BackupStatusSchema: GenMessage<BackupStatus> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_storage, 17);
 
 export const Storage: GenService<{
   enableArchive: {
@@ -132,6 +206,11 @@ export const Storage: GenService<{
     methodKind: "unary";
     input: typeof EraseRequestSchema;
     output: typeof EraseResponseSchema;
+  },
+  verify: {
+    methodKind: "server_streaming";
+    input: typeof VerifyRequestSchema;
+    output: typeof VerifyResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_storage, 0);

@@ -1,0 +1,85 @@
+/** `proglog storage verify`: checks that the archive can restore the cluster. */
+import { formatSize } from "../../../core/units.ts";
+import type { ArchiveReport } from "../../../net/client/mod.ts";
+import type { AnyCommand } from "../../options/commander.ts";
+import {
+  addClientOptions,
+  type ClientOptions,
+  defineCommand,
+  readClientOptions,
+} from "../../options/options.ts";
+import { withClient } from "../../shared/connection.ts";
+import {
+  EXIT,
+  ExitError,
+  printEscaped,
+  printJson,
+  toPlainJson,
+} from "../../terminal/output.ts";
+import { StatusLine } from "../../terminal/status_line.ts";
+import { formatRestorableRange } from "./storage_status.ts";
+
+/** Creates the `proglog storage verify` command. */
+export function verifyCommand(): AnyCommand {
+  const command = defineCommand("verify", {
+    summary:
+      "check that the archive has every object that it needs; exit code 1 if not",
+    examples: ["proglog storage verify", "proglog storage verify --deep"],
+  });
+  return addClientOptions(command)
+    .option("--deep", "also read every object and check its checksums", false)
+    .action((_, cmd) => verify(readClientOptions(cmd), cmd.opts()));
+}
+
+async function verify(
+  options: ClientOptions,
+  { deep }: { readonly deep: boolean },
+): Promise<void> {
+  const statusLine = new StatusLine();
+  const report = await withClient(options, (client) =>
+    client.storage.verify({
+      deep,
+      onProgress: ({ doneObjects, totalObjects, doneBytes, totalBytes }) =>
+        statusLine.show(
+          `verifying: ${doneObjects} of ${totalObjects} objects, ${
+            formatSize(doneBytes)
+          } of ${formatSize(totalBytes)}`,
+        ),
+    })).finally(() => statusLine.clear());
+  if (options.json) printJson(toPlainJson(report));
+  else for (const line of formatReport(report)) printEscaped(line);
+  if (report.problemCount > 0) throw new ExitError(EXIT.failed);
+}
+
+function formatReport(report: ArchiveReport): string[] {
+  const { problems, problemCount, packCount, tailCount } = report;
+  return [
+    ...problems.flatMap(formatProblem),
+    ...formatOmitted(problemCount - problems.length, "problems"),
+    `checked ${
+      formatSize(report.sizeBytes)
+    }; packs: ${packCount}, restore points: ${report.restorePointCount}, tail objects: ${tailCount}`,
+    problemCount === 0
+      ? `the archive is intact; ${formatRestorableRange(report)}`
+      : `the archive has ${problemCount} ${
+        problemCount === 1 ? "problem" : "problems"
+      }`,
+  ];
+}
+
+function formatProblem(problem: ArchiveReport["problems"][number]): string[] {
+  const { kind, message, lost, lostRangeCount } = problem;
+  return [
+    `${kind}: ${message}`,
+    ...lost.map(({ log, logId, fromOffset, endOffset }) =>
+      `  lost: offsets ${fromOffset} to ${endOffset - 1} of ${
+        log === "" ? `the deleted log with ID ${logId}` : `log ${log}`
+      }`
+    ),
+    ...formatOmitted(lostRangeCount - lost.length, "ranges"),
+  ];
+}
+
+function formatOmitted(count: number, noun: string): string[] {
+  return count > 0 ? [`  and ${count} more ${noun}`] : [];
+}

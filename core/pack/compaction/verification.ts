@@ -178,26 +178,34 @@ class Check {
 
   /** Rejects unless the new packs justify the loss of each noted record. */
   async #resolve(logId: LogId, keys: LostKeys): Promise<void> {
-    const { starts, pause } = this.#input;
+    const { next, reader, starts, pause } = this.#input;
     const fromOffset = starts.startOffset(logId) ?? Infinity;
     const range = { fromOffset, endOffset: Infinity };
-    for await (const runs of this.#scanNext(logId, range)) {
-      for (const cursor = new RunCursor(runs); cursor.isValid; cursor.next()) {
-        if (!this.#includes(logId, cursor.record)) continue;
-        const key = toKeyString(cursor.record);
-        const lost = keys.get(key);
-        if (lost === undefined) continue;
-        // An older survivor would revive the key, so a tombstone is needed again.
-        if (cursor.offset > getLostOffset(lost)) keys.delete(key);
-        else keys.set(key, getLostOffset(lost));
+    // Superseding records are usually among the newest.
+    for (const extent of [...next.extentsIn(logId, range)].reverse()) {
+      for await (const runs of reader.scan(extent, range)) {
+        this.#noteSurvivors(keys, new RunCursor(runs));
+        if (keys.size === 0) return;
+        await pause();
       }
-      if (keys.size === 0) return;
-      await pause();
     }
     // The log may have been trimmed during the check.
     const startOffset = starts.startOffset(logId) ?? Infinity;
     for (const offset of keys.values()) {
       if (offset >= startOffset) throw this.#error(logId, offset, "lack");
+    }
+  }
+
+  /** Removes the noted keys that records of the new packs supersede. */
+  #noteSurvivors(keys: LostKeys, cursor: RunCursor): void {
+    for (; cursor.isValid; cursor.next()) {
+      if (!this.#includes(cursor.run.logId, cursor.record)) continue;
+      const key = toKeyString(cursor.record);
+      const lost = keys.get(key);
+      if (lost === undefined) continue;
+      if (cursor.offset > getLostOffset(lost)) keys.delete(key);
+      // An older survivor would revive the key, so the tombstone is still needed.
+      else keys.set(key, getLostOffset(lost));
     }
   }
 

@@ -123,66 +123,6 @@ async function compactAll(logs, firstJobMs = new Map()) {
   }
 }
 
-Deno.test("compaction removes exactly the superseded records and expired tombstones", async () => {
-  const settings = fc.record({
-    lagMs: fc.constantFrom(0, 0, 90),
-    tombstoneAgeMs: fc.constantFrom(0, 100),
-  });
-  const steps = fc.array(step, { maxLength: 70, size: "max" });
-  await fc.assert(
-    fc.asyncProperty(
-      settings,
-      steps,
-      fc.boolean(),
-      async (settings, steps: Step[], hasKeyTables) => {
-        const logs = new CompactedLogs(settings);
-        const firstJobMs = new Map();
-        let follower = snapshot(logs);
-        for (const { kind, logId = 0, pairs, count = 0 } of steps) {
-          logs.hasKeyTables = hasKeyTables || kind !== "pack";
-          if (kind === "append") logs.append(logId, pairs);
-          else if (kind === "wait") logs.nowMs += 60;
-          else if (kind === "compact") {
-            await compactAndCheck(
-              logs,
-              firstJobMs,
-            );
-          } else if (kind === "trim") {
-            const endOffset = logs.appended.get(logId)?.length ?? 0;
-            logs.startOffsets.set(
-              logId,
-              Math.min(endOffset, logs.logs.startOffset(logId) + count),
-            );
-          } else if (kind === "adopt") {
-            await logs.check(follower);
-            follower = snapshot(logs);
-          } else await logs[kind]();
-        }
-        logs.hasKeyTables = true;
-        await logs.erase();
-        await compactAll(logs, firstJobMs);
-        assert.equal(await awaitsCompaction(logs.state), false);
-        for (let n = 0; n < 2; n++) {
-          logs.nowMs += 100;
-          await compactAll(logs, firstJobMs);
-        }
-        await logs.check(follower);
-        for (const [id, records] of logs.appended) {
-          const expected = records.filter(({ key, value, offset }) =>
-            offset >= logs.logs.startOffset(id) &&
-            (key === "" || offset === records.length - 1 ||
-              (value !== null &&
-                records.findLast((other) => other.key === key).offset ===
-                  offset))
-          );
-          assert.deepEqual(await logs.readPacked(id), expected);
-        }
-      },
-    ),
-    { numRuns: 60 },
-  );
-});
-
 Deno.test("compaction distinguishes keys that have the same hash", async () => {
   const logs = new CompactedLogs();
   logs.append(1, COLLIDING_KEYS.map((key) => [key, "value"]));
@@ -201,6 +141,19 @@ Deno.test("an unpacked record supersedes nothing", async () => {
     1,
     2,
   ]);
+});
+
+Deno.test("a tombstone expires its age after it was first compacted", async () => {
+  const logs = new CompactedLogs({ tombstoneAgeMs: 100 });
+  logs.append(1, [["a", "1"], ["a", null], ["b", "1"]]);
+  logs.nowMs += 1_000;
+  for (const [waitMs, count] of [[0, 2], [99, 3], [1, 3]] as const) {
+    logs.nowMs += waitMs;
+    await logs.erase();
+    await compactAll(logs, new Map([["1 1", 2_000]]));
+    assert.equal((await logs.readPacked(1)).length, count);
+    logs.append(1, [[`key ${waitMs}`, "1"]]);
+  }
 });
 
 Deno.test("a job that resumes a pass keeps expired tombstones", async () => {
@@ -368,3 +321,64 @@ for (
     }
   });
 }
+
+// This test comes last, because it takes long to shrink a failure.
+Deno.test("compaction removes exactly the superseded records and expired tombstones", async () => {
+  const settings = fc.record({
+    lagMs: fc.constantFrom(0, 0, 90),
+    tombstoneAgeMs: fc.constantFrom(0, 100),
+  });
+  const steps = fc.array(step, { maxLength: 70, size: "max" });
+  await fc.assert(
+    fc.asyncProperty(
+      settings,
+      steps,
+      fc.boolean(),
+      async (settings, steps: Step[], hasKeyTables) => {
+        const logs = new CompactedLogs(settings);
+        const firstJobMs = new Map();
+        let follower = snapshot(logs);
+        for (const { kind, logId = 0, pairs, count = 0 } of steps) {
+          logs.hasKeyTables = hasKeyTables || kind !== "pack";
+          if (kind === "append") logs.append(logId, pairs);
+          else if (kind === "wait") logs.nowMs += 60;
+          else if (kind === "compact") {
+            await compactAndCheck(
+              logs,
+              firstJobMs,
+            );
+          } else if (kind === "trim") {
+            const endOffset = logs.appended.get(logId)?.length ?? 0;
+            logs.startOffsets.set(
+              logId,
+              Math.min(endOffset, logs.logs.startOffset(logId) + count),
+            );
+          } else if (kind === "adopt") {
+            await logs.check(follower);
+            follower = snapshot(logs);
+          } else await logs[kind]();
+        }
+        logs.hasKeyTables = true;
+        await logs.erase();
+        await compactAll(logs, firstJobMs);
+        assert.equal(await awaitsCompaction(logs.state), false);
+        for (let n = 0; n < 2; n++) {
+          logs.nowMs += 100;
+          await compactAll(logs, firstJobMs);
+        }
+        await logs.check(follower);
+        for (const [id, records] of logs.appended) {
+          const expected = records.filter(({ key, value, offset }) =>
+            offset >= logs.logs.startOffset(id) &&
+            (key === "" || offset === records.length - 1 ||
+              (value !== null &&
+                records.findLast((other) => other.key === key).offset ===
+                  offset))
+          );
+          assert.deepEqual(await logs.readPacked(id), expected);
+        }
+      },
+    ),
+    { numRuns: 60 },
+  );
+});

@@ -143,3 +143,22 @@ Deno.test("every node finds the newest value of a key in packs and in segments",
   await assertValues({ a: "2", b: null, c: "1", d: undefined });
   await world.stopAll();
 });
+
+Deno.test("a record in a segment does not supersede a packed one", async () => {
+  const { world, append, erase, read } = await createCluster({}, ["a"]);
+  await append(["a", "1"], ["a", "2"], ["b", "1"]);
+  const { replica, disk } = await world.leader();
+  // Slow syncs leave time for an append between packing and compaction.
+  disk.beforeSync = () =>
+    new Promise((resolve) => world.time.after(5, resolve));
+  await world.time.settled(
+    replica.execute(encodeStorageCommand({ kind: "erase" })),
+  );
+  await world.time.until(() => replica.packStatus.runningJob === "pack");
+  await append(["a", "3"]);
+  await world.time.until(() => replica.packStatus.isErased);
+  assert.deepEqual(await read("a"), ["1 a=2", "2 b=1", "3 a=3"]);
+  await erase();
+  assert.deepEqual(await read("a"), ["2 b=1", "3 a=3"]);
+  await world.stopAll();
+});

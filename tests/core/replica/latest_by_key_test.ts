@@ -161,6 +161,26 @@ Deno.test("findLatestByKey() returns a record that was the newest during the cal
   );
 });
 
+Deno.test("findLatestByKey() finds a key that is superseded and compacted during the call", async () => {
+  const log = new ModelLog();
+  log.logs.append(1, [["key", "old"]]);
+  log.onWait = async () => {
+    log.onWait = undefined;
+    log.logs.append(1, [["key", "new"]]);
+    await log.logs.erase();
+    await log.logs.compact();
+  };
+  assert.equal((await log.find("key"))?.value, "new");
+});
+
+Deno.test("findLatestByKey() distinguishes keys that have the same hash", async () => {
+  const log = new ModelLog();
+  log.logs.append(1, COLLIDING_KEYS.map((key) => [key, "value"]));
+  assert.equal((await log.find(COLLIDING_KEYS[0]))?.offset, 0);
+  await log.logs.pack();
+  assert.equal((await log.find(COLLIDING_KEYS[0]))?.offset, 0);
+});
+
 function createLongLog() {
   const log = new ModelLog();
   for (let n = 0; n < 300; n++) log.logs.append(1, [[`key ${n}`, "value"]]);

@@ -1,6 +1,7 @@
 /** Collects the mutants of all subsystems. */
 import { CLIENT_MUTANTS } from "./client_mutants.ts";
 import { COLD_WAIT_MUTANTS } from "./cold_wait_mutants.ts";
+import { COMPACTION_MUTANTS } from "./compaction_mutants.ts";
 import { CONSUMER_MUTANTS } from "./consumer_mutants.ts";
 import { DELETION_MUTANTS } from "./deletion_mutants.ts";
 import { FEATURE_LEVEL_MUTANTS } from "./feature_level_mutants.ts";
@@ -36,6 +37,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...DELETION_MUTANTS,
   ...RESTORE_MUTANTS,
   ...KEY_MUTANTS,
+  ...COMPACTION_MUTANTS,
   ...GAP_MUTANTS,
   ...PACK_MUTANTS,
   ...QUEUE_MUTANTS,

@@ -1,0 +1,85 @@
+/** Mutants of compaction, of its verification, and of the indexes of keys. */
+import type { Edit, Mutant } from "./mutant.ts";
+
+const PACK_TEST = "tests/core/pack/compaction_test.ts";
+const REPLICA_TEST = "tests/core/replica/compaction_test.ts";
+const LOOKUP_TEST = "tests/core/replica/latest_by_key_test.ts";
+
+function mutant(name: string, killer: string, ...edits: Edit[]): Mutant {
+  return { name, edits, killers: [{ kind: "test", file: killer }] };
+}
+
+export const COMPACTION_MUTANTS: readonly Mutant[] = [
+  // The job treats the records in segments as if they were packed.
+  mutant("supersede_beyond_the_packed_index", REPLICA_TEST, {
+    file: "core/replica/packs/packer.ts",
+    find: "const result = await compactLogs({",
+    replace: `const { log, sections } = this.#parts;
+      const unpacked = await Array.fromAsync(new EntryScan({
+        ...context, log, logs: sections.logs, onDamage: "fail", nowMs: 0,
+        fromIndex: context.manifest.index + 1,
+        toIndex: this.#parts.pendingEntries.applied.index,
+      }));
+      const result = await compactLogs({ unpacked: unpacked.flat(),`,
+  }, {
+    file: "core/pack/compaction/compactor.ts",
+    find: "const reachedOffset = await",
+    replace: `for (const run of this.#job.unpacked) addKeys({ ...keys }, run);
+      const reachedOffset = await`,
+  }),
+  mutant("take_a_hash_for_its_key", PACK_TEST, {
+    file: "core/pack/compaction/offset_map.ts",
+    find: " && this.#hasKey(entry, key)",
+    replace: "",
+  }),
+  mutant("drop_tombstones_in_a_partial_rewrite", PACK_TEST, {
+    file: "core/pack/compaction/compactor.ts",
+    find: "const expired = pass === undefined",
+    replace: "const expired = true",
+  }),
+  mutant("drop_tombstones_before_their_age", PACK_TEST, {
+    file: "core/pack/compaction/compactor.ts",
+    find: "job.getTimeMs() - task.tombstoneAgeMs",
+    replace: "job.getTimeMs()",
+  }),
+  mutant("compact_records_within_the_lag", PACK_TEST, {
+    file: "core/pack/compaction/compactor.ts",
+    find: "run.searchTimeMs <= timeMaxMs && ",
+    replace: "",
+  }),
+  mutant("keep_removed_records_in_shared_packs", PACK_TEST, {
+    file: "core/pack/compaction/compactor.ts",
+    find: "rewritePacks(packs, context, removed)",
+    replace: "rewritePacks(new Set(), context)",
+  }),
+  mutant("accept_a_lost_key", PACK_TEST, {
+    file: "core/pack/compaction/verification.ts",
+    find: "if (offset >= startOffset) throw",
+    replace: "if (false) throw",
+  }),
+  mutant("accept_a_revived_key", PACK_TEST, {
+    file: "core/pack/compaction/verification.ts",
+    find: "else keys.set(key, getLostOffset(lost));",
+    replace: "",
+  }),
+  mutant("accept_an_altered_survivor", PACK_TEST, {
+    file: "core/pack/compaction/verification.ts",
+    find: "!own.hasSameRecord(other)",
+    replace: "false",
+  }),
+  mutant("complete_an_erasure_before_compaction", REPLICA_TEST, {
+    file: "core/replica/packs/pack_manager.ts",
+    find: "if (await awaitsCompaction(state)) return;",
+    replace: "",
+  }),
+  mutant("return_the_record_of_a_colliding_key", LOOKUP_TEST, {
+    file: "core/replica/latest_by_key.ts",
+    find: "if (at < fromOffset) return undefined;",
+    replace: "return at < fromOffset ? undefined : at;",
+  }),
+  mutant("ignore_compaction_during_a_lookup", LOOKUP_TEST, {
+    file: "core/replica/latest_by_key.ts",
+    find: "if (getProgress() !== progress) continue;",
+    replace: "",
+  }),
+];

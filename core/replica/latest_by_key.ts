@@ -44,6 +44,8 @@ export interface KeyLookup {
   readonly packs: PackReader;
   readonly unpackedKeys: UnpackedKeys;
   readonly signal: AbortSignal;
+  /** Waits for a read that may need the archive. Defaults to `waitForRead`. */
+  readonly wait?: (read: Cold, signal: AbortSignal) => Promise<void>;
   readonly slicer: Pick<TimeSlicer, "yieldIfDue">;
 }
 
@@ -279,12 +281,12 @@ class KeySearch {
 
   /** Repeats a read until it is not cold, or the lookup is aborted. */
   async #whenWarm<T>(read: () => T | Cold): Promise<T> {
-    const { signal } = this.#lookup;
+    const { signal, wait = waitForRead } = this.#lookup;
     for (;;) {
       signal.throwIfAborted();
       const result = read();
       if (!isCold(result)) return result;
-      await waitForRead(result, signal);
+      await wait(result, signal);
     }
   }
 }

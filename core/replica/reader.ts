@@ -9,7 +9,7 @@
  */
 import type { Sections } from "../cluster/sections.ts";
 import type { Logs } from "../cluster/logs.ts";
-import { type Cold, isCold } from "../cold_read.ts";
+import { type Cold, isCold, waitForRead } from "../cold_read.ts";
 import type { Clock, Scheduler } from "../env.ts";
 import { type LogId, logIndex, type Offset, offset } from "../ids.ts";
 import { isProglogError, ProglogError } from "../errors.ts";
@@ -435,6 +435,7 @@ export class ReplicaReader {
     log: ScannedLog,
     key: Uint8Array,
     signal: AbortSignal,
+    deadlineMs?: number,
   ): Promise<ScannedBatch | undefined> {
     const { manifests, storage, sections } = this.#parts;
     const { resetIndex } = sections.storage;
@@ -449,13 +450,14 @@ export class ReplicaReader {
       packs: storage.reader,
       unpackedKeys: this.#unpacked.keys,
       signal,
+      wait: (read) => waitForRead(this.#withDeadline(read), signal, deadlineMs),
       slicer: this.#slicer,
     });
     // The indexes answer without a read, which would have made this check.
     this.#checkReadable(log.id, log.lowestOffset);
     return sections.storage.resetIndex === resetIndex
       ? batch
-      : await this.findLatest(log, key, signal);
+      : await this.findLatest(log, key, signal, deadlineMs);
   }
 
   /**

@@ -387,8 +387,9 @@ export class Replica {
   findLatest(
     key: Uint8Array,
     signal: AbortSignal,
+    deadlineMs?: number,
   ): Promise<ScannedBatch | undefined> {
-    return this.log(DEFAULT_LOG_ID).findLatest(key, signal);
+    return this.log(DEFAULT_LOG_ID).findLatest(key, signal, deadlineMs);
   }
 
   /**

@@ -93,8 +93,9 @@ export class ReplicaLog {
   findLatest(
     key: Uint8Array,
     signal: AbortSignal,
+    deadlineMs?: number,
   ): Promise<ScannedBatch | undefined> {
-    return this.#reader.findLatest(this, key, signal);
+    return this.#reader.findLatest(this, key, signal, deadlineMs);
   }
 
   /** Resolves when the record at `from` is readable or `signal` aborts. */

@@ -70,11 +70,13 @@ export interface ServedLog {
   newest(bytes: number): Promise<{ readonly offset: Offset }>;
   /**
    * Returns the newest record of a key as a batch of one, or undefined if there
-   * is none. The record may be a tombstone. Rejects like `read`.
+   * is none. The record may be a tombstone. Rejects like `read`, and with
+   * `unavailable` if the archive does not respond before `deadlineMs`.
    */
   findLatest(
     key: Uint8Array,
     signal: AbortSignal,
+    deadlineMs?: number,
   ): Promise<RecordBatch | undefined>;
   /** Resolves when `offset` can be read or `signal` aborts. */
   whenReadable(offset: Offset, signal: AbortSignal): Promise<void>;

@@ -101,11 +101,11 @@ async function findWithRepair(
   { log, key, call, access }: Lookup,
 ): Promise<RecordBatch | undefined> {
   try {
-    return await log.findLatest(key, call.signal);
+    return await log.findLatest(key, call.signal, call.deadlineMs);
   } catch (error) {
     if (!isProglogError(error, "corrupt")) throw error;
     await log.repairDamage();
-    return await log.findLatest(key, call.signal);
+    return await log.findLatest(key, call.signal, call.deadlineMs);
   } finally {
     // A log that was deleted during the lookup appears empty.
     access.check();

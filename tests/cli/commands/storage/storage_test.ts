@@ -239,3 +239,46 @@ Deno.test("health reports a failing archive, and the node stays ready", async ()
   Deno.renameSync(`${path}.away`, path);
   await waitFor(async () => (await getBackup())?.pendingEntries === 0n);
 });
+
+Deno.test("reads and lookups that wait for a stalled archive fail with unavailable", async () => {
+  await using cluster = await TestCluster.start();
+  const path = await enableArchive(cluster);
+  await cluster.run(["logs", "create", "users", "--compact"]);
+  await cluster.client.produce({ key: "a", value: "b" }, { log: "users" });
+  await cluster.run(["storage", "pack"]);
+  // Opening a FIFO blocks until it has a writer, like a stalled network share.
+  const packs = `${path}/${cluster.client.clusterId}/packs`;
+  const fifos = [...Deno.readDirSync(packs)].map(({ name }) =>
+    `${packs}/${name}`
+  );
+  for (const fifo of fifos) Deno.removeSync(fifo);
+  await new Deno.Command("mkfifo", { args: fifos }).output();
+  const call = async (method: string, request: object) => {
+    const response = await fetch(
+      `http://${cluster.address}/log.v1.Log/${method}`,
+      {
+        method: "POST",
+        headers: {
+          "content-type": "application/json",
+          "connect-timeout-ms": "2000",
+        },
+        body: JSON.stringify({ log: "users", ...request }),
+      },
+    );
+    return (await response.json()).message;
+  };
+  try {
+    const messages = await Promise.all([
+      call("Consume", {}),
+      call("Get", { key: btoa("a") }),
+    ]);
+    for (const message of messages) {
+      assert.match(message, /archive .* did not respond in time/);
+    }
+  } finally {
+    for (const fifo of fifos) {
+      using _writer = Deno.openSync(fifo, { read: true, write: true });
+      Deno.removeSync(fifo);
+    }
+  }
+});

@@ -22,6 +22,11 @@ const SKIP_LEADER_CHECK: Edit = {
   find: "await adopter.check(manifest, pause);",
   replace: "",
 };
+const SKIP_FOLLOWER_CHECK: Edit = {
+  file: ADOPTER,
+  find: "      await this.check(next.manifest, pause);\n",
+  replace: "",
+};
 const PUBLISH_IN_ANY_TERM: Edit = {
   file: "core/cluster/storage_state.ts",
   find: "getNameTerm(name) !== entry.term",
@@ -35,8 +40,13 @@ export const PACK_MUTANTS: readonly Mutant[] = [
       file: "core/pack/names.ts",
       find: "toHex(this.term, 12),",
       replace: "toHex(0, 12),",
+    }, {
+      // The random part alone would keep the names unique.
+      file: "core/pack/names.ts",
+      find: "toHex(this.#random.nextU32(), 8),",
+      replace: "toHex(0, 8),",
     }, PUBLISH_IN_ANY_TERM],
-    killers: [LOCAL],
+    killers: [ARCHIVE],
   },
   {
     name: "manifest_is_published_in_a_later_term",
@@ -86,7 +96,7 @@ export const PACK_MUTANTS: readonly Mutant[] = [
       file: "core/replica/packs/manifest_store.ts",
       find: "manifest.name > other.name && manifest.index >= other.index",
       replace: `manifest.name !== other.name && manifest.name !== ""`,
-    }],
+    }, SKIP_FOLLOWER_CHECK],
     killers: [ARCHIVE],
   },
   {
@@ -146,11 +156,7 @@ export const PACK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "follower_adopts_a_manifest_without_checking_it",
-    edits: [{
-      file: ADOPTER,
-      find: "      await this.check(next.manifest, pause);\n",
-      replace: "",
-    }],
+    edits: [SKIP_FOLLOWER_CHECK],
     killers: [ADOPTION],
   },
   {

@@ -70,6 +70,7 @@ export const RARE_EVENTS: readonly string[] = [
 
 /** Events that about a hundred seeds with an archive cover. */
 export const ARCHIVE_EVENTS: readonly string[] = [
+  "store_delete_packs",
   "store_get_packs",
   "store_outage",
   "store_put_manifests",

@@ -63,10 +63,10 @@ class BitRot {
   /** Corrupt files that must prevent the node from starting. */
   readonly #corruptFiles = new Set<string>();
   /**
-   * Corrupt segments. A recent one prevents the node from starting, and an
-   * older one is repaired.
+   * Corrupt files that may prevent the node from starting: a recent segment, or
+   * a manifest whose second copy is corrupt too. Other damage is repaired.
    */
-  readonly #corruptSegments = new Set<string>();
+  readonly #repairableFiles = new Set<string>();
 
   constructor(cluster: ReplicaCluster) {
     this.#cluster = cluster;
@@ -169,7 +169,7 @@ class BitRot {
   /** Makes reads of a sector fail for as long as the file exists. */
   #breakSector({ id, disk }: ReplicaNode, { path, ranges }: Target): void {
     disk.breakSector(path, ranges[0]?.from ?? 0);
-    this.#corruptSegments.add(path);
+    this.#repairableFiles.add(path);
     this.#cluster.recordEvent("unreadable", `${path} on ${id}`);
   }
 
@@ -178,7 +178,7 @@ class BitRot {
     if (!isProglogError(error, "corrupt")) return false;
     const file = String(error.details["file"]);
     return node.id === this.#victim &&
-      (this.#corruptFiles.has(file) || this.#corruptSegments.has(file));
+      (this.#corruptFiles.has(file) || this.#repairableFiles.has(file));
   }
 
   /**
@@ -205,8 +205,11 @@ class BitRot {
       content[at] = (content[at] ?? 0) ^ (1 << this.#random.below(8));
     }
     disk.put(path, content);
-    if (kind === "segment") this.#corruptSegments.add(path);
-    else if (kind !== "index" && kind !== "pack") this.#corruptFiles.add(path);
+    if (kind === "segment" || kind === "manifest") {
+      this.#repairableFiles.add(path);
+    } else if (kind !== "index" && kind !== "pack") {
+      this.#corruptFiles.add(path);
+    }
     this.#cluster.countEvent(`bit_rot_${kind}`);
     this.#cluster.addTrace(`a bit of ${path} flips on ${id}`);
   }

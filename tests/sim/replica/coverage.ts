@@ -19,8 +19,12 @@ export const PACK_EVENTS: readonly string[] = [
 
 /** Events that occur only with an archive. */
 export const ARCHIVE_EVENTS: readonly string[] = [
+  "archive_erasure_checked",
   "job_move",
   "object_damage",
+  "restore",
+  "store_delete_packs",
+  "store_delete_tail",
   "store_get_packs",
   "store_outage",
   "store_put_manifests",

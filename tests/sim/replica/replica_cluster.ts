@@ -7,6 +7,7 @@ import type { PackOptions } from "../../../core/replica/packs/types.ts";
 import type { Outgoing, PackReport } from "../../../core/raft/messages.ts";
 import type { RaftEvent } from "../../../core/raft/ready.ts";
 import type { BootstrapMember } from "../../../core/replica/types.ts";
+import type { MemoryDisk } from "../../support/memory_disk.ts";
 import { renderEvent } from "../../core/raft/support/render.ts";
 import { SimArchive } from "../world/archive.ts";
 import type { Machine } from "../world/host.ts";
@@ -17,7 +18,7 @@ import {
 import { ColdReads } from "../world/cold_reads.ts";
 import { REPLICA_REGRESSIONS } from "./regressions.ts";
 import { ElectionChecker } from "../world/election_checker.ts";
-import { Violation } from "../world/fail.ts";
+import { fail, Violation } from "../world/fail.ts";
 import { Network } from "../world/network.ts";
 import { createVersionedSend } from "../world/newer_version.ts";
 import type { SimOptions } from "../world/options.ts";
@@ -29,9 +30,6 @@ import { World } from "../world/world.ts";
 import { SnapshotChecker } from "./snapshot_checker.ts";
 import { Commands } from "./commands.ts";
 import { DIRECTORY, type NodeObserver, ReplicaNode } from "./replica_node.ts";
-
-/** The ID of the cluster, and so its prefix in the archive. */
-export const CLUSTER_ID = "cluster";
 
 /** A simulated cluster of production replicas. */
 export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
@@ -76,8 +74,8 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
   readonly #options: SimOptions;
   readonly #localFaults: LocalFaults;
   readonly #storage: StorageOptions;
-  /** The last manifest that each node has reported, for the trace. */
-  readonly #manifests = new Map<string, string>();
+  /** The last report of the manifest on each disk. */
+  readonly #manifests = new WeakMap<MemoryDisk, PackReport>();
 
   constructor(setup: {
     readonly options: SimOptions;
@@ -137,12 +135,11 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
     return this.events.nowMs >= this.#storage.upgradeAtMs;
   }
 
-  getPackOptions(machine: Machine): PackOptions {
+  getPackOptions(machine: Machine): Omit<PackOptions, "getClusterId"> {
     const { limits, localBytes, cacheBytes } = this.#storage;
     return {
       compression: SIM_COMPRESSION,
       openArchive: () => this.archive.open(machine),
-      getClusterId: () => CLUSTER_ID,
       limits,
       localBytes,
       cacheBytes,
@@ -167,7 +164,9 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
   onSend(node: ReplicaNode, message: Outgoing): void {
     this.check(() => this.#snapshots.recordSend(node, message));
     if (message.kind === "heartbeat" || message.kind === "heartbeat_response") {
-      return this.#traceManifest(node, message.storage?.packs);
+      return this.check(() =>
+        this.#checkManifest(node, message.storage?.packs)
+      );
     }
     if (message.kind !== "vote_response" || message.vote !== "granted") return;
     const { to, term } = message;
@@ -175,14 +174,25 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
     this.check(() => this.history.recordVote({ by: node.id, term, for: to }));
   }
 
-  #traceManifest({ id }: ReplicaNode, report: PackReport | undefined): void {
+  /** Traces the manifest of a node, and checks that it never moves backward. */
+  #checkManifest(
+    { id, disk }: ReplicaNode,
+    report: PackReport | undefined,
+  ): void {
     if (report === undefined) return;
-    const { manifestName, manifestIndex, stagedIndex } = report;
-    const text =
-      `${id} ${manifestName} at ${manifestIndex}, staged ${stagedIndex}`;
-    if (this.#manifests.get(id) === text) return;
-    this.#manifests.set(id, text);
-    this.recordEvent(stagedIndex > 0 ? "manifest_staged" : "manifest", text);
+    const { manifestName: name, manifestIndex: index, stagedIndex } = report;
+    const last = this.#manifests.get(disk);
+    if (last?.manifestName === name && last.stagedIndex === stagedIndex) return;
+    this.#manifests.set(disk, report);
+    this.recordEvent(
+      stagedIndex > 0 ? "manifest_staged" : "manifest",
+      `${id} ${name} at ${index}, staged ${stagedIndex}`,
+    );
+    if (last && (name < last.manifestName || index < last.manifestIndex)) {
+      fail(
+        `Packs: ${id} went back from manifest ${last.manifestName} to ${name}`,
+      );
+    }
   }
 
   /** Reports whether an injected fault explains why a node cannot read a pack. */
@@ -255,6 +265,15 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
     this.#add(newId, []);
     this.hosts.get(newId)?.start();
     return newId;
+  }
+
+  /** Replaces all nodes, which must have stopped, with one that is not started. */
+  replaceAll(id: string): ReplicaNode {
+    for (const host of this.hosts.values()) host.decommission();
+    this.hosts.clear();
+    this.nodes.clear();
+    this.#add(id, []);
+    return this.nodes.get(id)!;
   }
 
   #add(id: string, initialVoters: readonly BootstrapMember[]): void {

@@ -62,8 +62,12 @@ function createSyncDelay(machine: Machine, options: {
   };
 }
 
-/** The data directory of each replica. */
-export const DIRECTORY = "/data/default";
+/** The data directory of each node. */
+export const DATA_DIRECTORY = "/data";
+/** The directory of each replica, where a restore from an archive puts it. */
+export const DIRECTORY = `${DATA_DIRECTORY}/groups/0`;
+/** The ID of the original cluster, and so its prefix in the archive. */
+export const CLUSTER_ID = "cluster";
 const REOPEN_MS = 100;
 const PACK_DAMAGE_WARNING = "found a missing or damaged pack";
 /** Limits so low that one-shot producers evict each other. */
@@ -96,7 +100,7 @@ export interface NodeObserver {
   /** Whether all nodes report that they support packs. */
   readonly isUpgraded: boolean;
   /** Returns the options for the packs of the process on `machine`. */
-  getPackOptions(machine: Machine): PackOptions;
+  getPackOptions(machine: Machine): Omit<PackOptions, "getClusterId">;
   addTrace(text: string): void;
   countEvent(eventName: string): void;
 }
@@ -110,6 +114,7 @@ export class ReplicaNode {
   /** The name of the node's host, which equals its ID. */
   readonly name: string;
   disk = new MemoryDisk();
+  clusterId = CLUSTER_ID;
   /** The initial voters; empty for a node that joins later. */
   readonly initialVoters: readonly BootstrapMember[];
   readonly segmentBytesMax: number;
@@ -346,7 +351,10 @@ export class ReplicaNode {
       checkpointBytes: this.checkpointBytes,
       retentionIntervalMs: RETENTION_EVERY_MS,
       scrub: SCRUB,
-      packs: this.watcher.getPackOptions(machine),
+      packs: {
+        ...this.watcher.getPackOptions(machine),
+        getClusterId: () => this.clusterId,
+      },
       featureGate: {
         getMemberSupport: () => ({
           supportedLevel: this.watcher.isUpgraded

@@ -1,8 +1,11 @@
 /**
  * One run of the replica simulator. Faults are injected in the safety phase. In
  * the liveness phase, all replicas must converge on the same committed records,
- * the same bytes, the same packs and the same replicated state.
+ * the same bytes, the same packs and the same replicated state. A cluster
+ * that is restored from the archive must have the same records.
  */
+import { RESTORED_ID } from "../world/archive.ts";
+import { checkArchive, restoreNode } from "./restore_check.ts";
 import { fail } from "../world/fail.ts";
 import type { SimOptions } from "../world/options.ts";
 import { StorageOperator } from "../world/storage_operator.ts";
@@ -38,6 +41,7 @@ import {
 } from "../world/local_faults.ts";
 import { DIRECTORY, type ReplicaNode } from "./replica_node.ts";
 import { isProglogError } from "../../../core/errors.ts";
+import type { Replica } from "../../../core/replica/replica.ts";
 import type { OperationKind } from "../../support/memory_disk.ts";
 
 const AUDIT_EVERY_MS = 400;
@@ -139,30 +143,49 @@ async function run(cluster: ReplicaCluster, settings: ReplicaRun) {
   });
   new Clients(cluster).start(options);
   scheduleLocalFaults(cluster, localFaults);
-  const { logs, compactedLog, operator } = startWorkloads(cluster, settings);
+  const { operator, checkLogs } = startWorkloads(cluster, settings);
   scheduleBitRot(cluster, options.bitRotEveryMs);
   schedulePackDamage(cluster, storage.packDamageEveryMs);
   await runUntil(cluster, options.safetyMs);
   cluster.isSafetyPhase = false;
   nemesis.stopFaults();
   await runUntil(cluster, options.safetyMs + options.livenessMs);
-  let members = await runUntilConverged(cluster, operator);
+  const converge = () =>
+    runUntilPassed(cluster, () => {
+      if (!operator.isIdle) fail("Convergence: a storage command is pending");
+      return checkConverged(cluster);
+    });
+  await converge();
   if (storage.eraseEveryMs < Infinity) {
     operator.erase();
-    members = await runUntilConverged(cluster, operator);
+    await converge();
     operator.checkErasure();
+    if (
+      storage.archiveKeepMs < options.livenessMs && storage.mode === "archive"
+    ) {
+      const { objects } = cluster.archive.bucket;
+      await runUntilPassed(cluster, () => operator.checkArchiveErased(objects));
+    }
   }
-  await cluster.runChecks(members.map(async (member) => {
-    await checkRecords(cluster.history, member);
-    await logs.check(member);
-    await compactedLog.check(member);
-  }));
-  members = await runUntilConverged(cluster, operator);
+  await cluster.runChecks((await converge()).map(checkLogs));
+  const members = await converge();
   checkStarts(members);
+  await stopAll(cluster);
+  await checkReplicas(members, DIRECTORY);
+  if (storage.mode === "local") return;
+  const restored = cluster.replaceAll(RESTORED_ID);
+  await cluster.runChecks([checkArchive(cluster)]);
+  await cluster.runChecks([restoreNode(cluster, restored)]);
+  await runUntilPassed(cluster, () => findLeader(cluster));
+  await cluster.runChecks([checkLogs(restored)]);
+  await converge();
+  await stopAll(cluster);
+}
+
+async function stopAll(cluster: ReplicaCluster): Promise<void> {
   const nodes = [...cluster.nodes.values()];
   for (const node of nodes) node.countPackEvents();
   await cluster.runUntilStopped(nodes.map(({ replica }) => replica?.stop()));
-  await checkReplicas(members, DIRECTORY);
 }
 
 /** Starts the operator, and the workloads other than those of `Clients`. */
@@ -201,7 +224,12 @@ function startWorkloads(
       () => auditor.start(random.pick([...cluster.nodes.values()])),
     );
   }
-  return { logs, compactedLog, operator };
+  const checkLogs = async (node: ReplicaNode): Promise<void> => {
+    await checkRecords(history, node);
+    await logs.check(node);
+    await compactedLog.check(node);
+  };
+  return { operator, checkLogs };
 }
 
 async function runUntil(cluster: ReplicaCluster, endMs: number) {
@@ -211,19 +239,18 @@ async function runUntil(cluster: ReplicaCluster, endMs: number) {
 }
 
 /**
- * Waits for a moment at which no entry is in flight, since leaders propose
- * entries of their own at any time, and returns the members. Only convergence
- * is retried, never a check of the data.
+ * Runs until a check of convergence passes, and returns its result. Leaders
+ * propose entries of their own at any time, so the check must find a moment at
+ * which none is in flight. A check of the records is never retried.
  */
-async function runUntilConverged(
+async function runUntilPassed<T>(
   cluster: ReplicaCluster,
-  operator: StorageOperator,
-): Promise<ReplicaNode[]> {
+  check: () => T,
+): Promise<T> {
   const fromMs = cluster.events.nowMs;
   for (let polls = 1;; polls++) {
     try {
-      if (!operator.isIdle) fail("Convergence: a storage command is pending");
-      return checkConverged(cluster);
+      return check();
     } catch (error) {
       if (polls === POLLS_MAX) throw error;
       await runUntil(cluster, fromMs + polls * POLL_MS);
@@ -231,11 +258,8 @@ async function runUntilConverged(
   }
 }
 
-/**
- * Checks that all members are voters and have caught up with the leader, and
- * returns them.
- */
-function checkConverged(cluster: ReplicaCluster): ReplicaNode[] {
+/** Returns the replica of the leader. Fails unless there is exactly one. */
+function findLeader(cluster: ReplicaCluster): Replica {
   const nodes = [...cluster.nodes.values()];
   const leaders = nodes.filter(({ replica }) => replica?.isLeader);
   const [leader] = leaders;
@@ -243,7 +267,22 @@ function checkConverged(cluster: ReplicaCluster): ReplicaNode[] {
     const names = leaders.map(({ id }) => id).join(" ") || "none";
     return fail(`Convergence: expected one leader, found ${names}`);
   }
-  const { lastIndex, configuration } = leader.replica.status();
+  return leader.replica;
+}
+
+/**
+ * Checks that all members are voters and have caught up with the leader, and
+ * returns them.
+ */
+function checkConverged(cluster: ReplicaCluster): ReplicaNode[] {
+  const leader = findLeader(cluster);
+  const { lastIndex, configuration } = leader.status();
+  const { backedUpIndex, lastError } = leader.archiveStatus;
+  if (leader.sections.storage.archive && backedUpIndex < lastIndex) {
+    fail(
+      `Convergence: the backup ends at entry ${backedUpIndex} of ${lastIndex} (last error: ${lastError})`,
+    );
+  }
   return configuration.members.map(({ id, role }) => {
     const node = cluster.nodes.get(id);
     const status = node?.replica?.status();

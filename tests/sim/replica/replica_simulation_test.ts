@@ -80,7 +80,7 @@ Deno.test("simulateReplicas() produces the same trace for the same seed", async 
 Deno.test("simulateReplicas() covers all required events without a violation", () =>
   runUntilCovered({
     requiredEvents: [...REQUIRED_EVENTS, ...PACK_EVENTS, ...ARCHIVE_EVENTS],
-    initialSeeds: [3, 21, 30, 40, 42, 55, 79, 95, 97, 105],
+    initialSeeds: [21, 54, 55, 62, 63, 75, 84, 87, 95, 99],
     seedsMax: 60,
     run: async (seed) => {
       const { violation, coverage } = await simulateReplicas(seed);

@@ -21,12 +21,20 @@ export const ARCHIVE_ADDRESS: ArchiveAddress = {
   region: "",
 };
 
+/** The ID of the node that is restored from the archive. */
+export const RESTORED_ID = "restored";
+
 const OUTAGE_MAX_MS = 1_200;
 const DAMAGE_MAX_MS = 600;
 
 /** A bucket with faults, shared by all nodes of a run. */
 export class SimArchive {
   readonly bucket: MemoryBucket;
+  /**
+   * The keys of the restore points whose write failed, and took effect only after
+   * a sweep had deleted their manifest.
+   */
+  readonly latePoints = new Set<string>();
   readonly #world: World<WorldNode>;
   readonly #options: StorageOptions;
   readonly #random: SeededRandom;
@@ -34,10 +42,13 @@ export class SimArchive {
   readonly #checksums = new Map<string, number>();
   /** The names of the packs that have been damaged at any time. */
   readonly #damagedPacks = new Set<string>();
-  readonly #deletedPacks = new Set<string>();
+  /** The names of the objects that sweeps have deleted. */
+  readonly #deletedNames = new Set<string>();
   /** The keys that are temporarily reported as missing. */
   readonly #hidden = new Set<string>();
   #lastManifestName = "";
+  /** The ID of the cluster whose objects must no longer change. */
+  #frozenId: string | undefined;
 
   constructor(world: World<WorldNode>, seed: number, options: StorageOptions) {
     this.#world = world;
@@ -54,12 +65,21 @@ export class SimArchive {
         : undefined;
     this.bucket.onEffect = ({ operation, key, client }, bytes) => {
       if (operation === "list") return;
-      const [, kind, name = ""] = key.split("/");
+      const [clusterId, kind, name = ""] = key.split("/");
       world.countEvent(`store_${operation}_${kind}`);
       if (operation === "get") return;
       world.addTrace(`${client} ${operation} ${key}`);
-      if (operation === "delete") this.#deletedPacks.add(name);
-      if (bytes === undefined || kind === "tail") return;
+      if (clusterId === this.#frozenId && client === RESTORED_ID) {
+        world.reportViolation(
+          new Violation(`Restore: the new cluster has changed ${key}`),
+        );
+      }
+      if (operation === "delete") this.#deletedNames.add(name);
+      const manifestName = name.split("-").slice(-3).join("-");
+      if (bytes && kind === "bases" && this.#deletedNames.has(manifestName)) {
+        this.latePoints.add(key);
+      }
+      if (bytes === undefined || kind === "tail" || kind === "bases") return;
       this.#checkWrite(key, bytes);
       if (kind === "manifests" && name > this.#lastManifestName) {
         this.#lastManifestName = name;
@@ -85,6 +105,11 @@ export class SimArchive {
       delete: (key) => deliver(store.delete(key)),
       close: () => store.close(),
     };
+  }
+
+  /** Makes it a violation for the restored node to change a cluster's objects. */
+  freeze(clusterId: string): void {
+    this.#frozenId = clusterId;
   }
 
   /** Schedules faults until the safety phase ends. */
@@ -114,7 +139,7 @@ export class SimArchive {
   mayLackPack(node: WorldNode, name: string): boolean {
     const { manifestName = "" } = node.replica?.packStatus ?? {};
     return this.#damagedPacks.has(name) ||
-      (this.#deletedPacks.has(name) && manifestName < this.#lastManifestName);
+      (this.#deletedNames.has(name) && manifestName < this.#lastManifestName);
   }
 
   #checkWrite(key: string, bytes: Uint8Array): void {

@@ -270,7 +270,9 @@ export class Host {
 }
 
 /** Returns a `Clock` that reads the machine's clocks. */
-export function createClock(machine: Machine): Clock {
+export function createClock(
+  machine: Pick<Machine, "nowMs" | "wallOffsetMs">,
+): Clock {
   return {
     wallMs: () => WALL_START_MS + machine.nowMs() + machine.wallOffsetMs(),
     monotonicMs: () => machine.nowMs(),

@@ -97,16 +97,25 @@ export class StorageOperator {
   checkErasure(): void {
     const erasure = this.#erasure;
     if (erasure === undefined) return;
-    for (const node of this.#world.nodes.values()) {
-      const { id, replica } = node;
+    for (const { id, disk, replica } of this.#world.nodes.values()) {
       if (replica === undefined || erasure.checkedIds.has(id)) continue;
       const isComplete = replica.packStatus.isErased &&
         replica.sections.storage.erasure.index >= erasure.index;
       if (!isComplete) continue;
       erasure.checkedIds.add(id);
-      checkErased(node, erasure.values);
+      const files = disk.paths().map((path) =>
+        [path, disk.contentOf(path)] as const
+      );
+      checkErased(files, { values: erasure.values, place: id });
       if (erasure.values.size > 0) this.#world.countEvent("erasure_checked");
     }
+  }
+
+  /** Fails if an object holds a value that the last erasure covers. */
+  checkArchiveErased(objects: ReadonlyMap<string, Uint8Array>): void {
+    const { values = new Set<string>() } = this.#erasure ?? {};
+    checkErased(objects, { values, place: "the archive" });
+    if (values.size > 0) this.#world.countEvent("archive_erasure_checked");
   }
 
   /** Sends a command after `delayMs`, and repeats it until it succeeds. */
@@ -133,19 +142,22 @@ export class StorageOperator {
   }
 }
 
-/** Fails if a file of the node holds one of the values. */
-export function checkErased(
-  { id, disk }: Pick<StorageNode, "id" | "disk">,
-  values: ReadonlySet<string>,
+/** Fails if one of the files holds one of the values. */
+function checkErased(
+  files: Iterable<readonly [string, Uint8Array]>,
+  { values, place }: {
+    readonly values: ReadonlySet<string>;
+    readonly place: string;
+  },
 ): void {
   if (values.size === 0) return;
-  for (const path of disk.paths()) {
-    const text = latin1.decode(disk.contentOf(path));
+  for (const [path, bytes] of files) {
+    const text = latin1.decode(bytes);
     for (const { index } of text.matchAll(VALUE_START)) {
       const length = text.charCodeAt(index + 1);
       const value = text.slice(index + 2, index + 2 + length);
       if (!values.has(value)) continue;
-      fail(`Erasure: the deleted value ${value} is in ${path} on ${id}`);
+      fail(`Erasure: the deleted value ${value} is in ${path} on ${place}`);
     }
   }
 }

@@ -109,7 +109,7 @@ export class Backup {
    * that were applied at the start can be restored.
    */
   async run(pointAgeMaxMs: number): Promise<boolean> {
-    const { pendingEntries } = this.#parts;
+    const { pendingEntries, log } = this.#parts;
     if (this.#needsListing) await this.#list();
     const draft = this.#isPointDue(pointAgeMaxMs)
       ? await this.#draftPoint()
@@ -117,6 +117,10 @@ export class Backup {
     const point = draft?.point ?? this.#catalog.points.at(-1);
     if (point === undefined) return false;
     const lastIndex = pendingEntries.applied.index;
+    // Under a weak fsync policy, a power loss could otherwise make the cluster
+    // reuse the indexes of entries that are in the archive.
+    if (log.durableIndex < lastIndex) await log.sync();
+    if (log.durableIndex < lastIndex) return false;
     if (!await this.#uploadTails(point.endIndex, lastIndex)) return false;
     if (draft !== undefined) await this.#uploadPoint(draft);
     await this.#mergeTails();

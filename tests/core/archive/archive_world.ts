@@ -11,6 +11,7 @@ import {
   type ArchiveRestoreOptions,
   restoreFromArchive,
 } from "../../../core/node/restore_from_archive.ts";
+import type { FsyncPolicy } from "../../../core/replica/fsync.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { MemoryDisk } from "../../support/memory_disk.ts";
 import { MemoryBucket } from "../../support/memory_store.ts";
@@ -37,6 +38,8 @@ export class ArchiveWorld {
   /** The values that the default log has acknowledged, by offset. */
   readonly values: string[] = [];
   ids: string[] = [];
+  /** The fsync policy of the nodes that are opened from now on. */
+  fsync: FsyncPolicy = { kind: "always" };
 
   /** Returns a cluster with an archive and a backup interval of 100 ms. */
   static async create(
@@ -65,6 +68,7 @@ export class ArchiveWorld {
   open(id: string, clusterId = CLUSTER) {
     return this.world.open(id, {
       directory: "/data/groups/0",
+      fsync: this.fsync,
       packs: {
         ...PACK_OPTIONS,
         localBytes: 6_000,

@@ -106,3 +106,16 @@ Deno.test("leadership moves only if another voter can use the archive", async ()
   assert.deepEqual(cluster.bucket.keys(`${CLUSTER}/probes/`), []);
   assert.deepEqual(await cluster.readRestored(), cluster.values);
 });
+
+Deno.test("entries that are backed up survive a power loss with --fsync never", async () => {
+  await using cluster = await ArchiveWorld.create(["a"]);
+  await cluster.world.stop("a");
+  cluster.fsync = { kind: "never" };
+  await cluster.open("a");
+  await cluster.produce(2);
+  await cluster.backUp();
+  cluster.world.crash("a", { nextU32: () => 0 });
+  await cluster.open("a");
+  const { replica } = await cluster.leader();
+  assert.deepEqual(await cluster.world.readValues(replica), cluster.values);
+});

@@ -169,6 +169,17 @@ export const PACK_MUTANTS: readonly Mutant[] = [
     killers: [LOCAL],
   },
   {
+    name: "backup_uploads_entries_that_are_not_durable",
+    edits: [{
+      file: "core/replica/archive/backup.ts",
+      find: `    if (log.durableIndex < lastIndex) await log.sync();
+    if (log.durableIndex < lastIndex) return false;
+`,
+      replace: "",
+    }],
+    killers: [{ kind: "test", file: "tests/core/archive/backup_test.ts" }],
+  },
+  {
     name: "erasure_skips_packs",
     edits: [{
       file: "core/pack/planner.ts",

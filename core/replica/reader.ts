@@ -246,7 +246,7 @@ export class ReplicaReader {
       (leadership.leaderId === undefined ||
         storage.published.name !== this.#manifest.name);
     const isLost = cause.code === "corrupt" && !mayBeReplaced &&
-      !this.#parts.storage.deadOnPeer.has(extent.pack.name);
+      !this.#parts.storage.mayBeDead(extent.pack);
     return new ProglogError(
       isLost ? "corrupt" : "unavailable",
       `Cannot read offsets ${from} to ${

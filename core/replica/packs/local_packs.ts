@@ -50,7 +50,7 @@ export class LocalPacks {
     this.#slicer = new TimeSlicer(parts.options);
     parts.storage.onDamage = (pack, cause) => {
       parts.onChange();
-      if (parts.storage.deadOnPeer.has(pack.name)) return;
+      if (parts.storage.mayBeDead(pack)) return;
       parts.options.watcher.warn?.("found a missing or damaged pack", cause, {
         pack: pack.name,
       });

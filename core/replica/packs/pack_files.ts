@@ -38,6 +38,11 @@ export class PackFiles {
     return new Set(this.#listFiles(PACK_SUFFIX).filter(isPackName));
   }
 
+  /** Reports whether a pack is on disk. */
+  has(name: string): boolean {
+    return this.#disk.exists(this.#path(name));
+  }
+
   /** Reads a range of a pack. Rejects with `corrupt` if it cannot be read. */
   async read(name: string, { position, length }: ByteRange) {
     try {

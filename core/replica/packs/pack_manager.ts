@@ -174,6 +174,10 @@ export class PackManager {
         manifests.stored.manifest.name ===
           this.#parts.sections.storage.published.name;
       if (isUnpublished) await this.#localPacks.removeUnlisted();
+      // A deposed leader runs no further job that would remove the output.
+      else if (isProglogError(error, "not_leader")) {
+        this.#hasUnlistedPacks = true;
+      }
       throw error;
     }
   }

@@ -165,6 +165,18 @@ export class PackStorage implements PackSource {
     this.onDamage(pack, error);
   }
 
+  /**
+   * Reports whether the records of a pack may be deleted by entries that this
+   * node has yet to apply. A missing pack is then no sign of a loss. The state
+   * can be older than the manifest after a snapshot or a power loss.
+   */
+  mayBeDead({ name }: Pack): boolean {
+    const { sections, manifests } = this.#parts;
+    return this.deadOnPeer.has(name) ||
+      (sections.storage.published.name < manifests.current.name &&
+        !this.files.has(name));
+  }
+
   /** Whether a live pack that belongs on this node's disk is missing or damaged. */
   get lacksLocalPacks(): boolean {
     if (this.damaged.size === 0) return false;

@@ -319,3 +319,28 @@ Deno.test("findNewestPacked() counts the sizes that the records had in their seg
     offset: undefined,
   });
 });
+
+Deno.test("concurrent readers make progress with a cache that holds one block", async () => {
+  const fixture = new PackFixture();
+  const logIds = [1, 2, 3];
+  for (const id of logIds) {
+    await fixture.pack([createRun(id, 0, [`log ${id}`])]);
+  }
+  const reader = fixture.createReader(1);
+  const request = {
+    offset: offset(0),
+    endOffset: offset(1),
+    bytesMax: 100,
+    headroomBytes: 0,
+  };
+  await Promise.all(logIds.map((id) =>
+    whenWarm(() => {
+      // Each reader needs one index and one block.
+      assert.ok(
+        fixture.readCount <= 2 * logIds.length,
+        "data was loaded twice",
+      );
+      return reader.read(fixture.manifest.findExtent(id as LogId, 0)!, request);
+    })
+  ));
+});

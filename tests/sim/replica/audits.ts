@@ -78,14 +78,16 @@ export class LogAuditor {
 
   /**
    * Reports whether a node must still have the records that it once served. A
-   * snapshot may leave it without some for a while. So may a disk fault, if the
-   * node then takes over the base of another node.
+   * snapshot may leave it without some until it has applied later trims, also
+   * after a restart. So may a disk fault, if the node then takes over the base of
+   * another node.
    */
   #mustBeComplete(node: ReplicaNode): boolean {
     const last = this.#completeOn.get(node.id);
     const isSameProcess = last?.incarnation === node.incarnation;
     return (isSameProcess && node.hasDroppedOnItsOwn) ||
-      (last?.snapshotCount === node.snapshotCount && !node.hasHadDiskFault);
+      (last?.snapshotCount === node.snapshotCount && !node.hasHadDiskFault &&
+        (isSameProcess || node.snapshotCount === 0));
   }
 }
 
@@ -109,7 +111,10 @@ export function createHistoryAudit(
         history.recordRead(record, id);
       },
     });
-    await whenWarm(() => isAbandoned() || checkTimeSearch(log, node));
+    // A full node may have adopted a manifest without applying its trims.
+    await whenWarm(() =>
+      isAbandoned() || node.hasHadDiskFault || checkTimeSearch(log, node)
+    );
   };
 }
 

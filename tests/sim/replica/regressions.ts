@@ -8,6 +8,15 @@ export const REPLICA_REGRESSIONS: readonly {
   readonly bug: string;
 }[] = [
   {
+    seed: 1063,
+    bug:
+      "the archive kept unsynced entries that a power loss removed from all nodes",
+  },
+  {
+    seed: 1084,
+    bug: "a node with a torn commit hint reported a dead pack as lost",
+  },
+  {
     seed: 751567,
     bug:
       "corrupt entries that all other nodes had dropped blocked a node's state forever",

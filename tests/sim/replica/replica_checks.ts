@@ -70,8 +70,9 @@ export function findPackProblem(
     "has segments that are due to be packed": status.backlogBytes > 0,
     "has packs that are not in the archive": status.unmovedBytes > 0,
     "is running a job": status.runningJob !== undefined,
+    // Without a manifest, a node keeps its files in case it is to be sent one.
     "has other pack files than its manifest lists":
-      fileBytes !== status.localBytes,
+      status.manifestName !== "" && fileBytes !== status.localBytes,
   };
   const [problem] = Object.entries(problems).find(([, isSo]) => isSo) ?? [];
   return problem && `${id} ${problem} (last error: ${status.lastError})`;

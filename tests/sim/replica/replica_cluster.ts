@@ -204,11 +204,15 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
   }
 
   /**
-   * Reports whether a node may have installed a snapshot without a pack, because
-   * another node had removed the pack after a later deletion.
+   * Reports whether a node may lack a pack because of a deletion that it has yet
+   * to apply: it has restarted with a torn commit hint, or has installed a
+   * snapshot after another node removed the pack.
    */
   #mayLackDeadPack(node: ReplicaNode, name: string): boolean {
     const path = `${DIRECTORY}/packs/${name}.pack`;
+    const published = node.replica?.sections.storage.published.name ?? "";
+    const { manifestName = "" } = node.replica?.packStatus ?? {};
+    if (published < manifestName && !node.disk.exists(path)) return true;
     return node.snapshotCount > 0 &&
       this.nodes.values().some(({ id, disk, replica }) =>
         id !== node.id && !disk.exists(path) &&

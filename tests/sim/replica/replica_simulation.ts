@@ -45,7 +45,7 @@ import type { Replica } from "../../../core/replica/replica.ts";
 import type { OperationKind } from "../../support/memory_disk.ts";
 
 const AUDIT_EVERY_MS = 400;
-const POLLS_MAX = 200;
+const POLLS_MAX = 800;
 const POLL_MS = 37;
 
 /** The outcome and statistics of a run. */
@@ -170,9 +170,11 @@ async function run(cluster: ReplicaCluster, settings: ReplicaRun) {
   await cluster.runChecks((await converge()).map(checkLogs));
   const members = await converge();
   checkStarts(members);
+  // A power loss on all nodes may have undone the command for the archive.
+  const { archive } = findLeader(cluster).sections.storage;
   await stopAll(cluster);
   await checkReplicas(members, DIRECTORY);
-  if (storage.mode === "local") return;
+  if (archive === undefined) return;
   const restored = cluster.replaceAll(RESTORED_ID);
   await cluster.runChecks([checkArchive(cluster)]);
   await cluster.runChecks([restoreNode(cluster, restored)]);

@@ -59,7 +59,11 @@ export function inspectNode(disk: Disk, directory: string): Survivor {
   }
   const unlock = lockIfPresent(disk, directory);
   try {
-    return { ...identity, directory, ...inspectGroup(disk, directory) };
+    return {
+      ...identity,
+      directory,
+      ...inspectReplica(disk, groupZeroDirectory(directory), directory),
+    };
   } finally {
     unlock();
   }
@@ -81,11 +85,15 @@ export function groupZeroDirectory(directory: string): string {
   return `${directory}/groups/${GROUP_ZERO}`;
 }
 
-function inspectGroup(
+/**
+ * Reads the state in the directory of one replica, without locking it. Errors
+ * name `directory`.
+ */
+export function inspectReplica(
   disk: Disk,
-  directory: string,
+  groupDirectory: string,
+  directory = groupDirectory,
 ): Omit<Survivor, "directory" | keyof NodeIdentity> {
-  const groupDirectory = groupZeroDirectory(directory);
   const raftState = StateFile.read(disk, groupDirectory);
   if (raftState === undefined) {
     throw new ProglogError(

@@ -13,6 +13,7 @@ import {
   printEscaped,
   printJson,
   printLine,
+  printNotice,
   writeOut,
 } from "../../terminal/output.ts";
 import { dumpLogFiles } from "../../../core/log/dump.ts";
@@ -25,6 +26,10 @@ import { createDisk } from "../../../net/os/disk.ts";
 import { formatTable } from "../../text/table.ts";
 import { createRandom } from "../../../net/os/random.ts";
 import { upgradeData, type UpgradeResult } from "../../../core/node/upgrade.ts";
+import {
+  dumpManifest,
+  verifyPackFiles,
+} from "../../../core/node/inspect_packs.ts";
 import { Progress } from "../../terminal/progress.ts";
 
 /** Creates the `proglog log` command. */
@@ -48,10 +53,11 @@ function verifyCommand(): AnyCommand {
     examples: ["proglog log verify ~/.local/state/proglog"],
   })
     .argument("<dir>", "a data directory, or the directory of one log in it")
-    .action((directory: string) => {
-      const damaged = findLogDirectories(directory).filter((log) =>
-        !verifyLog(log, printLine)
-      );
+    .action(async (directory: string) => {
+      const damaged: string[] = [];
+      for (const log of findLogDirectories(directory)) {
+        if (!await verifyLog(log, printLine)) damaged.push(log);
+      }
       if (damaged.length === 0) return;
       throw new ProglogError(
         "corrupt",
@@ -107,6 +113,11 @@ async function repair(
       mode: copy === undefined || dryRun ? "dry_run" : "repair",
     }, printLine);
     if (!isIntact) damaged.push(log);
+    if (listNames(join(dirname(log), "packs")) !== undefined) {
+      printNotice(
+        "packs were not checked: `proglog log verify` checks them, and a running agent copies a damaged one from another node",
+      );
+    }
   }
   if (damaged.length === 0) return;
   throw new ProglogError(
@@ -122,9 +133,11 @@ function dumpCommand(): AnyCommand {
     examples: ["proglog log dump ~/.local/state/proglog | head"],
   })
     .argument("<dir>", "a data directory, or the directory of one log in it")
-    .action((directory: string) => {
+    .action(async (directory: string) => {
       const write = (line: string) => writeOut(`${line}\n`);
-      for (const log of findLogDirectories(directory)) dumpLog(log, write);
+      for (const log of findLogDirectories(directory)) {
+        await dumpLog(log, write);
+      }
     });
 }
 
@@ -154,14 +167,24 @@ function findLogDirectories(directory: string): string[] {
 type WriteLine = (line: string) => void;
 
 /**
- * Checks every byte of the log in `directory`, writes a JSON report, and
- * returns whether the log is intact. Throws `not_found` or `corrupt` if the log
- * cannot be read.
+ * Checks every byte of the log in `directory` and of the packs beside it, writes
+ * a JSON report, and resolves to whether they are intact. Rejects with
+ * `not_found` or `corrupt` if the log cannot be read.
  */
-function verifyLog(directory: string, write: WriteLine): boolean {
-  const summary = verifyLogFiles(createDisk(), directory);
-  const ok = summary.damage.length === 0;
-  write(JSON.stringify({ ok, ...summary }));
+async function verifyLog(
+  directory: string,
+  write: WriteLine,
+): Promise<boolean> {
+  const disk = createDisk();
+  const summary = verifyLogFiles(disk, directory);
+  const packs = await verifyPackFiles(disk, dirname(resolve(directory)));
+  const ok = summary.damage.length === 0 && (packs?.damage.length ?? 0) === 0;
+  write(JSON.stringify({ ok, ...summary, packs }));
+  if (packs !== undefined && packs.archived > 0) {
+    printNotice(
+      "the packs in the archive were not checked: `proglog storage verify` checks them",
+    );
+  }
   return ok;
 }
 
@@ -200,11 +223,22 @@ const OUTCOME_LABELS = {
   lost: "lost",
 } as const;
 
-/** Writes one JSON object for each segment, entry, record and damaged range. */
-function dumpLog(directory: string, write: WriteLine): void {
-  for (const line of dumpLogFiles(createDisk(), directory)) {
+/**
+ * Writes one JSON object for each segment, entry, record and damaged range, and
+ * then one for each range of records in a pack.
+ */
+async function dumpLog(directory: string, write: WriteLine): Promise<void> {
+  const disk = createDisk();
+  for (const line of dumpLogFiles(disk, directory)) write(JSON.stringify(line));
+  let hasPacks = false;
+  for await (const line of dumpManifest(disk, dirname(resolve(directory)))) {
     write(JSON.stringify(line));
+    hasPacks = true;
   }
+  if (!hasPacks) return;
+  printNotice(
+    "the records in packs are listed only by their offsets: read them with `proglog consume`",
+  );
 }
 
 interface UpgradeReport extends UpgradeResult {

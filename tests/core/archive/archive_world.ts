@@ -65,8 +65,9 @@ export class ArchiveWorld {
     await this.execute({ kind: "archive", address: ADDRESS });
   }
 
-  open(id: string, clusterId = CLUSTER) {
+  open(id: string, clusterId = CLUSTER, overrides = {}) {
     return this.world.open(id, {
+      ...overrides,
       directory: "/data/groups/0",
       fsync: this.fsync,
       packs: {

@@ -53,7 +53,12 @@ Deno.test("the first restore point waits until the local packs have moved", asyn
   await cluster.produce(60);
   const { replica } = await cluster.leader();
   await cluster.time.until(() => replica.packStatus.localBytes > 0);
+  cluster.bucket.inject = ({ key }) =>
+    key.includes("/packs/") ? { kind: "fail" } : undefined;
   await cluster.enable();
+  await cluster.time.run(500);
+  assert.deepEqual(cluster.bucket.keys(`${CLUSTER}/bases/`), []);
+  cluster.bucket.inject = () => undefined;
   await cluster.backUp();
   cluster.destroy();
   assert.deepEqual((await cluster.verify()).problems, []);
@@ -118,4 +123,35 @@ Deno.test("entries that are backed up survive a power loss with --fsync never", 
   await cluster.open("a");
   const { replica } = await cluster.leader();
   assert.deepEqual(await cluster.world.readValues(replica), cluster.values);
+});
+
+Deno.test("a restore point never needs entries before that of the last leader", async () => {
+  await using cluster = await ArchiveWorld.create(["a", "b", "c"], {
+    archiveKeepMs: 0,
+  });
+  const { bucket, world } = cluster;
+  const first = await cluster.backUp();
+  // With larger segments, the followers keep an older base snapshot.
+  for (const { id } of world.getFollowers(first)) {
+    await world.stop(id);
+    const config = { segmentBytesMax: 100_000, segmentAgeMaxMs: Infinity };
+    await cluster.open(id, CLUSTER, { config });
+  }
+  await cluster.produce(20);
+  bucket.inject = ({ operation, key }) =>
+    operation === "delete" && key.includes("/tail/")
+      ? { kind: "late", afterMs: 3_000 }
+      : undefined;
+  await cluster.time.settled(first.replica.trim(offset(18)));
+  await cluster.time.run(1_000);
+  const { endIndex } = (await cluster.catalog()).points.at(-1)!;
+  assert.ok(endIndex > 0);
+  world.crash(first.id);
+  bucket.inject = () => undefined;
+  await cluster.backUp();
+  await cluster.time.run(500);
+  cluster.destroy();
+  assert.ok((await cluster.catalog()).points.at(-1)!.endIndex >= endIndex);
+  await cluster.time.run(3_000);
+  assert.deepEqual(await cluster.readRestored(), cluster.values.slice(18));
 });

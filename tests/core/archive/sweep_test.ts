@@ -124,3 +124,26 @@ Deno.test("the archive stays restorable under late requests and leader changes",
   assert.deepEqual((await cluster.verify()).problems, []);
   assert.deepEqual(await cluster.readRestored(), cluster.values);
 });
+
+Deno.test("a sweep keeps the published packs while a later manifest is uncommitted", async () => {
+  await using cluster = await ArchiveWorld.create(["a"], KEEP_NOTHING);
+  const { bucket, time } = cluster;
+  await cluster.produce(50);
+  await cluster.backUp();
+  const { replica } = await cluster.leader();
+  await time.settled(replica.trim(offset(1)));
+  const published = replica.packStatus.manifestName;
+  // The upload takes effect, but the job fails and does not publish it.
+  bucket.inject = ({ operation, key }) =>
+    operation === "put" && key.includes("/manifests/") &&
+      !key.endsWith(published)
+      ? { kind: "late", afterMs: 0 }
+      : undefined;
+  await cluster.execute({ kind: "erase" });
+  await time.run(1_000);
+  assert.ok(bucket.keys(`${CLUSTER}/manifests/`).length > 1);
+  assert.equal(replica.packStatus.manifestName, published);
+  cluster.destroy();
+  bucket.inject = () => undefined;
+  assert.deepEqual(await cluster.readRestored(), cluster.values.slice(1));
+});

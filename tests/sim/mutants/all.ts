@@ -1,4 +1,5 @@
 /** Collects the mutants of all subsystems. */
+import { ARCHIVE_MUTANTS } from "./archive_mutants.ts";
 import { CLIENT_MUTANTS } from "./client_mutants.ts";
 import { COLD_WAIT_MUTANTS } from "./cold_wait_mutants.ts";
 import { COMPACTION_MUTANTS } from "./compaction_mutants.ts";
@@ -40,6 +41,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...COMPACTION_MUTANTS,
   ...GAP_MUTANTS,
   ...PACK_MUTANTS,
+  ...ARCHIVE_MUTANTS,
   ...QUEUE_MUTANTS,
   ...COLD_WAIT_MUTANTS,
   ...STREAM_MUTANTS,

@@ -8,11 +8,13 @@ import type { Disk } from "../env.ts";
 import { isProglogError } from "../errors.ts";
 import type { DumpLine } from "../log/dump.ts";
 import type { Manifest, Pack } from "../pack/manifest.ts";
-import { decodeManifest } from "../pack/manifest_codec.ts";
 import { LOCAL, packKey } from "../pack/names.ts";
 import { NO_PAUSE } from "../pack/run.ts";
 import { measureUsage } from "../pack/usage.ts";
-import { MANIFEST_FILE_NAME } from "../replica/packs/manifest_store.ts";
+import {
+  decodeManifestFile,
+  MANIFEST_FILE_NAME,
+} from "../replica/packs/manifest_store.ts";
 import { PackFiles } from "../replica/packs/pack_files.ts";
 import { inspectReplica } from "./inspect.ts";
 
@@ -106,7 +108,7 @@ async function loadManifest(
   if (!disk.exists(`${directory}/log`)) return undefined;
   const source = `${directory}/${MANIFEST_FILE_NAME}`;
   const bytes = readWholeFile(disk, source);
-  return bytes && await decodeManifest(bytes, { source, pause: NO_PAUSE });
+  return bytes && (await decodeManifestFile(bytes, source)).manifest;
 }
 
 async function isIntact(files: PackFiles, pack: Pack): Promise<boolean> {

@@ -23,6 +23,7 @@ import {
   restoreLogs,
 } from "./restore_logs.ts";
 import { type BackupInput, formatContents, openBackup } from "./backup.ts";
+import { isArchiveRestore } from "../../shared/archive_restore.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   addClientOptions,
@@ -44,8 +45,6 @@ import { parseTime } from "../../text/times.ts";
 import type { Parsed } from "../../text/units.ts";
 import { formatRecordCount } from "../../text/units.ts";
 
-/** Matches the URL of an archive, as opposed to the path of a file. */
-const URL_PATTERN = /^[a-z][a-z0-9+]*:\/\//i;
 const ARCHIVE_HEADING = "Options for an archive:";
 
 /** Creates the `proglog restore` command. */
@@ -141,7 +140,7 @@ async function restore(
   _: unknown,
   cmd: RestoreCommand,
 ): Promise<void> {
-  if (URL_PATTERN.test(file)) return await restoreUrl(file, cmd);
+  if (isArchiveRestore(cmd)) return await restoreUrl(file, cmd);
   const archiveFlag = cmd.options.find((option) =>
     option.helpGroupHeading === ARCHIVE_HEADING &&
     cmd.getOptionValue(option.attributeName()) !== undefined

@@ -196,7 +196,7 @@ export function toManifestFile(bytes: Uint8Array): Uint8Array {
 }
 
 /** Decodes a manifest's file. Rejects with `corrupt` if both copies are damaged. */
-function decodeManifestFile(
+export function decodeManifestFile(
   file: Uint8Array,
   source: string,
 ): Promise<EncodedManifest> {

@@ -90,10 +90,11 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
       find: "        onDeleted: () => counters.deletedObjects += 1,\n      });",
       replace: `        onDeleted: () => counters.deletedObjects += 1,
       });
-      const { packs } = this.#parts.manifests.current;
-      for (const { key } of (await storage.getArchive().list("")).objects) {
-        if (key.startsWith(storage.clusterId) || packs.has(key.slice(-30))) continue;
-        await storage.getArchive().delete(key);
+      const store = storage.getArchive();
+      for (const { home } of this.#parts.manifests.current.packs.values()) {
+        const { objects } = await store.list(home + "/bases/");
+        if (home === storage.clusterId) continue;
+        for (const { key } of objects) await store.delete(key);
       }`,
     }],
     killers: [RESTORE],

@@ -1,0 +1,11 @@
+/** Recognizes `proglog restore URL`, which contacts no agent. */
+import type { AnyCommand } from "../options/commander.ts";
+
+/** Matches the URL of an archive, as opposed to the path of a file. */
+const URL_PATTERN = /^[a-z][a-z0-9+]*:\/\//i;
+
+/** Reports whether a parsed command restores from an archive. */
+export function isArchiveRestore(command: AnyCommand): boolean {
+  return command.name() === "restore" &&
+    URL_PATTERN.test(command.args[0] ?? "");
+}

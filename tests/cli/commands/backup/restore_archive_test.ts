@@ -1,0 +1,35 @@
+/** Tests `proglog restore URL` on a directory archive. */
+import assert from "node:assert/strict";
+import { dirname, join } from "node:path";
+import { ArchiveWorld, CLUSTER } from "../../../core/archive/archive_world.ts";
+import { proglog } from "../../support/proglog.ts";
+
+Deno.test("restore URL lists several clusters, and restores the selected one", async () => {
+  await using cluster = await ArchiveWorld.create(["a"]);
+  await cluster.produce(50);
+  await cluster.backUp();
+  const root = Deno.makeTempDirSync();
+  try {
+    const write = (key: string, bytes: Uint8Array) => {
+      const path = join(root, "archive", key);
+      Deno.mkdirSync(dirname(path), { recursive: true });
+      Deno.writeFileSync(path, bytes);
+    };
+    for (const [key, bytes] of cluster.bucket.objects) write(key, bytes);
+    write("second/tail/stray", new Uint8Array(1));
+    const data = join(root, "data");
+    const args = ["restore", `file://${root}/archive`, "--data-dir", data];
+    const ambiguous = await proglog(args);
+    assert.notEqual(ambiguous.code, 0);
+    assert.match(ambiguous.err, /cluster first: any time from .*--cluster ID/s);
+    const restored = await proglog([...args, "--cluster", CLUSTER, "--json"]);
+    assert.equal(restored.code, 0, restored.err);
+    assert.equal(JSON.parse(restored.out).source_cluster_id, CLUSTER);
+    const verified = await proglog(["log", "verify", data]);
+    const { records, packs } = JSON.parse(verified.out);
+    assert.equal(records + packs.records, 50);
+    assert.match(verified.err, /packs in the archive were not checked/);
+  } finally {
+    Deno.removeSync(root, { recursive: true });
+  }
+});

@@ -124,7 +124,7 @@ export class Backup {
     if (!await this.#uploadTails(point.endIndex, lastIndex)) return false;
     if (draft !== undefined) await this.#uploadPoint(draft);
     await this.#mergeTails();
-    return true;
+    return this.backedUpIndex >= lastIndex;
   }
 
   async #list(): Promise<void> {
@@ -251,8 +251,8 @@ export class Backup {
    */
   async #uploadTails(endIndex: number, lastIndex: number): Promise<boolean> {
     const { log } = this.#parts;
-    for (;;) {
-      const firstIndex = this.#catalog.findEnd(endIndex) + 1;
+    for (let uploadedIndex = endIndex;;) {
+      const firstIndex = this.#catalog.findEnd(uploadedIndex) + 1;
       if (firstIndex > lastIndex) return true;
       // The base snapshot moves to the ends of segments, so objects end there too.
       const segmentEnd = log.segmentStats().find((segment) =>
@@ -265,6 +265,7 @@ export class Backup {
       });
       if (entries === undefined) return false;
       await this.#uploadTail(entries);
+      uploadedIndex = entries.lastIndex;
       this.#bytesSinceAnchor += entries.bytes.length;
     }
   }

@@ -153,12 +153,19 @@ export class LocalPacks {
 
   /** Reports whether a pack is intact again. */
   async #tryRepair(pack: Pack): Promise<boolean> {
-    const { peers, counters, options: { watcher } } = this.#parts;
+    const { peers, counters, manifests, storage, options: { watcher } } =
+      this.#parts;
     try {
       // An operator may have put the pack back, or its read failed only once.
       if (await this.#isIntact(pack, Infinity)) return true;
       if (!isLocal(pack)) return false;
       await peers.copyPack(pack, NO_PAUSE);
+      // The pack may have become obsolete during the copy.
+      await this.#remove((name) =>
+        name === pack.name &&
+        (!manifests.stored.manifest.packs.has(name) ||
+          storage.removedDead.has(name))
+      );
     } catch (error) {
       if (!isProglogError(error)) throw error;
       return false;

@@ -8,6 +8,11 @@ export const REPLICA_REGRESSIONS: readonly {
   readonly bug: string;
 }[] = [
   {
+    seed: 3166,
+    bug:
+      "a repair left a pack on disk that had become obsolete during the copy",
+  },
+  {
     seed: 1063,
     bug:
       "the archive kept unsynced entries that a power loss removed from all nodes",

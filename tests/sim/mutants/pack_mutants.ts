@@ -79,7 +79,7 @@ export const PACK_MUTANTS: readonly Mutant[] = [
       find: "(!isOwnArchive || manifests.current.name === published.name)",
       replace: "true",
     }],
-    killers: [ARCHIVE],
+    killers: [ADOPTION],
   },
   {
     name: "manifest_is_adopted_before_its_packs_are_copied",
@@ -96,8 +96,8 @@ export const PACK_MUTANTS: readonly Mutant[] = [
       file: "core/replica/packs/manifest_store.ts",
       find: "manifest.name > other.name && manifest.index >= other.index",
       replace: `manifest.name !== other.name && manifest.name !== ""`,
-    }, SKIP_FOLLOWER_CHECK],
-    killers: [ARCHIVE],
+    }],
+    killers: [ADOPTION],
   },
   {
     name: "two_pack_jobs_run_at_once",

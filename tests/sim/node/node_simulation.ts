@@ -64,6 +64,7 @@ export async function simulateNodes(
     times = await run(world, options);
   } catch (error) {
     world.reportViolation(error);
+    world.traceStatus();
   }
   const { violation, coverage, history, events } = world;
   if (violation) world.addTrace(`VIOLATION ${violation.message}`);

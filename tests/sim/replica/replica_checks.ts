@@ -31,6 +31,8 @@ export async function checkRecords(
   log: LogSource["log"] | undefined = replica,
 ): Promise<void> {
   if (log === undefined) return fail(`Convergence: ${id} is not up`);
+  // Clients may append more records during the scan.
+  const end = history.knownEnd;
   const values = new Map<number, string>();
   await scanLog({ disk, log }, {
     onRecord: (record) => {
@@ -48,7 +50,7 @@ export async function checkRecords(
       `No gaps: ${id} has ${values.size} records between offsets ${lowestOffset} and ${nextOffset}`,
     );
   }
-  history.checkComplete(values, { start: lowestOffset, node: id });
+  history.checkComplete(values, { start: lowestOffset, end, node: id });
 }
 
 /**

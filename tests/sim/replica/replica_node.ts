@@ -133,7 +133,7 @@ export class ReplicaNode {
    * process can be ignored.
    */
   incarnation = 0;
-  /** The number of snapshots that the node has begun to install. */
+  /** The number of snapshot messages that the node has received. */
   snapshotCount = 0;
   /** Whether the disk has been full, has failed, or has lost durable data. */
   hasHadDiskFault = false;
@@ -214,6 +214,7 @@ export class ReplicaNode {
       return this.replica?.receiveRepair(message);
     }
     const message = decodeMessage(bytes, parseEntries);
+    if (message?.kind === "snapshot") this.snapshotCount += 1;
     if (message !== undefined) this.#recordOffer(baseOfferedBy(message));
     if (message !== undefined) this.replica?.receive(message);
   }
@@ -386,7 +387,6 @@ export class ReplicaNode {
       watcher: {
         event: (event) => {
           if (incarnation !== this.incarnation) return;
-          if (event.kind === "reset") this.snapshotCount += 1;
           this.watcher.event(this, event);
         },
         failed: (cause) => {

@@ -113,10 +113,7 @@ export async function simulateReplicas(
     await run(cluster, settings);
   } catch (error) {
     cluster.reportViolation(error);
-    for (const { id, replica } of cluster.nodes.values()) {
-      const status = { ...replica?.status(), ...replica?.packStatus };
-      cluster.addTrace(`${id} ends with ${JSON.stringify(status)}`);
-    }
+    cluster.traceStatus();
   }
   const { violation, coverage, history, events } = cluster;
   if (violation) cluster.addTrace(`VIOLATION ${violation.message}`);

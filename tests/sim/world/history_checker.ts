@@ -234,16 +234,20 @@ export class HistoryChecker {
   /**
    * Checks a node that has caught up. It must have deleted exactly what it was
    * allowed and required to, and `values` must hold every other record that
-   * clients know of.
+   * clients knew of when `knownEnd` was `end`.
    */
   checkComplete(
     values: ReadonlyMap<number, string>,
-    { start: from, node }: { readonly start: number; readonly node: string },
+    { start: from, end, node }: {
+      readonly start: number;
+      readonly end: number;
+      readonly node: string;
+    },
   ): void {
     this.deletions.checkStart(from, { end: from + values.size, node });
     this.deletions.checkTrimmed(from, node);
     for (const [value, offset] of this.#acknowledged) {
-      if (offset >= from && values.get(offset) !== value) {
+      if (offset >= from && offset < end && values.get(offset) !== value) {
         fail(
           `Durability: ${value} was acknowledged at offset ${offset}, which holds ${
             values.get(offset)
@@ -252,7 +256,7 @@ export class HistoryChecker {
       }
     }
     for (const [offset, value] of this.#values) {
-      if (offset >= from && values.get(offset) !== value) {
+      if (offset >= from && offset < end && values.get(offset) !== value) {
         fail(`Durability: ${value} was read at offset ${offset} and is gone`);
       }
     }

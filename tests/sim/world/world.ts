@@ -147,6 +147,14 @@ export abstract class World<N extends WorldNode> extends Machines {
     return isDone;
   }
 
+  /** Adds the status of each replica to the trace. */
+  traceStatus(): void {
+    for (const { id, replica } of this.nodes.values()) {
+      const status = { ...replica?.status(), ...replica?.packStatus };
+      this.addTrace(`${id} ends with ${JSON.stringify(status)}`);
+    }
+  }
+
   /**
    * Records `error` as the violation of this run, unless there already is one.
    */

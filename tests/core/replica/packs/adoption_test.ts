@@ -11,6 +11,13 @@ import {
 import { logIndex, offset, term } from "../../../../core/ids.ts";
 import { decodeEntries } from "../../../../core/log/entry.ts";
 import { Log } from "../../../../core/log/log.ts";
+import { Sections } from "../../../../core/cluster/sections.ts";
+import { Manifest } from "../../../../core/pack/manifest.ts";
+import { encodeManifest } from "../../../../core/pack/manifest_codec.ts";
+import { NO_PAUSE } from "../../../../core/pack/run.ts";
+import { ManifestStore } from "../../../../core/replica/packs/manifest_store.ts";
+import { MemoryDisk } from "../../../support/memory_disk.ts";
+import { ArchiveWorld } from "../../archive/archive_world.ts";
 import { NameSequence } from "../../../../core/pack/names.ts";
 import { SeededRandom } from "../../../sim/world/random.ts";
 import { committedEntry } from "../../../support/committed_entry.ts";
@@ -135,4 +142,48 @@ Deno.test("a manifest can be published only in the term in which it was named", 
   const publishIn = (entryTerm: number) =>
     state.execute(bytes, committedEntry(2, { term: term(entryTerm) })).ok;
   assert.deepEqual([publishIn(3), publishIn(1)], [false, true]);
+});
+
+Deno.test("ManifestStore.replace() ignores an older manifest", async () => {
+  const options = {
+    disk: new MemoryDisk(),
+    directory: "/data",
+    sections: new Sections({}),
+  };
+  options.disk.makeDirectory("/data");
+  const store = await ManifestStore.open(options, logIndex(0));
+  const names = new NameSequence(term(1), new SeededRandom(1));
+  const [older, newer, newest] = [names.next(), names.next(), names.next()];
+  for (const [name, index] of [[newer, 5], [older, 5], [newest, 4]] as const) {
+    const manifest = new Manifest({ name, index: logIndex(index) });
+    const bytes = await encodeManifest(manifest, NO_PAUSE);
+    await store.replace({ manifest, bytes }, {
+      writeMetadata: (_, write) => write(),
+    });
+    assert.equal(store.current.name, newer);
+  }
+});
+
+Deno.test("a leader that cannot adopt the archived manifest publishes no other", async () => {
+  await using cluster = await ArchiveWorld.create(IDS);
+  const { world, bucket, time } = cluster;
+  await cluster.produce(40);
+  const [next] = world.getFollowers(await cluster.backUp()) as [WorldNode];
+  await time.run(1_000);
+  bucket.unreachableFrom.add(next.id);
+  await cluster.produce(40);
+  const { replica } = await cluster.backUp();
+  // The node can use the archive again, except for the packs that it must check.
+  const unreadable = new Set(
+    bucket.keys().filter((key) => key.includes("/packs/")),
+  );
+  bucket.inject = ({ client, key }) =>
+    client === next.id && unreadable.has(key) ? { kind: "fail" } : undefined;
+  bucket.unreachableFrom.clear();
+  const { name } = replica.sections.storage.published;
+  await time.settled(replica.transferLeadership(next.id));
+  await world.leader([next.id]);
+  await time.run(30_000);
+  assert.equal(next.replica.sections.storage.published.name, name);
+  assert.equal(next.replica.packStatus.isCurrent, false);
 });

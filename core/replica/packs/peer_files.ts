@@ -27,6 +27,8 @@ const CHUNKS_IN_FLIGHT = 4;
 const TIMEOUT_GROWTH = 4;
 /** The number of times that a request is sent to a peer that does not respond. */
 const ATTEMPTS_MAX = 3;
+/** The number of probes that a peer other than the leader may leave unanswered. */
+const PROBES_MAX = 2;
 /** Maximum number of peers' requests that are being served. Others are dropped. */
 const SERVING_MAX = 32;
 /** Maximum size of a chunk that a peer may request. */
@@ -69,7 +71,7 @@ export class PeerFiles {
   /** Fetches an encoded manifest. Rejects with `unavailable` if no peer has it. */
   fetchManifest(name: string): Promise<Uint8Array> {
     const length = this.#parts.storage.limits.chunkBytes;
-    return this.#tryPeers(`manifest ${name}`, async (peer) => {
+    return this.#tryPeers({ type: "manifest", name }, async (peer) => {
       const chunks: Uint8Array[] = [];
       for (let position = 0; position < MANIFEST_BYTES_MAX;) {
         const chunk = await this.#fetch(peer, { name, position, length });
@@ -88,7 +90,7 @@ export class PeerFiles {
    */
   copyPack(pack: Pack, pause: Pause): Promise<void> {
     return this.#tryPeers(
-      `pack ${pack.name}`,
+      { type: "pack", name: pack.name },
       (peer) =>
         this.#parts.storage.writeLocal(
           pack.name,
@@ -124,7 +126,10 @@ export class PeerFiles {
 
   /** Runs `attempt` with each peer until it does not fail with a `PeerError`. */
   async #tryPeers<T>(
-    description: string,
+    { type, name }: {
+      readonly type: "manifest" | "pack";
+      readonly name: string;
+    },
     attempt: (peer: NodeId) => Promise<T>,
   ): Promise<T> {
     const { configuration, id, leaderId } = this.#parts.loop.raft.status;
@@ -135,6 +140,7 @@ export class PeerFiles {
     for (const peer of new Set([...preferred, ...names.keys()])) {
       if (peer === undefined || peer === id) continue;
       try {
+        if (peer !== this.#leaderId) await this.#probe(peer, name);
         const result = await attempt(peer);
         this.#preferredPeer = peer === leaderId ? undefined : peer;
         return result;
@@ -147,14 +153,34 @@ export class PeerFiles {
     }
     throw new ProglogError(
       "unavailable",
-      `Cannot copy ${description}: ${
+      `Cannot copy ${type} ${name}: ${
         problems.join(", ") || "there is no other node"
       }`,
       { details: { kind } },
     );
   }
 
+  /**
+   * Throws unless a peer responds promptly to a tiny request. The timeouts of a
+   * transfer allow for a slow link, and are too long for a peer that is down: a
+   * follower cannot catch up until it has the files.
+   */
+  async #probe(peer: NodeId, name: string): Promise<void> {
+    const timeoutMs = getElectionTimeoutMs(this.#parts.options);
+    for (let attempt = 0; attempt < PROBES_MAX; attempt++) {
+      if (this.#isStopped) throw stoppingError();
+      const chunk = { name, position: 0, length: 1 };
+      if (await this.#request(peer, chunk, timeoutMs) !== undefined) return;
+    }
+    throw new PeerError("does not respond");
+  }
+
+  get #leaderId(): NodeId | undefined {
+    return this.#parts.loop.leadership.leaderId;
+  }
+
   async #fetch(peer: NodeId, chunk: Chunk): Promise<Uint8Array> {
+    const wasLeader = peer === this.#leaderId;
     const timeoutMs = getElectionTimeoutMs(this.#parts.options);
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       if (this.#isStopped) throw stoppingError();
@@ -166,6 +192,7 @@ export class PeerFiles {
       if (response?.state === "found") return response.bytes;
       if (response?.state === "dead") throw new PeerError(DEAD);
       if (response !== undefined) throw new PeerError("does not have it");
+      if (wasLeader && peer !== this.#leaderId) break;
     }
     throw new PeerError("does not respond");
   }

@@ -6,6 +6,11 @@ export const NODE_REGRESSIONS: readonly {
   readonly bug: string;
 }[] = [
   {
+    seed: 36,
+    bug:
+      "a follower waited 10 s for each stopped peer that it asked for a manifest",
+  },
+  {
     seed: 122,
     bug: "a bootstrapping node that crashed early never got a cluster ID",
   },

@@ -178,7 +178,9 @@ Deno.test("a leader that cannot adopt the archived manifest publishes no other",
     bucket.keys().filter((key) => key.includes("/packs/")),
   );
   bucket.inject = ({ client, key }) =>
-    client === next.id && unreadable.has(key) ? { kind: "fail" } : undefined;
+    client === next.id && unreadable.has(key)
+      ? { kind: "fail", code: "not_found" }
+      : undefined;
   bucket.unreachableFrom.clear();
   const { name } = replica.sections.storage.published;
   await time.settled(replica.transferLeadership(next.id));
@@ -186,4 +188,19 @@ Deno.test("a leader that cannot adopt the archived manifest publishes no other",
   await time.run(30_000);
   assert.equal(next.replica.sections.storage.published.name, name);
   assert.equal(next.replica.packStatus.isCurrent, false);
+});
+
+Deno.test("a stopped peer delays the copy of a pack only briefly", async () => {
+  const world = await ReplicaWorld.create(IDS);
+  const leader = await world.leader();
+  const { disk, replica } = leader;
+  await produceValues(world, leader);
+  await packAll(world, leader);
+  await world.time.until(() => replica.packStatus.isErased);
+  await world.stop(world.getFollowers(leader)[0]!.id);
+  disk.remove(disk.paths().find((path) => path.endsWith(".pack"))!);
+  await assert.rejects(world.readValues(replica), { code: "corrupt" });
+  await world.time.settled(replica.repairDamage(), 2_000);
+  assert.deepEqual(await world.readValues(replica), VALUES);
+  await world.stopAll();
 });

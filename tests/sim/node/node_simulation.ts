@@ -27,6 +27,8 @@ const POLL_MS = 500;
 const RECONVERGE_MAX_MS = 5_000;
 /** Maximum time for the work on packs to finish after that. */
 const PACKING_MAX_MS = 60_000;
+/** The time for which reads may still fail after the last fault of the store. */
+const STORE_RECOVERY_MS = 2_000;
 /** This many events within `LIVELOCK_WINDOW_MS` indicate a message loop. */
 const LIVELOCK_EVENT_COUNT = 20_000;
 const LIVELOCK_WINDOW_MS = 2_000;
@@ -99,6 +101,9 @@ async function run(world: NodeWorld, options: NodeSimOptions) {
   nemesis.stopFaults();
   disks.stopFaults();
   world.archive.stopFaults();
+  if (options.storage.mode === "archive") {
+    await runUntil(world, options.safetyMs + STORE_RECOVERY_MS);
+  }
   const servingAfterMs = await runUntilConverged(
     world,
     servingMaxMs(world, options),

@@ -238,9 +238,9 @@ export class HistoryChecker {
    */
   checkComplete(
     values: ReadonlyMap<number, string>,
-    { start: from, end, node }: {
+    { start: from, end = Infinity, node }: {
       readonly start: number;
-      readonly end: number;
+      readonly end?: number;
       readonly node: string;
     },
   ): void {

@@ -12,6 +12,7 @@ const PACKAGES: Readonly<Record<string, string>> = {
   "nats-server": "nats-server",
   "protoc": "protobuf-compiler",
   "redis-server": "redis-server",
+  "ss": "iproute2",
   "unshare": "util-linux",
 };
 const LOG_TAIL_LINES = 10;

@@ -96,7 +96,10 @@ export async function enableArchive(
 export async function untilBackedUp(cluster: Cluster): Promise<void> {
   await until("the archive has all entries", async () => {
     const status = JSON.parse(await runStorage(cluster, "status", "--json"));
-    return status.backup.lag_entries === 0;
+    const leader = status.nodes.find(({ role }) => role === "leader");
+    const backup = leader?.storage?.backup;
+    return Number(backup?.backed_up_index) > 0 &&
+      Number(backup.pending_entries) === 0;
   }, STORAGE_TIMEOUT_MS);
 }
 

@@ -39,9 +39,11 @@ export type {
 export { Storage } from "./storage.ts";
 export type {
   ArchiveOptions,
+  ArchiveProblem,
   ArchiveProgress,
   ArchiveReport,
   EnabledArchive,
+  LostRange,
   StorageChanges,
   StorageSettings,
   VerifyOptions,
@@ -124,6 +126,12 @@ export type {
   TransferLeaderResponse,
 } from "../rpc/gen/proglog/v1/admin_pb.ts";
 export type { VoterSet } from "../rpc/gen/proglog/v1/plan_pb.ts";
+export type {
+  ArchiveAddress,
+  BackupStatus,
+  StorageSettings as StorageSettingsMessage,
+  StorageStatus,
+} from "../rpc/gen/proglog/v1/storage_pb.ts";
 export type {
   AuthorityOnly,
   CursorPlace,

@@ -11,18 +11,13 @@ import {
 import { ProglogError } from "../../core/errors.ts";
 import { readOptions } from "../os/options.ts";
 import { asProglogError } from "../rpc/error_status.ts";
-import {
-  type ArchiveProgress as ArchiveProgressMessage,
-  type ArchiveReport as ArchiveReportMessage,
-  Storage as Service,
-} from "../rpc/gen/proglog/v1/storage_pb.ts";
+import { Storage as Service } from "../rpc/gen/proglog/v1/storage_pb.ts";
 import {
   decodeResponse,
   encode,
   methodPath,
   toPlain,
 } from "../rpc/protobuf.ts";
-import type { Plain } from "../rpc/types.ts";
 import type { ConnectionPool } from "./routing.ts";
 import type { LeaderCall } from "./unary.ts";
 
@@ -40,7 +35,9 @@ export interface ArchiveOptions {
 export interface EnabledArchive {
   /** The normalized URL. */
   readonly url: string;
+  /** The URL of the server, or "" for Amazon S3. */
   readonly endpoint: string;
+  /** The region, or "" for the default. */
   readonly region: string;
   /** The names of the nodes that have checked their access to the archive. */
   readonly nodes: readonly string[];
@@ -64,10 +61,62 @@ export type StorageChanges = {
 };
 
 /** The progress of {@link Storage.verify}. */
-export type ArchiveProgress = Plain<ArchiveProgressMessage>;
+export interface ArchiveProgress {
+  /** The number of objects that have been checked. */
+  readonly doneObjects: number;
+  /** The number of objects to check. */
+  readonly totalObjects: number;
+  /** The size of the objects that have been checked. */
+  readonly doneBytes: number;
+  /** The size of the objects to check. */
+  readonly totalBytes: number;
+}
+
+/** Offsets whose records cannot be read from the archive. */
+export interface LostRange {
+  /** The name of the log, or "" if it has been deleted. */
+  readonly log: string;
+  /** The ID of the log. */
+  readonly logId: number;
+  /** The offset of the first lost record. */
+  readonly fromOffset: number;
+  /** The offset after the last lost record. */
+  readonly endOffset: number;
+}
+
+/** A defect in an archive. */
+export interface ArchiveProblem {
+  /** "missing", "damaged", or "incomplete" if the backup has a gap. */
+  readonly kind: string;
+  /** The key of the object, or the prefix that lacks one. */
+  readonly key: string;
+  /** A description for people. */
+  readonly message: string;
+  /** The number of offset ranges in the object, if it is a pack. */
+  readonly lostRangeCount: number;
+  /** The first 100 of those ranges. */
+  readonly lost: readonly LostRange[];
+}
 
 /** The result of {@link Storage.verify}. The archive is intact if `problemCount` is 0. */
-export type ArchiveReport = Plain<ArchiveReportMessage>;
+export interface ArchiveReport {
+  /** The number of problems. */
+  readonly problemCount: number;
+  /** The first 100 problems. */
+  readonly problems: readonly ArchiveProblem[];
+  /** The number of packs. */
+  readonly packCount: number;
+  /** The number of restore points. */
+  readonly restorePointCount: number;
+  /** The number of objects with the entries that follow the restore points. */
+  readonly tailCount: number;
+  /** The total size of the checked objects. */
+  readonly sizeBytes: number;
+  /** The earliest time that can be restored, or 0 if there is none. */
+  readonly restorableFromMs: number;
+  /** The latest time that can be restored, or 0 if there is none. */
+  readonly restorableToMs: number;
+}
 
 /** The options of {@link Storage.verify}. */
 export interface VerifyOptions {

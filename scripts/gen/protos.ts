@@ -110,6 +110,7 @@ async function generate(outputDirectory: string): Promise<void> {
 const CLIENT_EXPORTED_FILES = [
   "log/v1/log",
   "proglog/v1/admin",
+  "proglog/v1/storage",
   "proglog/v1/plan",
 ]
   .map((name) => `${name}_pb.ts`);

@@ -159,6 +159,8 @@ async function sendRecords(stream: StreamState): Promise<void> {
       continue;
     }
     needsPosition = false;
+    // Unless the log is compacted, skipped offsets are a fault that the client must see.
+    if (!log.mayHaveGaps) from = offset(chunk.baseOffset);
     if (key !== undefined) await sendFiltered(stream, chunk, { from, key });
     else if (batchBytesMax > 0 && hasGaps(chunk, from)) {
       await sendWithGaps(stream, chunk, { from, bytesMax: batchBytesMax });

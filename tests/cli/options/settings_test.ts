@@ -157,6 +157,8 @@ Deno.test("applySettings() reads every agent option from the environment and fro
     "retention-bytes": "1MiB",
     "retention-age": "1h",
     "scrub-rate": "2MiB",
+    "local-bytes": "64MiB",
+    "pack-cache": "16MiB",
     "message-bytes-max": "1MiB",
     "record-bytes-max": "1MiB",
     "trace-percent": "1",

@@ -49,6 +49,7 @@ async function* streamOf(request) {
 const OPERATIONS = {
   "records.produce": [PRODUCE],
   "records.fetch": [FETCH],
+  "records.get": [{ log: LOG, key: Uint8Array.of(1), consistency: "local" }],
   "records.fetchStream": [FETCH, SINK],
   "records.follow": [FETCH, SINK],
   get "records.produceStream"() {

@@ -9,18 +9,26 @@ import type { Message } from "@bufbuild/protobuf";
 export const file_proglog_v1_storage: GenFile = /*@__PURE__*/
   fileDesc("Chhwcm9nbG9nL3YxL3N0b3JhZ2UucHJvdG8SCnByb2dsb2cudjEiPwoOQXJjaGl2ZUFkZHJlc3MSCwoDdXJsGAEgASgJEhAKCGVuZHBvaW50GAIgASgJEg4KBnJlZ2lvbhgDIAEoCSKtAQoPU3RvcmFnZVNldHRpbmdzEh8KEmJhY2t1cF9pbnRlcnZhbF9tcxgBIAEoBEgAiAEBEhwKD2FyY2hpdmVfa2VlcF9tcxgCIAEoBEgBiAEBEhwKD2VyYXNlX3dpdGhpbl9tcxgDIAEoBEgCiAEBQhUKE19iYWNrdXBfaW50ZXJ2YWxfbXNCEgoQX2FyY2hpdmVfa2VlcF9tc0ISChBfZXJhc2Vfd2l0aGluX21zIkMKFEVuYWJsZUFyY2hpdmVSZXF1ZXN0EisKB2FyY2hpdmUYASABKAsyGi5wcm9nbG9nLnYxLkFyY2hpdmVBZGRyZXNzImUKFUVuYWJsZUFyY2hpdmVSZXNwb25zZRIrCgdhcmNoaXZlGAEgASgLMhoucHJvZ2xvZy52MS5BcmNoaXZlQWRkcmVzcxINCgVub2RlcxgCIAMoCRIQCgh3YXJuaW5ncxgDIAMoCSJUChNQcm9iZUFyY2hpdmVSZXF1ZXN0EisKB2FyY2hpdmUYASABKAsyGi5wcm9nbG9nLnYxLkFyY2hpdmVBZGRyZXNzEhAKCHByb2JlX2lkGAIgASgJIicKFFByb2JlQXJjaGl2ZVJlc3BvbnNlEg8KB25vZGVfaWQYASABKAkiQQoQQ29uZmlndXJlUmVxdWVzdBItCghzZXR0aW5ncxgBIAEoCzIbLnByb2dsb2cudjEuU3RvcmFnZVNldHRpbmdzIkIKEUNvbmZpZ3VyZVJlc3BvbnNlEi0KCHNldHRpbmdzGAEgASgLMhsucHJvZ2xvZy52MS5TdG9yYWdlU2V0dGluZ3MiDgoMRXJhc2VSZXF1ZXN0IiYKDUVyYXNlUmVzcG9uc2USFQoNZXJhc3VyZV9pbmRleBgBIAEoBCIdCg1WZXJpZnlSZXF1ZXN0EgwKBGRlZXAYASABKAgiagoOVmVyaWZ5UmVzcG9uc2USLQoIcHJvZ3Jlc3MYASABKAsyGy5wcm9nbG9nLnYxLkFyY2hpdmVQcm9ncmVzcxIpCgZyZXBvcnQYAiABKAsyGS5wcm9nbG9nLnYxLkFyY2hpdmVSZXBvcnQiZwoPQXJjaGl2ZVByb2dyZXNzEhQKDGRvbmVfb2JqZWN0cxgBIAEoBBIVCg10b3RhbF9vYmplY3RzGAIgASgEEhIKCmRvbmVfYnl0ZXMYAyABKAQSEwoLdG90YWxfYnl0ZXMYBCABKAQi4wEKDUFyY2hpdmVSZXBvcnQSFQoNcHJvYmxlbV9jb3VudBgBIAEoBBIsCghwcm9ibGVtcxgCIAMoCzIaLnByb2dsb2cudjEuQXJjaGl2ZVByb2JsZW0SEgoKcGFja19jb3VudBgDIAEoBBIbChNyZXN0b3JlX3BvaW50X2NvdW50GAQgASgEEhIKCnRhaWxfY291bnQYBSABKAQSEgoKc2l6ZV9ieXRlcxgGIAEoBBIaChJyZXN0b3JhYmxlX2Zyb21fbXMYByABKAQSGAoQcmVzdG9yYWJsZV90b19tcxgIIAEoBCJ7Cg5BcmNoaXZlUHJvYmxlbRIMCgRraW5kGAEgASgJEgsKA2tleRgCIAEoCRIPCgdtZXNzYWdlGAMgASgJEhgKEGxvc3RfcmFuZ2VfY291bnQYBCABKAQSIwoEbG9zdBgFIAMoCzIVLnByb2dsb2cudjEuTG9zdFJhbmdlIlEKCUxvc3RSYW5nZRILCgNsb2cYASABKAkSDgoGbG9nX2lkGAIgASgEEhMKC2Zyb21fb2Zmc2V0GAMgASgEEhIKCmVuZF9vZmZzZXQYBCABKAQi0wQKDVN0b3JhZ2VTdGF0dXMSKwoHYXJjaGl2ZRgBIAEoCzIaLnByb2dsb2cudjEuQXJjaGl2ZUFkZHJlc3MSLQoIc2V0dGluZ3MYAiABKAsyGy5wcm9nbG9nLnYxLlN0b3JhZ2VTZXR0aW5ncxIVCg1tYW5pZmVzdF9uYW1lGAMgASgJEhYKDm1hbmlmZXN0X2luZGV4GAQgASgEEhIKCmlzX2N1cnJlbnQYBSABKAgSEgoKcGFja19jb3VudBgGIAEoBBIYChBsb2NhbF9wYWNrX2J5dGVzGAcgASgEEhYKDmFyY2hpdmVkX2J5dGVzGAggASgEEhQKDHNvdXJjZV9ieXRlcxgJIAEoBBIVCg11bm1vdmVkX2J5dGVzGAogASgEEhUKDXNlZ21lbnRfYnl0ZXMYCyABKAQSFQoNYmFja2xvZ19ieXRlcxgMIAEoBBIaChJkYW1hZ2VkX3BhY2tfY291bnQYDSABKAQSFQoNZGFtYWdlZF9wYWNrcxgOIAMoCRITCgtydW5uaW5nX2pvYhgPIAEoCRINCgVlcnJvchgQIAEoCRIjChtpc19ibG9ja2VkX2J5X2ZlYXR1cmVfbGV2ZWwYESABKAgSFQoNZXJhc3VyZV9pbmRleBgSIAEoBBIRCglpc19lcmFzZWQYEyABKAgSGwoTZXJhc3VyZV9kZWFkbGluZV9tcxgUIAEoBBIVCg13cml0dGVuX2J5dGVzGBUgASgEEigKBmJhY2t1cBgWIAEoCzIYLnByb2dsb2cudjEuQmFja3VwU3RhdHVzIrIBCgxCYWNrdXBTdGF0dXMSFwoPYmFja2VkX3VwX2luZGV4GAEgASgEEhcKD3BlbmRpbmdfZW50cmllcxgCIAEoBBIOCgZsYWdfbXMYAyABKAQSGwoTcmVzdG9yZV9wb2ludF9jb3VudBgEIAEoBBIaChJyZXN0b3JhYmxlX2Zyb21fbXMYBSABKAQSGAoQcmVzdG9yYWJsZV90b19tcxgGIAEoBBINCgVlcnJvchgHIAEoCTL9AgoHU3RvcmFnZRJUCg1FbmFibGVBcmNoaXZlEiAucHJvZ2xvZy52MS5FbmFibGVBcmNoaXZlUmVxdWVzdBohLnByb2dsb2cudjEuRW5hYmxlQXJjaGl2ZVJlc3BvbnNlElEKDFByb2JlQXJjaGl2ZRIfLnByb2dsb2cudjEuUHJvYmVBcmNoaXZlUmVxdWVzdBogLnByb2dsb2cudjEuUHJvYmVBcmNoaXZlUmVzcG9uc2USSAoJQ29uZmlndXJlEhwucHJvZ2xvZy52MS5Db25maWd1cmVSZXF1ZXN0Gh0ucHJvZ2xvZy52MS5Db25maWd1cmVSZXNwb25zZRI8CgVFcmFzZRIYLnByb2dsb2cudjEuRXJhc2VSZXF1ZXN0GhkucHJvZ2xvZy52MS5FcmFzZVJlc3BvbnNlEkEKBlZlcmlmeRIZLnByb2dsb2cudjEuVmVyaWZ5UmVxdWVzdBoaLnByb2dsb2cudjEuVmVyaWZ5UmVzcG9uc2UwAUIeWhxwcm9nbG9nL3Byb2dsb2cvdjE7cHJvZ2xvZ3YxYgZwcm90bzM");
 
+/** The location of an archive. Each node reads the credentials from its environment. */
 export type ArchiveAddress = Message<"proglog.v1.ArchiveAddress"> & {
+  /** "s3://BUCKET/PREFIX" or "file:///PATH". */
   url: string;
+  /** The URL of an S3-compatible server; empty for Amazon S3. */
   endpoint: string;
+  /** The region of the bucket; empty for the default. */
   region: string;
 };
 
 export const ArchiveAddressSchema: GenMessage<ArchiveAddress> = /*@__PURE__*/
   messageDesc(file_proglog_v1_storage, 0);
 
+/** The storage settings of a cluster. */
 export type StorageSettings = Message<"proglog.v1.StorageSettings"> & {
+  /** The interval at which new entries are uploaded to the archive. */
   backupIntervalMs?: bigint | undefined;
+  /** How far back in time the archive can restore the cluster. */
   archiveKeepMs?: bigint | undefined;
+  /** The time within which deleted records leave all disks. */
   eraseWithinMs?: bigint | undefined;
 };
 
@@ -34,9 +42,13 @@ export type EnableArchiveRequest = Message<"proglog.v1.EnableArchiveRequest"> & 
 export const EnableArchiveRequestSchema: GenMessage<EnableArchiveRequest> = /*@__PURE__*/
   messageDesc(file_proglog_v1_storage, 2);
 
+/** The archive after the call. */
 export type EnableArchiveResponse = Message<"proglog.v1.EnableArchiveResponse"> & {
+  /** The normalized address. */
   archive?: ArchiveAddress | undefined;
+  /** The names of the members that passed the check. */
   nodes: string[];
+  /** Problems that do not prevent the use of the archive, such as a versioned bucket. */
   warnings: string[];
 };
 
@@ -45,12 +57,14 @@ export const EnableArchiveResponseSchema: GenMessage<EnableArchiveResponse> = /*
 
 export type ProbeArchiveRequest = Message<"proglog.v1.ProbeArchiveRequest"> & {
   archive?: ArchiveAddress | undefined;
+  /** The ID of the probe object that the leader has written. */
   probeId: string;
 };
 
 export const ProbeArchiveRequestSchema: GenMessage<ProbeArchiveRequest> = /*@__PURE__*/
   messageDesc(file_proglog_v1_storage, 4);
 
+/** The node that passed the check. */
 export type ProbeArchiveResponse = Message<"proglog.v1.ProbeArchiveResponse"> & {
   nodeId: string;
 };
@@ -65,6 +79,7 @@ export type ConfigureRequest = Message<"proglog.v1.ConfigureRequest"> & {
 export const ConfigureRequestSchema: GenMessage<ConfigureRequest> = /*@__PURE__*/
   messageDesc(file_proglog_v1_storage, 6);
 
+/** All settings after the call. */
 export type ConfigureResponse = Message<"proglog.v1.ConfigureResponse"> & {
   settings?: StorageSettings | undefined;
 };
@@ -78,7 +93,9 @@ export type EraseRequest = Message<"proglog.v1.EraseRequest"> & {
 export const EraseRequestSchema: GenMessage<EraseRequest> = /*@__PURE__*/
   messageDesc(file_proglog_v1_storage, 8);
 
+/** The erasure that has started. */
 export type EraseResponse = Message<"proglog.v1.EraseResponse"> & {
+  /** The index of the entry that requests the erasure. */
   erasureIndex: bigint;
 };
 
@@ -86,12 +103,14 @@ export const EraseResponseSchema: GenMessage<EraseResponse> = /*@__PURE__*/
   messageDesc(file_proglog_v1_storage, 9);
 
 export type VerifyRequest = Message<"proglog.v1.VerifyRequest"> & {
+  /** Also reads every object and checks its checksums. */
   deep: boolean;
 };
 
 export const VerifyRequestSchema: GenMessage<VerifyRequest> = /*@__PURE__*/
   messageDesc(file_proglog_v1_storage, 10);
 
+/** One field is set. The last response has the report. */
 export type VerifyResponse = Message<"proglog.v1.VerifyResponse"> & {
   progress?: ArchiveProgress | undefined;
   report?: ArchiveReport | undefined;
@@ -100,6 +119,7 @@ export type VerifyResponse = Message<"proglog.v1.VerifyResponse"> & {
 export const VerifyResponseSchema: GenMessage<VerifyResponse> = /*@__PURE__*/
   messageDesc(file_proglog_v1_storage, 11);
 
+/** The progress of a check. */
 export type ArchiveProgress = Message<"proglog.v1.ArchiveProgress"> & {
   doneObjects: bigint;
   totalObjects: bigint;
@@ -110,76 +130,123 @@ export type ArchiveProgress = Message<"proglog.v1.ArchiveProgress"> & {
 export const ArchiveProgressSchema: GenMessage<ArchiveProgress> = /*@__PURE__*/
   messageDesc(file_proglog_v1_storage, 12);
 
+/** The result of a check. */
 export type ArchiveReport = Message<"proglog.v1.ArchiveReport"> & {
+  /** The number of problems; 0 if the archive is intact. */
   problemCount: bigint;
+  /** The first 100 problems. */
   problems: ArchiveProblem[];
   packCount: bigint;
   restorePointCount: bigint;
+  /** The number of objects with the entries that follow the restore points. */
   tailCount: bigint;
+  /** The total size of the checked objects. */
   sizeBytes: bigint;
+  /** The earliest time that can be restored, milliseconds since 1970; 0 if there is none. */
   restorableFromMs: bigint;
+  /** The latest time that can be restored; 0 if there is none. */
   restorableToMs: bigint;
 };
 
 export const ArchiveReportSchema: GenMessage<ArchiveReport> = /*@__PURE__*/
   messageDesc(file_proglog_v1_storage, 13);
 
+/** A defect in an archive. */
 export type ArchiveProblem = Message<"proglog.v1.ArchiveProblem"> & {
+  /** "missing", "damaged", or "incomplete" if the backup has a gap. */
   kind: string;
+  /** The key of the object, or the prefix that lacks one. */
   key: string;
   message: string;
+  /** The number of offset ranges in the object, if it is a pack. */
   lostRangeCount: bigint;
+  /** The first 100 of those ranges. */
   lost: LostRange[];
 };
 
 export const ArchiveProblemSchema: GenMessage<ArchiveProblem> = /*@__PURE__*/
   messageDesc(file_proglog_v1_storage, 14);
 
+/** Offsets whose records cannot be read from the archive. */
 export type LostRange = Message<"proglog.v1.LostRange"> & {
+  /** The name of the log; empty if it has been deleted. */
   log: string;
   logId: bigint;
   fromOffset: bigint;
+  /** The offset after the last lost record. */
   endOffset: bigint;
 };
 
 export const LostRangeSchema: GenMessage<LostRange> = /*@__PURE__*/
   messageDesc(file_proglog_v1_storage, 15);
 
+/** The packs and the archive, as the responding node sees them. */
 export type StorageStatus = Message<"proglog.v1.StorageStatus"> & {
+  /** Absent if the cluster has no archive. */
   archive?: ArchiveAddress | undefined;
   settings?: StorageSettings | undefined;
+  /** The name of the node's manifest; empty until the first pack is written. */
   manifestName: string;
+  /** The last entry that the manifest covers. */
   manifestIndex: bigint;
+  /** Whether the node has the last published manifest. */
   isCurrent: boolean;
+  /** The number of packs with live records. */
   packCount: bigint;
+  /** The size of the packs on the node's disk. */
   localPackBytes: bigint;
+  /** The size of the packs in the archive. */
   archivedBytes: bigint;
+  /** The size that the records of all packs had before compression. */
   sourceBytes: bigint;
+  /** The size of the packs that are yet to be moved to this cluster's part of the archive. */
   unmovedBytes: bigint;
+  /** The size of the node's segments. */
   segmentBytes: bigint;
+  /** The size of the segments that are due to be packed. */
   backlogBytes: bigint;
+  /** The number of packs that the node has found to be missing or damaged. */
   damagedPackCount: bigint;
+  /** The names of up to 10 of those packs. */
   damagedPacks: string[];
+  /** The reason for the job that the node is running, such as "pack" or "erase"; else empty. */
   runningJob: string;
+  /** Why the node cannot pack or adopt a manifest; else empty. */
   error: string;
+  /** Whether `error` is caused by the feature level. */
   isBlockedByFeatureLevel: boolean;
+  /** The index of the last request for an erasure; 0 if there has been none. */
   erasureIndex: bigint;
+  /** Whether that erasure is complete. On the leader, it includes the followers that respond. */
   isErased: boolean;
+  /**
+   * The time by which deleted records must have left the disks, milliseconds since 1970; 0
+   * if none remain.
+   */
   erasureDeadlineMs: bigint;
+  /** The size of the packs that the node has written or copied since it started. */
   writtenBytes: bigint;
+  /** Only on the leader of a cluster that has an archive. */
   backup?: BackupStatus | undefined;
 };
 
 export const StorageStatusSchema: GenMessage<StorageStatus> = /*@__PURE__*/
   messageDesc(file_proglog_v1_storage, 16);
 
+/** The continuous backup to the archive. */
 export type BackupStatus = Message<"proglog.v1.BackupStatus"> & {
+  /** The last entry that can be restored; 0 if none is known to be. */
   backedUpIndex: bigint;
+  /** The number of committed entries after it. */
   pendingEntries: bigint;
+  /** How long the oldest of those entries has been waiting; 0 if there are none. */
   lagMs: bigint;
   restorePointCount: bigint;
+  /** The earliest time that can be restored, milliseconds since 1970; 0 if there is none. */
   restorableFromMs: bigint;
+  /** The latest time that can be restored; 0 if there is none. */
   restorableToMs: bigint;
+  /** Why the last upload or deletion failed; else empty. */
   error: string;
 };
 
@@ -187,26 +254,43 @@ export const BackupStatusSchema: GenMessage<BackupStatus> = /*@__PURE__*/
   messageDesc(file_proglog_v1_storage, 17);
 
 export const Storage: GenService<{
+  /**
+   * Checks that every member can use an archive, then makes it the cluster's archive. It is
+   * idempotent, and changes nothing if a check fails. The URL cannot be changed later.
+   */
   enableArchive: {
     methodKind: "unary";
     input: typeof EnableArchiveRequestSchema;
     output: typeof EnableArchiveResponseSchema;
   },
+  /**
+   * Checks that the receiving node can use an archive. The leader calls it on every member
+   * during EnableArchive.
+   */
   probeArchive: {
     methodKind: "unary";
     input: typeof ProbeArchiveRequestSchema;
     output: typeof ProbeArchiveResponseSchema;
   },
+  /** Changes the settings that are present in the request. */
   configure: {
     methodKind: "unary";
     input: typeof ConfigureRequestSchema;
     output: typeof ConfigureResponseSchema;
   },
+  /**
+   * Starts packing all records and erasing the deleted ones. The erasure is complete when
+   * the leader reports `is_erased` and at least the returned `erasure_index`.
+   */
   erase: {
     methodKind: "unary";
     input: typeof EraseRequestSchema;
     output: typeof EraseResponseSchema;
   },
+  /**
+   * Checks that the archive has every object that reads and restores need. It runs on the
+   * receiving node, which accepts one such call at a time, and changes nothing.
+   */
   verify: {
     methodKind: "server_streaming";
     input: typeof VerifyRequestSchema;

@@ -15,7 +15,8 @@
  *             baseIndex u64 | packs
  *   packs     manifestIndex u64 | stagedIndex u64 | wantedIndex u64 |
  *             erasedIndex u64 | flags u8 (1 adopting, 2 on majority,
- *             4 archive failing, 8 archive ok) | manifestName text
+ *             4 archive failing, 8 archive ok, 16 has syncIndex,
+ *             32 defers syncs) | manifestName text | syncIndex u64
  *   The trailing notify, storage and packs fields are optional.
  *   Terms, indexes, rounds and positions are at most 2^48.
  *
@@ -260,9 +261,11 @@ function writeStorageReport(
   writer.u64(packs.erasedIndex);
   writer.u8(
     (packs.isAdopting ? 1 : 0) | (packs.isOnMajority ? 2 : 0) |
-      (ARCHIVE_ACCESS.indexOf(packs.archiveAccess) << 2),
+      (ARCHIVE_ACCESS.indexOf(packs.archiveAccess) << 2) |
+      (packs.sync ? 16 : 0) | (packs.sync?.isDeferred ? 32 : 0),
   );
   writer.text(packs.manifestName);
+  if (packs.sync) writer.u64(packs.sync.index);
 }
 
 /**
@@ -453,12 +456,17 @@ function readPackReport(reader: ByteReader): PackReport {
   };
   const flags = reader.u8();
   const archiveAccess = ARCHIVE_ACCESS[(flags >> 2) & 3];
+  const manifestName = reader.text();
+  const sync = (flags & 16) === 0
+    ? undefined
+    : { index: readIndex(reader), isDeferred: (flags & 32) !== 0 };
   return {
     ...indexes,
     ...(archiveAccess && { archiveAccess }),
     isAdopting: (flags & 1) !== 0,
     isOnMajority: (flags & 2) !== 0,
-    manifestName: reader.text(),
+    manifestName,
+    ...(sync && { sync }),
   };
 }
 

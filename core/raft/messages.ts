@@ -175,6 +175,19 @@ export interface PackReport {
    * it is a follower of such a leader and can.
    */
   readonly archiveAccess?: "failing" | "ok" | undefined;
+  /** Set if the cluster has an archive, and a member has a weak fsync policy. */
+  readonly sync?: SyncReport | undefined;
+}
+
+/** A leader's request to sync the log, or a follower's progress. */
+export interface SyncReport {
+  /**
+   * From a leader, the last entry that followers should sync. From a follower,
+   * the last committed entry that it has synced.
+   */
+  readonly index: LogIndex;
+  /** Whether the sender acknowledges entries before it syncs them. */
+  readonly isDeferred: boolean;
 }
 
 /**

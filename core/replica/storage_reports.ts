@@ -63,6 +63,8 @@ export class StorageReports {
   });
   /** This node's access to the archive, for its next report. */
   archiveAccess: PackReport["archiveAccess"];
+  /** Returns the state of the sync that precedes a backup, if it is needed. */
+  getSyncReport: () => PackReport["sync"] = () => undefined;
   readonly #parts: StorageReportsParts;
   readonly #followers = new Map<NodeId, ReceivedReport>();
   #leader: StorageReport | undefined;
@@ -126,9 +128,11 @@ export class StorageReports {
   get #packReport(): PackReport | undefined {
     const { stored: { manifest }, staged } = this.#parts.manifests;
     const progress = this.getPackProgress();
+    const sync = this.getSyncReport();
     const isUnused = manifest.name === "" && staged === undefined &&
       progress.wantedIndex === 0 && progress.erasedIndex === 0 &&
-      !progress.isAdopting && this.archiveAccess === undefined;
+      !progress.isAdopting && this.archiveAccess === undefined &&
+      sync === undefined;
     return isUnused ? undefined : {
       ...progress,
       manifestName: manifest.name,
@@ -136,6 +140,7 @@ export class StorageReports {
       stagedIndex: staged?.manifest.index ?? logIndex(0),
       isOnMajority: this.isManifestOnMajority,
       ...(this.archiveAccess && { archiveAccess: this.archiveAccess }),
+      ...(sync && { sync }),
     };
   }
 

@@ -6,13 +6,14 @@ import type { ArchiveCounters, ArchiveStatus } from "../../archive/types.ts";
 import { SECOND_MS } from "../../time.ts";
 import { ArchiveHandover } from "./handover.ts";
 import { LeaderTasks, type LeaderTasksParts } from "./leader_tasks.ts";
+import { QuorumSync } from "./quorum_sync.ts";
 
 /** Maximum time for which a stopping leader uploads its last entries. */
 const FLUSH_TIMEOUT_MS = 2 * SECOND_MS;
 
 /** The dependencies of `ArchiveManager`. */
 export interface ArchiveManagerParts
-  extends Omit<LeaderTasksParts, "counters"> {
+  extends Omit<LeaderTasksParts, "counters" | "quorumSync"> {
   readonly onFailure: (cause: unknown) => void;
 }
 
@@ -28,6 +29,7 @@ export class ArchiveManager {
     failures: 0,
   };
   readonly #handover: ArchiveHandover;
+  readonly #quorumSync: QuorumSync;
   #tasks: LeaderTasks | undefined;
   /** The tasks that have not ended, including those of earlier terms. */
   readonly #running = new Set<Promise<void>>();
@@ -36,6 +38,9 @@ export class ArchiveManager {
   constructor(parts: ArchiveManagerParts) {
     this.#parts = parts;
     this.#handover = new ArchiveHandover(parts);
+    this.#quorumSync = new QuorumSync(parts);
+    parts.reports.getSyncReport = () =>
+      parts.sections.storage.archive && this.#quorumSync.report;
   }
 
   /**
@@ -50,9 +55,14 @@ export class ArchiveManager {
       this.#tasks = undefined;
     }
     this.#handover.poll(this.#tasks?.failure);
+    this.#quorumSync.poll();
     if (this.#tasks !== undefined) return this.#tasks.pollIfUrgent();
     if (!loop.isCurrentLeader || storage.clusterId === "") return;
-    this.#tasks = new LeaderTasks({ ...this.#parts, counters: this.#counters });
+    this.#tasks = new LeaderTasks({
+      ...this.#parts,
+      counters: this.#counters,
+      quorumSync: this.#quorumSync,
+    });
     const running = this.#tasks.run().catch(onFailure)
       .finally(() => this.#running.delete(running));
     this.#running.add(running);
@@ -91,5 +101,6 @@ export class ArchiveManager {
   async waitUntilIdle(): Promise<void> {
     await Promise.all(this.#running);
     await this.#handover.waitUntilIdle();
+    await this.#quorumSync.waitUntilIdle();
   }
 }

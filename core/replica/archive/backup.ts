@@ -9,6 +9,7 @@
  * 2. Its manifest is the last published one, and lists no local packs.
  * 3. Its `baseIndex` and `endIndex` are not below those of any listed restore
  *    point, because a sweep may be deleting the entries before them.
+ * 4. An entry is uploaded only after it is durable on a majority of the voters.
  */
 import { Catalog } from "../../archive/catalog.ts";
 import {
@@ -19,6 +20,7 @@ import {
   tailKey,
 } from "../../archive/objects.ts";
 import type { ArchiveCounters } from "../../archive/types.ts";
+import type { LogIndex } from "../../ids.ts";
 import { LOCAL, manifestKey } from "../../pack/names.ts";
 import type { MissingRecords } from "../missing_records.ts";
 import type { ManifestStore } from "../packs/manifest_store.ts";
@@ -50,6 +52,11 @@ export interface BackupParts extends EntrySource {
   readonly storage: PackStorage;
   readonly missing: MissingRecords;
   readonly counters: ArchiveCounters;
+  /**
+   * Syncs the log up to a committed entry on this node and on a majority of the
+   * voters. Resolves to whether it succeeded.
+   */
+  readonly syncOnMajority: (index: LogIndex) => Promise<boolean>;
 }
 
 /** A restore point that has not been uploaded yet. */
@@ -109,7 +116,7 @@ export class Backup {
    * that were applied at the start can be restored.
    */
   async run(pointAgeMaxMs: number): Promise<boolean> {
-    const { pendingEntries, log } = this.#parts;
+    const { pendingEntries, syncOnMajority } = this.#parts;
     if (this.#needsListing) await this.#list();
     const draft = this.#isPointDue(pointAgeMaxMs)
       ? await this.#draftPoint()
@@ -117,10 +124,7 @@ export class Backup {
     const point = draft?.point ?? this.#catalog.points.at(-1);
     if (point === undefined) return false;
     const lastIndex = pendingEntries.applied.index;
-    // Under a weak fsync policy, a power loss could otherwise make the cluster
-    // reuse the indexes of entries that are in the archive.
-    if (log.durableIndex < lastIndex) await log.sync();
-    if (log.durableIndex < lastIndex) return false;
+    if (!await syncOnMajority(lastIndex)) return false;
     if (!await this.#uploadTails(point.endIndex, lastIndex)) return false;
     if (draft !== undefined) await this.#uploadPoint(draft);
     await this.#mergeTails();

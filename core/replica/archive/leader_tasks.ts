@@ -6,7 +6,7 @@ import { Sweeper } from "../../archive/sweep.ts";
 import type { ArchiveStatus } from "../../archive/types.ts";
 import { backoffMs } from "../../backoff.ts";
 import { isProglogError, type ProglogError } from "../../errors.ts";
-import type { Term } from "../../ids.ts";
+import type { LogIndex, Term } from "../../ids.ts";
 import { HOUR_MS, SECOND_MS, sleep } from "../../time.ts";
 import { getElectionTimeoutMs } from "../election_timeout.ts";
 import { notLeaderError } from "../errors.ts";
@@ -15,6 +15,7 @@ import { createPause } from "../packs/pacer.ts";
 import type { StorageReports } from "../storage_reports.ts";
 import { Backup, type BackupParts } from "./backup.ts";
 import type { FailurePeriod } from "./handover.ts";
+import type { QuorumSync } from "./quorum_sync.ts";
 
 /** Maximum time before a task notices a change of the settings. */
 const POLL_INTERVAL_MAX_MS = SECOND_MS;
@@ -26,12 +27,17 @@ const FAILURES_BEFORE_WARNING = 4;
 const SWEEPS_PER_KEEP_TIME = 24;
 /** The number of sweeps during the time within which records are erased. */
 const SWEEPS_PER_ERASURE = 8;
+/** The longest wait for the followers to sync their logs, in election timeouts. */
+const SYNC_ELECTION_TIMEOUTS_MAX = 8;
+/** The number of checks per election timeout during that wait. */
+const SYNC_POLLS_PER_ELECTION_TIMEOUT = 20;
 
 /** The dependencies of `LeaderTasks`. */
 export interface LeaderTasksParts
-  extends Omit<BackupParts, "pause" | "checkLeadership"> {
+  extends Omit<BackupParts, "pause" | "checkLeadership" | "syncOnMajority"> {
   readonly loop: ReplicaLoop;
   readonly reports: StorageReports;
+  readonly quorumSync: QuorumSync;
   /** Resolves when a quorum has confirmed that this node is the leader. */
   readonly confirmLeadership: (signal: AbortSignal) => Promise<void>;
 }
@@ -72,7 +78,8 @@ export class LeaderTasks {
       getUrgency: () => 1,
       check: checkLeadership,
     });
-    this.#parts = { ...parts, checkLeadership, pause };
+    const syncOnMajority = (index: LogIndex) => this.#syncOnMajority(index);
+    this.#parts = { ...parts, checkLeadership, pause, syncOnMajority };
     this.#backup = new Backup(this.#parts);
     this.#sweeper = new Sweeper(storage.clusterId, this.term);
     this.#caughtUpAtMs = this.#nowMs;
@@ -205,6 +212,22 @@ export class LeaderTasks {
       // A restore point is needed, and may be waiting for the packer.
       await this.#sleep(getElectionTimeoutMs(options) / 4);
     }
+  }
+
+  async #syncOnMajority(index: LogIndex): Promise<boolean> {
+    const { log, quorumSync, options, checkLeadership } = this.#parts;
+    const timeoutMs = getElectionTimeoutMs(options);
+    checkLeadership();
+    quorumSync.request(index);
+    if (log.durableIndex < index) await log.sync();
+    if (log.durableIndex < index) return false;
+    const deadlineMs = this.#nowMs + SYNC_ELECTION_TIMEOUTS_MAX * timeoutMs;
+    while (!quorumSync.isDurable(index)) {
+      if (this.#nowMs >= deadlineMs) return false;
+      await this.#sleep(timeoutMs / SYNC_POLLS_PER_ELECTION_TIMEOUT);
+      checkLeadership();
+    }
+    return true;
   }
 
   /** Whether entries should be uploaded now, before their segment is dropped. */

@@ -125,6 +125,34 @@ Deno.test("entries that are backed up survive a power loss with --fsync never", 
   assert.deepEqual(await cluster.world.readValues(replica), cluster.values);
 });
 
+for (const leaderPolicy of ["never", "always"] as const) {
+  Deno.test(`the archive keeps one history if a leader with --fsync ${leaderPolicy} is lost in a power loss`, async () => {
+    await using cluster = await ArchiveWorld.create(["a", "b", "c"]);
+    const { world, time } = cluster;
+    const { id: leaderId } = await cluster.leader();
+    const followerIds = cluster.ids.filter((id) => id !== leaderId);
+    cluster.fsync = { kind: "never" };
+    const restartedIds = leaderPolicy === "never" ? cluster.ids : followerIds;
+    for (const id of restartedIds) {
+      await world.stop(id);
+      await cluster.open(id);
+    }
+    await time.run(500);
+    await cluster.produce(3);
+    const lost = await cluster.backUp();
+    for (const id of cluster.ids) world.crash(id, { nextU32: () => 0 });
+    cluster.ids = cluster.ids.filter((id) => id !== lost.id);
+    for (const id of cluster.ids) await cluster.open(id);
+    await time.run(35_000);
+    await cluster.produce(6);
+    const { replica } = await cluster.backUp();
+    const values = await world.readValues(replica);
+    cluster.destroy();
+    assert.deepEqual(await cluster.readRestored(), values);
+    assert.deepEqual(values, cluster.values);
+  });
+}
+
 Deno.test("a restore point never needs entries before that of the last leader", async () => {
   await using cluster = await ArchiveWorld.create(["a", "b", "c"], {
     archiveKeepMs: 0,

@@ -75,6 +75,15 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     killers: [BACKUP],
   },
   {
+    name: "backup_precedes_the_sync_on_a_majority",
+    edits: [{
+      file: "core/replica/archive/quorum_sync.ts",
+      find: "if (!this.#isNeeded) return true;",
+      replace: "if (index >= 0) return true;",
+    }],
+    killers: [BACKUP],
+  },
+  {
     name: "restore_point_lists_local_packs",
     edits: [{
       file: "core/replica/archive/backup.ts",

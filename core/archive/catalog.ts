@@ -71,6 +71,28 @@ export class Catalog {
     );
   }
 
+  /**
+   * Lists a cluster's backup without the restore points that lack their manifest
+   * and that no restore needs, because an earlier one covers their times. Such a
+   * point appears if its upload takes effect after a sweep. The newest point is
+   * always included, because no sweep deletes its manifest.
+   */
+  static async loadNeeded(archive: ClusterArchive): Promise<Catalog> {
+    const catalog = await Catalog.load(archive);
+    const manifests = await listNamed(archive, "manifests");
+    const isIntact = (point: RestorePoint) => hasManifest(point, manifests);
+    const unneeded = new Set(
+      catalog.getRanges().flatMap(({ points }) => {
+        const first = points.findIndex(isIntact);
+        return first === -1 ? [] : points.slice(first);
+      }).filter((point) => !isIntact(point) && point !== catalog.points.at(-1)),
+    );
+    return new Catalog(
+      catalog.points.filter((point) => !unneeded.has(point)),
+      [...catalog.tails, ...catalog.redundantTails],
+    );
+  }
+
   /** The last entry that is known to have been committed, or 0. */
   get lastIndex(): number {
     return Math.max(
@@ -129,6 +151,14 @@ export class Catalog {
       [...this.tails, ...this.redundantTails].filter(isKept),
     );
   }
+}
+
+/** Reports whether a restore point needs no manifest, or has one in a listing. */
+export function hasManifest(
+  { manifestName }: RestorePoint,
+  manifests: ReadonlyMap<string, number>,
+): boolean {
+  return manifestName === "" || manifests.has(manifestName);
 }
 
 /** Returns the sizes of a cluster's packs or manifests, by name. */

@@ -20,7 +20,7 @@ import type { ObjectStore } from "../object_store.ts";
 import { decodeManifest } from "../pack/manifest_codec.ts";
 import { getNameTerm, manifestKey, packKey } from "../pack/names.ts";
 import type { Pause } from "../pack/run.ts";
-import { Catalog, listNamed } from "./catalog.ts";
+import { Catalog, hasManifest, listNamed } from "./catalog.ts";
 import type { RestorePoint } from "./objects.ts";
 
 /** Maximum number of deletions in flight. */
@@ -61,7 +61,7 @@ export class Sweeper {
     const catalog = await Catalog.load(archive);
     const manifests = await listNamed(archive, "manifests");
     const packs = await listNamed(archive, "packs");
-    const kept = selectKeptPoints(catalog, options);
+    const kept = selectKeptPoints(catalog, manifests, options);
     const keptManifests = new Set(
       [...kept].map(({ manifestName }) => manifestName)
         .filter((name) => manifests.has(name)),
@@ -154,12 +154,17 @@ export class Sweeper {
 
 /**
  * Returns the restore points to keep: the newest one from which `keepFromMs` can
- * be restored, and all later ones.
+ * be restored, and all later ones. A point before the anchor is not kept if it
+ * lacks its manifest, as it does if its upload took effect after an earlier sweep.
  */
 function selectKeptPoints(
-  { points }: Catalog,
+  catalog: Catalog,
+  manifests: ReadonlyMap<string, number>,
   { anchor, keepFromMs }: SweepOptions,
 ): Set<RestorePoint> {
+  const points = catalog.points.filter((point) =>
+    point.key >= anchor.key || hasManifest(point, manifests)
+  );
   const firstKept = points.findLastIndex(({ key, timeMs }) =>
     key <= anchor.key && timeMs <= keepFromMs
   );

@@ -73,12 +73,12 @@ class Verification {
   }
 
   async run(): Promise<ArchiveReport> {
-    const catalog = await Catalog.load(this.#options);
+    const catalog = await Catalog.loadNeeded(this.#options);
     await this.#collectPacks(catalog.points);
     const checks = this.#createChecks(catalog);
     await this.#runChecks(checks);
     // A sweep may have deleted objects since the first listing.
-    let latest = await Catalog.load(this.#options);
+    let latest = await Catalog.loadNeeded(this.#options);
     const problems = this.#selectProblems(latest);
     const chainProblem = findChainProblem(latest, this.#options.clusterId);
     for (const { key } of problems) latest = latest.without(key);

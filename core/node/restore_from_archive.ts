@@ -145,7 +145,7 @@ class ArchiveRestore {
 
   async run(): Promise<ArchiveRestoreResult> {
     const { toMs, onDamage } = this.#options;
-    let catalog = await Catalog.load(this.#options);
+    let catalog = await Catalog.loadNeeded(this.#options);
     const target = { lastIndex: catalog.lastIndex, toMs };
     const damages: Damage[] = [];
     for (;;) {
@@ -161,7 +161,7 @@ class ArchiveRestore {
         catalog = catalog.without(result.key);
         continue;
       }
-      catalog = await Catalog.load(this.#options);
+      catalog = await Catalog.loadNeeded(this.#options);
       for (const { key } of damages) catalog = catalog.without(key);
       this.#packs = new PackListing(this.#options.store);
     }

@@ -73,6 +73,22 @@ Deno.test("a leader that stops uploads its last entries", async () => {
   assert.deepEqual(await cluster.readRestored(), cluster.values);
 });
 
+Deno.test("a leader that stops uploads its last entries with --fsync never", async () => {
+  await using cluster = await ArchiveWorld.create(["a", "b", "c"], {
+    backupIntervalMs: 60_000,
+  });
+  cluster.fsync = { kind: "never" };
+  for (const id of cluster.ids) {
+    await cluster.world.stop(id);
+    await cluster.open(id);
+  }
+  const { id } = await cluster.backUp();
+  await cluster.produce(3);
+  await cluster.world.stop(id);
+  cluster.destroy();
+  assert.deepEqual(await cluster.readRestored(), cluster.values);
+});
+
 Deno.test("small tail objects are merged", async () => {
   const settings = { backupIntervalMs: 10, archiveKeepMs: 24_000 };
   await using cluster = await ArchiveWorld.create(["a"], settings);

@@ -49,6 +49,40 @@ Deno.test("a sweep keeps the history of the last archiveKeepMs", async () => {
   assert.deepEqual(values, cluster.values.slice(0, 80));
 });
 
+Deno.test("a restore point that arrives after its manifest was swept is skipped and deleted", async () => {
+  await using cluster = await ArchiveWorld.create(["a"], {
+    archiveKeepMs: 24_000,
+  });
+  const { bucket, time } = cluster;
+  await cluster.produce(140);
+  await cluster.backUp();
+  const { points } = await cluster.catalog();
+  const late = points.find(({ manifestName }, n) =>
+    manifestName !== "" && n > 0 && n < points.length - 1
+  )!;
+  const restoreOptions = { toMs: late.timeMs, onDamage: assert.fail };
+  const expected = await cluster.readRestored(restoreOptions);
+  const latePoints = new Map(
+    points.filter(({ manifestName }) => manifestName === late.manifestName)
+      .map(({ key }) => [key, bucket.objects.get(key)!]),
+  );
+  for (const key of latePoints.keys()) bucket.objects.delete(key);
+  const manifestKey = `${CLUSTER}/manifests/${late.manifestName}`;
+  await time.until(() => !bucket.objects.has(manifestKey));
+  await cluster.world.stop("a");
+  for (const [key, bytes] of latePoints) bucket.objects.set(key, bytes);
+  assert.deepEqual((await cluster.verify()).problems, []);
+  assert.deepEqual(await cluster.readRestored(restoreOptions), expected);
+  await cluster.open("a");
+  await time.until(() => !bucket.objects.has(late.key));
+  assert.deepEqual(await cluster.readRestored(restoreOptions), expected);
+  // The newest restore point is never late, so its manifest must not be missing.
+  await cluster.world.stop("a");
+  const newest = (await cluster.catalog()).points.at(-1)!;
+  bucket.objects.delete(`${CLUSTER}/manifests/${newest.manifestName}`);
+  assert.equal((await cluster.verify()).problems[0]?.kind, "missing");
+});
+
 Deno.test("a sweep keeps the packs of a job that has not been published", async () => {
   await using cluster = await ArchiveWorld.create(["a"], KEEP_NOTHING);
   cluster.bucket.inject = ({ operation, key }) =>

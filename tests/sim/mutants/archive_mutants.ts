@@ -19,10 +19,19 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     name: "sweep_precedes_the_commit_of_its_manifest",
     edits: [{
       file: "core/archive/sweep.ts",
-      find: "    const kept = selectKeptPoints(catalog, options);",
-      replace: `    const kept = selectKeptPoints(catalog, options);
+      find: "    const kept = selectKeptPoints(catalog, manifests, options);",
+      replace: `    const kept = selectKeptPoints(catalog, manifests, options);
     const manifestName = [...manifests.keys()].at(-1) ?? "";
     for (const point of [anchor, ...kept]) Object.assign(point, { manifestName });`,
+    }],
+    killers: [SWEEP],
+  },
+  {
+    name: "sweep_keeps_a_restore_point_without_its_manifest",
+    edits: [{
+      file: "core/archive/sweep.ts",
+      find: "point.key >= anchor.key || hasManifest(point, manifests)",
+      replace: 'point.key !== "" || hasManifest(point, manifests)',
     }],
     killers: [SWEEP],
   },

@@ -2,6 +2,7 @@
  * The final check of a run with an archive. After all nodes have stopped, the
  * archive must be intact, and a new cluster is restored from it alone.
  */
+import { Catalog } from "../../../core/archive/catalog.ts";
 import { verifyArchive } from "../../../core/archive/verify.ts";
 import { restoreFromArchive } from "../../../core/node/restore_from_archive.ts";
 import { ARCHIVE_ADDRESS } from "../world/archive.ts";
@@ -18,11 +19,14 @@ import {
 /** Fails if the archive lacks an object that it needs, or has a damaged one. */
 export async function checkArchive({ archive }: ReplicaCluster): Promise<void> {
   const store = archive.bucket.open("verify");
-  // Such points are unusable until they expire. The restore must cope with them.
+  // A late restore point that no intact one precedes cannot be told from damage,
+  // and is reported until the next sweep deletes it.
+  const { points } = await Catalog.load({ store, clusterId: CLUSTER_ID });
+  const oldestIntact = points.find(({ key }) => !archive.latePoints.has(key));
   const list: typeof store.list = async (prefix, token) => {
     const page = await store.list(prefix, token);
     const objects = page.objects.filter(({ key }) =>
-      !archive.latePoints.has(key)
+      !archive.latePoints.has(key) || key > (oldestIntact?.key ?? "")
     );
     return { ...page, objects };
   };

@@ -172,9 +172,7 @@ export const PACK_MUTANTS: readonly Mutant[] = [
     name: "backup_uploads_entries_that_are_not_durable",
     edits: [{
       file: "core/replica/archive/backup.ts",
-      find: `    if (log.durableIndex < lastIndex) await log.sync();
-    if (log.durableIndex < lastIndex) return false;
-`,
+      find: "    if (!await syncOnMajority(lastIndex)) return false;\n",
       replace: "",
     }],
     killers: [{ kind: "test", file: "tests/core/archive/backup_test.ts" }],

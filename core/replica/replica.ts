@@ -302,6 +302,11 @@ export class Replica {
     return this.#packs.status;
   }
 
+  /** Whether this node is freeing disk space by moving segments to the archive. */
+  get isArchivingSegments(): boolean {
+    return this.#packs.isArchivingSegments;
+  }
+
   /** The state of the continuous backup on this node. */
   get archiveStatus(): ArchiveStatus {
     return this.#archive.status;

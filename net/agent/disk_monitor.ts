@@ -27,6 +27,8 @@ import type { Host } from "./host.ts";
 import type { Part } from "./parts.ts";
 
 const INTERVAL_MS = 1_000;
+/** The interval while appends wait for segments to move to the archive. */
+const ARCHIVING_INTERVAL_MS = 50;
 /**
  * How long to wait after a leadership transfer timed out. Each attempt blocks
  * writes, so it must not be repeated often.
@@ -52,7 +54,11 @@ const PROBLEMS_BY_SEVERITY: readonly DiskProblem[] = ["slow", "low"];
 export type MonitoredReplica =
   & Pick<
     Replica,
-    "isLeader" | "nodeId" | "transferBeforeStop" | "resumeCampaigning"
+    | "isLeader"
+    | "nodeId"
+    | "isArchivingSegments"
+    | "transferBeforeStop"
+    | "resumeCampaigning"
   >
   & {
     status(): Pick<ReplicaStatus, "configuration" | "lastSyncMs">;
@@ -142,22 +148,27 @@ export class DiskMonitor implements Part {
     this.#uncheckedBytesLeft -= bytes;
     if (this.#uncheckedBytesLeft > 0) return;
     this.#uncheckedBytesLeft = Infinity;
+    this.#scheduleCheck(0);
+  }
+
+  #scheduleCheck(delayMs: number): void {
     this.#cancelTimer();
     this.#cancelTimer = this.#options.host.scheduler.after(
-      0,
+      delayMs,
       () => this.#check(),
     );
   }
 
   #check(): void {
     const { host, replica } = this.#options;
-    this.#cancelTimer = host.scheduler.after(
-      alignDelayToSecond(host.clock.wallMs(), INTERVAL_MS),
-      () => this.#check(),
-    );
+    this.#scheduleCheck(alignDelayToSecond(host.clock.wallMs(), INTERVAL_MS));
     const currentReplica = replica();
     if (currentReplica === undefined) return;
     this.#setProblem(this.#detectProblem(currentReplica));
+    // Space is about to be freed. A leadership transfer would abort that job.
+    if (this.#problem === "low" && currentReplica.isArchivingSegments) {
+      return this.#scheduleCheck(ARCHIVING_INTERVAL_MS);
+    }
     if (this.#problem === undefined || !currentReplica.isLeader) return;
     this.#transferLeadership(currentReplica, this.#problem).catch((cause) =>
       host.fail(cause)

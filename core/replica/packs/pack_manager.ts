@@ -29,6 +29,8 @@ import type { PackCounters, PackStatus } from "./types.ts";
 
 /** The longest delay before a failed task is repeated, in election timeouts. */
 const RETRY_ELECTION_TIMEOUTS_MAX = 16;
+/** The same limit while appends wait for segments to move to the archive. */
+const URGENT_RETRY_ELECTION_TIMEOUTS_MAX = 2;
 /** The number of consecutive failures at which one is logged. */
 const FAILURES_BEFORE_WARNING = 4;
 
@@ -260,7 +262,7 @@ export class PackManager {
   }
 
   #handleError(error: ProglogError): void {
-    const { options } = this.#parts;
+    const { options, reports, sections } = this.#parts;
     if (this.#stopping.signal.aborted) return;
     this.#failureCount += 1;
     this.#counters.failures += 1;
@@ -269,9 +271,14 @@ export class PackManager {
       options.watcher.warn?.("cannot pack old records", error);
     }
     const timeoutMs = getElectionTimeoutMs(options);
+    const isUrgent = sections.storage.archive !== undefined &&
+      (reports.isLowOnSpace || reports.local.space !== "ok");
+    const timeoutCount = isUrgent
+      ? URGENT_RETRY_ELECTION_TIMEOUTS_MAX
+      : RETRY_ELECTION_TIMEOUTS_MAX;
     const backoff: Backoff = {
       initialMs: timeoutMs / 4,
-      maxMs: RETRY_ELECTION_TIMEOUTS_MAX * timeoutMs,
+      maxMs: timeoutCount * timeoutMs,
       jitterFraction: 0,
     };
     this.#schedulePoll(
@@ -302,6 +309,12 @@ export class PackManager {
   /** Removes the packs that hold no live records. */
   removeDeadPacks(): Promise<void> {
     return this.#localPacks.removeDead();
+  }
+
+  /** Whether segments are due to move to the archive, and no task is failing. */
+  get isArchivingSegments(): boolean {
+    return this.#parts.sections.storage.archive !== undefined &&
+      this.#backlog.backlogBytes > 0 && this.#lastError === undefined;
   }
 
   /** The state of the packs on this node. It performs no I/O. */

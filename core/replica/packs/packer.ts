@@ -54,6 +54,11 @@ const FOLLOWER_WAIT_MAX_MS = 30_000;
 const FOLLOWER_CONTACT_TIMEOUT_MS = 2_000;
 /** The fraction of the free space that the output of a local job may use. */
 const JOB_SPACE_FRACTION = 1 / 4;
+/**
+ * Minimum input of a job that writes to the archive, as a fraction of the
+ * segments. Smaller jobs would be slowest just when the disk is full.
+ */
+const ARCHIVE_JOB_FRACTION_MIN = 1 / 32;
 
 /** The dependencies of `Packer`. */
 export interface PackerParts extends AdopterParts {
@@ -181,6 +186,10 @@ export class Packer {
     const next = this.#lastRewrite === "compact"
       ? rewrite ?? compact
       : compact ?? rewrite;
+    // A merge frees no disk space, so it must not delay a job that does.
+    const shouldDeferMerge = next?.reason === "merge" && pack !== undefined &&
+      this.#parts.storage.home !== LOCAL && this.#isSpaceShort;
+    if (shouldDeferMerge) return compact ?? pack;
     return next ?? pack ?? cleanup;
   }
 
@@ -284,10 +293,14 @@ export class Packer {
 
   /** The size of a job's input. Its input stays on the disk until it ends. */
   get #jobBytes(): number {
-    const { storage, options: { disk, directory } } = this.#parts;
+    const { storage, log, options: { disk, directory } } = this.#parts;
     if (storage.home === LOCAL && this.#isSpaceShort) return 0;
     const freeBytes = disk.freeBytes(directory);
-    return Math.min(storage.limits.jobBytes, JOB_SPACE_FRACTION * freeBytes);
+    const bytes = Math.max(
+      JOB_SPACE_FRACTION * freeBytes,
+      storage.home === LOCAL ? 0 : ARCHIVE_JOB_FRACTION_MIN * log.sizeBytes,
+    );
+    return Math.min(storage.limits.jobBytes, bytes);
   }
 
   async #execute(job: Job, pauseTask: Pause): Promise<void> {

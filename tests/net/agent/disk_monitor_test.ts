@@ -17,6 +17,7 @@ Deno.test("DiskMonitor backs off after a leadership transfer times out", async (
   let blockedMs = 0;
   const replica: MonitoredReplica = {
     isLeader: true,
+    isArchivingSegments: false,
     nodeId: "a",
     status: () => ({
       configuration: {
@@ -73,6 +74,7 @@ Deno.test("DiskMonitor checks free space early after a large write", async () =>
     freeBytesMin: 0,
     replica: () => ({
       isLeader: false,
+      isArchivingSegments: false,
       nodeId: "a",
       status: () => ({ configuration: { members: [] }, lastSyncMs: 0 }),
       transferBeforeStop: () =>
@@ -95,5 +97,53 @@ Deno.test("DiskMonitor checks free space early after a large write", async () =>
   monitor.recordWrite(blocks * bsize);
   await time.run(1);
   assert.equal(rejectionCode(), "disk_full");
+  await monitor.stop();
+});
+
+Deno.test("DiskMonitor keeps leadership and polls often while segments move to the archive", async () => {
+  const time = new VirtualTime();
+  const appendGate: DiskMonitorOptions["appendGate"] = { error: undefined };
+  let transferCount = 0;
+  const members = ["a", "b"].map((id) => ({
+    id,
+    name: id,
+    address: "127.0.0.1:1",
+    role: "voter" as const,
+  }));
+  const monitor = new DiskMonitor({
+    host: {
+      clock: time,
+      scheduler: time,
+      logger: createLogger({ level: "error", format: "text", write() {} }),
+      fail: (cause) => assert.fail(String(cause)),
+    },
+    directory: ".",
+    appendGate,
+    freeBytesMin: Infinity,
+    replica: () => ({
+      isLeader: true,
+      isArchivingSegments: true,
+      nodeId: "a",
+      status: () => ({ configuration: { members }, lastSyncMs: 0 }),
+      transferBeforeStop() {
+        transferCount += 1;
+        return Promise.resolve("transferred");
+      },
+      resumeCampaigning: () => Promise.resolve(),
+      stats: { measures: { syncSeconds: { counts: [] } } },
+    }),
+    members: () => [],
+    advertise: () => undefined,
+    isDraining: () => false,
+  });
+  await monitor.start();
+  await time.run(5_010);
+  const rejectionCode = () => appendGate.error?.code;
+  assert.equal(rejectionCode(), "disk_full");
+  assert.equal(transferCount, 0);
+
+  monitor.freeBytesMin = 0;
+  await time.run(100);
+  assert.equal(rejectionCode(), undefined);
   await monitor.stop();
 });

@@ -1,0 +1,64 @@
+/** Tests a cluster whose disks fill up while its archive is unavailable. */
+import assert from "node:assert/strict";
+import { isProglogError } from "../../../core/errors.ts";
+import { Reserve } from "../../../core/reserve.ts";
+import { ArchiveWorld, CLUSTER } from "./archive_world.ts";
+
+const DISK_BYTES = 60_000;
+const RESERVE_BYTES = 10_000;
+const ATTEMPT_INTERVAL_MS = 100;
+
+/** Returns a cluster of three nodes with small disks and an archive. */
+async function createCluster() {
+  const cluster = new ArchiveWorld();
+  cluster.ids = ["a", "b", "c"];
+  for (const id of cluster.ids) {
+    const { disk } = cluster.world.node(id);
+    disk.capacityBytes = DISK_BYTES;
+    const path = "/data/reserve";
+    const reserve = new Reserve({ disk, path, bytesMax: RESERVE_BYTES });
+    await cluster.open(id, CLUSTER, { reserve });
+  }
+  for (const id of cluster.ids) await cluster.world.bootstrap(id, cluster.ids);
+  await cluster.enable();
+  return cluster;
+}
+
+/** Appends one record, and resolves to false if the disks are full. */
+async function tryAppend(cluster: ArchiveWorld) {
+  try {
+    await cluster.produce(1);
+    return true;
+  } catch (error) {
+    if (isProglogError(error, "disk_full")) return false;
+    throw error;
+  }
+}
+
+// The outages end at different points of the retry backoff.
+for (const outageMs of [10_000, 14_000]) {
+  Deno.test(`full disks accept writes soon after an archive outage of ${outageMs} ms`, async () => {
+    await using cluster = await createCluster();
+    const { bucket, time, values, world } = cluster;
+    bucket.isDown = true;
+    while (await tryAppend(cluster)) {
+      assert.ok(values.length < 1_000, "the disks did not fill up");
+    }
+    await time.run(outageMs);
+    assert.equal(await tryAppend(cluster), false);
+
+    bucket.isDown = false;
+    let waitedMs = 0;
+    while (!await tryAppend(cluster)) {
+      await time.run(ATTEMPT_INTERVAL_MS);
+      waitedMs += ATTEMPT_INTERVAL_MS;
+      assert.ok(waitedMs <= 2_000, "writes did not resume");
+    }
+    await cluster.produce(20);
+    await cluster.backUp();
+    await world.converge();
+    for (const id of cluster.ids) {
+      assert.deepEqual(await world.readValues(world.node(id).replica), values);
+    }
+  });
+}

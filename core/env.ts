@@ -78,6 +78,11 @@ export interface Disk {
   exists(path: string): boolean;
   /** Removes a file. */
   remove(path: string): void;
+  /**
+   * Removes a file without blocking the event loop, which matters for a large
+   * file. If this method is absent, `remove` is used.
+   */
+  removeAsync?(path: string): Promise<void>;
   /** Atomically renames a file, replacing `to` if it exists. */
   rename(from: string, to: string): void;
   /** Makes the entries of a directory durable. */

@@ -109,8 +109,17 @@ export class NonBlockingDisk implements Disk {
    */
   readonly #blocks = new Map<string, Set<Block>>();
 
+  /** Removes a file in the background. It is set if the wrapped disk has it. */
+  readonly removeAsync?: (path: string) => Promise<void>;
+
   constructor(disk: Disk) {
     this.#disk = disk;
+    const removeAsync = disk.removeAsync?.bind(disk);
+    if (removeAsync === undefined) return;
+    this.removeAsync = (path) => {
+      this.#removeBlocks(path);
+      return removeAsync(path);
+    };
   }
 
   /** Whether the caller runs inside `withoutBlocking`. */

@@ -246,6 +246,8 @@ export async function removeSegment(
 ): Promise<void> {
   const indexPath = logFilePath(directory, "index", firstIndex);
   if (disk.exists(indexPath)) disk.remove(indexPath);
-  disk.remove(logFilePath(directory, "segment", firstIndex));
+  const path = logFilePath(directory, "segment", firstIndex);
+  if (disk.removeAsync === undefined) disk.remove(path);
+  else await disk.removeAsync(path);
   await disk.syncDirectory(directory);
 }

@@ -7,6 +7,7 @@ import { allocateWindow } from "../bytes.ts";
 import { crc32 } from "../crc32.ts";
 import type { LogId } from "../ids.ts";
 import { BlockBuilder } from "./block.ts";
+import type { BufferPool } from "./buffer_pool.ts";
 import { KeyTableBuilder } from "./key_table.ts";
 import type { PackLimits } from "./limits.ts";
 import type { Extent, Pack } from "./manifest.ts";
@@ -49,6 +50,8 @@ export interface PackBuilderOptions {
   /** Reports whether the key table must cover a log. By default, it covers none. */
   readonly needsKeyTable?: (logId: LogId) => boolean;
   readonly pause: Pause;
+  /** The source of the pack's buffer. By default, a new one is allocated. */
+  readonly buffers?: BufferPool;
 }
 
 /** The block to which runs are being added. */
@@ -74,6 +77,7 @@ export class PackBuilder {
   readonly #extents: Mutable<Omit<Extent, "pack">>[] = [];
   readonly #index: BlockInfo[] = [];
   readonly #sealedBlocks: SealedBlock[] = [];
+  readonly #initialBuffer: Uint8Array;
   #openBlock: OpenBlock | undefined;
   #bytes: Uint8Array;
   #sizeBytes = 0;
@@ -84,7 +88,9 @@ export class PackBuilder {
     const { limits } = options;
     this.#options = options;
     this.#limits = limits;
-    this.#bytes = new Uint8Array(Math.ceil(limits.packBytes * 17 / 16));
+    const length = Math.ceil(limits.packBytes * 17 / 16);
+    this.#bytes = options.buffers?.acquire(length) ?? new Uint8Array(length);
+    this.#initialBuffer = this.#bytes;
     this.#append(PACK_MAGIC);
   }
 
@@ -225,6 +231,11 @@ export class PackBuilder {
       bytes: this.#bytes.subarray(0, this.#sizeBytes),
       extents: this.#extents.map((extent) => Object.assign(extent, { pack })),
     };
+  }
+
+  /** Returns the buffer to its pool, which invalidates the bytes of the pack. */
+  release(): void {
+    this.#options.buffers?.release(this.#initialBuffer);
   }
 
   #append(bytes: Uint8Array): void {

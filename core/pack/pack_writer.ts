@@ -18,7 +18,10 @@ import type { Run } from "./run.ts";
 export interface PackWriterOptions extends PackBuilderOptions {
   /** Returns the identity of the next pack. */
   readonly nextIdentity: () => PackIdentity;
-  /** Stores a pack durably. */
+  /**
+   * Stores a pack durably. If `buffers` is set, `bytes` is reused once the
+   * promise has resolved.
+   */
   readonly store: (pack: Pack, bytes: Uint8Array) => Promise<void>;
 }
 
@@ -87,6 +90,8 @@ export class PackWriter {
     const { nextIdentity, store } = this.#options;
     const { pack, bytes, extents } = await builder.finish(nextIdentity());
     await store(pack, bytes);
+    // A request that has failed may still be reading the buffer.
+    builder.release();
     for (const extent of extents) this.#extents.push(extent);
   }
 }

@@ -4,6 +4,7 @@
  * because an entry may hold a single small record.
  */
 import type { LogId } from "../ids.ts";
+import { BufferPool } from "./buffer_pool.ts";
 import type { PackWriter } from "./pack_writer.ts";
 import type { Run } from "./run.ts";
 
@@ -32,20 +33,28 @@ export class RunSorter {
   readonly #writer: PackWriter;
   readonly #bytesMax: number;
   readonly #logs = new Map<LogId, LogRuns>();
+  readonly #buffers: BufferPool;
+  /** Holds the records from its start, and the rows from its end. */
+  readonly #buffer: Uint8Array;
   readonly #rows: Float64Array;
   #records: Uint8Array;
   #rowCount = 0;
   #recordBytes = 0;
 
   /** Creates a sorter that buffers about `bytesMax` bytes. */
-  constructor(writer: PackWriter, bytesMax: number) {
+  constructor(
+    writer: PackWriter,
+    bytesMax: number,
+    buffers = new BufferPool(),
+  ) {
     this.#writer = writer;
     this.#bytesMax = bytesMax;
-    // The operating system supplies the pages only when they are written.
-    this.#records = new Uint8Array(bytesMax);
-    this.#rows = new Float64Array(
-      Math.ceil(bytesMax / ROW_BYTES + 1) * COLUMN_COUNT,
-    );
+    this.#buffers = buffers;
+    // The row of the last run may exceed `bytesMax`.
+    const rowCount = Math.ceil(bytesMax / ROW_BYTES) + 1;
+    this.#buffer = buffers.acquire(rowCount * ROW_BYTES);
+    this.#records = this.#buffer.subarray(0, bytesMax);
+    this.#rows = new Float64Array(this.#buffer.buffer);
   }
 
   /** Adds runs, and writes the buffer whenever it is full. */
@@ -64,7 +73,7 @@ export class RunSorter {
       this.#records = new Uint8Array(records.length);
     }
     const rows = this.#rows;
-    const at = this.#rowCount++ * COLUMN_COUNT;
+    const at = rows.length - ++this.#rowCount * COLUMN_COUNT;
     rows[at + FROM_OFFSET] = run.fromOffset;
     rows[at + BASE_OFFSET] = run.baseOffset;
     rows[at + COUNT] = run.count;
@@ -99,6 +108,12 @@ export class RunSorter {
     await writer.flush();
     this.#logs.clear();
     this.#rowCount = this.#recordBytes = 0;
+  }
+
+  /** Writes all buffered runs, and returns the buffer to its pool. */
+  async finish(): Promise<void> {
+    await this.flush();
+    this.#buffers.release(this.#buffer);
   }
 
   *#listRuns(logId: LogId, log: LogRuns): Generator<Run> {

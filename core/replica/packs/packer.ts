@@ -17,6 +17,7 @@ import { FEATURES } from "../../cluster/feature_levels.ts";
 import { encodeStorageCommand } from "../../cluster/storage_state.ts";
 import { ProglogError } from "../../errors.ts";
 import { logIndex } from "../../ids.ts";
+import { BufferPool } from "../../pack/buffer_pool.ts";
 import { compactLogs } from "../../pack/compaction/compactor.ts";
 import {
   applyManifestChange,
@@ -84,6 +85,7 @@ interface Job {
 /** Plans and runs jobs while this node is the leader. */
 export class Packer {
   readonly #parts: PackerParts;
+  readonly #buffers = new BufferPool();
   #names: NameSequence | undefined;
   #runningJob: JobReason | undefined;
   #lastJob: JobReason | undefined;
@@ -364,6 +366,7 @@ export class Packer {
     const writer = new PackWriter({
       compression: storage.compression,
       limits: storage.limits,
+      buffers: this.#buffers,
       needsKeyTable: (logId) => {
         const settings = logs.settings(logId);
         return settings !== undefined && isCompacted(settings);
@@ -391,9 +394,10 @@ export class Packer {
       pause,
     });
     if (index > manifest.index) {
-      const sorter = new RunSorter(writer, storage.limits.sortBytes);
+      const { sortBytes } = storage.limits;
+      const sorter = new RunSorter(writer, sortBytes, this.#buffers);
       for await (const runs of scan) await sorter.add(runs);
-      await sorter.flush();
+      await sorter.finish();
     }
     const reader = storage.createReader();
     const context = { manifest, starts: logs, reader, writer, pause };

@@ -18,31 +18,13 @@ export class ArchiveAccess {
   readonly stats = createObjectStoreStats();
   /** The codec and the archive with which a replica writes and reads packs. */
   readonly packOptions: Pick<PackOptions, "compression" | "openArchive"> = {
-    compression: {
-      compress: (bytes) => {
-        this.#onBytes(bytes.length);
-        return compress(bytes);
-      },
-      decompress: (bytes, options) => {
-        this.#onBytes(options.bytesMax);
-        return decompress(bytes, options);
-      },
-    },
+    compression: { compress, decompress },
     openArchive: (address) => this.open(address),
   };
   readonly #logger: Pick<Logger, "warn">;
-  readonly #onBytes: (bytes: number) => void;
 
-  /**
-   * `onBytes` receives the size of each block that is compressed or
-   * decompressed, whose buffers soon become garbage.
-   */
-  constructor(
-    logger: Pick<Logger, "warn">,
-    onBytes: (bytes: number) => void = () => {},
-  ) {
+  constructor(logger: Pick<Logger, "warn">) {
     this.#logger = logger;
-    this.#onBytes = onBytes;
   }
 
   /** Opens the cluster's archive. */

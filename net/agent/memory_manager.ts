@@ -58,7 +58,7 @@ export class MemoryManager implements Part {
     return Promise.resolve();
   }
 
-  /** Records bytes that passed through a socket or the codec of packs. */
+  /** Records bytes sent or received on a socket. */
   readonly recordTraffic = (bytes: number): void => {
     this.#bytesSinceMonitorWake += bytes;
     if (this.#bytesSinceMonitorWake >= ACTIVITY_THRESHOLD_BYTES) {

@@ -160,7 +160,7 @@ export interface PackReport {
   readonly manifestName: string;
   /** The last entry that the manifest covers. */
   readonly manifestIndex: LogIndex;
-  /** The same for the manifest that the sender holds for a snapshot, or 0. */
+  /** The last entry that the manifest staged for a snapshot covers, or 0. */
   readonly stagedIndex: LogIndex;
   /** The last entry that the sender wants to be packed, or 0. */
   readonly wantedIndex: LogIndex;

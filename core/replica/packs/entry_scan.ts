@@ -34,7 +34,7 @@ export interface EntryScanOptions {
    * another with the original times, so only the times within a log are ordered.
    */
   readonly isRestored?: boolean;
-  /** It must throw while the log may not be read. */
+  /** The pause between reads. It must throw while the log may not be read. */
   readonly pause: Pause;
 }
 

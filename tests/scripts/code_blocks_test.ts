@@ -53,7 +53,7 @@ const NOT_RUN: readonly {
   {
     reason: "needs Docker, Kubernetes or AWS",
     matches: ({ code }) =>
-      /^(docker|kubectl|service\.beta\.kubernetes)/m.test(code),
+      /^(docker|kubectl|service\.beta\.kubernetes)|s3:\/\/BUCKET/m.test(code),
   },
   {
     reason: "only runs tasks from deno.json",

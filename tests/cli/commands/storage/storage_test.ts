@@ -41,7 +41,7 @@ Deno.test("storage enable reports the node and the cause, changes nothing on fai
     const { out } = await enable(url);
     assert.equal(out, `the archive is file://${path}; checked on only\n`);
   }
-  const probes = `${path}/${cluster.client.clusterId}/probes`;
+  const probes = `${path}/${(await cluster.client.status()).clusterId}/probes`;
   assert.deepEqual(existsSync(probes) ? [...Deno.readDirSync(probes)] : [], []);
   const other = await enable(`file://${cluster.directory}`);
   assert.match(other.err, /Cannot change the archive/);
@@ -201,7 +201,7 @@ Deno.test("storage verify finds a damaged pack only with --deep, and names the r
   assert.equal(intact.code, 0, intact.out + intact.err);
   assert.match(intact.out, /the archive is intact; it can restore/);
 
-  const packs = `${path}/${cluster.client.clusterId}/packs`;
+  const packs = `${path}/${(await cluster.client.status()).clusterId}/packs`;
   const pack = `${packs}/${[...Deno.readDirSync(packs)][0]!.name}`;
   const bytes = Deno.readFileSync(pack);
   bytes[20]! ^= 1;
@@ -247,7 +247,7 @@ Deno.test("reads and lookups that wait for a stalled archive fail with unavailab
   await cluster.client.produce({ key: "a", value: "b" }, { log: "users" });
   await cluster.run(["storage", "pack"]);
   // Opening a FIFO blocks until it has a writer, like a stalled network share.
-  const packs = `${path}/${cluster.client.clusterId}/packs`;
+  const packs = `${path}/${(await cluster.client.status()).clusterId}/packs`;
   const fifos = [...Deno.readDirSync(packs)].map(({ name }) =>
     `${packs}/${name}`
   );

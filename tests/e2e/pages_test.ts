@@ -58,7 +58,7 @@ const PAGES: readonly Page[] = [
   },
   {
     page: "docs/logs.md",
-    blocks: [0, 1, 3, 4],
+    blocks: [0, 1, 5, 6, 3],
     before: [...START, "proglog produce one two"],
     files: { "bill.sh": BILL },
     expected: [
@@ -76,6 +76,11 @@ const PAGES: readonly Page[] = [
       /billing/,
       /would move cursor billing .*\n.*\nbilling +default +2 +0 /,
       /billing/,
+      /newest record of each key/,
+      /^0\n$/,
+      /^1\n$/,
+      /^Paris\n$/,
+      /^2\n$/,
     ],
   },
   {
@@ -292,19 +297,28 @@ console.log("done");
 Deno.exit();
 `;
 
-Deno.test("docs/logs.md: the reader and the fenced writer examples work", () =>
+Deno.test("docs/logs.md: the lookup, reader and fenced writer examples work", () =>
   Workspace.use(async (workspace) => {
     const agent = await workspace.agent();
-    for (const command of [["produce", "one"], ["logs", "create", "bills"]]) {
+    for (
+      const command of [["produce", "one"], ["logs", "create", "bills"], [
+        "logs",
+        "create",
+        "users",
+        "--compact",
+      ], ["produce", "--log", "users", "--key", "anna", "Paris"]]
+    ) {
       const { code, stderr } = await workspace.run([
         ...command,
         ...agent.address,
       ]);
       assert.equal(code, 0, stderr);
     }
-    const [reader, writer] = (await readCodeBlocks("docs/logs.md"))
+    const [lookup, reader, writer] = (await readCodeBlocks("docs/logs.md"))
       .filter(({ language }) => language === "ts").map(({ code }) => code);
+    const printValue = "console.log(offset, new TextDecoder().decode(value));";
     const programs = [
+      { text: `${BILLING}${lookup}${printValue}`, expected: /^0 Paris\n$/ },
       { text: `${BILLING}${reader}`, expected: /^one\n$/ },
       { text: `${BILLING}${HOLDER}${writer}${BILLED}`, expected: /^done\n$/ },
     ];

@@ -13,7 +13,8 @@ import { threadCpuMs } from "../support/thread_cpu.ts";
  * load.
  */
 const CASE_MAX_MS = 1_000;
-const HEAP_MAX_BYTES = 512 * 1024 * 1024;
+/** Maximum growth of the heap, which other tests in the process may have filled. */
+const HEAP_GROWTH_MAX_BYTES = 512 * 1024 * 1024;
 
 function replayCommand(seed: number): string {
   return `deno run -A tests/fuzz/http2_fuzz.ts ${seed} 1`;
@@ -25,6 +26,7 @@ function replayCommand(seed: number): string {
  */
 export function runFuzz(options: { seed: number; count: number }): void {
   const corpus = makeCorpus();
+  const initialHeapBytes = Deno.memoryUsage().heapUsed;
   let startMs = threadCpuMs();
   for (let index = 0; index < options.count; index++) {
     const seed = options.seed + index;
@@ -39,9 +41,9 @@ export function runFuzz(options: { seed: number; count: number }): void {
     }
     startMs = endMs;
   }
-  const { heapUsed } = Deno.memoryUsage();
-  if (heapUsed > HEAP_MAX_BYTES) {
-    throw new Error(`Heap grew to ${heapUsed} bytes`);
+  const growthBytes = Deno.memoryUsage().heapUsed - initialHeapBytes;
+  if (growthBytes > HEAP_GROWTH_MAX_BYTES) {
+    throw new Error(`Heap grew by ${growthBytes} bytes`);
   }
 }
 

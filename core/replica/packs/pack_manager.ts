@@ -29,7 +29,7 @@ import type { PackCounters, PackStatus } from "./types.ts";
 
 /** The longest delay before a failed task is repeated, in election timeouts. */
 const RETRY_ELECTION_TIMEOUTS_MAX = 16;
-/** The same limit while appends wait for segments to move to the archive. */
+/** The longest delay while appends wait for segments to move to the archive. */
 const URGENT_RETRY_ELECTION_TIMEOUTS_MAX = 2;
 /** The number of consecutive failures at which one is logged. */
 const FAILURES_BEFORE_WARNING = 4;

@@ -26,7 +26,7 @@ export interface Contender {
   readonly flags?: string;
 }
 
-/** What a row needs to prepare its data or to run a burst. */
+/** The context in which a row prepares its data or runs a burst. */
 export interface Context {
   readonly rig: Rig;
   readonly deployment: Deployment;

@@ -26,7 +26,7 @@ export interface Result {
   readonly note?: string;
 }
 
-/** What a row receives from the runner. */
+/** The context in which a row runs. */
 export interface RowContext {
   readonly workspace: Workspace;
   /** The factor for all sizes. */

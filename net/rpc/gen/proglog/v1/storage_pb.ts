@@ -103,7 +103,7 @@ export const EraseResponseSchema: GenMessage<EraseResponse> = /*@__PURE__*/
   messageDesc(file_proglog_v1_storage, 9);
 
 export type VerifyRequest = Message<"proglog.v1.VerifyRequest"> & {
-  /** Also reads every object and checks its checksums. */
+  /** Whether to read every object and check its checksums. */
   deep: boolean;
 };
 

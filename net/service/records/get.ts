@@ -100,12 +100,13 @@ async function findWithReservation(
 async function findWithRepair(
   { log, key, call, access }: Lookup,
 ): Promise<RecordBatch | undefined> {
+  const { signal, deadlineMs = Infinity } = call;
   try {
-    return await log.findLatest(key, call.signal, call.deadlineMs);
+    return await log.findLatest(key, signal, deadlineMs);
   } catch (error) {
     if (!isProglogError(error, "corrupt")) throw error;
     await log.repairDamage();
-    return await log.findLatest(key, call.signal, call.deadlineMs);
+    return await log.findLatest(key, signal, deadlineMs);
   } finally {
     // A log that was deleted during the lookup appears empty.
     access.check();

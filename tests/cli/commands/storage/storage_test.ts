@@ -258,10 +258,7 @@ Deno.test("reads and lookups that wait for a stalled archive fail with unavailab
       `http://${cluster.address}/log.v1.Log/${method}`,
       {
         method: "POST",
-        headers: {
-          "content-type": "application/json",
-          "connect-timeout-ms": "2000",
-        },
+        headers: { "content-type": "application/json" },
         body: JSON.stringify({ log: "users", ...request }),
       },
     );

@@ -162,3 +162,53 @@ Deno.test("a record in a segment does not supersede a packed one", async () => {
   assert.deepEqual(await read("a"), ["2 b=1", "3 a=3"]);
   await world.stopAll();
 });
+
+Deno.test("a follower whose lost pack held a tombstone adopts a manifest only after a majority has", async () => {
+  const { world, append, erase, read } = await createCluster({
+    [COMPACTION_LABELS.lagMs]: "30000",
+    [COMPACTION_LABELS.tombstoneAgeMs]: "0",
+  });
+  const leader = await world.leader();
+  const [damaged, intact] = world.getFollowers(leader);
+  const listPacks = () =>
+    damaged.disk.paths().filter((path) => path.endsWith(".pack"));
+  // The lag keeps a key and its tombstone, which end up in different packs.
+  const value = "x".repeat(2_000);
+  await append(["a", "1"], ["b", value]);
+  await erase();
+  await world.time.until(() => damaged.replica.packStatus.isErased);
+  const olderPacks = listPacks();
+  await append(["a", null], ["c", value]);
+  await erase();
+  await world.time.until(() => damaged.replica.packStatus.isErased);
+  const { manifestName } = damaged.replica.packStatus;
+  await world.stop(damaged.id);
+  for (const path of listPacks()) {
+    if (!olderPacks.includes(path)) damaged.disk.remove(path);
+  }
+  await world.time.run(60_000);
+  const compacted = [`1 b=${value}`, `3 c=${value}`];
+  assert.deepEqual(await read(intact.id), compacted);
+
+  // After a restart, the leader knows only of its own copy of the manifest.
+  await world.stop(intact.id);
+  await world.restart(leader.id);
+  await world.open(damaged.id);
+  await world.time.run(20_000);
+  assert.equal(leader.replica.isLeader, true);
+  const { lastError, manifestName: keptName } = damaged.replica.packStatus;
+  assert.equal(lastError?.details.kind, "manifest_unverified");
+  assert.equal(keptName, manifestName);
+  assert.deepEqual(
+    olderPacks.filter((path) => !listPacks().includes(path)),
+    [],
+  );
+
+  await world.open(intact.id);
+  await world.time.until(() => damaged.replica.packStatus.isCurrent, 60_000);
+  assert.deepEqual(await read(damaged.id), compacted);
+  await world.time.until(() =>
+    damaged.replica.packStatus.damagedPacks.length === 0
+  );
+  await world.stopAll();
+});

@@ -2,7 +2,7 @@
  * `proglog storage pack`: packs all records now, and waits until the deleted
  * ones have left the disks.
  */
-import { ProglogError } from "../../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { formatSize } from "../../../core/units.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import {
@@ -93,23 +93,45 @@ async function waitForErasure(
 ): Promise<ClusterSnapshot> {
   let options = initialOptions;
   let unblockedAtMs = performance.now();
-  for (let delayMs = POLL_INTERVAL_MIN_MS;; delayMs *= 1.5) {
-    await pause(Math.min(delayMs, POLL_INTERVAL_MAX_MS));
-    const snapshot = await takeClusterSnapshot(options);
-    options = withNodeAddresses(initialOptions, snapshot);
-    const pending = listPendingNodes(snapshot, erasureIndex);
-    const { leader } = snapshot;
-    if (leader !== undefined && !pending.includes(leader)) return snapshot;
-    const blocker = findBlocker(snapshot);
-    if (blocker === undefined) unblockedAtMs = performance.now();
-    else if (performance.now() - unblockedAtMs > options.timeoutMs) {
+  const reportBlocker = (blocker: string): void => {
+    if (performance.now() - unblockedAtMs > options.timeoutMs) {
       throw new ProglogError(
         "unavailable",
         `Cannot complete the erasure, which continues in the background: ${blocker}`,
         { details: { kind: "erasure_blocked" } },
       );
     }
-    statusLine.show(blocker ?? formatProgress(snapshot, pending));
+    statusLine.show(blocker);
+  };
+  for (let delayMs = POLL_INTERVAL_MIN_MS;; delayMs *= 1.5) {
+    await pause(Math.min(delayMs, POLL_INTERVAL_MAX_MS));
+    const snapshot = await tryTakeSnapshot(options);
+    if (snapshot instanceof ProglogError) {
+      reportBlocker(snapshot.message);
+      continue;
+    }
+    options = withNodeAddresses(initialOptions, snapshot);
+    const pending = listPendingNodes(snapshot, erasureIndex);
+    const { leader } = snapshot;
+    if (leader !== undefined && !pending.includes(leader)) return snapshot;
+    const blocker = findBlocker(snapshot);
+    if (blocker === undefined) {
+      unblockedAtMs = performance.now();
+      statusLine.show(formatProgress(snapshot, pending));
+    } else reportBlocker(blocker);
+  }
+}
+
+/** Returns a snapshot of the cluster, or the error if no agent responds. */
+async function tryTakeSnapshot(
+  options: ClientOptions,
+): Promise<ClusterSnapshot | ProglogError> {
+  try {
+    return await takeClusterSnapshot(options);
+  } catch (error) {
+    if (isProglogError(error, "unavailable")) return error;
+    if (isProglogError(error, "deadline_exceeded")) return error;
+    throw error;
   }
 }
 

@@ -279,3 +279,35 @@ Deno.test("reads and lookups that wait for a stalled archive fail with unavailab
     }
   }
 });
+
+/** Starts `storage pack`, and stops the agent while the command waits for it. */
+async function stopDuringPack(cluster: TestCluster, timeout: string) {
+  const path = await enableArchive(cluster);
+  await cluster.client.produce("a");
+  // The erasure cannot complete without the archive.
+  Deno.renameSync(path, `${path}.away`);
+  const result = cluster.run(["storage", "pack", "--timeout", timeout]);
+  await waitFor(async () => (await getStorage(cluster)).error !== "");
+  await cluster.stop();
+  Deno.renameSync(`${path}.away`, path);
+  return { result };
+}
+
+Deno.test("storage pack keeps waiting while the only agent restarts", async () => {
+  await using cluster = await TestCluster.start();
+  const { result } = await stopDuringPack(cluster, "60s");
+  // The outage lasts for several polls.
+  await setTimeout(3_000);
+  await cluster.resume();
+  const { code, out, err } = await result;
+  assert.equal(code, 0, err);
+  assert.match(out, /erased from all disks/);
+});
+
+Deno.test("storage pack reports that the erasure continues if no agent returns", async () => {
+  await using cluster = await TestCluster.start();
+  const { result } = await stopDuringPack(cluster, "2s");
+  const { code, err } = await result;
+  assert.equal(code, 1);
+  assert.match(err, /Cannot complete the erasure, which continues/);
+});

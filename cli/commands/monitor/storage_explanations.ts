@@ -41,9 +41,12 @@ function findRepair(
   );
 }
 
-/** Returns the message of a logged error, which is a string or an object. */
+/** Words a logged error, which is a string or an object, to follow "because". */
 function describeError(error: unknown): string {
   const hasMessage = typeof error === "object" && error !== null &&
     "message" in error;
-  return `${hasMessage ? error.message : error}`;
+  const message = `${hasMessage ? error.message : error}`;
+  return message.startsWith("Cannot ")
+    ? message.replace("Cannot", "it could not")
+    : `of an error: ${message}`;
 }

@@ -72,16 +72,22 @@ function summarizeStorage(nodes: readonly NodeStatus[]): SummaryItem[] {
       ),
     },
     { name: "Archive", text: storage.archive?.url ?? "none", isUrgent: false },
-    ...storages.flatMap(({ backup }) => backup ?? []).slice(0, 1).map((
-      { pendingEntries, lagMs, error },
-    ) => ({
-      name: "Backup",
-      text: pendingEntries === "0"
-        ? "up to date"
-        : `${formatDuration(Number(lagMs))} behind`,
-      isUrgent: error !== "",
-    })),
+    ...storages.flatMap(({ backup }) => backup ?? []).slice(0, 1)
+      .map(summarizeBackup),
   ];
+}
+
+type BackupStatus = NonNullable<NonNullable<NodeStatus["storage"]>["backup"]>;
+
+/** Returns the summary item for the continuous backup. */
+function summarizeBackup(
+  { pendingEntries, lagMs, restorableToMs, error }: BackupStatus,
+): SummaryItem {
+  const lag = pendingEntries === "0"
+    ? "up to date"
+    : `${formatDuration(Number(lagMs))} behind`;
+  const text = restorableToMs === "0" ? "nothing can be restored yet" : lag;
+  return { name: "Backup", text, isUrgent: error !== "" };
 }
 
 /**

@@ -86,3 +86,21 @@ Deno.test("summarizeCluster() reports the packs and the archive, and highlights 
     { name: "Archive", text: "s3://logs", isUrgent: false },
   ]);
 });
+
+Deno.test("summarizeCluster() reports the lag of the backup only if it can be restored", () => {
+  const describe = (backup: object) => {
+    const storage = { packCount: "0", backup: { error: "", ...backup } };
+    return summarizeCluster([{ ...node("0.4.0", 90), storage } as never], 0)
+      .at(-1)?.text;
+  };
+  const behind = { pendingEntries: "7", lagMs: "2000" };
+  assert.equal(describe({ ...behind, restorableToMs: "1" }), "2 s behind");
+  assert.equal(
+    describe({ ...behind, restorableToMs: "0" }),
+    "nothing can be restored yet",
+  );
+  assert.equal(
+    describe({ pendingEntries: "0", restorableToMs: "1" }),
+    "up to date",
+  );
+});

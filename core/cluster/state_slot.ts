@@ -11,9 +11,11 @@
  *   24  1  length of the node ID, then the ID in UTF-8 (up to 255 bytes)
  *  280  1  flags: 1 = acknowledged entries may have been lost,
  *                 2 = entries are acknowledged before they are synced
+ *  288  8  saved commit index, 0 for none
  *  512  1  length of the ID voted for, 0 for none, then the ID in UTF-8
  *
- * Numbers are big-endian. The layout is permanent.
+ * Numbers are big-endian. The layout is permanent. Versions before 0.4.0 ignore
+ * the saved commit index and write 0, so it does not need a new format version.
  */
 import {
   allocateWindow,
@@ -40,6 +42,7 @@ const SLOT_MAGIC_V1 = 0x706c7601;
 const HINT_MAGIC = 0x706c6801;
 const NODE_ID_OFFSET = 24;
 const FLAGS_OFFSET = 280;
+const COMMIT_INDEX_OFFSET = 288;
 const VOTE_OFFSET = 512;
 
 /**
@@ -64,6 +67,11 @@ export interface Slot extends HardState {
    * have lost entries after an unclean shutdown.
    */
   readonly isUnsynced: boolean;
+  /**
+   * A lower bound on the commit index that survives a torn write of the hint,
+   * or 0 if none has been saved.
+   */
+  readonly commitIndex: number;
 }
 
 /** Encodes a slot. */
@@ -77,6 +85,7 @@ export function encodeSlot(slot: Slot): Uint8Array {
   const flags = (slot.memory === "doubtful" ? FLAG_MAY_HAVE_LOST_ENTRIES : 0) +
     (slot.isUnsynced ? FLAG_UNSYNCED : 0);
   view.setUint8(FLAGS_OFFSET, flags);
+  writeU64(view, COMMIT_INDEX_OFFSET, slot.commitIndex);
   writeText(window, VOTE_OFFSET, slot.votedFor ?? "");
   view.setUint32(4, crc32(bytes.subarray(8)));
   return bytes;
@@ -100,6 +109,7 @@ export function decodeSlot(window: ByteWindow): Slot | undefined {
       ? "whole"
       : "doubtful",
     isUnsynced: (view.getUint8(FLAGS_OFFSET) & FLAG_UNSYNCED) !== 0,
+    commitIndex: readU64(view, COMMIT_INDEX_OFFSET),
   };
 }
 

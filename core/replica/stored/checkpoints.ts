@@ -77,8 +77,8 @@ export class Checkpoints {
   }
 
   /**
-   * Syncs the applied entries, regardless of the fsync policy, and the commit
-   * hint, so that a restart applies them at once. It must precede the removal of
+   * Syncs the applied entries, regardless of the fsync policy, and saves the
+   * commit index, so that a restart applies them at once. It must precede the removal of
    * anything that those entries made obsolete. Resolves to whether it succeeded.
    */
   async syncApplied(): Promise<boolean> {
@@ -87,7 +87,13 @@ export class Checkpoints {
     if (log.durableIndex < index) await log.sync();
     if (log.durableIndex < index) return false;
     this.#tryWriteHint();
-    await stateFile.sync();
+    try {
+      await stateFile.saveCommitIndex(index);
+    } catch (error) {
+      // A full copy-on-write file system rejects the write until the caller has
+      // freed space.
+      if (!isProglogError(error, "disk_full")) throw error;
+    }
     return true;
   }
 

@@ -2,7 +2,8 @@
  * Stores a replica's identity, term and vote. The file has a fixed size and is
  * written in place, so voting needs no free disk space. It holds two copies
  * (slots) of the state, and a commit hint: a lower bound on the commit index,
- * which is synced only before segments are dropped.
+ * which is overwritten without a sync. A crash can tear the hint, so a commit
+ * index that must survive is saved in the slots.
  *
  *        0   slot      4096   second copy of the slot      8192   hint
  *
@@ -30,7 +31,7 @@ import {
   SLOT_BYTES,
   SLOT_MAGIC,
 } from "../../cluster/state_slot.ts";
-import { ProglogError } from "../../errors.ts";
+import { isProglogError, ProglogError } from "../../errors.ts";
 import { unsupportedVersionError } from "../../format_version.ts";
 import { type LogIndex, logIndex, type Term, term } from "../../ids.ts";
 import { coalesceCalls } from "../../log/log_writer.ts";
@@ -65,6 +66,12 @@ export class StateFile {
   /** The write counter that identifies the newer slot. */
   #generation: number;
   #hardState: HardState;
+  /** The commit index that each write of the slots includes. */
+  #commitIndex: number;
+  /** The commit index that is durable in both slots. */
+  #durableCommitIndex = 0;
+  /** The latest write of the slots, or undefined if none is in progress. */
+  #pendingWrite: Promise<void> | undefined;
 
   private constructor(file: DiskFile, slot: Slot) {
     this.#file = file;
@@ -72,6 +79,7 @@ export class StateFile {
     this.#isUnsynced = slot.isUnsynced;
     this.#generation = slot.generation;
     this.#hardState = slot;
+    this.#commitIndex = slot.commitIndex;
   }
 
   /**
@@ -84,7 +92,9 @@ export class StateFile {
     const file = disk.open(path, "existing");
     try {
       const { slot } = readNewestSlot(file, path);
-      const commitHint = logIndex(readCommitHint(file));
+      const commitHint = logIndex(
+        Math.max(slot.commitIndex, readCommitHint(file)),
+      );
       const { nodeId, term, votedFor } = slot;
       checkTerm(path, term);
       const memory = getLogIntegrity(slot);
@@ -107,6 +117,7 @@ export class StateFile {
       votedFor: undefined,
       memory: "whole",
       isUnsynced: false,
+      commitIndex: 0,
     });
     for (const position of SLOT_POSITIONS) bytes.set(slot, position);
     const path = `${options.directory}/${FILE_NAME}`;
@@ -165,25 +176,56 @@ export class StateFile {
     await this.#write(this.#hardState, SLOT_POSITIONS);
   }
 
-  /** Writes and syncs the slots one at a time, in the given order. */
+  /**
+   * Durably writes a commit index to both slots, so that `read` never returns a
+   * lower hint. The entry must be committed and durable on this node. Calls may
+   * overlap each other and `save`.
+   */
+  async saveCommitIndex(commitIndex: LogIndex): Promise<void> {
+    if (commitIndex <= this.#durableCommitIndex) return;
+    this.#commitIndex = Math.max(this.#commitIndex, commitIndex);
+    await this.#write(this.#hardState, SLOT_POSITIONS);
+  }
+
+  /**
+   * Writes the slots after any write in progress has ended. Overlapping writes
+   * would let a crash tear both slots.
+   */
   async #write(
     { term, votedFor, memory }: HardState,
     positions: readonly number[],
   ): Promise<void> {
-    this.#generation += 1;
     this.#hardState = { term, votedFor, memory };
+    const start = () => this.#writeSlots(positions);
+    const write = this.#pendingWrite?.then(start, (error) => {
+      // After any other failure, one slot may be torn.
+      if (!isProglogError(error, "disk_full")) throw error;
+      return start();
+    }) ?? start();
+    this.#pendingWrite = write;
+    try {
+      await write;
+    } finally {
+      if (this.#pendingWrite === write) this.#pendingWrite = undefined;
+    }
+  }
+
+  /** Writes and syncs the slots one at a time, in the given order. */
+  async #writeSlots(positions: readonly number[]): Promise<void> {
+    this.#generation += 1;
+    const commitIndex = this.#commitIndex;
     const slot = encodeSlot({
+      ...this.#hardState,
       generation: this.#generation,
       nodeId: this.#nodeId,
-      term,
-      votedFor,
-      memory,
       isUnsynced: this.#isUnsynced,
+      commitIndex,
     });
     for (const position of positions) {
       this.#file.writeAt(slot, position);
       await this.sync();
     }
+    this.#durableCommitIndex = commitIndex;
   }
 
   /**

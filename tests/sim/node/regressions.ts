@@ -1,10 +1,8 @@
 // Seeds of the node simulator that found a bug in the past.
+import type { Regression } from "../world/command.ts";
 
 /** The seeds, each with a description of its bug. */
-export const NODE_REGRESSIONS: readonly {
-  readonly seed: number;
-  readonly bug: string;
-}[] = [
+export const NODE_REGRESSIONS: readonly Regression[] = [
   {
     seed: 36,
     bug:

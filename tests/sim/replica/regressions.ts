@@ -1,12 +1,16 @@
 // Seeds of the replica simulator that found a bug in the past. Changes to the
 // simulator alter a seed's history, so most bugs also have a test in
 // tests/core/replica.
+import type { Regression } from "../world/command.ts";
 
 /** The seeds, each with a description of its bug. */
-export const REPLICA_REGRESSIONS: readonly {
-  readonly seed: number;
-  readonly bug: string;
-}[] = [
+export const REPLICA_REGRESSIONS: readonly Regression[] = [
+  {
+    seed: 100897,
+    storage: "local",
+    keepsColdReads: true,
+    bug: "a torn commit hint made a node report trimmed records as unavailable",
+  },
   {
     seed: 3166,
     bug:

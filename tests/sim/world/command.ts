@@ -20,13 +20,23 @@ export interface SimulatorCommand {
   /** Simulates one seed. */
   readonly run: (seed: number, setup: RunSetup) => Result | Promise<Result>;
   /** Seeds that found a bug in the past. */
-  readonly regressions: readonly { readonly seed: number }[];
+  readonly regressions: readonly Regression[];
   /** Events that a batch of at least `COVERAGE_SEEDS_MIN` seeds must cover. */
   readonly requiredEvents?: readonly string[];
   /** Events that such a batch must also cover, unless it has no archive. */
   readonly archiveEvents?: readonly string[];
   /** Returns additional lines to print after a batch. */
   readonly summary?: () => readonly string[];
+}
+
+/** A seed that found a bug in the past. */
+export interface Regression {
+  readonly seed: number;
+  readonly bug: string;
+  /** The value of `--storage` with which the bug was found, if any. */
+  readonly storage?: StorageMode;
+  /** Whether the run keeps the cold reads that its seed draws. */
+  readonly keepsColdReads?: boolean;
 }
 
 /** The settings of a run that come from the command line. */
@@ -80,8 +90,8 @@ export async function runCommand(command: SimulatorCommand): Promise<never> {
   );
   const regressions = values.regressions ? command.regressions : [];
   const passed = await runMany(command, [
-    ...seeds,
-    ...regressions.map(({ seed }) => seed),
+    ...seeds.map((seed) => ({ seed })),
+    ...regressions,
   ], setup);
   Deno.exit(passed ? 0 : 1);
 }
@@ -109,7 +119,7 @@ async function replay(
  */
 async function runMany(
   command: SimulatorCommand,
-  seeds: readonly number[],
+  seeds: readonly Pick<Regression, "seed" | "storage">[],
   setup: RunSetup,
 ): Promise<boolean> {
   const { task, run, summary = () => [] } = command;
@@ -117,11 +127,11 @@ async function runMany(
     ...command.requiredEvents ?? [],
     ...setup.storage === "local" ? [] : command.archiveEvents ?? [],
   ];
-  const flags = setup.storage ? ` --storage ${setup.storage}` : "";
   const coverage = new Map<string, number>();
   let failedCount = 0;
-  for (const seed of seeds) {
-    const result = await run(seed, setup);
+  for (const { seed, storage = setup.storage } of seeds) {
+    const flags = storage ? ` --storage ${storage}` : "";
+    const result = await run(seed, { ...setup, ...(storage && { storage }) });
     for (const [eventName, times] of result.coverage) {
       coverage.set(eventName, (coverage.get(eventName) ?? 0) + times);
     }

@@ -300,6 +300,54 @@ Deno.test("read() ignores a damaged commit hint", async () => {
   assert.equal(StateFile.read(disk, DIRECTORY)?.commitHint, 0);
 });
 
+Deno.test("read() returns the saved commit index after a crash tears a later hint", async () => {
+  const found = new Set<number | undefined>();
+  for (let seed = 1; seed <= 100; seed++) {
+    const { disk, file } = await newFile();
+    file.writeCommitHint(logIndex(77));
+    await file.saveCommitIndex(logIndex(77));
+    file.writeCommitHint(logIndex(99));
+    disk.crash(new SeededRandom(seed));
+    found.add(StateFile.read(disk, DIRECTORY)?.commitHint);
+  }
+  assert.deepEqual(found, new Set([77, 99]));
+});
+
+Deno.test("open() and save() keep the saved commit index", async () => {
+  const { disk, file } = await newFile();
+  await file.saveCommitIndex(logIndex(77));
+  await file.saveCommitIndex(logIndex(5));
+  file.close();
+  await (await StateFile.open(disk, OPENING)).save(vote(1));
+  assert.equal(StateFile.read(disk, DIRECTORY)?.commitHint, 77);
+});
+
+Deno.test("saveCommitIndex() and save() survive a crash while they overlap", async () => {
+  const outcomes = new Set<string>();
+  for (let seed = 1; seed <= 1_000; seed++) {
+    const random = new SeededRandom(seed);
+    const { disk, file } = await newFile();
+    const runTurns = async (to: number) => {
+      for (let n = random.between({ from: 0, to }); n > 0; n--) await undefined;
+    };
+    const saved = { term: 0, commitIndex: 0 };
+    const saving = file.saveCommitIndex(logIndex(77))
+      .then(() => saved.commitIndex = 77);
+    await runTurns(10);
+    const voting = file.save(vote(1)).then(() => saved.term = 1);
+    const settled = Promise.allSettled([saving, voting]);
+    await runTurns(60);
+    const expected = { ...saved };
+    disk.crash(random);
+    await settled;
+    const { hardState, commitHint } = StateFile.read(disk, DIRECTORY)!;
+    assert.ok(hardState.term >= expected.term, `seed ${seed}`);
+    assert.ok(commitHint >= expected.commitIndex, `seed ${seed}`);
+    outcomes.add(`${expected.commitIndex} ${expected.term}`);
+  }
+  assert.deepEqual(outcomes, new Set(["0 0", "77 0", "77 1"]));
+});
+
 Deno.test("Replica.open() rejects a log that has lost committed entries", async () => {
   const world = await ReplicaWorld.create(["a"]);
   const a = await world.leader();

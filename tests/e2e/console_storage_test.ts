@@ -1,0 +1,33 @@
+/** Tests what `proglog console` shows of packs, the archive and its failures. */
+import { chromium } from "../interop/programs.ts";
+import { testWith } from "../support/requirements.ts";
+import { checkAccessibility, withConsole } from "./support/console_page.ts";
+import {
+  directoryArchive,
+  enableArchive,
+  runStorage,
+} from "./support/storage.ts";
+
+testWith(
+  chromium(),
+  "the console shows local packs, the archive and a failing backup",
+  () =>
+    withConsole(async ({ page, cluster, workspace }) => {
+      const summary = page.getByLabel("Cluster summary");
+      await cluster.run("produce", "a".repeat(50_000));
+      await runStorage(cluster, "pack");
+      await summary.getByText(/^\d+ B for 50\.\d kB of records$/).waitFor();
+
+      const archive = directoryArchive(workspace);
+      await enableArchive(cluster, archive);
+      await runStorage(cluster, "set", "--backup-every", "100ms");
+      await summary.getByText(archive.url).waitFor();
+      await summary.getByText("up to date").waitFor();
+
+      await Deno.rename(workspace.path("archive"), workspace.path("away"));
+      await cluster.run("produce", "b");
+      await summary.locator(".warn", { hasText: "behind" }).waitFor();
+      await page.getByText(/^because it could not write/).first().waitFor();
+      await checkAccessibility(page, "storage");
+    }),
+);

@@ -1,10 +1,12 @@
 /**
  * Bootstraps a cluster according to the rules in bootstrap_rules.ts. While the
- * node waits, it advertises the initial voters that it agrees to and logs the
+ * node waits, it stores and advertises the initial voters that it agrees to and logs the
  * reason for waiting.
  */
 import { toNodeViews } from "../../../core/cluster/node_view.ts";
 import type { PeerConnections } from "../../../core/cluster/reconcile_types.ts";
+import { isProglogError } from "../../../core/errors.ts";
+import type { MemberView } from "../../../core/swim/serf/events.ts";
 import type { Tags } from "../../../core/swim/wire/tags.ts";
 import { isLoopback } from "../../auth/loopback.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
@@ -14,11 +16,15 @@ import type { Host } from "../host.ts";
 import {
   type BootstrapConfig,
   type BootstrapView,
+  chooseVoters,
   computeVoterChecksum,
   decideBootstrap,
+  listMissingVoters,
   TAG_EXPECT,
   TAG_FIRST_VOTERS,
+  type VoterChoice,
 } from "./bootstrap_rules.ts";
+import { readVoterChoice, writeVoterChoice } from "./voter_choice_file.ts";
 
 /** Interval at which an unchanged reason for waiting is logged again. */
 const LOG_INTERVAL_MS = 60_000;
@@ -49,6 +55,12 @@ export class ClusterBootstrap {
    * is none.
    */
   #voterChecksum = "";
+  /** The choice of the previous run, and the time at which it was read. */
+  #previous:
+    | { readonly choice: VoterChoice | undefined; readonly readAtMs: number }
+    | undefined;
+  #isSavingChoice = false;
+  #hasSaveFailed = false;
   #waitReason: string | undefined;
   #lastLoggedMs = -Infinity;
 
@@ -99,10 +111,7 @@ export class ClusterBootstrap {
     const decision = decideBootstrap(this.#buildConfig(), view);
     if (decision.kind === "wait") {
       this.#logWaiting(decision.reason);
-      const { bootstrapExpect } = this.#options.options;
-      if (bootstrapExpect !== undefined) {
-        this.#setVoterChecksum(computeVoterChecksum(bootstrapExpect, view));
-      }
+      await this.#updateAgreement(replica);
       return false;
     }
     this.#state = "in_progress";
@@ -114,13 +123,66 @@ export class ClusterBootstrap {
     return outcome.ok;
   }
 
+  /**
+   * Stores the current choice of initial voters and then advertises it. Repeats
+   * if the choice has changed during the write.
+   */
+  async #updateAgreement(replica: Replica): Promise<void> {
+    const { bootstrapExpect } = this.#options.options;
+    if (bootstrapExpect === undefined || this.#isSavingChoice) return;
+    let savedChecksum = this.#voterChecksum;
+    while (!this.hasStarted && replica.status().lastIndex === 0) {
+      const view = this.#buildView(replica);
+      const checksum = computeVoterChecksum(bootstrapExpect, view);
+      if (checksum === "" || checksum === savedChecksum) {
+        return this.#setVoterChecksum(checksum);
+      }
+      if (!await this.#trySaveChoice(chooseVoters(bootstrapExpect, view))) {
+        return this.#setVoterChecksum("");
+      }
+      savedChecksum = checksum;
+    }
+  }
+
+  /** Durably stores a choice. Returns false if the disk is full. */
+  async #trySaveChoice(choice: VoterChoice): Promise<boolean> {
+    const { host: { disk, logger }, options } = this.#options;
+    this.#isSavingChoice = true;
+    try {
+      await writeVoterChoice(disk, options.dataDirectory, choice);
+      this.#hasSaveFailed = false;
+    } catch (error) {
+      if (!isProglogError(error, "disk_full")) throw error;
+      if (!this.#hasSaveFailed) {
+        logger.warn("cannot save the first voters", { error });
+      }
+      this.#hasSaveFailed = true;
+    } finally {
+      this.#isSavingChoice = false;
+    }
+    return !this.#hasSaveFailed;
+  }
+
+  /** Adds the missing voters of the previous run's choice to `members`. */
+  #addMissingVoters(members: readonly MemberView[]): readonly MemberView[] {
+    const { host, options } = this.#options;
+    const { choice, readAtMs } = this.#previous ??= {
+      choice: readVoterChoice(host, options.dataDirectory),
+      readAtMs: host.clock.monotonicMs(),
+    };
+    if (choice === undefined) return members;
+    return [...members, ...listMissingVoters(choice, members, readAtMs)];
+  }
+
   #buildView({ nodeId }: Replica): BootstrapView {
     const { gossip, host, peers } = this.#options;
     const members = gossip().members();
     const names = new Set(toNodeViews(members).map(({ name }) => name));
     return {
       nodeId,
-      members: members.filter(({ name }) => names.has(name)),
+      members: this.#addMissingVoters(
+        members.filter(({ name }) => names.has(name)),
+      ),
       nowMs: host.clock.monotonicMs(),
       isAuthenticated: (id) => peers.isAuthenticated(id),
     };

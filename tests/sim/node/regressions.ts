@@ -4,6 +4,11 @@ import type { Regression } from "../world/command.ts";
 /** The seeds, each with a description of its bug. */
 export const NODE_REGRESSIONS: readonly Regression[] = [
   {
+    seed: 100040,
+    keepsColdReads: true,
+    bug: "nodes that restarted during the first start formed a second cluster",
+  },
+  {
     seed: 36,
     bug:
       "a follower waited 10 s for each stopped peer that it asked for a manifest",

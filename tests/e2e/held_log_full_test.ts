@@ -3,6 +3,7 @@
  * the records must free the space.
  */
 import assert from "node:assert/strict";
+import { statfsSync } from "node:fs";
 import { testWith, tmpfsMounts } from "../support/requirements.ts";
 import { seededBytes } from "../support/seed.ts";
 import { Cluster } from "./support/cluster.ts";
@@ -25,14 +26,15 @@ testWith(
       await mountTmpfs(disk, DISK_BYTES);
       try {
         const dataDirectory = () => `${disk}/data`;
-        await run(await Cluster.start(workspace, { count: 1, dataDirectory }));
+        const options = { count: 1, dataDirectory };
+        await run(await Cluster.start(workspace, options), disk);
       } finally {
         await unmount(disk);
       }
     }),
 );
 
-async function run(cluster: Cluster) {
+async function run(cluster: Cluster, disk: string) {
   const { log } = CURSOR;
   await using client = clusterClient(cluster);
   await client.logs.create(log, { retentionMs: 1 });
@@ -51,6 +53,12 @@ async function run(cluster: Cluster) {
     record.ack();
     if (nextOffset === count) break;
   }
+  // Packing lets a nearly full agent accept records for a moment, so its status
+  // alone does not show that the consumed records were deleted.
+  await until("a quarter of the disk is free", () => {
+    const { bavail, bsize } = statfsSync(disk);
+    return bavail * bsize > DISK_BYTES / 4;
+  });
   await until(
     "the agent accepts records",
     async () => (await cluster.logStatus("node-1"))?.append_blocked === "",

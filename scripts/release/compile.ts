@@ -115,7 +115,11 @@ async function bundlePackage(specifier: string): Promise<DeferredPackage> {
   }
 }
 
-/** Runs `deno bundle` on `entry` and returns the resulting code. */
+/**
+ * Runs `deno bundle` on `entry` and returns the resulting code. It does not
+ * pass `--keep-names`, which redefines the `name` of every closure at run time
+ * and thereby adds about 250 bytes to each.
+ */
 async function bundleModule(
   entry: string,
   flags: readonly string[],
@@ -128,7 +132,6 @@ async function bundleModule(
       ...flags,
       "--platform",
       "deno",
-      "--keep-names",
       ...fileArgs,
     ]);
     if (!result.ok) {

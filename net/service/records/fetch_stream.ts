@@ -130,7 +130,7 @@ async function sendRecords(stream: StreamState): Promise<void> {
   while (from < end) {
     await waitForCapacity(sink);
     const { buffers } = call;
-    const chunk = await readWithReservation(
+    let chunk = await readWithReservation(
       { log, bytesMax, call },
       (bytesMax) => {
         access.check();
@@ -166,10 +166,19 @@ async function sendRecords(stream: StreamState): Promise<void> {
       await sendWithGaps(stream, chunk, { from, bytesMax: batchBytesMax });
     } else await sendChunk(stream, chunk, batchBytesMax);
     from = offset(offsetAfter(chunk));
+    // A suspended function retains its variables. A buffer that is retained
+    // during the next wait is promoted to V8's old generation, where only a
+    // full collection frees it.
+    chunk = undefined;
   }
+  await waitForCapacity(sink);
 }
 
-/** Sends a chunk, and returns its buffer to the pool unless the sink has taken it. */
+/**
+ * Sends a chunk, and returns its buffer to the pool unless the sink has taken
+ * it. It does not wait for capacity after the last response, so that a slow
+ * reader does not retain a chunk that has been sent.
+ */
 async function sendChunk(
   { log, sink, call }: StreamState,
   chunk: RecordBatch,
@@ -180,10 +189,12 @@ async function sendChunk(
     : splitBatch(chunk, bytesMax);
   const { id: logId } = log;
   let isPooled = false;
+  let hasCapacity = true;
   for (const batch of batches) {
+    if (!hasCapacity) await waitForCapacity(sink);
     isPooled = batch === chunk;
     const response = { batch, nextOffset: log.nextOffset, logId, isPooled };
-    if (!sink.send(response)) await waitForCapacity(sink);
+    hasCapacity = sink.send(response);
   }
   if (!isPooled) call.buffers?.giveBack(chunk.buffer.buffer);
 }

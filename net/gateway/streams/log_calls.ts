@@ -71,7 +71,7 @@ export function bindLogCalls(
   clock: Pick<Clock, "monotonicMs">,
 ): LogCalls {
   const createTimedCall = () =>
-    createSubcall(
+    new Subcall(
       call,
       call.signal,
       clock.monotonicMs() + OPERATION_TIMEOUT_MS,
@@ -86,7 +86,7 @@ export function bindLogCalls(
     localEnd: streams.localEnd,
     fetch: (request) => records.fetch(createTimedCall(), request),
     follow: (request, sink, signal) =>
-      records.follow(createSubcall(call, signal, undefined), request, sink),
+      records.follow(new Subcall(call, signal, undefined), request, sink),
     waitForRecord: (log, offset, signal) =>
       waitForRecord(records, call, { log, offset, signal }),
   };
@@ -108,7 +108,7 @@ async function waitForRecord(
     readonly signal: AbortSignal;
   },
 ): Promise<void> {
-  const call = createSubcall(parent, signal, undefined);
+  const call = new Subcall(parent, signal, undefined);
   try {
     await records.follow(call, { log, offset, onlyWaits: true }, UNUSED_SINK);
   } catch (error) {
@@ -120,30 +120,46 @@ async function waitForRecord(
   }
 }
 
-/** Returns a copy of `call` with a different signal and deadline. */
-function createSubcall(
-  call: Call,
-  signal: AbortSignal,
-  deadlineMs: number | undefined,
-): Call {
-  const { peer, path, trace, reserveResponse } = call;
-  return {
-    peer,
-    path,
-    signal,
-    deadlineMs,
-    get metadata() {
-      return call.metadata;
-    },
-    get isClosed() {
-      return signal.aborted;
-    },
-    ...(trace && { trace }),
-    ...(reserveResponse && { reserveResponse }),
-    // A subcall does not count against the limit on open streams, because a
-    // waiting request already counts against the limit on live readers.
-    streamSlots: 0,
-  };
+/**
+ * A view of a call with a different signal and deadline. It is a class because
+ * V8 allocates the accessors of an object literal in the old generation, once
+ * for each object.
+ */
+class Subcall implements Call {
+  readonly peer: Call["peer"];
+  readonly path: string;
+  readonly signal: AbortSignal;
+  readonly deadlineMs: number | undefined;
+  readonly trace?: NonNullable<Call["trace"]>;
+  readonly reserveResponse?: NonNullable<Call["reserveResponse"]>;
+  /**
+   * A subcall does not count against the limit on open streams, because a
+   * waiting request already counts against the limit on live readers.
+   */
+  readonly streamSlots = 0;
+  readonly #parent: Call;
+
+  constructor(
+    parent: Call,
+    signal: AbortSignal,
+    deadlineMs: number | undefined,
+  ) {
+    this.#parent = parent;
+    this.peer = parent.peer;
+    this.path = parent.path;
+    this.signal = signal;
+    this.deadlineMs = deadlineMs;
+    if (parent.trace) this.trace = parent.trace;
+    if (parent.reserveResponse) this.reserveResponse = parent.reserveResponse;
+  }
+
+  get metadata(): Call["metadata"] {
+    return this.#parent.metadata;
+  }
+
+  get isClosed(): boolean {
+    return this.signal.aborted;
+  }
 }
 
 /**

@@ -34,8 +34,6 @@ import type {
   HttpRouter,
 } from "./types.ts";
 
-const INITIAL_BUFFER_BYTES = 1_024;
-
 /**
  * Buffers a request body up to a size limit and detects clients that send it
  * too slowly.
@@ -44,18 +42,18 @@ class RequestBody {
   readonly #bytesMax: number;
   readonly #initialBytes: number;
   readonly #progress: ReceiveProgress;
-  #buffer = new Uint8Array(0);
+  #buffer: Uint8Array = EMPTY_BYTES;
   #length = 0;
 
   /**
-   * Creates an empty body. `expectedBytes` sets the size of the first
+   * Creates an empty body. `expectedBytes` sets the minimum size of the first
    * allocation.
    */
   constructor(
     options: { bytesMax: number; nowMs: number; expectedBytes?: number },
   ) {
     this.#bytesMax = options.bytesMax;
-    this.#initialBytes = options.expectedBytes ?? INITIAL_BUFFER_BYTES;
+    this.#initialBytes = options.expectedBytes ?? 0;
     this.#progress = { startedMs: options.nowMs, bytes: 0 };
   }
 
@@ -105,7 +103,7 @@ class RequestBody {
   }
 
   drop(): void {
-    this.#buffer = new Uint8Array(0);
+    this.#buffer = EMPTY_BYTES;
     this.#length = 0;
   }
 }

@@ -58,13 +58,22 @@ export class MemoryManager implements Part {
     return Promise.resolve();
   }
 
+  /**
+   * Records an estimate of the heap memory that a request allocates. It wakes
+   * the growth monitor, but does not trigger a young-generation collection. V8
+   * schedules those itself for heap objects, and additional ones would promote
+   * the requests that are in flight to the old generation.
+   */
+  readonly recordAllocation = (bytes: number): void => {
+    this.#bytesSinceMonitorWake += bytes;
+    if (this.#bytesSinceMonitorWake < ACTIVITY_THRESHOLD_BYTES) return;
+    this.#bytesSinceMonitorWake = 0;
+    this.#growthMonitor.wake();
+  };
+
   /** Records bytes sent or received on a socket. */
   readonly recordTraffic = (bytes: number): void => {
-    this.#bytesSinceMonitorWake += bytes;
-    if (this.#bytesSinceMonitorWake >= ACTIVITY_THRESHOLD_BYTES) {
-      this.#bytesSinceMonitorWake = 0;
-      this.#growthMonitor.wake();
-    }
+    this.recordAllocation(bytes);
     this.#bytesSinceIdleCheck += bytes;
     this.#bytesSinceCollection += bytes;
     if (this.#bytesSinceCollection < COLLECTION_THRESHOLD_BYTES) return;
@@ -98,6 +107,15 @@ export class MemoryManager implements Part {
 export const RESIDENT_THRESHOLD_BYTES = 168e6;
 /** The growth in resident size that triggers the next collection. */
 export const GROWTH_THRESHOLD_BYTES = 12e6;
+/** The resident size above which accumulated garbage also triggers collections. */
+export const GARBAGE_RESIDENT_THRESHOLD_BYTES = 200e6;
+/** Minimum growth in retained bytes that triggers a collection. */
+export const GARBAGE_BYTES_MIN = 24e6;
+/**
+ * The growth in retained bytes that triggers a collection, as a fraction of the
+ * live data. It keeps the cost of marking proportional to the memory freed.
+ */
+const GARBAGE_RATIO = 0.5;
 const CHECK_INTERVAL_MS = 100;
 /** The time allowed for an incremental collection to finish. */
 export const COLLECTION_DURATION_MS = 200;
@@ -106,22 +124,30 @@ const CHECKS_AFTER_ACTIVITY = 20;
 
 type MonitoredMemory = Pick<
   ProcessMemory,
-  "residentBytes" | "collectIncrementally"
+  "residentBytes" | "retainedBytes" | "collectIncrementally"
 >;
 
 /**
  * Starts incremental collections while a large process keeps growing.
  *
  * V8 would let garbage grow to the size of the live data, and it underestimates
- * the memory held by sockets, buffers and TLS. A collection starts only if the
- * process has grown since the previous one, so a process of stable size
- * triggers none.
+ * the memory held by sockets, buffers and TLS. A collection starts if the
+ * process has grown since the previous one.
+ *
+ * A collection rarely lowers the resident size, because the allocators keep the
+ * freed pages. With that trigger alone, each cycle would end one step higher
+ * than the previous one. In a very large process, a collection therefore also
+ * starts when garbage has accumulated in those pages.
  */
 export class GrowthMonitor {
   readonly #memory: MonitoredMemory;
   readonly #scheduler: Scheduler;
   /** The lowest resident size since the last collection. */
   #baselineBytes = 0;
+  /** The lowest number of retained bytes since the last collection. */
+  #liveBytes = Infinity;
+  /** The number of retained bytes at the previous check. */
+  #previousRetainedBytes = 0;
   #checksLeft = 0;
   /**
    * Cancels the next check. It is set only while the agent is active, so that
@@ -149,18 +175,36 @@ export class GrowthMonitor {
   #scheduleCheck(delayMs = CHECK_INTERVAL_MS): void {
     this.#cancelTimer = this.#scheduler.after(delayMs, () => {
       this.#cancelTimer = undefined;
-      const hasGrown = this.#detectGrowth();
-      if (hasGrown) this.#memory.collectIncrementally();
+      const residentBytes = this.#memory.residentBytes();
+      const hasGarbage = this.#detectGarbage(residentBytes);
+      const needsCollection = this.#detectGrowth(residentBytes) || hasGarbage;
+      if (needsCollection) this.#collect();
       this.#checksLeft -= 1;
       if (this.#checksLeft <= 0) return;
       this.#scheduleCheck(
-        hasGrown ? COLLECTION_DURATION_MS : CHECK_INTERVAL_MS,
+        needsCollection ? COLLECTION_DURATION_MS : CHECK_INTERVAL_MS,
       );
     });
   }
 
-  #detectGrowth(): boolean {
-    const bytes = this.#memory.residentBytes();
+  #collect(): void {
+    this.#liveBytes = Infinity;
+    this.#memory.collectIncrementally();
+  }
+
+  #detectGarbage(residentBytes: number): boolean {
+    const bytes = this.#memory.retainedBytes();
+    // Short-lived buffers count as retained until the next young collection, so
+    // the growth must persist for two checks.
+    const persistentBytes = Math.min(bytes, this.#previousRetainedBytes);
+    this.#previousRetainedBytes = bytes;
+    this.#liveBytes = Math.min(this.#liveBytes, bytes);
+    if (residentBytes < GARBAGE_RESIDENT_THRESHOLD_BYTES) return false;
+    return persistentBytes - this.#liveBytes >=
+      Math.max(GARBAGE_BYTES_MIN, GARBAGE_RATIO * this.#liveBytes);
+  }
+
+  #detectGrowth(bytes: number): boolean {
     this.#baselineBytes = Math.min(this.#baselineBytes, bytes);
     const thresholdBytes = Math.max(
       RESIDENT_THRESHOLD_BYTES,

@@ -2,6 +2,8 @@
 import assert from "node:assert/strict";
 import {
   COLLECTION_DURATION_MS,
+  GARBAGE_BYTES_MIN,
+  GARBAGE_RESIDENT_THRESHOLD_BYTES,
   GROWTH_THRESHOLD_BYTES,
   GrowthMonitor,
   RESIDENT_THRESHOLD_BYTES,
@@ -13,6 +15,7 @@ function createMonitor() {
   const process = { bytes: RESIDENT_THRESHOLD_BYTES - 1, collections: 0 };
   const monitor = new GrowthMonitor({
     residentBytes: () => process.bytes,
+    retainedBytes: () => 0,
     collectIncrementally: () => void (process.collections += 1),
   }, time);
   /**
@@ -67,3 +70,50 @@ Deno.test("GrowthMonitor leaves no timer when idle or stopped", () => {
   monitor.stop();
   assert.equal(time.timerCount, 0);
 });
+
+/**
+ * Runs one check for each sample of retained bytes, in a process of constant
+ * resident size. Returns the samples that trigger a collection.
+ */
+function findTriggers(residentBytes: number, samples: number[]): number[] {
+  const time = new VirtualTime();
+  const triggers: number[] = [];
+  // The first check always collects, because it sets the resident baseline.
+  let index = -2;
+  new GrowthMonitor({
+    residentBytes: () => residentBytes,
+    retainedBytes: () => samples[++index] ?? 0,
+    collectIncrementally: () => {
+      if (index >= 0) triggers.push(samples[index]!);
+    },
+  }, time).wake();
+  time.advance(60_000);
+  return triggers;
+}
+
+const LARGE = GARBAGE_RESIDENT_THRESHOLD_BYTES;
+const LIVE = 20e6;
+const FULL = LIVE + GARBAGE_BYTES_MIN;
+
+for (
+  const [name, residentBytes, samples, expected] of [
+    [
+      "collects garbage that does not raise the resident size",
+      LARGE,
+      [LIVE, FULL - 1, FULL, FULL + 1, FULL + 2, LIVE, FULL, FULL + 3],
+      [FULL + 1, FULL + 3],
+    ],
+    ["ignores garbage in a smaller process", LARGE - 1, [LIVE, FULL, FULL], []],
+    ["ignores short-lived buffers", LARGE, [LIVE, FULL, LIVE, FULL], []],
+    [
+      "allows garbage of half the size of the live data",
+      LARGE,
+      [100e6, 149e6, 149e6, 150e6, 151e6],
+      [151e6],
+    ],
+  ] as const
+) {
+  Deno.test(`GrowthMonitor ${name}`, () => {
+    assert.deepEqual(findTriggers(residentBytes, [...samples]), expected);
+  });
+}

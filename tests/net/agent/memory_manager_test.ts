@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import {
   COLLECTION_THRESHOLD_BYTES,
   MemoryManager,
+  RESIDENT_THRESHOLD_BYTES,
 } from "../../../net/agent/memory_manager.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
 
@@ -13,6 +14,7 @@ function createManager() {
   const time = new VirtualTime();
   const calls: string[] = [];
   const memory = {
+    retainedBytes: () => 0,
     residentBytes: () => 0,
     collectIncrementally: () =>
       assert.fail("A small process needs no full collection"),
@@ -64,4 +66,19 @@ Deno.test("MemoryManager.stop() cancels the idle timer", async () => {
   await manager.stop();
   time.advance(60_000);
   assert.deepEqual(calls, ["young"]);
+});
+
+Deno.test("MemoryManager.recordAllocation() monitors growth without a young collection", () => {
+  const time = new VirtualTime();
+  const calls: string[] = [];
+  const manager = new MemoryManager({
+    retainedBytes: () => 0,
+    residentBytes: () => RESIDENT_THRESHOLD_BYTES,
+    collectIncrementally: () => void calls.push("full"),
+    collectYoung: () => void calls.push("young"),
+    releaseFreePages: () => void calls.push("pages"),
+  }, time);
+  manager.recordAllocation(COLLECTION_THRESHOLD_BYTES);
+  time.advance(60_000);
+  assert.deepEqual(calls, ["full"]);
 });

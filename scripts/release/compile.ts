@@ -89,6 +89,9 @@ const DEFERRED_PACKAGE = "@grpc/grpc-js";
 /**
  * Bundles the program into one JavaScript module. The output does not depend on
  * the location of the sources or packages.
+ *
+ * The program is bundled without `--keep-names`, which redefines the `name` of
+ * each named closure at run time and thereby adds about 250 bytes to it.
  */
 export async function bundle(output: string): Promise<void> {
   const program = await bundleModule(MAIN_PATH, [
@@ -105,7 +108,9 @@ async function bundlePackage(specifier: string): Promise<DeferredPackage> {
   try {
     Deno.writeTextFileSync(entry, `export { default } from "${specifier}";`);
     const [code, unminifiedCode] = await Promise.all([
-      bundleModule(entry, ["--minify"]),
+      // Without --keep-names, Deno replaces the bundle's `require` with one that
+      // is based on `import.meta.url`, which fails in a data: URL.
+      bundleModule(entry, ["--minify", "--keep-names"]),
       bundleModule(entry, []),
     ]);
     const pathComments = unminifiedCode.match(/^\/\/ npm\/.*/gm) ?? [];
@@ -115,11 +120,7 @@ async function bundlePackage(specifier: string): Promise<DeferredPackage> {
   }
 }
 
-/**
- * Runs `deno bundle` on `entry` and returns the resulting code. It does not
- * pass `--keep-names`, which redefines the `name` of every closure at run time
- * and thereby adds about 250 bytes to each.
- */
+/** Runs `deno bundle` on `entry` and returns the resulting code. */
 async function bundleModule(
   entry: string,
   flags: readonly string[],

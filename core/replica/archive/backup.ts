@@ -176,10 +176,21 @@ export class Backup {
     const { lastIncluded, sections } = snapshots.current;
     const isOutdated = lastIncluded.index > anchor.baseIndex ||
       manifest.name !== anchor.manifestName;
+    if (!isOutdated) return false;
     const costBytes = sections.length + bytes.length;
-    return isOutdated &&
-      (this.#bytesSinceAnchor >= POINT_COST_FACTOR * costBytes ||
-        clock.monotonicMs() - this.#anchorAtMs >= ageMaxMs);
+    // Packing can catch up long after the last append, and then shortens a
+    // restore although no entry has been uploaded.
+    const savedBytes = this.#sumTailBytes(anchor.endIndex, lastIncluded.index);
+    const benefitBytes = Math.max(this.#bytesSinceAnchor, savedBytes);
+    return benefitBytes >= POINT_COST_FACTOR * costBytes ||
+      clock.monotonicMs() - this.#anchorAtMs >= ageMaxMs;
+  }
+
+  /** Returns the size of the tail objects after `endIndex` and up to `lastIndex`. */
+  #sumTailBytes(endIndex: number, lastIndex: number): number {
+    return this.#catalog.getTailsAfter(endIndex)
+      .filter((tail) => tail.lastIndex <= lastIndex)
+      .reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
   }
 
   /**

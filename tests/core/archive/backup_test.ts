@@ -199,3 +199,25 @@ Deno.test("a restore point never needs entries before that of the last leader", 
   await cluster.time.run(3_000);
   assert.deepEqual(await cluster.readRestored(), cluster.values.slice(18));
 });
+
+Deno.test("a restore point follows packing that catches up after the last append", async () => {
+  await using cluster = await ArchiveWorld.create(["a"], {
+    archiveKeepMs: 86_400_000,
+  });
+  const { bucket, time } = cluster;
+  await cluster.backUp();
+  // A slow upload of each pack makes the appends outrun packing.
+  bucket.inject = ({ operation, key }) =>
+    operation === "put" && key.includes("/packs/")
+      ? { kind: "delay", ms: 1_000 }
+      : undefined;
+  await cluster.produce(300);
+  await cluster.backUp();
+  await time.run(20_000);
+  const catalog = await cluster.catalog();
+  const tails = catalog.getTailsAfter(catalog.points.at(-1)!.endIndex);
+  const restoredBytes = tails.reduce((sum, tail) => sum + tail.sizeBytes, 0);
+  const appendedBytes = cluster.values.join("").length;
+  assert.ok(restoredBytes < appendedBytes / 3, `${restoredBytes} bytes`);
+  assert.deepEqual(await cluster.readRestored(), cluster.values);
+});

@@ -23,6 +23,15 @@ export type Audit = (
   context: { readonly node: ReplicaNode; readonly isAbandoned: () => boolean },
 ) => Promise<void>;
 
+/** The state of a node at the start of an audit. */
+interface NodeState extends Pick<ReplicaNode, "incarnation" | "snapshotCount"> {
+  /**
+   * Whether the node had received messages of a snapshot that it had not yet
+   * installed. The audit then saw the state that the snapshot replaces.
+   */
+  readonly isSnapshotPending: boolean;
+}
+
 /** Runs the audits of one log, at most one at a time on each node. */
 export class LogAuditor {
   readonly #cluster: ReplicaCluster;
@@ -31,10 +40,7 @@ export class LogAuditor {
   /** The incarnation in which each node's running audit began. */
   readonly #running = new Map<string, number>();
   /** The state of each node when it last served all records. */
-  readonly #completeOn = new Map<
-    string,
-    Pick<ReplicaNode, "incarnation" | "snapshotCount">
-  >();
+  readonly #completeOn = new Map<string, NodeState>();
 
   constructor(cluster: ReplicaCluster, name: string, audit: Audit) {
     this.#cluster = cluster;
@@ -44,17 +50,16 @@ export class LogAuditor {
 
   /** Starts an audit on `node`, if the node is reachable and has the log. */
   start(node: ReplicaNode): void {
-    const { id, incarnation, snapshotCount } = node;
+    const { id, incarnation } = node;
     const log = node.replica?.findLog(this.#name);
     if (log === undefined || !this.#cluster.isReachable(node)) return;
     if (this.#running.get(id) === incarnation) return;
     this.#running.set(id, incarnation);
+    const state = getNodeState(node);
     const isAbandoned = () =>
       node.incarnation !== incarnation || !this.#cluster.isSafetyPhase;
     this.#audit(log, { node, isAbandoned }).then(() => {
-      if (!isAbandoned()) {
-        this.#completeOn.set(id, { incarnation, snapshotCount });
-      }
+      if (!isAbandoned()) this.#completeOn.set(id, state);
     }, (error) => {
       if (node.incarnation === incarnation) this.#checkError(node, error);
     }).catch((error) => this.#cluster.reportViolation(error)).finally(() => {
@@ -85,10 +90,19 @@ export class LogAuditor {
   #mustBeComplete(node: ReplicaNode): boolean {
     const last = this.#completeOn.get(node.id);
     const isSameProcess = last?.incarnation === node.incarnation;
+    const hasSameSnapshot = last?.snapshotCount === node.snapshotCount &&
+      !last.isSnapshotPending;
     return (isSameProcess && node.hasDroppedOnItsOwn) ||
-      (last?.snapshotCount === node.snapshotCount && !node.hasHadDiskFault &&
+      (hasSameSnapshot && !node.hasHadDiskFault &&
         (isSameProcess || node.snapshotCount === 0));
   }
+}
+
+function getNodeState(node: ReplicaNode): NodeState {
+  const { incarnation, snapshotCount, snapshotIndex, replica } = node;
+  const { appliedIndex = 0 } = replica?.status() ?? {};
+  const isSnapshotPending = snapshotIndex > appliedIndex;
+  return { incarnation, snapshotCount, isSnapshotPending };
 }
 
 /** Returns an audit that checks every record of a log against its history. */

@@ -6,6 +6,13 @@ import type { Regression } from "../world/command.ts";
 /** The seeds, each with a description of its bug. */
 export const REPLICA_REGRESSIONS: readonly Regression[] = [
   {
+    seed: 200901,
+    storage: "local",
+    keepsColdReads: true,
+    bug:
+      "the checker took an audit during a snapshot installation for one after it",
+  },
+  {
     seed: 100897,
     storage: "local",
     keepsColdReads: true,

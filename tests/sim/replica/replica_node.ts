@@ -135,6 +135,8 @@ export class ReplicaNode {
   incarnation = 0;
   /** The number of snapshot messages that the node has received. */
   snapshotCount = 0;
+  /** The highest index of a snapshot message that this process has received. */
+  snapshotIndex = 0;
   /** Whether the disk has been full, has failed, or has lost durable data. */
   hasHadDiskFault = false;
   /**
@@ -189,6 +191,7 @@ export class ReplicaNode {
   /** Starts a process that opens the replica. */
   boot(machine: Machine): Process {
     this.incarnation += 1;
+    this.snapshotIndex = 0;
     const { incarnation } = this;
     this.disk.beforeSync = createSyncDelay(machine, {
       maxMs: () => this.syncMaxMs,
@@ -214,7 +217,10 @@ export class ReplicaNode {
       return this.replica?.receiveRepair(message);
     }
     const message = decodeMessage(bytes, parseEntries);
-    if (message?.kind === "snapshot") this.snapshotCount += 1;
+    if (message?.kind === "snapshot") {
+      this.snapshotCount += 1;
+      this.snapshotIndex = Math.max(this.snapshotIndex, message.start.index);
+    }
     if (message !== undefined) this.#recordOffer(baseOfferedBy(message));
     if (message !== undefined) this.replica?.receive(message);
   }

@@ -1,7 +1,7 @@
 /**
  * Bootstraps a cluster according to the rules in bootstrap_rules.ts. While the
- * node waits, it stores and advertises the initial voters that it agrees to and logs the
- * reason for waiting.
+ * node waits, it stores and advertises the initial voters that it agrees to, and
+ * logs the reason for waiting.
  */
 import { toNodeViews } from "../../../core/cluster/node_view.ts";
 import type { PeerConnections } from "../../../core/cluster/reconcile_types.ts";
@@ -137,9 +137,13 @@ export class ClusterBootstrap {
       if (checksum === "" || checksum === savedChecksum) {
         return this.#setVoterChecksum(checksum);
       }
-      if (!await this.#trySaveChoice(chooseVoters(bootstrapExpect, view))) {
-        return this.#setVoterChecksum("");
-      }
+      // The flag is cleared in the same step in which the loop continues, so no
+      // other call can start a write in between.
+      this.#isSavingChoice = true;
+      const choice = chooseVoters(bootstrapExpect, view);
+      const isSaved = await this.#trySaveChoice(choice);
+      this.#isSavingChoice = false;
+      if (!isSaved) return this.#setVoterChecksum("");
       savedChecksum = checksum;
     }
   }
@@ -147,7 +151,6 @@ export class ClusterBootstrap {
   /** Durably stores a choice. Returns false if the disk is full. */
   async #trySaveChoice(choice: VoterChoice): Promise<boolean> {
     const { host: { disk, logger }, options } = this.#options;
-    this.#isSavingChoice = true;
     try {
       await writeVoterChoice(disk, options.dataDirectory, choice);
       this.#hasSaveFailed = false;
@@ -157,8 +160,6 @@ export class ClusterBootstrap {
         logger.warn("cannot save the first voters", { error });
       }
       this.#hasSaveFailed = true;
-    } finally {
-      this.#isSavingChoice = false;
     }
     return !this.#hasSaveFailed;
   }

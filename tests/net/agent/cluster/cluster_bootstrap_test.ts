@@ -160,3 +160,19 @@ Deno.test("tryBootstrap() logs and ignores a corrupt file of first voters", asyn
     "ignoring the corrupt file of first voters",
   ]);
 });
+
+Deno.test("tryBootstrap() stores one choice at a time while the members change", async () => {
+  for (let stride = 1; stride <= 8; stride++) {
+    const node = await TestNode.create();
+    const calls: Promise<boolean>[] = [];
+    for (let n = 0; n < 40; n++) {
+      calls.push(node.discover(agreed("a", "c", `d${n}`)));
+      for (let step = 0; step < stride; step++) await Promise.resolve();
+    }
+    await Promise.all(calls);
+    assert.equal(
+      node.bootstrap.tags[TAG_FIRST_VOTERS],
+      agreed("a", "c", "d39")[0]!.tags[TAG_FIRST_VOTERS],
+    );
+  }
+});

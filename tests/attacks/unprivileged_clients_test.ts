@@ -89,7 +89,7 @@ Deno.test("requests from unprivileged clients do not crash an agent", async (t) 
       requests.send(toBinary(SubscribeRequestSchema, message));
       await assert.rejects(async () => {
         for await (const _ of responses) assert.fail("Unexpected lease");
-      }, /over 255 bytes/);
+      }, /longer than 255 bytes/);
       link.close();
     });
     await t.step("a cursor that would hold all records forever", async () => {
@@ -127,7 +127,7 @@ Deno.test("JSON requests from unprivileged clients do not block the event loop",
       const nobody = target.sign({ commonName: "nobody" });
       const body = `{"records":[${"{},".repeat(99_999)}{}]}`;
       const response = await http1(target, nobody, post("Produce", body));
-      assert.match(response, /more than 10000 parts/);
+      assert.match(response, /more than 10000 JSON elements/);
     });
     await t.step("a new stream with 100,000 numbers", async () => {
       const nobody = target.sign({ commonName: "nobody" });
@@ -136,7 +136,7 @@ Deno.test("JSON requests from unprivileged clients do not block the event loop",
         `PUT /v1/stream/mine HTTP/1.1\r\nHost: h\r\nConnection: close\r\n` +
         `Content-Type: application/json\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
       const response = await http1(target, nobody, request);
-      assert.match(response, /more than 20000 parts/);
+      assert.match(response, /more than 20000 JSON elements/);
     });
     await fill(target);
     await t.step("a Consume response with many records", async () => {

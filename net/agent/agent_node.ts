@@ -254,7 +254,10 @@ export class AgentNode implements Node, LeaderFinder {
   }
 
   removeNode(request: RemovalRequest): Promise<RemovalPlan> {
-    return removeNode(this.#replica, request, this.#liveness);
+    return removeNode(this.#replica, request, {
+      host: this.#options.host,
+      getLiveness: () => this.#liveness,
+    });
   }
 
   planStop(): Plan {

@@ -193,17 +193,27 @@ export async function stepDown(
   await transferLeader(replica, undefined, host);
 }
 
-/** Removes a member and returns the removal plan. It must run on the leader. */
+/**
+ * Removes a member and returns the removal plan. It must run on the leader. It
+ * first waits a few seconds for a membership change that is in progress.
+ */
 export async function removeNode(
   replica: Replica,
   request: RemovalRequest,
-  gossip: GossipLiveness,
+  { host, getLiveness }: {
+    readonly host: Timers;
+    readonly getLiveness: () => GossipLiveness;
+  },
 ): Promise<RemovalPlan> {
+  await waitUntil(host, () => {
+    const { configurationIndex, commitIndex } = requireLeaderStatus(replica);
+    return configurationIndex <= commitIndex;
+  });
   const status = requireLeaderStatus(replica);
   const member = findMember(status.configuration, request.node);
   const { living } = request;
   const plan = planRemoval({ ...status, peers: status.followers }, member, {
-    gossip,
+    gossip: getLiveness(),
     living,
   });
   if (request.mode === "dry_run") return plan;

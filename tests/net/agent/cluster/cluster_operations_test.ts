@@ -1,6 +1,9 @@
 /** Tests administrative cluster operations against a fake replica. */
 import assert from "node:assert/strict";
-import { transferLeader } from "../../../../net/agent/cluster/cluster_operations.ts";
+import {
+  removeNode,
+  transferLeader,
+} from "../../../../net/agent/cluster/cluster_operations.ts";
 import type { Host } from "../../../../net/agent/host.ts";
 import type { Replica } from "../../../../core/replica/replica.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
@@ -37,4 +40,32 @@ Deno.test("transferLeader() waits for a response from a restarted node before it
   await time.until(() => startedMs.length > 0);
   assert.deepEqual(startedMs, [300]);
   assert.deepEqual(await transferred, { id: "b", name: "b" });
+});
+
+Deno.test("removeNode() waits for a membership change that is in progress", async () => {
+  const time = new VirtualTime();
+  const changes: unknown[] = [];
+  const replica = {
+    status: () => ({
+      id: "a",
+      role: "leader",
+      configuration: {
+        members: ["a", "b", "c"].map((id) => ({ id, name: id, role: "voter" })),
+      },
+      configurationIndex: 7,
+      commitIndex: time.monotonicMs() < 300 ? 6 : 7,
+      followers: [{ id: "b", isHeard: true, silentMs: 0, matchIndex: 7 }],
+    }),
+    changeMembership: (change: unknown) => {
+      changes.push(change);
+      return Promise.resolve({ ok: true });
+    },
+  } as unknown as Replica;
+  await time.settled(
+    removeNode(replica, { node: "c", mode: "do", living: "refused" }, {
+      host: { clock: time, scheduler: time },
+      getLiveness: () => ({ alive: new Set(["a", "b"]), leaving: new Set() }),
+    }),
+  );
+  assert.deepEqual(changes, [{ kind: "remove", id: "c" }]);
 });

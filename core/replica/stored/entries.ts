@@ -122,8 +122,9 @@ export interface PendingEntry extends CommittedEntry, NewEntry {
 /**
  * Waits for the outcome of a proposed entry. The entry has succeeded if the
  * entry committed at its index has the same term, and has failed permanently
- * otherwise. Losing leadership or truncating the entry decides nothing, because
- * another node may still have it.
+ * otherwise. It has also failed once an entry of a later term is committed at a
+ * lower index. Losing leadership or truncating the entry decides nothing,
+ * because another node may still have it.
  */
 export interface EntryWaiter {
   readonly index: LogIndex;

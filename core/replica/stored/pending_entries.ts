@@ -218,6 +218,7 @@ export class PendingEntries {
    */
   commitTo(index: LogIndex): ReadonlySet<LogId> {
     const changedLogs = new Set<LogId>();
+    const previousTerm = this.#applied.term;
     while (this.#applied.index < index) {
       const entry = this.#tail[this.#head];
       if (entry === undefined) {
@@ -243,6 +244,7 @@ export class PendingEntries {
       entry.waiter?.committed(result);
       if (this.#waiters.size > 0) this.#completeWaiters(this.#applied, result);
     }
+    if (this.#applied.term > previousTerm) this.#failSupersededWaiters();
     if (this.#head >= 1_024 || this.#head === this.#tail.length) {
       this.#tail = this.#tail.slice(this.#head);
       this.#head = 0;
@@ -289,6 +291,27 @@ export class PendingEntries {
       true,
   ): void {
     this.#tail.forEach((entry) => this.#detachWaiter(entry));
+    this.#failDetachedWaiters(reason, matches);
+  }
+
+  /**
+   * Fails the waiters that have a higher index but a lower term than the last
+   * applied entry. Terms never decrease along the log, so their entries can no
+   * longer be committed, and an idle log might never reach their indexes.
+   */
+  #failSupersededWaiters(): void {
+    const applied = this.#applied;
+    this.#failDetachedWaiters(
+      notLeaderError(undefined),
+      ({ index, term }) => index > applied.index && term < applied.term,
+    );
+  }
+
+  /** Fails the waiters in `#waiters` that match the predicate. */
+  #failDetachedWaiters(
+    reason: ProglogError,
+    matches: (waiter: EntryWaiter) => boolean,
+  ): void {
     for (const [index, waiters] of [...this.#waiters]) {
       const matching = waiters.filter(matches);
       const kept = waiters.filter((waiter) => !matching.includes(waiter));

@@ -6,6 +6,20 @@ import type { Regression } from "../world/command.ts";
 /** The seeds, each with a description of its bug. */
 export const REPLICA_REGRESSIONS: readonly Regression[] = [
   {
+    seed: 300087,
+    storage: "archive",
+    keepsColdReads: true,
+    bug:
+      "a re-elected leader waited for a truncated entry forever, and stopped packing",
+  },
+  {
+    seed: 300425,
+    storage: "archive",
+    keepsColdReads: true,
+    bug:
+      "a re-elected leader waited for a truncated entry forever, and blocked storage commands",
+  },
+  {
     seed: 200901,
     storage: "local",
     keepsColdReads: true,

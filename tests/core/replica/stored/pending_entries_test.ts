@@ -15,6 +15,7 @@ import {
 import { PendingEntries } from "../../../../core/replica/stored/pending_entries.ts";
 import {
   createNoopEntry,
+  type EntryWaiter,
   type PendingEntry,
 } from "../../../../core/replica/stored/entries.ts";
 
@@ -63,11 +64,47 @@ Deno.test("truncateFrom() leaves waiters pending until an entry is committed at 
   pendingEntries.truncateFrom(logIndex(1));
   assert.deepEqual(outcomes, []);
   pendingEntries.append(entryAt(1));
+  pendingEntries.commitTo(logIndex(1));
+  assert.deepEqual(outcomes, ["1 is committed"]);
+  pendingEntries.failWaiters(
+    unknownOutcomeError("this is a test"),
+    ({ index }) => index === 3,
+  );
+  assert.deepEqual(outcomes.slice(1), ["3: unavailable"]);
   pendingEntries.append(entryAt(2, { term: term(2) }));
   pendingEntries.commitTo(logIndex(2));
-  assert.deepEqual(outcomes, ["1 is committed", "2: not_leader"]);
-  pendingEntries.failWaiters(unknownOutcomeError("this is a test"));
-  assert.deepEqual(outcomes.slice(2), ["3: unavailable"]);
+  assert.deepEqual(outcomes.slice(2), ["2: not_leader"]);
+  assert.equal(pendingEntries.hasWaiters, false);
+});
+
+Deno.test("commitTo() fails the waiters of earlier terms beyond the end of the log", () => {
+  const pendingEntries = new PendingEntries(emptyState(), new Sections({}));
+  const outcomes: string[] = [];
+  const createWaiter = (index: number, entryTerm: number): EntryWaiter => ({
+    index: logIndex(index),
+    term: term(entryTerm),
+    committed: () => outcomes.push(`${index}/${entryTerm} is committed`),
+    failed: ({ code, outcome }) =>
+      outcomes.push(`${index}/${entryTerm}: ${code}, ${outcome}`),
+  });
+  pendingEntries.append(entryAt(1));
+  pendingEntries.append(entryAt(2));
+  pendingEntries.append(entryAt(3, { waiter: createWaiter(3, 1) }));
+  pendingEntries.wait(createWaiter(4, 1));
+  pendingEntries.truncateFrom(logIndex(2));
+  pendingEntries.append(entryAt(2, { term: term(2) }));
+  pendingEntries.wait(createWaiter(3, 2));
+  // Until entry 2 is committed, another leader may restore the truncated ones.
+  pendingEntries.commitTo(logIndex(1));
+  assert.deepEqual(outcomes, []);
+  pendingEntries.commitTo(logIndex(2));
+  assert.deepEqual(outcomes.toSorted(), [
+    "3/1: not_leader, not_done",
+    "4/1: not_leader, not_done",
+  ]);
+  pendingEntries.append(entryAt(3, { term: term(2) }));
+  pendingEntries.commitTo(logIndex(3));
+  assert.deepEqual(outcomes.slice(2), ["3/2 is committed"]);
   assert.equal(pendingEntries.hasWaiters, false);
 });
 

@@ -10,7 +10,10 @@
  * A message that arrives within one chunk is returned as a view, without a copy.
  */
 import { deferred } from "../../../core/deferred.ts";
-import { allocateReleasable } from "../../../core/releasable_bytes.ts";
+import {
+  allocateReleasable,
+  releaseBytes,
+} from "../../../core/releasable_bytes.ts";
 import type { HeaderList, ServerSession } from "../http2/mod.ts";
 import type { CallCounts } from "./call_times.ts";
 import {
@@ -121,8 +124,9 @@ export class MessageDecoder {
     return this.#encoding;
   }
 
-  /** Discards any buffered input. */
+  /** Discards any buffered input and frees its memory. */
   drop(): void {
+    if (this.#partial !== undefined) releaseBytes(this.#partial.bytes);
     this.#chunk = undefined;
     this.#partial = undefined;
   }
@@ -203,7 +207,10 @@ export class MessageDecoder {
   }
 }
 
-/** A growing buffer for an incomplete message, including its prefix. */
+/**
+ * A growing buffer for an incomplete message, including its prefix. No view of
+ * it is returned before the message is complete, so until then it can be freed.
+ */
 class PartialMessage {
   bytes = new Uint8Array(0);
   size = 0;
@@ -227,6 +234,7 @@ class PartialMessage {
       Math.max(minBytes, Math.min(preferredBytes, maxBytes)),
     );
     grown.set(this.bytes.subarray(0, this.size));
+    releaseBytes(this.bytes);
     this.bytes = grown;
   }
 }

@@ -94,3 +94,33 @@ Deno.test("next() allocates by the bytes received, not by the declared length", 
   assert.ok(decoder.partialBytes > 0);
   assert.ok(Deno.memoryUsage().external - before < 2 ** 20);
 });
+
+Deno.test("MessageDecoder frees outgrown and dropped buffers, but not a returned message", () => {
+  const message = new Uint8Array(1024 * 1024).fill(7);
+  const framed = frameMessage(message);
+  using detached = recordDetachedBuffers();
+  const decoder = new MessageDecoder(message.length);
+  decoder.next(framed.subarray(0, 16_384));
+  const complete = decoder.next(framed.subarray(16_384));
+  assert.deepEqual(detached.sizes, [16 * 16_384]);
+  decoder.next(framed.subarray(0, 500_000));
+  decoder.drop();
+  assert.deepEqual(detached.sizes, [16 * 16_384, framed.length]);
+  assert.deepEqual(complete, message);
+});
+
+/** Records the size of each buffer that is detached, until it is disposed. */
+function recordDetachedBuffers() {
+  const { transfer } = ArrayBuffer.prototype;
+  const sizes: number[] = [];
+  ArrayBuffer.prototype.transfer = function (length) {
+    sizes.push(this.byteLength);
+    return transfer.call(this, length);
+  };
+  return {
+    sizes,
+    [Symbol.dispose]() {
+      ArrayBuffer.prototype.transfer = transfer;
+    },
+  };
+}

@@ -4,6 +4,7 @@
  * not reading. A stream with a closed flow-control window therefore holds
  * little memory.
  */
+import process from "node:process";
 import type { ServerSession } from "../http2/mod.ts";
 import type { MemoryBudget } from "../../transport/memory_budget.ts";
 import { STATUS, StatusError } from "./status.ts";
@@ -132,11 +133,26 @@ export class ResponseBudget {
     const release = () => {
       if (!isHeld) return;
       isHeld = false;
-      this.#reservedBytes -= bytes;
-      // Defer the check until the caller has queued its response.
-      queueMicrotask(() => this.grantPending());
+      this.#release(bytes);
     };
     return { bytes, release };
+  }
+
+  /**
+   * Releases a reservation. The caller queues its response several microtasks
+   * later, so while other calls are waiting, the bytes remain reserved until
+   * the microtask queue is empty. Otherwise they would be granted again before
+   * the response counts as queued.
+   */
+  #release(bytes: number): void {
+    if (this.#waiters.length === 0) {
+      this.#reservedBytes -= bytes;
+      return;
+    }
+    process.nextTick(() => {
+      this.#reservedBytes -= bytes;
+      this.grantPending();
+    });
   }
 }
 

@@ -20,7 +20,7 @@ import {
 import { tryToStatusError } from "../../../../net/rpc/error_status.ts";
 import { MemoryBudget } from "../../../../net/transport/memory_budget.ts";
 import type { WireProtocol } from "../../../../net/transport/types.ts";
-import { VirtualTime } from "../../../support/virtual_time.ts";
+import { settle, VirtualTime } from "../../../support/virtual_time.ts";
 
 const MIB = 1024 * 1024;
 
@@ -266,6 +266,8 @@ Deno.test("handlers stop building responses while the client does not read", asy
         const grant = await call.reserveResponse?.(MIB);
         built++;
         grant?.release();
+        // A response passes through several async functions before it is queued.
+        for (let n = 0; n < 10; n++) await Promise.resolve();
         return new Uint8Array(MIB);
       },
     }]]),
@@ -274,13 +276,14 @@ Deno.test("handlers stop building responses while the client does not read", asy
   for (let n = 0; n < 500; n++) {
     client.send(client.call("/t/Unary"), frameMessage(new Uint8Array(1)), true);
   }
-  for (let n = 0; n < 1_000; n++) await Promise.resolve();
-  client.exchange();
-  assert.ok(built >= 23 && built <= 130, `${built} responses`);
+  await settle();
+  // The budget of a connection is 24 MiB.
+  assert.ok(built >= 23 && built <= 24, `${built} responses`);
+  const builtBeforeClose = built;
   // The waiting calls end with the connection, without building a response.
   client.wire.close(new ProglogError("unavailable", "gone"));
-  for (let n = 0; n < 1_000; n++) await Promise.resolve();
-  assert.ok(built <= 130, `${built} responses`);
+  await settle();
+  assert.equal(built, builtBeforeClose);
 });
 
 Deno.test("MemoryBudget bounds the total of a thousand connections that cannot be evicted", () => {

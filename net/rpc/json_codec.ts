@@ -42,6 +42,13 @@ export interface JsonDetail {
 
 /** Converts requests from JSON, and responses and error details to JSON. */
 export class JsonCodec {
+  /**
+   * The most recently decoded status. Under overload, many calls fail with the
+   * same status object.
+   */
+  #lastDetails:
+    | { readonly status: Uint8Array; readonly details: readonly JsonDetail[] }
+    | undefined;
   #registry: FileRegistry | undefined;
   readonly #fieldsToCheck = new Map<DescMessage, readonly DescField[]>();
 
@@ -138,8 +145,15 @@ export class JsonCodec {
   }
 
   /** Returns the details of a serialized `google.rpc.Status`. */
-  decodeDetails(status: Uint8Array | undefined): JsonDetail[] {
+  decodeDetails(status: Uint8Array | undefined): readonly JsonDetail[] {
     if (status === undefined) return [];
+    if (this.#lastDetails?.status !== status) {
+      this.#lastDetails = { status, details: this.#parseDetails(status) };
+    }
+    return this.#lastDetails.details;
+  }
+
+  #parseDetails(status: Uint8Array): JsonDetail[] {
     const registry = this.#descriptors;
     return fromBinary(StatusSchema, status).details.map((detail) => {
       const type = detail.typeUrl.slice(detail.typeUrl.lastIndexOf("/") + 1);

@@ -217,16 +217,11 @@ export class ServerConnection implements WireProtocol, ConnectionHost {
 
   /**
    * Ends the call with the most reclaimable memory. Calls whose handler already
-   * has the request are exempt.
+   * has the request are exempt. Under overload this runs several times for each
+   * request, so it must not copy the stream table.
    */
   #evict(): void {
-    let largest: ConnectionStream | undefined;
-    for (const stream of this.#streams.values()) {
-      if (stream.reclaimableBytes > (largest?.reclaimableBytes ?? 0)) {
-        largest = stream;
-      }
-    }
-    largest?.evict();
+    this.#streams.findLargest(getReclaimableBytes)?.evict();
   }
 
   /** Removes and returns the buffers to write to the socket. */
@@ -384,6 +379,10 @@ export class ServerConnection implements WireProtocol, ConnectionHost {
   #abortAll(error: StatusError): void {
     for (const stream of this.#streams.values()) stream.abort(error);
   }
+}
+
+function getReclaimableBytes(stream: ConnectionStream): number {
+  return stream.reclaimableBytes;
 }
 
 function clientResetError(errorCode: number): StatusError {

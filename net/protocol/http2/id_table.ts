@@ -117,6 +117,24 @@ export class IdTable<T> {
   }
 
   /**
+   * Returns the value with the largest positive size, if any. Unlike `values`,
+   * it does not allocate. `getSize` must not modify the table.
+   */
+  findLargest(getSize: (value: T) => number): T | undefined {
+    const values = this.#values;
+    let largest: T | undefined;
+    let largestSize = 0;
+    for (let slot = 0; slot < values.length; slot++) {
+      const value = values[slot];
+      const size = value === undefined ? 0 : getSize(value);
+      if (size <= largestSize) continue;
+      largest = value;
+      largestSize = size;
+    }
+    return largest;
+  }
+
+  /**
    * Returns the slot that holds an ID, or the free slot where it belongs. The
    * hash is half the ID, because all streams of a connection have odd IDs.
    */

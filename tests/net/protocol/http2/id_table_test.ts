@@ -43,3 +43,16 @@ Deno.test("IdTable grows, supports IDs up to 2^32 - 1, and is empty after clear(
   assert.deepEqual([table.size, table.values()], [0, []]);
   assert.equal(table.get(2 ** 32 - 1), undefined);
 });
+
+Deno.test("findLargest() returns the value with the largest positive size", () => {
+  const table = new IdTable<{ size: number }>();
+  const findLargest = () => table.findLargest(({ size }) => size);
+  table.set(1, { size: 0 });
+  assert.equal(findLargest(), undefined);
+  table.set(3, { size: 5 });
+  table.set(5, { size: 9 });
+  table.set(7, { size: 2 });
+  assert.deepEqual(findLargest(), { size: 9 });
+  table.delete(5);
+  assert.deepEqual(findLargest(), { size: 5 });
+});

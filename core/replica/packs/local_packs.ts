@@ -5,7 +5,7 @@
  */
 import type { Sections } from "../../cluster/sections.ts";
 import { crc32 } from "../../crc32.ts";
-import { isProglogError } from "../../errors.ts";
+import { isProglogError, type ProglogError } from "../../errors.ts";
 import type { Manifest, Pack } from "../../pack/manifest.ts";
 import { LOCAL } from "../../pack/names.ts";
 import { damagedPackError } from "../../pack/pack_format.ts";
@@ -42,6 +42,8 @@ export class LocalPacks {
   #usages: readonly PackUsage[] = [];
   /** The manifest and the deletions that `#usages` reflects. */
   #measuredKey = "";
+  /** The dead packs whose removal has finished. */
+  #removed: ReadonlySet<string> = new Set();
   #repairing: Promise<void> | undefined;
   #scrubbing: Promise<void> | undefined;
 
@@ -88,10 +90,12 @@ export class LocalPacks {
       .filter(({ pack, extentCount }) => extentCount === 0 && isLocal(pack))
       .map(({ pack }) => pack);
     const names = new Set(dead.map(({ name }) => name));
-    if (names.isSubsetOf(storage.removedDead) || sections.isSuspended) return;
+    if (names.isSubsetOf(this.#removed) || sections.isSuspended) return;
     if (!await checkpoints.syncApplied()) return;
-    await this.#remove((name) => names.has(name));
+    // Reads continue during the removal, and must not report these packs as lost.
     storage.removedDead = names;
+    await this.#remove((name) => names.has(name));
+    this.#removed = names;
   }
 
   /**
@@ -153,11 +157,13 @@ export class LocalPacks {
 
   /** Reports whether a pack is intact again. */
   async #tryRepair(pack: Pack): Promise<boolean> {
-    const { peers, counters, manifests, storage, options: { watcher } } =
-      this.#parts;
+    const { peers, counters, manifests, storage, signal } = this.#parts;
+    const { watcher } = this.#parts.options;
     try {
       // An operator may have put the pack back, or its read failed only once.
-      if (await this.#isIntact(pack, Infinity)) return true;
+      const damage = await this.#verify(pack, Infinity);
+      if (signal.aborted) return false;
+      if (damage === undefined) return true;
       if (!isLocal(pack)) return false;
       await peers.copyPack(pack, NO_PAUSE);
       // The pack may have become obsolete during the copy.
@@ -176,8 +182,14 @@ export class LocalPacks {
     return true;
   }
 
-  /** Reads a pack at a limited rate, and reports whether its checksum matches. */
-  async #isIntact(pack: Pack, bytesPerSecond: number): Promise<boolean> {
+  /**
+   * Reads a pack at a limited rate, and returns the damage that it finds, if
+   * any. It returns early if the replica stops.
+   */
+  async #verify(
+    pack: Pack,
+    bytesPerSecond: number,
+  ): Promise<ProglogError | undefined> {
     const { storage, options: { scheduler }, signal } = this.#parts;
     const { chunkBytes } = storage.limits;
     let checksum = 0;
@@ -188,13 +200,14 @@ export class LocalPacks {
         checksum = crc32(bytes, checksum);
         position += length;
         await sleep(scheduler, 1_000 * length / bytesPerSecond, signal);
-        if (signal.aborted) return false;
+        if (signal.aborted) return undefined;
       }
     } catch (error) {
       if (!isProglogError(error, "corrupt")) throw error;
-      return false;
+      return error;
     }
-    return checksum === pack.checksum;
+    if (checksum === pack.checksum) return undefined;
+    return damagedPackError(pack, "its checksum does not match");
   }
 
   /**
@@ -214,11 +227,9 @@ export class LocalPacks {
     const { storage, options: { scheduler }, signal } = this.#parts;
     for (const { pack } of this.#usages) {
       if (!isLocal(pack) || storage.removedDead.has(pack.name)) continue;
-      const isIntact = await this.#isIntact(pack, bytesPerSecond);
+      const damage = await this.#verify(pack, bytesPerSecond);
       if (signal.aborted) return;
-      if (isIntact || storage.removedDead.has(pack.name)) continue;
-      const error = damagedPackError(pack, "its checksum does not match");
-      storage.handleFailure(pack, error);
+      if (damage !== undefined) storage.handleFailure(pack, damage);
     }
     await sleep(scheduler, pauseMs, signal);
   }

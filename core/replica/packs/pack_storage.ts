@@ -57,7 +57,10 @@ export class PackStorage implements PackSource {
   readonly compression: Compression;
   /** The names of the live packs that are known to be missing or damaged. */
   readonly damaged = new Set<string>();
-  /** The listed packs that were removed because all their records are deleted. */
+  /**
+   * The listed packs that were removed, or are being removed, because all their
+   * records are deleted.
+   */
   removedDead: ReadonlySet<string> = new Set();
   /**
    * The packs that were not copied because a peer had removed them. Their
@@ -156,10 +159,14 @@ export class PackStorage implements PackSource {
     }
   }
 
-  /** Records a pack as damaged if `error` says so and the manifest lists it. */
+  /**
+   * Records a pack as damaged if `error` says so, the manifest lists it, and this
+   * node has not removed it as dead. A read can outlast the records of its pack.
+   */
   handleFailure(pack: Pack, error: unknown): void {
     const isListed = this.#parts.manifests.current.packs.has(pack.name);
     if (!isListed || !isProglogError(error, "corrupt")) return;
+    if (this.removedDead.has(pack.name)) return;
     if (this.damaged.has(pack.name) || this.#isClosed) return;
     this.damaged.add(pack.name);
     this.onDamage(pack, error);

@@ -7,10 +7,12 @@ import {
 import { encodeStorageCommand } from "../../../core/cluster/storage_state.ts";
 import { whenWarm } from "../../../core/cold_read.ts";
 import { offset } from "../../../core/ids.ts";
+import { sleep } from "../../../core/time.ts";
 import {
   createLog,
   encodeValues,
   executeOnLogs,
+  PACK_OPTIONS,
   ReplicaWorld,
   type WorldNode,
 } from "./support/replica_world.ts";
@@ -169,5 +171,64 @@ Deno.test("a sole voter survives damage in either half of its manifest", async (
     file.close();
     assert.deepEqual(await world.readValues(await world.open("a")), VALUES);
   }
+  await world.stopAll();
+});
+
+/** Restarts a sole voter with packs, and returns in the middle of its first scrub. */
+async function startSlowScrub() {
+  const { world, leader } = await createPackedCluster(["a"]);
+  await world.stop("a");
+  const damage: string[] = [];
+  await world.open("a", {
+    packs: {
+      ...PACK_OPTIONS,
+      limits: { ...PACK_OPTIONS.limits!, chunkBytes: 10 },
+    },
+    scrub: { bytesPerSecond: 10, pauseMs: 1_000 },
+    watcher: {
+      event: () => {},
+      warn: (text, cause) => {
+        if (text.includes("damaged pack")) damage.push(String(cause));
+      },
+      failed: assert.ifError,
+    },
+  });
+  await world.leader();
+  await world.time.run(1_000);
+  return { world, leader, damage };
+}
+
+Deno.test("a scrub does not report dead packs that are being removed", async () => {
+  const { world, leader, damage } = await startSlowScrub();
+  const { disk, replica } = leader;
+  const syncDirectory = disk.syncDirectory.bind(disk);
+  disk.syncDirectory = async (path) => {
+    if (path.endsWith("/packs")) await sleep(world.time, 20_000);
+    await syncDirectory(path);
+  };
+  const id = replica.sections.logs.findId("default")!;
+  await world.time.settled(
+    executeOnLogs(replica, {
+      kind: "alter",
+      id,
+      change: { retentionMs: 1_000 },
+    }),
+  );
+  await world.time.run(15_000);
+  assert.deepEqual(listPacks(leader), []);
+  assert.deepEqual([damage, replica.packStatus.damagedPacks], [[], []]);
+  disk.syncDirectory = syncDirectory;
+  await world.time.run(10_000);
+  await world.stopAll();
+});
+
+Deno.test("a scrub reports a live pack that has disappeared as missing", async () => {
+  const { world, leader, damage } = await startSlowScrub();
+  const packs = listPacks(leader);
+  assert.notEqual(packs.length, 0);
+  for (const path of packs) leader.disk.remove(path);
+  await world.time.run(60_000);
+  assert.equal(damage.length, packs.length);
+  for (const cause of damage) assert.match(cause, /does not have it/);
   await world.stopAll();
 });

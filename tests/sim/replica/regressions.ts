@@ -6,6 +6,12 @@ import type { Regression } from "../world/command.ts";
 /** The seeds, each with a description of its bug. */
 export const REPLICA_REGRESSIONS: readonly Regression[] = [
   {
+    seed: 202272,
+    storage: "local",
+    keepsColdReads: true,
+    bug: "a scrub reported dead packs as damaged while they were being removed",
+  },
+  {
     seed: 300087,
     storage: "archive",
     keepsColdReads: true,

@@ -250,7 +250,9 @@ export class SegmentReclaimer {
     const { snapshots, pendingEntries, repair, manifests, space } = this.#parts;
     return this.#serialize(async () => {
       const index = logIndex(getFirstIndexToKeep() - 1);
-      if (index <= snapshots.current.lastIncluded.index) return;
+      if (index <= snapshots.current.lastIncluded.index) {
+        return await this.#removeLeftoverSegments();
+      }
       assert(
         index <= pendingEntries.applied.index,
         `Cannot drop entry ${index}: it has not been applied`,
@@ -266,6 +268,23 @@ export class SegmentReclaimer {
       });
       if (state !== undefined) await this.#switchToBase(state, { isKnownDead });
     });
+  }
+
+  /**
+   * Removes the sealed segments that the base snapshot already covers. A segment
+   * is left over if, when the base advanced, it was still active or its
+   * successor was not yet durable.
+   */
+  async #removeLeftoverSegments(): Promise<void> {
+    const { snapshots, log, space } = this.#parts;
+    const { index } = snapshots.current.lastIncluded;
+    if (log.firstIndex > index) return;
+    const [, second] = log.segmentStats();
+    if (second === undefined || second.firstIndex > index + 1) return;
+    // The fsync policy may never make the successor durable.
+    await log.sync();
+    await log.dropBefore(logIndex(index + 1));
+    space.check();
   }
 
   /**

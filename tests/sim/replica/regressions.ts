@@ -12,6 +12,19 @@ export const REPLICA_REGRESSIONS: readonly Regression[] = [
     bug: "a scrub reported dead packs as damaged while they were being removed",
   },
   {
+    seed: 807732870,
+    storage: "archive",
+    keepsColdReads: true,
+    bug:
+      "a segment that was sealed after the base had passed it was never dropped",
+  },
+  {
+    seed: 807732895,
+    storage: "archive",
+    keepsColdReads: true,
+    bug: "a dead segment whose successor was not yet durable was never dropped",
+  },
+  {
     seed: 300087,
     storage: "archive",
     keepsColdReads: true,

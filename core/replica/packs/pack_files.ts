@@ -27,6 +27,9 @@ export class PackFiles {
   /** The paths of the partial files that are being written. */
   readonly #writing = new Set<string>();
   #writeCount = 0;
+  /** The number of files that were deleted, and of those that durably were. */
+  #removedCount = 0;
+  #syncedRemovedCount = 0;
 
   constructor(options: { readonly disk: Disk; readonly directory: string }) {
     this.#disk = options.disk;
@@ -133,20 +136,23 @@ export class PackFiles {
     pause: () => Promise<void>,
   ): Promise<void> {
     const disk = this.#disk;
-    let count = 0;
     for (const stem of this.#listFiles(PARTIAL_SUFFIX)) {
       const path = `${this.#directory}/${stem}${PARTIAL_SUFFIX}`;
       if (this.#writing.has(path)) continue;
       disk.remove(path);
-      count += 1;
+      this.#removedCount += 1;
     }
     for (const name of this.list()) {
       if (!isObsolete(name) || !disk.exists(this.#path(name))) continue;
       disk.remove(this.#path(name));
-      count += 1;
+      this.#removedCount += 1;
       await pause();
     }
-    if (count > 0) await disk.syncDirectory(this.#directory);
+    // A concurrent call may have deleted the files without syncing yet.
+    const count = this.#removedCount;
+    if (count <= this.#syncedRemovedCount) return;
+    await disk.syncDirectory(this.#directory);
+    this.#syncedRemovedCount = Math.max(this.#syncedRemovedCount, count);
   }
 
   /** Returns the names, without the suffix, of the files that have it. */

@@ -11,16 +11,14 @@
  * The file is replaced atomically, one second after the addresses change.
  */
 import { isDialable } from "../../../core/address.ts";
-import { crc32 } from "../../../core/crc32.ts";
 import { replaceFileDurably } from "../../../core/directories.ts";
-import type { Disk } from "../../../core/env.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import type { Host } from "../host.ts";
+import { encodeCheckedText, readCheckedText } from "./checked_text_file.ts";
 
 const FILE_NAME = "gossip_peers";
-const HEADER_PATTERN = /^proglog-gossip-peers 1 ([0-9a-f]{8})\n/;
+const FORMAT = "proglog-gossip-peers 1";
 const ADDRESSES_MAX = 64;
-const FILE_BYTES_MAX = 64 * 300;
 const WRITE_DELAY_MS = 1_000;
 
 /** The subset of `Host` that `KnownPeers` uses. */
@@ -117,40 +115,17 @@ export class KnownPeers {
     const { disk, logger } = this.#host;
     const path = `${this.#directory}/${FILE_NAME}`;
     if (!disk.exists(path)) return [];
-    const addresses = decode(readText(disk, path));
-    if (addresses === undefined) {
+    const body = readCheckedText(disk, { path, format: FORMAT });
+    if (body === undefined) {
       logger.warn("ignoring the corrupt file of gossip peer addresses", {
         file: path,
       });
     }
-    return addresses ?? [];
+    return body?.split("\n").filter(isDialable).slice(0, ADDRESSES_MAX) ?? [];
   }
 }
 
 function encode(addresses: readonly string[]): string {
   const body = addresses.map((address) => `${address}\n`).join("");
-  return `proglog-gossip-peers 1 ${computeChecksum(body)}\n${body}`;
-}
-
-function decode(text: string): string[] | undefined {
-  const [header, checksum] = HEADER_PATTERN.exec(text) ?? [];
-  if (header === undefined) return undefined;
-  const body = text.slice(header.length);
-  if (checksum !== computeChecksum(body)) return undefined;
-  return body.split("\n").filter(isDialable).slice(0, ADDRESSES_MAX);
-}
-
-function computeChecksum(text: string): string {
-  return crc32(new TextEncoder().encode(text)).toString(16).padStart(8, "0");
-}
-
-function readText(disk: Disk, path: string): string {
-  const file = disk.open(path, "existing");
-  try {
-    const bytes = new Uint8Array(Math.min(file.size(), FILE_BYTES_MAX));
-    file.readAt(bytes, 0);
-    return new TextDecoder().decode(bytes);
-  } finally {
-    file.close();
-  }
+  return encodeCheckedText(FORMAT, body);
 }

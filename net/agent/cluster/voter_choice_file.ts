@@ -8,15 +8,14 @@
  *   proglog-first-voters 1 CRC\n     CRC-32 of the rest, as 8 hex digits
  *   {"expectedCount":N,"voters":[{"id":ID,"name":NAME},...]}\n
  */
-import { crc32 } from "../../../core/crc32.ts";
 import { replaceFileDurably } from "../../../core/directories.ts";
 import type { Disk } from "../../../core/env.ts";
 import type { Host } from "../host.ts";
 import type { VoterChoice } from "./bootstrap_rules.ts";
+import { encodeCheckedText, readCheckedText } from "./checked_text_file.ts";
 
 const FILE_NAME = "first_voters";
-const HEADER_PATTERN = /^proglog-first-voters 1 ([0-9a-f]{8})\n/;
-const FILE_BYTES_MAX = 64 * 1024;
+const FORMAT = "proglog-first-voters 1";
 
 /**
  * Returns the choice stored in a data directory, or undefined if there is none.
@@ -28,10 +27,8 @@ export function readVoterChoice(
 ): VoterChoice | undefined {
   const path = `${directory}/${FILE_NAME}`;
   if (!disk.exists(path)) return undefined;
-  const text = readText(disk, path);
-  const [header = "", checksum] = HEADER_PATTERN.exec(text) ?? [];
-  const body = text.slice(header.length);
-  if (checksum === computeChecksum(body)) return JSON.parse(body);
+  const body = readCheckedText(disk, { path, format: FORMAT });
+  if (body !== undefined) return JSON.parse(body);
   logger.warn("ignoring the corrupt file of first voters", { file: path });
   return undefined;
 }
@@ -43,22 +40,6 @@ export function writeVoterChoice(
   choice: VoterChoice,
 ): Promise<void> {
   const body = `${JSON.stringify(choice)}\n`;
-  const text = `proglog-first-voters 1 ${computeChecksum(body)}\n${body}`;
-  const bytes = new TextEncoder().encode(text);
+  const bytes = new TextEncoder().encode(encodeCheckedText(FORMAT, body));
   return replaceFileDurably(disk, `${directory}/${FILE_NAME}`, bytes);
-}
-
-function computeChecksum(text: string): string {
-  return crc32(new TextEncoder().encode(text)).toString(16).padStart(8, "0");
-}
-
-function readText(disk: Disk, path: string): string {
-  const file = disk.open(path, "existing");
-  try {
-    const bytes = new Uint8Array(Math.min(file.size(), FILE_BYTES_MAX));
-    file.readAt(bytes, 0);
-    return new TextDecoder().decode(bytes);
-  } finally {
-    file.close();
-  }
 }

@@ -29,7 +29,7 @@ import type { PackCounters, PackStatus } from "./types.ts";
 
 /** The longest delay before a failed task is repeated, in election timeouts. */
 const RETRY_ELECTION_TIMEOUTS_MAX = 16;
-/** The longest delay while appends wait for segments to move to the archive. */
+/** The longest delay if appends or reads may depend on the failed task. */
 const URGENT_RETRY_ELECTION_TIMEOUTS_MAX = 2;
 /** The number of consecutive failures at which one is logged. */
 const FAILURES_BEFORE_WARNING = 4;
@@ -262,7 +262,7 @@ export class PackManager {
   }
 
   #handleError(error: ProglogError): void {
-    const { options, reports, sections } = this.#parts;
+    const { options } = this.#parts;
     if (this.#stopping.signal.aborted) return;
     this.#failureCount += 1;
     this.#counters.failures += 1;
@@ -271,9 +271,7 @@ export class PackManager {
       options.watcher.warn?.("cannot pack old records", error);
     }
     const timeoutMs = getElectionTimeoutMs(options);
-    const isUrgent = sections.storage.archive !== undefined &&
-      (reports.isLowOnSpace || reports.local.space !== "ok");
-    const timeoutCount = isUrgent
+    const timeoutCount = this.#isRetryUrgent(error)
       ? URGENT_RETRY_ELECTION_TIMEOUTS_MAX
       : RETRY_ELECTION_TIMEOUTS_MAX;
     const backoff: Backoff = {
@@ -284,6 +282,18 @@ export class PackManager {
     this.#schedulePoll(
       backoffMs(this.#failureCount - 1, options.random, backoff),
     );
+  }
+
+  /** Reports whether appends or reads may fail until a failed task succeeds. */
+  #isRetryUrgent(error: ProglogError): boolean {
+    const { reports, sections } = this.#parts;
+    if (sections.storage.archive === undefined) return false;
+    // Appends wait for segments to move to the archive.
+    if (reports.isLowOnSpace || reports.local.space !== "ok") return true;
+    // A sweep waits only for a majority, so it may delete the packs of this
+    // node's manifest. A check that found corruption is too costly to repeat
+    // often, and is likely to fail again.
+    return this.#adopter.isDue && error.code !== "corrupt";
   }
 
   /** The last entry that this node wants to be packed, or 0. */

@@ -4,6 +4,13 @@ import type { Regression } from "../world/command.ts";
 /** The seeds, each with a description of its bug. */
 export const NODE_REGRESSIONS: readonly Regression[] = [
   {
+    seed: 807732224,
+    storage: "archive",
+    keepsColdReads: true,
+    bug:
+      "a follower delayed the adoption of a manifest while a sweep deleted its packs",
+  },
+  {
     seed: 100040,
     keepsColdReads: true,
     bug: "nodes that restarted during the first start formed a second cluster",

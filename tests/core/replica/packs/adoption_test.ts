@@ -204,3 +204,24 @@ Deno.test("a stopped peer delays the copy of a pack only briefly", async () => {
   assert.deepEqual(await world.readValues(replica), VALUES);
   await world.stopAll();
 });
+
+Deno.test("a follower adopts the manifest soon after a long outage of the archive", async () => {
+  await using cluster = await ArchiveWorld.create(IDS);
+  const { world, bucket, time } = cluster;
+  await cluster.produce(40);
+  const leader = await cluster.backUp();
+  const [{ id, replica }] = world.getFollowers(leader) as [WorldNode];
+  await time.run(1_000);
+  bucket.unreachableFrom.add(id);
+  await cluster.produce(40);
+  await cluster.backUp();
+  // End the outage just after a failure, when the backoff is at its maximum.
+  const { counters } = replica.packStatus;
+  const failureCount = counters.failures + 10;
+  await time.until(() => counters.failures >= failureCount, 120_000);
+  assert.equal(replica.packStatus.isCurrent, false);
+  bucket.unreachableFrom.clear();
+  await time.run(2_000);
+  assert.equal(replica.packStatus.isCurrent, true);
+  assert.deepEqual(await world.readValues(replica), cluster.values);
+});

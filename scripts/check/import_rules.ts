@@ -54,6 +54,7 @@ const ALLOWED_PART_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "net/protocol/http2": [],
   "net/protocol/grpc": ["net/protocol/http2", "net/transport"],
   "net/protocol/http": ["net/protocol/grpc", "net/protocol/http2"],
+  "net/protocol/kafka": [],
   "net/service": [],
   "net/rpc": ["net/protocol/grpc", "net/service"],
   "net/gateway/connect": ["net/protocol/grpc", "net/protocol/http", "net/rpc"],
@@ -73,6 +74,7 @@ const ALLOWED_PART_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "net/rpc",
     "net/service",
   ],
+  "net/gateway/kafka": ["net/protocol/kafka", "net/service", "net/transport"],
   "net/settings": ["net/auth", "net/os"],
   "net/client": [
     "net/auth",

@@ -1,0 +1,125 @@
+/** Reads the primitive values of a Kafka message, and checks every length. */
+import { ProglogError } from "../../../core/errors.ts";
+
+/**
+ * Maximum number of array elements in one message. An element can take one byte
+ * on the wire and much more memory, so the size of a request is no bound.
+ */
+export const ELEMENTS_MAX = 250_000;
+
+const UTF8 = new TextDecoder("utf-8", { ignoreBOM: true });
+
+/** The version of a message, which selects its fields and their encoding. */
+export interface MessageVersion {
+  readonly version: number;
+  /** Whether lengths are varints and structures end with tagged fields. */
+  readonly isFlexible: boolean;
+}
+
+/** A cursor over one message. Its methods throw `corrupt` for malformed input. */
+export class MessageReader implements MessageVersion {
+  readonly version: number;
+  readonly isFlexible: boolean;
+  readonly #bytes: Uint8Array;
+  readonly #view: DataView;
+  #position = 0;
+  #elementCount = 0;
+
+  constructor(bytes: Uint8Array, { version, isFlexible }: MessageVersion) {
+    this.version = version;
+    this.isFlexible = isFlexible;
+    this.#bytes = bytes;
+    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  }
+
+  /** The number of bytes that have been read. */
+  get position(): number {
+    return this.#position;
+  }
+
+  int8(): number {
+    return this.#view.getInt8(this.#advance(1));
+  }
+
+  int16(): number {
+    return this.#view.getInt16(this.#advance(2));
+  }
+
+  int32(): number {
+    return this.#view.getInt32(this.#advance(4));
+  }
+
+  /** Reads a 64-bit integer. A magnitude above 2^53 is rounded. */
+  int64(): number {
+    const at = this.#advance(8);
+    return this.#view.getInt32(at) * 2 ** 32 + this.#view.getUint32(at + 4);
+  }
+
+  bigInt64(): bigint {
+    return this.#view.getBigInt64(this.#advance(8));
+  }
+
+  /** Reads an unsigned varint of up to five bytes. */
+  varint(): number {
+    let value = 0;
+    for (let scale = 1; scale <= 2 ** 28; scale *= 128) {
+      const byte = this.#view.getUint8(this.#advance(1));
+      value += (byte & 0x7f) * scale;
+      if (byte < 0x80) return value;
+    }
+    return this.fail("a varint has more than five bytes");
+  }
+
+  /** Returns a view of the next `count` bytes. */
+  raw(count: number): Uint8Array {
+    const start = this.#advance(count);
+    return this.#bytes.subarray(start, start + count);
+  }
+
+  /** Reads a string, or null. */
+  string(): string | null {
+    const length = this.isFlexible ? this.varint() - 1 : this.int16();
+    if (length > 0x7fff) this.fail(`a string has ${length} bytes`);
+    return length < 0 ? null : UTF8.decode(this.raw(length));
+  }
+
+  /** Reads the length of an array or a byte string. It is negative for null. */
+  length(): number {
+    return this.isFlexible ? this.varint() - 1 : this.int32();
+  }
+
+  /** Counts array elements against `ELEMENTS_MAX`. */
+  countElements(count: number): void {
+    this.#elementCount += count;
+    if (this.#elementCount > ELEMENTS_MAX) {
+      this.fail(`it has more than ${ELEMENTS_MAX} array elements`);
+    }
+  }
+
+  /** Skips the tagged fields that end a structure of a flexible version. */
+  skipTaggedFields(): void {
+    if (!this.isFlexible) return;
+    const count = this.varint();
+    this.countElements(count);
+    for (let n = 0; n < count; n++) {
+      this.varint();
+      this.#advance(this.varint());
+    }
+  }
+
+  /** Throws `corrupt` with a reason and the current position. */
+  fail(reason: string): never {
+    throw new ProglogError(
+      "corrupt",
+      `Cannot read the Kafka message at byte ${this.#position}: ${reason}`,
+    );
+  }
+
+  /** Moves past `count` bytes, and returns the position of the first. */
+  #advance(count: number): number {
+    const start = this.#position;
+    if (count > this.#bytes.length - start) this.fail("it is truncated");
+    this.#position = start + count;
+    return start;
+  }
+}

@@ -1,0 +1,123 @@
+/**
+ * Writes the primitive values of a Kafka message. Large byte strings, such as
+ * record batches, are referenced instead of copied.
+ */
+import { varintLength, writeVarint } from "../../../core/bytes.ts";
+import type { MessageVersion } from "./message_reader.ts";
+
+const INITIAL_BYTES = 256;
+/** Minimum size of a byte string that becomes a chunk of its own. */
+const REFERENCED_BYTES_MIN = 16 * 1024;
+/** Maximum size of a string. Only an error message can exceed it, and is cut. */
+const STRING_BYTES_MAX = 0x7fff;
+const INT64_MAX = 2n ** 63n - 1n;
+
+const UTF8 = new TextEncoder();
+
+/** Builds one message as a list of chunks. */
+export class MessageWriter implements MessageVersion {
+  readonly version: number;
+  readonly isFlexible: boolean;
+  readonly #chunks: Uint8Array[] = [];
+  #buffer = new Uint8Array(INITIAL_BYTES);
+  #view = new DataView(this.#buffer.buffer);
+  /** The range of `#buffer` that is written but not yet in `#chunks`. */
+  #start = 0;
+  #end = 0;
+
+  constructor({ version, isFlexible }: MessageVersion) {
+    this.version = version;
+    this.isFlexible = isFlexible;
+  }
+
+  int8(value: number): void {
+    const at = this.#reserve(1);
+    this.#view.setInt8(at, value);
+  }
+
+  int16(value: number): void {
+    const at = this.#reserve(2);
+    this.#view.setInt16(at, value);
+  }
+
+  int32(value: number): void {
+    const at = this.#reserve(4);
+    this.#view.setInt32(at, value);
+  }
+
+  /** Writes a 64-bit integer. A larger value is written as the maximum. */
+  int64(value: number): void {
+    if (value >= 2 ** 63) return this.bigInt64(INT64_MAX);
+    const at = this.#reserve(8);
+    this.#view.setInt32(at, Math.floor(value / 2 ** 32));
+    this.#view.setUint32(at + 4, value >>> 0);
+  }
+
+  bigInt64(value: bigint): void {
+    const at = this.#reserve(8);
+    this.#view.setBigInt64(at, value);
+  }
+
+  /** Writes an unsigned varint. */
+  varint(value: number): void {
+    const at = this.#reserve(varintLength(value));
+    writeVarint(this.#buffer, at, value);
+  }
+
+  /** Writes bytes without a length. They must not change until they are sent. */
+  raw(bytes: Uint8Array): void {
+    if (bytes.length >= REFERENCED_BYTES_MIN) {
+      this.#endChunk();
+      this.#chunks.push(bytes);
+      return;
+    }
+    const at = this.#reserve(bytes.length);
+    this.#buffer.set(bytes, at);
+  }
+
+  /** Writes a string, or null. */
+  string(value: string | null): void {
+    const bytes = value === null
+      ? undefined
+      : UTF8.encode(value).subarray(0, STRING_BYTES_MAX);
+    const length = bytes?.length ?? -1;
+    if (this.isFlexible) this.varint(length + 1);
+    else this.int16(length);
+    if (bytes !== undefined) this.raw(bytes);
+  }
+
+  /** Writes the length of an array or a byte string, or -1 for null. */
+  length(length: number): void {
+    if (this.isFlexible) this.varint(length + 1);
+    else this.int32(length);
+  }
+
+  /** Ends a structure. A flexible version gets an empty list of tagged fields. */
+  endStruct(): void {
+    if (this.isFlexible) this.int8(0);
+  }
+
+  /** Returns the chunks of the message. */
+  finish(): readonly Uint8Array[] {
+    this.#endChunk();
+    return this.#chunks;
+  }
+
+  /** Returns the position of `count` new bytes in `#buffer`, which it may replace. */
+  #reserve(count: number): number {
+    if (this.#end + count > this.#buffer.length) {
+      this.#endChunk();
+      this.#buffer = new Uint8Array(Math.max(2 * this.#buffer.length, count));
+      this.#view = new DataView(this.#buffer.buffer);
+      this.#start = this.#end = 0;
+    }
+    this.#end += count;
+    return this.#end - count;
+  }
+
+  #endChunk(): void {
+    if (this.#end === this.#start) return;
+    this.#chunks.push(this.#buffer.subarray(this.#start, this.#end));
+    this.#start = this.#end;
+  }
+}

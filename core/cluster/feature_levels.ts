@@ -9,6 +9,7 @@ import { ProglogError } from "../errors.ts";
 import { QUEUES } from "./queues.ts";
 import type { SectionTag } from "./replicated_state.ts";
 import { STORAGE } from "./storage_state.ts";
+import { TOPICS } from "./topics.ts";
 
 /** A feature level and the first version that supports it. */
 export interface LevelVersion {
@@ -35,6 +36,7 @@ export const FEATURES = {
   queues: { level: 2, version: "0.2.0", name: "work queues", section: QUEUES },
   jobHistory: { level: 3, version: "0.3.0", name: "the history of jobs" },
   packs: { level: 4, version: "0.4.0", name: "packs", section: STORAGE },
+  topics: { level: 5, version: "0.5.0", name: "topics", section: TOPICS },
 } as const satisfies Readonly<Record<string, Feature>>;
 
 /** The highest level that this version supports. */

@@ -9,6 +9,7 @@ import { AutoCreator } from "./logs/auto_create.ts";
 import { CatchUpPacer } from "./records/catch_up_pacer.ts";
 import { ProducePauses } from "./records/produce_pauses.ts";
 import type { GroupReplica, ServedLog } from "./replica.ts";
+import { Tenure } from "./tenure.ts";
 
 /** The dependencies and settings of a `Group`. */
 export interface GroupOptions {
@@ -47,6 +48,7 @@ export class Group {
   readonly forwarder: Forwarder;
   readonly catchUpPacer: CatchUpPacer;
   readonly producePauses: ProducePauses;
+  readonly tenure: Tenure;
 
   constructor(options: GroupOptions) {
     this.replica = options.replica;
@@ -60,10 +62,12 @@ export class Group {
     this.forwarder = new Forwarder(options);
     this.catchUpPacer = new CatchUpPacer(options);
     this.producePauses = new ProducePauses(options.scheduler);
+    this.tenure = new Tenure(options);
   }
 
   /** Must be called whenever the group's leader may have changed. */
   leaderChanged(): void {
+    this.tenure.leaderChanged();
     this.forwarder.leaderChanged();
     this.consumers.leaderChanged();
     this.producePauses.resumeAll();
@@ -71,6 +75,7 @@ export class Group {
 
   /** Ends all leases and queues, and closes the connections to the leader. */
   close(): void {
+    this.tenure.close();
     this.consumers.close();
     this.forwarder.close();
     this.catchUpPacer.close();

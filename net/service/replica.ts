@@ -14,6 +14,7 @@ import type {
   CommandResult,
 } from "../../core/cluster/replicated_state.ts";
 import type { RestoreState } from "../../core/cluster/restore_state.ts";
+import type { Topics } from "../../core/cluster/topics.ts";
 import { type Cold, isCold } from "../../core/cold_read.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { type LogId, type Offset, offset } from "../../core/ids.ts";
@@ -157,6 +158,7 @@ export interface GroupReplica {
   readonly logs: Logs;
   readonly cursors: Cursors;
   readonly queues: Queues;
+  readonly topics: Topics;
   /** The progress of restoring a backup into the cluster. */
   readonly restored: RestoreState;
   readonly features: FeatureState;

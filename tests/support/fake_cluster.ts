@@ -66,6 +66,7 @@ export function fakeGroup(): GroupReplica {
     logs,
     cursors,
     queues,
+    topics: sections.topics,
     restored,
     features: sections.features,
     featureGate: { require: reject, pin: reject, unpin: reject },

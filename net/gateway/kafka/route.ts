@@ -1,0 +1,87 @@
+/** The interface between a Kafka connection and the handlers of its requests. */
+import type { Clock, Random, Scheduler } from "../../../core/env.ts";
+import type {
+  Api,
+  RequestOf,
+  ResponseOf,
+} from "../../protocol/kafka/schema.ts";
+import type { Service } from "../../service/service.ts";
+import type { Call } from "../../service/types.ts";
+
+/** An admitted request. Its signal aborts when the connection closes. */
+export interface KafkaCall extends Call {
+  readonly apiVersion: number;
+  /** The name that the client gave itself. It may be empty. */
+  readonly clientId: string;
+  readonly connection: KafkaConnection;
+  /**
+   * Reports an error that the response carries as a code, so that it reaches the
+   * audit log and the metrics. `reportError` in errors.ts calls it.
+   */
+  reject(error: unknown): void;
+}
+
+/** The connection of a call. Handlers may use it as the key of a `WeakMap`. */
+export interface KafkaConnection {
+  /** Closes the connection, and logs the reason with the name of the client. */
+  close(reason: string): void;
+}
+
+/** A node as Kafka clients address it. */
+export interface Broker {
+  readonly id: number;
+  readonly host: string;
+  readonly port: number;
+}
+
+/** The cluster as one node sees it. */
+export interface ClusterView {
+  readonly clusterId: string;
+  /** The running nodes that serve Kafka clients. */
+  readonly brokers: readonly Broker[];
+  /** The broker IDs of the Raft voters, including those that are down. */
+  readonly voterIds: readonly number[];
+  /** The Raft leader. Undefined if there is none, or it has no Kafka listener. */
+  readonly leader: Broker | undefined;
+}
+
+/** The dependencies and settings that all handlers share. */
+export interface KafkaContext {
+  readonly service: Service;
+  readonly clock: Clock;
+  readonly scheduler: Scheduler;
+  readonly random: Random;
+  /** The number of partitions of a topic whose creator does not choose one. */
+  readonly partitionsDefault: number;
+  /** Whether a Metadata request may create a topic. */
+  readonly createsTopics: boolean;
+  /** Maximum size of a stored record, including its tag and length. */
+  readonly recordBytesMax: number;
+  /**
+   * Resolves to the view of the cluster. During an election it waits up to two
+   * seconds for a leader. Rejects with `unavailable` if the node has no cluster ID
+   * by then.
+   */
+  viewCluster(signal: AbortSignal): Promise<ClusterView>;
+}
+
+/**
+ * Serves one request. It reports expected failures as error codes in the
+ * response; if it throws, the connection is closed. Undefined means that the
+ * request has no response.
+ */
+export type Handler<A extends Api> = (
+  call: KafkaCall,
+  request: RequestOf<A>,
+) => ResponseOf<A> | undefined | Promise<ResponseOf<A> | undefined>;
+
+/** An API and its handler, whose types `route` has checked against each other. */
+export interface Route {
+  readonly api: Api;
+  readonly handle: (call: KafkaCall, request: unknown) => unknown;
+}
+
+/** Binds an API to its handler. */
+export function route<A extends Api>(api: A, handle: Handler<A>): Route {
+  return { api, handle: handle as Route["handle"] };
+}

@@ -1,0 +1,93 @@
+/**
+ * Tracks whether this node is a leader that has applied everything that earlier
+ * leaders acknowledged. Kafka clients trust the leader's responses: a stale
+ * "out of range" or "no commit" makes a consumer skip or repeat records.
+ */
+import { ProglogError } from "../../core/errors.ts";
+import { DEFAULT_LOG } from "../../core/names.ts";
+import type { GroupReplica, ServedLog } from "./replica.ts";
+
+/** The dependencies of a `Tenure`. */
+export interface TenureOptions {
+  readonly replica: Pick<GroupReplica, "isLeader">;
+  readonly log: (name: string) => Pick<ServedLog, "readBarrier"> | undefined;
+}
+
+/** One uninterrupted period of leadership. */
+interface Period {
+  readonly ended: AbortController;
+  /** The read barrier that is in flight, if any. */
+  barrier: Promise<AbortSignal> | undefined;
+  isConfirmed: boolean;
+}
+
+/** The current period in which this node leads a Raft group. */
+export class Tenure {
+  readonly #options: TenureOptions;
+  #period: Period | undefined;
+
+  constructor(options: TenureOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * A signal that aborts with `not_leader` when the leadership ends. Undefined
+   * unless this node leads and has passed a read barrier since it began to.
+   */
+  get confirmed(): AbortSignal | undefined {
+    const period = this.#period;
+    return period?.isConfirmed && this.#options.replica.isLeader
+      ? period.ended.signal
+      : undefined;
+  }
+
+  /**
+   * Resolves to `confirmed`, after a read barrier if necessary. Concurrent callers
+   * resume in order. Rejects with `not_leader`.
+   */
+  confirm(): Promise<AbortSignal> {
+    this.leaderChanged();
+    if (!this.#options.replica.isLeader) {
+      return Promise.reject(notLeaderError());
+    }
+    const period = this.#period ??= {
+      ended: new AbortController(),
+      barrier: undefined,
+      isConfirmed: false,
+    };
+    return period.barrier ??= this.#passBarrier(period);
+  }
+
+  /** Must be called whenever this node may have lost leadership. */
+  leaderChanged(): void {
+    if (!this.#options.replica.isLeader) this.close();
+  }
+
+  /** Ends the current period. */
+  close(): void {
+    this.#period?.ended.abort(notLeaderError());
+    this.#period = undefined;
+  }
+
+  async #passBarrier(period: Period): Promise<AbortSignal> {
+    const { signal } = period.ended;
+    try {
+      await this.#options.log(DEFAULT_LOG)?.readBarrier("leader", signal);
+    } catch (cause) {
+      if (!(cause instanceof ProglogError)) throw cause;
+      period.barrier = undefined;
+      throw notLeaderError(cause);
+    }
+    signal.throwIfAborted();
+    period.isConfirmed = true;
+    return signal;
+  }
+}
+
+function notLeaderError(cause?: unknown): ProglogError {
+  return new ProglogError(
+    "not_leader",
+    "Cannot serve the request: this node is not the leader",
+    { outcome: "not_done", cause },
+  );
+}

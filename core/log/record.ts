@@ -11,7 +11,7 @@
  *   term             3  varint     18   set by the server, never stored
  *   type             4  varint     20
  *   key             10  length     52
- *   headers         11  length     5a   { name = 1 (0a), value = 2 (12) }
+ *   headers         11  length     5a   { name = 1 (0a), value = 2 (12), is_null = 3 (18) }
  *   timestamp_ms    12  varint     60
  *   flags           13  varint     68
  *
@@ -29,9 +29,19 @@ export const TIMESTAMP_TAG = 0x60;
 export const FLAGS_TAG = 0x68;
 export const HEADER_NAME_TAG = 0x0a;
 export const HEADER_VALUE_TAG = 0x12;
+export const HEADER_NULL_TAG = 0x18;
 
 /** The bit of a record's `flags` that marks a tombstone, which deletes its key. */
 export const TOMBSTONE_FLAG = 1;
+/** The bit of `flags` that marks a record without key bytes as having an empty key. */
+export const EMPTY_KEY_FLAG = 2;
+/** The bit of `flags` that marks a `timestamp_ms` of 0 as the epoch itself. */
+export const ZERO_TIMESTAMP_FLAG = 4;
+/**
+ * The bit of `flags` that marks a `timestamp_ms` of 0 as Kafka's timestamp -1, for
+ * which the append time is not substituted.
+ */
+export const NO_TIMESTAMP_FLAG = 8;
 
 /** A name-value pair attached to a record. Names may repeat. */
 export interface RecordHeader {

@@ -54,6 +54,7 @@ const VARIANTS: readonly Values[] = [
     extraVolumeMounts: [{ name: "audit", mountPath: "/var/log/proglog" }],
     service: { lb: true, annotations: { a: "b" } },
     archive: { credentialsSecretName: "s3" },
+    kafka: { enabled: true },
     serviceAccount: { annotations: { a: "b" } },
     networkPolicy: {
       egress: [{ ports: [{ port: 443 }] }],
@@ -117,6 +118,32 @@ testWith(
       { ports: [{ port: 53 }, { port: 53, protocol: "UDP" }] },
       { ports: [{ port: 443 }] },
     ]);
+  },
+);
+
+testWith(
+  helmProgram(),
+  "the chart opens the Kafka port only on request, and advertises each pod",
+  async () => {
+    assert.doesNotMatch(JSON.stringify(await render({ kafka: null })), /kafka/);
+    const getFlags = async (kafka: Values) => {
+      const objects = await render({ kafka: { enabled: true, ...kafka } });
+      for (const { kind, spec } of objects) {
+        if (kind !== "Service" && kind !== "NetworkPolicy") continue;
+        assert.match(JSON.stringify(spec), /"kafka"/, kind);
+      }
+      const { spec } = objects.find(({ kind }) => kind === "StatefulSet")!;
+      const args: string[] = spec.template.spec.containers[0].args;
+      return args.filter((arg) => arg.includes("kafka")).join(" ");
+    };
+    assert.match(
+      await getFlags({}),
+      /^--kafka-addr=\[::\]:9092 --advertise-kafka-addr=\$\(POD_NAME\)\.\S+-headless\.\S+:9092$/,
+    );
+    assert.equal(
+      await getFlags({ port: 9093, advertiseAddress: "$(POD_NAME).test:443" }),
+      "--kafka-addr=[::]:9093 --advertise-kafka-addr=$(POD_NAME).test:443",
+    );
   },
 );
 

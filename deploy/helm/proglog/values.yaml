@@ -57,6 +57,14 @@ service:
   lb: false
   annotations: {}
 
+# The port for Kafka clients. See docs/kafka.md.
+kafka:
+  enabled: false
+  port: 9092
+  # The "host:port" at which clients reach one pod. It may contain $(POD_NAME) and
+  # $(POD_IP). If empty, it is the pod's DNS name, which works inside Kubernetes.
+  advertiseAddress: ""
+
 # Access to an archive in S3. Enable it with `proglog storage enable`.
 archive:
   # A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Leave it empty
@@ -75,7 +83,7 @@ metrics:
 
 networkPolicy:
   enabled: true
-  # The NetworkPolicy `from` rules for the client port and the metrics port.
+  # The NetworkPolicy `from` rules for the client ports and the metrics port.
   # An empty list allows all sources. Nodes can always reach each other.
   clients: []
   scrapers: []

@@ -30,3 +30,8 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{- define "proglog.gossipSecret" -}}
 {{- .Values.gossip.secretName | default (printf "%s-gossip" (include "proglog.fullname" .)) -}}
 {{- end -}}
+
+{{/* The Kafka port, or nothing if it is off. `helm upgrade --reuse-values` omits the defaults. */}}
+{{- define "proglog.kafkaPort" -}}
+{{- if (.Values.kafka).enabled }}{{ .Values.kafka.port | default 9092 }}{{ end }}
+{{- end }}

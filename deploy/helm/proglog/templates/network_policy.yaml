@@ -34,6 +34,9 @@ spec:
           protocol: UDP
     - ports:
         - port: rpc
+        {{- if include "proglog.kafkaPort" . }}
+        - port: kafka
+        {{- end }}
       {{- with .Values.networkPolicy.clients }}
       from:
         {{- toYaml . | nindent 8 }}

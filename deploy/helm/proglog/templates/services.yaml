@@ -25,6 +25,11 @@ spec:
     - name: http
       port: {{ .Values.httpPort }}
       targetPort: http
+    {{- with include "proglog.kafkaPort" . }}
+    - name: kafka
+      port: {{ . }}
+      targetPort: kafka
+    {{- end }}
 ---
 # The client service. Any ready node can handle any request.
 apiVersion: v1
@@ -45,3 +50,8 @@ spec:
     - name: rpc
       port: {{ .Values.rpcPort }}
       targetPort: rpc
+    {{- with include "proglog.kafkaPort" . }}
+    - name: kafka
+      port: {{ . }}
+      targetPort: kafka
+    {{- end }}

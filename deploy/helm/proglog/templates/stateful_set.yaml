@@ -73,6 +73,10 @@ spec:
             # Advertise a DNS name that the certificates cover, because pod IPs change.
             - --advertise-rpc-addr=$(POD_NAME).{{ $domain }}:{{ .Values.rpcPort }}
             - --join=dns:{{ $domain }}:{{ .Values.serfPort }}
+            {{- with include "proglog.kafkaPort" . }}
+            - --kafka-addr=[::]:{{ . }}
+            - --advertise-kafka-addr={{ $.Values.kafka.advertiseAddress | default (printf "$(POD_NAME).%s:%s" $domain .) }}
+            {{- end }}
             {{- with .Values.extraArgs }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -106,6 +110,10 @@ spec:
               protocol: UDP
             - name: http
               containerPort: {{ .Values.httpPort }}
+            {{- with include "proglog.kafkaPort" . }}
+            - name: kafka
+              containerPort: {{ . }}
+            {{- end }}
           # Opening a large log can delay responses to /livez.
           startupProbe:
             httpGet:

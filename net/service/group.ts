@@ -8,6 +8,7 @@ import type { LeaderTransport } from "./leader_transport.ts";
 import { AutoCreator } from "./logs/auto_create.ts";
 import { CatchUpPacer } from "./records/catch_up_pacer.ts";
 import { ProducePauses } from "./records/produce_pauses.ts";
+import { RecordTimeIndexes } from "./records/record_time_index.ts";
 import type { GroupReplica, ServedLog } from "./replica.ts";
 import { Tenure } from "./tenure.ts";
 
@@ -48,6 +49,7 @@ export class Group {
   readonly forwarder: Forwarder;
   readonly catchUpPacer: CatchUpPacer;
   readonly producePauses: ProducePauses;
+  readonly recordTimes: RecordTimeIndexes = new RecordTimeIndexes();
   readonly tenure: Tenure;
 
   constructor(options: GroupOptions) {

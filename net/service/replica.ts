@@ -161,6 +161,11 @@ export interface GroupReplica {
   readonly topics: Topics;
   /** The progress of restoring a backup into the cluster. */
   readonly restored: RestoreState;
+  /**
+   * The entry at which a restored backup last replaced all logs, or 0.
+   * It is recorded from feature level 4 on.
+   */
+  readonly resetIndex: number;
   readonly features: FeatureState;
   /**
    * Changes the feature level. Only the leader may use it

@@ -63,6 +63,7 @@ export function fakeGroup(): GroupReplica {
     isFencedLeader: false,
     isSkippingCommands: false,
     hasArchive: false,
+    resetIndex: 0,
     logs,
     cursors,
     queues,

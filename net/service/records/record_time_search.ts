@@ -1,0 +1,285 @@
+/**
+ * Searches a log by the timestamps of its records. Producers set them, so they
+ * are in no particular order. The first search of a log reads it up to the
+ * result, and later ones read only what record_time_index.ts cannot rule out.
+ */
+import { type Cold, isCold } from "../../../core/cold_read.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { DEFAULT_LOG_ID, type LogId, offset } from "../../../core/ids.ts";
+import { offsetAfter, recordOffset } from "../../../core/log/batch_offsets.ts";
+import {
+  NO_TIMESTAMP_FLAG,
+  ZERO_TIMESTAMP_FLAG,
+} from "../../../core/log/record.ts";
+import { RecordCursor } from "../../../core/log/record_walk.ts";
+import { readWhenWarm } from "../cold_reads.ts";
+import type { Group } from "../group.ts";
+import type { GroupReplica, ServedLog } from "../replica.ts";
+import type { Call, RecordBatch } from "../types.ts";
+import { extendEnd } from "./gaps.ts";
+import { batchRecords } from "./record_batch.ts";
+import {
+  joinRanges,
+  type RecordTimeIndex,
+  type TimedOffset,
+  type TimeRange,
+} from "./record_time_index.ts";
+
+/** The target size of one read. */
+const READ_BYTES = 256 * 1024;
+
+type SearchedGroup = Pick<Group, "replica" | "consumers" | "recordTimes">;
+type SearchCall = Pick<Call, "signal" | "deadlineMs">;
+type OffsetRange = Pick<TimeRange, "fromOffset" | "endOffset">;
+
+/** The result of reading a range. */
+interface Scan {
+  /** The part of the range that was read. */
+  readonly range: TimeRange;
+  /** The first record at or after the requested time. The scan ends there. */
+  readonly match: TimedOffset | undefined;
+}
+
+/**
+ * Returns the first record whose timestamp is at least `target.timeMs` or, for
+ * "max", the first record with the largest timestamp. Returns undefined if there
+ * is none. A record without a timestamp has its append time, unless it has
+ * `NO_TIMESTAMP_FLAG`, in which case it never matches.
+ *
+ * Throws like `ServedLog.read`, `not_found` if the log is deleted, and the reason
+ * of the call's signal if it aborts. A search can take long, so the caller must
+ * check permissions and leadership again afterwards.
+ */
+export async function findByRecordTime(
+  group: SearchedGroup,
+  log: ServedLog,
+  call: SearchCall,
+  target: { readonly timeMs: number } | "max",
+): Promise<TimedOffset | undefined> {
+  const search = new RecordTimeSearch(group, log, call);
+  try {
+    const found = target === "max"
+      ? await search.findLatest()
+      : await search.findFirst(target.timeMs);
+    search.check();
+    return found;
+  } finally {
+    search.close();
+  }
+}
+
+/** One search. The log and the shared index may change at every `await`. */
+class RecordTimeSearch {
+  readonly #group: SearchedGroup;
+  readonly #log: ServedLog;
+  readonly #logId: LogId;
+  readonly #call: SearchCall;
+  readonly #restoreId: string;
+  readonly #index: RecordTimeIndex;
+  /** The end of the log when the search started. */
+  readonly #endOffset: number;
+  #isRepairAttempted = false;
+
+  constructor(group: SearchedGroup, log: ServedLog, call: SearchCall) {
+    this.#group = group;
+    this.#log = log;
+    this.#logId = log.id ?? DEFAULT_LOG_ID;
+    this.#call = call;
+    this.#restoreId = getRestoreId(group.replica);
+    this.#index = group.recordTimes.acquire(this.#logId, this.#restoreId);
+    this.#endOffset = log.nextOffset;
+  }
+
+  /** Returns the first record with a timestamp of at least `timeMs`. */
+  async findFirst(timeMs: number): Promise<TimedOffset | undefined> {
+    for (let from = 0;;) {
+      this.#index.trim(this.#log.lowestOffset);
+      const range = this.#index.findFirst({ offset: from, timeMs });
+      if (range !== undefined) {
+        const match = await this.#rescan(range, timeMs);
+        if (match !== undefined) return match;
+        from = range.endOffset;
+      } else if (this.#unindexedRange === undefined) return undefined;
+      else await this.#extendIndex();
+    }
+  }
+
+  /** Returns the first record with the largest timestamp. */
+  async findLatest(): Promise<TimedOffset | undefined> {
+    for (;;) {
+      while (this.#unindexedRange !== undefined) await this.#extendIndex();
+      this.#index.trim(this.#log.lowestOffset);
+      const range = this.#index.findLatest();
+      if (range?.latest === undefined) return undefined;
+      // The record may have been trimmed or compacted since it was indexed.
+      const { offset: fromOffset, timeMs } = range.latest;
+      const record = { fromOffset, endOffset: fromOffset + 1 };
+      const { match } = await this.#scan(record, timeMs);
+      if (match !== undefined) return match;
+      await this.#rescan(range, Infinity);
+    }
+  }
+
+  /** Throws if the call has ended or the log no longer exists. */
+  check(): void {
+    this.#call.signal.throwIfAborted();
+    const { replica } = this.#group;
+    const isReplaced = getRestoreId(replica) !== this.#restoreId;
+    if (!isReplaced && replica.logs.get(this.#logId) !== undefined) return;
+    throw new ProglogError(
+      "not_found",
+      "Cannot search the log by time: it was deleted",
+      { details: { kind: "unknown_log", reason: "deleted" } },
+    );
+  }
+
+  /** Releases the index. */
+  close(): void {
+    this.#group.recordTimes.release(this.#logId);
+  }
+
+  /** The live records that the search needs and the index lacks, if any. */
+  get #unindexedRange(): OffsetRange | undefined {
+    const log = this.#log;
+    const fromOffset = Math.max(this.#index.endOffset, log.lowestOffset);
+    const endOffset = extendEnd(log, offset(this.#endOffset));
+    return fromOffset < endOffset ? { fromOffset, endOffset } : undefined;
+  }
+
+  /**
+   * Adds one batch to the index. It chooses, reads and adds the batch without
+   * yielding, so concurrent searches never index the same records twice.
+   */
+  async #extendIndex(): Promise<void> {
+    await this.#runStep(() => {
+      const range = this.#unindexedRange;
+      if (range === undefined) return undefined;
+      const scan = this.#scanBatch(range, Infinity);
+      if (isCold(scan)) return scan;
+      this.#index.append(scan.range);
+      return undefined;
+    });
+  }
+
+  /** Searches a range of the index, and corrects it if it has no match. */
+  async #rescan(
+    range: TimeRange,
+    timeMs: number,
+  ): Promise<TimedOffset | undefined> {
+    const scan = await this.#scan(range, timeMs);
+    if (scan.match === undefined) this.#index.replace(range, scan.range);
+    return scan.match;
+  }
+
+  /** Reads a range up to the first record with a timestamp of at least `timeMs`. */
+  async #scan(
+    { fromOffset, endOffset }: OffsetRange,
+    timeMs: number,
+  ): Promise<Scan> {
+    let range = emptyRange({ fromOffset, endOffset: fromOffset });
+    while (range.endOffset < endOffset) {
+      const rest = { fromOffset: range.endOffset, endOffset };
+      const scan = await this.#runStep(() => this.#scanBatch(rest, timeMs));
+      range = joinRanges(range, scan.range);
+      if (scan.match !== undefined) return { range, match: scan.match };
+    }
+    return { range, match: undefined };
+  }
+
+  /** Runs one read in a time slice. It repeats the first read that finds damage. */
+  async #runStep<T>(read: () => T | Cold): Promise<T> {
+    await this.#group.consumers.timeSlicer.yieldIfDue();
+    try {
+      return await readWhenWarm<T>(this.#call, () => {
+        this.check();
+        return read();
+      });
+    } catch (error) {
+      if (this.#isRepairAttempted || !isProglogError(error, "corrupt")) {
+        throw error;
+      }
+      this.#isRepairAttempted = true;
+      await this.#log.repairDamage();
+      return await this.#runStep(read);
+    }
+  }
+
+  /** Reads the first live records of a range. */
+  #scanBatch(range: OffsetRange, timeMs: number): Scan | Cold {
+    const from = Math.max(range.fromOffset, this.#log.lowestOffset);
+    if (from >= range.endOffset) {
+      return { range: emptyRange(range), match: undefined };
+    }
+    const batch = this.#log.read({
+      offset: offset(from),
+      endOffset: offset(range.endOffset),
+      bytesMax: READ_BYTES,
+      headroomBytes: 0,
+      appendTimes: "all",
+      gaps: "span",
+    });
+    if (isCold(batch)) return batch;
+    if (batch !== undefined) return scanRecords(batch, { from, timeMs });
+    throw new ProglogError(
+      "unavailable",
+      `Cannot search the log by time: this node does not have offset ${from} now`,
+    );
+  }
+}
+
+/** Returns a value that changes when a restored backup replaces the logs. */
+function getRestoreId({ resetIndex, restored }: GroupReplica): string {
+  return `${resetIndex} ${restored.backup}`;
+}
+
+function emptyRange({ fromOffset, endOffset }: OffsetRange): TimeRange {
+  return { fromOffset, endOffset, bytes: 0, latest: undefined };
+}
+
+/** Scans a batch that was read at `from` for a timestamp of at least `timeMs`. */
+function scanRecords(
+  batch: RecordBatch,
+  { from, timeMs }: { readonly from: number; readonly timeMs: number },
+): Scan {
+  const cursor = new RecordCursor(batchRecords(batch));
+  let { appendTimeMs } = batch;
+  let timeIndex = 0;
+  let latestIndex = -1;
+  let latestMs = -Infinity;
+  let count = 0;
+  for (; latestMs < timeMs && cursor.next(); count++) {
+    const change = batch.laterTimes?.[timeIndex];
+    if (change?.first === count) {
+      appendTimeMs = change.appendTimeMs;
+      timeIndex += 1;
+    }
+    const recordMs = getRecordTimeMs(cursor, appendTimeMs);
+    if (recordMs <= latestMs) continue;
+    latestIndex = count;
+    latestMs = recordMs;
+  }
+  const latest = latestIndex < 0
+    ? undefined
+    : { offset: recordOffset(batch, latestIndex), timeMs: latestMs };
+  const match = latestMs >= timeMs ? latest : undefined;
+  if (match === undefined && count !== batch.count) {
+    throw new ProglogError(
+      "corrupt",
+      `Cannot decode the record at offset ${recordOffset(batch, count)}`,
+    );
+  }
+  const endOffset = match ? match.offset + 1 : offsetAfter(batch);
+  const range = { fromOffset: from, endOffset, bytes: cursor.end, latest };
+  return { range, match };
+}
+
+/** Returns the timestamp of the current record, or -Infinity if it has none. */
+function getRecordTimeMs(
+  { timestampMs, flags }: RecordCursor,
+  appendTimeMs: number,
+): number {
+  if (flags & NO_TIMESTAMP_FLAG) return -Infinity;
+  return timestampMs > 0 || flags & ZERO_TIMESTAMP_FLAG
+    ? timestampMs
+    : appendTimeMs;
+}

@@ -168,6 +168,19 @@ export const CURSOR_COUNT_MAX = 100_000;
  * log, so that one reader cannot exhaust `CURSOR_COUNT_MAX`.
  */
 export const CURSORS_PER_CREATOR_MAX = 10_000;
+/** Maximum number of consumer groups. One authenticated client can own half. */
+export const CONSUMER_GROUP_COUNT_MAX = 50_000;
+/**
+ * Maximum size of the members and commit metadata of all consumer groups. One
+ * authenticated client can use half.
+ */
+export const CONSUMER_GROUP_BYTES_MAX = 32 * 1024 * 1024;
+/** Maximum encoded size of the members and assignments of one consumer group. */
+export const GENERATION_BYTES_MAX = 4 * 1024 * 1024;
+/** Maximum size of the ID of a consumer group, as in Kafka. */
+export const GROUP_ID_BYTES_MAX = 32_767;
+/** Maximum size of the metadata of a committed offset, as in Kafka. */
+export const COMMIT_METADATA_BYTES_MAX = 4_096;
 /** Maximum number of work queues across all logs. */
 export const QUEUE_COUNT_MAX = 1_000;
 /** Maximum number of concurrent workers per queue. */

@@ -6,6 +6,7 @@
  * and core/replica/feature_gate.ts enforces the rules on the leader.
  */
 import { ProglogError } from "../errors.ts";
+import { CONSUMER_GROUPS } from "./consumer_groups.ts";
 import { QUEUES } from "./queues.ts";
 import type { SectionTag } from "./replicated_state.ts";
 import { STORAGE } from "./storage_state.ts";
@@ -37,6 +38,12 @@ export const FEATURES = {
   jobHistory: { level: 3, version: "0.3.0", name: "the history of jobs" },
   packs: { level: 4, version: "0.4.0", name: "packs", section: STORAGE },
   topics: { level: 5, version: "0.5.0", name: "topics", section: TOPICS },
+  consumerGroups: {
+    level: 5,
+    version: "0.5.0",
+    name: "consumer groups",
+    section: CONSUMER_GROUPS,
+  },
 } as const satisfies Readonly<Record<string, Feature>>;
 
 /** The highest level that this version supports. */

@@ -3,6 +3,7 @@
  * group: one for each log, and one for the replicated state.
  * core/replica/replica.ts implements both.
  */
+import type { ConsumerGroups } from "../../core/cluster/consumer_groups.ts";
 import type { Cursors } from "../../core/cluster/cursors.ts";
 import type { Feature } from "../../core/cluster/feature_levels.ts";
 import type { FeatureState } from "../../core/cluster/feature_state.ts";
@@ -159,6 +160,7 @@ export interface GroupReplica {
   readonly cursors: Cursors;
   readonly queues: Queues;
   readonly topics: Topics;
+  readonly consumerGroups: ConsumerGroups;
   /** The progress of restoring a backup into the cluster. */
   readonly restored: RestoreState;
   /**

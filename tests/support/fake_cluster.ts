@@ -68,6 +68,7 @@ export function fakeGroup(): GroupReplica {
     cursors,
     queues,
     topics: sections.topics,
+    consumerGroups: sections.consumerGroups,
     restored,
     features: sections.features,
     featureGate: { require: reject, pin: reject, unpin: reject },

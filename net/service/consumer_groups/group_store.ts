@@ -1,0 +1,165 @@
+/** Authorizes access to consumer groups, and writes their generations. */
+import { createHash } from "node:crypto";
+import {
+  type ConsumerGroupCommand,
+  encodeGeneration,
+  encodeGroupCommand,
+  utf8Bytes,
+} from "../../../core/cluster/consumer_group_codec.ts";
+import type { Generation } from "../../../core/cluster/consumer_group_types.ts";
+import { CONSUMER_GROUPS } from "../../../core/cluster/consumer_groups.ts";
+import { FEATURES } from "../../../core/cluster/feature_levels.ts";
+import { crc32 } from "../../../core/crc32.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import {
+  COMMAND_BYTES_MAX,
+  GENERATION_BYTES_MAX,
+  GROUP_ID_BYTES_MAX,
+} from "../../../core/limits.ts";
+import {
+  isLogName,
+  LOG_NAME_BYTES_MAX,
+  quoteName,
+} from "../../../core/names.ts";
+import type { Group } from "../group.ts";
+import { ANY_LOG } from "../node.ts";
+import { executeCommand, type GroupReplica } from "../replica.ts";
+import type { Caller } from "../types.ts";
+
+/** The start of the name of every cursor of a consumer group. */
+export const GROUP_CURSOR_PREFIX = "kafka/";
+/** The size of the payload of a command, which leaves room for its header. */
+export const PAYLOAD_BYTES_MAX = COMMAND_BYTES_MAX - 16;
+/** The length of the readable part of a hashed cursor name. */
+const HASHED_PREFIX_CHARS = 64;
+
+/** A generation to store. `owner` applies only if the group is new. */
+export interface NewGeneration {
+  readonly groupId: string;
+  readonly owner: string;
+  readonly generation: Generation;
+}
+
+/**
+ * Replicates a generation, and creates its group if necessary. Rejects with
+ * `too_large` at a limit, and otherwise like `requireGroupFeature` and
+ * `GroupReplica.execute`.
+ */
+export async function saveGeneration(
+  { replica }: Pick<Group, "replica">,
+  { groupId: id, owner, generation }: NewGeneration,
+): Promise<void> {
+  const group = { id, cursorName: toCursorName(id), owner };
+  const whole = encodeGeneration({ group, generation });
+  if (whole.length > GENERATION_BYTES_MAX) {
+    throw new ProglogError(
+      "too_large",
+      `Cannot store consumer group ${
+        quoteName(id)
+      }: its members have ${whole.length} bytes of metadata and assignments, and the limit is ${GENERATION_BYTES_MAX}`,
+    );
+  }
+  await requireGroupFeature(replica);
+  const checksum = crc32(whole);
+  // The parts are proposed in one step, so that no other generation comes between.
+  const writes: Promise<unknown>[] = [];
+  for (let position = 0; position < whole.length;) {
+    const bytes = whole.subarray(position, position + PAYLOAD_BYTES_MAX);
+    const kind = position + bytes.length < whole.length ? "part" : "save";
+    writes.push(changeGroups(replica, { kind, checksum, position, bytes }));
+    position += bytes.length;
+  }
+  await Promise.all(writes);
+}
+
+/**
+ * Raises the feature level to that of consumer groups. Rejects with `unavailable`
+ * if a member or the pin prevents it, because an operator can remove both causes.
+ */
+export async function requireGroupFeature(
+  replica: GroupReplica,
+): Promise<void> {
+  try {
+    await replica.featureGate.require(FEATURES.consumerGroups);
+  } catch (cause) {
+    if (!isProglogError(cause, "invalid_argument")) throw cause;
+    const { message, details } = cause;
+    const options = { details, cause, outcome: "not_done" } as const;
+    throw new ProglogError("unavailable", message, options);
+  }
+}
+
+/** Executes a command of the consumer groups section, and returns its response. */
+export function changeGroups(
+  replica: GroupReplica,
+  command: ConsumerGroupCommand,
+): Promise<Uint8Array> {
+  const bytes = encodeGroupCommand(command);
+  return executeCommand(replica, { section: CONSUMER_GROUPS, bytes });
+}
+
+/** Returns the owner of a group, or undefined if the group does not exist. */
+export function findOwner(group: Group, groupId: string): string | undefined {
+  return group.replica.consumerGroups.get(groupId)?.owner;
+}
+
+/**
+ * Throws `permission_denied` or `unauthenticated` unless the caller may use a
+ * group. It must own the group or have "admin" on all logs. In any case the policy
+ * must grant it some permission. Throws `invalid_argument` for an overlong ID.
+ */
+export function authorizeGroup(
+  group: Group,
+  caller: Caller,
+  groupId: string,
+): void {
+  if (utf8Bytes(groupId) > GROUP_ID_BYTES_MAX) {
+    throw new ProglogError(
+      "invalid_argument",
+      `Invalid group ID ${
+        quoteName(groupId)
+      }: it is longer than ${GROUP_ID_BYTES_MAX} bytes`,
+    );
+  }
+  const owner = findOwner(group, groupId) ?? "";
+  if (owner === "" || owner === caller.subject) return;
+  try {
+    group.guard.authorize(caller, ANY_LOG, "admin");
+  } catch (cause) {
+    if (!isProglogError(cause, "permission_denied")) throw cause;
+    throw new ProglogError(
+      "permission_denied",
+      `${caller.subject} is not permitted to use consumer group ${
+        quoteName(groupId)
+      }: ${owner} created it, and others need the permission admin`,
+      { cause },
+    );
+  }
+}
+
+/**
+ * Returns the name of the cursors of a group. The three forms cannot collide:
+ *
+ *    kafka/ID                     the ID is one segment of a valid name
+ *    kafka/escaped/_ESCAPED       "_" and two hex digits replace each other byte
+ *    kafka/hashed/_START-SHA256   the escaped ID is too long
+ */
+export function toCursorName(groupId: string): string {
+  const plain = GROUP_CURSOR_PREFIX + groupId;
+  if (!groupId.includes("/") && isLogName(plain)) return plain;
+  const escaped = escapeGroupId(groupId.slice(0, LOG_NAME_BYTES_MAX));
+  const name = `${GROUP_CURSOR_PREFIX}escaped/_${escaped}`;
+  if (name.length <= LOG_NAME_BYTES_MAX) return name;
+  const start = escaped.slice(0, HASHED_PREFIX_CHARS);
+  const hash = createHash("sha256").update(groupId).digest("hex");
+  return `${GROUP_CURSOR_PREFIX}hashed/_${start}-${hash}`;
+}
+
+function escapeGroupId(groupId: string): string {
+  return Array.from(new TextEncoder().encode(groupId), (byte) => {
+    const character = String.fromCharCode(byte);
+    return /[A-Za-z0-9.-]/.test(character)
+      ? character
+      : `_${byte.toString(16).padStart(2, "0")}`;
+  }).join("");
+}

@@ -1,0 +1,41 @@
+/** Decompresses the records of a batch with the codec that its attributes name. */
+import { KAFKA_ERROR } from "../error_codes.ts";
+import { BatchError } from "./batch_format.ts";
+import type { DecompressionBudget } from "./budget.ts";
+import { decompressLz4 } from "./lz4.ts";
+import { decompressSnappy } from "./snappy.ts";
+import { decompressGzip, decompressZstd } from "./zlib_codecs.ts";
+
+/** The decompressors, indexed by codec number. Codec 0 is no compression. */
+const DECOMPRESSORS = [
+  (input: Uint8Array) => input,
+  decompressGzip,
+  decompressSnappy,
+  decompressLz4,
+  decompressZstd,
+] as const;
+
+/**
+ * Returns the decompressed bytes and charges them to the budget, or throws a
+ * `BatchError`. A failure exhausts the budget, because the decompressor may
+ * have produced that much output before it failed.
+ */
+export function decompress(
+  codec: number,
+  input: Uint8Array,
+  budget: DecompressionBudget,
+): Uint8Array {
+  const decompressor = DECOMPRESSORS[codec];
+  if (decompressor === undefined) {
+    throw new BatchError(
+      KAFKA_ERROR.UNSUPPORTED_COMPRESSION_TYPE,
+      `compression codec ${codec} is unknown`,
+    );
+  }
+  try {
+    return decompressor(input, budget);
+  } catch (error) {
+    budget.remainingBytes = 0;
+    throw error;
+  }
+}

@@ -3,6 +3,7 @@
  * segment, entry and record.
  */
 import type { Disk } from "../env.ts";
+import { TOMBSTONE_FLAG } from "./record.ts";
 import { decodeRecords } from "./record_walk.ts";
 import { type LogFinding, walkLog } from "./verify.ts";
 
@@ -40,7 +41,7 @@ function* toDumpLines(finding: LogFinding): Generator<DumpLine, void> {
   if (entryKind !== "data" || entry.codec !== "none") return;
   let offset: number = entry.baseOffset;
   for (const record of decodeRecords(records)) {
-    const { value, key, headers, timestampMs, tombstone } = record;
+    const { value, key, headers, timestampMs, tombstone, flags = 0 } = record;
     yield {
       kind: "record",
       offset: offset++,
@@ -50,12 +51,13 @@ function* toDumpLines(finding: LogFinding): Generator<DumpLine, void> {
         ? {
           headers: headers.map((header) => ({
             name: header.name,
-            value: decoder.decode(header.value),
+            value: header.isNull ? null : decoder.decode(header.value),
           })),
         }
         : {}),
       ...(timestampMs > 0 ? { timestampMs } : {}),
       ...(tombstone && { tombstone }),
+      ...(flags > TOMBSTONE_FLAG && { flags }),
     };
   }
 }

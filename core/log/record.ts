@@ -49,6 +49,11 @@ export interface RecordHeader {
   readonly name: string;
   /** The header value. */
   readonly value: Uint8Array;
+  /**
+   * Whether the empty `value` stands for a null value, as written by a Kafka
+   * client. It is ignored if `value` is not empty.
+   */
+  readonly isNull?: boolean | undefined;
 }
 
 /** A record that has not been assigned an offset yet. */
@@ -69,7 +74,10 @@ export interface NewRecord {
    * client records.
    */
   readonly type?: number;
-  /** The `flags` field of `log.v1.Record`. The value 1 marks a tombstone. */
+  /**
+   * The `flags` field of `log.v1.Record`, a bit set: 1 marks a tombstone, 2 an
+   * empty key, 4 the timestamp 0, and 8 the explicit absence of a timestamp.
+   */
   readonly flags?: number;
 }
 
@@ -101,8 +109,8 @@ function measureRecord(record: NewRecord) {
   if (record.type) bodyLength += 1 + varintLength(record.type);
   if (record.timestampMs) bodyLength += 1 + varintLength(record.timestampMs);
   if (record.flags) bodyLength += 1 + varintLength(record.flags);
-  (record.headers ?? []).forEach(({ value }, i) => {
-    const length = fieldLength(headerNames[i]) + fieldLength(value);
+  (record.headers ?? []).forEach((header, i) => {
+    const length = headerLength(header, headerNames[i]);
     bodyLength += 1 + varintLength(length) + length;
   });
   return { record, headerNames, bodyLength };
@@ -122,11 +130,15 @@ function writeBody(
     at = writeVarint(bytes, at + 1, record.type);
   }
   at = writeField(bytes, at, { tag: KEY_TAG, value: record.key });
-  (record.headers ?? []).forEach(({ value }, i) => {
-    const length = fieldLength(headerNames[i]) + fieldLength(value);
+  (record.headers ?? []).forEach((header, i) => {
+    const length = headerLength(header, headerNames[i]);
     at = writeTagAndLength(bytes, at, { tag: HEADER_TAG, length });
     at = writeField(bytes, at, { tag: HEADER_NAME_TAG, value: headerNames[i] });
-    at = writeField(bytes, at, { tag: HEADER_VALUE_TAG, value });
+    at = writeField(bytes, at, { tag: HEADER_VALUE_TAG, value: header.value });
+    if (hasNullValue(header)) {
+      bytes[at++] = HEADER_NULL_TAG;
+      bytes[at++] = 1;
+    }
   });
   if (record.timestampMs) {
     bytes[at] = TIMESTAMP_TAG;
@@ -137,6 +149,25 @@ function writeBody(
     at = writeVarint(bytes, at + 1, record.flags);
   }
   return at;
+}
+
+/** Reports whether the value of a header is null, as opposed to empty. */
+export function hasNullValue({ value, isNull }: RecordHeader): boolean {
+  return isNull === true && value.length === 0;
+}
+
+/** Returns a plain header that has `isNull` only if its value is null. */
+export function normalizeHeader(header: RecordHeader): RecordHeader {
+  const { name, value } = header;
+  return hasNullValue(header) ? { name, value, isNull: true } : { name, value };
+}
+
+function headerLength(
+  header: RecordHeader,
+  name: Uint8Array | undefined,
+): number {
+  const valueLength = hasNullValue(header) ? 2 : fieldLength(header.value);
+  return fieldLength(name) + valueLength;
 }
 
 function fieldLength(value: Uint8Array | undefined): number {

@@ -14,7 +14,12 @@ import {
   wholeNumber,
 } from "../arguments.ts";
 import { EMPTY_BYTES } from "../bytes.ts";
-import { type NewRecord, type RecordHeader, TOMBSTONE_FLAG } from "./record.ts";
+import {
+  type NewRecord,
+  normalizeHeader,
+  type RecordHeader,
+  TOMBSTONE_FLAG,
+} from "./record.ts";
 
 /** A name-value pair attached to a record. Names may repeat. */
 export interface HeaderFields {
@@ -22,6 +27,11 @@ export interface HeaderFields {
   readonly name: string;
   /** The header value, which may be empty. */
   readonly value: Bytes;
+  /**
+   * Whether the empty `value` stands for a null value, as Kafka clients see it.
+   * It is ignored if `value` is not empty.
+   */
+  readonly isNull?: boolean | undefined;
 }
 
 /** A record to append, with its optional fields. */
@@ -200,12 +210,14 @@ export function toHeaders(headers: unknown, argument: string): RecordHeader[] {
   }
   return headers.map((header: unknown, index) => {
     const prefix = `${argument}[${index}].`;
-    const { name, value }: Partial<Record<keyof HeaderFields, unknown>> =
-      header ?? {};
-    return {
+    const { name, value, isNull }: Partial<
+      Record<keyof HeaderFields, unknown>
+    > = header ?? {};
+    return normalizeHeader({
       name: text(name, `${prefix}name`),
       value: fieldToBytes(value, prefix, "value"),
-    };
+      isNull: isNull === true,
+    });
   });
 }
 

@@ -4,18 +4,22 @@
  */
 import { assert } from "../assert.ts";
 import {
+  EMPTY_KEY_FLAG,
   FLAGS_TAG,
   HEADER_NAME_TAG,
+  HEADER_NULL_TAG,
   HEADER_TAG,
   HEADER_VALUE_TAG,
   KEY_TAG,
   type NewRecord,
+  NO_TIMESTAMP_FLAG,
   RECORD_TAG,
   type RecordHeader,
   TIMESTAMP_TAG,
   TOMBSTONE_FLAG,
   TYPE_TAG,
   VALUE_TAG,
+  ZERO_TIMESTAMP_FLAG,
 } from "./record.ts";
 
 /** The reason why bytes are not valid records. */
@@ -158,6 +162,17 @@ export class RecordCursor {
     return (this.flags & TOMBSTONE_FLAG) !== 0;
   }
 
+  /** Whether the current record has a key, which may be empty. */
+  get hasKey(): boolean {
+    return this.keyEnd > this.keyStart || (this.flags & EMPTY_KEY_FLAG) !== 0;
+  }
+
+  /** Whether the append time stands in for the timestamp of the current record. */
+  get usesAppendTime(): boolean {
+    return this.timestampMs === 0 &&
+      (this.flags & (ZERO_TIMESTAMP_FLAG | NO_TIMESTAMP_FLAG)) === 0;
+  }
+
   /**
    * Advances to the next record. Returns false at the end or at an invalid
    * record.
@@ -271,6 +286,7 @@ export class RecordCursor {
   #readHeader(from: number, end: number): RecordHeader {
     let name = "";
     let value = this.bytes.subarray(from, from);
+    let isNull = false;
     let at = from;
     while (at < end) {
       const tag = this.#readVarint(at, end);
@@ -279,8 +295,11 @@ export class RecordCursor {
       const content = this.bytes.subarray(skipVarint(this.bytes, bodyAt), at);
       if (tag === HEADER_NAME_TAG) name = new TextDecoder().decode(content);
       if (tag === HEADER_VALUE_TAG) value = content;
+      if (tag === HEADER_NULL_TAG) isNull = this.#readVarint(bodyAt, end) !== 0;
     }
-    return { name, value };
+    return isNull && value.length === 0
+      ? { name, value, isNull }
+      : { name, value };
   }
 
   /**

@@ -1,6 +1,7 @@
 /** The options and the result of a lookup by key. */
 import { type Checks, oneOf, optional, text } from "../../core/arguments.ts";
 import { ProglogError } from "../../core/errors.ts";
+import { normalizeHeader } from "../../core/log/record.ts";
 import { flagProperties } from "../../core/log/record_walk.ts";
 import type { GetResponse } from "../rpc/gen/log/v1/log_pb.ts";
 import { CONSISTENCIES } from "../rpc/log_messages.ts";
@@ -34,7 +35,7 @@ export function toFoundRecord(
   return {
     value: record.value,
     key: record.key,
-    headers: record.headers.map(({ name, value }) => ({ name, value })),
+    headers: record.headers.map(normalizeHeader),
     timestampMs: Number(record.timestampMs),
     type: record.type,
     ...flagProperties(record.flags),

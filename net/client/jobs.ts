@@ -15,6 +15,7 @@ import {
   type WholeNumber,
   wholeNumber,
 } from "../../core/arguments.ts";
+import { normalizeHeader } from "../../core/log/record.ts";
 import {
   type DecodedRecord,
   flagProperties,
@@ -250,7 +251,7 @@ export function decodeJobInfo(job: WireJob): JobInfo {
     record: record && {
       value: record.value,
       key: record.key,
-      headers: record.headers.map(({ name, value }) => ({ name, value })),
+      headers: record.headers.map(normalizeHeader),
       timestampMs: Number(record.timestampMs),
       type: record.type,
       ...flagProperties(record.flags),

@@ -9,7 +9,11 @@ import {
 } from "../../core/arguments.ts";
 import type { Clock } from "../../core/env.ts";
 import { withNotBefore } from "../../core/log/job_headers.ts";
-import type { NewRecord, RecordHeader } from "../../core/log/record.ts";
+import {
+  EMPTY_KEY_FLAG,
+  type NewRecord,
+  type RecordHeader,
+} from "../../core/log/record.ts";
 import {
   type HeaderFields,
   type HeaderMap,
@@ -78,12 +82,16 @@ export function createRecordTransform(
     const mergedHeaders = [...recordHeaders, ...addedHeaders];
     return {
       ...record,
-      ...(key !== undefined && !record.key?.length && { key }),
+      ...(key !== undefined && !hasKey(record) && { key }),
       headers: delayMs === undefined
         ? mergedHeaders
         : withNotBefore(mergedHeaders, nowMs + Math.max(delayMs, 0)),
     };
   };
+}
+
+function hasKey({ key, flags = 0 }: NewRecord): boolean {
+  return Boolean(key?.length) || (flags & EMPTY_KEY_FLAG) !== 0;
 }
 
 function checkFiniteMilliseconds(value: unknown, name: string): number {

@@ -1,8 +1,10 @@
 /**
- * Hides a field 13 that is not a varint from the generated decoder, which does
- * not check wire types. Before `Record.flags` took that number in 0.4.0, it was
- * an unknown field that producers could store with any wire type.
+ * Hides `Record.flags` and `Header.is_null` from the generated decoder if they
+ * are not varints, because it does not check wire types. Before they took their
+ * numbers, in 0.4.0 and 0.5.0, those were unknown fields that producers could
+ * store with any wire type.
  */
+import { HEADER_TAG } from "../../core/log/record.ts";
 import {
   readVarint,
   skipField,
@@ -10,34 +12,43 @@ import {
   WIRE_VARINT,
 } from "../../core/wire_reader.ts";
 
-/** The tags of `record` and `records` in a ConsumeResponse. */
-const RECORD_TAGS: readonly number[] = [
-  2 * 8 + WIRE_BYTES,
-  11 * 8 + WIRE_BYTES,
-];
-const FLAGS_FIELD = 13;
-/** The number that replaces 13. The tag keeps its length, and no field has it. */
+/** The location of such fields in a message and in the messages that it contains. */
+interface Layout {
+  /** The number of the field that must be a varint. */
+  readonly varintField?: number;
+  /** The layouts of the nested messages, by tag. */
+  readonly nested?: Readonly<Record<number, Layout>>;
+}
+
+const RECORD: Layout = {
+  varintField: 13,
+  nested: { [HEADER_TAG]: { varintField: 3 } },
+};
+const CONSUME_RESPONSE: Layout = {
+  nested: { [2 * 8 + WIRE_BYTES]: RECORD, [11 * 8 + WIRE_BYTES]: RECORD },
+};
+/** The replacement number. The tag keeps its length, and no field has it. */
 const UNUSED_FIELD = 9;
 
 /** Returns a ConsumeResponse in which such fields are renumbered. It copies only if needed. */
 export function hideLegacyFlags(message: Uint8Array): Uint8Array {
   let result = message;
   const reader = { bytes: message, position: 0 };
-  while (reader.position < message.length) {
-    const outerTag = readVarint(reader);
-    if (!RECORD_TAGS.includes(outerTag)) {
-      skipField(reader, outerTag);
-      continue;
-    }
-    const end = readVarint(reader) + reader.position;
+  const visit = ({ varintField, nested }: Layout, end: number): void => {
     while (reader.position < end) {
       const tagAt = reader.position;
       const tag = readVarint(reader);
+      const layout = nested?.[tag];
+      if (layout !== undefined) {
+        visit(layout, readVarint(reader) + reader.position);
+        continue;
+      }
       skipField(reader, tag);
-      if (tag >>> 3 !== FLAGS_FIELD || (tag & 7) === WIRE_VARINT) continue;
+      if (tag >>> 3 !== varintField || (tag & 7) === WIRE_VARINT) continue;
       if (result === message) result = new Uint8Array(message);
-      result[tagAt]! -= (FLAGS_FIELD - UNUSED_FIELD) * 8;
+      result[tagAt]! += (UNUSED_FIELD - varintField) * 8;
     }
-  }
+  };
+  visit(CONSUME_RESPONSE, message.length);
   return result;
 }

@@ -32,8 +32,8 @@ export interface CopiedRecords extends EncodedRecords {
 
 /**
  * Encodes batches for an append at `targetOffset`. A record without a timestamp
- * gets one: the time at which it was appended to the source. The last record
- * gets the checkpoint, if one is given.
+ * gets one, unless its flags rule that out: the time at which it was appended to
+ * the source. The last record gets the checkpoint, if one is given.
  */
 export function encodeCopiedRecords(
   batches: readonly ConsumeBatch[],
@@ -53,7 +53,7 @@ export function encodeCopiedRecords(
       count += 1;
       const isLast = batch === lastBatch && cursor.end === batch.records.length;
       const extraFields = [
-        cursor.timestampMs === 0 ? timestampField : EMPTY_BYTES,
+        cursor.usesAppendTime ? timestampField : EMPTY_BYTES,
         isLast && checkpoint !== undefined
           ? encodeFields({ headers: [createCheckpointHeader(checkpoint)] })
           : EMPTY_BYTES,

@@ -3,10 +3,18 @@
  * --json-input`. Valid UTF-8 is written as a string, and other bytes as base64
  * in a field with the suffix "_base64", so every record survives a round trip.
  */
-import { concatBytes } from "../../../core/bytes.ts";
+import { concatBytes, EMPTY_BYTES } from "../../../core/bytes.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { PROPOSAL_BYTES_MAX } from "../../../core/limits.ts";
-import { type NewRecord, TOMBSTONE_FLAG } from "../../../core/log/record.ts";
+import {
+  EMPTY_KEY_FLAG,
+  hasNullValue,
+  type NewRecord,
+  NO_TIMESTAMP_FLAG,
+  type RecordHeader,
+  TOMBSTONE_FLAG,
+  ZERO_TIMESTAMP_FLAG,
+} from "../../../core/log/record.ts";
 
 /** A record with its offset and append time. */
 export interface ConsumedRecord extends NewRecord {
@@ -19,6 +27,16 @@ export interface ConsumedRecord extends NewRecord {
 
 type Fields = Record<string, unknown>;
 
+/**
+ * The boolean fields that represent the bits of `flags`. The other fields cannot
+ * imply them, because in input an empty key and a timestamp of 0 mean none.
+ */
+const FLAG_FIELDS = Object.entries({
+  tombstone: TOMBSTONE_FLAG,
+  empty_key: EMPTY_KEY_FLAG,
+  zero_timestamp: ZERO_TIMESTAMP_FLAG,
+  no_timestamp: NO_TIMESTAMP_FLAG,
+});
 const RECORD_FIELDS = [
   "offset",
   "append_time_ms",
@@ -28,9 +46,9 @@ const RECORD_FIELDS = [
   "key_base64",
   "value",
   "value_base64",
-  "tombstone",
+  ...FLAG_FIELDS.map(([name]) => name),
 ];
-const HEADER_FIELDS = ["name", "value", "value_base64"];
+const HEADER_FIELDS = ["name", "value", "value_base64", "is_null"];
 
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 const utf8 = new TextEncoder();
@@ -38,25 +56,34 @@ const utf8 = new TextEncoder();
 /** Serializes a record as one line of JSON, omitting empty optional fields. */
 export function recordToJson(record: ConsumedRecord): string {
   const { offset, appendTimeMs, timestampMs, key, headers, value } = record;
-  const isTombstone = ((record.flags ?? 0) & TOMBSTONE_FLAG) !== 0;
+  const { flags = 0 } = record;
   return JSON.stringify({
     offset,
     ...(appendTimeMs ? { append_time_ms: appendTimeMs } : {}),
-    ...(timestampMs ? { timestamp_ms: timestampMs } : {}),
-    ...(headers?.length
-      ? {
-        headers: headers.map(({ name, value }) => ({
-          name,
-          ...encodeField("value", value),
-        })),
-      }
+    ...(timestampMs || flags & ZERO_TIMESTAMP_FLAG
+      ? { timestamp_ms: timestampMs ?? 0 }
       : {}),
-    ...(key?.length ? encodeField("key", key) : {}),
-    ...(isTombstone && value.length === 0
+    ...(headers?.length ? { headers: headers.map(encodeHeader) } : {}),
+    ...(key?.length || flags & EMPTY_KEY_FLAG
+      ? encodeField("key", key ?? EMPTY_BYTES)
+      : {}),
+    ...(flags & TOMBSTONE_FLAG && value.length === 0
       ? { value: null }
       : encodeField("value", value)),
-    ...(isTombstone && { tombstone: true }),
+    ...(flags !== 0 && encodeFlags(flags)),
   });
+}
+
+function encodeHeader(header: RecordHeader): Fields {
+  const { name, value } = header;
+  return hasNullValue(header)
+    ? { name, value: null, is_null: true }
+    : { name, ...encodeField("value", value) };
+}
+
+function encodeFlags(flags: number): Fields {
+  const present = FLAG_FIELDS.filter(([, flag]) => flags & flag);
+  return Object.fromEntries(present.map(([name]) => [name, true]));
 }
 
 /**
@@ -270,14 +297,14 @@ class ObjectReader {
   }
 
   toRecord(fields: Fields): NewRecord {
-    const isTombstone = fields["tombstone"] ?? false;
-    if (typeof isTombstone !== "boolean") {
-      throw this.createError(`"tombstone" must be true or false`);
+    let flags = 0;
+    for (const [name, flag] of FLAG_FIELDS) {
+      if (this.#readBoolean(fields, name)) flags |= flag;
     }
     // A null value alone does not delete a key: jq prints null for a misspelled
     // field.
     const value = this.#readBytes(fields, "value");
-    if (value === undefined && !isTombstone) {
+    if (value === undefined && (flags & TOMBSTONE_FLAG) === 0) {
       const hint =
         fields["value"] === null && (fields["key"] ?? fields["key_base64"])
           ? `; "tombstone": true deletes the key`
@@ -291,20 +318,27 @@ class ObjectReader {
     return {
       value: value ?? new Uint8Array(0),
       key: this.#readBytes(fields, "key") ?? new Uint8Array(0),
-      headers: headers.map((item) => {
-        const header = this.#checkObject(item, "a header", HEADER_FIELDS);
-        const name = header["name"];
-        if (typeof name !== "string") {
-          throw this.createError(HEADER_NAME_MESSAGE);
-        }
-        return {
-          name,
-          value: this.#readBytes(header, "value") ?? new Uint8Array(0),
-        };
-      }),
+      headers: headers.map((item) => this.#toHeader(item)),
       timestampMs: this.#readTimestamp(fields),
-      ...(isTombstone && { flags: TOMBSTONE_FLAG }),
+      ...(flags !== 0 && { flags }),
     };
+  }
+
+  #toHeader(item: unknown): RecordHeader {
+    const header = this.#checkObject(item, "a header", HEADER_FIELDS);
+    const name = header["name"];
+    if (typeof name !== "string") throw this.createError(HEADER_NAME_MESSAGE);
+    return {
+      name,
+      value: this.#readBytes(header, "value") ?? new Uint8Array(0),
+      ...(this.#readBoolean(header, "is_null") && { isNull: true }),
+    };
+  }
+
+  #readBoolean(fields: Fields, name: string): boolean {
+    const value = fields[name] ?? false;
+    if (typeof value === "boolean") return value;
+    throw this.createError(`"${name}" must be true or false`);
   }
 
   #checkObject(

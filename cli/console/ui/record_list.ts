@@ -88,7 +88,7 @@ function RecordRow(props: RowProps) {
       onFocus=${() => onFocus(row.offset)}>
       <span class="offset">${row.offset}</span>
       <time>${formatTime(row.appendTimeMs).slice(11)}</time>
-      <span class="key">${row.key}</span>
+      <span class="key">${row.keyLabel}</span>
       <span class="text">${
         row.isTombstone && html`<i class="quiet">tombstone </i>`
       }${row.preview(format)}</span>
@@ -106,11 +106,11 @@ export function RecordDetails(
   const value = row.fullText(format);
   const fields: [string, string][] = [
     ["Appended", formatTime(row.appendTimeMs)],
-    ["Timestamp", formatTime(row.timestampMs)],
-    ["Key", row.key],
+    ["Timestamp", row.timestampLabel],
+    ["Key", row.keyLabel],
     ["Tombstone", row.isTombstone ? "deletes the key" : ""],
     ["Size", formatBytes(row.sizeBytes)],
-    ...row.headers,
+    ...row.headerLabels,
   ];
   return html`
     <div class="record-details">

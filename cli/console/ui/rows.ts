@@ -1,5 +1,11 @@
 /** Decodes, formats and filters records for display. */
-import { TOMBSTONE_FLAG } from "../../../core/log/record.ts";
+import {
+  EMPTY_KEY_FLAG,
+  NO_TIMESTAMP_FLAG,
+  TOMBSTONE_FLAG,
+  ZERO_TIMESTAMP_FLAG,
+} from "../../../core/log/record.ts";
+import { formatTime } from "./format.ts";
 import type { Batch, WireRecord } from "./messages.ts";
 
 /**
@@ -11,6 +17,7 @@ export type ValueFormat = "auto" | "json" | "text" | "hex";
 /** A predicate that reports whether a record should be shown. */
 export type Filter = (row: Row) => boolean;
 
+const EMPTY_LABEL = "(empty)";
 const PREVIEW_BYTES_MAX = 400;
 const utf8Decoder = new TextDecoder();
 
@@ -42,9 +49,31 @@ export class Row {
     return utf8Decoder.decode(decodeBase64(this.#record.key));
   }
 
-  /** Whether the record deletes its key. JSON omits `flags` if it is 0. */
+  /** The key for display, which distinguishes an empty key from none. */
+  get keyLabel(): string {
+    return this.key || (this.#hasFlag(EMPTY_KEY_FLAG) ? EMPTY_LABEL : "");
+  }
+
+  /** Whether the record deletes its key. */
   get isTombstone(): boolean {
-    return ((this.#record.flags ?? 0) & TOMBSTONE_FLAG) !== 0;
+    return this.#hasFlag(TOMBSTONE_FLAG);
+  }
+
+  /** The timestamp for display, or an empty string if the producer set none. */
+  get timestampLabel(): string {
+    const { timestampMs } = this;
+    if (timestampMs >= Date.UTC(10_000)) return this.#record.timestampMs;
+    if (timestampMs > 0) return formatTime(timestampMs);
+    if (this.#hasFlag(NO_TIMESTAMP_FLAG)) return "-1 (none)";
+    return this.#hasFlag(ZERO_TIMESTAMP_FLAG) ? "0 (the Unix epoch)" : "";
+  }
+
+  /** The headers for display, which distinguish null from empty values. */
+  get headerLabels(): [string, string][] {
+    return this.headers.map(([name, value], index) => [
+      name,
+      value || (this.#record.headers[index]?.isNull ? "(null)" : EMPTY_LABEL),
+    ]);
   }
 
   get timestampMs(): number {
@@ -77,6 +106,11 @@ export class Row {
   fullText(format: ValueFormat): string {
     if (this.#usesHex(format)) return formatHexDump(this.#value);
     return format === "text" ? this.text : prettyPrint(this.text);
+  }
+
+  #hasFlag(flag: number): boolean {
+    // JSON omits `flags` if it is 0.
+    return ((this.#record.flags ?? 0) & flag) !== 0;
   }
 
   #usesHex(format: ValueFormat): boolean {

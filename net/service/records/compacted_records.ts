@@ -18,7 +18,7 @@ export function checkCompactedRecords(
   if (settings === undefined || !isCompacted(settings)) return undefined;
   const cursor = new RecordCursor(records);
   for (let number = 1; cursor.next(); number++) {
-    const hasKey = cursor.keyEnd > cursor.keyStart;
+    const { hasKey } = cursor;
     const hasValue = cursor.valueEnd > cursor.valueStart;
     if (hasKey && !(cursor.isTombstone && hasValue)) continue;
     const problem = hasKey ? "is a tombstone with a value" : "has no key";

@@ -7,10 +7,7 @@ import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID, type LogId, offset } from "../../../core/ids.ts";
 import { offsetAfter, recordOffset } from "../../../core/log/batch_offsets.ts";
-import {
-  NO_TIMESTAMP_FLAG,
-  ZERO_TIMESTAMP_FLAG,
-} from "../../../core/log/record.ts";
+import { NO_TIMESTAMP_FLAG } from "../../../core/log/record.ts";
 import { RecordCursor } from "../../../core/log/record_walk.ts";
 import { readWhenWarm } from "../cold_reads.ts";
 import type { Group } from "../group.ts";
@@ -275,11 +272,11 @@ function scanRecords(
 
 /** Returns the timestamp of the current record, or -Infinity if it has none. */
 function getRecordTimeMs(
-  { timestampMs, flags }: RecordCursor,
+  cursor: RecordCursor,
   appendTimeMs: number,
 ): number {
-  if (flags & NO_TIMESTAMP_FLAG) return -Infinity;
-  return timestampMs > 0 || flags & ZERO_TIMESTAMP_FLAG
-    ? timestampMs
-    : appendTimeMs;
+  if (cursor.usesAppendTime) return appendTimeMs;
+  const { timestampMs, flags } = cursor;
+  if (timestampMs === 0 && flags & NO_TIMESTAMP_FLAG) return -Infinity;
+  return Math.min(timestampMs, Number.MAX_SAFE_INTEGER);
 }

@@ -74,6 +74,19 @@ export interface AgentOptions {
    * disables the server.
    */
   readonly httpAddress: HttpAddress | undefined;
+  /** The address of the Kafka listener. Undefined disables the listener. */
+  readonly kafkaAddress?: Endpoint | undefined;
+  /**
+   * The address advertised to Kafka clients. Defaults to `kafkaAddress`, with
+   * the advertised RPC host if it has a wildcard host or that of `rpcAddress`.
+   * Port 0 stands for the port that the agent listens on.
+   */
+  readonly advertiseKafkaAddress?: Endpoint | undefined;
+  /**
+   * The number of partitions of a topic whose creator does not choose one.
+   * Defaults to 1.
+   */
+  readonly kafkaPartitions?: number | undefined;
   /** The seeds to join, each as "host:port", "dns:name:port" or "srv:name". */
   readonly joinSeeds: readonly string[];
   /**

@@ -123,7 +123,7 @@ export function toStatusError(error: ProglogError): StatusError {
  * accept gaps has no error code of its own, because released clients treat an
  * unknown code as `unavailable` and would retry it forever.
  */
-function getStatusName({ code, details }: ProglogError): StatusName {
+export function getStatusName({ code, details }: ProglogError): StatusName {
   return details.kind === "gaps_not_accepted"
     ? "FAILED_PRECONDITION"
     : STATUS_NAMES[code];

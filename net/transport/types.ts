@@ -175,6 +175,8 @@ export interface AcceptorOptions {
    */
   readonly anonymousClients: "rejected" | "admitted";
   readonly protocols: ProtocolTable;
+  /** The protocol of every connection, or undefined if it is negotiated. */
+  readonly fixedProtocol?: string | undefined;
   readonly clock: Pick<Clock, "wallMs">;
   readonly scheduler: Scheduler;
   readonly identify: (certificate: { raw?: Uint8Array }) => Identity;

@@ -54,7 +54,7 @@ const ALLOWED_PART_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "net/protocol/http2": [],
   "net/protocol/grpc": ["net/protocol/http2", "net/transport"],
   "net/protocol/http": ["net/protocol/grpc", "net/protocol/http2"],
-  "net/protocol/kafka": [],
+  "net/protocol/kafka": ["net/transport"],
   "net/service": [],
   "net/rpc": ["net/protocol/grpc", "net/service"],
   "net/gateway/connect": ["net/protocol/grpc", "net/protocol/http", "net/rpc"],

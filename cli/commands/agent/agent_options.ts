@@ -55,6 +55,7 @@ const MESSAGE_BYTES_DEFAULT = 9 * 1024 * 1024;
 /** The value that disables an option which takes a path or an address. */
 const NONE = "none";
 const GOSSIP_PORT_DEFAULT = 8401;
+const PARTITIONS_MAX = 10_000;
 const FSYNC_INTERVAL_MAX_MS = 3_600_000;
 
 /** Adds all agent options to `command`. `env` determines the default paths. */
@@ -67,7 +68,8 @@ export function addAgentOptions(
     "YAML or JSON config file",
   );
   const withNode = addOptions(withConfig, nodeOptions(env));
-  const withMembership = addOptions(withNode, membershipOptions());
+  const withKafka = addOptions(withNode, kafkaOptions());
+  const withMembership = addOptions(withKafka, membershipOptions());
   const withSecurity = addOptions(withMembership, securityOptions(env));
   const withStorage = addOptions(withSecurity, storageOptions());
   const withLimits = addOptions(withStorage, limitOptions());
@@ -138,8 +140,33 @@ function nodeOptions(env: Environment) {
       valueOption(
         "--http-addr <host:port>",
         "listen address for health checks and metrics over plain HTTP; none disables it",
-        parseHttpAddress,
+        parseOptionalAddress,
       ).default({ host: "127.0.0.1", port: 8402 }, "127.0.0.1:8402"),
+    );
+}
+
+function kafkaOptions() {
+  return new Command()
+    .addOption(
+      valueOption(
+        "--kafka-addr <host:port>",
+        "listen address for Kafka clients; none disables it",
+        parseOptionalAddress,
+      ).default(NONE, NONE),
+    )
+    .addOption(
+      valueOption(
+        "--advertise-kafka-addr <host:port>",
+        "address to advertise to Kafka clients, if it differs from --kafka-addr; a wildcard host defaults to the advertised RPC host",
+        parseHostPort,
+      ),
+    )
+    .addOption(
+      valueOption(
+        "--kafka-partitions <n>",
+        "partitions of a new topic if the Kafka client does not choose a number",
+        (text) => parseWholeNumber(text, { min: 1, max: PARTITIONS_MAX }),
+      ).default(1),
     );
 }
 
@@ -372,10 +399,10 @@ function parseSeed(text: string): Parsed<string> {
 }
 
 /**
- * Parses --http-addr. "none" stays a string, because Commander treats undefined
+ * Parses an address or "none". The latter stays a string, because Commander treats undefined
  * as an unset option.
  */
-function parseHttpAddress(text: string): Parsed<Endpoint | typeof NONE> {
+function parseOptionalAddress(text: string): Parsed<Endpoint | typeof NONE> {
   return text === NONE ? { ok: true, value: NONE } : parseHostPort(text);
 }
 
@@ -407,16 +434,20 @@ export function readAgentOptions(command: AgentCommand): AgentOptions {
   const advertiseAddress: Endpoint | undefined = values.advertiseAddr;
   const advertiseRpcAddress: Endpoint | undefined = values.advertiseRpcAddr ??
     deriveAdvertisedRpcAddress(advertiseAddress, rpcAddress);
+  const kafkaAddress = values.kafkaAddr === NONE ? undefined : values.kafkaAddr;
   const security = readSecurity(values);
   if (security.kind === "insecure") {
     requireLoopback(command, {
       "--bind-addr": bindAddress,
       "--rpc-addr": rpcAddress,
+      ...(kafkaAddress && { "--kafka-addr": kafkaAddress }),
     });
   }
   rejectWildcardAddresses(command, {
     "--advertise-addr": advertiseAddress ?? bindAddress,
     "--advertise-rpc-addr": advertiseRpcAddress ?? rpcAddress,
+    ...(values.advertiseKafkaAddr &&
+      { "--advertise-kafka-addr": values.advertiseKafkaAddr }),
   });
   return {
     dataDirectory: resolve(values.dataDir),
@@ -426,6 +457,9 @@ export function readAgentOptions(command: AgentCommand): AgentOptions {
     advertiseAddress,
     advertiseRpcAddress,
     httpAddress: readHttpAddress(command),
+    kafkaAddress,
+    advertiseKafkaAddress: values.advertiseKafkaAddr,
+    kafkaPartitions: values.kafkaPartitions,
     joinSeeds: [...values.join, ...values.startJoinAddrs],
     joinTimeoutMs: values.joinTimeout,
     bootstrap: values.bootstrap,

@@ -16,6 +16,7 @@ import {
   type QueueSources,
 } from "./consumer_metrics.ts";
 import type { EventCounts } from "./event_counts.ts";
+import { createKafkaMetrics, type KafkaSources } from "./kafka_metrics.ts";
 import { createLogMetrics } from "./log_metrics.ts";
 import type { StallMonitor } from "../stall_monitor.ts";
 import { createProcessMetrics } from "./process_metrics.ts";
@@ -34,6 +35,7 @@ export interface MetricSources extends ConsumerSources, QueueSources {
   readonly limits: Pick<SubjectLimits, "counts">;
   readonly disk: Pick<DiskMonitor, "metrics">;
   readonly server: () => GrpcServer | undefined;
+  readonly kafka: KafkaSources;
   readonly members: () => readonly MemberView[];
   /** Returns the expiry time of each certificate, keyed by its use. */
   readonly certificates: () => ReadonlyMap<string, number>;
@@ -46,6 +48,7 @@ export function createNodeMetrics(sources: MetricSources): readonly Metric[] {
   const getReplica = () => sources.groups.groupZero;
   return [
     ...createCallMetrics(sources.server),
+    ...createKafkaMetrics(sources.kafka),
     ...createRaftMetrics(() => {
       const replica = getReplica();
       return replica === undefined ? [] : [[GROUP_ZERO, replica]];

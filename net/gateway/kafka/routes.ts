@@ -1,9 +1,11 @@
 /** Lists the Kafka APIs that an authenticated client may call. */
+import { clusterRoutes } from "./cluster.ts";
 import type { KafkaContext, Route } from "./route.ts";
 
 /** The functions that return the routes of each group of APIs. */
-const ROUTE_GROUPS: readonly ((context: KafkaContext) => readonly Route[])[] =
-  [];
+const ROUTE_GROUPS: readonly ((context: KafkaContext) => readonly Route[])[] = [
+  clusterRoutes,
+];
 
 /** Returns the routes of all APIs except those that set up a connection. */
 export function kafkaRoutes(context: KafkaContext): readonly Route[] {

@@ -1,0 +1,128 @@
+/**
+ * Describes the nodes of the cluster as Kafka brokers. The Raft configuration
+ * says which nodes there are, and gossip carries their Kafka addresses.
+ */
+import { type Endpoint, parseEndpoint } from "../../core/address.ts";
+import { TAG_NODE_ID } from "../../core/cluster/node_view.ts";
+import { crc32 } from "../../core/crc32.ts";
+import type { Clock, Scheduler } from "../../core/env.ts";
+import { ProglogError } from "../../core/errors.ts";
+import type { Member } from "../../core/raft/configuration.ts";
+import type { MemberView } from "../../core/swim/serf/events.ts";
+import { sleep } from "../../core/time.ts";
+import type { Broker, ClusterView } from "../gateway/kafka/route.ts";
+
+/** Gossip tag with the address at which the node serves Kafka clients. */
+export const TAG_KAFKA_ADDRESS = "kafka_addr";
+/** How long a request waits for a leader. Clients back off if there is none. */
+const LEADER_WAIT_MS = 2_000;
+const POLL_INTERVAL_MS = 20;
+const BROKER_ID_MASK = 2 ** 30 - 1;
+
+/** The state of the cluster as this node knows it. */
+export interface BrokerSources {
+  readonly nodeId: string;
+  /** The advertised Kafka address of this node. */
+  readonly address: Endpoint;
+  /** Empty until the node has joined a cluster. */
+  readonly clusterId: string;
+  readonly leaderId: string | undefined;
+  readonly raftMembers: readonly Pick<Member, "id" | "role">[];
+  readonly gossipMembers: readonly Pick<MemberView, "tags" | "status">[];
+  /** Whether this node leads, or has a connection to the leader. */
+  readonly isLeaderReachable: boolean;
+}
+
+/** The dependencies of a `BrokerDirectory`. */
+export interface BrokerDirectoryOptions {
+  readonly clock: Pick<Clock, "monotonicMs">;
+  readonly scheduler: Scheduler;
+  /** Returns the current state. Throws if this node must not serve clients. */
+  readonly read: () => BrokerSources;
+}
+
+/** Provides the view of the cluster to Kafka requests. */
+export class BrokerDirectory {
+  readonly #options: BrokerDirectoryOptions;
+  /** The next reading of the state, which all waiting requests share. */
+  #poll: Promise<Reading> | undefined;
+
+  constructor(options: BrokerDirectoryOptions) {
+    this.#options = options;
+  }
+
+  /** Implements `KafkaContext.viewCluster`. */
+  async view(signal: AbortSignal): Promise<ClusterView> {
+    const { clock } = this.#options;
+    const deadlineMs = clock.monotonicMs() + LEADER_WAIT_MS;
+    let reading = this.#read();
+    while (!reading.isSettled && clock.monotonicMs() < deadlineMs) {
+      reading = await (this.#poll ??= this.#readLater());
+      signal.throwIfAborted();
+    }
+    if (reading.view.clusterId !== "") return reading.view;
+    throw new ProglogError(
+      "unavailable",
+      "Cannot describe the cluster: this node has not joined one yet",
+      { outcome: "not_done" },
+    );
+  }
+
+  async #readLater(): Promise<Reading> {
+    await sleep(this.#options.scheduler, POLL_INTERVAL_MS);
+    this.#poll = undefined;
+    return this.#read();
+  }
+
+  #read(): Reading {
+    const sources = this.#options.read();
+    const view = toClusterView(sources);
+    // An unreachable leader has probably failed, and its successor is near.
+    const isSettled = view.clusterId !== "" && view.leader !== undefined &&
+      sources.isLeaderReachable;
+    return { view, isSettled };
+  }
+}
+
+interface Reading {
+  readonly view: ClusterView;
+  /** Whether the view is worth sending without waiting for a better one. */
+  readonly isSettled: boolean;
+}
+
+/** Returns the broker ID of a node. The function is permanent. */
+export function toBrokerId(nodeId: string): number {
+  return crc32(nodeId) & BROKER_ID_MASK;
+}
+
+function toClusterView(sources: BrokerSources): ClusterView {
+  const { clusterId, raftMembers, leaderId, nodeId } = sources;
+  const brokers = new Map<string, Broker>();
+  for (const id of new Set([...raftMembers.map(({ id }) => id), nodeId])) {
+    const address = id === nodeId ? sources.address : findAddress(sources, id);
+    if (address === undefined) continue;
+    const { host, port } = address;
+    brokers.set(id, { id: toBrokerId(id), host, port });
+  }
+  return {
+    clusterId,
+    brokers: [...brokers.values()],
+    voterIds: raftMembers.filter(({ role }) => role === "voter")
+      .map(({ id }) => toBrokerId(id)),
+    leader: leaderId === undefined ? undefined : brokers.get(leaderId),
+  };
+}
+
+/** Returns the Kafka address of another node, if it is running and has one. */
+function findAddress(
+  { gossipMembers, leaderId, isLeaderReachable }: BrokerSources,
+  nodeId: string,
+): Endpoint | undefined {
+  const claims = gossipMembers.filter(({ tags }) =>
+    tags[TAG_NODE_ID] === nodeId
+  );
+  // Gossip may wrongly report a leader as failed that Raft still reaches.
+  const member = claims.find(({ status }) => status === "alive") ??
+    (nodeId === leaderId && isLeaderReachable ? claims[0] : undefined);
+  return parseEndpoint(member?.tags[TAG_KAFKA_ADDRESS] ?? "");
+}

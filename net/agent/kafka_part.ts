@@ -1,0 +1,241 @@
+/**
+ * Serves Kafka clients on a port of their own. Without a Kafka address it does
+ * nothing, and does not load the adapter.
+ */
+import { readIdentity } from "../../certs/subject.ts";
+import { type Endpoint, formatEndpoint } from "../../core/address.ts";
+import { isProglogError, ProglogError } from "../../core/errors.ts";
+import { quoteName } from "../../core/names.ts";
+import type { Tags } from "../../core/swim/wire/tags.ts";
+import { MINUTE_MS } from "../../core/time.ts";
+import { isLoopback } from "../auth/loopback.ts";
+import { RequestStats } from "../gateway/kafka/request_stats.ts";
+import type { KafkaContext } from "../gateway/kafka/route.ts";
+import type { KafkaServer } from "../gateway/kafka/server.ts";
+import type { ClientName } from "../gateway/kafka/session.ts";
+import { getOpenFileLimit } from "../os/file_limit.ts";
+import { getStatusName } from "../rpc/error_status.ts";
+import type { SubjectLimits } from "../service/limits/subject_limits.ts";
+import type { Service } from "../service/service.ts";
+import {
+  listen,
+  type Listener,
+  listenerLimits,
+} from "../transport/listener.ts";
+import type { ListenerLimits, Rejection } from "../transport/types.ts";
+import type { AgentOptions } from "./agent_config.ts";
+import type { NodeParts } from "./assemble_node.ts";
+import type { Host } from "./host.ts";
+import {
+  BrokerDirectory,
+  type BrokerSources,
+  TAG_KAFKA_ADDRESS,
+} from "./kafka_brokers.ts";
+import type { Part } from "./parts.ts";
+import type { SecurityPart } from "./security_part.ts";
+import { ThrottledLogger } from "./throttled_logger.ts";
+
+const PROTOCOL_KAFKA = "kafka";
+/** How long Produce requests may continue during shutdown. */
+const DRAIN_TIMEOUT_MS = 3_000;
+/** Some clients connect to every broker long before their first request. */
+const FIRST_BYTE_TIMEOUT_MS = 10 * MINUTE_MS;
+
+/** The dependencies of a `KafkaPart`. */
+export interface KafkaPartOptions {
+  readonly options: AgentOptions;
+  readonly host: Host;
+  readonly node: NodeParts;
+  readonly security: SecurityPart;
+  readonly limits: SubjectLimits;
+  /** Returns the service. It is first called when this part starts. */
+  readonly service: () => Service;
+  /** Publishes gossip tags. */
+  readonly advertise: (tags: Tags) => void;
+  /** Called with the number of bytes that clients have transferred. */
+  readonly onBytes: (count: number) => void;
+}
+
+/** The agent subsystem that serves Kafka clients. */
+export class KafkaPart implements Part {
+  readonly name = "kafka";
+  readonly stats: RequestStats;
+  readonly #options: KafkaPartOptions;
+  readonly #throttledLogger: ThrottledLogger;
+  #listener: Listener | undefined;
+
+  constructor(options: KafkaPartOptions) {
+    this.#options = options;
+    this.#throttledLogger = new ThrottledLogger(options.host);
+    this.stats = new RequestStats(options.host.clock);
+  }
+
+  /** The listening port, or undefined if the part is not listening. */
+  get port(): number | undefined {
+    return this.#listener?.port;
+  }
+
+  /** The number of open connections, or undefined if the part is not listening. */
+  get connectionCount(): number | undefined {
+    return this.#listener?.connectionCount;
+  }
+
+  async start(): Promise<void> {
+    const { options, host, security, advertise } = this.#options;
+    const { kafkaAddress } = options;
+    if (kafkaAddress === undefined) return;
+    if (security.tls === undefined && !isLoopback(kafkaAddress.host)) {
+      throw new ProglogError(
+        "invalid_argument",
+        `Cannot run with --insecure on ${
+          formatEndpoint(kafkaAddress)
+        }: it is not a loopback address`,
+      );
+    }
+    const server = await this.#createServer(kafkaAddress);
+    const listener = await this.#listen(kafkaAddress, server);
+    this.#listener = listener;
+    security.onRotation((material) => listener.setSecureContext(material));
+    const address = formatEndpoint(this.#getAdvertisedAddress(kafkaAddress));
+    advertise({ [TAG_KAFKA_ADDRESS]: address });
+    host.logger.info("serving Kafka clients", { kafka_addr: address });
+  }
+
+  async stop(): Promise<void> {
+    await this.#listener?.close({ drainMs: DRAIN_TIMEOUT_MS });
+    this.#throttledLogger.stop();
+  }
+
+  /**
+   * Returns the address that clients are told to connect to. A wildcard host is
+   * replaced by the host at which they reach the RPC port.
+   */
+  #getAdvertisedAddress(bound: Endpoint): Endpoint {
+    const { advertiseKafkaAddress, advertiseRpcAddress, rpcAddress } =
+      this.#options.options;
+    const port = advertiseKafkaAddress?.port || (this.port ?? bound.port);
+    const usesRpcHost = bound.host === rpcAddress.host ||
+      bound.host === "0.0.0.0" || bound.host === "::";
+    const { host } = advertiseKafkaAddress ??
+      (usesRpcHost ? advertiseRpcAddress ?? rpcAddress : bound);
+    return { host, port };
+  }
+
+  async #createServer(bound: Endpoint): Promise<KafkaServer> {
+    const { KafkaServer } = await import("../gateway/kafka/server.ts");
+    const { kafkaRoutes } = await import("../gateway/kafka/routes.ts");
+    const { limits, onBytes } = this.#options;
+    const context = this.#createContext(bound);
+    return new KafkaServer({
+      ...context,
+      routes: kafkaRoutes(context),
+      stats: this.stats,
+      getStatusName,
+      onBytes,
+      onConnection: (peer) => limits.registerConnection(peer),
+      onClientError: (client, error) => this.#logClientError(client, error),
+    });
+  }
+
+  #createContext(bound: Endpoint): KafkaContext {
+    const { options, host: { clock, scheduler, random } } = this.#options;
+    const service = this.#options.service();
+    const brokers = new BrokerDirectory({
+      clock,
+      scheduler,
+      read: () => {
+        service.checkNotFenced();
+        return this.#readCluster(bound);
+      },
+    });
+    return {
+      service,
+      clock,
+      scheduler,
+      random,
+      partitionsDefault: options.kafkaPartitions ?? 1,
+      createsTopics: options.autoCreate ?? false,
+      recordBytesMax: options.recordBytesMax,
+      viewCluster: (signal) => brokers.view(signal),
+    };
+  }
+
+  #readCluster(bound: Endpoint): BrokerSources {
+    const { identity, groups, gossip, cluster } = this.#options.node;
+    const replica = groups.groupZero!;
+    const { nodeId } = replica;
+    const { leaderId, configuration } = replica.status();
+    return {
+      nodeId,
+      address: this.#getAdvertisedAddress(bound),
+      clusterId: identity.clusterId,
+      leaderId,
+      raftMembers: configuration.members,
+      gossipMembers: gossip.members(),
+      isLeaderReachable: leaderId === nodeId ||
+        cluster.links?.getConnectedAddress(leaderId ?? "") !== undefined,
+    };
+  }
+
+  #listen(address: Endpoint, server: KafkaServer): Promise<Listener> {
+    const { host: { clock, scheduler, logger }, security } = this.#options;
+    return listen({
+      ...address,
+      tls: security.tls,
+      anonymousClients: security.tokens === undefined ? "rejected" : "admitted",
+      identify: readIdentity,
+      protocols: new Map([[
+        PROTOCOL_KAFKA,
+        (connection) => server.accept(connection),
+      ]]),
+      fixedProtocol: PROTOCOL_KAFKA,
+      clock,
+      scheduler,
+      limits: kafkaListenerLimits(),
+      onBytes: this.#options.onBytes,
+      onRejected: (rejection) => this.#logRejection(rejection),
+      onError: (reason) => logger.error("error on the Kafka port", { reason }),
+    });
+  }
+
+  #logRejection({ address, reason, isClosedByClient }: Rejection): void {
+    const { logger, events } = this.#options.host;
+    const message = "refused a Kafka connection";
+    const fields = { address, reason };
+    if (isClosedByClient) return logger.debug(message, fields);
+    events.countRejectedConnection();
+    this.#throttledLogger.log({
+      level: "warn",
+      message,
+      source: address,
+      fields,
+    });
+  }
+
+  #logClientError({ address, clientId }: ClientName, error: unknown): void {
+    const client = { address, client_id: quoteName(clientId).slice(1, -1) };
+    this.#throttledLogger.log({
+      source: address,
+      ...(isProglogError(error)
+        ? {
+          level: "warn",
+          message: "closed a Kafka connection",
+          fields: { ...client, reason: error.message },
+        }
+        : {
+          level: "error",
+          message: "a Kafka handler failed",
+          fields: { ...client, error },
+        }),
+    });
+  }
+}
+
+/** Returns limits that leave half of the file descriptors to the RPC port. */
+function kafkaListenerLimits(): ListenerLimits {
+  return {
+    ...listenerLimits(Math.floor(getOpenFileLimit() / 2)),
+    reservedPeerSlots: 0,
+    firstByteTimeoutMs: FIRST_BYTE_TIMEOUT_MS,
+  };
+}

@@ -1,0 +1,52 @@
+/** Metrics of the Kafka listener. They have no samples while it is off. */
+import type {
+  ApiStats,
+  RequestStats,
+} from "../../gateway/kafka/request_stats.ts";
+import type { Metric, Sample } from "../../telemetry/metrics.ts";
+
+/** The state of the Kafka listener. */
+export interface KafkaSources {
+  readonly stats: RequestStats;
+  /** The number of open connections, or undefined if the listener is off. */
+  readonly connectionCount: number | undefined;
+}
+
+/** Returns the metrics of Kafka connections and requests. */
+export function createKafkaMetrics(kafka: KafkaSources): readonly Metric[] {
+  const readPerApi = (read: (stats: ApiStats) => Sample["value"]) => () =>
+    [...kafka.stats.byApi].map(([api, stats]) => ({
+      labels: { api },
+      value: read(stats),
+    }));
+  return [{
+    name: "proglog_kafka_connections",
+    help: "Connections from Kafka clients.",
+    type: "gauge",
+    read: () => {
+      const value = kafka.connectionCount;
+      return value === undefined ? [] : [{ value }];
+    },
+  }, {
+    name: "proglog_kafka_requests_total",
+    help: "Kafka requests started, by API.",
+    type: "counter",
+    read: readPerApi(({ startedCount }) => startedCount),
+  }, {
+    name: "proglog_kafka_failed_requests_total",
+    help: "Kafka requests that failed in whole or in part, by first error.",
+    type: "counter",
+    read: () =>
+      [...kafka.stats.byApi].flatMap(([api, { failedCounts }]) =>
+        [...failedCounts].map(([code, value]) => ({
+          labels: { api, code },
+          value,
+        }))
+      ),
+  }, {
+    name: "proglog_kafka_request_seconds",
+    help: "Time from the start of a Kafka request to its response.",
+    type: "histogram",
+    read: readPerApi(({ durationSeconds }) => durationSeconds),
+  }];
+}

@@ -1,0 +1,93 @@
+/** Serves FindCoordinator and DescribeCluster. The Raft leader coordinates every group. */
+import {
+  KAFKA_ERROR,
+  type KafkaErrorCode,
+} from "../../protocol/kafka/error_codes.ts";
+import {
+  DESCRIBE_CLUSTER,
+  FIND_COORDINATOR,
+} from "../../protocol/kafka/messages/cluster.ts";
+import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
+import { reportError } from "./errors.ts";
+import {
+  type KafkaCall,
+  type KafkaContext,
+  type Route,
+  route,
+} from "./route.ts";
+
+const KEY_TYPE_GROUP = 0;
+const KEY_TYPE_TRANSACTION = 1;
+
+/** The location of a coordinator, or the reason why there is none. */
+type Coordinator =
+  | { readonly nodeId: number; readonly host: string; readonly port: number }
+  | { readonly errorCode: KafkaErrorCode; readonly errorMessage: string };
+
+/** Returns the routes with which clients locate brokers. */
+export function clusterRoutes(context: KafkaContext): readonly Route[] {
+  return [
+    route(FIND_COORDINATOR, async (call, request) => {
+      const coordinator = await findCoordinator(context, call, request);
+      return {
+        ...coordinator,
+        coordinators: request.coordinatorKeys.map((key) => ({
+          key,
+          ...coordinator,
+        })),
+      };
+    }),
+    route(DESCRIBE_CLUSTER, (call) => describeCluster(context, call)),
+  ];
+}
+
+async function findCoordinator(
+  context: KafkaContext,
+  call: KafkaCall,
+  { keyType }: RequestOf<typeof FIND_COORDINATOR>,
+): Promise<Coordinator> {
+  if (keyType === KEY_TYPE_TRANSACTION) {
+    // Clients retry most other errors forever.
+    return {
+      errorCode: KAFKA_ERROR.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+      errorMessage: "Transactions are not supported: remove transactional.id",
+    };
+  }
+  if (keyType !== KEY_TYPE_GROUP) {
+    return {
+      errorCode: KAFKA_ERROR.INVALID_REQUEST,
+      errorMessage: `Unsupported coordinator type ${keyType}`,
+    };
+  }
+  const errorCode = KAFKA_ERROR.COORDINATOR_NOT_AVAILABLE;
+  try {
+    const { leader } = await context.viewCluster(call.signal);
+    return leader === undefined
+      ? { errorCode, errorMessage: "No leader serves Kafka clients" }
+      : { nodeId: leader.id, host: leader.host, port: leader.port };
+  } catch (error) {
+    return { ...reportError(call, error), errorCode };
+  }
+}
+
+async function describeCluster(
+  context: KafkaContext,
+  call: KafkaCall,
+): Promise<ResponseOf<typeof DESCRIBE_CLUSTER>> {
+  try {
+    const view = await context.viewCluster(call.signal);
+    return {
+      clusterId: view.clusterId,
+      controllerId: view.leader?.id,
+      brokers: view.brokers.map(({ id, host, port }) => ({
+        brokerId: id,
+        host,
+        port,
+      })),
+    };
+  } catch (error) {
+    return reportError(call, error, {
+      unavailable: KAFKA_ERROR.LEADER_NOT_AVAILABLE,
+    });
+  }
+}

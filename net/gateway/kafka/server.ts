@@ -1,0 +1,136 @@
+/**
+ * Serves the Kafka protocol on the connections that a listener accepts, and
+ * bounds the memory that they hold together.
+ */
+import type { Clock, Scheduler } from "../../../core/env.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import {
+  IDLE_TIMEOUT_MS,
+  ServerConnection,
+} from "../../protocol/kafka/connection.ts";
+import type { Caller } from "../../service/types.ts";
+import { MemoryBudget } from "../../transport/memory_budget.ts";
+import { type PumpLimits, SocketPump } from "../../transport/socket_pump.ts";
+import type {
+  AcceptedConnection,
+  ServedConnection,
+} from "../../transport/types.ts";
+import type { Route } from "./route.ts";
+import { Session, type SessionHost } from "./session.ts";
+
+/**
+ * Maximum size of the requests of all connections. Above half of it, each
+ * connection runs one request at a time.
+ */
+const REQUESTS_BYTES_MAX = 96 * 1024 * 1024;
+/** Maximum size of the responses that clients have not read. */
+const RESPONSES_BYTES_MAX = 96 * 1024 * 1024;
+/** The size of a read while unread responses take half of their memory. */
+const REDUCED_READ_BYTES = 16 * 1024;
+/** How long a client without a certificate has to present a token. */
+const LOGIN_TIMEOUT_MS = 30_000;
+/**
+ * The connection applies back-pressure itself. The timeout for reading a
+ * response is long, because some consumers read only between two batches of work.
+ */
+const PUMP_LIMITS: PumpLimits = {
+  pauseReadingAboveBytes: Infinity,
+  keepaliveIntervalMs: 30_000,
+  keepaliveTimeoutMs: IDLE_TIMEOUT_MS,
+};
+
+/** The dependencies of a `KafkaServer`. */
+export interface KafkaServerOptions
+  extends Omit<SessionHost, "routes" | "reserveResponse"> {
+  readonly routes: readonly Route[];
+  readonly clock: Clock;
+  readonly scheduler: Scheduler;
+  /** Called with the size of each read and write. */
+  readonly onBytes?: (count: number) => void;
+  /** Called for each connection. The result is called when it closes. */
+  readonly onConnection?: (peer: Caller) => () => void;
+}
+
+/** The handler of the connections of a Kafka port. */
+export class KafkaServer {
+  readonly #options: KafkaServerOptions;
+  readonly #host: SessionHost;
+  readonly #requestBudget = new MemoryBudget(REQUESTS_BYTES_MAX);
+  readonly #responseBudget = new MemoryBudget(RESPONSES_BYTES_MAX);
+
+  constructor(options: KafkaServerOptions) {
+    this.#options = options;
+    this.#host = {
+      ...options,
+      routes: new Map(options.routes.map((route) => [route.api.key, route])),
+      reserveResponse: (bytes) =>
+        Promise.resolve({
+          bytes: this.#responseBudget.isUnderPressure
+            ? Math.min(bytes, REDUCED_READ_BYTES)
+            : bytes,
+          release: () => undefined,
+        }),
+    };
+  }
+
+  /** Takes ownership of a connection. */
+  accept(accepted: AcceptedConnection): ServedConnection {
+    const { socket, identity, address } = accepted;
+    const { clock, scheduler, onBytes, onConnection } = this.#options;
+    const subject = identity?.ok ? identity.subject : undefined;
+    const peer: Caller = { subject, role: "client", address };
+    const session: Session = new Session(this.#host, {
+      peer,
+      requiresToken: identity?.ok === false,
+      finish: () => connection.finish(),
+      fail: (error) => connection.fail(error),
+    });
+    const connection: ServerConnection = new ServerConnection({
+      handler: session,
+      budget: this.#requestBudget,
+      clock,
+      scheduler,
+      socket: {
+        wake: () => pump.wake(),
+        pause: () => socket.pause(),
+        resume: () => socket.resume(),
+        destroy: (reason) => pump.destroy(reason),
+      },
+    });
+    const unregister = onConnection?.(peer);
+    const cancelTimeout = this.#startLoginTimeout(session, connection);
+    const pump: SocketPump = new SocketPump({
+      socket,
+      open: () => connection,
+      clock,
+      scheduler,
+      limits: PUMP_LIMITS,
+      budget: this.#responseBudget,
+      onBytes,
+      onClosed: (reason) => {
+        cancelTimeout?.();
+        unregister?.();
+        if (isProglogError(reason, "overloaded")) session.onError(reason);
+      },
+    });
+    pump.receiveFirstBytes(accepted.firstBytes);
+    return pump;
+  }
+
+  /** Closes the connection unless the client authenticates in time. */
+  #startLoginTimeout(
+    session: Session,
+    connection: ServerConnection,
+  ): (() => void) | undefined {
+    if (session.isAuthenticated) return undefined;
+    return this.#options.scheduler.after(LOGIN_TIMEOUT_MS, () => {
+      if (session.isAuthenticated) return;
+      connection.fail(
+        new ProglogError(
+          "unauthenticated",
+          `The client did not authenticate in ${LOGIN_TIMEOUT_MS} ms`,
+        ),
+      );
+    });
+  }
+}

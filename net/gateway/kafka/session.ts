@@ -1,0 +1,399 @@
+/**
+ * Serves the requests of one Kafka connection. It negotiates versions,
+ * authenticates the client, admits each request to the service and calls its
+ * handler.
+ */
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import type {
+  RequestHandler,
+  Response,
+} from "../../protocol/kafka/connection.ts";
+import { KAFKA_ERROR } from "../../protocol/kafka/error_codes.ts";
+import {
+  decodeRequestBody,
+  decodeRequestHeader,
+  encodeResponse,
+  peekApiKey,
+  type RequestHeader,
+} from "../../protocol/kafka/header.ts";
+import {
+  API_VERSIONS,
+  SASL_AUTHENTICATE,
+  SASL_HANDSHAKE,
+} from "../../protocol/kafka/messages/connection.ts";
+import { PRODUCE } from "../../protocol/kafka/messages/records.ts";
+import type {
+  Api,
+  RequestOf,
+  ResponseOf,
+} from "../../protocol/kafka/schema.ts";
+import type { Service } from "../../service/service.ts";
+import type { Call, Caller, IncomingCall } from "../../service/types.ts";
+import type { RequestStats } from "./request_stats.ts";
+import type { KafkaCall, KafkaConnection, Route } from "./route.ts";
+import { SaslExchange } from "./sasl.ts";
+
+/** Maximum size of a request. */
+export const REQUEST_BYTES_MAX = 32 * 1024 * 1024;
+/** Maximum size of a request from a client that has not authenticated. */
+export const ANONYMOUS_REQUEST_BYTES_MAX = 64 * 1024;
+/** Maximum number of errors that one request reports to the service. */
+const REPORTED_ERRORS_MAX = 16;
+/** The APIs that set up a connection. They need no authentication. */
+const SETUP_APIS: readonly Api[] = [
+  API_VERSIONS,
+  SASL_HANDSHAKE,
+  SASL_AUTHENTICATE,
+];
+const NO_METADATA: Call["metadata"] = {
+  get: () => undefined,
+  getAll: () => [],
+};
+
+/** The dependencies that all sessions share. */
+export interface SessionHost {
+  readonly service: Pick<Service, "admit" | "reject" | "finish">;
+  /** The routes by API key. */
+  readonly routes: ReadonlyMap<number, Route>;
+  readonly stats: RequestStats;
+  readonly reserveResponse: NonNullable<Call["reserveResponse"]>;
+  /** Returns the name of the gRPC status of an error, for traces. */
+  readonly getStatusName: (error: ProglogError) => string;
+  /** Reports the error because of which a connection closes. */
+  readonly onClientError: (client: ClientName, error: unknown) => void;
+}
+
+/** The names of a client, for log lines. */
+export interface ClientName {
+  readonly address: string;
+  /** The client ID of its latest request. It may be empty. */
+  readonly clientId: string;
+}
+
+/** The connection of a `Session`. */
+export interface SessionOptions {
+  /** The identity from the client's certificate, if it has one. */
+  readonly peer: Caller;
+  /** Whether the client must present a token before it is served. */
+  readonly requiresToken: boolean;
+  /** Closes the connection after the responses to the running requests. */
+  readonly finish: () => void;
+  /** Closes the connection immediately, and reports the error. */
+  readonly fail: (error: ProglogError) => void;
+}
+
+/** The state of one client above the framing. */
+export class Session implements RequestHandler, KafkaConnection {
+  readonly #host: SessionHost;
+  readonly #options: SessionOptions;
+  readonly #sasl: SaslExchange;
+  /** The client's token, as the value of an `authorization` header. */
+  #authorization: string | undefined;
+  #clientId = "";
+
+  constructor(host: SessionHost, options: SessionOptions) {
+    this.#host = host;
+    this.#options = options;
+    this.#sasl = new SaslExchange({
+      logIn: (token) => this.#logIn(token),
+      onFailure: (error) => {
+        this.onError(error);
+        options.finish();
+      },
+    });
+  }
+
+  /** Whether the client may call the APIs that have routes. */
+  get isAuthenticated(): boolean {
+    return !this.#options.requiresToken || this.#authorization !== undefined;
+  }
+
+  get requestBytesMax(): number {
+    return this.isAuthenticated
+      ? REQUEST_BYTES_MAX
+      : ANONYMOUS_REQUEST_BYTES_MAX;
+  }
+
+  isPipelined(message: Uint8Array): boolean {
+    return peekApiKey(message) === PRODUCE.key && !this.#sasl.expectsRawMessage;
+  }
+
+  handle(
+    message: Uint8Array,
+    signal: AbortSignal,
+  ): Response | Promise<Response> {
+    if (this.#sasl.expectsRawMessage) {
+      this.#sasl.receiveMessage(message);
+      return [];
+    }
+    const header = decodeRequestHeader(message);
+    this.#clientId = header.clientId;
+    const route = this.#host.routes.get(header.apiKey);
+    if (route === undefined) return this.#setUp(header, message);
+    const { api } = route;
+    checkVersion(api, header);
+    // Admission comes first, so that only known clients reach the decoder.
+    const call = this.#createCall({ api, header, signal });
+    call.admit();
+    let request: unknown;
+    try {
+      request = decodeRequestBody(api, header, message);
+    } catch (cause) {
+      throw call.abort(malformedError(api, header, cause));
+    }
+    return serve(call, route, request);
+  }
+
+  onError(error: unknown): void {
+    const { address } = this.#options.peer;
+    this.#host.onClientError({ address, clientId: this.#clientId }, error);
+  }
+
+  close(reason: string): void {
+    this.#options.fail(new ProglogError("unavailable", reason));
+  }
+
+  /** Serves a request that has no route. */
+  #setUp(header: RequestHeader, message: Uint8Array): Response {
+    const { apiKey, apiVersion, correlationId } = header;
+    const api = SETUP_APIS.find(({ key }) => key === apiKey);
+    if (api === undefined) {
+      throw unsupportedError(`API key ${apiKey} (version ${apiVersion})`);
+    }
+    const counts = this.#host.stats.of(api);
+    const startedMs = counts.begin();
+    try {
+      if (api === API_VERSIONS && !servesVersion(api, apiVersion)) {
+        // Version 0 of the response tells the client which versions to use.
+        return encodeResponse(api, { apiVersion: 0, correlationId }, {
+          ...this.#listApis(),
+          errorCode: KAFKA_ERROR.UNSUPPORTED_VERSION,
+        });
+      }
+      checkVersion(api, header);
+      const request = decodeRequestBody(api, header, message);
+      return encodeResponse(api, header, this.#serveSetup(header, request));
+    } finally {
+      counts.end(startedMs, undefined);
+    }
+  }
+
+  #serveSetup(
+    { apiKey, apiVersion }: RequestHeader,
+    request: unknown,
+  ): unknown {
+    switch (apiKey) {
+      case SASL_HANDSHAKE.key:
+        return this.#sasl.handshake(
+          apiVersion,
+          request as RequestOf<typeof SASL_HANDSHAKE>,
+        );
+      case SASL_AUTHENTICATE.key:
+        return this.#sasl.authenticate(
+          request as RequestOf<typeof SASL_AUTHENTICATE>,
+        );
+      default:
+        return this.#listApis();
+    }
+  }
+
+  #listApis(): ResponseOf<typeof API_VERSIONS> {
+    const routed = [...this.#host.routes.values()].map(({ api }) => api);
+    const apiKeys = [...routed, ...SETUP_APIS].map((api) => ({
+      apiKey: api.key,
+      minVersion: api.versionMin,
+      maxVersion: api.versionMax,
+    }));
+    return { apiKeys: apiKeys.sort((a, b) => a.apiKey - b.apiKey) };
+  }
+
+  /** Lets the service check a token. It checks it again for every request. */
+  #logIn(token: string): void {
+    const authorization = `Bearer ${token}`;
+    const { service, getStatusName } = this.#host;
+    const call: IncomingCall = {
+      peer: this.#options.peer,
+      path: toPath(SASL_AUTHENTICATE),
+      metadata: NO_METADATA,
+      deadlineMs: undefined,
+      signal: new AbortController().signal,
+      isClosed: false,
+      header: (name) => name === "authorization" ? authorization : undefined,
+    };
+    try {
+      const peer = service.admit(call) ?? call.peer;
+      service.finish({ ...call, peer }, "OK");
+    } catch (error) {
+      if (!isProglogError(error)) throw error;
+      service.reject(call, error);
+      service.finish(call, getStatusName(error));
+      throw error;
+    }
+    this.#authorization = authorization;
+  }
+
+  #createCall(
+    { api, header, signal }: Pick<CallOptions, "api" | "header" | "signal">,
+  ): SessionCall {
+    return new SessionCall(this.#host, {
+      api,
+      header,
+      signal,
+      peer: this.#options.peer,
+      connection: this,
+      authorization: this.#authorization,
+    });
+  }
+}
+
+/** Runs the handler of a call, which starts before this function returns. */
+async function serve(
+  call: SessionCall,
+  route: Route,
+  request: unknown,
+): Promise<Response> {
+  let response: Response;
+  try {
+    response = call.encode(await route.handle(call, request));
+  } catch (error) {
+    throw call.abort(error);
+  }
+  call.end();
+  return response;
+}
+
+interface CallOptions {
+  readonly api: Api;
+  readonly header: RequestHeader;
+  readonly signal: AbortSignal;
+  readonly peer: Caller;
+  readonly connection: KafkaConnection;
+  readonly authorization: string | undefined;
+}
+
+/** One request, from its admission to its response. */
+class SessionCall implements KafkaCall, IncomingCall {
+  readonly metadata = NO_METADATA;
+  readonly deadlineMs = undefined;
+  readonly path: string;
+  readonly apiVersion: number;
+  readonly clientId: string;
+  readonly connection: KafkaConnection;
+  readonly signal: AbortSignal;
+  readonly reserveResponse: SessionHost["reserveResponse"];
+  peer: Caller;
+  readonly #host: SessionHost;
+  readonly #options: CallOptions;
+  readonly #startedMs: number;
+  /** The distinct errors that have been reported, in order. */
+  readonly #errors: ProglogError[] = [];
+
+  constructor(host: SessionHost, options: CallOptions) {
+    this.path = toPath(options.api);
+    this.apiVersion = options.header.apiVersion;
+    this.clientId = options.header.clientId;
+    this.connection = options.connection;
+    this.signal = options.signal;
+    this.reserveResponse = host.reserveResponse;
+    this.peer = options.peer;
+    this.#host = host;
+    this.#options = options;
+    this.#startedMs = host.stats.of(options.api).begin();
+  }
+
+  get isClosed(): boolean {
+    return this.signal.aborted;
+  }
+
+  header(name: string): string | undefined {
+    return name === "authorization" ? this.#options.authorization : undefined;
+  }
+
+  readonly reject = (error: unknown): void => {
+    const errors = this.#errors;
+    if (!isProglogError(error) || errors.length >= REPORTED_ERRORS_MAX) return;
+    if (errors.some(({ message }) => message === error.message)) return;
+    errors.push(error);
+    this.#host.service.reject(this, error);
+  };
+
+  /** Identifies the caller. If that fails, it ends the call and throws. */
+  admit(): void {
+    try {
+      this.peer = this.#host.service.admit(this) ?? this.peer;
+    } catch (cause) {
+      const lacksToken = this.#options.authorization === undefined &&
+        isProglogError(cause, "unauthenticated");
+      throw this.abort(lacksToken ? missingTokenError(cause) : cause);
+    }
+  }
+
+  /** Encodes the result of the handler. */
+  encode(response: unknown): Response {
+    const { api, header } = this.#options;
+    return response === undefined
+      ? undefined
+      : encodeResponse(api, header, response);
+  }
+
+  /** Ends a call that has a response. Its first error is its status. */
+  end(): void {
+    const [error] = this.#errors;
+    const { service, stats, getStatusName } = this.#host;
+    stats.of(this.#options.api).end(this.#startedMs, error?.code);
+    service.finish(this, error === undefined ? "OK" : getStatusName(error));
+  }
+
+  /** Ends a call that has failed without a response, and returns the error. */
+  abort(error: unknown): unknown {
+    if (isProglogError(error)) {
+      this.reject(error);
+      this.end();
+    } else {
+      this.#host.stats.of(this.#options.api).end(this.#startedMs, "internal");
+      this.#host.service.finish(this, "INTERNAL");
+    }
+    return error;
+  }
+}
+
+/** Returns the name of an API in logs, audit records and traces. */
+function toPath(api: Api): string {
+  return `/kafka/${api.name}`;
+}
+
+function servesVersion(api: Api, version: number): boolean {
+  return version >= api.versionMin && version <= api.versionMax;
+}
+
+function checkVersion(api: Api, { apiVersion }: RequestHeader): void {
+  if (servesVersion(api, apiVersion)) return;
+  throw unsupportedError(
+    `version ${apiVersion} of ${api.name}: the versions are ${api.versionMin} to ${api.versionMax}`,
+  );
+}
+
+function unsupportedError(what: string): ProglogError {
+  return new ProglogError("invalid_argument", `Unsupported ${what}`);
+}
+
+function malformedError(
+  api: Api,
+  { apiVersion }: RequestHeader,
+  cause: unknown,
+): unknown {
+  if (!isProglogError(cause)) return cause;
+  return new ProglogError(
+    "invalid_argument",
+    `Malformed ${api.name} request of version ${apiVersion}. ${cause.message}`,
+    { cause },
+  );
+}
+
+function missingTokenError(cause: unknown): ProglogError {
+  return new ProglogError(
+    "unauthenticated",
+    "Authentication required: present a client certificate, or a token as the password of SASL PLAIN",
+    { cause },
+  );
+}

@@ -1,0 +1,120 @@
+/**
+ * The framing of the Kafka protocol. Every message follows its size:
+ *
+ *     | size: int32, big-endian | message: `size` bytes |
+ */
+import { EMPTY_BYTES } from "../../../core/bytes.ts";
+import { ProglogError } from "../../../core/errors.ts";
+
+const SIZE_BYTES = 4;
+/** Maximum ratio of the allocated bytes to the received bytes. */
+const GROWTH_FACTOR = 4;
+/** The content type of a TLS handshake record. */
+const FIRST_BYTE_TLS = 0x16;
+
+/**
+ * Splits a byte stream into messages. Its memory follows the bytes that have
+ * arrived, not the size that a frame announces.
+ */
+export class FrameReader {
+  #buffer: Uint8Array = EMPTY_BYTES;
+  /** The range of `#buffer` that has arrived but has not been taken. */
+  #start = 0;
+  #end = 0;
+
+  /** The number of bytes that have arrived but have not been taken. */
+  get bufferedBytes(): number {
+    return this.#end - this.#start;
+  }
+
+  /** Adds input, which must not change afterwards. */
+  push(chunk: Uint8Array): void {
+    if (this.bufferedBytes === 0) {
+      this.#reset(chunk, chunk.length);
+      return;
+    }
+    if (this.#end + chunk.length > this.#buffer.length) {
+      this.#grow(this.bufferedBytes + chunk.length);
+    }
+    this.#buffer.set(chunk, this.#end);
+    this.#end += chunk.length;
+  }
+
+  /**
+   * Returns the next message without taking it, or undefined if it is
+   * incomplete. Throws `too_large` as soon as its size is known to be invalid.
+   */
+  peek(bytesMax: number): Uint8Array | undefined {
+    const size = this.#readSize();
+    if (size === undefined) return undefined;
+    if (size > bytesMax) {
+      throw new ProglogError("too_large", explainSize(size, bytesMax));
+    }
+    const start = this.#start + SIZE_BYTES;
+    if (start + size > this.#end) return undefined;
+    return this.#buffer.subarray(start, start + size);
+  }
+
+  /** Takes the message that `peek` returned. Its bytes stay valid. */
+  take(message: Uint8Array): void {
+    this.#start += SIZE_BYTES + message.length;
+    if (this.bufferedBytes === 0) this.clear();
+  }
+
+  /** Discards the buffered input. */
+  clear(): void {
+    this.#reset(EMPTY_BYTES, 0);
+  }
+
+  #reset(buffer: Uint8Array, length: number): void {
+    this.#buffer = buffer;
+    this.#start = 0;
+    this.#end = length;
+  }
+
+  /** Returns the next size. It is read as unsigned, so a negative one is too large. */
+  #readSize(): number | undefined {
+    if (this.bufferedBytes < SIZE_BYTES) return undefined;
+    const bytes = this.#buffer;
+    const at = this.#start;
+    return bytes[at]! * 2 ** 24 +
+      (bytes[at + 1]! << 16 | bytes[at + 2]! << 8 | bytes[at + 3]!);
+  }
+
+  /** Moves the input to a new buffer, because messages may still use the old one. */
+  #grow(neededBytes: number): void {
+    const frameBytes = SIZE_BYTES + (this.#readSize() ?? 0);
+    // If a complete frame is waiting, more input will pile up behind it.
+    const wantedBytes = frameBytes <= this.bufferedBytes
+      ? 2 * neededBytes
+      : Math.min(frameBytes, GROWTH_FACTOR * neededBytes);
+    const buffer = new Uint8Array(Math.max(neededBytes, wantedBytes));
+    buffer.set(this.#buffer.subarray(this.#start, this.#end));
+    this.#reset(buffer, this.bufferedBytes);
+  }
+}
+
+/** Explains an invalid size, which may be the start of another protocol. */
+function explainSize(size: number, bytesMax: number): string {
+  const start = String.fromCharCode(
+    ...[24, 16, 8, 0].map((shift) => size >>> shift & 0xff),
+  );
+  if (start.charCodeAt(0) === FIRST_BYTE_TLS) {
+    return "The client uses TLS, but this port runs without it";
+  }
+  if (/^[A-Z]{3}[A-Z ]$/.test(start)) {
+    return "The client uses HTTP or gRPC, but this port serves the Kafka protocol";
+  }
+  return `Cannot accept a request of ${
+    size | 0
+  } bytes: the limit is ${bytesMax}`;
+}
+
+/** Returns the chunks of a frame that holds the chunks of a message. */
+export function encodeFrame(message: readonly Uint8Array[]): Uint8Array[] {
+  const size = message.reduce((sum, chunk) => sum + chunk.length, 0);
+  return [
+    Uint8Array.of(size >>> 24, size >>> 16, size >>> 8, size),
+    ...message,
+  ];
+}

@@ -147,9 +147,20 @@ export class Dispatcher {
     spec: OperationSpec<Request, Response>,
     execute: (call: Call, request: Request) => Response | Promise<Response>,
   ): UnaryOperation<Request, Response> {
-    const { limits } = this.#options;
     this.#specs.set(spec.method, spec);
-    const operation = async (call: Call, request: Request) => {
+    return this.#withAudit(spec, this.withoutMethod(spec, execute));
+  }
+
+  /**
+   * Returns a unary operation that has no method in the API, and therefore can be
+   * neither forwarded nor audited.
+   */
+  withoutMethod<Request, Response>(
+    spec: Omit<OperationSpec<Request, Response>, "method" | "isAudited">,
+    execute: (call: Call, request: Request) => Response | Promise<Response>,
+  ): UnaryOperation<Request, Response> {
+    const { limits } = this.#options;
+    return async (call, request) => {
       const account = this.#admit(spec, call);
       if (account === undefined) return await execute(call, request);
       const bytes = spec.requestBytes?.(request) ?? 0;
@@ -161,7 +172,6 @@ export class Dispatcher {
       limits.charge(account, spec.responseBytes?.(response) ?? 0);
       return response;
     };
-    return this.#withAudit(spec, operation);
   }
 
   /** Returns an operation that runs on the leader of the log that it concerns. */

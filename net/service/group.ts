@@ -1,6 +1,8 @@
 /** Bundles the parts of one Raft group that the service's operations need. */
 import type { Clock, Random, Scheduler } from "../../core/env.ts";
 import { RECORD_BYTES_DEFAULT } from "../../core/limits.ts";
+import { Coordinator } from "./consumer_groups/coordinator.ts";
+import { generationStore } from "./consumer_groups/group_store.ts";
 import { ConsumerState } from "./consumers/consumer_state.ts";
 import { Forwarder, type LeaderFinder } from "./forward.ts";
 import type { Guard } from "./guard.ts";
@@ -51,6 +53,7 @@ export class Group {
   readonly producePauses: ProducePauses;
   readonly recordTimes: RecordTimeIndexes = new RecordTimeIndexes();
   readonly tenure: Tenure;
+  readonly coordinator: Coordinator;
 
   constructor(options: GroupOptions) {
     this.replica = options.replica;
@@ -65,11 +68,17 @@ export class Group {
     this.catchUpPacer = new CatchUpPacer(options);
     this.producePauses = new ProducePauses(options.scheduler);
     this.tenure = new Tenure(options);
+    this.coordinator = new Coordinator({
+      ...options,
+      tenure: this.tenure,
+      store: generationStore(options.replica),
+    });
   }
 
   /** Must be called whenever the group's leader may have changed. */
   leaderChanged(): void {
     this.tenure.leaderChanged();
+    this.coordinator.leaderChanged();
     this.forwarder.leaderChanged();
     this.consumers.leaderChanged();
     this.producePauses.resumeAll();
@@ -78,6 +87,7 @@ export class Group {
   /** Ends all leases and queues, and closes the connections to the leader. */
   close(): void {
     this.tenure.close();
+    this.coordinator.close();
     this.consumers.close();
     this.forwarder.close();
     this.catchUpPacer.close();

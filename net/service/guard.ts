@@ -15,6 +15,12 @@ import {
 } from "../../core/names.ts";
 import type { Caller } from "./types.ts";
 
+/**
+ * The log name that permissions and routing use for requests that do not
+ * concern a specific log.
+ */
+export const ANY_LOG = "*";
+
 /** Decides whether a caller may perform an action. */
 export interface Guard {
   /**

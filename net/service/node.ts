@@ -15,6 +15,8 @@ import type {
 import type { Group } from "./group.ts";
 import type { Guard } from "./guard.ts";
 
+export { ANY_LOG } from "./guard.ts";
+
 /** One node of a cluster. */
 export interface Node {
   readonly nodeId: string;
@@ -73,12 +75,6 @@ export interface Node {
     request: { operation: KeyOperation; key: string },
   ): Promise<KeyReport>;
 }
-
-/**
- * The log name that permissions and routing use for requests that do not
- * concern a specific log.
- */
-export const ANY_LOG = "*";
 
 /** A node as clients discover it. */
 export interface ServerInfo {

@@ -27,6 +27,10 @@ import {
   storageOperations,
 } from "./admin/storage_operations.ts";
 import {
+  type MembershipOperations,
+  membershipOperations,
+} from "./consumer_groups/membership_operations.ts";
+import {
   type CursorOperations,
   cursorOperations,
 } from "./consumers/cursor_operations.ts";
@@ -79,6 +83,7 @@ export class Service {
   readonly logs: LogOperations;
   readonly streams: StreamOperations;
   readonly cursors: CursorOperations;
+  readonly membership: MembershipOperations;
   readonly queues: QueueOperations;
   readonly admin: AdminOperations;
   readonly backups: BackupOperations;
@@ -97,6 +102,7 @@ export class Service {
     this.logs = logOperations(dispatcher);
     this.streams = streamOperations(dispatcher);
     this.cursors = cursorOperations(dispatcher);
+    this.membership = membershipOperations(dispatcher);
     this.queues = queueOperations(dispatcher);
     this.admin = adminOperations(dispatcher, options.process);
     this.backups = backupOperations(dispatcher, options.process);

@@ -28,6 +28,7 @@ const ALLOWED_PART_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "core/swim": [],
   "core/pack": ["core/log"],
   "core/cluster": ["core/log", "core/pack", "core/raft", "core/swim"],
+  "core/kafka": ["core/cluster"],
   "core/archive": ["core/cluster", "core/log", "core/pack"],
   "core/replica": [
     "core/archive",

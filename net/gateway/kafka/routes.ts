@@ -1,10 +1,12 @@
 /** Lists the Kafka APIs that an authenticated client may call. */
 import { clusterRoutes } from "./cluster.ts";
+import { membershipRoutes } from "./membership.ts";
 import type { KafkaContext, Route } from "./route.ts";
 
 /** The functions that return the routes of each group of APIs. */
 const ROUTE_GROUPS: readonly ((context: KafkaContext) => readonly Route[])[] = [
   clusterRoutes,
+  membershipRoutes,
 ];
 
 /** Returns the routes of all APIs except those that set up a connection. */

@@ -21,10 +21,10 @@ import {
   LOG_NAME_BYTES_MAX,
   quoteName,
 } from "../../../core/names.ts";
-import type { Group } from "../group.ts";
-import { ANY_LOG } from "../node.ts";
+import { ANY_LOG, type Guard } from "../guard.ts";
 import { executeCommand, type GroupReplica } from "../replica.ts";
 import type { Caller } from "../types.ts";
+import type { Coordinator, GenerationStore } from "./coordinator.ts";
 
 /** The start of the name of every cursor of a consumer group. */
 export const GROUP_CURSOR_PREFIX = "kafka/";
@@ -33,11 +33,27 @@ export const PAYLOAD_BYTES_MAX = COMMAND_BYTES_MAX - 16;
 /** The length of the readable part of a hashed cursor name. */
 const HASHED_PREFIX_CHARS = 64;
 
+/** The parts of a Raft group that this file needs. */
+interface Group {
+  readonly replica: GroupReplica;
+  readonly guard: Guard;
+  readonly coordinator: Pick<Coordinator, "ownerOf">;
+}
+
 /** A generation to store. `owner` applies only if the group is new. */
 export interface NewGeneration {
   readonly groupId: string;
   readonly owner: string;
   readonly generation: Generation;
+}
+
+/** Returns the coordinator's view of a replica's generations. */
+export function generationStore(replica: GroupReplica): GenerationStore {
+  return {
+    values: () => replica.consumerGroups.values(),
+    get: (groupId) => replica.consumerGroups.get(groupId),
+    save: (change) => saveGeneration({ replica }, change),
+  };
 }
 
 /**
@@ -100,7 +116,8 @@ export function changeGroups(
 
 /** Returns the owner of a group, or undefined if the group does not exist. */
 export function findOwner(group: Group, groupId: string): string | undefined {
-  return group.replica.consumerGroups.get(groupId)?.owner;
+  return group.replica.consumerGroups.get(groupId)?.owner ??
+    group.coordinator.ownerOf(groupId);
 }
 
 /**

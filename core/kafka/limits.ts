@@ -1,0 +1,35 @@
+/** The limits and delays of the consumer group protocol. */
+
+/** The range of session timeouts that a member may request. */
+export const SESSION_TIMEOUT_MIN_MS = 1_000;
+export const SESSION_TIMEOUT_MAX_MS = 30 * 60_000;
+
+/**
+ * The time for which the first rebalance of an empty group waits for another
+ * member, so that consumers that start together join one generation.
+ */
+export const INITIAL_DELAY_MS = 200;
+
+/** The delay before a failed store of an empty group is repeated. */
+export const STORE_RETRY_MS = 1_000;
+
+/** Maximum number of members of a group. */
+export const MEMBERS_MAX = 1_000;
+
+/** Maximum number of member IDs that a group has issued and that are still unused. */
+export const PENDING_IDS_MAX = 1_000;
+
+/** Maximum number of protocols that a member may offer. */
+export const PROTOCOLS_MAX = 32;
+
+/** Maximum size of all groups in a coordinator's memory. One subject can use half. */
+export const COORDINATOR_BYTES_MAX = 64 * 1024 * 1024;
+
+/**
+ * Maximum number of groups in a coordinator's memory. Empty groups do not count.
+ * One subject can own half.
+ */
+export const ACTIVE_GROUPS_MAX = 20_000;
+
+/** The size that is charged for the bookkeeping of a member or a pending ID. */
+export const MEMBER_OVERHEAD_BYTES = 512;

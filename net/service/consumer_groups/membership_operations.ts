@@ -1,0 +1,110 @@
+/**
+ * The operations by which consumers join and leave a consumer group. They run only
+ * on the leader and are not forwarded: clients find the coordinator themselves.
+ */
+import { parseEndpoint } from "../../../core/address.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import type {
+  GroupError,
+  JoinRequest,
+  JoinResponse,
+  MemberClaim,
+  MemberIdentity,
+  SyncRequest,
+  SyncResponse,
+} from "../../../core/kafka/types.ts";
+import type { Dispatcher, UnaryOperation } from "../dispatcher.ts";
+import { ANY_LOG } from "../node.ts";
+import type { Call } from "../types.ts";
+import type { Coordinator } from "./coordinator.ts";
+import { authorizeGroup } from "./group_store.ts";
+
+/** An operation on one group. */
+type GroupOperation<Request, Response> = UnaryOperation<
+  Request & { readonly groupId: string },
+  Response
+>;
+
+/**
+ * The operations of the group protocol. They return the protocol's errors, and
+ * throw `not_leader`, `invalid_argument` for an invalid group ID, and the errors of
+ * authorization and rate limits.
+ */
+export interface MembershipOperations {
+  /** Resolves when the next generation has been formed. */
+  readonly join: GroupOperation<Omit<JoinRequest, "clientHost">, JoinResponse>;
+  /** Resolves when the assignments of the generation have been stored. */
+  readonly sync: GroupOperation<SyncRequest, SyncResponse>;
+  readonly heartbeat: GroupOperation<MemberClaim, GroupError | undefined>;
+  /** Returns the error of each member. */
+  readonly leave: GroupOperation<
+    { readonly members: readonly MemberIdentity[] },
+    (GroupError | undefined)[]
+  >;
+}
+
+/** Returns the operations of the group protocol. */
+export function membershipOperations(
+  dispatcher: Dispatcher,
+): MembershipOperations {
+  return {
+    join: onCoordinator(dispatcher, (coordinator, call, request) => {
+      const { subject = "", address } = call.peer;
+      const clientHost = `/${parseEndpoint(address)?.host ?? address}`;
+      const joining = { ...request, subject, clientHost };
+      return whileOpen(call, coordinator.join(request.groupId, joining));
+    }),
+    sync: onCoordinator(
+      dispatcher,
+      (coordinator, call, request) =>
+        whileOpen(call, coordinator.sync(request.groupId, request)),
+    ),
+    heartbeat: onCoordinator(
+      dispatcher,
+      (coordinator, _call, claim) =>
+        coordinator.heartbeat(claim.groupId, claim),
+    ),
+    leave: onCoordinator(
+      dispatcher,
+      (coordinator, _call, { groupId, members }) =>
+        coordinator.leave(groupId, members),
+    ),
+  };
+}
+
+/** Returns an operation that runs on the confirmed leader, if the caller may use the group. */
+function onCoordinator<Request extends { readonly groupId: string }, Response>(
+  dispatcher: Dispatcher,
+  execute: (
+    coordinator: Coordinator,
+    call: Call,
+    request: Request,
+  ) => Response | Promise<Response>,
+): UnaryOperation<Request, Response> {
+  const spec = { servesRecords: true };
+  return dispatcher.withoutMethod(spec, async (call, request) => {
+    if (request.groupId === "") {
+      throw new ProglogError("invalid_argument", "The group ID is empty");
+    }
+    const group = dispatcher.node.groupFor(ANY_LOG);
+    if (group.tenure.confirmed === undefined) await group.tenure.confirm();
+    // No `await` may follow this check, or two subjects could both create the group.
+    authorizeGroup(group, call.peer, request.groupId);
+    return execute(group.coordinator, call, request);
+  });
+}
+
+/**
+ * Waits for a response, or rejects with `cancelled` when the call ends. The member
+ * then stays in the group until it returns or its session expires.
+ */
+function whileOpen<T>({ signal }: Call, response: Promise<T>): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const cancel = () =>
+      reject(new ProglogError("cancelled", "The request was cancelled"));
+    if (signal.aborted) cancel();
+    signal.addEventListener("abort", cancel, { once: true });
+    response.then(resolve, reject)
+      .finally(() => signal.removeEventListener("abort", cancel));
+  });
+}
